@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+
+	"rcd/internal/socket"
 )
 
 // dialTLS opens a TLS connection for HTTP/1.1, which the upgrades of streams require.
@@ -20,18 +22,10 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	config.NextProtos = []string{"http/1.1"}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	conn := tls.Client(raw, config)
+	conn := socket.Client(socket.Direct(raw), config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, err
 	}
-	return &tlsConn{conn, raw}, nil
+	return conn, nil
 }
-
-// tlsConn closes at once. A *tls.Conn would first wait up to 5 s for a peer that does not read.
-type tlsConn struct {
-	*tls.Conn
-	raw net.Conn
-}
-
-func (c *tlsConn) Close() error { return c.raw.Close() }

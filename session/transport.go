@@ -34,8 +34,8 @@ var (
 
 const (
 	// writePiece is the maximum size of a write with one deadline, so that the deadline measures
-	// progress and not the size of a message.
-	writePiece = 64 << 10
+	// progress and not the size of a message. A frame of output with its times fits into one.
+	writePiece = 160 << 10
 	// streamCloseTimeout ends a stream whose peer does not close it.
 	streamCloseTimeout = 30 * time.Second
 )

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/internal/pki"
+	"rcd/internal/socket"
 )
 
 const connectTimeout = 10 * time.Second
@@ -79,7 +80,7 @@ func (d *Dialer) shake(ctx context.Context, raw net.Conn, kind Type, self Identi
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	config := d.TLS.Clone()
 	config.NextProtos = []string{types[kind]}
-	conn := &Conn{Conn: tls.Client(raw, config), raw: raw}
+	conn := &Conn{Conn: socket.Client(socket.Direct(raw), config), raw: raw}
 	err := d.introduce(conn, kind, self)
 	if !stop() {
 		return nil, fmt.Errorf("handshake: %w", ctx.Err())
@@ -172,15 +173,11 @@ func (c *Conn) Token() string { return c.token }
 // Peer returns the identity of the peer. It is empty for connections of type API.
 func (c *Conn) Peer() Identity { return c.peer }
 
-// Close closes the connection at once. A *tls.Conn would first wait up to 5 s for a peer that does
-// not read.
-func (c *Conn) Close() error { return c.raw.Close() }
-
 // ConnectionState makes net/http set Request.TLS.
-func (c *Conn) ConnectionState() tls.ConnectionState { return c.Conn.(*tls.Conn).ConnectionState() }
+func (c *Conn) ConnectionState() tls.ConnectionState { return c.Conn.(*socket.TLS).ConnectionState() }
 
 // CloseWrite closes the connection for writing.
-func (c *Conn) CloseWrite() error { return c.Conn.(*tls.Conn).CloseWrite() }
+func (c *Conn) CloseWrite() error { return c.Conn.(*socket.TLS).CloseWrite() }
 
 // Authenticated, SetIdle and PeerClosed are the methods of Limited, for accepted connections.
 func (c *Conn) Authenticated()    { c.raw.(*Limited).Authenticated() }

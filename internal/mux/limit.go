@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/socket"
 )
 
 // Limits limit the connections of a process, so that file descriptors are left for the rest of it.
@@ -71,7 +73,7 @@ func (from *limited) Accept() (net.Conn, error) {
 // add limits another connection as if it had been accepted. After an error, it is closed.
 func (from *limited) add(inner net.Conn) (net.Conn, error) {
 	l := from.limiter
-	c := &Limited{Conn: inner, owner: l, from: from, address: source(inner.RemoteAddr())}
+	c := &Limited{Conn: socket.Direct(inner), owner: l, from: from, address: source(inner.RemoteAddr())}
 	l.mu.Lock()
 	if from.closed {
 		l.mu.Unlock()
@@ -200,11 +202,11 @@ func (c *Limited) SetIdle(idle bool) {
 // PeerClosed reports whether the peer has closed the connection, even if there is unread data. It
 // returns false if that is unknown.
 func (c *Limited) PeerClosed() (closed bool) {
-	socket, ok := c.Conn.(syscall.Conn)
+	conn, ok := c.Conn.(syscall.Conn)
 	if !ok {
 		return false
 	}
-	raw, err := socket.SyscallConn()
+	raw, err := conn.SyscallConn()
 	if err != nil {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/internal/pki"
+	"rcd/internal/socket"
 )
 
 const (
@@ -168,7 +169,7 @@ func (l *Listener) acceptLoop() {
 }
 
 func (l *Listener) serve(raw *Limited) {
-	c := &Conn{Conn: tls.Server(raw, l.tls), raw: raw}
+	c := &Conn{Conn: socket.Server(raw, l.tls), raw: raw}
 	room, err := l.shake(c)
 	if err != nil {
 		c.Close()
@@ -183,7 +184,7 @@ func (l *Listener) shake(c *Conn) (*channel, error) {
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
-	conn := c.Conn.(*tls.Conn)
+	conn := c.Conn.(*socket.TLS)
 	if err := conn.Handshake(); err != nil {
 		return nil, rejectPlain(err)
 	}
