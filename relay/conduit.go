@@ -15,6 +15,9 @@ const (
 	recordCost = 64
 	// stampCost is the size of a wire.Stamp.
 	stampCost = 16
+	// reuseFrom is the size from which records reuse the memory of earlier ones. Smaller ones would occupy
+	// much more than they count.
+	reuseFrom = coalesceBytes / 2
 )
 
 // Conduit is a bounded queue of records between one writer, who uses it as a Sink, and one reader,
@@ -27,9 +30,11 @@ type Conduit struct {
 
 	mu      sync.Mutex // guards the fields below
 	queue   []Record
-	held    int   // size of queue
-	taken   int64 // offset after the last record
-	failure error // returned by Next when the queue is empty
+	held    int      // size of queue
+	taken   int64    // offset after the last record
+	failure error    // returned by Next when the queue is empty
+	lent    []byte   // of the last record from Next
+	spare   [][]byte // of earlier ones, for new records
 }
 
 // NewConduit returns an empty conduit for about window bytes, or DefaultWindow if window is not
@@ -90,6 +95,9 @@ func (c *Conduit) push(data Data) {
 		}
 	}
 	own := Data{Offset: data.Offset, Stream: data.Stream}
+	if n := len(c.spare); n > 0 && len(data.Bytes) >= reuseFrom {
+		own.Bytes, c.spare = c.spare[n-1], c.spare[:n-1]
+	}
 	own.append(data)
 	c.queue = append(c.queue, own)
 	c.held += cost(own)
@@ -112,13 +120,20 @@ func (c *Conduit) Fail(err error) {
 	signal(c.readable)
 }
 
-// Next returns the oldest record, which then belongs to the caller. It returns the error of Fail,
+// Next returns the oldest record, whose bytes are valid until the next call. It returns the error of Fail,
 // or the cause with which ctx ended.
 func (c *Conduit) Next(ctx context.Context) (Record, error) {
 	for {
 		c.mu.Lock()
+		if len(c.lent) >= reuseFrom && len(c.spare) < c.window/coalesceBytes {
+			c.spare = append(c.spare, c.lent[:0])
+		}
+		c.lent = nil
 		if len(c.queue) > 0 {
 			record := c.queue[0]
+			if data, isData := record.(Data); isData {
+				c.lent = data.Bytes
+			}
 			c.queue[0] = nil
 			c.queue = c.queue[1:]
 			c.held -= cost(record)

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -114,5 +115,25 @@ func TestConduitCopiesItsRecords(t *testing.T) {
 	r, err := c.Next(t.Context())
 	if err != nil || string(r.(Data).Bytes) != "original" {
 		t.Fatalf("%s, %v", r.(Data).Bytes, err)
+	}
+}
+
+func TestConduitReusesMemoryOnlyAfterTheNextRead(t *testing.T) {
+	c, ctx := NewConduit(0), t.Context()
+	data := func(i int) Data {
+		return Data{Offset: int64(i) * coalesceBytes, Stream: 1, Bytes: bytes.Repeat([]byte{byte(i)}, coalesceBytes)}
+	}
+	_ = c.Take(ctx, data(0))
+	buffers := map[*byte]bool{}
+	for i := range 20 {
+		r, err := c.Next(ctx)
+		_ = c.Take(ctx, data(i+1))
+		if err != nil || !bytes.Equal(r.(Data).Bytes, data(i).Bytes) {
+			t.Fatalf("record %d has changed while it was in use (%v)", i, err)
+		}
+		buffers[&r.(Data).Bytes[0]] = true
+	}
+	if len(buffers) > 2 {
+		t.Errorf("%d buffers for two records at a time", len(buffers))
 	}
 }

@@ -220,8 +220,12 @@ func (r *Reader) enter() (bool, error) {
 		_ = file.Close()
 		return false, nil // unreadable; its content becomes a gap
 	}
+	next := &cursor{file: file, start: start, base: base, offset: start, pos: segmentHeaderSize}
+	if r.cur != nil {
+		next.room = r.cur.room
+	}
 	r.leave()
-	r.cur = &cursor{file: file, start: start, base: base, offset: start, pos: segmentHeaderSize}
+	r.cur = next
 	return true, nil
 }
 
