@@ -14,6 +14,7 @@ import (
 	"rcd/controller/copies"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/clock"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -103,15 +104,8 @@ func (k *copying) attached(host string) {
 
 // run starts copies and checks the disk until ctx ends.
 func (k *copying) run(ctx context.Context) {
-	tick := time.NewTicker(copyTick)
-	defer tick.Stop()
 	cleaned, retried := time.Now(), time.Now()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for clock.Tick(ctx, copyTick) == nil {
 		store := k.openStore(ctx)
 		if store == nil {
 			continue

@@ -11,6 +11,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/clock"
 	"rcd/raftnode"
 	"rcd/session"
 	"rcd/wire"
@@ -55,18 +56,11 @@ func (c *Controller) moveAway(term uint64) bool {
 // monitor collects evidence and proposes sweeps until ctx ends. It returns errUnreachable,
 // errWithheld or errSwitched.
 func (c *Controller) monitor(ctx context.Context, term uint64) error {
-	tick := time.NewTicker(sweepEvery)
-	defer tick.Stop()
 	last, pruned := time.Now(), time.Now()
 	var alarmLog alarmLogger
 	var wrongClocks map[string]bool
 	defer c.alarms.clear(wire.AlarmHostClocks)
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for clock.Tick(ctx, sweepEvery) == nil {
 		now := time.Now()
 		if late := now.Sub(last); late > maxTickDelay {
 			// Law 4: after a pause of this process, silence during the pause proves nothing.
@@ -93,6 +87,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 		}
 		last = time.Now() // slow work of this loop is not a pause of the process
 	}
+	return nil
 }
 
 // resign records that this controller gives up leadership because a majority of the voters cannot

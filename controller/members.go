@@ -11,6 +11,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/clock"
 	"rcd/raftnode"
 	"rcd/wire"
 )
@@ -127,18 +128,11 @@ func checkLevel(identity *raftnode.Identity, knows uint32) error {
 // maintainMembers compares the lease tables of the controllers and updates their rows, until ctx
 // ends. It waits for responses of others, so it runs separately from monitor.
 func (c *Controller) maintainMembers(ctx context.Context) {
-	tick := time.NewTicker(memberInterval)
-	defer tick.Stop()
 	rejected := rejectedMembers{}
 	defer c.alarms.clear(wire.AlarmMemberBehind)
 	defer c.nonVoters.Store(&map[string]string{})
 	p, joining := fsm.NewComparison(c.config.NodeID), &promotions{steady: map[string]int{}}
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for clock.Tick(ctx, memberInterval) == nil {
 		c.record(ctx, rejected)
 		c.compare(ctx, p)
 		c.promote(ctx, joining)

@@ -8,6 +8,7 @@ import (
 
 	"rcd/api"
 	"rcd/fsm/command"
+	"rcd/internal/clock"
 	"rcd/raftnode"
 	"rcd/session"
 	"rcd/wire"
@@ -49,14 +50,7 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 // reportContacts reports the contacts of this controller to the leader, unless this controller is
 // the leader, until ctx ends.
 func (c *Controller) reportContacts(ctx context.Context) {
-	tick := time.NewTicker(contactEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for clock.Tick(ctx, contactEvery) == nil {
 		c.compareClocks()
 		c.reportHealth(c.node.Health(), time.Now())
 		leader := c.Leader()

@@ -54,7 +54,7 @@ func (r *instance) watchContact(ctx context.Context) {
 		pause := timeout - time.Since(last)
 		switch {
 		case r.raft.State() != raft.Follower:
-			last, silent, pause = time.Now(), false, timeout
+			last, silent, pause = time.Now(), false, clock.UntilTick(watchInterval)
 		case pause <= 0 && !silent:
 			silent, pause = true, contactGrace+time.Duration(r.rank())*contactPause
 		case pause <= 0:

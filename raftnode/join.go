@@ -203,7 +203,7 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 // time, it also checks whether this node was removed, and then halts it.
 func (n *Node) watchMembership(ctx context.Context) {
 	r := n.running()
-	for clock.Sleep(ctx, membershipInterval) == nil {
+	for clock.Tick(ctx, membershipInterval) == nil {
 		n.identity.closeRemoved()
 		if r.raft.State() == raft.Leader || time.Since(r.raft.LastContact()) < removedAfter {
 			continue

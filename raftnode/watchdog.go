@@ -89,7 +89,7 @@ type watchdog struct {
 
 func (w *watchdog) run(ctx context.Context) {
 	w.committed, w.epoch = time.Now(), time.Now()
-	for clock.Sleep(ctx, watchInterval) == nil && w.instance.ending.Err() == nil {
+	for clock.Tick(ctx, watchInterval) == nil && w.instance.ending.Err() == nil {
 		w.check(ctx, time.Now())
 	}
 }

@@ -31,3 +31,15 @@ func Sleep(ctx context.Context, d time.Duration) error {
 		return context.Cause(ctx)
 	}
 }
+
+// Tick waits for the next multiple of interval on the wall clock, which takes at most interval, or until ctx ends. In
+// that case it returns the cause. Loops that use it share their wake-ups, which cost an idle process more than the work.
+func Tick(ctx context.Context, interval time.Duration) error {
+	return Sleep(ctx, UntilTick(interval))
+}
+
+// UntilTick returns how long Tick would wait.
+func UntilTick(interval time.Duration) time.Duration {
+	now := time.Now()
+	return now.Truncate(interval).Add(interval).Sub(now)
+}
