@@ -13,7 +13,7 @@ import (
 //
 // Raft counts the copy of the leader as soon as StoreLogs returns. Therefore the commit of an entry is not published
 // before this copy is on the disk: the state machine of the leader waits for it, and the followers wait for that state
-// machine. All other accesses to the store wait for the earlier entries, also the one that stores the next term. So a node
+// machine. All other writes to the store wait for the earlier entries, also the one that stores the next term. So a node
 // has all its entries on the disk before it responds to the next leader.
 type early struct {
 	write   func([]*raft.Log) error // fails only if raft ends

@@ -161,3 +161,35 @@ func TestNoFollowerIsAheadOfTheLeader(t *testing.T) {
 		}
 	})
 }
+
+// TestOldEntriesAreReadDuringAWrite: a follower that catches up needs thousands of them, and a busy leader always writes.
+func TestOldEntriesAreReadDuringAWrite(t *testing.T) {
+	var slow atomic.Value
+	slow.Store("")
+	change := func(c *Config, d *Deps) {
+		d.Disk = func(op func() error) error {
+			if slow.CompareAndSwap(c.NodeID, "") {
+				time.Sleep(time.Second) // one write
+			}
+			return op()
+		}
+	}
+	virtual(t, change, three, func(t *testing.T, r *rig) {
+		r.startAll()
+		h := r.leader()
+		old := h.propose(t, "before")
+		time.Sleep(time.Second)
+		store := newRaftStore(h.node, t.Context(), nil)
+		store.early = h.node.running().transport.early
+		slow.Store(h.id)
+		go func() { _, _, _ = h.node.Propose(t.Context(), []byte("x")) }()
+		time.Sleep(10 * time.Millisecond)
+		begun := time.Now()
+		if err := store.GetLog(old, new(raft.Log)); err != nil || time.Since(begun) > 0 {
+			t.Errorf("reading an old entry took %v: %v", time.Since(begun), err)
+		}
+		if err := store.GetLog(old+1, new(raft.Log)); err != nil {
+			t.Errorf("the entry that is being written: %v", err)
+		}
+	})
+}

@@ -36,8 +36,13 @@ func newRaftStore(n *Node, ending context.Context, stored func(last uint64)) *ra
 	return s
 }
 
+// do accesses the store after all earlier writes.
 func (s *raftStore) do(kind accessKind, op func() error) error {
 	s.early.settle()
+	return s.doNow(kind, op)
+}
+
+func (s *raftStore) doNow(kind accessKind, op func() error) error {
 	if s.raft.Load() == nil {
 		err := withoutPanic(op)
 		if err != nil && !missing(err) {
@@ -82,9 +87,11 @@ func (s *raftStore) LastIndex() (index uint64, err error) {
 	return index, err
 }
 
-// GetLog implements raft.LogStore.
+// GetLog implements raft.LogStore. It does not wait for later entries: a follower that catches up would receive only a
+// few entries between two writes of a busy leader.
 func (s *raftStore) GetLog(index uint64, log *raft.Log) error {
-	return s.do(readAccess, func() error { return s.logStore.GetLog(index, log) })
+	s.early.wait(index)
+	return s.doNow(readAccess, func() error { return s.logStore.GetLog(index, log) })
 }
 
 // StoreLog implements raft.LogStore.
