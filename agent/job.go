@@ -119,9 +119,8 @@ func (j *job) phase() wire.JobPhase {
 
 // report returns what the leader receives about a job. The caller holds mu.
 func (j *job) report() wire.ReportedJob {
-	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase()}
+	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port}
 	if j.outcome == nil {
-		r.MasterPort = j.port
 		r.Killing, r.MaxRuntimeS = j.killing.Reason != "", j.limitS
 		if j.handle != nil {
 			r.MaxRuntimeS = int64(j.handle.Status().MaxRuntime / time.Second)

@@ -56,6 +56,7 @@ func samples() map[string]wire.AgentMessage {
 		"order_report":  {Order: &reportOrder},
 		"order_extend":  {Order: &extendOrder},
 		"order_ack":     {OrderAck: &wire.OrderAck{Seq: 3, Code: wire.OrderStaleLease, Message: "begun already", Job: &jobs[1]}},
+		"outcome-port":  {Outcome: &model.Outcome{JobRef: model.JobRef{Job: 7, Lease: 41}}, MasterPort: 29500},
 		"started":       {Started: &wire.ReportedJob{Job: 7, Lease: 41, Phase: wire.PhaseRunning, MasterPort: 29500}},
 		"outcome": {Outcome: &model.Outcome{JobRef: model.JobRef{Job: 7, Lease: 41}, End: 1, ExitCode: &code, Reason: "cancelled", Origin: 4, OutputLength: 77,
 			OutputDigest: []byte{1, 2, 3}, OutputKnown: true, OutputGap: true, Faults: []model.Fault{{Detail: "pid 9 (sh)"}}}},
@@ -116,7 +117,7 @@ func TestEveryAgentMessageHasAGoldenFile(t *testing.T) {
 	for _, msg := range samples() {
 		v := reflect.ValueOf(msg)
 		for i := range v.NumField() {
-			if !v.Field(i).IsNil() {
+			if !v.Field(i).IsZero() {
 				seen[v.Type().Field(i).Name] = true
 			}
 		}

@@ -304,7 +304,7 @@ func (s *controlSession) handle(msg wire.AgentMessage) error {
 		s.started(*msg.Started)
 	case msg.Outcome != nil:
 		s.jobs.AddReported(wire.ReportedJob{Job: msg.Outcome.Job, Lease: msg.Outcome.Lease, Phase: wire.PhaseEnded})
-		s.finish(*msg.Outcome)
+		s.finish(*msg.Outcome, msg.MasterPort)
 	case msg.Facts != nil:
 		s.facts(*msg.Facts)
 	case msg.Fault != nil:

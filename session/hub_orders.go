@@ -102,14 +102,30 @@ func (s *controlSession) orderAcked(ack *wire.OrderAck) {
 
 // started proposes that a job has started, unless that is already in progress.
 func (s *controlSession) started(j wire.ReportedJob) {
+	s.work(workKey{kind: ActAdopt, jobKey: jobKey{j.Job, j.Lease}}, "start of "+model.JobID(j.Job), func(ctx context.Context) (none wire.AgentMessage, err error) {
+		return none, s.proposeStart(ctx, j)
+	})
+}
+
+func (s *controlSession) proposeStart(ctx context.Context, j wire.ReportedJob) error {
 	start := &command.JobStart{
 		JobRef: model.JobRef{Job: j.Job, Lease: j.Lease}, Host: s.hello.Host, Instance: s.hello.Instance,
 	}
 	if j.MasterPort != 0 {
 		start.MasterAddress, start.MasterPort = s.address, j.MasterPort
 	}
-	s.work(workKey{kind: ActAdopt, jobKey: jobKey{j.Job, j.Lease}}, "start of "+model.JobID(j.Job), func(ctx context.Context) (none wire.AgentMessage, err error) {
-		return none, s.hub.backend.Started(ctx, start)
+	return s.hub.backend.Started(ctx, start)
+}
+
+// startAwaited reports whether a job has succeeded while its other hosts still wait for the report of its start. A
+// short job can end before that report, and any job while there is no leader.
+func (s *controlSession) startAwaited(o model.Outcome) bool {
+	s.mu.Lock()
+	term := s.role.Term
+	s.mu.Unlock()
+	desired, _ := s.hub.backend.Desired(s.hello.Host, term)
+	return o.End.Known() && o.End.State(o.ExitCode) == model.JobSucceeded && slices.ContainsFunc(desired, func(d Desired) bool {
+		return d.Job == o.Job && d.Lease == o.Lease && d.State == model.JobAssigned && d.Start.Hosts > 1 && d.Start.Rank == 0
 	})
 }
 
@@ -142,9 +158,14 @@ func (s *controlSession) proof(hello wire.Hello) {
 }
 
 // finish proposes the result of a job, unless that is already in progress, and acknowledges it.
-func (s *controlSession) finish(o model.Outcome) {
+func (s *controlSession) finish(o model.Outcome, masterPort uint32) {
 	s.jobs.Ended(o.Job, o.Lease, time.Now())
 	s.work(workKey{kind: ActReport, jobKey: jobKey{o.Job, o.Lease}}, "result of "+model.JobID(o.Job), func(ctx context.Context) (response wire.AgentMessage, err error) {
+		if masterPort != 0 && s.startAwaited(o) {
+			if err := s.proposeStart(ctx, wire.ReportedJob{Job: o.Job, Lease: o.Lease, MasterPort: masterPort}); err != nil {
+				return response, err
+			}
+		}
 		index, acked, err := s.hub.backend.Finish(ctx, s.hello.Host, s.hello.Instance, o)
 		if err == nil && acked {
 			s.jobs.Acked(o.Job, o.Lease)

@@ -345,11 +345,12 @@ func (s *linkSession) report(all bool) error {
 	if !s.welcomed {
 		return nil
 	}
+	outcomes := s.link.handler.Outcomes() // first, so that their jobs have their ports
 	jobs := s.link.handler.Jobs()
-	started := make(map[jobKey]bool, len(jobs))
+	started, ports := make(map[jobKey]bool, len(jobs)), make(map[jobKey]uint32, len(jobs))
 	for _, j := range jobs {
 		k := jobKey{j.Job, j.Lease}
-		if j.Phase != wire.PhaseRunning {
+		if ports[k] = j.MasterPort; j.Phase != wire.PhaseRunning {
 			continue
 		}
 		if started[k] = true; s.started[k] {
@@ -362,14 +363,14 @@ func (s *linkSession) report(all bool) error {
 	s.started = started
 	now := time.Now()
 	sent := map[jobKey]time.Time{}
-	for _, o := range s.link.handler.Outcomes() {
+	for _, o := range outcomes {
 		k := jobKey{o.Job, o.Lease}
 		at, known := s.outcomes[k]
 		if known && (!all || now.Sub(at) < resendInterval/2) {
 			sent[k] = at
 			continue
 		}
-		if err := s.out.send(wire.AgentMessage{Outcome: &o}); err != nil {
+		if err := s.out.send(wire.AgentMessage{Outcome: &o, MasterPort: ports[k]}); err != nil {
 			return err
 		}
 		sent[k] = now

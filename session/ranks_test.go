@@ -75,6 +75,33 @@ func TestTheLeaderAddsTheAddressOfTheFirstHost(t *testing.T) {
 	})
 }
 
+// TestAFirstHostThatSucceedsAtOnceLetsTheOthersStart: they wait for the report of its start.
+func TestAFirstHostThatSucceedsAtOnceLetsTheOthersStart(t *testing.T) {
+	for _, c := range []struct {
+		hosts  uint32
+		exit   int32
+		starts int
+	}{{2, 0, 1}, {2, 1, 0}, {1, 0, 0}} {
+		bubble(t, func(t *testing.T, w *world) {
+			c1 := w.node("c1")
+			d := want(1, 10, model.JobAssigned)
+			d.Start.Hosts = c.hosts
+			c1.desired[1] = d
+			w.lead(c1, 5)
+			h := newHost()
+			h.end(model.Outcome{JobRef: model.JobRef{Job: 1, Lease: 10}, End: model.EndExited, ExitCode: &c.exit})
+			h.jobs[jobKey{1, 10}] = wire.ReportedJob{Job: 1, Lease: 10, Phase: wire.PhaseEnded, MasterPort: 29500}
+			w.agent("i1", h, "c1")
+			within(t, time.Second, "acked", func() bool { return h.pending() == 0 })
+			c1.mu.Lock()
+			defer c1.mu.Unlock()
+			if len(c1.starts) != c.starts || c.starts > 0 && c1.starts[0].MasterPort != 29500 {
+				t.Errorf("%+v: reported %+v", c, c1.starts)
+			}
+		})
+	}
+}
+
 type remoteConn struct {
 	net.Conn
 	addr string

@@ -13,7 +13,7 @@ const (
 // MaxAgentMessage limits one encoded agent message, in bytes.
 const MaxAgentMessage = 2 << 20
 
-// AgentMessage is a message on a control stream, in either direction. Exactly one field is set. It
+// AgentMessage is a message on a control stream, in either direction. Exactly one pointer is set. It
 // is sent as a length-prefixed CBOR value (codec.WriteMessage).
 type AgentMessage struct {
 	Hello        *Hello         `cbor:"1,keyasint,omitempty"`  // agent → controller, first; again when the leader requests a proof
@@ -34,6 +34,9 @@ type AgentMessage struct {
 	FaultAck     *FaultAck      `cbor:"16,keyasint,omitempty"` // leader → agent
 	Drain        *HostDrain     `cbor:"17,keyasint,omitempty"` // agent → leader, until acked
 	DrainAck     *HostDrainAck  `cbor:"18,keyasint,omitempty"` // leader → agent
+
+	// MasterPort is that of the job of Outcome, whose start may not have been reported; 0: not known.
+	MasterPort uint32 `cbor:"19,keyasint,omitempty"`
 }
 
 // Controller contains the address of a controller (--listen).

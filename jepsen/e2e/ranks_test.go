@@ -25,3 +25,16 @@ func TestJobsOnSeveralHostsLookLikeOne(t *testing.T) {
 	}
 	c.WaitReady(16)
 }
+
+// TestAShortJobRunsOnAllItsHosts: rank 0 often ends before the report of its start.
+func TestAShortJobRunsOnAllItsHosts(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c.AddHost("far", 2)
+	for range 20 {
+		out := c.MustRC("run", "--hosts", "2", "--gpus", "1", "--", "printenv", "MASTER_PORT")
+		if words := strings.Fields(out); len(words) != 4 || words[1] != words[3] {
+			t.Fatalf("want the same port from both hosts: %q", out)
+		}
+	}
+}
