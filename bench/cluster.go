@@ -160,7 +160,7 @@ func jobs(t *testing.T, bin e2e.Binaries) []figure {
 }
 
 // output measures how fast the output of a finished job arrives from its host. The controllers copy no output, so that
-// they must read it there.
+// they must read it there. Both connections use TLS.
 func output(t *testing.T, bin e2e.Binaries) []figure {
 	config := filepath.Join(t.TempDir(), "controller.yaml")
 	if err := os.WriteFile(config, []byte("output_copies: 0\n"), 0o600); err != nil {
@@ -174,6 +174,7 @@ func output(t *testing.T, bin e2e.Binaries) []figure {
 		measure: func() float64 {
 			return profile(t, leader, "output", func() float64 {
 				cmd, _, stderr := c.RC(t.Context(), "logs", id)
+				cmd.Env = append(cmd.Env, "RC_CONTROLLER="+leader.Addr, "RC_CA_PIN="+c.Pin())
 				cmd.Stdout = nil
 				out, err := cmd.StdoutPipe()
 				if err == nil {
@@ -193,7 +194,7 @@ func output(t *testing.T, bin e2e.Binaries) []figure {
 	}}
 }
 
-// idle measures the CPU time of a leader that has nothing to do.
+// idle measures the CPU time and the memory of a leader that has nothing to do. Each agent has one device.
 func idle(t *testing.T, bin e2e.Binaries) []figure {
 	c := start(t, bin, 1)
 	leader := c.Leader()
@@ -212,10 +213,15 @@ func idle(t *testing.T, bin e2e.Binaries) []figure {
 			})
 		}
 	}
-	return []figure{
-		{name: "idle leader, 1 agent", unit: "% of a core", bar: 0, measure: measure(1)},
-		{name: fmt.Sprintf("idle leader, %d agents", options.agents), unit: "% of a core", measure: measure(options.agents)},
+	memory := figure{name: "  its memory", unit: "MiB", measure: func() float64 { return float64(usageOf(t, pidOf(t, leader.DataDir)).rss) / 1024 }}
+	all := []figure{{name: "idle leader, 1 agent", unit: "% of a core", bar: 1, measure: measure(1)}, memory}
+	bars := map[int]float64{1000: 8}
+	for _, agents := range []int{options.agents / 10, options.agents} {
+		if agents > 1 {
+			all = append(all, figure{name: fmt.Sprintf("idle leader, %d agents", agents), unit: "% of a core", bar: bars[agents], measure: measure(agents)}, memory)
+		}
 	}
+	return all
 }
 
 // cpu returns the CPU time of a process as a percentage of one core.

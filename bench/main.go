@@ -29,7 +29,7 @@ func main() {
 	flags.StringVar(&options.programs, "programs", "", "directory with the programs rc and rcd to measure, instead of building them")
 	flags.StringVar(&options.config, "config", os.DevNull, "configuration file for the controllers")
 	flags.IntVar(&options.agents, "agents", 1000, "agents of the large idle cluster")
-	flags.DurationVar(&options.idle, "idle", 20*time.Second, "how long to look at an idle controller")
+	flags.DurationVar(&options.idle, "idle", 10*time.Second, "how long to measure an idle controller")
 	flags.StringVar(&options.profile, "profile", "", "directory for CPU profiles of the leader, one for each figure (needs perf)")
 	flags.IntVar(&options.kills, "kills", 100, "failover: leaders to kill")
 	flags.IntVar(&options.stops, "stops", 50, "failover: leaders to suspend")
@@ -56,10 +56,18 @@ func main() {
 // figure is a row of the table.
 type figure struct {
 	name, unit string
-	more       bool // more is better
-	bar        float64
+	more       bool    // more is better
+	bar        float64 // the goal for the ratio, or for the value if there is no floor; 0: none
 	measure    func() float64
 	floor      func() float64 // nil: there is none
+}
+
+// format returns a value with its unit, and without an exponent.
+func (f figure) format(value float64) string {
+	if value >= 100 {
+		return fmt.Sprintf("%.0f %s", value, f.unit)
+	}
+	return fmt.Sprintf("%.3g %s", value, f.unit)
 }
 
 // table prints every figure with its floor. Both are measured alternately, so that a change of the load on the machine
@@ -108,9 +116,9 @@ func measure(t *testing.T, out io.Writer, all []figure) {
 				ratios = append(ratios, measured[len(measured)-1]/floors[len(floors)-1])
 			}
 		}
-		row := []string{f.name, fmt.Sprintf("%.3g %s", median(measured), f.unit), "", "", ""}
+		row := []string{f.name, f.format(median(measured)), "", "", ""}
 		if f.floor != nil {
-			row[2], row[3] = fmt.Sprintf("%.3g %s", median(floors), f.unit), fmt.Sprintf("%.2f", median(ratios))
+			row[2], row[3] = f.format(median(floors)), fmt.Sprintf("%.2f", median(ratios))
 		}
 		if f.bar > 0 {
 			row[4] = fmt.Sprintf("%s %g", map[bool]string{true: "at least", false: "at most"}[f.more], f.bar)
