@@ -88,7 +88,7 @@ func (u *user) mark() string { return fmt.Sprintf("m-%d-%d", u.number, u.round) 
 
 func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (*load, error) {
 	l := &load{c: c, rc: bin.RC, env: c.Env(e2e.AdminToken), locks: filepath.Join(c.Dir, "uses"), start: time.Now(), ctx: ctx, stop: make(chan struct{}), done: make([]atomic.Int64, len(tasks)), name: map[string]string{}}
-	l.h.Seed, l.log = o.Seed, o.Log
+	l.h.Seed, l.h.Quotas, l.log = o.Seed, map[string]int{limited: 1}, o.Log
 	if err := os.Mkdir(l.locks, 0o700); err != nil {
 		return nil, err
 	}
@@ -214,19 +214,19 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 		return r, false
 	}
 	r.Return = l.now()
-	leases := map[string]uint64{}
+	leases, counts := map[string]uint64{}, map[string]int{}
 	for _, j := range s.Jobs {
-		leases[j.ID] = leaseNumber(j.Lease)
+		leases[j.ID], counts[j.ID] = leaseNumber(j.Lease), j.Count
 	}
 	for _, d := range s.Devices {
 		r.Devices = append(r.Devices, history.Device{
 			ID: l.intern(d.Device.ID), State: l.intern(d.Device.State), Quarantine: l.intern(d.QuarantineCategory), Job: l.intern(d.JobID), Lease: leases[d.JobID],
-			Reserved: l.intern(d.ReservedFor), Suspect: l.intern(d.Suspect),
-			Usable: d.Device.State == "ready" && d.JobID == "" && d.Drain == nil && !d.NotDeclared && d.Suspect == "" && d.ReservedFor == "",
+			User: l.intern(d.Holder), Count: counts[d.JobID], Reserved: l.intern(d.ReservedFor), Suspect: l.intern(d.Suspect),
+			Usable: d.Device.State == "ready" && d.JobID == "" && d.Drain == nil && !d.NotDeclared && d.Suspect == "",
 		})
 	}
 	for _, j := range s.Queued {
-		r.Waiting = append(r.Waiting, history.Waiting{Job: l.intern(j.ID), Device: l.intern(j.DeviceID), Set: j.Count > 1 || j.Hosts > 1})
+		r.Waiting = append(r.Waiting, history.Waiting{Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts})
 	}
 	return r, true
 }
@@ -475,7 +475,7 @@ func (l *load) uses() (all []history.Use, err error) {
 func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job, err error) {
 	all = []history.Job{}
 	err = api.EachJob(ctx, client.JobsOptions{Limit: 200}, func(j *wire.Job) bool {
-		job := history.Job{ID: j.ID, Mark: markOf(j), State: j.State, Code: j.Code, Exit: j.ExitCode, Rank: j.Rank, Lease: leaseNumber(j.Lease), Ended: client.Terminal(j)}
+		job := history.Job{ID: j.ID, Mark: markOf(j), State: j.State, Code: j.Code, Exit: j.ExitCode, Hosts: j.Hosts, Rank: j.Rank, Lease: leaseNumber(j.Lease), Ended: client.Terminal(j)}
 		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" {
 			job.Devices = []string{j.DeviceID}
 		}

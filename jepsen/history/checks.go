@@ -172,20 +172,6 @@ func checkDigests(h *History) (found []Violation) {
 	return found
 }
 
-// checkQueue checks that no job waits while a device that it can use is free (law 6).
-func checkQueue(h *History) (found []Violation) {
-	for _, r := range h.Reads {
-		for _, w := range r.Waiting {
-			for _, d := range r.Devices {
-				if d.Usable && !w.Set && (w.Device == "" || w.Device == d.ID) {
-					return append(found, Violation{Law: 6, Text: fmt.Sprintf("%s waited while %s was free", w.Job, d.ID), Steps: []Step{{r.Call, r.Return, r.Node + " returned both"}}})
-				}
-			}
-		}
-	}
-	return found
-}
-
 // within returns the reads that began and ended in a period, in the order of their starts.
 func (h *History) within(from, to time.Duration) (some []Read) {
 	for _, r := range h.Reads {

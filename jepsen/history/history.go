@@ -14,6 +14,8 @@ type History struct {
 	Rate    float64       `json:"rate"`    // operations per second before the first fault
 	Nodes   []string      `json:"nodes"`
 	Devices []string      `json:"devices"`
+	// Quotas are numbers of devices by user. They do not change during the run.
+	Quotas map[string]int `json:"quotas,omitempty"`
 
 	Faults  []Fault  `json:"faults"`
 	Submits []Submit `json:"submits"`
@@ -83,7 +85,7 @@ type Read struct {
 	Call    time.Duration `json:"call"`
 	Return  time.Duration `json:"return"`
 	Devices []Device      `json:"devices"`
-	Waiting []Waiting     `json:"waiting,omitempty"`
+	Waiting []Waiting     `json:"waiting,omitempty"` // in the order of the queue
 }
 
 // Device is the state of a device in a Read.
@@ -93,17 +95,21 @@ type Device struct {
 	Quarantine string `json:"quarantine,omitempty"` // category
 	Job        string `json:"job,omitempty"`        // that has the lease
 	Lease      uint64 `json:"lease,omitempty"`
+	User       string `json:"user,omitempty"`     // who has submitted the job
+	Count      int    `json:"count,omitempty"`    // devices that the job has requested on this host; 0 means 1
 	Reserved   string `json:"reserved,omitempty"` // the job for which it is reserved
 	Suspect    string `json:"suspect,omitempty"`  // why it is used last, or not for some time
-	// Usable: a job that waits for any device could start on it.
+	// Usable: a job that waits for any device could start on it, unless it is reserved.
 	Usable bool `json:"usable,omitempty"`
 }
 
-// Waiting is a queued job in a Read.
+// Waiting is a queued job in a Read. It has no time limit, and its selector matches all devices.
 type Waiting struct {
 	Job    string `json:"job"`
 	Device string `json:"device,omitempty"` // the only one that it can use
-	Set    bool   `json:"set,omitempty"`    // it needs several devices
+	User   string `json:"user,omitempty"`
+	Count  int    `json:"count,omitempty"` // devices on each host; 0 means 1
+	Hosts  int    `json:"hosts,omitempty"` // 0 means 1
 }
 
 // Output is what a client has received of the output of a job, which prints the numbers from 1 to Want.
@@ -144,7 +150,8 @@ type Job struct {
 	State   string   `json:"state"`
 	Code    string   `json:"code,omitempty"`
 	Exit    *int     `json:"exit,omitempty"`
-	Rank    int      `json:"rank,omitempty"` // of its host; each has a job
+	Hosts   int      `json:"hosts,omitempty"` // that it has requested; 0 means 1
+	Rank    int      `json:"rank,omitempty"`  // of its host; each has a job
 	Lease   uint64   `json:"lease,omitempty"`
 	Devices []string `json:"devices,omitempty"`
 	Ended   bool     `json:"ended"`
@@ -195,6 +202,8 @@ var Checkers = []struct {
 	{"losses", checkLosses},
 	{"digests", checkDigests},
 	{"queue", checkQueue},
+	{"jobs on several hosts", checkRanks},
+	{"quotas", checkQuotas},
 	{"silent hosts", checkSilence},
 	{"holdoff", checkHoldoff},
 }

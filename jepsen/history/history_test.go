@@ -46,7 +46,7 @@ func valid() *History {
 			state("c2", 22*time.Second, Device{ID: "box:gpu0", State: "unknown"}, free("far:gpu0")),
 			state("c2", 30*time.Second, Device{ID: "box:gpu0", State: "unhealthy", Quarantine: "worker_lost"}, free("far:gpu0")),
 			state("c2", 50*time.Second, free("box:gpu0"), free("far:gpu0")),
-			{Node: "c2", Call: 36 * ms, Return: 38 * ms, Waiting: []Waiting{{Job: "j-5", Set: true}}, Devices: []Device{{ID: "idle:gpu0", State: "ready", Usable: true}}},
+			{Node: "c2", Call: 36 * ms, Return: 38 * ms, Waiting: []Waiting{{Job: "j-5", Count: 2}}, Devices: []Device{{ID: "idle:gpu0", State: "ready", Usable: true}}},
 			state("c2", 800*ms, free("lone:gpu0")),
 		},
 		Outputs: []Output{
@@ -56,9 +56,9 @@ func valid() *History {
 		Digests: []Digest{{Node: "c1", Index: 7, Digest: "aa"}, {Node: "c2", Index: 7, Digest: "aa"}, {Node: "c2", Index: 8, Digest: "ab"}},
 		Jobs: []Job{
 			{ID: "j-1", Mark: "a", State: "killed", Code: "killed", Lease: 1, Devices: []string{"box:gpu0"}, Ended: true},
-			{ID: "j-2", Mark: "b", State: "succeeded", Code: "exited", Exit: zero(), Lease: 3, Devices: []string{"box:gpu0"}, Ended: true},
+			{ID: "j-2", Mark: "b", Hosts: 2, State: "succeeded", Code: "exited", Exit: zero(), Lease: 3, Devices: []string{"box:gpu0"}, Ended: true},
 			{ID: "j-6", Mark: "d", State: "killed", Code: "no_device", Ended: true},
-			{ID: "j-4", Mark: "b", State: "succeeded", Code: "exited", Exit: zero(), Lease: 4, Devices: []string{"far:gpu0"}, Ended: true, Rank: 1},
+			{ID: "j-4", Mark: "b", Hosts: 2, State: "succeeded", Code: "exited", Exit: zero(), Lease: 4, Devices: []string{"far:gpu0"}, Ended: true, Rank: 1},
 		},
 		Uses: []Use{{"box:gpu0", Begin, "j-2", 3}, {"box:gpu0", Finish, "j-2", 3}, {"far:gpu0", Begin, "j-9", 2}},
 	}
@@ -97,6 +97,7 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		}},
 		"different lease tables":        {5, "index 7", 0, func(h *History) { h.Digests[1].Digest = "ff" }},
 		"free device and queued job":    {6, "j-2 waited", 1, func(h *History) { h.Reads[4].Waiting = []Waiting{{Job: "j-2"}} }},
+		"rank without devices":          {6, "1 of 2 hosts", 0, func(h *History) { h.Jobs[3].Devices = nil }},
 		"device of a silent host ready": {7, "became ready", 3, func(h *History) { h.Reads[7].Call, h.Reads[7].Return = 35*time.Second, 36*time.Second }},
 		"verdict within the holdoff": {4, "worker_lost", 2, func(h *History) {
 			h.Reads[5].Call, h.Reads[5].Return = 4*time.Second, 4*time.Second
@@ -152,5 +153,79 @@ func TestLongHistoriesAreCheckedCompletely(t *testing.T) {
 		if found := checkLeases(&wrong); len(found) != 1 || len(found[0].Steps) > 4 {
 			t.Errorf("response %d without the lease: %+v", i, found)
 		}
+	}
+}
+
+// wantViolation requires one violation that contains the text, or none for "".
+func wantViolation(t *testing.T, found []Violation, text string) {
+	t.Helper()
+	if len(found) != min(len(text), 1) || text != "" && !strings.Contains(found[0].Text, text) {
+		t.Errorf("want %q: %+v", text, found)
+	}
+}
+
+func TestSetsAndReservationsAreChecked(t *testing.T) {
+	var (
+		free, out     = Device{Usable: true}, Device{}
+		kept, awaited = Device{Usable: true, Reserved: "set"}, Device{Reserved: "set"}
+		ofEve, half   = Device{User: "eve"}, Device{Job: "pair", Count: 2}
+		set, wide     = Waiting{Job: "set", Count: 2}, Waiting{Job: "set", Count: 2, Hosts: 2}
+		one, eve      = Waiting{Job: "one"}, Waiting{Job: "one", User: "eve"}
+	)
+	for name, c := range map[string]struct {
+		devices [4]Device // two on each host
+		queue   []Waiting
+		want    string
+	}{
+		"free set":                   {[4]Device{free, free}, []Waiting{set}, "set waited"},
+		"free reserved set":          {[4]Device{kept, kept, kept, kept}, []Waiting{wide}, "set waited"},
+		"free devices on two hosts":  {[4]Device{kept, awaited, free}, []Waiting{set}, ""},
+		"too few hosts":              {[4]Device{free, free, free}, []Waiting{wide}, ""},
+		"job behind the reservation": {[4]Device{kept, awaited}, []Waiting{set, one}, ""},
+		"job before the reservation": {[4]Device{kept, awaited}, []Waiting{eve, set}, "one waited"},
+		"the same above its quota":   {[4]Device{kept, awaited, ofEve}, []Waiting{eve, set}, ""},
+		"idle because of a quota":    {[4]Device{free, ofEve}, []Waiting{eve}, "one waited"},
+		"reservation without a job":  {[4]Device{kept, awaited}, nil, "not queued"},
+		"reservation of one device":  {[4]Device{awaited}, []Waiting{{Job: "set"}}, "not queued"},
+		"reservation above a quota":  {[4]Device{kept, awaited}, []Waiting{{Job: "set", Count: 2, User: "eve"}}, "above its quota"},
+		"reservation too large":      {[4]Device{kept, awaited, kept}, []Waiting{set}, "did not match"},
+		"reservation on two hosts":   {[4]Device{kept, out, kept}, []Waiting{set}, "did not match"},
+		"two reservations":           {[4]Device{kept, {Reserved: "other"}}, []Waiting{set}, "another job"},
+		"complete set":               {[4]Device{half, half}, nil, ""},
+		"partial set":                {[4]Device{half, out, half}, nil, "requested 2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for i, id := range []string{"a:0", "a:1", "b:0", "b:1"} {
+				c.devices[i].ID = id
+			}
+			h := &History{Quotas: map[string]int{"eve": 1}, Reads: []Read{{Devices: c.devices[:], Waiting: c.queue}}}
+			wantViolation(t, checkQueue(h), c.want)
+		})
+	}
+}
+
+func TestAJobAboveItsQuotaMustStartLast(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*History)
+		want   string
+	}{
+		"it started first":                   {func(*History) {}, "j-3 started above the quota of eve while j-4 waited"},
+		"it started last":                    {func(h *History) { h.Jobs[1].Lease, h.Jobs[3].Lease = 8, 6 }, ""},
+		"it was within the quota":            {func(h *History) { h.Reads[1].Devices[0].Lease = 9 }, ""},
+		"the other job needs a set":          {func(h *History) { h.Reads[0].Waiting[1].Count = 2 }, ""},
+		"the other job may have been placed": {func(h *History) { h.Jobs[1].Lease = 0 }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := &History{
+				Quotas: map[string]int{"eve": 1},
+				Reads: []Read{
+					{Devices: []Device{{User: "eve", Lease: 5}}, Waiting: []Waiting{{Job: "j-3", User: "eve"}, {Job: "j-4", User: "ann"}}},
+					{Devices: []Device{{User: "eve", Lease: 5}, {User: "eve", Lease: 7}}},
+				},
+				Jobs: []Job{{ID: "j-1", Lease: 5}, {ID: "j-2", Lease: 6}, {ID: "j-3", Lease: 7}, {ID: "j-4", Lease: 8}},
+			}
+			c.change(h)
+			wantViolation(t, checkQuotas(h), c.want)
+		})
 	}
 }

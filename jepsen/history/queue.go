@@ -1,0 +1,203 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// checkQueue checks the rules of docs/share/queue.md that apply to each single state (law 6). It
+// reports only the first violation, because many reads return the same state.
+func checkQueue(h *History) []Violation {
+	for _, r := range h.Reads {
+		if text := cmp.Or(h.wrongReservation(r), h.needlessWait(r), partialSet(r)); text != "" {
+			return []Violation{{Law: 6, Text: text, Steps: []Step{{r.Call, r.Return, r.Node + " returned this state"}}}}
+		}
+	}
+	return nil
+}
+
+// wrongReservation describes a reservation that is not exactly the set of one queued job within its
+// quota, or returns "".
+func (h *History) wrongReservation(r Read) string {
+	reserved := r.where(func(d Device) bool { return d.Reserved != "" })
+	if len(reserved) == 0 {
+		return ""
+	}
+	job := reserved[0].Reserved
+	switch i := r.position(job); {
+	case slices.ContainsFunc(reserved, func(d Device) bool { return d.Reserved != job }):
+		return fmt.Sprintf("%s and another job had reservations at the same time", job)
+	case i < 0 || r.Waiting[i].devices() == 1:
+		return fmt.Sprintf("%s had a reservation, and was not queued for several devices", job)
+	case h.aboveQuota(r, r.Waiting[i]):
+		return fmt.Sprintf("%s had a reservation above its quota", job)
+	case len(reserved) != r.Waiting[i].devices() || !r.Waiting[i].fits(reserved):
+		return fmt.Sprintf("the reservation of %s did not match its request: %s", job, names(reserved))
+	}
+	return ""
+}
+
+// needlessWait describes a queued job that could start, or returns "". A quota is no reason to leave
+// a device idle. A reservation is one only for later jobs and for those above their quota.
+func (h *History) needlessWait(r Read) string {
+	for i, w := range r.Waiting {
+		free := r.where(func(d Device) bool {
+			return d.Usable && (w.Device == "" || w.Device == d.ID) && (d.Reserved == "" || i <= r.position(d.Reserved) && !h.aboveQuota(r, w))
+		})
+		if w.fits(free) {
+			return fmt.Sprintf("%s waited while enough devices were free: %s", w.Job, names(free))
+		}
+	}
+	return ""
+}
+
+// partialSet describes a job that has devices of a host, but not the requested number, or returns "".
+func partialSet(r Read) string {
+	for _, d := range r.Devices {
+		if d.Count <= 1 {
+			continue
+		}
+		set := r.where(func(e Device) bool { return e.Job == d.Job && hostOf(e.ID) == hostOf(d.ID) })
+		if len(set) != d.Count {
+			return fmt.Sprintf("%s requested %d devices of one host, and had %s", d.Job, d.Count, names(set))
+		}
+	}
+	return ""
+}
+
+// checkRanks checks that a job on several hosts got devices on all of them or on none (law 6). Reads
+// cannot show that, because each host frees its devices separately.
+func checkRanks(h *History) (found []Violation) {
+	ranks := map[string][]Job{} // by mark
+	for _, j := range h.Jobs {
+		if j.Hosts > 1 {
+			ranks[j.Mark] = append(ranks[j.Mark], j)
+		}
+	}
+	for _, j := range h.Jobs {
+		// The list has pages, so ranks that have not ended can be from different states.
+		if j.Hosts <= 1 || j.Rank > 0 || slices.ContainsFunc(ranks[j.Mark], func(rank Job) bool { return !rank.Ended }) {
+			continue
+		}
+		hosts := map[string]bool{}
+		for _, rank := range ranks[j.Mark] {
+			for _, d := range rank.Devices {
+				hosts[hostOf(d)] = true
+			}
+		}
+		if len(hosts) > 0 && len(hosts) < j.Hosts {
+			found = append(found, Violation{Law: 6, Text: fmt.Sprintf("%s got devices on %d of %d hosts", j.ID, len(hosts), j.Hosts)})
+		}
+	}
+	return found
+}
+
+// checkQuotas checks that a job above its quota gets no device that another queued job could use (law
+// 6). It compares jobs that were queued together for any one device. Their lease numbers show which
+// one started first.
+func checkQuotas(h *History) []Violation {
+	above := h.leasesAboveQuota()
+	lease, kept := map[string]uint64{}, map[uint64]bool{}
+	for _, j := range h.Jobs {
+		lease[j.ID], kept[j.Lease] = j.Lease, true
+	}
+	// requeued reports whether a job may have started after a read and before a lease, and returned to
+	// the queue. No job has the number of such a lease at the end.
+	requeued := func(r Read, before uint64) bool {
+		n := before - 1
+		for ; n > 0 && kept[n]; n-- {
+			if slices.ContainsFunc(r.Devices, func(d Device) bool { return d.Lease == n }) {
+				return false
+			}
+		}
+		return n > 0
+	}
+	for _, r := range h.Reads {
+		for _, first := range r.Waiting {
+			step, ok := above[lease[first.Job]]
+			if !ok || !first.anyDevice() {
+				continue
+			}
+			for _, w := range r.Waiting {
+				if _, limited := h.Quotas[w.User]; !limited && w.anyDevice() && lease[w.Job] > lease[first.Job] && !requeued(r, lease[first.Job]) {
+					return []Violation{{Law: 6, Text: fmt.Sprintf("%s started above the quota of %s while %s waited", first.Job, first.User, w.Job), Steps: []Step{
+						{r.Call, r.Return, r.Node + " returned that both were queued"}, step,
+					}}}
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// leasesAboveQuota returns the leases that began above the quota of their user, each with a read that
+// shows it: the older leases in that read already existed when it began.
+func (h *History) leasesAboveQuota() map[uint64]Step {
+	above := map[uint64]Step{}
+	for _, r := range h.Reads {
+		for _, d := range r.Devices {
+			quota, limited := h.Quotas[d.User]
+			if _, known := above[d.Lease]; known || !limited || d.Lease == 0 {
+				continue
+			}
+			if held := r.where(func(e Device) bool { return e.User == d.User && e.Lease <= d.Lease }); len(held) > quota {
+				above[d.Lease] = Step{r.Call, r.Return, fmt.Sprintf("%s returned that %s had %s", r.Node, d.User, names(held))}
+			}
+		}
+	}
+	return above
+}
+
+// aboveQuota reports whether the start of a job would exceed the quota of its user.
+func (h *History) aboveQuota(r Read, w Waiting) bool {
+	quota, limited := h.Quotas[w.User]
+	return limited && len(r.where(func(d Device) bool { return d.User == w.User }))+w.devices() > quota
+}
+
+// where returns the devices that match.
+func (r Read) where(match func(Device) bool) (some []Device) {
+	for _, d := range r.Devices {
+		if match(d) {
+			some = append(some, d)
+		}
+	}
+	return some
+}
+
+// position returns the index of a job in the queue, or -1.
+func (r Read) position(job string) int {
+	return slices.IndexFunc(r.Waiting, func(w Waiting) bool { return w.Job == job })
+}
+
+// devices returns the number of devices that the job needs on all hosts.
+func (w Waiting) devices() int { return max(w.Count, 1) * max(w.Hosts, 1) }
+
+// anyDevice reports whether the job needs one device, and names none.
+func (w Waiting) anyDevice() bool { return w.devices() == 1 && w.Device == "" }
+
+// fits reports whether there are enough devices on enough hosts for the job.
+func (w Waiting) fits(devices []Device) bool {
+	count, hosts := map[string]int{}, 0
+	for _, d := range devices {
+		host := hostOf(d.ID)
+		if count[host]++; count[host] == max(w.Count, 1) {
+			hosts++
+		}
+	}
+	return hosts >= max(w.Hosts, 1)
+}
+
+func hostOf(device string) string {
+	host, _, _ := strings.Cut(device, ":")
+	return host
+}
+
+func names(devices []Device) string {
+	var ids []string
+	for _, d := range devices {
+		ids = append(ids, d.ID)
+	}
+	return strings.Join(ids, ", ")
+}
