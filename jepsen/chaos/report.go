@@ -62,6 +62,7 @@ type picture struct {
 	strings.Builder
 	from, to time.Duration
 	y        int
+	last     map[string][2]float64 // left and right edge of the last bar of each class in the lane
 }
 
 func (p *picture) x(t time.Duration) float64 {
@@ -72,13 +73,19 @@ func (p *picture) x(t time.Duration) float64 {
 // lane begins the next lane.
 func (p *picture) lane(name string) {
 	p.y += laneHeight
+	p.last = map[string][2]float64{}
 	fmt.Fprintf(p, `<text x="%d" y="%d" text-anchor="end">%s</text><rect class="lane" x="%d" y="%d" width="%d" height="%d"/>`,
 		labels-8, p.y+10, html.EscapeString(name), labels, p.y, width, barHeight)
 }
 
-// bar draws a period in the current lane.
+// bar draws a period in the current lane, unless the previous bar covers it. So the size of the
+// drawing does not grow with the length of the run.
 func (p *picture) bar(class string, from, to time.Duration, title string) {
 	x := p.x(from)
+	if last := p.last[class]; x >= last[0] && p.x(to) <= last[1] {
+		return
+	}
+	p.last[class] = [2]float64{x, max(p.x(to), x+1)}
 	fmt.Fprintf(p, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"><title>%s</title></rect>`,
 		class, x, p.y, max(p.x(to)-x, 1), barHeight, html.EscapeString(title))
 }

@@ -33,3 +33,13 @@ func TestTheReportShowsFaultsAndViolations(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDrawingOfAnHourIsSmall(t *testing.T) {
+	h := &history.History{Length: time.Hour}
+	for at := time.Duration(0); at < h.Length; at += 100 * time.Millisecond {
+		h.Submits = append(h.Submits, history.Submit{Call: at, Return: at + time.Millisecond})
+	}
+	if bars := strings.Count(string(drawRun(h)), "<title>"); bars < width/2 || bars > 2*width {
+		t.Errorf("%d bars in a lane of width %d", bars, width)
+	}
+}

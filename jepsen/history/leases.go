@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -80,22 +81,10 @@ func checkLeases(h *History) (found []Violation) {
 	}
 	for _, device := range slices.Sorted(maps.Keys(reads)) {
 		list := periods[device]
+		groups := groupReads(list, reads[device])
 		for from := 0; from < len(list) || from == 0; from += group {
 			part := list[min(from, len(list)):min(from+group, len(list))]
-			// A response without a lease belongs to the group in whose time it is.
-			since, until := time.Duration(0), forever
-			if from > 0 {
-				since = part[0].seen
-			}
-			if next := from + group; next < len(list) {
-				until = list[next].seen
-			}
-			var some []seen
-			for _, r := range reads[device] {
-				if r.lease == 0 && r.call > since && r.call <= until || slices.ContainsFunc(part, func(t period) bool { return t.lease == r.lease }) {
-					some = append(some, r)
-				}
-			}
+			some := groups[from/group]
 			if legal(part, some) {
 				continue
 			}
@@ -103,6 +92,23 @@ func checkLeases(h *History) (found []Violation) {
 		}
 	}
 	return found
+}
+
+// groupReads returns the responses about a device for each group of its leases. A response without a
+// lease belongs to the group in whose time it is.
+func groupReads(list []period, reads []seen) map[int][]seen {
+	groups := map[int][]seen{}
+	for _, r := range reads {
+		after := sort.Search(len(list), func(i int) bool {
+			if r.lease == 0 {
+				return list[i].seen >= r.call
+			}
+			return list[i].lease > r.lease
+		})
+		n := max(after-1, 0) / group
+		groups[n] = append(groups[n], r)
+	}
+	return groups
 }
 
 // periods returns the known leases of each device in their order.
