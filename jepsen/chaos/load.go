@@ -250,7 +250,13 @@ func leaseNumber(id string) uint64 {
 // hold reserves a device for a moment.
 func (l *load) hold(u *user) bool {
 	devices, who := l.devices(), u.submitter()
-	o := client.SubmitOptions{DeviceID: devices[u.rand.IntN(len(devices))], Kind: "hold", Reason: u.mark(), Submitter: who, NoWait: true, MaxRuntime: time.Hour}
+	device := devices[u.rand.IntN(len(devices))]
+	// Each rejected request stays in the lease table as a finished job. With too many of them, the
+	// snapshots of an hour do not fit on the disks of the controllers.
+	if !l.seenFree(device) && u.rand.IntN(50) > 0 {
+		return false
+	}
+	o := client.SubmitOptions{DeviceID: device, Kind: "hold", Reason: u.mark(), Submitter: who, NoWait: true, MaxRuntime: time.Hour}
 	id, ok := l.submit(u, "hold", o, 0)
 	if !ok {
 		return false
@@ -265,6 +271,14 @@ func (l *load) hold(u *user) bool {
 		l.unlessEnded("release of "+id, err)
 	}
 	return l.ended(u, id)
+}
+
+// seenFree reports whether a device was free in the last read.
+func (l *load) seenFree(id string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := len(l.h.Reads)
+	return n > 0 && slices.ContainsFunc(l.h.Reads[n-1].Devices, func(d history.Device) bool { return d.ID == id && d.State == "ready" })
 }
 
 // job runs a job on any device and follows its output.

@@ -72,7 +72,11 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	for i := 1; i < hosts; i++ {
 		c.AddHost(fmt.Sprintf("host%d", i+1), 2*(i+1))
 	}
-	settings := map[string]int64{"holdoff_ms": 10_000} // the shortest one
+	settings := map[string]int64{
+		"holdoff_ms": 10_000, // the shortest one
+		// The highest limits, because a deleted job would count as lost.
+		"max_finished": 10_000_000, "max_finished_bytes": 64 << 30,
+	}
 	if o.Scenario != nil {
 		maps.Copy(settings, o.Scenario.settings)
 	} else if o.long() {
