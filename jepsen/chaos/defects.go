@@ -89,10 +89,11 @@ func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	effect := fault.Begin(t)
 	f.Target, f.Silent, f.Leader, f.Ends = effect.On, effect.Silent, effect.Leader, effect.Ends
 	l.log("%6.1f s  %s %s", f.Start.Seconds(), f.Name, f.Target)
+	var i int // the history needs the fault also if the run fails before its end
+	l.record(func(h *history.History) { i, h.Faults = len(h.Faults), append(h.Faults, f) })
 	return func() {
-		f.End = l.now()
+		l.record(func(h *history.History) { h.Faults[i].End = l.now() })
 		effect.Heal()
-		l.record(func(h *history.History) { h.Faults = append(h.Faults, f) })
 	}
 }
 

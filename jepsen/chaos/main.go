@@ -3,9 +3,11 @@ package main
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +44,17 @@ func main() {
 	var h *history.History
 	var found []history.Violation
 	p.run(func() {
+		p.Cleanup(func() { // runs last, because stopping the cluster can fail, too
+			if h != nil {
+				found = h.Check()
+			}
+			if len(found) == 0 && p.Failed() {
+				found = append(found, history.Violation{Text: p.reason})
+			}
+			if len(found) > 0 {
+				p.keepLogs(*report+".logs", h)
+			}
+		})
 		bin, err := e2e.Binaries{RC: filepath.Join(*programs, "rc"), RCD: filepath.Join(*programs, "rcd")}, error(nil)
 		if *programs == "" {
 			bin, err = e2e.Build(p.TempDir(), "-tags", "defect")
@@ -56,9 +69,6 @@ func main() {
 		if h, err = run(p, bin, o); err != nil {
 			p.Fatal(err)
 		}
-		if found = h.Check(); len(found) > 0 {
-			p.keepLogs(*report+".logs", h)
-		}
 	})
 	if h == nil {
 		os.Exit(2)
@@ -69,7 +79,7 @@ func main() {
 		os.Exit(2)
 	}
 	o.Log("see %s", *report)
-	if len(found) > 0 || p.Failed() {
+	if len(found) > 0 {
 		os.Exit(1)
 	}
 }
@@ -77,6 +87,10 @@ func main() {
 // summary prints the result.
 func summary(h *history.History, found []history.Violation, log func(string, ...any)) {
 	log("%d faults, %d submits, %d reads, %d outputs, %d jobs, %d uses of devices", len(h.Faults), len(h.Submits), len(h.Reads), len(h.Outputs), len(h.Jobs), len(h.Uses))
+	kinds := faultsByKind(h)
+	for _, name := range slices.Sorted(maps.Keys(kinds)) {
+		log("%8d faults %q", kinds[name], name)
+	}
 	for _, v := range found {
 		law := fmt.Sprintf("law %d is broken", v.Law)
 		if v.Law == 0 {

@@ -28,10 +28,6 @@ func writeReport(path string, h *history.History, found []history.Violation) err
 	for _, r := range h.Reads {
 		slowest = max(slowest, r.Return-r.Call)
 	}
-	kinds := map[string]int{}
-	for _, f := range h.Faults {
-		kinds[f.Name]++
-	}
 	type zoom struct {
 		history.Violation
 		Picture template.HTML
@@ -46,10 +42,19 @@ func writeReport(path string, h *history.History, found []history.Violation) err
 	}
 	defer file.Close()
 	return reportTemplate.Execute(file, map[string]any{
-		"Style": template.CSS(web.Stylesheet()), "History": h, "Violations": violations, "Faults": kinds,
+		"Style": template.CSS(web.Stylesheet()), "History": h, "Violations": violations, "Faults": faultsByKind(h),
 		"Lanes": drawRun(h), "Slowest": slowest.Round(time.Millisecond), "Length": h.Length.Round(time.Second),
 		"Operations": len(h.Submits) + len(h.Reads) + len(h.Outputs),
 	})
+}
+
+// faultsByKind returns the number of faults with each name.
+func faultsByKind(h *history.History) map[string]int {
+	kinds := map[string]int{}
+	for _, f := range h.Faults {
+		kinds[f.Name]++
+	}
+	return kinds
 }
 
 // Sizes of the drawings in their own units. A browser scales them to the width of the page.

@@ -19,8 +19,6 @@ import (
 	"syscall"
 	"time"
 
-	"rcd/client"
-	"rcd/internal/pki"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"
@@ -55,7 +53,8 @@ const (
 // errVoid means that the run shows nothing.
 var errVoid = errors.New("the run is void")
 
-// run runs a cluster with clients and faults, and returns what the clients have observed.
+// run runs a cluster with clients and faults, and returns what the clients have observed. Once the
+// clients have started, each error except errVoid is a violation in the history.
 func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error) {
 	var disks map[string]*loopfs.FS
 	var mount func(id, dir string)
@@ -99,8 +98,10 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		cancel()
 		l.wait.Wait()
 		if t.recover(recover()) {
-			l.problem("the cluster did not recover: " + t.reason)
-			l.h.Length = l.now()
+			err = errors.New("the cluster did not recover: " + t.reason)
+		}
+		if err != nil && !errors.Is(err, errVoid) {
+			l.abort(err)
 			h, err = &l.h, nil
 		}
 	}()
@@ -123,8 +124,8 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")
 	}
-	if !l.progress(o) {
-		return &l.h, nil
+	if err := l.progress(o); err != nil {
+		return nil, err
 	}
 	close(l.stop)
 	finished := make(chan struct{})
@@ -137,6 +138,21 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		<-finished
 	}
 	return &l.h, l.collect(bin)
+}
+
+// abort records why a run ends early, and completes the history as far as possible. The clients must
+// have ended.
+func (l *load) abort(cause error) {
+	l.problem(cause.Error())
+	if l.h.Jobs == nil {
+		if err := l.final(); err != nil {
+			l.problem("the history is incomplete: " + err.Error())
+		}
+	}
+	l.h.Length = l.now()
+	for i, f := range l.h.Faults {
+		l.h.Faults[i].End = cmp.Or(f.End, l.h.Length)
+	}
 }
 
 // configure changes settings of the cluster together, because some depend on others.
@@ -190,7 +206,7 @@ func (l *load) loseHost(t *faults.Target) {
 }
 
 // progress waits until each kind of client and each controller has completed another operation.
-func (l *load) progress(o options) bool {
+func (l *load) progress(o options) error {
 	before := make([]int64, len(tasks))
 	for i := range tasks {
 		before[i] = l.done[i].Load()
@@ -203,8 +219,7 @@ func (l *load) progress(o options) bool {
 	for i, t := range tasks {
 		for l.done[i].Load() < before[i]+int64(t.clients) {
 			if time.Since(healed) > progressLimit {
-				l.problem(fmt.Sprintf("no client completed the operation %q within %v after the last fault", t.name, progressLimit))
-				return false
+				return fmt.Errorf("no client completed the operation %q within %v after the last fault", t.name, progressLimit)
 			}
 			l.pause(10 * time.Millisecond)
 		}
@@ -213,28 +228,27 @@ func (l *load) progress(o options) bool {
 	for i, t := range tasks {
 		o.Log("%8d operations %q", l.done[i].Load(), t.name)
 	}
-	return true
+	return nil
 }
 
 // final adds the jobs and the uses of the devices to the history.
-func (l *load) final() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	pin, err := pki.ParsePin(l.c.Pin())
-	if err != nil {
+func (l *load) final() (err error) {
+	if l.h.Uses, err = l.uses(); err != nil {
 		return err
 	}
-	api, err := client.New(client.Options{Controllers: []string{l.c.Nodes[0].Addr}, Pin: pin, Token: e2e.AdminToken})
+	ctx, cancel := context.WithTimeout(context.Background(), progressLimit)
+	defer cancel()
+	api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, 0)))
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	if l.h.Jobs, err = l.jobs(ctx, api); err != nil {
-		return err
+	jobs, err := l.jobs(ctx, api)
+	if err != nil {
+		return fmt.Errorf("list the jobs: %w", err) // the rest of a partial list would count as lost
 	}
-	l.h.Length = l.now()
-	l.h.Uses, err = l.uses()
-	return err
+	l.h.Jobs, l.h.Length = jobs, l.now()
+	return nil
 }
 
 // collect adds the final state of the cluster to the history, and stops the controllers.
