@@ -101,6 +101,7 @@ func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (
 	}
 	for _, n := range c.Nodes {
 		l.h.Nodes = append(l.h.Nodes, n.ID)
+		l.wait.Go(func() { l.sampleDigests(n) })
 		for range 2 {
 			l.wait.Go(func() { l.read(n) })
 		}
@@ -195,22 +196,27 @@ func (l *load) read(n *e2e.Node) {
 	}
 }
 
-func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
+// get sends one request to one controller, and reports whether v contains the response.
+func (l *load) get(n *e2e.Node, path string, v any) bool {
 	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL+"/v1/state", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL+path, nil)
 	if err != nil {
-		return r, false
+		return false
 	}
 	request.Header.Set("Authorization", "Bearer "+e2e.AdminToken)
-	r.Node, r.Call = n.ID, l.now()
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return r, false
+		return false
 	}
 	defer response.Body.Close()
+	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(v) == nil
+}
+
+func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
+	r.Node, r.Call = n.ID, l.now()
 	var s wire.State
-	if response.StatusCode != http.StatusOK || json.NewDecoder(response.Body).Decode(&s) != nil {
+	if !l.get(n, "/v1/state", &s) {
 		return r, false
 	}
 	r.Return = l.now()

@@ -86,7 +86,8 @@ func main() {
 
 // summary prints the result.
 func summary(h *history.History, found []history.Violation, log func(string, ...any)) {
-	log("%d faults, %d submits, %d reads, %d outputs, %d jobs, %d uses of devices", len(h.Faults), len(h.Submits), len(h.Reads), len(h.Outputs), len(h.Jobs), len(h.Uses))
+	log("%d faults, %d submits, %d reads, %d outputs, %d jobs, %d uses of devices, %d comparisons of digests",
+		len(h.Faults), len(h.Submits), len(h.Reads), len(h.Outputs), len(h.Jobs), len(h.Uses), h.DigestComparisons())
 	kinds := faultsByKind(h)
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		log("%8d faults %q", kinds[name], name)

@@ -9,21 +9,16 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"
 	"rcd/jepsen/loopfs"
-	"rcd/wire"
 )
 
 // options are those of a run.
@@ -133,11 +128,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	select {
 	case <-finished:
 	case <-time.After(progressLimit):
-		l.problem("operations of clients did not end")
-		cancel()
-		<-finished
+		return nil, errors.New("operations of clients did not end")
 	}
-	return &l.h, l.collect(bin)
+	return &l.h, l.collect(t, bin)
 }
 
 // abort records why a run ends early, and completes the history as far as possible. The clients must
@@ -252,7 +245,7 @@ func (l *load) final() (err error) {
 }
 
 // collect adds the final state of the cluster to the history, and stops the controllers.
-func (l *load) collect(bin e2e.Binaries) error {
+func (l *load) collect(t *program, bin e2e.Binaries) error {
 	l.c.WaitReady(len(l.h.Devices))
 	if err := l.final(); err != nil {
 		return err
@@ -261,20 +254,7 @@ func (l *load) collect(bin e2e.Binaries) error {
 		return err
 	}
 	l.c.WaitVoters()
-	for _, n := range l.c.Nodes {
-		if err := l.digest(n); err != nil {
-			return err
-		}
-	}
-	for _, n := range l.c.Nodes {
-		n.End(syscall.SIGTERM)
-	}
-	for _, n := range l.c.Nodes {
-		if err := l.replay(bin, n); err != nil {
-			return err
-		}
-	}
-	return nil
+	return l.finalDigests(t, bin)
 }
 
 // restore restores a backup of the cluster into itself, and requires the same jobs.
@@ -288,38 +268,5 @@ func (l *load) restore() error {
 	if !reflect.DeepEqual(before, l.h.Jobs) {
 		l.problem(fmt.Sprintf("after the restore of a backup, there are other jobs: %d before, %d now", len(before), len(l.h.Jobs)))
 	}
-	return err
-}
-
-// digest records the digest of a controller.
-func (l *load) digest(n *e2e.Node) error {
-	_, body, err := l.c.Get(n, "/v1/raft/status")
-	var s wire.RaftStatus
-	if err == nil {
-		err = json.Unmarshal(body, &s)
-	}
-	if err != nil {
-		return fmt.Errorf("status of %s: %w", n.ID, err)
-	}
-	l.record(func(h *history.History) {
-		h.Digests = append(h.Digests, history.Digest{Node: n.ID, Index: s.FSMIndex, Digest: s.Digest, At: l.now()})
-	})
-	return nil
-}
-
-// replayed is the last line of rcd log replay.
-var replayed = regexp.MustCompile(`replayed index \d+ to (\d+); the digest of the lease table is (\w+)`)
-
-// replay applies the log of a stopped controller again and records the digest.
-func (l *load) replay(bin e2e.Binaries, n *e2e.Node) error {
-	out, err := exec.Command(bin.RCD, "log", "replay", "--since", "999999999", n.DataDir).CombinedOutput()
-	found := replayed.FindStringSubmatch(string(out))
-	if found == nil {
-		return fmt.Errorf("replay the log of %s: %w\n%s", n.ID, cmp.Or(err, errors.New("no digest")), out)
-	}
-	index, err := strconv.ParseUint(found[1], 10, 64)
-	l.record(func(h *history.History) {
-		h.Digests = append(h.Digests, history.Digest{Node: "replay of " + n.ID, Index: index, Digest: found[2], At: l.now()})
-	})
 	return err
 }

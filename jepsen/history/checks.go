@@ -158,7 +158,8 @@ func number(n *int) string {
 }
 
 // checkDigests checks that all controllers, and replays of their logs, have the same lease table at the same index (law
-// 5).
+// 5). Indexes continue after the restore of a backup. It reports only the first difference, because the
+// later ones follow from it.
 func checkDigests(h *History) (found []Violation) {
 	at := map[uint64]Digest{}
 	for _, d := range h.Digests {
@@ -166,10 +167,20 @@ func checkDigests(h *History) (found []Violation) {
 		if !ok {
 			at[d.Index] = d
 		} else if first.Digest != d.Digest {
-			found = append(found, Violation{Law: 5, Text: fmt.Sprintf("the lease tables at index %d differ: %s has %s, %s has %s", d.Index, first.Node, first.Digest, d.Node, d.Digest)})
+			return append(found, Violation{Law: 5, Text: fmt.Sprintf("the lease tables at index %d differ: %s has %s, %s has %s", d.Index, first.Node, first.Digest, d.Node, d.Digest)})
 		}
 	}
 	return found
+}
+
+// DigestComparisons returns how many digests are compared with that of another controller or replay.
+// Each of them counts once for an index.
+func (h *History) DigestComparisons() int {
+	indexes, digests := map[uint64]bool{}, map[Digest]bool{}
+	for _, d := range h.Digests {
+		indexes[d.Index], digests[Digest{Node: d.Node, Index: d.Index}] = true, true
+	}
+	return len(digests) - len(indexes)
 }
 
 // within returns the reads that began and ended in a period, in the order of their starts.

@@ -229,3 +229,11 @@ func TestAJobAboveItsQuotaMustStartLast(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyDigestsOfDifferentControllersCountAsCompared(t *testing.T) {
+	h := valid()
+	h.Digests = append(h.Digests, h.Digests...)
+	if n := h.DigestComparisons(); n != 1 {
+		t.Errorf("%d comparisons, want 1", n)
+	}
+}
