@@ -211,6 +211,40 @@ func (c *Cluster) Remove(n *Node) {
 	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(other *Node) bool { return other == n })
 }
 
+// Replace removes a controller that has ended, and starts it again without its data. It returns when
+// the controller has a vote.
+func (c *Cluster) Replace(n *Node) {
+	c.t.Helper()
+	c.UntilRC("raft", "remove", n.ID)
+	files, err := os.ReadDir(n.DataDir) // the directory can be a mount point
+	for _, f := range files {
+		// After rc ca rotate, a new controller needs this file, from rcd join or as a copy.
+		if f.Name() != "credentials.json" {
+			err = cmp.Or(err, os.RemoveAll(filepath.Join(n.DataDir, f.Name())))
+		}
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	n.Start(c.t)
+	c.waitVotes(len(c.Nodes))
+}
+
+// waitVotes waits until n controllers have a vote.
+func (c *Cluster) waitVotes(n int) {
+	c.t.Helper()
+	c.Eventually(fmt.Sprintf("%d voters", n), func() error {
+		var s wire.RaftStatus
+		if err := c.read(c.Leader(), "/v1/raft/status", &s); err != nil {
+			return err
+		}
+		if len(s.Voters) != n || len(s.NonVoters) > 0 {
+			return fmt.Errorf("voters %v, others %v", s.Voters, s.NonVoters)
+		}
+		return nil
+	})
+}
+
 // waitLevel waits until the cluster has raised its feature level to the one that its controllers
 // support.
 func (c *Cluster) waitLevel() {

@@ -12,21 +12,6 @@ import (
 	"rcd/wire"
 )
 
-// waitVotes waits until n controllers have a vote.
-func (c *Cluster) waitVotes(n int) {
-	c.t.Helper()
-	c.Eventually(fmt.Sprintf("%d voters", n), func() error {
-		var s wire.RaftStatus
-		if err := c.read(c.Leader(), "/v1/raft/status", &s); err != nil {
-			return err
-		}
-		if len(s.Voters) != n || len(s.NonVoters) > 0 {
-			return fmt.Errorf("voters %v, others %v", s.Voters, s.NonVoters)
-		}
-		return nil
-	})
-}
-
 // lead makes a controller the leader. A busy machine may need several attempts.
 func (c *Cluster) lead(n *Node) {
 	c.t.Helper()

@@ -65,6 +65,7 @@ var All = []Fault{
 	{"stop-follower", func(t *Target) Effect { return t.Stop(t.Follower()) }},
 	CutLeader,
 	{"cut-follower", func(t *Target) Effect { return t.Cut(t.Follower()) }},
+	IsolateFollower,
 	{"cut-from-leader", func(t *Target) Effect { return t.cutOneWay(t.Leader(), true) }},
 	{"cut-to-leader", func(t *Target) Effect { return t.cutOneWay(t.Leader(), false) }},
 	{"cut-link", cutLink},
@@ -78,6 +79,8 @@ var All = []Fault{
 	{"kill-shim", killShim},
 	{"rotate-ca", rotateCA},
 	{"members", addMember},
+	{"wipe-follower", wipeFollower},
+	{"restore", restoreBackup},
 	{"disk-full", func(t *Target) Effect { return t.breakDisk((*loopfs.FS).Fill, (*loopfs.FS).Empty, false) }},
 	{"disk-frozen", func(t *Target) Effect { return t.breakDisk((*loopfs.FS).Freeze, (*loopfs.FS).Thaw, false) }},
 	{"disk-read-only", func(t *Target) Effect { return t.breakDisk((*loopfs.FS).Break, (*loopfs.FS).Repair, true) }},
@@ -276,6 +279,22 @@ func addMember(t *Target) Effect {
 	n := t.Add()
 	t.WaitVoters()
 	return Effect{On: n.ID, Heal: func() { t.Remove(n) }}
+}
+
+// wipeFollower kills a follower, and replaces it by one without data at the end. That one receives a
+// snapshot if the leader has already truncated its log.
+func wipeFollower(t *Target) Effect {
+	n := t.Follower()
+	n.End(syscall.SIGKILL)
+	return Effect{On: n.ID, Heal: func() { t.Replace(n) }}
+}
+
+// restoreBackup saves a backup, and restores it at the end. That begins a new generation, and must not
+// change any job (docs/operate/backup.md), so the clients continue.
+func restoreBackup(t *Target) Effect {
+	file := filepath.Join(t.T.TempDir(), "backup")
+	t.UntilRC("raft", "snapshot", "save", file)
+	return Effect{Heal: func() { t.UntilRC("raft", "snapshot", "restore", file, "--yes") }}
 }
 
 // two begins two faults of different processes at once: an agent and a controller, or a controller and the network.
