@@ -38,6 +38,9 @@ const (
 	hosts = 2
 	// diskSize is the size of the disk of a controller in MiB.
 	diskSize = 512
+	// diskPerMinute is added for each minute of a run. In a minute, the output copies grow by 6 MiB and
+	// 1,500 inodes, and the lease table by 1 MiB. The log and three snapshots can also contain a backup.
+	diskPerMinute = 40
 	// warmUp is how long the cluster is used before the first fault.
 	warmUp = 5 * time.Second
 	// progressLimit is the time within which every kind of client must complete an operation after the last fault. The
@@ -55,7 +58,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	var mount func(id, dir string)
 	if o.Scenario == nil && slices.ContainsFunc(o.Faults, func(f faults.Fault) bool { return strings.HasPrefix(f.Name, "disk-") }) && t.canMount() {
 		disks = map[string]*loopfs.FS{}
-		mount = func(id, dir string) { disks[id] = loopfs.Mount(t, dir, diskSize) }
+		mount = func(id, dir string) {
+			disks[id] = loopfs.Mount(t, dir, diskSize+diskPerMinute*int64(o.Time/time.Minute))
+		}
 	}
 	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Proxied: true, Data: mount})
 	t.Cleanup(func() { // before the processes end

@@ -5,6 +5,7 @@ package loopfs
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -107,6 +108,14 @@ func (f *FS) Fill() {
 		f.t.Fatal(err)
 	}
 	defer file.Close()
+	// Allocating is much faster than writing. The writes use the rest.
+	const step = 16 << 20
+	for at := int64(0); unix.Fallocate(int(file.Fd()), 0, at, step) == nil; {
+		at += step
+	}
+	if _, err := file.Seek(0, io.SeekEnd); err != nil {
+		f.t.Fatal(err)
+	}
 	for _, size := range []int{1 << 20, 4 << 10, 1 << 10} {
 		for block := make([]byte, size); err == nil; {
 			_, err = file.Write(block)
