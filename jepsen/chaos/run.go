@@ -79,6 +79,7 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if o.Scenario != nil {
 		maps.Copy(settings, o.Scenario.settings)
 	} else if o.long() {
+		c.Timeout = 4 * time.Minute           // with 50,000 jobs on two cores, a new controller needs 25 s
 		maps.Copy(settings, map[string]int64{ // see loseHost
 			"write_off_after_ms": 20_000, "lost_after_ms": 20_000, "unknown_silence_ms": 5_000, "flap_limit": 1000,
 		})

@@ -90,6 +90,8 @@ type Cluster struct {
 	Agent *Proc
 	// Hosts contains Agent and those of AddHost.
 	Hosts []*Proc
+	// Timeout limits Eventually and MustRC; 0 means a minute.
+	Timeout time.Duration
 
 	procs *procs
 }
@@ -434,7 +436,7 @@ func (c *Cluster) RC(ctx context.Context, args ...string) (cmd *exec.Cmd, stdout
 // MustRC runs `rc args…` and returns its stdout.
 func (c *Cluster) MustRC(args ...string) string {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(c.Timeout, time.Minute))
 	defer cancel()
 	cmd, stdout, stderr := c.RC(ctx, args...)
 	if err := cmd.Run(); err != nil {
@@ -567,18 +569,19 @@ func (c *Cluster) WaitReady(n int) {
 	})
 }
 
-// Eventually repeats check until it succeeds, for up to a minute. This is far above any timeout of
+// Eventually repeats check until it succeeds, for up to c.Timeout. This is far above any timeout of
 // the system, so that load on the machine does not fail a test.
 func (c *Cluster) Eventually(what string, check func() error) {
 	c.t.Helper()
-	deadline := time.Now().Add(time.Minute)
+	timeout := cmp.Or(c.Timeout, time.Minute)
+	deadline := time.Now().Add(timeout)
 	for {
 		err := check()
 		if err == nil {
 			return
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("no %s within a minute: %v", what, err)
+			c.t.Fatalf("no %s within %v: %v", what, timeout, err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
