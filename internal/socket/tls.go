@@ -23,18 +23,19 @@ const (
 type TLS struct {
 	*tls.Conn
 	records *records
+	writing sync.Mutex // held during a write, so that no record waits for those of another one
 }
 
 // Client is tls.Client.
 func Client(c net.Conn, config *tls.Config) *TLS {
 	r := &records{Conn: c}
-	return &TLS{tls.Client(r, config), r}
+	return &TLS{Conn: tls.Client(r, config), records: r}
 }
 
 // Server is tls.Server.
 func Server(c net.Conn, config *tls.Config) *TLS {
 	r := &records{Conn: c}
-	return &TLS{tls.Server(r, config), r}
+	return &TLS{Conn: tls.Server(r, config), records: r}
 }
 
 // Write implements net.Conn. After an error, any part of p may have been sent, and the connection is unusable.
@@ -42,8 +43,18 @@ func (c *TLS) Write(p []byte) (int, error) {
 	if err := c.Handshake(); err != nil { // it waits for responses, so its records cannot wait for others
 		return 0, err
 	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	c.records.expected.Store(int64(len(p)))
 	return c.Conn.Write(p)
+}
+
+// CloseWrite closes the connection for writing, after a Write in progress.
+func (c *TLS) CloseWrite() error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.records.expected.Store(0) // after a failed Write
+	return c.Conn.CloseWrite()
 }
 
 // Close closes the connection at once. A *tls.Conn would first wait up to 5 s for a peer that does not read.
