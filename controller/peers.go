@@ -8,7 +8,6 @@ import (
 
 	"rcd/api"
 	"rcd/fsm/command"
-	"rcd/internal/clock"
 	"rcd/raftnode"
 	"rcd/session"
 	"rcd/wire"
@@ -50,7 +49,14 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 // reportContacts reports the contacts of this controller to the leader, unless this controller is
 // the leader, until ctx ends.
 func (c *Controller) reportContacts(ctx context.Context) {
-	for clock.Tick(ctx, contactEvery) == nil {
+	tick := time.NewTicker(contactEvery) // unlike clock.Tick, it repeats a report at once after a timeout
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
 		c.compareClocks()
 		c.reportHealth(c.node.Health(), time.Now())
 		leader := c.Leader()
