@@ -13,7 +13,7 @@ import (
 	"rcd/jepsen/history"
 )
 
-var length = flag.Duration("chaos.time", 45*time.Second, "how long to inject faults")
+var length = flag.Duration("chaos.time", 90*time.Second, "how long to inject faults")
 
 // build builds the programs, rcd with more flags.
 func build(t *testing.T, flags ...string) e2e.Binaries {

@@ -19,6 +19,9 @@ import (
 // sampleEvery is the time between two digests of a controller. It adds about 6 % to its reads.
 const sampleEvery = 250 * time.Millisecond
 
+// errReplay means that a log cannot be replayed, which breaks law 5.
+var errReplay = errors.New("replay failed")
+
 // sampleDigests records digests of a controller until the clients stop. All controllers get their
 // requests at the same times, so that they are often at the same index.
 func (l *load) sampleDigests(n *e2e.Node) {
@@ -96,7 +99,7 @@ func (l *load) replay(bin e2e.Binaries, n *e2e.Node) (history.Digest, error) {
 	out, err := exec.Command(bin.RCD, "log", "replay", "--since", "999999999", n.DataDir).CombinedOutput()
 	found := replayed.FindStringSubmatch(string(out))
 	if err != nil || found == nil {
-		return history.Digest{}, fmt.Errorf("replay the log of %s: %w\n%s", n.ID, cmp.Or(err, errors.New("no digest")), out)
+		return history.Digest{}, fmt.Errorf("%w for %s: %w\n%s", errReplay, n.ID, cmp.Or(err, errors.New("no digest")), out)
 	}
 	index, err := strconv.ParseUint(found[1], 10, 64)
 	return history.Digest{Node: "replay of " + n.ID, Index: index, Digest: found[2], At: l.now()}, err

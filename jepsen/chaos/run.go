@@ -142,7 +142,11 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 // abort records why a run ends early, and completes the history as far as possible. The clients must
 // have ended.
 func (l *load) abort(cause error) {
-	l.problem(cause.Error())
+	if errors.Is(cause, errReplay) {
+		l.h.Other = append(l.h.Other, history.Violation{Law: 5, Text: cause.Error()})
+	} else {
+		l.problem(cause.Error())
+	}
 	if l.h.Jobs == nil {
 		if err := l.final(); err != nil {
 			l.problem("the history is incomplete: " + err.Error())
