@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -142,7 +143,8 @@ func (k *copying) openStore(ctx context.Context) *copies.Store {
 			k.restored() // jobs that did not fit may fit now
 		}
 		return store
-	case self.ClusterID == "":
+	case self.ClusterID == "", !slices.Contains(k.c.voters(), self.NodeID):
+		// A new controller needs the log first. Copies of thousands of old jobs would delay its vote.
 		return nil
 	}
 	store, err := copies.Open(ctx, copies.Options{

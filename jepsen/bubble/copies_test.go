@@ -445,3 +445,17 @@ func TestMoreJobsThanCopyLinksAreAllCopied(t *testing.T) {
 		f.copied(3, jobs)
 	})
 }
+
+func TestANewControllerCopiesOutputAfterTheLog(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		job := f.run("box:gpu0")
+		f.box.Print(job, "old\n")
+		f.box.Exit(job, 0)
+		f.copied(3, 1)
+		c4 := f.joinController("c4")
+		f.copied(4, 1)
+		if voters := f.voters(c4); voters != "c1 c2 c3 c4" {
+			t.Errorf("c4 has copied output while the voters are %s", voters)
+		}
+	})
+}
