@@ -192,7 +192,7 @@ func (l *load) read(n *e2e.Node) {
 		}
 		l.reads.Add(1)
 		l.record(func(h *history.History) { h.Reads = append(h.Reads, r) })
-		l.pause(30 * time.Millisecond)
+		l.pause(15 * time.Millisecond)
 	}
 }
 

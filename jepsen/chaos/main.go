@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -66,7 +67,9 @@ func main() {
 			p.Fatal(err)
 		}
 		o.Log("seed %d, %d controllers, %v", o.Seed, o.Controllers, o.Time)
-		if h, err = run(p, bin, o); err != nil {
+		if h, err = run(p, bin, o); errors.Is(err, errVoid) {
+			p.Log(err) // without the logs of the cluster
+		} else if err != nil {
 			p.Fatal(err)
 		}
 	})
