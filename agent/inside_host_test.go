@@ -58,7 +58,7 @@ func TestJobsInsideAHoldLiveAndEndByThemselves(t *testing.T) {
 	if err := os.Mkdir(verify, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	executableFile(t, filepath.Join(verify, "look"), `echo "$RC_EVENT $RC_JOB_ID" >> `+dir+`/use`)
+	executableFile(t, filepath.Join(verify, "look"), `sleep 0.2; echo "$RC_EVENT $RC_JOB_ID" >> `+dir+`/use`) // slow, to show an early release
 	yaml := fmt.Sprintf("devices: [{name: gpu0, kind: simulated, on_acquire: %s, on_release: %s}]\nverify_dir: %s\nhooks: {release_linger: 10ms}\n", note("acquire"), note("release"), verify)
 	first := startProcessWith(t, c, data, yaml)
 	eventually(t, "the release at the start", func() bool { return lines(dir+"/use") == 1 })
@@ -124,7 +124,10 @@ func TestJobsInsideAHoldLiveAndEndByThemselves(t *testing.T) {
 		t.Errorf("what was left inside: %+v, alive %v", o, proc.Alive(second))
 	}
 	want := "release \nacquire j-1\nverify j-1\nrelease j-1\n"
-	eventually(t, "the release after it", func() bool { return read(t, dir, "use") == want })
+	eventually(t, "the release after it", func() bool { return lines(dir+"/use") >= 4 })
+	if got := read(t, dir, "use"); got != want {
+		t.Errorf("the use of the device: %q, want %q", got, want)
+	}
 	c.want(6, nil, "true")
 	if o := c.ended(t, 6); o.ExitCode == nil || *o.ExitCode != 0 {
 		t.Errorf("the next lease: %+v", o)

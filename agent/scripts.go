@@ -173,6 +173,10 @@ func (a *agent) runOnAcquire(j *job, holder script.Holder) error {
 func (a *agent) runOnRelease(j *job) {
 	a.mu.Lock()
 	keep := j.usesDevices() || a.shared(j)
+	for _, other := range a.jobs {
+		// Its checks still use the devices, and it releases them afterwards.
+		keep = keep || other != j && other.lease == j.lease && other.state == jobStopping
+	}
 	a.mu.Unlock()
 	if keep {
 		return
