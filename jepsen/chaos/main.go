@@ -91,6 +91,13 @@ func main() {
 func summary(h *history.History, found []history.Violation, log func(string, ...any)) {
 	log("%d faults, %d submits, %d reads, %d outputs, %d jobs, %d uses of devices, %d comparisons of digests",
 		len(h.Faults), len(h.Submits), len(h.Reads), len(h.Outputs), len(h.Jobs), len(h.Uses), h.DigestComparisons())
+	leased := 0
+	for _, r := range h.Reads {
+		if slices.ContainsFunc(r.Devices, func(d history.Device) bool { return d.Lease != 0 }) {
+			leased++
+		}
+	}
+	log("%d %% of the reads found a device in use", 100*leased/max(len(h.Reads), 1))
 	kinds := faultsByKind(h)
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		log("%8d faults %q", kinds[name], name)

@@ -191,7 +191,22 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 		length := time.Second + time.Duration(t.Rand.IntN(7000))*time.Millisecond
 		l.inject(t, fault, min(length, max(o.Time-time.Since(begin), time.Second)))
 		t.WaitVoters()
+		l.clearSuspects()
 		l.pause(time.Second)
+	}
+}
+
+// clearSuspects ends the pause of devices on which several jobs have failed. Otherwise a job that needs all devices
+// reserves the others for five minutes, and the next faults affect an idle cluster.
+func (l *load) clearSuspects() {
+	r, _ := l.readOnce(l.c.Nodes[0])
+	for _, d := range r.Devices {
+		if d.Suspect != "" && d.State == "ready" {
+			cmd, _, _ := l.c.RC(l.ctx, "clear", d.ID)
+			if cmd.Run() == nil { // else again after the next fault
+				l.log("%6.1f s  cleared the suspect device %s", l.now().Seconds(), d.ID)
+			}
+		}
 	}
 }
 
