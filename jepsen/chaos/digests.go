@@ -31,7 +31,7 @@ func (l *load) sampleDigests(n *e2e.Node) {
 	}
 }
 
-// recordDigest records the digest of a controller and returns its index, or 0 if there is none.
+// recordDigest records the digest of a controller and returns its index, or 0 without a digest.
 func (l *load) recordDigest(n *e2e.Node) uint64 {
 	var s wire.RaftStatus
 	if !l.get(n, "/v1/raft/status", &s) || s.FSMIndex == 0 {
