@@ -84,3 +84,11 @@ func TestPortsForJobsAreFree(t *testing.T) {
 		}
 	}
 }
+
+// TestAnEndedJobReportsItsPort: its other hosts may still wait for it.
+func TestAnEndedJobReportsItsPort(t *testing.T) {
+	j := &job{state: jobEnded, outcome: &model.Outcome{}, port: 29500}
+	if r := j.report(); r.MasterPort != 29500 {
+		t.Errorf("reported %+v", r)
+	}
+}

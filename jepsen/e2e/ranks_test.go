@@ -26,7 +26,7 @@ func TestJobsOnSeveralHostsLookLikeOne(t *testing.T) {
 	c.WaitReady(16)
 }
 
-// TestAShortJobRunsOnAllItsHosts: rank 0 often ends before the report of its start.
+// TestAShortJobRunsOnAllItsHosts: they get the same port, although rank 0 may have ended already.
 func TestAShortJobRunsOnAllItsHosts(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
