@@ -60,6 +60,8 @@ func faultsByKind(h *history.History) map[string]int {
 // Sizes of the drawings in their own units. A browser scales them to the width of the page.
 const (
 	labels, width, laneHeight, barHeight = 110, 1190, 17, 12
+
+	rightMargin = 24 // for half of the last label of the time axis
 )
 
 // picture is a drawing with lanes over time.
@@ -109,7 +111,7 @@ func (p *picture) end(under string) template.HTML {
 		fmt.Fprintf(&axis, `<line class="grid" x1="%.1f" x2="%[1]f" y1="14" y2="%d"/><text x="%[1]f" y="10" text-anchor="middle">%[3]v</text>`, p.x(t), height, t)
 	}
 	return template.HTML(fmt.Sprintf(`<svg viewBox="0 0 %d %d" role="img"><defs><pattern id="hatch" width="7" height="7" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M0 0V7"/></pattern></defs>%s%s%s</svg>`,
-		labels+width+4, height, under, axis.String(), p.String()))
+		labels+width+rightMargin, height, under, axis.String(), p.String()))
 }
 
 // drawRun draws the controllers with their faults, the devices with their leases, and the clients with their submits.
