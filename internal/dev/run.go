@@ -272,8 +272,9 @@ func (p *Process) lastLine() string {
 	return string(text[bytes.LastIndexByte(text, '\n')+1:])
 }
 
-// start starts the process in its own process group, so that Ctrl-C reaches only rcd dev, which
-// ends the others in order.
+// start starts the process in its own session, so that Ctrl-C reaches only rcd dev, which ends the
+// others in order. Linux can also divide the processors equally among sessions, and each job has one:
+// controllers that shared a session would wait for so long that they begin elections.
 func (p *Process) start() error {
 	log, err := os.OpenFile(p.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -286,7 +287,7 @@ func (p *Process) start() error {
 	for k, v := range p.Env {
 		p.cmd.Env = append(p.cmd.Env, k+"="+v)
 	}
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", p.ID, err)
 	}
