@@ -334,7 +334,7 @@ func (l *load) program(u *user) bool {
 	code := cmd.ProcessState.ExitCode()
 	s.Result, s.Message = &code, stderr.String()
 	s.Return, out.o.Return = l.now(), l.now()
-	out.o.Gaps = strings.Count(stderr.String(), "missing")
+	out.o.Gaps = strings.Count(stderr.String(), "bytes of output are missing")
 	out.o.Complete = code != history.Unreachable
 	l.record(func(h *history.History) {
 		h.Submits, h.Outputs = append(h.Submits, s), append(h.Outputs, out.o)
@@ -370,6 +370,7 @@ func (l *load) submit(u *user, kind string, o client.SubmitOptions, exit int) (i
 		id = repeated.ID
 	}
 	if id == "" && errors.Is(err, client.ErrNoDevice) {
+		l.record(func(h *history.History) { h.Rejected = append(h.Rejected, s.Mark) })
 		return "", false
 	}
 	l.record(func(h *history.History) { h.Submits = append(h.Submits, s) })

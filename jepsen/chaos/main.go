@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -26,6 +27,8 @@ func main() {
 	rate := flag.Float64("rate", 100, "operations per second before the first fault without which the run shows nothing")
 	defect := flag.String("defect", "", "use programs that break a law, and faults that show it: "+defects())
 	report := flag.String("report", "chaos.html", "file for the report")
+	keep := flag.Bool("keep", false, "keep the logs and history.json beside the report, also if no law was broken")
+	check := flag.String("check", "", "check the history.json of an earlier run, instead of starting a cluster")
 	flag.Parse()
 	kinds, err := faults.Find(*nemesis)
 	if err == nil && flag.NArg() > 0 {
@@ -35,13 +38,21 @@ func main() {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
 		os.Exit(2)
 	}
+	if *check != "" {
+		h, err := readHistory(*check)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "chaos:", err)
+			os.Exit(2)
+		}
+		os.Exit(conclude(h, h.Check(), *report))
+	}
 	scenario := scenarioOf(*defect)
 	if *defect != "" && scenario == nil {
 		fmt.Fprintf(os.Stderr, "chaos: no such defect %q; use one of: %s\n", *defect, defects())
 		os.Exit(2)
 	}
 	p := newProgram(os.Stderr)
-	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Rate: *rate, Faults: kinds, Scenario: scenario, Log: func(format string, args ...any) { fmt.Printf(format+"\n", args...) }}
+	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Rate: *rate, Faults: kinds, Scenario: scenario, Log: printLine}
 	var h *history.History
 	var found []history.Violation
 	p.run(func() {
@@ -52,7 +63,7 @@ func main() {
 			if len(found) == 0 && p.Failed() {
 				found = append(found, history.Violation{Text: p.reason})
 			}
-			if len(found) > 0 {
+			if len(found) > 0 || *keep {
 				p.keepLogs(*report+".logs", h)
 			}
 		})
@@ -76,15 +87,36 @@ func main() {
 	if h == nil {
 		os.Exit(2)
 	}
-	summary(h, found, o.Log)
-	if err := writeReport(*report, h, found); err != nil {
+	os.Exit(conclude(h, found, *report))
+}
+
+func printLine(format string, args ...any) { fmt.Printf(format+"\n", args...) }
+
+// readHistory reads the history that an earlier run has kept.
+func readHistory(path string) (*history.History, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var h history.History
+	if err := json.Unmarshal(text, &h); err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	if len(h.Reads) == 0 {
+		return nil, fmt.Errorf("%s contains no observations; use the history.json of a run with --keep", path)
+	}
+	return &h, nil
+}
+
+// conclude prints the result, writes the report and returns the exit code.
+func conclude(h *history.History, found []history.Violation, report string) int {
+	summary(h, found, printLine)
+	if err := writeReport(report, h, found); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
-		os.Exit(2)
+		return 2
 	}
-	o.Log("see %s", *report)
-	if len(found) > 0 {
-		os.Exit(1)
-	}
+	printLine("see %s", report)
+	return min(len(found), 1)
 }
 
 // summary prints the result.

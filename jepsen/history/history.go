@@ -19,6 +19,8 @@ type History struct {
 
 	Faults  []Fault  `json:"faults"`
 	Submits []Submit `json:"submits"`
+	// Rejected contains the marks of the submits that were rejected because their device was busy.
+	Rejected []string `json:"rejected,omitempty"`
 	// Releases are the requests to end holds. Nothing else ends a hold.
 	Releases []Release `json:"releases"`
 	Ends     []End     `json:"ends"`
