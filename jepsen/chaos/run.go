@@ -251,9 +251,10 @@ func (l *load) progress(o options) error {
 
 // final adds the jobs and the uses of the devices to the history.
 func (l *load) final() (err error) {
-	if l.h.Uses, err = l.uses(); err != nil {
-		return err
-	}
+	defer func() { // after the jobs, so that each one that has exited has its use
+		uses, usesErr := l.uses()
+		l.h.Uses, err = uses, errors.Join(err, usesErr)
+	}()
 	ctx, cancel := context.WithTimeout(context.Background(), progressLimit)
 	defer cancel()
 	api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, 0)))

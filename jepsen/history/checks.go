@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,6 +31,48 @@ func checkUses(h *History) (found []Violation) {
 	return found
 }
 
+// begun returns the leases with which a process has run.
+func (h *History) begun() map[uint64]bool {
+	leases := map[uint64]bool{}
+	for _, u := range h.Uses {
+		leases[u.Lease] = true
+	}
+	return leases
+}
+
+// checkRuns checks that no job ran twice, because no client requests retries, and that each job that has exited had a
+// process (laws 3 and 9).
+func checkRuns(h *History) (found []Violation) {
+	last := map[string]uint64{} // lease by job
+	for _, u := range h.Uses {
+		if before, ok := last[u.Job]; ok && before != u.Lease {
+			found = append(found, Violation{Law: 3, Text: fmt.Sprintf("%s ran twice, with the leases l-%d and l-%d", u.Job, before, u.Lease)})
+		}
+		last[u.Job] = u.Lease
+	}
+	submitted, begun := h.submitted(), h.begun()
+	for _, j := range h.Jobs {
+		if s := submitted[j.ID]; s != nil && !s.Killed && exited(&j) && !begun[j.Lease] {
+			found = append(found, Violation{Law: 9, Text: j.ID + " has exited, but no process has used its device"})
+		}
+	}
+	return found
+}
+
+// checkRejected checks that a rejected submit has left only its record: no lease and no place in the queue (law 10).
+func checkRejected(h *History) (found []Violation) {
+	rejected := map[string]bool{}
+	for _, mark := range h.Rejected {
+		rejected[mark] = true
+	}
+	for _, j := range h.Jobs {
+		if rejected[j.Mark] && (!j.Ended || j.Lease != 0) {
+			found = append(found, Violation{Law: 10, Text: fmt.Sprintf("the submit of %s was rejected, but the job stayed in the queue or got a lease; it is %s", j.ID, j.State)})
+		}
+	}
+	return found
+}
+
 // checkSubmits checks that each acknowledged submit has created exactly one job, and each other one at most one (laws 2
 // and 3).
 func checkSubmits(h *History) (found []Violation) {
@@ -43,24 +86,19 @@ func checkSubmits(h *History) (found []Violation) {
 		}
 	}
 	for _, s := range h.Submits {
-		step := []Step{{s.Call, s.Return, fmt.Sprintf("client %d submitted %s; it was acknowledged as %s", s.Client, s.Mark, cmpOr(strings.Join(s.IDs, ", "), "nothing"))}}
+		step := []Step{{s.Call, s.Return, fmt.Sprintf("client %d submitted %s; it was acknowledged as %s", s.Client, s.Mark, cmp.Or(strings.Join(s.IDs, ", "), "nothing"))}}
 		switch have := jobs[s.Mark]; {
 		case len(have) > 1:
 			found = append(found, Violation{Law: 3, Text: fmt.Sprintf("one request has created the jobs %s", strings.Join(have, ", ")), Steps: step})
 		case len(s.IDs) > 0 && len(have) == 0:
 			found = append(found, Violation{Law: 2, Text: fmt.Sprintf("the acknowledged job %s does not exist", s.IDs[0]), Steps: step})
+		case s.Result != nil && *s.Result == s.Exit && len(have) == 0:
+			found = append(found, Violation{Law: 2, Text: "rc run returned the exit code of a job that does not exist", Steps: step})
 		case slices.ContainsFunc(s.IDs, func(id string) bool { return id != have[0] }):
 			found = append(found, Violation{Law: 3, Text: fmt.Sprintf("the acknowledgements of one request name different jobs; %s exists", have[0]), Steps: step})
 		}
 	}
 	return found
-}
-
-func cmpOr(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 // checkOutput checks that each reader has received the output once and in order, or with reported gaps (law 8).
@@ -81,13 +119,10 @@ func checkOutput(h *History) (found []Violation) {
 			}
 			next = r[1] + 1
 		}
-		if next <= o.Want && h.Jobs != nil && !stopped[o.Job] {
+		if next <= o.Want && o.Complete && h.Jobs != nil && !stopped[o.Job] { // an incomplete stream may lack its end
 			missing++
 		}
-		if o.Gaps == 0 {
-			wrong = wrong || missing > 0 && o.Complete || missing > 1 // an incomplete stream lacks only its end
-		}
-		if wrong {
+		if wrong || missing > o.Gaps {
 			found = append(found, Violation{Law: 8, Text: fmt.Sprintf("the output of %s was 1 to %d; its reader received %v, %d reported gaps, complete: %v %s", o.Job, o.Want, o.Ranges, o.Gaps, o.Complete, o.Other)})
 		}
 	}
@@ -129,6 +164,12 @@ const lossAfter = 18 * time.Second
 // or an agent does not (law 9).
 func checkLosses(h *History) (found []Violation) {
 	submitted, ended := h.submitted(), h.ended()
+	hosts := map[string][]string{} // of all ranks, by mark
+	for _, j := range h.Jobs {
+		if len(j.Devices) > 0 {
+			hosts[j.Mark] = append(hosts[j.Mark], hostOf(j.Devices[0]))
+		}
+	}
 	for _, j := range h.Jobs {
 		s := submitted[j.ID]
 		if s == nil || s.Killed || !j.Ended || exited(&j) {
@@ -142,7 +183,8 @@ func checkLosses(h *History) (found []Violation) {
 			until = s.Return
 		}
 		if !slices.ContainsFunc(h.Faults, func(f Fault) bool {
-			return (f.Ends || f.Silent && f.End-f.Start >= lossAfter) && f.Start <= until && f.End+inFlight >= s.Call
+			ends := f.Ends || f.Silent && f.End-f.Start >= lossAfter
+			return ends && slices.Contains(hosts[j.Mark], f.Target) && f.Start <= until && f.End+inFlight >= s.Call
 		}) {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("%s ended as %s (%s) without a fault that ends jobs", j.ID, j.State, j.Code), Steps: []Step{{s.Call, until, "from its submit to its end"}}})
 		}
@@ -197,29 +239,41 @@ func (h *History) within(from, to time.Duration) (some []Read) {
 // inFlight is how long messages from before a fault can still have an effect, also on a busy machine.
 const inFlight = 3 * time.Second
 
-// checkSilence checks that no device becomes ready while its host is silent (law 7).
+// checkSilence checks that no device becomes ready while its host is silent (law 7). If jobs are queued, reads show only
+// its next lease.
 func checkSilence(h *History) (found []Violation) {
+	type observation struct {
+		Read
+		Device
+	}
+	begun := h.begun()
 	for _, f := range h.Faults {
 		if !f.Silent {
 			continue
 		}
-		out := map[string]Read{} // the last read in which a device was not ready
+		out := map[string]observation{} // since which a device is unchanged and not ready
 		for _, r := range h.within(f.Start+inFlight, f.End) {
 			for _, d := range r.Devices {
-				if !strings.HasPrefix(d.ID, f.Target+":") {
+				if hostOf(d.ID) != f.Target {
 					continue
 				}
 				before, was := out[d.ID]
+				change := ""
+				if d.State == "ready" {
+					change = "became ready"
+				} else if d.Lease > before.Lease && (before.State != "busy" || begun[before.Lease]) {
+					change = fmt.Sprintf("got lease l-%d", d.Lease)
+				}
 				switch {
-				case d.State != "ready":
-					out[d.ID] = r
-				case was && r.Call > before.Return:
-					found = append(found, Violation{Law: 7, Text: d.ID + " became ready while its host was silent", Steps: []Step{
+				case was && change != "" && r.Call > before.Return:
+					found = append(found, Violation{Law: 7, Text: d.ID + " " + change + " while its host was silent", Steps: []Step{
 						{f.Start, f.End, f.Name + " on " + f.Target},
-						{before.Call, before.Return, before.Node + " returned that the device was not ready"},
-						{r.Call, r.Return, r.Node + " returned that it was ready"},
+						{before.Call, before.Return, before.Node + " returned that the device was " + before.State},
+						{r.Call, r.Return, r.Node + " returned that it " + change},
 					}})
 					delete(out, d.ID)
+				case d.State != "ready" && (!was || change == "" && d != before.Device):
+					out[d.ID] = observation{r, d}
 				}
 			}
 		}

@@ -199,6 +199,8 @@ var Checkers = []struct {
 	{"leases and reads", checkLeases},
 	{"locks of devices", checkUses},
 	{"submits", checkSubmits},
+	{"rejected submits", checkRejected},
+	{"processes of jobs", checkRuns},
 	{"output", checkOutput},
 	{"exit codes", checkExits},
 	{"losses", checkLosses},

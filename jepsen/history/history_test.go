@@ -60,7 +60,8 @@ func valid() *History {
 			{ID: "j-6", Mark: "d", State: "killed", Code: "no_device", Ended: true},
 			{ID: "j-4", Mark: "b", Hosts: 2, State: "succeeded", Code: "exited", Exit: zero(), Lease: 4, Devices: []string{"far:gpu0"}, Ended: true, Rank: 1},
 		},
-		Uses: []Use{{"box:gpu0", Begin, "j-2", 3}, {"box:gpu0", Finish, "j-2", 3}, {"far:gpu0", Begin, "j-9", 2}},
+		Uses:     []Use{{"box:gpu0", Begin, "j-2", 3}, {"box:gpu0", Finish, "j-2", 3}, {"far:gpu0", Begin, "j-9", 2}, {"far:gpu0", Begin, "j-4", 4}},
+		Rejected: []string{"d"},
 	}
 }
 
@@ -81,7 +82,7 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		"stale read":                   {2, "c1 returned: no lease", 3, func(h *History) { h.Reads[0].Call, h.Reads[0].Return = 40*ms, 45*ms }},
 		"lease after the end":          {2, "c2 returned: lease l-1", 3, func(h *History) { h.Reads[1].Call, h.Reads[1].Return = 130*ms, 135*ms }},
 		"device used by two processes": {1, "while a process of another job", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Conflict, "j-2", 3}) }},
-		"lease started twice":          {1, "started twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-9", 2}) }},
+		"lease started twice":          {1, "started twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-4", 4}) }},
 		"older lease started":          {1, "after lease", 0, func(h *History) { h.Uses = append(h.Uses, Use{"box:gpu0", Begin, "j-9", 2}) }},
 		"acknowledged job missing":     {2, "j-2 does not exist", 1, func(h *History) { h.Jobs = slices.Delete(h.Jobs, 1, 2) }},
 		"two jobs of one request":      {3, "j-2, j-3", 1, func(h *History) { h.Jobs = append(h.Jobs, Job{ID: "j-3", Mark: "b"}) }},
@@ -95,6 +96,20 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		"healthy job lost": {9, "without a fault that ends jobs", 1, func(h *History) {
 			h.Jobs[1].State, h.Jobs[1].Code, h.Jobs[1].Exit = "lost", "supervisor_died", nil
 		}},
+		"job lost by a fault of another host": {9, "without a fault that ends jobs", 1, func(h *History) {
+			h.Jobs[1].State, h.Jobs[1].Code, h.Jobs[1].Exit = "lost", "supervisor_died", nil
+			h.Faults = append(h.Faults, Fault{Target: "lone", End: time.Second, Ends: true})
+		}},
+		"lease on a silent host": {7, "got lease l-8", 3, func(h *History) {
+			h.Reads[7] = Read{Call: 35 * time.Second, Return: 36 * time.Second, Devices: []Device{{ID: "box:gpu0", State: "busy", Job: "j-8", Lease: 8}}}
+		}},
+		"job ran with two leases":       {3, "j-2 ran twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-2", 7}) }},
+		"exit without a process":        {9, "j-4 has exited", 0, func(h *History) { h.Uses = h.Uses[:3] }},
+		"job of rc missing":             {2, "rc run", 1, func(h *History) { h.Submits[2].Result = zero() }},
+		"rejected job placed":           {10, "j-1", 0, func(h *History) { h.Rejected[0] = "a" }},
+		"rejected job queued":           {10, "j-6", 0, func(h *History) { h.Jobs[2].Ended = false }},
+		"incomplete, with a hole":       {8, "j-9", 0, func(h *History) { h.Outputs[1].Gaps, h.Outputs[1].Complete = 0, false }},
+		"more holes than gaps":          {8, "j-9", 0, func(h *History) { h.Outputs[1].Ranges[0][0] = 2 }},
 		"different lease tables":        {5, "index 7", 0, func(h *History) { h.Digests[1].Digest = "ff" }},
 		"free device and queued job":    {6, "j-2 waited", 1, func(h *History) { h.Reads[4].Waiting = []Waiting{{Job: "j-2"}} }},
 		"rank without devices":          {6, "1 of 2 hosts", 0, func(h *History) { h.Jobs[3].Devices = nil }},
@@ -152,6 +167,20 @@ func TestLongHistoriesAreCheckedCompletely(t *testing.T) {
 		wrong.Reads[i].Devices = []Device{{ID: "d"}}
 		if found := checkLeases(&wrong); len(found) != 1 || len(found[0].Steps) > 4 {
 			t.Errorf("response %d without the lease: %+v", i, found)
+		}
+	}
+}
+
+func TestAStaleReadIsFoundAtEachPlaceInAGroup(t *testing.T) {
+	var reads []Read
+	for lease := uint64(1); lease <= 2*group+1; lease++ {
+		at := time.Duration(lease) * time.Second
+		reads = append(reads, Read{Call: at, Return: at + ms, Devices: []Device{{ID: "d", Lease: lease}}})
+	}
+	for _, r := range reads[:len(reads)-1] {
+		r.Call, r.Return = time.Hour, time.Hour+ms
+		if found := checkLeases(&History{Reads: append(slices.Clone(reads), r)}); len(found) != 1 {
+			t.Errorf("a late response with lease %d: %+v", r.Devices[0].Lease, found)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func checkLeases(h *History) (found []Violation) {
 		list := periods[device]
 		groups := groupReads(list, reads[device])
 		for from := 0; from < len(list) || from == 0; from += group {
-			part := list[min(from, len(list)):min(from+group, len(list))]
+			part := list[min(from, len(list)):min(from+group+1, len(list))] // the next lease limits the end of the last one
 			some := groups[from/group]
 			if legal(part, some) {
 				continue
