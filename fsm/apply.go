@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/defect"
 	"rcd/model"
 )
 
@@ -162,6 +163,8 @@ func (t *txn) schedule() {
 		// A command of the same entry may have ended and pruned it.
 		if j := t.jobs.get(number); j != nil && j.State == model.JobQueued {
 			t.endJob(j, ending{end: model.EndNoDevice, reason: "no-wait: device busy", origin: model.OriginDevice})
+			t.notPlaced = append(t.notPlaced, number)
+		} else if defect.Rejected {
 			t.notPlaced = append(t.notPlaced, number)
 		}
 	}

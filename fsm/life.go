@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/defect"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -100,7 +101,13 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	if b.End == model.EndSupervisorDied && t.meta.Feature >= levelRetry {
 		e.inputRead = j.Stdio != model.StdioLogs // the host has no record of it
 	}
+	if defect.Exit && j.Number%3 == 0 {
+		e.code = nil
+	}
 	row := *t.endJob(j, e)
+	if defect.Digest {
+		row.FinishedAtMS += defect.Noise
+	}
 	if row.StartedAtMS == 0 && b.End != model.EndStartFailed {
 		row.StartedAtMS = t.NowMS() // it ran, but the report of its start has not arrived
 	}

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+
+	"rcd/internal/defect"
 )
 
 // choose returns the slots of the free devices on which the first job of a band would start now, or
@@ -42,6 +44,9 @@ func (s *Scheduler) best(r *request) int {
 			return -1
 		}
 		return slot
+	}
+	if defect.Queue && !f.free.has(0) {
+		return -1
 	}
 	found := -1
 	for n := range t.matched.both(f.free) {

@@ -13,4 +13,11 @@ const (
 	Epoch    = false // judge silent hosts as if no leader had changed
 	Output   = false // drop the output after its first part
 	Twice    = false // start a job twice
+	Queue    = false // let jobs wait while the first device is busy
+	Exit     = false // lose the exit code of some jobs
+	Rejected = false // reject a job that got its device
+	Digest   = false // store Noise in the lease table
 )
+
+// Noise differs between the processes of a build with defects.
+const Noise = 0

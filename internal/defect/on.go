@@ -25,4 +25,9 @@ var (
 	Epoch    = law == "epoch"
 	Output   = law == "output"
 	Twice    = law == "twice"
+	Queue    = law == "queue"
+	Exit     = law == "exit"
+	Rejected = law == "rejected"
+	Digest   = law == "digest"
+	Noise    = int64(os.Getpid())
 )

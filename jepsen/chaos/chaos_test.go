@@ -46,11 +46,11 @@ const busy = 50
 
 func TestFaultsBreakNoLaw(t *testing.T) {
 	t.Parallel()
-	h := runIn(t, build(t), options{Time: *length, Seed: 1, Controllers: 3, Faults: faults.All, Log: t.Logf})
+	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: 1, Controllers: 3, Faults: faults.All, Log: t.Logf})
 	found := h.Check()
 	summary(h, found, t.Logf)
-	if h.Rate < busy {
-		found = slices.DeleteFunc(found, func(v history.Violation) bool { return v.Law == 0 })
+	if h.Rate < busy && len(found) > 0 && !slices.ContainsFunc(found, func(v history.Violation) bool { return v.Law != 0 }) {
+		t.Skipf("the run is void: %.0f operations per second are too few to require progress", h.Rate)
 	}
 	if len(found) > 0 {
 		t.Errorf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed 1 --time %v", len(found), *length)

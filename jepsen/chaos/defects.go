@@ -19,12 +19,25 @@ type scenario struct {
 	inject   func(*load, *faults.Target)
 }
 
-// scenarios contains one for each law that a build can break.
+// scenarios contains at least one for each law.
 var scenarios = []scenario{
 	{defect: "requests", law: 3, inject: work},
 	{defect: "reads", law: 2, inject: func(l *load, t *faults.Target) { l.inject(t, faults.IsolateFollower, 5*time.Second) }},
 	{defect: "twice", law: 1, inject: work},
 	{defect: "output", law: 8, inject: work},
+	{defect: "digest", law: 5, inject: func(l *load, t *faults.Target) {
+		work(l, t)
+		close(l.stop)
+		l.waitCommonIndex()
+	}},
+	{defect: "queue", law: 6, inject: work},
+	{defect: "exit", law: 9, inject: work},
+	{defect: "rejected", law: 10, inject: func(l *load, _ *faults.Target) {
+		l.until(func() (enough bool) {
+			l.record(func(h *history.History) { enough = len(h.Rejected) >= 20 }) // some are rejected correctly
+			return enough
+		})
+	}},
 	{defect: "silence", law: 7, inject: func(l *load, t *faults.Target) {
 		l.inject(t, faults.KillAgent, 12*time.Second)
 	}},
@@ -78,7 +91,12 @@ func (s *scenario) build(bin e2e.Binaries, dir string) (e2e.Binaries, error) {
 // work lets the clients work without a fault. On a busy machine, it takes longer until they have done enough.
 func work(l *load, _ *faults.Target) {
 	l.pause(3 * time.Second)
-	for begun := time.Now(); l.changes() < 30 && time.Since(begun) < time.Minute; {
+	l.until(func() bool { return l.changes() >= 30 })
+}
+
+// until waits for a condition, at most a minute.
+func (l *load) until(done func() bool) {
+	for begun := time.Now(); !done() && time.Since(begun) < time.Minute; {
 		l.pause(100 * time.Millisecond)
 	}
 }

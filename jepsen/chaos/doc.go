@@ -3,5 +3,7 @@
 //
 //	go run ./jepsen/chaos --time 5m --seed 7 --nemesis kill-leader,cut-link
 //
+// With --keep, it keeps the history, which --check can check again after a change of the checkers.
+//
 // It exits with 1 if a law of DESIGN.md was broken, and with 2 if the run shows nothing.
 package main

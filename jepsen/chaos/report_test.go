@@ -34,6 +34,21 @@ func TestTheReportShowsFaultsAndViolations(t *testing.T) {
 	}
 }
 
+func TestAKeptHistoryCanBeCheckedAgain(t *testing.T) {
+	dir := t.TempDir()
+	p := newProgram(t.Output())
+	p.run(func() {
+		p.keepLogs(dir, &history.History{Reads: []history.Read{{Node: "c1"}}, Uses: []history.Use{{What: history.Conflict}}})
+	})
+	h, err := readHistory(filepath.Join(dir, "history.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found := h.Check(); len(found) != 1 || found[0].Law != 1 {
+		t.Errorf("violations: %+v", found)
+	}
+}
+
 func TestTheDrawingOfAnHourIsSmall(t *testing.T) {
 	h := &history.History{Length: time.Hour}
 	for at := time.Duration(0); at < h.Length; at += 100 * time.Millisecond {
