@@ -89,7 +89,10 @@ func loseLeaders(t *testing.T, out io.Writer, f *followed, name string, n int, f
 		write(t, f.Cluster, other, fmt.Sprintf("%s-%d", name, i))
 		writes = append(writes, time.Since(begun))
 		for i, h := range f.hosts {
-			for h.Welcomes() == welcomes[i] && time.Since(begun) < time.Minute {
+			for h.Welcomes() == welcomes[i] {
+				if time.Since(begun) > time.Minute {
+					t.Fatalf("host h%d did not attach to the next leader", i)
+				}
 				time.Sleep(time.Millisecond)
 			}
 		}
@@ -137,13 +140,14 @@ func (p *pauses) reset() {
 	p.worst = 0
 }
 
-// longest returns the longest pause since the last reset. It waits for the next line.
+// longest returns the longest pause since the last reset. It waits until lines have arrived for some time, because
+// the first ones can be from before the fault.
 func (p *pauses) longest() time.Duration {
 	for called := time.Now(); ; {
 		p.mu.Lock()
 		worst, last := p.worst, p.last
 		p.mu.Unlock()
-		if last.After(called) {
+		if last.Sub(called) > 200*time.Millisecond {
 			return worst
 		}
 		time.Sleep(time.Millisecond)
@@ -184,12 +188,16 @@ func (f figures) short() string {
 	return fmt.Sprintf("%v, %v", f[len(f)/2].Round(time.Millisecond), f[len(f)-1].Round(time.Millisecond))
 }
 
-// keepLeader counts the elections while jobs use all processors.
+// keepLeader counts the elections while jobs use all processors. It needs many jobs, because Linux can give all
+// processes of one job a single share.
 func keepLeader(t *testing.T, bin e2e.Binaries) {
-	c := start(t, bin, 1)
+	jobs := min(8*runtime.NumCPU(), 64)
+	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: jobs, Sessions: true, Env: []string{"RCD_CONFIG=" + options.config}})
 	before := c.Term()
-	loops := strings.Repeat("while :; do :; done & ", 2*runtime.NumCPU())
-	c.MustRC("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", loops+"wait")
+	loops := strings.Repeat("while :; do :; done & ", runtime.NumCPU())
+	for i := range jobs {
+		c.MustRC("run", "--detach", "-d", fmt.Sprintf("box:gpu%d", i), "--", "sh", "-c", loops+"wait")
+	}
 	time.Sleep(options.load)
-	fmt.Printf("elections in %v, while %d processes use %d cores: %d\n", options.load, 2*runtime.NumCPU(), runtime.NumCPU(), c.Term()-before)
+	fmt.Printf("elections in %v, while %d jobs each try to use all %d cores: %d\n", options.load, jobs, runtime.NumCPU(), c.Term()-before)
 }

@@ -76,6 +76,8 @@ type Options struct {
 	Env []string
 	// Files limits the open files of a controller; 0 keeps the limit of the test.
 	Files int
+	// Sessions gives each controller its own session, and so its own share of the processors, as rcd dev does.
+	Sessions bool
 	// Data, unless nil, prepares the data directory of each controller, which exists.
 	Data func(id, dir string)
 }
@@ -110,6 +112,7 @@ type Proc struct {
 	argv    []string
 	env     []string
 	logPath string
+	session bool // see Options.Sessions
 
 	mu   sync.Mutex
 	cmd  *exec.Cmd
@@ -141,7 +144,7 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 		}
 		id := fmt.Sprintf("c%d", i+1)
 		join = append(join, id+"="+n.Addr)
-		n.Proc = &Proc{ID: id, DataDir: filepath.Join(c.Dir, id), logPath: filepath.Join(c.Dir, id+".log")}
+		n.Proc = &Proc{ID: id, DataDir: filepath.Join(c.Dir, id), logPath: filepath.Join(c.Dir, id+".log"), session: o.Sessions}
 		c.Nodes = append(c.Nodes, n)
 		c.procs.add(n.Proc)
 	}
@@ -363,7 +366,7 @@ func (p *Proc) Start(t testing.TB) {
 	defer log.Close()
 	cmd := exec.Command(p.argv[0], p.argv[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = p.env, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !p.session, Setsid: p.session}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
