@@ -121,6 +121,7 @@ func (r *instance) shutdown() {
 		return
 	}
 	defer close(r.closed)
+	r.machine.closed.Store(true)
 	future := r.raft.Shutdown()
 	if err := r.transport.Close(); err != nil { // ends RPCs for which raft would wait
 		r.logger.Debug("failed to close the transport", "err", err)

@@ -154,7 +154,7 @@ func (l *leadership) begin(t *term) (Epoch, bool) {
 		if err == nil {
 			got, _ := future.Response().(applied)
 			if got.err != nil {
-				return Epoch{}, false // halted
+				return Epoch{}, false // halted or closed
 			}
 			if got.term == term && len(got.results) == 1 && got.results[0].Code == command.OK {
 				return Epoch{Term: term, BeginIndex: future.Index(), Started: started}, true

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -52,6 +53,8 @@ type machine struct {
 	onHalt  func(error)
 	logger  *slog.Logger
 	early   *early // set before raft starts
+	// closed is set before raft shuts down. From then on, raft drops entries at random and still delivers later ones.
+	closed atomic.Bool
 
 	mu      sync.Mutex // guards the next fields
 	index   uint64
@@ -62,11 +65,11 @@ type machine struct {
 
 var _ raft.FSM = (*machine)(nil)
 
-// Apply implements raft.FSM. After a halt it does nothing, because the state would differ from that
-// of the other nodes.
+// Apply implements raft.FSM. After a halt or a shutdown it does nothing, because the state would differ
+// from that of the other nodes.
 func (m *machine) Apply(entry *raft.Log) any {
 	m.early.wait(entry.Index)
-	if err := m.haltError(); err != nil {
+	if err := m.stopped(); err != nil {
 		return applied{term: entry.Term, err: err}
 	}
 	start := time.Now()
@@ -86,10 +89,10 @@ func (m *machine) Apply(entry *raft.Log) any {
 	return applied{term: entry.Term, results: results}
 }
 
-// Snapshot implements raft.FSM. It fails after a halt, because raft would store the snapshot with
-// the index of entries that were not applied.
+// Snapshot implements raft.FSM. It fails after a halt or a shutdown, because raft would store the
+// snapshot with the index of entries that were not applied.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	if err := m.haltError(); err != nil {
+	if err := m.stopped(); err != nil {
 		return nil, err
 	}
 	s, err := m.inner.Snapshot()
@@ -135,6 +138,15 @@ func (m *machine) raise(begins bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.raising = begins
+}
+
+// stopped returns why no more entries are applied, or nil.
+func (m *machine) stopped() error {
+	err := m.haltError()
+	if err == nil && m.closed.Load() {
+		return ErrClosed
+	}
+	return err
 }
 
 func (m *machine) haltError() error {

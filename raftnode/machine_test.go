@@ -1,0 +1,41 @@
+package raftnode
+
+import (
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"rcd/fsm/command"
+)
+
+// Raft decides at random which entries it drops at its shutdown, so this needs many rounds.
+func TestANodeThatStopsDuringItsReplaySkipsNoEntry(t *testing.T) {
+	var replays atomic.Bool
+	slow := func(_ *Config, d *Deps) {
+		if replays.Load() { // raft still reads the log while the first entries are applied
+			d.Disk = func(op func() error) error { time.Sleep(time.Millisecond); return op() }
+			d.OnApply = func(uint64, uint64, []command.Event) { time.Sleep(5 * time.Millisecond) }
+		}
+	}
+	virtual(t, slow, three, func(t *testing.T, r *rig) {
+		r.startAll()
+		first := r.leader()
+		for i := range 6 * maxAppendEntries {
+			first.propose(t, strconv.Itoa(i))
+		}
+		r.stop(first.id)
+		replays.Store(true)
+		for round := range 30 {
+			state := r.start(first.id).state
+			eventually(t, "the start of the replay", func() bool { return state.Index() > 0 })
+			r.stop(first.id)
+			for i := range state.total() {
+				if state.count(strconv.Itoa(i)) != 1 {
+					t.Errorf("round %d: command %d was skipped, and later ones were applied", round, i)
+					break
+				}
+			}
+		}
+	})
+}
