@@ -52,7 +52,7 @@ func main() {
 		os.Exit(2)
 	}
 	p := newProgram(os.Stderr)
-	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Rate: *rate, Faults: kinds, Scenario: scenario, Log: printLine}
+	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Rate: *rate, Faults: kinds, Evidence: *report + ".logs", Scenario: scenario, Log: printLine}
 	var h *history.History
 	var found []history.Violation
 	p.run(func() {
@@ -64,7 +64,7 @@ func main() {
 				found = append(found, history.Violation{Text: p.reason})
 			}
 			if len(found) > 0 || *keep {
-				p.keepLogs(*report+".logs", h)
+				p.keepLogs(o.Evidence, h)
 			}
 		})
 		bin, err := e2e.Binaries{RC: filepath.Join(*programs, "rc"), RCD: filepath.Join(*programs, "rcd")}, error(nil)

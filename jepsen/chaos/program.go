@@ -94,6 +94,14 @@ func (p *program) keepLogs(dir string, h *history.History) {
 	p.Logf("the logs are in %s (%v)", dir, err)
 }
 
+// keepRaft copies the log and the snapshots of a stopped controller to dir, for rcd log replay.
+func (p *program) keepRaft(dir, dataDir string) {
+	to := filepath.Join(dir, "raft")
+	if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(dataDir, "raft")))); err != nil {
+		p.Logf("cannot keep the data of %s: %v", dataDir, err)
+	}
+}
+
 func (p *program) Helper()                         {}
 func (p *program) Name() string                    { return "chaos" }
 func (p *program) Context() context.Context        { return p.ctx }

@@ -28,6 +28,7 @@ type options struct {
 	Controllers int
 	Rate        float64 // operations per second before the first fault that a valid run needs
 	Faults      []faults.Fault
+	Evidence    string // directory for the Raft data of a cluster that does not recover, or ""
 	// Scenario replaces the random faults for a build with a defect, unless nil.
 	Scenario *scenario
 	Log      func(format string, args ...any)
@@ -55,14 +56,20 @@ var errVoid = errors.New("the run is void")
 // clients have started, each error except errVoid is a violation in the history.
 func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error) {
 	var disks map[string]*loopfs.FS
-	var mount func(id, dir string)
 	if o.Scenario == nil && slices.ContainsFunc(o.Faults, func(f faults.Fault) bool { return strings.HasPrefix(f.Name, "disk-") }) && t.canMount() {
 		disks = map[string]*loopfs.FS{}
-		mount = func(id, dir string) {
+	}
+	prepare := func(id, dir string) {
+		if disks != nil {
 			disks[id] = loopfs.Mount(t, dir, diskSize+diskPerMinute*int64(o.Time/time.Minute))
 		}
+		t.Cleanup(func() { // after the controller has ended, and before its disk is removed
+			if t.Failed() && o.Evidence != "" {
+				t.keepRaft(filepath.Join(o.Evidence, id), dir)
+			}
+		})
 	}
-	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Proxied: true, Data: mount})
+	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Proxied: true, Data: prepare})
 	t.Cleanup(func() { // before the processes end
 		for _, disk := range disks {
 			disk.Thaw()
