@@ -140,7 +140,7 @@ func (m *machine) raise(begins bool) {
 	m.raising = begins
 }
 
-// stopped returns why no more entries are applied, or nil.
+// stopped returns why entries are no longer applied, or nil.
 func (m *machine) stopped() error {
 	err := m.haltError()
 	if err == nil && m.closed.Load() {
