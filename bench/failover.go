@@ -194,10 +194,10 @@ func keepLeader(t *testing.T, bin e2e.Binaries) {
 	jobs := min(8*runtime.NumCPU(), 64)
 	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: jobs, Sessions: true, Env: []string{"RCD_CONFIG=" + options.config}})
 	before := c.Term()
-	loops := strings.Repeat("while :; do :; done & ", runtime.NumCPU())
+	loops := strings.Repeat("while :; do :; done & ", 16*runtime.NumCPU()/jobs) // 16 processes for each core
 	for i := range jobs {
 		c.MustRC("run", "--detach", "-d", fmt.Sprintf("box:gpu%d", i), "--", "sh", "-c", loops+"wait")
 	}
 	time.Sleep(options.load)
-	fmt.Printf("elections in %v, while %d jobs each try to use all %d cores: %d\n", options.load, jobs, runtime.NumCPU(), c.Term()-before)
+	fmt.Printf("elections in %v, while %d jobs use all %d cores: %d\n", options.load, jobs, runtime.NumCPU(), c.Term()-before)
 }

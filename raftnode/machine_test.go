@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"errors"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -38,4 +39,12 @@ func TestANodeThatStopsDuringItsReplaySkipsNoEntry(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAClosedMachineTakesNoSnapshot(t *testing.T) {
+	m := &machine{inner: newTally()}
+	m.closed.Store(true)
+	if _, err := m.Snapshot(); !errors.Is(err, ErrClosed) {
+		t.Errorf("snapshot: %v", err)
+	}
 }

@@ -57,6 +57,18 @@ func TestFaultsBreakNoLaw(t *testing.T) {
 	}
 }
 
+func TestAHaltedControllerBreaksALaw(t *testing.T) {
+	l := &load{c: &e2e.Cluster{Dir: t.TempDir()}, h: history.History{Jobs: []history.Job{}}}
+	line := "rcd: node halted: the lease table of this controller is damaged: at index 1000 it has digest aa\n"
+	if err := os.WriteFile(filepath.Join(l.c.Dir, "c1.log"), []byte(line), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l.abort(os.ErrDeadlineExceeded)
+	if found := l.h.Check(); len(found) != 2 || found[1].Law != 5 {
+		t.Errorf("violations: %+v", found)
+	}
+}
+
 func TestEachDefectIsFound(t *testing.T) {
 	t.Parallel()
 	bin := build(t, "-tags", "defect")

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -89,6 +91,22 @@ func (l *load) waitCommonIndex() (index uint64) {
 		return nil
 	})
 	return index
+}
+
+// damaged is the reason with which a controller halts if its digest differs from that of the majority.
+var damaged = regexp.MustCompile(`the lease table of this controller is damaged[^.\n]*`)
+
+// damagedTables returns a violation for each log in dir with that reason. Such a controller does not start again, so
+// clients cannot distinguish it from a slow one.
+func damagedTables(dir string) (found []history.Violation) {
+	logs, _ := filepath.Glob(filepath.Join(dir, "*.log"))
+	for _, path := range logs {
+		text, _ := os.ReadFile(path) // the run has failed anyway
+		if reason := damaged.Find(text); reason != nil {
+			found = append(found, history.Violation{Law: 5, Text: filepath.Base(path) + ": " + string(reason)})
+		}
+	}
+	return found
 }
 
 // replayed is the last line of rcd log replay.

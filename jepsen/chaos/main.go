@@ -62,6 +62,9 @@ func main() {
 			}
 			if len(found) == 0 && p.Failed() {
 				found = append(found, history.Violation{Text: p.reason})
+				if h != nil {
+					h.Other = found // for --check
+				}
 			}
 			if len(found) > 0 || *keep {
 				p.keepLogs(o.Evidence, h)

@@ -91,7 +91,10 @@ func (p *program) keepLogs(dir string, h *history.History) {
 		text, readErr := os.ReadFile(path)
 		err = errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o644))
 	}
-	p.Logf("the logs are in %s (%v)", dir, err)
+	if err != nil {
+		p.Logf("cannot keep all logs: %v", err)
+	}
+	p.Logf("the logs are in %s", dir)
 }
 
 // keepRaft copies the log and the snapshots of a stopped controller to dir, for rcd log replay.

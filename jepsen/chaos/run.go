@@ -154,6 +154,7 @@ func (l *load) abort(cause error) {
 	} else {
 		l.problem(cause.Error())
 	}
+	l.h.Other = append(l.h.Other, damagedTables(l.c.Dir)...)
 	if l.h.Jobs == nil {
 		if err := l.final(); err != nil {
 			l.problem("the history is incomplete: " + err.Error())

@@ -185,6 +185,16 @@ func TestAStaleReadIsFoundAtEachPlaceInAGroup(t *testing.T) {
 	}
 }
 
+func TestOnlyALeaseWithoutAProcessCanEndOnASilentHost(t *testing.T) {
+	busy := func(at time.Duration, lease uint64) Read {
+		return Read{Call: at, Return: at + ms, Devices: []Device{{ID: "box:gpu0", State: "busy", Lease: lease}}}
+	}
+	h := &History{Faults: []Fault{{Target: "box", End: time.Minute, Silent: true}}, Reads: []Read{busy(2*inFlight, 1), busy(3*inFlight, 2)}}
+	wantViolation(t, checkSilence(h), "")
+	h.Uses = []Use{{"box:gpu0", Begin, "j-1", 1}}
+	wantViolation(t, checkSilence(h), "got lease l-2")
+}
+
 // wantViolation requires one violation that contains the text, or none for "".
 func wantViolation(t *testing.T, found []Violation, text string) {
 	t.Helper()
