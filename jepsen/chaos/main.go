@@ -133,6 +133,7 @@ func summary(h *history.History, found []history.Violation, log func(string, ...
 		}
 	}
 	log("%d %% of the reads found a device in use", 100*leased/max(len(h.Reads), 1))
+	log("%s", describeOutages(h))
 	kinds := faultsByKind(h)
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		log("%8d faults %q", kinds[name], name)

@@ -24,10 +24,6 @@ var reportTemplate = template.Must(template.New("").Funcs(template.FuncMap{
 
 // writeReport writes a page about a run.
 func writeReport(path string, h *history.History, found []history.Violation) error {
-	var slowest time.Duration
-	for _, r := range h.Reads {
-		slowest = max(slowest, r.Return-r.Call)
-	}
 	type zoom struct {
 		history.Violation
 		Picture template.HTML
@@ -43,9 +39,18 @@ func writeReport(path string, h *history.History, found []history.Violation) err
 	defer file.Close()
 	return reportTemplate.Execute(file, map[string]any{
 		"Style": template.CSS(web.Stylesheet()), "History": h, "Violations": violations, "Faults": faultsByKind(h),
-		"Lanes": drawRun(h), "Slowest": slowest.Round(time.Millisecond), "Length": h.Length.Round(time.Second),
+		"Lanes": drawRun(h), "Outages": describeOutages(h), "Length": h.Length.Round(time.Second),
 		"Operations": len(h.Submits) + len(h.Reads) + len(h.Outputs),
 	})
+}
+
+// describeOutages returns how often and how long no controller responded.
+func describeOutages(h *history.History) string {
+	outages := h.Outages()
+	if len(outages) == 0 {
+		return "no outage of more than 1 s"
+	}
+	return fmt.Sprintf("outages of more than 1 s: %d; longest: %v", len(outages), outages[0])
 }
 
 // faultsByKind returns the number of faults with each name.
@@ -114,9 +119,13 @@ func (p *picture) end(under string) template.HTML {
 		labels+width+rightMargin, height, under, axis.String(), p.String()))
 }
 
-// drawRun draws the controllers with their faults, the devices with their leases, and the clients with their submits.
+// drawRun draws the outages, the controllers with their faults, the devices with their leases, and the clients with their submits.
 func drawRun(h *history.History) template.HTML {
 	p := &picture{to: h.Length, y: 2}
+	p.lane("outages")
+	for _, o := range h.Outages() {
+		p.bar("out", o.Start, o.Start+o.Length, o.String())
+	}
 	for _, n := range h.Nodes {
 		p.lane(n)
 		faultsOn(p, h, n)

@@ -210,6 +210,7 @@ var Checkers = []struct {
 	{"quotas", checkQuotas},
 	{"silent hosts", checkSilence},
 	{"holdoff", checkHoldoff},
+	{"outages", checkOutages},
 }
 
 // Check returns the violations of all laws.

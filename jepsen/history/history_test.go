@@ -276,3 +276,17 @@ func TestOnlyDigestsOfDifferentControllersCountAsCompared(t *testing.T) {
 		t.Errorf("%d comparisons, want 1", n)
 	}
 }
+
+func TestALongOutageIsAnError(t *testing.T) {
+	h := History{Rate: 100, Faults: []Fault{{Name: "first", Start: 2 * time.Second}, {Name: "second", Start: 6 * time.Second}, {Name: "later", Start: time.Minute}}}
+	for _, at := range []time.Duration{1, 2, 6, 5, 53} { // not in order, like those of several readers
+		h.Reads = append(h.Reads, Read{Return: at * time.Second})
+	}
+	want := []Outage{{6 * time.Second, 47 * time.Second, h.Faults[1]}, {2 * time.Second, 3 * time.Second, h.Faults[0]}}
+	if got := h.Outages(); !slices.Equal(got, want) {
+		t.Errorf("outages: %v, want %v", got, want)
+	}
+	if found := h.Check(); len(found) != 1 {
+		t.Errorf("violations: %v, want only the long outage", found)
+	}
+}
