@@ -19,9 +19,10 @@ type Proxy struct {
 	listener net.Listener
 	target   string
 	captures bool
-	// sources returns the ID of the process that has opened each connection, by its address; nil: not known. It takes long, so
-	// it is called only while there is a fault.
-	sources func() map[string]string
+	// sources returns the ID of the process that has opened each connection; nil: not known. It takes
+	// milliseconds, so it is called only while there is a fault.
+	sources func([]net.Conn) []string
+	finding sync.Mutex // held during findSources
 
 	mu    sync.Mutex
 	shape func(Direction) Condition // nil: no fault
@@ -47,10 +48,11 @@ type Condition struct {
 
 // link is one proxied connection.
 type link struct {
-	kind mux.Type
-	from string
-	near net.Conn
-	far  net.Conn
+	kind  mux.Type
+	from  string
+	found bool // from is valid
+	near  net.Conn
+	far   net.Conn
 }
 
 // NewProxy listens on a free loopback port and forwards to target.
@@ -89,20 +91,36 @@ func (p *Proxy) Cut(which func(kind mux.Type) bool) {
 func (p *Proxy) Shape(condition func(Direction) Condition) {
 	p.findSources()
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.shape = condition
+	p.mu.Unlock()
+	p.findSources() // of connections that have arrived in the meantime
 }
 
-// findSources finds the processes of all connections.
+// findSources finds the processes of all new connections. Those that arrive during one search share
+// the next one, so that searches cannot pile up.
 func (p *Proxy) findSources() {
 	if p.sources == nil {
 		return
 	}
-	sources := p.sources()
+	p.finding.Lock()
+	defer p.finding.Unlock()
+	var links []*link
+	var conns []net.Conn
+	p.mu.Lock()
+	for c := range p.conns {
+		if !c.found {
+			links, conns = append(links, c), append(conns, c.near)
+		}
+	}
+	p.mu.Unlock()
+	if len(links) == 0 {
+		return
+	}
+	sources := p.sources(conns)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for c := range p.conns {
-		c.from = sources[c.near.RemoteAddr().String()]
+	for i, c := range links {
+		c.from, c.found = sources[i], true
 	}
 }
 

@@ -1,17 +1,19 @@
 package e2e
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"net/netip"
+	"math"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // procs are the processes of a cluster.
@@ -26,35 +28,64 @@ func (all *procs) add(p *Proc) {
 	all.list = append(all.list, p)
 }
 
-// sources returns the ID of the process that has opened each connection, by its local address. It finds the sockets in the
-// tables of the kernel.
-func (all *procs) sources() map[string]string {
-	addresses := map[string]string{} // by the name of the socket, as in /proc/PID/fd
-	table, _ := os.ReadFile("/proc/net/tcp")
-	for lines := bufio.NewScanner(bytes.NewReader(table)); lines.Scan(); {
-		var ip uint32
-		var port uint16
-		fields := strings.Fields(lines.Text())
-		if len(fields) < 10 || fields[9] == "0" {
-			continue
-		}
-		if _, err := fmt.Sscanf(fields[1], "%08X:%04X", &ip, &port); err == nil {
-			address := binary.NativeEndian.AppendUint32(nil, ip)
-			addresses["socket:["+fields[9]+"]"] = netip.AddrPortFrom(netip.AddrFrom4([4]byte(address)), port).String()
-		}
-	}
+// sources returns the ID of the process that has opened each of the accepted connections, or "".
+func (all *procs) sources(conns []net.Conn) []string {
 	all.mu.Lock()
 	list := slices.Clone(all.list)
 	all.mu.Unlock()
-	sources := map[string]string{}
+	owners := map[string]string{} // by the name of the file
 	for _, p := range list {
 		for _, name := range openFiles(p.pid()) {
-			if address, ok := addresses[name]; ok {
-				sources[address] = p.ID
-			}
+			owners[name] = p.ID
 		}
 	}
-	return sources
+	ids := make([]string, len(conns))
+	for i, c := range conns {
+		ids[i] = owners[peerSocket(c)]
+	}
+	return ids
+}
+
+// peerSocket returns the name that the other end of a local IPv4 connection has in /proc/PID/fd, or ""
+// if it is closed. See sock_diag(7). /proc/net/tcp also has it, but lists all connections of the last
+// minute: reading it for each new one delayed handshakes until they timed out.
+func peerSocket(c net.Conn) string {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		panic(fmt.Errorf("faults of the network need sock_diag: %w", err))
+	}
+	defer unix.Close(fd)
+	request := struct { // inet_diag_req_v2
+		Header                 unix.NlMsghdr
+		Family, Protocol, _, _ uint8
+		States                 uint32
+		Ports                  [2][2]byte
+		IPs                    [2][16]byte
+		Interface              uint32
+		Cookie                 uint64
+	}{Family: unix.AF_INET, Protocol: unix.IPPROTO_TCP, States: math.MaxUint32, Cookie: math.MaxUint64}
+	request.Header = unix.NlMsghdr{Len: uint32(binary.Size(request)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
+	for i, end := range []*net.TCPAddr{c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr)} {
+		binary.BigEndian.PutUint16(request.Ports[i][:], uint16(end.Port))
+		copy(request.IPs[i][:], end.IP.To4())
+	}
+	message, _ := binary.Append(nil, binary.NativeEndian, request) // has a fixed size
+	if _, err := unix.Write(fd, message); err != nil {
+		return ""
+	}
+	var response struct { // inet_diag_msg
+		Header unix.NlMsghdr
+		_      [68]byte
+		Inode  uint32
+	}
+	message = make([]byte, binary.Size(response))
+	if _, err = unix.Read(fd, message); err == nil {
+		_, err = binary.Decode(message, binary.NativeEndian, &response)
+	}
+	if err != nil || response.Header.Type != unix.SOCK_DIAG_BY_FAMILY {
+		return ""
+	}
+	return fmt.Sprintf("socket:[%d]", response.Inode)
 }
 
 // openFiles returns the names of the open files of a process, or none after its end.
