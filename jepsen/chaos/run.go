@@ -138,12 +138,16 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	close(l.stop)
 	finished := make(chan struct{})
 	go func() { defer close(finished); l.wait.Wait() }()
-	select {
-	case <-finished:
-	case <-time.After(progressLimit):
-		return nil, errors.New("operations of clients did not end")
+	for limit := time.After(progressLimit); ; {
+		select {
+		case <-finished:
+			return &l.h, l.collect(t, bin)
+		case <-time.After(time.Second):
+			l.clearSuspects()
+		case <-limit:
+			return nil, errors.New("operations of clients did not end")
+		}
 	}
-	return &l.h, l.collect(t, bin)
 }
 
 // abort records why a run ends early, and completes the history as far as possible. The clients must
@@ -237,17 +241,14 @@ func (l *load) progress(o options) error {
 	for i := range tasks {
 		before[i] = l.done[i].Load()
 	}
-	for _, device := range l.devices() { // one with several failed jobs would rest for five minutes
-		cmd, _, _ := l.c.RC(l.ctx, "clear", device)
-		_ = cmd.Run() // fails if it does not rest
-	}
 	healed := time.Now()
 	for i, t := range tasks {
 		for l.done[i].Load() < before[i]+int64(t.clients) {
 			if time.Since(healed) > progressLimit {
 				return fmt.Errorf("no client completed the operation %q within %v after the last fault", t.name, progressLimit)
 			}
-			l.pause(10 * time.Millisecond)
+			l.clearSuspects()
+			l.pause(50 * time.Millisecond)
 		}
 	}
 	o.Log("%6.1f s  progress of all clients %v after the last fault", l.now().Seconds(), time.Since(healed).Round(time.Millisecond))
