@@ -35,6 +35,10 @@ const (
 	copyLast      = 5 * time.Second        // maximum pause
 	copyTries     = 10                     // attempts without progress after the end of a job
 	maxCopyTasks  = 4096                   // outputs with a goroutine
+
+	// maxResumed is the number of ended jobs whose copies start in one copyTick. Each copy needs a new
+	// connection. Without a limit, a new controller opened 700 a second, and reads took 80 ms instead of 2 ms.
+	maxResumed = 100
 )
 
 // copying maintains the output copies of this controller. The leader copies from the hosts, the
@@ -90,10 +94,13 @@ func (k *copying) applied(events []command.Event) {
 }
 
 // restored marks all jobs as changed.
-func (k *copying) restored() {
+func (k *copying) restored() { k.checkBelow(math.MaxUint64) }
+
+// checkBelow marks the jobs with a smaller number as changed.
+func (k *copying) checkBelow(job uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.below = math.MaxUint64
+	k.below = max(k.below, job)
 }
 
 // attached records that a host has returned.
@@ -211,7 +218,7 @@ func (k *copying) cleanUp(store *copies.Store) {
 }
 
 // resume starts the copies of jobs on hosts that have returned, or of all jobs. It begins with the
-// newest, because they have priority for space.
+// newest, because they have priority for space. Ended jobs beyond maxResumed wait for the next call.
 func (k *copying) resume(store *copies.Store) {
 	k.mu.Lock()
 	hosts, below := k.hosts, k.below
@@ -221,11 +228,20 @@ func (k *copying) resume(store *copies.Store) {
 		return
 	}
 	view := k.c.machine.View()
-	for before := uint64(0); ; {
+	for before, left := uint64(0), maxResumed; ; {
 		rows := view.Jobs(fsm.JobFilter{Limit: fsm.MaxListed, Before: before})
 		for _, row := range rows {
-			if (row.Number < below || hosts[row.Host]) && needsCopy(store, row) && !k.start(row.Number) {
+			ended := row.State.Terminal()
+			if row.Number >= below && !hosts[row.Host] || ended && left == 0 || !needsCopy(store, row) {
+				continue
+			}
+			if !k.start(row.Number) {
 				return
+			}
+			if ended {
+				if left--; left == 0 {
+					k.checkBelow(row.Number)
+				}
 			}
 		}
 		if len(rows) < fsm.MaxListed {

@@ -459,3 +459,28 @@ func TestANewControllerCopiesOutputAfterTheLog(t *testing.T) {
 		}
 	})
 }
+
+func TestANewControllerCopiesOldOutputAtALimitedRate(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		const jobs, perSecond = 130, 100
+		for range jobs {
+			job := f.run("box:gpu0")
+			f.box.Print(job, "old\n")
+			f.box.Exit(job, 0)
+		}
+		f.copied(3, jobs)
+		c4 := f.joinController("c4")
+		complete := func() int {
+			if s := c4.Controller.RaftStatus(t.Context()).OutputCopies; s != nil {
+				return s.Complete
+			}
+			return 0
+		}
+		f.eventually("the first copy", func() bool { return complete() > 0 })
+		time.Sleep(500 * time.Millisecond)
+		if n := complete(); n > perSecond {
+			t.Errorf("c4 has copied %d outputs at once", n)
+		}
+		f.copied(4, jobs)
+	})
+}
