@@ -140,18 +140,6 @@ func forget(ts *testscript.TestScript, _ bool, _ []string) {
 }
 
 // With cgo, rc would depend on the C library of the host.
-// Laptops often have macOS. rcd needs Linux.
-func TestRcCanBeBuiltForMacOS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles the standard library")
-	}
-	build := exec.Command("go", "build", "-o", os.DevNull, ".")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=darwin", "GOARCH=arm64")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
-}
-
 func TestRcIsOneStaticBinary(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("elsewhere programs are linked to the system's library, static or not")

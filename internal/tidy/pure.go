@@ -21,8 +21,9 @@ func checkPure(r *report, name string, files []file) error {
 	loaded, err := packages.Load(&packages.Config{
 		Dir: r.dir, Fset: r.fset,
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo,
-		// The user's flags and workspace must not affect the result.
-		Env: append(os.Environ(), "GOFLAGS=", "GOWORK=off"),
+		// The user's tags and workspace must not affect the result. Other flags stay, so that the
+		// packages are not compiled again.
+		Env: append(os.Environ(), "GOWORK=off"), BuildFlags: []string{"-tags=", "-mod=readonly"},
 	}, "./"+name)
 	if err != nil {
 		return fmt.Errorf("load %s: %w", name, err)
