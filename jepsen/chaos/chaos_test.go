@@ -79,8 +79,8 @@ func TestEachDefectIsFound(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for seed := range uint64(3) { // the clients of one run can miss it
-				h := runIn(t, with, options{Seed: seed, Controllers: 3, Scenario: &s, Log: t.Logf})
+			for range 3 { // the seed does not fix the timing of processes, so one run can miss it
+				h := runIn(t, with, options{Seed: 0, Controllers: 3, Scenario: &s, Log: t.Logf})
 				found := h.Check()
 				if slices.ContainsFunc(found, func(v history.Violation) bool { return v.Law == s.law }) {
 					return
