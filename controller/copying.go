@@ -64,6 +64,8 @@ type copying struct {
 	below uint64                   // all jobs with a smaller number are to be checked
 
 	// Owned by run.
+	backlog     []uint64 // ended jobs whose copies wait for their start, in order
+	inBacklog   map[uint64]bool
 	reported    string // last reported reason why copying has stopped; "" if it has not
 	reportedAt  time.Time
 	lastRefused time.Time // last time when there was a reason
@@ -71,7 +73,7 @@ type copying struct {
 
 func newCopying(c *Controller, config Config, deps Deps, log *slog.Logger) *copying {
 	k := &copying{
-		c: c, perJob: deps.CopyBytes, disk: deps.Disk, log: log,
+		c: c, perJob: deps.CopyBytes, disk: deps.Disk, log: log, inBacklog: map[uint64]bool{},
 		slots: semaphore.NewWeighted(maxCopying), tasks: map[uint64]chan struct{}{}, hosts: map[string]bool{}, below: math.MaxUint64,
 	}
 	k.limit.Store(&config.OutputCopies)
@@ -94,13 +96,10 @@ func (k *copying) applied(events []command.Event) {
 }
 
 // restored marks all jobs as changed.
-func (k *copying) restored() { k.checkBelow(math.MaxUint64) }
-
-// checkBelow marks the jobs with a smaller number as changed.
-func (k *copying) checkBelow(job uint64) {
+func (k *copying) restored() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.below = max(k.below, job)
+	k.below = math.MaxUint64
 }
 
 // attached records that a host has returned.
@@ -132,6 +131,7 @@ func (k *copying) run(ctx context.Context) {
 			k.restored()
 		}
 		k.resume(store)
+		k.startBacklog()
 	}
 }
 
@@ -218,7 +218,7 @@ func (k *copying) cleanUp(store *copies.Store) {
 }
 
 // resume starts the copies of jobs on hosts that have returned, or of all jobs. It begins with the
-// newest, because they have priority for space. Ended jobs beyond maxResumed wait for the next call.
+// newest, because they have priority for space. It adds ended jobs to the backlog instead.
 func (k *copying) resume(store *copies.Store) {
 	k.mu.Lock()
 	hosts, below := k.hosts, k.below
@@ -228,26 +228,32 @@ func (k *copying) resume(store *copies.Store) {
 		return
 	}
 	view := k.c.machine.View()
-	for before, left := uint64(0), maxResumed; ; {
+	for before := uint64(0); ; {
 		rows := view.Jobs(fsm.JobFilter{Limit: fsm.MaxListed, Before: before})
 		for _, row := range rows {
-			ended := row.State.Terminal()
-			if row.Number >= below && !hosts[row.Host] || ended && left == 0 || !needsCopy(store, row) {
-				continue
-			}
-			if !k.start(row.Number) {
+			switch {
+			case row.Number >= below && !hosts[row.Host], k.inBacklog[row.Number], !needsCopy(store, row):
+			case row.State.Terminal():
+				k.backlog, k.inBacklog[row.Number] = append(k.backlog, row.Number), true
+			case !k.start(row.Number):
 				return
-			}
-			if ended {
-				if left--; left == 0 {
-					k.checkBelow(row.Number)
-				}
 			}
 		}
 		if len(rows) < fsm.MaxListed {
 			return
 		}
 		before = rows[len(rows)-1].Number
+	}
+}
+
+// startBacklog starts the next copies of the backlog.
+func (k *copying) startBacklog() {
+	for range min(maxResumed, len(k.backlog)) {
+		if !k.start(k.backlog[0]) {
+			return
+		}
+		delete(k.inBacklog, k.backlog[0])
+		k.backlog = k.backlog[1:]
 	}
 }
 
