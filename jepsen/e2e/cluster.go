@@ -132,6 +132,11 @@ func pinOf(key string) string {
 func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs)}
+	if o.Proxied {
+		if err := checkPeerSocket(); err != nil {
+			t.Fatal(err)
+		}
+	}
 	real := addr.Free(t, 2*o.Controllers)
 	var join []string
 	for i := range o.Controllers {

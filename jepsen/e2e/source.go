@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -46,13 +47,32 @@ func (all *procs) sources(conns []net.Conn) []string {
 	return ids
 }
 
+// checkPeerSocket returns an error if the kernel does not find sockets. A cut between two processes
+// would then have no effect.
+func checkPeerSocket() error {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	c, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if peerSocket(c) == "" {
+		return errors.New("faults of the network need the kernel module tcp_diag; run modprobe tcp_diag")
+	}
+	return nil
+}
+
 // peerSocket returns the name that the other end of a local IPv4 connection has in /proc/PID/fd, or ""
 // if it is closed. See sock_diag(7). /proc/net/tcp also has it, but lists all connections of the last
 // minute: reading it for each new one delayed handshakes until they timed out.
 func peerSocket(c net.Conn) string {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		panic(fmt.Errorf("faults of the network need sock_diag: %w", err))
+		return ""
 	}
 	defer unix.Close(fd)
 	request := struct { // inet_diag_req_v2
