@@ -91,6 +91,11 @@ func attachTo(v *view, job *model.Job, who Identity, submitter string, open wire
 // stream.
 func (s *server) openAttach(ctx context.Context, want output) (func(net.Conn), error) {
 	far, err := s.waitAttach(ctx, want)
+	job := s.latest(ctx, want.job)
+	if err == nil && withdrawn(job, want.job.Lease) {
+		far.Close()
+		err = ErrHostAway
+	}
 	if err == nil {
 		context.AfterFunc(ctx, func() { far.Close() })
 		return func(conn net.Conn) { splice(ctx, conn, far) }, nil
@@ -101,13 +106,19 @@ func (s *server) openAttach(ctx context.Context, want output) (func(net.Conn), e
 	if !errors.Is(err, ErrHostAway) {
 		return nil, err
 	}
-	job := s.latest(ctx, want.job)
 	more := job.OutputKnown && uint64(want.offset) < job.OutputLength && !s.hostLost(ctx, job.Host)
 	if job.State.Terminal() && !more {
 		return sends(ctx, hostLostSource(job, want), want), nil
 	}
 	return nil, refuse(wire.CodeNotReady,
 		"host %s of %s is not connected to the leader; try again, the job is not affected", want.job.Host, want.job.ID())
+}
+
+// withdrawn reports whether a job has returned to the queue since it had this lease, or was ended
+// before its host reported it. That happens while the host is not connected. The host would wait for
+// an order that never arrives.
+func withdrawn(job *model.Job, lease uint64) bool {
+	return job.Lease != lease || job.State == model.JobKilled && job.StartedAtMS == 0 && !job.OutputKnown
 }
 
 // hostLost reports whether a host is marked as lost. Until then, it may return with the rest of a stream.

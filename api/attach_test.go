@@ -190,6 +190,42 @@ func TestAttachRefusals(t *testing.T) {
 	})
 }
 
+// The host never gets the order for such a job, and would wait a minute for it.
+func TestAttachDoesNotUseAHostThatHasLostTheJob(t *testing.T) {
+	for name, killed := range map[string]bool{"queued again": false, "ended": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				leader := c.nodes["c1"]
+				leader.submit(submitTerminal)
+				if killed {
+					leader.do("POST", "/v1/jobs/j-1/kill", adminToken, "{}")
+				}
+				c.advance(10 * time.Second)
+				leader.detached.Store(true)
+				time.AfterFunc(time.Second, func() { // while the request waits for the host
+					silent := command.AgentSilence{Host: "box", Instance: "agent-1", SilenceMS: 10_000, DetachedMS: 10_000}
+					c.must(&command.Sweep{EpochMS: 10_000, Silent: []command.AgentSilence{silent}, Unordered: []uint64{1}})
+					leader.detached.Store(false)
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				conn, resp, err := leader.dialStream(ctx, "/v1/jobs/j-1/attach")
+				if !killed && errors.Is(err, relay.ErrNotUpgraded) && resp.StatusCode == 503 {
+					resp.Body.Close()
+					return
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, end, err := relay.Receive(ctx, conn, 0, relay.SinkFunc(func(context.Context, relay.Record) error { return nil }))
+				if err != nil || end.State != "killed" {
+					t.Errorf("end of the stream: %+v, %v", end, err)
+				}
+			})
+		})
+	}
+}
+
 func TestTheUseOfGPUsComesFromTheHost(t *testing.T) {
 	for _, via := range []string{"c1", "c2"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
