@@ -217,8 +217,9 @@ func (k *copying) cleanUp(store *copies.Store) {
 	}
 }
 
-// resume starts the copies of jobs on hosts that have returned, or of all jobs. It begins with the
-// newest, because they have priority for space. It adds ended jobs to the backlog instead.
+// resume checks the jobs on hosts that have returned, or all jobs. It starts the copies of running
+// jobs, and adds ended jobs to the backlog. It begins with the newest, because they have priority for
+// space.
 func (k *copying) resume(store *copies.Store) {
 	k.mu.Lock()
 	hosts, below := k.hosts, k.below

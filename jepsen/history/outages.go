@@ -48,7 +48,7 @@ func (h *History) Outages() (outages []Outage) {
 // checkOutages checks that the cluster is available again soon after each fault, not only after the last one.
 func checkOutages(h *History) (found []Violation) {
 	if h.Rate == 0 {
-		return nil // not a run with random faults, whose readers never pause
+		return nil // only runs with random faults record a rate; other histories may have few reads
 	}
 	for _, o := range h.Outages() {
 		if o.Length > maxOutage {
