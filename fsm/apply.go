@@ -28,7 +28,7 @@ func (t *txn) runAll(commands []command.Command) {
 // current reports whether the entry belongs to the current epoch: it was proposed in the term in
 // which Raft committed it, and that term has begun.
 func (t *txn) current() bool {
-	return t.entry.Term == t.raftTerm && t.raftTerm == t.meta.Term
+	return (t.entry.Term == t.raftTerm || defect.Epoch) && t.raftTerm == t.meta.Term
 }
 
 // tick advances both clocks by the time since the last stamp of this epoch.

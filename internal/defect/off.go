@@ -10,7 +10,8 @@ const (
 	Reads    = false // read without the confirmation of a majority
 	Silence  = false // free the devices of silent hosts
 	Holdoff  = false // judge silent hosts in the holdoff
-	Epoch    = false // judge silent hosts as if no leader had changed
+	Uptime   = false // judge silent hosts as if no leader had changed
+	Epoch    = false // apply entries that were proposed in an earlier epoch
 	Output   = false // drop the output after its first part
 	Twice    = false // start a job twice
 	Queue    = false // let jobs wait while the first device is busy

@@ -3,8 +3,11 @@ package main
 import (
 	"flag"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,8 +18,13 @@ import (
 
 var length = flag.Duration("chaos.time", 90*time.Second, "how long to inject faults")
 
-// build builds the programs, rcd with more flags.
+// building is held during a build. Builds at the same time would each compile the same packages.
+var building sync.Mutex
+
+// build builds the programs with more flags.
 func build(t *testing.T, flags ...string) e2e.Binaries {
+	building.Lock()
+	defer building.Unlock()
 	bin, err := e2e.Build(t.TempDir(), flags...)
 	if err != nil {
 		t.Fatal(err)
@@ -44,8 +52,8 @@ func runIn(t *testing.T, bin e2e.Binaries, o options) (h *history.History) {
 // hold there, too.
 const busy = 50
 
+// A valid run needs the whole machine, so scripts/test runs this test separately.
 func TestFaultsBreakNoLaw(t *testing.T) {
-	t.Parallel()
 	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: 1, Controllers: 3, Faults: faults.All, Log: t.Logf})
 	found := h.Check()
 	summary(h, found, t.Logf)
@@ -53,7 +61,10 @@ func TestFaultsBreakNoLaw(t *testing.T) {
 		t.Skipf("the run is void: %.0f operations per second are too few to require progress", h.Rate)
 	}
 	if len(found) > 0 {
-		t.Errorf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed 1 --time %v", len(found), *length)
+		t.Fatalf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed 1 --time %v", len(found), *length)
+	}
+	if h.Rate < validRate {
+		t.Skipf("the run is void: %.0f operations per second, and %d are needed", h.Rate, validRate)
 	}
 }
 
@@ -89,5 +100,20 @@ func TestEachDefectIsFound(t *testing.T) {
 			}
 			t.Errorf("nothing shows that law %d is broken", s.law)
 		})
+	}
+}
+
+// An entry of an earlier epoch needs a leader that loses and regains leadership between encoding
+// the entry and passing it to Raft. No fault of a process is that precise, but the simulator is.
+func TestTheSimulatorFindsASkippedEpochCheck(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "sim-epoch") // the name selects the defect
+	compile := exec.Command("go", "test", "-c", "-tags", "defect", "-o", program, "rcd/jepsen/sim")
+	compile.Env = append(os.Environ(), "CGO_ENABLED=0") // shares compiled packages with e2e.Build
+	if out, err := compile.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	out, err := exec.Command(program, "-test.run=TestLawsHoldUnderRandomFaults", "-sim.seeds=20").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "law 4: proposed in term") {
+		t.Errorf("nothing shows that law 4 is broken: %v\n%s", err, out)
 	}
 }

@@ -19,7 +19,8 @@ type scenario struct {
 	inject   func(*load, *faults.Target)
 }
 
-// scenarios contains at least one for each law.
+// scenarios contains at least one for each law. The defect "epoch" needs the simulator: see
+// TestTheSimulatorFindsASkippedEpochCheck.
 var scenarios = []scenario{
 	{defect: "requests", law: 3, inject: work},
 	{defect: "reads", law: 2, inject: func(l *load, t *faults.Target) { l.inject(t, faults.IsolateFollower, 5*time.Second) }},
@@ -52,7 +53,7 @@ var scenarios = []scenario{
 	},
 	{
 		// The same, but the holdoff is over as if it had begun with the first leader.
-		defect: "epoch", law: 4, settings: map[string]int64{"holdoff_ms": 20_000, "write_off_after_ms": 10_000, "unknown_silence_ms": 5_000},
+		defect: "uptime", law: 4, settings: map[string]int64{"holdoff_ms": 20_000, "write_off_after_ms": 10_000, "unknown_silence_ms": 5_000},
 		inject: func(l *load, t *faults.Target) {
 			l.pause(10 * time.Second)
 			agent := l.begin(t, faults.KillAgent)

@@ -24,7 +24,7 @@ func main() {
 	controllers := flag.Int("controllers", 3, "number of controllers")
 	nemesis := flag.String("nemesis", "", "kinds of faults, separated by commas (default: all)\n"+strings.Join(faults.Names(), " "))
 	programs := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct")
-	rate := flag.Float64("rate", 100, "operations per second before the first fault without which the run shows nothing")
+	rate := flag.Float64("rate", validRate, "operations per second before the first fault without which the run shows nothing")
 	defect := flag.String("defect", "", "use programs that break a law, and faults that show it: "+defects())
 	report := flag.String("report", "chaos.html", "file for the report")
 	keep := flag.Bool("keep", false, "keep the logs and history.json beside the report, also if no law was broken")

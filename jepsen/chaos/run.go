@@ -42,6 +42,8 @@ const (
 	// diskPerMinute is added for each minute of a run. In a minute, the output copies grow by 6 MiB and
 	// 1,500 inodes, and the lease table by 1 MiB. The log and three snapshots can also contain a backup.
 	diskPerMinute = 40
+	// validRate is the number of operations per second before the first fault below which a run is void.
+	validRate = 100
 	// warmUp is how long the cluster is used before the first fault.
 	warmUp = 5 * time.Second
 	// progressLimit is the time within which every kind of client must complete an operation after the last fault. The
