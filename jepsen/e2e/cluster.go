@@ -582,15 +582,19 @@ func (c *Cluster) WaitReady(n int) {
 func (c *Cluster) Eventually(what string, check func() error) {
 	c.t.Helper()
 	timeout := cmp.Or(c.Timeout, time.Minute)
-	deadline := time.Now().Add(timeout)
-	for {
+	for begun := time.Now(); ; pause(begun) {
 		err := check()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(begun) > timeout {
 			c.t.Fatalf("no %s within %v: %v", what, timeout, err)
 		}
-		time.Sleep(20 * time.Millisecond)
 	}
+}
+
+// pause waits before a check is repeated. Many checks start a process, so they become less frequent
+// with the time since the first one.
+func pause(first time.Time) {
+	time.Sleep(min(20*time.Millisecond+time.Since(first)/10, 250*time.Millisecond))
 }

@@ -221,11 +221,9 @@ func startSleeper(t *testing.T, d *devCluster) int {
 
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for range 3000 {
-		if holds() {
-			return
+	for begun := time.Now(); !holds(); pause(begun) {
+		if time.Since(begun) > 2*time.Minute {
+			t.Fatalf("no %s within two minutes", what)
 		}
-		time.Sleep(20 * time.Millisecond)
 	}
-	t.Fatalf("no %s within a minute", what)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -40,10 +41,18 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// leastLines is the minimum number of lines that the job of a printer prints. It prints as fast as
-// possible and continues until it is stopped, so that every fault happens in the middle of the
-// output.
+// leastLines is the minimum number of lines that the job of a printer prints. It continues until it
+// is stopped, so that every fault happens in the middle of the output.
 const leastLines = 200_000
+
+// fastLines returns the number of lines that a printer prints as fast as possible. They last until
+// the first fault has begun. Later lines come in bursts, to leave the processors to other tests.
+func fastLines() int {
+	if *long {
+		return math.MaxInt32
+	}
+	return 2 * leastLines
+}
 
 // printer runs a job that prints numbered lines until the file stop exists, and then exits with 7.
 type printer struct {
@@ -88,7 +97,8 @@ func (f *countingFile) size() int64 {
 func startPrinter(t *testing.T, c *Cluster) *printer {
 	t.Helper()
 	p := &printer{c: c, stop: filepath.Join(t.TempDir(), "stop"), done: make(chan error, 1), followDone: make(chan error, 1)}
-	script := fmt.Sprintf(`i=0; while [ $i -lt %d ] || [ ! -e %s ]; do i=$((i+1)); echo "line $i"; done; echo "last $i"; exit 7`, leastLines, p.stop)
+	script := fmt.Sprintf(`i=0; while [ $i -lt %d ] || [ ! -e %s ]; do i=$((i+1)); echo "line $i"; `+
+		`[ $((i < %d || i %% 200)) = 1 ] || sleep 0.02; done; echo "last $i"; exit 7`, leastLines, p.stop, fastLines())
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	cmd, _, stderr := c.RC(ctx, "run", "-d", "box:gpu0", "--", "sh", "-c", script)

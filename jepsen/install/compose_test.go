@@ -90,15 +90,17 @@ func (c *composed) tryCompose(args ...string) (string, error) {
 	return try(c.dir, c.compose[0], args...)
 }
 
-// exec runs a command in the container of a service.
+// exec runs a command in the container of a service. Tests repeat it, so it avoids the slow start of
+// docker-compose.
 func (c *composed) exec(service string, args ...string) (string, error) {
-	return c.tryCompose(append([]string{"exec", "-T", service}, args...)...)
+	return try("", "docker", append([]string{"exec", c.container(service)}, args...)...)
 }
 
 // container returns the ID of the container of a service.
 func (c *composed) container(service string) string {
 	c.t.Helper()
-	id, err := c.tryCompose("ps", "-q", service)
+	id, err := try("", "docker", "ps", "--all", "--quiet",
+		"--filter", "label=com.docker.compose.project="+c.name, "--filter", "label=com.docker.compose.service="+service)
 	if err != nil {
 		c.t.Fatal(err)
 	}
