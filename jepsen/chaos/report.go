@@ -124,7 +124,7 @@ func drawRun(h *history.History) template.HTML {
 	p := &picture{to: h.Length, y: 2}
 	p.lane("outages")
 	for _, o := range h.Outages() {
-		p.bar("out", o.Start, o.Start+o.Length, o.String())
+		p.bar("outage", o.Start, o.Start+o.Length, o.String())
 	}
 	for _, n := range h.Nodes {
 		p.lane(n)
