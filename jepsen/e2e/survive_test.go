@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -41,18 +40,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// leastLines is the minimum number of lines that the job of a printer prints. It continues until it
-// is stopped, so that every fault happens in the middle of the output.
+// leastLines is the minimum number of lines that the job of a printer prints. It prints as fast as
+// possible and continues until it is stopped, so that every fault happens in the middle of the
+// output.
 const leastLines = 200_000
-
-// fastLines returns the number of lines that a printer prints as fast as possible. They last until
-// the first fault has begun. Later lines come in bursts, to leave the processors to other tests.
-func fastLines() int {
-	if *long {
-		return math.MaxInt32
-	}
-	return 2 * leastLines
-}
 
 // printer runs a job that prints numbered lines until the file stop exists, and then exits with 7.
 type printer struct {
@@ -98,7 +89,7 @@ func startPrinter(t *testing.T, c *Cluster) *printer {
 	t.Helper()
 	p := &printer{c: c, stop: filepath.Join(t.TempDir(), "stop"), done: make(chan error, 1), followDone: make(chan error, 1)}
 	script := fmt.Sprintf(`i=0; while [ $i -lt %d ] || [ ! -e %s ]; do i=$((i+1)); echo "line $i"; `+
-		`[ $((i < %d || i %% 200)) = 1 ] || sleep 0.02; done; echo "last $i"; exit 7`, leastLines, p.stop, fastLines())
+		`if [ $((i > %[1]d && i %% 200 == 0)) = 1 ] && [ -e %[2]s.slow ]; then sleep 0.02; fi; done; echo "last $i"; exit 7`, leastLines, p.stop)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	cmd, _, stderr := c.RC(ctx, "run", "-d", "box:gpu0", "--", "sh", "-c", script)
@@ -130,6 +121,17 @@ func startPrinter(t *testing.T, c *Cluster) *printer {
 		return nil
 	})
 	return p
+}
+
+// slowDown lets the job pause between bursts of lines, except with -e2e.long. Tests call it once a
+// long fault has begun, to leave the processors to other tests.
+func (p *printer) slowDown() {
+	if *long {
+		return
+	}
+	if err := os.WriteFile(p.stop+".slow", nil, 0o600); err != nil {
+		p.c.t.Fatal(err)
+	}
 }
 
 // waitOutput waits until both readers have received new output.
@@ -235,6 +237,7 @@ func TestOutputAndExitCodeSurviveStoppedLeader(t *testing.T) {
 	p := startPrinter(t, c)
 	old := c.Leader()
 	old.Signal(syscall.SIGSTOP)
+	p.slowDown()
 	// Output in flight from the old leader still arrives. Readers must not confuse it with output
 	// from the new leader.
 	c.Eventually("another leader", func() error {
@@ -259,6 +262,7 @@ func TestOutputAndExitCodeSurviveCutLeaderPorts(t *testing.T) {
 	old := c.Leader()
 	old.Peers.Cut(nil)
 	old.HTTP.Cut(nil)
+	p.slowDown()
 	// The connections that the leader opens go through the proxies of the others, which still
 	// forward them. So this is a cut in one direction.
 	p.waitOutput()
@@ -275,6 +279,7 @@ func TestOutputAndExitCodeSurviveCutAgentLink(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Peers.Cut(fromAgent)
 	}
+	p.slowDown()
 	// The test requires a real cut of 20 s. The output that the leader already has may still arrive.
 	time.Sleep(10 * time.Second)
 	before := p.out.size()
