@@ -152,9 +152,6 @@ func (t *txn) applySilence(s *command.AgentSilence, age int64, holdoffOver bool)
 // silenceMS without contact. The epoch is epochMS old.
 func (v *View) WriteOffDue(host string, epochMS, silenceMS int64) bool {
 	a := v.agents.get(host)
-	if defect.Uptime {
-		epochMS = v.UptimeMS()
-	}
 	if a == nil || epochMS < v.settings.HoldoffMS && !defect.Holdoff || silenceMS < v.settings.WriteOffAfterMS {
 		return false
 	}

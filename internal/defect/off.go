@@ -10,7 +10,6 @@ const (
 	Reads    = false // read without the confirmation of a majority
 	Silence  = false // free the devices of silent hosts
 	Holdoff  = false // judge silent hosts in the holdoff
-	Uptime   = false // judge silent hosts as if no leader had changed
 	Epoch    = false // apply entries that were proposed in an earlier epoch
 	Output   = false // drop the output after its first part
 	Twice    = false // start a job twice

@@ -22,7 +22,6 @@ var (
 	Reads    = law == "reads"
 	Silence  = law == "silence"
 	Holdoff  = law == "holdoff"
-	Uptime   = law == "uptime"
 	Epoch    = law == "epoch"
 	Output   = law == "output"
 	Twice    = law == "twice"

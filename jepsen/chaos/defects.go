@@ -51,16 +51,6 @@ var scenarios = []scenario{
 			agent()
 		},
 	},
-	{
-		// The same, but the holdoff is over as if it had begun with the first leader.
-		defect: "uptime", law: 4, settings: map[string]int64{"holdoff_ms": 20_000, "write_off_after_ms": 10_000, "unknown_silence_ms": 5_000},
-		inject: func(l *load, t *faults.Target) {
-			l.pause(10 * time.Second)
-			agent := l.begin(t, faults.KillAgent)
-			l.inject(t, faults.KillLeader, 19*time.Second)
-			agent()
-		},
-	},
 }
 
 // defects returns the names of all defects.
