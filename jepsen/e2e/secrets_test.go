@@ -236,10 +236,15 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	c.MustRC("hold", "box:gpu1", "--ttl", "1h", "--reason", "x", "--detach")
 	large := map[string]any{"submitter": "ann", "device_id": "box:gpu1", "command": []string{"true"}, "env": map[string]string{"KEY": value, "FILL": strings.Repeat("x", 60_000)}}
 	batch, _ := json.Marshal(map[string]any{"jobs": slices.Repeat([]any{large}, 16)})
+	for range 36 { // each with its own time limit, because a busy machine needs more than a minute for all
+		c.Eventually("accepted batch", func() error {
+			if status, reply, err := c.Do(c.Leader(), http.MethodPost, "/v1/jobs:batch", rand.Text(), batch); err != nil || status/100 != 2 {
+				return fmt.Errorf("%d %s %v", status, reply, err)
+			}
+			return nil
+		})
+	}
 	c.Eventually("snapshot", func() error {
-		if status, reply, err := c.Do(c.Leader(), http.MethodPost, "/v1/jobs:batch", rand.Text(), batch); err != nil || status/100 != 2 {
-			return fmt.Errorf("%d %s %v", status, reply, err)
-		}
 		files, _ := filepath.Glob(filepath.Join(c.Dir, "c?/raft/snapshots/*/state.bin"))
 		if len(files) == 0 {
 			return errors.New("no controller has one")
