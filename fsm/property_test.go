@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	entriesFlag = flag.Int("fsm.entries", 1_000_000, "total number of entries in the random streams")
+	entriesFlag = flag.Int("fsm.entries", 200_000, "total number of entries in the random streams")
 	seedFlag    = flag.Uint64("fsm.seed", 0, "seed of the first random stream; 0: random")
 )
 

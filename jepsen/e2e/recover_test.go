@@ -62,6 +62,7 @@ func TestOneOfThreeControllersContinuesTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	p.slowDown()
 	c.Nodes = []*Node{survivor}
 	t.Cleanup(func() { c.Nodes = append(c.Nodes, old...) }) // runs before the one that ends all nodes
 

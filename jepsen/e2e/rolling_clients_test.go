@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,12 +43,23 @@ var tasks = map[string]struct {
 	clients int
 	do      task
 }{
-	"submit":   {4, submitTask},
+	"submit":   {4, paced(submitTask)},
 	"follow":   {4, followTask},
 	"hold":     {3, holdTask},
-	"copy":     {3, copyTask},
+	"copy":     {3, paced(copyTask)},
 	"terminal": {3, terminalTask},
-	"read":     {3, readTask},
+	"read":     {3, paced(readTask)},
+}
+
+// paced adds a random pause before a task that would otherwise keep a processor busy, except with
+// -e2e.long.
+func paced(do task) task {
+	return func(ctx context.Context, u *users, mark string) error {
+		if !*long {
+			time.Sleep(rand.N(2 * time.Second))
+		}
+		return do(ctx, u, mark)
+	}
 }
 
 func startUsers(t *testing.T, c *Cluster) *users {

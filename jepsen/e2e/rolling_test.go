@@ -133,6 +133,9 @@ func (c *Cluster) ready(n *Node) {
 // submit, queue, read and end jobs.
 // It keeps the machine busy, so it does not run beside others.
 func TestRollingRestartWithFiftyConcurrentRuns(t *testing.T) {
+	if !*long {
+		t.Skip("run it with -e2e.long; TestRollingRestartsCauseNoError has the same restarts with 20 clients")
+	}
 	const clients = 50
 	c := Start(t, bin, Options{Controllers: 3, Devices: 8})
 	w := &runLoad{c: c, stop: make(chan struct{}), restarts: 2 * len(c.Nodes)}

@@ -87,6 +87,7 @@ func TestAgentThatReachesOneFollowerRunsJobs(t *testing.T) {
 	}
 	c.lead(leader)
 	leader.End(syscall.SIGKILL)
+	p.slowDown()
 	p.waitOutput()
 	if _, err := in.Write(half); err != nil {
 		t.Fatal(err)

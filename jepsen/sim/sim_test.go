@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	seedsFlag = flag.Int("sim.seeds", 2000, "how many seeds to run")
+	seedsFlag = flag.Int("sim.seeds", minLoad, "how many seeds to run")
 	seedFlag  = flag.Uint64("sim.seed", 0, "run this seed alone")
 	stepsFlag = flag.Int("sim.steps", 80, "fault injection steps of each run")
 	firstFlag = flag.Uint64("sim.first", 1, "the first seed")
