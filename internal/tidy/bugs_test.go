@@ -3,6 +3,7 @@ package tidy
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -49,6 +50,23 @@ func TestBugsHaveTheirTests(t *testing.T) {
 			if !tests[m[1]] {
 				t.Errorf("%s does not exist: %s", m[1], bug)
 			}
+		}
+	}
+}
+
+// Running all these commands takes half an hour, so this only checks their arguments.
+func TestCommandsOfBugsNameTestsOfTheirCommits(t *testing.T) {
+	root := filepath.Join("..", "..")
+	text, err := os.ReadFile(filepath.Join(root, "jepsen", "BUGS.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, m := range regexp.MustCompile(`scripts/show-bug (\w+) (\S+) (\w+)`).FindAllStringSubmatch(string(text), -1) {
+		if i == 0 && exec.Command("git", "cat-file", "-e", m[1]).Run() != nil {
+			t.Skip("it needs the history of the repository")
+		}
+		if out, err := exec.Command("git", "-C", root, "grep", "-qF", "func "+m[3]+"(", m[1], "--", m[2]).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v %s", m[0], err, out)
 		}
 	}
 }
