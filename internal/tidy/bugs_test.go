@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -61,10 +62,17 @@ func TestCommandsOfBugsNameTestsOfTheirCommits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, m := range regexp.MustCompile(`scripts/show-bug (\w+) (\S+) (\w+)`).FindAllStringSubmatch(string(text), -1) {
-		if i == 0 && exec.Command("git", "cat-file", "-e", m[1]).Run() != nil {
-			t.Skip("it needs the history of the repository")
-		}
+	commands := regexp.MustCompile(`scripts/show-bug (\w+) (\S+) (\w+)`).FindAllStringSubmatch(string(text), -1)
+	if len(commands) == 0 {
+		t.Fatal("no command was found")
+	}
+	if !slices.ContainsFunc(commands, func(m []string) bool { return exec.Command("git", "cat-file", "-e", m[1]).Run() == nil }) {
+		t.Skip("it needs the history of the repository")
+	}
+	if out, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output(); string(out) == "true\n" {
+		t.Skip("it needs the whole history of the repository")
+	}
+	for _, m := range commands {
 		if out, err := exec.Command("git", "-C", root, "grep", "-qF", "func "+m[3]+"(", m[1], "--", m[2]).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v %s", m[0], err, out)
 		}

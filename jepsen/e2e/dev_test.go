@@ -222,8 +222,8 @@ func startSleeper(t *testing.T, d *devCluster) int {
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	for begun := time.Now(); !holds(); pause(begun) {
-		if time.Since(begun) > 2*time.Minute {
-			t.Fatalf("no %s within two minutes", what)
+		if time.Since(begun) > time.Minute {
+			t.Fatalf("no %s within a minute", what)
 		}
 	}
 }
