@@ -144,8 +144,10 @@ func (k *copying) source(ctx context.Context, want api.CopyRequest, row *model.J
 // dialWithin limits the time to open a connection to a host or a controller.
 const dialWithin = 5 * time.Second
 
-// openSpool opens a stream from the spool of a job on its host.
+// openSpool opens a stream from the spool of a job on its host. It does not follow a job whose result
+// has arrived: the host may have deleted it, and would wait a minute for its start.
 func (c *Controller) openSpool(ctx context.Context, row *model.Job, offset int64, follow bool) (relay.Conn, error) {
+	follow = follow && !(row.State.Terminal() && row.OutputKnown)
 	conn, err := c.hub.OpenStream(ctx, row.Host)
 	if err != nil {
 		return nil, err

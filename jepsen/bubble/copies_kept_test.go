@@ -16,6 +16,7 @@ import (
 	ctl "rcd/controller"
 	"rcd/controller/copies"
 	"rcd/jepsen/rig"
+	"rcd/model"
 )
 
 // A controller that starts without a connection has only the state of its last snapshot. It used to
@@ -154,3 +155,36 @@ func TestFullCopyLimitIsLoggedOnce(t *testing.T) {
 type writerFunc func([]byte) (int, error)
 
 func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
+
+// A leader waited on the host for each job that the host had deleted. These waits used all slots, so
+// that it copied neither old nor new output, and the host deleted the only copy of the new one.
+func TestALeaderDoesNotWaitForOutputThatTheHostHasDeleted(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		var jobs []uint64
+		for range 130 { // more than twice the slots
+			job := f.run("box:gpu0")
+			f.box.Print(job, "old\n")
+			f.box.Exit(job, 0)
+			jobs = append(jobs, job)
+		}
+		f.copied(3, len(jobs))
+		for _, job := range jobs {
+			f.box.Delete(job)
+		}
+		c4 := f.joinController("c4")
+		f.eventually("the vote of c4", func() bool { return f.voters(f.leader()) == "c1 c2 c3 c4" })
+		if _, err := f.rc.TransferLeadership(t.Context(), c4.ID); err != nil {
+			t.Fatal(err)
+		}
+		f.eventually("the host at c4", func() bool { return f.status(c4).Attached == 1 })
+		began := time.Now()
+		var out bytes.Buffer
+		if err := f.clientOf(c4).Logs(t.Context(), model.JobID(jobs[0]), &out, true); err != nil || out.String() != "old\n" || time.Since(began) > 3*time.Second {
+			t.Errorf("a reader received %q, %v after %v", &out, err, time.Since(began))
+		}
+		f.copied(4, len(jobs))
+		if took := time.Since(began); took > 4*time.Second {
+			t.Errorf("the leader needed %v for its copies", took)
+		}
+	})
+}

@@ -37,14 +37,21 @@ func (f *fleet) copied(controllers, n int) {
 	})
 }
 
-// logs reads the output of a job through one controller, and measures the time.
-func (f *fleet) logs(n *rig.Node, job uint64) (string, time.Duration) {
+// clientOf returns a client that knows only one controller.
+func (f *fleet) clientOf(n *rig.Node) *client.Client {
 	f.t.Helper()
 	c, err := client.New(client.Options{Controllers: []string{"http://" + n.HTTP}, Token: rig.AdminToken, Dial: f.net.Dialer("desk")})
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	defer c.Close()
+	f.t.Cleanup(c.Close)
+	return c
+}
+
+// logs reads the output of a job through one controller, and measures the time.
+func (f *fleet) logs(n *rig.Node, job uint64) (string, time.Duration) {
+	f.t.Helper()
+	c := f.clientOf(n)
 	var out bytes.Buffer
 	began := time.Now()
 	if err := c.Logs(context.Background(), model.JobID(job), &out, false); err != nil && !errors.Is(err, client.ErrOutputMissing) {

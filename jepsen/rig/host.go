@@ -34,6 +34,7 @@ type Host struct {
 
 	mu       sync.Mutex
 	jobs     map[uint64]*hostJob
+	deleted  []uint64 // see Delete
 	fence    state.Fence
 	starts   map[uint64]int // lease → number of starts
 	welcomes int
@@ -382,9 +383,13 @@ func (h *Host) ServeStream(ctx context.Context, conn net.Conn) {
 	}
 	number, _ := model.ParseJobID(open.Job)
 	h.mu.Lock()
-	j := h.jobs[number]
+	j, deleted := h.jobs[number], slices.Contains(h.deleted, number)
 	h.mu.Unlock()
 	if j == nil {
+		if deleted {
+			_ = relay.Send(ctx, conn, offset, deletedSource{offset, open.Follow}, relay.SendOptions{})
+			return
+		}
 		_ = relay.Refuse(conn, wire.StreamError{Code: wire.CodeNotFound, Message: "no such job on this host", Retry: true})
 		return
 	}
