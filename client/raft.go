@@ -123,8 +123,8 @@ func (c *Client) RemoveMember(ctx context.Context, id string) (*wire.MemberRemov
 }
 
 // TransferLeadership makes a controller the leader and returns the leader; for admins. id "" means the
-// voter with the longest log. It fails with cannot_lead if the controller has no vote or does not
-// respond.
+// voter that has applied the most entries. It fails with cannot_lead if the controller has no vote,
+// replays its log or does not respond.
 func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leadership, error) {
 	peers, err := c.majority(ctx, "")
 	if err != nil {
@@ -133,7 +133,7 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 	if id == "" {
 		var best wire.RaftPeer
 		for _, p := range peers {
-			if p.Voter && p.Reachable && !p.Leader && p.Halted == "" && (best.ID == "" || p.LastLog > best.LastLog) {
+			if p.Voter && p.Reachable && !p.Leader && p.Halted == "" && (best.ID == "" || p.Applied > best.Applied) {
 				best = p
 			}
 		}

@@ -229,6 +229,7 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 func (c *Controller) TransferLeadership(ctx context.Context, id string) (refusal string, err error) {
 	query, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
+	applied := c.node.Stats().AppliedIndex
 	peers := c.RaftPeers(query)
 	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.ID == id })
 	switch {
@@ -238,6 +239,8 @@ func (c *Controller) TransferLeadership(ctx context.Context, id string) (refusal
 		return fmt.Sprintf("controller %s has no vote yet: %s", id, cmp.Or((*c.nonVoters.Load())[id], "it has just joined")), nil
 	case behind(peers[at], 0) != "":
 		return fmt.Sprintf("controller %s is %s; %s remains the leader", id, behind(peers[at], 0), c.config.NodeID), nil
+	case peers[at].Applied+raftnode.ReplayLag < applied:
+		return fmt.Sprintf("controller %s is replaying its log (entry %d of %d); try again later, or choose another one", id, peers[at].Applied, applied), nil
 	}
 	err = c.node.TransferTo(ctx, id)
 	if errors.Is(err, raftnode.ErrRefusedMember) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,7 @@ type instance struct {
 	machine   *machine
 	lead      *leadership
 	verifier  *verifier
+	probes    *probes
 	logger    *slog.Logger
 	resolve   func(id string) (string, error)
 	gaveUp    atomic.Pointer[GivenUp] // nil: never
@@ -48,7 +50,7 @@ func (n *Node) start() error {
 	n.probes.client.CloseIdleConnections() // they have no cluster ID
 
 	r := &instance{
-		config: n.config, machine: n.machine, logger: n.logger, resolve: n.addressOf, closed: make(chan struct{}),
+		config: n.config, machine: n.machine, probes: n.probes, logger: n.logger, resolve: n.addressOf, closed: make(chan struct{}),
 	}
 	r.abandon, r.giveUp = context.WithCancel(context.Background())
 	r.ending, r.end = context.WithCancel(context.Background())
@@ -170,9 +172,47 @@ func (r *instance) leader() Leader {
 	return l
 }
 
-// transfer transfers leadership to the follower with the longest log.
+// ReplayLag is the number of entries by which a node may be behind the leader in applying them. Above it,
+// the node counts as replaying its log. As the leader, it would serve no request before the end of the
+// replay, which took 5 s with 50,000 jobs.
+const ReplayLag = 256
+
+// successorTimeout is how long a leader waits for a voter that can lead at once.
+const successorTimeout = 200 * time.Millisecond
+
+// transfer transfers leadership to a voter that can lead at once, or else to the one with the longest log.
 func (r *instance) transfer(ctx context.Context) error {
+	if id := r.findSuccessor(ctx); id != "" {
+		return r.transferTo(ctx, id)
+	}
 	return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
+}
+
+func (r *instance) transferTo(ctx context.Context, id string) error {
+	return r.awaitTransfer(ctx, func() raft.Future {
+		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
+	})
+}
+
+// findSuccessor returns the first other voter that reports a working disk and no replay, or "".
+func (r *instance) findSuccessor(ctx context.Context) string {
+	others, _ := r.otherVoters()
+	request := probeRequest{Op: opDisk, Index: max(r.machine.current(), ReplayLag) - ReplayLag}
+	var asking sync.WaitGroup
+	ready := make(chan string, len(others))
+	ctx, cancel := context.WithTimeout(ctx, r.config.scaled(successorTimeout))
+	defer cancel()
+	for _, id := range others {
+		asking.Go(func() {
+			if _, err := r.probes.ask(ctx, id, request); err == nil {
+				ready <- id
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
+	close(ready)
+	return <-ready
 }
 
 // awaitTransfer begins a transfer of leadership and waits for its end.

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -47,4 +48,31 @@ func TestAClosedMachineTakesNoSnapshot(t *testing.T) {
 	if _, err := m.Snapshot(); !errors.Is(err, ErrClosed) {
 		t.Errorf("snapshot: %v", err)
 	}
+}
+
+func TestLeadershipDoesNotMoveToANodeThatReplaysItsLog(t *testing.T) {
+	var replays atomic.Bool
+	slow := func(_ *Config, d *Deps) {
+		if replays.Load() {
+			d.OnApply = func(uint64, uint64, []command.Event) { time.Sleep(20 * time.Millisecond) }
+		}
+	}
+	// Raft chooses the first of the followers with the longest log.
+	virtual(t, slow, three, func(t *testing.T, r *rig) {
+		r.startAll()
+		first := r.leader()
+		for i := range 2 * ReplayLag {
+			first.propose(t, strconv.Itoa(i))
+		}
+		others := slices.DeleteFunc(slices.Clone(three), func(id string) bool { return id == first.id })
+		r.stop(others[0])
+		replays.Store(true)
+		state := r.start(others[0]).state
+		eventually(t, "the start of the replay", func() bool { return state.Index() > 0 })
+		began := time.Now()
+		r.stop(first.id)
+		if next := r.leader(first.id); next.id != others[1] || time.Since(began) > 200*time.Millisecond {
+			t.Errorf("%s leads after %v, while %s replayed its log", next.id, time.Since(began), others[0])
+		}
+	})
 }

@@ -90,8 +90,8 @@ func (n *Node) Members() []Member {
 	return out
 }
 
-// TransferLeadership transfers leadership to the follower with the longest log. It returns nil when
-// this node is no longer the leader, and ErrNotLeader if it was not.
+// TransferLeadership transfers leadership, if possible to a voter that does not replay its log. It
+// returns nil when this node is no longer the leader, and ErrNotLeader if it was not.
 func (n *Node) TransferLeadership(ctx context.Context) error {
 	r := n.running()
 	if r == nil {
@@ -107,9 +107,7 @@ func (n *Node) TransferTo(ctx context.Context, id string) error {
 	if r == nil {
 		return ErrNotLeader
 	}
-	return r.awaitTransfer(ctx, func() raft.Future {
-		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
-	})
+	return r.transferTo(ctx, id)
 }
 
 // Campaign starts an election at once, without a pre-vote. On the leader it starts a new epoch. It

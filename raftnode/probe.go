@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,6 +47,7 @@ type probeRequest struct {
 	Leader     string            `json:"leader,omitempty"`
 	Term       uint64            `json:"term,omitempty"`
 	Address    string            `json:"address,omitempty"` // opJoin: of the sender
+	Index      uint64            `json:"index,omitempty"`   // opDisk: wait until it is applied
 }
 
 type probeResponse struct {
@@ -177,7 +179,7 @@ func (n *Node) answer(ctx context.Context, peer mux.Identity, q probeRequest) pr
 		}
 		return probeResponse{Index: reading.Index}
 	case opDisk:
-		if err := n.canSupport(ctx, r); err != nil {
+		if err := cmp.Or(n.machine.wait(ctx, q.Index), n.canSupport(ctx, r)); err != nil {
 			return probeResponse{Refusal: err.Error()}
 		}
 		return probeResponse{}

@@ -182,7 +182,7 @@ func yesNo(b bool) string {
 }
 
 type raftTransferCmd struct {
-	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter with the longest log."`
+	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries."`
 	format
 }
 
