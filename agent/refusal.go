@@ -29,6 +29,8 @@ func (a *agent) logRefusal(addr string, err error) {
 	a.mu.Unlock()
 	switch {
 	case quiet:
+	case errors.Is(err, mux.ErrEarlierGeneration):
+		a.log.Warn("a controller has not applied the last restore or recovery yet; trying again", "controller", addr, "err", err)
 	case errors.Is(err, mux.ErrUnauthorized), errors.Is(err, mux.ErrIdentityMismatch):
 		a.log.Error("a controller rejected the connection of this agent", "controller", addr, "err", err)
 	default:

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rcd/internal/mux"
 )
 
 // Each mistake in the address of a controller has its own advice.
@@ -44,5 +46,15 @@ func TestAnUnusableControllerIsLoggedAtOnceAndNotForEachAttempt(t *testing.T) {
 	}
 	if text := book.text(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "c1:7400") || !strings.Contains(text, "c2:7400") {
 		t.Errorf("logged:\n%s", text)
+	}
+}
+
+// A controller is in the earlier generation at each start, until it has replayed the restore.
+func TestAControllerBehindARestoreIsNoError(t *testing.T) {
+	var book logBook
+	a := &agent{log: book.logger(), ctx: context.Background(), refusalLogged: map[string]time.Time{}}
+	a.logRefusal("c1:7400", errors.Join(mux.ErrEarlierGeneration, mux.ErrIdentityMismatch))
+	if text := book.text(); !strings.Contains(text, "level=WARN") {
+		t.Errorf("logged: %s", text)
 	}
 }

@@ -110,6 +110,9 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 		if self.ClusterID != "" && v.identity.ClusterID == self.ClusterID && v.identity.Generation > self.Generation {
 			return fmt.Errorf("%w: %w", ErrLaterGeneration, &v.refusal)
 		}
+		if self.ClusterID != "" && v.identity.ClusterID == self.ClusterID && v.identity.Generation < self.Generation && v.status == statusIdentityMismatch {
+			return fmt.Errorf("%w: %w", ErrEarlierGeneration, &v.refusal)
+		}
 		return &v.refusal
 	}
 	if r := mismatch(kind, self, v.identity); r != nil {

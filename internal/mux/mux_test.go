@@ -83,7 +83,7 @@ func TestWrongPeersAreRefusedWithAReason(t *testing.T) {
 		{"agent with a wrong token", Agent, func(c *Config, d *Dialer) { agent("", 0)(c, d); d.Token = "t-box2" }, ErrUnauthorized, "invalid token for box"},
 		{"no agents at all", Agent, func(c *Config, d *Dialer) { agent("", 0)(c, d); c.Agent = nil }, ErrUnauthorized, "no agents"},
 		{"agent of an earlier generation", Agent, func(c *Config, d *Dialer) { agent("cl-1", 1)(c, d); c.Self = self(Identity{"cl-1", 3, "c1", "i"}) }, nil, ""},
-		{"agent of a later generation", Agent, agent("cl-1", 2), ErrIdentityMismatch, "generation 2"},
+		{"agent of a later generation", Agent, agent("cl-1", 2), ErrEarlierGeneration, "generation 2"},
 		{"agent of another cluster ID", Agent, agent("cl-9", 1), ErrIdentityMismatch, "cl-9"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -30,6 +30,9 @@ var (
 	// ErrLaterGeneration: the other side is in a later generation of the same cluster. It is wrapped
 	// together with the reason of the rejection.
 	ErrLaterGeneration = errors.New("the cluster has a later generation")
+	// ErrEarlierGeneration: the other side is in an earlier generation of the same cluster. It is wrapped
+	// together with ErrIdentityMismatch.
+	ErrEarlierGeneration = errors.New("the controller has an earlier generation")
 	// ErrBusy: too many connections of this type wait to be accepted. Try again. If there are too
 	// many handshakes, the connection is closed without an error.
 	ErrBusy = errors.New("too many pending connections")
