@@ -57,6 +57,8 @@ type copying struct {
 	slots   *semaphore.Weighted
 	waiting atomic.Int64           // number of outputs that wait for a slot
 	refused atomic.Pointer[string] // why the store rejected data since the last check
+	// backlogLength is the length of the backlog after the last check.
+	backlogLength atomic.Int64
 
 	mu    sync.Mutex               // guards the fields below
 	tasks map[uint64]chan struct{} // by job; the channel receives when the job has changed
@@ -132,6 +134,7 @@ func (k *copying) run(ctx context.Context) {
 		}
 		k.resume(store)
 		k.startBacklog()
+		k.backlogLength.Store(int64(len(k.backlog)))
 	}
 }
 

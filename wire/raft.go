@@ -47,11 +47,12 @@ type NonVoter struct {
 
 // OutputCopies is the state of the output copies of one controller.
 type OutputCopies struct {
-	Bytes    int64  `json:"bytes"`             // total size
-	Limit    int64  `json:"limit_bytes"`       // maximum total size
-	Jobs     int    `json:"jobs"`              // jobs with a copy
-	Complete int    `json:"jobs_complete"`     // jobs with a complete copy
-	Stopped  string `json:"stopped,omitempty"` // why nothing is copied at the moment
+	Bytes    int64  `json:"bytes"`                  // total size
+	Limit    int64  `json:"limit_bytes"`            // maximum total size
+	Jobs     int    `json:"jobs"`                   // jobs with a copy
+	Complete int    `json:"jobs_complete"`          // jobs with a complete copy
+	Waiting  int    `json:"jobs_waiting,omitempty"` // ended jobs whose copies have not started yet
+	Stopped  string `json:"stopped,omitempty"`      // why nothing is copied at the moment
 }
 
 // Alarm is a condition that needs an operator.

@@ -68,6 +68,9 @@ func printStatus(w io.Writer, s *wire.RaftStatus) error {
 	}
 	if o := s.OutputCopies; o != nil {
 		copies = fmt.Sprintf("output of %d jobs, %d of them complete, %d of %d MB", o.Jobs, o.Complete, o.Bytes>>20, o.Limit>>20)
+		if o.Waiting > 0 {
+			copies += fmt.Sprintf("; %d more to copy", o.Waiting)
+		}
 	}
 	if s.PlainHTTP != "" {
 		plain = s.PlainHTTP + " (not encrypted)"

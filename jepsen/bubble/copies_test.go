@@ -488,6 +488,9 @@ func TestANewControllerCopiesOldOutputAtALimitedRate(t *testing.T) {
 		if n := complete(); n > perSecond {
 			t.Errorf("c4 has copied %d outputs at once", n)
 		}
+		if n := c4.Controller.RaftStatus(t.Context()).OutputCopies.Waiting; n != jobs-perSecond {
+			t.Errorf("c4 reports %d waiting outputs", n)
+		}
 		f.copied(4, jobs)
 	})
 }
