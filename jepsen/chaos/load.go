@@ -294,20 +294,26 @@ func (l *load) job(u *user) bool {
 	if !ok {
 		return false
 	}
-	out := &numbers{o: history.Output{Job: id, Want: lines}, mark: u.mark()}
-	o := client.StreamOptions{Stdout: out, Gap: func(client.Gap) error { out.o.Gaps++; out.rest = nil; return nil }}
-	var end client.StreamEnd
-	err := l.persist(func() (err error) {
-		o.From, end, err = u.api.Stream(l.ctx, id, o)
-		return err
-	})
+	out, err := l.follow(l.ctx, u.api, id, u.mark(), lines)
 	if err != nil {
 		l.unlessEnded("output of "+id, err)
 		return false
 	}
-	out.o.Complete, out.o.Return = end.Complete, l.now()
-	l.record(func(h *history.History) { h.Outputs = append(h.Outputs, out.o) })
+	l.record(func(h *history.History) { h.Outputs = append(h.Outputs, out) })
 	return l.ended(u, id)
+}
+
+// follow reads the output of a job, which prints its mark with the numbers from 1 to lines.
+func (l *load) follow(ctx context.Context, api *client.Client, id, mark string, lines int) (history.Output, error) {
+	out := &numbers{o: history.Output{Job: id, Want: lines}, mark: mark}
+	o := client.StreamOptions{Stdout: out, Gap: func(client.Gap) error { out.o.Gaps++; out.rest = nil; return nil }}
+	var end client.StreamEnd
+	err := l.persist(func() (err error) {
+		o.From, end, err = api.Stream(ctx, id, o)
+		return err
+	})
+	out.o.Complete, out.o.Return = end.Complete, l.now()
+	return out.o, err
 }
 
 // set runs a job on two devices, sometimes on each of two hosts. It would be above the quota, and then wait until no other job

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"
@@ -44,6 +46,8 @@ const (
 	diskPerMinute = 40
 	// validRate is the number of operations per second before the first fault below which a run is void.
 	validRate = 100
+	// oldReaders is the number of clients that read old output at the end.
+	oldReaders = 8
 	// warmUp is how long the cluster is used before the first fault.
 	warmUp = 5 * time.Second
 	// progressLimit is the time within which every kind of client must complete an operation after the last fault. The
@@ -287,11 +291,49 @@ func (l *load) collect(t *program, bin e2e.Binaries) error {
 	if err := l.final(); err != nil {
 		return err
 	}
+	if err := l.readOldOutput(); err != nil {
+		return err
+	}
 	if err := l.restore(); err != nil {
 		return err
 	}
 	l.c.WaitVoters()
 	return l.finalDigests(t, bin)
+}
+
+// readOldOutput reads each output again that a client has received completely. In a long run, the
+// hosts have deleted most of them.
+func (l *load) readOldOutput() error {
+	jobs := map[string]history.Job{} // by ID, and by mark for the clients that use rc
+	for _, j := range l.h.Jobs {
+		jobs[j.ID], jobs[j.Mark] = j, j
+	}
+	whole := slices.DeleteFunc(slices.Clone(l.h.Outputs), func(o history.Output) bool { return !o.Whole() || jobs[o.Job].ID == "" })
+	began := l.now()
+	readers, ctx := errgroup.WithContext(l.ctx)
+	for first := range oldReaders {
+		readers.Go(func() error {
+			api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, uint64(first))))
+			if err != nil {
+				return err
+			}
+			defer api.Close()
+			for i := first; i < len(whole); i += oldReaders {
+				job := jobs[whole[i].Job]
+				within, cancel := context.WithTimeout(ctx, progressLimit)
+				out, err := l.follow(within, api, job.ID, job.Mark, whole[i].Want)
+				cancel()
+				if err != nil {
+					return fmt.Errorf("read the output of %s again: %w", job.ID, err)
+				}
+				l.record(func(h *history.History) { h.OldOutputs = append(h.OldOutputs, out) })
+			}
+			return nil
+		})
+	}
+	err := readers.Wait()
+	l.log("%6.1f s  read %d outputs again in %v", l.now().Seconds(), len(l.h.OldOutputs), (l.now() - began).Round(time.Millisecond))
+	return err
 }
 
 // restore restores a backup of the cluster into itself, and requires the same jobs.

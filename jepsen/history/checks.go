@@ -109,7 +109,7 @@ func checkOutput(h *History) (found []Violation) {
 			stopped[j.ID], stopped[j.Mark] = true, true
 		}
 	}
-	for _, o := range h.Outputs {
+	for _, o := range slices.Concat(h.Outputs, h.OldOutputs) {
 		next, missing := 1, 0
 		wrong := o.Other != ""
 		for _, r := range o.Ranges {
@@ -127,6 +127,18 @@ func checkOutput(h *History) (found []Violation) {
 		}
 	}
 	return found
+}
+
+// checkOldOutput checks that no output was lost. Law 8 allows a reported gap, but no fault destroys the
+// disks of a majority of the controllers.
+func checkOldOutput(h *History) []Violation {
+	lost := slices.DeleteFunc(slices.Clone(h.OldOutputs), func(o Output) bool { return o.Whole() })
+	if len(lost) == 0 {
+		return nil
+	}
+	first := lost[0]
+	return []Violation{{Text: fmt.Sprintf("%d of %d old outputs are no longer complete; that of %s was 1 to %d, and now is %v with %d reported gaps",
+		len(lost), len(h.OldOutputs), first.Job, first.Want, first.Ranges, first.Gaps)}}
 }
 
 // exited reports whether the process of a job has ended by itself.

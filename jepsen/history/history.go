@@ -26,7 +26,9 @@ type History struct {
 	Ends     []End     `json:"ends"`
 	Reads    []Read    `json:"reads"`
 	Outputs  []Output  `json:"outputs"`
-	Digests  []Digest  `json:"digests"`
+	// OldOutputs contains each whole output of Outputs, as read again after the last fault.
+	OldOutputs []Output `json:"old_outputs,omitempty"`
+	Digests    []Digest `json:"digests"`
 	// Jobs contains all jobs that existed at the end; nil if they could not be listed.
 	Jobs []Job `json:"jobs"`
 	// Uses contains the uses of each device, in the order in which the processes of the jobs have written them.
@@ -128,6 +130,11 @@ type Output struct {
 	Return   time.Duration `json:"return"`
 }
 
+// Whole reports whether the client has received all of the output.
+func (o *Output) Whole() bool {
+	return o.Complete && o.Gaps == 0 && o.Other == "" && slices.Equal(o.Ranges, [][2]int{{1, o.Want}})
+}
+
 // Add appends a received number.
 func (o *Output) Add(n int) {
 	if last := len(o.Ranges) - 1; last >= 0 && o.Ranges[last][1]+1 == n {
@@ -202,6 +209,7 @@ var Checkers = []struct {
 	{"rejected submits", checkRejected},
 	{"processes of jobs", checkRuns},
 	{"output", checkOutput},
+	{"old output", checkOldOutput},
 	{"exit codes", checkExits},
 	{"losses", checkLosses},
 	{"digests", checkDigests},

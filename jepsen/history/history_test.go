@@ -53,7 +53,8 @@ func valid() *History {
 			{Job: "j-2", Want: 9, Ranges: [][2]int{{1, 9}}, Complete: true},
 			{Job: "j-9", Want: 9, Ranges: [][2]int{{1, 3}, {7, 9}}, Gaps: 1, Complete: true},
 		},
-		Digests: []Digest{{Node: "c1", Index: 7, Digest: "aa"}, {Node: "c2", Index: 7, Digest: "aa"}, {Node: "c2", Index: 8, Digest: "ab"}},
+		OldOutputs: []Output{{Job: "j-2", Want: 9, Ranges: [][2]int{{1, 9}}, Complete: true}},
+		Digests:    []Digest{{Node: "c1", Index: 7, Digest: "aa"}, {Node: "c2", Index: 7, Digest: "aa"}, {Node: "c2", Index: 8, Digest: "ab"}},
 		Jobs: []Job{
 			{ID: "j-1", Mark: "a", State: "killed", Code: "killed", Lease: 1, Devices: []string{"box:gpu0"}, Ended: true},
 			{ID: "j-2", Mark: "b", Hosts: 2, State: "succeeded", Code: "exited", Exit: zero(), Lease: 3, Devices: []string{"box:gpu0"}, Ended: true},
@@ -110,6 +111,7 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		"rejected job queued":           {10, "j-6", 0, func(h *History) { h.Jobs[2].Ended = false }},
 		"incomplete, with a hole":       {8, "j-9", 0, func(h *History) { h.Outputs[1].Gaps, h.Outputs[1].Complete = 0, false }},
 		"more holes than gaps":          {8, "j-9", 0, func(h *History) { h.Outputs[1].Ranges[0][0] = 2 }},
+		"old output lost":               {0, "1 of 1 old outputs", 0, func(h *History) { h.OldOutputs[0].Ranges, h.OldOutputs[0].Gaps = nil, 1 }},
 		"different lease tables":        {5, "index 7", 0, func(h *History) { h.Digests[1].Digest = "ff" }},
 		"free device and queued job":    {6, "j-2 waited", 1, func(h *History) { h.Reads[4].Waiting = []Waiting{{Job: "j-2"}} }},
 		"rank without devices":          {6, "1 of 2 hosts", 0, func(h *History) { h.Jobs[3].Devices = nil }},
