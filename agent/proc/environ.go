@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -47,14 +46,17 @@ func isMark(text string) bool {
 func environ(pid int) ([]byte, error) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	env, err := readEnviron(dir + "/environ")
-	if len(env) > 0 || err != nil && !errors.Is(err, ErrGone) {
+	if len(env) > 0 || err != nil && !errors.Is(err, ErrGone) && !errors.Is(err, os.ErrPermission) {
 		return env, err
 	}
 	// A process whose first thread has ended may still run, but its environment is only visible in
-	// its other threads.
-	threads, _ := filepath.Glob(dir + "/task/*/environ") // the pattern is valid
-	for _, path := range threads {
-		other, err := readEnviron(path)
+	// its other threads. The files of the first one then belong to root.
+	threads, _ := os.ReadDir(dir + "/task") // none if it has ended
+	for _, thread := range threads {
+		if thread.Name() == strconv.Itoa(pid) {
+			continue
+		}
+		other, err := readEnviron(dir + "/task/" + thread.Name() + "/environ")
 		if len(other) > 0 || err != nil && !errors.Is(err, ErrGone) {
 			return other, err
 		}

@@ -3,13 +3,18 @@ package proc
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/jepsen/exe"
 )
 
 // leaderlessPart is a process whose first thread ends while others run. The kernel shows it as a
@@ -72,5 +77,26 @@ func TestOtherProcessWithoutFirstThreadIsNoSurvivor(t *testing.T) {
 	}
 	if !Alive(id) {
 		t.Error("it has ended")
+	}
+}
+
+// The files of an ended first thread belong to root, so root does not show this bug.
+func TestProcessWithoutFirstThreadIsFoundWithoutRoot(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("the other tests run without root")
+	}
+	dir, err := os.MkdirTemp("", "leaderless-") // other users cannot enter the parent of t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	program := filepath.Join(dir, "proc.test")
+	if err := errors.Join(os.Chmod(dir, 0o755), exe.Copy("/proc/self/exe", program), os.Chmod(program, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(program, "-test.run=^TestProcessWithoutFirstThreadIsFoundByEnvironment$")
+	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
