@@ -226,6 +226,10 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 	return r, c.node.Remove(ctx, id)
 }
 
+// replayLag is the number of applied entries by which a follower can be behind a busy leader. Above it, the
+// follower counts as replaying its log. As the leader, it would serve no request before the end of that.
+const replayLag = 256
+
 // TransferLeadership implements api.Backend.
 func (c *Controller) TransferLeadership(ctx context.Context, id string) (refusal string, err error) {
 	query, cancel := context.WithTimeout(ctx, peerTimeout)
@@ -240,7 +244,7 @@ func (c *Controller) TransferLeadership(ctx context.Context, id string) (refusal
 		return fmt.Sprintf("controller %s has no vote yet: %s", id, cmp.Or((*c.nonVoters.Load())[id], "it has just joined")), nil
 	case behind(peers[at], 0) != "":
 		return fmt.Sprintf("controller %s is %s; %s remains the leader", id, behind(peers[at], 0), c.config.NodeID), nil
-	case peers[at].Applied+raftnode.ReplayLag < applied:
+	case peers[at].Applied+replayLag < applied:
 		return fmt.Sprintf("controller %s is replaying its log (entry %d of %d); try again later, or choose another one", id, peers[at].Applied, applied), nil
 	}
 	err = c.node.TransferTo(ctx, id)

@@ -172,11 +172,6 @@ func (r *instance) leader() Leader {
 	return l
 }
 
-// ReplayLag is the number of entries by which a node may be behind the leader in applying them. Above it,
-// the node counts as replaying its log. As the leader, it would serve no request before the end of the
-// replay, which took 5 s with 50,000 jobs.
-const ReplayLag = 256
-
 // successorTimeout is how long a leader waits for a voter that can lead at once.
 const successorTimeout = 200 * time.Millisecond
 
@@ -194,10 +189,11 @@ func (r *instance) transferTo(ctx context.Context, id string) error {
 	})
 }
 
-// findSuccessor returns the first other voter that reports a working disk and no replay, or "".
+// findSuccessor returns the first other voter that has a working disk and has applied as much as this node,
+// or "". Such a voter receives new entries, and does not replay its log, which took 5 s with 50,000 jobs.
 func (r *instance) findSuccessor(ctx context.Context) string {
 	others, _ := r.otherVoters()
-	request := probeRequest{Op: opDisk, Index: max(r.machine.current(), ReplayLag) - ReplayLag}
+	request := probeRequest{Op: opDisk, Index: r.machine.current()}
 	var asking sync.WaitGroup
 	ready := make(chan string, len(others))
 	ctx, cancel := context.WithTimeout(ctx, r.config.scaled(successorTimeout))

@@ -61,7 +61,7 @@ func TestLeadershipDoesNotMoveToANodeThatReplaysItsLog(t *testing.T) {
 	virtual(t, slow, three, func(t *testing.T, r *rig) {
 		r.startAll()
 		first := r.leader()
-		for i := range 2 * ReplayLag {
+		for i := range 200 {
 			first.propose(t, strconv.Itoa(i))
 		}
 		others := slices.DeleteFunc(slices.Clone(three), func(id string) bool { return id == first.id })
@@ -75,4 +75,23 @@ func TestLeadershipDoesNotMoveToANodeThatReplaysItsLog(t *testing.T) {
 			t.Errorf("%s leads after %v, while %s replayed its log", next.id, time.Since(began), others[0])
 		}
 	})
+}
+
+// After failed requests, raft pauses the replication to a follower for seconds.
+func TestLeadershipDoesNotMoveToANodeThatHasJustReturned(t *testing.T) {
+	for away := range 2 { // the order of the responses must not matter
+		virtual(t, nil, three, func(t *testing.T, r *rig) {
+			r.startAll()
+			first := r.leader()
+			others := slices.DeleteFunc(slices.Clone(three), func(id string) bool { return id == first.id })
+			r.stop(others[away])
+			first.propose(t, "missed")
+			time.Sleep(15 * time.Second)
+			r.start(others[away])
+			time.Sleep(time.Second)
+			if id := first.node.running().findSuccessor(t.Context()); id == "" || r.hosts[id].state.count("missed") == 0 {
+				t.Errorf("the successor %q lacks an entry", id)
+			}
+		})
+	}
 }
