@@ -159,7 +159,7 @@ func (c *Controller) RaftStatus(context.Context) wire.RaftStatus {
 	}
 	if store := c.copying.store.Load(); store != nil {
 		usage := store.Usage()
-		usage.Waiting = int(c.copying.backlogLength.Load())
+		usage.Waiting = int(c.copying.pending.Load())
 		s.OutputCopies = &usage
 	}
 	for _, h := range c.hub.Contacts() {

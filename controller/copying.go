@@ -57,8 +57,7 @@ type copying struct {
 	slots   *semaphore.Weighted
 	waiting atomic.Int64           // number of outputs that wait for a slot
 	refused atomic.Pointer[string] // why the store rejected data since the last check
-	// backlogLength is the length of the backlog after the last check.
-	backlogLength atomic.Int64
+	pending atomic.Int64           // see countPending
 
 	mu    sync.Mutex               // guards the fields below
 	tasks map[uint64]chan struct{} // by job; the channel receives when the job has changed
@@ -134,7 +133,7 @@ func (k *copying) run(ctx context.Context) {
 		}
 		k.resume(store)
 		k.startBacklog()
-		k.backlogLength.Store(int64(len(k.backlog)))
+		k.pending.Store(k.countPending())
 	}
 }
 
@@ -259,6 +258,19 @@ func (k *copying) startBacklog() {
 		delete(k.inBacklog, k.backlog[0])
 		k.backlog = k.backlog[1:]
 	}
+}
+
+// countPending returns the number of ended jobs whose copies wait or are in progress.
+func (k *copying) countPending() int64 {
+	view, n := k.c.machine.View(), int64(len(k.backlog))
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for job := range k.tasks {
+		if row := view.Job(job); row != nil && row.State.Terminal() && row.OutputLength > 0 && !k.inBacklog[job] {
+			n++
+		}
+	}
+	return n
 }
 
 // needsCopy reports whether more output of a job should be copied. It also updates the store with

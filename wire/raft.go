@@ -51,7 +51,7 @@ type OutputCopies struct {
 	Limit    int64  `json:"limit_bytes"`            // maximum total size
 	Jobs     int    `json:"jobs"`                   // jobs with a copy
 	Complete int    `json:"jobs_complete"`          // jobs with a complete copy
-	Waiting  int    `json:"jobs_waiting,omitempty"` // ended jobs whose copies have not started yet
+	Waiting  int    `json:"jobs_waiting,omitempty"` // ended jobs whose copies wait or are in progress
 	Stopped  string `json:"stopped,omitempty"`      // why nothing is copied at the moment
 }
 

@@ -488,9 +488,10 @@ func TestANewControllerCopiesOldOutputAtALimitedRate(t *testing.T) {
 		if n := complete(); n > perSecond {
 			t.Errorf("c4 has copied %d outputs at once", n)
 		}
-		if n := c4.Controller.RaftStatus(t.Context()).OutputCopies.Waiting; n != jobs-perSecond {
+		if n := c4.Controller.RaftStatus(t.Context()).OutputCopies.Waiting; n < jobs-complete() {
 			t.Errorf("c4 reports %d waiting outputs", n)
 		}
 		f.copied(4, jobs)
+		f.eventually("no waiting output", func() bool { return f.status(c4).OutputCopies.Waiting == 0 })
 	})
 }
