@@ -30,7 +30,7 @@ func (a *agent) logRefusal(addr string, err error) {
 	switch {
 	case quiet:
 	case errors.Is(err, mux.ErrEarlierGeneration):
-		a.log.Warn("a controller has not applied the last restore or recovery yet; trying again", "controller", addr, "err", err)
+		a.log.Warn("a controller has not applied the last restore or recovery yet; if this lasts for minutes, check it with rc raft status", "controller", addr, "err", err)
 	case errors.Is(err, mux.ErrUnauthorized), errors.Is(err, mux.ErrIdentityMismatch):
 		a.log.Error("a controller rejected the connection of this agent", "controller", addr, "err", err)
 	default:
