@@ -6,6 +6,7 @@ package faults
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -18,6 +19,7 @@ import (
 
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/loopfs"
+	"rcd/wire"
 )
 
 // Target is the cluster that the faults affect. It must be proxied for those of the network.
@@ -285,8 +287,23 @@ func addMember(t *Target) Effect {
 // snapshot if the leader has already truncated its log.
 func wipeFollower(t *Target) Effect {
 	n := t.Follower()
+	// Like an operator, wait until the output also exists elsewhere (docs/operate/controllers.md).
+	t.Eventually("other controller with the copies of output", func() error {
+		if slices.ContainsFunc(t.Nodes, func(other *e2e.Node) bool { return other != n && t.hasCopies(other) }) {
+			return nil
+		}
+		return errors.New("all are still copying")
+	})
 	n.End(syscall.SIGKILL)
 	return Effect{On: n.ID, Heal: func() { t.Replace(n) }}
+}
+
+// hasCopies reports whether a controller has copied all output, except for that of the last jobs.
+func (t *Target) hasCopies(n *e2e.Node) bool {
+	const recent = 100 // hosts keep 1,000 jobs
+	var s wire.RaftStatus
+	_, text, err := t.Get(n, "/v1/raft/status")
+	return err == nil && json.Unmarshal(text, &s) == nil && s.OutputCopies != nil && s.OutputCopies.Waiting <= recent
 }
 
 // restoreBackup saves a backup, and restores it at the end. That begins a new generation, and must not

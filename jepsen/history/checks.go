@@ -130,7 +130,7 @@ func checkOutput(h *History) (found []Violation) {
 }
 
 // checkOldOutput checks that no output was lost. Law 8 allows a reported gap, but no fault destroys the
-// disks of a majority of the controllers.
+// last copy of an output.
 func checkOldOutput(h *History) []Violation {
 	lost := slices.DeleteFunc(slices.Clone(h.OldOutputs), func(o Output) bool { return o.Whole() })
 	if len(lost) == 0 {
