@@ -2,10 +2,9 @@
 // what the same machine needs for the same work without this project, measured in the same minutes.
 //
 //	go run ./bench
-//	go run ./bench failover
 //
 // It has no assertions, because the figures depend on the machine. docs/performance.md explains them. Start with
-// main.go.
+// main.go. The times of failovers are measured by jepsen/chaos.
 //
 // The tests of this package print further figures:
 //

@@ -17,9 +17,9 @@ import (
 )
 
 var options struct {
-	rounds, agents, kills, stops, cuts int
-	idle, load                         time.Duration
-	only, profile, programs, config    string
+	rounds, agents                  int
+	idle                            time.Duration
+	only, profile, programs, config string
 }
 
 func main() {
@@ -31,26 +31,14 @@ func main() {
 	flags.IntVar(&options.agents, "agents", 1000, "agents of the large idle cluster")
 	flags.DurationVar(&options.idle, "idle", 10*time.Second, "how long to measure an idle controller")
 	flags.StringVar(&options.profile, "profile", "", "directory for CPU profiles of the leader, one for each figure (needs perf)")
-	flags.IntVar(&options.kills, "kills", 100, "failover: leaders to kill")
-	flags.IntVar(&options.stops, "stops", 50, "failover: leaders to suspend")
-	flags.IntVar(&options.cuts, "cuts", 50, "failover: leaders to cut off from the network")
-	flags.DurationVar(&options.load, "load", 10*time.Minute, "failover: how long to count elections while jobs use all processors")
-	flags.Usage = func() {
-		fmt.Fprintln(flags.Output(), "usage: go run ./bench [failover] [flags]")
-		flags.PrintDefaults()
-	}
-	args, run := os.Args[1:], table
-	if len(args) > 0 && args[0] == "failover" {
-		args, run = args[1:], failover
-	}
-	flags.Parse(args)
+	flags.Parse(os.Args[1:])
 	if flags.NArg() > 0 {
 		flags.Usage()
 		os.Exit(2)
 	}
 	// The clusters of e2e belong to a test: it owns their directories and processes.
 	os.Args = []string{os.Args[0], "-test.timeout=0"}
-	testing.Main(func(string, string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "bench", F: run}}, nil, nil)
+	testing.Main(func(string, string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "bench", F: table}}, nil, nil)
 }
 
 // figure is a row of the table.

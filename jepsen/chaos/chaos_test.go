@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -115,5 +116,17 @@ func TestTheSimulatorFindsASkippedEpochCheck(t *testing.T) {
 	out, err := exec.Command(program, "-test.run=TestLawsHoldUnderRandomFaults", "-sim.seeds=20").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "law 4: proposed in term") {
 		t.Errorf("nothing shows that law 4 is broken: %v\n%s", err, out)
+	}
+}
+
+func TestFailoverPrintsARowForEachKindOfFault(t *testing.T) {
+	t.Parallel()
+	bin := build(t, "-tags", "defect")
+	var out strings.Builder
+	p := newProgram(t.Output())
+	p.run(func() { failover(p, &out, bin, failoverOptions{kills: 1, stops: 1, cuts: 1, hosts: 2}) })
+	rows := regexp.MustCompile(`(?m)^(killed|suspended|cut off) +1 +[1-9]`).FindAllString(out.String(), -1)
+	if p.Failed() || len(rows) != 3 {
+		t.Errorf("failed: %v; printed:\n%s", p.Failed(), &out)
 	}
 }

@@ -19,11 +19,19 @@ import (
 )
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "failover" {
+		os.Exit(failoverMain(os.Args[2:]))
+	}
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, "usage: go run ./jepsen/chaos [flags]           inject random faults and check the laws")
+		fmt.Fprintln(os.Stderr, "       go run ./jepsen/chaos failover [flags]  measure the loss of leaders")
+		flag.PrintDefaults()
+	}
 	length := flag.Duration("time", time.Minute, "how long to inject faults")
 	seed := flag.Uint64("seed", rand.Uint64N(1000), "seed of the choice of faults and operations")
 	controllers := flag.Int("controllers", 3, "number of controllers")
 	nemesis := flag.String("nemesis", "", "kinds of faults, separated by commas (default: all)\n"+strings.Join(faults.Names(), " "))
-	programs := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct")
+	dir := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct")
 	rate := flag.Float64("rate", validRate, "operations per second before the first fault without which the run shows nothing")
 	defect := flag.String("defect", "", "use programs that break a law, and faults that show it: "+defects())
 	report := flag.String("report", "chaos.html", "file for the report")
@@ -70,10 +78,7 @@ func main() {
 				p.keepLogs(o.Evidence, h)
 			}
 		})
-		bin, err := e2e.Binaries{RC: filepath.Join(*programs, "rc"), RCD: filepath.Join(*programs, "rcd")}, error(nil)
-		if *programs == "" {
-			bin, err = e2e.Build(p.TempDir(), "-tags", "defect")
-		}
+		bin, err := programs(p, *dir, "-tags", "defect")
 		if err == nil && scenario != nil {
 			bin, err = scenario.build(bin, p.TempDir())
 		}
@@ -91,6 +96,14 @@ func main() {
 		os.Exit(2)
 	}
 	os.Exit(conclude(h, found, *report))
+}
+
+// programs returns the programs in dir. If that is "", it builds them with more flags of go build.
+func programs(p *program, dir string, flags ...string) (e2e.Binaries, error) {
+	if dir == "" {
+		return e2e.Build(p.TempDir(), flags...)
+	}
+	return e2e.Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")}, nil
 }
 
 func printLine(format string, args ...any) { fmt.Printf(format+"\n", args...) }

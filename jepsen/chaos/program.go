@@ -73,6 +73,17 @@ func (p *program) run(do func()) {
 	os.RemoveAll(dir)
 }
 
+// part runs do with its own cleanups, as a subtest does. If it fails, the program ends.
+func (p *program) part(do func(*program)) {
+	part := &program{ctx: p.ctx, log: p.log}
+	if part.run(func() { do(part) }); part.Failed() {
+		p.mu.Lock()
+		p.failed, p.reason = true, part.reason
+		p.mu.Unlock()
+		p.FailNow()
+	}
+}
+
 // recover reports whether a recovered value is that of FailNow. It panics again with others.
 func (p *program) recover(value any) bool {
 	if _, ok := value.(ended); !ok && value != nil {

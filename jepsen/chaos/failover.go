@@ -1,0 +1,254 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"rcd/jepsen/e2e"
+	"rcd/jepsen/faults"
+	"rcd/wire"
+)
+
+// failoverOptions are those of the measurement of failovers.
+type failoverOptions struct {
+	kills, stops, cuts int
+	hosts              int           // whose agents must attach to the next leader
+	load               time.Duration // how long to count elections
+}
+
+// failoverMain runs the command "failover", and returns its exit code.
+func failoverMain(args []string) int {
+	var o failoverOptions
+	flags := flag.NewFlagSet("chaos failover", flag.ExitOnError)
+	flags.IntVar(&o.kills, "kills", 100, "leaders to kill")
+	flags.IntVar(&o.stops, "stops", 50, "leaders to suspend")
+	flags.IntVar(&o.cuts, "cuts", 50, "leaders to cut off from the network")
+	flags.IntVar(&o.hosts, "hosts", 10, "number of device hosts")
+	flags.DurationVar(&o.load, "load", 10*time.Minute, "how long to count elections while jobs use all processors")
+	dir := flags.String("bin", "", "directory with rc and rcd to use, instead of building them")
+	flags.Parse(args)
+	if flags.NArg() > 0 {
+		fmt.Fprintf(os.Stderr, "chaos: unexpected argument %q\n", flags.Arg(0))
+		return 2
+	}
+	p := newProgram(os.Stderr)
+	p.run(func() {
+		bin, err := programs(p, *dir)
+		if err != nil {
+			p.Fatal(err)
+		}
+		failover(p, os.Stdout, bin, o)
+	})
+	if p.Failed() {
+		return 2
+	}
+	return 0
+}
+
+// failover prints how long the cluster needs after the loss of its leader, and whether it keeps its leader while jobs
+// use all processors. It has no assertions about times, because they depend on the machine.
+func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "leader\tnumber\tnext write\tgoal\tlast host\tpause of output")
+	for _, kind := range []struct {
+		name, goal string
+		number     int
+		proxied    bool // the port of a killed controller must refuse connections, which a proxy does not
+		fail       leaderFault
+	}{
+		{"killed", "30ms, 150ms", o.kills, false, (*followed).kill},
+		{"suspended", "500ms", o.stops, false, (*followed).suspend},
+		{"cut off", "500ms", o.cuts, true, (*followed).cut},
+	} {
+		if kind.number <= 0 {
+			continue
+		}
+		p.part(func(t *program) {
+			f := newFollowed(t, bin, o.hosts, kind.proxied)
+			var writes, attached, pauses durations
+			for i := range kind.number {
+				write, hosts, pause := f.loseLeader(kind.fail)
+				writes, attached, pauses = append(writes, write), append(attached, hosts), append(pauses, pause)
+				t.Logf("%s %d of %d: write %v, hosts %v, output %v", kind.name, i+1, kind.number, write, hosts, pause)
+			}
+			fmt.Fprintf(table, "%s\t%d\t%v\t%s\t%v\t%v\n", kind.name, kind.number, writes, kind.goal, attached, pauses)
+		})
+	}
+	table.Flush()
+	fmt.Fprintf(out, "times are the median and the maximum, with %d hosts on %d cores\n", max(o.hosts, 1), runtime.NumCPU())
+	if o.load > 0 {
+		p.part(func(t *program) { countElections(t, out, bin, o.load) })
+	}
+}
+
+// followed is a cluster with a job whose output is followed.
+type followed struct {
+	faults.Target
+	lines  *pauses
+	writes int
+}
+
+func newFollowed(t testing.TB, bin e2e.Binaries, hosts int, proxied bool) *followed {
+	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: 1, Proxied: proxied})
+	for n := 2; n <= hosts; n++ {
+		c.AddHost(fmt.Sprintf("host%d", n), n)
+	}
+	id := strings.TrimSpace(c.MustRC("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", "while :; do echo; sleep 0.01; done"))
+	return &followed{Target: faults.Target{Cluster: c, T: t}, lines: followLines(t, c, id)}
+}
+
+// leaderFault begins a fault of the leader, and returns the function that ends it. It returns at once, because the time runs.
+type leaderFault func(*followed, *e2e.Node) (heal func())
+
+func (f *followed) kill(n *e2e.Node) func() {
+	n.Signal(syscall.SIGKILL)
+	return func() { n.End(syscall.SIGKILL); n.Start(f.T) }
+}
+
+func (f *followed) suspend(n *e2e.Node) func() {
+	n.Signal(syscall.SIGSTOP)
+	return func() { n.Signal(syscall.SIGCONT) }
+}
+
+func (f *followed) cut(n *e2e.Node) func() { return f.Cut(n).Heal }
+
+// loseLeader lets the leader fail, and ends the fault again. It returns the times until a write is accepted and until all
+// hosts are attached, and the longest pause of the output.
+func (f *followed) loseLeader(fail leaderFault) (write, attached, pause time.Duration) {
+	old := f.Leader()
+	other := f.Nodes[(slices.Index(f.Nodes, old)+1)%len(f.Nodes)]
+	f.lines.reset()
+	began := time.Now()
+	heal := fail(f, old)
+	f.writes++
+	f.repeat("accepted write", 0, func() bool {
+		// The job stays in the queue.
+		body := []byte(`{"submitter":"ann","device_id":"box:gpu0","command":["true"]}`)
+		status, _, _ := f.Do(other, http.MethodPost, "/v1/jobs", fmt.Sprint("write-", f.writes), body)
+		return status == http.StatusCreated
+	})
+	write = time.Since(began)
+	f.repeat("leader with all hosts", 5*time.Millisecond, func() bool {
+		return slices.ContainsFunc(f.Nodes, func(n *e2e.Node) bool { return n != old && f.attached(n) == len(f.Hosts) })
+	})
+	attached = time.Since(began)
+	// The first lines can be from before the fault.
+	since := time.Now().Add(200 * time.Millisecond)
+	f.repeat("output", time.Millisecond, func() (ok bool) { pause, ok = f.lines.longest(since); return ok })
+	heal()
+	f.WaitVoters()
+	return write, attached, pause
+}
+
+// repeat calls done until it returns true. Unlike Eventually, it keeps the pause short.
+func (f *followed) repeat(what string, pause time.Duration, done func() bool) {
+	for began := time.Now(); !done(); time.Sleep(pause) {
+		if time.Since(began) > time.Minute {
+			f.T.Fatalf("no %s within a minute", what)
+		}
+	}
+}
+
+// attached returns the number of agents that are attached to a controller.
+func (f *followed) attached(n *e2e.Node) int {
+	var s wire.RaftStatus
+	if _, text, err := f.Get(n, "/v1/raft/status"); err != nil || json.Unmarshal(text, &s) != nil {
+		return 0
+	}
+	return s.Attached
+}
+
+// pauses measures the time between lines.
+type pauses struct {
+	mu    sync.Mutex // guards the next fields
+	last  time.Time
+	worst time.Duration
+}
+
+func (p *pauses) line() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.worst, p.last = max(p.worst, now.Sub(p.last)), now
+}
+
+func (p *pauses) reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.worst = 0
+}
+
+// longest returns the longest pause since the last reset, and whether a line has arrived after since.
+func (p *pauses) longest(since time.Time) (time.Duration, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.worst, p.last.After(since)
+}
+
+// followLines reads the output of a job until the end of the test.
+func followLines(t testing.TB, c *e2e.Cluster, id string) *pauses {
+	cmd, _, stderr := c.RC(t.Context(), "logs", "-f", id)
+	in, out := io.Pipe()
+	cmd.Stdout = out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	p := &pauses{last: time.Now()}
+	first := make(chan struct{})
+	begin := sync.OnceFunc(func() { close(first) })
+	go func() {
+		for lines := bufio.NewScanner(in); lines.Scan(); {
+			p.line()
+			begin()
+		}
+	}()
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		if _ = cmd.Wait(); t.Failed() {
+			t.Logf("rc logs: %s", stderr)
+		}
+		out.Close()
+	})
+	<-first
+	return p
+}
+
+// durations are measured times. There is at least one.
+type durations []time.Duration
+
+// String returns the median and the maximum.
+func (d durations) String() string {
+	sorted := slices.Sorted(slices.Values(d))
+	return fmt.Sprintf("%v, %v", sorted[len(d)/2].Round(time.Millisecond), sorted[len(d)-1].Round(time.Millisecond))
+}
+
+// countElections prints the number of elections while jobs use all processors. It needs many jobs, because Linux can give
+// all processes of one job a single share.
+func countElections(t testing.TB, out io.Writer, bin e2e.Binaries, length time.Duration) {
+	jobs := min(8*runtime.NumCPU(), 64)
+	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: jobs, Sessions: true})
+	before := c.Term()
+	loops := strings.Repeat("while :; do :; done & ", 16*runtime.NumCPU()/jobs) // 16 processes for each core
+	for i := range jobs {
+		c.MustRC("run", "--detach", "-d", fmt.Sprintf("box:gpu%d", i), "--", "sh", "-c", loops+"wait")
+	}
+	t.Logf("counting elections for %v", length)
+	select {
+	case <-time.After(length):
+		fmt.Fprintf(out, "elections in %v, while %d jobs use all cores: %d\n", length, jobs, c.Term()-before)
+	case <-t.Context().Done():
+	}
+}
