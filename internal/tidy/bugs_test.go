@@ -33,12 +33,8 @@ func TestBugsHaveTheirTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(root, "jepsen", "BUGS.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	bugs := map[string]bool{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(readBugs(t)) {
 		bug, rest, isRow := strings.Cut(line, " | ")
 		if !isRow {
 			continue
@@ -55,14 +51,39 @@ func TestBugsHaveTheirTests(t *testing.T) {
 	}
 }
 
-// Running all these commands takes half an hour, so this only checks their arguments.
-func TestCommandsOfBugsNameTestsOfTheirCommits(t *testing.T) {
-	root := filepath.Join("..", "..")
-	text, err := os.ReadFile(filepath.Join(root, "jepsen", "BUGS.md"))
+// showBug matches a command with its commit, package, test function and optional patch.
+var showBug = regexp.MustCompile("scripts/show-bug (\\w+) (\\S+) (\\w+)[^ `]*(?: ([\\w-]+))?`")
+
+func readBugs(t *testing.T) string {
+	text, err := os.ReadFile(filepath.Join("..", "..", "jepsen", "BUGS.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := regexp.MustCompile(`scripts/show-bug (\w+) (\S+) (\w+)`).FindAllStringSubmatch(string(text), -1)
+	return string(text)
+}
+
+func TestEachBugCanBeShown(t *testing.T) {
+	text := readBugs(t)
+	otherWay := regexp.MustCompile(`\(put back: |\(broken: |to see it: |^\| (earlier )?bug \|`)
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "| ") && !showBug.MatchString(line) && !otherWay.MatchString(line) {
+			t.Errorf("no command shows this bug: %s", line)
+		}
+	}
+	patches, err := os.ReadDir(filepath.Join("..", "..", "jepsen", "testdata", "bugs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range patches {
+		if !strings.Contains(text, " "+strings.TrimSuffix(p.Name(), ".patch")+"`") {
+			t.Errorf("no command uses %s", p.Name())
+		}
+	}
+}
+
+// commandsOfBugs returns the matches of showBug. It skips the test without the history of the repository.
+func commandsOfBugs(t *testing.T) [][]string {
+	commands := showBug.FindAllStringSubmatch(readBugs(t), -1)
 	if len(commands) == 0 {
 		t.Fatal("no command was found")
 	}
@@ -72,9 +93,35 @@ func TestCommandsOfBugsNameTestsOfTheirCommits(t *testing.T) {
 	if out, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output(); string(out) == "true\n" {
 		t.Skip("it needs the whole history of the repository")
 	}
-	for _, m := range commands {
-		if out, err := exec.Command("git", "-C", root, "grep", "-qF", "func "+m[3]+"(", m[1], "--", m[2]).CombinedOutput(); err != nil {
-			t.Errorf("%s: %v %s", m[0], err, out)
+	return commands
+}
+
+// Running all these commands takes more than an hour, so this only checks their arguments.
+func TestCommandsOfBugsNameTestsOfTheirCommits(t *testing.T) {
+	index := filepath.Join(t.TempDir(), "index")
+	for _, m := range commandsOfBugs(t) {
+		checks := [][]string{{"grep", "-qF", "func " + m[3] + "(", m[1], "--", m[2]}}
+		if m[4] != "" {
+			checks = append(checks, []string{"read-tree", m[1]}, []string{"apply", "--cached", "--check", "jepsen/testdata/bugs/" + m[4] + ".patch"})
 		}
+		for _, args := range checks {
+			git := exec.Command("git", args...)
+			git.Dir, git.Env = filepath.Join("..", ".."), append(os.Environ(), "GIT_INDEX_FILE="+index)
+			if out, err := git.CombinedOutput(); err != nil {
+				t.Errorf("%s: git %s: %v %s", m[0], args[0], err, out)
+			}
+		}
+	}
+}
+
+func TestShowBugRunsATestWithAndWithoutItsBug(t *testing.T) {
+	patch := "first-thread-of-root"
+	if os.Getuid() == 0 {
+		patch = "first-thread-environment-only"
+	}
+	commands := commandsOfBugs(t)
+	m := commands[slices.IndexFunc(commands, func(m []string) bool { return m[4] == patch })]
+	if out, err := exec.Command(filepath.Join("..", "..", "scripts", "show-bug"), m[1:]...).CombinedOutput(); err != nil {
+		t.Errorf("%s: %v\n%s", m[0], err, out)
 	}
 }
