@@ -86,6 +86,9 @@ func TestWriteProtectedDirectoriesAreUpdated(t *testing.T) {
 		defer os.Chmod(here+dir, 0o755)
 	}
 	for _, text := range []string{"f", "changed"} {
+		if err := os.Chmod(here+"/src/shut/f", 0o644); err != nil { // only root could write it otherwise
+			t.Fatal(err)
+		}
 		write(t, here+"/src/shut/f", text, 0o444)
 		if _, err := Push(t.Context(), start(t, there), here+"/src/", "dst", Options{}); err != nil {
 			t.Fatal(err)
