@@ -41,8 +41,8 @@ type submitter struct {
 	next atomic.Int64
 }
 
-func newSubmitter(n *e2e.Node) *submitter {
-	return &submitter{url: n.URL + "/v1/jobs", http: http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}}
+func newSubmitter(base string) *submitter {
+	return &submitter{url: base + "/v1/jobs", http: http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}}
 }
 
 // submit submits a job and returns its ID.
@@ -106,7 +106,7 @@ func jobs(t *testing.T, bin e2e.Binaries) []figure {
 	c := start(t, bin, 2)
 	c.MustRC("hold", "box:gpu0", "--ttl", "24h", "--reason", "bench", "--detach")
 	leader := c.Leader()
-	s, log := newSubmitter(leader), newRaft(t)
+	s, log := newSubmitter(leader.URL), newRaft(t)
 	entry := make([]byte, floorEntry)
 	submit := func() { s.submit(t, "box:gpu0", "true") }
 	apply := func() {
@@ -114,14 +114,20 @@ func jobs(t *testing.T, bin e2e.Binaries) []figure {
 			t.Error(err)
 		}
 	}
+	bare := newSubmitter(bareAPI(t, apply))
+	submitBare := func() { bare.submit(t, "box:gpu0", "true") }
 	profiled := func(name string, measure func() float64) func() float64 {
 		return func() float64 { return profile(t, leader, name, measure) }
 	}
 	return []figure{
 		{name: "submit of one client", unit: "ms", bar: 1.2,
 			measure: profiled("submit", func() float64 { return latency(submit) }), floor: func() float64 { return latency(apply) }},
+		{name: "  bare HTTP, not rc", unit: "ms",
+			measure: func() float64 { return latency(submitBare) }, floor: func() float64 { return latency(apply) }},
 		{name: "submits of 64 clients", unit: "/s", more: true, bar: 0.5,
 			measure: profiled("submits", func() float64 { return throughput(submit) }), floor: func() float64 { return throughput(apply) }},
+		{name: "  bare HTTP, not rc", unit: "/s",
+			measure: func() float64 { return throughput(submitBare) }, floor: func() float64 { return throughput(apply) }},
 		{name: "submit to running process", unit: "ms",
 			measure: func() float64 {
 				begun := time.Now()
@@ -170,6 +176,7 @@ func output(t *testing.T, bin e2e.Binaries) []figure {
 	id := strings.TrimSpace(c.MustRC("run", "--detach", "-d", "box:gpu0", "--", "head", "-c", fmt.Sprint(outputBytes), "/dev/zero"))
 	c.MustRC("wait", id)
 	leader := c.Leader()
+	direct := func() float64 { return tlsCopy(t, outputBytes, 1) }
 	return []figure{{name: "100 MB of output", unit: "MB/s", more: true, bar: 0.4,
 		measure: func() float64 {
 			return profile(t, leader, "output", func() float64 {
@@ -190,8 +197,8 @@ func output(t *testing.T, bin e2e.Binaries) []figure {
 				return r
 			})
 		},
-		floor: func() float64 { return tlsCopy(t, outputBytes) },
-	}}
+		floor: direct,
+	}, {name: "  bare relay, not rc", unit: "MB/s", measure: func() float64 { return tlsCopy(t, outputBytes, 2) }, floor: direct}}
 }
 
 // idle measures the CPU time and the memory of a leader that has nothing to do. Each agent has one device.

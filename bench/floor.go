@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -85,39 +87,52 @@ func newRaft(t *testing.T) *raft.Raft {
 	}
 }
 
-// tlsCopy returns the rate in MB/s at which one goroutine sends n bytes to another over TLS on loopback.
-func tlsCopy(t *testing.T, n int64) float64 {
+// tlsCopy returns the rate in MB/s at which n bytes pass a chain of TLS connections on loopback. A goroutine copies
+// from each to the next.
+func tlsCopy(t *testing.T, n int64, connections int) float64 {
 	authority, err := pki.NewAuthority("a cluster key of sufficient length")
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener, err := tls.Listen("tcp", "127.0.0.1:0", pki.NewKeyring("floor", authority, func() []string { return nil }).Server())
+	zero, err := os.Open("/dev/zero")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer listener.Close()
-	var both sync.WaitGroup
-	defer both.Wait()
-	both.Go(func() {
-		c, err := listener.Accept()
+	defer zero.Close()
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	last := io.LimitReader(zero, n)
+	for range connections {
+		listener, err := tls.Listen("tcp", "127.0.0.1:0", pki.NewKeyring("floor", authority, func() []string { return nil }).Server())
 		if err != nil {
-			return
+			t.Fatal(err)
 		}
-		defer c.Close()
-		zero, err := os.Open("/dev/zero")
+		defer listener.Close()
+		source := struct{ io.Reader }{last}
+		senders.Go(func() {
+			if c, err := listener.Accept(); err == nil {
+				defer c.Close()
+				_, _ = io.CopyBuffer(struct{ io.Writer }{c}, source, make([]byte, 64<<10))
+			}
+		})
+		plain, err := net.Dial("tcp", listener.Addr().String())
 		if err != nil {
-			return
+			t.Fatal(err)
 		}
-		defer zero.Close()
-		_, _ = io.CopyBuffer(struct{ io.Writer }{c}, io.LimitReader(zero, n), make([]byte, 64<<10))
-	})
-	plain, err := net.Dial("tcp", listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
+		defer plain.Close()
+		last = tls.Client(plain, authority.Pin().Config())
 	}
-	c := tls.Client(plain, authority.Pin().Config())
-	defer c.Close()
-	return rate(t, c, n)
+	return rate(t, last, n)
+}
+
+// bareAPI returns the URL of an HTTP server that only calls commit for each request.
+func bareAPI(t *testing.T, commit func()) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		commit()
+		w.WriteHeader(http.StatusCreated)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
 }
 
 // rate reads n bytes and returns the MB/s between the first and the last one.
