@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ type failoverOptions struct {
 	kills, stops, cuts int
 	hosts              int           // whose agents must attach to the next leader
 	load               time.Duration // how long to count elections
+	logs               string        // directory for the logs, or ""
 }
 
 // failoverMain runs the command "failover", and returns its exit code.
@@ -38,6 +40,7 @@ func failoverMain(args []string) int {
 	flags.IntVar(&o.cuts, "cuts", 50, "leaders to cut off from the network")
 	flags.IntVar(&o.hosts, "hosts", 10, "number of device hosts")
 	flags.DurationVar(&o.load, "load", 10*time.Minute, "how long to count elections while jobs use all processors")
+	flags.StringVar(&o.logs, "logs", "", "directory in which to keep the logs of all processes")
 	dir := flags.String("bin", "", "directory with rc and rcd to use, instead of building them")
 	flags.Parse(args)
 	if flags.NArg() > 0 {
@@ -77,12 +80,15 @@ func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
 			continue
 		}
 		p.part(func(t *program) {
+			if o.logs != "" {
+				t.Cleanup(func() { t.keepLogs(filepath.Join(o.logs, kind.name), nil) })
+			}
 			f := newFollowed(t, bin, o.hosts, kind.proxied)
 			var writes, attached, pauses durations
 			for i := range kind.number {
 				write, hosts, pause := f.loseLeader(kind.fail)
 				writes, attached, pauses = append(writes, write), append(attached, hosts), append(pauses, pause)
-				t.Logf("%s %d of %d: write %v, hosts %v, output %v", kind.name, i+1, kind.number, write, hosts, pause)
+				t.Logf("%s %s %d of %d: write %v, hosts %v, output %v", time.Now().Format(time.TimeOnly), kind.name, i+1, kind.number, write, hosts, pause)
 			}
 			fmt.Fprintf(table, "%s\t%d\t%v\t%s\t%v\t%v\n", kind.name, kind.number, writes, kind.goal, attached, pauses)
 		})

@@ -92,12 +92,14 @@ func (p *program) recover(value any) bool {
 	return value != nil
 }
 
-// keepLogs writes the history and the logs of all processes to dir.
+// keepLogs writes the history, unless it is nil, and the logs of all processes to dir.
 func (p *program) keepLogs(dir string, h *history.History) {
 	logs, err := filepath.Glob(filepath.Join(p.dir, "*", "*.log"))
 	err = errors.Join(err, os.MkdirAll(dir, 0o755))
-	text, jsonErr := json.Marshal(h)
-	err = errors.Join(err, jsonErr, os.WriteFile(filepath.Join(dir, "history.json"), text, 0o644))
+	if h != nil {
+		text, jsonErr := json.Marshal(h)
+		err = errors.Join(err, jsonErr, os.WriteFile(filepath.Join(dir, "history.json"), text, 0o644))
+	}
 	for _, path := range logs {
 		text, readErr := os.ReadFile(path)
 		err = errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o644))
