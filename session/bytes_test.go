@@ -105,6 +105,31 @@ func TestOnlyAnIdleBytesSessionIsClosed(t *testing.T) {
 	})
 }
 
+// The order for the bytes session could arrive before the welcome. The agent then ended its session,
+// and readers waited 3 s.
+func TestAStreamCanBeOpenedAsSoonAsTheHostIsAttached(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		c1, opened := w.node("c1"), make(chan error)
+		c1.onAttach = sync.OnceFunc(func() {
+			go func() {
+				conn, err := c1.hub.OpenStream(context.Background(), "box")
+				if err == nil {
+					conn.Close()
+				}
+				opened <- err
+			}()
+			time.Sleep(10 * time.Millisecond)
+		})
+		w.lead(c1, 5)
+		h := newHost()
+		h.serve = echo
+		w.agent("i1", h, "c1")
+		if err := <-opened; err != nil || c1.hellos() != 1 {
+			t.Errorf("%v, after %d hellos", err, c1.hellos())
+		}
+	})
+}
+
 func TestOpenStreamFailsWithoutAttachedHost(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c1 := w.node("c1")

@@ -40,6 +40,8 @@ type controlSession struct {
 	wait   sync.WaitGroup
 	nudge  chan struct{} // capacity 1
 	jobs   *OrderBook
+	// welcomed is closed when the welcome was sent. The agent accepts no order before it.
+	welcomed chan struct{}
 	// address is where other hosts connect to jobs of this one, or "".
 	address string
 	through string // follower that forwards the connection, or ""
@@ -80,12 +82,13 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 	}
 	s := &controlSession{
 		hub: h, serial: serial, hello: hello, out: out,
-		log:     h.log.With("host", hello.Host, "instance", hello.Instance),
-		jobs:    NewOrderBook(hello.Jobs),
-		address: cmp.Or(hello.Address, h.RemoteHost(conn)),
-		through: throughOf(conn),
-		nudge:   make(chan struct{}, 1),
-		working: map[workKey]struct{}{},
+		log:      h.log.With("host", hello.Host, "instance", hello.Instance),
+		jobs:     NewOrderBook(hello.Jobs),
+		address:  cmp.Or(hello.Address, h.RemoteHost(conn)),
+		through:  throughOf(conn),
+		nudge:    make(chan struct{}, 1),
+		welcomed: make(chan struct{}),
+		working:  map[workKey]struct{}{},
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	defer func() {
@@ -213,6 +216,7 @@ func (s *controlSession) lead(role Role) error {
 	if err := s.out.send(wire.AgentMessage{Welcome: welcome}); err != nil {
 		return err
 	}
+	close(s.welcomed)
 	s.log.Info("agent attached", "term", role.Term, "jobs", len(s.hello.Jobs))
 	for {
 		if role.Epoch.Err() != nil {

@@ -78,6 +78,11 @@ func (s *controlSession) numbered(role Role, order wire.Order) wire.Order {
 
 // orderBytes requests a bytes session from the agent.
 func (s *controlSession) orderBytes() error {
+	select {
+	case <-s.welcomed:
+	case <-s.ctx.Done():
+		return context.Cause(s.ctx)
+	}
 	s.mu.Lock()
 	role := s.role
 	s.mu.Unlock()

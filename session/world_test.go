@@ -59,14 +59,15 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // node is one controller: a hub with its own lease table.
 type node struct {
-	id      string
-	w       *world
-	hub     *Hub
-	roles   RoleCell
-	ctx     context.Context
-	cancel  context.CancelFunc
-	wait    sync.WaitGroup
-	stopped context.CancelFunc // ends the epoch
+	onAttach func() // set before an agent connects
+	id       string
+	w        *world
+	hub      *Hub
+	roles    RoleCell
+	ctx      context.Context
+	cancel   context.CancelFunc
+	wait     sync.WaitGroup
+	stopped  context.CancelFunc // ends the epoch
 
 	mu       sync.Mutex // guards the fields below
 	refuse   bool       // refuse connections
@@ -163,7 +164,11 @@ func (n *node) jobs() []Desired {
 	return slices.Collect(maps.Values(n.desired))
 }
 
-func (*node) Attached(string) {}
+func (n *node) Attached(string) {
+	if n.onAttach != nil {
+		n.onAttach()
+	}
+}
 
 func (n *node) WantsProof(wire.Hello) bool {
 	n.mu.Lock()
