@@ -49,7 +49,8 @@ func TestObserversUnblockAJobAfterItsWriterHasLeft(t *testing.T) {
 	c.want(1, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "sh", "-c", fmt.Sprintf("read x; exec seq %d", lines))
 	writer := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true}, make(chan struct{}))
 	watcher := c.attach(t, wire.StreamOpen{Job: "j-1"}, nil)
-	writer.types("go\n")
+	eventually(t, "a number", func() bool { _, number, _ := writer.state(); return number > 0 })
+	writer.presses("go\n") // its ack can arrive after output, which the writer does not read
 	eventually(t, "a window full", func() bool { got, _, _ := watcher.state(); return len(got) >= 1<<20 })
 	time.Sleep(3 * time.Second) // for the watcher to have acked it: every 2 s
 	writer.stop()

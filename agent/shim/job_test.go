@@ -44,11 +44,13 @@ func TestEveryLineOfAJobThatExitsAtOnceIsThere(t *testing.T) {
 }
 
 func TestStreamsStayApartAndStdinIsEmpty(t *testing.T) {
-	next := fifo(t) // the order of two streams is only defined if one is read before the other is written
-	h := start(t, job(t, fmt.Sprintf("cat; echo out; read x <%[1]s; echo err >&2; read x <%[1]s; echo out again", next)))
-	for _, stored := range []int64{4, 8} {
+	// The order of two streams is only defined if one is read before the other is written. With a single
+	// FIFO, the second read could end when the first writer closes it.
+	next := []string{fifo(t), fifo(t)}
+	h := start(t, job(t, fmt.Sprintf("cat; echo out; read x <%s; echo err >&2; read x <%s; echo out again", next[0], next[1])))
+	for i, stored := range []int64{4, 8} {
 		awaitOutput(t, h, stored)
-		if err := os.WriteFile(next, []byte("\n"), 0); err != nil {
+		if err := os.WriteFile(next[i], []byte("\n"), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
