@@ -16,13 +16,15 @@ import (
 )
 
 const (
-	// refusedTries and refusedPause: a process that is being killed closes its sockets one after
+	// refusedWait and refusedPause: a process that is being killed closes its sockets one after
 	// the other. Its port may still accept connections shortly after the existing ones have ended.
-	refusedTries = 8
-	refusedPause = 5 * time.Millisecond
+	refusedWait  = 200 * time.Millisecond
+	refusedPause = 16 * time.Millisecond // maximum between two tries
 	// refusedDial is the timeout of one try. A refusal arrives at once; if there is no response,
 	// the normal election timeout applies.
 	refusedDial = 200 * time.Millisecond
+	// lastEntriesWait limits the wait for the last entries of a dead leader.
+	lastEntriesWait = 100 * time.Millisecond
 	// sightingTimeout is the timeout of the requests to the other voters.
 	sightingTimeout = 400 * time.Millisecond
 
@@ -155,9 +157,7 @@ func (f *forcer) agreement(ctx context.Context, leader string, term uint64) (pos
 		})
 	}
 	wait.Wait()
-	// The last entries of the leader may still arrive. A position from before the responses could be out of date, so that
-	// each voter leaves the first rank to another.
-	agreed = append(agreed, vote{self, f.node.position(r)})
+	agreed = append(agreed, vote{self, r.finalPosition(ctx, leader)})
 	if 2*len(agreed) <= voters {
 		return 0, false
 	}
@@ -170,7 +170,8 @@ func (f *forcer) agreement(ctx context.Context, leader string, term uint64) (pos
 // refuses reports whether the port of the peer refuses connections. In that case the host is alive
 // and no process listens on the port.
 func (n *Node) refuses(ctx context.Context, peer string) bool {
-	for range refusedTries {
+	began := time.Now()
+	for pause := time.Millisecond; time.Since(began) < refusedWait; pause = min(2*pause, refusedPause) {
 		addr, err := n.addressOf(peer)
 		if err != nil {
 			return false
@@ -186,7 +187,7 @@ func (n *Node) refuses(ctx context.Context, peer string) bool {
 		case !errors.Is(err, syscall.ECONNRESET): // a reset: the port was closed during the attempt
 			return false // not reachable or no response, which can also be a network failure
 		}
-		_ = clock.Sleep(ctx, refusedPause)
+		_ = clock.Sleep(ctx, pause)
 	}
 	return false
 }
@@ -199,14 +200,28 @@ func (n *Node) requestRefused(ctx context.Context, voter, leader string, term ui
 
 // sighting responds to opRefused of another voter, based on a new connection attempt.
 func (n *Node) sighting(ctx context.Context, r *instance, leader string, term uint64) Sighting {
-	refused := leader != n.config.NodeID && r.raft.CurrentTerm() <= term && n.refuses(ctx, leader)
-	saw := n.position(r)
-	saw.Refused = refused
+	if leader == n.config.NodeID || r.raft.CurrentTerm() > term || !n.refuses(ctx, leader) {
+		return Sighting{}
+	}
+	saw := r.finalPosition(ctx, leader)
+	saw.Refused = true
 	return saw
 }
 
+// finalPosition returns the position of this node's log after the last entries of a dead leader. With an earlier
+// position, the first rank could go to two voters, or to one that cannot win. Raft closes a connection only after it has
+// stored all its entries.
+func (r *instance) finalPosition(ctx context.Context, leader string) Sighting {
+	ctx, cancel := context.WithTimeout(ctx, lastEntriesWait)
+	defer cancel()
+	for r.transport.streams.connectedFrom(leader) && ctx.Err() == nil {
+		_ = clock.Sleep(ctx, time.Millisecond)
+	}
+	return r.position()
+}
+
 // position returns the position of this node's log.
-func (n *Node) position(r *instance) Sighting {
+func (r *instance) position() Sighting {
 	return Sighting{
 		LastTerm:  max(r.counter("last_log_term"), r.counter("last_snapshot_term")),
 		LastIndex: r.raft.LastIndex(),

@@ -3,11 +3,14 @@ package raftnode
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/jepsen/bubble"
 )
 
 // TestKilledLeaderIsReplacedAtOnce: with the election timeout this would take 0.5 to 2 s.
@@ -28,27 +31,94 @@ func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
 		}
 	}
 	virtual(t, resets, three, func(t *testing.T, r *rig) {
-		r.startAll()
-		old := r.leader()
-		old.propose(t, "before")
-		for _, h := range r.hosts {
-			eventually(t, "the entry on "+h.id, func() bool { return h.state.count("before") == 1 })
-		}
+		old := settledLeader(t, r)
 		ending.Store(old.addr)
-		start := time.Now()
-		r.kill(old.id)
-		next := r.leader(old.id)
-		next.propose(t, "after")
-		if took := time.Since(start); took > 150*time.Millisecond {
-			t.Errorf("next accepted write after %v", took)
+		replaceAtOnce(t, r, old)
+	})
+}
+
+// On a busy host, a killed process can keep its port for a while after its connections have ended.
+func TestLeaderWhosePortClosesLateIsReplacedAtOnce(t *testing.T) {
+	var open atomic.Value // the address of the leader
+	open.Store("")
+	accepts := func(_ *Config, d *Deps) {
+		dial := d.Dialer.DialContext
+		d.Dialer.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if open.Load() == addr {
+				near, far := net.Pipe()
+				return near, far.Close()
+			}
+			return dial(ctx, network, addr)
 		}
-		if !r.log.contains("starting an election") {
-			t.Error("the election was not forced")
+	}
+	virtual(t, accepts, three, func(t *testing.T, r *rig) {
+		old := settledLeader(t, r)
+		open.Store(old.addr)
+		time.AfterFunc(100*time.Millisecond, func() { open.Store("") })
+		replaceAtOnce(t, r, old)
+	})
+}
+
+// The last entry of a killed leader has reached only one follower, which is still writing it. The other one could not
+// win an election.
+func TestFollowerThatWritesTheLastEntryBecomesTheLeader(t *testing.T) {
+	var writer atomic.Value // its ID
+	writer.Store("")
+	var writing chan struct{}
+	slow := func(c *Config, d *Deps) {
+		d.Disk = func(op func() error) error {
+			if writer.CompareAndSwap(c.NodeID, "") {
+				writing <- struct{}{}
+				time.Sleep(30 * time.Millisecond)
+			}
+			return op()
 		}
-		if next.state.count("before") != 1 {
-			t.Error("an acknowledged command is lost")
+	}
+	virtual(t, slow, three, func(t *testing.T, r *rig) {
+		writing = make(chan struct{}, 1)
+		old := settledLeader(t, r)
+		followers := slices.DeleteFunc(slices.Clone(three), func(id string) bool { return id == old.id })
+		network := r.net.(*bubble.Network)
+		network.Limit(followers[0], 1000)
+		writer.Store(followers[1])
+		old.node.running().raft.Barrier(0)
+		<-writing
+		network.Limit(followers[0], 1<<30)
+		if next := replaceAtOnce(t, r, old); next.id != followers[1] {
+			t.Errorf("%s leads", next.id)
 		}
 	})
+}
+
+// settledLeader starts all hosts, and returns the leader when all have applied the command "before".
+func settledLeader(t *testing.T, r *rig) *host {
+	t.Helper()
+	r.startAll()
+	leader := r.leader()
+	leader.propose(t, "before")
+	for _, h := range r.hosts {
+		eventually(t, "the entry on "+h.id, func() bool { return h.state.count("before") == 1 })
+	}
+	return leader
+}
+
+// replaceAtOnce kills the leader, checks that a forced election replaces it, and returns the next one.
+func replaceAtOnce(t *testing.T, r *rig, old *host) *host {
+	t.Helper()
+	start := time.Now()
+	r.kill(old.id)
+	next := r.leader(old.id)
+	next.propose(t, "after")
+	if took := time.Since(start); took > 150*time.Millisecond {
+		t.Errorf("next accepted write after %v", took)
+	}
+	if !r.log.contains("starting an election") {
+		t.Error("the election was not forced")
+	}
+	if next.state.count("before") != 1 {
+		t.Error("an acknowledged command is lost")
+	}
+	return next
 }
 
 // TestCutLeaderIsNeverForcedOut: the connections of the leader end in the same way, but new ones

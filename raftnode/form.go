@@ -222,7 +222,7 @@ func (n *Node) describe() probeResponse {
 	self := n.identity.Self()
 	response := probeResponse{List: n.config.Join, HasState: has, ClusterID: self.ClusterID, Incarnation: self.Incarnation, Generation: self.Generation}
 	if r := n.running(); r != nil {
-		last := n.position(r)
+		last := r.position()
 		response.Index, response.Term = last.LastIndex, last.LastTerm
 	}
 	if halt, permanently := n.machine.haltError().(*permanent); permanently {

@@ -121,6 +121,18 @@ func (s *streams) closeIf(match func(*raftConn) bool) {
 	}
 }
 
+// connectedFrom reports whether raft still uses a connection that a peer has opened.
+func (s *streams) connectedFrom(peerID string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if c.from == peerID {
+			return true
+		}
+	}
+	return false
+}
+
 // incoming is a snapshot that the leader sends. Raft's main loop waits for its data, and the node cannot vote
 // meanwhile. Therefore, if the leader has vanished, its connections are closed after one timeout. The leader itself
 // tolerates the same pause.
@@ -229,6 +241,7 @@ func (c *raftConn) Write(p []byte) (written int, err error) {
 		n, err = c.Conn.Write(p[:min(len(p), writeChunk)])
 		written, p = written+n, p[n:]
 	}
+	c.report(err)
 	if span := time.Duration(c.read.Load()); span > 0 && err == nil {
 		err = c.Conn.SetReadDeadline(time.Now().Add(span))
 	}
@@ -237,10 +250,15 @@ func (c *raftConn) Write(p []byte) (written int, err error) {
 
 func (c *raftConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	c.report(err)
+	return n, err
+}
+
+// report calls lost if the error of a read or a write means that the peer has closed the connection.
+func (c *raftConn) report(err error) {
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !c.closed.Load() {
 		c.lost()
 	}
-	return n, err
 }
 
 func (c *raftConn) Close() error {
