@@ -130,6 +130,19 @@ func TestAStreamCanBeOpenedAsSoonAsTheHostIsAttached(t *testing.T) {
 	})
 }
 
+func TestARequestForBytesIsRepeatedInTheNextSession(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		c1, _ := attached(t, w)
+		c1.refusing(true) // the bytes session fails
+		time.AfterFunc(10*time.Millisecond, func() { c1.refusing(false); c1.cut() })
+		conn, err := c1.hub.OpenStream(context.Background(), "box")
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Close()
+	})
+}
+
 func TestOpenStreamFailsWithoutAttachedHost(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c1 := w.node("c1")

@@ -53,7 +53,7 @@ type hostEntry struct {
 	instance      string
 	control       *controlSession // nil while detached
 	bulk          *bulkSession    // may be nil
-	bulkArrived   chan struct{}   // closed at the next bulk session; nil without waiters
+	bulkArrived   chan struct{}   // closed at the next session of either kind; nil without waiters
 	bulkRequested time.Time       // when the current control session was last asked for one
 	attachedSince time.Time
 	detachedSince time.Time
@@ -251,6 +251,7 @@ func (h *Hub) attach(s *controlSession) bool {
 	}
 	e.control, e.instance, e.attachedSince, e.lastContact = s, s.hello.Instance, time.Now(), time.Now()
 	e.bulkRequested = time.Time{}
+	e.wakeReaders() // their request may have ended with the previous session
 	return true
 }
 

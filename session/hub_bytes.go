@@ -101,11 +101,16 @@ func (h *Hub) attachBytes(hello wire.BytesHello, b *bulkSession) bool {
 		e.bulk.cancel(errReplaced)
 	}
 	e.bulk = b
+	e.wakeReaders()
+	return true
+}
+
+// wakeReaders lets the callers of OpenStream check the sessions of the host again. The caller holds Hub.mu.
+func (e *hostEntry) wakeReaders() {
 	if e.bulkArrived != nil {
 		close(e.bulkArrived)
 		e.bulkArrived = nil
 	}
-	return true
 }
 
 func (h *Hub) detachBytes(host string, b *bulkSession) {
@@ -185,7 +190,7 @@ func (h *Hub) bytesSession(ctx context.Context, host string) (*bulkSession, erro
 	}
 }
 
-// acquireBytes returns the session, or a channel that is closed when there is one. It requests a
+// acquireBytes returns the session, or a channel that is closed when there may be one. It requests a
 // session from the agent if no other caller has just done so.
 func (h *Hub) acquireBytes(host string) (*bulkSession, <-chan struct{}, error) {
 	h.mu.Lock()
