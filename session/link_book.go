@@ -134,7 +134,7 @@ func (b *addressBook) follow() int {
 // welcomed records a session with the leader. Through a follower, it returns why there is no direct one.
 func (b *addressBook) welcomed(r Route) error {
 	b.hops, b.returned = 0, [2]string{}
-	delete(b.failures, r)
+	defer clear(b.failures) // a controller that has failed until now may be the next leader
 	if r.Through == "" {
 		delete(b.blocked, r.Addr)
 		return nil

@@ -222,3 +222,21 @@ func TestRoutesToTheLeader(t *testing.T) {
 		t.Errorf("blocked after a direct session: %v", slices.Collect(maps.Keys(b.blocked)))
 	}
 }
+
+// The agent waited a second, used a follower, and warned about firewalls.
+func TestAControllerThatHasJustRestartedIsReachedDirectly(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		c1, c2 := w.node("c1"), w.node("c2")
+		w.node("c3")
+		w.lead(c2, 5)
+		c1.refusing(true)
+		w.agent("i1", newHost(), "c1", "c2", "c3")
+		within(t, 200*time.Millisecond, "attached to c2", func() bool { return c2.contact().Attached })
+		c1.refusing(false)
+		w.lead(c1, 6)
+		within(t, 200*time.Millisecond, "attached to c1", func() bool { return c1.contact().Attached })
+		if through := c1.contact().Through; through != "" {
+			t.Errorf("attached through %s", through)
+		}
+	})
+}
