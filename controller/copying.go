@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -263,9 +264,10 @@ func (k *copying) startBacklog() {
 // countPending returns the number of ended jobs whose copies wait or are in progress.
 func (k *copying) countPending() int64 {
 	view, n := k.c.machine.View(), int64(len(k.backlog))
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for job := range k.tasks {
+	k.mu.Lock() // only briefly, because applied needs it
+	jobs := slices.Collect(maps.Keys(k.tasks))
+	k.mu.Unlock()
+	for _, job := range jobs {
 		if row := view.Job(job); row != nil && row.State.Terminal() && row.OutputLength > 0 && !k.inBacklog[job] {
 			n++
 		}
