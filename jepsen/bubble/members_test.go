@@ -4,11 +4,15 @@ import (
 	"errors"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"rcd/client"
+	ctl "rcd/controller"
+	"rcd/fsm/command"
 	"rcd/jepsen/rig"
+	"rcd/raftnode"
 	"rcd/wire"
 )
 
@@ -172,6 +176,41 @@ func TestLeadershipMovesOnlyToAControllerThatCanLead(t *testing.T) {
 		transfer("", first.ID)
 		if state := f.job(job).State; state != "running" {
 			t.Errorf("the job is %s", state)
+		}
+	})
+}
+
+// slowReplica needs 20 ms for each entry while slow is true.
+type slowReplica struct {
+	raftnode.StateMachine
+	slow func() bool
+}
+
+func (s slowReplica) Apply(index, term uint64, data []byte) ([]command.Result, []command.Event, error) {
+	if s.slow() {
+		time.Sleep(20 * time.Millisecond)
+	}
+	return s.StateMachine.Apply(index, term, data)
+}
+
+func TestLeadershipIsNotTransferredToAControllerThatReplaysItsLog(t *testing.T) {
+	var replaying atomic.Value // its ID
+	change := func(id string, _ *ctl.Config, deps *ctl.Deps) {
+		deps.Replica = func(inner raftnode.StateMachine) raftnode.StateMachine {
+			return slowReplica{inner, func() bool { return replaying.Load() == id }}
+		}
+	}
+	inFleetOf(t, change, func(t *testing.T, f *fleet) {
+		others := f.others(f.leader())
+		slow, ready := others[0], others[1]
+		replaying.Store(slow.ID)
+		defer replaying.Store("")
+		f.fill()
+		if _, err := f.clientOf(ready).TransferLeadership(t.Context(), slow.ID); err == nil || !strings.Contains(err.Error(), "is replaying its log") {
+			t.Errorf("transfer to %s: %v", slow.ID, err)
+		}
+		if done, err := f.clientOf(ready).TransferLeadership(t.Context(), ""); err != nil || done.Leader != ready.ID {
+			t.Errorf("transfer to any controller: %+v, %v", done, err)
 		}
 	})
 }
