@@ -124,7 +124,7 @@ func TestFailoverPrintsARowForEachKindOfFault(t *testing.T) {
 	bin := build(t, "-tags", "defect")
 	var out strings.Builder
 	p := newProgram(t.Output())
-	p.run(func() { failover(p, &out, bin, failoverOptions{kills: 1, stops: 1, cuts: 1, hosts: 2}) })
+	p.run(func() { failover(p, &out, bin, failoverOptions{kills: 1, stops: 1, cuts: 1, hosts: 2, writers: 1}) })
 	rows := regexp.MustCompile(`(?m)^(killed|suspended|cut off) +1 +[1-9]`).FindAllString(out.String(), -1)
 	if p.Failed() || len(rows) != 3 {
 		t.Errorf("failed: %v; printed:\n%s", p.Failed(), &out)

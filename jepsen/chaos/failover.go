@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"rcd/internal/clock"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/wire"
@@ -27,6 +29,7 @@ import (
 type failoverOptions struct {
 	kills, stops, cuts int
 	hosts              int           // whose agents must attach to the next leader
+	writers            int           // other clients, which write all the time
 	load               time.Duration // how long to count elections
 	logs               string        // directory for the logs, or ""
 }
@@ -39,6 +42,7 @@ func failoverMain(args []string) int {
 	flags.IntVar(&o.stops, "stops", 50, "leaders to suspend")
 	flags.IntVar(&o.cuts, "cuts", 50, "leaders to cut off from the network")
 	flags.IntVar(&o.hosts, "hosts", 10, "number of device hosts")
+	flags.IntVar(&o.writers, "writers", 0, "number of clients that write all the time")
 	flags.DurationVar(&o.load, "load", 10*time.Minute, "how long to count elections while jobs use all processors")
 	flags.StringVar(&o.logs, "logs", "", "directory in which to keep the logs of all processes")
 	dir := flags.String("bin", "", "directory with rc and rcd to use, instead of building them")
@@ -84,6 +88,9 @@ func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
 				t.Cleanup(func() { t.keepLogs(filepath.Join(o.logs, kind.name), nil) })
 			}
 			f := newFollowed(t, bin, o.hosts, kind.proxied)
+			for range o.writers {
+				f.startWriter()
+			}
 			var writes, attached, pauses durations
 			for i := range kind.number {
 				write, hosts, pause := f.loseLeader(kind.fail)
@@ -114,6 +121,18 @@ func newFollowed(t testing.TB, bin e2e.Binaries, hosts int, proxied bool) *follo
 	}
 	id := strings.TrimSpace(c.MustRC("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", "while :; do echo; sleep 0.01; done"))
 	return &followed{Target: faults.Target{Cluster: c, T: t}, lines: followLines(t, c, id)}
+}
+
+// startWriter starts a client that writes until the end of the test. The logs of the followers then often differ.
+func (f *followed) startWriter() {
+	var wait sync.WaitGroup
+	ctx, cancel := context.WithCancel(f.T.Context())
+	f.T.Cleanup(func() { cancel(); wait.Wait() })
+	wait.Go(func() {
+		for i := 0; clock.Sleep(ctx, 5*time.Millisecond) == nil; i++ {
+			f.Do(f.Nodes[i%len(f.Nodes)], http.MethodPost, "/v1/hosts/box/undrain", "", nil)
+		}
+	})
 }
 
 // leaderFault begins a fault of the leader, and returns the function that ends it. It returns at once, because the time runs.
@@ -156,6 +175,10 @@ func (f *followed) loseLeader(fail leaderFault) (write, attached, pause time.Dur
 	f.repeat("output", time.Millisecond, func() (ok bool) { pause, ok = f.lines.longest(since); return ok })
 	heal()
 	f.WaitVoters()
+	f.repeat("end of the replay", time.Millisecond, func() bool {
+		status, _, _ := f.Get(old, "/v1/devices") // a read waits for it
+		return status == http.StatusOK
+	})
 	return write, attached, pause
 }
 
