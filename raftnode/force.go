@@ -156,8 +156,10 @@ func (f *forcer) agreement(ctx context.Context, leader string, term uint64) (pos
 			agreed = append(agreed, vote{id, saw})
 		})
 	}
+	// All voters wait at the same time. After a longer wait than the others, each could consider its own log the longest.
+	r.waitLastEntries(ctx, leader)
 	wait.Wait()
-	agreed = append(agreed, vote{self, r.finalPosition(ctx, leader)})
+	agreed = append(agreed, vote{self, r.position()})
 	if 2*len(agreed) <= voters {
 		return 0, false
 	}
@@ -203,21 +205,20 @@ func (n *Node) sighting(ctx context.Context, r *instance, leader string, term ui
 	if leader == n.config.NodeID || r.raft.CurrentTerm() > term || !n.refuses(ctx, leader) {
 		return Sighting{}
 	}
-	saw := r.finalPosition(ctx, leader)
+	r.waitLastEntries(ctx, leader)
+	saw := r.position()
 	saw.Refused = true
 	return saw
 }
 
-// finalPosition returns the position of this node's log after the last entries of a dead leader. With an earlier
-// position, the first rank could go to two voters, or to one that cannot win. Raft closes a connection only after it has
-// stored all its entries.
-func (r *instance) finalPosition(ctx context.Context, leader string) Sighting {
+// waitLastEntries waits until the last entries of a dead leader are in the log. Otherwise the first rank could go to two
+// voters, or to one that cannot win. Raft closes a connection only after it has stored all its entries.
+func (r *instance) waitLastEntries(ctx context.Context, leader string) {
 	ctx, cancel := context.WithTimeout(ctx, lastEntriesWait)
 	defer cancel()
 	for r.transport.streams.connectedFrom(leader) && ctx.Err() == nil {
 		_ = clock.Sleep(ctx, time.Millisecond)
 	}
-	return r.position()
 }
 
 // position returns the position of this node's log.

@@ -90,6 +90,23 @@ func TestFollowerThatWritesTheLastEntryBecomesTheLeader(t *testing.T) {
 	})
 }
 
+// If two followers write the last entry for longer than they wait for it, neither may see only its own log grow.
+func TestVotersWaitForTheLastEntriesAtTheSameTime(t *testing.T) {
+	virtual(t, nil, three, func(t *testing.T, r *rig) {
+		leader := settledLeader(t, r) // its connections stay open, as during a write
+		follower := r.hosts[three[(slices.Index(three, leader.id)+1)%len(three)]].node
+		f := newForcer(follower, follower.running())
+		f.confirm = func(context.Context, string, string, uint64) (Sighting, error) {
+			time.Sleep(lastEntriesWait)
+			return Sighting{Refused: true}, nil
+		}
+		began := time.Now()
+		if _, ok := f.agreement(t.Context(), leader.id, 1); !ok || time.Since(began) != lastEntriesWait {
+			t.Errorf("agreement: %v, after %v", ok, time.Since(began))
+		}
+	})
+}
+
 // settledLeader starts all hosts, and returns the leader when all have applied the command "before".
 func settledLeader(t *testing.T, r *rig) *host {
 	t.Helper()
