@@ -159,7 +159,7 @@ func checkExits(h *History) (found []Violation) {
 		if s.Result != nil && (*s.Result == Unreachable || j.Rank > 0) {
 			continue
 		}
-		if exited && s.Result != nil && *s.Result != s.Exit || !exited && s.Result != nil && (*s.Result == 0 || s.Message == "") {
+		if exited && s.Result != nil && *s.Result != s.Exit && !h.lostOutput(s, &j) || !exited && s.Result != nil && (*s.Result == 0 || s.Message == "") {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("rc run returned %d for %s, which ended with %s; its process returned %d: %s", *s.Result, j.ID, j.State, s.Exit, s.Message)})
 		}
 		if exited && (j.Exit == nil || *j.Exit != s.Exit) || !exited && j.Code == "" {
@@ -169,8 +169,24 @@ func checkExits(h *History) (found []Violation) {
 	return found
 }
 
+// outputMissing is the exit code of rc for a job that has succeeded, if a part of its output is missing.
+const outputMissing = 125
+
+// lostOutput reports whether rc had to exit with outputMissing: it has reported a gap, and the host of the job was lost
+// while it ran. Controllers may have no copy of the last output yet.
+func (h *History) lostOutput(s *Submit, j *Job) bool {
+	return s.Exit == 0 && *s.Result == outputMissing && len(j.Devices) > 0 &&
+		slices.ContainsFunc(h.Outputs, func(o Output) bool { return o.Job == s.Mark && o.Gaps > 0 }) &&
+		slices.ContainsFunc(h.Faults, func(f Fault) bool {
+			return f.losesHost() && f.Target == hostOf(j.Devices[0]) && f.Start <= s.Return && f.End+inFlight >= s.Call
+		})
+}
+
 // lossAfter is the silence of a host after which its jobs can count as lost.
 const lossAfter = 18 * time.Second
+
+// losesHost reports whether a fault is long enough that its host can count as lost.
+func (f Fault) losesHost() bool { return f.Silent && f.End-f.Start >= lossAfter }
 
 // checkLosses checks that only a fault of its host can end a job whose process continues: the loss of a controller, a connection
 // or an agent does not (law 9).
@@ -195,8 +211,7 @@ func checkLosses(h *History) (found []Violation) {
 			until = s.Return
 		}
 		if !slices.ContainsFunc(h.Faults, func(f Fault) bool {
-			ends := f.Ends || f.Silent && f.End-f.Start >= lossAfter
-			return ends && slices.Contains(hosts[j.Mark], f.Target) && f.Start <= until && f.End+inFlight >= s.Call
+			return (f.Ends || f.losesHost()) && slices.Contains(hosts[j.Mark], f.Target) && f.Start <= until && f.End+inFlight >= s.Call
 		}) {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("%s ended as %s (%s) without a fault that ends jobs", j.ID, j.State, j.Code), Steps: []Step{{s.Call, until, "from its submit to its end"}}})
 		}

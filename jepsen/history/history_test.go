@@ -136,6 +136,29 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 	}
 }
 
+func TestOnlyALostHostExplainsAnExitCodeForMissingOutput(t *testing.T) {
+	for name, c := range map[string]struct {
+		found  int
+		change func(*History)
+	}{
+		"host lost":       {0, func(*History) {}},
+		"no gap":          {1, func(h *History) { h.Outputs = nil }},
+		"short silence":   {1, func(h *History) { h.Faults[1].End = 30 * time.Second }},
+		"another host":    {1, func(h *History) { h.Faults[1].Target = "far" }},
+		"later fault":     {1, func(h *History) { h.Submits[1].Return = time.Second }},
+		"other exit code": {1, func(h *History) { h.Submits[1].Result = new(4) }},
+		"job has failed":  {1, func(h *History) { h.Submits[1].Exit, h.Jobs[1].Exit, h.Jobs[3].Exit = 3, new(3), new(3) }},
+	} {
+		h := valid()
+		h.Submits[1].Result, h.Submits[1].Return = new(outputMissing), 39*time.Second
+		h.Outputs = append(h.Outputs, Output{Job: "b", Want: 9, Gaps: 1, Complete: true})
+		c.change(h)
+		if found := checkExits(h); len(found) != c.found {
+			t.Errorf("%s: %+v, want %d violations", name, found, c.found)
+		}
+	}
+}
+
 // A long history is checked in parts, each with the responses of its time.
 func TestLongHistoriesAreCheckedCompletely(t *testing.T) {
 	h := &History{Length: time.Hour}
