@@ -132,11 +132,7 @@ func (x extremes) mendSpec(s *model.JobSpec) {
 // TestNoExtremeBreaksALaw: every handler either rejects extreme numbers and wrong names, or does
 // something that the laws allow.
 func TestNoExtremeBreaksALaw(t *testing.T) {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("run again with -fsm.seed=%d", seed)
+	seed := seedOf(t)
 	accepted := map[reflect.Type]int{}
 	for round := range 60 {
 		l := busyBox(t)

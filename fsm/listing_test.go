@@ -25,7 +25,7 @@ func naiveJobs(v *View, f JobFilter) (rows []*model.Job) {
 
 // TestJobsAgreesWithAScan compares every filter and page, for random histories.
 func TestJobsAgreesWithAScan(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seedOf(t)
 	found, pages := map[model.JobState]int{}, 0
 	for range 5 {
 		pages += listEverything(t, seed, found)

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -21,6 +22,14 @@ var (
 // failures.
 const streamEntries = 25_000
 
+// seedOf returns the seed of a test. It logs the seed first, because t.Failed is false during a panic.
+func seedOf(t *testing.T) uint64 {
+	t.Helper()
+	seed := cmp.Or(*seedFlag, rand.Uint64())
+	t.Logf("run again with -fsm.seed=%d", seed)
+	return seed
+}
+
 type seeded struct{ *rand.Rand }
 
 func (s seeded) upTo(n int) int { return s.IntN(n) }
@@ -38,10 +47,7 @@ func TestLawsHoldAtEveryIndex(t *testing.T) {
 	if testing.Short() {
 		total = min(total, 2*streamEntries)
 	}
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := seedOf(t)
 	for ; total > 0; total -= streamEntries {
 		entries := min(total, streamEntries)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -53,11 +59,7 @@ func TestLawsHoldAtEveryIndex(t *testing.T) {
 }
 
 func lawsHold(t *testing.T, seed uint64, entries int) {
-	defer func() {
-		if t.Failed() {
-			t.Logf("run again with: go test ./fsm -run TestLawsHold -fsm.seed=%d -fsm.entries=%d", seed, entries)
-		}
-	}()
+	t.Logf("run this stream again with: go test ./fsm -run TestLawsHold -fsm.seed=%d -fsm.entries=%d", seed, entries)
 	l := newLog(t)
 	s := newStream(seeded{rand.New(rand.NewPCG(seed, 1))}, l, 8)
 	digests := make([]Digest, 0, entries)

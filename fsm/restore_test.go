@@ -254,13 +254,7 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 // their loss, also several times in a row and the same backup twice. The laws must hold at every index.
 func TestNoNumberIsIssuedTwiceAfterARestore(t *testing.T) {
 	const rounds, entries = 20, 200
-	seed := rand.Uint64()
-	defer func() {
-		if t.Failed() {
-			t.Logf("seed %d", seed)
-		}
-	}()
-	random := rand.New(rand.NewPCG(seed, 2))
+	random := rand.New(rand.NewPCG(seedOf(t), 2))
 	l := newLog(t)
 	l.check = false // the cost of a check grows with the state
 	s := newStream(seeded{random}, l, 4)
