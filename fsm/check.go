@@ -244,13 +244,15 @@ func (c *checker) inside(j *model.Job) {
 	switch {
 	case j.State == model.JobQueued:
 		c.found("job %d inside hold %d is queued", j.Number, j.Hold)
-	case j.Kind != model.KindJob || j.Hold >= j.Number || (h != nil && (h.Kind == model.KindCopy || h.Hold != 0)):
+	case j.Kind != model.KindJob || j.Hold >= j.Number || h != nil && (h.Kind == model.KindCopy || h.Hold != 0 && c.v.meta.Feature < levelLost):
 		c.found("job %d is inside %d, which is not an earlier hold or job", j.Number, j.Hold)
 	case j.State.Terminal():
 	case h == nil || h.State.Terminal() || h.Lease != j.Lease: // a job that is retried gets another lease
 		if !j.KillRequested {
 			c.found("job %d runs inside hold %d, which has ended, and is not being killed", j.Number, j.Hold)
 		}
+	case h.Hold != 0: // possible if one of them has ended: its row can come from the backup of another table
+		c.found("job %d runs inside %d, which runs inside %d", j.Number, j.Hold, h.Hold)
 	case len(j.Devices) == 0 || slices.ContainsFunc(j.Devices, func(id string) bool { return !slices.Contains(h.Devices, id) }):
 		c.found("job %d has devices that its hold %d does not have", j.Number, j.Hold)
 	case h.KillRequested && !j.KillRequested:

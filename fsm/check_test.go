@@ -68,6 +68,18 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 	}
 }
 
+func TestCheckFindsAnActiveJobInsideAJobInsideAHold(t *testing.T) {
+	l := latest(box(t))
+	hold := l.running(l.queued(holdOf("box:gpu1", 600)))
+	middle := l.running(l.ok(submit(inside(hold))).Jobs[0])
+	inner := *l.running(l.ok(submit(inside(hold))).Jobs[0])
+	inner.Hold = middle.Number
+	l.m.work.jobs.tree.Set(inner.Number, &cell[model.Job]{row: inner})
+	if err := l.m.Check(); !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), "which runs inside") {
+		t.Errorf("found %v", err)
+	}
+}
+
 // TestEveryTableAndIndexIsListed: one that is missing in tables or indexes would be changed under the
 // readers of a view, and missing in digests and snapshots.
 func TestEveryTableAndIndexIsListed(t *testing.T) {

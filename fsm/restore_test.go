@@ -44,6 +44,7 @@ func (l *log) elsewhere(backup []byte, queue bool) *log {
 	next := newLog(l.tb)
 	next.stamp = l.stamp + hourMS*nsPerMS
 	next.lead()
+	latest(next)
 	next.ok(&command.TokenCreate{Hash: secretHash("new"), Name: "root", Role: model.RoleAdmin, TTLMS: hourMS})
 	if r := next.restore(backup, command.BackupRestore{Lost: "old", Queue: queue}); r.Code != command.OK {
 		l.tb.Fatalf("%s: %s", r.Code, r.Message)
@@ -369,4 +370,62 @@ func TestAHostKeepsTheJobsInsideAHoldOfTheBackup(t *testing.T) {
 	next.wantJob(hold.Number, model.JobRunning)
 	next.ok(exited(hold, "i2", 0))
 	next.wantDevice("box:gpu1", model.DeviceReady, model.ReasonNone)
+}
+
+// TestHistoriesOfTwoTablesCanBeCombined: a job outlives its hold. A table that has lost the hold adopts
+// the job alone, and starts another one inside it. So the backups disagree about the job in the middle.
+func TestHistoriesOfTwoTablesCanBeCombined(t *testing.T) {
+	l := box(t)
+	beforeHold := l.backup()
+	hold := l.running(l.queued(holdOf("box:gpu1", 600)))
+	withHold := l.backup()
+	middle := l.running(l.ok(submit(inside(hold))).Jobs[0])
+	l.ok(exited(hold, "i1", 0))
+	l.ok(exited(middle, "i1", 0))
+	middleInHold := l.backup()
+
+	adopting := func(t *testing.T, from *log, backup []byte) *log {
+		next := from.elsewhere(backup, false)
+		next.tb = t
+		b := register("box", "i2", spec("gpu0", 3600), spec("gpu1", 0))
+		b.Devices[1].Begun, b.Jobs = hold.Lease, []model.JobRef{ref(middle)}
+		next.ok(b)
+		return next
+	}
+	startInside := func(next *log) *model.Job {
+		j := next.ok(submit(model.JobSpec{Of: middle.Number, Submitter: UnknownSubmitter, Command: []string{"true"}})).Jobs[0]
+		next.ok(started(j, "i2"))
+		return j
+	}
+	restore := func(next *log, backup []byte) {
+		if r := next.restore(backup, command.BackupRestore{}); r.Code != command.OK {
+			next.tb.Fatalf("%s: %s", r.Code, r.Message)
+		}
+	}
+
+	t.Run("the inner job is active", func(t *testing.T) {
+		next := adopting(t, l, beforeHold)
+		inner := startInside(next)
+		next.ok(exited(middle, "i2", 0))
+		next.ok(configured("max_finished", 0))
+		next.ok(&command.JobPrune{Limit: 10})
+		restore(next, middleInHold)
+		if row := next.wantJob(middle.Number, model.JobSucceeded); row.Hold != hold.Number {
+			t.Errorf("%+v", row)
+		}
+		next.ok(exited(inner, "i2", 0))
+		next.wantDevice("box:gpu1", model.DeviceReady, model.ReasonNone)
+	})
+	t.Run("the inner job has ended", func(t *testing.T) {
+		second := adopting(t, l, beforeHold)
+		inner := startInside(second)
+		second.ok(exited(inner, "i2", 0))
+		third := adopting(t, second, withHold)
+		restore(third, second.backup())
+		third.wantJob(inner.Number, model.JobSucceeded)
+		if row := third.wantJob(middle.Number, model.JobRunning); row.Hold != hold.Number {
+			t.Errorf("%+v", row)
+		}
+		third.ok(exited(middle, "i2", 0))
+	})
 }

@@ -92,6 +92,7 @@ const (
 	firstLevel   = 1
 	levelFill    = 2 // scheduler.Scheduler.FillUnknown
 	levelRetry   = 2 // which jobs are retried after the failure of a host
+	levelLost    = 2 // how the jobs of a lost lease table are restored and adopted
 )
 
 func emptyView() *View {
