@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"text/tabwriter"
@@ -97,6 +98,9 @@ func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
 				writes, attached, pauses = append(writes, write), append(attached, hosts), append(pauses, pause)
 				t.Logf("%s %s %d of %d: write %v, hosts %v, output %v", time.Now().Format(time.TimeOnly), kind.name, i+1, kind.number, write, hosts, pause)
 			}
+			if o.writers > 0 && f.otherWrites.Load() == 0 {
+				t.Fatal("the cluster accepted no write of the other clients, so these times do not show their effect")
+			}
 			fmt.Fprintf(table, "%s\t%d\t%v\t%s\t%v\t%v\n", kind.name, kind.number, writes, kind.goal, attached, pauses)
 		})
 	}
@@ -110,8 +114,9 @@ func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
 // followed is a cluster with a job whose output is followed.
 type followed struct {
 	faults.Target
-	lines  *pauses
-	writes int
+	lines       *pauses
+	writes      int
+	otherWrites atomic.Int64 // accepted, see startWriter
 }
 
 func newFollowed(t testing.TB, bin e2e.Binaries, hosts int, proxied bool) *followed {
@@ -130,7 +135,9 @@ func (f *followed) startWriter() {
 	f.T.Cleanup(func() { cancel(); wait.Wait() })
 	wait.Go(func() {
 		for i := 0; clock.Sleep(ctx, 5*time.Millisecond) == nil; i++ {
-			f.Do(f.Nodes[i%len(f.Nodes)], http.MethodPost, "/v1/hosts/box/undrain", "", nil)
+			if status, _, _ := f.Do(f.Nodes[i%len(f.Nodes)], http.MethodPost, "/v1/hosts/box/undrain", "", nil); status == http.StatusOK {
+				f.otherWrites.Add(1)
+			}
 		}
 	})
 }
