@@ -96,13 +96,15 @@ func TestVotersWaitForTheLastEntriesAtTheSameTime(t *testing.T) {
 		leader := settledLeader(t, r) // its connections stay open, as during a write
 		follower := r.hosts[three[(slices.Index(three, leader.id)+1)%len(three)]].node
 		f := newForcer(follower, follower.running())
-		f.confirm = func(context.Context, string, string, uint64) (Sighting, error) {
-			time.Sleep(lastEntriesWait)
-			return Sighting{Refused: true}, nil
-		}
-		began := time.Now()
-		if _, ok := f.agreement(t.Context(), leader.id, 1); !ok || time.Since(began) != lastEntriesWait {
-			t.Errorf("agreement: %v, after %v", ok, time.Since(began))
+		for _, others := range []time.Duration{0, lastEntriesWait} {
+			f.confirm = func(context.Context, string, string, uint64) (Sighting, error) {
+				time.Sleep(others)
+				return Sighting{Refused: true}, nil
+			}
+			began := time.Now()
+			if _, ok := f.agreement(t.Context(), leader.id, 1); !ok || time.Since(began) != lastEntriesWait {
+				t.Errorf("the others wait %v; agreement: %v, after %v", others, ok, time.Since(began))
+			}
 		}
 	})
 }
