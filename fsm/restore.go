@@ -126,6 +126,9 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 		t.tokens.put(own)
 	}
 	t.dropUnplaced(b.Queue)
+	if t.meta.Feature >= levelLost {
+		t.forgetTerms()
+	}
 	t.sched = newScheduler(t.View)
 	t.replaceLost(0, "a backup of cluster "+b.Lost+" was restored")
 }
@@ -142,5 +145,20 @@ func (t *txn) dropUnplaced(keepQueue bool) {
 			continue
 		}
 		t.indexJob(t.jobs.remove(j.Number), nil)
+	}
+}
+
+// forgetTerms removes the terms of a lost cluster from its placements. This cluster can reach the same
+// term. Its leader would then return a job to the queue as never ordered, although it runs.
+func (t *txn) forgetTerms() {
+	for _, l := range t.leases.all() {
+		row := *l
+		row.Term = 0
+		t.leases.put(row)
+		for _, number := range l.Jobs {
+			j := *t.mustJob(number)
+			j.PlacedTerm = 0
+			t.putJob(j)
+		}
 	}
 }

@@ -429,3 +429,21 @@ func TestHistoriesOfTwoTablesCanBeCombined(t *testing.T) {
 		third.ok(exited(middle, "i2", 0))
 	})
 }
+
+// TestAJobOfTheBackupNeverCountsAsUnordered: the new cluster counts its terms from 1 again. In the same
+// term, its leader cannot know whether the lost one has ordered the job.
+func TestAJobOfTheBackupNeverCountsAsUnordered(t *testing.T) {
+	l := box(t)
+	l.lead()
+	j := l.queued(pinned("box:gpu0"))
+	next := l.elsewhere(l.backup(), false)
+	next.lead()
+	if v := next.m.View(); v.Term() != j.PlacedTerm || v.Lease(j.Lease).Term == v.Term() {
+		t.Errorf("placed in term %d; the term is %d, and that of the lease %d", j.PlacedTerm, v.Term(), v.Lease(j.Lease).Term)
+	}
+	next.advanceMS(10 * secondMS)
+	sweep := gone(j.Number)
+	sweep.Silent[0].Instance = ""
+	next.ok(sweep)
+	next.wantJob(j.Number, model.JobAssigned)
+}

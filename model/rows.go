@@ -26,7 +26,7 @@ type Job struct {
 	Devices    []string `cbor:"25,keyasint"` // assigned devices; kept after the end
 	Host       string   `cbor:"26,keyasint"`
 	Lease      uint64   `cbor:"27,keyasint"` // kept after the end
-	PlacedTerm uint64   `cbor:"28,keyasint"` // epoch of the placement
+	PlacedTerm uint64   `cbor:"28,keyasint"` // epoch of the placement; 0: in a lost cluster
 
 	KillRequested bool   `cbor:"29,keyasint"` // kept after the end, in case the host returns
 	KillBy        string `cbor:"30,keyasint"` // reason of the kill
@@ -155,7 +155,7 @@ type Lease struct {
 	Host             string   `cbor:"7,keyasint"`
 	AcquiredAtMS     int64    `cbor:"8,keyasint"`
 	AcquiredUptimeMS int64    `cbor:"9,keyasint"`
-	Term             uint64   `cbor:"10,keyasint"`
+	Term             uint64   `cbor:"10,keyasint"` // as Job.PlacedTerm
 	Begun            bool     `cbor:"11,keyasint"` // the host has reported the start of a job
 }
 
