@@ -99,6 +99,9 @@ func begunDevices(b *command.AgentRegister, lease uint64) (ids []string) {
 // devices stay busy. Copies have no devices and are not adopted.
 func (t *txn) adopt(b *command.AgentRegister) {
 	refs := slices.DeleteFunc(slices.Clone(b.Jobs), func(ref model.JobRef) bool { return !t.placedByLost(ref) })
+	if t.meta.Feature >= levelLost {
+		refs = lastAttempts(refs)
+	}
 	slices.SortFunc(refs, func(x, y model.JobRef) int { return cmp.Or(cmp.Compare(x.Lease, y.Lease), cmp.Compare(x.Job, y.Job)) })
 	refs = slices.Compact(refs)
 	for len(refs) > 0 {
@@ -116,6 +119,12 @@ func (t *txn) adopt(b *command.AgentRegister) {
 		}
 		refs = refs[n:]
 	}
+}
+
+// lastAttempts keeps the highest lease of each job. It changes refs.
+func lastAttempts(refs []model.JobRef) []model.JobRef {
+	slices.SortFunc(refs, func(x, y model.JobRef) int { return cmp.Or(cmp.Compare(x.Job, y.Job), cmp.Compare(y.Lease, x.Lease)) })
+	return slices.CompactFunc(refs, func(x, y model.JobRef) bool { return x.Job == y.Job })
 }
 
 // adoptInside adds the jobs that a lost lease table has started inside a hold or a job of this one.

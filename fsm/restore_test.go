@@ -263,9 +263,13 @@ func TestNoNumberIsIssuedTwiceAfterARestore(t *testing.T) {
 	var issued model.Token // Number is the highest number of a token
 	var jobs, leases uint64
 	adopted := 0
+	var earlier *View // some entries before the end of a round
 	for round := range rounds {
-		for range entries {
-			s.step()
+		at := random.IntN(entries)
+		for i := range entries {
+			if s.step(); i == at {
+				earlier = l.m.View()
+			}
 			if err := l.m.CheckEntry(); err != nil {
 				t.Fatal(err)
 			}
@@ -290,7 +294,7 @@ func TestNoNumberIsIssuedTwiceAfterARestore(t *testing.T) {
 			l = l.elsewhere(old, random.IntN(2) == 0)
 			l.check, s.l = false, l
 			for _, a := range lost.Agents() { // the hosts return with what they really run
-				l.one(s.returns(lost, a))
+				l.one(s.returns(lost, earlier, a))
 				adopted += countEvents(l.events, command.EventJobAdopted)
 				if err := l.m.Check(); err != nil {
 					t.Fatal(err)
@@ -331,14 +335,16 @@ func countEvents(events []command.Event, kind command.EventKind) (n int) {
 	return n
 }
 
-// returns returns the registration of a host with the jobs that a lost table has placed there.
-func (s *stream) returns(lost *View, a *model.Agent) *command.AgentRegister {
+// returns returns the registration of a host with the jobs that a lost table has placed there. The
+// host may have started a job without a report, and may still have jobs of an earlier view.
+func (s *stream) returns(lost, earlier *View, a *model.Agent) *command.AgentRegister {
 	b := &command.AgentRegister{Host: a.Host, MachineID: a.MachineID, BootID: a.BootID, Instance: fmt.Sprint("i", s.instances[a.Host])}
 	for _, d := range lost.DevicesOn(a.Host) {
 		b.Devices = append(b.Devices, model.DeviceSpec{Name: d.Name, Begun: d.HighestLease})
 	}
-	for _, j := range lost.LiveJobsOn(a.Host) {
-		if j.State == model.JobRunning {
+	for _, j := range slices.Concat(lost.LiveJobsOn(a.Host), earlier.LiveJobsOn(a.Host)) {
+		runs := j.State == model.JobRunning && j == lost.Job(j.Number)
+		if (runs || s.c.upTo(2) == 0) && !slices.Contains(b.Jobs, ref(j)) {
 			b.Jobs = append(b.Jobs, ref(j))
 		}
 	}
@@ -446,4 +452,17 @@ func TestAJobOfTheBackupNeverCountsAsUnordered(t *testing.T) {
 	sweep.Silent[0].Instance = ""
 	next.ok(sweep)
 	next.wantJob(j.Number, model.JobAssigned)
+}
+
+// TestTheLastAttemptOfAJobIsAdopted: a host can still have an earlier one, which it was about to kill.
+func TestTheLastAttemptOfAJobIsAdopted(t *testing.T) {
+	l := box(t)
+	next := l.elsewhere(l.backup(), false)
+	earlier, last := model.JobRef{Job: 7, Lease: 7}, model.JobRef{Job: 7, Lease: 9}
+	b := register("box", "i1", spec("gpu0", 3600), spec("gpu1", 0))
+	b.Devices[0].Begun, b.Devices[1].Begun, b.Jobs = earlier.Lease, last.Lease, []model.JobRef{earlier, last}
+	next.ok(b)
+	if row := next.wantJob(last.Job, model.JobRunning); row.Lease != last.Lease || next.m.View().Lease(earlier.Lease) != nil {
+		t.Errorf("%+v", row)
+	}
 }
