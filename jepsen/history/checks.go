@@ -150,6 +150,12 @@ const Unreachable = 69
 // checkExits checks that an exit code is that of the process, or unknown with a reason (law 9).
 func checkExits(h *History) (found []Violation) {
 	submitted := h.submitted()
+	gaps := map[string]*Output{} // outputs with a reported gap, by mark for the clients that use rc
+	for _, o := range h.Outputs {
+		if o.Gaps > 0 {
+			gaps[o.Job] = &o
+		}
+	}
 	for _, j := range h.Jobs {
 		s := submitted[j.ID]
 		if s == nil || s.Killed || !j.Ended {
@@ -159,8 +165,11 @@ func checkExits(h *History) (found []Violation) {
 		if s.Result != nil && (*s.Result == Unreachable || j.Rank > 0) {
 			continue
 		}
-		if exited && s.Result != nil && *s.Result != s.Exit && !h.lostOutput(s, &j) || !exited && s.Result != nil && (*s.Result == 0 || s.Message == "") {
+		if exited && s.Result != nil && *s.Result != s.Exit && !h.lostOutput(s, &j, gaps[s.Mark]) || !exited && s.Result != nil && (*s.Result == 0 || s.Message == "") {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("rc run returned %d for %s, which ended with %s; its process returned %d: %s", *s.Result, j.ID, j.State, s.Exit, s.Message)})
+		}
+		if s.Result != nil && *s.Result == 0 && gaps[s.Mark] != nil {
+			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("rc run returned 0 for %s, although it reported missing output", j.ID)})
 		}
 		if exited && (j.Exit == nil || *j.Exit != s.Exit) || !exited && j.Code == "" {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("%s ended with %s %q, exit code %s; its process returned %d", j.ID, j.State, j.Code, number(j.Exit), s.Exit)})
@@ -172,13 +181,13 @@ func checkExits(h *History) (found []Violation) {
 // outputMissing is the exit code of rc for a job that has succeeded, if a part of its output is missing.
 const outputMissing = 125
 
-// lostOutput reports whether rc had to exit with outputMissing: it has reported a gap, and the host of the job was lost
-// while it ran. Controllers may have no copy of the last output yet.
-func (h *History) lostOutput(s *Submit, j *Job) bool {
+// lostOutput reports whether rc had to exit with outputMissing: gap, its output with a reported gap or nil, lacks lines, and
+// the host of the job was lost before rc ended. Controllers may have no copy of the last output yet.
+func (h *History) lostOutput(s *Submit, j *Job, gap *Output) bool {
 	return s.Exit == 0 && *s.Result == outputMissing && len(j.Devices) > 0 &&
-		slices.ContainsFunc(h.Outputs, func(o Output) bool { return o.Job == s.Mark && o.Gaps > 0 }) &&
+		gap != nil && !slices.Equal(gap.Ranges, [][2]int{{1, gap.Want}}) &&
 		slices.ContainsFunc(h.Faults, func(f Fault) bool {
-			return f.losesHost() && f.Target == hostOf(j.Devices[0]) && f.Start <= s.Return && f.End+inFlight >= s.Call
+			return f.losesHost() && f.Target == hostOf(j.Devices[0]) && s.Call <= f.End && f.Start+lossAfter <= s.Return
 		})
 }
 

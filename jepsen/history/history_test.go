@@ -146,6 +146,10 @@ func TestOnlyALostHostExplainsAnExitCodeForMissingOutput(t *testing.T) {
 		"short silence":   {1, func(h *History) { h.Faults[1].End = 30 * time.Second }},
 		"another host":    {1, func(h *History) { h.Faults[1].Target = "far" }},
 		"later fault":     {1, func(h *History) { h.Submits[1].Return = time.Second }},
+		"before the loss": {1, func(h *History) { h.Submits[1].Return = 21 * time.Second }},
+		"earlier fault":   {1, func(h *History) { h.Submits[1].Call, h.Submits[1].Return = 41*time.Second, time.Minute }},
+		"nothing missing": {1, func(h *History) { h.Outputs[2].Ranges = [][2]int{{1, 9}} }},
+		"success":         {1, func(h *History) { h.Submits[1].Result = new(0) }},
 		"other exit code": {1, func(h *History) { h.Submits[1].Result = new(4) }},
 		"job has failed":  {1, func(h *History) { h.Submits[1].Exit, h.Jobs[1].Exit, h.Jobs[3].Exit = 3, new(3), new(3) }},
 	} {
