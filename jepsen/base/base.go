@@ -1,7 +1,3 @@
-// Package base gives tests access to the builds that the current one must work with: the oldest one, which is
-// the commit in scripts/compat-base, and the commits in scripts/released.
-//
-// Start with File, Released and Programs.
 package base
 
 import (
