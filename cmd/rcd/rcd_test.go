@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -34,7 +35,15 @@ func TestMain(m *testing.M) {
 // TestScripts runs the scripts in testdata, which document the commands.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
-		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"await": await}})
+		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"await": await}, Condition: isRoot})
+}
+
+// isRoot is the condition [root] of scripts.
+func isRoot(name string) (bool, error) {
+	if name != "root" {
+		return false, fmt.Errorf("unknown condition %q", name)
+	}
+	return os.Getuid() == 0, nil
 }
 
 // await waits until a file exists.
