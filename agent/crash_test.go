@@ -3,7 +3,6 @@ package agent
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -11,13 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/seed"
 	"rcd/model"
 	"rcd/wire"
 )
 
 var (
-	restarts    = flag.Int("agent.restarts", 0, "how often the agent is ended at random; 0: 8, and 200 with -agent.long")
-	restartSeed = flag.Uint64("agent.seed", 0, "seed of the moments at which it is; 0: a new one")
+	restarts = flag.Int("agent.restarts", 0, "how often the agent is ended at random; 0: 8, and 200 with -agent.long")
 )
 
 // The test stops agents with SIGKILL and SIGTERM at random times, while jobs of each kind run one
@@ -29,12 +28,8 @@ func TestRestartsLoseNoExitCodeAndPutNoTwoLeasesOnADevice(t *testing.T) {
 	} else if times == 0 {
 		times = 8
 	}
-	seed := *restartSeed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("%d restarts; again with -agent.restarts=%d -agent.seed=%d", times, times, seed)
-	r := rand.New(rand.NewPCG(seed, 1))
+	t.Logf("%d restarts; again with -agent.restarts=%d", times, times)
+	r := seed.Rand(t, 1)
 
 	c := newControl(t)
 	c.recordStarts()

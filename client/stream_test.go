@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/seed"
 	"rcd/relay"
 	"rcd/wire"
 )
@@ -130,8 +130,9 @@ func (c *cutConn) Write(p []byte) (int, error) {
 }
 
 func TestStreamResumesAtTheNextByteOnAnotherNode(t *testing.T) {
+	rng := seed.Rand(t, 1)
 	for range 50 {
-		cut := 1 + rand.IntN(20_000)
+		cut := 1 + rng.IntN(20_000)
 		t.Run(fmt.Sprint("cut at ", cut), func(t *testing.T) {
 			bubble(t, func(t *testing.T, n *network) {
 				out, wantOut, wantErr := numbered(3000)

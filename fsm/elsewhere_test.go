@@ -20,7 +20,7 @@ const restoreEvery = 997
 // time zone with an odd offset, and compares the digest at every index.
 func replayElsewhere(t *testing.T, entries []logged, want []Digest) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReplayHere$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLawsHoldAtEveryIndex$")
 	cmd.Env = append(os.Environ(), replayEnv+"=1", "GOMAXPROCS=1", "TZ=Asia/Kathmandu")
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
@@ -74,11 +74,8 @@ func feed(w io.Writer, entries []logged) error {
 	return out.Flush()
 }
 
-// TestReplayHere is the other process of replayElsewhere: it reads entries and writes digests.
-func TestReplayHere(t *testing.T) {
-	if os.Getenv(replayEnv) == "" {
-		t.Skip("only used by replayElsewhere")
-	}
+// replayHere is the other process of replayElsewhere: it reads entries and writes digests.
+func replayHere(t *testing.T) {
 	in, out := bufio.NewReader(os.Stdin), bufio.NewWriter(os.Stdout)
 	m := New(Options{PanicOnInvariant: true})
 	for applied := 1; ; applied++ {

@@ -141,24 +141,29 @@ func FuzzApply(f *testing.F) {
 			commands = append(commands, data[2:2+n])
 			data = data[2+n:]
 		}
-		apply := func(index, term uint64, stamp int64, commands ...[]byte) {
+		apply := func(index, term uint64, stamp int64, commands ...[]byte) (applied bool) {
 			entry, err := command.EncodeEntry(term, stamp, commands)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if _, _, err := m.Apply(index, term, entry); err != nil {
 				if errors.Is(err, command.ErrUndecodable) || errors.Is(err, command.ErrUnknownKind) || errors.Is(err, ErrFeatureLevel) {
-					t.Skip()
+					return false // refused without a panic
 				}
 				t.Fatal(err)
 			}
 			if err := m.Check(); err != nil {
 				t.Fatal(err)
 			}
+			return true
 		}
-		apply(index+1, term, stamp+later, commands...)
+		if !apply(index+1, term, stamp+later, commands...) {
+			return
+		}
 		begin := encode(t, command.Request{}, &command.EpochBegin{Node: "c2", WallMS: startOfTime})
-		apply(index+2, term+1, stamp, begin)
+		if !apply(index+2, term+1, stamp, begin) {
+			return
+		}
 		apply(index+3, term+1, stamp+hourMS*nsPerMS, append([][]byte{encode(t, command.Request{}, &command.Sweep{})}, commands...)...)
 	})
 }

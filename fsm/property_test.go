@@ -6,16 +6,18 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"rcd/fsm/command"
+	"rcd/internal/seed"
 )
 
 var (
 	entriesFlag = flag.Int("fsm.entries", 200_000, "total number of entries in the random streams")
-	seedFlag    = flag.Uint64("fsm.seed", 0, "seed of the first random stream; 0: random")
+	seedFlag    = flag.Uint64("fsm.seed", 0, "seed of the first random stream; 0: RC_SEED, or 1")
 )
 
 // streamEntries is the length of one random stream. Several short streams give short logs of
@@ -25,9 +27,9 @@ const streamEntries = 25_000
 // seedOf returns the seed of a test. It logs the seed first, because t.Failed is false during a panic.
 func seedOf(t *testing.T) uint64 {
 	t.Helper()
-	seed := cmp.Or(*seedFlag, rand.Uint64())
-	t.Logf("run again with -fsm.seed=%d", seed)
-	return seed
+	first := cmp.Or(*seedFlag, seed.Of(t))
+	t.Logf("run again with -fsm.seed=%d", first)
+	return first
 }
 
 type seeded struct{ *rand.Rand }
@@ -43,6 +45,10 @@ func (d drawn) upTo(n int) int { return rapid.IntRange(0, n-1).Draw(d.t, "n") }
 // second machine in another process, with another GOMAXPROCS and time zone, applies the same log
 // and restores snapshots in between. Both must have equal digests at every index.
 func TestLawsHoldAtEveryIndex(t *testing.T) {
+	if os.Getenv(replayEnv) != "" {
+		replayHere(t)
+		return
+	}
 	total := *entriesFlag
 	if testing.Short() {
 		total = min(total, 2*streamEntries)

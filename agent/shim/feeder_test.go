@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/seed"
 	"rcd/model"
 )
 
@@ -98,9 +98,7 @@ func newStation(t *testing.T, budget func() int) *station {
 }
 
 func TestAnInputSurvivesLostConnections(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 2))
+	rng := seed.Rand(t, 2)
 	s := newStation(t, func() int { return rng.IntN(40_000) })
 	want := make([]byte, 500_000)
 	for i := range want {

@@ -3,8 +3,8 @@ package shim
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"os"
+	"rcd/internal/seed"
 	"rcd/model"
 	"strings"
 	"testing"
@@ -61,9 +61,7 @@ func ends(t *testing.T, in *Input) error {
 }
 
 func TestInputIsLostByNoAgentAndWrittenTwiceByNone(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 1))
+	rng := seed.Rand(t, 1)
 	cfg := on(t, model.StdioPipe, job(t, "cat"))
 	h := start(t, cfg)
 	want := make([]byte, 800_000)

@@ -3,13 +3,14 @@ package spool
 import (
 	"errors"
 	"io"
-	"math/rand/v2"
 	"os"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/seed"
 )
 
 // flakyDisk is sometimes full. A write then stores only a part of the data, like a real disk.
@@ -48,9 +49,7 @@ func (f *flakyFile) Write(p []byte) (int, error) {
 
 func TestFullDiskCausesGapAndNoWrongData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
-		rng := rand.New(rand.NewPCG(seed, 2))
-		t.Logf("seed %d", seed)
+		rng := seed.Rand(t, 2)
 		w, dir := create(t, MinBound)
 		w.segment = 10_000
 		disk := &flakyDisk{}

@@ -7,15 +7,16 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"rcd/internal/seed"
 )
 
 // The test stops a Writer at random times, sometimes with an incomplete record at the end, and
 // resumes.
 func TestResumeAfterCrash(t *testing.T) {
 	for _, bound := range []int64{MinBound, 16 * MinBound} {
-		seed := rand.Uint64()
-		rng := rand.New(rand.NewPCG(seed, uint64(bound)))
-		t.Logf("seed %d bound %d", seed, bound)
+		rng := seed.Rand(t, uint64(bound))
+		t.Logf("bound %d", bound)
 		dir := filepath.Join(t.TempDir(), "out")
 		o := &output{data: random(rng, 3*MinBound)}
 		for range o.data {

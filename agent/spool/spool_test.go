@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"rcd/internal/seed"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -101,9 +103,7 @@ func random(rng *rand.Rand, n int) []byte {
 }
 
 func TestEveryByteIsReadOnceInOrderFromAnyOffset(t *testing.T) {
-	seed := rand.Uint64()
-	rng := rand.New(rand.NewPCG(seed, 1))
-	t.Logf("seed %d", seed)
+	rng := seed.Rand(t, 1)
 	w, dir := create(t, 0)
 	w.segment = 20_000
 	o := &output{}

@@ -2,8 +2,8 @@ package main
 
 import (
 	"bytes"
-	"crypto/rand"
 	"io"
+	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -85,7 +85,7 @@ func TestExecEndsWithItsCommandIfStdinStaysOpen(t *testing.T) {
 func TestExecTransfersEveryByte(t *testing.T) {
 	t.Parallel()
 	data := make([]byte, 3<<20)
-	_, _ = rand.Read(data)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	p := inHold(t, "--", "cat", "exit:7")
 	var out bytes.Buffer
 	p.Stdin, p.Stdout = bytes.NewReader(data), &out

@@ -3,7 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
+	"math/rand/v2"
 	"os"
 	"testing"
 
@@ -40,7 +40,7 @@ func TestCancelledReadDoesNotWriteToAReusedDescriptor(t *testing.T) {
 func TestRunSendsStdinAndStoresTheOutput(t *testing.T) {
 	t.Parallel()
 	data := make([]byte, 3<<20)
-	_, _ = rand.Read(data)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	p := startable(t, "run", "-d", "box:gpu0", "--", "cat", "exit:7")
 	var out, stored bytes.Buffer
 	p.Stdin, p.Stdout = bytes.NewReader(data), &out

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,10 +38,14 @@ func open(t *testing.T, dir string, limit int64) *Store {
 	return s
 }
 
+// texts counts the calls of random, so that each has another seed.
+var texts atomic.Uint64
+
 func random(n int) []byte {
+	rng := rand.New(rand.NewPCG(texts.Add(1), 1))
 	p := make([]byte, n)
 	for i := range p {
-		p[i] = byte('a' + rand.IntN(26))
+		p[i] = byte('a' + rng.IntN(26))
 	}
 	return p
 }

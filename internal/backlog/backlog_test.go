@@ -2,16 +2,15 @@ package backlog
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"testing"
+
+	"rcd/internal/seed"
 )
 
 // TestBytesBehavesLikeASlice compares a backlog with a plain slice, and
 // checks that returned bytes never change.
 func TestBytesBehavesLikeASlice(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 1))
+	rng := seed.Rand(t, 1)
 	type out struct{ got, want []byte }
 	var b Bytes
 	var want []byte

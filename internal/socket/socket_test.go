@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
+	mathrand "math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -51,7 +52,7 @@ func secure(t *testing.T, near, far net.Conn) (client, server *TLS) {
 func transfer(t *testing.T, from, to net.Conn, size int) {
 	t.Helper()
 	sent, received := make([]byte, size), make([]byte, size)
-	rand.Read(sent)
+	_, _ = mathrand.NewChaCha8([32]byte{}).Read(sent)
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() {

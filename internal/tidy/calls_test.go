@@ -51,6 +51,23 @@ func TestProgramsOfTestsCanBeRun(t *testing.T) {
 	}
 }
 
+// The functions of math/rand have another seed in each run, so a failure would not repeat.
+func TestTestsHaveFixedSeeds(t *testing.T) {
+	seen := 0
+	eachCall(t, ".", func(path, pkg, name string, _ *ast.CallExpr) string {
+		if pkg != "rand" || !strings.HasSuffix(path, "_test.go") || strings.Contains(path, "testdata") {
+			return ""
+		}
+		if seen++; strings.HasPrefix(name, "New") || name == "Text" { // Text is for unique names
+			return ""
+		}
+		return "has a new seed in each run; use seed.Rand"
+	})
+	if seen == 0 {
+		t.Error("no call was found")
+	}
+}
+
 // eachCall reports the text that fault returns for the calls of functions of other packages below a directory of the project.
 func eachCall(t *testing.T, dir string, fault func(path, pkg, name string, call *ast.CallExpr) string) {
 	t.Helper()

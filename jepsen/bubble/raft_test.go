@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/seed"
 	"rcd/raftnode"
 )
 
@@ -67,9 +67,10 @@ func TestCutLeaderIsReplacedAndReportsOutcomes(t *testing.T) {
 func TestSilentLeaderIsReplacedAfterOneTimeout(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		var all []time.Duration
+		rng := seed.Rand(t, 2)
 		for range 20 {
 			old := c.leader()
-			time.Sleep(5*time.Second + rand.N(time.Second))
+			time.Sleep(5*time.Second + time.Duration(rng.Int64N(int64(time.Second))))
 			if now := c.leader(); now != old {
 				t.Fatalf("%s replaced %s without a fault", now.id, old.id)
 			}
@@ -292,16 +293,13 @@ func TestFollowerFarBehindGetsSnapshot(t *testing.T) {
 // TestRandomFaultsLoseAndRepeatNothing cuts, kills and deposes nodes at random while writers follow
 // the leader. RC_SEED repeats a run and RC_ROUNDS sets its length.
 func TestRandomFaultsLoseAndRepeatNothing(t *testing.T) {
-	seed, rounds := uint64(time.Now().UnixNano()), 8
-	if s, err := strconv.ParseUint(os.Getenv("RC_SEED"), 10, 64); err == nil {
-		seed = s
-	}
+	rounds := 8
 	if n, err := strconv.Atoi(os.Getenv("RC_ROUNDS")); err == nil {
 		rounds = n
 	}
-	t.Logf("RC_SEED=%d RC_ROUNDS=%d (Raft also uses random numbers of its own)", seed, rounds)
+	t.Logf("RC_ROUNDS=%d (Raft also uses random numbers of its own)", rounds)
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		random := rand.New(rand.NewPCG(seed, 1))
+		random := seed.Rand(t, 1)
 		var outcomes ledger
 		var wait sync.WaitGroup
 		stop := make(chan struct{})

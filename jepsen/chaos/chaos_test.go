@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/seed"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"
@@ -53,16 +54,16 @@ func runIn(t *testing.T, bin e2e.Binaries, o options) (h *history.History) {
 // hold there, too.
 const busy = 50
 
-// A valid run needs the whole machine, so scripts/test runs this test separately.
+// A valid run needs the whole machine, so scripts/tiers runs this test alone.
 func TestFaultsBreakNoLaw(t *testing.T) {
-	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: 1, Controllers: 3, Faults: faults.All, Log: t.Logf})
+	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: seed.Of(t), Controllers: 3, Faults: faults.All, Log: t.Logf})
 	found := h.Check()
 	summary(h, found, t.Logf)
 	if h.Rate < busy && len(found) > 0 && !slices.ContainsFunc(found, func(v history.Violation) bool { return v.Law != 0 }) {
 		t.Skipf("the run is void: %.0f operations per second are too few to require progress", h.Rate)
 	}
 	if len(found) > 0 {
-		t.Fatalf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed 1 --time %v", len(found), *length)
+		t.Fatalf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed %d --time %v", len(found), seed.Of(t), *length)
 	}
 	if h.Rate < validRate {
 		t.Skipf("the run is void: %.0f operations per second, and %d are needed", h.Rate, validRate)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -54,9 +55,10 @@ var tasks = map[string]struct {
 // paced adds a random pause before a task that would otherwise keep a processor busy, except with
 // -e2e.long.
 func paced(do task) task {
+	var calls atomic.Uint64
 	return func(ctx context.Context, u *users, mark string) error {
 		if !*long {
-			time.Sleep(rand.N(2 * time.Second))
+			time.Sleep(time.Duration(rand.New(rand.NewPCG(calls.Add(1), 1)).Int64N(int64(2 * time.Second))))
 		}
 		return do(ctx, u, mark)
 	}

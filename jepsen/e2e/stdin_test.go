@@ -2,9 +2,9 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,7 +18,7 @@ func TestStdinSurvivesLeaderAndEndsWithClient(t *testing.T) {
 	defer cancel()
 
 	data := make([]byte, 16<<20)
-	_, _ = rand.Read(data)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	cmd, out, output := c.RC(ctx, "run", "-d", "box:gpu0", "--", "sha256sum")
 	in, err := cmd.StdinPipe()
 	if err != nil {
