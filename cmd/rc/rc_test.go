@@ -18,6 +18,7 @@ import (
 
 	"rcd/agent/shim"
 	"rcd/filecopy"
+	"rcd/internal/testbuild"
 )
 
 var update = flag.Bool("update", false, "write what rc prints into the scripts, where they compare it")
@@ -145,10 +146,8 @@ func TestRcIsOneStaticBinary(t *testing.T) {
 		t.Skip("elsewhere programs are linked to the system's library, static or not")
 	}
 	path := filepath.Join(t.TempDir(), "rc")
-	build := exec.Command("go", "build", "-buildvcs=false", "-o", path, ".")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := testbuild.Program(path, "rcd/cmd/rc"); err != nil {
+		t.Fatal(err)
 	}
 	file, err := elf.Open(path)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 
 	"rcd/agent/devlock"
 	"rcd/internal/pki"
+	"rcd/internal/testbuild"
 	"rcd/jepsen/addr"
 	"rcd/wire"
 )
@@ -31,24 +32,15 @@ type Binaries struct{ RC, RCD string }
 // Build compiles both programs without cgo into dir, with more flags of go build.
 func Build(dir string, flags ...string) (Binaries, error) {
 	b := Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")}
-	for out, pkg := range map[string]string{b.RC: "rcd/cmd/rc", b.RCD: "rcd/cmd/rcd"} {
-		cmd := exec.Command("go", slices.Concat([]string{"build", "-o", out}, flags, []string{pkg})...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if text, err := cmd.CombinedOutput(); err != nil {
-			return b, fmt.Errorf("build %s: %w\n%s", pkg, err, text)
-		}
+	if err := testbuild.Program(b.RC, "rcd/cmd/rc", flags...); err != nil {
+		return b, err
 	}
-	return b, nil
+	return b, testbuild.Program(b.RCD, "rcd/cmd/rcd", flags...)
 }
 
 // BuildMCP compiles the program that rc mcp starts, next to rc.
 func (b Binaries) BuildMCP() error {
-	cmd := exec.Command("go", "build", "-tags", "mcp", "-o", b.RC+"-mcp", "rcd/cmd/rc")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if text, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build rc-mcp: %w\n%s", err, text)
-	}
-	return nil
+	return testbuild.Program(b.RC+"-mcp", "rcd/cmd/rc", "-tags", "mcp")
 }
 
 // The tokens of people in every test cluster.

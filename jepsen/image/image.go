@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"rcd/agent/container"
+	"rcd/internal/testbuild"
 )
 
 // Make returns an image that contains only the program /bin/try, see the package of that name, and the
@@ -31,10 +32,8 @@ func Make(t testing.TB) (name string, engine container.Engine) {
 func Layer(t testing.TB) []byte {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "try")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", program, "rcd/jepsen/image/try")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the program of the image: %v\n%s", err, out)
+	if err := testbuild.Program(program, "rcd/jepsen/image/try", "-ldflags", "-s -w"); err != nil {
+		t.Fatal(err)
 	}
 	data, err := os.ReadFile(program)
 	if err != nil {

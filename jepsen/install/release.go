@@ -10,19 +10,26 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"rcd/internal/testbuild"
 )
 
 const (
 	root = "../.." // the directory of the project
 	// version is that of the release under test, as in the documentation.
-	version = "1.0.0"
+	version = testbuild.ReleaseVersion
 )
 
 // releases is the directory of the release, which TestMain creates and removes.
 var releases string
 
 // built builds the release once.
-var built = sync.OnceValue(func() error { return release(releases, "linux/"+runtime.GOARCH) })
+var built = sync.OnceValue(func() error {
+	if dir, ok := testbuild.Find(testbuild.Release); ok {
+		return os.CopyFS(releases, os.DirFS(dir))
+	}
+	return release(releases, "linux/"+runtime.GOARCH)
+})
 
 // release writes the archives for some systems, and their checksums.
 func release(dir string, systems ...string) error {

@@ -1,0 +1,58 @@
+// Package testbuild compiles the programs that tests run. ./scripts/test builds each of them once,
+// before any test starts, because a compiler takes the CPUs from the clusters beside it. With plain
+// go test, a program is built when a test needs it.
+//
+// Start with Program. The list of what is built in advance is in internal/tiers.
+package testbuild
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/jepsen/exe"
+)
+
+// Variable is the environment variable with the directory of what was built in advance.
+const Variable = "RC_TEST_BUILDS"
+
+// Release is the name for Find of the directory that scripts/release has written for this system,
+// with the version ReleaseVersion.
+const (
+	Release        = "release"
+	ReleaseVersion = "1.0.0" // as in the documentation
+)
+
+// Program writes the main package pkg to the file out, compiled without cgo and with more flags of
+// go build.
+func Program(out, pkg string, flags ...string) error {
+	if path, ok := Find(Name(pkg, flags...)); ok {
+		return exe.Copy(path, out)
+	}
+	build := exec.Command("go", slices.Concat([]string{"build", "-o", out}, flags, []string{pkg})...)
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if text, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", strings.Join(append([]string{pkg}, flags...), " "), err, text)
+	}
+	return nil
+}
+
+// Name returns the name that a program has in the directory of Variable.
+func Name(pkg string, flags ...string) string {
+	return url.QueryEscape(strings.Join(append([]string{pkg}, flags...), " "))
+}
+
+// Find returns the path of a file or directory that was built in advance. Tests must not change it.
+func Find(name string) (path string, ok bool) {
+	dir := os.Getenv(Variable)
+	if dir == "" {
+		return "", false
+	}
+	path = filepath.Join(dir, name)
+	_, err := os.Stat(path)
+	return path, err == nil
+}
