@@ -1,0 +1,190 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"rcd/internal/testbuild"
+	"rcd/jepsen/base"
+	"rcd/jepsen/exe"
+)
+
+// A workspace is the temporary directory with everything that was built.
+type workspace struct {
+	dir  string
+	race bool // the race detector works on this machine
+}
+
+// builds returns the directory in which tests find programs, see testbuild.Variable.
+func (w workspace) builds() string { return filepath.Join(w.dir, "builds") }
+
+// refusing returns a directory for PATH, in which a program of this name refuses to work.
+func (w workspace) refusing(program string) string { return filepath.Join(w.dir, "no-"+program) }
+
+func (w workspace) test2json() string {
+	return filepath.Join(w.builds(), testbuild.Name("cmd/test2json"))
+}
+
+// program returns the path of the test program of a run.
+func (w workspace) program(r run) string {
+	return filepath.Join(w.dir, fmt.Sprint("race-", r.race), r.pkg, path.Base(r.pkg)+".test")
+}
+
+// refusals are the programs that a test can use only with a word in scripts/tiers, and their messages.
+var refusals = map[string]string{
+	"go":     "no compiler runs beside other tests; build the program in internal/tiers/build.go, or mark the test with alone in scripts/tiers",
+	"docker": "only tests that are marked with docker in scripts/tiers use the engine",
+	"podman": "only tests that are marked with docker in scripts/tiers use the engine",
+}
+
+// prepare creates what all tiers need.
+func (w workspace) prepare() error {
+	// Jobs of other users have the directories of refusing in their PATH.
+	if err := errors.Join(os.Chmod(w.dir, 0o755), os.Mkdir(w.builds(), 0o755)); err != nil {
+		return err
+	}
+	for program, message := range refusals {
+		script := fmt.Sprintf("#!/bin/sh\necho '%s: %s' >&2\nexit 1\n", program, message)
+		if err := errors.Join(os.Mkdir(w.refusing(program), 0o755), exe.Write(filepath.Join(w.refusing(program), program), script)); err != nil {
+			return err
+		}
+	}
+	return testbuild.Program(w.test2json(), "cmd/test2json")
+}
+
+// variants are the programs that tests get from testbuild.Program, with the first tier that needs each.
+var variants = []struct {
+	tier  tier
+	pkg   string
+	flags []string
+}{
+	{quick, "rcd/cmd/rc", nil},
+	{quick, "rcd/cmd/rcd", nil},
+	{full, "rcd/cmd/rc", []string{"-tags", "mcp"}},
+	{full, "rcd/jepsen/image/try", []string{"-ldflags", "-s -w"}},
+	{long, "rcd/cmd/rc", []string{"-tags", "defect"}},
+	{long, "rcd/cmd/rcd", []string{"-tags", "defect"}},
+}
+
+// build builds the test programs of a tier, and the programs that its tests run. It keeps what an
+// earlier tier has built.
+func (w workspace) build(ctx context.Context, t tier, runs []run) error {
+	for _, race := range []bool{false, true} {
+		if err := w.buildTests(ctx, runs, race); err != nil {
+			return err
+		}
+	}
+	for _, v := range variants {
+		if path := filepath.Join(w.builds(), testbuild.Name(v.pkg, v.flags...)); v.tier <= t && !exists(path) {
+			if err := testbuild.Program(path, v.pkg, v.flags...); err != nil {
+				return err
+			}
+		}
+	}
+	if t == quick {
+		return nil
+	}
+	if err := w.buildRelease(ctx); err != nil {
+		return err
+	}
+	return buildOldCommits(t)
+}
+
+func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error {
+	for {
+		// go test -c names a program after the last part of its path, so equal names need two calls.
+		batch, packages := map[string]run{}, []string{}
+		for _, r := range runs {
+			name := filepath.Base(w.program(r))
+			if _, taken := batch[name]; r.race == race && !taken && !exists(w.program(r)) {
+				batch[name], packages = r, append(packages, module+r.pkg)
+			}
+		}
+		if len(batch) == 0 {
+			return nil
+		}
+		args := []string{"test", "-c", "-vet=off", fmt.Sprint("-race=", race), "-o", w.dir + "/"}
+		if _, err := goCommand(ctx, race, slices.Concat(args, packages)...); err != nil {
+			return err
+		}
+		for name, r := range batch {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(w.program(r)), 0o755), os.Rename(filepath.Join(w.dir, name), w.program(r))); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (w workspace) buildRelease(ctx context.Context) error {
+	dir := filepath.Join(w.builds(), testbuild.Release)
+	if exists(dir) {
+		return nil
+	}
+	cmd := exec.CommandContext(ctx, "scripts/release", testbuild.ReleaseVersion, "linux/"+runtime.GOARCH)
+	cmd.Env = append(os.Environ(), "RC_RELEASE_DIR="+dir)
+	if text, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("scripts/release: %w\n%s", err, text)
+	}
+	return nil
+}
+
+// buildOldCommits fills the cache of package base.
+func buildOldCommits(t tier) error {
+	commits, err := base.Released()
+	if err != nil {
+		return err
+	}
+	if t == long {
+		oldest, err := os.ReadFile("scripts/compat-base")
+		if err != nil {
+			return err
+		}
+		commits = append(commits, strings.TrimSpace(string(oldest)))
+	}
+	for _, commit := range commits {
+		if _, err := base.Programs(commit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasRace reports whether a C compiler can link programs, as the race detector needs.
+func hasRace(ctx context.Context) bool {
+	text, err := goCommand(ctx, true, "env", "CC")
+	cc := strings.Fields(string(text)) // it may have flags
+	if err != nil || len(cc) == 0 {
+		return false
+	}
+	cmd := exec.CommandContext(ctx, cc[0], append(cc[1:], "-x", "c", "-", "-o", os.DevNull)...)
+	cmd.Stdin = strings.NewReader("#include <stdlib.h>\nint main(void) { return 0; }\n")
+	return cmd.Run() == nil
+}
+
+// goCommand runs the go command and returns its stdout.
+func goCommand(ctx context.Context, cgo bool, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if cgo {
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+	}
+	cmd.Stderr = os.Stderr
+	text, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go %s: %w", args[0], err)
+	}
+	return text, nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"go/ast"
+	"go/doc"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// module is the prefix of the import paths of the project.
+const module = "rcd/"
+
+// A catalog contains the top-level tests of each package, by the directory of the package.
+type catalog map[string][]test
+
+// A test is a function that go test runs: a test, a fuzz target with its seeds, or an example.
+type test struct {
+	name, file string
+	cgo        bool // it does not exist without cgo
+}
+
+// listTests returns all tests of the module in the working directory, without compiling anything.
+func listTests(ctx context.Context) (catalog, error) {
+	tests := catalog{}
+	for _, cgo := range []bool{false, true} {
+		text, err := goCommand(ctx, cgo, "list", "-find", "-json=ImportPath,Dir,TestGoFiles,XTestGoFiles", "./...")
+		if err != nil {
+			return nil, err
+		}
+		for packages := json.NewDecoder(bytes.NewReader(text)); packages.More(); {
+			var p struct {
+				ImportPath, Dir           string
+				TestGoFiles, XTestGoFiles []string
+			}
+			if err := packages.Decode(&p); err != nil {
+				return nil, err
+			}
+			pkg := strings.TrimPrefix(p.ImportPath, module)
+			for _, file := range slices.Concat(p.TestGoFiles, p.XTestGoFiles) {
+				if slices.ContainsFunc(tests[pkg], func(t test) bool { return t.file == file }) {
+					continue
+				}
+				names, err := testsIn(filepath.Join(p.Dir, file))
+				if err != nil {
+					return nil, err
+				}
+				for _, name := range names {
+					tests[pkg] = append(tests[pkg], test{name, file, cgo})
+				}
+			}
+		}
+	}
+	return tests, nil
+}
+
+// testName matches what go test accepts as the name of a test or a fuzz target.
+var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
+
+func testsIn(path string) (names []string, err error) {
+	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+	if err != nil {
+		return nil, err
+	}
+	for _, decl := range file.Decls {
+		if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name != "TestMain" && testName.MatchString(f.Name.Name) {
+			names = append(names, f.Name.Name)
+		}
+	}
+	for _, e := range doc.Examples(file) {
+		if e.Output != "" || e.EmptyOutput { // go test only compiles the others
+			names = append(names, "Example"+e.Name)
+		}
+	}
+	return names, nil
+}

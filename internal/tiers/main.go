@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// out prints progress and results. It is safe for concurrent use.
+var out = log.New(os.Stdout, "", 0)
+
+// options are the arguments of ./scripts/test.
+type options struct {
+	first, last tier
+	slowest     int
+}
+
+func main() {
+	flags := flag.NewFlagSet("./scripts/test", flag.ExitOnError)
+	withFull := flags.Bool("full", false, "also run the second tier: all other repeatable tests")
+	withLong := flags.Bool("long", false, "run all three tiers; the third searches for bugs with new seeds")
+	only := flags.Bool("only", false, "with --full or --long: leave out the tiers above it")
+	slowest := flags.Int("slowest", 0, "list the `N` slowest tests of each tier")
+	_ = flags.Parse(os.Args[1:]) // exits on an error
+	if flags.NArg() > 0 {
+		out.Printf("scripts/test: unexpected argument %q; to test one package, run go test ./PACKAGE", flags.Arg(0))
+		os.Exit(2)
+	}
+	o := options{slowest: *slowest}
+	if *withLong {
+		o.last = long
+	} else if *withFull {
+		o.last = full
+	}
+	if *only {
+		o.first = o.last
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := runTiers(ctx, o)
+	stop()
+	if errors.Is(err, errFailed) {
+		os.Exit(1)
+	} else if err != nil {
+		out.Fatalf("scripts/test: %v", err)
+	}
+}
+
+// errFailed means that tests have failed, and that the report has named them.
+var errFailed = errors.New("tests failed")
+
+// runTiers runs the tiers in order, also after a failed test.
+func runTiers(ctx context.Context, o options) (err error) {
+	p, err := readPlan("scripts/tiers")
+	if err != nil {
+		return err
+	}
+	explained, err := readSkips("scripts/skips")
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "rc-test-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	w := workspace{dir: dir, race: hasRace(ctx)}
+	if err := w.prepare(); err != nil {
+		return err
+	}
+	tests, err := listTests(ctx)
+	if err != nil {
+		return err
+	}
+	if err := p.check(tests); err != nil {
+		return err
+	}
+	ok := true
+	for t := o.first; t <= o.last; t++ {
+		begun := time.Now()
+		results, err := runTier(ctx, w, t, p.runs(t, tests, w.race))
+		if err != nil {
+			return err
+		}
+		if t == full && !w.race {
+			results = append(results, result{pkg: "race", test: "detector", outcome: skipped, output: "it needs a C compiler; install gcc"})
+		}
+		r := report{tier: t, results: results, took: time.Since(begun), slowest: o.slowest, strict: inCI(), explained: explained}
+		text, tierOK := r.text()
+		out.Print(text)
+		ok = ok && tierOK
+	}
+	if !ok {
+		return errFailed
+	}
+	return nil
+}
+
+// runTier builds what a tier needs, and then runs its tests.
+func runTier(ctx context.Context, w workspace, t tier, runs []run) ([]result, error) {
+	begun := time.Now()
+	out.Printf("== %s: build the programs and the tests", t)
+	if err := w.build(ctx, t, runs); err != nil {
+		return nil, err
+	}
+	seed := seedOf(t)
+	out.Printf("== %s: built in %s; run the tests with RC_SEED=%s", t, time.Since(begun).Round(time.Second), seed)
+	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t == long}
+	results, err := e.runAll(ctx, runs)
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("interrupted in the tier %s", t)
+	}
+	return results, err
+}
+
+// seedOf returns the seed of a tier. Only the last one has new seeds, or that of the user.
+func seedOf(t tier) string {
+	if t != long {
+		return "1"
+	}
+	if seed := os.Getenv("RC_SEED"); seed != "" {
+		return seed
+	}
+	return strconv.FormatUint(2+rand.Uint64N(1e9), 10)
+}
+
+func inCI() bool {
+	set, _ := strconv.ParseBool(os.Getenv("CI")) // false if it is unset
+	return set
+}
