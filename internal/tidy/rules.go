@@ -16,7 +16,7 @@ var layers = map[string]int{
 	"internal/mux": 1, "internal/yamlconf": 1, "filecopy": 1, "fsm/command": 1, "scheduler": 1, "wire": 1, "agent/record": 1, "agent/probe": 1, "agent/proc": 1, "agent/spool": 1, "agent/devlock": 1, "agent/container": 1,
 	"model": 0, "model/selector": 0,
 	"internal/codec": 0, "internal/clock": 0, "internal/durable": 0, "internal/ident": 0, "internal/nearest": 0,
-	"internal/sdnotify": 0, "internal/backlog": 0, "internal/pki": 0, "internal/localsock": 0, "internal/httpstream": 0, "internal/sshkey": 0, "internal/metrics": 0, "internal/defect": 0, "internal/socket": 0,
+	"internal/sdnotify": 0, "internal/backlog": 0, "internal/pki": 0, "internal/localsock": 0, "internal/httpstream": 0, "internal/sshkey": 0, "internal/metrics": 0, "internal/defect": 0, "internal/socket": 0, "internal/await": 0,
 }
 
 // beside contains packages outside the layers, including their subpackages. They can import
