@@ -11,49 +11,49 @@ import (
 
 // reins controls which duties fail, and records which ran.
 type reins struct {
+	shutdown time.Duration // how long duties need to end
+
 	mu      sync.Mutex
 	broken  map[string]bool
 	running map[string]int
 	epochs  map[string][]Epoch
+	terms   []uint64 // of all hosts, in the order in which their duties started
 	overlap bool
 }
 
 var errBroken = errors.New("cannot establish")
 
-// drive replaces the duties of a host.
-func (d *reins) drive(h *host) {
-	h.node.life.mu.Lock()
-	h.node.life.duties = nil
-	h.node.life.mu.Unlock()
-	h.node.Lead(func(ctx context.Context, e Epoch) error {
+// duties returns the duties of a host.
+func (d *reins) duties(id string) func(context.Context, Epoch) error {
+	return func(ctx context.Context, e Epoch) error {
 		d.mu.Lock()
-		if d.broken[h.id] {
+		if d.broken[id] {
 			d.mu.Unlock()
 			return errBroken
 		}
-		d.running[h.id]++
-		d.overlap = d.overlap || d.running[h.id] > 1
-		d.epochs[h.id] = append(d.epochs[h.id], e)
+		d.running[id]++
+		d.overlap = d.overlap || d.running[id] > 1
+		d.epochs[id] = append(d.epochs[id], e)
+		d.terms = append(d.terms, e.Term)
 		d.mu.Unlock()
 		<-ctx.Done()
-		time.Sleep(100 * time.Millisecond) // slow shutdown
+		time.Sleep(d.shutdown)
 		d.mu.Lock()
-		d.running[h.id]--
+		d.running[id]--
 		d.mu.Unlock()
 		return ctx.Err()
-	})
+	}
 }
 
-func newReins() *reins {
-	return &reins{broken: map[string]bool{}, running: map[string]int{}, epochs: map[string][]Epoch{}}
+func newReins(shutdown time.Duration) *reins {
+	return &reins{shutdown: shutdown, broken: map[string]bool{}, running: map[string]int{}, epochs: map[string][]Epoch{}}
 }
 
 func TestFailedDutiesTransferLeadership(t *testing.T) {
 	virtual(t, nil, three, func(t *testing.T, r *rig) {
-		d := newReins()
-		for _, id := range three {
-			d.drive(r.start(id))
-		}
+		d := newReins(100 * time.Millisecond)
+		r.reins = d
+		r.startAll()
 		first := r.leader()
 		first.propose(t, "a")
 		d.mu.Lock()
@@ -109,10 +109,9 @@ func TestFailedDutiesOfASingleNodeAreTriedAgainInANewEpoch(t *testing.T) {
 // goroutine has noticed the loss.
 func TestRegainWithinAMillisecondIsANewEpoch(t *testing.T) {
 	virtual(t, nil, three, func(t *testing.T, r *rig) {
-		d := newReins()
-		for _, id := range three {
-			d.drive(r.start(id))
-		}
+		d := newReins(100 * time.Millisecond)
+		r.reins = d
+		r.startAll()
 		h := r.leader()
 		h.propose(t, "a")
 		before, _ := h.node.Epoch()

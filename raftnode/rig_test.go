@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -33,6 +34,7 @@ type tally struct {
 	Epoch  uint64
 	At     uint64
 	Begins int
+	Stale  int // commands that were rejected as stale
 }
 
 func newTally() *tally { return &tally{Count: map[string]int{}} }
@@ -55,12 +57,14 @@ func (s *tally) Apply(index, term uint64, data []byte) ([]command.Result, []comm
 		case strings.HasPrefix(text, beginPrefix):
 			if entry.Term != term {
 				results[i].Code = command.StaleEpoch
+				s.Stale++
 				continue
 			}
 			s.Epoch = term
 			s.Begins++
 		case entry.Term != term || s.Epoch != term:
 			results[i].Code = command.StaleEpoch
+			s.Stale++
 		default:
 			s.Count[text]++
 			results[i].Message = text
@@ -128,6 +132,7 @@ type rig struct {
 	list   []Peer
 	log    *lines
 	net    fabric
+	reins  *reins // the duties of the hosts that start next
 }
 
 // fabric connects the hosts and simulates failures.
@@ -187,7 +192,7 @@ func virtual(t *testing.T, change func(*Config, *Deps), ids []string, test func(
 var three = []string{"c1", "c2", "c3"}
 
 func newRigOn(t *testing.T, f fabric, change func(*Config, *Deps)) *rig {
-	r := &rig{t: t, config: change, hosts: map[string]*host{}, log: &lines{}, net: f}
+	r := &rig{t: t, config: change, hosts: map[string]*host{}, log: &lines{}, net: f, reins: newReins(0)}
 	t.Cleanup(func() {
 		for _, h := range r.hosts {
 			r.stop(h.id)
@@ -343,7 +348,7 @@ func (r *rig) start(id string) *host {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	h.node.Lead(func(ctx context.Context, _ Epoch) error { <-ctx.Done(); return nil })
+	h.node.Lead(r.reins.duties(id))
 	h.dead = false
 	return h
 }
@@ -377,18 +382,21 @@ func (r *rig) startAll() {
 	}
 }
 
-// leader waits for an open epoch on a host that is not excluded.
+// leader waits for an open epoch on a host that is not excluded, and returns the host with the latest.
 func (r *rig) leader(except ...string) *host {
 	r.t.Helper()
 	var found *host
 	eventually(r.t, "a leader", func() bool {
+		var term uint64
 		for _, h := range r.hosts {
-			if h.node != nil && !h.dead && !strings.Contains(strings.Join(except, " "), h.id) && h.leads() {
-				found = h
-				return true
+			if h.node == nil || h.dead || slices.Contains(except, h.id) {
+				continue
+			}
+			if e, ok := h.node.Epoch(); ok && e.Term > term {
+				found, term = h, e.Term
 			}
 		}
-		return false
+		return found != nil
 	})
 	return found
 }

@@ -1,4 +1,4 @@
-// Package bubble tests real nodes with real Raft and real files in one process, inside a
+// Package bubble tests controllers with real Raft and real files in one process, inside a
 // testing/synctest bubble, so that an hour of virtual time takes seconds. The clock is virtual, but
 // a seed does not replay a run, because Raft uses its own random numbers.
 //

@@ -1,4 +1,4 @@
-package bubble
+package raftnode
 
 import (
 	"context"
@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"rcd/internal/seed"
-	"rcd/raftnode"
+	"rcd/jepsen/bubble"
 )
 
 func TestCutLeaderIsReplacedAndReportsOutcomes(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		old := c.leader()
-		c.mustWrite(old, "before")
-		c.net.Isolate(old.id)
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
+		old := r.leader()
+		r.mustWrite(old, "before")
+		r.net.Isolate(old.id)
 		cut := time.Now()
 		var outcomes ledger
 		var wait sync.WaitGroup
@@ -40,20 +40,20 @@ func TestCutLeaderIsReplacedAndReportsOutcomes(t *testing.T) {
 		if took := time.Since(cut); took > time.Second {
 			t.Errorf("the cut leader returned after %v", took)
 		}
-		if _, err := old.write("late", time.Second); !errors.Is(err, raftnode.ErrNotLeader) {
+		if _, err := old.write("late", time.Second); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("the deposed leader returned %v", err)
 		}
-		next := c.leader(old.id)
+		next := r.leader(old.id)
 		took := time.Since(cut)
 		t.Logf("%s leads %v after %s was cut", next.id, took, old.id)
 		if took < 250*time.Millisecond || took > 5*time.Second {
 			t.Errorf("a new leader after %v; a cut link must use the election timeout", took)
 		}
-		c.mustWrite(next, "after")
-		c.net.Heal(old.id)
-		last := c.mustWrite(next, "healed")
-		for _, n := range c.nodes {
-			c.eventually(n.id+" to catch up", func() bool { return n.state.Index() >= last })
+		r.mustWrite(next, "after")
+		r.net.Heal(old.id)
+		last := r.mustWrite(next, "healed")
+		for _, n := range r.hosts {
+			eventually(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
 			outcomes.check(t, n)
 			if n.state.count("before") != 1 || n.state.count("after") != 1 {
 				t.Errorf("%s: %v", n.id, n.state.Count)
@@ -65,20 +65,20 @@ func TestCutLeaderIsReplacedAndReportsOutcomes(t *testing.T) {
 // TestSilentLeaderIsReplacedAfterOneTimeout: both followers notice it as soon as the heartbeat timeout of 400 ms has
 // passed. Sometimes two candidates share the votes, and the next election begins one or two timeouts later.
 func TestSilentLeaderIsReplacedAfterOneTimeout(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		var all []time.Duration
 		rng := seed.Rand(t, 2)
 		for range 20 {
-			old := c.leader()
+			old := r.leader()
 			time.Sleep(5*time.Second + time.Duration(rng.Int64N(int64(time.Second))))
-			if now := c.leader(); now != old {
+			if now := r.leader(); now != old {
 				t.Fatalf("%s replaced %s without a fault", now.id, old.id)
 			}
-			c.net.Isolate(old.id)
+			r.net.Isolate(old.id)
 			cut := time.Now()
-			c.leader(old.id)
+			r.leader(old.id)
 			all = append(all, time.Since(cut))
-			c.net.Heal(old.id)
+			r.net.Heal(old.id)
 		}
 		slices.Sort(all)
 		t.Log(all)
@@ -89,8 +89,8 @@ func TestSilentLeaderIsReplacedAfterOneTimeout(t *testing.T) {
 }
 
 func TestLeadershipRegainedAtOnceStartsNewEpoch(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		leader := c.leader()
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
+		leader := r.leader()
 		var outcomes ledger
 		var wait sync.WaitGroup
 		stop := make(chan struct{})
@@ -121,48 +121,44 @@ func TestLeadershipRegainedAtOnceStartsNewEpoch(t *testing.T) {
 		}
 		close(stop)
 		wait.Wait()
-		if leader = c.leader(); len(outcomes.accepted) < rounds || len(outcomes.accepted) < len(outcomes.rejected) {
+		if leader = r.leader(); len(outcomes.accepted) < rounds || len(outcomes.accepted) < len(outcomes.rejected) {
 			t.Errorf("too little load: accepted %d, unknown %d, refused %d", len(outcomes.accepted), len(outcomes.unknown), len(outcomes.rejected))
 		}
 		t.Logf("accepted %d, unknown %d, refused %d, stale in the log %d", len(outcomes.accepted), len(outcomes.unknown), len(outcomes.rejected), leader.state.Stale)
-		last := c.mustWrite(leader, "last")
+		last := r.mustWrite(leader, "last")
 		if e, _ := leader.node.Epoch(); e.Term < first.Term+rounds {
 			t.Errorf("term %d after %d elections from %d", e.Term, rounds, first.Term)
 		}
-		for _, n := range c.nodes {
-			c.eventually(n.id+" to catch up", func() bool { return n.state.Index() >= last })
+		for _, n := range r.hosts {
+			eventually(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
 			outcomes.check(t, n)
 		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		for i := 1; i < len(c.epochs); i++ {
-			if c.epochs[i] <= c.epochs[i-1] {
-				t.Fatalf("epochs started in the order %v", c.epochs)
+		r.reins.mu.Lock()
+		defer r.reins.mu.Unlock()
+		for i := 1; i < len(r.reins.terms); i++ {
+			if r.reins.terms[i] <= r.reins.terms[i-1] {
+				t.Fatalf("epochs started in the order %v", r.reins.terms)
 			}
 		}
 	})
 }
 
 func TestClusterRestartKeepsAllEntries(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		for round := range 3 {
-			leader := c.leader()
+			leader := r.leader()
 			for i := range 100 {
-				c.mustWrite(leader, fmt.Sprintf("%d/%d", round, i))
+				r.mustWrite(leader, fmt.Sprintf("%d/%d", round, i))
 			}
 			if round == 1 {
 				if err := leader.node.Snapshot(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 			}
-			for id := range c.nodes {
-				c.stop(id)
-			}
+			r.stopAll()
 			time.Sleep(time.Hour)
-			for id := range c.nodes {
-				c.start(id)
-			}
-			leader = c.leader()
+			r.startAll()
+			leader = r.leader()
 			for r := range round + 1 {
 				for i := range 100 {
 					if text := fmt.Sprintf("%d/%d", r, i); leader.state.count(text) != 1 {
@@ -175,33 +171,33 @@ func TestClusterRestartKeepsAllEntries(t *testing.T) {
 }
 
 func TestReadsOnEveryNodeSeeAcknowledgedWrites(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		leader := c.leader()
-		for id, n := range c.nodes { // a write needs only a majority, so one node may not know the leader yet
-			c.eventually(id+" to know the leader", func() bool {
-				_, err := n.node.Read(t.Context(), raftnode.Linearizable)
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
+		leader := r.leader()
+		for id, n := range r.hosts { // a write needs only a majority, so one node may not know the leader yet
+			eventually(t, id+" to know the leader", func() bool {
+				_, err := n.node.Read(t.Context(), Linearizable)
 				return err == nil
 			})
 		}
 		for i := range 50 {
 			text := fmt.Sprint(i)
-			index := c.mustWrite(leader, text)
-			for id, n := range c.nodes {
-				got, err := n.node.Read(t.Context(), raftnode.Linearizable)
+			index := r.mustWrite(leader, text)
+			for id, n := range r.hosts {
+				got, err := n.node.Read(t.Context(), Linearizable)
 				if err != nil || got.Index < index || n.state.count(text) != 1 {
 					t.Fatalf("%s reads %+v, %v, %q applied %d times; it was written at %d", id, got, err, text, n.state.count(text), index)
 				}
 			}
 		}
-		follower := c.others(leader.id)[0]
-		c.net.Isolate(follower.id)
+		follower := r.others(leader.id)[0]
+		r.net.Isolate(follower.id)
 		time.Sleep(30 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if got, err := follower.node.Read(ctx, raftnode.Linearizable); !errors.Is(err, raftnode.ErrNoLeader) {
+		if got, err := follower.node.Read(ctx, Linearizable); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("an isolated node reads %+v, %v", got, err)
 		}
-		got, err := follower.node.Read(ctx, raftnode.Stale)
+		got, err := follower.node.Read(ctx, Stale)
 		if err != nil || got.Index == 0 || got.Age < 29*time.Second {
 			t.Errorf("a stale read is %+v, %v", got, err)
 		}
@@ -209,30 +205,30 @@ func TestReadsOnEveryNodeSeeAcknowledgedWrites(t *testing.T) {
 }
 
 func TestCutLeaderRejectsLinearizableRead(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		old := c.leader()
-		c.mustWrite(old, "before")
-		c.net.Isolate(old.id)
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
+		old := r.leader()
+		r.mustWrite(old, "before")
+		r.net.Isolate(old.id)
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		got, err := old.node.Read(ctx, raftnode.Linearizable)
-		if !errors.Is(err, raftnode.ErrNoLeader) || time.Since(start) > time.Second {
+		got, err := old.node.Read(ctx, Linearizable)
+		if !errors.Is(err, ErrNoLeader) || time.Since(start) > time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(start), got, err)
 		}
 	})
 }
 
 func TestReturningFollowerKeepsLeader(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
-		leader := c.leader()
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
+		leader := r.leader()
 		epoch, _ := leader.node.Epoch()
-		follower := c.others(leader.id)[0]
-		c.net.Isolate(follower.id)
+		follower := r.others(leader.id)[0]
+		r.net.Isolate(follower.id)
 		time.Sleep(time.Minute)
-		c.mustWrite(leader, "x")
-		c.net.Heal(follower.id)
-		c.eventually("the follower to catch up", func() bool { return follower.state.count("x") == 1 })
+		r.mustWrite(leader, "x")
+		r.net.Heal(follower.id)
+		eventually(t, "the follower to catch up", func() bool { return follower.state.count("x") == 1 })
 		time.Sleep(time.Minute)
 		if now, ok := leader.node.Epoch(); !ok || now.Term != epoch.Term {
 			t.Errorf("epoch %+v has become %+v", epoch, now)
@@ -242,22 +238,22 @@ func TestReturningFollowerKeepsLeader(t *testing.T) {
 
 func TestKilledLeaderIsReplacedInMilliseconds(t *testing.T) {
 	for _, size := range []int{3, 5} {
-		inBubble(t, size, func(t *testing.T, c *cluster) {
-			old := c.leader()
-			c.mustWrite(old, "before")
+		formed(t, size, nil, func(t *testing.T, r *rig) {
+			old := r.leader()
+			r.mustWrite(old, "before")
 			time.Sleep(time.Second)
-			c.net.Kill(old.id)
+			r.kill(old.id)
 			start := time.Now()
-			next := c.leader(old.id)
-			c.mustWrite(next, "after")
+			next := r.leader(old.id)
+			r.mustWrite(next, "after")
 			took := time.Since(start)
 			t.Logf("%d controllers: next accepted write after %v", size, took)
 			if took > 100*time.Millisecond {
 				t.Errorf("next accepted write after %v", took)
 			}
-			c.stop(old.id)
-			c.start(old.id)
-			c.eventually("return of the killed controller", func() bool { return c.nodes[old.id].state.count("after") == 1 })
+			r.stop(old.id)
+			r.start(old.id)
+			eventually(t, "return of the killed controller", func() bool { return r.hosts[old.id].state.count("after") == 1 })
 			if _, err := next.write("still", time.Second); err != nil {
 				t.Errorf("the new leader lost its leadership: %v", err)
 			}
@@ -267,13 +263,13 @@ func TestKilledLeaderIsReplacedInMilliseconds(t *testing.T) {
 
 // The log that the follower needs has been compacted.
 func TestFollowerFarBehindGetsSnapshot(t *testing.T) {
-	shortLog := func(c *raftnode.Config) { c.TrailingLogs = 64 }
-	inBubbleWith(t, 3, shortLog, func(t *testing.T, c *cluster) {
-		leader := c.leader()
-		follower := c.others(leader.id)[0]
-		c.stop(follower.id)
+	shortLog := func(c *Config, _ *Deps) { c.TrailingLogs = 64 }
+	formed(t, 3, shortLog, func(t *testing.T, r *rig) {
+		leader := r.leader()
+		follower := r.others(leader.id)[0]
+		r.stop(follower.id)
 		for i := range 200 { // past the trailing log
-			c.mustWrite(leader, fmt.Sprintf("%03d%1000d", i, 0))
+			r.mustWrite(leader, fmt.Sprintf("%03d%1000d", i, 0))
 		}
 		if err := leader.node.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
@@ -281,9 +277,9 @@ func TestFollowerFarBehindGetsSnapshot(t *testing.T) {
 		if s := leader.node.Stats(); s.FirstIndex < 10 {
 			t.Fatalf("the log still starts at %d", s.FirstIndex)
 		}
-		c.start(follower.id)
-		last := c.mustWrite(leader, "last")
-		c.eventually("the follower to catch up", func() bool { return follower.state.Index() >= last })
+		r.start(follower.id)
+		last := r.mustWrite(leader, "last")
+		eventually(t, "the follower to catch up", func() bool { return follower.state.Index() >= last })
 		if n := len(follower.state.Count); n != len(leader.state.Count) {
 			t.Errorf("the follower has %d commands, the leader %d", n, len(leader.state.Count))
 		}
@@ -298,15 +294,15 @@ func TestRandomFaultsLoseAndRepeatNothing(t *testing.T) {
 		rounds = n
 	}
 	t.Logf("RC_ROUNDS=%d (Raft also uses random numbers of its own)", rounds)
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		random := seed.Rand(t, 1)
 		var outcomes ledger
 		var wait sync.WaitGroup
 		stop := make(chan struct{})
-		nodes := make([]*raftnode.Node, 0, len(c.list)) // the faults include no restarts
-		states := make([]*controller, 0, len(c.list))
-		for _, p := range c.list {
-			nodes, states = append(nodes, c.nodes[p.ID].node), append(states, c.nodes[p.ID])
+		nodes := make([]*Node, 0, len(r.list)) // the faults include no restarts
+		states := make([]*host, 0, len(r.list))
+		for _, p := range r.list {
+			nodes, states = append(nodes, r.hosts[p.ID].node), append(states, r.hosts[p.ID])
 		}
 		for w := range 6 {
 			wait.Add(1)
@@ -332,36 +328,126 @@ func TestRandomFaultsLoseAndRepeatNothing(t *testing.T) {
 			}()
 		}
 		for range rounds {
-			victim := c.list[random.IntN(len(c.list))].ID
+			victim := r.list[random.IntN(len(r.list))].ID
 			switch random.IntN(5) {
 			case 0:
-				c.net.Isolate(victim)
+				r.net.Isolate(victim)
 			case 1:
-				c.net.Cut(victim, c.others(victim)[random.IntN(2)].id)
+				r.net.(*bubble.Network).Cut(victim, r.others(victim)[random.IntN(2)].id)
 			case 2:
-				c.net.Isolate(c.leader().id)
+				r.net.Isolate(r.leader().id)
 			case 3:
-				c.leader().node.TransferLeadership(t.Context())
+				r.leader().node.TransferLeadership(t.Context())
 			case 4:
-				c.nodes[victim].node.Campaign(t.Context())
+				r.hosts[victim].node.Campaign(t.Context())
 			}
 			time.Sleep(time.Duration(random.IntN(4000)) * time.Millisecond)
-			for id := range c.nodes {
-				c.net.Heal(id)
+			for id := range r.hosts {
+				r.net.Heal(id)
 			}
 			time.Sleep(time.Duration(random.IntN(2000)) * time.Millisecond)
 		}
 		time.Sleep(10 * time.Second)
 		close(stop)
 		wait.Wait()
-		last := c.mustWrite(c.leader(), "last")
+		last := r.mustWrite(r.leader(), "last")
 		t.Logf("accepted %d, unknown %d, refused %d", len(outcomes.accepted), len(outcomes.unknown), len(outcomes.rejected))
 		if len(outcomes.accepted) < 50*rounds {
 			t.Errorf("too little load: accepted %d", len(outcomes.accepted))
 		}
 		for _, n := range states {
-			c.eventually(n.id+" to catch up", func() bool { return n.state.Index() >= last })
+			eventually(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
 			outcomes.check(t, n)
 		}
 	})
+}
+
+// formed runs a scenario in a bubble on n hosts that have a leader. Their duties end slowly, and those
+// of two epochs must never overlap.
+func formed(t *testing.T, n int, change func(*Config, *Deps), scenario func(*testing.T, *rig)) {
+	t.Helper()
+	var ids []string
+	for i := range n {
+		ids = append(ids, fmt.Sprintf("c%d", i+1))
+	}
+	virtual(t, change, ids, func(t *testing.T, r *rig) {
+		r.reins = newReins(50 * time.Millisecond)
+		r.startAll()
+		r.leader()
+		scenario(t, r)
+		r.reins.mu.Lock()
+		defer r.reins.mu.Unlock()
+		if r.reins.overlap {
+			t.Error("the duties of two epochs overlapped on one node")
+		}
+	})
+}
+
+func (r *rig) others(id string) (out []*host) {
+	for _, p := range r.list {
+		if p.ID != id {
+			out = append(out, r.hosts[p.ID])
+		}
+	}
+	return out
+}
+
+func (n *host) write(text string, timeout time.Duration) (uint64, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	_, index, err := n.node.Propose(ctx, []byte(text))
+	return index, err
+}
+
+func (r *rig) mustWrite(n *host, text string) uint64 {
+	r.t.Helper()
+	index, err := n.write(text, 5*time.Second)
+	if err != nil {
+		r.t.Fatalf("write %q on %s: %v", text, n.id, err)
+	}
+	return index
+}
+
+// ledger records the outcomes that writers received for their commands.
+type ledger struct {
+	mu                          sync.Mutex
+	accepted, rejected, unknown []string
+}
+
+func (l *ledger) record(text string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case err == nil:
+		l.accepted = append(l.accepted, text)
+	case errors.Is(err, ErrOutcomeUnknown):
+		l.unknown = append(l.unknown, text)
+	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrOverloaded):
+		l.rejected = append(l.rejected, text)
+	default:
+		panic(err)
+	}
+}
+
+// check compares a state with the outcomes: accepted commands were applied once, rejected ones
+// never, unknown ones at most once.
+func (l *ledger) check(t *testing.T, n *host) {
+	t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, text := range l.accepted {
+		if got := n.state.count(text); got != 1 {
+			t.Errorf("%s: accepted command %q was applied %d times", n.id, text, got)
+		}
+	}
+	for _, text := range l.rejected {
+		if got := n.state.count(text); got != 0 {
+			t.Errorf("%s: rejected command %q was applied %d times", n.id, text, got)
+		}
+	}
+	for _, text := range l.unknown {
+		if got := n.state.count(text); got > 1 {
+			t.Errorf("%s: command %q with unknown outcome was applied %d times", n.id, text, got)
+		}
+	}
 }
