@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"rcd/agent/config"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -50,10 +51,10 @@ func TestJobsOfDifferentDevicesRunAsDifferentUsers(t *testing.T) {
 	}
 
 	c.want(1, on(1, func(s *wire.StartJob) { s.Kind = model.KindHold }))
-	eventually(t, "the hold", func() bool { return c.isRunning(1) })
+	await.True(t, "the hold", func() bool { return c.isRunning(1) })
 	c.want(2, on(1, func(s *wire.StartJob) { s.Lease, s.Hold = 1, 1 }), sh("echo $$; exec sleep 600")...)
 	var pid string
-	eventually(t, "the job in the hold", func() bool {
+	await.True(t, "the job in the hold", func() bool {
 		text, _, err := c.tryOutput("j-2", 0, false)
 		pid = strings.TrimSpace(text)
 		return err == nil && pid != ""
@@ -135,7 +136,7 @@ func TestJobsRunAsTheirSubmitter(t *testing.T) {
 	}
 
 	c.want(8, by("daemon", func(s *wire.StartJob) { s.Kind, s.ClientCwd, s.ClientVenv = model.KindHold, "", "" }))
-	eventually(t, "the hold", func() bool { return c.isRunning(8) })
+	await.True(t, "the hold", func() bool { return c.isRunning(8) })
 	c.want(9, by("daemon", func(s *wire.StartJob) { s.Lease, s.Hold = 8, 8 }), "id", "-un")
 	c.outcome(t, 8) // the outcome of job 9, under the lease of the hold
 	if got, err := wholeOutput(t, c, 9); got != "daemon\n" || err != nil {

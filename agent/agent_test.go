@@ -13,6 +13,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/orders"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/session"
 	"rcd/wire"
@@ -27,7 +28,7 @@ func TestAJobRunsAndItsOutputAndOutcomeReachTheLeader(t *testing.T) {
 	if o.End != model.EndExited || o.ExitCode == nil || *o.ExitCode != 3 || !o.OutputKnown || o.OutputLength != 8 || len(o.OutputDigest) != 32 || len(o.Faults) > 0 {
 		t.Errorf("outcome %+v", o)
 	}
-	eventually(t, "record marked as acked", func() bool {
+	await.True(t, "record marked as acked", func() bool {
 		_, err := os.Stat(filepath.Join(dir, jobsDir, "1-1", ackedFile))
 		return err == nil
 	})
@@ -45,7 +46,7 @@ func TestAFollowerGetsOutputAsItComesAndEndsWithTheJob(t *testing.T) {
 	c := newControl(t)
 	dir := dataDir(t)
 	startAgent(t, testConfig(dir, c))
-	eventually(t, "attached", func() bool { return c.hub.Attached("box") })
+	await.True(t, "attached", func() bool { return c.hub.Attached("box") })
 	go func() {
 		time.Sleep(50 * time.Millisecond) // the reader arrives before the order
 		c.want(1, nil, sh("for i in 1 2 3 4 5; do echo $i; sleep 0.05; done")...)
@@ -58,7 +59,7 @@ func TestAFollowerGetsOutputAsItComesAndEndsWithTheJob(t *testing.T) {
 func TestDeletedOutputIsReportedAsGone(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "attached", func() bool { return c.hub.Attached("box") })
+	await.True(t, "attached", func() bool { return c.hub.Attached("box") })
 	if text, end := c.output(t, "j-99", 40, false); text != "" || end.Complete || end.Length != 40 || end.Reason != reasonOutputGone {
 		t.Errorf("output %q, end %+v", text, end)
 	}
@@ -72,9 +73,9 @@ func TestJobsOutliveTheAgentAndKeepTheirExitCode(t *testing.T) {
 	marker, alone := filepath.Join(t.TempDir(), "go"), filepath.Join(t.TempDir(), "alone")
 	c.want(1, nil, sh("echo pid $$; until [ -e "+marker+" ]; do sleep 0.02; done; echo done; exit 7")...)
 	c.want(2, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, sh("until [ -e "+alone+" ]; do sleep 0.02; done; exit 9")...)
-	eventually(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) })
+	await.True(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) })
 	var before string
-	eventually(t, "first line", func() bool { before, _ = c.output(t, "j-1", 0, false); return before != "" })
+	await.True(t, "first line", func() bool { before, _ = c.output(t, "j-1", 0, false); return before != "" })
 	first.stop()
 	if first.err != nil {
 		t.Fatalf("agent ended with %v", first.err)
@@ -82,13 +83,13 @@ func TestJobsOutliveTheAgentAndKeepTheirExitCode(t *testing.T) {
 	if err := os.WriteFile(alone, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "job 2 ended without an agent", func() bool {
+	await.True(t, "job 2 ended without an agent", func() bool {
 		_, err := os.Stat(filepath.Join(config.DataDir, jobsDir, "2-2", "result.cbor"))
 		return err == nil
 	})
 
 	second := startAgent(t, config)
-	eventually(t, "second hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
+	await.True(t, "second hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
 	c.mu.Lock()
 	hello := c.hellos[1]
 	c.mu.Unlock()
@@ -123,7 +124,7 @@ func TestAnOutcomeWaitsOnDiskForItsAck(t *testing.T) {
 	config := testConfig(dataDir(t), c)
 	first := startAgent(t, config)
 	c.want(1, nil, sh("exit 5")...)
-	eventually(t, "job over", func() bool {
+	await.True(t, "job over", func() bool {
 		_, err := os.Stat(filepath.Join(config.DataDir, jobsDir, "1-1", "result.cbor"))
 		return err == nil
 	})
@@ -172,7 +173,7 @@ func TestAHoldRunsUntilItIsKilled(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
 	c.want(1, func(s *wire.StartJob) { s.Kind = model.KindHold }, "hold")
-	eventually(t, "held", func() bool { return c.isRunning(1) })
+	await.True(t, "held", func() bool { return c.isRunning(1) })
 	c.kill(1)
 	if o := c.outcome(t, 1); o.End != model.EndKilled || o.ExitCode == nil || *o.ExitCode != 143 || o.Reason != orders.ReasonCancelled {
 		t.Errorf("outcome %+v", o)
@@ -189,7 +190,7 @@ func TestAReleasedHoldEndsWithoutAGracePeriod(t *testing.T) {
 	other := func(s *wire.StartJob) { hold(s); s.Devices = []string{"box:gpu1"} }
 	c.want(1, hold, "hold")
 	c.want(2, other, "hold")
-	eventually(t, "held", func() bool { return c.isRunning(1) && c.isRunning(2) })
+	await.True(t, "held", func() bool { return c.isRunning(1) && c.isRunning(2) })
 	release := func(job uint64) {
 		t.Helper()
 		began := time.Now()
@@ -204,7 +205,7 @@ func TestAReleasedHoldEndsWithoutAGracePeriod(t *testing.T) {
 	release(1)
 	first.stop()
 	startAgent(t, config)
-	eventually(t, "adopted", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
+	await.True(t, "adopted", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
 	release(2)
 }
 
@@ -255,11 +256,11 @@ func TestACorruptRecordQuarantinesAndNamesTheFile(t *testing.T) {
 	c.deaf = true
 	c.want(2, nil, sh("exit 0")...)
 	c.want(3, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, "sleep", "60")
-	eventually(t, "job 2 over", func() bool {
+	await.True(t, "job 2 over", func() bool {
 		_, err := os.Stat(filepath.Join(config.DataDir, jobsDir, "2-2", "result.cbor"))
 		return err == nil
 	})
-	eventually(t, "job 3 running", func() bool { return c.isRunning(3) })
+	await.True(t, "job 3 running", func() bool { return c.isRunning(3) })
 	first.stop()
 	file := filepath.Join(config.DataDir, jobsDir, "2-2", "result.cbor")
 	if err := os.WriteFile(file, []byte("rubbish"), 0o600); err != nil {
@@ -285,7 +286,7 @@ func TestDrainLeavesNothingWithOrWithoutAnAgent(t *testing.T) {
 			r := startAgent(t, config)
 			c.want(1, nil, sh("trap '' TERM; sleep 60 & setsid sleep 60 & wait; sleep 60")...)
 			c.want(2, func(s *wire.StartJob) { s.Devices, s.Kind = []string{"box:gpu1"}, model.KindHold }, "hold")
-			eventually(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) })
+			await.True(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) })
 			if !with {
 				r.stop()
 			}
@@ -323,7 +324,7 @@ func TestKeptRecordsAreBounded(t *testing.T) {
 		c.want(n, nil, "true")
 		c.outcome(t, n)
 	}
-	eventually(t, "two records left", func() bool {
+	await.True(t, "two records left", func() bool {
 		entries, err := os.ReadDir(filepath.Join(config.DataDir, jobsDir))
 		return err == nil && len(entries) == 2 && entries[0].Name() == "4-4" && entries[1].Name() == "5-5"
 	})

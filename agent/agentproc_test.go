@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/config"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/relay"
 )
@@ -195,7 +196,7 @@ func wholeOutput(t *testing.T, c *control, job uint64) (string, error) {
 	t.Helper()
 	var text string
 	var end relay.End
-	eventually(t, "output of the job", func() (ok bool) { // the agent may just be coming back
+	await.True(t, "output of the job", func() (ok bool) { // the agent may just be coming back
 		var err error
 		text, end, err = c.tryOutput(fmt.Sprintf("j-%d", job), 0, true)
 		return err == nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -15,14 +16,14 @@ import (
 func TestAReaderThatReconnectsWithAFullWindowUnblocksTheJob(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	const lines = 500_000 // 3.4 MB
 	for i, open := range []wire.StreamOpen{{}, {TakeOver: true}} {
 		n := uint64(i + 1) // in this order: an earlier lease does not begin after a later one
 		id := model.JobID(n)
 		c.want(n, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "seq", fmt.Sprint(lines))
 		var held string
-		eventually(t, "held back", func() bool {
+		await.True(t, "held back", func() bool {
 			if !c.isRunning(n) {
 				return false
 			}
@@ -44,14 +45,14 @@ func TestAReaderThatReconnectsWithAFullWindowUnblocksTheJob(t *testing.T) {
 func TestObserversUnblockAJobAfterItsWriterHasLeft(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	const lines = 500_000 // 3.4 MB
 	c.want(1, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "sh", "-c", fmt.Sprintf("read x; exec seq %d", lines))
 	writer := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true}, make(chan struct{}))
 	watcher := c.attach(t, wire.StreamOpen{Job: "j-1"}, nil)
-	eventually(t, "a number", func() bool { _, number, _ := writer.state(); return number > 0 })
+	await.True(t, "a number", func() bool { _, number, _ := writer.state(); return number > 0 })
 	writer.presses("go\n") // its ack can arrive after output, which the writer does not read
-	eventually(t, "a window full", func() bool { got, _, _ := watcher.state(); return len(got) >= 1<<20 })
+	await.True(t, "a window full", func() bool { got, _, _ := watcher.state(); return len(got) >= 1<<20 })
 	time.Sleep(3 * time.Second) // for the watcher to have acked it: every 2 s
 	writer.stop()
 	if err := <-watcher.done; err != nil || !strings.HasSuffix(watcher.text.String(), fmt.Sprintf("\n%d\n", lines)) {

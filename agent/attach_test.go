@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -104,17 +105,17 @@ func (s *testClient) state() (text string, writer uint64, acked int64) {
 
 func (s *testClient) sees(text string) {
 	s.t.Helper()
-	eventually(s.t, fmt.Sprintf("%q", text), func() bool { got, _, _ := s.state(); return strings.Contains(got, text) })
+	await.True(s.t, fmt.Sprintf("%q", text), func() bool { got, _, _ := s.state(); return strings.Contains(got, text) })
 }
 
 func (s *testClient) types(text string) {
 	s.t.Helper()
-	eventually(s.t, "a number", func() bool { _, writer, _ := s.state(); return writer > 0 })
+	await.True(s.t, "a number", func() bool { _, writer, _ := s.state(); return writer > 0 })
 	_, _, at := s.state()
 	if err := wire.WriteFrame(s.conn, wire.Frame{Type: wire.FrameInput, Stream: wire.StreamStdin, Offset: at, Payload: []byte(text)}); err != nil {
 		s.t.Fatal(err)
 	}
-	eventually(s.t, "an ack", func() bool { _, _, acked := s.state(); return acked == at+int64(len(text)) })
+	await.True(s.t, "an ack", func() bool { _, _, acked := s.state(); return acked == at+int64(len(text)) })
 }
 
 // presses sends a key that ends the job, so that there may be no ack.
@@ -141,7 +142,7 @@ func TestATerminalHasOneWriterAndSeveralObservers(t *testing.T) {
 	}
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, terminalWith(), "sh", "-c", `stty -echo; echo ready; while read x; do echo "got $x"; test $x = size && stty size; done; exit 3`)
 	first := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true}, nil)
 	watcher := c.attach(t, wire.StreamOpen{Job: "j-1"}, nil)
@@ -153,7 +154,7 @@ func TestATerminalHasOneWriterAndSeveralObservers(t *testing.T) {
 	// The connection breaks. The same writer reconnects and repeats what was not acked.
 	first.stop()
 	again := c.attach(t, wire.StreamOpen{Job: "j-1", Writer: number}, nil)
-	eventually(t, "the same writer", func() bool { _, writer, acked := again.state(); return writer == number && acked == 4 })
+	await.True(t, "the same writer", func() bool { _, writer, acked := again.state(); return writer == number && acked == 4 })
 	if err := wire.WriteFrame(again.conn, wire.Frame{Type: wire.FrameInput, Stream: wire.StreamStdin, Offset: 0, Payload: []byte("one\ntwo\n")}); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +162,7 @@ func TestATerminalHasOneWriterAndSeveralObservers(t *testing.T) {
 
 	second := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true}, nil)
 	second.types("three\n")
-	eventually(t, "notice of the take-over", func() bool { _, writer, _ := again.state(); return writer > number })
+	await.True(t, "notice of the take-over", func() bool { _, writer, _ := again.state(); return writer > number })
 	if err := wire.WriteFrame(again.conn, wire.Frame{Type: wire.FrameInput, Stream: wire.StreamStdin, Offset: 8, Payload: []byte("lost\n")}); err != nil {
 		t.Fatal(err)
 	}
@@ -190,12 +191,12 @@ func TestALateTryDoesNotTakeTheInput(t *testing.T) {
 	startAgentWith(t, testConfig(dataDir(t), c), func(d *Deps) {
 		d.shaped = func(it *agent) { a, it.takeOverPause = it, time.Hour }
 	})
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "sh", "-c", "echo ready; read x; echo got $x")
 	client := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true}, nil)
 	client.sees("ready")
 	var number uint64
-	eventually(t, "the writer", func() bool { _, number, _ = client.state(); return number > 0 })
+	await.True(t, "the writer", func() bool { _, number, _ = client.state(); return number > 0 })
 	for range 5 {
 		late, err := c.openStream(t.Context())
 		if err == nil {
@@ -204,11 +205,11 @@ func TestALateTryDoesNotTakeTheInput(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the late try", func() bool { return a.inputsOf(1) == 2 })
+		await.True(t, "the late try", func() bool { return a.inputsOf(1) == 2 })
 		if err := late.Close(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "its end", func() bool { return a.inputsOf(1) == 1 })
+		await.True(t, "its end", func() bool { return a.inputsOf(1) == 1 })
 	}
 	if _, now, _ := client.state(); now != number {
 		t.Errorf("writer %d was replaced by %d", number, now)
@@ -223,7 +224,7 @@ func TestAFreeTerminalIsOneWithoutAnActiveWriter(t *testing.T) {
 	}
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, terminalWith(), "sh", "-c", `stty -echo; echo ready; while read x; do echo "got $x"; done`)
 	ifFree := wire.StreamOpen{Job: "j-1", TakeOver: true, IfFree: true}
 	watcher := c.attach(t, wire.StreamOpen{Job: "j-1"}, nil)
@@ -239,13 +240,13 @@ func TestAFreeTerminalIsOneWithoutAnActiveWriter(t *testing.T) {
 	second.types("two\n")
 	second.sees("got two") // otherwise it is new for the third client
 	_, number, _ := second.state()
-	eventually(t, "notice of the take-over", func() bool { _, writer, _ := first.state(); return writer == number })
+	await.True(t, "notice of the take-over", func() bool { _, writer, _ := first.state(); return writer == number })
 	second.stop()
 	<-second.done
 
 	// The first client still reads, but it does not type any more.
 	var third *testClient
-	eventually(t, "a free terminal", func() bool {
+	await.True(t, "a free terminal", func() bool {
 		third = c.attach(t, ifFree, nil)
 		select {
 		case <-third.done:
@@ -267,7 +268,7 @@ func TestAFreeTerminalIsOneWithoutAnActiveWriter(t *testing.T) {
 func TestOnlyTheWriterPausesTheJob(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	const lines = 500_000 // 3.4 MB
 	c.want(1, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "sh", "-c", fmt.Sprintf("read x; exec seq %d", lines))
 	slow := make(chan struct{})
@@ -275,7 +276,7 @@ func TestOnlyTheWriterPausesTheJob(t *testing.T) {
 	stuck := c.attach(t, wire.StreamOpen{Job: "j-1"}, make(chan struct{})) // never reads, and does not pause the job
 	watcher := c.attach(t, wire.StreamOpen{Job: "j-1"}, nil)
 	writer.types("go\n")
-	eventually(t, "a window full", func() bool { got, _, _ := watcher.state(); return len(got) >= 1<<20 })
+	await.True(t, "a window full", func() bool { got, _, _ := watcher.state(); return len(got) >= 1<<20 })
 	// The test needs this time: the watcher acks the output, which must not count. Output beyond
 	// the window was in the kernel's buffers.
 	time.Sleep(3 * time.Second)
@@ -295,7 +296,7 @@ func TestAnUnattendedTerminalJobIsKilled(t *testing.T) {
 	}
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	on := func(device, patience string) func(*wire.StartJob) {
 		return func(s *wire.StartJob) {
 			terminalWith(model.DetachTimeoutEnv, patience)(s)
@@ -338,7 +339,7 @@ func TestAnOutageDoesNotMakeAJobUnattended(t *testing.T) {
 func TestAPipeJobWithADetachTimeoutIsKilledWhenUnattended(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, func(s *wire.StartJob) {
 		s.Stdio, s.Env = model.StdioPipe, map[string]string{model.DetachTimeoutEnv: "1s"}
 	}, "sleep", "600")

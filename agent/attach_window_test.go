@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -33,10 +34,10 @@ func TestInputBeyondTheWindowIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newControl(t)
 			startAgent(t, testConfig(dataDir(t), c))
-			eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+			await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 			c.want(1, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "sleep", "600")
 			s := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true, Window: tt.asked}, nil)
-			eventually(t, "a number", func() bool { _, writer, _ := s.state(); return writer > 0 })
+			await.True(t, "a number", func() bool { _, writer, _ := s.state(); return writer > 0 })
 			s.mu.Lock()
 			told := s.window
 			s.mu.Unlock()
@@ -79,10 +80,10 @@ func TestATerminalAlwaysHasTheDefaultWindow(t *testing.T) {
 	}
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, terminalWith(), "sleep", "600")
 	s := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true, Window: wire.MaxInputWindow}, nil)
-	eventually(t, "a number", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.writer > 0 })
+	await.True(t, "a number", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.writer > 0 })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.window != wire.InputWindow {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -28,7 +29,7 @@ func attached(t *testing.T) map[string]model.Stdio {
 func TestAnAttachedJobRunsAndItsOutputIsRead(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	n := uint64(0)
 	for name, stdio := range attached(t) {
 		n++
@@ -61,7 +62,7 @@ func TestAnAttachedReaderLetsAJobContinueAcrossAgents(t *testing.T) {
 	first := startAgent(t, config)
 	c.want(1, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }, "seq", fmt.Sprint(seqLines))
 	var held string
-	eventually(t, "held back", func() bool {
+	await.True(t, "held back", func() bool {
 		if !c.isRunning(1) {
 			return false
 		}
@@ -90,7 +91,7 @@ func TestAnAttachedReaderLetsAJobContinueAcrossAgents(t *testing.T) {
 	first.stop()
 	c.lead(2)
 	startAgent(t, config)
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
 	rest := c.attachAt(t, next, wire.StreamOpen{Job: "j-1"}, nil)
 	if err := <-rest.done; err != nil {
 		t.Fatal(err)
@@ -109,7 +110,7 @@ func TestAnAttachedReaderLetsAJobContinueAcrossAgents(t *testing.T) {
 func TestAReaderThatIsNotAttachedHasNoEffectOnTheJob(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, func(s *wire.StartJob) {
 		s.Stdio, s.Env = model.StdioPipe, map[string]string{model.DetachTimeoutEnv: "3s"}
 	}, "seq", fmt.Sprint(seqLines))

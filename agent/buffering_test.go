@@ -4,6 +4,7 @@ import (
 	"os/exec"
 	"testing"
 
+	"rcd/internal/await"
 	"rcd/wire"
 )
 
@@ -18,7 +19,7 @@ func TestPythonOutputIsNotBuffered(t *testing.T) {
 	c := newControl(t)
 	startAgent(t, testConfig(dataDir(t), c))
 	c.want(1, nil, python, "-c", "import time; print('step 1'); time.sleep(600)")
-	eventually(t, "the line, while the program runs", func() bool {
+	await.True(t, "the line, while the program runs", func() bool {
 		text, _, err := c.tryOutput("j-1", 0, false)
 		return err == nil && text == "step 1\n"
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 )
 
 func TestAnAgentThatStartsRemovesTheCgroupOfAJobWhoseDirectoryIsGone(t *testing.T) {
@@ -29,7 +30,7 @@ func TestAnAgentThatStartsRemovesTheCgroupOfAJobWhoseDirectoryIsGone(t *testing.
 		}
 	})
 	startAgent(t, config)
-	eventually(t, "removed", func() bool { _, err := os.Stat(ours); return os.IsNotExist(err) })
+	await.True(t, "removed", func() bool { _, err := os.Stat(ours); return os.IsNotExist(err) })
 	if _, err := os.Stat(theirs); err != nil {
 		t.Errorf("another installation's is gone too: %v", err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/jepsen/image"
 	"rcd/model"
 	"rcd/wire"
@@ -114,7 +115,7 @@ func TestTheStreamsAndSignalsOfAJobReachItsContainer(t *testing.T) {
 	config := testConfig(dataDir(t), c)
 	config.KillGrace = time.Second
 	startAgent(t, config)
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	job := firstJob()
 
 	c.want(job, in(name, func(s *wire.StartJob) { s.Stdio = model.StdioPipe }), "try", "copy", "print", "end")
@@ -152,7 +153,7 @@ func TestTheStreamsAndSignalsOfAJobReachItsContainer(t *testing.T) {
 	c.want(job, in(name, func(s *wire.StartJob) {
 		s.MaxRuntimeS, s.Env = 10, map[string]string{model.GraceSignalEnv: "USR1@5s", "SECRET": "not in the arguments"}
 	}), "try", "signals", "2", "exit", "0")
-	eventually(t, "running", func() bool { return c.isRunning(job) })
+	await.True(t, "running", func() bool { return c.isRunning(job) })
 	if list, err := filepath.Glob("/proc/[0-9]*/cmdline"); err != nil || len(list) == 0 {
 		t.Error(err)
 	} else {
@@ -209,8 +210,8 @@ func TestNoContainerIsLeftWhenTheNextLeaseStarts(t *testing.T) {
 	} {
 		job++
 		c.want(job, in(name, nil), "try", "signals", "1", "print", "ended", "exit", "4")
-		eventually(t, "running", func() bool { return c.isRunning(job) })
-		eventually(t, "its output", func() bool { text, _ := c.output(t, model.JobID(job), 0, false); return text == "ready\n" })
+		await.True(t, "running", func() bool { return c.isRunning(job) })
+		await.True(t, "its output", func() bool { text, _ := c.output(t, model.JobID(job), 0, false); return text == "ready\n" })
 		test.act(job)
 		o := c.outcome(t, job)
 		wantNoContainer(t, engine, job)
@@ -233,19 +234,19 @@ func TestCommandsInAHoldRunInItsImage(t *testing.T) {
 	hold := firstJob()
 	inside := func(s *wire.StartJob) { s.Lease, s.Hold, s.Cwd, s.Image = hold, hold, "/", name }
 	c.want(hold, in(name, func(s *wire.StartJob) { s.Kind = model.KindHold }))
-	eventually(t, "the hold", func() bool { return c.isRunning(hold) })
+	await.True(t, "the hold", func() bool { return c.isRunning(hold) })
 	c.want(hold+1, inside, "try", "env", "FROM_IMAGE", "signals", "1")
-	eventually(t, "a job inside", func() bool { return c.isRunning(hold + 1) })
+	await.True(t, "a job inside", func() bool { return c.isRunning(hold + 1) })
 
 	// A job inside another one sees its processes.
 	c.want(hold+2, func(s *wire.StartJob) { inside(s); s.Hold = hold + 1 }, "try", "file", "/proc/1/cmdline", "identity")
-	eventually(t, "the end of the job", func() bool { c.mu.Lock(); defer c.mu.Unlock(); _, ok := c.ends[hold+2]; return ok })
+	await.True(t, "the end of the job", func() bool { c.mu.Lock(); defer c.mu.Unlock(); _, ok := c.ends[hold+2]; return ok })
 	text, _ := c.output(t, model.JobID(hold+2), 0, true)
 	if !strings.Contains(text, "FROM_IMAGE\x00signals") || !strings.HasSuffix(text, " false\n") {
 		t.Errorf("inside another job: %q", text)
 	}
 	c.kill(hold)
-	eventually(t, "the end of all", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.ends) == 3 })
+	await.True(t, "the end of all", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.ends) == 3 })
 	if text, _ := c.output(t, model.JobID(hold+1), 0, true); text != "yes\nready\nTERM\n" {
 		t.Errorf("output %q", text)
 	}
@@ -267,7 +268,7 @@ func TestTheDownloadOfAnImageIsAPartOfTheStart(t *testing.T) {
 	job := firstJob()
 
 	c.want(job, in(registry+"/slow", nil), "print", "x")
-	eventually(t, "its progress", func() bool {
+	await.True(t, "its progress", func() bool {
 		text, _, _ := c.tryOutput(model.JobID(job), 0, false)
 		return text == "rc: downloading image "+registry+"/slow\n"
 	})

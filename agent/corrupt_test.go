@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -108,7 +109,7 @@ func TestADamagedFileOfAnEndedJobIsNamedAndStopsNothing(t *testing.T) {
 			}
 			run := func(n uint64) {
 				c.want(n, nil, sh("echo out; exit 3")...)
-				eventually(t, "job over", func() bool {
+				await.True(t, "job over", func() bool {
 					_, err := os.Stat(damaged{n, last, ""}.path(config.DataDir))
 					return err == nil
 				})
@@ -167,7 +168,7 @@ func TestADamagedFileOfARunningJobCostsThatJobAtMost(t *testing.T) {
 				command := sh("echo out; until [ -e " + release + " ]; do sleep 0.01; done; exit 3")
 				c.want(1, nil, command...)
 				c.want(2, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, command...)
-				eventually(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) })
+				await.True(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) })
 				first.stop()
 				d := damaged{1, file, how}
 				if file == "sock" {

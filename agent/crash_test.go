@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/await"
 	"rcd/internal/seed"
 	"rcd/model"
 	"rcd/wire"
@@ -134,7 +135,7 @@ func (c *control) attached(t *testing.T) {
 	c.mu.Lock()
 	before := len(c.hellos)
 	c.mu.Unlock()
-	eventually(t, "agent attached", func() bool {
+	await.True(t, "agent attached", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return len(c.hellos) > before || c.hub.Attached("box")

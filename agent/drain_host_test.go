@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 )
 
@@ -48,7 +49,7 @@ func TestADrainAsksTheLeaderAndWaitsForTheJobs(t *testing.T) {
 	startAgent(t, config)
 	marker := filepath.Join(t.TempDir(), "go")
 	c.want(1, nil, until(marker)...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 
 	ctx, cancel := context.WithCancel(t.Context())
 	_, _, err := drainOf(t, ctx, config, DrainOptions{Reason: "new fans", Off: true})
@@ -99,7 +100,7 @@ func TestWithoutAnAgentADrainOnlyEndsJobs(t *testing.T) {
 	config := testConfig(dataDir(t), c)
 	r := startAgent(t, config)
 	c.want(1, nil, until("/nowhere")...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	r.stop()
 	if status, _, err := drainOf(t, t.Context(), config, DrainOptions{}); err == nil || len(status.Live()) != 1 || !strings.Contains(err.Error(), "rc drain box") {
 		t.Errorf("%+v, %v", status, err)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/model"
 )
 
@@ -21,7 +22,7 @@ func TestDrainEndsTheJobOfAStoppedShim(t *testing.T) {
 			config := testConfig(dataDir(t), c)
 			r := startAgent(t, config)
 			c.want(1, nil, sh("sleep 60 & setsid sleep 60 & wait")...)
-			eventually(t, "running", func() bool { return c.isRunning(1) })
+			await.True(t, "running", func() bool { return c.isRunning(1) })
 			if !with {
 				r.stop()
 			}

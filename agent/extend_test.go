@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -41,14 +42,14 @@ func TestAnExtensionHoldsAlsoAfterARestartOfTheAgent(t *testing.T) {
 	c.want(2, func(s *wire.StartJob) {
 		s.MaxRuntimeS, s.Kind, s.Devices = 20, model.KindHold, []string{"box:gpu1"}
 	}, "hold")
-	eventually(t, "limits reported", func() bool { return c.limitOf(1) == 20 && c.limitOf(2) == 20 })
+	await.True(t, "limits reported", func() bool { return c.limitOf(1) == 20 && c.limitOf(2) == 20 })
 	c.extend(1, 22)
 	c.extend(2, 22)
-	eventually(t, "longer limits reported", func() bool { return c.limitOf(1) == 22 && c.limitOf(2) == 22 })
+	await.True(t, "longer limits reported", func() bool { return c.limitOf(1) == 22 && c.limitOf(2) == 22 })
 	first.stop()
 	c.lead(2)
 	second := startAgent(t, config)
-	eventually(t, "reported by the next agent", func() bool { return c.limitOf(1) == 22 && c.limitOf(2) == 22 })
+	await.True(t, "reported by the next agent", func() bool { return c.limitOf(1) == 22 && c.limitOf(2) == 22 })
 	second.stop()
 	c.extend(1, 23) // while no agent is running
 	startAgent(t, config)
@@ -72,7 +73,7 @@ func TestAnExtensionAtAnyTimeOfTheStartIsApplied(t *testing.T) {
 		extend := order(wire.OrderExtend, k.job, k.lease)
 		extend.MaxRuntimeS = 200
 		a.Order(context.Background(), extend)
-		eventually(t, "running under the longer limit", func() bool {
+		await.True(t, "running under the longer limit", func() bool {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			j := a.jobs[k]
@@ -109,10 +110,10 @@ func TestAnExtensionMayBeRepeatedLateOrForAnUnknownJob(t *testing.T) {
 		return a.jobs[key{1, 1}].report().MaxRuntimeS
 	}
 	running := func() bool { p, _ := a.phase(key{1, 1}); return p == wire.PhaseRunning }
-	eventually(t, "running under the longest", func() bool { return running() && limit() == 300 })
+	await.True(t, "running under the longest", func() bool { return running() && limit() == 300 })
 	extend(1, 500)
 	extend(1, 400)
-	eventually(t, "the longer one taken", func() bool { return limit() == 500 })
+	await.True(t, "the longer one taken", func() bool { return limit() == 500 })
 	a.Order(context.Background(), order(wire.OrderKill, 1, 1))
 	a.awaitOutcome(t, key{1, 1})
 	if ack := extend(1, 900); ack.Code != "" || ack.Job.Phase != wire.PhaseEnded || ack.Job.MaxRuntimeS != 0 {
@@ -120,7 +121,7 @@ func TestAnExtensionMayBeRepeatedLateOrForAnUnknownJob(t *testing.T) {
 	}
 	unlimited := order(wire.OrderStart, 2, 2, "sleep", "60")
 	a.Order(context.Background(), unlimited)
-	eventually(t, "second runs", func() bool { p, _ := a.phase(key{2, 2}); return p == wire.PhaseRunning })
+	await.True(t, "second runs", func() bool { p, _ := a.phase(key{2, 2}); return p == wire.PhaseRunning })
 	extend(2, 1)
 	time.Sleep(10 * time.Millisecond)
 	a.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"rcd/internal/await"
 	"rcd/model"
 )
 
@@ -16,7 +17,7 @@ func TestRegistrationKeepsStoredLabelsWhileNoneAreKnown(t *testing.T) {
 		t.Errorf("before any fact is known: %+v", d)
 	}
 	a.observe() // waits 1 s at most
-	eventually(t, "facts", func() bool { return a.facts.Detected("gpu1") != nil })
+	await.True(t, "facts", func() bool { return a.facts.Detected("gpu1") != nil })
 	d := a.Hello().Devices[1]
 	var keys []string
 	for _, l := range d.Detected {
@@ -38,7 +39,7 @@ func TestFactsOfThisMachineReachTheLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	startAgent(t, config)
-	eventually(t, "labels and sheet", func() bool {
+	await.True(t, "labels and sheet", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		labels, sheet := false, false

@@ -8,6 +8,7 @@ import (
 
 	"rcd/agent/shim"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -58,8 +59,8 @@ func TestAFenceThatCannotBeRebuiltRemovesAllDevicesFromThePool(t *testing.T) {
 	}
 	// A restart finds no new problem, but still reports the fault.
 	startAgent(t, config)
-	eventually(t, "reported to the leader", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.faults) >= 2 })
-	eventually(t, "acked, on disk", func() bool { return len(newTestAgent(t, config).Faults()) == 0 })
+	await.True(t, "reported to the leader", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.faults) >= 2 })
+	await.True(t, "acked, on disk", func() bool { return len(newTestAgent(t, config).Faults()) == 0 })
 }
 
 func TestALostFenceIsRebuiltFromTheJobs(t *testing.T) {

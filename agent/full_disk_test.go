@@ -11,6 +11,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/wire"
 )
 
@@ -32,7 +33,7 @@ func fill(t *testing.T, dir string) {
 
 func (c *control) helloAt(t *testing.T, n int) (h wire.Hello) {
 	t.Helper()
-	eventually(t, "another hello", func() bool {
+	await.True(t, "another hello", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if len(c.hellos) > n {
@@ -63,7 +64,7 @@ func TestAnAgentStartsOnAFullDisk(t *testing.T) {
 	})
 	first := startAgent(t, config)
 	c.want(1, nil, sh("until [ -e "+filepath.Join(config.DataDir, "go")+" ]; do sleep 0.01; done; exit 7")...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	first.stop()
 	// The state after an agent was killed between fence and spec.
 	boot, err := proc.BootID()

@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/probe"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -82,7 +83,7 @@ func (f *fakeGPUs) set(uuid string, use func(context.Context) (probe.Use, error)
 // report makes a GPU report errors after a watch has started.
 func (f *fakeGPUs) report(t *testing.T, uuid string, xids ...uint64) {
 	t.Helper()
-	eventually(t, "a watch of "+uuid, func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.emits[uuid] != nil })
+	await.True(t, "a watch of "+uuid, func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.emits[uuid] != nil })
 	f.mu.Lock()
 	emit := f.emits[uuid]
 	f.mu.Unlock()
@@ -116,7 +117,7 @@ func newHealthAgent(t *testing.T, config config.Config, gpus probe.Library) *age
 		t.Fatal(err)
 	}
 	a.observe()
-	eventually(t, "the devices are bound", func() bool { return a.gpus.UUID("gpu0") != "" && a.gpus.UUID("gpu1") != "" })
+	await.True(t, "the devices are bound", func() bool { return a.gpus.UUID("gpu0") != "" && a.gpus.UUID("gpu1") != "" })
 	return a
 }
 
@@ -139,7 +140,7 @@ func (a *agent) hold(t *testing.T, n uint64, code int, devices ...string) gate {
 	if ack := a.Order(context.Background(), start); ack.Code != "" {
 		t.Fatalf("ack %+v", ack)
 	}
-	eventually(t, "running", func() bool { p, o := a.phase(key{n, n}); return p == wire.PhaseRunning || o != nil })
+	await.True(t, "running", func() bool { p, o := a.phase(key{n, n}); return p == wire.PhaseRunning || o != nil })
 	return g
 }
 

@@ -15,6 +15,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/facts"
 	"rcd/agent/probe"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -173,7 +174,7 @@ func TestAFailureOfAJobWhoseGPUDisappearsIsTheDevices(t *testing.T) {
 		ack(a)
 		gate := filepath.Join(config.DataDir, fmt.Sprint("go", n))
 		a.Order(t.Context(), order(wire.OrderStart, n, n, sh("until [ -e "+gate+" ]; do sleep 0.01; done; "+script)...))
-		eventually(t, "the job runs", func() bool { phase, _ := a.phase(key{n, n}); return phase == wire.PhaseRunning })
+		await.True(t, "the job runs", func() bool { phase, _ := a.phase(key{n, n}); return phase == wire.PhaseRunning })
 		lib.show(gpus, err)
 		if err := os.WriteFile(gate, nil, 0o600); err != nil {
 			t.Fatal(err)

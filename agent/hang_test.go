@@ -9,6 +9,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/jepsen/hangfs"
 	"rcd/model"
 	"rcd/wire"
@@ -50,7 +51,7 @@ func TestAStartOnADataDirectoryThatHangsEndsAndNeverRunsLater(t *testing.T) {
 	c, dir := newControl(t), dataDir(t)
 	startAgent(t, testConfig(dir, c))
 	c.want(9, nil, "true")
-	eventually(t, "nothing is left to write", func() bool {
+	await.True(t, "nothing is left to write", func() bool {
 		_, err := os.Stat(filepath.Join(dir, jobsDir, "9-9", ackedFile))
 		return err == nil
 	})
@@ -115,7 +116,7 @@ func TestAKillCountsWhileTheWorkingDirectoryHangs(t *testing.T) {
 	start := order(wire.OrderStart, 1, 1, "true")
 	start.Start.Cwd = share
 	a.Order(t.Context(), start)
-	eventually(t, "the shim", func() bool {
+	await.True(t, "the shim", func() bool {
 		_, err := os.Stat(filepath.Join(a.dirOf(key{1, 1}), "process.cbor"))
 		return err == nil
 	})

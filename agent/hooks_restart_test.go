@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/wire"
 )
 
@@ -40,14 +41,14 @@ func TestADeviceStaysHeldAcrossARestartOfTheAgent(t *testing.T) {
 	c := controlOf(t, &b.Config)
 	first := startAgent(t, b.Config)
 	c.want(1, nil, sh(strings.ReplaceAll(untilThere("FILE"), "FILE", b.dir+"/go"))...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	first.stop()
 	held := "release box:gpu0  \nacquire box:gpu0 j-1 ann\n"
 	if got := b.ran("gpu0"); got != held {
 		t.Errorf("after the stop: %q", got)
 	}
 	second := startAgent(t, b.Config)
-	eventually(t, "release of the idle device", func() bool { return b.ran("gpu1") == "release box:gpu1  \nrelease box:gpu1  \n" })
+	await.True(t, "release of the idle device", func() bool { return b.ran("gpu1") == "release box:gpu1  \nrelease box:gpu1  \n" })
 	b.touch(t, "go")
 	c.outcome(t, 1)
 	c.want(2, nil, "true") // within the linger
@@ -68,10 +69,10 @@ func TestAJobThatEndedWhileTheAgentWasAwayLeavesNothingHeld(t *testing.T) {
 	c := controlOf(t, &b.Config)
 	first := startAgent(t, b.Config)
 	c.want(1, nil, sh(strings.ReplaceAll(untilThere("FILE"), "FILE", b.dir+"/go"))...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	first.stop()
 	b.touch(t, "go")
-	eventually(t, "over", func() bool { return exists(b.DataDir, jobsDir, "1-1", "result.cbor") })
+	await.True(t, "over", func() bool { return exists(b.DataDir, jobsDir, "1-1", "result.cbor") })
 	second := startAgent(t, b.Config)
 	c.outcome(t, 1)
 	c.want(2, nil, "true")
@@ -87,7 +88,7 @@ func TestAnAgentThatStopsDuringOnAcquireLeavesTheJobToTheNext(t *testing.T) {
 	c := controlOf(t, &b.Config)
 	first := startAgent(t, b.Config)
 	c.want(1, nil, sh("echo x >> "+b.dir+"/runs; exit 7")...)
-	eventually(t, "acquiring", func() bool { return lines(b.dir+"/pids") == 1 })
+	await.True(t, "acquiring", func() bool { return lines(b.dir+"/pids") == 1 })
 	id := identifyScript(t, b.dir+"/pids")[0]
 	first.stop()
 	if proc.Alive(id) || exists(b.dir, "runs") || exists(b.DataDir, jobsDir, "1-1") {
@@ -108,13 +109,13 @@ func TestAStoppingAgentLetsOnReleaseEnd(t *testing.T) {
 	c := controlOf(t, &b.Config)
 	r := startAgent(t, b.Config)
 	c.want(1, nil, "true")
-	eventually(t, "releasing", func() bool { return exists(b.dir, "releasing") })
+	await.True(t, "releasing", func() bool { return exists(b.dir, "releasing") })
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		r.stop()
 	}()
-	eventually(t, "detached", func() bool { return !c.hub.Attached("box") })
+	await.True(t, "detached", func() bool { return !c.hub.Attached("box") })
 	b.touch(t, "go")
 	<-done
 	if !exists(b.dir, "released") {
@@ -133,7 +134,7 @@ while read pid event; do [ $pid = $$ ] || ! grep -qs "^State:.[^ZX]" /proc/$pid/
 	yaml := fmt.Sprintf("devices: [{name: gpu0, on_acquire: %s, on_release: %s}]\nhooks: {release_linger: 1h}\n", hook, hook)
 	cmd := startProcessWith(t, c, b.DataDir, yaml)
 	c.want(1, nil, sh("echo x >> "+b.dir+"/jobs; exit 7")...)
-	eventually(t, "acquiring", func() bool { return lines(b.dir+"/pid") == 1 })
+	await.True(t, "acquiring", func() bool { return lines(b.dir+"/pid") == 1 })
 	id := identifyScript(t, b.dir+"/pid")[0]
 	cmd.end(unix.SIGKILL)
 	if !proc.Alive(id) {

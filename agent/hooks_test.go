@@ -12,6 +12,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/script"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -64,11 +65,11 @@ func TestOnAcquireComesBeforeTheJobAndOnReleaseAfterTheLinger(t *testing.T) {
 		t.Errorf("outcome %+v", o)
 	}
 	first := "acquire box:gpu0 j-1 ann\nrelease box:gpu0 j-1 ann\n"
-	eventually(t, "released", func() bool { return b.ran("gpu0") == first })
+	await.True(t, "released", func() bool { return b.ran("gpu0") == first })
 	if o := a.runJob(t, 2, job...); *o.ExitCode != 0 {
 		t.Errorf("outcome %+v", o)
 	}
-	eventually(t, "released again", func() bool { return b.ran("gpu0") == first+strings.ReplaceAll(first, "j-1", "j-2") })
+	await.True(t, "released again", func() bool { return b.ran("gpu0") == first+strings.ReplaceAll(first, "j-1", "j-2") })
 	if got := b.ran("gpu1"); got != "" {
 		t.Errorf("hooks of a device without a job ran: %q", got)
 	}
@@ -81,7 +82,7 @@ func TestADeviceWhoseHookOtherUsersCanChangeLeavesThePoolBeforeAJob(t *testing.T
 	}
 	c := controlOf(t, &b.Config)
 	startAgent(t, b.Config)
-	eventually(t, "a fault", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.faults) > 0 })
+	await.True(t, "a fault", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.faults) > 0 })
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, f := range c.faults {
@@ -136,7 +137,7 @@ func TestAFailedOnAcquireFailsTheJobAndTakesTheDeviceOut(t *testing.T) {
 	if o := a.runJob(t, 2, "true"); *o.ExitCode != 0 {
 		t.Errorf("outcome %+v", o)
 	}
-	eventually(t, "the second job's release", func() bool {
+	await.True(t, "the second job's release", func() bool {
 		return b.ran("gpu0") == "acquire box:gpu0 j-1 ann\nacquired\nrelease box:gpu0 j-2 ann\n"
 	})
 }
@@ -157,7 +158,7 @@ func TestAFailedOnReleaseIsOnlyLogged(t *testing.T) {
 		if o := a.runJob(t, n, "true"); *o.ExitCode != 0 || len(o.Faults) > 0 {
 			t.Errorf("outcome %+v", o)
 		}
-		eventually(t, "released", func() bool { return strings.Count(b.ran("gpu0"), "release") == int(n) })
+		await.True(t, "released", func() bool { return strings.Count(b.ran("gpu0"), "release") == int(n) })
 	}
 	if got := b.ran("gpu0"); strings.Count(got, "acquire") != 2 || len(a.Faults()) != 0 {
 		t.Errorf("ran %q, faults %v", got, a.Faults())
@@ -168,7 +169,7 @@ func TestAJobWaitsForOnReleaseOfTheOneBefore(t *testing.T) {
 	b := newHooked(t, 0, "[ ! -e releasing-$RC_DEVICE ] || touch together", "touch releasing-$RC_DEVICE; "+untilThere("go")+"; rm releasing-$RC_DEVICE")
 	a := newTestAgent(t, b.Config)
 	a.runJob(t, 1, "true")
-	eventually(t, "releasing", func() bool { return exists(b.dir, "releasing-box:gpu0") })
+	await.True(t, "releasing", func() bool { return exists(b.dir, "releasing-box:gpu0") })
 	a.Order(context.Background(), order(wire.OrderStart, 2, 2, sh("[ ! -e "+b.dir+"/releasing-box:gpu0 ]")...))
 	// The other device of the host is not delayed.
 	other := order(wire.OrderStart, 3, 3, "true")
@@ -197,7 +198,7 @@ func TestAKillEndsOnAcquireAtOnceAndIsNoFault(t *testing.T) {
 			b := newHooked(t, never, "[ $RC_JOB_ID = j-1 ] || exit 0; echo $$ > pid; sleep 600 & wait; sleep 600", "")
 			a := newTestAgent(t, b.Config)
 			a.Order(context.Background(), order(wire.OrderStart, 1, 1, "touch", b.dir+"/started"))
-			eventually(t, "acquiring", func() bool { return lines(b.dir+"/pid") == 1 })
+			await.True(t, "acquiring", func() bool { return lines(b.dir+"/pid") == 1 })
 			id := identifyScript(t, b.dir+"/pid")[0]
 			kill(a)
 			o := a.awaitOutcome(t, key{1, 1})
@@ -224,9 +225,9 @@ func TestWhatAnInterruptedOnAcquireHasBegunIsReleased(t *testing.T) {
 	b := newHooked(t, 0, "touch acquiring; sleep 600", "")
 	a := newTestAgent(t, b.Config)
 	a.Order(context.Background(), order(wire.OrderStart, 1, 1, "true"))
-	eventually(t, "acquiring", func() bool { return exists(b.dir, "acquiring") })
+	await.True(t, "acquiring", func() bool { return exists(b.dir, "acquiring") })
 	a.Order(context.Background(), order(wire.OrderKill, 1, 1))
-	eventually(t, "released", func() bool { return b.ran("gpu0") == "acquire box:gpu0 j-1 ann\nrelease box:gpu0 j-1 ann\n" })
+	await.True(t, "released", func() bool { return b.ran("gpu0") == "acquire box:gpu0 j-1 ann\nrelease box:gpu0 j-1 ann\n" })
 }
 
 // The test starts jobs at any time of the linger and of on_release. Hooks and jobs record what they
@@ -255,7 +256,7 @@ func TestAHungHookDelaysNoOrderAndNoOtherDevice(t *testing.T) {
 	c := controlOf(t, &b.Config)
 	startAgent(t, b.Config)
 	c.want(1, nil, "true")
-	eventually(t, "hung", func() bool { return exists(b.dir, "hung") })
+	await.True(t, "hung", func() bool { return exists(b.dir, "hung") })
 	for n := uint64(2); n <= 4; n++ {
 		c.want(n, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, "true")
 		if o := c.outcome(t, n); *o.ExitCode != 0 {
@@ -286,14 +287,14 @@ func TestEachOfSeveralDevicesHasItsHooksRun(t *testing.T) {
 		}
 		for _, d := range []string{"gpu0", "gpu1"} {
 			want := fmt.Sprintf("acquire box:%s j-%d ann\nrelease box:%s j-%d ann\n", d, n, d, n)
-			eventually(t, "hooks of "+d, func() bool { return strings.HasSuffix(b.ran(d), want) })
+			await.True(t, "hooks of "+d, func() bool { return strings.HasSuffix(b.ran(d), want) })
 		}
 	}
 	b.touch(t, "no-box:gpu1")
 	if o := both(3); model.Details(o.Faults) != "on_acquire of gpu1 exited 1: box:gpu1 is dead" {
 		t.Errorf("outcome %+v", o)
 	}
-	eventually(t, "gpu0 released", func() bool { return strings.HasSuffix(b.ran("gpu0"), "release box:gpu0 j-3 ann\n") })
+	await.True(t, "gpu0 released", func() bool { return strings.HasSuffix(b.ran("gpu0"), "release box:gpu0 j-3 ann\n") })
 	if got := b.ran("gpu1"); !strings.HasSuffix(got, "acquire box:gpu1 j-3 ann\n") {
 		t.Errorf("gpu1 ran %q", got)
 	}

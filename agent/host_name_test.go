@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"rcd/agent/config"
+	"rcd/internal/await"
 )
 
 // configOf writes a configuration with the given extra lines and loads it.
@@ -30,7 +31,7 @@ func TestAJobSurvivesANewNameOfItsMachine(t *testing.T) {
 	control, dir := newControl(t), dataDir(t)
 	first := startAgent(t, testConfig(dir, control))
 	control.want(1, nil, "sleep", "600")
-	eventually(t, "the job runs", func() bool { return control.isRunning(1) })
+	await.True(t, "the job runs", func() bool { return control.isRunning(1) })
 	first.stop()
 
 	// Without host in the configuration the stored name is used.

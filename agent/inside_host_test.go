@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -30,7 +31,7 @@ func inside(hold uint64) func(*wire.StartJob) {
 func (c *control) ended(t *testing.T, job uint64) model.Outcome {
 	t.Helper()
 	var o model.Outcome
-	eventually(t, fmt.Sprintf("outcome of job %d", job), func() (ok bool) {
+	await.True(t, fmt.Sprintf("outcome of job %d", job), func() (ok bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		o, ok = c.ends[job]
@@ -61,7 +62,7 @@ func TestJobsInsideAHoldLiveAndEndByThemselves(t *testing.T) {
 	executableFile(t, filepath.Join(verify, "look"), `sleep 0.2; echo "$RC_EVENT $RC_JOB_ID" >> `+dir+`/use`) // slow, to show an early release
 	yaml := fmt.Sprintf("devices: [{name: gpu0, kind: simulated, on_acquire: %s, on_release: %s}]\nverify_dir: %s\nhooks: {release_linger: 10ms}\n", note("acquire"), note("release"), verify)
 	first := startProcessWith(t, c, data, yaml)
-	eventually(t, "the release at the start", func() bool { return lines(dir+"/use") == 1 })
+	await.True(t, "the release at the start", func() bool { return lines(dir+"/use") == 1 })
 
 	touch := func(name string) {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
@@ -72,7 +73,7 @@ func TestJobsInsideAHoldLiveAndEndByThemselves(t *testing.T) {
 	c.want(2, inside(1), sh("cd "+dir+"; echo $RC_JOB_ID $RC_HOLD_ID $RC_LEASE_TOKEN $RC_DEVICE > env; echo $$ > pid2; echo up; exec sleep 600")...)
 	c.want(3, inside(1), sh("cd "+dir+"; echo $$ > pid3; exec sleep 600")...)
 	c.want(4, inside(1), sh("cd "+dir+"; seq 500; echo $$ > pid4; "+untilThere("go4")+"; seq 501 1000; exit 7")...)
-	eventually(t, "all three run", func() bool {
+	await.True(t, "all three run", func() bool {
 		return lines(dir+"/pid2") == 1 && lines(dir+"/pid3") == 1 && lines(dir+"/pid4") == 1 && c.isRunning(1) && c.isRunning(2) && c.isRunning(3) && c.isRunning(4)
 	})
 	if got := read(t, dir, "env"); got != "j-2 j-1 1 box:gpu0\n" {
@@ -93,7 +94,7 @@ func TestJobsInsideAHoldLiveAndEndByThemselves(t *testing.T) {
 	}
 
 	first.end(unix.SIGKILL)
-	eventually(t, "the three in the status without an agent", func() bool { // a shim exits shortly after its job
+	await.True(t, "the three in the status without an agent", func() bool { // a shim exits shortly after its job
 		status, err := StatusOf(context.Background(), config.Config{Host: "box", DataDir: data})
 		return err == nil && len(status.Live()) == 3 && status.Jobs[1].Hold == "j-1"
 	})
@@ -124,7 +125,7 @@ func TestJobsInsideAHoldLiveAndEndByThemselves(t *testing.T) {
 		t.Errorf("what was left inside: %+v, alive %v", o, proc.Alive(second))
 	}
 	want := "release \nacquire j-1\nverify j-1\nrelease j-1\n"
-	eventually(t, "the release after it", func() bool { return lines(dir+"/use") >= 4 })
+	await.True(t, "the release after it", func() bool { return lines(dir+"/use") >= 4 })
 	if got := read(t, dir, "use"); got != want {
 		t.Errorf("the use of the device: %q, want %q", got, want)
 	}
@@ -150,7 +151,7 @@ func TestAnAgentKilledAtAnyPointLosesNothingInsideAHold(t *testing.T) {
 			first := startProcess(t, c, dir, "")
 			c.wantHold(1)
 			c.want(2, inside(1), sh("until [ -e "+go7+" ]; do sleep 0.01; done")...)
-			eventually(t, "running", func() bool { return c.isRunning(1) && c.isRunning(2) })
+			await.True(t, "running", func() bool { return c.isRunning(1) && c.isRunning(2) })
 			first.end(unix.SIGKILL)
 			c.want(3, inside(1), sh("echo x >> "+notes+"/runs3; exit 7")...)
 			c.want(4, inside(1), sh("echo x >> "+notes+"/runs4; exec 2>/dev/null; trap 'exit 9' TERM; : > "+up+"; while :; do sleep 0.02; done")...)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/probe"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -33,7 +34,7 @@ func (a *agent) start1(t *testing.T, o wire.Order) {
 	if ack := a.Order(context.Background(), o); ack.Code != "" {
 		t.Fatalf("ack %+v", ack)
 	}
-	eventually(t, "running", func() bool { p, end := a.phase(key{o.Job, o.Lease}); return p == wire.PhaseRunning || end != nil })
+	await.True(t, "running", func() bool { p, end := a.phase(key{o.Job, o.Lease}); return p == wire.PhaseRunning || end != nil })
 }
 
 func TestARepeatedStartInsideAHoldNeverStartsTwice(t *testing.T) {
@@ -46,7 +47,7 @@ func TestARepeatedStartInsideAHoldNeverStartsTwice(t *testing.T) {
 	if ack := a.Order(context.Background(), start); ack.Code != "" || ack.Job == nil || ack.Job.Phase != wire.PhaseRunning {
 		t.Errorf("ack while it runs %+v", ack)
 	}
-	eventually(t, "it has said that it ran", func() bool { return lines(runs) == 1 })
+	await.True(t, "it has said that it ran", func() bool { return lines(runs) == 1 })
 	a.Order(context.Background(), order(wire.OrderKill, 2, 1))
 	a.awaitOutcome(t, key{2, 1})
 	a.Acked(wire.OutcomeAck{Job: 2, Lease: 1})
@@ -107,7 +108,7 @@ func TestAJobInsideAHoldStartsOnlyWhileTheHoldRuns(t *testing.T) {
 			t.Errorf("after its hold, acked %v: %+v", acked, o)
 		}
 	}
-	eventually(t, "released", func() bool { return b.ran("gpu0") == "acquire box:gpu0 j-1 ann\nrelease box:gpu0 j-1 ann\n" })
+	await.True(t, "released", func() bool { return b.ran("gpu0") == "acquire box:gpu0 j-1 ann\nrelease box:gpu0 j-1 ann\n" })
 }
 
 func TestAJobInsideDoesNotBeginOnceItsHoldIsOver(t *testing.T) {
@@ -158,7 +159,7 @@ func TestALaterLeaseWaitsForEveryJobInsideTheEarlier(t *testing.T) {
 	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
 	a.start1(t, holdOrder(1))
 	a.start1(t, insideOrder(wire.OrderStart, 2, sh("exec 2>/dev/null; trap ': > "+dir+"/asked' TERM; : > "+dir+"/up; until [ -e "+dir+"/asked ]; do sleep 0.01; done; sleep 0.1; : > "+dir+"/gone")...))
-	eventually(t, "its trap", func() bool { return exists(dir, "up") })
+	await.True(t, "its trap", func() bool { return exists(dir, "up") })
 	a.Order(context.Background(), order(wire.OrderStart, 3, 3, sh("[ -e "+dir+"/gone ]")...))
 	if o := a.awaitOutcome(t, key{3, 3}); o.ExitCode == nil || *o.ExitCode != 0 {
 		t.Errorf("it began beside the job of the earlier lease: %+v", o)
@@ -262,7 +263,7 @@ func TestAJobInsideARunningJobStartsLikeThatJob(t *testing.T) {
 	inside := insideOrder(wire.OrderStart, 2, sh(`echo $DATA $LEVEL $CUDA_VISIBLE_DEVICES $RC_HOLD_ID >seen; sleep 600`)...)
 	inside.Start.Env = map[string]string{"LEVEL": "2"}
 	a.start1(t, inside)
-	eventually(t, "output", func() bool { return lines(filepath.Join(dir, "seen")) == 1 })
+	await.True(t, "output", func() bool { return lines(filepath.Join(dir, "seen")) == 1 })
 	if raw, err := os.ReadFile(filepath.Join(dir, "seen")); err != nil || string(raw) != "/data 2 7 j-1\n" {
 		t.Errorf("%v: %q", err, raw)
 	}

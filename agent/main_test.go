@@ -23,6 +23,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/shim"
 	"rcd/fsm/command"
+	"rcd/internal/await"
 	"rcd/internal/mux"
 	"rcd/internal/pki"
 	"rcd/model"
@@ -279,7 +280,7 @@ func (c *control) kill(job uint64) {
 func (c *control) outcome(t *testing.T, lease uint64) model.Outcome {
 	t.Helper()
 	var o model.Outcome
-	eventually(t, "outcome of the lease", func() (ok bool) {
+	await.True(t, "outcome of the lease", func() (ok bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		o, ok = c.outcomes[lease]
@@ -424,15 +425,6 @@ func dataDir(t *testing.T) string {
 
 // waitTimeout bounds each wait for a condition. A busy machine is no reason to fail.
 const waitTimeout = time.Minute
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
 
 // testLog shows the log of a failed test.
 func testLog(t *testing.T) *slog.Logger {

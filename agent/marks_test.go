@@ -13,6 +13,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/shim"
+	"rcd/internal/await"
 )
 
 func TestVariablesOfAJobKeepNoDeviceInQuarantine(t *testing.T) {
@@ -49,12 +50,12 @@ func TestProcessesOfJobsCountWhateverHappensToTheirRecords(t *testing.T) {
 		c := newControl(t)
 		config := testConfig(dataDir(t), c)
 		first := startAgent(t, config)
-		eventually(t, "the first scan", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+		await.True(t, "the first scan", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 		path := filepath.Join(t.TempDir(), "pid")
 		c.want(1, nil, sh("echo $$ > "+path+"; exec sleep 600")...)
-		eventually(t, "job running", func() bool { return c.isRunning(1) && lines(path) == 1 })
+		await.True(t, "job running", func() bool { return c.isRunning(1) && lines(path) == 1 })
 		left := identifyScript(t, path)[0]
-		eventually(t, "the shell replaced by its program", func() bool {
+		await.True(t, "the shell replaced by its program", func() bool {
 			line, err := proc.CommandLine(left.PID)
 			return err == nil && bytes.HasPrefix(line, []byte("sleep"))
 		})
@@ -86,7 +87,7 @@ func TestProcessesOfJobsCountWhateverHappensToTheirRecords(t *testing.T) {
 		if err := proc.Signal(left, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "nothing left", func() bool { p := a.scan(); return p.SurvivorsChecked && !p.SurvivorsFound })
+		await.True(t, "nothing left", func() bool { p := a.scan(); return p.SurvivorsChecked && !p.SurvivorsFound })
 		if marks, complete := a.state.Marks(); len(marks) > 0 || !complete {
 			t.Errorf("remaining marks: %v, complete: %v", marks, complete)
 		}
@@ -106,7 +107,7 @@ func TestJobsOfAnotherAgentOnTheMachineDoNotCount(t *testing.T) {
 	other := startProcess(t, c, dataDir(t), "")
 	path := filepath.Join(t.TempDir(), "pid")
 	c.want(1, nil, sh("echo $$ > "+path+"; exec sleep 600")...)
-	eventually(t, "job running", func() bool { return c.isRunning(1) && lines(path) == 1 })
+	await.True(t, "job running", func() bool { return c.isRunning(1) && lines(path) == 1 })
 	job := identifyScript(t, path)[0]
 	if raw := read(t, fmt.Sprintf("/proc/%d/cgroup", job.PID)); !strings.Contains(raw, "/rc-j-1-") {
 		t.Skip("jobs have no cgroup here")

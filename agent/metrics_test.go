@@ -10,6 +10,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/deploy/monitoring"
+	"rcd/internal/await"
 )
 
 func TestMetricsShowEachGPUWithItsJob(t *testing.T) {
@@ -39,7 +40,7 @@ func TestMetricsShowEachGPUWithItsJob(t *testing.T) {
 	}
 	job := a.hold(t, 7, 0, "gpu0")
 	var last string
-	eventually(t, "a scrape with the GPU and its job", func() bool {
+	await.True(t, "a scrape with the GPU and its job", func() bool {
 		last = scrape()
 		return strings.Contains(last, `rc_gpu_utilization_ratio{device="box:gpu0",job_id="j-7"} 0.25`)
 	})

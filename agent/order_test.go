@@ -12,6 +12,7 @@ import (
 	"rcd/agent/orders"
 	"rcd/agent/shim"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -55,7 +56,7 @@ func (a *agent) phase(k key) (wire.JobPhase, *model.Outcome) {
 func (a *agent) awaitOutcome(t *testing.T, k key) model.Outcome {
 	t.Helper()
 	var o *model.Outcome
-	eventually(t, "outcome of "+k.name(), func() bool { _, o = a.phase(k); return o != nil })
+	await.True(t, "outcome of "+k.name(), func() bool { _, o = a.phase(k); return o != nil })
 	return *o
 }
 
@@ -67,7 +68,7 @@ func TestARepeatedStartAnswersWithThePresentState(t *testing.T) {
 	if ack := a.Order(context.Background(), start); ack.Code != "" || ack.Job == nil || ack.Job.Phase != wire.PhaseStarting {
 		t.Fatalf("first ack %+v", ack)
 	}
-	eventually(t, "running", func() bool { p, _ := a.phase(key{1, 10}); return p == wire.PhaseRunning })
+	await.True(t, "running", func() bool { p, _ := a.phase(key{1, 10}); return p == wire.PhaseRunning })
 	if ack := a.Order(context.Background(), start); ack.Code != "" || ack.Job.Phase != wire.PhaseRunning {
 		t.Errorf("ack while it runs %+v", ack)
 	}
@@ -123,12 +124,12 @@ func TestALaterLeaseKillsEarlierJobsFirst(t *testing.T) {
 	device := filepath.Join(t.TempDir(), "gpu0")
 	hold := []string{executable(t), "hold-device", device}
 	a.Order(context.Background(), order(wire.OrderStart, 1, 10, hold...))
-	eventually(t, "first holds", func() bool { return os.Remove(device+".held") == nil })
+	await.True(t, "first holds", func() bool { return os.Remove(device+".held") == nil })
 	a.Order(context.Background(), order(wire.OrderStart, 2, 11, hold...))
 	if o := a.awaitOutcome(t, key{1, 10}); o.End != model.EndKilled || o.Reason != reasonSuperseded+"l-11" || o.Origin != model.OriginAgent {
 		t.Errorf("first ended with %+v", o)
 	}
-	eventually(t, "second holds", func() bool { return os.Remove(device+".held") == nil })
+	await.True(t, "second holds", func() bool { return os.Remove(device+".held") == nil })
 	a.Order(context.Background(), order(wire.OrderKill, 2, 11))
 	if o := a.awaitOutcome(t, key{2, 11}); o.Reason != orders.ReasonCancelled || o.Origin != model.OriginUser {
 		t.Errorf("second ended with %+v", o)

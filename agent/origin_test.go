@@ -14,6 +14,7 @@ import (
 
 	"rcd/agent/orders"
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -135,7 +136,7 @@ func TestADeviceThatIsNotFreeIsNamed(t *testing.T) {
 	a.jobs[j.key] = j
 	a.mu.Unlock()
 	a.Order(context.Background(), order(wire.OrderStart, 2, 11, "true"))
-	eventually(t, "it waits", func() bool { a.mu.Lock(); defer a.mu.Unlock(); return j.killing.Reason != "" })
+	await.True(t, "it waits", func() bool { a.mu.Lock(); defer a.mu.Unlock(); return j.killing.Reason != "" })
 	a.record(j, model.Outcome{End: model.EndKilled, Faults: []model.Fault{{Detail: "processes of the job are left: pid 7 (x)"}}}, true)
 	o := a.awaitOutcome(t, key{2, 11})
 	ending{model.EndStartFailed, model.OriginDevice, []string{"pid 7 (x)", "rc clear"}}.check(t, o)
@@ -152,7 +153,7 @@ func TestAJobThatRanHasAnOrigin(t *testing.T) {
 	run := func(change func(*wire.StartJob)) (job uint64, dir string) {
 		n++
 		c.want(n, change, sh("sleep 600")...)
-		eventually(t, "running", func() bool { return c.isRunning(n) })
+		await.True(t, "running", func() bool { return c.isRunning(n) })
 		return n, filepath.Join(config.DataDir, jobsDir, key{n, n}.name())
 	}
 	check := func(job uint64, e ending) {
@@ -222,7 +223,7 @@ func TestAJobThatRanHasAnOrigin(t *testing.T) {
 	if err := Drain(context.Background(), config.DataDir, testLog(t)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "shim gone", func() bool { return !proc.Alive(shim) })
+	await.True(t, "shim gone", func() bool { return !proc.Alive(shim) })
 	third := startAgent(t, config)
 	check(job, ending{model.EndKilled, model.OriginAgent, []string{model.HostDrained}})
 
@@ -232,7 +233,7 @@ func TestAJobThatRanHasAnOrigin(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "its shim has seen it", func() bool { return !proc.Alive(shim) })
+	await.True(t, "its shim has seen it", func() bool { return !proc.Alive(shim) })
 	fourth := startAgent(t, config)
 	check(job, ending{model.EndSupervisorDied, model.OriginAgent, []string{"record lost", "submit it again"}})
 

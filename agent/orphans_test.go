@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 )
 
 // An agent that is the first process of a container inherits the processes of dead shims.
@@ -19,7 +20,7 @@ func TestAnAgentThatIsTheFirstProcessLeavesNoZombies(t *testing.T) {
 	config := testConfig(dataDir(t), c)
 	startAgent(t, config)
 	c.want(1, nil, sh("for i in 1 2 3 4 5; do setsid sleep 600 & done; exec sleep 600")...)
-	eventually(t, "job 1 runs", func() bool { return c.isRunning(1) })
+	await.True(t, "job 1 runs", func() bool { return c.isRunning(1) })
 	running, err := shims(config.DataDir)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +29,7 @@ func TestAnAgentThatIsTheFirstProcessLeavesNoZombies(t *testing.T) {
 		_ = proc.Signal(id, unix.SIGKILL)
 	}
 	c.outcome(t, 1)
-	eventually(t, "only the agent and the shim for the next job are left", func() bool {
+	await.True(t, "only the agent and the shim for the next job are left", func() bool {
 		entries, err := os.ReadDir("/proc")
 		if err != nil {
 			t.Fatal(err)

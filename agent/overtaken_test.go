@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -18,11 +19,11 @@ func endsUnseen(t *testing.T, then func(a *agent)) (next *agent) {
 	a := newTestAgent(t, config)
 	a.ctx = ctx
 	a.Order(context.Background(), order(wire.OrderStart, 1, 10, sh("until [ -e "+filepath.Join(notes, "go")+" ]; do sleep 0.01; done")...))
-	eventually(t, "running", func() bool { p, _ := a.phase(key{1, 10}); return p == wire.PhaseRunning })
+	await.True(t, "running", func() bool { p, _ := a.phase(key{1, 10}); return p == wire.PhaseRunning })
 	then(a)
 	a.close(cancel)
 	executableFile(t, filepath.Join(notes, "go"), "")
-	eventually(t, "ended", func() bool {
+	await.True(t, "ended", func() bool {
 		all, err := shims(a.config.DataDir)
 		_, there := all[a.dirOf(key{1, 10})]
 		return err == nil && !there

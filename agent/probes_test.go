@@ -16,6 +16,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/facts"
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/jepsen/exe"
 	"rcd/model"
 )
@@ -34,7 +35,7 @@ func probeFile(t *testing.T, dir, name, text string) string {
 func pidIn(t *testing.T, path string) proc.ID {
 	t.Helper()
 	var id proc.ID
-	eventually(t, "pid in "+path, func() bool {
+	await.True(t, "pid in "+path, func() bool {
 		data, _ := os.ReadFile(path)
 		pid, err := strconv.Atoi(strings.TrimSpace(string(data)))
 		if err != nil {
@@ -81,17 +82,17 @@ func TestLabelsOfProbesAreReportedAndRemoved(t *testing.T) {
 	config := probing(t, c)
 	probeFile(t, config.Probes.Dir, "10-site", `echo '{"rack":"r7","serial":9007199254740993,"gpu0.fan":3,"gpu1.fan":4,"cpus":"many"}'`)
 	startAgent(t, config)
-	eventually(t, "labels", func() bool {
+	await.True(t, "labels", func() bool {
 		return c.reportedLabel("rack") == "r7" && c.reportedLabel("serial") == "9007199254740993" && c.reportedLabel("fan") == "3" && c.reportedLabel("cpus") == "many" && c.reportedLabel("kernel") != ""
 	})
 	probeFile(t, config.Probes.Dir, "10-site", `exit 1`)
 	probeFile(t, config.Probes.Dir, "20-more", `echo '{"more":1}'`)
-	eventually(t, "the other's label", func() bool { return c.reportedLabel("more") == "1" })
+	await.True(t, "the other's label", func() bool { return c.reportedLabel("more") == "1" })
 	if c.reportedLabel("rack") != "r7" || c.reportedLabel("fan") != "3" {
 		t.Error("a probe that fails has lost its labels")
 	}
 	probeFile(t, config.Probes.Dir, "10-site", `echo '{}'`)
-	eventually(t, "labels gone", func() bool {
+	await.True(t, "labels gone", func() bool {
 		return c.reportedLabel("rack") == "" && c.reportedLabel("fan") == "" && c.reportedLabel("cpus") != "many" && c.reportedLabel("more") == "1"
 	})
 }
@@ -102,7 +103,7 @@ func TestAProbeThatFailsAfterARestartKeepsStoredLabels(t *testing.T) {
 	config := probing(t, c)
 	probeFile(t, config.Probes.Dir, "10-site", `echo '{"rack":"r7","gpu0.fan":3}'`)
 	first := startAgent(t, config)
-	eventually(t, "labels", func() bool { return c.reportedLabel("rack") == "r7" })
+	await.True(t, "labels", func() bool { return c.reportedLabel("rack") == "r7" })
 	first.stop()
 	probeFile(t, config.Probes.Dir, "10-site", `sleep 1.2; exit 1`) // longer than the registration waits
 	probeFile(t, config.Probes.Dir, "20-more", `echo '{"more":1}'`)
@@ -110,7 +111,7 @@ func TestAProbeThatFailsAfterARestartKeepsStoredLabels(t *testing.T) {
 	hellos, facts := len(c.hellos), len(c.facts)
 	c.mu.Unlock()
 	startAgent(t, config)
-	eventually(t, "the other's label", func() bool { return c.reportedLabel("more") == "1" })
+	await.True(t, "the other's label", func() bool { return c.reportedLabel("more") == "1" })
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range c.hellos[hellos:] {
@@ -149,7 +150,7 @@ func TestAHungProbeDelaysNothingElse(t *testing.T) {
 	startAgent(t, config)
 	c.want(1, nil, "true") // neither the session nor a job waits for it
 	c.outcome(t, 1)
-	eventually(t, "labels", func() bool { return c.reportedLabel("good") == "1" && c.reportedLabel("kernel") != "" })
+	await.True(t, "labels", func() bool { return c.reportedLabel("good") == "1" && c.reportedLabel("kernel") != "" })
 }
 
 func TestAHelloSupportsAnyNumberOfLabels(t *testing.T) {
@@ -167,7 +168,7 @@ func TestAHelloSupportsAnyNumberOfLabels(t *testing.T) {
 	detect := func(context.Context) (facts.Labels, error) { return facts.Labels{"": large}, nil }
 	a.facts = facts.New(a.deviceNames(), []facts.Source{{Every: time.Hour, Timeout: time.Hour, Detect: detect}}, nil, a.log, func() {})
 	a.observe()
-	eventually(t, "labels", func() bool { return a.facts.Detected("gpu0") != nil })
+	await.True(t, "labels", func() bool { return a.facts.Detected("gpu0") != nil })
 	bytes, kept := 0, 0
 	for _, d := range a.Hello().Devices {
 		for _, l := range d.Detected {

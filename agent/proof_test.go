@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -75,13 +76,13 @@ func TestASurvivorIsReportedUntilItEnds(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- Run(ctx, config, Deps{Logger: log.logger(), Exec: executable(t)}) }()
 	defer func() { cancel(); <-done }()
-	eventually(t, "first hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) > 0 })
+	await.True(t, "first hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) > 0 })
 	name := fmt.Sprintf("pid %d (sleep 600)", pid)
 	if p := c.proofAt(0); p.Isolated || !p.SurvivorsChecked || !p.SurvivorsFound || p.Detail != name {
 		t.Errorf("first hello: %+v", p)
 	}
 	end()
-	eventually(t, "a later hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.proofs) > 0 })
+	await.True(t, "a later hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.proofs) > 0 })
 	c.mu.Lock()
 	later := c.proofs[0].Proof
 	c.mu.Unlock()
@@ -103,13 +104,13 @@ func TestProcessesOfAdoptedJobsAreNoSurvivors(t *testing.T) {
 	up := filepath.Join(t.TempDir(), "up")
 	// A process in its own session whose parent has ended.
 	c.want(1, nil, sh("setsid sh -c 'sleep 600 & touch "+up+"; sleep 600' & wait")...)
-	eventually(t, "job running", func() bool {
+	await.True(t, "job running", func() bool {
 		_, err := os.Stat(up)
 		return c.isRunning(1) && err == nil
 	})
 	first.stop()
 	startAgent(t, config)
-	eventually(t, "second hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
+	await.True(t, "second hello", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
 	if p := c.proofAt(1); p.Isolated || !p.SurvivorsChecked || p.SurvivorsFound {
 		t.Errorf("second hello: %+v", p)
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rcd/internal/await"
 	"rcd/model"
 )
 
@@ -22,7 +23,7 @@ func TestOutputIsAvailableAfterChecksAndAck(t *testing.T) {
 	first := startAgentWith(t, config, checked)
 	c.want(1, nil, sh("echo out; exit 3")...)
 	c.outcome(t, 1)
-	eventually(t, "acked", func() bool {
+	await.True(t, "acked", func() bool {
 		_, err := os.Stat(filepath.Join(config.DataDir, jobsDir, "1-1", ackedFile))
 		return err == nil
 	})

@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/orders"
+	"rcd/internal/await"
 )
 
 // The test ensures that no code stores a setting that a reload can change.
@@ -93,8 +94,8 @@ func TestAReloadLogsAppliedChangesAndThoseThatNeedARestart(t *testing.T) {
 	}
 	// A new job has the new grace period, but the old host name.
 	c.want(1, nil, sh("trap '' TERM; echo up; while :; do sleep 1; done")...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
-	eventually(t, "ignores TERM", func() bool { text, _ := c.output(t, "j-1", 0, false); return text != "" })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "ignores TERM", func() bool { text, _ := c.output(t, "j-1", 0, false); return text != "" })
 	c.kill(1)
 	if o := c.outcome(t, 1); o.Reason != orders.ReasonCancelled {
 		t.Errorf("outcome %+v", o)

@@ -16,6 +16,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/script"
+	"rcd/internal/await"
 	"rcd/jepsen/exe"
 )
 
@@ -83,7 +84,7 @@ func TestAScriptIsNoSurvivorOfAJob(t *testing.T) {
 	go func() {
 		done <- a.scripts.Run(context.Background(), script.Script{Path: path, Device: "gpu0", Holder: script.Holder{Job: "j-1", Submitter: "ann"}, Timeout: time.Minute})
 	}()
-	eventually(t, "script runs", func() bool { return lines(filepath.Join(dir, "pid")) == 1 })
+	await.True(t, "script runs", func() bool { return lines(filepath.Join(dir, "pid")) == 1 })
 	check, err := proc.Survivors(nil, "", nil)
 	if err != nil {
 		t.Fatal(err)

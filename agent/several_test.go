@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"rcd/agent/devlock"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -31,7 +32,7 @@ func TestTheChecksAfterAHoldIncludeAllItsDevices(t *testing.T) {
 	a.wideHold(t)
 	inside := insideOrder(wire.OrderStart, 2, sh("trap 'sleep 0.3; exit' TERM; echo $RC_DEVICE $CUDA_VISIBLE_DEVICES > "+notes+"/sees; while :; do sleep 0.01; done")...)
 	a.start1(t, inside)
-	eventually(t, "its trap", func() bool { return exists(notes, "sees") && read(t, notes, "sees") != "" })
+	await.True(t, "its trap", func() bool { return exists(notes, "sees") && read(t, notes, "sees") != "" })
 	if got := read(t, notes, "sees"); got != "box:gpu0 0\n" {
 		t.Errorf("a job on one device of the hold sees %q", got)
 	}
@@ -46,7 +47,7 @@ func TestTheChecksAfterAHoldIncludeAllItsDevices(t *testing.T) {
 		t.Errorf("checked %v", runs)
 	}
 	for _, device := range []string{"gpu0", "gpu1"} {
-		eventually(t, "released", func() bool {
+		await.True(t, "released", func() bool {
 			return b.ran(device) == "acquire box:"+device+" j-1 ann\nrelease box:"+device+" j-1 ann\n"
 		})
 	}

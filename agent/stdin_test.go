@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"rcd/agent/config"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/session"
 	"rcd/wire"
@@ -27,7 +28,7 @@ func TestStdinEndsWhenItsClientIsGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newControl(t)
 			startImpatient(t, testConfig(dataDir(t), c))
-			eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+			await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 			client := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true, InputOnly: true}, nil) // it may be late for the job
 			c.want(1, with(stdio), sh("cat; echo end; exit 3")...)
 			client.types("one\n")
@@ -46,9 +47,9 @@ func TestStdinEndsWhenItsClientIsGone(t *testing.T) {
 			client.types("two\n")
 			_, number, _ = client.state()
 			client.stop()
-			eventually(t, "the end", func() bool { text, _ := c.output(t, "j-2", 0, false); return text == "two\nend\n" })
+			await.True(t, "the end", func() bool { text, _ := c.output(t, "j-2", 0, false); return text == "two\nend\n" })
 			client = c.attach(t, wire.StreamOpen{Job: "j-2", Writer: number, InputOnly: true}, nil)
-			eventually(t, "another writer", func() bool { _, writer, _ := client.state(); return writer > number })
+			await.True(t, "another writer", func() bool { _, writer, _ := client.state(); return writer > number })
 			c.kill(2)
 			c.outcome(t, 2)
 		})
@@ -76,7 +77,7 @@ func TestAnOutageOfTheControllersDoesNotEndStdin(t *testing.T) {
 	startAgentWith(t, testConfig(dataDir(t), c), func(d *Deps) {
 		d.shaped = func(a *agent) { a.stdinTimeout = timeout }
 	})
-	eventually(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
+	await.True(t, "an agent", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 1 })
 	c.want(1, with(model.StdioStdin), sh("cat; echo end")...)
 	client := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true, InputOnly: true}, nil)
 	client.types("one\n")
@@ -86,9 +87,9 @@ func TestAnOutageOfTheControllersDoesNotEndStdin(t *testing.T) {
 	client.stop()
 	time.Sleep(timeout + 5*time.Second) // duration of the outage
 	c.lead(2)
-	eventually(t, "an agent again", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
+	await.True(t, "an agent again", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.hellos) == 2 })
 	client = c.attach(t, wire.StreamOpen{Job: "j-1", Writer: number, InputOnly: true}, nil)
-	eventually(t, "the same writer", func() bool { _, writer, acked := client.state(); return writer == number && acked == 4 })
+	await.True(t, "the same writer", func() bool { _, writer, acked := client.state(); return writer == number && acked == 4 })
 	client.types("two\n")
 	if err := wire.WriteFrame(client.conn, wire.Frame{Type: wire.FrameEOF, Stream: wire.StreamStdin, Offset: 8}); err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"rcd/agent/record"
 	"rcd/agent/shim"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -42,7 +43,7 @@ func treeOf(t *testing.T, config config.Config, name string) proc.Target {
 	}
 	defer h.Close()
 	var tree proc.Target
-	eventually(t, "job and shim known", func() bool { tree = h.Tree(); return !tree.Root.Zero() && !tree.Above.Zero() })
+	await.True(t, "job and shim known", func() bool { tree = h.Tree(); return !tree.Root.Zero() && !tree.Above.Zero() })
 	return tree
 }
 
@@ -55,8 +56,8 @@ func TestAKilledShimCostsItsJobAndNothingElse(t *testing.T) {
 			config.KillGrace = time.Second
 			agent := startAgent(t, config)
 			c.want(1, nil, sh("setsid sleep 60 & trap '' TERM; echo out; while :; do sleep 0.02; done")...)
-			eventually(t, "running", func() bool { return c.isRunning(1) })
-			eventually(t, "its output", func() bool { text, _ := c.output(t, "j-1", 0, false); return text == "out\n" })
+			await.True(t, "running", func() bool { return c.isRunning(1) })
+			await.True(t, "its output", func() bool { text, _ := c.output(t, "j-1", 0, false); return text == "out\n" })
 			tree := treeOf(t, config, "1-1")
 			if away {
 				agent.stop()
@@ -91,7 +92,7 @@ func TestAfterARestartOfTheHostItsJobsAreLost(t *testing.T) {
 	config := simulated(dataDir(t), c)
 	agent := startAgent(t, config)
 	c.want(1, nil, "sleep", "60")
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	agent.stop()
 	// Simulate a restart of the host: no processes and another boot ID.
 	tree := treeOf(t, config, "1-1")
@@ -124,7 +125,7 @@ func TestAfterAPowerCutAJobWithoutRecordsIsLost(t *testing.T) {
 			agent := startAgent(t, config)
 			ran := filepath.Join(t.TempDir(), "ran")
 			c.want(1, nil, "sh", "-c", "echo x >> "+ran+"; exec sleep 60")
-			eventually(t, "running", func() bool { _, err := os.Stat(ran); return err == nil && c.isRunning(1) })
+			await.True(t, "running", func() bool { _, err := os.Stat(ran); return err == nil && c.isRunning(1) })
 			agent.stop()
 			gone(t, treeOf(t, config, "1-1"))
 			beganInAnEarlierBoot(t, config.DataDir)
@@ -156,11 +157,11 @@ func TestAfterAPowerCutAnEndedJobKeepsItsResult(t *testing.T) {
 	agent := startAgentWith(t, config, func(d *Deps) { d.Dial = net.dial })
 	end := filepath.Join(t.TempDir(), "end")
 	c.want(1, nil, sh("echo out; "+untilThere(end)+"; exit 5")...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	net.pull(true)
 	executableFile(t, end, "")
 	dir := filepath.Join(config.DataDir, jobsDir, "1-1")
-	eventually(t, "ended without a controller", func() bool { return exists(dir, "result.cbor") })
+	await.True(t, "ended without a controller", func() bool { return exists(dir, "result.cbor") })
 	agent.stop()
 	beganInAnEarlierBoot(t, config.DataDir)
 	if err := errors.Join(os.Truncate(filepath.Join(dir, "spec.cbor"), 0), os.RemoveAll(filepath.Join(dir, "outcome.cbor"))); err != nil {
@@ -302,13 +303,13 @@ func TestWithoutControllersNoJobStartsOrEnds(t *testing.T) {
 	}
 	c.want(1, nil, sh(wait("first")+"exit 5")...)
 	c.want(2, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, sh(wait("second")+"exit 6")...)
-	eventually(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) && lines(c.starts) == 2 })
+	await.True(t, "both running", func() bool { return c.isRunning(1) && c.isRunning(2) && lines(c.starts) == 2 })
 	tree := treeOf(t, config, "1-1")
 
 	net.pull(true)
 	c.want(3, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, "true")
 	done("second")
-	eventually(t, "the second job ended without a controller", func() bool {
+	await.True(t, "the second job ended without a controller", func() bool {
 		_, err := os.Stat(filepath.Join(config.DataDir, jobsDir, "2-2", "result.cbor"))
 		return err == nil
 	})

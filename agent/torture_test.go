@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -40,7 +41,7 @@ func TestAnAgentKilledAtAnyPointLosesNothing(t *testing.T) {
 
 			if p == atRecalled { // acked and then ordered again, as by a controller that was restored from a backup
 				first := startProcess(t, c, dir, "")
-				eventually(t, "outcome of the first job acked", func() bool {
+				await.True(t, "outcome of the first job acked", func() bool {
 					_, err := os.Stat(filepath.Join(dir, jobsDir, "1-1", ackedFile))
 					return err == nil
 				})
@@ -65,7 +66,7 @@ func TestAnAgentKilledAtAnyPointLosesNothing(t *testing.T) {
 			if o := c.outcome(t, 3); o.End != model.EndKilled || o.OutputLength != 0 || len(o.Faults) > 0 {
 				t.Errorf("the job that was killed before it began: %+v", o)
 			}
-			eventually(t, "no job left", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.desired) == 0 })
+			await.True(t, "no job left", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.desired) == 0 })
 			if p != atRemoving {
 				if text, err := wholeOutput(t, c, 1); text != "one\ntwo\n" || err != nil {
 					t.Errorf("output %q, %v", text, err)

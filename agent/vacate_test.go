@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -31,7 +32,7 @@ func TestFaultsOfAllEarlierJobsPreventTheNext(t *testing.T) {
 		a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
 		before := []*job{a.occupy(key{1, 10}, "gpu0"), a.occupy(key{2, 11}, "gpu1")}
 		a.Order(context.Background(), onBoth(order(wire.OrderStart, 3, 12, "true")))
-		eventually(t, "it waits", func() bool {
+		await.True(t, "it waits", func() bool {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			return before[0].killing.Reason != "" && before[1].killing.Reason != ""
@@ -95,7 +96,7 @@ func TestADroppedJobDelaysNoOther(t *testing.T) {
 		t.Fatal(v, err)
 	}
 	a.Order(context.Background(), order(wire.OrderStart, 3, 12, "true"))
-	eventually(t, "the third waits for the first", func() bool {
+	await.True(t, "the third waits for the first", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return a.jobs[key{1, 10}].killing.Reason != ""

@@ -15,6 +15,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/script"
 	"rcd/agent/state"
+	"rcd/internal/await"
 	"rcd/jepsen/exe"
 	"rcd/model"
 	"rcd/wire"
@@ -137,7 +138,7 @@ func TestVerifyComesAfterTheWholeTreeAndBeforeTheOutcome(t *testing.T) {
 touch `+notes+`/checking; until [ -e `+notes+`/go ]; do sleep 0.01; done`)
 	a := newTestAgent(t, config)
 	a.Order(context.Background(), order(wire.OrderStart, 1, 1, sh("setsid sleep 600 & echo $! > "+notes+"/pid; exit 3")...))
-	eventually(t, "checking", func() bool {
+	await.True(t, "checking", func() bool {
 		if _, o := a.phase(key{1, 1}); o != nil {
 			t.Fatalf("reported before the end of the checks: %+v", o)
 		}
@@ -171,7 +172,7 @@ func TestVerifyRunsAfterKilledJobsAndHolds(t *testing.T) {
 	for i, o := range []wire.Order{order(wire.OrderStart, 1, 1, "sleep", "600"), hold} {
 		a.Order(context.Background(), o)
 		k := key{uint64(i) + 1, uint64(i) + 1}
-		eventually(t, "running", func() bool { p, _ := a.phase(k); return p == wire.PhaseRunning })
+		await.True(t, "running", func() bool { p, _ := a.phase(k); return p == wire.PhaseRunning })
 		a.Order(context.Background(), order(wire.OrderKill, k.job, k.lease))
 		if o := a.awaitOutcome(t, k); o.End != model.EndKilled || len(o.Faults) > 0 {
 			t.Errorf("outcome %+v", o)
@@ -191,12 +192,12 @@ func TestVerifyRunsForJobsThatEndedWhileTheAgentWasAway(t *testing.T) {
 	c := controlOf(t, &config)
 	first := startAgent(t, config)
 	c.want(1, nil, sh("until [ -e "+notes+"/go ]; do sleep 0.02; done; exit 6")...)
-	eventually(t, "running", func() bool { return c.isRunning(1) })
+	await.True(t, "running", func() bool { return c.isRunning(1) })
 	first.stop()
 	if err := os.WriteFile(filepath.Join(notes, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "over", func() bool { return exists(config.DataDir, jobsDir, "1-1", "result.cbor") })
+	await.True(t, "over", func() bool { return exists(config.DataDir, jobsDir, "1-1", "result.cbor") })
 	startAgent(t, config)
 	if o := c.outcome(t, 1); *o.ExitCode != 6 || model.Details(o.Faults) != "verify failed: a: exited 1: left" {
 		t.Errorf("outcome %+v", o)
@@ -219,7 +220,7 @@ func TestAnInterruptedCheckIsRepeated(t *testing.T) {
 	executableFile(t, filepath.Join(dir, "a"), "echo $$ >> "+notes+"/runs; [ -e "+notes+"/go ] || exec sleep 600")
 	first := startAgent(t, config)
 	c.want(1, nil, sh("exit 8")...)
-	eventually(t, "checking", func() bool { return lines(filepath.Join(notes, "runs")) == 1 })
+	await.True(t, "checking", func() bool { return lines(filepath.Join(notes, "runs")) == 1 })
 	id := identifyScript(t, filepath.Join(notes, "runs"))[0]
 	first.stop()
 	if proc.Alive(id) || exists(config.DataDir, jobsDir, "1-1", state.OutcomeFile) {
@@ -243,7 +244,7 @@ func TestADeviceOfALaterLeaseIsNotChecked(t *testing.T) {
 	a := newTestAgent(t, config)
 	a.runJob(t, 1, "true")
 	a.Order(context.Background(), order(wire.OrderStart, 2, 2, "sleep", "600"))
-	eventually(t, "running", func() bool { p, _ := a.phase(key{2, 2}); return p == wire.PhaseRunning })
+	await.True(t, "running", func() bool { p, _ := a.phase(key{2, 2}); return p == wire.PhaseRunning })
 	executableFile(t, filepath.Join(dir, "a"), "exit 1")
 	b := newTestAgent(t, config)
 	if o := b.awaitOutcome(t, key{1, 1}); len(o.Faults) > 0 || *o.ExitCode != 0 {
@@ -263,7 +264,7 @@ func TestVerifyScriptsOfAKilledAgentAreEndedBeforeTheNextRun(t *testing.T) {
 for pid in $(cat `+notes+`/runs); do [ $pid = $$ ] || ! grep -qs "^State:.[^ZX]" /proc/$pid/status || { echo not alone >&2; exit 1; }; done`)
 	cmd := startProcessWith(t, c, config.DataDir, "devices: [gpu0]\nverify_dir: "+dir+"\n")
 	c.want(1, nil, sh("exit 5")...)
-	eventually(t, "checking", func() bool { return lines(filepath.Join(notes, "runs")) == 1 && exists(notes, "first") })
+	await.True(t, "checking", func() bool { return lines(filepath.Join(notes, "runs")) == 1 && exists(notes, "first") })
 	identifyScript(t, filepath.Join(notes, "runs"))
 	cmd.end(unix.SIGKILL)
 	startProcessWith(t, c, config.DataDir, "devices: [gpu0]\nverify_dir: "+dir+"\n")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"rcd/agent/probe"
+	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -181,7 +182,7 @@ func TestALostGPUIsAFaultOfOneDevice(t *testing.T) {
 		gpus.set("GPU-1", lost, func(context.Context) (probe.State, error) { return probe.State{}, probe.ErrLost })
 		var wait sync.WaitGroup
 		wait.Go(func() {
-			eventually(t, "a fault", func() bool { return len(a.Faults()) > 0 })
+			await.True(t, "a fault", func() bool { return len(a.Faults()) > 0 })
 			a.wantFault(t, "gpu1", "XID 79", "the GPU is lost")
 			for _, f := range a.Faults() {
 				a.FaultAcked(wire.FaultAck{Fault: f})
@@ -208,7 +209,7 @@ func TestAWatchThatEndsIsRestarted(t *testing.T) {
 		return nil
 	}
 	newHealthAgent(t, gpuConfig(t), gpus)
-	eventually(t, "a second watch", func() bool { return begun.Load() == 2 })
+	await.True(t, "a second watch", func() bool { return begun.Load() == 2 })
 }
 
 func TestOfTwoJobsOnADeviceTheEarlierHasTheError(t *testing.T) {

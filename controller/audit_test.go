@@ -18,7 +18,7 @@ func TestEveryControllerHasTheSameAudit(t *testing.T) {
 		t.Fatal("a ready device was cleared")
 	}
 	var want *wire.Audit
-	c.eventually("both changes", func() (err error) { // a follower learns of them a moment later
+	polling.NoError(c.t, "both changes", func() (err error) { // a follower learns of them a moment later
 		if want, err = c.rc.Audit(t.Context(), "", client.AuditOptions{}); err == nil && len(want.Changes) < 2 {
 			err = fmt.Errorf("%+v", want)
 		}
@@ -36,7 +36,7 @@ func TestEveryControllerHasTheSameAudit(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range c.nodes {
-		c.eventually("the same audit on "+n.ID, func() error {
+		polling.NoError(c.t, "the same audit on "+n.ID, func() error {
 			got, err := c.rc.Audit(t.Context(), "http://"+n.HTTP, client.AuditOptions{})
 			if err == nil && (got.Node != n.ID || !reflect.DeepEqual(got.Changes, want.Changes)) {
 				err = fmt.Errorf("%+v, want %+v", got, want)

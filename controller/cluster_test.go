@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/internal/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
 )
@@ -54,7 +55,7 @@ func start(t *testing.T) *cluster {
 			}
 		}
 	})
-	c.eventually("two ready devices", func() error {
+	polling.NoError(c.t, "two ready devices", func() error {
 		devices, err := c.rc.Devices(context.Background())
 		if err != nil {
 			return err
@@ -81,25 +82,13 @@ func (l testLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (c *cluster) eventually(what string, check func() error) {
-	c.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("no %s within a minute: %v", what, err)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
+// polling is slower than the default, because most checks send a request.
+var polling = await.Poll{Interval: 10 * time.Millisecond}
 
 // leader returns the leader. During an election, it waits for the next one.
 func (c *cluster) leader() (leader *rig.Node) {
 	c.t.Helper()
-	c.eventually("leader", func() error {
+	polling.NoError(c.t, "leader", func() error {
 		if leader = rig.Leader(c.nodes); leader == nil {
 			return errors.New("an election")
 		}
@@ -120,7 +109,7 @@ func (c *cluster) submit(device string) uint64 {
 
 func (c *cluster) waitRunning(job uint64) {
 	c.t.Helper()
-	c.eventually("running job", func() error {
+	polling.NoError(c.t, "running job", func() error {
 		for _, n := range c.host.Running() {
 			if n == job {
 				return nil
@@ -159,7 +148,7 @@ func TestOutputContinuesAfterTheLeaderCloses(t *testing.T) {
 	for i := range 3 {
 		line := fmt.Sprintf("line %d\n", i)
 		c.host.Print(job, line)
-		c.eventually("the line", func() error {
+		polling.NoError(c.t, "the line", func() error {
 			if !strings.HasSuffix(out.String(), line) {
 				return fmt.Errorf("have %q", out.String())
 			}
@@ -232,7 +221,7 @@ func TestConcurrentSubmitsDuringARollingRestartRunOnce(t *testing.T) {
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("a leader", func() error {
+		polling.NoError(c.t, "a leader", func() error {
 			if rig.Leader(c.nodes) == nil {
 				return io.EOF
 			}
@@ -240,7 +229,7 @@ func TestConcurrentSubmitsDuringARollingRestartRunOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	c.eventually("an empty queue", func() error {
+	polling.NoError(c.t, "an empty queue", func() error {
 		state, err := c.rc.State(context.Background())
 		if err != nil {
 			return err

@@ -117,7 +117,7 @@ func TestEventsHaveNoGapAcrossDeadLeaders(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.host.Exit(job, 0)
-			c.eventually("the end of the job", func() error {
+			polling.NoError(c.t, "the end of the job", func() error {
 				row, err := c.rc.Job(ctx, model.JobID(job))
 				if err == nil && row.State != "succeeded" {
 					err = fmt.Errorf("it is %s", row.State)
@@ -202,7 +202,7 @@ func TestAControllerRestoredFromASnapshotReportsWhatIsMissing(t *testing.T) {
 		}
 	}
 	decided("device_not_cleared")
-	c.eventually("an idle log", func() error { // otherwise the machine is restored by its own goroutine
+	polling.NoError(c.t, "an idle log", func() error { // otherwise the machine is restored by its own goroutine
 		view, _, err := nodes[0].Controller.Read(t.Context(), api.ReadOptions{})
 		if err == nil && len(view.Members()) == 0 {
 			err = errors.New("the controller has not reported its version")

@@ -55,12 +55,12 @@ func TestFactsOfAHostAreStoredWithoutExtraEntries(t *testing.T) {
 		}
 		return nil
 	}
-	c.eventually("label and host's sheet", func() error { return has("box:gpu0", "mem_free=16G", "of the host", true) })
-	c.eventually("sheet of the device", func() error { return has("box:gpu1", "", "of gpu1", false) })
+	polling.NoError(c.t, "label and host's sheet", func() error { return has("box:gpu0", "mem_free=16G", "of the host", true) })
+	polling.NoError(c.t, "sheet of the device", func() error { return has("box:gpu1", "", "of gpu1", false) })
 
 	// The table is up to date, so neither a new leader nor a repetition creates an entry.
 	ages := func() (text string) {
-		c.eventually("facts", func() error {
+		polling.NoError(c.t, "facts", func() error {
 			_, own, err := c.device("box:gpu1")
 			d, hosts, err2 := c.device("box:gpu0")
 			text = fmt.Sprint(own, hosts, d.Detected)
@@ -73,7 +73,7 @@ func TestFactsOfAHostAreStoredWithoutExtraEntries(t *testing.T) {
 	if err := old.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("another leader with the host", func() error {
+	polling.NoError(c.t, "another leader with the host", func() error {
 		if n := rig.Leader(c.nodes); n == nil || n == old || !n.Controller.Attached("box") {
 			return errors.New("not yet")
 		}
@@ -89,14 +89,14 @@ func TestFactsOfAHostAreStoredWithoutExtraEntries(t *testing.T) {
 	}
 	facts.Sheets = []model.SheetText{facts.Sheets[0], {Name: "gpu1"}}
 	c.host.SetFacts(facts)
-	c.eventually("sheet gone", func() error { return has("box:gpu1", "", "of the host", true) })
+	polling.NoError(c.t, "sheet gone", func() error { return has("box:gpu1", "", "of the host", true) })
 }
 
 func TestAFaultReportedByAHostQuarantinesTheDevice(t *testing.T) {
 	c := start(t)
 	c.host.Fault(model.Fault{Device: "gpu9", Detail: "of no device"})
 	c.host.Fault(model.Fault{Device: "gpu1", Detail: "fan stopped"})
-	c.eventually("device out of the pool", func() error {
+	polling.NoError(c.t, "device out of the pool", func() error {
 		d, _, err := c.device("box:gpu1")
 		if err != nil {
 			return err
@@ -106,7 +106,7 @@ func TestAFaultReportedByAHostQuarantinesTheDevice(t *testing.T) {
 		}
 		return nil
 	})
-	c.eventually("acked", func() error {
+	polling.NoError(c.t, "acked", func() error {
 		if left := c.host.Faults(); len(left) != 1 || left[0].Device != "gpu9" {
 			return fmt.Errorf("left %v", left)
 		}

@@ -76,7 +76,7 @@ func TestJobsInsideAHoldAreSeparateAndEndWithTheHold(t *testing.T) {
 		}
 	}
 	c.terminal(id)
-	c.eventually("a free device", func() error {
+	polling.NoError(c.t, "a free device", func() error {
 		devices, err := c.rc.Devices(ctx)
 		if err == nil && devices[0].Device.State != "ready" {
 			err = errors.New(devices[0].Device.State)

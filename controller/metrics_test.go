@@ -16,7 +16,7 @@ func TestAlertsAndDashboardUseMetricsOfControllers(t *testing.T) {
 	job := c.submit("box:gpu0")
 	c.waitRunning(job)
 	c.host.Print(job, "hello\n")
-	c.eventually("complete scrape of the leader", func() error {
+	polling.NoError(c.t, "complete scrape of the leader", func() error {
 		leader := rig.Leader(c.nodes)
 		if leader == nil {
 			return fmt.Errorf("no leader")
@@ -43,7 +43,7 @@ func TestAlertsAndDashboardUseMetricsOfControllers(t *testing.T) {
 	if _, err := c.rc.WaitTerminal(context.Background(), model.JobID(job), 0); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("metrics that only the leader counts", func() error {
+	polling.NoError(c.t, "metrics that only the leader counts", func() error {
 		started, ended, devices := 0, 0, 0
 		for _, n := range c.nodes {
 			_, scrape, err := get(n, "/metrics")

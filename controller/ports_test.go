@@ -60,7 +60,7 @@ func TestAgentsAreNotRefusedWithoutALeader(t *testing.T) {
 		}
 		defer n.Start()
 	}
-	c.eventually("loss of the leader", func() error {
+	polling.NoError(c.t, "loss of the leader", func() error {
 		if leader := last.Controller.Leader(); leader.ID != "" {
 			return fmt.Errorf("the leader is %s", leader.ID)
 		}

@@ -36,7 +36,7 @@ func get(n *rig.Node, path string) (int, string, error) {
 // readyz waits until /readyz of a controller has a status and a text.
 func (c *cluster) readyz(n *rig.Node, status int, text string) {
 	c.t.Helper()
-	c.eventually(fmt.Sprintf("readyz with %d %s", status, text), func() error {
+	polling.NoError(c.t, fmt.Sprintf("readyz with %d %s", status, text), func() error {
 		got, body, err := get(n, "/readyz")
 		if err == nil && (got != status || !strings.Contains(body, text)) {
 			err = fmt.Errorf("%d %s", got, body)
@@ -109,7 +109,7 @@ func TestAControllerThatIsBehindIsNotReady(t *testing.T) {
 			paused[behind.ID].Unlock()
 		}
 	}()
-	c.eventually("a new entry", func() error {
+	polling.NoError(c.t, "a new entry", func() error {
 		leader := rig.Leader(nodes)
 		if leader == nil {
 			return errors.New("no leader")

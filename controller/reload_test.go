@@ -14,6 +14,7 @@ import (
 	"rcd/client"
 	"rcd/controller"
 	"rcd/controller/copies"
+	"rcd/internal/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
 )
@@ -69,22 +70,21 @@ func testReload(t *testing.T, controllers int) {
 	faults := 0
 	arrives := func(what string, r *receiver) {
 		t.Helper()
-		c.eventually(what, func() error {
+		polling.NoError(c.t, what, func() error {
 			faults++
 			detail := fmt.Sprintf("XID %02d", faults)
 			c.host.Fault(model.Fault{Device: "gpu0", Detail: detail})
-			c.eventually("the fault in the table", func() error { return c.deviceHas("box:gpu0", detail) })
-			for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-				if slices.Contains(r.reasons(), "device_unhealthy "+detail) {
-					return nil
-				}
+			polling.NoError(c.t, "the fault in the table", func() error { return c.deviceHas("box:gpu0", detail) })
+			arrived := func() bool { return slices.Contains(r.reasons(), "device_unhealthy "+detail) }
+			if (await.Poll{Timeout: 2 * time.Second}).Until(arrived) {
+				return nil
 			}
 			return errors.New("no webhook")
 		})
 	}
 
 	// The epoch must have begun without webhooks.
-	c.eventually("a fault in the table", func() error {
+	polling.NoError(c.t, "a fault in the table", func() error {
 		c.host.Fault(model.Fault{Device: "gpu1", Detail: "before"})
 		return c.deviceHas("box:gpu1", "before")
 	})
@@ -122,9 +122,9 @@ func testReload(t *testing.T, controllers int) {
 			return nil
 		}
 	}
-	c.eventually("another limit for output copies", limit(2<<30))
+	polling.NoError(c.t, "another limit for output copies", limit(2<<30))
 	reload(func(c *controller.Config) { c.OutputCopies = copies.Limit{} })
-	c.eventually("no output copies", limit(0))
+	polling.NoError(c.t, "no output copies", limit(0))
 
 	// A stream with a removed token ends, and the new token is valid.
 	request := func(ctx context.Context, path, token string) (*http.Response, error) {

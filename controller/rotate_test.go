@@ -84,7 +84,7 @@ func TestCAIsReplacedWithoutAFailedRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.eventually("an attached host", func() error {
+	polling.NoError(c.t, "an attached host", func() error {
 		devices, err := c.rc.Devices(ctx)
 		if err == nil && (len(devices) != 2 || devices[0].Device.State != "ready") {
 			err = fmt.Errorf("%+v", devices)
@@ -129,7 +129,7 @@ func TestCAIsReplacedAfterAPartialReplacement(t *testing.T) {
 	if err := away.Start(); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("replaced CA", func() error {
+	polling.NoError(c.t, "replaced CA", func() error {
 		_, err := c.rc.RotateCA(ctx)
 		return err
 	})

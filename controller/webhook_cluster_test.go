@@ -99,7 +99,7 @@ func TestWebhooksHaveNoGapAcrossDeadLeaders(t *testing.T) {
 	for i := range faults {
 		r.down.Store(i%8 >= 4)
 		detail := fmt.Sprintf("XID %02d", i)
-		c.eventually("the fault in the table", func() error {
+		polling.NoError(c.t, "the fault in the table", func() error {
 			c.host.Fault(model.Fault{Device: "gpu0", Detail: detail})
 			return c.deviceHas("box:gpu0", detail)
 		})
@@ -107,7 +107,7 @@ func TestWebhooksHaveNoGapAcrossDeadLeaders(t *testing.T) {
 			if err := leader.Stop(); err != nil {
 				t.Fatal(err)
 			}
-			c.eventually("another leader", func() error {
+			polling.NoError(c.t, "another leader", func() error {
 				if rig.Leader(nodes) == nil {
 					return errors.New("none")
 				}
@@ -120,7 +120,7 @@ func TestWebhooksHaveNoGapAcrossDeadLeaders(t *testing.T) {
 	}
 	r.down.Store(false)
 	last := fmt.Sprintf("device_unhealthy XID %02d", faults-1)
-	c.eventually("the last webhook", func() error {
+	polling.NoError(c.t, "the last webhook", func() error {
 		if got := r.reasons(); len(got) == 0 || got[len(got)-1] != last {
 			return fmt.Errorf("got %q", got)
 		}

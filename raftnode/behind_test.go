@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 	"rcd/jepsen/bubble"
 )
 
@@ -95,16 +96,11 @@ func (h *host) writing(t *testing.T, size int) (stop func() int) {
 	return func() int { cancel(); return <-accepted }
 }
 
-// reaches waits without the limit of eventually, because the link is slow.
+// reaches waits up to an hour, because the link is slow, and returns how long it took.
 func reaches(t *testing.T, what string, done func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
-	for !done() {
-		if time.Since(start) > time.Hour {
-			t.Fatalf("%s: not within an hour", what)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	poll.Poll{Timeout: time.Hour, Interval: 100 * time.Millisecond}.True(t, what, done)
 	return time.Since(start)
 }
 

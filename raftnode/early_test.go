@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 )
 
 // TestTheDisksOfALeaderAndItsFollowersWriteAtTheSameTime: an entry reaches the followers during the write of the
@@ -47,7 +48,7 @@ func TestTheDisksOfALeaderAndItsFollowersWriteAtTheSameTime(t *testing.T) {
 			t.Errorf("the commit took %v, want that of one write", took)
 		}
 		slow.Store("")
-		eventually(t, "the entry on all nodes", func() bool {
+		poll.True(t, "the entry on all nodes", func() bool {
 			for _, other := range r.hosts {
 				if other.state.count("x") != 1 {
 					return false
@@ -157,7 +158,7 @@ func TestNoFollowerIsAheadOfTheLeader(t *testing.T) {
 		leader.propose(t, "x")
 		slow.Store("")
 		for _, h := range r.hosts {
-			eventually(t, "the entry on "+h.id, func() bool { return h.state.count("x") == 1 })
+			poll.True(t, "the entry on "+h.id, func() bool { return h.state.count("x") == 1 })
 		}
 	})
 }

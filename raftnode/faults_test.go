@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	poll "rcd/internal/await"
 	"rcd/internal/seed"
 	"rcd/jepsen/bubble"
 )
@@ -53,7 +54,7 @@ func TestCutLeaderIsReplacedAndReportsOutcomes(t *testing.T) {
 		r.net.Heal(old.id)
 		last := r.mustWrite(next, "healed")
 		for _, n := range r.hosts {
-			eventually(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
+			poll.True(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
 			outcomes.check(t, n)
 			if n.state.count("before") != 1 || n.state.count("after") != 1 {
 				t.Errorf("%s: %v", n.id, n.state.Count)
@@ -130,7 +131,7 @@ func TestLeadershipRegainedAtOnceStartsNewEpoch(t *testing.T) {
 			t.Errorf("term %d after %d elections from %d", e.Term, rounds, first.Term)
 		}
 		for _, n := range r.hosts {
-			eventually(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
+			poll.True(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
 			outcomes.check(t, n)
 		}
 		r.reins.mu.Lock()
@@ -174,7 +175,7 @@ func TestReadsOnEveryNodeSeeAcknowledgedWrites(t *testing.T) {
 	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		leader := r.leader()
 		for id, n := range r.hosts { // a write needs only a majority, so one node may not know the leader yet
-			eventually(t, id+" to know the leader", func() bool {
+			poll.True(t, id+" to know the leader", func() bool {
 				_, err := n.node.Read(t.Context(), Linearizable)
 				return err == nil
 			})
@@ -228,7 +229,7 @@ func TestReturningFollowerKeepsLeader(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.mustWrite(leader, "x")
 		r.net.Heal(follower.id)
-		eventually(t, "the follower to catch up", func() bool { return follower.state.count("x") == 1 })
+		poll.True(t, "the follower to catch up", func() bool { return follower.state.count("x") == 1 })
 		time.Sleep(time.Minute)
 		if now, ok := leader.node.Epoch(); !ok || now.Term != epoch.Term {
 			t.Errorf("epoch %+v has become %+v", epoch, now)
@@ -253,7 +254,7 @@ func TestKilledLeaderIsReplacedInMilliseconds(t *testing.T) {
 			}
 			r.stop(old.id)
 			r.start(old.id)
-			eventually(t, "return of the killed controller", func() bool { return r.hosts[old.id].state.count("after") == 1 })
+			poll.True(t, "return of the killed controller", func() bool { return r.hosts[old.id].state.count("after") == 1 })
 			if _, err := next.write("still", time.Second); err != nil {
 				t.Errorf("the new leader lost its leadership: %v", err)
 			}
@@ -279,7 +280,7 @@ func TestFollowerFarBehindGetsSnapshot(t *testing.T) {
 		}
 		r.start(follower.id)
 		last := r.mustWrite(leader, "last")
-		eventually(t, "the follower to catch up", func() bool { return follower.state.Index() >= last })
+		poll.True(t, "the follower to catch up", func() bool { return follower.state.Index() >= last })
 		if n := len(follower.state.Count); n != len(leader.state.Count) {
 			t.Errorf("the follower has %d commands, the leader %d", n, len(leader.state.Count))
 		}
@@ -356,7 +357,7 @@ func TestRandomFaultsLoseAndRepeatNothing(t *testing.T) {
 			t.Errorf("too little load: accepted %d", len(outcomes.accepted))
 		}
 		for _, n := range states {
-			eventually(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
+			poll.True(t, n.id+" to catch up", func() bool { return n.state.Index() >= last })
 			outcomes.check(t, n)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	poll "rcd/internal/await"
 	"rcd/jepsen/bubble"
 )
 
@@ -116,7 +117,7 @@ func settledLeader(t *testing.T, r *rig) *host {
 	leader := r.leader()
 	leader.propose(t, "before")
 	for _, h := range r.hosts {
-		eventually(t, "the entry on "+h.id, func() bool { return h.state.count("before") == 1 })
+		poll.True(t, "the entry on "+h.id, func() bool { return h.state.count("before") == 1 })
 	}
 	return leader
 }
@@ -153,9 +154,9 @@ func TestCutLeaderIsNeverForcedOut(t *testing.T) {
 		if r.log.contains("starting an election") {
 			t.Error("an election was forced")
 		}
-		eventually(t, "the old leader to step down", func() bool { return !old.leads() })
+		poll.True(t, "the old leader to step down", func() bool { return !old.leads() })
 		r.net.Heal(old.id)
-		eventually(t, "the old leader to follow", func() bool { return old.state.count("after") == 1 })
+		poll.True(t, "the old leader to follow", func() bool { return old.state.count("after") == 1 })
 	})
 }
 
@@ -181,7 +182,7 @@ func TestLeaderThatOneVoterCannotReachStays(t *testing.T) {
 		asked++
 		return Sighting{Refused: false}, nil
 	}
-	eventually(t, "the follower to know its leader", func() bool { return f.mayForce(old.id, f.instance.raft.CurrentTerm()) })
+	poll.True(t, "the follower to know its leader", func() bool { return f.mayForce(old.id, f.instance.raft.CurrentTerm()) })
 	f.consider(t.Context(), old.id)
 	if asked != 1 {
 		t.Errorf("%d requests to the other voter", asked)
@@ -208,7 +209,7 @@ func TestForcingHasItsLimits(t *testing.T) {
 		f = newForcer(follower.node, in)
 		term := in.raft.CurrentTerm()
 		allowed := func() bool { return f.mayForce(leader.id, term) }
-		eventually(t, "the follower to know its leader", allowed)
+		poll.True(t, "the follower to know its leader", allowed)
 
 		if f.mayForce("c9", term) {
 			t.Error("forced for a peer that does not lead")

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 )
 
@@ -22,7 +23,7 @@ func (r *rig) wipe(id string) {
 func TestBootstrapWaitsForAllNodes(t *testing.T) {
 	virtual(t, nil, three, func(t *testing.T, r *rig) {
 		c1, c2 := r.start("c1"), r.start("c2")
-		eventually(t, "c1 to report what it waits for", func() bool {
+		poll.True(t, "c1 to report what it waits for", func() bool {
 			return c1.node.Status() == Status{Forming, "waiting for c3"}
 		})
 		for _, h := range []*host{c1, c2} {
@@ -52,7 +53,7 @@ func TestNodesWithDifferentJoinListsFormNothing(t *testing.T) {
 		r.startAll()
 		for _, id := range []string{"c1", "c2", "c3"} {
 			node := r.hosts[id].node
-			eventually(t, id+" to see the difference", func() bool {
+			poll.True(t, id+" to see the difference", func() bool {
 				return strings.Contains(node.Status().Detail, "the join lists differ: ")
 			})
 			if node.identity.Self().ClusterID != "" {
@@ -98,7 +99,7 @@ func TestWipedMajorityFormsNoRivalCluster(t *testing.T) {
 		r.startAll()
 		for _, id := range []string{"c2", "c3"} {
 			node := r.hosts[id].node
-			eventually(t, id+" to report what to do", func() bool {
+			poll.True(t, id+" to report what to do", func() bool {
 				d := node.Status().Detail
 				return strings.Contains(d, "c1 already belongs to cluster "+cluster) && strings.Contains(d, "has no leader at the moment")
 			})
@@ -123,7 +124,7 @@ func TestWipedFirstNodeFormsNoRivalCluster(t *testing.T) {
 		r.leader().propose(t, "x")
 		r.wipe("c1")
 		wiped := r.start("c1")
-		eventually(t, "c1 to report what to do", func() bool {
+		poll.True(t, "c1 to report what to do", func() bool {
 			return strings.Contains(wiped.node.Status().Detail, "c2 already belongs to cluster ")
 		})
 		h := r.leader("c1")
@@ -190,7 +191,7 @@ func TestInterruptedBootstrapIsFinished(t *testing.T) {
 				r.startAll()
 				h := r.leader()
 				h.propose(t, "x")
-				eventually(t, "one cluster", func() bool {
+				poll.True(t, "one cluster", func() bool {
 					for _, other := range r.hosts {
 						if other.node.identity.Self().ClusterID != h.node.identity.Self().ClusterID || other.state.count("x") != 1 {
 							return false

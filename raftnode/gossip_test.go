@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	poll "rcd/internal/await"
 	"rcd/jepsen/bubble"
 )
 
@@ -34,7 +35,7 @@ func (r *rig) knows(h *host) bool {
 // yet loses its majority when the other one restarts.
 func (r *rig) write(text string) {
 	r.t.Helper()
-	eventually(r.t, "a write "+text, func() bool {
+	poll.True(r.t, "a write "+text, func() bool {
 		_, _, err := r.leader().node.Propose(context.Background(), []byte(text))
 		return err == nil
 	})
@@ -42,7 +43,7 @@ func (r *rig) write(text string) {
 
 func (r *rig) allKnow() {
 	r.t.Helper()
-	eventually(r.t, "every address on every host", func() bool {
+	poll.True(r.t, "every address on every host", func() bool {
 		for _, h := range r.hosts {
 			if !r.knows(h) {
 				return false
@@ -164,7 +165,7 @@ func TestStoredAddressesAreOnlyAHint(t *testing.T) {
 // allStored waits until the file of a host contains another one.
 func (r *rig) allStored(id, other string) {
 	r.t.Helper()
-	eventually(r.t, "stored address of "+other, func() bool {
+	poll.True(r.t, "stored address of "+other, func() bool {
 		var stored map[string]report
 		data, err := os.ReadFile(filepath.Join(r.hosts[id].dir, reportsFile))
 		return err == nil && json.Unmarshal(data, &stored) == nil && stored[other].Address != ""

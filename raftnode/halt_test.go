@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 )
 
@@ -117,7 +118,7 @@ func TestSnapshotThatNeedsAnotherBuildHaltsTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := r.start(old)
-		eventually(t, "a halt", func() bool { return h.node.Status().State == Halted })
+		poll.True(t, "a halt", func() bool { return h.node.Status().State == Halted })
 		if s := h.node.Status(); !strings.Contains(s.Detail, "upgrade it") {
 			t.Errorf("status %+v", s)
 		}
@@ -128,7 +129,7 @@ func TestSnapshotThatNeedsAnotherBuildHaltsTheNode(t *testing.T) {
 		// The halt is not permanent: another build can continue.
 		h, old = r.hosts[old], ""
 		r.start(h.id)
-		eventually(t, "the other build", func() bool { return h.state.count("1") == 1 })
+		poll.True(t, "the other build", func() bool { return h.state.count("1") == 1 })
 		if err := h.node.Snapshot(context.Background()); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 )
 
@@ -31,7 +32,7 @@ func growing(t *testing.T, test func(t *testing.T, r *rig)) {
 func (r *rig) joinAs(id string) *host {
 	r.t.Helper()
 	h := r.start(id)
-	eventually(r.t, id+" to have the log", func() bool { return h.state.count("first") == 1 })
+	poll.True(r.t, id+" to have the log", func() bool { return h.state.count("first") == 1 })
 	r.promote(id)
 	return h
 }
@@ -62,7 +63,7 @@ func (h *host) isVoter(id string) bool {
 func TestClusterOfOneBecomesThreeAndSurvivesItsFirstController(t *testing.T) {
 	growing(t, func(t *testing.T, r *rig) {
 		c2 := r.start("c2")
-		eventually(t, "c2 to have the log", func() bool { return c2.state.count("first") == 1 })
+		poll.True(t, "c2 to have the log", func() bool { return c2.state.count("first") == 1 })
 		if c2.isVoter("c2") {
 			t.Error("c2 has a vote before its promotion")
 		}
@@ -91,7 +92,7 @@ func TestControllerJoinsThroughAFollower(t *testing.T) {
 			r.leader("c1", "c2")
 		}
 		c4 := r.start("c4")
-		eventually(t, "c4 to have the log", func() bool { return c4.state.count("first") == 1 })
+		poll.True(t, "c4 to have the log", func() bool { return c4.state.count("first") == 1 })
 	})
 }
 
@@ -103,7 +104,7 @@ func TestEmptiedControllerIsRefusedAndThenJoinsAsNew(t *testing.T) {
 		r.joinAs("c3")
 		r.wipe("c1")
 		c1 := r.start("c1")
-		eventually(t, "c1 to report what to do", func() bool {
+		poll.True(t, "c1 to report what to do", func() bool {
 			return strings.Contains(c1.node.Status().Detail, "run: rc raft remove c1.")
 		})
 		h := r.leader("c1")
@@ -111,7 +112,7 @@ func TestEmptiedControllerIsRefusedAndThenJoinsAsNew(t *testing.T) {
 			t.Error("the emptied controller is accepted under its old ID")
 		}
 		r.remove("c1")
-		eventually(t, "c1 to have the log", func() bool { return c1.state.count("first") == 1 })
+		poll.True(t, "c1 to have the log", func() bool { return c1.state.count("first") == 1 })
 		joinedAt := c1.node.identity.joinedAt()
 		for i := uint64(1); i < joinedAt; i++ {
 			var entry raft.Log
@@ -128,7 +129,7 @@ func TestEmptiedControllerIsRefusedAndThenJoinsAsNew(t *testing.T) {
 			}
 		}
 		r.promote("c1")
-		eventually(t, "c1 to have a vote", func() bool { return c1.isVoter("c1") })
+		poll.True(t, "c1 to have a vote", func() bool { return c1.isVoter("c1") })
 	})
 }
 
@@ -148,7 +149,7 @@ func TestRemovedControllerHaltsAndCanJoinAgain(t *testing.T) {
 				r.start("c3")
 			}
 			c3 := r.hosts["c3"]
-			eventually(t, "c3 to halt", func() bool {
+			poll.True(t, "c3 to halt", func() bool {
 				s := c3.node.Status()
 				return s.State == Halted && strings.Contains(s.Detail, "c3 was removed from the cluster")
 			})
@@ -184,7 +185,7 @@ func TestControllerThatWasAwayFollowsANewLeader(t *testing.T) {
 		}
 		h.propose(t, "second")
 		c3 := r.start("c3")
-		eventually(t, "c3 to follow "+h.id, func() bool { return c3.state.count("second") == 1 })
+		poll.True(t, "c3 to follow "+h.id, func() bool { return c3.state.count("second") == 1 })
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	poll "rcd/internal/await"
 )
 
 // reins controls which duties fail, and records which ran.
@@ -93,7 +95,7 @@ func TestFailedDutiesOfASingleNodeAreTriedAgainInANewEpoch(t *testing.T) {
 			<-ctx.Done()
 			return nil
 		})
-		eventually(t, "the third try", func() bool {
+		poll.True(t, "the third try", func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return len(terms) >= 3 && h.leads()

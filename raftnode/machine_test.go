@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 )
 
 // Raft decides at random which entries it drops at its shutdown, so this needs many rounds.
@@ -30,7 +31,7 @@ func TestANodeThatStopsDuringItsReplaySkipsNoEntry(t *testing.T) {
 		replays.Store(true)
 		for round := range 30 {
 			state := r.start(first.id).state
-			eventually(t, "the start of the replay", func() bool { return state.Index() > 0 })
+			poll.True(t, "the start of the replay", func() bool { return state.Index() > 0 })
 			r.stop(first.id)
 			for i := range state.total() {
 				if state.count(strconv.Itoa(i)) != 1 {
@@ -68,7 +69,7 @@ func TestLeadershipDoesNotMoveToANodeThatReplaysItsLog(t *testing.T) {
 		r.stop(others[0])
 		replays.Store(true)
 		state := r.start(others[0]).state
-		eventually(t, "the start of the replay", func() bool { return state.Index() > 0 })
+		poll.True(t, "the start of the replay", func() bool { return state.Index() > 0 })
 		began := time.Now()
 		r.stop(first.id)
 		if next := r.leader(first.id); next.id != others[1] || time.Since(began) > 200*time.Millisecond {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 )
 
 func TestOneNodeIsAWholeCluster(t *testing.T) {
@@ -210,7 +211,7 @@ func TestLeadershipMovesOnRequestAndOnClose(t *testing.T) {
 		r.startAll()
 		first := r.leader()
 		first.propose(t, "a")
-		eventually(t, "a report of the first leader", reported(first.id, first.id))
+		poll.True(t, "a report of the first leader", reported(first.id, first.id))
 		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		if err := first.node.TransferLeadership(ctx); err != nil {
@@ -218,7 +219,7 @@ func TestLeadershipMovesOnRequestAndOnClose(t *testing.T) {
 		}
 		second := r.leader(first.id)
 		second.propose(t, "b")
-		eventually(t, "a report of the second leader", reported(first.id, second.id))
+		poll.True(t, "a report of the second leader", reported(first.id, second.id))
 		start := time.Now()
 		r.stop(second.id)
 		third := r.leader(second.id)
@@ -255,7 +256,7 @@ func TestAReadIncludesWhatAnEarlierReadHasShown(t *testing.T) {
 		h := r.start("c1")
 		r.leader()
 		go func() { _, _, _ = h.node.Propose(t.Context(), []byte("x")) }()
-		eventually(t, "the entry", func() bool { return h.state.count("x") == 1 })
+		poll.True(t, "the entry", func() bool { return h.state.count("x") == 1 })
 		shown := h.state.Index()
 		if got, err := h.node.Read(t.Context(), Linearizable); err != nil || got.Index < shown {
 			t.Errorf("%+v, %v; want index %d", got, err, shown)

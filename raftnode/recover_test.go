@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 )
 
@@ -84,7 +85,7 @@ func TestRecoveredControllerContinuesAndOldMembersHalt(t *testing.T) {
 	virtual(t, nil, three, func(t *testing.T, r *rig) {
 		r.startAll()
 		r.leader().propose(t, "before")
-		eventually(t, "c3 to have the entry", func() bool { return r.hosts["c3"].state.count("before") == 1 })
+		poll.True(t, "c3 to have the entry", func() bool { return r.hosts["c3"].state.count("before") == 1 })
 		if _, err := OpenRecovery(r.hosts["c3"].dir); !errors.Is(err, ErrLogStore) || !strings.Contains(err.Error(), "in use") {
 			t.Errorf("while the controller runs: %v", err)
 		}
@@ -109,7 +110,7 @@ func TestRecoveredControllerContinuesAndOldMembersHalt(t *testing.T) {
 		// The two others would have a majority of the old cluster.
 		c1, c2 := r.start("c1"), r.start("c2")
 		for _, h := range []*host{c1, c2} {
-			eventually(t, h.id+" to halt", func() bool {
+			poll.True(t, h.id+" to halt", func() bool {
 				s := h.node.Status()
 				return s.State == Halted && strings.Contains(s.Detail, "without "+h.id) && strings.Contains(s.Detail, "rcd join")
 			})
@@ -131,7 +132,7 @@ func TestRecoveredControllerContinuesAndOldMembersHalt(t *testing.T) {
 		for _, id := range []string{"c1", "c2"} {
 			r.wipe(id)
 			h := r.start(id)
-			eventually(t, id+" to have the log", func() bool { return h.state.count("undisturbed") == 1 && h.state.count("before") == 1 })
+			poll.True(t, id+" to have the log", func() bool { return h.state.count("undisturbed") == 1 && h.state.count("before") == 1 })
 			r.promote(id)
 		}
 		r.kill("c3")
@@ -150,7 +151,7 @@ func TestSurvivorsCompareTheirLogs(t *testing.T) {
 		}
 		r.leader("c1").propose(t, "c1 does not have it")
 		c2 := r.hosts["c2"]
-		eventually(t, "c2 to have the entry", func() bool { return c2.state.count("c1 does not have it") == 1 })
+		poll.True(t, "c2 to have the entry", func() bool { return c2.state.count("c1 does not have it") == 1 })
 		incarnation := c2.node.identity.Self().Incarnation
 		r.stopAll()
 
@@ -188,7 +189,7 @@ func TestInterruptedRecoveryCanBeRepeated(t *testing.T) {
 		virtual(t, nil, three, func(t *testing.T, r *rig) {
 			r.startAll()
 			r.leader().propose(t, "before")
-			eventually(t, "c3 to have the entry", func() bool { return r.hosts["c3"].state.count("before") == 1 })
+			poll.True(t, "c3 to have the entry", func() bool { return r.hosts["c3"].state.count("before") == 1 })
 			r.stopAll()
 			first := r.recovery("c3")
 			err := first.identity.update(func(rec *record) { rec.Recovering = first.next })
@@ -216,7 +217,7 @@ func TestEachSurvivorGetsAnotherGeneration(t *testing.T) {
 		r.startAll()
 		r.leader().propose(t, "before")
 		for _, h := range r.hosts {
-			eventually(t, h.id+" to have the entry", func() bool { return h.state.count("before") == 1 })
+			poll.True(t, h.id+" to have the entry", func() bool { return h.state.count("before") == 1 })
 		}
 		r.stopAll()
 		seen := map[uint64]string{firstGeneration: "the old cluster"}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 	"rcd/internal/pki"
 	"rcd/jepsen/addr"
@@ -386,7 +387,7 @@ func (r *rig) startAll() {
 func (r *rig) leader(except ...string) *host {
 	r.t.Helper()
 	var found *host
-	eventually(r.t, "a leader", func() bool {
+	poll.True(r.t, "a leader", func() bool {
 		var term uint64
 		for _, h := range r.hosts {
 			if h.node == nil || h.dead || slices.Contains(except, h.id) {
@@ -423,13 +424,3 @@ func (h *host) propose(t *testing.T, text string) uint64 {
 
 // waitTimeout limits the wait for a condition. It is long, because the machine may be busy.
 const waitTimeout = time.Minute
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
-		if done() {
-			return
-		}
-	}
-	t.Fatalf("%s: not within %s", what, waitTimeout)
-}

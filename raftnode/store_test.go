@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 	"rcd/jepsen/bubble"
 )
@@ -75,7 +76,7 @@ func TestSnapshotByBytesOfLog(t *testing.T) {
 		for range snapshotLogBytes / command.MaxCommandBytes {
 			h.propose(t, strings.Repeat("x", command.MaxCommandBytes))
 		}
-		eventually(t, "a snapshot", func() bool { return h.node.Stats().SnapshotIndex > 0 })
+		poll.True(t, "a snapshot", func() bool { return h.node.Stats().SnapshotIndex > 0 })
 	})
 }
 

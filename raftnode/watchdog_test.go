@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	poll "rcd/internal/await"
 	"rcd/internal/mux"
 )
 
@@ -75,7 +76,7 @@ func withDisks(t *testing.T, test func(t *testing.T, r *rig, disks map[string]*f
 func (r *rig) accepts(text string) time.Duration {
 	r.t.Helper()
 	start := time.Now()
-	eventually(r.t, "an accepted proposal", func() bool {
+	poll.True(r.t, "an accepted proposal", func() bool {
 		for _, h := range r.hosts {
 			ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 			_, _, err := h.node.Propose(ctx, []byte(text))
@@ -93,7 +94,7 @@ func (r *rig) accepts(text string) time.Duration {
 func (r *rig) agree() {
 	r.t.Helper()
 	r.accepts("last")
-	eventually(r.t, "the same state on all nodes", func() bool {
+	poll.True(r.t, "the same state on all nodes", func() bool {
 		last := r.leader().state
 		for _, h := range r.hosts {
 			if h.state.Index() != last.Index() || h.state.total() != last.total() {
@@ -107,7 +108,7 @@ func (r *rig) agree() {
 // moveTo transfers leadership until a host has it.
 func (r *rig) moveTo(h *host) {
 	r.t.Helper()
-	eventually(r.t, "leadership of "+h.id, func() bool {
+	poll.True(r.t, "leadership of "+h.id, func() bool {
 		time.Sleep(time.Second) // a former leader may not know yet that it is one
 		leader := r.leader()
 		if leader != h {
@@ -383,7 +384,7 @@ func TestALeaderReplacesASnapshotThatItCannotRead(t *testing.T) {
 			}
 		}
 		r.start(follower.id)
-		eventually(t, "a follower that is up to date", func() bool { return follower.state.count("x") == 2*64 })
+		poll.True(t, "a follower that is up to date", func() bool { return follower.state.count("x") == 2*64 })
 		if now := r.leader(); now != leader {
 			t.Errorf("leadership moved to %s", now.id)
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	"rcd/internal/await"
 	"rcd/internal/mux"
 	"rcd/model"
 	"rcd/wire"
@@ -382,12 +383,7 @@ func (w *world) link(instance string, h *host, addresses ...string) (l *Link, st
 func within(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
-	for !ok() {
-		if time.Since(start) >= limit {
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	await.Poll{Timeout: limit, Interval: 5 * time.Millisecond}.True(t, what, ok)
 	return time.Since(start)
 }
 

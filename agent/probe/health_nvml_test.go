@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -16,6 +17,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/server"
+
+	"rcd/internal/await"
 )
 
 var _ Health = (*NVML)(nil)
@@ -116,30 +119,24 @@ func listen(t *testing.T, n *NVML, uuid string) *listener {
 // want waits for the given events.
 func (l *listener) want(t *testing.T, xids ...uint64) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+	await.NoError(t, "the events", func() error {
 		l.mu.Lock()
+		defer l.mu.Unlock()
 		var got []uint64
 		for _, e := range l.events {
 			got = append(got, e.XID)
 		}
-		l.mu.Unlock()
-		if slices.Equal(got, xids) {
-			return
+		if !slices.Equal(got, xids) {
+			return fmt.Errorf("got %v, want %v", got, xids)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("got %v, want %v", got, xids)
-		}
-	}
+		return nil
+	})
 }
 
 // drained waits until the GPU has reported all queued events.
 func (s *fakeHealth) drained(t *testing.T) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); len(s.queue) > 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("events are not read")
-		}
-	}
+	await.True(t, "all events are read", func() bool { return len(s.queue) == 0 })
 }
 
 func TestUseOfGPU(t *testing.T) {

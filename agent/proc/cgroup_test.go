@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 // newCgroup returns a cgroup for a job and removes it at the end of the test, or skips the test.
@@ -28,7 +30,7 @@ func newCgroup(t *testing.T) string {
 	}
 	t.Cleanup(func() {
 		killCgroup(path)
-		eventually(t, func() bool { return !errors.Is(RemoveCgroup(path), ErrPopulated) })
+		await.True(t, "the removal of the cgroup", func() bool { return !errors.Is(RemoveCgroup(path), ErrPopulated) })
 		if err := RemoveCgroup(path); err != nil {
 			t.Error(err)
 		}
@@ -38,15 +40,6 @@ func newCgroup(t *testing.T) string {
 
 // waitTimeout is long, because a busy machine must not fail a test.
 const waitTimeout = time.Minute
-
-func eventually(t *testing.T, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("condition not met within %s", waitTimeout)
-		}
-	}
-}
 
 // startIn runs a program in a cgroup, in its own session. The test waits for its end in the
 // cleanup.
@@ -106,7 +99,7 @@ func TestCgroupsOfJobsAreInTheirUnit(t *testing.T) {
 		t.Helper()
 		made := filepath.Join(t.TempDir(), "made")
 		startIn(t, agent, []string{partName + "=makecgroup " + made}, "/proc/self/exe")
-		eventually(t, func() bool { _, err := os.Stat(made); return err == nil })
+		await.True(t, "the new cgroup", func() bool { _, err := os.Stat(made); return err == nil })
 		path, err := os.ReadFile(made)
 		if err != nil {
 			t.Fatal(err)
@@ -134,7 +127,7 @@ func TestDetachedProcessIsFoundByCgroup(t *testing.T) {
 	dir := t.TempDir()
 	// The parent ends, so only the cgroup connects the process with the job.
 	startIn(t, cgroup, nil, "sh", "-c", `cd "$0"; env -i setsid sh -c 'trap "" TERM; echo $$ > pid.new; mv pid.new pid; while :; do sleep 1; done' & wait; exit`, dir)
-	eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "pid")); return err == nil })
+	await.True(t, "the PID file", func() bool { _, err := os.Stat(filepath.Join(dir, "pid")); return err == nil })
 	raw, _ := os.ReadFile(filepath.Join(dir, "pid"))
 	var pid int
 	if _, err := fmt.Sscan(string(raw), &pid); err != nil {
@@ -211,7 +204,7 @@ func TestInvisibleCgroupMembersAreReported(t *testing.T) {
 func TestCgroupOfCallerIsNotKilled(t *testing.T) {
 	cgroup, done := newCgroup(t), filepath.Join(t.TempDir(), "done")
 	child := startIn(t, cgroup, []string{partName + "=killcgroup " + cgroup + " " + done}, "/proc/self/exe")
-	eventually(t, func() bool { _, err := os.Stat(done); return err == nil || !Alive(child) })
+	await.True(t, "the end of the child", func() bool { _, err := os.Stat(done); return err == nil || !Alive(child) })
 	if !Alive(child) {
 		t.Error("the caller killed itself")
 	}
@@ -324,7 +317,7 @@ func TestMarkedFindsAllProcessesOfTheJobsWithAnEntry(t *testing.T) {
 	sameCgroup := startIn(t, cgroup, nil, "sleep", "1000")
 	parent := startIn(t, "", []string{entry}, "sh", "-c", "env -i sleep 1000 & wait")
 	other := startIn(t, "", []string{entry + "x"}, "sleep", "1000")
-	eventually(t, func() bool { // the child has started
+	await.True(t, "the start of the child", func() bool { // the child has started
 		pids, err := Marked(entry)
 		return err == nil && len(pids) == 4 && pids[marked.PID] && pids[sameCgroup.PID] && pids[parent.PID] && !pids[other.PID]
 	})

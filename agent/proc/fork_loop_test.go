@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 // forkLoop is a shell script that restarts itself in a new process and ends, repeatedly. Each
@@ -26,7 +28,7 @@ func startForkLoops(t *testing.T, cgroup string) (main ID, keepFile string) {
 	line := `n=0; while [ $n -lt $LOOPS ]; do sh -c "$0" "$0" & n=$((n+1)); done; wait; echo > "$GO.begun"; exec sleep 60`
 	main = startIn(t, cgroup, []string{"GO=" + keepFile, "LOOPS=" + strconv.Itoa(forkLoops), "TEST=" + strconv.Itoa(os.Getpid())}, "sh", "-c", line, forkLoop)
 	t.Cleanup(func() { _ = os.Remove(keepFile) })
-	eventually(t, func() bool { _, err := os.Stat(keepFile + ".begun"); return err == nil })
+	await.True(t, "the start of the loop", func() bool { _, err := os.Stat(keepFile + ".begun"); return err == nil })
 	return main, keepFile
 }
 
@@ -117,7 +119,7 @@ func TestKillCgroupEndsForkLoops(t *testing.T) {
 	}
 	_, keepFile := startForkLoops(t, cgroup)
 	killCgroup(cgroup)
-	eventually(t, func() bool { populated, err := cgroupPopulated(cgroup); return err == nil && !populated })
+	await.True(t, "an empty cgroup", func() bool { populated, err := cgroupPopulated(cgroup); return err == nil && !populated })
 	if beats(t, keepFile, 200*time.Millisecond) {
 		t.Error("a fork loop is still running")
 	}

@@ -3,9 +3,10 @@ package proc
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 func TestSignalGroupReachesOnlyTheGroup(t *testing.T) {
@@ -24,16 +25,12 @@ func TestSignalGroupReachesOnlyTheGroup(t *testing.T) {
 	if err := SignalGroup(id, unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	alive := running(pids)
-	for deadline := time.Now().Add(30 * time.Second); len(alive) > 1 && time.Now().Before(deadline); alive = running(pids) {
-		time.Sleep(5 * time.Millisecond)
-	}
+	var alive []int
+	await.Poll{}.Until(func() bool { alive = running(pids); return len(alive) <= 1 })
 	if len(alive) != 1 {
 		t.Errorf("%d of %d are running, want only the one in its own session", len(alive), len(pids))
 	}
-	for deadline := time.Now().Add(30 * time.Second); Exists(id) && time.Now().Before(deadline); {
-		time.Sleep(5 * time.Millisecond) // until its exit status is read
-	}
+	await.Poll{}.Until(func() bool { return !Exists(id) }) // until its exit status is read
 	if err := SignalGroup(id, unix.SIGTERM); !errors.Is(err, ErrGone) {
 		t.Errorf("after its end: %v", err)
 	}

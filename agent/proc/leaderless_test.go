@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/await"
 	"rcd/jepsen/exe"
 )
 
@@ -47,7 +48,7 @@ func startLeaderless(t *testing.T, env ...string) ID {
 		_ = Signal(id, unix.SIGKILL)
 		_ = cmd.Wait()
 	})
-	eventually(t, func() bool {
+	await.True(t, "the end of the main thread", func() bool {
 		p, err := readStat(id.PID)
 		return err == nil && p.state == 'Z' && p.running()
 	})

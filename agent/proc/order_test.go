@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"rcd/internal/await"
 )
 
 // A shell runs its next command if the current one is killed before the shell.
@@ -21,14 +23,10 @@ func TestKilledShellDoesNotRunNextCommand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-			if found, err := Find(Target{Root: root}); err == nil && len(found) == 2 {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatal("the shell has not started its command")
-			}
-		}
+		await.True(t, "the command of the shell", func() bool {
+			found, err := Find(Target{Root: root})
+			return err == nil && len(found) == 2
+		})
 		done := make(chan struct{})
 		go func() { defer close(done); _ = cmd.Wait() }()
 		if left, err := KillTree(context.Background(), Target{Root: root}, 10*time.Second); err != nil || len(left) > 0 {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 func TestReapOrphansReapsOnlyOrphans(t *testing.T) {
@@ -30,7 +32,7 @@ func TestReapOrphansReapsOnlyOrphans(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	eventually(t, func() bool { return zombies() == 100 })
+	await.True(t, "100 zombies", func() bool { return zombies() == 100 })
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var work sync.WaitGroup
@@ -42,7 +44,7 @@ func TestReapOrphansReapsOnlyOrphans(t *testing.T) {
 			t.Errorf("exit status of a child: %v", err)
 		}
 	}
-	eventually(t, func() bool { return zombies() == 0 })
+	await.True(t, "no zombies", func() bool { return zombies() == 0 })
 	var info unix.Siginfo
 	if err := unix.Waitid(unix.P_ALL, 0, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil); err != unix.ECHILD {
 		t.Errorf("children remain: %v", err)

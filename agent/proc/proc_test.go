@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 // The test binary also runs as every process that the tests examine. This variable selects its
@@ -315,11 +317,7 @@ func TestZombieIsNotAlive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); Alive(id); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("still alive")
-		}
-	}
+	await.True(t, "the end of the process", func() bool { return !Alive(id) })
 	if !Exists(id) || Exists(ID{PID: id.PID, Start: id.Start - 1}) {
 		t.Fatal("a zombie exists, an older process with this PID does not")
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 // namespaceName makes the test binary the first process of a PID namespace, in which it runs one
@@ -109,7 +111,7 @@ func reap(t *testing.T, id ID) unix.WaitStatus {
 // nextTick waits until a new process cannot have the start time of id.
 func nextTick(t *testing.T, id ID) {
 	t.Helper()
-	eventually(t, func() bool {
+	await.True(t, "the next clock tick", func() bool {
 		var now unix.Timespec
 		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/await"
 )
 
 // daemon starts a process with the given PID that leads a session, starts another process in it,
@@ -104,7 +106,7 @@ func TestSessionWithoutLeaderBelongsToJobByOneMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	reap(t, id)
-	eventually(t, func() bool { // before, they are shells
+	await.True(t, "the commands of the session", func() bool { // before, they are shells
 		list, err := List()
 		var commands []string
 		for _, p := range Describe(list) {

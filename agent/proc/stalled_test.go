@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/await"
 	"rcd/jepsen/hangfs"
 )
 
@@ -49,7 +50,7 @@ func TestAProcessThatCannotBeReadStopsNoScan(t *testing.T) {
 	}()
 	job, _ := start(t, "wait")
 	stalled, _ = start(t, "stalled "+filepath.Join(share, "library"))
-	eventually(t, func() bool { _, err := environ(stalled.PID); return errors.Is(err, ErrNoResponse) })
+	await.True(t, "a stalled process", func() bool { _, err := environ(stalled.PID); return errors.Is(err, ErrNoResponse) })
 	target := Target{Root: job, Marks: []string{"RC_JOB_ID=" + rand.Text()}} // other tests run jobs
 	if _, err := Find(target); !errors.Is(err, ErrNoResponse) {
 		t.Errorf("without a cgroup, the process may belong to the job: %v", err)

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -71,14 +70,4 @@ func exists(elem ...string) bool {
 func lines(path string) int {
 	data, _ := os.ReadFile(path)
 	return strings.Count(string(data), "\n")
-}
-
-// eventually waits for a condition. A busy machine is no reason to fail.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
 }

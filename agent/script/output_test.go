@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/jepsen/hangfs"
 )
 
@@ -98,7 +99,7 @@ func TestAProgramIsNotRunWhileItsLastRunCannotBeEnded(t *testing.T) {
 		t.Errorf("for another device: %+v", end)
 	}
 	_ = proc.Signal(left, unix.SIGKILL)
-	eventually(t, "gone", func() bool { return !proc.Alive(left) })
+	await.True(t, "gone", func() bool { return !proc.Alive(left) })
 	if end := r.Run(t.Context(), s); end.Failure != "" || lines(filepath.Join(dir, "runs")) != 2 {
 		t.Errorf("%+v", end)
 	}

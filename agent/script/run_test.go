@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
+	"rcd/internal/await"
 	"rcd/jepsen/exe"
 )
 
@@ -30,7 +31,7 @@ while :; do sleep 600; done`)
 	go func() {
 		done <- s.Run(ctx, Script{Path: path, Device: "gpu0", Timeout: time.Hour, Stdout: true, Tail: 100})
 	}()
-	eventually(t, "three processes", func() bool { return exists(dir, "all") && lines(pids) == 3 })
+	await.True(t, "three processes", func() bool { return exists(dir, "all") && lines(pids) == 3 })
 	ids := identify(t, pids)
 	cancel(fmt.Errorf("timed out"))
 	if end := <-done; end.Failure != "timed out" || end.Left != "" || !strings.HasPrefix(end.Tail, "last words") {

@@ -17,6 +17,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -84,7 +85,7 @@ func TestJobOutlivesAKilledAgentAndItsExitCodeIsKept(t *testing.T) {
 		}
 		if endsBefore {
 			goOn()
-			eventually(t, "result", func() bool { _, err := readResult(cfg.Dir); return err == nil })
+			poll.True(t, "result", func() bool { _, err := readResult(cfg.Dir); return err == nil })
 		}
 		h := adopt(t, cfg)
 		if !endsBefore {
@@ -117,7 +118,7 @@ func TestShimKilledMeansTreeKilledAndCodeUnknown(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.adopted {
-				eventually(t, "the shim is dead", func() bool { return !proc.Alive(shimOf(h)) })
+				poll.True(t, "the shim is dead", func() bool { return !proc.Alive(shimOf(h)) })
 				h.reap()
 				h = adopt(t, cfg)
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/agent/container"
+	poll "rcd/internal/await"
 	"rcd/jepsen/exe"
 	"rcd/jepsen/image"
 	"rcd/model"
@@ -64,7 +65,7 @@ func TestAJobKeepsItsExitCodeWhileTheEngineRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Kill(model.Kill{Reason: "test"})
-	eventually(t, "the kill", func() bool { return h.Status().Killing.Reason != "" })
+	poll.True(t, "the kill", func() bool { return h.Status().Killing.Reason != "" })
 	if err := os.Remove(broken); err != nil {
 		t.Fatal(err)
 	}

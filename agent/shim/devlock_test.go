@@ -10,6 +10,7 @@ import (
 
 	"rcd/agent/devlock"
 	"rcd/agent/proc"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -29,7 +30,7 @@ func TestAJobDoesNotStartOnADeviceThatAnotherLeaseUses(t *testing.T) {
 	hold := onDevice(config(t, nil), dir, 3)
 	hold.Spec.Kind = model.KindHold
 	h := start(t, hold)
-	eventually(t, "the hold has begun", func() bool { return h.Status().Phase == Running })
+	poll.True(t, "the hold has begun", func() bool { return h.Status().Phase == Running })
 	second := await(t, start(t, onDevice(job(t, "exit 0"), dir, 4)))
 	if second.End != model.EndStartFailed || len(second.Faults) != 1 || second.Faults[0].Device != "gpu0" || !strings.Contains(second.Reason, "gpu0: the device is in use by job j-7 under lease 3") {
 		t.Errorf("beside a hold: %+v", second)
@@ -49,7 +50,7 @@ func TestAnUnidentifiedProcessKeepsTheDeviceLocked(t *testing.T) {
 	h := start(t, onDevice(acting(t, "wait,naked leave,wait"), dir, 1))
 	escapee := last(t, h)
 	t.Cleanup(func() { _ = proc.Signal(escapee, unix.SIGKILL) })
-	eventually(t, "the process between the job and the escapee has ended", func() bool { return child(t, escapee, shimOf(h)) })
+	poll.True(t, "the process between the job and the escapee has ended", func() bool { return child(t, escapee, shimOf(h)) })
 	if err := proc.Signal(shimOf(h), unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -82,7 +83,7 @@ trap 'mkdir told; exit 5' TERM; mkdir ran; while :; do sleep 0.01; done`)
 
 func awaitRuns(t *testing.T, dir string) {
 	t.Helper()
-	eventually(t, "the job runs", func() bool { _, err := os.Stat(filepath.Join(dir, "ran")); return err == nil })
+	poll.True(t, "the job runs", func() bool { _, err := os.Stat(filepath.Join(dir, "ran")); return err == nil })
 }
 
 // A Go program without memory ends itself. This shim has a limited address space.
@@ -172,12 +173,7 @@ func memoryCgroup(t *testing.T) memory {
 				continue
 			}
 			t.Cleanup(func() {
-				for deadline := time.Now().Add(waitTimeout); unix.Rmdir(path) != nil; time.Sleep(time.Millisecond) {
-					if time.Now().After(deadline) {
-						t.Errorf("%s cannot be removed", path)
-						return
-					}
-				}
+				poll.NoError(t, "the removal of "+path, func() error { return unix.Rmdir(path) })
 			})
 			if err := os.WriteFile(filepath.Join(path, try.bound), []byte(memoryBound), 0); err != nil {
 				problems = append(problems, err)

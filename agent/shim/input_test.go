@@ -3,7 +3,9 @@ package shim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	poll "rcd/internal/await"
 	"rcd/internal/seed"
 	"rcd/model"
 	"strings"
@@ -222,7 +224,7 @@ func TestWhatIsTypedReachesATerminal(t *testing.T) {
 	write(t, in, 0, []byte("hello\n"))
 	said := func(text string) {
 		t.Helper()
-		for deadline := time.Now().Add(waitTimeout); ; time.Sleep(2 * time.Millisecond) {
+		poll.NoError(t, "the output", func() error {
 			r, err := h.OpenOutput(0)
 			if err != nil {
 				t.Fatal(err)
@@ -237,12 +239,10 @@ func TestWhatIsTypedReachesATerminal(t *testing.T) {
 			}
 			_ = r.Close()
 			if strings.Contains(all.String(), text) {
-				return
+				return nil
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("no output %q, but %q", text, all.String())
-			}
-		}
+			return fmt.Errorf("got %q, want %q", all.String(), text)
+		})
 	}
 	said("got hello\r\n50 132\r\ngo\r\n")
 	if err := in.CloseInput(in.Next()); err != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -86,7 +87,7 @@ func TestShimThatAnswersKeepsTheExitCodeOfAnEndedJob(t *testing.T) {
 	if err := proc.Signal(status.Job, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the job is dead", func() bool { return !proc.Alive(status.Job) })
+	poll.True(t, "the job is dead", func() bool { return !proc.Alive(status.Job) })
 	h.Kill(model.Kill{Reason: "cancelled"})
 	if h.stuck(t.Context(), time.Now().Add(-time.Hour)) {
 		t.Error("stuck, although only the result is missing")
@@ -178,7 +179,7 @@ func stopShim(t *testing.T, h *Handle) {
 
 func awaitStopped(t *testing.T, h *Handle) {
 	t.Helper()
-	eventually(t, "the shim has stopped", func() bool {
+	poll.True(t, "the shim has stopped", func() bool {
 		raw, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", shimOf(h).PID))
 		return bytes.Contains(raw, []byte(") T "))
 	})

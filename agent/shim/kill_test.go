@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -148,7 +149,7 @@ func TestJobWhoseDirectoryIsDeletedEnds(t *testing.T) {
 		}
 	}
 	for _, h := range handles {
-		eventually(t, "the shim has ended", func() bool { return !proc.Alive(shimOf(h)) })
+		poll.True(t, "the shim has ended", func() bool { return !proc.Alive(shimOf(h)) })
 		h.reap()
 		wantNobody(t, h)
 	}

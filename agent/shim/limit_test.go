@@ -2,6 +2,7 @@ package shim
 
 import (
 	"fmt"
+	poll "rcd/internal/await"
 	"rcd/model"
 	"testing"
 	"testing/synctest"
@@ -10,14 +11,10 @@ import (
 
 func awaitLimit(t *testing.T, h *Handle, want time.Duration) {
 	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
-		got := h.Status().MaxRuntime
-		if got == want {
-			return
-		}
-		if time.Now().After(deadline) || h.Status().Phase == Ended {
-			t.Fatalf("limit %v, %+v; want %v", got, h.Status(), want)
-		}
+	var s Status
+	poll.Poll{}.Until(func() bool { s = h.Status(); return s.MaxRuntime == want || s.Phase == Ended })
+	if s.MaxRuntime != want {
+		t.Fatalf("limit %v, %+v; want %v", s.MaxRuntime, s, want)
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	poll "rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -218,15 +219,6 @@ func specOf(command ...string) Spec {
 // waitTimeout bounds each wait for a condition. A busy machine is no reason to fail.
 const waitTimeout = time.Minute
 
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 type testLog struct{ t *testing.T }
 
 func (l testLog) Write(p []byte) (int, error) {
@@ -272,12 +264,8 @@ func finish(t *testing.T, h *Handle) {
 // result is known.
 func wantNobody(t *testing.T, h *Handle) {
 	t.Helper()
-	deadline := time.Now().Add(waitTimeout)
-	alive := ours(t, h)
-	for len(alive) > 0 && time.Now().Before(deadline) {
-		time.Sleep(10 * time.Millisecond)
-		alive = ours(t, h)
-	}
+	var alive []int
+	poll.Poll{Interval: 10 * time.Millisecond}.Until(func() bool { alive = ours(t, h); return len(alive) == 0 })
 	if len(alive) > 0 {
 		t.Errorf("left running: %v", alive)
 	}

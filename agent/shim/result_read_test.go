@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -72,7 +73,7 @@ func TestShimThatCannotWriteItsResultLogsItOnce(t *testing.T) {
 		}
 		return raw
 	}
-	eventually(t, "the shim has logged it", func() bool { return bytes.Contains(log(), []byte("failed to write the result")) })
+	poll.True(t, "the shim has logged it", func() bool { return bytes.Contains(log(), []byte("failed to write the result")) })
 	time.Sleep(2 * writePause) // no event to wait for: nothing more must be logged
 	if err := os.Remove(inTheWay); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -67,19 +68,15 @@ func again(t *testing.T) bool {
 // strangerWith starts an unrelated process with that PID.
 func strangerWith(t *testing.T, id proc.ID) proc.ID {
 	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
+	poll.True(t, fmt.Sprintf("%v is reaped", id), func() bool {
 		var now unix.Timespec
 		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
 			t.Fatal(err)
 		}
 		later := uint64(now.Nano())/uint64(10*time.Millisecond) > id.Start+1 // its start time must differ from that of the previous process
-		if _, err := proc.Identify(id.PID); later && errors.Is(err, proc.ErrGone) {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%v is not reaped", id)
-		}
-	}
+		_, err := proc.Identify(id.PID)
+		return later && errors.Is(err, proc.ErrGone)
+	})
 	for range 100 { // a thread of the shim may take the pid first
 		if err := os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte(strconv.Itoa(id.PID-1)), 0); err != nil {
 			t.Skipf("this kernel cannot assign a chosen PID: %v", err)
@@ -105,19 +102,14 @@ func strangerWith(t *testing.T, id proc.ID) proc.ID {
 // reapAll reaps orphans, like the first process of a namespace must, until none of the ids exists.
 func reapAll(t *testing.T, ids ...proc.ID) {
 	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
+	poll.True(t, fmt.Sprintf("%v are reaped", ids), func() bool {
 		left := false
 		for _, id := range ids {
 			_, _ = unix.Wait4(id.PID, nil, unix.WNOHANG, nil)
 			left = left || proc.Exists(id)
 		}
-		if !left {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%v are still there", ids)
-		}
-	}
+		return !left
+	})
 }
 
 func TestStrangersThatHaveThePidsOfADeadShimAndItsJobAreLeftAlone(t *testing.T) {

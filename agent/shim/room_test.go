@@ -9,6 +9,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -59,7 +60,7 @@ func TestAJobThatFillsTheDiskEnds(t *testing.T) {
 		cfg := job(t, "cat /dev/zero >"+filepath.Join(disk, "filling")+" 2>/dev/null; echo >"+ready+"; exec sleep 600")
 		cfg.Dir = filepath.Join(disk, "job")
 		h := start(t, cfg)
-		eventually(t, "the disk is full", func() bool { _, err := os.Stat(ready); return err == nil })
+		poll.True(t, "the disk is full", func() bool { _, err := os.Stat(ready); return err == nil })
 		if err := proc.Signal(shimOf(h), unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}

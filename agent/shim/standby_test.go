@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	poll "rcd/internal/await"
 	"rcd/jepsen/exe"
 	"rcd/model"
 )
@@ -23,7 +24,7 @@ func standby(t *testing.T, exec string) *Standby {
 func (s *Standby) await(t *testing.T) *process {
 	t.Helper()
 	var p *process
-	eventually(t, "a shim is ready", func() bool {
+	poll.True(t, "a shim is ready", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		p = s.ready

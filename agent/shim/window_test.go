@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/spool"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -130,7 +131,7 @@ func TestAJobThatIsHeldBackCanBeKilledAndItsLastOutputIsThere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "output in the pipe", func() bool {
+	poll.True(t, "output in the pipe", func() bool {
 		n, err := unix.IoctlGetInt(pipe, unix.TIOCINQ)
 		return err == nil && n > pumpChunk/2
 	})
@@ -195,7 +196,7 @@ func TestOutputOfAnAttachedJobWaitsForTheDisk(t *testing.T) {
 		}
 		_ = unix.Close(pipe[1])
 		if !lost {
-			eventually(t, "the job is held back", p.held.Load)
+			poll.True(t, "the job is held back", p.held.Load)
 			if p.idle() != 0 || p.board.now().Output != 0 {
 				t.Errorf("idle for %v, %+v", p.idle(), p.board.now())
 			}
@@ -245,7 +246,7 @@ func TestTimeForAWriteIsNotIdle(t *testing.T) {
 	if _, err := unix.Write(pipe[1], []byte("text")); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the write", p.held.Load)
+	poll.True(t, "the write", p.held.Load)
 	if idle := p.idle(); idle != 0 {
 		t.Errorf("idle for %v", idle)
 	}
@@ -254,7 +255,7 @@ func TestTimeForAWriteIsNotIdle(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer disk.Close()
-	eventually(t, "the end of the write", func() bool { return p.board.now().Output == 4 })
+	poll.True(t, "the end of the write", func() bool { return p.board.now().Output == 4 })
 	_ = unix.Close(pipe[1])
 	p.finish()
 }
@@ -290,7 +291,7 @@ func TestADiskThatRefusesAtTheEndCostsAnAttachedJobNothing(t *testing.T) {
 	shut(&p.stop[1]) // the job has ended
 	b.mu.Lock()      // blocks the pump after its first chunk
 	p.start(streams{stdout: pipe[0], stderr: -1})
-	eventually(t, "something is stored", func() bool { entries, err := os.ReadDir(dir); return err == nil && len(entries) > 0 })
+	poll.True(t, "something is stored", func() bool { entries, err := os.ReadDir(dir); return err == nil && len(entries) > 0 })
 	if err := os.Rename(dir, dir+"-away"); err != nil {
 		t.Fatal(err)
 	}

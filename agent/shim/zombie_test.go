@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	poll "rcd/internal/await"
 	"rcd/model"
 )
 
@@ -102,12 +103,10 @@ func TestNoZombieIsLeftByJobsThatOrphanTheirChildren(t *testing.T) {
 	work.Wait()
 	t.Logf("at most %d zombies on the way", zombies)
 	var left []string
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
+	poll.Poll{Interval: 10 * time.Millisecond}.Until(func() bool {
 		left = slices.DeleteFunc(zombiesBelow(t, os.Getpid()), func(z string) bool { return slices.Contains(before, z) })
-		if len(left) == 0 || time.Now().After(deadline) {
-			break
-		}
-	}
+		return len(left) == 0
+	})
 	if len(left) > 0 {
 		slices.Sort(left)
 		t.Errorf("%d zombies after %s: %q", len(left), waitTimeout, left[:min(len(left), 10)])

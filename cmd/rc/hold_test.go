@@ -75,11 +75,7 @@ func TestHoldWithASessionWarnsOnceAfterHalfOfItsTimeout(t *testing.T) {
 	p.awaits(t, &p.controller.beats)
 	p.controller.CloseClientConnections()
 	p.controller.Close()
-	for deadline := time.Now().Add(awaitWithin); !strings.Contains(said(), "unless one does"); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("stderr: %s", said())
-		}
-	}
+	awaitText(t, said, "unless one does")
 	if err := p.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}

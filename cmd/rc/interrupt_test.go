@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"rcd/internal/await"
 	"rcd/jepsen/e2e"
 	"rcd/wire"
 )
@@ -62,12 +62,15 @@ func TestInterruptDuringSubmitStopsTheJob(t *testing.T) {
 // noticed waits until rc has reported an outage, 3 s after its start.
 func (p *process) noticed(t *testing.T, said func() string) {
 	t.Helper()
-	for deadline := time.Now().Add(awaitWithin); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if strings.Contains(said(), "no controller responds") {
-			return
-		}
+	awaitText(t, said, "no controller responds")
+}
+
+// awaitText waits until what rc has written to stderr contains a text.
+func awaitText(t *testing.T, said func() string, text string) {
+	t.Helper()
+	if !(await.Poll{}).Until(func() bool { return strings.Contains(said(), text) }) {
+		t.Fatalf("no %q in stderr: %s", text, said())
 	}
-	t.Fatalf("stderr: %s", said())
 }
 
 func TestInterruptWithoutControllersSubmitsNothing(t *testing.T) {

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/internal/await"
 )
 
 // process is an rc process with its own controller.
@@ -78,15 +80,14 @@ func (p *process) awaits(t *testing.T, counter *int) {
 // until waits until a condition is true. It calls the condition with the lock of the controller.
 func (p *process) until(t *testing.T, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(awaitWithin); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	held := await.Poll{}.Until(func() bool {
 		p.controller.mu.Lock()
-		done := holds()
-		p.controller.mu.Unlock()
-		if done {
-			return
-		}
+		defer p.controller.mu.Unlock()
+		return holds()
+	})
+	if !held {
+		t.Fatalf("timeout; stderr: %s", &p.stderr)
 	}
-	t.Fatalf("timeout; stderr: %s", &p.stderr)
 }
 
 func TestSignalsEndRcWith130(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 
 	"rcd/agent/shim"
 	"rcd/filecopy"
+	"rcd/internal/await"
 	"rcd/internal/testbuild"
 )
 
@@ -77,7 +78,7 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"await":  await,
+			"await":  awaitRequests,
 			"forget": forget,
 			"follow": follow,
 			"host":   host,
@@ -112,23 +113,19 @@ func TestScripts(t *testing.T) {
 
 type controllerKey struct{}
 
-// await waits until the fake controller has received N requests, so that a signal arrives at a
+// awaitRequests waits until the fake controller has received N requests, so that a signal arrives at a
 // known moment.
-func await(ts *testscript.TestScript, neg bool, args []string) {
+func awaitRequests(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: await WHAT N")
 	}
 	c := ts.Value(controllerKey{}).(*controller)
 	want, _ := strconv.Atoi(args[1])
-	for deadline := time.Now().Add(awaitWithin); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	await.True(ts, args[1]+" "+args[0], func() bool {
 		c.mu.Lock()
-		seen := map[string]int{"looks": c.looks, "views": c.views, "hanging": c.hanging, "beats": c.beats, "shown": c.shown}[args[0]]
-		c.mu.Unlock()
-		if seen >= want {
-			return
-		}
-	}
-	ts.Fatalf("not seen within %v", awaitWithin)
+		defer c.mu.Unlock()
+		return map[string]int{"looks": c.looks, "views": c.views, "hanging": c.hanging, "beats": c.beats, "shown": c.shown}[args[0]] >= want
+	})
 }
 
 const awaitWithin = time.Minute

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/internal/await"
 )
 
 // testTimeout is longer than any machine needs.
@@ -83,11 +85,7 @@ func supervise(t *testing.T, under string, env []string, args ...string) *superv
 // logs waits for text in the log.
 func (s *supervised) logs(text string) {
 	s.t.Helper()
-	for deadline := time.Now().Add(testTimeout); !strings.Contains(s.text(), text); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("not in the log: %s", text)
-		}
-	}
+	await.True(s.t, "in the log: "+text, func() bool { return strings.Contains(s.text(), text) })
 }
 
 // notified waits for a notification that contains text, and returns it.

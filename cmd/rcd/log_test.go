@@ -5,9 +5,9 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"rcd/fsm/command"
+	"rcd/internal/await"
 	"rcd/jepsen/rig"
 )
 
@@ -22,14 +22,10 @@ func TestLogCommandsReadAStoppedController(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
-		if _, _, err = n.Controller.Propose(context.Background(), cmd); err == nil {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	await.NoError(t, "an accepted command", func() error {
+		_, _, err := n.Controller.Propose(context.Background(), cmd)
+		return err
+	})
 	list := func(command interface{ Run(*session) error }) (string, error) {
 		var out, messages bytes.Buffer
 		err := command.Run(&session{ctx: t.Context(), stdout: &out, stderr: &messages})

@@ -10,9 +10,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"rcd/internal/await"
 )
 
 // tests runs the tests so that child processes do not ignore SIGHUP, even under nohup.
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 // TestScripts runs the scripts in testdata, which document the commands.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
-		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"await": await}, Condition: isRoot})
+		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"await": awaitFile}, Condition: isRoot})
 }
 
 // isRoot is the condition [root] of scripts.
@@ -46,19 +47,15 @@ func isRoot(name string) (bool, error) {
 	return os.Getuid() == 0, nil
 }
 
-// await waits until a file exists.
-func await(ts *testscript.TestScript, neg bool, args []string) {
+// awaitFile waits until a file exists.
+func awaitFile(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: await FILE")
 	}
-	for deadline := time.Now().Add(testTimeout); ; time.Sleep(2 * time.Millisecond) {
-		if _, err := os.Stat(ts.MkAbs(args[0])); err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			ts.Fatalf("%s does not exist", args[0])
-		}
-	}
+	await.NoError(ts, args[0], func() error {
+		_, err := os.Stat(ts.MkAbs(args[0]))
+		return err
+	})
 }
 
 const (

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"rcd/internal/await"
 	"rcd/internal/pki"
 	"rcd/jepsen/addr"
 )
@@ -61,14 +61,7 @@ func TestControllerReloadsItsConfiguration(t *testing.T) {
 		resp.Body.Close()
 		return resp.StatusCode
 	}
-	eventually := func(what string, check func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(testTimeout); !check(); time.Sleep(10 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("not within %v: %s", testTimeout, what)
-			}
-		}
-	}
+
 	certified := func(name string) {
 		t.Helper()
 		conn, err := tls.Dial("tcp", secure, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}})
@@ -84,7 +77,7 @@ func TestControllerReloadsItsConfiguration(t *testing.T) {
 	write("127.0.0.1:0", "s3cret-1", "first.example", "")
 	s := supervise(t, "", nil, serveRun, "--config", path)
 	s.notified("READY=1")
-	eventually("the token is valid", func() bool { return status("s3cret-1") == 200 })
+	await.True(t, "the token is valid", func() bool { return status("s3cret-1") == 200 })
 	certified("first.example")
 	reload := func() (state string) {
 		t.Helper()

@@ -23,6 +23,7 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
+	"rcd/internal/await"
 	"rcd/jepsen/e2e"
 )
 
@@ -166,10 +167,8 @@ func (b *tab) waits(what, selector, text string) {
 // waitsFor waits until an expression is true in the page.
 func (b *tab) waitsFor(what, expression string) {
 	b.Helper()
-	for deadline := time.Now().Add(time.Minute); !evaluate[bool](b, expression); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.Fatalf("%s: the page is\n%s", what, evaluate[string](b, "document.body.innerText"))
-		}
+	if !(await.Poll{Interval: 20 * time.Millisecond}).Until(func() bool { return evaluate[bool](b, expression) }) {
+		b.Fatalf("%s: the page is\n%s", what, evaluate[string](b, "document.body.innerText"))
 	}
 }
 

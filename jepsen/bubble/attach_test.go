@@ -48,12 +48,12 @@ func terminalSurvives(t *testing.T, f *fleet) {
 	attach(watcher, client.AttachOptions{})
 	progress := func(what string) {
 		before := len(screen.String())
-		f.eventually(what, func() bool { return len(screen.String()) > before })
+		polling.True(f.t, what, func() bool { return len(screen.String()) > before })
 	}
 	progress("echoed keys")
 	old := f.leader()
 	f.net.Isolate(old.ID)
-	f.eventually("another leader", func() bool {
+	polling.True(f.t, "another leader", func() bool {
 		for _, n := range f.nodes {
 			if n != old && n.Controller.Leader().Self {
 				return true
@@ -70,7 +70,7 @@ func terminalSurvives(t *testing.T, f *fleet) {
 	progress("keys after the host returned")
 	close(stop)
 	<-typedAll // a key may be in flight
-	f.eventually("all typed keys", func() bool { return len(screen.String()) >= typed.Len() })
+	polling.True(f.t, "all typed keys", func() bool { return len(screen.String()) >= typed.Len() })
 	f.box.Exit(job, 0)
 	f.complete(screen, typed.String())
 	f.complete(watcher, typed.String())

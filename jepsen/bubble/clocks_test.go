@@ -18,7 +18,7 @@ func TestWrongClocksKeepLeader(t *testing.T) {
 	wrong := map[string]time.Duration{"c1": -time.Hour, "c2": 0, "c3": 40 * time.Second}
 	change := func(id string, _ *ctl.Config, deps *ctl.Deps) { deps.Clock = clock.Skewed(wrong[id]) }
 	inFleetOf(t, change, func(t *testing.T, f *fleet) {
-		f.eventually("alarm about the clocks on every controller", func() bool {
+		polling.True(f.t, "alarm about the clocks on every controller", func() bool {
 			for _, n := range f.nodes {
 				if text := f.alarmText(n, wire.AlarmClocks); !strings.Contains(text, "c1 -3600.0 s") || !strings.Contains(text, "c3 +40.0 s") {
 					return false
@@ -30,7 +30,7 @@ func TestWrongClocksKeepLeader(t *testing.T) {
 		left := f.others(f.nodes[1])
 		f.submit()
 		leader := func() (n *rig.Node) {
-			f.eventually("leader", func() bool { n = rig.Leader(left); return n != nil })
+			polling.True(f.t, "leader", func() bool { n = rig.Leader(left); return n != nil })
 			return n
 		}
 		term := f.status(leader()).Term
@@ -45,7 +45,7 @@ func TestWrongClocksKeepLeader(t *testing.T) {
 func TestTheWrongClockOfAHostIsReported(t *testing.T) {
 	change := func(_ string, _ *ctl.Config, deps *ctl.Deps) { deps.Clock = clock.Skewed(10 * time.Second) }
 	inFleetOf(t, change, func(t *testing.T, f *fleet) {
-		f.eventually("alarm about the clock of the host", func() bool {
+		polling.True(f.t, "alarm about the clock of the host", func() bool {
 			return strings.Contains(f.alarmText(f.leader(), wire.AlarmHostClocks), "box -10.0 s")
 		})
 		for _, n := range f.nodes { // each of them knows it

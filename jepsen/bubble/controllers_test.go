@@ -17,6 +17,7 @@ import (
 	"rcd/client"
 	ctl "rcd/controller"
 	"rcd/fsm/command"
+	"rcd/internal/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
 	"rcd/wire"
@@ -96,7 +97,7 @@ func inFleetFrom(t *testing.T, n int, change func(id string, config *ctl.Config,
 				}
 			}
 		})
-		f.eventually("two ready devices", func() bool { return f.state("box:gpu0") == "ready" && f.state("box:gpu1") == "ready" })
+		polling.True(f.t, "two ready devices", func() bool { return f.state("box:gpu0") == "ready" && f.state("box:gpu1") == "ready" })
 		scenario(t, f)
 		for lease, n := range f.box.Starts() {
 			if n > 1 {
@@ -106,17 +107,8 @@ func inFleetFrom(t *testing.T, n int, change func(id string, config *ctl.Config,
 	})
 }
 
-// eventually waits up to five virtual minutes for a condition.
-func (f *fleet) eventually(what string, holds func() bool) {
-	f.t.Helper()
-	for range 6000 {
-		if holds() {
-			return
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	f.t.Fatalf("no %s within five virtual minutes", what)
-}
+// polling waits in virtual time.
+var polling = await.Poll{Timeout: 5 * time.Minute, Interval: 50 * time.Millisecond}
 
 func (f *fleet) device(id string) wire.DeviceView {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -138,7 +130,7 @@ func (f *fleet) state(id string) string { return f.device(id).Device.State }
 func (f *fleet) leader() *rig.Node {
 	f.t.Helper()
 	var leader *rig.Node
-	f.eventually("leader", func() bool { leader = rig.Leader(f.nodes); return leader != nil })
+	polling.True(f.t, "leader", func() bool { leader = rig.Leader(f.nodes); return leader != nil })
 	return leader
 }
 
@@ -153,7 +145,7 @@ func (f *fleet) runAs(device, stdio string) uint64 {
 		f.t.Fatal(err)
 	}
 	number, _ := model.ParseJobID(job.ID)
-	f.eventually("start of the job", func() bool {
+	polling.True(f.t, "start of the job", func() bool {
 		for _, n := range f.box.Running() {
 			if n == number {
 				return true
@@ -162,7 +154,7 @@ func (f *fleet) runAs(device, stdio string) uint64 {
 		return false
 	})
 	// The report that it runs may still be in flight.
-	f.eventually("running job", func() bool { return f.job(number).State == "running" })
+	polling.True(f.t, "running job", func() bool { return f.job(number).State == "running" })
 	return number
 }
 
@@ -244,7 +236,7 @@ func TestOutputSurvivesCutLeader(t *testing.T) {
 		time.Sleep(time.Second)
 		old := f.leader()
 		f.net.Isolate(old.ID)
-		f.eventually("another leader", func() bool {
+		polling.True(f.t, "another leader", func() bool {
 			for _, n := range f.nodes {
 				if n != old && n.Controller.Leader().Self {
 					return true
@@ -253,7 +245,7 @@ func TestOutputSurvivesCutLeader(t *testing.T) {
 			return false
 		})
 		before := len(r.String())
-		f.eventually("output through the new leader", func() bool { return len(r.String()) > before })
+		polling.True(f.t, "output through the new leader", func() bool { return len(r.String()) > before })
 		f.net.Heal(old.ID)
 		time.Sleep(10 * time.Second)
 		printed := stop()
@@ -274,12 +266,12 @@ func TestCutAgentLinkLosesNoJobOrOutput(t *testing.T) {
 		r, stop := f.follow(job), f.printer(job)
 		time.Sleep(time.Second)
 		f.net.Isolate("box")
-		f.eventually("unknown device", func() bool { return f.state("box:gpu0") == "unknown" })
+		polling.True(f.t, "unknown device", func() bool { return f.state("box:gpu0") == "unknown" })
 		f.box.Exit(other, 3) // ends while the host is disconnected
 		time.Sleep(20 * time.Second)
 		f.net.Heal("box")
-		f.eventually("busy device", func() bool { return f.state("box:gpu0") == "busy" })
-		f.eventually("result of the other job", func() bool { return f.job(other).State == "failed" })
+		polling.True(f.t, "busy device", func() bool { return f.state("box:gpu0") == "busy" })
+		polling.True(f.t, "result of the other job", func() bool { return f.job(other).State == "failed" })
 		if code := f.job(other).ExitCode; code == nil || *code != 3 {
 			t.Errorf("the job that ended without a connection has exit code %v, want 3", code)
 		}
@@ -306,7 +298,7 @@ func TestClusterRestartKeepsLeasesAndOutput(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		f.eventually("busy device", func() bool { return f.state("box:gpu0") == "busy" })
+		polling.True(f.t, "busy device", func() bool { return f.state("box:gpu0") == "busy" })
 		printed := stop()
 		f.box.Exit(job, 0)
 		f.complete(r, printed)
@@ -332,9 +324,9 @@ func TestJobSurvivesSilentHost(t *testing.T) {
 			t.Errorf("after 20 minutes the job is %s and its device %s", state, device)
 		}
 		f.net.Heal("box")
-		f.eventually("busy device", func() bool { return f.state("box:gpu0") == "busy" })
+		polling.True(f.t, "busy device", func() bool { return f.state("box:gpu0") == "busy" })
 		f.box.Exit(job, 5)
-		f.eventually("ready device", func() bool { return f.state("box:gpu0") == "ready" })
+		polling.True(f.t, "ready device", func() bool { return f.state("box:gpu0") == "ready" })
 		if row := f.job(job); row.State != "failed" || *row.ExitCode != 5 || row.Lease != lease {
 			t.Errorf("%+v", row)
 		}
@@ -350,19 +342,19 @@ func TestSilentHostLosesJobsAndReportsLateExitCode(t *testing.T) {
 		if state := f.job(job).State; state != "running" {
 			t.Errorf("after four minutes of silence the job is %s", state)
 		}
-		f.eventually("lost job", func() bool { return f.job(job).State == "lost" })
+		polling.True(f.t, "lost job", func() bool { return f.job(job).State == "lost" })
 		if v := f.device("box:gpu0"); v.Device.State != "unhealthy" {
 			t.Errorf("the device of a lost job is %s", v.Device.State)
 		}
 		f.box.Exit(job, 5)
 		f.net.Heal("box")
-		f.eventually("late exit code", func() bool { return f.job(job).LateExitCode != nil })
+		polling.True(f.t, "late exit code", func() bool { return f.job(job).LateExitCode != nil })
 		if row := f.job(job); row.State != "lost" || *row.LateExitCode != 5 {
 			t.Errorf("%s with late code %d, want lost with 5", row.State, *row.LateExitCode)
 		}
 		// The agent process proves, while attached, that no process of the job is left. It needs no
 		// restart.
-		f.eventually("ready device", func() bool { return f.state("box:gpu0") == "ready" && f.state("box:gpu1") == "ready" })
+		polling.True(f.t, "ready device", func() bool { return f.state("box:gpu0") == "ready" && f.state("box:gpu1") == "ready" })
 		if f.box.Welcomes() != 2 {
 			t.Errorf("%d sessions, want 2", f.box.Welcomes())
 		}
@@ -379,7 +371,7 @@ func TestSurvivorsKeepDeviceInQuarantine(t *testing.T) {
 		f.run("box:gpu0")
 		f.net.Isolate("box")
 		time.Sleep(4 * time.Minute)
-		f.eventually("unhealthy device", func() bool { return f.state("box:gpu0") == "unhealthy" })
+		polling.True(f.t, "unhealthy device", func() bool { return f.state("box:gpu0") == "unhealthy" })
 		f.box.SetSurvivors(true)
 		f.net.Heal("box")
 		time.Sleep(5 * time.Minute)
@@ -387,7 +379,7 @@ func TestSurvivorsKeepDeviceInQuarantine(t *testing.T) {
 			t.Errorf("the device is %s despite leftover processes", state)
 		}
 		f.box.SetSurvivors(false)
-		f.eventually("ready device", func() bool { return f.state("box:gpu0") == "ready" })
+		polling.True(f.t, "ready device", func() bool { return f.state("box:gpu0") == "ready" })
 	})
 }
 
@@ -411,9 +403,9 @@ func TestNoDestructiveVerdictDuringHoldoff(t *testing.T) {
 			t.Errorf("a leader counted silence from before its epoch: the job is %s", state)
 		}
 		f.net.Heal("box")
-		f.eventually("busy device", func() bool { return f.state("box:gpu0") == "busy" })
+		polling.True(f.t, "busy device", func() bool { return f.state("box:gpu0") == "busy" })
 		f.box.Exit(job, 0)
-		f.eventually("end of the job", func() bool { return f.job(job).State == "succeeded" })
+		polling.True(f.t, "end of the job", func() bool { return f.job(job).State == "succeeded" })
 	})
 }
 
@@ -428,13 +420,13 @@ func TestHelloWithUnknownIndexDelaysNoOtherHost(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		f.net.Isolate("box")
 		cut := time.Now()
-		f.eventually("unknown device", func() bool { return f.state("box:gpu0") == "unknown" })
+		polling.True(f.t, "unknown device", func() bool { return f.state("box:gpu0") == "unknown" })
 		if took := time.Since(cut); took > 10*time.Second {
 			t.Errorf("the devices of a detached host became unknown after %v, want about 3 s", took)
 		}
 		f.net.Heal("box")
 		healed := time.Now()
-		f.eventually("busy device", func() bool { return f.state("box:gpu0") == "busy" })
+		polling.True(f.t, "busy device", func() bool { return f.state("box:gpu0") == "busy" })
 		if took := time.Since(healed); took > 5*time.Second {
 			t.Errorf("the host was admitted after %v", took)
 		}
@@ -442,6 +434,6 @@ func TestHelloWithUnknownIndexDelaysNoOtherHost(t *testing.T) {
 			t.Error("a host with an index beyond the log was not admitted")
 		}
 		f.box.Exit(job, 0)
-		f.eventually("end of the job", func() bool { return f.job(job).State == "succeeded" })
+		polling.True(f.t, "end of the job", func() bool { return f.job(job).State == "succeeded" })
 	})
 }

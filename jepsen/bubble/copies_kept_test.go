@@ -126,13 +126,13 @@ func TestFullCopyLimitIsLoggedOnce(t *testing.T) {
 		farm := rig.StartHost(rig.HostConfig{Name: "farm", Instance: "i1", Devices: jobs, Token: rig.WorkerToken,
 			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer("farm"), Logger: slog.New(slog.DiscardHandler)})
 		defer farm.Stop()
-		f.eventually("ready devices", func() bool { return f.state(fmt.Sprintf("farm:gpu%d", jobs-1)) == "ready" })
+		polling.True(f.t, "ready devices", func() bool { return f.state(fmt.Sprintf("farm:gpu%d", jobs-1)) == "ready" })
 		for i := range jobs {
 			if _, err := f.rc.Submit(t.Context(), client.SubmitOptions{DeviceID: fmt.Sprintf("farm:gpu%d", i), Command: []string{"train"}, Submitter: "ann"}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		f.eventually("running jobs", func() bool { return len(farm.Running()) == jobs })
+		polling.True(f.t, "running jobs", func() bool { return len(farm.Running()) == jobs })
 		for _, job := range farm.Running() {
 			farm.Print(job, large("x")[:200_000])
 		}
@@ -172,11 +172,11 @@ func TestALeaderDoesNotWaitForOutputThatTheHostHasDeleted(t *testing.T) {
 			f.box.Delete(job)
 		}
 		c4 := f.joinController("c4")
-		f.eventually("the vote of c4", func() bool { return f.voters(f.leader()) == "c1 c2 c3 c4" })
+		polling.True(f.t, "the vote of c4", func() bool { return f.voters(f.leader()) == "c1 c2 c3 c4" })
 		if _, err := f.rc.TransferLeadership(t.Context(), c4.ID); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("the host at c4", func() bool { return f.status(c4).Attached == 1 })
+		polling.True(f.t, "the host at c4", func() bool { return f.status(c4).Attached == 1 })
 		began := time.Now()
 		var out bytes.Buffer
 		if err := f.clientOf(c4).Logs(t.Context(), model.JobID(jobs[0]), &out, true); err != nil || out.String() != "old\n" || time.Since(began) > 3*time.Second {

@@ -26,7 +26,7 @@ import (
 // copied waits until the given number of controllers have complete copies of n jobs.
 func (f *fleet) copied(controllers, n int) {
 	f.t.Helper()
-	f.eventually(fmt.Sprintf("complete copies of %d jobs", n), func() bool {
+	polling.True(f.t, fmt.Sprintf("complete copies of %d jobs", n), func() bool {
 		complete := 0
 		for _, node := range f.nodes {
 			if s := node.Controller.RaftStatus(context.Background()).OutputCopies; s != nil && s.Complete == n {
@@ -103,7 +103,7 @@ func TestOutputSurvivesHostAndAnyController(t *testing.T) {
 				}
 			}
 			f.restart(gone)
-			f.eventually("a status", func() bool { return gone.Controller.RaftStatus(t.Context()).Leader != "" })
+			polling.True(f.t, "a status", func() bool { return gone.Controller.RaftStatus(t.Context()).Leader != "" })
 		}
 		f.copied(3, 1) // kept on disk
 	})
@@ -127,7 +127,7 @@ func TestTimesOfOutputSurviveLeaderAndHost(t *testing.T) {
 			follow.Follow = true
 			r.done <- f.rc.LogsWith(context.Background(), id, r, follow)
 		}()
-		f.eventually("the first line", func() bool { return r.String() == first })
+		polling.True(f.t, "the first line", func() bool { return r.String() == first })
 		gone := f.leader()
 		f.stop(gone)
 		f.leader()
@@ -246,11 +246,11 @@ func TestOutputLostWithHostIsReportedAsGap(t *testing.T) {
 		f.box.Withhold(job)
 		f.box.Print(job, "lost\n")
 		f.box.Exit(job, 0)
-		f.eventually("end of the job", func() bool { return f.job(job).State == "succeeded" })
+		polling.True(f.t, "end of the job", func() bool { return f.job(job).State == "succeeded" })
 		f.box.Stop()
 		stopped := time.Now()
 		r := f.follow(job)
-		f.eventually("the copied output", func() bool { return r.String() == "copied\n" })
+		polling.True(f.t, "the copied output", func() bool { return r.String() == "copied\n" })
 		if took := time.Since(stopped); took > 10*time.Second {
 			t.Errorf("the copied output arrived after %v", took)
 		}
@@ -280,7 +280,7 @@ func TestReturningHostCompletesCopies(t *testing.T) {
 		f.box.Withhold(job)
 		f.box.Print(job, "late\n")
 		f.box.Exit(job, 0)
-		f.eventually("end of the job", func() bool { return f.job(job).State == "succeeded" })
+		polling.True(f.t, "end of the job", func() bool { return f.job(job).State == "succeeded" })
 		f.net.Isolate("box")
 		time.Sleep(7 * time.Minute) // until the host is written off
 		f.box.Release(job)
@@ -359,7 +359,7 @@ func TestFullDiskOnLeaderDoesNotStopOtherCopies(t *testing.T) {
 			s := leader.Controller.RaftStatus(t.Context())
 			return len(s.Alarms) == 1 && s.Alarms[0].Code == wire.AlarmOutputCopies && s.OutputCopies.Stopped != ""
 		}
-		f.eventually("an alarm", alarmed)
+		polling.True(f.t, "an alarm", alarmed)
 		job := f.run("box:gpu0")
 		f.box.Print(job, large("first"))
 		f.box.Exit(job, 0)
@@ -375,7 +375,7 @@ func TestFullDiskOnLeaderDoesNotStopOtherCopies(t *testing.T) {
 		}
 		full.Clear()
 		f.copied(3, 1)
-		f.eventually("no alarm", func() bool { return len(leader.Controller.RaftStatus(t.Context()).Alarms) == 0 })
+		polling.True(f.t, "no alarm", func() bool { return len(leader.Controller.RaftStatus(t.Context()).Alarms) == 0 })
 	})
 }
 
@@ -390,7 +390,7 @@ func TestCopiesContinueWhileLeadershipMoves(t *testing.T) {
 			f.box.Print(job, text)
 			f.waitLength(job, int64(len(want)))
 			f.net.Isolate(old.ID)
-			f.eventually("another leader", func() bool { l := rig.Leader(f.nodes); return l != nil && l != old })
+			polling.True(f.t, "another leader", func() bool { l := rig.Leader(f.nodes); return l != nil && l != old })
 			f.net.Heal(old.ID)
 		}
 		f.box.Exit(job, 0)
@@ -407,7 +407,7 @@ func TestCopiesContinueWhileLeadershipMoves(t *testing.T) {
 // waitLength waits until every controller has copied the given number of bytes of a running job.
 func (f *fleet) waitLength(job uint64, length int64) {
 	f.t.Helper()
-	f.eventually("copied bytes", func() bool {
+	polling.True(f.t, "copied bytes", func() bool {
 		for _, n := range f.nodes {
 			segments, _ := filepath.Glob(filepath.Join(n.Dir(), "output", fmt.Sprint(job), "*.seg"))
 			size := int64(0)
@@ -431,13 +431,13 @@ func TestMoreJobsThanCopyLinksAreAllCopied(t *testing.T) {
 		farm := rig.StartHost(rig.HostConfig{Name: "farm", Instance: "i1", Devices: jobs, Token: rig.WorkerToken,
 			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer("farm"), Logger: slog.New(slog.DiscardHandler)})
 		defer farm.Stop()
-		f.eventually("ready devices", func() bool { return f.state(fmt.Sprintf("farm:gpu%d", jobs-1)) == "ready" })
+		polling.True(f.t, "ready devices", func() bool { return f.state(fmt.Sprintf("farm:gpu%d", jobs-1)) == "ready" })
 		for i := range jobs {
 			if _, err := f.rc.Submit(t.Context(), client.SubmitOptions{DeviceID: fmt.Sprintf("farm:gpu%d", i), Command: []string{"train"}, Submitter: "ann"}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		f.eventually("running jobs", func() bool { return len(farm.Running()) == jobs })
+		polling.True(f.t, "running jobs", func() bool { return len(farm.Running()) == jobs })
 		for round := range 3 {
 			for _, job := range farm.Running() {
 				farm.Print(job, "line\n")
@@ -483,7 +483,7 @@ func TestANewControllerCopiesOldOutputAtALimitedRate(t *testing.T) {
 			}
 			return 0
 		}
-		f.eventually("the first copy", func() bool { return complete() > 0 })
+		polling.True(f.t, "the first copy", func() bool { return complete() > 0 })
 		time.Sleep(500 * time.Millisecond)
 		if n := complete(); n > perSecond {
 			t.Errorf("c4 has copied %d outputs at once", n)
@@ -492,6 +492,6 @@ func TestANewControllerCopiesOldOutputAtALimitedRate(t *testing.T) {
 			t.Errorf("c4 reports %d waiting outputs", n)
 		}
 		f.copied(4, jobs)
-		f.eventually("no waiting output", func() bool { return f.status(c4).OutputCopies.Waiting == 0 })
+		polling.True(f.t, "no waiting output", func() bool { return f.status(c4).OutputCopies.Waiting == 0 })
 	})
 }

@@ -145,13 +145,13 @@ func TestDamagedReplicaHaltsUntilWiped(t *testing.T) {
 				d.node.Store(bad.ID)
 				job := f.submit()
 				f.fill()
-				f.eventually("a halt", func() bool { return f.status(bad).State == "halted" })
+				polling.True(f.t, "a halt", func() bool { return f.status(bad).State == "halted" })
 				status := f.status(bad)
 				if !strings.Contains(status.Halted, "at index 1000") || !strings.Contains(status.Halted, "add it again as a new controller") {
 					t.Errorf("unexpected message %q", status.Halted)
 				}
 				good := f.others(bad)
-				f.eventually("a leader among the others", func() bool {
+				polling.True(f.t, "a leader among the others", func() bool {
 					return good[0].Controller.Leader().Self || good[1].Controller.Leader().Self
 				})
 				row, err := f.rc.Job(context.Background(), job)
@@ -265,7 +265,7 @@ func TestCheckpointsKeepIdleLogIdle(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		f.fill()
 		leader := f.leader()
-		f.eventually("a checkpoint", func() bool { return f.checkpoints() == 1 })
+		polling.True(f.t, "a checkpoint", func() bool { return f.checkpoints() == 1 })
 		time.Sleep(10 * time.Second)
 		before := f.status(leader).LastLog
 		time.Sleep(10 * time.Minute)
@@ -325,7 +325,7 @@ func TestDifferentDigestsWithoutMajorityRaiseAlarm(t *testing.T) {
 		f.submit()
 		f.net.Isolate(others[1].ID) // its digest is unknown
 		f.fill()
-		f.eventually("alarms", func() bool { return f.alarm(leader, wire.AlarmNoMajority) && f.alarm(others[0], wire.AlarmNoMajority) })
+		polling.True(f.t, "alarms", func() bool { return f.alarm(leader, wire.AlarmNoMajority) && f.alarm(others[0], wire.AlarmNoMajority) })
 		before := f.status(leader).LastLog
 		time.Sleep(5 * time.Minute)
 		if after := f.status(leader).LastLog; after != before {
@@ -338,8 +338,8 @@ func TestDifferentDigestsWithoutMajorityRaiseAlarm(t *testing.T) {
 		}
 		// The digest of the third controller decides, without waiting for another thousand entries.
 		f.net.Heal(others[1].ID)
-		f.eventually("a halt", func() bool { return f.status(others[0]).State == "halted" })
-		f.eventually("the end of the alarm", func() bool { return !f.alarm(f.leader(), wire.AlarmNoMajority) })
+		polling.True(f.t, "a halt", func() bool { return f.status(others[0]).State == "halted" })
+		polling.True(f.t, "the end of the alarm", func() bool { return !f.alarm(f.leader(), wire.AlarmNoMajority) })
 		for _, n := range f.others(others[0]) {
 			if s := f.status(n); s.State == "halted" {
 				t.Errorf("%s halted: %s", n.ID, s.Halted)
@@ -392,7 +392,7 @@ func TestFeatureLevelNeedsAllMembersAndRejectsOlderBuild(t *testing.T) {
 		if err := upgrade.Start(); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("level 2", func() bool { return fmt.Sprint(f.features()) == "[2 2 2]" })
+		polling.True(f.t, "level 2", func() bool { return fmt.Sprint(f.features()) == "[2 2 2]" })
 		f.commands(func(cmd command.Command) {
 			if b, ok := cmd.Body.(*command.FeatureRaise); ok && fmt.Sprint(b.Members) != "[c1 c2 c3]" {
 				t.Errorf("the level was raised for %v", b.Members)
@@ -422,7 +422,7 @@ func TestFeatureLevelNeedsAllMembersAndRejectsOlderBuild(t *testing.T) {
 
 func TestUnknownMemberIsRemoved(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
-		f.eventually("three member entries", func() bool { return f.kinds()["member.put"] == 3 })
+		polling.True(f.t, "three member entries", func() bool { return f.kinds()["member.put"] == 3 })
 		ghost, err := command.Encode(command.Request{}, &command.MemberPut{ID: "c9", Incarnation: "gone", Supports: 1})
 		if err != nil {
 			t.Fatal(err)
@@ -445,7 +445,7 @@ func (f *fleet) addHosts(n int) []*rig.Host {
 		all = append(all, rig.StartHost(rig.HostConfig{Name: name, Instance: "i1", Devices: 1, Token: rig.WorkerToken,
 			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer(name), Logger: slog.New(slog.DiscardHandler)}))
 	}
-	f.eventually("ready crowd", func() bool {
+	polling.True(f.t, "ready crowd", func() bool {
 		for _, h := range all {
 			if f.state(h.Name+":gpu0") != "ready" {
 				return false
@@ -470,8 +470,8 @@ func TestMassWriteOffMovesLeadershipOnceThenWaitsForOperator(t *testing.T) {
 			f.net.Isolate(h.Name)
 		}
 		time.Sleep(4 * time.Minute)
-		f.eventually("alarm", func() bool { return f.alarm(first, wire.AlarmWriteOffWithheld) })
-		f.eventually("another leader", func() bool { return f.leader() != first })
+		polling.True(f.t, "alarm", func() bool { return f.alarm(first, wire.AlarmWriteOffWithheld) })
+		polling.True(f.t, "another leader", func() bool { return f.leader() != first })
 		second := f.leader()
 		epoch := f.status(second).Epoch
 		time.Sleep(10 * time.Minute) // longer than the second leader needs for its own evidence
@@ -499,7 +499,7 @@ func TestMassWriteOffMovesLeadershipOnceThenWaitsForOperator(t *testing.T) {
 		if result, _, err := f.leader().Controller.Propose(context.Background(), permit); err != nil || result.Code != command.OK {
 			t.Fatal(result, err)
 		}
-		f.eventually("write-off", func() bool { return f.state("host0:gpu0") == "unhealthy" && f.state("host4:gpu0") == "unhealthy" })
+		polling.True(f.t, "write-off", func() bool { return f.state("host0:gpu0") == "unhealthy" && f.state("host4:gpu0") == "unhealthy" })
 		if f.alarm(f.leader(), wire.AlarmWriteOffWithheld) {
 			t.Error("the alarm is still raised after the permit")
 		}

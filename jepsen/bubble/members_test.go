@@ -41,18 +41,18 @@ func TestOneControllerBecomesThreeWhileJobsRun(t *testing.T) {
 	inFleetFrom(t, 1, nil, func(t *testing.T, f *fleet) {
 		job := f.run("box:gpu0")
 		c1, c2 := f.nodes[0], f.joinController("c2")
-		f.eventually("the reason why c2 has no vote yet, on c2", func() bool {
+		polling.True(f.t, "the reason why c2 has no vote yet, on c2", func() bool {
 			s := f.status(c2)
 			return len(s.NonVoters) == 1 && strings.HasPrefix(s.NonVoters[0].Waiting, "up to date")
 		})
 		f.joinController("c3")
-		f.eventually("three voters", func() bool { return f.voters(c2) == "c1 c2 c3" })
+		polling.True(f.t, "three voters", func() bool { return f.voters(c2) == "c1 c2 c3" })
 		time.Sleep(time.Minute)
 		if !c1.Controller.Leader().Self {
 			t.Error("the first controller has lost leadership")
 		}
 		f.net.Isolate("c1")
-		f.eventually("another leader", func() bool { l := rig.Leader(f.nodes[1:]); return l != nil })
+		polling.True(f.t, "another leader", func() bool { l := rig.Leader(f.nodes[1:]); return l != nil })
 		f.run("box:gpu1")
 		if state := f.job(job).State; state != "running" {
 			t.Errorf("the first job is %s", state)
@@ -66,16 +66,16 @@ func TestJoinSurvivesItsLeader(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		old := f.leader()
 		c4 := f.joinController("c4")
-		f.eventually("c4 as a non-voter", func() bool { return len(f.status(old).NonVoters) == 1 })
+		polling.True(f.t, "c4 as a non-voter", func() bool { return len(f.status(old).NonVoters) == 1 })
 		f.net.Isolate(old.ID)
-		f.eventually("the missing voter in the status", func() bool {
+		polling.True(f.t, "the missing voter in the status", func() bool {
 			s := f.status(c4)
 			return s.Leader != old.ID && len(s.NonVoters) == 1 && strings.Contains(s.NonVoters[0].Waiting, "run: rc raft remove "+old.ID)
 		})
 		f.remove(old.ID)
-		f.eventually("vote of c4", func() bool { return len(f.status(c4).Voters) == 3 && len(f.status(c4).NonVoters) == 0 })
+		polling.True(f.t, "vote of c4", func() bool { return len(f.status(c4).Voters) == 3 && len(f.status(c4).NonVoters) == 0 })
 		f.net.Heal(old.ID)
-		f.eventually("halt of the removed controller", func() bool { return strings.Contains(f.status(old).Halted, "was removed from the cluster") })
+		polling.True(f.t, "halt of the removed controller", func() bool { return strings.Contains(f.status(old).Halted, "was removed from the cluster") })
 	})
 }
 
@@ -86,8 +86,8 @@ func TestRemovedLeaderCanJoinAgain(t *testing.T) {
 		job := f.run("box:gpu0")
 		old := f.leader()
 		f.remove(old.ID)
-		f.eventually("halt of "+old.ID, func() bool { return f.status(old).State == "halted" })
-		f.eventually("the command in the log", func() bool { return f.kinds()["member.remove"] == 1 })
+		polling.True(f.t, "halt of "+old.ID, func() bool { return f.status(old).State == "halted" })
+		polling.True(f.t, "the command in the log", func() bool { return f.kinds()["member.remove"] == 1 })
 		if err := old.Stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func TestRemovedLeaderCanJoinAgain(t *testing.T) {
 		if err := old.Start(); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("three voters", func() bool { return f.voters(old) == f.voters(f.leader()) && len(f.status(old).Voters) == 3 })
+		polling.True(f.t, "three voters", func() bool { return f.voters(old) == f.voters(f.leader()) && len(f.status(old).Voters) == 3 })
 		if state := f.job(job).State; state != "running" {
 			t.Errorf("the job is %s", state)
 		}

@@ -99,7 +99,7 @@ func TestTheDataOfAStoppedControllerIsVerified(t *testing.T) {
 	inFleetFrom(t, 1, nil, func(t *testing.T, f *fleet) {
 		f.submit()
 		f.fill()
-		f.eventually("a checkpoint", func() bool { return f.checkpoints() == 1 })
+		polling.True(f.t, "a checkpoint", func() bool { return f.checkpoints() == 1 })
 		n := f.nodes[0]
 		if _, err := offline.Verify(n.Dir()); !errors.Is(err, inspect.ErrInUse) {
 			t.Errorf("while the controller runs: %v", err)

@@ -56,7 +56,7 @@ func TestPlainResponseContinuesWhenLeaderIsCut(t *testing.T) {
 			want += line
 			for job, r := range readers {
 				f.box.Print(job, line)
-				f.eventually(fmt.Sprintf("%q of job %d", line, job), func() bool { return r.String() == want })
+				polling.True(f.t, fmt.Sprintf("%q of job %d", line, job), func() bool { return r.String() == want })
 			}
 		}
 		print("one\nhalf a li")
@@ -86,7 +86,7 @@ func TestAncestorCopyIsCompleteWhenLeaderIsLost(t *testing.T) {
 			for _, n := range f.others(leader) {
 				f.net.Cut(leader.ID, n.ID)
 			}
-			f.eventually("controller without leadership", func() bool { return !leader.Controller.Leader().Self })
+			polling.True(f.t, "controller without leadership", func() bool { return !leader.Controller.Leader().Self })
 			heal(f, leader)
 		}},
 	} {
@@ -129,7 +129,7 @@ func TestClientOfOneControllerSurvivesLostLeader(t *testing.T) {
 		old := f.leader()
 		through := f.others(old)[0]
 		events := f.plain(through, http.MethodGet, "/v1/events", nil)
-		f.eventually("open stream of events", func() bool { return events.String() != "" })
+		polling.True(f.t, "open stream of events", func() bool { return events.String() != "" })
 		waiting := f.plain(through, http.MethodGet, fmt.Sprintf("/v1/jobs/%s?wait=2m&index=%d", model.JobID(job), f.status(old).LastLog), nil)
 		time.Sleep(time.Second)
 		f.net.Isolate(old.ID)
@@ -144,6 +144,6 @@ func TestClientOfOneControllerSurvivesLostLeader(t *testing.T) {
 		if err := <-waiting.done; err != nil || !strings.Contains(waiting.String(), `"succeeded"`) {
 			t.Errorf("wait: %v %s", err, waiting)
 		}
-		f.eventually("job.ended event", func() bool { return strings.Contains(events.String(), `"succeeded"`) })
+		polling.True(f.t, "job.ended event", func() bool { return strings.Contains(events.String(), `"succeeded"`) })
 	})
 }

@@ -32,7 +32,7 @@ func TestHostRetiredWhileReconnectingRegistersAgain(t *testing.T) {
 			t.Fatalf("the host was still registered after its retirement: %+v", v.Device)
 		}
 		retired := time.Now()
-		f.eventually("ready devices", func() bool { return f.state("box:gpu0") == "ready" && f.state("box:gpu1") == "ready" })
+		polling.True(f.t, "ready devices", func() bool { return f.state("box:gpu0") == "ready" && f.state("box:gpu1") == "ready" })
 		if took := time.Since(retired); took > 10*time.Second {
 			t.Errorf("took %v", took)
 		}

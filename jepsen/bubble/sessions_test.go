@@ -19,7 +19,7 @@ func (f *fleet) hold(session time.Duration) uint64 {
 		f.t.Fatal(err)
 	}
 	number, _ := model.ParseJobID(hold.ID)
-	f.eventually("running hold", func() bool { return f.job(number).State == "running" })
+	polling.True(f.t, "running hold", func() bool { return f.job(number).State == "running" })
 	return number
 }
 
@@ -67,23 +67,23 @@ func TestHoldEndsAfterClientSessionWithWarning(t *testing.T) {
 		}
 		stop()
 		silent := time.Now()
-		f.eventually("the warning", func() bool { return f.job(hold).SessionSilent })
+		polling.True(f.t, "the warning", func() bool { return f.job(hold).SessionSilent })
 		if after := time.Since(silent); after < 10*time.Second || after > 40*time.Second {
 			t.Errorf("warned after %v, want about half a minute", after)
 		}
 		stop = f.heartbeats(hold)
-		f.eventually("end of the warning", func() bool { return !f.job(hold).SessionSilent })
+		polling.True(f.t, "end of the warning", func() bool { return !f.job(hold).SessionSilent })
 		time.Sleep(5 * time.Minute)
 		stop()
 		silent = time.Now()
-		f.eventually("end of the hold", func() bool { return f.job(hold).State == "killed" })
+		polling.True(f.t, "end of the hold", func() bool { return f.job(hold).State == "killed" })
 		if after := time.Since(silent); after < 40*time.Second || after > 70*time.Second {
 			t.Errorf("ended after %v, want about a minute", after)
 		}
 		if row := f.job(hold); !strings.Contains(row.KillReason, "no contact with its client") {
 			t.Errorf("ended with %q", row.KillReason)
 		}
-		f.eventually("free device", func() bool { return f.state("box:gpu0") == "ready" })
+		polling.True(f.t, "free device", func() bool { return f.state("box:gpu0") == "ready" })
 		if n := f.sweeps(); n < 4 || n > 6 {
 			t.Errorf("%d entries about sessions, want two warnings, one return and the end", n)
 		}
@@ -126,7 +126,7 @@ func TestHoldWithActiveClientSurvivesLeaderChanges(t *testing.T) {
 			}
 		}
 		last := time.Now()
-		f.eventually("end of the hold", func() bool { return f.job(hold).State == "killed" })
+		polling.True(f.t, "end of the hold", func() bool { return f.job(hold).State == "killed" })
 		if after := time.Since(last); after > time.Minute {
 			t.Errorf("ended %v after the last holdoff", after)
 		}
@@ -143,7 +143,7 @@ func TestQueuedHoldEndsWithItsClient(t *testing.T) {
 			t.Fatalf("%+v %v", queued, err)
 		}
 		number, _ := model.ParseJobID(queued.ID)
-		f.eventually("end of the hold", func() bool { return f.job(number).State == "killed" })
+		polling.True(f.t, "end of the hold", func() bool { return f.job(number).State == "killed" })
 		if waited := f.job(number).FinishedAt.Sub(queued.SubmittedAt); waited < 50*time.Second || waited > 70*time.Second {
 			t.Errorf("it was queued for %v, want about a minute", waited)
 		}
@@ -158,10 +158,10 @@ func TestJobInsideHoldSurvivesCutLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		number, _ := model.ParseJobID(job.ID)
-		f.eventually("running job", func() bool { return f.job(number).State == "running" })
+		polling.True(f.t, "running job", func() bool { return f.job(number).State == "running" })
 		old := f.leader()
 		f.net.Isolate(old.ID)
-		f.eventually("another leader", func() bool {
+		polling.True(f.t, "another leader", func() bool {
 			for _, n := range f.others(old) {
 				if n.Controller.Leader().Self {
 					return true
@@ -176,7 +176,7 @@ func TestJobInsideHoldSurvivesCutLeader(t *testing.T) {
 		if err := f.rc.Kill(t.Context(), model.JobID(hold), "ann"); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("both ended", func() bool { return f.job(number).State == "killed" && f.job(hold).State == "killed" })
-		f.eventually("free device", func() bool { return f.state("box:gpu0") == "ready" })
+		polling.True(f.t, "both ended", func() bool { return f.job(number).State == "killed" && f.job(hold).State == "killed" })
+		polling.True(f.t, "free device", func() bool { return f.state("box:gpu0") == "ready" })
 	})
 }

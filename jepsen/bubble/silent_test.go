@@ -43,7 +43,7 @@ func TestSilentJobEndsForAllReaders(t *testing.T) {
 		}()
 		f.box.Print(plain, "first\n")
 		f.box.Print(onTTY, "first\r\n")
-		f.eventually("first line on every reader", func() bool {
+		polling.True(f.t, "first line on every reader", func() bool {
 			return run.String() == "first\n" && logs.String() == "first\n" && attach.String() == "first\r\n"
 		})
 		time.Sleep(silence / 2)

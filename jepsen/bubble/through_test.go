@@ -40,7 +40,7 @@ func TestAHostThatReachesOneFollowerKeepsWorking(t *testing.T) {
 		follower := f.others(leader)[0]
 		f.onlyReaches(follower.ID)
 		cut := time.Now()
-		f.eventually("connection through the follower", func() bool { return f.through() == follower.ID })
+		polling.True(f.t, "connection through the follower", func() bool { return f.through() == follower.ID })
 		t.Logf("attached through %s after %v", follower.ID, time.Since(cut))
 
 		job := f.run("box:gpu0")
@@ -61,10 +61,10 @@ func TestAHostThatReachesOneFollowerKeepsWorking(t *testing.T) {
 			screen.done <- err
 		}()
 		keys <- "before,"
-		f.eventually("echo of the terminal", func() bool { return screen.String() == "before," })
+		polling.True(f.t, "echo of the terminal", func() bool { return screen.String() == "before," })
 
 		f.net.Isolate(leader.ID)
-		f.eventually("another leader", func() bool {
+		polling.True(f.t, "another leader", func() bool {
 			for _, n := range f.others(leader) {
 				if n.Controller.Leader().Self {
 					return true
@@ -73,9 +73,9 @@ func TestAHostThatReachesOneFollowerKeepsWorking(t *testing.T) {
 			return false
 		})
 		before := len(r.String())
-		f.eventually("output with the next leader", func() bool { return len(r.String()) > before })
+		polling.True(f.t, "output with the next leader", func() bool { return len(r.String()) > before })
 		keys <- "after"
-		f.eventually("echo after the loss", func() bool { return screen.String() == "before,after" })
+		polling.True(f.t, "echo after the loss", func() bool { return screen.String() == "before,after" })
 		f.net.Heal(leader.ID)
 		f.onlyReaches(follower.ID)
 		printed := stop()
@@ -90,12 +90,12 @@ func TestAHostThatReachesOneFollowerKeepsWorking(t *testing.T) {
 		if err := f.rc.Kill(t.Context(), model.JobID(onTTY), "ann"); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("end of the killed job", func() bool { return f.job(onTTY).State == "killed" })
+		polling.True(f.t, "end of the killed job", func() bool { return f.job(onTTY).State == "killed" })
 		f.complete(screen, "before,after")
 
 		sessions := f.box.Welcomes()
 		f.net.Heal("box")
-		f.eventually("direct connection", func() bool { return f.through() == "" && f.box.Welcomes() > sessions || f.leader() == follower })
+		polling.True(f.t, "direct connection", func() bool { return f.through() == "" && f.box.Welcomes() > sessions || f.leader() == follower })
 		f.box.Exit(job, 7)
 		f.complete(r, printed)
 		if row := f.job(job); row.State != "failed" || *row.ExitCode != 7 {
@@ -112,7 +112,7 @@ func TestAFollowerThatCannotReachTheLeaderIsNotUsed(t *testing.T) {
 		// Raft needs the links between controllers, so the follower is lost instead.
 		f.net.Isolate(others[0].ID)
 		f.net.Cut("box", leader.ID)
-		f.eventually("connection through the other follower", func() bool { return f.through() == others[1].ID })
+		polling.True(f.t, "connection through the other follower", func() bool { return f.through() == others[1].ID })
 	})
 }
 
@@ -124,12 +124,12 @@ func TestARevokedTokenEndsAForwardedConnection(t *testing.T) {
 			Addresses: []string{f.others(leader)[0].ID + ":7001"}, Dial: f.net.Dialer("far"), Logger: f.rig.Logger})
 		defer far.Stop()
 		f.net.Cut("far", leader.ID)
-		f.eventually("ready device", func() bool { return f.state("far:gpu0") == "ready" })
+		polling.True(f.t, "ready device", func() bool { return f.state("far:gpu0") == "ready" })
 		if err := f.rc.RevokeToken(t.Context(), "far"); err != nil {
 			t.Fatal(err)
 		}
 		revoked := time.Now()
-		f.eventually("lost contact", func() bool { return f.attached() == 1 })
+		polling.True(f.t, "lost contact", func() bool { return f.attached() == 1 })
 		if took := time.Since(revoked); took > 10*time.Second {
 			t.Errorf("the connection was used for %v after the token was revoked", took)
 		}

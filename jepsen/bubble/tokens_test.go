@@ -58,7 +58,7 @@ func TestRevocationEndsStreamsAndSessionsAfterFailover(t *testing.T) {
 				Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer(name)})
 			t.Cleanup(h.Stop)
 		}
-		f.eventually("device of the new host", func() bool { return f.state("farm:gpu0") == "ready" })
+		polling.True(f.t, "device of the new host", func() bool { return f.state("farm:gpu0") == "ready" })
 		job := f.run("box:gpu0")
 
 		old := f.leader()
@@ -69,7 +69,7 @@ func TestRevocationEndsStreamsAndSessionsAfterFailover(t *testing.T) {
 		if err := old.Start(); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("return of the hosts", func() bool { return f.state("farm:gpu0") == "ready" && f.state("box:gpu0") == "busy" })
+		polling.True(f.t, "return of the hosts", func() bool { return f.state("farm:gpu0") == "ready" && f.state("box:gpu0") == "busy" })
 		time.Sleep(time.Minute)
 		if f.state("other:gpu0") != "" {
 			t.Error("a host has registered with the token of another")
@@ -93,7 +93,7 @@ func TestRevocationEndsStreamsAndSessionsAfterFailover(t *testing.T) {
 				t.Errorf("the stream ended with %v", err)
 			}
 		}
-		f.eventually("end of the session", func() bool { return f.attached() < before })
+		polling.True(f.t, "end of the session", func() bool { return f.attached() < before })
 		if took := time.Since(revoked); took > 5*time.Second {
 			t.Errorf("took %v", took)
 		}

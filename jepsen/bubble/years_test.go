@@ -96,7 +96,7 @@ func (s *season) work() {
 
 // finish lets the hosts run jobs until all have ended.
 func (s *season) finish(jobs []uint64) {
-	s.eventually("end of all jobs", func() bool {
+	polling.True(s.t, "end of all jobs", func() bool {
 		for _, h := range s.hosts {
 			for _, job := range h.Running() {
 				if slices.Contains(jobs, job) {
@@ -131,12 +131,12 @@ func (s *season) maintain() {
 	name := old.Name
 	if s.day%4 == 0 {
 		name = fmt.Sprintf("host-%d", s.day)
-		s.eventually("silence of "+old.Name, func() bool { return s.view().Agent(old.Name).Silent })
+		polling.True(s.t, "silence of "+old.Name, func() bool { return s.view().Agent(old.Name).Silent })
 		_, err := s.rc.RetireHost(ctx, old.Name)
 		s.must(err)
 	}
 	s.hosts[at] = s.startHost(name)
-	s.eventually("ready devices of "+name, func() bool { return s.state(name+":gpu0") == "ready" && s.state(name+":gpu1") == "ready" })
+	polling.True(s.t, "ready devices of "+name, func() bool { return s.state(name+":gpu0") == "ready" && s.state(name+":gpu1") == "ready" })
 }
 
 // look reads what a dashboard and its users read.

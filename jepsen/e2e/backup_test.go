@@ -101,12 +101,12 @@ func TestABackupReplacesALostCluster(t *testing.T) {
 				t.Logf("--- %s\n%s", host, log)
 			}
 		})
-		eventually(t, "socket of "+host, func() bool { return j.socket(host) != "" })
+		polling.True(t, "socket of "+host, func() bool { return j.socket(host) != "" })
 		return p
 	}
 	devices := func(host string, states ...string) {
 		t.Helper()
-		eventually(t, strings.Join(states, " and ")+" devices", func() bool {
+		polling.True(t, strings.Join(states, " and ")+" devices", func() bool {
 			cmd := exec.Command(bin.RC, "devices", "-o", "json")
 			cmd.Env = j.host(host)
 			out, _ := cmd.Output()
@@ -133,7 +133,7 @@ func TestABackupReplacesALostCluster(t *testing.T) {
 
 	first := controller("c1", addrs[0])
 	var code string
-	eventually(t, "a leader", func() bool {
+	polling.True(t, "a leader", func() bool {
 		out, err := j.run("c1", "rc token create --role agent --name box")
 		code = joinCode.FindString(out)
 		return err == nil
@@ -159,20 +159,20 @@ func TestABackupReplacesALostCluster(t *testing.T) {
 		return output("laptop", "rc run --detach -d "+device+" --", "sh", "-c", fmt.Sprintf(untilFile, stop))
 	}
 	early, queued := submit("box:gpu0"), output("laptop", "rc run --detach -d box:gpu0 -- true")
-	eventually(t, "a running job", func() bool { return strings.Contains(output("c1", "rc ps -o json"), `"running"`) })
+	polling.True(t, "a running job", func() bool { return strings.Contains(output("c1", "rc ps -o json"), `"running"`) })
 	output("c1", "rc ca rotate") // the agent stays connected, so it knows only the first CA
 	backup := filepath.Join(j.dir, "rc.backup")
 	output("c1", "rc raft snapshot save "+backup)
 	late := submit("box:gpu1")
 	devices("c1", "busy", "busy")
-	eventually(t, "two running jobs", func() bool { return strings.Count(output("c1", "rc ps -o json"), `"running"`) == 2 })
+	polling.True(t, "two running jobs", func() bool { return strings.Count(output("c1", "rc ps -o json"), `"running"`) == 2 })
 
 	first.End(syscall.SIGKILL)
 	if err := os.RemoveAll(filepath.Join(j.dir, "c1")); err != nil {
 		t.Fatal(err)
 	}
 	controller("new", addrs[0])
-	eventually(t, "a leader", func() bool {
+	polling.True(t, "a leader", func() bool {
 		_, err := j.run("new", "rc token list")
 		return err == nil
 	})
@@ -217,7 +217,7 @@ func TestABackupReplacesALostCluster(t *testing.T) {
 
 	j.types("c2", "rcd join "+j.types("new", "rc token create --role controller --name c2"), data("c2")...)
 	controller("c2", addrs[1])
-	eventually(t, "a second voter", func() bool {
+	polling.True(t, "a second voter", func() bool {
 		out, _ := j.run("new", "rc raft peers -o json")
 		return strings.Count(out, `"voter": true`) == 2
 	})

@@ -62,7 +62,7 @@ func TestHostWithAClockOf1970JoinsAndRunsJobs(t *testing.T) {
 	j := &joining{t: t, dir: t.TempDir()}
 	data := func(host string) []string { return []string{"--data", filepath.Join(j.dir, host, "rcd")} }
 	log := j.starts("c1", "rcd serve", append(data("c1"), "--id", "c1", "--listen", addr.Free(t, 1)[0])...)
-	eventually(t, "join code", func() bool { return strings.Contains(log(), "api.sock\n") })
+	polling.True(t, "join code", func() bool { return strings.Contains(log(), "api.sock\n") })
 	code := j.types("c1", "rc token create --role agent --name box")
 
 	bin.RCD = buildIn1970(t)
@@ -71,7 +71,7 @@ func TestHostWithAClockOf1970JoinsAndRunsJobs(t *testing.T) {
 	agent.Start(t)
 	defer func() { agent.End(syscall.SIGTERM) }()
 
-	eventually(t, "ready device", func() bool {
+	polling.True(t, "ready device", func() bool {
 		cmd := exec.Command(bin.RC, "devices")
 		cmd.Env = j.host("c1")
 		out, _ := cmd.Output()

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"rcd/agent/devlock"
+	"rcd/internal/await"
 	"rcd/internal/pki"
 	"rcd/internal/testbuild"
 	"rcd/jepsen/addr"
@@ -573,20 +574,10 @@ func (c *Cluster) WaitReady(n int) {
 // the system, so that load on the machine does not fail a test.
 func (c *Cluster) Eventually(what string, check func() error) {
 	c.t.Helper()
-	timeout := cmp.Or(c.Timeout, time.Minute)
-	for begun := time.Now(); ; pause(begun) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Since(begun) > timeout {
-			c.t.Fatalf("no %s within %v: %v", what, timeout, err)
-		}
-	}
+	p := polling
+	p.Timeout = c.Timeout
+	p.NoError(c.t, what, check)
 }
 
-// pause waits before a check is repeated. Many checks start a process, so they become less frequent
-// with the time since the first one.
-func pause(first time.Time) {
-	time.Sleep(min(20*time.Millisecond+time.Since(first)/10, 250*time.Millisecond))
-}
+// polling makes checks less frequent with time, because many of them start a process.
+var polling = await.Poll{Interval: 20 * time.Millisecond, MaxInterval: 250 * time.Millisecond}

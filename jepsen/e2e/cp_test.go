@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/internal/await"
 )
 
 func copySize() int64 {
@@ -81,20 +83,20 @@ func (c *Cluster) copying(ctx context.Context, t *testing.T, into string, args .
 // the middle of the copy.
 func (p *copying) stopAt(size int64) int64 {
 	p.t.Helper()
-	for begun := time.Now(); ; time.Sleep(time.Millisecond) {
-		if at := p.arrived(); at >= size {
-			_ = p.Process.Signal(syscall.SIGSTOP)
-			return at
+	var at int64
+	await.Poll{Timeout: 2 * time.Minute, Interval: time.Millisecond}.True(p.t, fmt.Sprintf("%d bytes", size), func() bool {
+		if at = p.arrived(); at >= size {
+			return true
 		}
 		select {
 		case err := <-p.done:
 			p.t.Fatalf("the copy ended too early: %v\n%s", err, p.stderr)
 		default:
 		}
-		if time.Since(begun) > 2*time.Minute {
-			p.t.Fatalf("%d bytes have not arrived", size)
-		}
-	}
+		return false
+	})
+	_ = p.Process.Signal(syscall.SIGSTOP)
+	return at
 }
 
 // arrived returns the size of the files that are not at their destination yet.

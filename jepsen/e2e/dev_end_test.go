@@ -22,7 +22,7 @@ func TestCtrlCStopsRestartedAgent(t *testing.T) {
 		job := startSleeper(t, d)
 		agent := d.line.Processes[len(d.line.Processes)-1]
 		syscall.Kill(agent.PID, syscall.SIGKILL)
-		eventually(t, "end of the agent", func() bool { return !alive(agent.PID) })
+		polling.True(t, "end of the agent", func() bool { return !alive(agent.PID) })
 		again, ended := agent.restart(t)
 		d.interrupt()
 		select {
@@ -103,7 +103,7 @@ func TestSecondDevInDirectoryFails(t *testing.T) {
 		if loser.err == nil || !strings.Contains(loser.stderr, "another rcd dev") {
 			t.Errorf("the loser: %v\n%s", loser.err, loser.stderr)
 		}
-		eventually(t, "agent of the winner", func() bool {
+		polling.True(t, "agent of the winner", func() bool {
 			_, err := os.Stat(filepath.Join(data, "agent", "rcd.pid"))
 			return err == nil
 		})

@@ -135,7 +135,7 @@ func TestDevListsProcessesAndRestartsNone(t *testing.T) {
 
 	// Tests can restart a process from the printed line; Ctrl-C stops that process as well.
 	again, ended := victim.restart(t)
-	eventually(t, "the restarted controller", func() bool {
+	polling.True(t, "the restarted controller", func() bool {
 		out, err := d.rc("raft", "status", "--node", victim.ID)
 		return err == nil && strings.Contains(out, "follower")
 	})
@@ -208,7 +208,7 @@ func startSleeper(t *testing.T, d *devCluster) int {
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
 	var pid int
-	eventually(t, "the sleeping job", func() bool {
+	polling.True(t, "the sleeping job", func() bool {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return false
@@ -221,9 +221,5 @@ func startSleeper(t *testing.T, d *devCluster) int {
 
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for begun := time.Now(); !holds(); pause(begun) {
-		if time.Since(begun) > time.Minute {
-			t.Fatalf("no %s within a minute", what)
-		}
-	}
+	polling.True(t, what, holds)
 }

@@ -45,7 +45,7 @@ func TestDrainedHostFinishesJobAcrossUpgrade(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
 	marker := filepath.Join(c.Dir, "go")
 	job := c.background("box:gpu0", marker)
-	eventually(t, "a running job", func() bool {
+	polling.True(t, "a running job", func() bool {
 		out, _, err := c.host("agent", "status", "-o", "json")
 		return err == nil && strings.Contains(out, `"phase":"running"`)
 	})
@@ -71,7 +71,7 @@ func TestDrainedHostFinishesJobAcrossUpgrade(t *testing.T) {
 		t.Errorf("a drain without an agent: %v\n%s", err, text)
 	}
 	c.Agent.Start(t)
-	eventually(t, "the agent", func() bool {
+	polling.True(t, "the agent", func() bool {
 		out, _, err := c.host("agent", "status", "-o", "json")
 		return err == nil && strings.Contains(out, `"pid":`)
 	})
@@ -124,7 +124,7 @@ func TestWaitingDrainFailsAfterUndrain(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- drain() }()
 		drained := func() bool { return strings.Contains(c.MustRC("devices"), "drained") }
-		eventually(t, "the host is drained", drained)
+		polling.True(t, "the host is drained", drained)
 		c.MustRC("undrain", "box")
 		if err := <-ended; err == nil {
 			t.Errorf("%s reports a drained host", name)

@@ -129,7 +129,7 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 		return j.starts(host, "rcd serve", append(data(host), "--id", host, "--listen", addrs[i])...)
 	}
 	log := serve(0, "c1")
-	eventually(t, "join code", func() bool { return strings.Contains(log(), "api.sock\n") })
+	polling.True(t, "join code", func() bool { return strings.Contains(log(), "api.sock\n") })
 	j.record("c1", "rcd serve", log())
 	code := joinCode.FindString(log())
 	// A host that cannot join keeps the use of the code.
@@ -141,7 +141,7 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 	}
 	voters := exec.Command(bin.RC, "raft", "peers", "-o", "json")
 	voters.Env = j.host("c1")
-	eventually(t, "three voters", func() bool {
+	polling.True(t, "three voters", func() bool {
 		cmd := *voters
 		out, _ := cmd.Output()
 		return strings.Count(string(out), `"voter": true`) == 3
@@ -154,7 +154,7 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 
 	code = j.types("c3", "rc token create --role client --name ann")
 	j.types("laptop", "rc login "+code)
-	eventually(t, "ready device", func() bool {
+	polling.True(t, "ready device", func() bool {
 		cmd := exec.Command(bin.RC, "devices")
 		cmd.Env = j.host("laptop")
 		out, _ := cmd.Output()
@@ -190,7 +190,7 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 	if err := os.WriteFile(path, []byte(former), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "update of the login", func() bool { // rc does not wait long for it
+	polling.True(t, "update of the login", func() bool { // rc does not wait long for it
 		if err := os.Chtimes(path, before, before); err != nil {
 			t.Fatal(err)
 		}
@@ -215,7 +215,7 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.starts("c4", "rcd serve", append(data("c4"), "--id", "c4", "--listen", later)...)
-	eventually(t, "response of c4", func() bool {
+	polling.True(t, "response of c4", func() bool {
 		cmd := exec.Command(bin.RC, "devices")
 		cmd.Env = j.host("laptop")
 		out, err := cmd.CombinedOutput()

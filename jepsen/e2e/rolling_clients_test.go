@@ -111,7 +111,7 @@ func (u *users) work() {
 		return maps.Clone(u.rounds)
 	}
 	before := count()
-	eventually(u.t, "work of all users", func() bool {
+	polling.True(u.t, "work of all users", func() bool {
 		now := count()
 		for name := range tasks {
 			if now[name] == before[name] {

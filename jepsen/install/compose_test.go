@@ -110,7 +110,7 @@ func (c *composed) container(service string) string {
 // ready waits until both devices are free.
 func (c *composed) ready() {
 	c.t.Helper()
-	eventually(c.t, "two devices that are ready", func() error {
+	polling.NoError(c.t, "two devices that are ready", func() error {
 		out, err := c.exec("c1", "rc", "devices")
 		if err == nil && strings.Count(out, " ready ") != 2 {
 			err = errors.New(out)
@@ -180,7 +180,7 @@ func TestComposeClusterSurvivesTheLossOfEachNetwork(t *testing.T) {
 		if service == "agent" {
 			time.Sleep(5 * time.Second) // longer than the time after which its devices are unknown
 		} else {
-			eventually(t, "other job without "+service, func() error {
+			polling.NoError(t, "other job without "+service, func() error {
 				out, err := c.client(token, "run", "--no-stdin", "--", "sh", "-c", "echo other").Output()
 				if err == nil && string(out) != "other\n" {
 					err = fmt.Errorf("output %q", out)
@@ -190,7 +190,7 @@ func TestComposeClusterSurvivesTheLossOfEachNetwork(t *testing.T) {
 			t.Logf("without %s, another job ended after %v", service, time.Since(begun).Round(100*time.Millisecond))
 		}
 		run(t, "", "docker", "network", "connect", "--alias", service, network, id)
-		eventually(t, "healthy cluster after the return of "+service, func() error {
+		polling.NoError(t, "healthy cluster after the return of "+service, func() error {
 			_, err := c.exec("c1", "rc", "status")
 			return err
 		})
@@ -216,7 +216,7 @@ func TestComposeAgentReturnsAfterItsContainerWasReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	job = strings.Fields(job)[0]
-	eventually(t, "running job", func() error {
+	polling.NoError(t, "running job", func() error {
 		out, err := c.exec("c1", "rc", "ps")
 		if err == nil && !strings.Contains(out, "running") {
 			err = errors.New(out)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/await"
 	"rcd/internal/testbuild"
 )
 
@@ -80,21 +81,8 @@ func try(dir, program string, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// eventually repeats check until it succeeds, for up to two minutes.
-func eventually(t testing.TB, what string, check func() error) {
-	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("no %s: %v", what, err)
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
-}
+// polling is for checks that run a command in a container.
+var polling = await.Poll{Timeout: 2 * time.Minute, Interval: 200 * time.Millisecond}
 
 // needDocker skips a test if no Docker engine runs, or if the user is not root.
 func needDocker(t testing.TB) {

@@ -67,7 +67,7 @@ func (g *guide) follow(title string, machines ...*machine) {
 			}
 			out, err := m.try(script)
 			if err != nil && (step.Sentence || strings.HasPrefix(text, "rc status")) { // it shows a state that a reader waits for
-				m.eventually(script, "")
+				m.awaitOutput(script, "")
 				err = nil
 			}
 			g.site.t.Logf("%s# %s\n%s", m.host, strings.TrimSpace(text), out)
@@ -103,7 +103,7 @@ func (s *site) install(member *machine, host string) *machine {
 // voters waits until the cluster has n controllers that respond and have a vote.
 func (m *machine) voters(n int) {
 	m.site.t.Helper()
-	eventually(m.site.t, fmt.Sprintf("%d voters", n), func() error {
+	polling.NoError(m.site.t, fmt.Sprintf("%d voters", n), func() error {
 		out, err := m.try("rc raft peers -o json")
 		var peers []wire.RaftPeer
 		if err == nil {
@@ -133,7 +133,7 @@ func TestRunbooks(t *testing.T) {
 	setup.follow(deviceHosts, c1, box)
 	s.open(firstCluster, "--name box", "--name far").follow(deviceHosts, c1, far)
 	c1.voters(3)
-	c1.eventually("rc devices", "far:gpu1 ready")
+	c1.awaitOutput("rc devices", "far:gpu1 ready")
 	setup.follow("4. Run a job", c1)
 	setup.complete()
 	printer := strings.Fields(c1.must("rc run --detach --no-stdin -d far:gpu1 -- sh -c 'i=0; until [ -e /tmp/end ]; do i=$((i+1)); echo line $i; sleep 0.5; done'"))[0]
@@ -224,7 +224,7 @@ func TestRunbooks(t *testing.T) {
 		for range 3 {
 			_, _ = c1.try("rc run -d box:gpu0 -- false")
 		}
-		c1.eventually("rc devices", "suspect")
+		c1.awaitOutput("rc devices", "suspect")
 		g.follow("A device host", box, c1)
 		g.follow("", c1)
 		g.complete()
@@ -244,7 +244,7 @@ func TestRunbooks(t *testing.T) {
 		s.install(c3, "c6")
 		c3.voters(3)
 		c1.powerOn()
-		c1.eventually("rc raft status", "halted")
+		c1.awaitOutput("rc raft status", "halted")
 		g.follow("If an old controller returns", c1)
 		g.complete()
 	})
@@ -266,7 +266,7 @@ func TestRunbooks(t *testing.T) {
 		run(s.t, "", "docker", "cp", backup, c3.name+":/root/"+archive+"/rc.backup")
 		g.fails = "rc raft snapshot restore rc.backup"
 		g.follow("Restore after the loss of all controllers", c3)
-		c3.eventually("rc devices", "far:gpu1 busy")
+		c3.awaitOutput("rc devices", "far:gpu1 busy")
 		s.install(c3, "c7")
 		s.install(c3, "c8")
 		c3.voters(3)
@@ -294,13 +294,13 @@ func (s *site) moveHost(c1 *machine) {
 	setup.follow(firstController, old)
 	g.follow("1. Start the new cluster", old) // for the address without encryption
 	setup.follow(deviceHosts, old, moved)
-	old.eventually("rc devices", "moved:gpu1 ready")
+	old.awaitOutput("rc devices", "moved:gpu1 ready")
 
 	g.follow("", c1)
 	g.follow("1. Start the new cluster", c1)
 	c1.voters(3)
 	g.follow("2. Reserve the devices of a host", c1)
-	old.eventually("rc ps", "moved:gpu0 running")
+	old.awaitOutput("rc ps", "moved:gpu0 running")
 	moved.must("rcd agent drain --kill; systemctl disable --now rcd-agent; rm -r /var/lib/rc-agent")
 	g.follow("3. Add the host to the new cluster", c1, moved, moved, c1)
 	c1.must("rc run -d moved:gpu0 -- hostname")

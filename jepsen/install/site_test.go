@@ -178,7 +178,7 @@ func (s *site) add(host string) *machine {
 
 func (m *machine) booted() {
 	m.site.t.Helper()
-	eventually(m.site.t, "start of systemd", func() error {
+	polling.NoError(m.site.t, "start of systemd", func() error {
 		_, err := m.try("systemctl is-active multi-user.target")
 		return err
 	})
@@ -244,10 +244,10 @@ func (m *machine) must(script string) string {
 	return out
 }
 
-// eventually repeats a script until it succeeds and its output contains a text.
-func (m *machine) eventually(script, text string) {
+// awaitOutput repeats a script until it succeeds and its output contains a text.
+func (m *machine) awaitOutput(script, text string) {
 	m.site.t.Helper()
-	eventually(m.site.t, fmt.Sprintf("%q in the output of %s on %s", text, script, m.host), func() error {
+	polling.NoError(m.site.t, fmt.Sprintf("%q in the output of %s on %s", text, script, m.host), func() error {
 		out, err := m.try(script)
 		if err == nil && !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
 			err = errors.New(out)

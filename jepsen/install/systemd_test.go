@@ -21,13 +21,13 @@ func TestSystemdRestartsTheAgentAndNotItsJobs(t *testing.T) {
 	setup.follow(deviceHosts, m)
 	device := func(state string) {
 		t.Helper()
-		m.eventually("rc devices", " "+state+" ")
+		m.awaitOutput("rc devices", " "+state+" ")
 	}
 	device("ready")
 
 	job := strings.Fields(m.must(`rc run --detach --no-stdin -- sh -c 'echo $$ > pid; exec sleep 1000'`))[0]
 	var pid string
-	eventually(t, "process of the job", func() (err error) {
+	polling.NoError(t, "process of the job", func() (err error) {
 		pid, err = m.try("grep . /home/rc-job/pid")
 		return err
 	})
@@ -52,17 +52,17 @@ func TestSystemdRestartsTheAgentAndNotItsJobs(t *testing.T) {
 	}
 	device("busy")
 	m.must("echo 'kill_grace: 2s' >> /etc/rc/agent.yaml; systemctl reload rcd-agent")
-	m.eventually("grep 'configuration reloaded.*changes=1' /var/log/units", "")
+	m.awaitOutput("grep 'configuration reloaded.*changes=1' /var/log/units", "")
 	m.must("echo 'log_level: debug' > /etc/rc/controller.yaml; systemctl reload rcd-serve")
-	m.eventually("grep 'level=INFO.*log_level.*to=debug' /var/log/units", "")
+	m.awaitOutput("grep 'level=INFO.*log_level.*to=debug' /var/log/units", "")
 	m.must("systemctl restart rcd-serve")
 	device("busy")
 	if after := m.process(pid); after != before {
 		t.Errorf("the process of the job was %q and is %q", before, after)
 	}
-	m.eventually("rc ps", " running ")
+	m.awaitOutput("rc ps", " running ")
 	m.must("rc kill " + job)
-	eventually(t, "end of the job", func() error {
+	polling.NoError(t, "end of the job", func() error {
 		if _, err := m.try("test -e /proc/" + pid); err == nil {
 			return errors.New("its process exists")
 		}
