@@ -218,8 +218,3 @@ func startSleeper(t *testing.T, d *devCluster) int {
 	})
 	return pid
 }
-
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	polling.True(t, what, holds)
-}

@@ -149,7 +149,7 @@ func TestAutomationGuideFormsCluster(t *testing.T) {
 		cmd.Env = []string{"RC_CONTROLLER=" + addrs[0], "RC_CA_PIN=" + pinOf(key), "RC_TOKEN=s3cret-of-ann-42", "HOME=" + dir, "USER=ann"}
 		return cmd.CombinedOutput()
 	}
-	eventually(t, "two devices of the guide", func() bool {
+	polling.True(t, "two devices of the guide", func() bool {
 		out, err := rc("devices")
 		return err == nil && bytes.Count(out, []byte("ready")) == 2
 	})

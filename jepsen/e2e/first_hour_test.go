@@ -124,7 +124,7 @@ func TestTheFirstHour(t *testing.T) {
 			t.Log(printed())
 		}
 	})
-	eventually(t, "cluster", func() bool { return strings.Contains(printed(), "then try") })
+	polling.True(t, "cluster", func() bool { return strings.Contains(printed(), "then try") })
 	s.record("./bin/rcd dev", printed(), nil)
 	for line := range strings.Lines(printed()) { // what the newcomer pastes into the other terminal
 		if setting, ok := strings.CutPrefix(strings.TrimSpace(line), "export "); ok && !strings.HasPrefix(setting, "PATH=") {
