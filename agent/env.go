@@ -46,6 +46,7 @@ func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) 
 		env[name] = value
 	}
 	for name, value := range a.gpus.Environment(j.devices) {
+		// An empty value counts as set: with it, a job hides all GPUs from its program.
 		if _, own := start.Env[name]; !own {
 			env[name] = value
 		}

@@ -231,7 +231,7 @@ func (r *reports) reachable(now time.Time, voters []string) bool {
 
 // quarantines contains the index of the latest quarantine of a device on each host. An earlier
 // proof is not valid for that device: the host may have started the job of the ended lease just
-// after it had checked its processes (jepsen/BUGS.md).
+// after it had checked its processes, and the next job would share the device with it.
 type quarantines struct {
 	mu sync.Mutex
 	at map[string]uint64 // by host; of this term only, because a proof is requested and processed in the same term

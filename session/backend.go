@@ -23,8 +23,9 @@ type Backend interface {
 
 	// Desired returns the assigned and running jobs of a host, in any order, as of the epoch of a
 	// term. known is false if the lease table of this controller belongs to another epoch: then a
-	// newer leader may have placed jobs, and this one must not send orders for them
-	// (jepsen/BUGS.md). The hub keeps the slice and does not change it.
+	// newer leader may have placed jobs, and this one must not send orders for them: the newer
+	// one would requeue such a job as never ordered, and it would run twice. The hub keeps the slice
+	// and does not change it.
 	Desired(host string, term uint64) (jobs []Desired, known bool)
 
 	// Started proposes that the process of a job runs. It is called again until Desired returns the

@@ -13,7 +13,8 @@ import (
 
 // PendingUpdates contains the hosts with proposed facts whose outcome is not known yet. For these
 // hosts, the lease table does not show which facts need an entry. If a label changed and changed
-// back, the table would keep the first change, and no agent would correct it (jepsen/BUGS.md).
+// back, the table would keep the first change, and no agent would correct it. So everything that
+// such a host reports is proposed.
 //
 // Each term has its own PendingUpdates: proposals of an older term are applied before it or never.
 // The proposals of a leader are applied in order, so the outcome of one also settles all earlier

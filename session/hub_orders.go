@@ -234,7 +234,7 @@ func Registration(hello wire.Hello, known *model.Agent) (*command.AgentRegister,
 // Recovery returns the command with the proof of a later hello, or nil if it proves nothing: it is
 // from another process than the registered one, or from before the index quarantined, at which a
 // device of the host last entered quarantine. The host may have started the job of the ended lease
-// just after it had checked its processes (jepsen/BUGS.md).
+// just after it had checked its processes.
 func Recovery(hello wire.Hello, known *model.Agent, quarantined uint64) *command.Recover {
 	if !hello.Proof.SurvivorsChecked || hello.Proof.SurvivorsFound || hello.Index < quarantined || known == nil || known.Instance != hello.Instance {
 		return nil

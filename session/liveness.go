@@ -118,8 +118,8 @@ func (l *Liveness) recordContact(p process, at time.Time) {
 }
 
 // Admit records that a host was admitted. Until its session is attached, its recorded silence is
-// out of date. A verdict in that time would end a job that the new session still starts
-// (jepsen/BUGS.md).
+// out of date. A verdict in that time would end or requeue a job that the new session still starts,
+// and a requeued job would run twice.
 func (l *Liveness) Admit(host string, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

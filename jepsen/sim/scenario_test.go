@@ -8,8 +8,8 @@ import (
 	"rcd/model"
 )
 
-// Each scenario reproduces a bug in its shortest form; jepsen/BUGS.md lists them. They run without
-// random faults. Like every run, they end when all work has ended.
+// Each scenario reproduces a bug in its shortest form. They run without random faults. Like every
+// run, they end when all work has ended.
 
 func scenario(seed uint64, quirk Quirk, script func(w *World)) error {
 	_, err := Run(Options{Seed: seed, Quirk: quirk, Script: func(w *World) {
