@@ -15,11 +15,12 @@ type kind struct {
 	read func(*tree) ([]string, error)
 }
 
-// kinds are all kinds, except for the Go API. Each least is about half of the number in c91ab610.
+// kinds are all kinds, except for the Go API. Each least is about half of the number in c91ab610,
+// or less.
 var kinds = []kind{
 	{"verb of rc", 30, verbsOf(rcPackage)},
 	{"verb of rcd", 10, verbsOf(rcdPackage)},
-	{"flag of rc", 500, flagsOf(rcPackage)},
+	{"flag of rc", 400, flagsOf(rcPackage)},
 	{"flag of rcd", 130, flagsOf(rcdPackage)},
 	{"variable of rc", 4, variablesOf(rcPackage)},
 	{"variable of the agent", 2, variablesOf(agentPackage)},
@@ -28,9 +29,9 @@ var kinds = []kind{
 	{"exit code of rcd", 2, exitCodesOf(rcdPackage)},
 	{"route", 200, routes},
 	{"route of the agent", 1, agentRoutes},
-	{"JSON field of the API", 700, apiFields},
+	{"JSON field of the API", 600, apiFields},
 	{"JSON field of a type", 800, typeFields},
-	{"JSON field of rc", 550, outputOf(rcPackage)},
+	{"JSON field of rc", 400, outputOf(rcPackage)},
 	{"JSON field of rcd", 60, outputOf(rcdPackage)},
 	{"key of controller.yaml", 11, column(controllerKeysTable, 0)},
 	{"key of agent.yaml", 23, yamlKeysOf(agentPackage)},

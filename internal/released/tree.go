@@ -73,7 +73,9 @@ func load(dir string) (*tree, error) {
 	t := &tree{dir: dir, packages: map[string]*packages.Package{}, declared: map[types.Object]code{}}
 	for p := range packages.Postorder(roots) {
 		if !inModule(p.PkgPath) {
-			continue // without bodies, it has errors such as unused imports
+			// Only its types are needed. Without bodies, it has errors such as unused imports.
+			p.Syntax, p.TypesInfo, p.Errors, p.TypeErrors = nil, nil, nil, nil
+			continue
 		}
 		for _, e := range p.Errors {
 			err = errors.Join(err, e)
