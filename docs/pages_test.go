@@ -104,7 +104,8 @@ func TestPagesFitOnTwoScreens(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, text := range pages {
-		if !strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "docs/reference/") {
+		task := name == "CONTRIBUTING.md" || strings.HasPrefix(name, "docs/") && !strings.HasPrefix(name, "docs/reference/")
+		if !task {
 			continue
 		}
 		if lines, words := strings.Count(text, "\n"), len(strings.Fields(text)); lines > 110 || words > 1000 {
