@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"path/filepath"
+	"sync"
 
 	"rcd/controller"
 	"rcd/controller/copies"
@@ -46,10 +47,11 @@ type Node struct {
 	Controller *controller.Controller
 
 	config controller.Config
+	logger *slog.Logger
 	deps   func() (controller.Deps, error)
 	change func(id string, config *controller.Config, deps *controller.Deps)
 	cancel context.CancelFunc
-	done   chan error
+	wait   func() error // returns the result of the current run
 }
 
 // Config configures a cluster.
@@ -65,7 +67,7 @@ type Config struct {
 
 // newNode returns a controller that has not started.
 func (config Config) newNode(id string) *Node {
-	n := &Node{ID: id, change: config.Change}
+	n := &Node{ID: id, logger: config.Logger, change: config.Change}
 	n.deps = func() (controller.Deps, error) {
 		stream, err := config.Network.Listen(id)
 		if err != nil {
@@ -159,15 +161,16 @@ func (n *Node) start(deps controller.Deps) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	n.Controller, n.cancel, n.done = c, cancel, make(chan error, 1)
-	go func() { n.done <- c.Run(ctx) }()
+	done := make(chan error, 1)
+	n.Controller, n.cancel, n.wait = c, cancel, sync.OnceValue(func() error { return <-done })
+	go func() { done <- c.Run(ctx) }()
 	return nil
 }
 
-// Stop stops the controller, as SIGTERM does, and waits for its end.
+// Stop stops the controller, as SIGTERM does, and waits for its end. It may be called again.
 func (n *Node) Stop() error {
 	n.cancel()
-	return <-n.done
+	return n.wait()
 }
 
 // Leader returns the node that leads, or nil.

@@ -20,8 +20,8 @@ import (
 	"rcd/wire"
 )
 
-// Host is a device host without processes: a started job runs until a test ends it or an order
-// kills it.
+// Host is a device host. Without a Command it has no processes: a started job runs until a test ends
+// it or an order kills it.
 type Host struct {
 	Name     string
 	Instance string
@@ -31,6 +31,9 @@ type Host struct {
 	changed chan struct{}
 	cancel  context.CancelFunc
 	done    chan struct{}
+
+	command   Command
+	processes sync.WaitGroup // the goroutines that serve processes
 
 	mu       sync.Mutex
 	jobs     map[uint64]*hostJob
@@ -48,6 +51,8 @@ type hostJob struct {
 	start    wire.StartJob
 	output   []byte
 	times    []wire.Stamp // of output
+	switches []int        // offsets of output at which it changes between stdout and stderr
+	process  *process     // nil for a simulated job
 	input    input
 	grown    chan struct{} // closed and replaced when the output or the outcome changes
 	outcome  *model.Outcome
@@ -70,13 +75,15 @@ type HostConfig struct {
 	Index uint64
 	// Pin identifies the CA of the cluster; the zero value is that of a cluster of this package.
 	Pin pki.Pin
+	// Command runs the jobs as processes; with nil, they are simulated.
+	Command Command
 }
 
 // StartHost attaches a host to a cluster. Stop disconnects it.
 func StartHost(config HostConfig) *Host {
 	h := &Host{
 		Name: config.Name, Instance: config.Instance, changed: make(chan struct{}, 1), done: make(chan struct{}),
-		jobs: map[uint64]*hostJob{}, starts: map[uint64]int{},
+		jobs: map[uint64]*hostJob{}, starts: map[uint64]int{}, command: config.Command,
 	}
 	for i := range config.Devices {
 		h.Devices = append(h.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Declared: []model.KV{{Key: "vram", Value: "80G"}}})
@@ -105,10 +112,18 @@ func StartHost(config HostConfig) *Host {
 	return h
 }
 
-// Stop closes the connections of the host and waits; its jobs do not change.
+// Stop closes the connections of the host, kills its processes, and waits. Simulated jobs do not change.
 func (h *Host) Stop() {
 	h.cancel()
 	<-h.done
+	h.mu.Lock()
+	for _, j := range h.jobs {
+		if j.process != nil && j.outcome == nil {
+			j.process.kill()
+		}
+	}
+	h.mu.Unlock()
+	h.processes.Wait()
 }
 
 // Print appends to the output of a running job.
@@ -252,7 +267,12 @@ func (h *Host) Order(_ context.Context, o wire.Order) wire.OrderAck {
 		if j.outcome == nil {
 			killed := d.Kill.Outcome()
 			killed.ExitCode = new(int32(143))
-			j.end(killed)
+			if j.process == nil {
+				j.end(killed)
+			} else {
+				j.process.killed = &killed
+				j.process.kill()
+			}
 		}
 	case orders.Extend:
 		j.start.MaxRuntimeS = o.MaxRuntimeS
@@ -260,8 +280,16 @@ func (h *Host) Order(_ context.Context, o wire.Order) wire.OrderAck {
 		h.fence = h.fence.Raised(orders.Claim(o.Start.JobRef, o.Start.Hold, orders.NamesOf(o.Start.Devices)))
 		if d.Action == orders.RecordKilled {
 			j.end(d.Kill.Outcome())
-		} else if o.Start.Hold == 0 {
+			break
+		}
+		if o.Start.Hold == 0 {
 			h.starts[o.Lease]++
+		}
+		if h.command == nil {
+			break
+		}
+		if err := h.startProcess(j); err != nil {
+			j.end(model.Outcome{End: model.EndStartFailed, Origin: model.OriginHost, ExitCode: new(int32(-1)), Reason: err.Error()})
 		}
 	case orders.RecordLost:
 		j.end(model.Outcome{End: model.EndSupervisorDied, Origin: model.OriginAgent, Reason: "record lost"})
@@ -417,6 +445,7 @@ func (s *hostSource) Next(ctx context.Context) (relay.Record, error) {
 			output, outcome = output[:s.job.given], nil
 		}
 		hole := s.job.hole
+		stream, end := s.job.streamAt(int(s.next))
 		s.host.mu.Unlock()
 		if from, to := int64(hole[0]), int64(hole[1]); from <= s.next && s.next < to {
 			gap := relay.Gap{From: s.next, To: to, Cause: "spool corrupt"}
@@ -426,8 +455,8 @@ func (s *hostSource) Next(ctx context.Context) (relay.Record, error) {
 			output = output[:from]
 		}
 		if int64(len(output)) > s.next {
-			data := relay.Data{Offset: s.next, Stream: wire.StreamStdout, Bytes: output[s.next:], Times: times}
-			s.next = int64(len(output))
+			data := relay.Data{Offset: s.next, Stream: stream, Bytes: output[s.next:min(end, len(output))], Times: times}
+			s.next += int64(len(data.Bytes))
 			return data, nil
 		}
 		if outcome != nil || !s.follow {
