@@ -29,47 +29,18 @@ type cluster struct {
 
 func start(t *testing.T) *cluster {
 	t.Helper()
-	log := slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelInfo}))
+	return startWith(t, rig.Config{Controllers: 3})
+}
+
+// startWith is start with another number or configuration of controllers.
+func startWith(t *testing.T, config rig.Config) *cluster {
+	t.Helper()
+	config.Logger = slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	if os.Getenv("RC_TEST_LOG") == "debug" {
-		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		config.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	nodes, err := rig.Open(rig.Config{Controllers: 3, Dir: t.TempDir(), Network: &rig.Loopback{}, Logger: log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{t: t, nodes: nodes}
-	var urls, addrs []string
-	for _, n := range nodes {
-		urls, addrs = append(urls, "http://"+n.HTTP), append(addrs, n.Addr)
-	}
-	c.host = rig.StartHost(rig.HostConfig{Name: "box", Instance: "i1", Devices: 2, Addresses: addrs, Token: rig.WorkerToken, Logger: log})
-	if c.rc, err = client.New(client.Options{Controllers: urls, Token: rig.AdminToken}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		c.rc.Close()
-		c.host.Stop()
-		for _, n := range nodes {
-			if err := n.Stop(); err != nil {
-				t.Errorf("stop %s: %v", n.ID, err)
-			}
-		}
-	})
-	polling.NoError(c.t, "two ready devices", func() error {
-		devices, err := c.rc.Devices(context.Background())
-		if err != nil {
-			return err
-		}
-		for _, d := range devices {
-			if d.Device.State != "ready" {
-				return fmt.Errorf("%s is %s", d.Device.ID, d.Device.State)
-			}
-		}
-		if len(devices) != 2 {
-			return fmt.Errorf("%d devices", len(devices))
-		}
-		return nil
-	})
+	c := &cluster{t: t, nodes: rig.Start(t, config)}
+	c.host, c.rc = rig.StartBox(t, c.nodes, nil)
 	return c
 }
 

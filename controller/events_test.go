@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -159,8 +158,8 @@ func TestEventsHaveNoGapAcrossDeadLeaders(t *testing.T) {
 // decisions about changes.
 func TestAControllerRestoredFromASnapshotReportsWhatIsMissing(t *testing.T) {
 	var table raftnode.StateMachine
-	nodes, err := rig.Open(rig.Config{
-		Controllers: 1, Dir: t.TempDir(), Network: &rig.Loopback{}, Logger: slog.New(slog.DiscardHandler),
+	nodes := rig.Start(t, rig.Config{
+		Controllers: 1,
 		Change: func(_ string, _ *controller.Config, deps *controller.Deps) {
 			deps.Replica = func(inner raftnode.StateMachine) raftnode.StateMachine {
 				table = inner
@@ -168,15 +167,7 @@ func TestAControllerRestoredFromASnapshotReportsWhatIsMissing(t *testing.T) {
 			}
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	c := &cluster{t: t, nodes: nodes}
-	defer func() {
-		if err := nodes[0].Stop(); err != nil {
-			t.Error(err)
-		}
-	}()
 	first := func() (got wire.Event) {
 		r := &eventReader{c: c, events: map[string]string{}, lastID: "1-1", kinds: "?kinds=cluster"}
 		if err := r.read(t.Context(), func(e wire.Event) bool { got = e; return true }); err != nil {

@@ -23,13 +23,10 @@ func (l listenerAt) Addr() net.Addr { return &net.TCPAddr{IP: l.ip} }
 // Tokens of administrators must not be sent without encryption, except on one machine.
 func TestPlainHTTPRefusesAdministratorsFromOtherHosts(t *testing.T) {
 	for address, want := range map[string]int{"127.0.0.1": http.StatusOK, "0.0.0.0": http.StatusForbidden, "::": http.StatusForbidden} {
-		nodes, err := rig.Open(rig.Config{Controllers: 1, Dir: t.TempDir(), Network: &rig.Loopback{},
+		nodes := rig.Start(t, rig.Config{Controllers: 1,
 			Change: func(_ string, _ *controller.Config, deps *controller.Deps) {
 				deps.PlainListener = listenerAt{deps.PlainListener, net.ParseIP(address)}
 			}})
-		if err != nil {
-			t.Fatal(err)
-		}
 		request, err := http.NewRequest(http.MethodGet, "http://"+nodes[0].HTTP+"/v1/whoami", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -42,9 +39,6 @@ func TestPlainHTTPRefusesAdministratorsFromOtherHosts(t *testing.T) {
 		response.Body.Close()
 		if response.StatusCode != want {
 			t.Errorf("%s: status %d, want %d", address, response.StatusCode, want)
-		}
-		if err := nodes[0].Stop(); err != nil {
-			t.Error(err)
 		}
 	}
 }

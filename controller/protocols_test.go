@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -44,11 +43,7 @@ http/1.1          auth  auth  auth    auth  ok    ok    role  role  role  role  
 // TestEveryProtocolAndCredential connects with every protocol and every credential of protocolTable.
 // Package api tests the routes of http/1.1.
 func TestEveryProtocolAndCredential(t *testing.T) {
-	nodes, err := rig.Open(rig.Config{Controllers: 1, Dir: t.TempDir(), Network: &rig.Loopback{}, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nodes[0].Stop()
+	nodes := rig.Start(t, rig.Config{Controllers: 1})
 	callers := protocolCallers(t, nodes[0])
 	lines := strings.Split(strings.TrimSpace(protocolTable), "\n")
 	rows := map[string][]string{}

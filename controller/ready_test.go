@@ -84,17 +84,11 @@ func (s slowTable) Apply(index, term uint64, data []byte) ([]command.Result, []c
 
 func TestAControllerThatIsBehindIsNotReady(t *testing.T) {
 	paused := map[string]*sync.Mutex{"c1": {}, "c2": {}, "c3": {}}
-	nodes, err := rig.Open(rig.Config{Controllers: 3, Dir: t.TempDir(), Network: &rig.Loopback{},
+	nodes := rig.Start(t, rig.Config{Controllers: 3,
 		Change: func(id string, _ *controller.Config, deps *controller.Deps) {
 			deps.Replica = func(table raftnode.StateMachine) raftnode.StateMachine { return slowTable{table, paused[id]} }
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	c := &cluster{t: t, nodes: nodes}
-	for _, n := range nodes {
-		defer n.Stop()
-	}
 	for _, n := range nodes {
 		c.readyz(n, http.StatusOK, "leader")
 	}

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"rcd/client"
 	"rcd/controller"
 	"rcd/controller/copies"
 	"rcd/internal/await"
@@ -29,33 +27,13 @@ func TestAReloadAppliesWhatCanChange(t *testing.T) {
 
 func testReload(t *testing.T, controllers int) {
 	configs := map[string]controller.Config{}
-	nodes, err := rig.Open(rig.Config{
-		Controllers: controllers, Dir: t.TempDir(), Network: &rig.Loopback{}, Logger: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelInfo})),
+	c := startWith(t, rig.Config{
+		Controllers: controllers,
 		Change: func(id string, config *controller.Config, deps *controller.Deps) {
 			configs[id], deps.WebhookPause = *config, 10*time.Millisecond
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{t: t, nodes: nodes}
-	var urls, addrs []string
-	for _, n := range nodes {
-		urls, addrs = append(urls, "http://"+n.HTTP), append(addrs, n.Addr)
-	}
-	c.host = rig.StartHost(rig.HostConfig{Name: "box", Instance: "i1", Devices: 2, Addresses: addrs, Token: rig.WorkerToken, Logger: slog.New(slog.DiscardHandler)})
-	if c.rc, err = client.New(client.Options{Controllers: urls, Token: rig.AdminToken}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		c.rc.Close()
-		c.host.Stop()
-		for _, n := range nodes {
-			if err := n.Stop(); err != nil {
-				t.Errorf("stop %s: %v", n.ID, err)
-			}
-		}
-	})
+	nodes := c.nodes
 	reload := func(change func(*controller.Config)) {
 		t.Helper()
 		for _, n := range nodes {
@@ -128,7 +106,7 @@ func testReload(t *testing.T, controllers int) {
 
 	// A stream with a removed token ends, and the new token is valid.
 	request := func(ctx context.Context, path, token string) (*http.Response, error) {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, urls[0]+path, nil)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, nodes[0].URL()+path, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -3,7 +3,6 @@ package controller_test
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,14 +24,10 @@ func TestStandardClientsConnectWithTheCertificateOfTheCA(t *testing.T) {
 	public, dir := addr.Local(t, 1)[0], t.TempDir()
 	// The second address has a certificate of another CA, as one for browsers.
 	certFile, keyFile, otherCA := publicCertificate(t, dir)
-	nodes, err := rig.Open(rig.Config{Controllers: 1, Dir: dir, Network: &rig.Loopback{}, Logger: slog.New(slog.DiscardHandler),
+	nodes := rig.Start(t, rig.Config{Controllers: 1, Dir: dir,
 		Change: func(_ string, config *controller.Config, _ *controller.Deps) {
 			config.HTTP, config.HTTPCert, config.HTTPKey = public, certFile, keyFile
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nodes[0].Stop()
 	if status := nodes[0].Controller.RaftStatus(t.Context()); status.PlainHTTP != nodes[0].HTTP {
 		t.Errorf("the status names %q as the address without encryption, want %q", status.PlainHTTP, nodes[0].HTTP)
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"rcd/client"
 	"rcd/controller"
 	"rcd/jepsen/rig"
 	"rcd/model"
@@ -67,33 +65,12 @@ func (r *receiver) reasons() []string {
 // only the last ones before a change of leader are repeated.
 func TestWebhooksHaveNoGapAcrossDeadLeaders(t *testing.T) {
 	r := newReceiver(t)
-	nodes, err := rig.Open(rig.Config{
-		Controllers: 3, Dir: t.TempDir(), Network: &rig.Loopback{}, Logger: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelInfo})),
+	c := startWith(t, rig.Config{
+		Controllers: 3,
 		Change: func(_ string, config *controller.Config, deps *controller.Deps) {
 			config.WebhookURL = r.URL
 			deps.WebhookPause = 10 * time.Millisecond
 		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{t: t, nodes: nodes}
-	var urls, addrs []string
-	for _, n := range nodes {
-		urls, addrs = append(urls, "http://"+n.HTTP), append(addrs, n.Addr)
-	}
-	c.host = rig.StartHost(rig.HostConfig{Name: "box", Instance: "i1", Devices: 2, Addresses: addrs, Token: rig.WorkerToken, Logger: slog.New(slog.DiscardHandler)})
-	if c.rc, err = client.New(client.Options{Controllers: urls, Token: rig.AdminToken}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		c.rc.Close()
-		c.host.Stop()
-		for _, n := range nodes {
-			if err := n.Stop(); err != nil {
-				t.Errorf("stop %s: %v", n.ID, err)
-			}
-		}
 	})
 	const faults = 24
 	for i := range faults {
@@ -103,12 +80,12 @@ func TestWebhooksHaveNoGapAcrossDeadLeaders(t *testing.T) {
 			c.host.Fault(model.Fault{Device: "gpu0", Detail: detail})
 			return c.deviceHas("box:gpu0", detail)
 		})
-		if leader := rig.Leader(nodes); i%6 == 5 && leader != nil {
+		if leader := rig.Leader(c.nodes); i%6 == 5 && leader != nil {
 			if err := leader.Stop(); err != nil {
 				t.Fatal(err)
 			}
 			polling.NoError(c.t, "another leader", func() error {
-				if rig.Leader(nodes) == nil {
+				if rig.Leader(c.nodes) == nil {
 					return errors.New("none")
 				}
 				return nil

@@ -13,10 +13,7 @@ import (
 
 // TestLogCommandsReadAStoppedController: the controller must be stopped, and they find what it did.
 func TestLogCommandsReadAStoppedController(t *testing.T) {
-	nodes, err := rig.Open(rig.Config{Controllers: 1, Dir: t.TempDir(), Network: &rig.Loopback{}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	nodes := rig.Start(t, rig.Config{Controllers: 1})
 	n := nodes[0]
 	cmd, err := command.Encode(command.Request{}, &command.QuotaSet{User: "ann", Devices: 2})
 	if err != nil {
