@@ -9,7 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"rcd/filecopy"
-	"rcd/jepsen/onehost"
+	"rcd/jepsen/rig"
 )
 
 // host is a command of the scripts; see TestScripts.
@@ -19,12 +19,16 @@ func host(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	self, err := os.Executable()
 	ts.Check(err)
-	h := &onehost.Host{Home: ts.MkAbs("home"), Program: []string{self, "copy"}}
-	ts.Check(os.MkdirAll(h.Home, 0o755))
-	h.Start()
-	ts.Defer(h.End)
-	ts.Setenv("RC_CONTROLLER", h.URL)
+	t := ts.Value(testKey{}).(testing.TB)
+	nodes := rig.Start(t, rig.Config{Controllers: 1})
+	box, _ := rig.StartBox(t, nodes, rig.InHome(ts.MkAbs("home"), self, "copy"))
+	ts.Defer(box.Stop) // before the directory of the script is removed
+	ts.Setenv("RC_CONTROLLER", nodes[0].URL())
+	ts.Setenv("RC_TOKEN", rig.AdminToken)
 }
+
+// testKey is the key of the test that runs a script.
+type testKey struct{}
 
 func TestParseRemote(t *testing.T) {
 	for arg, want := range map[string]remotePath{

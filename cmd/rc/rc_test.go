@@ -57,7 +57,8 @@ func TestMain(m *testing.M) {
 //	                      of queued jobs), views (of running jobs), hanging (streams), beats
 //	                      (heartbeats) or shown (reads of lists)
 //	forget                the next await does not count earlier looks and views
-//	host                  starts a host where copies begin in the directory home
+//	host                  starts a real controller, and a host that runs jobs and copies in the
+//	                      directory home
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata",
@@ -68,7 +69,7 @@ func TestScripts(t *testing.T) {
 				c.CloseClientConnections()
 				c.Close()
 			})
-			e.Values[controllerKey{}] = c
+			e.Values[controllerKey{}], e.Values[testKey{}] = c, e.T()
 			e.Setenv("RC_CONTROLLER", c.URL)
 			e.Setenv("RC_TOKEN", "secret")
 			e.Setenv("RC_SUBMITTER", "ann@box")
