@@ -2,6 +2,7 @@ package bubble
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -80,8 +81,7 @@ func inFleetFrom(t *testing.T, n int, change func(id string, config *ctl.Config,
 		if f.nodes, err = rig.Open(f.rig); err != nil {
 			t.Fatal(err)
 		}
-		f.box = rig.StartHost(rig.HostConfig{Name: "box", Instance: "i1", Devices: 2, Token: rig.WorkerToken,
-			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer("box"), Logger: log})
+		f.box = f.addHost(rig.HostConfig{Name: "box", Devices: 2})
 		if f.rc, err = client.New(client.Options{
 			Controllers: []string{"http://c1:8080", "http://c2:8080", "http://c3:8080"}, Token: rig.AdminToken, Dial: f.net.Dialer("desk"),
 		}); err != nil {
@@ -105,6 +105,17 @@ func inFleetFrom(t *testing.T, n int, change func(id string, config *ctl.Config,
 			}
 		}
 	})
+}
+
+// addHost starts a host on the network of the fleet. By default it has the instance i1, the token of
+// agents, and the addresses of three controllers. The caller must stop it.
+func (f *fleet) addHost(config rig.HostConfig) *rig.Host {
+	config.Instance, config.Token = cmp.Or(config.Instance, "i1"), cmp.Or(config.Token, rig.WorkerToken)
+	if config.Addresses == nil {
+		config.Addresses = []string{"c1:7001", "c2:7001", "c3:7001"}
+	}
+	config.Dial, config.Logger = f.net.Dialer(config.Name), f.rig.Logger
+	return rig.StartHost(config)
 }
 
 // polling waits in virtual time.
@@ -414,8 +425,7 @@ func TestNoDestructiveVerdictDuringHoldoff(t *testing.T) {
 func TestHelloWithUnknownIndexDelaysNoOtherHost(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		job := f.run("box:gpu0")
-		rogue := rig.StartHost(rig.HostConfig{Name: "rogue", Instance: "r1", Devices: 1, Token: rig.WorkerToken, Index: 1 << 40,
-			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer("rogue"), Logger: slog.New(slog.DiscardHandler)})
+		rogue := f.addHost(rig.HostConfig{Name: "rogue", Instance: "r1", Devices: 1, Index: 1 << 40})
 		defer rogue.Stop()
 		time.Sleep(20 * time.Second)
 		f.net.Isolate("box")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -428,8 +427,7 @@ func (f *fleet) waitLength(job uint64, length int64) {
 func TestMoreJobsThanCopyLinksAreAllCopied(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		const jobs = 100
-		farm := rig.StartHost(rig.HostConfig{Name: "farm", Instance: "i1", Devices: jobs, Token: rig.WorkerToken,
-			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer("farm"), Logger: slog.New(slog.DiscardHandler)})
+		farm := f.addHost(rig.HostConfig{Name: "farm", Devices: jobs})
 		defer farm.Stop()
 		polling.True(f.t, "ready devices", func() bool { return f.state(fmt.Sprintf("farm:gpu%d", jobs-1)) == "ready" })
 		for i := range jobs {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -442,8 +441,7 @@ func (f *fleet) addHosts(n int) []*rig.Host {
 	var all []*rig.Host
 	for i := range n {
 		name := fmt.Sprintf("host%d", i)
-		all = append(all, rig.StartHost(rig.HostConfig{Name: name, Instance: "i1", Devices: 1, Token: rig.WorkerToken,
-			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer(name), Logger: slog.New(slog.DiscardHandler)}))
+		all = append(all, f.addHost(rig.HostConfig{Name: name, Devices: 1}))
 	}
 	polling.True(f.t, "ready crowd", func() bool {
 		for _, h := range all {

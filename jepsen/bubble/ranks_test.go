@@ -13,8 +13,7 @@ import (
 // TestTheSecondHostOfAJobStartsRightAfterTheFirst: a heartbeat would take up to two seconds.
 func TestTheSecondHostOfAJobStartsRightAfterTheFirst(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
-		other := rig.StartHost(rig.HostConfig{Name: "other", Instance: "i2", Devices: 2, Token: rig.WorkerToken,
-			Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer("other"), Logger: f.rig.Logger})
+		other := f.addHost(rig.HostConfig{Name: "other", Instance: "i2", Devices: 2})
 		t.Cleanup(other.Stop)
 		time.Sleep(10 * time.Second)
 		submit, err := command.Encode(command.Request{}, &command.JobEnqueue{Jobs: []model.JobSpec{

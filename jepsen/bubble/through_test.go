@@ -120,8 +120,8 @@ func TestAFollowerThatCannotReachTheLeaderIsNotUsed(t *testing.T) {
 func TestARevokedTokenEndsAForwardedConnection(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		leader := f.leader()
-		far := rig.StartHost(rig.HostConfig{Name: "far", Instance: "f1", Devices: 1, Token: f.join("agent", "far"),
-			Addresses: []string{f.others(leader)[0].ID + ":7001"}, Dial: f.net.Dialer("far"), Logger: f.rig.Logger})
+		far := f.addHost(rig.HostConfig{Name: "far", Instance: "f1", Devices: 1, Token: f.join("agent", "far"),
+			Addresses: []string{f.others(leader)[0].ID + ":7001"}})
 		defer far.Stop()
 		f.net.Cut("far", leader.ID)
 		polling.True(f.t, "ready device", func() bool { return f.state("far:gpu0") == "ready" })

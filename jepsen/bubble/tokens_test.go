@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -54,8 +53,7 @@ func TestRevocationEndsStreamsAndSessionsAfterFailover(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		ann, farm := f.join("client", "ann"), f.join("agent", "farm")
 		for _, name := range []string{"farm", "other"} { // the token is valid for one of them
-			h := rig.StartHost(rig.HostConfig{Name: name, Instance: "i1", Devices: 1, Token: farm, Logger: slog.New(slog.DiscardHandler),
-				Addresses: []string{"c1:7001", "c2:7001", "c3:7001"}, Dial: f.net.Dialer(name)})
+			h := f.addHost(rig.HostConfig{Name: name, Devices: 1, Token: farm})
 			t.Cleanup(h.Stop)
 		}
 		polling.True(f.t, "device of the new host", func() bool { return f.state("farm:gpu0") == "ready" })

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -46,8 +45,7 @@ type season struct {
 }
 
 func (s *season) startHost(name string) *rig.Host {
-	return rig.StartHost(rig.HostConfig{Name: name, Instance: fmt.Sprintf("%s-%d", name, s.day), Devices: 2, Token: rig.WorkerToken,
-		Addresses: []string{"c1:7001"}, Dial: s.net.Dialer(name), Logger: slog.New(slog.DiscardHandler)})
+	return s.addHost(rig.HostConfig{Name: name, Instance: fmt.Sprintf("%s-%d", name, s.day), Devices: 2, Addresses: []string{"c1:7001"}})
 }
 
 func (s *season) must(err error) {
