@@ -3,7 +3,7 @@ module rcd
 go 1.26.0
 
 require (
-	github.com/NVIDIA/go-nvml v0.13.4-1
+	github.com/NVIDIA/go-nvml v0.13.0-1 // later versions make go install print C warnings
 	github.com/alecthomas/kong v1.17.0
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/buildkite/terminal-to-html/v3 v3.17.1
