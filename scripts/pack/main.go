@@ -2,7 +2,8 @@
 //
 //	pack DIRECTORY ARCHIVE.tar.gz|ARCHIVE.zip UNIX-TIME
 //
-// All files in the archive are below the name of the directory. Only scripts/release uses it.
+// All files in the archive are below the name of the directory. Markdown pages are adapted to what the
+// archive contains (pages.go). Only scripts/release uses it.
 package main
 
 import (
@@ -75,6 +76,9 @@ func each(dir string, add func(name string, mode fs.FileMode, contents []byte) e
 		contents, err := os.ReadFile(file)
 		if err != nil {
 			return err
+		}
+		if path.Ext(name) == ".md" {
+			contents = []byte(adaptPage(os.DirFS(dir), filepath.ToSlash(below), string(contents)))
 		}
 		return add(name, mode, contents)
 	})
