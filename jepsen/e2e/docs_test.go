@@ -71,6 +71,9 @@ func TestDocumentedScriptsRun(t *testing.T) {
 			}
 		}
 		t.Run(name, func(t *testing.T) {
+			if strings.Contains(script, "scripts/test") {
+				t.Fatal("scripts/test would run this test again; show it in a block without a language")
+			}
 			if strings.Contains(script, documentedImage) { // it is not on this host
 				own, _ := image.Make(t)
 				script = strings.NewReplacer(documentedImage, own, "cat /etc/os-release", "try print text").Replace(script)
@@ -223,8 +226,16 @@ func TestSecurityGuideReplacesALeakedSecret(t *testing.T) {
 // credentials is the name of the file with the credentials of a controller or an agent.
 const credentials = "credentials.json"
 
+// TestDemoRuns runs the first command of the README. The second one runs this test.
 func TestDemoRuns(t *testing.T) {
 	t.Parallel()
+	const screen = 24 // lines
+	firstScreen := strings.Join(strings.Split(page(t, "README.md"), "\n")[:screen], "\n")
+	for _, command := range []string{"./scripts/demo", "./scripts/test"} {
+		if len(docs.Commands(firstScreen, command)) == 0 {
+			t.Errorf("the first screen of the README does not show %s", command)
+		}
+	}
 	begun := time.Now()
 	cmd := exec.Command(filepath.Join(root, "scripts/demo"))
 	out, err := cmd.CombinedOutput()
