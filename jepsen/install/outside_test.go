@@ -142,6 +142,11 @@ func TestTheProgramOfTheGoClientPageRunsAJob(t *testing.T) {
 		t.Fatalf("%s%v\n%s", build, err, out)
 	}
 
+	path := t.TempDir() // of the agent and its jobs, without a container engine
+	if err := os.Symlink("/bin/sh", filepath.Join(path, "sh")); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", path)
 	c := e2e.Start(t, bin, e2e.Options{Controllers: 1, Devices: 1})
 	env = []string{"RC_CONTROLLER=" + c.Nodes[0].Addr, "RC_TOKEN=" + e2e.ClientToken, "RC_CA_PIN=" + c.Pin()}
 	program := shell(t, dir, env, "exec ./train"+arguments)
