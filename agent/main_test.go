@@ -35,7 +35,7 @@ import (
 // The test binary also runs as a shim and as an agent that tests kill.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "shim" {
-		os.Exit(shim.Main())
+		unix.Exit(shim.Main()) // with the race detector, os.Exit waits for a second, and a shim has no GORACE
 	}
 	if len(os.Args) > 1 && os.Args[1] == "agent" {
 		os.Exit(agentMain(os.Args[2:]))

@@ -124,6 +124,9 @@ func (e executor) command(ctx context.Context, r run) (*exec.Cmd, error) {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), "RC_SEED="+seed, "RAPID_SEED="+seed, testbuild.Variable+"="+e.builds())
+	if r.race {
+		cmd.Env = append(cmd.Env, "GORACE=atexit_sleep_ms=0") // by default, each process of a test waits for a second
+	}
 	cmd.Env = slices.Concat(cmd.Env, []string{"PATH=" + e.path(r)}, r.env)
 	return cmd, nil
 }
