@@ -9,20 +9,13 @@ import (
 	"testing"
 )
 
-// ruled is a file that exists since builds of different versions must work together. An earlier base had
-// another lease table.
-const ruled = "jepsen/base/base.go"
-
 // File returns a file of the base build. It skips the test if this copy of the repository does not contain
-// the commit, and if the commit is from before the rules that the test checks.
+// the commit.
 func File(t testing.TB, path string) string {
 	t.Helper()
 	root, commit, err := find()
 	if err != nil {
 		t.Skip(err)
-	}
-	if _, err := git(root, "cat-file", "-e", commit+":"+ruled); err != nil {
-		t.Skipf("the commit %.12s in scripts/compat-base does not support mixed versions", commit)
 	}
 	text, err := git(root, "show", commit+":"+path)
 	if err != nil {
@@ -31,10 +24,20 @@ func File(t testing.TB, path string) string {
 	return text
 }
 
+// Oldest returns the commit of the base build. It does not need the history of the repository.
+func Oldest() (string, error) {
+	root, err := Root()
+	if err != nil {
+		return "", err
+	}
+	text, err := os.ReadFile(filepath.Join(root, "scripts/compat-base"))
+	return strings.TrimSpace(string(text)), err
+}
+
 // Build builds rc and rcd of the base, and returns the directory with the programs. See Programs.
 func Build(t testing.TB) (dir string) {
 	t.Helper()
-	_, commit, err := find()
+	commit, err := Oldest()
 	if err == nil {
 		dir, err = Programs(commit)
 	}
@@ -49,11 +52,9 @@ func find() (root, commit string, err error) {
 	if root, err = Root(); err != nil {
 		return "", "", err
 	}
-	text, err := os.ReadFile(filepath.Join(root, "scripts/compat-base"))
-	if err != nil {
+	if commit, err = Oldest(); err != nil {
 		return "", "", err
 	}
-	commit = strings.TrimSpace(string(text))
 	return root, commit, hasCommit(root, commit)
 }
 
