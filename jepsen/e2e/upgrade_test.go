@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,22 +15,51 @@ import (
 	"rcd/wire"
 )
 
-var upgrade = flag.Bool("e2e.upgrade", false, "also test this build together with that of scripts/compat-base, which needs the history of the repository")
-
-// building is held during base.Build, which several tests call at the same time.
+// building is held during base.Programs, which several tests call at the same time.
 var building sync.Mutex
 
-// baseBinaries returns the programs of the oldest build that this one must work with.
-func baseBinaries(t *testing.T) Binaries {
-	t.Helper()
-	if !*upgrade {
-		t.Skip("it builds an old commit; run it with -e2e.upgrade")
+// withCommits runs a test with the programs of each commit, in parallel.
+func withCommits(t *testing.T, test func(t *testing.T, old Binaries), commits ...string) {
+	t.Parallel()
+	for _, commit := range commits {
+		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
+			t.Parallel()
+			building.Lock()
+			dir, err := base.Programs(commit)
+			building.Unlock()
+			if err != nil {
+				t.Fatal(err)
+			}
+			test(t, Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")})
+		})
 	}
-	building.Lock()
-	defer building.Unlock()
-	dir := base.Build(t)
-	return Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")}
 }
+
+// withReleased runs a test with the programs of each commit in scripts/released.
+func withReleased(t *testing.T, test func(t *testing.T, old Binaries)) {
+	commits, err := base.Released()
+	if err != nil {
+		t.Fatal(err)
+	}
+	withCommits(t, test, commits...)
+}
+
+// withOldest runs a test with the programs of the commit in scripts/compat-base.
+func withOldest(t *testing.T, test func(t *testing.T, old Binaries)) {
+	commit, err := base.Oldest()
+	if err != nil {
+		t.Fatal(err)
+	}
+	withCommits(t, test, commit)
+}
+
+func TestVersionsWorkTogether(t *testing.T) { withReleased(t, mixVersions) }
+
+func TestAnAgentStartsJobsWithTheInstalledProgram(t *testing.T) { withReleased(t, mixAgentAndShims) }
+
+func TestTheOldestBuildWorksWithThisOne(t *testing.T) { withOldest(t, mixVersions) }
+
+func TestAgentsAndShimsOfTheOldestBuildWorkWithThisOne(t *testing.T) { withOldest(t, mixAgentAndShims) }
 
 // versions is a cluster whose processes are of two builds.
 type versions struct {
@@ -130,12 +158,10 @@ func (v *versions) sameTables(step string) {
 	})
 }
 
-// TestVersionsWorkTogether: controllers and the agent are upgraded one after another, and back, in an order
+// mixVersions: controllers and the agent are upgraded one after another, and back, in an order
 // in which each combination occurs. All commands work at each step, with both builds of rc. Jobs that were
 // started at each step continue to the end, with complete output.
-func TestVersionsWorkTogether(t *testing.T) {
-	t.Parallel()
-	old := baseBinaries(t)
+func mixVersions(t *testing.T, old Binaries) {
 	c := Start(t, old, Options{Controllers: 3, Devices: 16})
 	v := &versions{Cluster: c, t: t, old: old, stop: filepath.Join(t.TempDir(), "stop")}
 	v.exercise("all of the old build")
@@ -166,12 +192,10 @@ func TestVersionsWorkTogether(t *testing.T) {
 	v.sameTables("at the end")
 }
 
-// TestAnAgentStartsJobsWithTheInstalledProgram: a package manager replaces the program of a running agent. The
+// mixAgentAndShims: a package manager replaces the program of a running agent. The
 // shims of new jobs are then of another build than the agent, which must follow them, and so must the next
 // agent. Both directions are tested.
-func TestAnAgentStartsJobsWithTheInstalledProgram(t *testing.T) {
-	t.Parallel()
-	old := baseBinaries(t)
+func mixAgentAndShims(t *testing.T, old Binaries) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 8})
 	installed := filepath.Join(t.TempDir(), "rcd")
 	install := func(b Binaries) {
