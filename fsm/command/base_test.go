@@ -78,8 +78,12 @@ func paths(v any, path string, into map[string]bool) {
 // TestTheBaseBuildDecodesWhatALeaderMayPropose: a controller halts at a command that it cannot decode. If the
 // test fails, add the field or the kind to Level.
 func TestTheBaseBuildDecodesWhatALeaderMayPropose(t *testing.T) {
+	base.Each(t, decodesWhatALeaderMayPropose)
+}
+
+func decodesWhatALeaderMayPropose(t *testing.T, file func(path string) string) {
 	known := map[string]bool{} // fields of the base build, such as "job.enqueue.1.3"
-	for line := range strings.Lines(base.File(t, "fsm/command/testdata/commands.txt")) {
+	for line := range strings.Lines(file("fsm/command/testdata/commands.txt")) {
 		words := strings.Fields(line)
 		data, err := hex.DecodeString(words[len(words)-1])
 		if err != nil {
@@ -106,7 +110,7 @@ func TestTheBaseBuildDecodesWhatALeaderMayPropose(t *testing.T) {
 		}
 		paths(body, c.Kind.String(), known)
 	}
-	level, err := strconv.Atoi(regexp.MustCompile(`\tfeatureLevel = (\d+)`).FindStringSubmatch(base.File(t, "fsm/view.go"))[1])
+	level, err := strconv.Atoi(regexp.MustCompile(`\tfeatureLevel = (\d+)`).FindStringSubmatch(file("fsm/view.go"))[1])
 	if err != nil {
 		t.Fatal(err)
 	}

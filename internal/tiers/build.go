@@ -143,11 +143,11 @@ func buildOldCommits(t tier) error {
 		return err
 	}
 	if t == long {
-		oldest, err := os.ReadFile("scripts/compat-base")
+		oldest, err := base.Oldest()
 		if err != nil {
 			return err
 		}
-		commits = append(commits, strings.TrimSpace(string(oldest)))
+		commits = append(commits, oldest)
 	}
 	for _, commit := range commits {
 		if _, err := base.Programs(commit); err != nil {

@@ -1,6 +1,7 @@
 package base
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,19 +10,29 @@ import (
 	"testing"
 )
 
-// File returns a file of the base build. It skips the test if this copy of the repository does not contain
-// the commit.
-func File(t testing.TB, path string) string {
-	t.Helper()
-	root, commit, err := find()
-	if err != nil {
-		t.Skip(err)
-	}
-	text, err := git(root, "show", commit+":"+path)
-	if err != nil {
+// Each runs a subtest for the base and for each released commit, in which file returns a file of that
+// commit. It skips a commit that this copy of the repository does not contain.
+func Each(t *testing.T, test func(t *testing.T, file func(path string) string)) {
+	root, errRoot := Root()
+	oldest, errOldest := Oldest()
+	released, errReleased := Released()
+	if err := cmp.Or(errRoot, errOldest, errReleased); err != nil {
 		t.Fatal(err)
 	}
-	return text
+	for _, commit := range append([]string{oldest}, released...) {
+		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
+			if err := hasCommit(root, commit); err != nil {
+				t.Skip(err)
+			}
+			test(t, func(path string) string {
+				text, err := git(root, "show", commit+":"+path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return text
+			})
+		})
+	}
 }
 
 // Oldest returns the commit of the base build. It does not need the history of the repository.
@@ -32,30 +43,6 @@ func Oldest() (string, error) {
 	}
 	text, err := os.ReadFile(filepath.Join(root, "scripts/compat-base"))
 	return strings.TrimSpace(string(text)), err
-}
-
-// Build builds rc and rcd of the base, and returns the directory with the programs. See Programs.
-func Build(t testing.TB) (dir string) {
-	t.Helper()
-	commit, err := Oldest()
-	if err == nil {
-		dir, err = Programs(commit)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-// find returns the root directory of the repository and the commit of the base build.
-func find() (root, commit string, err error) {
-	if root, err = Root(); err != nil {
-		return "", "", err
-	}
-	if commit, err = Oldest(); err != nil {
-		return "", "", err
-	}
-	return root, commit, hasCommit(root, commit)
 }
 
 func git(dir string, args ...string) (string, error) {
