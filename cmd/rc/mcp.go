@@ -73,7 +73,7 @@ func (a *app) execMCP() error {
 		path, err = exec.LookPath(mcpProgram)
 	}
 	if err != nil {
-		return fmt.Errorf("the program %s is not installed; build it with scripts/build, and copy it to the directory of rc", mcpProgram)
+		return fmt.Errorf("the program %s is not installed; install it in the directory of rc, see docs/operate/install.md", mcpProgram)
 	}
 	return a.replaceProcess(path, append([]string{mcpProgram}, os.Args[1:]...))
 }
