@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -129,7 +130,7 @@ func newControlOf(t *testing.T, token string) *control {
 			return nil
 		},
 		Self: func() mux.Identity {
-			return mux.Identity{ClusterID: "cluster-1", Generation: 1, NodeID: "c1", Incarnation: "x"}
+			return mux.Identity{ClusterID: c.clusterID(), Generation: 1, NodeID: "c1", Incarnation: "x"}
 		},
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -153,6 +154,11 @@ func newControlOf(t *testing.T, token string) *control {
 	return c
 }
 
+// clusterID differs with the token: an agent locks its host and cluster ID on the whole machine.
+func (c *control) clusterID() string {
+	return fmt.Sprintf("cluster-%x", sha256.Sum256([]byte(c.token)))[:24]
+}
+
 func (c *control) lead(term uint64) {
 	epoch, stop := context.WithCancel(context.Background())
 	c.t.Cleanup(stop)
@@ -169,7 +175,7 @@ func (c *control) Admit(_ context.Context, h wire.Hello) (session.Admission, err
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.hellos = append(c.hellos, h)
-	return session.Admission{ClusterID: "cluster-1", Index: 7}, nil
+	return session.Admission{ClusterID: c.clusterID(), Index: 7}, nil
 }
 
 func (c *control) Desired(string, uint64) ([]session.Desired, bool) {
