@@ -1,0 +1,14 @@
+// Package stored tests that the current programs open what earlier ones have stored: the data directories
+// of three controllers and an agent, a backup and a login.
+//
+// testdata has an archive for each commit in scripts/released and scripts/compat-base. It contains the files
+// that the programs of this commit have written, and in shown.json what they have shown about them. To add
+// one, on a machine that permits user namespaces:
+//
+//	go test ./jepsen/internal/stored -stored.write COMMIT
+//
+// An archive must never be written again to make a test pass, because users cannot do that with their data.
+// Its secrets belong to no real cluster.
+//
+// Start with stored_test.go. write_test.go defines what the data contains.
+package stored

@@ -1,0 +1,141 @@
+package stored
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Names in an archive, beside those of the controllers.
+const (
+	shownFile  = "shown.json"
+	agentDir   = "box"
+	loginDir   = "ann" // a home directory
+	backupFile = "rc.backup"
+)
+
+const (
+	allJobs   = "/v1/jobs?limit=100"
+	batchPath = "/v1/jobs:batch"
+)
+
+func outputPath(job string) string { return "/v1/jobs/" + job + "/logs?timestamps=true" }
+
+// shown is what the programs of a commit have shown about the data that they have written.
+type shown struct {
+	Written    time.Time         `json:"written"`
+	AdminToken string            `json:"admin_token"`
+	ClusterID  string            `json:"cluster_id"`
+	Devices    string            `json:"devices"`  // in the configuration of the agent
+	Jobs       jobs              `json:"jobs"`     // those that the tests need by name
+	API        map[string]string `json:"api"`      // responses by path
+	Output     map[string]string `json:"output"`   // of jobs that had ended, by path
+	Webhooks   map[string]string `json:"webhooks"` // bodies of those that were not sent yet, by ID
+	Offline    map[string]string `json:"offline"`  // output of rcd while nothing ran, by its arguments
+	Login      map[string]string `json:"login"`    // output of rc with the login, by its arguments
+	Batch      exchange          `json:"batch"`    // a submit with a request ID
+	Backup     string            `json:"backup"`   // output of rc raft snapshot inspect
+}
+
+type exchange struct {
+	Request  string `json:"request"`
+	Response string `json:"response"`
+}
+
+// jobs contains IDs.
+type jobs struct {
+	Synced         string `json:"synced"`         // has ended, and left the file "result" in its directory
+	Unacknowledged string `json:"unacknowledged"` // has ended while no agent ran
+	Interrupted    string `json:"interrupted"`    // was running
+	Hold           string `json:"hold"`           // was running
+	Inside         string `json:"inside"`         // has ended inside the hold
+	Queued         string `json:"queued"`         // waits for the device of the hold
+}
+
+// notStored are the ends of the paths of JSON fields whose values depend on the present time or process.
+var notStored = []string{
+	// Ages, and times that follow from the uptime of the cluster.
+	"elapsed_seconds", "label_age_seconds", "oldest_label_age_seconds", "sheet_age_seconds", "queued_waiting_seconds",
+	"expires_at", "earliest", "latest", "latest_end",
+	// Heartbeats are only in the memory of the leader.
+	"last_heartbeat_at", "heartbeat_age_seconds", "last_contact_at",
+	// Usage until now. Only the first user and the first host have running jobs.
+	"to", "capacity_seconds", "rows[0].device_seconds", "total.device_seconds",
+	// Each start adds entries to the log, and signs the certificate for the same pin again.
+	"next_index", "certificate",
+}
+
+// compare requires each value in the JSON documents of old at the same place in those of current, which may have
+// more fields. The fields in notStored and changed must exist, and may have another value.
+func compare(t *testing.T, what, old, current string, changed ...string) {
+	t.Helper()
+	found := differences(documents(t, old), documents(t, current), "", slices.Concat(notStored, changed))
+	if len(found) > 0 {
+		t.Errorf("%s: %d differences from what the old programs have shown:\n%s", what, len(found), strings.Join(found[:min(len(found), 10)], "\n"))
+	}
+}
+
+// documents decodes a sequence of JSON documents, with exact numbers.
+func documents(t *testing.T, text string) (all []any) {
+	t.Helper()
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	for decoder.More() {
+		var document any
+		if err := decoder.Decode(&document); err != nil {
+			t.Fatalf("%v: %s", err, text)
+		}
+		all = append(all, document)
+	}
+	return all
+}
+
+func differences(old, current any, path string, changed []string) (found []string) {
+	switch old := old.(type) {
+	case map[string]any:
+		fields, _ := current.(map[string]any)
+		for _, name := range slices.Sorted(maps.Keys(old)) {
+			value, exists := fields[name]
+			field := path + "." + name
+			switch {
+			case !exists:
+				found = append(found, fmt.Sprintf("%s is missing, was %v", field, old[name]))
+			case !slices.ContainsFunc(changed, func(end string) bool { return strings.HasSuffix(field, "."+end) }):
+				found = append(found, differences(old[name], value, field, changed)...)
+			}
+		}
+	case []any:
+		list, _ := current.([]any)
+		if len(list) != len(old) {
+			return []string{fmt.Sprintf("%s has %d elements, had %d", path, len(list), len(old))}
+		}
+		for i := range old {
+			found = append(found, differences(old[i], list[i], fmt.Sprintf("%s[%d]", path, i), changed)...)
+		}
+	default:
+		if old != current {
+			return []string{fmt.Sprintf("%s is %v, was %v", path, current, old)}
+		}
+	}
+	return found
+}
+
+func TestComparisonAcceptsOnlyNewFieldsAndListedChanges(t *testing.T) {
+	const old = `{"id": 9007199254740993, "age": 1, "jobs": [{"state": "queued"}]}`
+	for current, want := range map[string]int{
+		`{"id": 9007199254740993, "age": 2, "jobs": [{"state": "queued", "new": 1}]}`: 0,
+		`{"id": 9007199254740992, "age": 1, "jobs": [{"state": "queued"}]}`:           1,
+		`{"id": 9007199254740993, "jobs": [{"state": "queued"}]}`:                     1,
+		`{"id": 9007199254740993, "age": 1, "jobs": [{"state": {}}]}`:                 1,
+		`{"id": 9007199254740993, "age": 1, "jobs": [{"state": "queued"}, {}]}`:       1,
+		`{"id": "9007199254740993", "age": 1, "jobs": null}`:                          2,
+	} {
+		if found := differences(documents(t, old), documents(t, current), "", []string{"age"}); len(found) != want {
+			t.Errorf("%s: %q, want %d differences", current, found, want)
+		}
+	}
+}
