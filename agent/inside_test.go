@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,14 +115,16 @@ func TestAJobInsideAHoldStartsOnlyWhileTheHoldRuns(t *testing.T) {
 func TestAJobInsideDoesNotBeginOnceItsHoldIsOver(t *testing.T) {
 	dir := t.TempDir()
 	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
-	a.start1(t, holdOrder(1))
 	at, goOn := make(chan struct{}), make(chan struct{})
-	a.deps.reached = func(p point) {
-		if p == atFenceRaised {
+	var holding atomic.Bool
+	a.deps.reached = func(p point) { // before the hold starts, whose goroutine reads it
+		if p == atFenceRaised && holding.Load() {
 			at <- struct{}{}
 			<-goOn
 		}
 	}
+	a.start1(t, holdOrder(1))
+	holding.Store(true)
 	a.Order(context.Background(), insideOrder(wire.OrderStart, 2, "touch", dir+"/ran"))
 	<-at
 	a.Order(context.Background(), order(wire.OrderKill, 1, 1))
