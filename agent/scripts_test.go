@@ -61,7 +61,7 @@ func TestAScriptSeesItsDeviceAndNoCredentials(t *testing.T) {
 	for _, name := range []string{"RC_TOKEN", "RC_TOKENS", "RCD_CLUSTER_KEY", "SOMETHING_OF_THE_AGENT"} {
 		t.Setenv(name, "secret")
 	}
-	path := executableFile(t, filepath.Join(t.TempDir(), "script"), "cat; pwd; ps -o sid= -p $$ | grep -qw $$ && echo own session; env")
+	path := executableFile(t, filepath.Join(t.TempDir(), "script"), "cat; pwd; read -r _ _ _ _ _ sid _ </proc/$$/stat; [ $sid = $$ ] && echo own session; env")
 	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
 	end := a.scripts.Run(context.Background(), script.Script{
 		Path: path, Event: script.Acquire, Device: "gpu7", Holder: script.Holder{Job: "j-3", Submitter: "ann"}, Timeout: time.Minute, Stdout: true, Tail: 64 << 10,
