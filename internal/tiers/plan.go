@@ -37,7 +37,7 @@ type rule struct {
 	pkg   string
 	names []string // tests and files; none means the package
 	mode
-	again bool
+	again, apart bool
 }
 
 // A mode says how tests run.
@@ -48,8 +48,10 @@ type mode struct {
 	env    []string
 }
 
-// separate reports whether the tests of the rule need a process of their own.
-func (r *rule) separate() bool { return r.again || r.alone || r.docker || len(r.flags)+len(r.env) > 0 }
+// separate reports whether the tests of the rule need a process of their own, which has no race detector.
+func (r *rule) separate() bool {
+	return r.again || r.apart || r.alone || r.docker || len(r.flags)+len(r.env) > 0
+}
 
 // A run is one process of a test program.
 type run struct {
@@ -119,6 +121,8 @@ func parseRule(e entry, t tier) rule {
 			r.alone = true
 		case word == "docker":
 			r.docker = true
+		case word == "apart":
+			r.apart = true
 		case word == "again":
 			r.again = true
 		case strings.HasPrefix(word, "-"):
@@ -204,7 +208,7 @@ func (p *plan) runs(t tier, tests catalog, hasRace bool) []run {
 		runs = append(runs, shared)
 		for i := range p.rules {
 			if r := &p.rules[i]; r.pkg == pkg && r.tier == t && r.separate() {
-				runs = append(runs, run{pkg: pkg, tests: p.testsOf(r, tests[pkg]), mode: r.mode, race: shared.race && !r.alone, nice: shared.nice && !r.alone})
+				runs = append(runs, run{pkg: pkg, tests: p.testsOf(r, tests[pkg]), mode: r.mode, nice: shared.nice && !r.alone})
 			}
 		}
 	}

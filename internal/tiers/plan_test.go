@@ -10,7 +10,7 @@ import (
 )
 
 var sample = catalog{
-	"agent": {{"TestA", "a_test.go", false}, {"TestSlow", "a_test.go", false}, {"TestStorm", "a_test.go", false},
+	"agent": {{"TestA", "a_test.go", false}, {"TestSlow", "a_test.go", false}, {"TestStorm", "a_test.go", false}, {"TestKill", "a_test.go", false},
 		{"TestImage", "image_test.go", false}, {"TestImageName", "image_test.go", false}, {"TestDriver", "nvml_test.go", true}},
 	"e2e":  {{"TestLeader", "e_test.go", false}, {"TestRest", "e_test.go", false}, {"TestYears", "e_test.go", false}},
 	"wire": {{"TestW", "w_test.go", false}},
@@ -26,6 +26,7 @@ full e2e
 full agent TestSlow # another one
 	image_test.go
 full agent TestStorm alone
+full agent TestKill apart
 long e2e TestYears -e2e.years=9
 long e2e TestRest again -e2e.long
 `
@@ -68,8 +69,8 @@ func TestEachTestRunsInItsTier(t *testing.T) {
 		want []string
 	}{
 		{quick, true, []string{"e2e TestLeader", "agent TestA TestImageName", "wire TestW nice", "wire TestW RC_SEED=7 nice"}},
-		{full, true, []string{"e2e TestRest", "agent TestA TestSlow TestImage TestImageName TestDriver race", "agent TestStorm alone"}},
-		{full, false, []string{"e2e TestRest", "agent TestSlow TestImage", "agent TestStorm alone"}},
+		{full, true, []string{"e2e TestRest", "agent TestA TestSlow TestImage TestImageName TestDriver race", "agent TestStorm alone", "agent TestKill"}},
+		{full, false, []string{"e2e TestRest", "agent TestSlow TestImage", "agent TestStorm alone", "agent TestKill"}},
 		{long, true, []string{"e2e TestYears -e2e.years=9", "e2e TestRest -e2e.long"}},
 	} {
 		for name, text := range map[string]string{"plain": samplePlan, "windows": "\uFEFF" + strings.ReplaceAll(samplePlan, "\n", "\r\n")} {
