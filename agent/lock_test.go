@@ -100,5 +100,6 @@ func holdHostMain(host string, clusters ...string) int {
 		return 1
 	}
 	_, _ = os.Stdout.Write([]byte("."))
-	select {}
+	waitForKill()
+	return 0
 }

@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,7 +69,15 @@ func holdDevice(path string) {
 		_ = os.WriteFile(path+".twice", []byte(err.Error()), 0o600)
 	}
 	_ = os.WriteFile(path+".held", nil, 0o600)
-	select {}
+	waitForKill()
+	runtime.KeepAlive(file) // its finalizer would release the lock
+}
+
+// waitForKill never returns. Without cgo, the runtime would report an empty select as a deadlock, and exit.
+func waitForKill() {
+	for {
+		time.Sleep(time.Hour)
+	}
 }
 
 // token differs in each test process, so that several may run on one machine.
