@@ -40,7 +40,7 @@ type rule struct {
 	again, apart bool
 }
 
-// A mode says how tests run.
+// A mode contains the words of a rule that affect how its tests run.
 type mode struct {
 	alone  bool
 	docker bool

@@ -34,7 +34,7 @@ var marker = regexp.MustCompile(`^\s*(=== (RUN|PAUSE|CONT|NAME) |--- (PASS|FAIL|
 
 // readResults converts the output of test2json. exit is the error of the process. If the process
 // fails without a failed test, or does not finish all its tests, the last result is a failure that
-// says so.
+// names the cause.
 func readResults(r run, events []byte, exit error) ([]result, error) {
 	var results []result
 	output := map[string][]byte{} // of tests that have not ended; "" is the program
