@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"rcd/agent/proc"
 	"rcd/jepsen/e2e"
 )
 
@@ -47,7 +46,7 @@ func TestABusyHost(t *testing.T) {
 		return nil
 	})
 	agent, controller := pidOf(t, c.Agent.DataDir), pidOf(t, c.Nodes[0].DataDir)
-	shims := shimsOf(t, c.Agent.DataDir)
+	shims := shimsOf(t, c.Agent)
 	time.Sleep(2 * time.Second) // after the start of the jobs
 	all := append([]int{agent, controller}, shims...)
 	before := map[int]usage{}
@@ -93,18 +92,11 @@ func TestABusyHost(t *testing.T) {
 	t.Logf("start of an agent to all %d jobs adopted: %s", n, adoption)
 }
 
-// shimsOf returns the shims of a data directory.
-func shimsOf(t *testing.T, dataDir string) (pids []int) {
+// shimsOf returns the shims of the jobs of an agent.
+func shimsOf(t *testing.T, agent *e2e.Proc) (pids []int) {
 	t.Helper()
-	list, err := proc.List()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range list {
-		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID))
-		if strings.Contains(string(line), "\x00shim\x00--dir\x00"+dataDir) {
-			pids = append(pids, p.PID)
-		}
+	for _, shim := range agent.Shims() {
+		pids = append(pids, shim.Pid)
 	}
 	if len(pids) == 0 {
 		t.Fatal("no shims")
