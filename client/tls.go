@@ -22,7 +22,7 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	config.NextProtos = []string{"http/1.1"}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	conn := socket.Client(socket.Direct(raw), config)
+	conn := socket.Client(raw, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, err

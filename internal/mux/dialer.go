@@ -80,7 +80,7 @@ func (d *Dialer) shake(ctx context.Context, raw net.Conn, kind Type, self Identi
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	config := d.TLS.Clone()
 	config.NextProtos = []string{types[kind]}
-	conn := &Conn{Conn: socket.Client(socket.Direct(raw), config), raw: raw}
+	conn := &Conn{Conn: socket.Client(raw, config), raw: raw}
 	err := d.introduce(conn, kind, self)
 	if !stop() {
 		return nil, fmt.Errorf("handshake: %w", ctx.Err())

@@ -8,8 +8,6 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"rcd/internal/socket"
 )
 
 // Limits limit the connections of a process, so that file descriptors are left for the rest of it.
@@ -73,7 +71,7 @@ func (from *limited) Accept() (net.Conn, error) {
 // add limits another connection as if it had been accepted. After an error, it is closed.
 func (from *limited) add(inner net.Conn) (net.Conn, error) {
 	l := from.limiter
-	c := &Limited{Conn: socket.Direct(inner), owner: l, from: from, address: source(inner.RemoteAddr())}
+	c := &Limited{Conn: inner, owner: l, from: from, address: source(inner.RemoteAddr())}
 	l.mu.Lock()
 	if from.closed {
 		l.mu.Unlock()

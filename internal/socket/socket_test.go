@@ -10,10 +10,8 @@ import (
 	"io"
 	mathrand "math/rand/v2"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -67,8 +65,6 @@ func transfer(t *testing.T, from, to net.Conn, size int) {
 
 func TestEachWriteArrivesCompletely(t *testing.T) {
 	near, far := pair(t)
-	near, far = Direct(near), Direct(far)
-	transfer(t, near, far, 32<<20) // more than the kernel buffers
 	client, server := secure(t, near, far)
 	for _, size := range []int{100_000, 1, recordBytes, recordBytes + 1, batchBytes - 1, batchBytes, batchBytes + 1, 16 << 20, 1} {
 		transfer(t, client, server, size)
@@ -99,27 +95,5 @@ func TestRecordsShareASystemCall(t *testing.T) {
 	near.Close()
 	if _, err := client.Write(make([]byte, 8*recordBytes)); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("write to a closed connection: %v", err)
-	}
-}
-
-func TestErrorsAreThoseOfPackageNet(t *testing.T) {
-	for name, c := range map[string]struct {
-		cause       func(near, far net.Conn)
-		read, write error
-	}{
-		"deadline": {func(near, _ net.Conn) { near.SetDeadline(time.Now().Add(10 * time.Millisecond)) }, os.ErrDeadlineExceeded, os.ErrDeadlineExceeded},
-		"closed":   {func(near, _ net.Conn) { near.Close() }, net.ErrClosed, net.ErrClosed},
-		"end":      {func(_, far net.Conn) { far.Close() }, io.EOF, nil},
-		"reset":    {func(_, far net.Conn) { far.(*net.TCPConn).SetLinger(0); far.Close() }, syscall.ECONNRESET, syscall.EPIPE},
-	} {
-		near, far := pair(t)
-		near = Direct(near)
-		c.cause(near, far)
-		if n, err := near.Read(make([]byte, 1)); n != 0 || !errors.Is(err, c.read) {
-			t.Errorf("%s: read %d bytes: %v, want %v", name, n, err, c.read)
-		}
-		if _, err := near.Write([]byte{0}); !errors.Is(err, c.write) {
-			t.Errorf("%s: write: %v, want %v", name, err, c.write)
-		}
 	}
 }
