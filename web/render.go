@@ -200,9 +200,7 @@ func commandText(j *wire.Job) string {
 	}
 	words := make([]string, len(j.Command))
 	for i, word := range j.Command {
-		if words[i] = word; word == "" || strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?[]#~!{}") {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
+		words[i] = textfmt.ShellWord(word)
 	}
 	return strings.Join(words, " ")
 }

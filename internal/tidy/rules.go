@@ -8,19 +8,20 @@ const maxLines = 800
 // layers contains the layer of each package. A package and its tests import only from lower layers.
 // Every package must be listed here or in beside.
 var layers = map[string]int{
-	"cmd/rcd": 8, "cmd/rc": 8,
-	"controller": 7, "cmd/rc/internal/mcp": 7,
-	"controller/internal/webhook": 6, "controller/internal/copying": 6, "controller/offline": 6, "cmd/rcd/internal/dev": 6, "cmd/rcd/internal/doctor": 6,
-	"cmd/rc/internal/job": 6,
-	"api":                 5, "agent": 5, "web": 5, "cmd/rc/internal/ssh": 6, "cmd/rc/internal/describe": 5, "cmd/rc/internal/config": 5,
-	"api/internal/peer": 4, "cmd/rc/internal/failure": 4, "cmd/rc/internal/table": 4,
-	"api/internal/auth": 3, "api/internal/eventlog": 3, "api/internal/audit": 3, "cmd/rc/internal/term": 3,
-	"agent/facts": 3, "agent/orders": 3, "agent/config": 3, "raftnode": 3, "raftnode/inspect": 3, "client": 3, "controller/copies": 3,
-	"internal/login": 2, "fsm": 2, "session": 2, "relay": 2, "agent/shim": 2, "agent/script": 2, "agent/gpu": 2, "agent/state": 2, "agent/tunnel": 2,
-	"cmd/rc/internal/human": 1, "internal/mux": 1, "internal/yamlconf": 1, "filecopy": 1, "fsm/command": 1, "scheduler": 1, "wire": 1, "agent/record": 1, "agent/probe": 1, "agent/proc": 1, "agent/spool": 1, "agent/devlock": 1, "agent/container": 1,
-	"model": 0, "model/selector": 0,
-	"internal/codec": 0, "internal/clock": 0, "internal/durable": 0, "internal/ident": 0, "internal/nearest": 0,
-	"internal/sdnotify": 0, "internal/systemd": 0, "internal/backlog": 0, "internal/pki": 0, "internal/localsock": 0, "internal/httpstream": 0, "internal/sshkey": 0, "internal/metrics": 0, "internal/defect": 0, "internal/socket": 0, "internal/await": 0, "internal/textfmt": 0, "internal/witness": 0,
+	"cmd/rcd": 9, "cmd/rc": 9,
+	"controller": 8, "cmd/rc/internal/mcp": 8,
+	"controller/internal/webhook": 7, "controller/internal/copying": 7, "controller/offline": 7, "cmd/rcd/internal/dev": 7, "cmd/rcd/internal/doctor": 7,
+	"cmd/rc/internal/job": 7,
+	"api":                 6, "agent": 6, "web": 6, "cmd/rc/internal/ssh": 7, "cmd/rc/internal/describe": 6, "cmd/rc/internal/config": 6,
+	"api/internal/peer": 5, "cmd/rc/internal/failure": 5, "cmd/rc/internal/table": 5,
+	"api/internal/auth": 4, "api/internal/eventlog": 4, "api/internal/audit": 4, "cmd/rc/internal/term": 4,
+	"agent/facts": 4, "agent/orders": 4, "agent/config": 4, "raftnode": 4, "raftnode/inspect": 4, "client": 4, "controller/copies": 4,
+	"internal/login": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3,
+	"cmd/rc/internal/human": 2, "internal/mux": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2,
+	"model": 1, "model/selector": 1,
+	"internal/codec": 1, "internal/clock": 1, "internal/durable": 1, "internal/ident": 1, "internal/nearest": 1,
+	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1,
+	"internal/textfmt": 0, "internal/typed": 0,
 }
 
 // beside contains packages outside the layers, including their subpackages. They can import

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"rcd/internal/textfmt"
 )
 
 // Limits of a selector.
@@ -32,7 +34,7 @@ func bad(offset int, near, hint string) error {
 	const longest = 40
 	near = strings.TrimSpace(near)
 	if len(near) > longest {
-		near = strings.ToValidUTF8(near[:longest], "") + "..."
+		near = textfmt.Bytes(near, longest) + "..."
 	}
 	return &Error{Offset: offset, Near: near, Hint: hint}
 }

@@ -1,4 +1,4 @@
 // Package model is on layer 0.
 package model
 
-import _ "rcd/wire" // want "layer 1 is not below layer 0"
+import _ "rcd/wire" // want "layer 2 is not below layer 1"

@@ -4,5 +4,5 @@ package session
 import (
 	_ "github.com/hashicorp/yamux"
 	_ "rcd/model"
-	_ "rcd/relay" // want "layer 2 is not below layer 2"
+	_ "rcd/relay" // want "layer 3 is not below layer 3"
 )

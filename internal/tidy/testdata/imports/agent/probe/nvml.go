@@ -5,5 +5,5 @@ package probe
 
 import (
 	_ "github.com/NVIDIA/go-nvml/pkg/nvml"
-	_ "rcd/session" // want "layer 2 is not below layer 1"
+	_ "rcd/session" // want "layer 3 is not below layer 2"
 )
