@@ -215,6 +215,22 @@ func TestRejectionsInsideAHoldNameTheNextStep(t *testing.T) {
 	})
 }
 
+func TestAJobInsideAHoldIsValidatedWithTheImageOfTheHold(t *testing.T) {
+	holding(t, func(t *testing.T, c *cluster) {
+		lines := strings.Replace(submitInside, "{", `{"env":{"X":"a\nb"},`, 1)
+		c.nodes["c1"].submit(lines)
+		c.must(&command.LabelsReplace{Host: "box", Instance: "agent-1", Source: model.Declared, Sets: []model.DeviceLabels{
+			{Name: "gpu0", Labels: []model.KV{{Key: model.ProtocolLabel, Value: strconv.Itoa(wire.AgentProtocol)}}}}})
+		hold := c.nodes["c1"].submit(strings.NewReplacer("{", `{"image":"ubuntu:24.04",`, "gpu1", "gpu0").Replace(submitHold))
+		c.start(3)
+		lines = strings.Replace(lines, "j-1", hold.ID, 1)
+		for path, body := range map[string]string{"/v1/jobs": lines, "/v1/jobs:batch": `{"jobs":[` + lines + `]}`} {
+			resp, raw := c.nodes["c2"].do("POST", path, clientToken, body)
+			wantError(t, resp, raw, 400, "bad_request")
+		}
+	})
+}
+
 func TestJobsCanBeListedByHold(t *testing.T) {
 	holding(t, func(t *testing.T, c *cluster) {
 		for range 3 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +23,9 @@ const filesSessionS = 600
 func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (any, error) {
 	spec, err := c.jobSpec(in)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.checkInherited(ctx, spec); err != nil {
 		return nil, err
 	}
 	if in.ClientCwd, in.ClientVenv = "", ""; spec.ClientCwd != "" || spec.ClientVenv != "" {
@@ -95,6 +99,31 @@ func (c *call) jobSpec(in wire.SubmitRequest) (model.JobSpec, error) {
 	return spec, nil
 }
 
+// checkInherited validates jobs inside holds with the images that they inherit. The lease table is
+// read only for a job that a container could not run.
+func (s *server) checkInherited(ctx context.Context, specs ...model.JobSpec) error {
+	for _, spec := range specs {
+		if spec.Hold == 0 || spec.Image != "" || spec.OwnProgram() {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(spec.Env)) {
+			invalid := model.CheckContainerVariable(name, spec.Env[name])
+			if invalid == nil {
+				continue
+			}
+			v, err := s.viewOnce(ctx, ReadOptions{})
+			if err != nil {
+				return err
+			}
+			if hold := v.Job(spec.Hold); hold != nil && hold.Image != "" {
+				return badRequest("%v", invalid)
+			}
+			break
+		}
+	}
+	return nil
+}
+
 // resolveJob returns the job in the path of a change, and the current view, on the leader. If the job
 // has ended on one of several hosts, it is that of the first host on which it has not.
 func (s *server) resolveJob(ctx context.Context, c *call) (*view, *model.Job, error) {
@@ -132,6 +161,9 @@ func (s *server) kill(ctx context.Context, c *call, in wire.KillRequest) (any, e
 // returns the current rows of the earlier jobs.
 func (s *server) submitBatch(ctx context.Context, c *call, in wire.BatchRequest) (any, error) {
 	body, err := c.batchSpecs(in)
+	if err == nil {
+		err = s.checkInherited(ctx, body.Jobs...)
+	}
 	if err != nil {
 		return nil, err
 	}
