@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -54,7 +55,10 @@ func (c *Client) CopyTo(ctx context.Context, o CopyOptions) (CopyResult, error) 
 	if err != nil {
 		return CopyResult{}, err
 	}
-	o.Push, o.From, o.To = true, withoutFinalSlash(o.Local), o.Remote
+	o.Push, o.To = true, o.Remote
+	if o.From, err = filepath.Abs(o.Local); err != nil { // . and .. are copied with their names
+		return CopyResult{}, err
+	}
 	if info.IsDir() && namesEntry(o.Remote) {
 		o.From += "/" // its contents, also if Remote exists
 	}
@@ -65,16 +69,25 @@ func (c *Client) CopyTo(ctx context.Context, o CopyOptions) (CopyResult, error) 
 // link that leads out of a copied directory is a filecopy.ErrOutsideLink, unless OutsideLinks is set.
 func (c *Client) CopyFrom(ctx context.Context, o CopyOptions) (CopyResult, error) {
 	o.Push, o.From, o.To, o.ConfineLinks = false, withoutFinalSlash(o.Remote), o.Local, !o.OutsideLinks
+	if !namesEntry(o.From) && isDirectory(o.Local) {
+		return CopyResult{}, fmt.Errorf("%q has no name to use in %q; copy it to a new directory", o.Remote, o.Local)
+	}
 	return c.copyPaths(ctx, o)
+}
+
+// isDirectory reports whether a local destination is a directory, or is written as one.
+func isDirectory(local string) bool {
+	info, err := os.Stat(local)
+	return err == nil && info.IsDir() || local == "" || strings.HasSuffix(local, "/")
 }
 
 // withoutFinalSlash returns a source that Copy copies with its name.
 func withoutFinalSlash(source string) string { return cmp.Or(strings.TrimRight(source, "/"), source) }
 
-// namesEntry reports whether the last part of a destination is a name.
-func namesEntry(destination string) bool {
-	_, name := path.Split(destination)
-	return name != "" && name != "." && name != ".." && destination != "~"
+// namesEntry reports whether the last part of a remote path is a name.
+func namesEntry(remote string) bool {
+	_, name := path.Split(remote)
+	return name != "" && name != "." && name != ".." && remote != "~"
 }
 
 // copyPaths runs the copy of CopyTo or CopyFrom.
@@ -98,6 +111,6 @@ func (c *Client) copyPaths(ctx context.Context, o CopyOptions) (CopyResult, erro
 	if o.Push {
 		local = o.Local
 	}
-	result.SHA256, result.Took = filecopy.Checksum(local), time.Since(begun)
-	return result, nil
+	result.SHA256, result.Took = filecopy.Checksum(ctx, local), time.Since(begun)
+	return result, ctx.Err()
 }

@@ -188,6 +188,17 @@ func TestCopyToAndCopyFromWorkWhileAnotherUserHoldsTheDevice(t *testing.T) {
 	_, err = c.CopyTo(ctx, paths("src/", "work/"))
 	noError(t, err)
 	exists(home + "/work/src/model")
+	t.Chdir(here + "/src/sub")
+	dot := paths("", "named/")
+	dot.Local = "."
+	_, err = c.CopyTo(ctx, dot)
+	noError(t, err)
+	exists(home + "/named/sub/inside")
+	for _, nameless := range []string{"", ".", "~", "work/.."} {
+		if got, err := c.CopyFrom(ctx, paths("", nameless)); err == nil {
+			t.Errorf("%q was copied over the destination: %+v", nameless, got)
+		}
+	}
 
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("weights")))
 	for _, resumed := range []int64{0, 7} {

@@ -17,7 +17,7 @@ type TTY struct {
 	// Out receives the output of the job.
 	Out io.Writer
 	// Size, if not nil, returns the size of the terminal: rows first, unlike AttachOptions.Size. It is
-	// called at the start and after each value from Resized.
+	// called at the start and after each value from Resized. Without In, neither is used.
 	Size    func() (rows, cols uint16, err error)
 	Resized <-chan struct{}
 }

@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -217,8 +218,8 @@ func readInto(h hash.Hash, r io.Reader, n int64, buf []byte, working func() erro
 	return done, nil
 }
 
-// Checksum returns the SHA-256 of a local file in hex, or "" if it is no regular file or cannot be read.
-func Checksum(name string) string {
+// Checksum returns the SHA-256 of a local file in hex, or "" if it is no regular file, cannot be read, or ctx ends.
+func Checksum(ctx context.Context, name string) string {
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
@@ -227,6 +228,7 @@ func Checksum(name string) string {
 		return ""
 	}
 	defer func() { _ = file.Close() }() // it was only read
+	defer context.AfterFunc(ctx, func() { _ = file.Close() })()
 	sum := sha256.New()
 	if _, err := io.Copy(sum, file); err != nil {
 		return ""

@@ -123,7 +123,7 @@ func (v *cpCmd) Run(a *app) error {
 		result.Path = human.FirstOf(remote.device, remote.job) + ":" + result.Path
 	}
 	if table.IsData(v.Output) && v.Output != table.FormatName {
-		summary.SHA256 = filecopy.Checksum(local)
+		summary.SHA256 = filecopy.Checksum(a.ctx, local)
 	}
 	if a.outcome != nil {
 		a.outcome.copySummary = &summary
