@@ -21,7 +21,7 @@ var layers = map[string]int{
 	"model": 1, "model/selector": 1,
 	"internal/codec": 1, "internal/clock": 1, "internal/durable": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1,
-	"internal/textfmt": 0, "internal/typed": 0,
+	"internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0,
 }
 
 // beside contains packages outside the layers, including their subpackages. They can import
@@ -67,7 +67,7 @@ var owners = map[string][]string{
 
 // pure contains the packages of the replicated state machine. Only their own source is checked, not
 // that of their imports.
-var pure = []string{"fsm", "fsm/command", "scheduler", "internal/textfmt"}
+var pure = []string{"fsm", "fsm/command", "scheduler", "internal/textfmt", "internal/typed"}
 
 // impureImports are packages, including their subpackages, that give access to a clock, randomness,
 // I/O or the environment. reflect and unsafe can bypass the other rules.
