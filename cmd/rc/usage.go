@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -97,7 +98,7 @@ func usageCSV(w io.Writer, by string, rows []wire.UsageRow) error {
 	for _, r := range rows {
 		hours := func(seconds int64) string { return strconv.FormatFloat(float64(seconds)/3600, 'f', 3, 64) }
 		number := func(n int64) string { return strconv.FormatInt(n, 10) }
-		line := []string{human.Clean(r.Name), hours(r.DeviceSeconds), hours(r.CapacitySeconds), "", "", number(r.Jobs), number(r.Lost), "", ""}
+		line := []string{textfmt.Cell(r.Name), hours(r.DeviceSeconds), hours(r.CapacitySeconds), "", "", number(r.Jobs), number(r.Lost), "", ""}
 		if r.MeasuredSeconds > 0 {
 			line[3], line[4] = hours(r.MeasuredSeconds), hours(r.IdleSeconds)
 		}

@@ -3,9 +3,7 @@ package human
 import (
 	"bytes"
 	"fmt"
-	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf16"
 
 	"rcd/internal/nearest"
@@ -38,12 +36,12 @@ func NearestOf(word string, words []string) string {
 // EscapeJSON escapes control characters and invisible characters that Go does not
 // escape. They can only occur in strings.
 func EscapeJSON(data []byte) []byte {
-	if !bytes.ContainsFunc(data, hidden) {
+	if !bytes.ContainsFunc(data, textfmt.Hidden) {
 		return data
 	}
 	var b bytes.Buffer
 	for _, r := range string(data) {
-		if !hidden(r) {
+		if !textfmt.Hidden(r) {
 			b.WriteRune(r)
 			continue
 		}
@@ -54,32 +52,8 @@ func EscapeJSON(data []byte) []byte {
 	return b.Bytes()
 }
 
-// hidden reports whether a character is invisible or controls a terminal, except
-// line breaks and tabs.
-func hidden(r rune) bool {
-	return r != '\n' && r != '\t' && r != '\r' && (unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == '\u2028' || r == '\u2029')
-}
-
-// Clean returns text for one line on a terminal. Commands and reasons come from
-// other users, so control characters and invisible characters are escaped, such as
-// \x1b or \u202e. Line breaks and tabs become spaces.
-func Clean(s string) string {
-	if strings.IndexFunc(s, func(r rune) bool { return unicode.IsSpace(r) || hidden(r) }) < 0 {
-		return s
-	}
-	var b strings.Builder
-	for _, r := range s {
-		switch {
-		case r == '\n' || r == '\t' || r == '\r':
-			b.WriteByte(' ')
-		case hidden(r):
-			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		default:
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
-}
+// Clean returns text for one line on a terminal. Commands and reasons come from other users.
+func Clean(s string) string { return textfmt.Line(s) }
 
 // maxCommand is the maximum length of a command in a table, in characters.
 const maxCommand = 100
