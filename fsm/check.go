@@ -198,6 +198,8 @@ func (c *checker) device(d *model.Device) {
 		c.found("device %s is %s, unknown since %d", d.ID, d.State, d.UnknownUptimeMS)
 	case d.PauseEndUptimeMS != 0 && d.Suspect == "":
 		c.found("device %s is paused and not suspect", d.ID)
+	case len(d.FailedUsers) > 0 && d.Suspect == "" || len(d.FailedUsers) > model.SuspectUsers:
+		c.found("device %s has %d failed users, and is suspect as %q", d.ID, len(d.FailedUsers), d.Suspect)
 	case !d.Drain.Equal(a.Drain):
 		c.found("device %s has another drain than its host", d.ID)
 	case !sortedLabels(d.Declared) || !sortedLabels(d.Detected):

@@ -57,6 +57,7 @@ type release struct {
 	job     uint64
 	holder  string
 	devices []string
+	paused  string // or the device whose pause ends
 }
 
 // releases is a heap with the first one on top.
@@ -102,7 +103,12 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 			continue // a copy
 		}
 		if d := v.devices.get(l.Devices[0]); d.FreeByMS >= max(uptime, 1) {
-			ends = append(ends, release{d.FreeByMS, l.Jobs[0], l.Holder, l.Devices})
+			ends = append(ends, release{atMS: d.FreeByMS, job: l.Jobs[0], holder: l.Holder, devices: l.Devices})
+		}
+	}
+	for _, d := range v.devices.scan {
+		if d.PauseEndUptimeMS != 0 {
+			ends = append(ends, release{atMS: max(d.PauseEndUptimeMS, uptime), paused: d.ID})
 		}
 	}
 	heap.Init(&ends)
@@ -112,7 +118,7 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 			start := Start{AtMS: uptime + offset, After: after, Devices: devices}
 			if endMS != 0 {
 				start.EndMS = endMS + offset
-				heap.Push(&ends, release{endMS, j.Number, j.Submitter, devices})
+				heap.Push(&ends, release{atMS: endMS, job: j.Number, holder: j.Submitter, devices: devices})
 			}
 			f.starts[j.Number] = start
 		})
@@ -121,7 +127,11 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 		}
 		next := heap.Pop(&ends).(release)
 		uptime, after = next.atMS, next.job
-		t.free(next.holder, next.devices)
+		if next.paused != "" {
+			t.endPause(next.paused)
+		} else {
+			t.free(next.holder, next.devices)
+		}
 	}
 }
 
@@ -188,6 +198,13 @@ func (t *trial) free(holder string, devices []string) {
 			t.put(d)
 		}
 	}
+}
+
+func (t *trial) endPause(id string) {
+	d := t.device(id)
+	d.PauseEndUptimeMS = 0
+	t.changed[id] = &d
+	t.sched.PutDevice(&d)
 }
 
 // uptimeAt returns the uptime at a time in cluster time, which is later than that of the view if the

@@ -124,15 +124,15 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		t.addFaults(d, faultsOf(d, b, &row)...)
 		byHost := t.meta.Feature >= levelBlame && row.Origin == model.OriginHost && row.State != model.JobSucceeded
 		if slices.Contains(row.Devices, d.ID) && !byHost { // otherwise it may be another device of the hold
-			updateSuspect(d, &row, ranMS)
+			t.updateSuspect(d, &row, ranMS)
 		}
 	})
 	return outcome{jobs: []uint64{j.Number}}
 }
 
 // A device is suspect after quick failures of jobs from this many submits in a row. Otherwise it
-// would run one job after the other while healthy devices are busy. It is then paused, and again
-// after each further quick failure.
+// would run one job after the other while healthy devices are busy. It is then paused for the user
+// whose job has failed, and again after each further quick failure.
 const (
 	suspectAfter   = 3
 	quickFailureMS = 30 * secondMS // importing torch and failing at the first CUDA call takes about 10 s
@@ -141,7 +141,7 @@ const (
 
 // updateSuspect updates whether a device is suspect when a job ends. ranMS is in cluster time,
 // because uptime does not include the time without a leader, in which the job also ran.
-func updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
+func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 	if j.State == model.JobSucceeded && j.Kind == model.KindJob {
 		clearSuspect(d)
 		return
@@ -154,7 +154,10 @@ func updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 		return
 	}
 	if d.Suspect != "" {
-		d.PauseEndUptimeMS = j.EndUptimeMS + suspectPauseMS
+		// Otherwise a user could prolong the pause for the others.
+		if added := t.addFailedUser(d, j.Submitter); added || d.PauseEndUptimeMS == 0 || t.meta.Feature < levelPause {
+			d.PauseEndUptimeMS = j.EndUptimeMS + suspectPauseMS
+		}
 		return
 	}
 	submit := cmp.Or(j.Array, j.Number)
@@ -165,6 +168,15 @@ func updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 	if len(d.QuickFailures) < suspectAfter {
 		return
 	}
+	for _, number := range d.QuickFailures {
+		if failed := t.jobs.get(number); failed != nil {
+			t.addFailedUser(d, failed.Submitter)
+		}
+	}
+	if len(d.FailedUsers) < model.SuspectUsers { // the others have failed before the device was suspect
+		d.FailedUsers = nil
+		t.addFailedUser(d, j.Submitter)
+	}
 	d.QuickFailures, d.PauseEndUptimeMS = nil, j.EndUptimeMS+suspectPauseMS
 	d.Suspect = fmt.Sprintf("%d quick failures in a row, last %s", suspectAfter, j.ID())
 	if j.ExitCode != nil && j.StartedAtMS != 0 {
@@ -172,8 +184,19 @@ func updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 	}
 }
 
+// addFailedUser makes the pauses of a device apply to a user, and reports whether the row has changed.
+func (t *txn) addFailedUser(d *model.Device, user string) bool {
+	if t.meta.Feature < levelPause || len(d.FailedUsers) == model.SuspectUsers || slices.Contains(d.FailedUsers, user) {
+		return false
+	}
+	d.FailedUsers = append(slices.Clone(d.FailedUsers), user)
+	return true
+}
+
 // clearSuspect resets the counter of quick failures and ends that a device is suspect.
-func clearSuspect(d *model.Device) { d.QuickFailures, d.Suspect, d.PauseEndUptimeMS = nil, "", 0 }
+func clearSuspect(d *model.Device) {
+	d.QuickFailures, d.FailedUsers, d.Suspect, d.PauseEndUptimeMS = nil, nil, "", 0
+}
 
 // endPauses ends the pause of suspect devices when its time is over.
 func (t *txn) endPauses() {

@@ -65,6 +65,7 @@ func (m *Machine) load(v *View, sched *scheduler.Scheduler) {
 func newFleet(v *View) *scheduler.Scheduler {
 	s := scheduler.New(v.Quotas())
 	s.FillUnknown = v.meta.Feature >= levelFill
+	s.LastResort = v.meta.Feature >= levelPause
 	s.Hardware = v.meta.Feature >= levelGPUs
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)

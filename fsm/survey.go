@@ -66,10 +66,9 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 			v.inspect(&s, d, nowMS)
 		}
 	}
-	all := s.usable()
-	if slices.ContainsFunc(all, func(c candidate) bool { return c.device.InPool() && c.device.Suspect == "" }) {
+	if j.Pinned == "" && v.hasChoice(&s) {
 		s.free = slices.DeleteFunc(s.free, func(c candidate) bool {
-			c.paused = c.device.PauseEndUptimeMS != 0 && j.Pinned == ""
+			c.paused = c.device.PausedFor(j.Submitter)
 			if c.paused {
 				c.freeMS = 0
 				s.out = append(s.out, c)
@@ -90,6 +89,27 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 		})
 	}
 	return s, nil
+}
+
+// hasChoice reports whether a job could run without a suspect device, if every device of the pool were
+// free. It must agree with the function of this name in package scheduler.
+func (v *View) hasChoice(s *survey) bool {
+	perHost, hosts := s.job.PerHost(), int(max(s.job.Hosts, 1))
+	if v.meta.Feature < levelPause && perHost*hosts > 1 {
+		return true
+	}
+	on := map[string]int{} // never iterated
+	for _, c := range slices.Concat(s.free, s.busy) {
+		if c.device.Suspect != "" {
+			continue
+		}
+		if on[c.device.Host]++; on[c.device.Host] == perHost {
+			if hosts--; hosts == 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // inspect adds a device that matches, ignoring volatile labels.

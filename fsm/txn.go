@@ -93,7 +93,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	now, old := t.devices.put(row)
 	switch {
 	case old == nil || old.MaxRuntimeS != now.MaxRuntimeS || old.Absent != now.Absent || old.Suspect != now.Suspect ||
-		old.PauseEndUptimeMS != now.PauseEndUptimeMS || !sameLabels(old, now):
+		old.PauseEndUptimeMS != now.PauseEndUptimeMS || !slices.Equal(old.FailedUsers, now.FailedUsers) || !sameLabels(old, now):
 		t.sched.PutDevice(now)
 	default:
 		t.sched.SetDeviceState(now)

@@ -95,6 +95,7 @@ const (
 	levelLost    = 2 // how the jobs of a lost lease table are restored and adopted
 	levelBlame   = 3 // a job that its host has stopped is retried and makes no device suspect; Job.Earlier
 	levelChecks  = 3 // Device.NeedsProof
+	levelPause   = 3 // Device.FailedUsers, scheduler.Scheduler.LastResort
 	levelGPUs    = 3 // scheduler.Scheduler.Hardware
 )
 

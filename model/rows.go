@@ -210,6 +210,9 @@ type Device struct {
 	// PauseEndUptimeMS is the end of the pause of a suspect device, in which it gets no jobs that
 	// other devices in the pool could run. 0: no pause. A sweep resets it.
 	PauseEndUptimeMS int64 `cbor:"17,keyasint,omitempty"`
+	// FailedUsers are the submitters whose jobs have failed quickly on a suspect device, at most
+	// SuspectUsers. See PausedFor.
+	FailedUsers []string `cbor:"28,keyasint,omitempty"`
 	// Drain is the drain of the host, or nil.
 	Drain *Drain `cbor:"18,keyasint,omitempty"`
 	// FreeByMS is the uptime at which the lease has ended at the latest, because of the time limit of

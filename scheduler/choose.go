@@ -30,12 +30,12 @@ type request struct {
 // usable reports whether a free device that matches can run the job.
 func (s *Scheduler) usable(r *request, slot int) bool {
 	ceiling := s.fleet.slots[slot].ceiling
-	return r.band.toleratedBy(ceiling) && (!r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling))
+	return r.band.toleratedBy(ceiling) && !s.avoids(r.class, r.band, slot) &&
+		(!r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling))
 }
 
 // best returns the best device for a job that needs one, or -1: the one with the lowest cost, then
-// on the host with the fewest free devices, then the smallest ID. A paused device counts only if
-// there is no trusted one.
+// on the host with the fewest free devices, then the smallest ID.
 func (s *Scheduler) best(r *request) int {
 	f, t := &s.fleet, r.class.target
 	if len(t.pinned) == 1 {
@@ -54,14 +54,10 @@ func (s *Scheduler) best(r *request) int {
 			found = n
 		}
 	}
-	switch {
-	case found < 0:
-	case f.slots[found].cost >= restingCost && f.trusted(t.matched, r.band):
+	if found < 0 {
 		return -1
-	default:
-		return f.sameNode(found, func(n int) bool { return t.matched.has(n) && s.usable(r, n) })
 	}
-	return found
+	return f.sameNode(found, func(n int) bool { return t.matched.has(n) && s.usable(r, n) })
 }
 
 func (f *fleet) better(n, than int) bool {
@@ -73,17 +69,6 @@ func (f *fleet) better(n, than int) bool {
 		return a.host.free < b.host.free
 	}
 	return a.rank < b.rank
-}
-
-// trusted reports whether the pool contains a matching device, free or busy, that tolerates a band
-// and is not suspect.
-func (f *fleet) trusted(matched bitset, b *band) bool {
-	for n := range matched.all {
-		if d := f.slots[n].device; d.InPool() && d.Suspect == "" && b.toleratedBy(d.MaxRuntimeS) {
-			return true
-		}
-	}
-	return false
 }
 
 // sameNode returns the device to use instead of the best one, among those of its host with the same
@@ -159,8 +144,7 @@ func (f *fleet) byNode(of []int, n int) []int {
 // set returns the devices for a job that needs several, by host and ID, or nil. Among the hosts with
 // enough usable devices, those with the fewest free ones come first, so that the largest free sets
 // remain, and before that those where the job needs no suspect device, none that is used outside rc, and
-// no more NVLink islands than its size requires. A set that was not requested
-// by name never contains a paused device.
+// no more NVLink islands than its size requires.
 func (s *Scheduler) set(r *request) []int {
 	f, t, needs := &s.fleet, r.class.target, r.class.needs
 	type option struct {
@@ -179,7 +163,7 @@ func (s *Scheduler) set(r *request) []int {
 		buffer = buffer[:0]
 		trusted := 0
 		for _, n := range h.slots {
-			if !f.free.has(n) || !t.matched.has(n) || f.slots[n].cost >= restingCost && t.pinned == nil || !s.usable(r, n) {
+			if !f.free.has(n) || !t.matched.has(n) || !s.usable(r, n) {
 				continue
 			}
 			buffer = append(buffer, n)

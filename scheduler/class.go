@@ -34,13 +34,13 @@ func needsOf(j *model.Job) needs { return needs{j.PerHost(), int(max(j.Hosts, 1)
 // devices returns the number of devices on all hosts.
 func (n needs) devices() int { return n.perHost * n.hosts }
 
-// class contains the queued jobs with the same target and needs and, if the submitter has a quota,
-// the same submitter. The jobs are grouped into bands. A device that tolerates one job of a band
-// tolerates all of them.
+// class contains the queued jobs with the same target and needs and, if the submitter has a quota
+// or a device was paused for it, the same submitter. The jobs are grouped into bands. A device that
+// tolerates one job of a band tolerates all of them.
 type class struct {
 	target *target
 	needs  needs
-	user   *user // nil: without a quota
+	user   *user // nil: users share the class
 	jobs   int
 	bands  []*band // ascending by edge, none empty
 	dirty  bool    // listed in Scheduler.dirty
@@ -50,6 +50,17 @@ func (t *target) find(n needs, u *user) (int, bool) {
 	return slices.BinarySearchFunc(t.classes, n, func(c *class, n needs) int {
 		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts), cmp.Compare(c.user.text(), u.text()))
 	})
+}
+
+// classFor returns a class of the target. It creates the class if necessary.
+func (t *target) classFor(n needs, u *user) *class {
+	i, ok := t.find(n, u)
+	if !ok {
+		c := &class{target: t, needs: n, user: u}
+		t.classes = slices.Insert(t.classes, i, c)
+		u.add(c)
+	}
+	return t.classes[i]
 }
 
 // over reports whether the next job of the class would exceed the quota of its submitter.
@@ -66,11 +77,15 @@ type band struct {
 	// the pool. See reservation.
 	possible bool
 	version  uint64
+	// choice is the result of hasChoice, as of another version.
+	choice        bool
+	choiceVersion uint64
 }
 
 type place struct {
-	order   Order
-	runtime int64
+	order     Order
+	runtime   int64
+	submitter string
 }
 
 // noCeiling is the edge of jobs that only a device without a ceiling can run.
@@ -96,12 +111,12 @@ func (c *class) find(edge int64) (int, bool) {
 }
 
 // add returns false if the job is already there.
-func (c *class) add(o Order, edge, runtime int64) bool {
+func (c *class) add(p place, edge int64) bool {
 	i, ok := c.find(edge)
 	if !ok {
 		c.bands = slices.Insert(c.bands, i, newBand(edge))
 	}
-	if _, replaced := c.bands[i].jobs.Set(place{o, runtime}); replaced {
+	if _, replaced := c.bands[i].jobs.Set(p); replaced {
 		return false
 	}
 	c.jobs++
@@ -171,7 +186,7 @@ func (s *Scheduler) addEdge(ceiling int64) {
 			c.bands, c.jobs = nil, 0
 			for _, b := range bands {
 				for p := range b.jobs.Scan {
-					c.add(p.order, s.bandEdge(p.runtime), p.runtime)
+					c.add(p, s.bandEdge(p.runtime))
 				}
 			}
 		}

@@ -7,9 +7,10 @@
 // The rule is in docs/share/queue.md. The result of a pass equals that of the following steps, which
 // oracle_test.go contains as simple code: the first job in the queue that can start gets the best
 // free devices; repeat until no job can. The best device has the fewest labels, then the fewest
-// free devices beside it on its host, then the smallest ID. Suspect devices are last. A paused device
-// gets only jobs that are pinned to it, and jobs for which the pool has no other device that is not
-// suspect. hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc.
+// free devices beside it on its host, then the smallest ID. Suspect devices are last. A job waits for
+// other devices instead of one that is paused for its submitter, unless it names the device or the pool
+// has too few that are not suspect (pause.go).
+// hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc.
 //
 // Jobs are grouped, and a pass considers only the first jobs of groups that the entry may have
 // affected, so its cost does not depend on the length of the queue.

@@ -21,7 +21,7 @@ type oracle struct {
 	used    map[string]int64
 	nowMS   int64
 	fill    bool // see Scheduler.FillUnknown
-	gpus    bool // see Scheduler.Hardware
+	gpus    bool // see Scheduler.Hardware and LastResort
 }
 
 type placement struct {
@@ -110,7 +110,7 @@ func (o *oracle) reservation() *reserved {
 			var ends []int64
 			var free []*model.Device
 			for _, d := range devices {
-				end := freeAt(d, j.Pinned != "")
+				end := freeAt(d, o.rests(j, d))
 				if ends = append(ends, end); end == 0 || o.fill && end != unlimited {
 					free = append(free, d)
 				}
@@ -193,7 +193,7 @@ func (o *oracle) free(j *model.Job, r *reserved, over bool) []*model.Device {
 		return []*model.Device{best}
 	}
 	var options []option
-	for name, devices := range o.hosts(func(d *model.Device) bool { return usable(d) && (d.PauseEndUptimeMS == 0 || j.Pinned != "") }) {
+	for name, devices := range o.hosts(func(d *model.Device) bool { return usable(d) && !o.rests(j, d) }) {
 		if len(devices) < needs.perHost {
 			continue
 		}
@@ -236,12 +236,19 @@ func (o *oracle) inTime(j *model.Job, d *model.Device, untilMS int64) bool {
 	return false
 }
 
-// rests reports whether a paused device cannot run a job, because the job is not pinned to it and
-// the pool has another device that fits and is not suspect.
+// rests reports whether a job cannot get a device that is paused for its submitter, because the job is
+// not pinned to it and the pool has enough other devices that fit and are not suspect.
 func (o *oracle) rests(j *model.Job, d *model.Device) bool {
-	return d.PauseEndUptimeMS != 0 && j.Pinned == "" && slices.ContainsFunc(o.devices, func(e *model.Device) bool {
-		return e.InPool() && e.Suspect == "" && o.fits(j, e)
-	})
+	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
+		return false
+	}
+	needs, hosts := needsOf(j), 0
+	for _, devices := range o.hosts(func(e *model.Device) bool { return e.InPool() && e.Suspect == "" && o.fits(j, e) }) {
+		if len(devices) >= needs.perHost {
+			hosts++
+		}
+	}
+	return hosts >= needs.hosts || !o.gpus && needs.devices() > 1
 }
 
 func (o *oracle) take(j *model.Job, devices []*model.Device) {
@@ -324,6 +331,7 @@ func drawDevice(t *rapid.T, id int) *model.Device {
 	d.Suspect = rapid.SampledFrom([]string{"", "", "", "why"}).Draw(t, "suspect")
 	if d.Suspect != "" {
 		d.PauseEndUptimeMS = rapid.SampledFrom([]int64{0, 300_000}).Draw(t, "pause end")
+		d.FailedUsers = rapid.SampledFrom([][]string{nil, {"ann"}, {"ben"}, {"ann", "cid"}}).Draw(t, "failed users")
 	}
 	d.Drain = drawDrain(t)
 	if d.State == model.DeviceBusy {
@@ -387,7 +395,7 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 		}
 		s, o := New(quotas), &oracle{quotas: quotas, used: map[string]int64{}, fill: rapid.Bool().Draw(t, "fill")}
 		o.gpus = rapid.Bool().Draw(t, "hardware")
-		s.FillUnknown, s.Hardware = o.fill, o.gpus
+		s.FillUnknown, s.Hardware, s.LastResort = o.fill, o.gpus, o.gpus
 		number := uint64(0)
 		for range rapid.IntRange(1, 30).Draw(t, "passes") {
 			o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")

@@ -7,13 +7,13 @@ import (
 	"rcd/model"
 )
 
-// users contains the users with a quota.
+// users contains the users with a quota, and those for whom a device was paused.
 type users struct {
 	quotas []*model.Quota
 	known  map[string]*user // never iterated
 }
 
-// user is a submitter with a quota.
+// user is a submitter with classes of its own.
 type user struct {
 	name    string
 	quota   int64
@@ -23,10 +23,10 @@ type user struct {
 
 func newUsers(quotas []*model.Quota) users { return users{quotas: quotas, known: map[string]*user{}} }
 
-// of returns a submitter, or nil if there is no quota for it.
+// of returns a submitter, or nil if it has no classes of its own.
 func (u *users) of(name string) *user {
 	if len(u.quotas) == 0 {
-		return nil
+		return u.known[name]
 	}
 	known, ok := u.known[name]
 	if !ok {

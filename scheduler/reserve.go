@@ -47,9 +47,10 @@ type Reservation struct {
 // reservation is computed from the queue and the devices. Nothing about it is stored, so it moves to
 // another set when that becomes free earlier.
 type reservation struct {
-	class *class // of the job; nil without a reservation
-	band  *band
-	order Order // of the job
+	class  *class // of the job; nil without a reservation
+	band   *band
+	order  Order // of the job
+	choice bool  // see hasChoice
 	// untilMS is the uptime at which the set is free at the latest, or unlimited.
 	untilMS int64
 	slots   bitset       // free devices of the set
@@ -127,7 +128,9 @@ func (s *Scheduler) updateReservation() {
 	was := *r
 	if r.stale {
 		r.stale = false
-		if r.class, r.band, r.order = s.firstSet(); r.class != was.class || r.band != was.band {
+		r.class, r.band, r.order = s.firstSet()
+		r.choice = r.class != nil && s.hasChoice(r.class, r.band)
+		if r.class != was.class || r.band != was.band || r.choice != was.choice {
 			for _, h := range s.fleet.hosts.Scan {
 				r.hostChanged(h)
 			}
@@ -179,19 +182,26 @@ func (s *Scheduler) firstSet() (first *class, in *band, order Order) {
 
 // possible reports whether the jobs of a band could run if every device of the pool were free.
 func (s *Scheduler) possible(c *class, b *band) bool {
+	return s.fleet.enough(c.needs, func(slot int) bool { return s.couldUse(c, b, slot) })
+}
+
+// enough reports whether enough hosts have enough devices that satisfy a condition.
+func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
 	hosts := 0
-	for _, h := range s.fleet.hosts.Scan {
+	for _, h := range f.hosts.Scan {
 		n := 0
 		for _, slot := range h.slots {
-			if s.couldUse(c, b, slot) {
+			if counts(slot) {
 				n++
 			}
 		}
-		if n >= c.needs.perHost {
-			hosts++
+		if n >= needs.perHost {
+			if hosts++; hosts == needs.hosts {
+				return true
+			}
 		}
 	}
-	return hosts >= c.needs.hosts
+	return false
 }
 
 // couldUse reports whether a device of the pool could run the jobs of a band when it is free.
@@ -201,16 +211,21 @@ func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if
-// it is free, unlimited if that is not known.
-func freeAt(d *model.Device, named bool) int64 {
+// it is free, unlimited if that is not known. avoided: the job waits for the end of its pause.
+func freeAt(d *model.Device, avoided bool) int64 {
 	at := d.FreeByMS
 	if d.Lease != 0 && at == 0 {
 		return unlimited
 	}
-	if !named {
+	if avoided {
 		at = max(at, d.PauseEndUptimeMS)
 	}
 	return at
+}
+
+// reservedFreeAt is freeAt for the job with the reservation.
+func (s *Scheduler) reservedFreeAt(slot int) int64 {
+	return freeAt(s.fleet.slots[slot].device, s.avoids(s.reserve.class, s.reserve.band, slot))
 }
 
 // rankOf returns the rank of a host for the job with the reservation.
@@ -220,7 +235,7 @@ func (s *Scheduler) rankOf(h *host) setRank {
 	free := 0
 	for _, slot := range h.slots {
 		if s.couldUse(r.class, r.band, slot) {
-			at := freeAt(s.fleet.slots[slot].device, r.class.target.pinned != nil)
+			at := s.reservedFreeAt(slot)
 			ends = append(ends, at)
 			if at == 0 || s.FillUnknown && at != unlimited { // else jobs that fill the set would move the reservation
 				free++
@@ -275,9 +290,8 @@ func (s *Scheduler) reserveBest() {
 		for _, slot := range free {
 			r.slots.set(slot, true)
 		}
-		named := r.class.target.pinned != nil
 		slices.SortStableFunc(rest, func(a, b int) int {
-			return cmp.Compare(freeAt(f.slots[a].device, named), freeAt(f.slots[b].device, named))
+			return cmp.Compare(s.reservedFreeAt(a), s.reservedFreeAt(b))
 		})
 		for _, slot := range append(free, rest...)[:needs.perHost] {
 			r.shown.Devices = append(r.shown.Devices, f.slots[slot].device.ID)

@@ -59,6 +59,9 @@ type Scheduler struct {
 	FillUnknown bool
 	// Hardware: the rules of hardware.go apply. Set it before the first device or job.
 	Hardware bool
+	// LastResort: a job that needs several devices gets paused ones if it has no other choice, like a job
+	// that needs one. Set it before the first pass.
+	LastResort bool
 
 	fleet   fleet
 	targets btree.Map[string, *target] // of selectors and sets of named devices, by targetText
@@ -98,7 +101,7 @@ func (s *Scheduler) NewSelector(j *model.Job) string {
 // Add queues a job. fsm has checked that its selector is valid. Adding a job twice panics.
 func (s *Scheduler) Add(j *model.Job) {
 	c := s.classFor(j)
-	if !c.add(OrderOf(j), s.bandEdge(Runtime(j)), Runtime(j)) {
+	if !c.add(place{OrderOf(j), Runtime(j), j.Submitter}, s.bandEdge(Runtime(j))) {
 		panic(fmt.Sprintf("scheduler: job %d is queued twice", j.Number))
 	}
 	c.target.jobs++
@@ -116,13 +119,18 @@ func (s *Scheduler) Remove(j *model.Job) {
 	}
 	c.target.jobs--
 	s.queued--
+	s.shrunk(c)
+	if c.target.jobs == 0 {
+		s.retire(c.target)
+	}
+}
+
+// shrunk is called after jobs were removed from a class. It removes the class if it is empty.
+func (s *Scheduler) shrunk(c *class) {
 	s.queueChanged(c)
 	if c.jobs == 0 {
 		c.target.classes = slices.DeleteFunc(c.target.classes, func(other *class) bool { return other == c })
 		c.user.drop(c)
-	}
-	if c.target.jobs == 0 {
-		s.retire(c.target)
 	}
 }
 
@@ -137,6 +145,9 @@ func (s *Scheduler) recheck(c *class) {
 // PutDevice adds or updates a device.
 func (s *Scheduler) PutDevice(d *model.Device) {
 	s.addEdge(d.MaxRuntimeS)
+	for _, name := range d.FailedUsers {
+		s.separate(name)
+	}
 	what := s.fleet.put(d, s.Hardware)
 	slot := what.slot
 	s.targets.Scan(func(_ string, t *target) bool {
@@ -277,14 +288,7 @@ func (s *Scheduler) classFor(j *model.Job) *class {
 			s.targets.Set(t.text, t)
 		}
 	}
-	needs, user := needsOf(j), s.users.of(j.Submitter)
-	i, ok := t.find(needs, user)
-	if !ok {
-		c := &class{target: t, needs: needs, user: user}
-		t.classes = slices.Insert(t.classes, i, c)
-		user.add(c)
-	}
-	return t.classes[i]
+	return t.classFor(needsOf(j), s.users.of(j.Submitter))
 }
 
 // newTarget returns the target of a job, and matches it against all devices.

@@ -1,0 +1,103 @@
+package fsm
+
+import (
+	"slices"
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// atNewest returns a log at the highest feature level, with a host that has two devices.
+func atNewest(t *testing.T) *log {
+	t.Helper()
+	l := began(t)
+	l.ok(&command.MemberPut{ID: "c1", Incarnation: "a", Supports: featureLevel})
+	l.ok(&command.FeatureRaise{Level: featureLevel, Members: []string{"c1"}})
+	l.ok(register("box", "i1", spec("gpu0", 0), spec("gpu1", 0)))
+	return l
+}
+
+func ofUser(user string, s model.JobSpec) model.JobSpec {
+	s.Submitter = user
+	return s
+}
+
+// failOnGPU0 lets a job of each user fail at once.
+func (l *log) failOnGPU0(users ...string) {
+	l.tb.Helper()
+	for _, user := range users {
+		l.ok(exited(l.queued(ofUser(user, pinned("box:gpu0"))), "i1", 1))
+	}
+}
+
+func TestASuspectDeviceKeepsNoJobWaitingThatHasNoOtherChoice(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		failed []string
+		user   string
+		count  uint32 // with 1, the other device is busy
+		starts bool
+	}{
+		{"all devices for another user", []string{"ann", "ann", "ann"}, "bob", 2, true},
+		{"all devices for the same user", []string{"ann", "ann", "ann"}, "ann", 2, true},
+		{"all devices after failures of three users", []string{"ann", "cid", "dan"}, "bob", 2, true},
+		{"one device for another user", []string{"ann", "ann", "ann", "ann"}, "bob", 1, true},
+		{"one device after an earlier failure of its own", []string{"bob", "ann", "ann"}, "bob", 1, true},
+		{"one device for the same user", []string{"ann", "ann", "ann"}, "ann", 1, false},
+		{"one device after a later failure of its own", []string{"ann", "ann", "ann", "bob"}, "bob", 1, false},
+		{"one device after failures of three users", []string{"ann", "cid", "dan"}, "bob", 1, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := atNewest(t)
+			l.failOnGPU0(c.failed...)
+			if c.count == 1 {
+				l.queued(pinned("box:gpu1"))
+			}
+			s := ofUser(c.user, selecting("!zz"))
+			s.Count = c.count
+			v := l.m.View()
+			e, err := v.Explain(s, v.NowMS())
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantMS := v.NowMS()
+			if !c.starts {
+				wantMS += suspectPauseMS
+			}
+			blamed := slices.ContainsFunc(e.Reasons, func(r WaitReason) bool { return r.Code == WaitDeviceOut })
+			if e.Start.AtMS != wantMS || blamed == c.starts {
+				t.Errorf("expected in %d ms, because of %+v", e.Start.AtMS-v.NowMS(), e.Reasons)
+			}
+			if j := l.queued(s); (j.State == model.JobAssigned) != c.starts {
+				t.Errorf("the job is %s", j.State)
+			}
+		})
+	}
+}
+
+func TestAJobPassesThoseOfAUserForWhomTheDeviceIsPaused(t *testing.T) {
+	l := atNewest(t)
+	l.queued(pinned("box:gpu1"))
+	var jobs []uint64
+	for _, user := range []string{"ann", "ann", "ann", "ann", "bob"} {
+		jobs = append(jobs, l.queued(ofUser(user, selecting("!zz"))).Number)
+	}
+	for _, number := range jobs[:suspectAfter] {
+		l.ok(exited(l.job(number), "i1", 1))
+	}
+	l.wantJob(jobs[3], model.JobQueued)
+	l.ok(exited(l.wantJob(jobs[4], model.JobAssigned), "i1", 0))
+	l.wantJob(jobs[3], model.JobAssigned)
+}
+
+func TestAUserCannotProlongAPause(t *testing.T) {
+	l := atNewest(t)
+	l.failOnGPU0("ann", "bob", "cid")
+	want := l.device("box:gpu0").PauseEndUptimeMS
+	l.advanceMS(minuteMS)
+	l.failOnGPU0("ann")
+	if got := l.device("box:gpu0").PauseEndUptimeMS; got != want {
+		t.Errorf("the pause ends at %d, want %d", got, want)
+	}
+}

@@ -1,0 +1,67 @@
+package scheduler
+
+import "slices"
+
+// avoids reports whether the jobs of a band wait for another device instead of using this one: it is
+// paused for their submitter, they do not name it, and they have another choice.
+func (s *Scheduler) avoids(c *class, b *band, slot int) bool {
+	d := &s.fleet.slots[slot]
+	return d.cost >= restingCost && c.target.pinned == nil && d.device.PausedFor(c.user.text()) && s.hasChoice(c, b)
+}
+
+// hasChoice reports whether the jobs of a band could run without a suspect device, if every device of
+// the pool were free.
+func (s *Scheduler) hasChoice(c *class, b *band) bool {
+	if !s.LastResort && c.needs.devices() > 1 {
+		return true
+	}
+	if b.choiceVersion != s.reserve.version {
+		trusted := func(slot int) bool { return s.fleet.slots[slot].device.Suspect == "" && s.couldUse(c, b, slot) }
+		b.choice, b.choiceVersion = s.fleet.enough(c.needs, trusted), s.reserve.version
+	}
+	return b.choice
+}
+
+// separate moves the jobs of a user to classes of their own, because a device is paused for this user.
+// Otherwise the first of them would keep those of other users waiting. The classes stay separate, so
+// the queue is read once for each such user.
+func (s *Scheduler) separate(name string) {
+	if s.users.of(name) != nil {
+		return
+	}
+	u := &user{name: name, quota: unlimited}
+	s.users.known[name] = u
+	split := func(_ string, t *target) bool {
+		for _, c := range slices.Clone(t.classes) {
+			if c.user == nil {
+				s.moveJobs(c, u)
+			}
+		}
+		return true
+	}
+	s.targets.Scan(split)
+	s.pinned.Scan(split)
+}
+
+// moveJobs moves the jobs of a user from a class that users share to one of that user.
+func (s *Scheduler) moveJobs(from *class, u *user) {
+	var own []place
+	for _, b := range from.bands {
+		for p := range b.jobs.Scan {
+			if p.submitter == u.name {
+				own = append(own, p)
+			}
+		}
+	}
+	if len(own) == 0 {
+		return
+	}
+	to := from.target.classFor(from.needs, u)
+	for _, p := range own {
+		from.remove(p.order, s.bandEdge(p.runtime))
+		to.add(p, s.bandEdge(p.runtime))
+	}
+	s.shrunk(from)
+	s.queueChanged(to)
+	s.recheck(to)
+}
