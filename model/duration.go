@@ -1,10 +1,11 @@
 package model
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
+
+	"rcd/internal/typed"
 )
 
 // FormatDuration prints a duration as people write it, to the precision of d: 300ms, 1m30s, 10m,
@@ -24,21 +25,26 @@ func FormatDuration(d time.Duration) string {
 	return text
 }
 
-// ParseDuration reads what FormatDuration prints: a Go duration that may begin with a number of
-// days, such as 90d or 1d12h.
-func ParseDuration(text string) (time.Duration, error) {
-	number, rest, hasDays := strings.Cut(text, "d")
-	days, err := strconv.ParseUint(number, 10, 16)
-	if !hasDays || err != nil {
-		return time.ParseDuration(text)
+// ParseDuration reads what FormatDuration prints, and the other usual spellings, such as 90min, 2H,
+// 2:00:00 or 1-12:00:00. The result can be negative. The error is a message for the user.
+func ParseDuration(text string) (time.Duration, error) { return typed.Duration(text) }
+
+// NormalizeDurations rewrites the durations in the variables that a host reads, if they have a spelling
+// that an older host would refuse. It modifies s.Env, and leaves invalid values as they are.
+func (s *JobSpec) NormalizeDurations() {
+	if signal, ahead, timed := strings.Cut(s.Env[GraceSignalEnv], "@"); timed {
+		s.Env[GraceSignalEnv] = signal + "@" + portableDuration(ahead)
 	}
-	d := time.Duration(days) * 24 * time.Hour
-	if rest == "" {
-		return d, nil
+	if text, set := s.Env[DetachTimeoutEnv]; set {
+		s.Env[DetachTimeoutEnv] = portableDuration(text)
 	}
-	more, err := time.ParseDuration(rest)
-	if err != nil || more < 0 || d+more < d {
-		return 0, fmt.Errorf("invalid duration %q", text)
+}
+
+// portableDuration returns a spelling that every released version reads.
+func portableDuration(text string) string {
+	d, err := ParseDuration(text)
+	if _, notGo := time.ParseDuration(text); err != nil || notGo == nil {
+		return text
 	}
-	return d + more, nil
+	return FormatDuration(d)
 }

@@ -21,14 +21,24 @@ func TestParseDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	for text, want := range map[string]time.Duration{
 		"90s": 90 * time.Second, "-1s": -time.Second, "1h30m": 90 * time.Minute, "0d": 0, "2d": 2 * day, "1d12h": 36 * time.Hour, "3650d": 3650 * day,
+		"1.5d": 36 * time.Hour, "-2d": -2 * day, "2 days": 2 * day, "2:00:00": 2 * time.Hour,
 	} {
 		if got, err := ParseDuration(text); err != nil || got != want {
 			t.Errorf("%q: %v, %v, want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "d", "5", "1.5d", "-2d", "1d-1h", "1d1d", "99999d", "60000d2562047h", "2 days"} {
+	for _, text := range []string{"", "d", "5", "1d-1h", "1d1d", "999999d", "60000d2562047h", "24:00"} {
 		if got, err := ParseDuration(text); err == nil {
 			t.Errorf("%q: %v, want an error", text, got)
+		}
+	}
+}
+
+func TestHostsGetDurationsThatOlderVersionsRead(t *testing.T) {
+	for text, want := range map[string]string{"2min": "2m", "0:01:30": "1m30s", "90s": "90s", "1:30": "1:30", "": ""} {
+		s := JobSpec{Env: map[string]string{GraceSignalEnv: "USR1@" + text, DetachTimeoutEnv: text}}
+		if s.NormalizeDurations(); s.Env[GraceSignalEnv] != "USR1@"+want || s.Env[DetachTimeoutEnv] != want {
+			t.Errorf("%q: %v, want %q", text, s.Env, want)
 		}
 	}
 }

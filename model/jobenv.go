@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"rcd/internal/typed"
 )
 
 // GraceSignalEnv is the environment variable that requests a signal before the time limit of a job.
@@ -42,6 +44,9 @@ func ParseGraceSignal(text string) (GraceSignal, error) {
 	g := GraceSignal{Before: defaultGraceBefore}
 	if timed {
 		d, err := ParseDuration(ahead)
+		if errors.Is(err, typed.ErrAmbiguous) {
+			return GraceSignal{}, err
+		}
 		if err != nil || d <= 0 || d > maxGraceBefore {
 			return GraceSignal{}, fmt.Errorf("%.40q is not a valid time before the limit; use a duration such as 30s or 2m", ahead)
 		}
@@ -97,6 +102,9 @@ func DetachTimeout(text string) (time.Duration, error) {
 		return DefaultDetachTimeout, nil
 	}
 	d, err := ParseDuration(text)
+	if errors.Is(err, typed.ErrAmbiguous) {
+		return 0, err
+	}
 	if err != nil || d < 0 || d > 0 && d < time.Second {
 		return 0, fmt.Errorf("%.40q is not a valid timeout; use a duration of at least 1s, such as 30m, or 0 for no limit", text)
 	}

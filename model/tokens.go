@@ -1,6 +1,9 @@
 package model
 
-import "strconv"
+import (
+	"strconv"
+	"strings"
+)
 
 // Role determines what a credential permits.
 type Role uint8
@@ -21,7 +24,7 @@ func (r Role) String() string { return word(roles[:], uint8(r)) }
 
 // ParseRole parses the name of a role. "worker" is the ancestor's name of an agent.
 func ParseRole(s string) (Role, bool) {
-	if s == "worker" {
+	if s = strings.ToLower(s); s == "worker" {
 		return RoleAgent, true
 	}
 	for i, w := range roles {

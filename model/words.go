@@ -24,7 +24,7 @@ func (k JobKind) String() string { return word(jobKinds[:], uint8(k)) }
 
 // ParseJobKind parses the name in the API; "" is a job.
 func ParseJobKind(s string) (JobKind, bool) {
-	i := slices.Index(jobKinds[:], s)
+	i := slices.Index(jobKinds[:], strings.ToLower(s))
 	return JobKind(max(i, 0)), i >= 0 || s == ""
 }
 
@@ -56,7 +56,7 @@ func (s JobState) Active() bool { return s == JobAssigned || s == JobRunning }
 // ParseJobState parses the name in the API.
 func ParseJobState(s string) (JobState, bool) {
 	for i, w := range jobStates {
-		if w == s {
+		if strings.EqualFold(w, s) {
 			return JobState(i), true
 		}
 	}
@@ -86,7 +86,7 @@ func (s Stdio) Attached() bool { return s == StdioTTY || s == StdioPipe }
 // ParseStdio parses the name in the API; "" is StdioLogs.
 func ParseStdio(s string) (Stdio, bool) {
 	for i, w := range stdios {
-		if w == s {
+		if strings.EqualFold(w, s) {
 			return Stdio(i), true
 		}
 	}

@@ -12,7 +12,10 @@ import (
 
 const day = 24 * time.Hour
 
-// The causes of errors. Each follows the quoted text.
+// ErrAmbiguous is wrapped by the error for a duration that has two usual meanings.
+var ErrAmbiguous = errors.New("is ambiguous")
+
+// The other causes of errors. Each follows the quoted text.
 var (
 	errNoDuration = errors.New("is not a duration; use a value such as 90s, 5m, 2h, 7d or 1:30:00")
 	errNoUnit     = errors.New("is not a duration: a number has no unit; add s, m, h or d, as in 90s or 1h30m")
@@ -43,12 +46,33 @@ func Duration(text string) (time.Duration, error) {
 	return time.Duration(total.Int64()), nil
 }
 
+// DurationNotTime is Duration for a value that can also be a point in time. It refuses 14:30:00,
+// which looks like a time of day.
+func DurationNotTime(text string) (time.Duration, error) {
+	if f := timeOfDay(strings.TrimSpace(text)); f != nil {
+		return 0, fmt.Errorf("%.40q %w; write %sh%sm%ss for a duration, or a time with its date, such as 2030-01-02T%sZ", text, ErrAmbiguous, f[1], f[2], f[3], f[0])
+	}
+	return Duration(text)
+}
+
 // The forms with colons. D-HH has at most 3 digits of days, so that 2026-12 is not a duration.
 var (
-	twoFields   = regexp.MustCompile(`^(\d+):(\d\d?)$`)
-	withoutDays = regexp.MustCompile(`^(\d+):([0-5]?\d):([0-5]?\d)$`)
-	withDays    = regexp.MustCompile(`^(\d{1,3})-([01]?\d|2[0-4])(?::([0-5]?\d)(?::([0-5]?\d))?)?$`)
+	twoFields   = pattern(`^(\d+):(\d\d?)$`)
+	timeOfDay   = pattern(`^([01]\d|2[0-3]):([0-5]\d):([0-5]\d)$`)
+	withoutDays = pattern(`^(\d+):([0-5]?\d):([0-5]?\d)$`)
+	withDays    = pattern(`^(\d{1,3})-([01]?\d|2[0-4])(?::([0-5]?\d)(?::([0-5]?\d))?)?$`)
 )
+
+// pattern returns a function that returns the submatches of an expression. It compiles the expression
+// at each use, which is rare, so that rc starts no slower.
+func pattern(expression string) func(string) []string {
+	return func(text string) []string {
+		if !strings.ContainsAny(text, ":-") {
+			return nil
+		}
+		return regexp.MustCompile(expression).FindStringSubmatch(text)
+	}
+}
 
 // nanoseconds parses a duration in lower case without a sign.
 func nanoseconds(text string) (*big.Int, error) {
@@ -58,12 +82,12 @@ func nanoseconds(text string) (*big.Int, error) {
 	case text == "0":
 		return new(big.Int), nil
 	}
-	if f := twoFields.FindStringSubmatch(text); f != nil {
-		return nil, fmt.Errorf("is ambiguous; write %[1]sh%[2]sm for hours and minutes, or %[1]sm%[2]ss for minutes and seconds", f[1], f[2])
+	if f := twoFields(text); f != nil {
+		return nil, fmt.Errorf("%w; write %sh%sm for hours and minutes, or %[2]sm%[3]ss for minutes and seconds", ErrAmbiguous, f[1], f[2])
 	}
-	if f := withoutDays.FindStringSubmatch(text); f != nil {
+	if f := withoutDays(text); f != nil {
 		text = fmt.Sprintf("%sh%sm%ss", f[1], f[2], f[3])
-	} else if f := withDays.FindStringSubmatch(text); f != nil {
+	} else if f := withDays(text); f != nil {
 		text = fmt.Sprintf("%sd%sh0%sm0%ss", f[1], f[2], f[3], f[4])
 	}
 	return sumOfUnits(text)

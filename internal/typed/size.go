@@ -64,7 +64,7 @@ func Quantity(text string) (n *big.Rat, unit string) {
 		return nil, ""
 	}
 	if i := strings.IndexAny(number, "eE"); i >= 0 {
-		if exponent, err := strconv.Atoi(number[i+1:]); err != nil || exponent < -maxExponent || exponent > maxExponent {
+		if exponent, err := strconv.Atoi(number[i+1:]); err != nil || max(exponent, -exponent) > maxExponent {
 			return nil, ""
 		}
 	}

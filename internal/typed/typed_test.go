@@ -50,6 +50,11 @@ func TestDurationsOfGoSlurmAndPlainEnglish(t *testing.T) {
 	})
 }
 
+func TestTimeOfDayIsNoDurationWhereATimeIsPossible(t *testing.T) {
+	check(t, DurationNotTime, map[string]time.Duration{"2:00:00": 2 * time.Hour, "48:00:00": 2 * day, "2H": 2 * time.Hour},
+		map[string]string{"14:30:00": "ambiguous", "14:30": "ambiguous"})
+}
+
 func TestBooleansAreWordsInAnyCase(t *testing.T) {
 	check(t, Bool, map[string]bool{"true": true, "Yes": true, "ON": true, " 1 ": true, "FALSE": false, "no": false, "Off": false, "0": false},
 		map[string]string{"": "not a boolean", "2": "not a boolean", "nope": "not a boolean"})
