@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rcd/internal/typed"
 	"rcd/model/selector"
 )
 
@@ -23,7 +24,7 @@ const (
 // rounded returns the published value of a label. Only volatile labels (selector.Volatile) are
 // rounded, always down, so that no job expects more than is available:
 //
-//   - amounts of memory to 1 GiB, below that to 64 MiB: numbers with K, M, G or T, which are powers
+//   - amounts of memory to 1 GiB, below that to 64 MiB: numbers with a unit, which is a power
 //     of 1024 as in selectors, and plain numbers of bytes, which have a key like disk_free_bytes or
 //     are at least 64 MiB;
 //   - percentages ("37%") to 5;
@@ -51,47 +52,31 @@ func rounded(key, value, shown string) string {
 
 // amount is a number of bytes, or of percent.
 type amount struct {
-	n    float64
-	unit string // as it was written: "", K, M, G, T or %
+	n     float64
+	unit  string  // as it was written, with the space before it
+	scale float64 // bytes, or percent, of one unit
 }
 
 // parseAmount returns false for values that are not rounded. A number may only contain digits and a
 // point.
 func parseAmount(key, text string) (amount, bool) {
-	digits := strings.TrimRight(text, "kKmMgGtT%")
-	a := amount{unit: text[len(digits):]}
-	if len(a.unit) > 1 || digits == "" || strings.Trim(digits, "0123456789.") != "" {
+	number, unit := typed.Quantity(text)
+	scale, known := typed.Unit(unit)
+	a := amount{unit: strings.TrimLeft(text, "0123456789."), scale: float64(max(scale, 1))}
+	if number == nil || !known && unit != "%" || strings.TrimSpace(a.unit) != unit {
 		return a, false
 	}
-	n, err := strconv.ParseFloat(digits, 64)
-	if err != nil {
-		return a, false
-	}
-	a.n = n * a.scale()
-	if a.unit == "" && !strings.Contains(key, "bytes") && a.n < fineStep {
+	n, _ := number.Float64()
+	a.n = n * a.scale
+	if scale == 1 && !strings.Contains(key, "bytes") && a.n < fineStep {
 		return a, false
 	}
 	return a, true
 }
 
-// scale returns the number of bytes, or percent, of one unit.
-func (a amount) scale() float64 {
-	switch strings.ToUpper(a.unit) {
-	case "K":
-		return 1 << 10
-	case "M":
-		return 1 << 20
-	case "G":
-		return gib
-	case "T":
-		return 1 << 40
-	}
-	return 1
-}
-
 func (a amount) step() float64 {
 	switch {
-	case a.unit == "%":
+	case strings.HasSuffix(a.unit, "%"):
 		return percent
 	case a.n < gib:
 		return fineStep
@@ -105,5 +90,5 @@ func (a amount) down() amount {
 }
 
 func (a amount) String() string {
-	return strconv.FormatFloat(a.n/a.scale(), 'f', -1, 64) + a.unit
+	return strconv.FormatFloat(a.n/a.scale, 'f', -1, 64) + a.unit
 }

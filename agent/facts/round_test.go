@@ -9,6 +9,8 @@ import (
 func TestVolatileAmountsAreRoundedDown(t *testing.T) {
 	for _, tt := range []struct{ key, value, want string }{
 		{"mem_free", "17000M", "16384M"},
+		{"mem_free", "17000MiB", "16384MiB"},
+		{"vram_free", "79.9 GB", "79 GB"},
 		{"mem_free", "1023M", "960M"},
 		{"mem_free", "63M", "0M"},
 		{"mem_free", "1024M", "1024M"},

@@ -3,13 +3,13 @@ package copies
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/spool"
+	"rcd/internal/typed"
 )
 
 const (
@@ -30,27 +30,23 @@ type Limit struct {
 
 var errLimit = errors.New("invalid limit for output copies; use a percentage of the disk such as 20%, a size such as 500G, or 0 for no copies")
 
-// ParseLimit parses "20%", "500G" (powers of 1024: K, M, G, T) or "0".
+// ParseLimit parses "20%", a size such as "500G" or "1.5 TB" (powers of 1024), or "0".
 func ParseLimit(text string) (Limit, error) {
-	if digits, ok := strings.CutSuffix(text, "%"); ok {
-		n, err := strconv.Atoi(digits)
+	if digits, ok := strings.CutSuffix(strings.TrimSpace(text), "%"); ok {
+		n, err := strconv.Atoi(strings.TrimSpace(digits))
 		if err != nil || n < 0 || n > 90 {
 			return Limit{}, fmt.Errorf("%w, at most 90%%: got %q", errLimit, text)
 		}
 		return Limit{Percent: n}, nil
 	}
-	digits, shift := text, 0
-	if i := strings.IndexAny(text, "KMGT"); i >= 0 && i == len(text)-1 {
-		digits, shift = text[:i], 10*(1+strings.IndexByte("KMGT", text[i]))
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64>>shift {
+	n, err := typed.Size(text)
+	if err != nil {
 		return Limit{}, fmt.Errorf("%w: got %q", errLimit, text)
 	}
-	if n > 0 && n<<shift < 4*spool.MinBound {
+	if n > 0 && n < 4*spool.MinBound {
 		return Limit{}, fmt.Errorf("%w, at least 1M: got %q", errLimit, text)
 	}
-	return Limit{Bytes: n << shift}, nil
+	return Limit{Bytes: n}, nil
 }
 
 // of returns the limit in bytes on a disk.

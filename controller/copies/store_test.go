@@ -424,12 +424,13 @@ func TestAReaderOfADeletedCopyGetsAnError(t *testing.T) {
 func TestParseLimit(t *testing.T) {
 	for text, want := range map[string]Limit{
 		"20%": {Percent: 20}, "0": {}, "0%": {}, "500G": {Bytes: 500 << 30}, "1048576": {Bytes: 1 << 20}, "2T": {Bytes: 2 << 40},
+		"20 %": {Percent: 20}, "500gb": {Bytes: 500 << 30}, "1.5 TiB": {Bytes: 3 << 39},
 	} {
 		if got, err := ParseLimit(text); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "%", "91%", "-1", "-1%", "1000", "5X", "G", "99999999T", "20 %"} {
+	for _, text := range []string{"", "%", "91%", "-1", "-1%", "1000", "5X", "G", "99999999T", "2 0%"} {
 		if got, err := ParseLimit(text); err == nil {
 			t.Errorf("%q is %+v", text, got)
 		}
