@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -212,7 +213,7 @@ type settingsCmd struct {
 
 // Help is shown by rc settings --help.
 func (settingsCmd) Help() string {
-	return `Without a value, prints the settings. A new value applies immediately on all controllers. Settings whose names end in _ms are durations, such as 10m, or milliseconds. Other settings are numbers, sizes in bytes, or true or false.
+	return `Without a value, prints the settings. A new value applies immediately on all controllers. Settings whose names end in _ms are durations, such as 10m, or milliseconds. Those that end in _bytes are sizes, such as 64M. Other settings are numbers, or true or false.
 
 Examples:
 
@@ -275,25 +276,33 @@ var settingListing = table.Listing[setting]{
 
 const milliseconds = "_ms" // suffix of the names of durations
 
-// parseSetting parses a number, a duration or a boolean.
+// parseSetting parses a number, a duration, a size or a boolean.
 func parseSetting(name, text string) (any, error) {
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+	if n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil {
 		return n, nil
 	}
-	if !strings.HasSuffix(name, milliseconds) {
-		switch text {
-		case "true", "on":
-			return true, nil // the controllers check which settings are booleans
-		case "false", "off":
-			return false, nil
+	switch {
+	case strings.HasSuffix(name, milliseconds):
+		d, err := typed.Duration(text)
+		if err != nil {
+			return nil, fmt.Errorf("invalid value for %s: %w", name, err)
 		}
+		if d%time.Millisecond != 0 {
+			return nil, fmt.Errorf("invalid value %q for %s; use whole milliseconds", text, name)
+		}
+		return d.Milliseconds(), nil
+	case strings.HasSuffix(name, "_bytes"):
+		n, err := typed.Size(text)
+		if err != nil {
+			return nil, fmt.Errorf("invalid value for %s: %w", name, err)
+		}
+		return n, nil
+	}
+	on, err := typed.Bool(text) // the controllers check which settings are booleans
+	if err != nil {
 		return nil, fmt.Errorf("invalid value %q for %s; use a whole number, true or false", text, name)
 	}
-	d, err := model.ParseDuration(text)
-	if err != nil || d%time.Millisecond != 0 {
-		return nil, fmt.Errorf("invalid value %q for %s; use a duration such as 10m or 90d, or milliseconds", text, name)
-	}
-	return d.Milliseconds(), nil
+	return on, nil
 }
 
 func settingText(name string, value int64) string {

@@ -4,55 +4,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/alecthomas/kong"
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/typedflag"
 	"rcd/model"
 )
 
-// valueMappers read durations in days, and allow an equals sign after a short flag: -o=json, -n=50,
-// -d=box:gpu0. Kong would make the sign a part of the value.
-func valueMappers() []kong.Option {
-	known := kong.NewRegistry().RegisterDefaults()
-	var options []kong.Option
-	for _, kind := range []reflect.Type{reflect.TypeFor[string](), reflect.TypeFor[int]()} {
-		options = append(options, kong.KindMapper(kind.Kind(), withoutEquals{known.ForType(kind)}))
-	}
-	return append(options, kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeDuration)))
-}
-
-// decodeDuration reads a duration, which may be in days.
-func decodeDuration(ctx *kong.DecodeContext, target reflect.Value) error {
-	var text string
-	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
-		return err
-	}
-	d, err := model.ParseDuration(strings.TrimPrefix(text, "="))
-	if err != nil {
-		return fmt.Errorf("%q is not a duration; use a value such as 90s, 5m, 2h or 7d", text)
-	}
-	target.SetInt(int64(d))
-	return nil
-}
-
-type withoutEquals struct{ kong.Mapper }
-
-// Decode reads a value without the equals sign before it.
-func (m withoutEquals) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
-	next := ctx.Scan.Peek()
-	if text, ok := next.Value.(string); ok && next.Type == kong.ShortFlagTailToken && strings.HasPrefix(text, "=") {
-		ctx.Scan.Pop()
-		ctx.Scan.PushTyped(strings.TrimPrefix(text, "="), kong.FlagValueToken)
-	}
-	return m.Mapper.Decode(ctx, target)
-}
+// valueMappers returns the options that read the values of flags.
+func valueMappers() []kong.Option { return typedflag.Options() }
 
 // graceSignal is a flag with an optional value; the default is SIGTERM 30 s before
 // the limit. A value must follow an equals sign, so that the next argument is never
@@ -150,7 +115,7 @@ type bareFormat string
 func (f *bareFormat) Decode(ctx *kong.DecodeContext) error {
 	token := ctx.Scan.Peek()
 	word, isText := token.Value.(string)
-	word = strings.TrimPrefix(word, "=") // -o=json
+	word = strings.ToLower(strings.TrimPrefix(word, "=")) // -o=json
 	attached := token.Type == kong.FlagValueToken || token.Type == kong.ShortFlagTailToken
 	switch {
 	case isText && slices.Contains(formats, word) && (attached || token.Type == kong.UntypedToken):

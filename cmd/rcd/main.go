@@ -19,6 +19,7 @@ import (
 	"rcd/agent/tunnel"
 	"rcd/filecopy"
 	"rcd/internal/sdnotify"
+	"rcd/internal/typedflag"
 )
 
 // version is set by -ldflags "-X main.version=…".
@@ -95,12 +96,12 @@ func main() {
 
 // newParser returns a parser that writes to c.
 func newParser(c *cli) (*kong.Kong, error) {
-	return kong.New(c,
+	return kong.New(c, append(typedflag.Options(),
 		kong.Name("rcd"),
 		kong.Description("Daemons of rc: controllers manage the cluster, and agents run the jobs on device hosts.\n\nTo try a cluster on this machine: rcd dev"),
 		kong.UsageOnError(),
 		kong.PostBuild(nameVariables),
-	)
+	)...)
 }
 
 // parse parses a command line, the variables and the configuration file of a controller.
