@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"rcd/model"
-	"rcd/model/selector"
 	"rcd/scheduler"
 )
 
@@ -38,7 +37,7 @@ func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
 	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
 	j.QueueAtMS = scheduler.KeyAt(v.uptimeAt(nowMS), spec.Priority, v.settings.AgingMS)
 	if spec.Pinned == "" {
-		if _, err := selector.Parse(spec.Selector); err != nil {
+		if _, err := v.parseNewSelector(spec.Selector); err != nil {
 			return Explanation{}, err
 		}
 	}
@@ -97,7 +96,7 @@ func (v *View) depthOn(devices []*model.Device, before scheduler.Order) int {
 		depth += v.pinned.rank(namedKey{d.ID, before}) - v.pinned.rank(namedKey{d.ID, firstOrder})
 	}
 	for text := range v.selectors() {
-		if parsed, err := selector.Parse(text); err == nil && of.AnyMatch(parsed) {
+		if parsed, err := v.parseSelector(text); err == nil && of.AnyMatch(parsed) {
 			depth += v.bySelector.rank(namedKey{text, before}) - v.bySelector.rank(namedKey{text, firstOrder})
 		}
 	}

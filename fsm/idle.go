@@ -7,7 +7,6 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/model/selector"
 	"rcd/scheduler"
 )
 
@@ -161,7 +160,7 @@ func (t *trial) addFor(devices []*model.Device) {
 			return slices.ContainsFunc(devices, func(d *model.Device) bool { return slices.Contains(j.PinnedDevices(), d.ID) })
 		}
 		if _, known := matches[j.Selector]; !known {
-			parsed, err := selector.Parse(j.Selector)
+			parsed, err := t.v.parseSelector(j.Selector)
 			matches[j.Selector] = err == nil && of.AnyMatch(parsed)
 		}
 		return matches[j.Selector]

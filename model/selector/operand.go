@@ -2,22 +2,25 @@ package selector
 
 import (
 	"math/big"
-	"strconv"
 	"strings"
 )
 
 // operand is a parsed side of a comparison.
 type operand struct {
 	text    string
-	number  *big.Rat // nil: not a number
-	bare    string   // without the v of v1.2.3
-	version bool     // bare starts with a digit and has two or more dots
-	digit   bool     // bare starts with a digit
+	number  *big.Rat // times its unit; nil: not a number
+	unit    unitKind
+	boolean string // "true" or "false" for a word such as Yes or off
+	bare    string // without the v of v1.2.3
+	version bool   // bare starts with a digit and has two or more dots
+	digit   bool   // bare starts with a digit
 }
 
 func newOperand(text string) operand {
 	text = strings.TrimSpace(text)
-	o := operand{text: text, number: parseNumber(text), bare: text}
+	o := operand{text: text, bare: text}
+	o.number, o.unit = parseNumber(text)
+	o.boolean = parseBoolean(text)
 	if len(text) > 1 && (text[0] == 'v' || text[0] == 'V') && isDigit(text[1]) {
 		o.bare = text[1:]
 	}
@@ -27,70 +30,40 @@ func newOperand(text string) operand {
 }
 
 // equal implements = and !=.
-func equal(a, b operand) bool {
-	if order, ok := ordered(a, b); ok {
+func (r rules) equal(a, b operand) bool {
+	if order, ok := r.ordered(a, b); ok {
 		return order == 0
 	}
 	return a.text == b.text
 }
 
 // compare implements >= and <=. It returns false for a number and a text.
-func compare(a, b operand) (int, bool) {
-	if order, ok := ordered(a, b); ok {
+func (r rules) compare(a, b operand) (int, bool) {
+	if order, ok := r.ordered(a, b); ok {
 		return order, true
 	}
-	if a.number != nil || b.number != nil {
+	if r.isNumber(a, b) || r.isNumber(b, a) {
 		return 0, false
 	}
 	return strings.Compare(a.text, b.text), true
 }
 
-// ordered compares two numbers, or two versions if one of them has two or more dots. It returns
-// false if neither applies.
-func ordered(a, b operand) (int, bool) {
-	if a.number != nil && b.number != nil {
+// ordered compares two numbers, or two versions if the label contains versions or one of them has two
+// or more dots. Two spellings of a boolean are equal. It returns false if none of this applies.
+func (r rules) ordered(a, b operand) (int, bool) {
+	switch {
+	case r != legacyRules && a.boolean != "" && a.boolean == b.boolean:
+		return 0, true
+	case r == versionRules && a.digit && b.digit:
+	case r.isNumber(a, b) && r.isNumber(b, a):
 		if a.number.IsInt() && b.number.IsInt() {
 			return a.number.Num().Cmp(b.number.Num()), true // Rat.Cmp allocates
 		}
 		return a.number.Cmp(b.number), true
+	case !a.digit || !b.digit || !a.version && !b.version:
+		return 0, false
 	}
-	if (a.version || b.version) && a.digit && b.digit {
-		return compareVersions(a.bare, b.bare), true
-	}
-	return 0, false
-}
-
-// Limits of numbers; anything beyond is text. They limit the cost of a comparison to the length of
-// the label.
-const (
-	maxDigits   = 128
-	maxExponent = 400 // a double ends at 308
-)
-
-// parseNumber parses a number exactly, or returns nil. The format is an optional sign, digits with
-// an optional point, an optional decimal exponent and an optional suffix K, M, G or T in any case,
-// which stands for a power of 1024. inf, nan, hexadecimal numbers and underscores are text.
-func parseNumber(s string) *big.Rat {
-	if s == "" || len(s) > maxDigits {
-		return nil
-	}
-	unit := int64(1)
-	if i := strings.Index("KMGT", strings.ToUpper(s[len(s)-1:])); i >= 0 {
-		s, unit = s[:len(s)-1], 1<<(10*(i+1))
-	}
-	if strings.Trim(s, "0123456789.+-eE") != "" {
-		return nil
-	}
-	if i := strings.IndexAny(s, "eE"); i >= 0 {
-		if exponent, err := strconv.Atoi(s[i+1:]); err != nil || max(exponent, -exponent) > maxExponent {
-			return nil
-		}
-	}
-	number, ok := new(big.Rat).SetString(s)
-	if !ok {
-		return nil
-	}
-	return number.Mul(number, new(big.Rat).SetInt64(unit))
+	return compareVersions(a.bare, b.bare), true
 }
 
 // compareVersions compares versions piece by piece. A piece is a run of digits, compared as a

@@ -56,6 +56,7 @@ func Parse(text string) (Selector, error) {
 		if err != nil {
 			return Selector{}, err
 		}
+		t.offset = at
 		if terms = append(terms, t); len(terms) > MaxTerms {
 			return Selector{}, bad(at, "", fmt.Sprintf("more than %d terms; use fewer labels", MaxTerms))
 		}

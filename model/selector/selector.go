@@ -26,7 +26,9 @@ type Term struct {
 	key      string
 	op       op
 	values   []operand
+	rules    rules
 	volatile bool
+	offset   int    // in the text of the selector
 	text     string // canonical
 }
 
@@ -99,14 +101,14 @@ func (t *Term) Holds(v *Value) bool {
 	if v == nil || t.op == opAbsent || t.op == opPresent {
 		return (v == nil) == (t.op == opAbsent)
 	}
-	equals := func(want operand) bool { return equal(v.operand, want) }
+	equals := func(want operand) bool { return t.rules.equal(v.operand, want) }
 	switch t.op {
 	case opEqual, opIn:
 		return slices.ContainsFunc(t.values, equals)
 	case opNot:
 		return !equals(t.values[0])
 	}
-	order, ok := compare(v.operand, t.values[0])
+	order, ok := t.rules.compare(v.operand, t.values[0])
 	return ok && (order == 0 || (order > 0) == (t.op == opAtLeast))
 }
 
@@ -142,7 +144,7 @@ func (t *Term) canonical() string {
 func newSelector(terms []Term) Selector {
 	for i := range terms {
 		t := &terms[i]
-		t.volatile = Volatile(t.key)
+		t.rules, t.volatile = rulesFor(t.key), Volatile(t.key)
 		if t.op == opIn {
 			slices.SortFunc(t.values, func(a, b operand) int { return strings.Compare(a.text, b.text) })
 			t.values = slices.CompactFunc(t.values, func(a, b operand) bool { return a.text == b.text })

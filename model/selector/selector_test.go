@@ -60,7 +60,7 @@ func TestMatchFollowsTheRules(t *testing.T) {
 		{"driver!=580", true}, {"driver=580", false}, {"driver in (550, 580.173.2)", true}, {"driver>=abc", false},
 		// Suffixes are exact powers of 1024, in any case, for any number.
 		{"vram>=0.078125T", true}, {"vram<=8e1g", true}, {"vram=83886080k", true}, {"vram>=80.0000000000000000000001G", false},
-		{"free<=-1024", true}, {"free>=-1.0k", true}, {"free>=-1023", false}, {"vram>=80GB", false}, {"vram!=80GB", true}, {"vram!=80 G", true},
+		{"free<=-1024", true}, {"free>=-1.0k", true}, {"free>=-1023", false}, {"vram>=80GB", true}, {"vram!=80GB", false}, {"vram!=80 G", false},
 		{"n=1e3", true}, {"n=1E+3", true}, {"n=10000e-1", true}, {"n>=infinity", false}, {"n!=0x3e8", true}, {"n!=1_000", true}, {"n=1000.", true},
 		{"nan>=nan", true}, {"inf<=infinity", true}, {"inf>=1e308", false}, {"none!=nan", false},
 		// Presence, absence, lists.
@@ -203,18 +203,20 @@ func matchAlone(s Selector, get func(string) (string, bool)) bool {
 
 // FuzzCompare: the result is symmetric, and consistent with equality.
 func FuzzCompare(f *testing.F) {
-	for _, pair := range [][2]string{{"1", "1.0"}, {"550", "580.173.02"}, {"1K", "1024"}, {"6.8.0", "6.8.0-rc1"}, {"a", "b"}, {"1.0.0", "x"}, {"1e400", "1e-400"}, {"v1.2.3", "1.2.3"}, {"V1", "1.0.0"}, {"+1", "1.0.0"}} {
+	for _, pair := range [][2]string{{"1", "1.0"}, {"550", "580.173.02"}, {"1K", "1024"}, {"6.8.0", "6.8.0-rc1"}, {"a", "b"}, {"1.0.0", "x"}, {"1e400", "1e-400"}, {"v1.2.3", "1.2.3"}, {"V1", "1.0.0"}, {"+1", "1.0.0"}, {"1B", "1"}, {"80 GiB", "5%"}, {"on", "Yes"}} {
 		f.Add(pair[0], pair[1])
 	}
 	f.Fuzz(func(t *testing.T, x, y string) {
 		a, b := newOperand(x), newOperand(y)
-		one, ok := compare(a, b)
-		two, okToo := compare(b, a)
-		if ok != okToo || (ok && sign(one) != -sign(two)) {
-			t.Fatalf("%q and %q: %d %v, the other way %d %v", x, y, one, ok, two, okToo)
-		}
-		if ok && (one == 0) != equal(a, b) {
-			t.Fatalf("%q and %q: order %d, equal %v", x, y, one, equal(a, b))
+		for r := range legacyRules + 1 {
+			one, ok := r.compare(a, b)
+			two, okToo := r.compare(b, a)
+			if ok != okToo || (ok && sign(one) != -sign(two)) {
+				t.Fatalf("%q and %q, rules %d: %d %v, the other way %d %v", x, y, r, one, ok, two, okToo)
+			}
+			if ok && (one == 0) != r.equal(a, b) {
+				t.Fatalf("%q and %q, rules %d: order %d, equal %v", x, y, r, one, r.equal(a, b))
+			}
 		}
 	})
 }

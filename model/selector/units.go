@@ -1,0 +1,138 @@
+package selector
+
+import (
+	"fmt"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/internal/typed"
+)
+
+// unitKind classifies what follows a number.
+type unitKind uint8
+
+const (
+	noUnit      unitKind = iota
+	letterUnit           // K, M, G or T directly after the number
+	sizeUnit             // another spelling of a size, such as GB or GiB
+	nameUnit             // B, P or Ti, which also end names: rack 1B, 1080p, 4090Ti
+	percentUnit          // %
+	unknownUnit          // other letters; the value is text
+)
+
+// parseNumber returns the exact value of a number with its unit, or nil for a text.
+func parseNumber(text string) (*big.Rat, unitKind) {
+	number, unit := typed.Quantity(text)
+	scale, known := typed.Unit(unit)
+	switch {
+	case unit == "":
+		return number, noUnit
+	case unit == "%":
+		return number, percentUnit
+	case !known:
+		return nil, unknownUnit
+	}
+	number.Mul(number, big.NewRat(scale, 1))
+	switch spaced := len(strings.Fields(text)) > 1; {
+	case slices.Contains([]string{"b", "p", "ti"}, strings.ToLower(unit)):
+		return number, nameUnit
+	case len(unit) == 1 && !spaced:
+		return number, letterUnit
+	}
+	return number, sizeUnit
+}
+
+// parseBoolean returns "true", "false" or "". A single letter is a name, and a digit is a number.
+func parseBoolean(text string) string {
+	if len(text) < len("no") || len(text) > len("false") {
+		return ""
+	}
+	value, err := typed.Bool(text)
+	if err != nil {
+		return ""
+	}
+	return strconv.FormatBool(value)
+}
+
+// rules determine how a term compares values. They follow from its key.
+type rules uint8
+
+const (
+	usualRules   rules = iota
+	sizeRules          // the label is known to be a size
+	versionRules       // 12.10 is above 12.4
+	legacyRules        // see Selector.Legacy
+)
+
+// rulesFor returns the rules for a key, which may have a prefix, as in gpu0.vram_free.
+func rulesFor(key string) rules {
+	name := key[strings.LastIndexByte(key, '.')+1:]
+	switch strings.TrimSuffix(strings.TrimSuffix(name, "_free"), "_total") {
+	case "cuda", "driver", "compute_cap":
+		return versionRules
+	case "vram", "ram", "mem", "memory":
+		return sizeRules
+	}
+	if strings.HasSuffix(name, "_bytes") {
+		return sizeRules
+	}
+	return usualRules
+}
+
+// leastBytes is the smallest number without a unit that is more likely a size than a name.
+var leastBytes = big.NewRat(1<<20, 1)
+
+// isNumber reports whether o is a number, and not a text, in a comparison with other.
+func (r rules) isNumber(o, other operand) bool {
+	switch {
+	case o.number == nil:
+		return false
+	case o.unit == noUnit || o.unit == letterUnit:
+		return true
+	case r == legacyRules:
+		return false
+	case o.unit == percentUnit:
+		return other.unit == percentUnit
+	case o.unit == sizeUnit || r == sizeRules || !other.digit:
+		return true
+	}
+	// 1B is a size beside 4K, and a name beside 1 or 1C.
+	return other.number != nil && (other.unit != noUnit || other.number.Cmp(leastBytes) >= 0)
+}
+
+// Legacy returns the selector with the comparisons of feature levels 1 and 2, which old log entries
+// need: the only units are K, M, G and T directly after the number, booleans are text, and no key
+// is special.
+func (s Selector) Legacy() Selector {
+	s.terms = slices.Clone(s.terms)
+	for i := range s.terms {
+		s.terms[i].rules = legacyRules
+	}
+	return s
+}
+
+// CheckUnits returns an *Error for a number with an unknown unit, if the term needs a number: it uses
+// >= or <=, or its label is a size. So model=7900XTX is valid. Parse does not check this, because
+// queued jobs can have such selectors.
+func (s Selector) CheckUnits() error {
+	for _, t := range s.terms {
+		ordering := t.op == opAtLeast || t.op == opAtMost
+		if t.rules != sizeRules && (t.rules != usualRules || !ordering) {
+			continue
+		}
+		for _, v := range t.values {
+			if v.unit != unknownUnit {
+				continue
+			}
+			_, unit := typed.Quantity(v.text)
+			hint := fmt.Sprintf("unknown unit %.20q; use K, M, G or T, as in 40G or 40GB", unit)
+			if t.rules == usualRules {
+				hint += ", or compare a name with = or in"
+			}
+			return bad(t.offset, t.text, hint)
+		}
+	}
+	return nil
+}
