@@ -68,7 +68,7 @@ func (s *server) streamEvents(w http.ResponseWriter, r *http.Request, _ Identity
 func parseTopics(r *http.Request) (map[string]bool, error) {
 	want := map[string]bool{}
 	for _, name := range strings.Split(r.URL.Query().Get("kinds"), ",") {
-		switch name {
+		switch name = strings.ToLower(strings.TrimSpace(name)); name {
 		case wire.EventJobs, wire.EventDevices, wire.EventCluster:
 			want[name] = true
 		case "":

@@ -128,7 +128,9 @@ func (q *query) duration(name string, longest, otherwise time.Duration) time.Dur
 		return otherwise
 	}
 	d, err := model.ParseDuration(text)
-	if err != nil || d < 0 || d > longest {
+	if err != nil {
+		q.err = cmp.Or(q.err, error(badRequest("%s: %v", name, err)))
+	} else if d < 0 || d > longest {
 		q.err = cmp.Or(q.err, error(badRequest("%s is %q; use a duration up to %s, such as 90m or 12h", name, text, longest)))
 	}
 	return d
