@@ -284,11 +284,11 @@ func parseSetting(name, text string) (any, error) {
 	switch {
 	case strings.HasSuffix(name, milliseconds):
 		d, err := typed.Duration(text)
-		if err != nil {
+		if errors.Is(err, typed.ErrAmbiguous) {
 			return nil, fmt.Errorf("invalid value for %s: %w", name, err)
 		}
-		if d%time.Millisecond != 0 {
-			return nil, fmt.Errorf("invalid value %q for %s; use whole milliseconds", text, name)
+		if err != nil || d%time.Millisecond != 0 {
+			return nil, fmt.Errorf("invalid value %q for %s; use a duration such as 10m or 90d, or milliseconds", text, name)
 		}
 		return d.Milliseconds(), nil
 	case strings.HasSuffix(name, "_bytes"):
