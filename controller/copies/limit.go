@@ -17,8 +17,9 @@ const (
 	// files.
 	overhead = 12 << 10
 
-	// leastFree is the watermark of a large disk. For a small disk it is 10%.
+	// leastFree is the watermark of a large disk. For a small disk it is one part in freeShare.
 	leastFree = 2 << 30
+	freeShare = 10
 )
 
 // Limit limits the total size of all copies: as a percentage of the disk, or in bytes. The zero
@@ -58,7 +59,7 @@ func (l Limit) of(disk int64) int64 {
 }
 
 // watermark returns the free space below which nothing is copied.
-func watermark(disk int64) int64 { return min(disk/10, leastFree) }
+func watermark(disk int64) int64 { return min(disk/freeShare, leastFree) }
 
 // statDisk returns the size and the free space of the disk that contains a directory.
 func statDisk(dir string) (size, free int64, err error) {
