@@ -51,7 +51,7 @@ func (s *survey) excludes(d *model.Device) bool { return s.whole && scheduler.Is
 func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 	s.job = j
 	if j.Pinned == "" {
-		if s.selector, err = selector.Parse(j.Selector); err != nil {
+		if s.selector, err = v.parseSelector(j.Selector); err != nil {
 			return s, err
 		}
 		s.whole = v.meta.Feature >= levelGPUs && scheduler.NeedsWhole(&j.JobSpec, s.selector)

@@ -59,6 +59,9 @@ type Scheduler struct {
 	FillUnknown bool
 	// Hardware: the rules of hardware.go apply. Set it before the first device or job.
 	Hardware bool
+	// Units: selectors compare sizes, versions and booleans in all spellings; otherwise they are
+	// selector.Selector.Legacy. Set it before the first job or call of Serves.
+	Units bool
 	// LastResort: a job that needs several devices gets paused ones if it has no other choice, like a job
 	// that needs one. Set it before the first pass.
 	LastResort bool
@@ -310,6 +313,9 @@ func (s *Scheduler) newTarget(j *model.Job) *target {
 }
 
 func (s *Scheduler) selectorTarget(text string, sel selector.Selector) *target {
+	if !s.Units {
+		sel = sel.Legacy()
+	}
 	t := &target{text: text, selector: sel, stale: true}
 	t.matched, t.stable = s.fleet.known.matching(sel)
 	return t
