@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -305,8 +306,11 @@ func timeArg(name, value string) (time.Duration, error) {
 		return 0, nil
 	}
 	d, err := model.ParseDuration(value)
-	if err != nil || d <= 0 {
-		return 0, &failure.Usage{Text: fmt.Sprintf("%s: %q is not a duration; use a value such as 90s, 5m, 2h or 7d", name, value)}
+	if err != nil {
+		return 0, &failure.Usage{Text: fmt.Sprintf("%s: %v", name, err)}
+	}
+	if d <= 0 {
+		return 0, &failure.Usage{Text: fmt.Sprintf("%s: %q is not above zero; use a value such as 90s, 5m, 2h or 7d", name, value)}
 	}
 	return d, nil
 }
@@ -343,7 +347,7 @@ func StateOf(view *wire.JobView) string {
 	for _, a := range view.Job.EarlierAttempts {
 		text += ". Before, " + describe.AttemptText(a)
 	}
-	return text
+	return textfmt.Line(text)
 }
 
 // withRuntime adds for how long a job ran to the text about its end.

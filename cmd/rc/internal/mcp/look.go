@@ -114,7 +114,11 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, state *wire.State, me
 		return nil
 	}
 	fmt.Fprintf(w, "\nqueue of other users (%d):\n", len(others))
-	return list.Table(w, others[:min(len(others), maxQueue)], false)
+	err := list.Table(w, others[:min(len(others), maxQueue)], false)
+	if n := len(others) - maxQueue; n > 0 {
+		fmt.Fprintf(w, "and %d more; rc ps lists all\n", n)
+	}
+	return err
 }
 
 // printFirst prints a line with the beginning of a list, unless it is empty.
@@ -123,7 +127,7 @@ func printFirst(w io.Writer, name string, list []string) {
 		list = append(list[:maxQueue:maxQueue], fmt.Sprintf("and %d more", n))
 	}
 	if list != nil {
-		fmt.Fprintln(w, name, strings.Join(list, ", "))
+		fmt.Fprintln(w, name, human.Clean(strings.Join(list, ", ")))
 	}
 }
 

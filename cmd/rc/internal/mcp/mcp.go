@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
 )
 
 // Tools are the tools of rc mcp for one client. They can be called concurrently.
@@ -86,6 +87,7 @@ func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, 
 	if err != nil {
 		return nil, errors.New(advice(err))
 	}
+	a.Message = textfmt.Lines(a.Message)
 	if n := len(a.Message) - maxMessage; n > 0 {
 		half := maxMessage / 2
 		a.Message = fmt.Sprintf("%s\n[%d bytes omitted]\n%s", strings.ToValidUTF8(a.Message[:half], ""), n, strings.ToValidUTF8(a.Message[half+n:], ""))
@@ -105,7 +107,7 @@ func advice(err error) string {
 	case failure.ExitNotFound:
 		f.Hint = "List the devices and your jobs: " + next("status", "")
 	}
-	return strings.TrimSuffix(strings.TrimSuffix(f.Message, ".")+". "+f.Hint, ". ")
+	return textfmt.Line(strings.TrimSuffix(strings.TrimSuffix(f.Message, ".")+". "+f.Hint, ". "))
 }
 
 // cluster returns the access to jobs, whose events go to n. n may be nil.

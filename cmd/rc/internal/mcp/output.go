@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -257,7 +258,7 @@ func (c *collector) endLine() error {
 		return nil
 	}
 	text := terminalCodes().ReplaceAllString(strings.ToValidUTF8(string(c.line), "�"), "")
-	text = strings.ReplaceAll(text, "\r", "")
+	text = textfmt.Lines(strings.ReplaceAll(text, "\r", ""))
 	return c.add(outputLine{at: c.at - c.begun, next: c.at, text: text})
 }
 

@@ -11,23 +11,29 @@ The host does not have your local files: use "sync" with a directory. To copy re
 
 // Serve serves the tools until the client disconnects or t.ctx ends.
 func Serve(t *Tools, version string) error {
+	return newServer(t, version).Run(t.ctx, &mcp.StdioTransport{})
+}
+
+func newServer(t *Tools, version string) *mcp.Server {
 	server := mcp.NewServer(&mcp.Implementation{Name: "rc", Version: version},
 		&mcp.ServerOptions{Instructions: toolsGuide, Capabilities: &mcp.ServerCapabilities{}})
 	add(server, t, "status", "Show which devices are free, who waits for devices, and your jobs. With an ID: the details of a job, such as why it waits, or of a device.", reads, t.Status)
 	add(server, t, "preview", "Show which devices match, who uses them, and when a job would start. Takes no device.", reads, t.preview)
-	add(server, t, "run", "Run a command on a device. Waits for a free device and for the end of the command, but only for some time: then the job continues, and the result contains its ID.", changes, t.Run)
+	add(server, t, "run", "Run a command on a device. Waits for a free device and for the end of the command, but only for some time: then the job continues, and the result contains its ID.", runs, t.Run)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
-	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", changes, t.Hold)
+	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
 	add(server, t, "stop", "Stop a job, or release a hold and stop the jobs inside.", ends, t.Stop)
-	return server.Run(t.ctx, &mcp.StdioTransport{})
+	return server
 }
 
-// The effects of tools. Clients use them to decide whether to ask the user.
+// The effects of tools. Clients use them to decide whether to ask the user. A command can delete or reach
+// anything that its account can.
 var (
-	no      = false
-	reads   = mcp.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &no}
-	changes = mcp.ToolAnnotations{DestructiveHint: &no}
-	ends    = mcp.ToolAnnotations{IdempotentHint: true, OpenWorldHint: &no}
+	yes, no  = true, false
+	reads    = mcp.ToolAnnotations{ReadOnlyHint: true, DestructiveHint: &no, IdempotentHint: true, OpenWorldHint: &no}
+	runs     = mcp.ToolAnnotations{DestructiveHint: &yes, OpenWorldHint: &yes}
+	reserves = mcp.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no}
+	ends     = mcp.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &no}
 )
 
 // add adds a tool to the server.
