@@ -43,7 +43,7 @@ func textOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	for _, name := range body.Notify {
 		mentions.WriteString(mention(name) + " ")
 	}
-	return textfmt.Chars(mentions.String()+plainText.Replace(sentence(w, body, job)), maxText)
+	return textfmt.Chars(mentions.String()+plainText(sentence(w, body, job)), maxText)
 }
 
 func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
@@ -129,10 +129,33 @@ func subjectOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	return text
 }
 
-// plainText removes the special meaning that characters have in a message. Slack requires the first
-// three replacements. The space without width prevents mentions, for example of @channel, and links of
-// Mattermost with another text.
-var plainText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b", "](", "]\u200b(")
+// plainText returns a text as one line in which no character has a special meaning for a chat.
+func plainText(text string) string {
+	text = textfmt.Line(text)
+	for _, m := range markup {
+		if m.pair.MatchString(text) {
+			text = strings.ReplaceAll(text, m.mark, m.similar)
+		}
+	}
+	return special.Replace(text)
+}
+
+// markup lists the marks of code, emphasis, struck and hidden text. The chats have no escape in common,
+// so a mark that occurs as a pair is replaced by a similar character. Underscores within words are no marks.
+var markup = []struct {
+	pair          *regexp.Regexp
+	mark, similar string
+}{
+	{regexp.MustCompile("`.*`"), "`", "ˋ"},
+	{regexp.MustCompile(`\*.*\*`), "*", "∗"},
+	{regexp.MustCompile(`~.*~`), "~", "∼"},
+	{regexp.MustCompile(`\|\|.*\|\|`), "|", "∣"},
+	{regexp.MustCompile(`\b_.*_\b`), "_", "ˍ"},
+}
+
+// special replaces single characters. Slack requires the first three replacements. The space without
+// width prevents mentions, for example of @channel, and links of Mattermost with another text.
+var special = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b", "](", "]\u200b(")
 
 var (
 	slackMember = regexp.MustCompile(`^[UW][A-Z0-9]{7,}$`)
@@ -152,5 +175,5 @@ func mention(name string) string {
 	case chatName.MatchString(user) && !slices.Contains(groupMentions, strings.ToLower(strings.TrimRight(user, "._-"))):
 		return "@" + user
 	}
-	return plainText.Replace(name)
+	return plainText(name)
 }
