@@ -36,6 +36,7 @@ func (s *server) raftStatus(w http.ResponseWriter, r *http.Request, _ Identity) 
 	ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
 	defer cancel()
 	status := s.backend.RaftStatus(ctx)
+	setDate(w, status.Now)
 	return s.send(w, reply{status: http.StatusOK, body: status, index: status.FSMIndex, leader: status.Leader})
 }
 

@@ -141,6 +141,7 @@ func (s *server) viewJob(r *http.Request) (*view, *model.Job, error) {
 
 // reply returns the response to a read.
 func (v *view) reply(w http.ResponseWriter, body any) reply {
+	setDate(w, v.now)
 	if v.stale {
 		w.Header().Set(wire.HeaderAge, strconv.FormatInt(v.info.Age.Milliseconds(), 10))
 		if v.info.Contacts != nil && v.info.ContactsAge >= 0 {
@@ -148,6 +149,11 @@ func (v *view) reply(w http.ResponseWriter, body any) reply {
 		}
 	}
 	return reply{status: http.StatusOK, body: body, index: v.Index(), leader: v.info.Leader}
+}
+
+// setDate makes the time of the cluster that of a response. Clients compute ages from it.
+func setDate(w http.ResponseWriter, now time.Time) {
+	w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
 }
 
 // maxCandidates limits the jobs that the error for an ambiguous ID lists.
@@ -368,11 +374,13 @@ func (v *view) describe(r *http.Request, who Identity) (any, error) {
 		return nil, err
 	}
 	about := v.deviceView(device)
+	jobs := v.Jobs(fsm.JobFilter{Limit: recentJobs + 1, Device: id})
 	out := wire.Describe{
 		DeviceView:      about,
 		Labels:          about.Device.Labels,
 		LabelAgeSeconds: map[string]int64{},
-		RecentJobs:      wireJobs(who, v.Jobs(fsm.JobFilter{Limit: recentJobs, Device: id})),
+		RecentJobs:      wireJobs(who, jobs[:min(len(jobs), recentJobs)]),
+		MoreJobs:        len(jobs) > recentJobs,
 		Through:         v.info.Through[device.Host],
 	}
 	for _, l := range out.Labels {
@@ -399,6 +407,9 @@ func (v *view) describeSheet(device *model.Device, out *wire.Describe) {
 	age := v.secondsSinceMS(sheet.UpdatedAtMS)
 	out.Sheet, out.SheetUpdatedAt, out.SheetAgeSeconds = sheet.Body, wireTime(sheet.UpdatedAtMS), &age
 	out.SheetIsHostWide = sheet.Name == ""
+	if host := v.Sheet(&model.Device{ID: model.DeviceID(device.Host, ""), Host: device.Host}); host != nil && !out.SheetIsHostWide {
+		out.HostSheet, out.HostSheetAgeSeconds = host.Body, new(v.secondsSinceMS(host.UpdatedAtMS))
+	}
 }
 
 // describeRecovery adds whether a quarantine of the device can end automatically.

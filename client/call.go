@@ -141,6 +141,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 		c.prefer(by)
 	}
 	c.stale.record(by, a.header)
+	c.clock.record(r, a.header)
 	if refused, ok := errors.AsType[*APIError](err); ok {
 		refused.RequestID = r.requestID
 	}

@@ -68,6 +68,9 @@ type Options struct {
 	// controller that responds serves all of them, see StaleRead.
 	Stale bool
 
+	// Clock, if not nil, receives the time of the cluster from each read of its state.
+	Clock *Clock
+
 	// RetryTimeout and LongRetryTimeout limit how long calls retry until a controller responds;
 	// zero means the defaults. The long one applies to Submit, WaitScheduled, WaitTerminal, Stream
 	// and Logs.
@@ -93,6 +96,7 @@ type Client struct {
 	retryTimeout     time.Duration
 	longRetryTimeout time.Duration
 	stale            *staleReads // nil without Options.Stale
+	clock            *Clock      // may be nil
 
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
@@ -113,7 +117,7 @@ func New(o Options) (*Client, error) {
 			len(addresses), maxControllers)
 	}
 	c := &Client{
-		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify,
+		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify, clock: o.Clock,
 		retryTimeout: cmp.Or(o.RetryTimeout, o.Patience), longRetryTimeout: cmp.Or(o.LongRetryTimeout, o.LongPatience),
 	}
 	if o.PinChanged == nil {

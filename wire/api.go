@@ -69,6 +69,8 @@ type Job struct {
 	// its own, with consecutive IDs by Rank. They are placed together and end together.
 	Hosts int `json:"hosts,omitempty"`
 	Rank  int `json:"rank,omitempty"` // number of the host, from 0
+	// AfterOtherRank: the end of another rank had already ended the job when this one ended.
+	AfterOtherRank bool `json:"after_other_rank,omitempty"`
 
 	Notify []string `json:"notify,omitempty"` // the people whom notifications about the job mention
 
@@ -332,6 +334,11 @@ type Describe struct {
 	SheetAgeSeconds *int64           `json:"sheet_age_seconds,omitempty"`
 	SheetIsHostWide bool             `json:"sheet_is_host_wide"`
 	RecentJobs      []Job            `json:"recent_jobs,omitempty"` // newest first
+	MoreJobs        bool             `json:"more_jobs,omitempty"`   // the device has older jobs than RecentJobs
+
+	// HostSheet is the usage sheet of the host, if Sheet is one of the device.
+	HostSheet           string `json:"host_sheet,omitempty"`
+	HostSheetAgeSeconds *int64 `json:"host_sheet_age_seconds,omitempty"`
 
 	// The automatic recoveries of the device within the window, newest first, and how many are
 	// left. At 0, a quarantine ends only by an operator.
@@ -571,11 +578,14 @@ type Quota struct {
 
 // Usage is the response to GET /v1/usage.
 type Usage struct {
-	From  time.Time  `json:"from"` // the start of a day, not before the first recorded use
+	From  time.Time  `json:"from"` // the start of a day, not before the first record
 	To    time.Time  `json:"to"`
 	By    string     `json:"by"`    // user or host
 	Rows  []UsageRow `json:"rows"`  // most device time first
 	Total UsageRow   `json:"total"` // without a name
+	// CapacityFrom is the first day whose capacity is known, if that is after From. All
+	// CapacitySeconds are then 0.
+	CapacityFrom *time.Time `json:"capacity_from,omitempty"`
 }
 
 // UsageRow is what the jobs of one user, or those on one host, have used. Jobs inside a hold count
@@ -583,8 +593,8 @@ type Usage struct {
 type UsageRow struct {
 	Name          string `json:"name"`           // of the user or the host
 	DeviceSeconds int64  `json:"device_seconds"` // time with a lease, summed over the devices
-	// CapacitySeconds is the time between From and To for each current device: of the host, or of the
-	// cluster.
+	// CapacitySeconds is the time between From and To for which each device existed, summed over the
+	// devices of the host or of the cluster; 0 if it is not known.
 	CapacitySeconds   int64 `json:"capacity_seconds"`
 	MeasuredSeconds   int64 `json:"measured_seconds"` // part of the device time of ended jobs in which the GPU was measured
 	IdleSeconds       int64 `json:"idle_seconds"`     // part of the measured time in which the GPU was not used
