@@ -47,7 +47,7 @@ func (v *helpCmd) Run(a *app, parsed *kong.Context) error {
 	case errors.As(err, new(*fs.PathError)): // of stdout
 		return err
 	case err != nil:
-		return &failure.Usage{Text: fmt.Sprintf("no such command %q", strings.Join(v.Topic, " ")) + didYouMean(v.Topic[0], verbsOf(parsed.Model.Node))}
+		return &failure.Usage{Text: fmt.Sprintf("no such command %q", strings.Join(v.Topic, " ")) + commandAdvice("", v.Topic[0], parsed.Model.Node)}
 	}
 	return nil
 }

@@ -3,27 +3,26 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
+	"sync"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
 	"rcd/model"
 	"rcd/wire"
 )
 
-const (
-	maxJobs = 200 // in a response
-	// moreJobs is how many jobs above the limit rc jobs requests, because a job on several hosts has one
-	// for each host.
-	moreJobs = 20
-)
-
 type jobsCmd struct {
-	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs, 1 to 200."`
+	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs."`
+	All       bool   `short:"a" help:"List all jobs that match, without a limit."`
 	Device    string `placeholder:"DEV" help:"List only jobs of this device."`
+	Hold      string `placeholder:"ID" help:"List only jobs inside this hold."`
 	Submitter string `placeholder:"NAME" help:"List only jobs of this submitter."`
 	mineFlag
 	State string `placeholder:"STATE" help:"List only jobs in this state: queued, assigned, running, succeeded, failed, killed or lost."`
@@ -34,7 +33,7 @@ type jobsCmd struct {
 
 // Help is shown by rc jobs --help.
 func (jobsCmd) Help() string {
-	return `-o wide adds absolute times, exit codes, complete commands, copies of files and connections. -o json prints the array on one line.
+	return `A message on stderr shows if older jobs are left out. -o wide adds absolute times, exit codes, complete commands, copies of files and connections. -o json prints the array on one line.
 
 Examples:
 
@@ -42,50 +41,37 @@ Examples:
     rc jobs --state failed --device box:gpu0
     rc jobs --watch --submitter ann@box
     rc jobs -o json
-    rc jobs --submitter ann@box -o name`
+    rc jobs --submitter ann@box --all -o name`
 }
 
 func (v *jobsCmd) Run(a *app, c *client.Client) error {
-	if v.Limit < 1 {
-		return &failure.Usage{Text: fmt.Sprintf("-n must be 1 to %d", maxJobs)}
+	switch {
+	case v.Limit < 1:
+		return &failure.Usage{Text: "-n must be at least 1; use --all for all jobs"}
+	case v.All && a.given("limit"):
+		return &failure.Usage{Text: "--all cannot be combined with -n"}
+	case v.All:
+		v.Limit = math.MaxInt
 	}
 	mine, err := v.mineFlag.submitter(a, c)
 	if err != nil {
 		return err
 	}
-	which := client.JobsOptions{Limit: v.Limit, Device: v.Device, Submitter: human.FirstOf(v.Submitter, mine), State: v.State}
-	if !table.IsData(v.Output) && v.Limit > 0 && v.Limit < maxJobs {
-		which.Limit = min(v.Limit+moreJobs, maxJobs)
-	}
-	return v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
-		list, index, err := c.JobsSince(a.ctx, which, since)
-		if err != nil {
-			return nil, 0, err
+	which := client.JobsOptions{Limit: v.Limit, Device: v.Device, Submitter: human.FirstOf(v.Submitter, mine), State: v.State, Hold: v.Hold}
+	cut := false
+	note := sync.OnceFunc(func() { a.logf("older jobs are not listed; use --all, or -n with a number above %d", v.Limit) })
+	err = v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
+		list, err := job.ListJobs(a.ctx, c, which, since, v.Output)
+		// A later message would be in the middle of the list that is redrawn on a terminal.
+		if cut = list.Cut; cut && v.Watch && (since.Index == 0 || !term.OnTerminal(a.stderr)) {
+			note()
 		}
-		if !table.IsData(v.Output) {
-			if err := v.enough(a, c, which, list); err != nil {
-				return nil, 0, err
-			}
-		}
-		return func(w io.Writer) error { return describe.JobListing(a.now()).Print(w, v.Output, list.Jobs, nil) }, index, nil
+		return func(w io.Writer) error { return describe.JobListing(a.now()).Print(w, v.Output, list.Jobs, nil) }, list.Index, err
 	})
-}
-
-// enough replaces a list by the jobs to show. It requests further pages while copies of files fill the list.
-func (v *jobsCmd) enough(a *app, c *client.Client, which client.JobsOptions, list *wire.JobList) error {
-	jobs := describe.WithoutCopies(list.Jobs, v.Output)
-	shown := client.JoinRanks(jobs)
-	// The last job may be on several hosts and continue on the next page.
-	for which.Cursor = list.NextCursor; which.Cursor != "" && len(shown) <= v.Limit; {
-		next, _, err := c.JobsSince(a.ctx, which, client.Since{})
-		if err != nil {
-			return err
-		}
-		jobs = append(jobs, describe.WithoutCopies(next.Jobs, v.Output)...)
-		shown, which.Cursor = client.JoinRanks(jobs), next.NextCursor
+	if cut && err == nil {
+		note()
 	}
-	list.Jobs = shown[:min(len(shown), v.Limit)]
-	return nil
+	return err
 }
 
 // mineFlag selects the jobs of the user.

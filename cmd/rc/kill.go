@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 
 	"rcd/client"
@@ -9,11 +11,14 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/model"
 	"rcd/wire"
 )
 
 type killCmd struct {
-	Jobs []string `arg:"" name:"job" help:"Complete job IDs."`
+	Jobs []string `arg:"" optional:"" name:"job" help:"Complete job IDs."`
+	Mine bool     `help:"Stop all your running and queued jobs and holds."`
+	User string   `placeholder:"NAME" help:"Stop all jobs and holds of this submitter (admin)."`
 	As   string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	resultFlag
 }
@@ -22,19 +27,78 @@ type killCmd struct {
 func (killCmd) Help() string {
 	return `Cancels a queued job, or asks the host to stop all processes of a running job. rc kill does not wait until they have ended; use rc wait. Only the submitter of the job and an admin can stop it. Fails if the job has already ended (not_cancellable).
 
+Of several jobs, the queued ones are cancelled first, so that none gets the device of another. One that has already ended is then no failure.
+
 Examples:
 
     rc kill j-48213
     rc kill j-48213 j-48214
+    rc kill --mine
+    rc kill --user bob
     rc kill j-48213 --as bob@desk`
 }
 
 func (v *killCmd) Run(a *app, c *client.Client) error {
-	return a.each(v.Jobs, func(id string) error { return v.kill(a, c, id) })
+	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != ""
+	switch {
+	case v.Mine && v.User != "", all && len(v.Jobs) > 0:
+		return &failure.Usage{Text: "give only one of job IDs, --mine and --user"}
+	case !all && len(v.Jobs) == 0:
+		return &failure.Usage{Text: "no job given; add its ID, or use --mine for all your jobs"}
+	case len(v.Jobs) == 1:
+		return a.reportKill(c, v.Jobs[0], c.Kill(a.ctx, v.Jobs[0], by))
+	}
+	state, err := c.State(a.ctx)
+	if err != nil {
+		return err
+	}
+	if all {
+		owner, err := v.owner(a, c, by)
+		if err != nil {
+			return err
+		}
+		if v.Jobs = job.JobsOf(state, owner); len(v.Jobs) == 0 {
+			a.logf("%s has no running or queued jobs", owner)
+			return nil
+		}
+	}
+	results := a.cluster(c).KillAll(a.ctx, state, v.Jobs, by)
+	if a.interrupted() {
+		return a.endInterrupted("interrupted; some jobs may not have been stopped", "Check: rc ps")
+	}
+	return a.each(v.Jobs, func(id string) error { return a.unlessEnded(c, id, a.reportKill(c, id, results[id])) })
 }
 
-func (v *killCmd) kill(a *app, c *client.Client, id string) error {
-	if err := c.Kill(a.ctx, id, human.FirstOf(v.As, a.conf.Submitter)); err != nil {
+// owner returns the submitter of --mine or --user.
+func (v *killCmd) owner(a *app, c *client.Client, by string) (string, error) {
+	who, err := c.Whoami(a.ctx)
+	if err != nil {
+		return "", err
+	}
+	me := human.FirstOf(who.Name, by)
+	if v.User != "" && v.User != me && who.Role != model.RoleAdmin.String() {
+		return "", failure.Forbidden("only an administrator can stop the jobs of " + v.User + "; use --mine for yours")
+	}
+	return human.FirstOf(v.User, me), nil
+}
+
+// unlessEnded returns the error of stopping one of several jobs, or nil if that job had already ended.
+func (a *app) unlessEnded(c *client.Client, id string, err error) error {
+	if !errors.Is(err, client.ErrNotCancellable) && !failure.HasCode(err, failure.CodeNotReleasable) {
+		return err
+	}
+	ended, readErr := c.Job(a.ctx, id)
+	if readErr != nil || ended.FinishedAt == nil && !errors.Is(err, client.ErrNotCancellable) {
+		return err
+	}
+	a.follow(func() *wire.Job { return ended })
+	a.logf("%s had already ended: %s", describe.JobName(ended), describe.EndText(ended))
+	return nil
+}
+
+// reportKill prints the state of a job after the request to kill it, unless that has failed with err.
+func (a *app) reportKill(c *client.Client, id string, err error) error {
+	if err != nil {
 		return err
 	}
 	// The response only confirms that the request was accepted.
@@ -72,7 +136,16 @@ Examples:
 }
 
 func (v *releaseCmd) Run(a *app, c *client.Client) error {
-	return a.each(v.Jobs, func(name string) error { return v.release(a, c, name) })
+	if len(v.Jobs) == 1 {
+		return v.release(a, c, v.Jobs[0])
+	}
+	state, err := c.State(a.ctx)
+	if err != nil {
+		return err
+	}
+	return a.each(slices.Concat(job.StopOrder(state, v.Jobs)...), func(name string) error {
+		return a.unlessEnded(c, name, v.release(a, c, name))
+	})
 }
 
 func (v *releaseCmd) release(a *app, c *client.Client, id string) error {

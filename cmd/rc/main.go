@@ -95,7 +95,7 @@ type app struct {
 	stdout, stderr io.Writer
 	env            func(string) string
 	conf           config.Config
-	now            func() time.Time // for ages in tables
+	now            func() time.Time // the time of the cluster, for ages
 	line           *kong.Context    // the parsed command line
 	verb           string           // command that runs, such as "raft log"
 	forPrograms    bool             // print errors as JSON
@@ -121,7 +121,8 @@ func main() { os.Exit(run()) }
 func run() int {
 	term.ShowEscapes()
 	stdout := &table.Output{File: os.Stdout}
-	a := &app{stdout: stdout, stderr: os.Stderr, env: os.Getenv, now: clock}
+	clusterTime := &client.Clock{Local: clock}
+	a := &app{stdout: stdout, stderr: os.Stderr, env: os.Getenv, now: clusterTime.Now}
 	args := os.Args[1:]
 	if len(args) == 0 {
 		args = []string{"--help"}
@@ -153,21 +154,13 @@ func run() int {
 	a.line, a.verb, a.forPrograms = parsed, verbIn(parsed), forPrograms(parsed)
 	a.args, a.stale = args, readsStale(parsed)
 	if err != nil {
-		text := strings.TrimSuffix(err.Error(), "?") // after "did you mean"
-		if rest := parsed.Path[len(parsed.Path)-1].Remainder(); a.verb == "" && len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
-			text = fmt.Sprintf("unknown command %q", rest[0])
-			if other, ok := otherCommands[rest[0]]; ok {
-				text += other
-			} else {
-				text += didYouMean(rest[0], verbsOf(parsed.Model.Node))
-			}
-		}
-		return a.fail(&failure.Usage{Text: text})
+		return a.fail(&failure.Usage{Text: a.parseError(err)})
 	}
 	if err := checkValues(parsed); err != nil {
 		return a.fail(err)
 	}
 	a.conf = config.Load(c.ContextName, a.env, a.stderr)
+	a.conf.Clock = clusterTime
 	ctx, stop := a.interruptible(context.Background())
 	defer stop()
 	a.ctx = ctx
@@ -190,18 +183,6 @@ func run() int {
 	return code
 }
 
-// otherCommands are commands of the ancestor, which had one binary for client and daemons, and of other
-// schedulers, with their replacements.
-var otherCommands = map[string]string{
-	"serve":  "; controllers run as rcd serve",
-	"worker": "; device hosts run rcd agent",
-	"queue":  "; use rc ps", "squeue": "; use rc ps", "ls": "; use rc ps", "list": "; use rc ps",
-	"nodes": "; use rc hosts", "sinfo": "; use rc devices", "gpus": "; use rc devices",
-	"submit": "; use rc run --detach", "sbatch": "; use rc run --detach", "srun": "; use rc run",
-	"cancel": "; use rc kill", "scancel": "; use rc kill", "stop": "; use rc kill",
-	"lock": "; use rc hold", "reserve": "; use rc hold", "shell": "; use rc run --tty",
-}
-
 // splitCommand removes the words behind -- of a command that runs a program. The time that the parser
 // needs grows with the square of their number.
 func splitCommand(args []string) (rest, command []string) {
@@ -220,14 +201,24 @@ func (a *app) program(parsed []string) ([]string, error) {
 	case len(parsed) == 0:
 		return a.command, nil
 	case strings.HasPrefix(parsed[0], "-"):
+		if text := a.foreignFlag(parsed[0]); text != "" {
+			return nil, &failure.Usage{Text: text}
+		}
 		if meant := didYouMean(parsed[0], flagsOf(a.line.Selected())); meant != "" {
 			return nil, &failure.Usage{Text: "unknown flag " + parsed[0] + meant}
 		}
 		return nil, &failure.Usage{Text: fmt.Sprintf("unknown flag %s; add -- before a command that begins with -", parsed[0])}
+	case a.command != nil && strings.Trim(parsed[0], "0123456789") == "" && a.given("no-stdin"): // srun -n 4
+		return nil, &failure.Usage{Text: "-n means --no-stdin and takes no number; use --gpus or --hosts for a larger job"}
 	case a.command != nil:
 		return slices.Concat(parsed, []string{"--"}, a.command), nil
 	}
 	return parsed, nil
+}
+
+// given reports whether the command line contains a flag.
+func (a *app) given(name string) bool {
+	return a.line != nil && slices.ContainsFunc(a.line.Path, func(step *kong.Path) bool { return step.Flag != nil && step.Flag.Name == name })
 }
 
 // checkValues returns an error if a flag for one value is given several times, because the parser would
@@ -237,7 +228,7 @@ func checkValues(parsed *kong.Context) error {
 	seen := map[*kong.Flag]bool{}
 	for _, step := range parsed.Path {
 		for _, v := range valuesIn(step) {
-			if slices.Contains([]string{"device", "select", "in"}, v.Name) && parsed.Value(step).String() == "" {
+			if slices.Contains([]string{"device", "select", "in", "user"}, v.Name) && parsed.Value(step).String() == "" {
 				return &failure.Usage{Text: v.Name + " is empty; leave it out, or give it a value"}
 			}
 		}

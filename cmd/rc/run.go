@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
@@ -172,6 +174,7 @@ func (v *runCmd) Run(a *app) error {
 	if err := job.CheckSync(v.Sync, v.In != "" || v.Hosts > 1); err != nil {
 		return err
 	}
+	v.warnOfSbatch(a)
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
 	if err != nil {
 		return err
@@ -179,6 +182,7 @@ func (v *runCmd) Run(a *app) error {
 	a.follow(func() *wire.Job { return r.Job })
 	r.AnyGPU = v.anyGPU
 	if v.Explain { // it only reads, also without a leader
+		a.outcome = nil // the explanation replaces the final object
 		if r.Client, err = a.client(); err != nil {
 			return err
 		}
@@ -217,6 +221,17 @@ func (v *runCmd) Run(a *app) error {
 		return r.RunInside(v.In, v.NoWait, o, func(o client.SubmitOptions) error { return r.run(v.Detach, o) })
 	}
 	return r.run(v.Detach, o)
+}
+
+// warnOfSbatch prints a warning if the script of the job has lines for Slurm, also with -o json.
+func (v *runCmd) warnOfSbatch(a *app) {
+	dir := v.Cwd
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(v.Sync, dir)
+	}
+	if text := foreign.BatchWarning(v.Command, dir, os.Stdin); text != "" {
+		fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+	}
 }
 
 func (r *runner) run(detach bool, o client.SubmitOptions) error {

@@ -6,6 +6,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
 )
 
 // explain prints the devices that match the selector, and when a job would start.
@@ -13,6 +14,9 @@ func (v *runCmd) explain(r *runner) error {
 	e, err := r.Explain(client.ExplainOptions{Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority)})
 	if err != nil {
 		return err
+	}
+	if v.Output == table.FormatJSON {
+		return table.PrintJSON(r.app.stdout, e, true)
 	}
 	states := map[string]string{}
 	for _, id := range e.Free {

@@ -47,6 +47,9 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	if !why.Complete && len(why.Steps) == v.N {
+		defer a.logf("only the last %d entries are listed; use -n for up to 100, or rc raft log with --job or --device", v.N)
+	}
 	return v.show(a.stdout, why, why.ID, func() error { return printWhy(a.stdout, why, v.Output == table.FormatWide) })
 }
 

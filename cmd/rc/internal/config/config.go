@@ -22,7 +22,8 @@ import (
 // Config is the access to a cluster. Its Err has the exit code and the next step of rc.
 type Config struct {
 	login.Config
-	Env func(string) string // locates the stored logins
+	Env   func(string) string // locates the stored logins
+	Clock *client.Clock       // shared by all clients; may be nil
 }
 
 // Load reads flag, environment and file. A missing file counts as empty, and
@@ -49,7 +50,7 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 		return nil, conf.Err
 	}
 	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
-	o.PinChanged = conf.updatePin
+	o.PinChanged, o.Clock = conf.updatePin, conf.Clock
 	c, err := client.New(o)
 	if err != nil {
 		return nil, &failure.Usage{Text: conf.From.Controllers + ": " + err.Error(), Verb: "context"}

@@ -27,7 +27,7 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		_, _ = fmt.Fprintf(w, "its host reaches the leader only through controller %s; check the network between the host and the leader\n", human.Clean(d.Through))
 	}
 	if d.Suspect != "" {
-		_, _ = fmt.Fprintf(w, "suspect: %s\nused only if no other device is free, and not for 5 minutes after a failure, until a job succeeds; to reset: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
+		_, _ = fmt.Fprintf(w, "suspect: %s\nused only if no other device is free, and for 5 minutes not by the user whose job has failed, until a job succeeds; to reset: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
 	}
 	if d.UsedOutside != "" {
 		_, _ = fmt.Fprintf(w, "%s\nit gets a job only if no other device is free\n", human.Clean(OutsideNote(d.UsedOutside, human.Whole)))
@@ -43,7 +43,8 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 			return err
 		}
 	}
-	printSheet(w, d)
+	printSheet(w, d.HostSheet, true, d.HostSheetAgeSeconds)
+	printSheet(w, d.Sheet, d.SheetIsHostWide, d.SheetAgeSeconds)
 	if len(d.RecentJobs) == 0 {
 		return nil
 	}
@@ -52,7 +53,11 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 	recent.Columns = slices.DeleteFunc(recent.Columns, func(c table.Column[wire.Job]) bool {
 		return c.Heading == "DEVICE" // the same for all
 	})
-	return recent.Table(w, d.RecentJobs, wide)
+	err := recent.Table(w, d.RecentJobs, wide)
+	if d.MoreJobs {
+		_, _ = fmt.Fprintf(w, "older jobs: rc jobs --all --device %s\n", human.Clean(d.Device.ID))
+	}
+	return err
 }
 
 // printQuarantine prints why a device is not in service, and how it can return.
@@ -87,20 +92,20 @@ func printQuarantine(w io.Writer, d *wire.Describe) {
 	}
 }
 
-// printSheet prints the usage sheet of the device and keeps its line breaks.
-func printSheet(w io.Writer, d *wire.Describe) {
-	if d.Sheet == "" {
+// printSheet prints a usage sheet and keeps its line breaks.
+func printSheet(w io.Writer, sheet string, ofHost bool, ageSeconds *int64) {
+	if sheet == "" {
 		return
 	}
 	note := "device note"
-	if d.SheetIsHostWide {
+	if ofHost {
 		note = "host-wide note"
 	}
-	if d.SheetAgeSeconds != nil {
-		note += ", updated " + human.SecondsAgo(*d.SheetAgeSeconds)
+	if ageSeconds != nil {
+		note += ", updated " + human.SecondsAgo(*ageSeconds)
 	}
 	_, _ = fmt.Fprintf(w, "\nUSAGE SHEET  %s\n", note)
-	for line := range strings.SplitSeq(strings.TrimRight(d.Sheet, "\n"), "\n") {
+	for line := range strings.SplitSeq(strings.TrimRight(sheet, "\n"), "\n") {
 		_, _ = fmt.Fprintln(w, strings.TrimRight("  "+human.Clean(strings.TrimSuffix(line, "\r")), " "))
 	}
 }

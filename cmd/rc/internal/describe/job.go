@@ -28,6 +28,8 @@ type JobDescription struct {
 	// Inside contains the jobs of a hold, newest first: all that have not ended,
 	// and the last maxInside that have.
 	Inside []wire.Job `json:"inside,omitempty"`
+	// MoreInside is the number of ended jobs that Inside omits.
+	MoreInside int `json:"more_inside,omitempty"`
 }
 
 // usedRows returns the details about what a job has used.
@@ -96,7 +98,11 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	slices.SortStableFunc(d.Inside, func(a, b wire.Job) int {
 		return cmp.Compare(endedLast(&a), endedLast(&b))
 	})
-	return inside.Table(w, d.Inside, wide)
+	err = inside.Table(w, d.Inside, wide)
+	if d.MoreInside > 0 {
+		_, _ = fmt.Fprintf(w, "and %d more: rc jobs --all --hold %s\n", d.MoreInside, d.Job.ID)
+	}
+	return err
 }
 
 // rankListing defines the columns for the hosts of one job.

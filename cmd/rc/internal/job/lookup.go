@@ -107,8 +107,8 @@ func usedByJob(ctx context.Context, c *client.Client, job *wire.Job) *wire.Used 
 	return used
 }
 
-// jobsInside lists the jobs of a hold.
-func jobsInside(ctx context.Context, c *client.Client, hold *wire.Job) (inside []wire.Job, err error) {
+// jobsInside lists the jobs of a hold. more is the number of ended ones that it omits.
+func jobsInside(ctx context.Context, c *client.Client, hold *wire.Job) (inside []wire.Job, more int, err error) {
 	ended := 0
 	take := func(job *wire.Job) bool {
 		if client.Terminal(job) {
@@ -120,7 +120,7 @@ func jobsInside(ctx context.Context, c *client.Client, hold *wire.Job) (inside [
 		return true
 	}
 	err = c.EachJob(ctx, client.JobsOptions{Hold: hold.ID, Limit: pageSize}, take)
-	return inside, err
+	return inside, max(ended-describe.MaxInside, 0), err
 }
 
 // pageSize is the maximum number of jobs in a response.
@@ -138,7 +138,7 @@ func (c Cluster) DescribeJob(ctx context.Context, id string, used bool) (*descri
 		d.Job.Used = usedByJob(ctx, c.Client, &d.Job)
 	}
 	if d.Job.Kind == describe.KindHold && d.Job.Lease != "" {
-		if d.Inside, err = jobsInside(ctx, c.Client, &d.Job); err != nil {
+		if d.Inside, d.MoreInside, err = jobsInside(ctx, c.Client, &d.Job); err != nil {
 			return nil, err
 		}
 	}

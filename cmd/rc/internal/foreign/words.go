@@ -1,0 +1,154 @@
+package foreign
+
+import (
+	"slices"
+	"strings"
+)
+
+// Entry is the advice for some words.
+type Entry struct {
+	Verbs  string // commands of rc in which the words occur, separated by spaces; "" for commands of rc itself
+	Words  string // separated by spaces
+	Advice string // the end of a message
+}
+
+// Commands contains the advice for unknown commands.
+var Commands = []Entry{
+	{"", "serve", "controllers run as rcd serve"},
+	{"", "worker", "device hosts run rcd agent"},
+	{"", "queue squeue sprio ls list pods container containers", "use rc ps"},
+	{"", "get", "use rc ps, rc jobs, rc devices or rc hosts"},
+	{"", "nodes node", "use rc hosts"},
+	{"", "sinfo gpus", "use rc devices"},
+	{"", "submit sbatch batch apply create start", "use rc run --detach"},
+	{"", "srun", "use rc run"},
+	{"", "cancel scancel stop abort terminate", "use rc kill"},
+	{"", "delete rm remove", "stop a job with rc kill; finished jobs are removed automatically"},
+	{"", "prune", "finished jobs are removed automatically; rc settings shows when"},
+	{"", "retry requeue rerun restart resubmit rollout", "submit the job again with rc run; rc describe shows its command"},
+	{"", "lock reserve salloc alloc allocate", "use rc hold"},
+	{"", "unlock", "use rc release"},
+	{"", "shell", "use rc run --tty"},
+	{"", "debug", "use rc exec --tty"},
+	{"", "sacct history", "use rc jobs"},
+	{"", "sreport sshare", "use rc usage"},
+	{"", "sacctmgr", "use rc quota for limits, or rc token for users"},
+	{"", "scontrol", "use rc describe, rc extend, rc drain or rc undrain"},
+	{"", "inspect show sstat seff", "use rc describe"},
+	{"", "top stats", "use rc describe for what a job uses, or rc devices"},
+	{"", "sdiag info cluster-info", "use rc status"},
+	{"", "sattach", "use rc attach"},
+	{"", "tail", "use rc logs --follow"},
+	{"", "sbcast scp rsync copy", "use rc cp"},
+	{"", "port-forward port expose", "use rc forward"},
+	{"", "proxy dashboard sview", "use rc ui"},
+	{"", "cordon taint", "use rc drain --detach"},
+	{"", "uncordon resume", "use rc undrain for a host, or rc clear for a device"},
+	{"", "pause unpause suspend", "a job cannot be paused; stop it with rc kill"},
+	{"", "edit patch update scale", "only the time limit of a job can be changed, with rc extend"},
+	{"", "config", "use rc context for your access, or rc settings for the cluster"},
+	{"", "auth", "use rc whoami or rc login"},
+	{"", "pull images build", "the host pulls the image of rc run --image"},
+	{"token", "delete rm remove", "use rc token revoke"},
+	{"token", "add new", "use rc token create"},
+	{"token", "ls get", "use rc token list"},
+	{"context", "use-context set switch", "use rc context use"},
+	{"context", "get-contexts ls", "use rc context list"},
+	{"context", "current-context view inspect", "use rc context show"},
+	{"context", "create add set-context", "use rc login"},
+}
+
+// Flags contains the advice for unknown flags. The first entry that matches applies.
+var Flags = []Entry{
+	{"hold ssh", "--time -t --time-limit --max-runtime", "the time limit is --ttl, such as --ttl 2h"},
+	{"run exec", "--time --time-limit --walltime --ttl", "the time limit is --max-runtime, such as --max-runtime 2h"},
+	{"run exec", "-t", "use --max-runtime for a time limit, or --tty for a terminal"},
+	{"run exec", "--pty -it -ti -i --interactive --stdin", "use --tty for a terminal; a pipe or a file as stdin needs no flag"},
+	{"run exec", "--chdir -D --workdir", "use --cwd"},
+	{"run exec", "-w", "use --cwd for the directory, or rc run --select host=NAME for the host"},
+	{"run exec", "--export -e --env-file", "use --env for each variable"},
+	{"run exec", "--error", "the cluster stores the output; read it with rc logs"},
+	{"run exec", "--volume -v --volumes-from --container-mounts", "use --mount with --image"},
+	{"run exec", "--container --container-image", "use --image"},
+	{"run exec", "--rm", "leave it out, because containers are always removed"},
+	{"run exec", "--entrypoint --command --wrap", "put the command after --"},
+	{"run exec", "--user -u --uid", "the host chooses the account of a job; --as sets only the submitter name"},
+	{"run hold", "--gres -G --gpus-per-node --gpus-per-task --gpu", "use --gpus, such as --gpus 2"},
+	{"run", "--nodes -N", "use --hosts"},
+	{"run", "--ntasks --ntasks-per-node --replicas", "the command runs once on each host; use --gpus and --hosts"},
+	{"run hold", "--nodelist --node", "use --select host=NAME"},
+	{"run hold", "--exclude -x", "use --select host!=NAME"},
+	{"run hold", "--constraint -C --partition --selector -l", "select devices by their labels with --select"},
+	{"run hold", "-p", "use --select instead of a partition, or rc forward for a port"},
+	{"run hold", "--publish --port --expose", "use rc forward while it runs"},
+	{"run hold", "--mem --mem-per-cpu --mem-per-gpu --memory -m --cpus --cpus-per-task --cpus-per-gpu -c --shm-size --limits --requests",
+		"leave it out, because each GPU comes with a share of the CPUs and memory"},
+	{"run hold", "--exclusive", "leave it out, because devices are never shared"},
+	{"run hold", "--account -A", "leave it out, because usage is counted by submitter"},
+	{"run hold", "--immediate -I", "use --no-wait"},
+	{"run hold", "--mail-user --mail-type", "use --notify"},
+	{"run hold", "--deadline --pod-running-timeout", "--timeout limits the time in the queue"},
+	{"hold", "--job-name -J --name --comment", "use --reason"},
+	{"run", "--job-name -J --name --comment", "leave it out, because a job has an ID and no name"},
+	{"run", "--nice --qos -q", "use --priority"},
+	{"run", "--requeue --restart --retry", "use --retries, which applies if the host or device fails"},
+	{"run", "--no-requeue", "leave it out, because only --retries queues a job again"},
+	{"run", "--signal --stop-signal", "use --grace-signal, such as --grace-signal=USR1@5m"},
+	{"run", "--test-only --dry-run", "use --explain"},
+	{"run", "--parsable", "--detach prints only the ID"},
+	{"run", "--wait -W --attach", "leave it out, because rc run waits unless you use --detach"},
+	{"run", "--jobid --overlap", "use --in, or rc exec"},
+	{"run", "--array -a", "there are no job arrays; use rc run --detach in a loop"},
+	{"run", "--dependency --begin", "use rc wait or sleep before rc run"},
+	{"kill", "--all -a -A --me", "use --mine for all your jobs, or --user NAME for those of a user"},
+	{"kill", "-u --submitter", "use --user"},
+	{"kill", "--signal -s", "rc kill only stops a job; send a signal with rc exec JOB -- kill"},
+	{"kill", "--force -f -9 --grace-period --now --time", "leave it out, because the host kills what does not stop; if the host is down, use rc release --force"},
+	{"kill", "--state -t --name -n --partition -p --selector -l", "give the IDs, such as those from rc jobs --mine --state queued --all -o name"},
+	{"release", "--all -a --mine --me --user -u", "use rc kill --mine or rc kill --user NAME"},
+	{"ps jobs", "--me", "use --mine"},
+	{"ps jobs", "--user -u", "use --mine, or rc jobs --submitter NAME"},
+	{"ps", "--all -a --last", "rc jobs also lists finished jobs"},
+	{"ps jobs", "--states --state --status -t -s --filter -f --field-selector", "use rc jobs --state, --device or --submitter"},
+	{"ps jobs", "--job --jobs -j", "use rc describe"},
+	{"ps jobs", "--all-namespaces -A --allusers", "leave it out, because the jobs of all users are listed"},
+	{"ps", "--start", "leave it out, because the column START shows the expected start"},
+	{"jobs", "--last --tail", "use --limit"},
+	{"ps jobs devices hosts", "--quiet -q --noheader --no-headers", "use -o name"},
+	{"ps jobs devices hosts", "--long --no-trunc --show-labels", "use -o wide"},
+	{"ps jobs devices hosts describe", "--format --json --template --parsable", "use -o json"},
+	{"ps jobs devices hosts", "--iterate -i --follow", "use --watch"},
+	{"devices", "--selector -l --partition -p --filter", "use --select"},
+	{"devices", "--Node -N --nodes", "use rc hosts"},
+	{"logs", "-n --lines", "use --tail"},
+	{"logs", "-t", "use --timestamps"},
+	{"logs", "--since-time", "use --since"},
+	{"logs", "--container -c", "use --rank for one host of a job"},
+	{"drain", "--force --grace-period --timeout", "--deadline stops the remaining jobs after a time"},
+	{"drain", "--ignore-daemonsets --delete-emptydir-data", "leave it out"},
+	{"cp", "--recursive -r -a --archive", "leave it out, because directories are always copied whole"},
+}
+
+// Command returns the advice for an unknown command below verb, which is "" for rc itself; "" if there is none.
+func Command(verb, word string) string { return find(Commands, verb, word) }
+
+// Flag returns the advice for an unknown flag of verb, which may have its value attached; "" if there is none.
+func Flag(verb, word string) string { return find(Flags, verb, FlagName(word)) }
+
+// FlagName returns a flag without its attached value: --time for --time=60, and -N for -N2.
+func FlagName(word string) string {
+	name, _, _ := strings.Cut(word, "=")
+	if strings.HasPrefix(name, "--") || len(name) <= 2 || name == "-it" || name == "-ti" {
+		return name
+	}
+	return name[:2]
+}
+
+func find(entries []Entry, verb, word string) string {
+	for _, e := range entries {
+		if slices.Contains(strings.Split(e.Verbs, " "), verb) && slices.Contains(strings.Fields(e.Words), word) {
+			return e.Advice
+		}
+	}
+	return ""
+}
