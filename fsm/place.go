@@ -190,12 +190,19 @@ func (t *txn) leaveLease(l *model.Lease, job uint64, after func(*txn, *model.Dev
 }
 
 // updateState sets the state of a device from its lease and its agent. A device in quarantine stays
-// there, unless the reason was a job that was retained while the host was out of contact.
+// there, unless it has kept its lease while its host was out of contact, and the host is back and does
+// not require manual clears. That needs no proof, because no other job gets the device.
 func updateState(t *txn, d *model.Device) {
 	agent := t.agents.get(d.Host)
 	if retained := d.Reason == model.ReasonWorkerLost && d.Lease != 0; d.State == model.DeviceUnhealthy {
 		if !retained || agent == nil || agent.Silent {
 			return
+		}
+		if t.meta.Feature >= levelReturn {
+			if agent.ManualClear {
+				return
+			}
+			t.reportReturn(d, d.Reason)
 		}
 		d.Reason = model.ReasonNone
 	}

@@ -7,6 +7,10 @@ import (
 	"rcd/model"
 )
 
+// levelReturn is the feature level at which the return of a device with its lease obeys
+// Agent.ManualClear and is reported.
+const levelReturn = 3
+
 // agentReport is a report of an agent that can end a quarantine.
 type agentReport struct {
 	jobs     []model.JobRef // supervised by the agent
@@ -138,10 +142,15 @@ func (t *txn) recover(d *model.Device) {
 
 // returnDevice ends the quarantine of a device without an operator, and reports that.
 func (t *txn) returnDevice(row model.Device) {
-	reason := row.Reason.String()
+	reason := row.Reason
 	t.release(&row)
-	t.emit(command.Event{Kind: command.EventDeviceRecovered, Device: row.ID, Host: row.Host, Reason: reason})
-	t.addWebhook(model.Webhook{Kind: model.WebhookDeviceRecovered, Device: row.ID, Reason: reason})
+	t.reportReturn(&row, reason)
+}
+
+// reportReturn reports that a device leaves quarantine without an operator.
+func (t *txn) reportReturn(d *model.Device, from model.Reason) {
+	t.emit(command.Event{Kind: command.EventDeviceRecovered, Device: d.ID, Host: d.Host, Reason: from.String()})
+	t.addWebhook(model.Webhook{Kind: model.WebhookDeviceRecovered, Device: d.ID, Reason: from.String()})
 }
 
 // release ends the quarantine of a device.
