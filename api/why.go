@@ -222,5 +222,12 @@ func (v *view) deviceSentence(device *model.Device) string {
 	if d.JobID != "" {
 		text += "; " + d.JobID + " of " + d.Holder + " holds it"
 	}
+	if a := v.Agent(device.Host); d.QuarantineReason != "" && a != nil && a.ManualClear && !a.Silent {
+		text += "; its host is in contact and requires a manual return"
+		if device.Lease != 0 {
+			text += " after the job"
+		}
+		text += ": rc clear " + device.ID
+	}
 	return text
 }

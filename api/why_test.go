@@ -94,7 +94,7 @@ func TestWhyADeviceHasItsState(t *testing.T) {
 			"j-1 of ann@box was assigned to box:gpu0\n" +
 			"j-1 of ann@box ended: succeeded; box:gpu0 is ready\n" +
 			"box:gpu0 was taken out of service: fan stopped (reported by box)\n" +
-			"j-2 of ann@box was assigned to box:gpu0 (cleared by root)\n"
+			"box:gpu0 returned to service; j-2 of ann@box was assigned to box:gpu0 (cleared by root)\n"
 		if text != want || !why.Complete || why.State != "box:gpu0 is busy; j-2 of ann@box holds it" {
 			t.Errorf("%+v, steps\n%s", why, text)
 		}

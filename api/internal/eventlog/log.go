@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rcd/fsm"
@@ -33,6 +34,8 @@ const (
 // Applied and Restored are called by the goroutine of the state machine and never block. The other
 // methods may be called concurrently.
 type Log struct {
+	table atomic.Pointer[fsm.View] // after the last entry
+
 	show ShowDevice // nil: events contain no device
 
 	mu         sync.Mutex // guards the fields below
@@ -65,6 +68,8 @@ type Record struct {
 	End    string           // code of the end of the job
 	Words  string           // the same in words, why the job is killed, or its new time limit
 	Shown  *wire.DeviceView // the device after the entry, for events about one
+
+	before model.DeviceState // of the device before the entry; ready if it is new, or has recovered
 }
 
 // ShowDevice returns the public form of a device, for the events about it. It must not block.
@@ -77,7 +82,7 @@ func New(show ShowDevice) *Log {
 
 // Applied adds the events of an entry; table is the state directly after it.
 func (l *Log) Applied(table *fsm.View, events []command.Event) {
-	records := recordsOf(table, events, l.show)
+	records := recordsOf(l.table.Swap(table), table, events, l.show)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if table.Generation() != l.generation {
@@ -101,6 +106,7 @@ func (l *Log) Applied(table *fsm.View, events []command.Event) {
 
 // Restored resets the log to a state that was restored from a snapshot.
 func (l *Log) Restored(table *fsm.View) {
+	l.table.Store(table)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.begin(table)
@@ -226,8 +232,9 @@ func WatchJob(l *Log, job uint64) (<-chan struct{}, func()) {
 }
 
 // recordsOf converts the events of an entry to records. It keeps only the last of several events
-// about the state of one device, because each shows the state after the entry.
-func recordsOf(table *fsm.View, events []command.Event, show ShowDevice) []*Record {
+// about the state of one device, because each shows the state after the entry. previous is the table
+// before the entry, or nil.
+func recordsOf(previous, table *fsm.View, events []command.Event, show ShowDevice) []*Record {
 	var records []*Record
 	at := map[string]int{} // device → its record
 	for i, e := range events {
@@ -245,6 +252,16 @@ func recordsOf(table *fsm.View, events []command.Event, show ShowDevice) []*Reco
 			at[e.Device] = len(records)
 		}
 		records = append(records, r)
+	}
+	for _, e := range events {
+		if e.Kind == command.EventDeviceRecovered {
+			delete(at, e.Device) // that event describes the return
+		}
+	}
+	for id, j := range at {
+		if previous != nil && previous.Device(id) != nil {
+			records[j].before = previous.Device(id).State
+		}
 	}
 	return slices.DeleteFunc(records, func(r *Record) bool { return r == nil })
 }

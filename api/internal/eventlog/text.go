@@ -82,9 +82,29 @@ func (r *Record) Sentence() string {
 	return r.Change()
 }
 
-// deviceText describes the state of the device after the entry. A device is busy, or drained, because
-// of another event.
+// deviceText describes the state of the device after the entry, and its return if it was in quarantine
+// or unknown.
 func (r *Record) deviceText() string {
+	text := r.stateText()
+	switch {
+	case r.cleared() && text == "":
+		return r.Change()
+	case r.cleared() && r.Shown.Device.State != model.DeviceReady.String():
+		return r.Change() + "; " + text
+	case r.Shown != nil && r.before == model.DeviceUnknown && text == "":
+		return "the host of " + r.Device + " reports it again"
+	}
+	return text
+}
+
+// cleared reports whether the device has left quarantine, and no other event describes that.
+func (r *Record) cleared() bool {
+	return r.Shown != nil && r.before == model.DeviceUnhealthy && r.Shown.Device.State != model.DeviceUnhealthy.String()
+}
+
+// stateText describes the state of the device after the entry. A device is busy, or drained, because
+// of another event.
+func (r *Record) stateText() string {
 	if r.Shown == nil {
 		return ""
 	}
@@ -113,6 +133,12 @@ func (r *Record) Change() string {
 	case command.EventDeviceState:
 		if r.Shown != nil && r.Shown.Device.State == model.DeviceUnhealthy.String() {
 			return r.Device + " was taken out of service: " + r.Shown.QuarantineReason
+		}
+		if r.cleared() && r.Shown.Device.State == model.DeviceUnknown.String() {
+			return r.Device + " is no longer in quarantine"
+		}
+		if r.cleared() {
+			return r.Device + " returned to service"
 		}
 	case command.EventDeviceRecovered:
 		return r.Device + " returned to service"
