@@ -129,7 +129,7 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 // alarmCommand returns a command that shows more about an alarm of a controller, or "".
 func alarmCommand(code, id string) string {
 	switch code {
-	case wire.AlarmWriteOffWithheld, wire.AlarmHostClocks:
+	case wire.AlarmWriteOffWithheld, wire.AlarmHostClocks, wire.AlarmDuplicateHost:
 		return "rc hosts"
 	case wire.AlarmMemberBehind:
 		return "rc version"

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -47,7 +48,7 @@ func (a agents) Admit(ctx context.Context, hello wire.Hello) (session.Admission,
 		return none, fmt.Errorf("wait for the verdict on silent hosts: %w", err)
 	}
 	defer term.verdicts.Release(1)
-	registration, refusal := session.Registration(hello, a.c.machine.View().Agent(hello.Host))
+	registration, refusal := term.live.Register(time.Now(), a.c.machine.View(), hello, a.c.hub.Attached(hello.Host))
 	if refusal != nil {
 		return none, refusal
 	}
@@ -64,6 +65,21 @@ func (a agents) Admit(ctx context.Context, hello wire.Hello) (session.Admission,
 	a.c.copier.Attached(hello.Host)
 	view := a.c.machine.View()
 	return session.Admission{ClusterID: a.c.identityForAgents().ClusterID, Index: view.Index(), Facts: a.factsDigest(view, hello)}, nil
+}
+
+// reportDuplicates raises an alarm while two running agents use the same host name.
+func (c *Controller) reportDuplicates(now time.Time) {
+	view := c.machine.View()
+	var names []string
+	for _, d := range c.term.Load().live.Duplicates(now, view) {
+		names = append(names, d.Host+" from "+cmp.Or(d.Address, "an unknown address"))
+	}
+	if len(names) == 0 {
+		c.alarms.clear(wire.AlarmDuplicateHost)
+		return
+	}
+	c.alarms.raise(wire.AlarmDuplicateHost, c.now(view), "two running agents use the same host name, and one is refused ("+firstFew(names)+
+		"). One machine is probably a clone of the other. Stop the agent on the clone, empty its data directory, and join it under a new name.")
 }
 
 // Attached implements session.Backend. Readers of the jobs on the host may wait for it.

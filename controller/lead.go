@@ -63,6 +63,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 	var alarmLog alarmLogger
 	var wrongClocks map[string]bool
 	defer c.alarms.clear(wire.AlarmHostClocks)
+	defer c.alarms.clear(wire.AlarmDuplicateHost)
 	for clock.Tick(ctx, sweepEvery) == nil {
 		now := time.Now()
 		if late := now.Sub(last); late > maxTickDelay {
@@ -76,6 +77,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 			return errUnreachable
 		}
 		c.sweep(ctx, now, term)
+		c.reportDuplicates(now)
 		alarmLog.log(c, now)
 		if c.moveAway(term) {
 			return errWithheld

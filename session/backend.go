@@ -18,7 +18,7 @@ type Backend interface {
 	// Admit admits an agent, on the leader. It registers a new instance of the agent, verifies the
 	// leadership, waits for a sweep in progress, and waits until this controller has applied
 	// hello.Index. ctx ends with the epoch. The agent receives a *Refusal; after any other error it
-	// reconnects.
+	// reconnects. hello.Address is the address from which the agent connects.
 	Admit(ctx context.Context, hello wire.Hello) (Admission, error)
 
 	// Desired returns the assigned and running jobs of a host, in any order, as of the epoch of a
@@ -133,3 +133,6 @@ const (
 	RefusedHost     = "host_mismatch"
 	RefusedBusy     = "overloaded"
 )
+
+// RefusedInUse is the code for an agent whose host name another machine may still use.
+const RefusedInUse = "host_in_use"

@@ -44,6 +44,7 @@ type controlSession struct {
 	welcomed chan struct{}
 	// address is where other hosts connect to jobs of this one, or "".
 	address string
+	remote  string // address from which the agent connects, or ""
 	through string // follower that forwards the connection, or ""
 
 	mu             sync.Mutex // guards the fields below
@@ -85,6 +86,7 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 		log:      h.log.With("host", hello.Host, "instance", hello.Instance),
 		jobs:     NewOrderBook(hello.Jobs),
 		address:  cmp.Or(hello.Address, h.RemoteHost(conn)),
+		remote:   h.RemoteHost(conn),
 		through:  throughOf(conn),
 		nudge:    make(chan struct{}, 1),
 		welcomed: make(chan struct{}),
@@ -190,7 +192,9 @@ func (s *controlSession) lead(role Role) error {
 	ctx, cancel := context.WithTimeout(s.ctx, admitTimeout)
 	defer cancel()
 	stopAdmit := context.AfterFunc(role.Epoch, cancel)
-	admission, err := s.hub.backend.Admit(ctx, s.hello)
+	hello := s.hello
+	hello.Address = s.remote // a copy of a machine has the configured address of its original
+	admission, err := s.hub.backend.Admit(ctx, hello)
 	stopAdmit()
 	var refusal *Refusal
 	switch {

@@ -53,6 +53,10 @@ type Liveness struct {
 	clients map[uint64]time.Time
 	// judged is when the reports about idle GPUs were last compared with the lease table.
 	judged time.Time
+	// observed is the time of the last Evidence. Later silence may be a pause of this process.
+	observed time.Time
+	// duplicates has the refused agents of each registered host. Duplicates removes old ones.
+	duplicates map[string]Duplicate
 }
 
 // process is one agent process. Messages of another process with the same host name, such as a
@@ -91,6 +95,7 @@ func (l *Liveness) Restart(now time.Time) {
 	defer l.mu.Unlock()
 	l.since, l.contacts, l.reported = now, map[process]time.Time{}, map[uint64]time.Time{}
 	l.admitted, l.clients = map[string]time.Time{}, map[uint64]time.Time{}
+	l.observed, l.duplicates = now, map[string]Duplicate{}
 }
 
 // RecordContact records a contact of an agent process with any controller.
@@ -174,6 +179,7 @@ func (l *Liveness) Ages(now time.Time, agents []*model.Agent) map[string]time.Du
 func (l *Liveness) Evidence(now time.Time, view Table, contacts []Contact, term uint64, ordered func(job, lease uint64) bool) (*command.Sweep, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.observed = now
 	byHost := make(map[string]*Contact, len(contacts))
 	for i := range contacts {
 		byHost[contacts[i].Host] = &contacts[i]

@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -27,6 +28,7 @@ type Host struct {
 	Instance string
 	Devices  []model.DeviceSpec
 
+	bootID  string
 	link    *session.Link
 	changed chan struct{}
 	cancel  context.CancelFunc
@@ -66,6 +68,7 @@ type hostJob struct {
 type HostConfig struct {
 	Name      string
 	Instance  string
+	BootID    string // "boot-1" if empty
 	Devices   int
 	Addresses []string
 	Token     string
@@ -83,7 +86,7 @@ type HostConfig struct {
 func StartHost(config HostConfig) *Host {
 	h := &Host{
 		Name: config.Name, Instance: config.Instance, changed: make(chan struct{}, 1), done: make(chan struct{}),
-		jobs: map[uint64]*hostJob{}, starts: map[uint64]int{}, command: config.Command,
+		jobs: map[uint64]*hostJob{}, starts: map[uint64]int{}, command: config.Command, bootID: cmp.Or(config.BootID, "boot-1"),
 	}
 	for i := range config.Devices {
 		h.Devices = append(h.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Declared: []model.KV{{Key: "vram", Value: "80G"}}})
@@ -209,7 +212,7 @@ func (h *Host) notify() {
 func (h *Host) Hello() wire.Hello {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	hello := wire.Hello{MachineID: "machine-" + h.Name, BootID: "boot-1", Jobs: h.reported(), Version: "rig",
+	hello := wire.Hello{MachineID: "machine-" + h.Name, BootID: h.bootID, Jobs: h.reported(), Version: "rig",
 		Proof: model.Proof{SurvivorsChecked: true, SurvivorsFound: h.survivors}}
 	for _, d := range h.Devices {
 		d.Begun = h.fence.Begun[d.Name]

@@ -1,0 +1,138 @@
+package session
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const (
+	// duplicateTimeout is how long an agent counts as running after its last message. A refused
+	// agent tries again within refusedPause, and may need a few more seconds to find the leader.
+	duplicateTimeout = 3 * refusedPause
+	// minOverlap is how long two agents must have run at the same time. The last message from before
+	// a reboot can arrive after the first one of the new agent.
+	minOverlap = time.Second
+)
+
+// cloneAdvice is the next step for a machine that has the host name of another one.
+const cloneAdvice = "stop the agent on the clone, empty its data directory, and join it under a new name"
+
+// HostTable is the view of the lease table that is needed to decide which agent has a host name.
+type HostTable interface {
+	Agent(host string) *model.Agent
+	LeasesOn(host string) []*model.Lease
+	Settings() model.Settings
+	EpochUptimeMS() int64
+}
+
+// Duplicate describes the refused agents of a host.
+type Duplicate struct {
+	Host    string
+	Address string // from which the last one has connected, or ""
+
+	first, last time.Time // of the refusals
+}
+
+// Register is Registration, but it also refuses an agent that must not replace the registered one,
+// and records refusals for Duplicates. attached: the host has a session with this leader.
+//
+// A clone of a machine looks like the machine after a reboot, and its registration would end the jobs
+// of the original. Only the silence of the original shows the difference, and the lease table does
+// not know it. So the leader decides, and a refusal needs no entry.
+func (l *Liveness) Register(now time.Time, view HostTable, hello wire.Hello, attached bool) (*command.AgentRegister, *Refusal) {
+	known := view.Agent(hello.Host)
+	registration, refusal := Registration(hello, known)
+	if known == nil || known.Instance == hello.Instance {
+		return registration, refusal
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case refusal != nil:
+	case slices.Contains(known.Former, hello.Instance):
+		refusal = &Refusal{string(command.StaleInstance), fmt.Sprintf(
+			"a newer agent process of %q has registered; stop this one. If the other machine is a clone of this one, %s; then restart this agent", hello.Host, cloneAdvice)}
+	case hello.BootID != "" && hello.BootID == known.BootID:
+		return registration, nil // the agent has restarted
+	default:
+		refusal = l.inUse(now, view, known, hello, attached)
+	}
+	if refusal == nil {
+		delete(l.duplicates, hello.Host)
+		return registration, nil
+	}
+	d := l.duplicates[hello.Host]
+	if now.Sub(d.last) >= duplicateTimeout {
+		d = Duplicate{Host: hello.Host, first: now}
+	}
+	d.Address, d.last = hello.Address, now
+	l.duplicates[hello.Host] = d
+	return nil, refusal
+}
+
+// inUse refuses the agent of another boot while the registered agent may still run. A host without
+// leases has no job to lose, and changes its agent at once unless both were seen running. The caller
+// holds mu.
+func (l *Liveness) inUse(now time.Time, view HostTable, known *model.Agent, hello wire.Hello, attached bool) *Refusal {
+	both := l.bothRun(now, known)
+	if !both && len(view.LeasesOn(known.Host)) == 0 {
+		return nil
+	}
+	wait := l.untilSilent(view, known)
+	// Without boot IDs, this may be a restart, which must not wait. The end of the session shows it.
+	restarted := (hello.BootID == "" || known.BootID == "") && !attached
+	switch {
+	case wait <= 0 || restarted:
+		return nil
+	case both && attached:
+		return &Refusal{RefusedInUse, fmt.Sprintf(
+			"another running machine has the host name %q and the same machine ID; %s", known.Host, cloneAdvice)}
+	}
+	return &Refusal{RefusedInUse, fmt.Sprintf(
+		"the agent of %q from another boot may still run jobs; after a reboot, wait: this agent is accepted in about %s. If this machine is a clone, %s",
+		known.Host, model.FormatDuration(max(wait.Round(time.Second), time.Second)), cloneAdvice)}
+}
+
+// untilSilent returns the time until the holdoff is over and an agent has been silent for
+// unknown_silence_ms. The caller holds mu.
+func (l *Liveness) untilSilent(view HostTable, a *model.Agent) time.Duration {
+	// An agent that has just registered may have no recorded contact yet.
+	registered := l.started.Add(time.Duration(a.RegisteredUptime-view.EpochUptimeMS()) * time.Millisecond)
+	contact := later(later(l.since, registered), l.contacts[process{a.Host, a.Instance}])
+	settings := view.Settings()
+	silent := contact.Add(time.Duration(settings.UnknownSilenceMS) * time.Millisecond)
+	holdoffOver := l.since.Add(time.Duration(settings.HoldoffMS) * time.Millisecond)
+	return later(silent, holdoffOver).Sub(l.observed)
+}
+
+// bothRun reports whether the registered agent of a host and a refused one have both sent messages
+// recently, and since the first refusal. The caller holds mu.
+func (l *Liveness) bothRun(now time.Time, a *model.Agent) bool {
+	d, refused := l.duplicates[a.Host]
+	running := func(last time.Time) bool { return last.Sub(d.first) >= minOverlap && now.Sub(last) < duplicateTimeout }
+	return refused && running(d.last) && running(l.contacts[process{a.Host, a.Instance}])
+}
+
+// Duplicates returns the hosts that have a running agent beside the registered one, by name. It
+// forgets agents that no longer connect.
+func (l *Liveness) Duplicates(now time.Time, view HostTable) []Duplicate {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var list []Duplicate
+	for host, d := range l.duplicates {
+		switch a := view.Agent(host); {
+		case a == nil || now.Sub(d.last) >= duplicateTimeout:
+			delete(l.duplicates, host)
+		case l.bothRun(now, a):
+			list = append(list, d)
+		}
+	}
+	slices.SortFunc(list, func(a, b Duplicate) int { return cmp.Compare(a.Host, b.Host) })
+	return list
+}
