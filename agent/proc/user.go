@@ -2,7 +2,6 @@ package proc
 
 import (
 	"fmt"
-	"runtime"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,16 +20,13 @@ func (u *User) Do(f func() error) error {
 	if u == nil {
 		return f()
 	}
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with this goroutine, so no other goroutine gets this identity
-		err := u.become()
-		if err == nil {
+	var err error
+	OnOwnThread(func() {
+		if err = u.become(); err == nil {
 			err = f()
 		}
-		done <- err
-	}()
-	return <-done
+	})
+	return err
 }
 
 // become changes the effective user of the calling thread only. The real user stays, so that

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -56,7 +55,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 	// process.
 	gcPercent := debug.SetGCPercent(-1)
 	started := make(chan struct{})
-	go func() {
+	go proc.OnOwnThread(func() { // launch changes the keyring and the mounts of its thread
 		defer close(started)
 		job, err = launch(s.client(), s.order.marks(), s.attached.size(), func(path string) { waitsFor.Store(path) },
 			func(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
@@ -72,7 +71,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 				}
 				return pid, err
 			})
-	}()
+	})
 	timeout := time.NewTimer(launchTimeout)
 	defer timeout.Stop()
 	var result Result
@@ -139,7 +138,7 @@ func (s *supervisor) killedEarly(kill model.Kill) *Result {
 
 // launch starts the job's main process in a new session, with a terminal of that size if the spec
 // has one. The caller closes the shim's side of the streams and waits for the process. waitFor is
-// called with each path before it is used.
+// called with each path before it is used. It must run in proc.OnOwnThread.
 func launch(spec Spec, marks []string, size Size, waitFor func(path string), fork forker) (launched, error) {
 	var path string
 	var s streams
@@ -186,8 +185,6 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	if spec.User != nil {
 		// Create a new session keyring, so that the job cannot read keys of the agent, such as
 		// Kerberos tickets. The keyring belongs to the thread that forks.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
 		_, _ = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0) // fails where the kernel has no keys
 	}
 	waitFor("interpreter of program " + path + " or working directory " + f.Cwd)
