@@ -231,7 +231,7 @@ func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, jo
 		state, err := c.State(ctx)
 		switch {
 		case err == nil && !state.StartedAt.IsZero():
-			first = state.Pid
+			first, s.containerPID = state.Pid, state.Pid
 			return nil
 		case ctx.Err() != nil:
 			return fail(hostError{fmt.Errorf("%s has not started the container within %v", c.Engine.Name(), c.ImageTimeout)})
@@ -320,14 +320,6 @@ func (s *supervisor) sweepContainer(root proc.ID, r *reaper, grace time.Duration
 		sw.problem = clip(err.Error())
 	}
 	return sw
-}
-
-// signal sends a signal to the program of the job.
-func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
-	if c := s.order.Spec.Container; c != nil {
-		return c.Signal(context.Background(), int(sig))
-	}
-	return proc.SignalGroup(job, sig)
 }
 
 // setProgram sets how the program in the container has ended. The exit code of the client is not used:

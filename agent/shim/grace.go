@@ -1,21 +1,29 @@
 package shim
 
 import (
+	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/proc"
 	"rcd/model"
 )
+
+// handlerPause is the pause between two searches for a process that handles the grace signal.
+const handlerPause = 500 * time.Millisecond
 
 // warning sends a signal to a job some time before its runtime limit, if the job requests one to
 // save its state. Only for the supervisor's goroutine.
 type warning struct {
-	request model.GraceSignal
-	timer   *time.Timer // never fires without a request or a limit
-	sent    bool
-	log     *slog.Logger
+	request   model.GraceSignal
+	timer     *time.Timer // never fires without a request or a limit
+	sent      bool
+	unhandled bool // the last attempt has found no handler
+	log       *slog.Logger
 }
 
 // newWarning starts the timer of the warning. The limit must be started. The caller stops the
@@ -39,13 +47,57 @@ func (w *warning) aim(l *limit) {
 	}
 }
 
-// send sends the signal once.
+// send sends the signal once. While no process handles it, send sets the timer for another attempt:
+// the program may still be starting.
 func (w *warning) send(signal func(unix.Signal) error) {
-	w.sent = true
 	sig := unix.Signal(w.request.Signal)
-	if err := signal(sig); err != nil {
+	err := signal(sig)
+	if errors.Is(err, proc.ErrNoHandler) {
+		if !w.unhandled {
+			w.log.Warn("no process handles the grace signal; waiting for one", "signal", unix.SignalName(sig))
+		}
+		w.unhandled = true
+		w.timer.Reset(handlerPause)
+		return
+	}
+	w.sent, w.unhandled = true, false
+	if err != nil {
 		w.log.Warn("failed to send the grace signal", "err", err)
 		return
 	}
 	w.log.Info("sent the grace signal", "signal", unix.SignalName(sig), "before", w.request.Before)
+}
+
+// explain adds to the kill at the time limit that the job has missed its warning.
+func (w *warning) explain(kill model.Kill) model.Kill {
+	if w.unhandled {
+		kill.Reason += "; " + model.SignalName(uint8(w.request.Signal)) + " was not sent because no process had a handler for it"
+	}
+	return kill
+}
+
+// signal sends a signal to the processes of the job that handle it, see proc.Warn.
+func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
+	members, err := proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
+	c := s.order.Spec.Container
+	if c != nil {
+		// The main process is the client of the engine. The marks show that the PID from the engine is
+		// one of this host, and not of a virtual machine.
+		i := slices.IndexFunc(members, func(p proc.Process) bool { return p.PID == s.containerPID })
+		if i < 0 || s.containerPID == 0 {
+			return c.Signal(context.Background(), int(sig))
+		}
+		job = members[i].ID
+	}
+	if err != nil {
+		return err
+	}
+	warned, err := proc.Warn(job, members, sig)
+	if c != nil && errors.Is(err, unix.EPERM) {
+		return c.Signal(context.Background(), int(sig))
+	}
+	if err == nil {
+		s.log.Info("found handlers of the grace signal", "processes", proc.Names(warned))
+	}
+	return err
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestAJobIsWarnedOnceBeforeItsLimitAndItsGroupWithIt(t *testing.T) {
+func TestAJobIsWarnedOnceBeforeItsLimit(t *testing.T) {
 	t.Parallel()
 	cfg := job(t, `trap 'echo warned' USR1; sleep 60 & echo ready; wait $!; wait $!; echo child $?; while :; do sleep 0.05; done`)
 	cfg.Spec.MaxRuntimeS = 15
@@ -18,7 +18,7 @@ func TestAJobIsWarnedOnceBeforeItsLimitAndItsGroupWithIt(t *testing.T) {
 	r := await(t, h)
 	wantEnd(t, r, model.EndTimedOut, 143, "max_runtime exceeded (15s)")
 	_, stdout, _ := output(t, h)
-	if stdout != "ready\nwarned\nchild 138\n" {
+	if stdout != "ready\nwarned\n" { // the child has no handler, and runs until the limit
 		t.Errorf("output %q", stdout)
 	}
 }

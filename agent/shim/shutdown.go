@@ -69,6 +69,9 @@ func (s *supervisor) noticeOf(kill model.Kill, job proc.ID, w *warning) time.Dur
 		return 0
 	}
 	w.send(func(sig unix.Signal) error { return s.signal(job, sig) })
+	if w.unhandled {
+		return 0
+	}
 	return min(w.request.Before, grace)
 }
 

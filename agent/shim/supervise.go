@@ -51,6 +51,8 @@ type supervisor struct {
 	process  processRecord
 	dirFile  *os.File // the open directory, also after a rename
 	usage    usage
+	// containerPID is the first process of the container, as the engine reports it; 0 without one.
+	containerPID int
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.
 	terminated atomic.Bool
 }
@@ -243,7 +245,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 				warning.send(func(sig unix.Signal) error { return s.signal(job, sig) })
 			}
 		case <-s.limit.watchdog.C:
-			kill(s.limit.Kill())
+			kill(warning.explain(s.limit.Kill()))
 		case <-idle.C:
 			if quiet := p.idle(); quiet < idleTimeout {
 				idle.Reset(idleTimeout - quiet)

@@ -1,0 +1,107 @@
+package shim
+
+import (
+	"errors"
+	"flag"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/proc"
+	"rcd/model"
+)
+
+func TestAWarningWaitsForAHandlerAndSparesTheWrapper(t *testing.T) {
+	t.Parallel()
+	// The warning is due at the start, before the trap exists.
+	cfg := job(t, `sleep 0.1; sh -c 'trap "echo saved; exit 0" USR1; while :; do sleep 0.02; done'; echo wrapper $?`)
+	cfg.Spec.MaxRuntimeS, cfg.Spec.Env[model.GraceSignalEnv] = 50, "USR1@1h"
+	h := start(t, cfg)
+	wantEnd(t, await(t, h), model.EndExited, 0, "")
+	if all, _, _ := output(t, h); all != "saved\nwrapper 0\n" {
+		t.Errorf("output %q", all)
+	}
+}
+
+func TestAJobWithoutAHandlerRunsUntilItsLimit(t *testing.T) {
+	t.Parallel()
+	cfg := job(t, `sleep 60; echo early`)
+	cfg.Spec.MaxRuntimeS, cfg.Spec.Env[model.GraceSignalEnv] = 1, "TERM@30s"
+	wantEnd(t, await(t, start(t, cfg)), model.EndTimedOut, 143, "max_runtime exceeded (1s); SIGTERM was not sent because no process had a handler for it")
+}
+
+func TestOnlyAMissingHandlerRepeatsAWarning(t *testing.T) {
+	for err, again := range map[error]bool{proc.ErrNoHandler: true, nil: false, errors.New("refused"): false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &warning{timer: newWatchdog(0), log: slog.New(slog.DiscardHandler)}
+			defer w.timer.Stop()
+			w.send(func(unix.Signal) error { return err })
+			if _, ok := fires(w); ok != again || (w.explain(model.Kill{}).Reason != "") != again {
+				t.Errorf("after %v: repeated: %v, reason %q", err, ok, w.explain(model.Kill{}).Reason)
+			}
+		})
+	}
+}
+
+var withTorch = flag.Bool("shim.torch", false, "run the tests with PyTorch")
+
+// torchPython returns a Python that has PyTorch, or skips the test.
+func torchPython(t *testing.T) string {
+	t.Helper()
+	if !*withTorch {
+		t.Skip("it takes minutes; use -shim.torch")
+	}
+	for _, name := range []string{"python3", "/usr/bin/python3"} {
+		if path, err := exec.LookPath(name); err == nil && exec.Command(path, "-c", "import torch.distributed as d; assert d.is_gloo_available()").Run() == nil {
+			return path
+		}
+	}
+	t.Skip("PyTorch with gloo is not installed; install python3-torch")
+	return ""
+}
+
+func TestPyTorchWritesItsCheckpointAfterAWarning(t *testing.T) {
+	python := torchPython(t)
+	train, err := filepath.Abs("testdata/train.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// A store in a file opens no port to the network. Without -r and -t, PyTorch 1.13 fails in Python 3.11.
+	const torchrun = `"$PYTHON" -m torch.distributed.run --nproc_per_node=2 -r 2 -t 2 --log_dir=logs ` +
+		`--rdzv_backend=c10d --rdzv_conf=store_type=file --rdzv_endpoint=rendezvous "$TRAIN"`
+	for name, c := range map[string]struct {
+		script, signal string
+		ranks          int
+	}{
+		"wrapper":              {`"$PYTHON" "$TRAIN" fork`, "USR1", 1},
+		"wrapper with a trap":  {`trap 'echo exit >&2' EXIT; set -o pipefail; "$PYTHON" "$TRAIN" fork | tee log`, "TERM", 1},
+		"spawned workers":      {`"$PYTHON" "$TRAIN" spawn`, "TERM", 1},
+		"torchrun with USR1":   {torchrun + " fork", "USR1", 2},
+		"torchrun with TERM":   {torchrun + " fork", "TERM", 2},
+		"torchrun and timeout": {"timeout 1h " + torchrun + " fork", "INT", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			cfg := config(t, []string{"bash", "-c", c.script + "; echo wrapper $?"})
+			cfg.Spec.Cwd, cfg.Spec.MaxRuntimeS = dir, 3600
+			env := cfg.Spec.Env
+			env["PYTHON"], env["TRAIN"], env["SIGNAL"], env["GLOO_SOCKET_IFNAME"] = python, train, c.signal, "lo"
+			env[model.GraceSignalEnv] = c.signal + "@59m40s" // after 20 s, when the training runs
+			h := start(t, cfg)
+			r := await(t, h)
+			all, stdout, _ := output(t, h)
+			want := strings.Join(slices.Repeat([]string{"saved after 1 signal\n"}, c.ranks), "") + "wrapper 0\n"
+			if _, err := os.Stat(filepath.Join(dir, "checkpoint.pt")); err != nil || stdout != want {
+				t.Errorf("checkpoint: %v; output:\n%s", err, all)
+			}
+			wantEnd(t, r, model.EndExited, 0, "")
+		})
+	}
+}
