@@ -35,7 +35,11 @@ func (w workspace) test2json() string {
 
 // program returns the path of the test program of a run.
 func (w workspace) program(r run) string {
-	return filepath.Join(w.dir, fmt.Sprint("race-", r.race), r.pkg, path.Base(r.pkg)+".test")
+	kind := fmt.Sprint("race-", r.race)
+	if r.fuzz {
+		kind = "fuzz"
+	}
+	return filepath.Join(w.dir, kind, r.pkg, path.Base(r.pkg)+".test")
 }
 
 // refusals are the programs that a test can use only with a word in scripts/tiers, and their messages.
@@ -81,6 +85,9 @@ func (w workspace) build(ctx context.Context, t tier, runs []run) error {
 			return err
 		}
 	}
+	if err := w.buildFuzzers(ctx, runs); err != nil {
+		return err
+	}
 	for _, v := range variants {
 		if path := filepath.Join(w.builds(), testbuild.Name(v.pkg, v.flags...)); v.tier <= t && !exists(path) {
 			if err := testbuild.Program(path, v.pkg, v.flags...); err != nil {
@@ -103,7 +110,7 @@ func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error 
 		batch, packages := map[string]run{}, []string{}
 		for _, r := range runs {
 			name := filepath.Base(w.program(r))
-			if _, taken := batch[name]; r.race == race && !taken && !exists(w.program(r)) {
+			if _, taken := batch[name]; r.race == race && !r.fuzz && !taken && !exists(w.program(r)) {
 				batch[name], packages = r, append(packages, module+r.pkg)
 			}
 		}
@@ -120,6 +127,19 @@ func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error 
 			}
 		}
 	}
+}
+
+// buildFuzzers builds test programs that measure the coverage of each input. go test does that for one
+// package at a time.
+func (w workspace) buildFuzzers(ctx context.Context, runs []run) error {
+	for _, r := range runs {
+		if r.fuzz && !exists(w.program(r)) {
+			if _, err := goCommand(ctx, false, "test", "-c", "-vet=off", "-fuzz=.", "-o", w.program(r), module+r.pkg); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (w workspace) buildRelease(ctx context.Context) error {

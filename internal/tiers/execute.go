@@ -104,6 +104,9 @@ func (e executor) command(ctx context.Context, r run) (*exec.Cmd, error) {
 	if r.alone {
 		args = append(args, "-test.parallel=1")
 	}
+	if r.fuzz { // an input that fails is written to testdata/fuzz of the package
+		args = append(args, "-test.fuzzcachedir="+filepath.Join(e.dir, "corpus", r.pkg))
+	}
 	seed := e.seed
 	for _, variable := range r.env {
 		if own, ok := strings.CutPrefix(variable, "RC_SEED="); ok {

@@ -86,7 +86,11 @@ func runTiers(ctx context.Context, o options) (err error) {
 	ok := true
 	for t := o.first; t <= o.last; t++ {
 		begun := time.Now()
-		results, err := runTier(ctx, w, t, p.runs(t, tests, w.race))
+		runs := p.runs(t, tests, w.race)
+		if t == long {
+			runs = append(runs, fuzzRuns(tests)...)
+		}
+		results, err := runTier(ctx, w, t, runs)
 		if err != nil {
 			return err
 		}

@@ -59,6 +59,7 @@ type run struct {
 	tests []string
 	mode
 	race, nice bool
+	fuzz       bool // its only test is a fuzz target, which gets new inputs
 }
 
 // An entry is a line of a list, with its indented continuations.
@@ -224,6 +225,22 @@ func (p *plan) testsOf(r *rule, tests []test) (names []string) {
 		}
 	}
 	return names
+}
+
+// fuzzTime is how long each fuzz target gets new inputs.
+const fuzzTime = "1m"
+
+// fuzzRuns returns a run for each fuzz target. The other tiers only run their seeds.
+func fuzzRuns(tests catalog) (runs []run) {
+	for _, pkg := range slices.Sorted(maps.Keys(tests)) {
+		for _, t := range tests[pkg] {
+			if strings.HasPrefix(t.name, "Fuzz") && !t.cgo {
+				flags := []string{"-test.fuzz=^" + t.name + "$", "-test.fuzztime=" + fuzzTime}
+				runs = append(runs, run{pkg: pkg, tests: []string{t.name}, mode: mode{flags: flags}, fuzz: true})
+			}
+		}
+	}
+	return runs
 }
 
 func (p *plan) order(t tier, tests catalog) []string {

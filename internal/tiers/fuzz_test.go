@@ -1,0 +1,27 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEachFuzzTargetRunsForAMinute(t *testing.T) {
+	runs := fuzzRuns(catalog{"a": {{name: "TestOne"}, {name: "FuzzOne"}, {name: "FuzzOneMore"}}, "b": {{name: "FuzzOne"}}})
+	var got []string
+	for _, r := range runs {
+		cmd, err := executor{workspace: workspace{dir: "/w"}}.command(t.Context(), r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, cmd.Args[0]+" "+strings.Join(slices.DeleteFunc(cmd.Args[1:], func(arg string) bool { return !strings.HasPrefix(arg, "-test.fuzz") }), " "))
+	}
+	want := []string{
+		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOne$ -test.fuzztime=1m",
+		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOneMore$ -test.fuzztime=1m",
+		"/w/fuzz/b/b.test -test.fuzzcachedir=/w/corpus/b -test.fuzz=^FuzzOne$ -test.fuzztime=1m",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
