@@ -36,12 +36,13 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 		t.dropParts()
 	}
 	limit := min(int(b.Limit), maxPruneRows)
+	exceeded, largest := t.largestHistories()
 	for range limit {
 		oldest, ok := t.prunableJob()
 		if !ok {
 			break
 		}
-		t.indexJob(t.jobs.remove(oldest), nil)
+		t.indexJob(t.jobs.remove(t.jobToPrune(oldest, exceeded, largest)), nil)
 	}
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {

@@ -11,7 +11,7 @@ import (
 // the host starts it once and the sweeps apply to it, but the lease has no devices. So it runs
 // whichever job has the devices, also on a drained host, and is never queued.
 
-// maxCopies is the maximum number of copies on one host. A few of them use all of its network or disk.
+// maxCopies is the limit of copies on one host. A few of them use all of its network or disk.
 const maxCopies = 32
 
 // checkCopy rejects a copy whose host is not in contact, and one of another user's job.
@@ -52,18 +52,25 @@ func (v *View) hostOfCopy(s *model.JobSpec) string {
 
 // checkCopies rejects copies above the limit of their hosts.
 func (t *txn) checkCopies(rows []model.Job) outcome {
-	count := map[string]int{} // by host; never iterated
+	submitters := map[string][]string{} // of the copies, by host; never iterated
 	for i := range rows {
 		if rows[i].Kind != model.KindCopy {
 			continue
 		}
 		host := t.hostOfCopy(&rows[i].JobSpec)
-		if count[host] == 0 {
-			count[host] = len(t.copiesOn(host))
+		if submitters[host] == nil {
+			for _, j := range t.copiesOn(host) {
+				submitters[host] = append(submitters[host], j.Submitter)
+			}
 		}
-		if count[host]++; count[host] > maxCopies {
+		if t.meta.Feature >= levelFair {
+			if a := admitCopy(host, rows[i].Submitter, submitters[host]); a.Code != command.OK {
+				return a
+			}
+		} else if len(submitters[host]) >= maxCopies {
 			return reject(command.CopiesFull, "host %s already has %d copies, which is the limit; try again when some have ended", host, maxCopies)
 		}
+		submitters[host] = append(submitters[host], rows[i].Submitter)
 	}
 	return outcome{}
 }

@@ -221,25 +221,38 @@ func (t *txn) checkQueue(all []model.Job) outcome {
 	if len(rows) == 0 {
 		return outcome{}
 	}
+	if t.meta.Feature >= levelFair {
+		return t.admitToQueue(rows)
+	}
 	full := int64(t.queue.len()+len(rows)) > t.settings.MaxQueued
 	if full && !(len(rows) == 1 && t.sched.Placeable(&rows[0], t.UptimeMS())) {
 		return reject(command.QueueFull, "the queue is full (max_queued is %d); try again when some jobs have started", t.settings.MaxQueued)
 	}
-	bytes := t.queuedBytes
-	var fresh []string
+	if t.queuedBytes+bytesOfAllRanks(rows) > t.settings.MaxQueuedBytes {
+		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d); try again when some jobs have started, or shorten environments and commands", t.settings.MaxQueuedBytes)
+	}
+	if fresh := t.newSelectors(rows); fresh > 0 && int64(t.sched.Selectors()+fresh) > t.settings.MaxSelectors {
+		return reject(command.TooManySelectors, "the queued jobs already use %d different selectors and lists of devices, which is the limit; use one of them, or try again later", t.settings.MaxSelectors)
+	}
+	return outcome{}
+}
+
+// bytesOfAllRanks returns the memory that jobs of rank 0 need in the queue.
+func bytesOfAllRanks(rows []model.Job) (bytes int64) {
 	for i := range rows {
 		bytes += jobBytes(&rows[i]) * int64(max(rows[i].Hosts, 1))
+	}
+	return bytes
+}
+
+// newSelectors returns the number of selectors and lists of devices that jobs add to the queue.
+func (t *txn) newSelectors(rows []model.Job) int {
+	var fresh []string
+	for i := range rows {
 		if text := t.sched.NewSelector(&rows[i]); text != "" {
 			fresh = append(fresh, text)
 		}
 	}
-	if bytes > t.settings.MaxQueuedBytes {
-		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d); try again when some jobs have started, or shorten environments and commands", t.settings.MaxQueuedBytes)
-	}
 	slices.Sort(fresh)
-	fresh = slices.Compact(fresh)
-	if len(fresh) > 0 && int64(t.sched.Selectors()+len(fresh)) > t.settings.MaxSelectors {
-		return reject(command.TooManySelectors, "the queued jobs already use %d different selectors and lists of devices, which is the limit; use one of them, or try again later", t.settings.MaxSelectors)
-	}
-	return outcome{}
+	return len(slices.Compact(fresh))
 }

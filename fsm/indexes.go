@@ -28,7 +28,7 @@ func (k namedKey) Less(l namedKey) bool {
 // the index.
 type jobKeys struct {
 	queue, state, end, start, hold, session scheduler.Order
-	selector, submitter, copies             namedKey
+	selector, submitter, copies, userEnd    namedKey
 	devices, pinned                         []string
 }
 
@@ -50,6 +50,7 @@ func keysOf(j *model.Job) (k jobKeys) {
 	}
 	if j.State.Terminal() {
 		k.end = at(j.EndUptimeMS)
+		k.userEnd = namedKey{j.Submitter, k.end}
 	}
 	if j.InQueue() {
 		k.queue = scheduler.OrderOf(j)
@@ -70,6 +71,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.queue.move(was.queue, is.queue)
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
+	v.byUserEnd.move(was.userEnd, is.userEnd)
 	v.byStart.move(was.start, is.start)
 	v.byHold.move(was.hold, is.hold)
 	v.copies.move(was.copies, is.copies)
@@ -98,6 +100,10 @@ func (v *View) indexJob(old, now *model.Job) {
 		v.countBytes(old, -1)
 		v.countBytes(now, 1)
 	}
+	if was.state != is.state || was.queue != is.queue || was.submitter != is.submitter {
+		v.held.countJob(old, -1)
+		v.held.countJob(now, 1)
+	}
 }
 
 // countBytes adds the memory of a job to the counters, or subtracts it if sign is -1.
@@ -118,6 +124,7 @@ func (v *View) buildIndexes() {
 	}
 	for key, q := range v.requests.scan {
 		v.requestAge.add(requestKey{q.UptimeMS, key})
+		v.held.countRequest(q, 1)
 	}
 }
 

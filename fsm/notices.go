@@ -8,7 +8,7 @@ import (
 	"rcd/model"
 )
 
-// MaxNotices is the maximum number of pending notifications. An array can end with thousands of them,
+// MaxNotices is the limit of pending notifications. An array can end with thousands of them,
 // and a chat accepts about one per second. Further ones are only counted, so that they neither replace
 // webhooks about faults nor delay those for more than some minutes.
 const MaxNotices = 500
@@ -23,25 +23,21 @@ func (t *txn) notify(j *model.Job, kind model.WebhookKind, reason string) {
 	if len(j.Notify) == 0 || !t.meta.Webhooks {
 		return
 	}
-	if t.webhooks.len() < MaxNotices || t.noticeCount() < MaxNotices {
+	if t.admitsWebhook(j, MaxNotices, model.WebhookKind.Notice) {
 		t.addWebhook(model.Webhook{Kind: kind, Device: j.Device(), Job: j.Number, Reason: reason})
-		return
+	} else {
+		t.dropWebhook()
 	}
+}
+
+// dropWebhook counts a webhook for which there is no room.
+func (t *txn) dropWebhook() {
 	lost := 1
 	if last := t.webhooks.get(t.meta.LastWebhook); last != nil && last.Kind == model.WebhookGap {
 		t.webhooks.remove(last.Number)
 		lost += last.Lost
 	}
 	t.addWebhook(model.Webhook{Kind: model.WebhookGap, Lost: lost})
-}
-
-func (t *txn) noticeCount() (n int) {
-	for _, w := range t.webhooks.scan {
-		if w.Kind.Notice() {
-			n++
-		}
-	}
-	return n
 }
 
 // notifyStart notifies of the start of a job that was queued. Without a queue, it starts while its

@@ -57,15 +57,23 @@ func (t *txn) once(c command.Command, run func() outcome) outcome {
 	if !submits {
 		bound += reservedRequests
 	}
+	if t.meta.Feature >= levelFair && !submits { // submits may be using their reserve
+		bound = max(bound, t.held.total[heldRequests]+reservedRequests)
+	}
 	_, room := t.evictable(ids, bound)
+	room = room || t.admitsRequests(t.requester(c), len(ids))
 	var a outcome
 	switch {
 	case earlier != nil && !defect.Requests:
 		a = outcome{jobs: earlier.Jobs, device: earlier.Device, known: known, firstCode: command.Code(earlier.Outcome)}
 		a.Repeat, a.Kill = true, command.KillOutcome(earlier.Kill)
 	case !room && submits:
-		return reject(command.QueueFull, "too many requests in the last %dm (max_requests is %d); submit again later, or have an administrator raise max_requests",
-			t.settings.RequestMinAgeMS/minuteMS, t.settings.MaxRequests)
+		holders := ""
+		if t.meta.Feature >= levelFair {
+			holders = whose(t.held.largest(heldRequests), "submit")
+		}
+		return reject(command.QueueFull, "too many requests in the last %dm (max_requests is %d)%s; submit again later, or have an administrator raise max_requests",
+			t.settings.RequestMinAgeMS/minuteMS, t.settings.MaxRequests, holders)
 	default:
 		a = run()
 	}
@@ -89,9 +97,10 @@ func (t *txn) storeRequests(c command.Command, ids []command.Request, a outcome,
 		}
 		row := model.Request{
 			Scope: r.Scope, ID: r.ID, Digest: r.Digest, Kind: uint16(c.Kind),
-			Jobs: a.jobs, Device: a.device, Kill: uint8(a.Kill), UptimeMS: t.UptimeMS(),
+			Jobs: a.jobs, Device: a.device, Kill: uint8(a.Kill), UptimeMS: t.UptimeMS(), Submitter: t.requester(c),
 		}
 		t.requests.put(row)
+		t.held.countRequest(&row, 1)
 		t.requestAge.add(requestKey{row.UptimeMS, key})
 		keys = append(keys, key)
 	}
@@ -145,5 +154,5 @@ func (t *txn) dropOldestRequest() bool {
 
 func (t *txn) dropRequest(k requestKey) {
 	t.requestAge.drop(k)
-	t.requests.remove(k.key)
+	t.held.countRequest(t.requests.remove(k.key), -1)
 }

@@ -38,6 +38,8 @@ type View struct {
 	bySelector  index[namedKey]        // the other queued jobs by selector, in scheduling order
 	byDevice    index[namedKey]        // jobs by the devices that they were placed on, or are pinned to
 	bySubmitter index[namedKey]
+	byUserEnd   index[namedKey] // terminal jobs by submitter, then like byEnd
+	held        holdings
 	requestAge  index[requestKey] // requests by age
 
 	queuedBytes   int64 // of queued jobs, by jobBytes
@@ -96,6 +98,7 @@ const (
 	levelBlame   = 3 // a job that its host has stopped is retried and makes no device suspect; Job.Earlier
 	levelChecks  = 3 // Device.NeedsProof
 	levelPause   = 3 // Device.FailedUsers, scheduler.Scheduler.LastResort
+	levelFair    = 3 // users share limits, see admit.go
 	levelGPUs    = 3 // scheduler.Scheduler.Hardware
 )
 
@@ -135,6 +138,7 @@ func (v *View) tables() []rows {
 func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
+		&v.byUserEnd, &v.held,
 	}
 }
 

@@ -12,6 +12,15 @@ import (
 // MaxWebhooks is the maximum number of pending webhooks: enough for days with one event per minute.
 const MaxWebhooks = 4096
 
+// maxUserWebhooks is the limit of pending webhooks that users can cause at will, besides notifications.
+// With the reserves of both, half of MaxWebhooks remains for faults.
+const maxUserWebhooks = 1024
+
+// causedByUser reports whether a webhook counts against maxUserWebhooks.
+func causedByUser(k model.WebhookKind) bool {
+	return k == model.WebhookWatchdogTrip || k == model.WebhookSessionSilent || k == model.WebhookSessionContact
+}
+
 // maxWebhookReason is the maximum length of the reason in a webhook, in bytes.
 const maxWebhookReason = 1024
 
@@ -19,6 +28,10 @@ const maxWebhookReason = 1024
 // two oldest are replaced by one that contains the number of lost webhooks.
 func (t *txn) addWebhook(w model.Webhook) {
 	if !t.meta.Webhooks {
+		return
+	}
+	if t.meta.Feature >= levelFair && causedByUser(w.Kind) && !t.admitsWebhook(t.mustJob(w.Job), maxUserWebhooks, causedByUser) {
+		t.dropWebhook()
 		return
 	}
 	t.meta.LastWebhook++

@@ -367,6 +367,8 @@ type Request struct {
 	Outcome  string   `cbor:"7,keyasint"` // code of the result; "" is OK
 	UptimeMS int64    `cbor:"8,keyasint"`
 	Kill     uint8    `cbor:"9,keyasint,omitempty"` // outcome of a kill or release
+	// Submitter is the user of a submit, from feature level 3. Several can share a scope.
+	Submitter string `cbor:"10,keyasint,omitempty"`
 }
 
 // BackupPart is a part of an uploaded backup, until the backup is restored.

@@ -1,0 +1,144 @@
+package fsm
+
+import (
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/internal/fair"
+	"rcd/model"
+)
+
+// This file applies the rule of package fair to the limits of the lease table. A user is a submitter,
+// as for quotas.
+
+// queueLimit is a limit of the queue, with what a submit adds to it.
+type queueLimit struct {
+	resource           resource
+	limit, total, more int64
+}
+
+// admitToQueue rejects jobs for which their submitter has no room in the queue. A single job that can
+// start is accepted.
+func (t *txn) admitToQueue(rows []model.Job) outcome {
+	limits := [...]queueLimit{
+		{heldQueued, t.settings.MaxQueued, int64(t.queue.len()), int64(len(rows))},
+		{heldQueuedBytes, t.settings.MaxQueuedBytes, t.queuedBytes, bytesOfAllRanks(rows)},
+		{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors()), int64(t.newSelectors(rows))},
+	}
+	for _, l := range limits {
+		if l.more == 0 || t.admits(l, rows) {
+			continue
+		}
+		// The device may go to a job of an earlier command in this entry. Without the bound, the
+		// queue could grow with each such entry.
+		bounded := !t.sched.Pending() || l.total < 2*fair.Ceiling(l.limit)
+		if len(rows) == 1 && bounded && t.sched.Placeable(&rows[0], t.UptimeMS()) {
+			continue
+		}
+		return t.queueFull(l)
+	}
+	return outcome{}
+}
+
+// admits reports whether a limit has room for an array, whichever of its submitters it counts for.
+func (t *txn) admits(l queueLimit, rows []model.Job) bool {
+	if l.total+l.more <= l.limit {
+		return true
+	}
+	return !slices.ContainsFunc(rows, func(j model.Job) bool {
+		return !fair.Admits(l.limit, l.total, t.held.of(j.Submitter)[l.resource], l.more)
+	})
+}
+
+func (t *txn) queueFull(l queueLimit) outcome {
+	top := t.held.largest(l.resource)
+	switch l.resource {
+	case heldSelectors:
+		return reject(command.TooManySelectors, "the queued jobs use too many different selectors and lists of devices (max_selectors is %d)%s; use one of them, or try again when some jobs have started",
+			l.limit, whose(top, "selector"))
+	case heldQueuedBytes:
+		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d)%s; try again when some jobs have started, or shorten environments and commands", l.limit, whose(top, "byte"))
+	}
+	return reject(command.QueueFull, "the queue is full (max_queued is %d)%s; try again when some jobs have started", l.limit, whose(top, "job"))
+}
+
+// admitCopy rejects a copy of a user on a host that has these copies, by submitter.
+func admitCopy(host, user string, submitters []string) outcome {
+	count := map[string]int64{} // never iterated
+	for _, name := range submitters {
+		count[name]++
+	}
+	if fair.Admits(maxCopies, int64(len(submitters)), count[user], 1) {
+		return outcome{}
+	}
+	var top []holder
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(submitters))) {
+		top = addHolder(top, holder{name, count[name]})
+	}
+	return reject(command.CopiesFull, "host %s has too many copies of files at once (the limit is %d)%s; try again when some have ended", host, maxCopies, whose(top, "transfer"))
+}
+
+// requester returns the user for whom the request IDs of a command count, or "" if they count for none.
+func (t *txn) requester(c command.Command) string {
+	if b, ok := c.Body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 && t.meta.Feature >= levelFair {
+		return b.Jobs[0].Submitter
+	}
+	return ""
+}
+
+// admitsRequests reports whether a user can add request IDs to a table that is full of recent ones.
+// Only those of submits count, so that other commands cannot use up the reserve.
+func (t *txn) admitsRequests(user string, ids int) bool {
+	return user != "" && fair.Admits(t.settings.MaxRequests, t.held.total[heldRequests], t.held.of(user)[heldRequests], int64(ids))
+}
+
+// admitsWebhook reports whether a job can add a webhook. Those of the same sort share a limit.
+func (t *txn) admitsWebhook(j *model.Job, limit int64, sort func(model.WebhookKind) bool) bool {
+	if int64(t.webhooks.len()) < limit {
+		return true
+	}
+	var total, own int64
+	for _, w := range t.webhooks.scan {
+		if !sort(w.Kind) {
+			continue
+		}
+		total++
+		// A job may have been deleted. If its webhooks counted for no user, each could use the reserve.
+		if other := t.jobs.get(w.Job); other == nil || other.Submitter == j.Submitter {
+			own++
+		}
+	}
+	return total < limit || t.meta.Feature >= levelFair && fair.Admits(limit, total, own, 1)
+}
+
+// largestHistories returns the users among whom a prune chooses first: the largest holders of the resource
+// whose limit is exceeded.
+func (v *View) largestHistories() (resource, []holder) {
+	r := heldFinishedBytes
+	if int64(v.byEnd.len()) > v.settings.MaxFinished {
+		r = heldFinished
+	}
+	if v.meta.Feature < levelFair {
+		return r, nil
+	}
+	return r, v.held.largest(r)
+}
+
+// jobToPrune returns the finished job to delete in place of the oldest one: the oldest of the user with
+// the most, if that is more than a quarter of all. So one user cannot displace the history of the others.
+func (v *View) jobToPrune(oldest uint64, r resource, largest []holder) uint64 {
+	if v.UptimeMS()-v.jobs.get(oldest).EndUptimeMS > v.settings.FinishedAgeMS {
+		return oldest
+	}
+	most := v.held.total[r] / 4
+	for _, h := range largest {
+		if own := v.held.of(h.user)[r]; own > most {
+			most = own
+			v.byUserEnd.tree.Ascend(namedKey{h.user, firstOrder}, func(k namedKey) bool {
+				oldest = k.Number
+				return false
+			})
+		}
+	}
+	return oldest
+}

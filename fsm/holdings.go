@@ -1,0 +1,154 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"rcd/fsm/command"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// resource is what users hold of a limit that they share.
+type resource int
+
+const (
+	heldQueued        resource = iota // jobs in the queue
+	heldQueuedBytes                   // by jobBytes
+	heldSelectors                     // different selectors and lists of devices in the queue
+	heldFinished                      // jobs
+	heldFinishedBytes                 // by jobBytes
+	heldRequests                      // request IDs of submits
+	resources
+)
+
+// amounts contains a number for each resource.
+type amounts [resources]int64
+
+// holdings is an index of what each submitter holds, so that a submit need not read the queue.
+type holdings struct {
+	users     *btree.Map[string, amounts] // without users that hold nothing
+	selectors *btree.Map[string, int64]   // number of queued jobs, by submitter and selector
+	total     amounts
+}
+
+func (h *holdings) clear() {
+	*h = holdings{users: btree.NewMap[string, amounts](treeDegree), selectors: btree.NewMap[string, int64](treeDegree)}
+}
+
+func (h *holdings) fork() { h.users, h.selectors = h.users.IsoCopy(), h.selectors.IsoCopy() }
+
+func (h *holdings) equal(other keys) bool {
+	o := other.(*holdings)
+	return h.total == o.total && sameMap(h.users, o.users) && sameMap(h.selectors, o.selectors)
+}
+
+func sameMap[V comparable](a, b *btree.Map[string, V]) bool {
+	return slices.Equal(a.Keys(), b.Keys()) && slices.Equal(a.Values(), b.Values())
+}
+
+func (h *holdings) of(user string) amounts {
+	own, _ := h.users.Get(user)
+	return own
+}
+
+// add adds to the amounts of a user, or subtracts if sign is -1.
+func (h *holdings) add(user string, by amounts, sign int64) {
+	own := h.of(user)
+	for r := range own {
+		own[r] += sign * by[r]
+		h.total[r] += sign * by[r]
+	}
+	if own == (amounts{}) {
+		h.users.Delete(user)
+	} else {
+		h.users.Set(user, own)
+	}
+}
+
+// countJob adds a job, or subtracts it if sign is -1. nil has no effect.
+func (h *holdings) countJob(j *model.Job, sign int64) {
+	var by amounts
+	switch {
+	case j == nil || j.State.Active():
+		return
+	case j.State.Terminal():
+		by[heldFinished], by[heldFinishedBytes] = 1, jobBytes(j)
+	default:
+		by[heldQueuedBytes] = jobBytes(j)
+	}
+	if j.InQueue() {
+		by[heldQueued] = 1
+		if key := selectorKey(j); key != "" {
+			was, _ := h.selectors.Get(key)
+			if was+sign == 0 {
+				h.selectors.Delete(key)
+			} else {
+				h.selectors.Set(key, was+sign)
+			}
+			if was == 0 || was+sign == 0 {
+				by[heldSelectors] = 1
+			}
+		}
+	}
+	h.add(j.Submitter, by, sign)
+}
+
+// selectorKey returns the key of a job in holdings.selectors, or "" if it names one device. A
+// submitter contains no control character.
+func selectorKey(j *model.Job) string {
+	if j.Pinned != "" && j.PerHost() == 1 {
+		return ""
+	}
+	return j.Submitter + "\x00" + j.Pinned + "\x00" + j.Selector
+}
+
+// countRequest adds a request ID, or subtracts it if sign is -1.
+func (h *holdings) countRequest(q *model.Request, sign int64) {
+	if command.Kind(q.Kind) == command.KindJobEnqueue {
+		h.add(cmp.Or(q.Submitter, strings.TrimPrefix(q.Scope, model.UserScope(""))), amounts{heldRequests: 1}, sign)
+	}
+}
+
+// holder is a user with an amount.
+type holder struct {
+	user   string
+	amount int64
+}
+
+// maxHolders is the number of users that a rejection names.
+const maxHolders = 3
+
+// largest returns the users that hold the most of a resource, the largest first. It reads all users.
+func (h *holdings) largest(r resource) (top []holder) {
+	for user, own := range h.users.Scan {
+		if own[r] > 0 {
+			top = addHolder(top, holder{user, own[r]})
+		}
+	}
+	return top
+}
+
+// addHolder inserts a user into a list of the largest holders.
+func addHolder(top []holder, h holder) []holder {
+	i := len(top)
+	for i > 0 && top[i-1].amount < h.amount {
+		i--
+	}
+	top = slices.Insert(top, i, h)
+	return top[:min(len(top), maxHolders)]
+}
+
+// whose names users with their amounts for a message, such as ": ann has 90 jobs, bob has 1 job".
+func whose(top []holder, unit string) string {
+	text, separator := "", ": "
+	for _, h := range top {
+		text += fmt.Sprintf("%s%s has %s", separator, short(h.user), textfmt.Count(int(h.amount), unit))
+		separator = ", "
+	}
+	return text
+}
