@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"rcd/filecopy"
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -57,22 +56,20 @@ func (e *CopyError) Error() string { return e.Err.Error() }
 func (e *CopyError) Unwrap() error { return e.Err }
 
 // Copy copies files between this machine and a host. It needs no device. It returns the ID of the copy,
-// which is a job.
+// which is a job. While the host has too many copies, it waits for its turn.
 //
 // After an error, the same copy continues where this one stopped. Before the copy has started, the error is
 // that of any request or of the local source; after that, it is a *CopyError.
 func (c *Client) Copy(ctx context.Context, o CopyOptions) (string, filecopy.Result, error) {
-	job, err := c.Submit(ctx, SubmitOptions{
-		Kind: model.KindCopy.String(), DeviceID: o.DeviceID, Job: o.JobID, Submitter: o.Submitter, Stdio: model.StdioPipe.String(),
-	})
-	if err != nil {
-		return "", filecopy.Result{}, err
-	}
 	if o.Options.Silence = cmp.Or(o.Silence, o.Options.Silence); o.Options.Silence <= 0 {
 		o.Options.Silence = DefaultCopySilence
 	}
 	if o.Note != nil {
 		o.Options.Note = o.Note
+	}
+	job, err := c.submitCopy(ctx, o)
+	if err != nil {
+		return "", filecopy.Result{}, err
 	}
 	run := filecopy.Pull
 	if o.Push {
