@@ -368,7 +368,7 @@ func (c *Controller) Attach(ctx context.Context, job *model.Job, offset int64, o
 	if !c.Leader().Self {
 		return nil, fmt.Errorf("attach to %s: %w", job.ID(), raftnode.ErrNotLeader)
 	}
-	conn, err := c.hub.OpenStream(ctx, job.Host)
+	conn, err := c.hub.OpenStreamFor(ctx, job.Host, job.Submitter)
 	if err != nil {
 		return nil, fmt.Errorf("attach to %s: %w: %w", job.ID(), api.ErrHostAway, err)
 	}
@@ -393,7 +393,7 @@ func (c closableStream) Close() error {
 // has arrived: the host may have deleted it, and would wait a minute for its start.
 func (c *Controller) openSpool(ctx context.Context, row *model.Job, offset int64, follow bool) (relay.Conn, error) {
 	follow = follow && !(row.State.Terminal() && row.OutputKnown)
-	conn, err := c.hub.OpenStream(ctx, row.Host)
+	conn, err := c.hub.OpenStreamFor(ctx, row.Host, row.Submitter)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/fair"
 	"rcd/wire"
 )
 
@@ -36,6 +37,7 @@ type bulkSession struct {
 	through  string // follower that forwards the connection, or ""
 	t        *transport
 	cancel   context.CancelCauseFunc
+	users    *fair.Slots // see OpenStreamFor
 
 	// Guarded by hub.mu.
 	streams int
@@ -63,7 +65,7 @@ func (h *Hub) ServeBytes(ctx context.Context, conn net.Conn, peerHost string) er
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(context.Canceled)
 	defer context.AfterFunc(role.Epoch, func() { cancel(errEpochEnded) })()
-	b := &bulkSession{hub: h, instance: hello.Instance, through: throughOf(conn), t: t, cancel: cancel, lastUse: time.Now()}
+	b := &bulkSession{hub: h, instance: hello.Instance, through: throughOf(conn), t: t, cancel: cancel, users: fair.NewSlots(maxStreams, maxStreams), lastUse: time.Now()}
 	if !h.attachBytes(hello, b) {
 		return fmt.Errorf("bytes session of %q: %w", hello.Host, ErrNotAttached)
 	}
@@ -165,12 +167,35 @@ func (h *Hub) OpenStream(ctx context.Context, host string) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("stream to %s: %w", host, err)
 	}
-	conn, err := b.t.open(ctx)
+	return b.open(ctx, host, b.release)
+}
+
+// OpenStreamFor is OpenStream for the job of a user. Users share the streams of a host by the rule of
+// package fair.
+func (h *Hub) OpenStreamFor(ctx context.Context, host, user string) (net.Conn, error) {
+	b, err := h.bytesSession(ctx, host)
 	if err != nil {
-		b.release()
 		return nil, fmt.Errorf("stream to %s: %w", host, err)
 	}
-	return &bulkStream{Conn: conn, release: sync.OnceFunc(b.release)}, nil
+	if !b.users.Acquire(user) {
+		b.release()
+		return nil, fmt.Errorf("stream to %s: %w", host, ErrTooManyStreams)
+	}
+	return b.open(ctx, host, func() {
+		b.users.Release(user)
+		b.release()
+	})
+}
+
+// open opens a stream that is already counted. It calls release after an error, or when the stream is
+// closed.
+func (b *bulkSession) open(ctx context.Context, host string, release func()) (net.Conn, error) {
+	conn, err := b.t.open(ctx)
+	if err != nil {
+		release()
+		return nil, fmt.Errorf("stream to %s: %w", host, err)
+	}
+	return &bulkStream{Conn: conn, release: sync.OnceFunc(release)}, nil
 }
 
 // bytesSession returns the session of the host and counts a new stream in it.
