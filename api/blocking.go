@@ -10,6 +10,7 @@ import (
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
+	"rcd/internal/typed"
 	"rcd/model"
 )
 
@@ -56,8 +57,11 @@ func parseWait(r *http.Request) (waitOptions, error) {
 	query := r.URL.Query()
 	o := waitOptions{wait: defaultWait}
 	if text := query.Get("wait"); text != "" {
-		wait, err := time.ParseDuration(text)
-		if err != nil || wait < 0 {
+		wait, err := typed.Duration(text)
+		if err != nil {
+			return o, badRequest("wait: %v", err)
+		}
+		if wait < 0 {
 			return o, badRequest("wait is %q; use a duration such as 30s, at most 5m", text)
 		}
 		if !query.Has("index") {

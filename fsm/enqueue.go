@@ -9,7 +9,6 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
 	"rcd/model"
-	"rcd/model/selector"
 	"rcd/scheduler"
 )
 
@@ -170,7 +169,7 @@ func (t *txn) checkRuntime(devices []string, runtimeS int64) outcome {
 // checkSelector rejects a selector that no registered device matches, and a runtime that none of the
 // matching devices allows.
 func (t *txn) checkSelector(text string, runtimeS int64) outcome {
-	parsed, err := selector.Parse(text)
+	parsed, err := t.parseNewSelector(text)
 	if err != nil {
 		return reject(command.BadSelector, "%s.", err)
 	}
