@@ -101,7 +101,7 @@ func (t *txn) inUseMessage(d *model.Device) string {
 
 // retire deletes a device without a lease.
 func (t *txn) retire(d *model.Device) {
-	t.devices.remove(d.ID)
+	t.countCapacity(t.devices.remove(d.ID), nil)
 	t.sheets.remove(d.ID)
 	t.sched.RemoveDevice(d.ID)
 	t.emit(command.Event{Kind: command.EventDeviceRetired, Device: d.ID, Host: d.Host})

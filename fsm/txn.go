@@ -91,6 +91,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 func (t *txn) putDevice(row model.Device) *model.Device {
 	t.updateOutages(&row)
 	now, old := t.devices.put(row)
+	t.countCapacity(old, now)
 	switch {
 	case old == nil || old.MaxRuntimeS != now.MaxRuntimeS || old.Absent != now.Absent || old.Suspect != now.Suspect ||
 		old.PauseEndUptimeMS != now.PauseEndUptimeMS || !slices.Equal(old.FailedUsers, now.FailedUsers) || !sameLabels(old, now):

@@ -97,7 +97,7 @@ func portion(n, part, whole int64) int64 {
 }
 
 // Usage returns the usage of each user or host since a time, most device time first, and the start of
-// the day with which it begins: the day of that time, or of the first recorded use. It includes the
+// the day with which it begins: the day of that time, or of the first record. It includes the
 // jobs that hold devices now. Its cost grows with the rows since that day and the leases. The
 // caller owns the slice.
 func (v *View) Usage(by model.UsageBy, sinceMS, nowMS int64) (rows []model.Usage, fromMS int64) {

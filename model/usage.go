@@ -19,6 +19,11 @@ type UsageBy uint8
 const (
 	UsageByUser UsageBy = 0
 	UsageByHost UsageBy = 1
+	// UsageCapacity marks the changes of a host's devices on one day. Devices is by how many their
+	// number has grown, and DeviceMS the device time that this has added to the day. Both can be negative.
+	UsageCapacity UsageBy = 2
+	// UsageCapacityBegins marks the last day whose capacity is not known.
+	UsageCapacityBegins UsageBy = 3
 )
 
 var usageBys = [...]string{"user", "host"}
@@ -43,7 +48,8 @@ type Usage struct {
 	Lost     uint32 `cbor:"6,keyasint"` // jobs that ended as lost on this day
 	// Waits counts the jobs that ended on this day by their time in the queue. The index is that of
 	// the first step of waitSteps that is not shorter. Zeros at the end are omitted.
-	Waits []uint32 `cbor:"7,keyasint"`
+	Waits   []uint32 `cbor:"7,keyasint"`
+	Devices int64    `cbor:"8,keyasint,omitempty"` // see UsageCapacity
 }
 
 // waitSteps are the times in the queue that a usage report distinguishes. Longer ones count as the
@@ -69,6 +75,7 @@ func (u *Usage) Add(other Usage) {
 	u.MeasuredMS += other.MeasuredMS
 	u.IdleMS += other.IdleMS
 	u.Lost += other.Lost
+	u.Devices += other.Devices
 	u.addWaits(other.Waits)
 }
 
