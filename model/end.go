@@ -181,6 +181,12 @@ func (j *Job) EndText() string {
 	return j.endAndReason()
 }
 
+// AfterOtherRank reports whether the job has ended, and the end of another rank had already ended it.
+// Unlike the times of the ends, this is exact.
+func (j *Job) AfterOtherRank() bool {
+	return j.State.Terminal() && j.KillRequested && j.KillCause == KillWithRank
+}
+
 func (j *Job) endAndReason() string {
 	switch end := j.EndCode(); end {
 	case EndExited:
@@ -204,18 +210,16 @@ func (j *Job) endAndReason() string {
 		}
 		return withDetail("killed", j.EndReason)
 	case EndReleased:
-		return withDetail(strings.TrimSuffix(j.KillBy, " by "+j.Submitter), j.findings())
-	case EndCancelled:
-		if strings.HasSuffix(j.EndReason, " by "+j.Submitter) {
+		return withDetail(cmp.Or(strings.TrimSuffix(j.KillBy, " by "+j.Submitter), "released"), j.findings())
+	case EndCancelled, EndQueueTimeout, EndNoDevice:
+		if j.EndReason == "" || end == EndCancelled && strings.HasSuffix(j.EndReason, " by "+j.Submitter) {
 			return "cancelled"
 		}
-		return "cancelled (" + j.EndReason + ")"
-	case EndQueueTimeout, EndNoDevice:
 		return "cancelled (" + j.EndReason + ")"
 	case EndSupervisorDied, EndHostLost:
 		return withDetail("lost", j.EndReason)
 	default:
-		if j.KillRequested && j.KillCause.End() == end {
+		if j.KillRequested && j.KillCause.End() == end && j.KillBy != "" {
 			return withDetail(j.KillBy, j.findings()) // hosts do not receive every reason
 		}
 		return cmp.Or(j.EndReason, end.String())
