@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,6 +38,9 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkAnyGPU(ctx, in, request, also); err != nil {
+		return nil, err
+	}
 	if spec.Hold == 0 && spec.Of == 0 && spec.Kind != model.KindCopy { // otherwise it is never queued
 		if spec.SessionS == 0 {
 			spec.SessionS, spec.SessionQueue = c.queueSessionS, c.queueSessionS > 0
@@ -62,6 +66,33 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	return wireJob(c.who, result.Jobs[0]), nil
 }
 
+// anyGPU is the selector of a submit for which the user has named no device.
+const anyGPU = "vram"
+
+// checkAnyGPU refuses a submit for any GPU in a cluster without GPUs. The client then requests any
+// device. The user has made only one submit, so the first attempt stays out of the log and the audit.
+func (s *server) checkAnyGPU(ctx context.Context, in wire.SubmitRequest, requests ...command.Request) error {
+	if in.Selector != anyGPU || in.Count != 0 {
+		return nil
+	}
+	// The local state is enough to find a GPU, so the usual submit does not wait for a read.
+	if v, err := s.viewOnce(ctx, ReadOptions{Stale: true}); err == nil && v.HasLabel(anyGPU) {
+		return nil
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return err
+	}
+	repeated := slices.ContainsFunc(requests, func(r command.Request) bool {
+		known := v.RequestFor(r.Scope, r.ID)
+		return known != nil && (!r.Strict || bytes.Equal(known.Digest, r.Digest))
+	})
+	if repeated || v.HasLabel(anyGPU) {
+		return nil
+	}
+	return refuse(string(command.NoMatchingDevice), "no registered device matches %q; see: rc devices", anyGPU)
+}
+
 // submitRequests returns the request IDs of a submit. Each identifies the submit. The header
 // Idempotency-Key rejects a different body. The body field returns the earlier job, whatever the
 // body contains, as in the ancestor. If the caller sent only the field, the ID that this controller
@@ -70,11 +101,10 @@ func submitRequests(c *call, prefix, clientKey string) (header, field command.Re
 	if clientKey == "" {
 		return c.request(), field, nil
 	}
-	const longest = command.MaxRequestID - len("k:") // all prefixes have the same length
-	if len(clientKey) > longest {
-		return header, field, badRequest("idempotency_key has %d bytes; use at most %d", len(clientKey), longest)
+	if len(clientKey) > command.MaxRequestID {
+		return header, field, badRequest("idempotency_key has %d bytes; use at most %d", len(clientKey), command.MaxRequestID)
 	}
-	field = command.Request{Scope: c.who.Scope, ID: prefix + clientKey, Digest: c.digest()}
+	field = command.Request{Scope: c.who.Scope, ID: storedRequestID(prefix, clientKey), Digest: c.digest()}
 	if c.generated {
 		return field, header, nil
 	}

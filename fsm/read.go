@@ -291,3 +291,13 @@ func (v *View) QueuePosition(number uint64) int {
 
 // Cluster returns the ID of the lost cluster that this one replaces, or "".
 func (v *View) Cluster() string { return v.meta.Cluster }
+
+// HasLabel reports whether a device has a label, also a device that its host no longer declares.
+func (v *View) HasLabel(key string) bool {
+	for _, d := range v.devices.scan {
+		if _, has := d.Label(key); has {
+			return true
+		}
+	}
+	return false
+}
