@@ -43,6 +43,19 @@ func (a *alarms) clear(code string) {
 	delete(a.all, code)
 }
 
+// beganBy moves the start of later alarms back to now. Until a controller has contact with a leader,
+// it uses its own clock, which may be ahead of the cluster time.
+func (a *alarms) beganBy(now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for code, alarm := range a.all {
+		if alarm.Since.After(now) {
+			alarm.Since = now.UTC()
+			a.all[code] = alarm
+		}
+	}
+}
+
 func (a *alarms) list() []wire.Alarm {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -55,6 +68,7 @@ func (a *alarms) list() []wire.Alarm {
 
 // allAlarms lists all alarms that this controller knows, oldest first.
 func (c *Controller) allAlarms() []wire.Alarm {
+	c.alarms.beganBy(c.now(c.machine.View()))
 	list := c.alarms.list()
 	if alarm, ok := massSilenceAlarm(c.machine.View()); ok {
 		list = append(list, alarm)

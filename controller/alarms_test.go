@@ -44,6 +44,18 @@ func TestAlarmsAreLoggedEachMinuteUntilTheyEnd(t *testing.T) {
 	}
 }
 
+func TestAnAlarmNeverBeginsAfterTheClusterTime(t *testing.T) {
+	c := &Controller{machine: fsm.New(fsm.Options{})}
+	c.alarms.raise("clocks_differ", c.now(c.machine.View()), "look")
+	leader := time.Now().Add(-time.Hour)
+	c.contacts.observeLeader(leader)
+	c.allAlarms()
+	c.contacts.observeLeader(leader.Add(10 * time.Minute))
+	if age := c.now(c.machine.View()).Sub(c.allAlarms()[0].Since); age.Round(time.Minute) != 10*time.Minute {
+		t.Errorf("the alarm is %v old, want 10m", age)
+	}
+}
+
 func TestDeviceChangesAreLoggedInOneLinePerReason(t *testing.T) {
 	var out bytes.Buffer
 	c := &Controller{machine: fsm.New(fsm.Options{}), log: slog.New(slog.NewTextHandler(&out, nil))}

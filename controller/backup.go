@@ -119,7 +119,7 @@ func (c *Controller) runBackups(ctx context.Context) {
 			if !last.IsZero() {
 				newest = "the last one is from " + last.Format(time.RFC3339)
 			}
-			c.alarms.raise(wire.AlarmBackup, time.Now(), fmt.Sprintf("%s has no new backup in %s (%s): %v. Check that directory and its disk.", c.config.NodeID, b.Dir, newest, err))
+			c.alarms.raise(wire.AlarmBackup, c.now(c.machine.View()), fmt.Sprintf("%s has no new backup in %s (%s): %v. Check that directory and its disk.", c.config.NodeID, b.Dir, newest, err))
 		}
 		if clock.Sleep(ctx, max(pause, time.Second)) != nil {
 			return

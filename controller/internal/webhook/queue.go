@@ -150,7 +150,7 @@ func (d *droppedWebhooks) add(row *model.Webhook, why error) {
 	if row.Job != 0 {
 		about = model.JobID(row.Job)
 	}
-	d.leader.RaiseAlarm(wire.AlarmWebhookDropped, time.Now(), fmt.Sprintf(
+	d.leader.RaiseAlarm(wire.AlarmWebhookDropped, time.UnixMilli(d.leader.View().NowMS()), fmt.Sprintf(
 		"The webhook receiver has rejected %d webhooks for good, and they were dropped. The last one was %s about %s (%v). The log of this controller lists all of them.",
 		d.count, row.Kind, about, why))
 	d.quiet = time.AfterFunc(droppedAlarm, func() { d.leader.ClearAlarm(wire.AlarmWebhookDropped) })

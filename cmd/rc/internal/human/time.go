@@ -18,15 +18,16 @@ func SecondsAgo(seconds int64) string {
 // LocalTime prints a time in the local time zone.
 func LocalTime(t time.Time) string { return t.Local().Format(time.RFC3339) }
 
-// Duration prints a duration in seconds: 0s, 1m30s, 26h.
-func Duration(d time.Duration) string { return model.FormatDuration(d.Truncate(time.Second)) }
+// Duration prints a duration in seconds: 0s, 1m30s, 26h. A negative one is the difference of two
+// clocks, and is printed as 0s.
+func Duration(d time.Duration) string { return model.FormatDuration(max(d, 0).Truncate(time.Second)) }
 
-// Age prints a duration in its largest unit: 40s, 3m, 5h, 2d, 4mo.
+// Age prints a duration in its largest unit: 40s, 3m, 5h, 2d, 4mo. A negative one is 0s.
 func Age(seconds int64) string {
 	const minute, hour, day, month = 60, 3600, 86400, 30 * 86400
 	switch {
 	case seconds < minute:
-		return strconv.FormatInt(seconds, 10) + "s"
+		return strconv.FormatInt(max(seconds, 0), 10) + "s"
 	case seconds < hour:
 		return strconv.FormatInt(seconds/minute, 10) + "m"
 	case seconds < day:
