@@ -19,6 +19,8 @@ const (
 	// maxForwarded limits the connections of agents that a controller forwards. A host uses two, and
 	// each needs two file descriptors and about 100 KB.
 	maxForwarded = 4096
+	// forwardedShare is the fraction (1/8) of the limit of open connections that they may use.
+	forwardedShare = 8
 	// maxForwardedOfHost limits those of one host. More than two exist only until the leader notices
 	// that the old ones are dead.
 	maxForwardedOfHost = 8
@@ -41,7 +43,7 @@ type forwarding struct {
 }
 
 func newForwarding(dialer *mux.Dialer, limits mux.Limits) *forwarding {
-	return &forwarding{dialer: dialer, limit: min(limits.Open/8, maxForwarded), hosts: map[string]int{}}
+	return &forwarding{dialer: dialer, limit: min(limits.Open/forwardedShare, maxForwarded), hosts: map[string]int{}}
 }
 
 // begin counts a connection of a host.

@@ -228,8 +228,14 @@ func connectionLimits() mux.Limits {
 		files.Cur = 1024 // the default of most systems
 	}
 	n := int(min(files.Cur, 1<<20))
-	return mux.Limits{Open: n / 2, Unauthenticated: min(n/4, maxUnauthenticated)}
+	return mux.Limits{Open: n / openShare, Unauthenticated: min(n/unauthenticatedShare, maxUnauthenticated)}
 }
 
 // maxUnauthenticated limits the unauthenticated connections.
 const maxUnauthenticated = 2048
+
+// The fractions (1/2 and 1/4) of the open files that all connections and the unauthenticated ones may use.
+const (
+	openShare            = 2
+	unauthenticatedShare = 4
+)

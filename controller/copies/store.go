@@ -177,9 +177,12 @@ func (s *Store) load(dir, name string) (*held, error) {
 	return h, nil
 }
 
+// jobShare is the fraction (1/4) of all copies that one job may use.
+const jobShare = 4
+
 // perJob returns the maximum size of one copy in bytes. The caller holds mu.
 func (s *Store) perJob() int64 {
-	return max(min(cmp.Or(s.options.PerJob, spool.DefaultBound), s.limit/4), spool.MinBound)
+	return max(min(cmp.Or(s.options.PerJob, spool.DefaultBound), s.limit/jobShare), spool.MinBound)
 }
 
 func (s *Store) dirOf(job uint64) string {
