@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"rcd/api/internal/audit"
 	"rcd/api/internal/auth"
 	"rcd/fsm/command"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
@@ -66,8 +68,10 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if ago, err := model.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, err := typed.DurationNotTime(text); err == nil && ago >= 0 {
 		return now.Add(-ago), nil
+	} else if errors.Is(err, typed.ErrAmbiguous) {
+		return time.Time{}, badRequest("since: %v", err)
 	}
 	if day, err := time.Parse(time.DateOnly, text); err == nil {
 		return day, nil

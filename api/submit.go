@@ -120,6 +120,7 @@ func (c *call) jobSpec(in wire.SubmitRequest) (model.JobSpec, error) {
 	if err == nil && (in.IdempotencyKey == "" || spec.ValidateOptions() == nil) {
 		err = spec.Validate()
 	}
+	spec.NormalizeDurations()
 	switch {
 	case errors.Is(err, model.ErrPriority):
 		return spec, refuse(string(command.PriorityOutOfRange), "%v", err)

@@ -2,6 +2,7 @@ package model
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -33,7 +34,7 @@ func (b UsageBy) String() string { return word(usageBys[:], uint8(b)) }
 
 // ParseUsageBy parses the name in the API.
 func ParseUsageBy(s string) (UsageBy, bool) {
-	i := slices.Index(usageBys[:], s)
+	i := slices.Index(usageBys[:], strings.ToLower(s))
 	return UsageBy(max(i, 0)), i >= 0
 }
 
