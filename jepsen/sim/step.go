@@ -614,8 +614,8 @@ func (s *step) before(a, b *model.Job) bool {
 }
 
 // canHave reports whether the scheduler may place a job on a free device: the job can use it and
-// the host is not drained. A paused device is allowed only if the job names it, or if no healthy
-// device matches.
+// the host is not drained. A device that is paused for its submitter is allowed only if the job names
+// it, or if too few healthy devices match.
 func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 	if d.Drain != nil || !x.canUse(j, d) {
 		return false
@@ -623,7 +623,18 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 	healthy := func(e *model.Device) bool {
 		return (e.State == model.DeviceReady || e.State == model.DeviceBusy) && !e.Absent && e.Drain == nil && e.Suspect == "" && x.canUse(j, e)
 	}
-	return d.PauseEndUptimeMS == 0 || j.Pinned != "" || !slices.ContainsFunc(v.Devices(), healthy)
+	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
+		return true
+	}
+	on, hosts := map[string]int{}, 0
+	for _, e := range v.Devices() {
+		if healthy(e) {
+			if on[e.Host]++; on[e.Host] == j.PerHost() {
+				hosts++
+			}
+		}
+	}
+	return hosts < int(max(j.Hosts, 1))
 }
 
 // canUse reports whether a job could run on a device if it were free.
