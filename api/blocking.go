@@ -81,7 +81,7 @@ func parseWait(r *http.Request) (waitOptions, error) {
 
 // viewWhen is viewFor that first waits as the query requests. concerns returns which events may
 // change the response; nil: do not wait.
-func (s *server) viewWhen(r *http.Request, contacts bool, concerns func(*view, *http.Request) (interest, error)) (*view, error) {
+func (s *server) viewWhen(r *http.Request, who Identity, contacts bool, concerns func(*view, *http.Request) (interest, error)) (*view, error) {
 	if concerns == nil {
 		return s.viewFor(r, contacts)
 	}
@@ -100,12 +100,10 @@ func (s *server) viewWhen(r *http.Request, contacts bool, concerns func(*view, *
 	if o.index > v.Index() && !v.stale {
 		return v, nil // an index of another history: do not wait
 	}
-	select {
-	case s.waiters <- struct{}{}:
-		defer func() { <-s.waiters }()
-	default:
+	if !s.waiters.Acquire(who.Scope) {
 		return nil, errOverloaded
 	}
+	defer s.waiters.Release(who.Scope)
 	wait := o.wait
 	if wait >= waitJitter {
 		wait += rand.N(wait / waitJitter)

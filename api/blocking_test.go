@@ -284,6 +284,9 @@ func TestBlockingReadsAreLimited(t *testing.T) {
 		if resp, raw := c.nodes["c2"].do("GET", "/v1/jobs", clientToken, ""); resp.StatusCode != 200 {
 			t.Fatalf("a read without index: %d %s", resp.StatusCode, raw)
 		}
+		if resp, raw := c.nodes["c2"].do("GET", "/v1/jobs?wait=1s&index="+c.at(), otherToken, ""); resp.StatusCode != 200 {
+			t.Errorf("a read of another user: %d %s", resp.StatusCode, raw)
+		}
 		cancel()
 		for range maxWaiters {
 			<-ended

@@ -390,6 +390,11 @@ func TestReadersOfEventsCountAsReaders(t *testing.T) {
 		synctest.Wait()
 		resp, raw := c.nodes["c2"].do("GET", "/v1/events", clientToken, "")
 		wantError(t, resp, raw, 503, "overloaded")
+		if resp, err := c.nodes["c2"].try(ctx, "GET", "/v1/events", otherToken, ""); err != nil || resp.StatusCode != 200 {
+			t.Errorf("a reader of another user: %+v, %v", resp, err)
+		} else {
+			_ = resp.Body.Close()
+		}
 		cancel()
 		for range maxReaders {
 			<-ended

@@ -221,7 +221,7 @@ func (s *server) whoami(w http.ResponseWriter, _ *http.Request, who Identity) er
 // first waits for a change.
 func (s *server) show(route route) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
-		v, err := s.viewWhen(r, route.contacts, route.changes)
+		v, err := s.viewWhen(r, who, route.contacts, route.changes)
 		if err != nil {
 			return err
 		}

@@ -14,11 +14,13 @@ import (
 	"rcd/api/internal/auth"
 	"rcd/api/internal/peer"
 	"rcd/internal/clock"
+	"rcd/internal/fair"
 	"rcd/model"
 	"rcd/wire"
 )
 
-// Limits of the API. Requests above a limit are rejected as overloaded.
+// Limits of the API. Requests above a limit are rejected as overloaded. Callers share the limits
+// of concurrent requests by the rule of package fair.
 const (
 	// requestDeadline limits a request that needs a leader. A failover takes 10 ms to 2 s, so most
 	// requests succeed in spite of one.
@@ -27,6 +29,9 @@ const (
 	// retryPause is the minimum time between two attempts of a request. A new leader rejects
 	// requests until its epoch has begun.
 	retryPause = 5 * time.Millisecond
+
+	// headerDeadline limits the time to read the headers of a request.
+	headerDeadline = 10 * time.Second
 
 	// bodyDeadline limits the time to read the body of a request.
 	bodyDeadline = 10 * time.Second
@@ -93,21 +98,16 @@ type server struct {
 	// openapiText returns the OpenAPI document, which the first call generates.
 	openapiText func() []byte
 
-	submits chan struct{} // one slot for each submit
-	readers chan struct{} // one slot for each log or stream
-	waiters chan struct{} // one slot for each read that waits for a change
+	submits *fair.Slots // one slot for each submit
+	readers *fair.Slots // one slot for each log or stream
+	waiters *fair.Slots // one slot for each read that waits for a change
 
 	forecasts forecasts
 	readiness readiness
 }
 
 func newServer(config Config, backend Backend) *server {
-	slots := func(most int) chan struct{} {
-		if quarter := config.MaxConnections / 4; quarter > 0 {
-			most = min(most, quarter)
-		}
-		return make(chan struct{}, most)
-	}
+	slots := func(limit int) *fair.Slots { return fair.NewSlots(limit, config.MaxConnections/4) }
 	s := &server{
 		Config:    config,
 		backend:   backend,
@@ -162,15 +162,13 @@ func (s *server) ServeHTTP(plain http.ResponseWriter, r *http.Request) {
 type handler func(w http.ResponseWriter, r *http.Request, who Identity) error
 
 // within limits the number of concurrent requests of a handler.
-func within(slots chan struct{}, h handler) handler {
+func within(slots *fair.Slots, h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-			return h(w, r, who)
-		default:
+		if !slots.Acquire(who.Scope) {
 			return errOverloaded
 		}
+		defer slots.Release(who.Scope)
+		return h(w, r, who)
 	}
 }
 
@@ -252,7 +250,7 @@ func Serve(ctx context.Context, l net.Listener, handler http.Handler, logger *sl
 				limited.SetIdle(state == http.StateIdle)
 			}
 		},
-		ReadHeaderTimeout: 10 * time.Second,
+		ReadHeaderTimeout: headerDeadline,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
