@@ -85,7 +85,7 @@ func deviceNote(d wire.ExplainedDevice) string {
 		notes = append(notes, OutsideNote(d.UsedOutside, human.Whole))
 	}
 	if d.Suspect != "" {
-		notes = append(notes, "suspect, not used for 5 minutes: "+d.Suspect)
+		notes = append(notes, "suspect, not used by this job for up to 5 minutes: "+d.Suspect)
 	}
 	if d.Drain != nil {
 		notes = append(notes, DrainNote(d.Drain, human.Whole))
