@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -14,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -154,6 +156,8 @@ func (v *extendCmd) Run(a *app, c *client.Client) error {
 		v.Jobs = v.Jobs[:len(v.Jobs)-1]
 	}
 	switch {
+	case errors.Is(err, typed.ErrAmbiguous):
+		return &failure.Usage{Text: err.Error()}
 	case len(v.Jobs) == 0:
 		return &failure.Usage{Text: "no job given; add its ID before the time"}
 	case err == nil && v.To != "":
@@ -199,8 +203,10 @@ func (v *extendCmd) newLimit(job *wire.Job, by time.Duration) (time.Duration, er
 	if v.To == "" {
 		return time.Duration(job.MaxRuntimeSeconds)*time.Second + by, nil
 	}
-	if d, err := model.ParseDuration(v.To); err == nil && d > 0 {
+	if d, err := typed.DurationNotTime(v.To); err == nil && d > 0 {
 		return d, nil
+	} else if errors.Is(err, typed.ErrAmbiguous) {
+		return 0, &failure.Usage{Text: "--to: " + err.Error()}
 	}
 	until, err := time.Parse(time.RFC3339, v.To)
 	switch {
