@@ -45,7 +45,7 @@ var ourFields = []string{"expected_starts",
 	"lease", "devices", "output", "output_bytes", "late_exit_code", "origin", "program_missing", "code", "message", "signal", "background",
 	"waiting", "reasons", "tolerating", "expected_start",
 	"recoveries_remaining", "recovery_window_seconds", "automatic_returns_left", "automatic_returns_window_seconds",
-	"quarantine_category", "next_cursor",
+	"quarantine_category", "next_cursor", "more_jobs", "host_sheet", "host_sheet_age_seconds",
 	"oldest_label_age_seconds", // also of one device
 }
 

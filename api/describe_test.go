@@ -25,7 +25,7 @@ func TestSheetOfADeviceDoesNotHideThatOfItsHost(t *testing.T) {
 func TestDateOfAReadIsTheTimeOfTheCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.advance(6 * time.Hour)
-		for _, path := range []string{"/v1/jobs", "/v1/state", "/v1/hosts"} {
+		for _, path := range []string{"/v1/jobs", "/v1/state", "/v1/hosts", "/v1/status"} {
 			resp, _ := c.nodes["c2"].do("GET", path, clientToken, "")
 			if got, want := resp.Header.Get("Date"), c.now.UTC().Format(http.TimeFormat); got != want || resp.Header.Get(wire.HeaderIndex) == "" {
 				t.Errorf("%s: date %q, want %q; index %q", path, got, want, resp.Header.Get(wire.HeaderIndex))

@@ -75,6 +75,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 			out.Health = wire.Degraded
 		}
 	}
+	setDate(w, v.now)
 	return s.send(w, reply{status: http.StatusOK, body: out, index: v.Index(), leader: out.Leader})
 }
 

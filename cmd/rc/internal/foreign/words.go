@@ -129,10 +129,10 @@ var Flags = []Entry{
 	{"cp", "--recursive -r -a --archive", "leave it out, because directories are always copied whole"},
 }
 
-// Command returns the advice for an unknown command below verb, which is "" for rc itself; "" if there is none.
+// Command returns the advice for an unknown command below verb, or "". verb is "" for rc itself.
 func Command(verb, word string) string { return find(Commands, verb, word) }
 
-// Flag returns the advice for an unknown flag of verb, which may have its value attached; "" if there is none.
+// Flag returns the advice for an unknown flag of verb, which may have its value attached, or "".
 func Flag(verb, word string) string { return find(Flags, verb, FlagName(word)) }
 
 // FlagName returns a flag without its attached value: --time for --time=60, and -N for -N2.
