@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"fmt"
-	"html"
 	"html/template"
 	"slices"
 	"strings"
@@ -85,9 +84,9 @@ func lanes(t *wire.Timeline, me string) template.HTML {
 				y += hostSpacing
 			}
 			host = name
-			fmt.Fprintf(&names, `<a href="%s"><text class="host" x="0" y="%d">%s</text></a>`, html.EscapeString(pathOf("hosts", name)), y+10, html.EscapeString(fit(name, 60)))
+			fmt.Fprintf(&names, `<a href="%s"><text class="host" x="0" y="%d">%s</text></a>`, escaped(pathOf("hosts", name)), y+10, escaped(fit(name, 60)))
 		}
-		fmt.Fprintf(&names, `<a href="%s"><text x="%d" y="%d" text-anchor="end">%s</text></a>`, html.EscapeString(pathOf("devices", id)), labelWidth-8, y+10, html.EscapeString(fit(device, 50)))
+		fmt.Fprintf(&names, `<a href="%s"><text x="%d" y="%d" text-anchor="end">%s</text></a>`, escaped(pathOf("devices", id)), labelWidth-8, y+10, escaped(fit(device, 50)))
 		fmt.Fprintf(d, `<rect class="lane" x="%d" y="%d" width="%d" height="%d"/>`, labelWidth, y, lanesWidth, barHeight)
 		d.lane(t.Devices[i].Periods, y)
 		y += laneHeight
@@ -178,11 +177,11 @@ func (d *drawing) class(p *wire.Period) string {
 func (d *drawing) bar(p *wire.Period, kind string, from, to float64, y int) {
 	text := describe(p, d.t.Now)
 	if p.JobID != "" {
-		fmt.Fprintf(d, `<a href="%s">`, html.EscapeString(pathOf("jobs", p.JobID)))
+		fmt.Fprintf(d, `<a href="%s">`, escaped(pathOf("jobs", p.JobID)))
 	} else {
 		d.WriteString(`<g>`)
 	}
-	fmt.Fprintf(d, `<title>%s</title>`, html.EscapeString(text))
+	fmt.Fprintf(d, `<title>%s</title>`, escaped(text))
 	rect := func(class string, from, to float64) {
 		fmt.Fprintf(d, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"/>`, class, from, y, max(to-from-1, 1), barHeight)
 	}
@@ -204,7 +203,7 @@ func (d *drawing) bar(p *wire.Period, kind string, from, to float64, y int) {
 		from = to - pale
 	}
 	if name := fit(p.Submitter, to-from-10); name != "" {
-		fmt.Fprintf(d, `<text class="%s" x="%.1f" y="%d">%s</text>`, class, from+5, y+10, html.EscapeString(name))
+		fmt.Fprintf(d, `<text class="%s" x="%.1f" y="%d">%s</text>`, class, from+5, y+10, escaped(name))
 	}
 	if p.JobID != "" {
 		d.WriteString(`</a>`)

@@ -42,7 +42,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	}
 	for _, f := range files {
 		if f.Name() != "layout.html" && f.Name() != "parts.html" {
-			all[f.Name()] = template.Must(template.Must(shared.Clone()).ParseFS(pages, "pages/"+f.Name()))
+			all[f.Name()] = showAll(template.Must(template.Must(shared.Clone()).ParseFS(pages, "pages/"+f.Name())))
 		}
 	}
 	return all
@@ -63,6 +63,8 @@ var functions = template.FuncMap{
 	"memory":    wire.MemoryText,
 	"percent":   percent,
 	"join":      func(list []string) string { return strings.Join(list, ", ") },
+	"shown":     shown,
+	"lines":     lines,
 	"stateOf":   stateClass,
 	"requested": requested,
 	"usedSoFar": wire.UsedSoFar,
@@ -187,7 +189,7 @@ func percent(part, whole int64) int64 {
 	if whole <= 0 {
 		return 0
 	}
-	return min(100*part/whole, 100)
+	return min((100*part+whole/2)/whole, 100)
 }
 
 // commandText returns a command as a person would type it in a shell.
