@@ -71,20 +71,19 @@ func (s *server) parseAttach(r *http.Request, who Identity) (output, error) {
 	return want, err
 }
 
-// attachTo returns the request for an attached stream. Only the owner of the job can write, or read the
-// files of a copy and the connections of rc forward.
+// attachTo returns the request for an attached stream. See checkStream for who can use it.
 func attachTo(v *view, job *model.Job, who Identity, submitter string, open wire.StreamOpen) (output, error) {
-	notOwner := checkOwner(who, job, submitter)
 	writes := open.TakeOver || open.Writer > 0
+	if err := checkStream(who, job, submitter, writes); err != nil {
+		return output{}, err
+	}
 	switch {
 	case job.Stdio == model.StdioLogs:
 		return output{}, refuse(wire.CodeNotAttachable, "%s has neither a terminal nor a pipe; read its output with rc logs", job.ID())
-	case (writes || job.Kind == model.KindCopy || job.OwnProgram()) && notOwner != nil:
-		return output{}, notOwner
 	case !writes:
 		open.IfFree, open.InputOnly, open.Window = false, false, 0
 	}
-	open.Job, open.Follow, open.Attach = job.ID(), true, notOwner == nil
+	open.Job, open.Follow, open.Attach = job.ID(), true, job.OwnedBy(who.Scope, submitterOf(who, submitter))
 	return output{job: job, follow: true, index: v.Index(), submitter: submitter, attach: &open}, nil
 }
 
@@ -190,7 +189,7 @@ func (s *server) serveTTY(w http.ResponseWriter, r *http.Request, who Identity, 
 }
 
 // parseTTY waits until the job is placed, because clients of the ancestor connect as soon as it has
-// an ID. They send no submitter, so the token alone decides who may write.
+// an ID. They send no submitter, so the token alone decides who owns the job.
 func (s *server) parseTTY(r *http.Request, who Identity, open wire.StreamOpen) (output, error) {
 	for {
 		v, job, err := s.viewJob(r)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +25,8 @@ import (
 // The other cells are: ok; role (the role cannot use the route); owner (only the owner can); host
 // (only the agent of the host can); none (reported as not found).
 //
-// A second line for a route names a special request after the path.
+// A further line for a route names a special request after the path. The routes for input and output
+// use a job of the kind in streamJobs, with write as its writer, and with ended after its end.
 const accessTable = `
                                        ann    bob    wall   box    far    c4     root
 POST   /v1/jobs                        ok     ok     role   role   role   role   ok
@@ -40,11 +42,35 @@ POST   /v1/jobs/{id}/release           ok     owner  role   role   role   role  
 GET    /v1/jobs/{id}/gpus              ok     ok     ok     role   role   role   ok
 POST   /v1/jobs/{id}/heartbeat         ok     owner  role   role   role   role   ok
 GET    /v1/jobs/{id}/logs              ok     ok     ok     role   role   role   ok
+GET    /v1/jobs/{id}/logs+stdin        ok     ok     ok     role   role   role   ok
+GET    /v1/jobs/{id}/logs+exec         ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/logs+exec+ended   ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/logs+exec+tail    ok     owner  owner  role   role   role   owner
 GET    /v1/jobs/{id}/stream            ok     ok     ok     role   role   role   ok
-GET    /v1/jobs/{id}/attach            ok     ok     ok     role   role   role   ok
-GET    /v1/jobs/{id}/attach+write      ok     owner  owner  role   role   role   ok
-GET    /v1/jobs/{id}/tty/out           ok     ok     ok     role   role   role   ok
-POST   /v1/jobs/{id}/tty/in            ok     owner  role   role   role   role   ok
+GET    /v1/jobs/{id}/stream+exec       ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/stream+exec+ended ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach            ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+write      ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+resume     ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+ended      ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+tty        ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+pipe       ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+copy       ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+ssh        ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+forward    ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/attach+stdin      ok     ok     ok     role   role   role   ok
+GET    /v1/jobs/{id}/attach+stdin+write ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/tty/out           ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/tty/out+pipe      ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/tty/out+copy      ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/tty/out+ssh       ok     owner  owner  role   role   role   owner
+GET    /v1/jobs/{id}/tty/out+stdin     ok     ok     ok     role   role   role   ok
+POST   /v1/jobs/{id}/tty/in            ok     owner  role   role   role   role   owner
+POST   /v1/jobs/{id}/tty/in+pipe       ok     owner  role   role   role   role   owner
+POST   /v1/jobs/{id}/tty/in+stdin      ok     owner  role   role   role   role   owner
+POST   /v1/jobs/{id}/tty/in+copy       ok     owner  role   role   role   role   owner
+POST   /v1/jobs/{id}/tty/in+ssh        ok     owner  role   role   role   role   owner
+POST   /v1/jobs/{id}/tty/in+forward    ok     owner  role   role   role   role   owner
 POST   /v1/streams/{id}                ok     none   none   role   role   role   none
 GET    /v1/devices                     ok     ok     ok     role   role   role   ok
 GET    /v1/devices/{id}/describe       ok     ok     ok     role   role   role   ok
@@ -85,6 +111,17 @@ GET    /metrics                        ok     ok     ok     role   role   role  
 GET    /v1/why/{id}                    ok     ok     ok     role   role   role   ok
 `
 
+// streamJobs are the submits of jobs with input or output, as the verbs of rc send them.
+var streamJobs = map[string]string{
+	"stdin":   strings.Replace(submitTerminal, `"tty"`, `"stdin"`, 1),
+	"tty":     `{"hold":"j-1","command":["sh"],"stdio":"tty"}`,
+	"exec":    `{"hold":"j-1","command":["env"]}`,
+	"pipe":    `{"hold":"j-1","command":["cat"],"stdio":"pipe"}`,
+	"ssh":     `{"hold":"j-1","command":["rcd","sshd"],"stdio":"pipe"}`,
+	"forward": `{"hold":"j-1","command":["rcd","forward"],"stdio":"pipe"}`,
+	"copy":    `{"kind":"copy","job":"j-2","stdio":"pipe"}`,
+}
+
 // openRoutes need no credential.
 var openRoutes = []string{"GET /v1/ca", "GET /healthz", "GET /readyz", "GET /openapi.json", "GET /{$}"}
 
@@ -110,12 +147,12 @@ func TestEveryRouteAndCredential(t *testing.T) {
 	s := newServer(Config{Logger: slog.New(slog.DiscardHandler)}, nil)
 	for _, r := range s.routes() {
 		requests := 0
-		for _, special := range []string{"", "inside", "write"} {
-			name := strings.TrimSuffix(r.pattern+"+"+special, "+")
-			row := cells[name]
-			if row == nil {
+		for _, name := range slices.Sorted(maps.Keys(cells)) {
+			pattern, special, _ := strings.Cut(name, "+")
+			if pattern != r.pattern {
 				continue
 			}
+			row := cells[name]
 			requests++
 			delete(cells, name)
 			t.Run(name, func(t *testing.T) {
@@ -190,11 +227,29 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 
 	a := &accessCheck{cluster: c}
 	a.method, a.path, a.body, a.headers = sample(r)
-	switch special {
-	case "inside":
-		a.body = strings.Replace(a.body, `"device_id":"box:gpu1"`, `"hold":"j-1"`, 1)
-	case "write":
-		a.path += "?take_over=true"
+	job := uint64(2)
+	for word := range strings.SplitSeq(special, "+") {
+		switch word {
+		case "":
+		case "inside":
+			a.body = strings.Replace(a.body, `"device_id":"box:gpu1"`, `"hold":"j-1"`, 1)
+		case "write":
+			a.path += "?take_over=true"
+		case "resume":
+			a.path += "?writer=1"
+		case "tail":
+			a.path += "?tail=5&follow=false"
+		case "ended":
+			c.finish(job, model.EndExited, 0, "")
+		default:
+			if word == "stdin" { // it needs the device
+				c.finish(2, model.EndExited, 0, "")
+			}
+			n.submitAs("rc_ann", streamJobs[word])
+			job = 3
+			c.start(job)
+			a.path = strings.NewReplacer("j-1", "j-3", "j-2", "j-3").Replace(a.path)
+		}
 	}
 	switch r.pattern {
 	case "GET /v1/jobs/{id}":

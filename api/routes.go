@@ -135,20 +135,20 @@ func (s *server) jobRoutes() []route {
 			codes: ownedCodes(wire.CodeJobEnded),
 		}, {
 			pattern: "GET /v1/jobs/{id}/logs", role: model.RoleViewer, read: within(s.readers, s.logs), edge: true,
-			summary: "Read the output of a job as plain bytes.",
+			summary: "Read the output of a job as plain bytes. That of a job inside a hold or a job is only for its owner.",
 			query: append([]parameter{
 				{"timestamps", "put the time in UTC in front of each line, such as 2026-03-01 12:00:00.000", false},
 			}, outputParams...),
 			response: contentType("text/plain; charset=utf-8"),
-			codes:    []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown},
+			codes:    []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown, command.NotJobOwner},
 		}, {
 			pattern: "GET /v1/jobs/{id}/stream", role: model.RoleViewer, read: within(s.readers, s.stream),
 			summary: "Read the output of a job in frames, resumable at any offset, over an upgraded connection (Upgrade: " + wire.StreamProtocol + ").",
 			query:   outputParams, status: http.StatusSwitchingProtocols,
-			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown},
+			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown, command.NotJobOwner},
 		}, {
 			pattern: "GET /v1/jobs/{id}/attach", role: model.RoleViewer, read: within(s.readers, s.attach),
-			summary: "Attach to the terminal, pipe or stdin of a job: its output and, for one writer, its input, in frames, resumable at any offset, " +
+			summary: "Attach to the terminal, pipe or stdin of your job: its output and, for one writer, its input, in frames, resumable at any offset, " +
 				"over an upgraded connection (Upgrade: " + wire.StreamProtocol + ").",
 			query: append([]parameter{
 				{"offset", "offset of the first byte of output, from 0", uint64(0)},
@@ -158,7 +158,7 @@ func (s *server) jobRoutes() []route {
 				{"writer", "resume as the writer with this number", uint64(0)},
 				{"window", "for a writer: the requested number of unacknowledged bytes; each ack of input contains the permitted number, " +
 					"or 65536 if it is missing", uint64(0)},
-				{"submitter", "for a writer: the submitter of the job; without it, only the token is checked", ""},
+				{"submitter", "the submitter of the job; without it, only the token is checked", ""},
 			}, staleParams...),
 			status: http.StatusSwitchingProtocols,
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeNotAttachable, wire.CodeNotPlaced, wire.CodeNotReady,
@@ -314,11 +314,11 @@ func (s *server) edgeRoutes() []route {
 			response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster},
 		}, {
 			pattern: "GET /v1/jobs/{id}/tty/out", role: model.RoleViewer, read: within(s.readers, s.ttyOut),
-			summary: "Read the stdout of a job with a terminal or a pipe as plain bytes, from the beginning. The attach route includes stderr and can resume.",
+			summary: "Read the stdout of your job with a terminal or a pipe as plain bytes, from the beginning. The attach route includes stderr and can resume.",
 			query:   staleParams, response: contentType("application/octet-stream"), codes: append([]command.Code{command.NotJobOwner}, ttyCodes...),
 		}, {
 			pattern: "POST /v1/jobs/{id}/tty/in", role: model.RoleClient, read: within(s.readers, s.ttyIn),
-			summary: "Write to a job with a terminal (lines of JSON: d with base64 in b, r with rows and cols) or with a stdin (plain bytes) while the body is sent, " +
+			summary: "Write to your job with a terminal (lines of JSON: d with base64 in b, r with rows and cols) or with a stdin (plain bytes) while the body is sent, " +
 				"and replace the current writer. The attach route can resume.",
 			query: staleParams, response: contentType("application/octet-stream"), codes: append([]command.Code{command.NotJobOwner}, ttyCodes...),
 		}, {
@@ -347,7 +347,7 @@ func (s *server) edgeRoutes() []route {
 				{"job", "only commands about this job (complete ID)", ""},
 				{"device", "only commands about this device", ""},
 				{"host", "only commands about this host, its devices and their jobs", ""},
-				{"kind", "only commands of this kind, such as job.kill, or job for all that begin with it", ""},
+				{"kind", "only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover", ""},
 			},
 			response: wire.RaftLog{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {

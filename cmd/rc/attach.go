@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"os"
 	"time"
 
@@ -31,7 +30,7 @@ type attachCmd struct {
 func (attachCmd) Help() string {
 	return `Prints the output of a job from the start until the job ends. Waits if the job is queued. The exit code is 0 at the end of the output, even if the job failed; use rc wait for the result. Ctrl-C detaches; the job continues.
 
-Several clients can watch the terminal of a job, but only one can type. If no other client controls the terminal of your job, this one does, and all keys go to the job, including Ctrl-C. Otherwise it only watches; with --take-over it controls the terminal in place of the other client. To detach, type ~. at the start of a line; ~~ sends one ~. To watch only, redirect stdin from /dev/null.
+Only its owner can attach to a terminal, or to a command inside a hold or job. Several clients of the owner can watch a terminal, but only one can type. If no other client controls the terminal of your job, this one does, and all keys go to the job, including Ctrl-C. Otherwise it only watches; with --take-over it controls the terminal in place of the other client. To detach, type ~. at the start of a line; ~~ sends one ~. To watch only, redirect stdin from /dev/null.
 
 Examples:
 
@@ -127,15 +126,9 @@ func (v *attachCmd) join(r *runner) error {
 		a.logf("attaching to the terminal of job %s. To detach, type ~. at the start of a line", job.ID)
 	}
 	end, err := r.terminal(control)
-	if refusal, ok := errors.AsType[*client.APIError](err); ok && control == controlIfFree {
-		switch {
-		case refusal.Code == wire.CodeInputInUse:
-			a.logf("another client controls the terminal; this one is read-only. Take over: rc attach --take-over %s", job.ID)
-			end, err = r.terminal(controlNone)
-		case refusal.Status == http.StatusForbidden:
-			a.logf("this client is read-only: %s", failure.Text(err))
-			end, err = r.terminal(controlNone)
-		}
+	if refusal, ok := errors.AsType[*client.APIError](err); ok && control == controlIfFree && refusal.Code == wire.CodeInputInUse {
+		a.logf("another client controls the terminal; this one is read-only. Take over: rc attach --take-over %s", job.ID)
+		end, err = r.terminal(controlNone)
 	}
 	if errors.Is(err, term.ErrDetached) {
 		a.logf("detached from job %s; it continues. Reattach: rc attach %s   Stop: rc kill %s", job.ID, job.ID, job.ID)
@@ -264,6 +257,8 @@ type logsCmd struct {
 // Help is shown by rc logs --help.
 func (logsCmd) Help() string {
 	return `Prints the stdout and stderr of a job in the original order. A line marks output that no longer exists: [rc: N bytes missing: cause].
+
+Only its owner can read the output of a command inside a hold or job, such as that of rc exec.
 
 The output of a job on several hosts has the rank of the host in front of each line. Without -f, rc prints one rank after the other.
 

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// private reports whether only the owner of a job may read its output. Terminals, pipes and copies
+// carry typed secrets and files, and a command inside a hold or a job has the access of its owner. The
+// lease table does not record whether rc exec or rc run --in has submitted such a command.
+func private(job *model.Job) bool {
+	return job.Stdio.Attached() || job.Kind == model.KindCopy || job.Hold != 0
+}
+
+// checkStream refuses a caller who may not read the output of a job or, with writes, send its input.
+// Every route to either calls it. Unlike checkOwner, it makes no exception for administrators, because
+// input runs in the account of the owner. Without a submitter, the token alone decides.
+func checkStream(who Identity, job *model.Job, submitter string, writes bool) error {
+	if !writes && !private(job) || job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
+		return nil
+	}
+	action, next := "read its output", "ask them for it"
+	if writes {
+		action, next = "send input to it", "an administrator can stop it: rc kill "+job.ID()
+	}
+	switch {
+	case who.Scope == job.Identity:
+		next = "if that is you, use --as " + job.Submitter
+	case job.Account() == "":
+		next = "if that is you, use the token that submitted it"
+	}
+	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can %s; %s", job.ID(), job.Submitter, action, next)
+}
