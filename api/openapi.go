@@ -94,6 +94,7 @@ var responseHeaders = func() object {
 		{wire.HeaderLogOffset, "integer", "The offset of the first byte of the body."},
 		{wire.HeaderStream, "string", "The ID of a stream without an upgraded connection."},
 		{wire.HeaderRequestID, "string", "With outcome_unknown: the Idempotency-Key for a retry."},
+		{wire.HeaderWarning, "string", "A part of the request body that was ignored, such as an unknown field; once for each."},
 		{"Retry-After", "integer", "The seconds to wait before a retry."},
 	} {
 		headers[h[0]] = object{"description": h[2], "schema": object{"type": h[1]}}
@@ -139,6 +140,12 @@ func (r route) operation(method, path string, types *schemas) object {
 			"description": "A unique key for this request. Retries with the same key have no further effect; a different request with it is rejected.",
 		})
 	}
+	if r.write != nil && r.request != nil {
+		parameters = append(parameters, object{
+			"name": wire.HeaderStrict, "in": "header", "schema": object{"type": "string"},
+			"description": "With any value, such as 1: refuse a body with an unknown field, instead of ignoring it with a warning.",
+		})
+	}
 	if path == pathEvents {
 		parameters = append(parameters, object{
 			"name": "Last-Event-ID", "in": "header", "schema": object{"type": "string", "maxLength": longestEventID},
@@ -172,6 +179,9 @@ func (r route) responses(types *schemas) object {
 	if r.plain == nil {
 		success["headers"] = headerRefs(wire.HeaderIndex, wire.HeaderLeader)
 	}
+	if r.write != nil {
+		success["headers"] = headerRefs(wire.HeaderIndex, wire.HeaderLeader, wire.HeaderWarning)
+	}
 	switch body := r.response.(type) {
 	case nil:
 	case contentType:
@@ -179,6 +189,11 @@ func (r route) responses(types *schemas) object {
 		success["content"] = object{media: object{"schema": object{"type": "string"}}}
 	default:
 		success["content"] = object{"application/json": object{"schema": types.of(body)}}
+		if r.request != nil && reflect.TypeOf(r.request).Kind() == reflect.Struct { // see withWarnings
+			types.known[reflect.TypeOf(body).Name()].(object)["properties"].(object)["warnings"] = object{
+				"type": "array", "items": object{"type": "string"}, "description": "In the response to a change: the values of " + wire.HeaderWarning + ".",
+			}
+		}
 	}
 	responses := object{strconv.Itoa(r.successStatus()): success}
 	byStatus := map[int][]string{}

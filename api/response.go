@@ -49,6 +49,8 @@ type reply struct {
 	index  uint64
 	leader string
 
+	warnings []string // see wire.HeaderWarning
+
 	contentType string // with raw: a response of the leader, forwarded unchanged
 	raw         []byte
 }
@@ -67,6 +69,9 @@ func (s *server) send(w http.ResponseWriter, rep reply) error {
 	}
 	if rep.leader != "" {
 		w.Header().Set(wire.HeaderLeader, rep.leader)
+	}
+	for _, warning := range rep.warnings {
+		w.Header().Add(wire.HeaderWarning, warning)
 	}
 	if contentType != "" {
 		w.Header().Set("Content-Type", contentType)

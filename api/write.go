@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"reflect"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -19,6 +16,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/codec"
 	"rcd/internal/ident"
+	"rcd/internal/textfile"
 	"rcd/raftnode"
 	"rcd/wire"
 )
@@ -44,6 +42,8 @@ type call struct {
 	queueSessionS int64     // see wire.HeaderQueueSession; 0: none
 
 	index uint64 // of the state that the response reflects; set by the attempt
+	// warnings name the parts of the body that were ignored; set by the attempt.
+	warnings []string
 }
 
 // digest returns the digest that a request ID is bound to. The same ID with another method, path or
@@ -72,13 +72,8 @@ type attempt func(ctx context.Context, c *call) (any, error)
 func change[In any](try func(ctx context.Context, c *call, in In) (any, error)) attempt {
 	return func(ctx context.Context, c *call) (any, error) {
 		var in In
-		if err := decodeBody(c.body, &in); err != nil {
+		if err := c.decode(&in); err != nil {
 			return nil, err
-		}
-		if c.strict {
-			if err := checkKnown(c.body, new(In)); err != nil {
-				return nil, err
-			}
 		}
 		return try(ctx, c, in)
 	}
@@ -93,15 +88,25 @@ func (s *server) write(route route) handler {
 	}
 	try := func(ctx context.Context, c *call) (reply, error) {
 		body, err := route.write(ctx, c)
-		return reply{status: route.successStatus(), body: body, index: c.index, leader: s.NodeID}, err
+		if err != nil {
+			return reply{}, c.explained(err)
+		}
+		if route.request == nil {
+			c.warnOfBody()
+		} else {
+			body, err = withWarnings(body, c.warnings)
+		}
+		return reply{status: route.successStatus(), body: body, index: c.index, leader: s.NodeID, warnings: c.warnings}, err
 	}
 	h := func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		c, err := readCall(w, r, who, maxBody)
 		if err != nil {
 			return err
 		}
-		if route.optional && len(bytes.TrimSpace(c.body)) == 0 {
-			c.body = []byte("{}")
+		if route.optional {
+			if text, err := textfile.JSON(c.body); err == nil && len(bytes.TrimSpace(text)) == 0 {
+				c.body = []byte("{}")
+			}
 		}
 		if s.internal {
 			return s.writeForwarded(w, r, c, try)
@@ -307,54 +312,6 @@ func (s *server) proposeBoth(ctx context.Context, c *call, request, also command
 	return result, nil
 }
 
-// checkKnown rejects a body with a field that into does not have. decodeBody has accepted it.
-func checkKnown(body []byte, into any) error {
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields()
-	if err := d.Decode(into); err != nil {
-		return badRequest("%s; if the client is newer than the controllers, upgrade them, or omit the option", strings.TrimPrefix(err.Error(), "json: "))
-	}
-	return nil
-}
-
-// decodeBody reads the first JSON value of a body. Like the ancestor, it ignores unknown fields, unless the
-// request has wire.HeaderStrict.
-func decodeBody(body []byte, into any) error {
-	if !utf8.Valid(body) { // otherwise such a byte would silently become another character
-		return badRequest("the request body is not valid UTF-8; put such names and data in a file on the host of the device")
-	}
-	err := json.NewDecoder(bytes.NewReader(body)).Decode(into)
-	var mistyped *json.UnmarshalTypeError
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, io.EOF):
-		return badRequest("the request has no body; send a JSON object")
-	case errors.As(err, &mistyped) && mistyped.Field == "":
-		return badRequest("the request body is a JSON %s; send an object", mistyped.Value)
-	case errors.As(err, &mistyped):
-		return badRequest("%s is a JSON %s; send %s", mistyped.Field, mistyped.Value, jsonForm(mistyped.Type))
-	}
-	return badRequest("invalid request body: %v", err)
-}
-
-// jsonForm names the JSON type of a Go type, for error messages.
-func jsonForm(t reflect.Type) string {
-	switch t.Kind() {
-	case reflect.Pointer:
-		return jsonForm(t.Elem())
-	case reflect.Struct, reflect.Map:
-		return "an object"
-	case reflect.Slice, reflect.Array:
-		return "an array"
-	case reflect.String:
-		return "a string"
-	case reflect.Bool:
-		return "true or false"
-	}
-	return "an integer in range"
-}
-
 // forwardGrace is how much longer a follower waits than the leader has time to respond. A late "not
 // changed" is better than an unknown outcome.
 const forwardGrace = 250 * time.Millisecond
@@ -412,5 +369,6 @@ func readReply(resp *http.Response) (reply, error) {
 		raw:         raw,
 		index:       index,
 		leader:      resp.Header.Get(wire.HeaderLeader),
+		warnings:    resp.Header.Values(wire.HeaderWarning),
 	}, nil
 }

@@ -1,0 +1,318 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"rcd/internal/nearest"
+	"rcd/internal/textfile"
+	"rcd/internal/textfmt"
+	"rcd/internal/typed"
+)
+
+const (
+	// maxWarnings limits the unknown fields that a response names.
+	maxWarnings = 20
+	// maxFieldName limits the name of an unknown field in a message, in characters.
+	maxFieldName = 64
+)
+
+// decode reads the body of a call into a pointer, and records what it ignores in the warnings of the
+// call. With wire.HeaderStrict, an unknown field is an error.
+func (c *call) decode(into any) error {
+	c.warnings = nil // of an earlier attempt
+	if decodeExact(c.body, into) {
+		return nil
+	}
+	reflect.ValueOf(into).Elem().SetZero()
+	body, err := textfile.JSON(c.body)
+	if err != nil {
+		return badRequest("invalid request body: %v", err)
+	}
+	var first json.RawMessage
+	d := json.NewDecoder(bytes.NewReader(body))
+	if !utf8.Valid(body) || d.Decode(&first) != nil {
+		return decodeBody(body, into) // reports the cause
+	}
+	var f fields
+	first, err = f.conform(first, reflect.TypeOf(into), "")
+	if c.strict && len(f.unknown) > 0 {
+		return badRequest("%s; if the client is newer than the controllers, upgrade them, or omit the option", f.unknown[0])
+	}
+	for _, u := range f.unknown {
+		c.warnings = append(c.warnings, u.warning())
+	}
+	if f.more {
+		c.warnings = append(c.warnings, "more unknown fields were ignored")
+	}
+	if len(bytes.TrimSpace(body[d.InputOffset():])) > 0 {
+		c.warnings = append(c.warnings, "the text after the first JSON value was ignored; send one object")
+	}
+	return cmp.Or(err, decodeBody(first, into))
+}
+
+// decodeExact reads a body, and reports whether it was one valid value with only known fields. Most are,
+// and need no second pass.
+func decodeExact(body []byte, into any) bool {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	return utf8.Valid(body) && d.Decode(into) == nil && len(bytes.TrimSpace(body[d.InputOffset():])) == 0
+}
+
+// warnOfBody records the fields of a body for a route that has none. Such a body is never an error.
+func (c *call) warnOfBody() {
+	lenient := call{body: c.body}
+	_ = lenient.decode(&struct{}{})
+	c.warnings = lenient.warnings
+}
+
+// decodeBody reads the first JSON value of a body. Like the ancestor, it ignores unknown fields.
+func decodeBody(body []byte, into any) error {
+	if err := textfile.CheckUTF8(body); err != nil { // otherwise such a byte would silently become another character
+		return badRequest("the request body is not valid UTF-8: %v", err)
+	}
+	err := json.NewDecoder(bytes.NewReader(body)).Decode(into)
+	var mistyped *json.UnmarshalTypeError
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, io.EOF):
+		return badRequest("the request has no body; send a JSON object")
+	case errors.As(err, &mistyped) && mistyped.Field == "":
+		return badRequest("the request body is a JSON %s; send an object", mistyped.Value)
+	case errors.As(err, &mistyped):
+		return badRequest("%s is a JSON %s; send %s", mistyped.Field, mistyped.Value, jsonForm(mistyped.Type))
+	}
+	return badRequest("invalid request body: %v", textfile.JSONError(body, err))
+}
+
+// jsonForm names the JSON type of a Go type, for error messages.
+func jsonForm(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return jsonForm(t.Elem())
+	case reflect.Struct, reflect.Map:
+		return "an object"
+	case reflect.Slice, reflect.Array:
+		return "an array"
+	case reflect.String:
+		return "a string"
+	case reflect.Bool:
+		return "true or false"
+	}
+	return "an integer in range"
+}
+
+// fields compares the fields of a body with those of its type.
+type fields struct {
+	unknown []unknownField // each name once, so that an array of jobs does not repeat it
+	more    bool           // there are more than maxWarnings
+}
+
+// unknownField is a field that the type of its object does not have.
+type unknownField struct {
+	within  string // the path of the object, such as "jobs[2]."
+	name    string
+	nearest string // or ""
+}
+
+func (u unknownField) String() string {
+	if u.nearest == "" {
+		return fmt.Sprintf("unknown field %q", u.within+u.name)
+	}
+	return fmt.Sprintf("unknown field %q (did you mean %q?)", u.within+u.name, u.nearest)
+}
+
+func (u unknownField) warning() string {
+	if u.nearest == "" {
+		return fmt.Sprintf("unknown field %q was ignored; see /openapi.json for the fields", u.within+u.name)
+	}
+	return fmt.Sprintf("unknown field %q was ignored; did you mean %q?", u.within+u.name, u.nearest)
+}
+
+// conform returns a JSON value with numbers in place of durations and sizes that are text, and records
+// its unknown fields. A value of the wrong type is left for decodeBody to report.
+func (f *fields) conform(value json.RawMessage, t reflect.Type, path string) (json.RawMessage, error) {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return f.conform(value, t.Elem(), path)
+	case reflect.Struct:
+		return f.conformObject(value, t, path)
+	case reflect.Int, reflect.Int32, reflect.Int64, reflect.Uint32, reflect.Uint64:
+		return numberOf(value, path)
+	case reflect.Slice:
+		var items []json.RawMessage
+		if t.Elem().Kind() != reflect.Struct || json.Unmarshal(value, &items) != nil {
+			return value, nil
+		}
+		for i := range items {
+			var err error
+			if items[i], err = f.conform(items[i], t.Elem(), fmt.Sprintf("%s[%d]", path, i)); err != nil {
+				return nil, err
+			}
+		}
+		return json.Marshal(items)
+	}
+	return value, nil
+}
+
+// conformObject is conform for a struct. It keeps the order of the fields, because the last of two with
+// the same name counts.
+func (f *fields) conformObject(value json.RawMessage, t reflect.Type, path string) (json.RawMessage, error) {
+	d := json.NewDecoder(bytes.NewReader(value))
+	if open, err := d.Token(); err != nil || open != json.Delim('{') {
+		return value, nil
+	}
+	if path != "" {
+		path += "."
+	}
+	types := fieldTypes(t)
+	known := slices.Sorted(maps.Keys(types))
+	var members [][]byte
+	for d.More() {
+		key, err := d.Token()
+		var member json.RawMessage
+		if err = cmp.Or(err, d.Decode(&member)); err != nil {
+			return nil, badRequest("invalid request body: %v", err)
+		}
+		name := fmt.Sprint(key)
+		i := slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, name) }) // as package json does
+		if i < 0 {
+			f.add(path, textfmt.Chars(name, maxFieldName), known)
+			continue
+		}
+		if member, err = f.conform(member, types[known[i]], path+known[i]); err != nil {
+			return nil, err
+		}
+		members = append(members, fmt.Appendf(nil, "%q:%s", known[i], member))
+	}
+	return fmt.Appendf(nil, "{%s}", bytes.Join(members, []byte(","))), nil
+}
+
+func (f *fields) add(within, name string, known []string) {
+	switch {
+	case slices.ContainsFunc(f.unknown, func(u unknownField) bool { return u.name == name }):
+	case len(f.unknown) == maxWarnings:
+		f.more = true
+	default:
+		f.unknown = append(f.unknown, unknownField{within, name, nearestField(name, known)})
+	}
+}
+
+// fieldTypes returns the types of the fields of a struct by their names in JSON.
+func fieldTypes(t reflect.Type) map[string]reflect.Type {
+	types := map[string]reflect.Type{}
+	for _, field := range reflect.VisibleFields(t) {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if field.IsExported() && !field.Anonymous && name != "-" {
+			types[cmp.Or(name, field.Name)] = field.Type
+		}
+	}
+	return types
+}
+
+// otherNames lists for a field the names that flags of rc, its MCP tools and other schedulers have for it.
+var otherNames = map[string][]string{
+	"command":             {"cmd", "args", "argv", "script", "entrypoint"},
+	"count":               {"gpus", "gpu", "num_gpus", "gpu_count", "gres", "devices"},
+	"cwd":                 {"workdir", "working_dir", "dir", "chdir"},
+	"devices":             {"gpus", "count", "limit"},
+	"env":                 {"environment", "env_vars"},
+	"hold":                {"in"},
+	"hosts":               {"nodes", "num_nodes"},
+	"max_runtime_seconds": {"time", "timeout", "timeout_seconds", "time_limit", "ttl", "walltime", "duration"},
+	"mounts":              {"volumes"},
+	"reason":              {"note", "comment", "message"},
+	"retries":             {"retry", "max_retries"},
+	"selector":            {"constraint", "labels"},
+	"stdio":               {"tty", "stdin"},
+	"submitter":           {"user", "owner", "as"},
+	"user":                {"submitter", "name"},
+}
+
+// nearestField returns the known field that a name most likely means, or "". The meaning counts before
+// the spelling, and a unit may be missing or wrong.
+func nearestField(name string, known []string) string {
+	name = strings.ToLower(strings.ReplaceAll(name, "-", "_"))
+	stems := make([]string, len(known))
+	for i, k := range known {
+		if slices.Contains(otherNames[k], name) {
+			return k
+		}
+		stems[i] = withoutUnit(k)
+	}
+	if i := slices.Index(stems, nearest.Word(withoutUnit(name), stems)); i >= 0 {
+		return known[i]
+	}
+	return nearest.Word(name, known)
+}
+
+func withoutUnit(name string) string {
+	i := strings.LastIndexByte(name, '_')
+	if i > 0 && slices.Contains([]string{"ms", "s", "sec", "secs", "seconds", "minutes", "hours", "days", "bytes"}, name[i+1:]) {
+		return name[:i]
+	}
+	return name
+}
+
+// numberOf converts text such as "1h" or "40GB" to a number in the unit with which the name of its field
+// ends. Other values do not change.
+func numberOf(value json.RawMessage, path string) (json.RawMessage, error) {
+	suffix := path[strings.LastIndexByte(path, '_')+1:]
+	unit, isTime := map[string]time.Duration{"seconds": time.Second, "ms": time.Millisecond}[suffix]
+	var text string
+	if !isTime && suffix != "bytes" || !bytes.HasPrefix(value, []byte(`"`)) || json.Unmarshal(value, &text) != nil {
+		return value, nil
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+	switch {
+	case err == nil:
+	case isTime:
+		var d time.Duration
+		if d, err = typed.Duration(text); err == nil && d%unit != 0 { // rounded to 0, it would mean no limit
+			return nil, badRequest("%s: %q is not a whole number of %s; round it", path, textfmt.Chars(text, maxFieldName), suffix)
+		}
+		n = int64(d / unit)
+	default:
+		n, err = typed.Size(text)
+	}
+	if err != nil {
+		return nil, badRequest("%s: %v", path, err)
+	}
+	return strconv.AppendInt(nil, n, 10), nil
+}
+
+// withWarnings returns the JSON object of a response with the field warnings.
+func withWarnings(body any, warnings []string) (any, error) {
+	if len(warnings) == 0 || body == nil {
+		return body, nil
+	}
+	var object map[string]json.RawMessage
+	raw, err := json.Marshal(body)
+	if err = cmp.Or(err, json.Unmarshal(raw, &object)); err != nil {
+		return nil, err
+	}
+	object["warnings"], err = json.Marshal(warnings)
+	return object, err
+}
+
+// explained adds the warnings of a call to the message of a refusal, because an ignored field is often
+// its cause.
+func (c *call) explained(err error) error {
+	refused, ok := errors.AsType[*refusal](err)
+	if !ok || len(c.warnings) == 0 || refused.status >= 500 {
+		return err
+	}
+	return &refusal{refused.status, refused.code, refused.message + " (" + strings.Join(c.warnings, "; ") + ")"}
+}
