@@ -152,7 +152,7 @@ func TestErrorsForAgentsContainTheNextStep(t *testing.T) {
 		says string
 	}{
 		{mcp.RunArgs{Command: "out:x"}, `"max_runtime":"1h"`},
-		{mcp.RunArgs{Command: "out:x", MaxRuntime: "soon"}, "2h or 7d"},
+		{mcp.RunArgs{Command: "out:x", MaxRuntime: "soon"}, "2h, 7d"},
 		{mcp.RunArgs{Command: "out:x", MaxRuntime: "1h", PlaceArgs: mcp.PlaceArgs{Device: "no:such"}}, "no:such"},
 		{mcp.RunArgs{Command: "out:x", MaxRuntime: "1h", Cwd: "rel"}, "absolute"},
 		{mcp.RunArgs{Command: "out:x", In: "j-99", Env: map[string]string{"RCD_X": "1"}}, "RCD_X"},
