@@ -1,7 +1,3 @@
-// Package textfmt shortens, counts and quotes texts for messages.
-//
-// The lease table stores results of Bytes and Ellipsis, so they must never change for any input: old logs
-// would replay to other digests.
 package textfmt
 
 import (
