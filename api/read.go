@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/fsm"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -83,7 +84,7 @@ func (s *server) viewFor(r *http.Request, contacts bool) (*view, error) {
 func parseStale(r *http.Request) (bool, error) {
 	q := queryOf(r)
 	stale := q.bool("stale", false)
-	switch level := q.Get("consistency"); level {
+	switch level := q.Get("consistency"); strings.ToLower(level) {
 	case "":
 		return stale, q.err
 	case "stale":
@@ -104,16 +105,15 @@ type query struct {
 func queryOf(r *http.Request) *query { return &query{Values: r.URL.Query()} }
 
 func (q *query) bool(name string, otherwise bool) bool {
-	switch text := q.Get(name); text {
-	case "":
+	text := q.Get(name)
+	if text == "" {
 		return otherwise
-	case "true", "1":
-		return true
-	case "false", "0":
-	default:
+	}
+	value, err := typed.Bool(text)
+	if err != nil {
 		q.err = cmp.Or(q.err, error(badRequest("%s is %q; use true or false", name, text)))
 	}
-	return false
+	return value
 }
 
 // int returns a decimal number between low and high.
