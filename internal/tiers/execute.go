@@ -95,7 +95,26 @@ func (e executor) runOne(ctx context.Context, r run, logPath string) ([]result, 
 	if err != nil {
 		return nil, fmt.Errorf("test2json: %w", err)
 	}
-	return readResults(r, events, exit)
+	results, err := readResults(r, events, exit)
+	for i := range results {
+		if r.fuzz && onlyOutOfTime(results[i]) {
+			results[i].outcome = passed
+		}
+	}
+	return results, err
+}
+
+// onlyOutOfTime reports whether a fuzz target has used all its time without a finding. Go sometimes
+// reports the end of that time as a failure, because it compares the errors of two contexts that do not
+// end at the same moment. A finding always has more text.
+func onlyOutOfTime(r result) bool {
+	var messages []string
+	for line := range strings.Lines(r.output) {
+		if !strings.HasPrefix(line, "fuzz: elapsed: ") {
+			messages = append(messages, strings.TrimSpace(line))
+		}
+	}
+	return r.took >= fuzzTime && slices.Equal(messages, []string{context.DeadlineExceeded.Error()})
 }
 
 func (e executor) command(ctx context.Context, r run) (*exec.Cmd, error) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestEachFuzzTargetRunsForAMinute(t *testing.T) {
@@ -17,11 +18,25 @@ func TestEachFuzzTargetRunsForAMinute(t *testing.T) {
 		got = append(got, cmd.Args[0]+" "+strings.Join(slices.DeleteFunc(cmd.Args[1:], func(arg string) bool { return !strings.HasPrefix(arg, "-test.fuzz") }), " "))
 	}
 	want := []string{
-		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOne$ -test.fuzztime=1m",
-		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOneMore$ -test.fuzztime=1m",
-		"/w/fuzz/b/b.test -test.fuzzcachedir=/w/corpus/b -test.fuzz=^FuzzOne$ -test.fuzztime=1m",
+		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOne$ -test.fuzztime=1m0s",
+		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOneMore$ -test.fuzztime=1m0s",
+		"/w/fuzz/b/b.test -test.fuzzcachedir=/w/corpus/b -test.fuzz=^FuzzOne$ -test.fuzztime=1m0s",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestOnlyTheEndOfTheTimeOfAFuzzTargetIsNoFailure(t *testing.T) {
+	const output = "fuzz: elapsed: 1m0s, execs: 9 (1/sec)\n    context deadline exceeded\n"
+	for r, want := range map[result]bool{
+		{took: time.Minute, output: output}: true,
+		{took: time.Second, output: output}: false,
+		{took: time.Minute, output: output + "    Failing input written to testdata/fuzz/FuzzOne/1\n"}: false,
+		{took: time.Minute}: false,
+	} {
+		if got := onlyOutOfTime(r); got != want {
+			t.Errorf("%+v: got %v", r, got)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
 // A tier is a set of tests. A higher number is a lower, slower tier.
@@ -228,14 +229,14 @@ func (p *plan) testsOf(r *rule, tests []test) (names []string) {
 }
 
 // fuzzTime is how long each fuzz target gets new inputs.
-const fuzzTime = "1m"
+const fuzzTime = time.Minute
 
 // fuzzRuns returns a run for each fuzz target. The other tiers only run their seeds.
 func fuzzRuns(tests catalog) (runs []run) {
 	for _, pkg := range slices.Sorted(maps.Keys(tests)) {
 		for _, t := range tests[pkg] {
 			if strings.HasPrefix(t.name, "Fuzz") && !t.cgo {
-				flags := []string{"-test.fuzz=^" + t.name + "$", "-test.fuzztime=" + fuzzTime}
+				flags := []string{"-test.fuzz=^" + t.name + "$", "-test.fuzztime=" + fuzzTime.String()}
 				runs = append(runs, run{pkg: pkg, tests: []string{t.name}, mode: mode{flags: flags}, fuzz: true})
 			}
 		}
