@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -29,28 +30,27 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 	if daily {
 		days = v.DailyUsage(by, fromMS, v.now.UnixMilli())
 	}
-	devices := map[string]int64{}
-	for _, d := range v.Devices() {
-		if !d.Absent {
-			devices[d.Host]++
-			devices[""]++ // of the cluster
-		}
-	}
+	capacity := v.Capacity(fromMS, v.now.UnixMilli())
 	if by == model.UsageByHost {
+		unused := maps.Clone(capacity.HostMS)
 		for _, a := range v.Agents() {
-			if !slices.ContainsFunc(rows, func(u model.Usage) bool { return u.Name == a.Host }) {
-				rows = append(rows, model.Usage{Name: a.Host})
-			}
+			unused[a.Host] = 0
+		}
+		for _, u := range rows {
+			delete(unused, u.Name)
+		}
+		for _, host := range slices.Sorted(maps.Keys(unused)) {
+			rows = append(rows, model.Usage{Name: host})
 		}
 	}
 	out := wire.Usage{From: wireTime(fromMS), To: wireTime(v.now.UnixMilli()), By: name, Rows: []wire.UsageRow{}}
-	each := int64(out.To.Sub(out.From) / time.Second)
+	out.CapacityFrom = optionalTime(capacity.KnownFromMS)
 	var total model.Usage
 	for _, u := range rows {
 		total.Add(u)
 		row := wireUsage(u)
-		if row.CapacitySeconds = devices[""] * each; by == model.UsageByHost {
-			row.CapacitySeconds = devices[u.Name] * each
+		if row.CapacitySeconds = capacity.TotalMS / 1000; by == model.UsageByHost {
+			row.CapacitySeconds = capacity.HostMS[u.Name] / 1000
 		}
 		for _, ms := range days[u.Name] {
 			row.DailySeconds = append(row.DailySeconds, ms/1000)
@@ -58,7 +58,7 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 		out.Rows = append(out.Rows, row)
 	}
 	out.Total = wireUsage(total)
-	out.Total.CapacitySeconds = devices[""] * each
+	out.Total.CapacitySeconds = capacity.TotalMS / 1000
 	return out, nil
 }
 

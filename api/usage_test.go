@@ -13,7 +13,8 @@ import (
 
 func TestUsageOfUsersAndHosts(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		n := c.nodes["c2"]
+		n := withHardware(c)
+		c.advance(12*time.Hour - 250*time.Millisecond) // to the first day whose capacity is known
 		c.must(&command.AgentRegister{Host: "far", MachineID: "m", BootID: "b", Instance: "i", Devices: []model.DeviceSpec{{Name: "gpu0"}}})
 		n.submit(submitTrue)
 		n.submit(submitTrue)
@@ -25,22 +26,22 @@ func TestUsageOfUsersAndHosts(t *testing.T) {
 		c.advance(time.Minute)
 		c.finish(2, model.EndSupervisorDied, -1, "killed by the kernel")
 		used := wire.UsageRow{
-			Name: "ann@box", DeviceSeconds: 3660, CapacitySeconds: 3 * (13*3600 + 60), MeasuredSeconds: 3000, IdleSeconds: 600,
+			Name: "ann@box", DeviceSeconds: 3660, CapacitySeconds: 3 * (3600 + 60), MeasuredSeconds: 3000, IdleSeconds: 600,
 			Jobs: 2, Lost: 1, WaitMedianSeconds: 0, WaitP95Seconds: 3600,
 		}
-		got := decode[wire.Usage](t, n.ask("GET", "/v1/usage", "", 200))
-		if len(got.Rows) != 1 || !reflect.DeepEqual(got.Rows[0], used) || got.By != "user" || got.To.Sub(got.From) != 13*time.Hour+time.Minute {
+		got := decode[wire.Usage](t, n.ask("GET", "/v1/usage?since=2026-03-02", "", 200))
+		if len(got.Rows) != 1 || !reflect.DeepEqual(got.Rows[0], used) || got.By != "user" || got.To.Sub(got.From) != time.Hour+time.Minute {
 			t.Errorf("%+v, want %+v", got, used)
 		}
 		if used.Name = ""; !reflect.DeepEqual(got.Total, used) {
 			t.Errorf("total %+v, want %+v", got.Total, used)
 		}
-		got = decode[wire.Usage](t, n.ask("GET", "/v1/usage?by=host&since=7d", "", 200))
-		used.Name, used.CapacitySeconds = "box", 2*(13*3600+60)
-		if idle := (wire.UsageRow{Name: "far", CapacitySeconds: 13*3600 + 60}); len(got.Rows) != 2 || !reflect.DeepEqual(got.Rows[0], used) || !reflect.DeepEqual(got.Rows[1], idle) {
+		got = decode[wire.Usage](t, n.ask("GET", "/v1/usage?by=host&since=2026-03-02", "", 200))
+		used.Name, used.CapacitySeconds = "box", 2*(3600+60)
+		if idle := (wire.UsageRow{Name: "far", CapacitySeconds: 3600 + 60}); len(got.Rows) != 2 || !reflect.DeepEqual(got.Rows[0], used) || !reflect.DeepEqual(got.Rows[1], idle) {
 			t.Errorf("%+v", got)
 		}
-		if got = decode[wire.Usage](t, n.ask("GET", "/v1/usage?since=2026-03-02T00:00:00Z", "", 200)); len(got.Rows) != 0 || got.Total.Jobs != 0 {
+		if got = decode[wire.Usage](t, n.ask("GET", "/v1/usage?since=2026-03-03T00:00:00Z", "", 200)); len(got.Rows) != 0 || got.Total.Jobs != 0 || got.Total.CapacitySeconds != 0 {
 			t.Errorf("since tomorrow: %+v", got)
 		}
 		n.submit(submitTrue)
@@ -49,6 +50,9 @@ func TestUsageOfUsersAndHosts(t *testing.T) {
 		c.finish(3, model.EndExited, 0, "")
 		if got = decode[wire.Usage](t, n.ask("GET", "/v1/usage", "", 200)); len(got.Rows) != 2 || got.Rows[1].Name != "bob@box" || got.Rows[1].WaitMedianSeconds != 3600 {
 			t.Errorf("with a running job: %+v", got)
+		}
+		if got.Total.CapacitySeconds != 0 || got.Rows[0].CapacitySeconds != 0 || got.CapacityFrom == nil || got.CapacityFrom.Day() != 2 {
+			t.Errorf("with the day of the upgrade: %+v", got)
 		}
 		n.ask("GET", "/v1/usage?by=rack", "", 400)
 		n.ask("GET", "/v1/usage?since=soon", "", 400)

@@ -28,7 +28,7 @@ type usageCmd struct {
 func (usageCmd) Help() string {
 	return `Shows who uses the devices, how long jobs wait for them, and which hosts lose jobs. Days begin at 00:00 UTC. Running jobs are included.
 
-DEVICE HOURS is the time for which jobs and holds had devices, and its part of the time of all devices of the cluster or the host. IDLE HOURS is the time in which a job had a GPU and did not use it, as far as the host could measure it, and its part of the measured time. It is known after the end of a job. JOBS includes holds, but not the jobs inside them.
+DEVICE HOURS is the time for which jobs and holds had devices, and its part of the time for which the devices of the cluster or the host existed. IDLE HOURS is the time in which a job had a GPU and did not use it, as far as the host could measure it, and its part of the measured time. It is known after the end of a job. JOBS includes holds, but not the jobs inside them.
 
 The wait is the time in the queue. Half of the jobs waited no longer than MEDIAN WAIT, and 95 % no longer than 95% WAIT. Both are rounded up to steps such as 5m, 10m and 15m. Jobs that never had a device are not included.
 
@@ -51,6 +51,9 @@ func (v *usageCmd) Run(a *app, c *client.Client) error {
 		return usageCSV(a.stdout, v.By, items)
 	case table.FormatTable, table.FormatText, table.FormatWide:
 		a.logf("usage from %s to %s", report.From.Format(time.DateTime), report.To.Format(time.DateTime+" UTC"))
+		if from := report.CapacityFrom; from != nil {
+			a.logf("the capacity is recorded only from %s on; for percentages, use --since %[1]s", from.Format(time.DateOnly))
+		}
 		report.Total.Name = "TOTAL"
 		items = append(items, report.Total)
 	}
@@ -98,7 +101,10 @@ func usageCSV(w io.Writer, by string, rows []wire.UsageRow) error {
 	for _, r := range rows {
 		hours := func(seconds int64) string { return strconv.FormatFloat(float64(seconds)/3600, 'f', 3, 64) }
 		number := func(n int64) string { return strconv.FormatInt(n, 10) }
-		line := []string{textfmt.Cell(r.Name), hours(r.DeviceSeconds), hours(r.CapacitySeconds), "", "", number(r.Jobs), number(r.Lost), "", ""}
+		line := []string{textfmt.Cell(r.Name), hours(r.DeviceSeconds), "", "", "", number(r.Jobs), number(r.Lost), "", ""}
+		if r.CapacitySeconds > 0 {
+			line[2] = hours(r.CapacitySeconds)
+		}
 		if r.MeasuredSeconds > 0 {
 			line[3], line[4] = hours(r.MeasuredSeconds), hours(r.IdleSeconds)
 		}
