@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"rcd/api/internal/audit"
@@ -21,7 +20,7 @@ type LogFilter struct {
 	Job    uint64
 	Device string // ID
 	Host   string
-	Kind   string    // of the command, such as job.kill, or its first part, such as job
+	Kind   string    // of the command, such as job.kill, its first part, such as job, or an operation; see ParseKind
 	After  time.Time // by the clock of the leader
 }
 
@@ -47,11 +46,6 @@ func (f *LogFilter) ParseSince(text string, now time.Time) (index uint64, err er
 
 // about reports whether the filter selects by job, device or host.
 func (f LogFilter) about() bool { return f.Job != 0 || f.Device != "" || f.Host != "" }
-
-// kind reports whether the filter selects a kind of commands.
-func (f LogFilter) kind(kind string) bool {
-	return f.Kind == "" || f.Kind == kind || strings.HasPrefix(kind, f.Kind+".")
-}
 
 // event reports whether an event is about the job, device or host.
 func (f LogFilter) event(r *eventlog.Record) bool {
@@ -113,6 +107,7 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 		if applied && line.Decision == "" {
 			line.Decision = audit.About(decisions, entry.Index, line.Position)
 		}
+		ofKind := f.selectsCommand(line.RaftEntry)
 		for _, r := range records {
 			if r.Command != i && (i < len(lines)-1 || r.Command < i) {
 				continue
@@ -121,8 +116,9 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 				line.Effects = append(line.Effects, text)
 			}
 			wanted = wanted || f.event(r)
+			ofKind = ofKind || f.selectsEffect(r)
 		}
-		if wanted && f.kind(line.Kind) {
+		if wanted && ofKind {
 			selected = append(selected, line.RaftEntry)
 		}
 	}
@@ -131,10 +127,10 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 
 // parseLogFilter reads the filter of a request, and the index at which the list starts.
 func parseLogFilter(q *query) (f LogFilter, start uint64, err error) {
-	f = LogFilter{Device: q.Get("device"), Host: q.Get("host"), Kind: q.Get("kind")}
+	f = LogFilter{Device: q.Get("device"), Host: q.Get("host")}
 	start, err = f.ParseSince(q.Get("since"), time.Now())
 	if next := q.int("index", 0, math.MaxInt64, 0); next > 0 {
 		start = uint64(next)
 	}
-	return f, start, cmp.Or(q.err, err, f.ParseJob(q.Get("job")))
+	return f, start, cmp.Or(q.err, err, f.ParseJob(q.Get("job")), f.ParseKind(q.Get("kind")))
 }

@@ -144,7 +144,6 @@ func TestFiltersOfTheRaftLog(t *testing.T) {
 			"job=j-1&kind=job.kill":              {killed},
 			"device=box:gpu0&kind=job":           {submitted, "job.enqueue|accepted|ann@box submitted j-2", started, ended},
 			"host=box&kind=job.start":            {started},
-			"kind=job.k":                         nil,
 			"job=j-1&since=2026-03-01T12:30:00Z": {started, killed, ended},
 			"job=j-1&since=1m":                   {submitted, started, killed, ended}, // the clock of the test is behind
 			"host=far":                           nil,
@@ -154,7 +153,7 @@ func TestFiltersOfTheRaftLog(t *testing.T) {
 				t.Errorf("%s: got\n%s\nwant\n%s", query, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 		}
-		for _, bad := range []string{"job=7", "since=yesterday", "n=0", "index=x"} {
+		for _, bad := range []string{"job=7", "since=yesterday", "n=0", "index=x", "kind=job.k"} {
 			resp, raw := n.do("GET", "/v1/raft/log?"+bad, viewerToken, "")
 			wantError(t, resp, raw, 400, wire.CodeBadRequest)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -252,9 +253,10 @@ type raftLogCmd struct {
 	Job    string `placeholder:"ID" help:"List only commands about this job."`
 	Device string `placeholder:"ID" help:"List only commands about this device."`
 	Host   string `placeholder:"HOST" help:"List only commands about this host, its devices and their jobs."`
-	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill, or job for all that begin with it."`
+	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover."`
 	Since  string `placeholder:"INDEX|TIME" help:"Start at this index or time, or this long ago, such as 2h. Default: show the newest entries."`
 	N      int    `name:"limit" short:"n" default:"50" help:"Maximum number of entries. Not used with a filter or a time."`
+	All    bool   `help:"List all entries, from the start of the log or from --since."`
 	Follow bool   `short:"f" help:"Print new entries until Ctrl-C."`
 	nodeFlag
 	format
@@ -272,6 +274,7 @@ Examples:
     rc raft log --job j-41
     rc raft log --host box --since 2h
     rc raft log --kind device -f
+    rc raft log --kind allocate
     rc raft log --since 4000 --node c3 -o json`
 }
 
@@ -283,15 +286,21 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		return &failure.Usage{Text: "-n must be at least 1"}
 	}
 	o := client.LogOptions{Since: localSince(v.Since), N: v.N, Job: v.Job, Device: v.Device, Host: v.Host, Kind: v.Kind}
+	if v.All {
+		o.Since, o.N = cmp.Or(o.Since, "1"), followN
+	}
 	return printPages(a, entryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
 		page, err := c.RaftLog(a.ctx, v.Node, o)
 		if err != nil {
 			return nil, false, err
 		}
-		behind := v.Follow && page.Next > o.Index && len(page.Entries) >= o.N
+		if o.Index == 0 {
+			v.noteMissing(a, page)
+		}
+		behind := (v.Follow || v.All) && page.Next > o.Index && len(page.Entries) >= o.N
 		o.Index = page.Next
 		entries := page.Entries
-		if v.Follow { // the next page repeats those that are not applied yet
+		if v.Follow || behind { // the next page repeats those that are not applied yet
 			entries = slices.DeleteFunc(entries, func(e wire.RaftEntry) bool { return e.Index >= page.Next })
 		}
 		if !table.IsData(v.Output) && v.Output != table.FormatName {
@@ -304,17 +313,33 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 	})
 }
 
+// noteMissing reports the entries that the list lacks, given its first page.
+func (v *raftLogCmd) noteMissing(a *app, page *wire.RaftLog) {
+	if wire.KindNeedsEffects(v.Kind) && page.EffectsFrom > max(page.First, 1) {
+		a.logf("%s knows the effects only from index %d on; older entries of this kind are missing", page.Node, page.EffectsFrom)
+	}
+	since, err := strconv.ParseUint(cmp.Or(v.Since, "0"), 10, 64)
+	filtered := err != nil || v.Job+v.Device+v.Host+v.Kind != ""
+	if v.All || v.Follow || filtered || len(page.Entries) == 0 {
+		return
+	}
+	first, last := page.Entries[0].Index, page.Entries[len(page.Entries)-1].Index
+	if cut := first > max(page.First, since) || last < page.Last; cut && last-first+1 >= uint64(v.N) {
+		a.logf("only entries %d to %d are listed; use --all, or -n for more", first, last)
+	}
+}
+
 // withEffects adds a row for each effect below its command, and for a decision other than "accepted".
 func withEffects(entries []wire.RaftEntry) (rows []wire.RaftEntry) {
 	for _, e := range entries {
 		rows = append(rows, e)
 		below := wire.RaftEntry{Index: e.Index, Position: e.Position, Term: e.Term, Time: e.Time, Committed: e.Committed}
 		if e.Decision != "" && e.Decision != wire.DecisionAccepted {
-			below.Kind, below.Summary = "decision", e.Decision
+			below.Kind, below.Summary = wire.KindDecision, e.Decision
 			rows = append(rows, below)
 		}
 		for _, text := range e.Effects {
-			below.Kind, below.Summary = "effect", text
+			below.Kind, below.Summary = wire.KindEffect, text
 			rows = append(rows, below)
 		}
 	}

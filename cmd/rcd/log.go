@@ -36,7 +36,7 @@ type logFilter struct {
 	Job    string `placeholder:"ID" help:"List only commands about this job."`
 	Device string `placeholder:"ID" help:"List only commands about this device."`
 	Host   string `placeholder:"HOST" help:"List only commands about this host, its devices and their jobs."`
-	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill, or job for all that begin with it."`
+	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover."`
 	Since  string `placeholder:"INDEX|TIME" help:"Start at this index or time, or this long ago, such as 2h."`
 }
 
@@ -56,6 +56,9 @@ Examples:
 }
 
 func (c *logDumpCmd) Run(s *session) error {
+	if wire.KindNeedsEffects(c.Kind) {
+		return fmt.Errorf("the kind %q is an effect, and the log contains only commands; use: rcd log replay", c.Kind)
+	}
 	return c.list(s, c.logFilter, func(d *inspect.Directory, print func(inspect.Entry, *api.EventLog, *api.Decisions) error) error {
 		events, decisions := api.NewEventLog(), new(api.Decisions)
 		return offline.Entries(d, func(entry inspect.Entry) error { return print(entry, events, decisions) })
@@ -93,9 +96,9 @@ func (c *logReplayCmd) Run(s *session) error {
 
 // list prints the selected entries that read passes to its callback.
 func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory, func(inspect.Entry, *api.EventLog, *api.Decisions) error) error) error {
-	filter := api.LogFilter{Device: flags.Device, Host: flags.Host, Kind: flags.Kind}
+	filter := api.LogFilter{Device: flags.Device, Host: flags.Host}
 	since, err := filter.ParseSince(flags.Since, time.Now())
-	if err = errors.Join(err, filter.ParseJob(flags.Job)); err != nil {
+	if err = errors.Join(err, filter.ParseJob(flags.Job), filter.ParseKind(flags.Kind)); err != nil {
 		return err
 	}
 	d, err := inspect.Open(c.Dir)

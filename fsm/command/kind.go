@@ -1,6 +1,9 @@
 package command
 
-import "strconv"
+import (
+	"math"
+	"strconv"
+)
 
 // Kind identifies the type of a command.
 type Kind uint16
@@ -247,4 +250,14 @@ func kindOf(body any) (Kind, bool) {
 		return KindBackupRestore, true
 	}
 	return 0, false
+}
+
+// Kinds returns the kinds of commands, by number. The caller owns the slice.
+func Kinds() (kinds []Kind) {
+	for k := range Kind(math.MaxUint8) { // far above the highest one
+		if newBody(k) != nil {
+			kinds = append(kinds, k)
+		}
+	}
+	return kinds
 }

@@ -1,0 +1,70 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/api/internal/eventlog"
+	"rcd/fsm/command"
+	"rcd/internal/nearest"
+	"rcd/raftnode/inspect"
+	"rcd/wire"
+)
+
+// logKinds returns the kinds of the lines of the log and their first parts, and the kinds of package
+// wire, sorted.
+func logKinds() []string {
+	kinds := []string{
+		wire.KindEnqueue, wire.KindSchedule, wire.KindAllocate, wire.KindAutoRecover, wire.KindEffect, wire.KindDecision,
+		string(inspect.Noop), string(inspect.Configuration), string(inspect.Barrier), string(inspect.Command), string(inspect.Unknown),
+	}
+	for _, kind := range command.Kinds() {
+		group, _, _ := strings.Cut(kind.String(), ".")
+		kinds = append(kinds, kind.String(), group)
+	}
+	slices.Sort(kinds)
+	return slices.Compact(kinds)
+}
+
+// ParseKind sets Kind. It returns an error with the list of kinds for one that no entry can have.
+func (f *LogFilter) ParseKind(text string) error {
+	f.Kind = strings.ToLower(text)
+	kinds := logKinds()
+	if text == "" || slices.Contains(kinds, f.Kind) {
+		return nil
+	}
+	hint := ""
+	if near := nearest.Word(f.Kind, kinds); near != "" {
+		hint = fmt.Sprintf(" (did you mean %q?)", near)
+	}
+	return badRequest("unknown kind %q%s; use one of: %s", oneLine(text, maxShownText), hint, strings.Join(kinds, ", "))
+}
+
+// selectsCommand reports whether Kind selects a line, whatever its effects are.
+func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
+	switch f.Kind {
+	case wire.KindEnqueue:
+		return line.Kind == command.KindJobEnqueue.String()
+	case wire.KindAutoRecover:
+		return line.Kind == command.KindRecover.String()
+	case wire.KindDecision:
+		return line.Decision != "" && line.Decision != wire.DecisionAccepted
+	}
+	return f.Kind == "" || f.Kind == line.Kind || strings.HasPrefix(line.Kind, f.Kind+".")
+}
+
+// selectsEffect reports whether Kind selects the line that has this effect. With a job, a device or a
+// host, the effect must be about it: the end of one job can be the assignment of another.
+func (f LogFilter) selectsEffect(r *eventlog.Record) bool {
+	if f.about() && !f.event(r) {
+		return false
+	}
+	switch f.Kind {
+	case wire.KindSchedule, wire.KindAllocate:
+		return r.Kind == command.EventJobPlaced
+	case wire.KindAutoRecover:
+		return r.Kind == command.EventDeviceRecovered
+	}
+	return f.Kind == wire.KindEffect && r.Sentence() != ""
+}
