@@ -77,7 +77,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		out.Count = int(j.Count)
 	}
 	if j.Hosts > 1 {
-		out.Hosts, out.Rank = int(j.Hosts), int(j.Rank)
+		out.Hosts, out.Rank, out.AfterOtherRank = int(j.Hosts), int(j.Rank), j.AfterOtherRank()
 	}
 	if j.OwnedBy(who.Scope, "") {
 		out.Env = j.Env

@@ -103,6 +103,9 @@ func failedBefore(a, b *wire.Job) bool {
 	if failureOrder(a) != failureOrder(b) {
 		return failureOrder(a) < failureOrder(b)
 	}
+	if failureOrder(a) < 1 && a.AfterOtherRank != b.AfterOtherRank {
+		return b.AfterOtherRank
+	}
 	return failureOrder(a) < 1 && a.FinishedAt != nil && b.FinishedAt != nil && a.FinishedAt.Before(*b.FinishedAt)
 }
 

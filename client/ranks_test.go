@@ -33,6 +33,10 @@ func TestTheFirstFailureIsTheResultOfAJobOnSeveralHosts(t *testing.T) {
 			{State: "failed", FinishedAt: at(2), ExitCode: code(1)}, {State: "succeeded", FinishedAt: at(0), Rank: 1},
 			{State: "failed", FinishedAt: at(1), ExitCode: code(4), Rank: 2, DeviceID: "far:gpu0,far:gpu1", KillReason: "why"},
 		}, "failed", "rank 2 on host far: why", code(4)},
+		"two fail in one second": {[]wire.Job{
+			{State: "failed", FinishedAt: at(1), ExitCode: code(1), AfterOtherRank: true},
+			{State: "failed", FinishedAt: at(1), ExitCode: code(3), Rank: 1, DeviceID: "far:gpu0"},
+		}, "failed", "rank 1 on host far", code(3)},
 		"killed": {[]wire.Job{{State: "killed", FinishedAt: at(2), KillReason: "killed by ann"}, {State: "killed", FinishedAt: at(2), Rank: 1}}, "killed", "killed by ann", nil},
 	} {
 		view := &wire.JobView{Job: c.ranks[0], Ranks: c.ranks}

@@ -27,8 +27,14 @@ func jobOf(view *fsm.View, w *model.Webhook) *model.Job {
 		}
 		return slices.Index([]model.JobState{model.JobKilled, model.JobSucceeded}, j.State)
 	}
+	later := func(j *model.Job) int { // the ends in one entry have the same time
+		if j.AfterOtherRank() {
+			return 1
+		}
+		return 0
+	}
 	return slices.MinFunc(view.Ranks(job), func(a, b *model.Job) int {
-		return cmp.Or(cmp.Compare(order(a), order(b)), cmp.Compare(a.EndUptimeMS, b.EndUptimeMS))
+		return cmp.Or(cmp.Compare(order(a), order(b)), cmp.Compare(later(a), later(b)), cmp.Compare(a.EndUptimeMS, b.EndUptimeMS))
 	})
 }
 

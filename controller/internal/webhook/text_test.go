@@ -105,3 +105,18 @@ func TestTheMessageAboutSeveralHostsNamesTheBrokenGPU(t *testing.T) {
 		t.Errorf("%q", texts)
 	}
 }
+
+func TestTheMessageAboutSeveralHostsNamesTheRankThatFailedFirst(t *testing.T) {
+	w := newWebhookTable(t)
+	w.apply(0, &command.AgentRegister{Host: "far", MachineID: "m2", BootID: "b", Instance: "i1", Devices: []model.DeviceSpec{{Name: "gpu0"}}})
+	w.apply(0, &command.JobEnqueue{Jobs: []model.JobSpec{{Selector: "!zz", Hosts: 2, Submitter: "ann", Command: []string{"train"}, Notify: []string{"ann"}}}})
+	var texts []string
+	for _, number := range []uint64{2, 1} { // at the same time
+		j := w.machine.View().Job(number)
+		o := model.Outcome{JobRef: model.JobRef{Job: number, Lease: j.Lease}, ExitCode: new(int32(1))}
+		texts = append(texts, w.next(0, &command.JobFinish{Host: j.Host, Instance: "i1", Outcome: o})...)
+	}
+	if len(texts) != 1 || !strings.Contains(texts[0], "rank 1 on host") {
+		t.Errorf("%q", texts)
+	}
+}
