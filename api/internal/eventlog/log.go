@@ -284,7 +284,7 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		if r.Device == "" {
 			r.Device = job.Device()
 		}
-		if r.Device == "" {
+		if r.Device == "" && job.Kind != model.KindCopy { // a copy names a device only to select the host
 			r.Device = job.Pinned
 		}
 		if r.Host == "" {

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"strings"
 
 	"rcd/fsm/command"
@@ -29,11 +30,11 @@ func (r *Record) Sentence() string {
 	case command.EventJobStarted:
 		return job + " was started on " + r.Host
 	case command.EventJobEnded:
-		return job + " ended: " + r.Words
+		return WithReason(job+" ended", cmp.Or(r.Words, r.Reason)) // Words is "" if the same entry has deleted the job
 	case command.EventJobLateResult:
 		return r.Host + " reported the result of " + job + " after its end"
 	case command.EventKillRequested:
-		return job + " is to end: " + r.Words
+		return WithReason(job+" is to end", r.Words)
 	case command.EventJobExtended:
 		return "the time limit of " + job + " is now " + r.Words
 	case command.EventFilesReady:
