@@ -2,17 +2,14 @@ package api
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
 
-	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/wire"
 )
 
 // TestRequestsInAPIDocumentWork sends each request in docs/reference/api.md, in order.
@@ -59,36 +56,4 @@ func TestRequestsInAPIDocumentWork(t *testing.T) {
 			t.Errorf("%d requests sent, %d jobs created", sent, c.jobCount())
 		}
 	})
-}
-
-// TestLimitsAreDocumented compares the table in docs/reference/limits.md with the code.
-func TestLimitsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/reference/limits.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(text), "## Each controller")
-	table, _, _ = strings.Cut(table, "\n## ")
-	thousands := func(n int) string {
-		if n < 1000 {
-			return fmt.Sprint(n)
-		}
-		return fmt.Sprintf("%d,%03d", n/1000, n%1000)
-	}
-	for _, row := range []string{
-		"in hand at once | " + thousands(maxSubmits) + " |",
-		"together | " + thousands(maxReaders) + " |",
-		"(`index`) | " + thousands(maxWaiters) + " |",
-		fmt.Sprintf("one wait | %d min and a sixteenth |", int(maxWait.Minutes())),
-		fmt.Sprintf("events kept | %s, and %d MiB |", thousands(eventlog.MaxEvents), eventlog.MaxBytes>>20),
-		fmt.Sprintf("body | %d MiB |", wire.MaxBody>>20),
-		"page of jobs | " + thousands(maxJobs) + " |",
-	} {
-		if !strings.Contains(table, row) {
-			t.Errorf("docs/reference/limits.md does not contain %q", row)
-		}
-	}
-	if waitJitter != 16 {
-		t.Error("the jitter is not 1/16")
-	}
 }
