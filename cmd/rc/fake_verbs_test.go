@@ -117,7 +117,7 @@ func (c *controller) fixture(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has("max_runtime_seconds") {
 		path += "?long"
 	}
-	if path == "/v1/audit" || r.URL.Query().Get("kind") == "job" {
+	if path == "/v1/audit" || r.URL.Query().Has("kind") {
 		path += "?" + r.URL.Query().Get("index")
 	}
 	if by := r.URL.Query().Get("by"); by == "host" {
