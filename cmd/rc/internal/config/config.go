@@ -34,6 +34,8 @@ func Load(flag string, env func(string) string, stderr io.Writer) Config {
 		fmt.Fprintf(stderr, "rc: warning: ignoring the configuration file: %v\n", c.FileErr)
 	}
 	switch {
+	case errors.Is(c.Err, login.ErrNoCluster) && c.FileErr != nil:
+		c.Err = &failure.Usage{Text: "the configuration file cannot be read; correct it, or set RC_CONTROLLER and RC_TOKEN", Verb: "context"}
 	case errors.Is(c.Err, login.ErrNoCluster):
 		c.Err = &failure.Usage{Text: c.Err.Error(), Verb: "login"}
 	case errors.As(c.Err, new(login.PinError)):
