@@ -281,7 +281,7 @@ func (v *visit) job() (any, error) {
 	slices.Sort(p.Env)
 	if j.StartedAt != nil && j.MaxRuntimeSeconds > 0 && p.Active {
 		end := j.StartedAt.Add(time.Duration(j.MaxRuntimeSeconds) * time.Second)
-		p.Left, p.Done = &end, percent(int64(v.now.Sub(*j.StartedAt)/time.Second), j.MaxRuntimeSeconds)
+		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)/time.Second), j.MaxRuntimeSeconds)
 	}
 	_ = inParallel( // the page is useful without them
 		func() error {

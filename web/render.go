@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"rcd/internal/textfmt"
@@ -23,18 +22,20 @@ type frame struct {
 	Person  string // "" before the sign-in
 	Role    string
 	SignOut bool
-	Section string // of the navigation
-	Query   string // in the search field
-	Stale   string // why the page may be out of date, or ""
+	Section string    // of the navigation
+	Query   string    // in the search field
+	Stale   string    // why the page may be out of date, or ""
+	Now     time.Time // of the cluster, for app.js
 	Data    any
 }
 
 //go:embed pages
 var pages embed.FS
 
-// templates are parsed at the first request, because rc starts often and rarely serves pages.
-var templates = sync.OnceValue(func() map[string]*template.Template {
-	shared := template.Must(template.New("").Funcs(functions).ParseFS(pages, "pages/layout.html", "pages/parts.html"))
+// parseTemplates returns the pages by name. They show ages by the clock of the dashboard.
+func (d *dashboard) parseTemplates() map[string]*template.Template {
+	times := template.FuncMap{"ago": d.ago, "since": d.since, "clock": d.clockTime}
+	shared := template.Must(template.New("").Funcs(functions).Funcs(times).ParseFS(pages, "pages/layout.html", "pages/parts.html"))
 	all := map[string]*template.Template{}
 	files, err := pages.ReadDir("pages")
 	if err != nil {
@@ -46,12 +47,9 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		}
 	}
 	return all
-})
+}
 
 var functions = template.FuncMap{
-	"ago":       ago,
-	"since":     since,
-	"clock":     clockTime,
 	"day":       func(t time.Time) string { return t.UTC().Format("2 Jan") },
 	"duration":  duration,
 	"seconds":   func(s int64) string { return duration(time.Duration(s) * time.Second) },
@@ -71,9 +69,10 @@ var functions = template.FuncMap{
 }
 
 // render sends a page.
-func render(w http.ResponseWriter, r *http.Request, status int, name string, f frame) {
+func (d *dashboard) render(w http.ResponseWriter, r *http.Request, status int, name string, f frame) {
 	var out bytes.Buffer
-	if err := templates()[name].ExecuteTemplate(&out, "layout", f); err != nil {
+	f.Now = d.clock.Now().UTC()
+	if err := d.templates()[name].ExecuteTemplate(&out, "layout", f); err != nil {
 		http.Error(w, "this page cannot be shown: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -117,28 +116,28 @@ func pathOf(parts ...string) string {
 }
 
 // ago returns a time as an age, which app.js keeps up to date.
-func ago(t any) template.HTML {
+func (d *dashboard) ago(t any) template.HTML {
 	at := timeOf(t)
 	if at.IsZero() {
 		return ""
 	}
-	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="ago">%s ago</time>`, at.UTC().Format(time.RFC3339), duration(time.Since(at))))
+	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="ago">%s ago</time>`, at.UTC().Format(time.RFC3339), duration(d.clock.Now().Sub(at))))
 }
 
 // since returns the time since then, which app.js keeps up to date.
-func since(t any) template.HTML {
+func (d *dashboard) since(t any) template.HTML {
 	at := timeOf(t)
-	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="since">%s</time>`, at.UTC().Format(time.RFC3339), duration(time.Since(at))))
+	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="since">%s</time>`, at.UTC().Format(time.RFC3339), duration(d.clock.Now().Sub(at))))
 }
 
 // clockTime returns a time of day, which app.js converts to the time zone of the browser.
-func clockTime(t any) template.HTML {
+func (d *dashboard) clockTime(t any) template.HTML {
 	at := timeOf(t)
 	if at.IsZero() {
 		return ""
 	}
 	layout := "15:04 MST"
-	if d := time.Since(at); d > 20*time.Hour || d < -20*time.Hour {
+	if d.clock.Now().Sub(at).Abs() > 20*time.Hour {
 		layout = "2 Jan 15:04 MST"
 	}
 	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="clock">%s</time>`, at.UTC().Format(time.RFC3339), at.UTC().Format(layout)))

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"html/template"
 	"io/fs"
 	"log/slog"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"rcd/client"
@@ -53,6 +55,7 @@ type Config struct {
 // New returns the handler of the dashboard. It serves the paths for which IsAPI returns false.
 func New(config Config) http.Handler {
 	d := &dashboard{Config: config, mux: http.NewServeMux(), protection: http.NewCrossOriginProtection()}
+	d.templates = sync.OnceValue(d.parseTemplates) // at the first request, because rc ui may serve only the API
 	for at, p := range map[string]page{
 		"/{$}":           {"overview.html", (*visit).overview},
 		"/jobs":          {"jobs.html", (*visit).jobs},
@@ -100,6 +103,8 @@ type dashboard struct {
 	Config
 	mux        *http.ServeMux
 	protection *http.CrossOriginProtection // from requests of other sites
+	clock      client.Clock
+	templates  func() map[string]*template.Template
 }
 
 // contentPolicy allows nothing from other origins, and no code or style inside a page.
@@ -123,9 +128,9 @@ type visit struct {
 	ctx   context.Context
 	r     *http.Request
 	me    wire.Whoami
-	name  string // submitter of the jobs of this person, or ""
-	now   time.Time
-	stale bool // the page shows the last known state
+	name  string           // submitter of the jobs of this person, or ""
+	now   func() time.Time // of the cluster
+	stale bool             // the page shows the last known state
 	title string
 }
 
@@ -147,7 +152,7 @@ func (r redirect) Error() string { return "redirect to " + string(r) }
 
 // visitOf returns the visit of a request. The caller closes its client.
 func (d *dashboard) visitOf(ctx context.Context, r *http.Request, stale bool) (*visit, error) {
-	o := client.Options{Token: tokenOf(r), Stale: stale}
+	o := client.Options{Token: tokenOf(r), Stale: stale, Clock: &d.clock}
 	if d.SignIn && o.Token == "" {
 		return nil, &client.APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: "sign in first"}
 	}
@@ -158,7 +163,7 @@ func (d *dashboard) visitOf(ctx context.Context, r *http.Request, stale bool) (*
 	if err != nil {
 		return nil, err
 	}
-	v := &visit{Client: c, ctx: ctx, r: r, now: time.Now(), stale: stale}
+	v := &visit{Client: c, ctx: ctx, r: r, now: d.clock.Now, stale: stale}
 	who, err := c.Whoami(ctx)
 	if err != nil {
 		c.Close()
@@ -199,7 +204,7 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 				f.Stale = "The controllers have no leader. This is the state of " + duration(age) + " ago; jobs that run continue."
 			}
 		}
-		render(w, r, http.StatusOK, p.template, f)
+		d.render(w, r, http.StatusOK, p.template, f)
 	}
 }
 
@@ -248,7 +253,7 @@ func (d *dashboard) gpus(w http.ResponseWriter, r *http.Request) {
 	defer v.Close()
 	var out bytes.Buffer
 	gpus, err := v.GPUs(ctx, r.PathValue("id"))
-	if err = cmp.Or(err, templates()["job.html"].ExecuteTemplate(&out, "gpus", gpus)); err != nil {
+	if err = cmp.Or(err, d.templates()["job.html"].ExecuteTemplate(&out, "gpus", gpus)); err != nil {
 		d.fail(w, r, err)
 		return
 	}
@@ -294,7 +299,7 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 			form.Next = "/"
 		}
 		f.Data = form
-		render(w, r, http.StatusUnauthorized, "sign-in.html", f)
+		d.render(w, r, http.StatusUnauthorized, "sign-in.html", f)
 		return
 	case errors.Is(err, errNoPage):
 		status, f.Title = http.StatusNotFound, "No such page"
@@ -309,7 +314,7 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 	default:
 		d.Logger.Warn("dashboard request failed", "path", r.URL.Path, "err", err)
 	}
-	render(w, r, status, "error.html", f)
+	d.render(w, r, status, "error.html", f)
 }
 
 // problem is the data of the page that reports an error.
@@ -346,7 +351,7 @@ func (d *dashboard) signIn(w http.ResponseWriter, r *http.Request) {
 		_, err = c.Whoami(r.Context())
 	}
 	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Status == http.StatusUnauthorized {
-		render(w, r, http.StatusUnauthorized, "sign-in.html", frame{Title: "Sign in", Data: signInForm{Next: next, Wrong: true}})
+		d.render(w, r, http.StatusUnauthorized, "sign-in.html", frame{Title: "Sign in", Data: signInForm{Next: next, Wrong: true}})
 		return
 	}
 	if err != nil {

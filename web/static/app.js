@@ -7,9 +7,13 @@ const patience = 3000; // ms without a response before the page reports it
 
 const notice = document.getElementById("connection");
 
-/** Shows the times in the time zone of the browser, and ages as of now. */
+/** Returns by how many ms the time of the cluster, as in a page that has just arrived, is ahead of this machine. */
+const leadOf = (page) => Date.parse(page.body.dataset.now) - Date.now() || 0;
+let lead = leadOf(document);
+
+/** Shows the times in the time zone of the browser, and ages by the time of the cluster. */
 function showTimes(root = document) {
-  const now = Date.now();
+  const now = Date.now() + lead;
   for (const el of root.querySelectorAll("time[data-show]")) {
     const at = new Date(el.dateTime);
     if (el.dataset.show === "clock") {
@@ -58,6 +62,7 @@ function adopt(part) {
 
 /** Replaces the parts of the page that differ from those of a newer one. */
 function update(fresh) {
+  lead = leadOf(fresh);
   for (const old of document.querySelectorAll("[data-live]")) {
     const next = fresh.getElementById(old.id);
     if (inUse(old) || next && shown.get(old.id) === sent(next)) continue;

@@ -52,7 +52,10 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 		return nil, conf.Err
 	}
 	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
-	o.PinChanged, o.Clock = conf.updatePin, conf.Clock
+	o.PinChanged = conf.updatePin
+	if o.Clock == nil {
+		o.Clock = conf.Clock
+	}
 	c, err := client.New(o)
 	if err != nil {
 		return nil, &failure.Usage{Text: conf.From.Controllers + ": " + err.Error(), Verb: "context"}
