@@ -1,6 +1,9 @@
 package textfile
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // Pasted returns a token, a code or a pin without what a sentence or a message puts around it: white
 // space, quotation marks, backticks, brackets, and punctuation at its end. A secret that a person has
@@ -9,4 +12,27 @@ func Pasted(text string) string {
 	const around = "\"'`‘’‚“”„«»<>()*"
 	text = strings.TrimLeftFunc(text, func(r rune) bool { return Blank(r) || strings.ContainsRune(around, r) })
 	return strings.TrimRightFunc(text, func(r rune) bool { return Blank(r) || strings.ContainsRune(around+".,;!。", r) })
+}
+
+// generated matches the tokens that rc creates.
+var generated = regexp.MustCompile(`^rc_[a-z2-7]{26}$`)
+
+// Token is Pasted for a token that rc has created. Any other one loses only white space, because only a
+// controller knows whether the rest belongs to it.
+func Token(text string) string {
+	if token := Pasted(text); generated.MatchString(token) {
+		return token
+	}
+	return strings.TrimSpace(text)
+}
+
+// Secret returns the secret in the content of a file, without the end of its line. Only a line of
+// printable ASCII is converted by Decode, because a secret can also be random bytes.
+func Secret(data []byte) string {
+	if text, err := Decode(data); err == nil {
+		if line := strings.TrimRight(string(text), "\n"); !strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' }) {
+			return line
+		}
+	}
+	return strings.TrimRight(string(data), "\r\n")
 }

@@ -41,15 +41,29 @@ func Read(path string) ([]byte, error) {
 // data can be UTF-8, UTF-16 or UTF-32. Bytes of other encodings stay, because they are harmless in a
 // comment; see CheckUTF8. The error is an *Error. data is not changed.
 func Decode(data []byte) ([]byte, error) {
+	data, err := UTF8(data)
+	if err != nil {
+		return nil, err
+	}
+	for _, end := range []string{"\r\r\n", "\r\n", "\r"} { // the first one is a file that was converted twice
+		data = bytes.ReplaceAll(data, []byte(end), []byte("\n"))
+	}
+	return unmarked(data), nil
+}
+
+// UTF8 is Decode for formats in which \r can have a meaning: it keeps the ends of lines.
+func UTF8(data []byte) ([]byte, error) {
 	if width, order := encodingOf(data); width > 1 {
 		var err error
 		if data, err = narrow(data, width, order); err != nil {
 			return nil, err
 		}
 	}
-	for _, end := range []string{"\r\r\n", "\r\n", "\r"} { // the first one is a file that was converted twice
-		data = bytes.ReplaceAll(data, []byte(end), []byte("\n"))
-	}
+	return unmarked(data), nil
+}
+
+// unmarked returns a copy of data without byte order marks at the start of lines.
+func unmarked(data []byte) []byte {
 	text := make([]byte, 0, len(data))
 	for line := range bytes.Lines(data) { // joined files have several marks
 		for bytes.HasPrefix(line, []byte(byteOrderMark)) {
@@ -57,7 +71,7 @@ func Decode(data []byte) ([]byte, error) {
 		}
 		text = append(text, line...)
 	}
-	return text, nil
+	return text
 }
 
 // encodingOf returns the bytes of a code unit and their order. Without a byte order mark, the zero bytes

@@ -135,3 +135,19 @@ func FuzzPasted(f *testing.F) {
 		}
 	})
 }
+
+func TestSecretsThatAreNoTextKeepTheirBytes(t *testing.T) {
+	for form, data := range saved("a secret.\n") {
+		if got := Secret(data); got != "a secret." {
+			t.Errorf("%s: got %q", form, got)
+		}
+	}
+	for _, random := range []string{"a\rb", "\xff\xfe\x93\x17\x05\x88"} {
+		if got := Secret([]byte(random + "\n")); got != random {
+			t.Errorf("%q: got %q", random, got)
+		}
+	}
+	if got := Token(" chosen. "); got != "chosen." {
+		t.Errorf("a token that a person has chosen: got %q", got)
+	}
+}
