@@ -2,5 +2,6 @@
 // the project must not use it to communicate; they use package codec and JSON. Decode rejects
 // unknown keys and reports their line, because an ignored mistake can be expensive.
 //
-// Start with yamlconf.go, which reads. encode.go writes YAML.
+// Start with Parse in tree.go, which prepares the text (text.go) and checks the limits. decode.go stores
+// the values in a struct. encode.go writes YAML.
 package yamlconf

@@ -1,15 +1,11 @@
 package yamlconf
 
 import (
-	"bytes"
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
-
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
 
 	"rcd/internal/nearest"
 )
@@ -17,46 +13,81 @@ import (
 // Keys returns the keys at the top level of the document data, in their order. path is used for the
 // error only, as in Decode.
 func Keys(path string, data []byte) ([]string, error) {
-	body, err := parse(path, data)
-	if body == nil || err != nil {
+	d, err := Parse(path, data)
+	if err != nil {
 		return nil, err
 	}
-	top, ok := body.(ast.MapNode)
-	if !ok {
-		return nil, &Error{Path: path, Line: line(body.GetToken()), What: "found no keys; use lines such as KEY: VALUE"}
+	if d.root.kind != mapping && d.root.kind != null {
+		if err := d.mistakeIn(d.text, d.root.line); err != nil {
+			return nil, err
+		}
+		return nil, d.errorf(d.root.line, "found no keys; use lines such as KEY: VALUE")
 	}
 	var keys []string
-	for each := top.MapRange(); each.Next(); {
-		keys = append(keys, each.Key().GetToken().Value)
+	for _, key := range d.root.keys {
+		keys = append(keys, key.text)
 	}
 	return keys, nil
 }
 
-// Line returns the line of a value in the document data, or 0 if there is none. key is its path, such as
-// hooks.timeout or devices[1].
+// Line is Document.Line for the document data.
 func Line(data []byte, key string) int {
-	path, err := yaml.PathString("$." + key)
+	d, err := Parse("", data)
 	if err != nil {
 		return 0
 	}
-	node, err := path.ReadNode(bytes.NewReader(data))
-	if err != nil || node == nil {
-		return 0
+	return d.Line(key)
+}
+
+// Line returns the line of a value, or 0 if there is none. key is its path, such as hooks.timeout or
+// devices[1].
+func (d *Document) Line(key string) int { return d.find(key).line }
+
+// Number returns the value of a key as YAML reads a number or a boolean, such as 7 for 007, or "" if it is
+// neither. Released versions stored names in this form.
+func (d *Document) Number(key string) string {
+	if n := d.find(key); n.kind == integer || n.kind == decimal || n.kind == boolean {
+		return fmt.Sprint(n.value)
 	}
-	return line(node.GetToken())
+	return ""
+}
+
+// IsList reports whether the value of a key is a list.
+func (d *Document) IsList(key string) bool { return d.find(key).kind == list }
+
+// Has reports whether a key has a value.
+func (d *Document) Has(key string) bool { return d.find(key).kind != null }
+
+// find returns the node at a path, or one without a value and a line.
+func (d *Document) find(path string) *node {
+	n := d.root
+	for part := range strings.FieldsFuncSeq(path, func(r rune) bool { return strings.ContainsRune(".[]", r) }) {
+		i := slices.IndexFunc(n.keys, func(key *node) bool { return key.text == part })
+		if index, err := strconv.Atoi(part); err == nil && n.kind == list {
+			i = index
+		}
+		if i < 0 || i >= len(n.items) {
+			return &node{kind: null}
+		}
+		n = n.items[i]
+	}
+	return n
 }
 
 // unknownKey returns the error for a key that does not exist, with the nearest one that does.
-func unknownKey(path string, key *token.Token, known []string) error {
-	what := fmt.Sprintf("unknown key %q", key.Value)
-	switch meant := nearest.Word(strings.ReplaceAll(key.Value, "-", "_"), known); meant {
+func (d decoder) unknownKey(key *node) error {
+	what := fmt.Sprintf("unknown key %q", key.text)
+	switch meant := nearest.Word(folded(key.text), d.known); meant {
 	case "":
-	case key.Value:
-		what = fmt.Sprintf("the key %q belongs to another part of the file; check its indentation", key.Value)
+		if err := d.mistakeIn(d.text, key.line); err != nil && strings.ContainsAny(key.text, " :=") {
+			return err
+		}
+	case key.text:
+		what = fmt.Sprintf("the key %q belongs to another part of the file; check its indentation", key.text)
 	default:
 		what += ", did you mean " + meant
 	}
-	return &Error{Path: path, Line: line(key), What: what}
+	return d.errorf(key.line, "%s", what)
 }
 
 // KeysOf returns the keys of a struct with `yaml` tags, and of the types within it.

@@ -57,7 +57,7 @@ func TestErrorsContainTheLine(t *testing.T) {
 		{"an invalid list", "host: a\ndevices: 3\n", 2},
 		{"a bad duration", "devices:\n  - name: x\n    max_runtime: soon\n", 3},
 		{"a duration without a unit", "devices:\n  - name: x\n    max_runtime: 30\n", 3},
-		{"the same invalid text twice", "host: soon\ndevices:\n  - max_runtime: soon\n", 0},
+		{"the same invalid text twice", "host: soon\ndevices:\n  - max_runtime: soon\n", 3},
 		{"a second document", "host: a\n---\nhost: b\n", 3},
 		{"a list for the whole", "- a\n", 1},
 		{"a broken line", "host: a\ndevices: [\n", 2},

@@ -1,0 +1,153 @@
+package yamlconf
+
+import (
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"rcd/internal/textfile"
+)
+
+// spacer replaces the tabs and the no-break or invisible spaces that separate the parts of a document
+// by plain spaces. Quoted text stays, as do no-break spaces within a value, and the numbers of lines.
+type spacer struct {
+	tab int // columns of a tab
+	out strings.Builder
+
+	quote  rune // that started the current string, or 0
+	flow   int  // open brackets and braces
+	block  int  // the lines with more indentation belong to a block scalar; -1: there is none
+	tabbed int  // the first line that is indented with a tab, or 0
+	broken int  // the first line with bytes that are not UTF-8 outside of a comment, or 0
+}
+
+// blockStart matches the rest of a line that starts a block scalar.
+var blockStart = regexp.MustCompile(`^[|>][-+0-9]*(\s+#.*|\s*)$`)
+
+// respace runs a spacer on text.
+func respace(text string, tab int) *spacer {
+	s := &spacer{tab: tab, block: -1}
+	for i, line := range strings.Split(text, "\n") {
+		if i > 0 {
+			s.out.WriteByte('\n')
+		}
+		indent := len(line) - len(strings.TrimLeft(line, " "))
+		if s.block >= 0 && (indent > s.block || indent == len(line)) {
+			s.out.WriteString(line)
+			continue
+		}
+		s.block = -1
+		s.line(i+1, line)
+	}
+	return s
+}
+
+// line writes a line that is not part of a block scalar.
+func (s *spacer) line(number int, rest string) {
+	column, parent := 0, 0 // parent is the column of the last key or dash
+	leading := true        // the line has only indentation and dashes so far
+	start := true          // a key or a value can start here
+	write := func(text string) {
+		s.out.WriteString(text)
+		column += len(text)
+	}
+	for rest != "" {
+		r, size := utf8.DecodeRuneInString(rest)
+		next, _ := utf8.DecodeRuneInString(rest[size:])
+		last := size == len(rest) || textfile.Blank(next) // of a word
+		if r == utf8.RuneError && size == 1 && s.broken == 0 {
+			s.broken = number
+		}
+		switch {
+		case s.quote != 0:
+			if size < len(rest) && (s.quote == '"' && r == '\\' || s.quote == '\'' && r == '\'' && next == '\'') {
+				size++
+			} else if r == s.quote {
+				s.quote = 0
+			}
+		case textfile.Blank(r):
+			after := strings.TrimLeftFunc(rest, textfile.Blank)
+			blanks := rest[:len(rest)-len(after)]
+			if after == "" || after[0] == '#' && strings.TrimFunc(blanks, textfile.Invisible) != "" {
+				write(strings.Repeat(" ", utf8.RuneCountInString(blanks)) + after)
+				return
+			}
+			rest = after
+			if !start && after[0] != ':' && (s.flow == 0 || !strings.ContainsRune(",]}", rune(after[0]))) {
+				write(strings.ReplaceAll(blanks, "\t", " ")) // the parser would drop a tab
+				continue
+			}
+			for _, r := range blanks {
+				switch {
+				case r == '\t':
+					write(strings.Repeat(" ", s.tab-column%s.tab))
+					if leading && s.flow == 0 && s.tabbed == 0 {
+						s.tabbed = number
+					}
+				case !textfile.Invisible(r):
+					write(" ")
+				}
+			}
+			continue
+		case r == '#' && column == 0:
+			write(rest)
+			return
+		case column == 0 && strings.HasPrefix(rest, "--- "):
+			size = len("---")
+		case (r == '-' || r == '?') && leading && last:
+			parent = column
+		case r == ':' && (last || s.flow > 0 && (next == '"' || next == '\'')):
+			start = true
+		case start && (r == '&' || r == '!'): // an anchor or a tag precedes the value
+			if size = strings.IndexFunc(rest, func(r rune) bool { return textfile.Blank(r) || strings.ContainsRune(",]}", r) }); size < 0 {
+				size = len(rest)
+			}
+		case (start || s.flow > 0) && (r == '[' || r == '{'):
+			s.flow, start, leading = s.flow+1, true, false
+		case s.flow > 0 && (r == ']' || r == '}'):
+			s.flow, start = s.flow-1, false
+		case s.flow > 0 && r == ',':
+			start = true
+		case start && s.flow == 0 && (r == '|' || r == '>') && blockStart.MatchString(rest):
+			s.block, size = parent, len(rest)
+		default:
+			if start && (r == '"' || r == '\'') {
+				s.quote = r
+			}
+			if leading {
+				parent = column
+			}
+			start, leading = false, false
+		}
+		write(rest[:size])
+		rest = rest[size:]
+	}
+}
+
+// mistakes are forms of a line that the parser reports with a message that does not help.
+var mistakes = []struct {
+	form *regexp.Regexp
+	what string
+}{
+	{regexp.MustCompile("^ *```"), "found a code fence of Markdown; remove it, and the text outside of it"},
+	{regexp.MustCompile(`^ *(//|;)`), "a comment starts with #"},
+	{regexp.MustCompile(`^ *[–—•−] `), "an item of a list starts with a plain hyphen (-)"},
+	{regexp.MustCompile(`^[ -]*(export )?[\w-]+ *=`), "found KEY=VALUE; write KEY: VALUE"},
+	{regexp.MustCompile(`^[ -]*[A-Za-z_][\w-]*(:[^ /]|:/[^/]|：)`), "a key needs a colon and a space after it; write KEY: VALUE"},
+}
+
+// mistakeIn returns the error for the last of the mistakes at or directly before a line, or nil.
+func (d *Document) mistakeIn(text string, line int) error {
+	lines := strings.Split(text, "\n")
+	for seen := 0; line > 0 && line <= len(lines) && seen < 2; line-- {
+		for _, m := range mistakes {
+			if m.form.MatchString(lines[line-1]) {
+				return d.errorf(line, "%s", m.what)
+			}
+		}
+		if lines[line-1] != "" {
+			seen++
+		}
+	}
+	return nil
+}
