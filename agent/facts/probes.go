@@ -15,11 +15,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"rcd/agent/record"
 	"rcd/agent/script"
+	"rcd/internal/textfile"
 )
 
 const (
@@ -50,6 +51,8 @@ type Probes struct {
 
 	printed map[string]map[string]string // by file name; keys as the probe prints them
 	noticed map[string]string            // the last notice about each probe; "" is the directory
+	// first is the position of the first probe that prints a key. The store reads it during a pass.
+	first atomic.Pointer[map[string]int]
 }
 
 // probesRecord is Probes.printed on disk.
@@ -72,7 +75,18 @@ func NewProbes(dataDir string, dir func() string, devices []string, run func(con
 
 // Source returns the probes as a source of labels.
 func (p *Probes) Source(every time.Duration) Source {
-	return Source{Name: "probe_dir", Every: every, Timeout: passLimit + killTime, Stop: killTime, Last: p.labels(), Detect: p.pass}
+	return Source{Name: "probe_dir", Every: every, Timeout: passLimit + killTime, Stop: killTime, Last: p.labels(), Detect: p.pass, rank: p.rank}
+}
+
+// rank returns the position of the first probe that prints a label of a device.
+func (p *Probes) rank(device, label string) int {
+	first, rank := *p.first.Load(), maxProbes
+	for _, key := range []string{label, device + "." + label} {
+		if at, ok := first[key]; ok {
+			rank = min(rank, at)
+		}
+	}
+	return rank
 }
 
 // pass runs every probe once and returns all labels. A probe that fails keeps its last labels, and
@@ -162,8 +176,11 @@ const maxLabel = 1024
 // of a valid object: nested values, keys with a dot that start with no declared device, and labels
 // beyond the limits of the lease table.
 func parse(output []byte, devices []string) (labels map[string]string, dropped []string, err error) {
-	if !utf8.Valid(output) {
-		return nil, nil, errors.New("the output is not UTF-8")
+	if output, err = textfile.JSON(output); err == nil {
+		err = textfile.CheckUTF8(output)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("the output is not UTF-8: %w", err)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(output))
 	decoder.UseNumber()
@@ -172,7 +189,7 @@ func parse(output []byte, devices []string) (labels map[string]string, dropped [
 	case errors.Is(err, io.EOF):
 		return nil, nil, errors.New("no output; print one JSON object, or {} if there are no labels")
 	case err != nil:
-		return nil, nil, fmt.Errorf("the output is not a JSON object: %w", err)
+		return nil, nil, fmt.Errorf("the output is not a JSON object: %w", textfile.JSONError(output, err))
 	case object == nil:
 		return nil, nil, errors.New("the output is not a JSON object: null")
 	}
@@ -217,10 +234,16 @@ func deviceOf(key string, devices []string) (device, label string, known bool) {
 // labels returns the last labels of all probes. If two probes have the same key, the later one has
 // priority.
 func (p *Probes) labels() Labels {
-	all := map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(p.printed)) {
-		maps.Copy(all, p.printed[name])
+	all, first := map[string]string{}, map[string]int{}
+	for at, name := range slices.Sorted(maps.Keys(p.printed)) {
+		for key, value := range p.printed[name] {
+			if _, earlier := all[key]; !earlier {
+				first[key] = at
+			}
+			all[key] = value
+		}
 	}
+	p.first.Store(&first)
 	labels := Labels{}
 	for key, value := range all {
 		device, label, known := deviceOf(key, p.devices)

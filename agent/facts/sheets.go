@@ -8,8 +8,8 @@ import (
 	"sort"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 )
 
@@ -94,8 +94,12 @@ func readSheet(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read usage sheet: %w", err)
 	}
-	if !utf8.Valid(data) {
-		return "", errors.New("it is not UTF-8; convert it")
+	text, err := textfile.Decode(data)
+	if err == nil && len(text) == 0 {
+		return "", textfile.CheckUTF8(data) // two bytes alone do not prove UTF-16, so they remove no sheet
 	}
-	return string(data), nil
+	if err == nil {
+		err = textfile.CheckUTF8(text)
+	}
+	return string(text), err
 }

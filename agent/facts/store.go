@@ -141,14 +141,19 @@ func (s *Store) merged() map[string]map[string]string {
 	for _, device := range s.devices {
 		set := map[string]string{}
 		for _, source := range s.sources {
-			for _, labels := range []map[string]string{source.labels[""], source.labels[device]} {
-				for _, key := range slices.Sorted(maps.Keys(labels)) {
-					if _, known := set[key]; !known && len(set) == maxLabels {
-						excess = device
-						continue
-					}
-					set[key] = labels[key]
+			labels := map[string]string{}
+			maps.Copy(labels, source.labels[""])
+			maps.Copy(labels, source.labels[device])
+			keys := slices.Sorted(maps.Keys(labels))
+			if source.rank != nil && len(set)+len(keys) > maxLabels {
+				slices.SortStableFunc(keys, func(a, b string) int { return source.rank(device, a) - source.rank(device, b) })
+			}
+			for _, key := range keys {
+				if _, known := set[key]; !known && len(set) == maxLabels {
+					excess = device
+					continue
 				}
+				set[key] = labels[key]
 			}
 		}
 		for key, value := range set {
@@ -238,6 +243,9 @@ type Source struct {
 	// Detect returns all current labels of the source. After an error or a timeout, the labels of
 	// the last call stay.
 	Detect func(ctx context.Context) (Labels, error)
+
+	// rank, unless nil, orders the labels of a device. If there are too many, the highest are omitted.
+	rank func(device, key string) int
 }
 
 // errHangs means that a call has exceeded its timeout and has not returned.
