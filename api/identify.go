@@ -13,6 +13,7 @@ import (
 	"rcd/api/internal/peer"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/textfile"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -54,7 +55,7 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 		find = func(code string) (Identity, bool) { return auth.JoinCode(s.Access, code) }
 	}
 	who, ok := find(secret)
-	if !ok && strings.HasPrefix(secret, wire.TokenPrefix) {
+	if !ok && strings.HasPrefix(textfile.Pasted(secret), wire.TokenPrefix) {
 		// This controller may not have applied a new token yet.
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		_, err := s.viewOnce(ctx, ReadOptions{})

@@ -18,6 +18,7 @@ import (
 	"rcd/internal/durable"
 	"rcd/internal/localsock"
 	"rcd/internal/pki"
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 )
 
@@ -210,6 +211,7 @@ func Load(flag string, env func(string) string) Config {
 		}
 	}
 	c.Token, c.From.Token = pick(order("RC_TOKEN", chosen.Token)...)
+	c.Token = textfile.Token(c.Token)
 	if pin, from := pick(order("RC_CA_PIN", chosen.CAPin)...); pin != "" {
 		var err error
 		if c.Pin, err = pki.ParsePin(pin); err != nil && c.Err == nil {

@@ -5,9 +5,10 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
+
+	"rcd/internal/textfile"
 )
 
 // filesInterval is the minimum time between two checks of certificate files.
@@ -50,11 +51,11 @@ type files struct {
 
 // read sets the certificate if the files have changed. After an error the certificate is the same.
 func (f *files) read() error {
-	cert, err := os.ReadFile(f.cert)
+	cert, err := textfile.Read(f.cert)
 	if err != nil {
 		return err
 	}
-	key, err := os.ReadFile(f.key)
+	key, err := textfile.Read(f.key)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+
+	"rcd/internal/textfile"
 )
 
 // Pin is the SHA-256 of the public key of a CA. It is not secret.
@@ -32,7 +34,7 @@ func (p *Pin) UnmarshalText(text []byte) (err error) {
 
 // ParsePin parses a pin.
 func ParsePin(text string) (p Pin, err error) {
-	raw, err := hex.DecodeString(strings.TrimSpace(text))
+	raw, err := hex.DecodeString(textfile.Pasted(text))
 	if err != nil || len(raw) != len(p) {
 		return p, fmt.Errorf("invalid CA pin %q; it has 64 hexadecimal digits, see: rc ca --pin", text)
 	}
@@ -88,9 +90,10 @@ func (v Invitation) String() string {
 var ErrBadInvitation = errors.New("the join code is incomplete or damaged; copy all of it, from rcj1_ to the end")
 
 // ParseInvitation parses an invitation. Spaces and line breaks, which terminals and chat programs
-// insert, are ignored. It returns ErrBadInvitation for any other text.
+// insert, are ignored, and so are quotes and punctuation around it. It returns
+// ErrBadInvitation for any other text.
 func ParseInvitation(text string) (v Invitation, err error) {
-	encoded, ok := strings.CutPrefix(strings.Join(strings.Fields(text), ""), invitationPrefix)
+	encoded, ok := strings.CutPrefix(textfile.Pasted(strings.Join(strings.FieldsFunc(text, textfile.Blank), "")), invitationPrefix)
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
 	if !ok || err != nil || len(raw) < checksumSize+len(v.Pin) {
 		return v, ErrBadInvitation

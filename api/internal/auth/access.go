@@ -11,6 +11,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/internal/clock"
+	"rcd/internal/textfile"
 	"rcd/model"
 )
 
@@ -49,8 +50,13 @@ func NewAccess(tokens Tokens, table func() *fsm.View, logger *slog.Logger) *Acce
 // or has another role now, ends within checkEvery.
 func (a *Access) SetTokens(tokens Tokens) { a.tokens.Store(&tokens) }
 
-// Identify returns the identity of a token, or false if it is unknown, revoked or expired.
+// Identify returns the identity of a token, or false if it is unknown, revoked or expired. The token
+// can have quotes or punctuation around it, unless they are part of a token of RC_TOKENS.
 func (a *Access) Identify(secret string) (Identity, bool) {
+	if who, ok := a.tokens.Load().Identify(secret); ok {
+		return who, true
+	}
+	secret = textfile.Pasted(secret)
 	if who, ok := a.tokens.Load().Identify(secret); ok {
 		return who, true
 	}
