@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/git-pkgs/gitignore"
+
+	"rcd/internal/textfile"
 )
 
 // ignoreFiles are the files with patterns, in every directory. The last matching pattern decides,
@@ -72,6 +74,9 @@ func (g *ignore) read(file, dir string) {
 
 func (g *ignore) add(r io.Reader, dir string) {
 	if data, err := io.ReadAll(io.LimitReader(r, maxIgnoreFile)); err == nil {
+		if text, err := textfile.UTF8(data); err == nil {
+			data = text
+		}
 		g.patterns.AddPatterns(data, dir)
 	}
 }
