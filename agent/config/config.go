@@ -67,7 +67,7 @@ type Config struct {
 	// RunAs is the name or ID of the user for jobs, or RunAsSubmitter; "": the user of the agent,
 	// which must not be root then. RunAs of a device has priority.
 	RunAs      string        `yaml:"run_as"`
-	SpoolBound int64         `yaml:"spool_bound"` // maximum stored output of one job in bytes; 0: the default of the spool
+	SpoolBound int64         `yaml:"spool_bound" unit:"bytes"` // maximum stored output of one job in bytes; 0: the default of the spool
 	KillGrace  time.Duration `yaml:"kill_grace"`
 	// ImageTimeout limits the time for the download of a container image and the start of the container.
 	ImageTimeout time.Duration       `yaml:"image_timeout"`
@@ -83,7 +83,7 @@ type Config struct {
 	SheetDir string `yaml:"sheet_dir"`
 	// KeepJobs and KeepBytes limit the stored data of jobs whose outcome is acked.
 	KeepJobs  int   `yaml:"keep_jobs"`
-	KeepBytes int64 `yaml:"keep_bytes"`
+	KeepBytes int64 `yaml:"keep_bytes" unit:"bytes"`
 	// Notices are problems that an operator should correct. The agent logs them and starts.
 	Notices []string `yaml:"-"`
 }
@@ -127,11 +127,13 @@ func DataDirIn(path string) string {
 	if data, err := os.ReadFile(path); err == nil {
 		_ = yamlconf.DecodeLoose(path, data, &file) // rcd agent reports the error
 	}
-	return cmp.Or(file.DataDir, DefaultDataDir)
+	dir, _ := expandHome(file.DataDir)
+	return cmp.Or(dir, DefaultDataDir)
 }
 
 // Load reads the configuration at path. Errors include the line if the parser knows it, and wrap
-// ErrInvalid if the content is invalid. Token and CAPin may be missing.
+// ErrInvalid if the content is invalid. Token and CAPin may be missing. With ErrNotJoined, the rest of
+// the configuration is returned.
 func Load(path string) (Config, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -141,10 +143,14 @@ func Load(path string) (Config, error) {
 		return Config{}, fmt.Errorf("read agent configuration: %w", err)
 	}
 	var file fileConfig
-	if err := yamlconf.Decode(path, data, &file); err != nil {
+	document, err := yamlconf.Parse(path, data)
+	if err == nil {
+		err = document.Decode(&file)
+	}
+	if err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	config, err := file.config()
+	config, err := file.config(document)
 	if wrong := (keyError{}); errors.As(err, &wrong) {
 		err = &yamlconf.Error{Path: path, Line: yamlconf.Line(data, wrong.key), What: wrong.Error()}
 		return Config{}, fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -158,6 +164,9 @@ func Load(path string) (Config, error) {
 	var unsafe *script.AccessError
 	if path, err = filepath.Abs(path); err == nil && errors.As(script.CheckAccess(path), &unsafe) {
 		config.Notices = append(config.Notices, "other users can choose the commands of the agent: "+unsafe.Error())
+	}
+	if len(config.Controllers) == 0 {
+		return config, fmt.Errorf("%w: %s: %w", ErrInvalid, path, ErrNotJoined)
 	}
 	return config, nil
 }

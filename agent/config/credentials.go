@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"rcd/internal/durable"
 	"rcd/internal/pki"
+	"rcd/internal/textfile"
 )
 
 // Credentials connect a host to its cluster. They are stored in its data directory.
@@ -65,10 +65,7 @@ func (c *Config) setCredentials(stored Credentials) error {
 	if len(c.Controllers) == 0 {
 		c.Controllers = stored.Controllers
 	}
-	if len(c.Controllers) == 0 {
-		return ErrNotJoined
-	}
-	c.Token = cmp.Or(c.Token, strings.TrimSpace(os.Getenv("RC_TOKEN")), stored.Token)
+	c.Token = cmp.Or(textfile.Token(c.Token), textfile.Token(os.Getenv("RC_TOKEN")), stored.Token)
 	if pin := os.Getenv("RC_CA_PIN"); c.CAPin == (pki.Pin{}) && pin != "" {
 		var err error
 		if c.CAPin, err = pki.ParsePin(pin); err != nil {

@@ -10,12 +10,14 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/agent/script"
 	"rcd/agent/state"
+	"rcd/internal/typed"
 	"rcd/internal/yamlconf"
 )
 
@@ -84,15 +86,14 @@ func (d *fileDevice) UnmarshalYAML(unmarshal func(any) error) error {
 // kindSimulated is the kind of a device without hardware.
 const kindSimulated = "simulated"
 
-func (f *fileConfig) config() (Config, error) {
+func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
+	f.interpret(d)
 	if err := f.check(); err != nil {
 		return Config{}, err
 	}
 	c := f.Config
-	c.Token = strings.TrimSpace(c.Token)
 	c.RequireManualClear = c.RequireManualClear || manualClearAsked()
 	c.NoVerifyGPU = f.VerifyGPU != nil && !*f.VerifyGPU
-	c.Notices = f.notices()
 	setDefault(&c.KillGrace, defaultKillGrace)
 	setDefault(&c.ImageTimeout, defaultImageTimeout)
 	setDefault(&c.KeepJobs, defaultKeepJobs)
@@ -110,12 +111,21 @@ func (f *fileConfig) config() (Config, error) {
 		}
 		*dir = abs
 	}
+	var unusable error
 	// Every command of the agent reads this directory next, and would hang without a message.
 	if err := proc.Respond("data_dir "+c.DataDir, script.FileTimeout, nil, func() error {
-		_, _ = os.Stat(filepath.Join(c.DataDir, state.HostFile))
+		_, unusable = os.Stat(filepath.Join(c.DataDir, state.HostFile))
 		return nil
 	}); err != nil {
 		return Config{}, fmt.Errorf("%w; repair the file system, or change data_dir", err)
+	}
+	if errors.Is(unusable, syscall.ENOTDIR) {
+		return Config{}, keyError{"data_dir", fmt.Errorf("data_dir %s is a file, or below one; use a directory", c.DataDir)}
+	}
+	// Leases and jobs belong to the stored name.
+	if stored := d.Number("host"); stored != "" && stored != c.Host && stored == state.HostName(c.DataDir) {
+		d.Noticef(d.Line("host"), "the host keeps its name %q; to rename it, write host: %q while no job runs", stored, c.Host)
+		c.Host = stored
 	}
 	stored, err := loadCredentials(c.DataDir)
 	if err == nil {
@@ -142,6 +152,7 @@ func (f *fileConfig) config() (Config, error) {
 		}
 		c.Devices = append(c.Devices, d.device(f.Hooks))
 	}
+	c.Notices = d.Notices
 	return c, nil
 }
 
@@ -247,28 +258,7 @@ func (d *fileDevice) check() error {
 // manualClearAsked reads the environment like the ancestor: a text that is not a boolean counts as
 // true.
 func manualClearAsked() bool {
-	switch strings.ToLower(strings.TrimSpace(os.Getenv("RC_REQUIRE_MANUAL_CLEAR"))) {
-	case "", "0", "f", "false", "n", "no", "off":
-		return false
-	}
-	return true
-}
-
-// notices returns messages about keys that have no effect.
-func (f *fileConfig) notices() []string {
-	var out []string
-	for _, k := range []struct {
-		name  string
-		value any
-		why   string
-	}{
-		{"controller_url", f.ControllerURL, "has no effect; use controllers"},
-		{"heartbeat_interval", f.HeartbeatInterval, "has no effect; the protocol defines the interval"},
-		{"poll_wait", f.PollWait, "has no effect; the agent does not poll"},
-	} {
-		if k.value != nil {
-			out = append(out, k.name+" "+k.why)
-		}
-	}
-	return out
+	text := strings.TrimSpace(os.Getenv("RC_REQUIRE_MANUAL_CLEAR"))
+	asked, err := typed.Bool(text)
+	return asked || err != nil && text != ""
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,8 +13,11 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"rcd/agent"
 	"rcd/agent/config"
+	"rcd/agent/probe"
 	"rcd/controller"
+	"rcd/internal/pki"
 	"rcd/internal/yamlconf"
 )
 
@@ -105,7 +110,7 @@ func checkFile(path string, data []byte) checkedFile {
 		err = f.checkController()
 	}
 	// The environment of the service can contain what is missing.
-	if errors.Is(err, controller.ErrNoClusterKey) || errors.Is(err, config.ErrNotJoined) {
+	if errors.Is(err, controller.ErrNoClusterKey) || errors.Is(err, config.ErrNotJoined) || errors.Is(err, agent.ErrNoCredentials) {
 		f.Notices, err = append(f.Notices, err.Error()), nil
 	}
 	if f.Valid = err == nil; f.Valid {
@@ -150,7 +155,7 @@ func (f *checkedFile) checkController() error {
 		return err
 	}
 	_, err = c.Serve.config()
-	f.Notices = append(f.Notices, c.Serve.notices...)
+	f.Notices = append(append(f.Notices, c.Serve.notices...), unwritable(c.Serve.Data)...)
 	for _, s := range c.Serve.settings {
 		if text := s.text(); text != "" {
 			f.Values = append(f.Values, checkedValue{s.key, text, s.origin.String()})
@@ -161,10 +166,18 @@ func (f *checkedFile) checkController() error {
 
 func (f *checkedFile) checkAgent() error {
 	c, err := config.Load(f.File)
-	if err != nil {
+	if err != nil && !errors.Is(err, config.ErrNotJoined) {
 		return err
 	}
-	f.Notices = append(f.Notices, c.Notices...)
+	f.Notices = append(append(f.Notices, c.Notices...), unwritable(c.DataDir)...)
+	if err == nil && (c.Token == "" || c.CAPin == (pki.Pin{})) {
+		err = agent.ErrNoCredentials
+	}
+	if c.Auto && len(c.Devices) == 0 {
+		if _, _, err := agent.InspectGPUs(context.Background(), c, probe.All()); errors.Is(err, probe.ErrNotInstalled) {
+			f.Notices = append(f.Notices, "with devices: auto, the agent does not start before a GPU driver is installed")
+		}
+	}
 	for _, v := range config.Values(c) {
 		value := v.To
 		if value == "" {
@@ -172,8 +185,7 @@ func (f *checkedFile) checkAgent() error {
 		}
 		f.Values = append(f.Values, checkedValue{Key: v.Key, Value: value})
 	}
-	_, err = c.Accounts()
-	return err
+	return cmp.Or(agent.CheckConfig(c), err)
 }
 
 // print writes an error and notices to stderr, and the rest to stdout.

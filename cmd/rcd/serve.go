@@ -17,6 +17,7 @@ import (
 	"rcd/controller/copies"
 	"rcd/internal/localsock"
 	"rcd/internal/sdnotify"
+	"rcd/internal/textfile"
 	"rcd/model"
 	"rcd/raftnode"
 )
@@ -53,6 +54,8 @@ type serveCmd struct {
 	file     string    // configuration file, which may not exist
 	settings []setting // with the current values
 	notices  []string  // problems that an operator should correct
+	// numericID is the ID in the file as a number, such as 1 for 01, or "".
+	numericID string
 }
 
 // Help is shown by rcd serve --help.
@@ -127,6 +130,13 @@ func (c *serveCmd) config() (controller.Config, error) {
 			return controller.Config{}, err
 		}
 	}
+	if stored, _ := raftnode.Stored(c.Data); stored != "" && stored == c.numericID && stored != c.ID {
+		// Released versions read the ID as a number, and it is permanent.
+		if i := slices.IndexFunc(c.settings, func(s setting) bool { return s.Name == "id" && s.from == fromFile }); i >= 0 {
+			c.notices = append(c.notices, fmt.Sprintf("%s:%d: the controller keeps its ID; write id: %s", c.file, c.settings[i].line, stored))
+			c.ID = stored
+		}
+	}
 	config := controller.Config{
 		NodeID:           c.ID,
 		DataDir:          c.Data,
@@ -158,7 +168,12 @@ func (c *serveCmd) config() (controller.Config, error) {
 	if config.WebhookSecret, err = c.webhookSecret(); err != nil {
 		return config, c.located(&controller.FlagError{Flags: []string{"webhook-secret-file"}, Err: err})
 	}
-	return config, c.located(config.Check())
+	if err = config.Check(); err == nil || errors.Is(err, controller.ErrNoClusterKey) {
+		if err := c.startable(); err != nil {
+			return config, err
+		}
+	}
+	return config, c.located(err)
 }
 
 // defaultID returns the ID with which a data directory was created, or the host name. The host name
@@ -227,7 +242,7 @@ func (c *serveCmd) webhookSecret() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read --webhook-secret-file: %w", err)
 	}
-	secret := strings.TrimRight(string(raw), "\r\n")
+	secret := textfile.Secret(raw)
 	if secret == "" {
 		return "", fmt.Errorf("--webhook-secret-file %s is empty; write a secret of at least 16 bytes to it, for example from: openssl rand -hex 32", c.WebhookSecretFile)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"reflect"
 	"slices"
@@ -175,16 +176,24 @@ func (c *serveCmd) decode(data []byte) (map[string]any, error) {
 		}
 	}
 	content := reflect.New(reflect.StructOf(fields))
-	if err := yamlconf.Decode(c.file, data, content.Interface()); err != nil {
+	document, err := yamlconf.Parse(c.file, data)
+	if err == nil {
+		err = document.Decode(content.Interface())
+	}
+	if err != nil {
 		return nil, err
 	}
+	c.numericID = document.Number("id")
 	values, secret := map[string]any{}, false
 	for i := range c.settings {
 		s, value := &c.settings[i], content.Elem().Field(i)
 		if value.IsNil() || value.Elem().Kind() == reflect.String && value.Elem().Len() == 0 {
 			continue // an empty value counts as not set
 		}
-		line := yamlconf.Line(data, s.key)
+		line := document.Line(s.key)
+		if text, ok := value.Interface().(*string); ok {
+			*text = s.interpret(document, *text)
+		}
 		if text := fmt.Sprint(value.Elem().Interface()); s.Enum != "" && !slices.Contains(s.EnumSlice(), text) {
 			return nil, &yamlconf.Error{Path: c.file, Line: line, What: fmt.Sprintf("%s is %q; use %s", s.key, text, strings.Join(s.EnumSlice(), ", "))}
 		}
@@ -196,10 +205,29 @@ func (c *serveCmd) decode(data []byte) (map[string]any, error) {
 		s.origin = origin{from: fromFile, line: line}
 		values[s.Name] = plain(value.Elem())
 	}
+	c.notices = append(c.notices, document.Notices...)
 	if info, err := os.Stat(c.file); secret && err == nil && info.Mode().Perm()&0o004 != 0 {
 		c.notices = append(c.notices, fmt.Sprintf("%s contains secrets and can be read by every user; run chmod o-r %[1]s", c.file))
 	}
 	return values, nil
+}
+
+// interpret returns the usual form of a text in the file. It adds a notice to d if the text probably does not
+// mean what its author wanted.
+func (s *setting) interpret(d *yamlconf.Document, text string) string {
+	switch {
+	case s.Enum != "" && slices.Contains(s.EnumSlice(), strings.ToLower(text)):
+		return strings.ToLower(text)
+	case slices.Contains(listenFlags, s.Name):
+		return d.ListenAddress(s.key, text)
+	case s.Tag.Type == "path":
+		d.CheckPath(s.key, text)
+	case s.Name == "advertise":
+		if host, port, err := net.SplitHostPort(text); err != nil || host == "" || port == "" {
+			d.Noticef(d.Line(s.key), "advertise %q is not HOST:PORT, so others cannot reach this controller; write both", text)
+		}
+	}
+	return text
 }
 
 // plain returns a value as kong expects it from a resolver.
