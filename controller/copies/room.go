@@ -109,13 +109,36 @@ func (s *Store) evict(but *held) {
 	slices.SortFunc(ended, func(a, b *held) int {
 		return cmp.Or(cmp.Compare(a.endedMS, b.endedMS), cmp.Compare(a.key.Job, b.key.Job))
 	})
-	for _, h := range ended {
+	for _, h := range s.excessFirst(ended) {
 		if s.bytes <= s.limit-s.limit/slack {
 			break
 		}
 		s.remove(h)
-		s.evictedMS = h.endedMS
+		s.evictedMS = max(s.evictedMS, h.endedMS)
 	}
+}
+
+// excessFirst moves the oldest copies to the front by which their users have more than a quarter of the
+// limit, so that one user cannot displace the output of the others.
+func (s *Store) excessFirst(ended []*held) []*held {
+	if s.options.User == nil {
+		return ended
+	}
+	users, bytes := map[*held]string{}, map[string]int64{}
+	for job, h := range s.copies {
+		users[h] = s.options.User(job)
+		bytes[users[h]] += h.bytes
+	}
+	var first, rest []*held
+	for _, h := range ended {
+		if bytes[users[h]] > s.limit/4 {
+			bytes[users[h]] -= h.bytes
+			first = append(first, h)
+		} else {
+			rest = append(rest, h)
+		}
+	}
+	return append(first, rest...)
 }
 
 // reserve reserves space for n more bytes of a copy.

@@ -57,6 +57,8 @@ type Options struct {
 	// Disk returns the size and the free space of the disk; nil uses the real values.
 	Disk   func(dir string) (size, free int64, err error)
 	Logger *slog.Logger
+	// User returns the submitter of a job, and must not block. nil: all jobs have the same.
+	User func(job uint64) string
 }
 
 // Store contains all copies of one controller. Its methods may be called concurrently. They write

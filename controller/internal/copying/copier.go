@@ -217,6 +217,12 @@ func (k *Copier) openStore(ctx context.Context) *copies.Store {
 	store, err := copies.Open(ctx, copies.Options{
 		Dir: k.dir, Cluster: cluster, Generation: generation,
 		Limit: limit, PerJob: k.perJob, Disk: k.disk, Logger: k.log,
+		User: func(job uint64) string {
+			if row := k.c.View().Job(job); row != nil {
+				return row.Submitter
+			}
+			return ""
+		},
 	})
 	if err != nil && ctx.Err() == nil {
 		k.report("cannot read the directory for output copies: " + err.Error())
