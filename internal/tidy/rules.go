@@ -20,8 +20,8 @@ var layers = map[string]int{
 	"cmd/rc/internal/human": 2, "internal/mux": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2,
 	"model": 1, "model/selector": 1,
 	"internal/codec": 1, "internal/clock": 1, "internal/durable": 1, "internal/ident": 1, "internal/nearest": 1,
-	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1,
-	"internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0,
+	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1,
+	"internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0, "internal/fair": 0,
 }
 
 // beside contains packages outside the layers, including their subpackages. They can import
@@ -46,7 +46,7 @@ var owners = map[string][]string{
 	"github.com/hashicorp/yamux":               {"session"},
 	"github.com/NVIDIA/go-nvml":                {"agent/probe"},
 	"github.com/cilium/ebpf":                   {"agent/proc"},
-	"github.com/alecthomas/kong":               {"cmd/rc", "cmd/rcd"},
+	"github.com/alecthomas/kong":               {"cmd/rc", "cmd/rcd", "internal/typedflag"},
 	"github.com/fxamacker/cbor/v2":             {"internal/codec"},
 	"github.com/tidwall/btree":                 {"fsm", "scheduler"},
 	"golang.org/x/sync":                        {"controller", "controller/internal/copying", "raftnode"},
@@ -67,7 +67,7 @@ var owners = map[string][]string{
 
 // pure contains the packages of the replicated state machine. Only their own source is checked, not
 // that of their imports.
-var pure = []string{"fsm", "fsm/command", "scheduler", "internal/textfmt", "internal/typed"}
+var pure = []string{"fsm", "fsm/command", "scheduler", "internal/textfmt", "internal/typed", "internal/fair"}
 
 // impureImports are packages, including their subpackages, that give access to a clock, randomness,
 // I/O or the environment. reflect and unsafe can bypass the other rules.
