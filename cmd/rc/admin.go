@@ -213,7 +213,7 @@ type settingsCmd struct {
 
 // Help is shown by rc settings --help.
 func (settingsCmd) Help() string {
-	return `Without a value, prints the settings. A new value applies immediately on all controllers. Settings whose names end in _ms are durations, such as 10m, or milliseconds. Other settings are numbers, sizes in bytes, or true or false.
+	return `Without a value, prints the settings. A new value applies immediately on all controllers. Settings whose names end in _ms are durations, such as 10m, or milliseconds. Those that end in _bytes are sizes, such as 64M. Other settings are numbers, or true or false.
 
 Examples:
 
