@@ -114,6 +114,9 @@ func (s *server) changes(entry inspect.Entry) (changes []wire.Change) {
 		if change.Target = target; cmd.Kind == command.KindJobEnqueue && request != nil && created[decision] {
 			change.Target = jobNames(request.Jobs)
 		}
+		if b, ok := cmd.Body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
+			change.JobKind = b.Jobs[0].Kind.String()
+		}
 		if change.Who == "" {
 			change.Who, change.Claimed = claimed, claimed != ""
 		}

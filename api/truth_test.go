@@ -62,7 +62,11 @@ func TestACopyIsOnAHost(t *testing.T) {
 		if why, text := n.reasons("j-2"); !strings.HasSuffix(text, "j-2 of bob was assigned to box\n") || !strings.HasSuffix(why.State, " on box") {
 			t.Errorf("%s\n%s", why.State, text)
 		}
-		if _, text := n.reasons("box:gpu0"); strings.Contains(text, "j-2") {
+		c.request("cp", "bob", &command.JobEnqueue{Jobs: []model.JobSpec{c.job(2).JobSpec}})
+		if changes := n.audits("").Changes; len(changes) != 2 || changes[0].JobKind != "job" || changes[1].JobKind != "copy" {
+			t.Errorf("the audit does not tell a copy from a job: %+v", changes)
+		}
+		if _, text := n.reasons("box:gpu0"); strings.Contains(text, "bob") {
 			t.Errorf("the history of the device contains the copy:\n%s", text)
 		}
 	})

@@ -213,6 +213,8 @@ type Change struct {
 	Action    string `json:"action"`   // "job.kill", …
 	Target    string `json:"target"`   // "j-7", …
 	Decision  string `json:"decision"` // one of the following, or the code of a rejection
+	// JobKind is what a job.enqueue has requested: job, hold or copy.
+	JobKind string `json:"job_kind,omitempty"`
 }
 
 // Decisions about changes. A controller knows them from the snapshot on that it started from.

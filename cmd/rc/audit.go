@@ -57,8 +57,11 @@ var changeWords = map[string]string{
 	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
 	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
 	"config.set": "set", "member.remove": "remove controller", "ca.rotate": "replace CA",
-	"quota.set": "set quota", "backup.restore": "restore backup",
+	"quota.set": "set quota", "backup.restore": "restore backup", "files.ready": "finish files of",
 }
+
+// submitWords describes the submits that users do not know as such, by the kind of their job.
+var submitWords = map[string]string{"hold": "hold", "copy": "copy files"}
 
 var changeListing = table.Listing[wire.Change]{
 	Name: func(e wire.Change) string { return fmt.Sprint(e.Index) },
@@ -76,7 +79,7 @@ var changeListing = table.Listing[wire.Change]{
 		{Heading: "ADDRESS", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Address }},
 		{Heading: "REQUEST", In: table.WideOnly, Cell: func(e wire.Change) string { return e.RequestID }},
 		{Heading: "CHANGE", In: table.AllTables, Cell: func(e wire.Change) string {
-			return strings.TrimSpace(cmp.Or(changeWords[e.Action], e.Action) + " " + e.Target)
+			return strings.TrimSpace(cmp.Or(submitWords[e.JobKind], changeWords[e.Action], e.Action) + " " + e.Target)
 		}},
 		{Heading: "DECISION", In: table.AllTables, Cell: func(e wire.Change) string { return e.Decision }},
 	},
