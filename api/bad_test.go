@@ -108,7 +108,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 			resp, raw = c.nodes[via].do("POST", "/v1/jobs", clientToken, submitTrue, "Idempotency-Key", "\xff\xfe")
 			wantError(t, resp, raw, 400, "bad_request")
 		}
-		resp, raw := c.nodes["c1"].do("POST", "/v1/jobs", clientToken, submitTrue, "Idempotency-Key", strings.Repeat("k", 255))
+		resp, raw := c.nodes["c1"].do("POST", "/v1/jobs", clientToken, submitTrue, "Idempotency-Key", strings.Repeat("k", 257))
 		wantError(t, resp, raw, 400, "bad_request")
 		_, raw = c.nodes["c1"].do("GET", "/v1/jobs/j", clientToken, "")
 		if !strings.Contains(raw, "j-1") || !strings.Contains(raw, "j-2") {

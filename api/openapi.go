@@ -136,7 +136,7 @@ func (r route) operation(method, path string, types *schemas) object {
 	}
 	if r.write != nil && !r.unlogged {
 		parameters = append(parameters, object{
-			"name": wire.HeaderRequestID, "in": "header", "schema": object{"type": "string", "maxLength": command.MaxRequestID - len("h:")},
+			"name": wire.HeaderRequestID, "in": "header", "schema": object{"type": "string", "maxLength": command.MaxRequestID},
 			"description": "A unique key for this request. Retries with the same key have no further effect; a different request with it is rejected.",
 		})
 	}

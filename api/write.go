@@ -61,7 +61,7 @@ func (c *call) digest() []byte {
 
 // request returns the request ID of the header. The prefix separates it from the keys in the body.
 func (c *call) request() command.Request {
-	return command.Request{Scope: c.who.Scope, ID: "h:" + c.key, Digest: c.digest(), Strict: true}
+	return command.Request{Scope: c.who.Scope, ID: storedRequestID("h:", c.key), Digest: c.digest(), Strict: true}
 }
 
 // attempt executes a call once on this controller, which is the leader. It returns the JSON body of
@@ -205,7 +205,7 @@ func readCall(w http.ResponseWriter, r *http.Request, who Identity, maxBody int)
 		key:    r.Header.Get(wire.HeaderRequestID),
 		strict: r.Header.Get(wire.HeaderStrict) != "",
 	}
-	const longest = command.MaxRequestID - len("h:")
+	const longest = command.MaxRequestID
 	if len(c.key) > longest {
 		return nil, badRequest("the Idempotency-Key has %d bytes; use at most %d, a UUID for example", len(c.key), longest)
 	}
