@@ -64,7 +64,7 @@ func TestACopyIsOnAHost(t *testing.T) {
 		}
 		c.request("cp", "bob", &command.JobEnqueue{Jobs: []model.JobSpec{c.job(2).JobSpec}})
 		if changes := n.audits("").Changes; len(changes) != 2 || changes[0].JobKind != "job" || changes[1].JobKind != "copy" {
-			t.Errorf("the audit does not tell a copy from a job: %+v", changes)
+			t.Errorf("the audit has the wrong kinds of jobs: %+v", changes)
 		}
 		if _, text := n.reasons("box:gpu0"); strings.Contains(text, "bob") {
 			t.Errorf("the history of the device contains the copy:\n%s", text)
