@@ -1,0 +1,56 @@
+package unpack
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"rcd/internal/bundle"
+)
+
+// parents keeps the directories above the latest entry open, because the next one has mostly the same.
+type parents struct {
+	open  []*os.Root // the root of the tree first
+	names []string   // of open[1:]
+}
+
+// of returns the directory of an entry, valid until the next call, and the name of the entry in it.
+// It opens one directory at a time, because os.Root follows links that stay inside the tree.
+func (p *parents) of(path string) (*os.Root, string, error) {
+	if os.PathSeparator != '/' && strings.ContainsAny(path, `\:`) {
+		return nil, "", errors.New("this system does not allow the name")
+	}
+	for depth := 0; ; depth++ {
+		name, rest, more := strings.Cut(path, "/")
+		if !more {
+			return p.open[depth], name, nil
+		}
+		path = rest
+		if depth < len(p.names) && p.names[depth] == name {
+			continue
+		}
+		p.closeFrom(depth + 1)
+		info, err := p.open[depth].Lstat(name)
+		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().Type() != fs.ModeDir {
+			return nil, "", fmt.Errorf("%w: %.200q is not a directory", bundle.ErrInvalid, name)
+		}
+		if err != nil {
+			return nil, "", err
+		}
+		dir, err := p.open[depth].OpenRoot(name)
+		if err != nil {
+			return nil, "", err
+		}
+		p.open, p.names = append(p.open, dir), append(p.names, name)
+	}
+}
+
+// closeFrom closes the directories at that depth and below. The root has depth 0.
+func (p *parents) closeFrom(depth int) {
+	for _, dir := range p.open[depth:] {
+		_ = dir.Close() // a directory has nothing to flush
+	}
+	p.open, p.names = p.open[:depth], p.names[:max(depth-1, 0)]
+}

@@ -1,0 +1,248 @@
+package unpack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"rcd/internal/bundle"
+)
+
+// Source opens an object, whose hash it has checked. From an *os.File, Linux copies the data in the
+// kernel, and clones it where the file system can. Lists are opened twice, and data once for each
+// occurrence in the manifest.
+type Source func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error)
+
+// Owner is a user and a group.
+type Owner struct{ UID, GID int }
+
+// Options are the options of Tree. The zero value is valid.
+type Options struct {
+	Owner *Owner // of all entries; nil: the user of this process
+	// Progress, if set, is called after each write with the number of its bytes. An error stops Tree.
+	Progress func(bytes int64) error
+}
+
+// Tree creates the entries of a bundle in dir, with their modes and times. dir must exist, and its own
+// mode and owner do not change. Nothing is synced, and after an error a part of the entries remains.
+// The error wraps that of source, bundle.ErrInvalid, or fs.ErrExist if dir has one of the entries.
+func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir string, options Options) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	w := &writer{Options: options, source: source, parents: parents{open: []*os.Root{root}}, data: manifest.Data}
+	defer w.close()
+	for _, ref := range manifest.Lists {
+		entries, err := readList(ctx, source, ref)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := w.create(ctx, e); err != nil {
+				return entryError(e, err)
+			}
+		}
+	}
+	if w.left > 0 || len(w.data) > 0 {
+		return fmt.Errorf("%w: it has more data than its files", bundle.ErrInvalid)
+	}
+	// Directories are finished last and children first: a new entry changes the time of its parent,
+	// and the mode of the parent may forbid it.
+	for _, ref := range slices.Backward(manifest.Lists) {
+		entries, err := readList(ctx, source, ref)
+		if err != nil {
+			return err
+		}
+		for _, e := range slices.Backward(entries) {
+			if err := w.finishDir(e); err != nil {
+				return entryError(e, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Size estimates the bytes that Tree needs on a disk with blocks of that size, and returns the number
+// of entries. It reads only the lists.
+func Size(ctx context.Context, manifest bundle.Manifest, source Source, block int64) (bytes, entries int64, err error) {
+	for _, ref := range manifest.Lists {
+		list, err := readList(ctx, source, ref)
+		if err != nil {
+			return 0, 0, err
+		}
+		for _, e := range list {
+			bytes += (e.Size + block - 1) / block * block
+			if e.Type != bundle.File {
+				bytes += block
+			}
+		}
+		entries += int64(len(list))
+	}
+	return bytes, entries, nil
+}
+
+func readList(ctx context.Context, source Source, ref bundle.Ref) ([]bundle.Entry, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	r, err := source(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = r.Close() }()
+	object := make([]byte, ref.Size)
+	if _, err := io.ReadFull(r, object); err != nil {
+		return nil, fmt.Errorf("read object %s: %w", ref.Sum, err)
+	}
+	return bundle.DecodeList(object)
+}
+
+// entryError names the entry instead of the path in the error, which is incomplete or temporary.
+func entryError(e bundle.Entry, err error) error {
+	if inner, ok := err.(*fs.PathError); ok {
+		err = inner.Err
+	}
+	return fmt.Errorf("create %.200q: %w", e.Path, err)
+}
+
+// writer is the state of Tree.
+type writer struct {
+	Options
+	source  Source
+	parents parents
+	data    []bundle.Ref  // the objects that have not been opened
+	object  io.ReadCloser // nil before the first one
+	left    int64         // the unread bytes of object
+}
+
+func (w *writer) close() {
+	w.parents.closeFrom(0)
+	w.closeObject()
+}
+
+func (w *writer) closeObject() {
+	if w.object != nil {
+		_ = w.object.Close() // it was only read
+		w.object = nil
+	}
+}
+
+func (w *writer) create(ctx context.Context, e bundle.Entry) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	parent, name, err := w.parents.of(string(e.Path))
+	if err != nil {
+		return err
+	}
+	switch e.Type {
+	case bundle.Dir:
+		return parent.Mkdir(name, 0o700)
+	case bundle.Link:
+		if err := parent.Symlink(string(e.Target), name); err != nil {
+			return err
+		}
+		if w.Owner != nil {
+			if err := parent.Lchown(name, w.Owner.UID, w.Owner.GID); err != nil {
+				return err
+			}
+		}
+		return setLinkTime(parent, name, e.Modified)
+	}
+	// O_EXCL does not follow a link. O_NONBLOCK saves the system calls with which package os sets it.
+	f, err := parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = w.fill(ctx, f, e.Size); err == nil {
+		err = w.setAccess(f, e)
+	}
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return err
+	}
+	return setTime(parent, name, e.Modified)
+}
+
+// fill appends the next size bytes of the data to f.
+func (w *writer) fill(ctx context.Context, f *os.File, size int64) error {
+	for size > 0 {
+		if w.left == 0 {
+			if err := w.nextObject(ctx); err != nil {
+				return err
+			}
+		}
+		n, err := io.CopyN(f, w.object, min(size, w.left))
+		if errors.Is(err, io.EOF) {
+			return fmt.Errorf("read an object: %w", io.ErrUnexpectedEOF)
+		}
+		if err == nil && w.Progress != nil {
+			err = w.Progress(n)
+		}
+		if err != nil {
+			return err
+		}
+		size, w.left = size-n, w.left-n
+	}
+	return nil
+}
+
+func (w *writer) nextObject(ctx context.Context) error {
+	w.closeObject()
+	if len(w.data) == 0 {
+		return fmt.Errorf("%w: it has less data than its files", bundle.ErrInvalid)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	object, err := w.source(ctx, w.data[0])
+	if err != nil {
+		return err
+	}
+	w.object, w.left, w.data = object, w.data[0].Size, w.data[1:]
+	return nil
+}
+
+func (w *writer) finishDir(e bundle.Entry) error {
+	if e.Type != bundle.Dir {
+		return nil
+	}
+	parent, name, err := w.parents.of(string(e.Path))
+	if err != nil {
+		return err
+	}
+	if err := setTime(parent, name, e.Modified); err != nil {
+		return err
+	}
+	f, err := parent.Open(name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return w.setDirAccess(f, e)
+}
+
+func (w *writer) setAccess(f *os.File, e bundle.Entry) error {
+	if w.Owner != nil {
+		if err := f.Chown(w.Owner.UID, w.Owner.GID); err != nil {
+			return err
+		}
+	}
+	return f.Chmod(fs.FileMode(e.Mode))
+}
+
+func setTime(parent *os.Root, name string, modified int64) error {
+	if modified == 0 {
+		return nil
+	}
+	return parent.Chtimes(name, time.Time{}, time.Unix(0, modified))
+}
