@@ -69,6 +69,8 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		SessionSilent:      j.SessionSilent,
 		Retries:            int(j.Retries),
 		Files:              j.Files,
+		Bundle:             (*wire.Bundle)(j.Bundle),
+		Directory:          j.Directory,
 		Image:              j.Image,
 		Mounts:             j.Mounts,
 		Notify:             j.Notify,

@@ -87,6 +87,14 @@ func (e *APIError) Is(target error) bool {
 		return e.Code == codeHoldEnded
 	case ErrHoldWaiting:
 		return e.Code == codeHoldWaiting
+	case ErrBundleUnsupported:
+		return e.Code == wire.CodeBundleUnsupported
+	case ErrBundleNoRoom:
+		return e.Code == wire.CodeBundleTooLarge || e.Code == wire.CodeBundleShareUsed || e.Code == wire.CodeDiskFull
+	case ErrBundleMissing:
+		return e.Code == wire.CodeBundleMissing
+	case ErrBundleLost:
+		return e.Code == wire.CodeBundleLost
 	}
 	return false
 }

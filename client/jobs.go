@@ -52,6 +52,8 @@ type SubmitOptions struct {
 	Job string
 	// Files: the job starts after FilesReady, see wire.SubmitRequest.
 	Files bool
+	// Bundle names the files with which the job starts, after StoreBundle. Cwd can then be one of their directories.
+	Bundle *wire.Bundle
 	// Image is the container image in which the command runs, and Mounts are directories of the device host
 	// for it; see wire.SubmitRequest.
 	Image  string
@@ -164,7 +166,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		MaxRuntimeSeconds: seconds(o.MaxRuntime), IdleTimeoutSeconds: seconds(o.IdleTimeout),
 		NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,
-		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify,
+		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 	}
 }
 

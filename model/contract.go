@@ -76,6 +76,9 @@ type JobSpec struct {
 	// Notify are the names of the people whom webhooks about the job mention, at most MaxNotify. Without
 	// names, there are none about its start and its usual end.
 	Notify []string `cbor:"30,keyasint,omitempty"`
+	// Bundle are the files with which the job starts, in a directory of its own on its host; nil: none. Cwd can
+	// then be relative to that directory.
+	Bundle *Bundle `cbor:"100,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.
@@ -131,6 +134,8 @@ type Outcome struct {
 	GPU *GPUUse `cbor:"16,keyasint,omitempty"`
 	// Used is what the job has used of its GPUs and of the host's memory; nil: not measured.
 	Used *Resources `cbor:"22,keyasint,omitempty"`
+	// Directory is as in Job, because the start of a short job may not have been reported.
+	Directory string `cbor:"40,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -32,6 +32,7 @@ const (
 	optImage
 	optMounts
 	optNotify
+	optBundle
 )
 
 func (o option) when(set bool) option {
@@ -70,7 +71,8 @@ func (s *JobSpec) options() option {
 		optFiles.when(s.Files) |
 		optImage.when(s.Image != "") |
 		optMounts.when(len(s.Mounts) > 0) |
-		optNotify.when(len(s.Notify) > 0)
+		optNotify.when(len(s.Notify) > 0) |
+		optBundle.when(s.Bundle != nil)
 }
 
 // kindOptions lists the options of one kind of job. Each option is allowed, or in exactly one
@@ -103,10 +105,10 @@ var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
 		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optNotify |
-			optsOfPlacement | optsOfQueue | optsOfSession | optFiles | optHold | optOf,
+			optsOfPlacement | optsOfQueue | optsOfSession | optFiles | optBundle | optHold | optOf,
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optNotify | optHold | optOf,
+		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optNotify | optBundle | optHold | optOf,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
 			{optSelector, "a job inside a hold runs on the devices of the hold; name some of them or none, and omit the selector"},
@@ -119,6 +121,7 @@ var (
 		allows: optsOfAll | optMaxRuntime | optsOfContainer | optNotify | optsOfPlacement | optsOfQueue | optsOfSession,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
+			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
 			{optsOfProcess | optStdio, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
 		},
@@ -128,7 +131,7 @@ var (
 		allows: optsOfAll | optStdio | optOf | optMounts,
 		refuses: []refusal{
 			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optImage | optNotify,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optImage | optNotify,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

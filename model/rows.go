@@ -82,6 +82,8 @@ type Job struct {
 	// stays there. FilesReady: they are complete.
 	FilesHost  string `cbor:"61,keyasint,omitempty"`
 	FilesReady bool   `cbor:"62,keyasint,omitempty"`
+	// Directory is the directory with the files of the job on its host, from its start on; see HasDirectory.
+	Directory string `cbor:"101,keyasint,omitempty"`
 	// StartUptimeMS is StartedAtMS in uptime.
 	StartUptimeMS int64 `cbor:"53,keyasint,omitempty"`
 	// Idle is set while the GPUs of an active job are idle, from half of Settings.IdleAfterMS on.

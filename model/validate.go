@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,7 +59,7 @@ func (s *JobSpec) Validate() error {
 // unchanged, so the result for the existing fields must never change. A stricter rule belongs in
 // ValidateProcess or Validate.
 func (s *JobSpec) ValidateOptions() error {
-	return cmp.Or(s.checkLimits(), s.checkKind(), CheckPriority(int(s.Priority)))
+	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), CheckPriority(int(s.Priority)))
 }
 
 // CheckPriority returns an error that wraps ErrPriority if a job cannot have this priority.
@@ -203,8 +202,8 @@ func (s *JobSpec) ValidateProcess() error {
 			return err
 		}
 	}
-	if s.Cwd != "" && !path.IsAbs(s.Cwd) {
-		return fmt.Errorf("working directory %.100q is not absolute; use a path on the device host that begins with /", s.Cwd)
+	if err := s.checkCwd(); err != nil {
+		return err
 	}
 	if err := CheckContainer(s.Image, s.Mounts); err != nil {
 		return err

@@ -62,6 +62,9 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 			TooLate: j.State == model.JobAssigned && j.StartByMS > 0 && max(uptimeMS, 1) >= j.StartByMS,
 			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.JobSpec, Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
+		if j.Bundle != nil {
+			d.Start.Owner = j.OwnerKey()
+		}
 		first, waits := waitsForRank0(view, j)
 		if d.Waiting = waits || j.AwaitsFiles(); first != nil {
 			d.Start.MasterAddress, d.Start.MasterPort = first.MasterAddress, first.MasterPort

@@ -6,7 +6,7 @@ import "rcd/model"
 // an agent contains. Unknown fields are ignored, so a new field needs a new version only if an older agent
 // must not ignore it; see model.JobSpec.HostProtocol. Controllers accept agents from MinAgentProtocol on.
 const (
-	AgentProtocol    = 3 // since 2, heartbeats contain Idle; since 3, jobs can have an image
+	AgentProtocol    = 4 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle
 	MinAgentProtocol = 1
 )
 
@@ -68,6 +68,8 @@ type ReportedJob struct {
 	MaxRuntimeS int64 `cbor:"5,keyasint,omitempty"`
 	// MasterPort is the MASTER_PORT of the job. 0: it has none, or its environment is not complete.
 	MasterPort uint32 `cbor:"6,keyasint,omitempty"`
+	// Directory is the directory with the files of the job, if it has one; see model.JobSpec.HasDirectory.
+	Directory string `cbor:"7,keyasint,omitempty"`
 }
 
 // Hello is the first message of every control stream.
@@ -188,6 +190,8 @@ type StartJob struct {
 	// the output of earlier attempts.
 	Attempt     uint32 `cbor:"9,keyasint,omitempty"`
 	OutputStart uint64 `cbor:"10,keyasint,omitempty"`
+	// Owner is the model.OwnerKey of a job with a bundle. The cache of the host keeps owners apart by it.
+	Owner string `cbor:"11,keyasint,omitempty"`
 }
 
 // OrderAck is the response to an order. Code is empty if the order was accepted.

@@ -56,6 +56,11 @@ type Job struct {
 	Image  string   `json:"image,omitempty"`  // the container image in which it runs
 	Mounts []string `json:"mounts,omitempty"` // see SubmitRequest
 
+	// Bundle names the files with which the job starts. Directory is where they are on its host, from its
+	// start on.
+	Bundle    *Bundle `json:"bundle,omitempty"`
+	Directory string  `json:"directory,omitempty"`
+
 	Files          bool   `json:"files,omitempty"`           // it starts with copied files
 	Hold           string `json:"hold,omitempty"`            // the hold or job that contains the job, "j-…"
 	Job            string `json:"job,omitempty"`             // the job whose files a copy transfers
@@ -277,6 +282,9 @@ type SubmitRequest struct {
 	// after that. Until then, send heartbeats; without one for 10 minutes, the job is cancelled. It stays on
 	// the host; if the host is lost, the job ends. The directory is removed 7 days after the end of the job.
 	Files bool `json:"files,omitempty"`
+	// Bundle names files that the submitter has stored with POST /v1/bundles. The job starts in a directory of
+	// its own with these files, on each of its hosts, and Cwd can be relative to it. It excludes Files.
+	Bundle *Bundle `json:"bundle,omitempty"`
 	// SessionSeconds ends the job after this time without a heartbeat.
 	SessionSeconds int64 `json:"session_seconds,omitempty"`
 	// Notify are up to 10 people to notify when the job has started after a time in the queue, when it has

@@ -64,6 +64,7 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Retries:      uint32(in.Retries),
 		Of:           of,
 		Files:        in.Files,
+		Bundle:       (*model.Bundle)(in.Bundle),
 		Image:        in.Image,
 		Mounts:       in.Mounts,
 		Notify:       in.Notify,

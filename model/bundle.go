@@ -1,0 +1,68 @@
+package model
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+)
+
+// Bundle names the files with which a job starts. The controllers store them outside of the Raft log, for
+// each owner. All fields but ID are what the submitter has stated, for display.
+type Bundle struct {
+	ID    string `cbor:"1,keyasint"` // SHA-256 of the manifest, in lower-case hex
+	Files int64  `cbor:"2,keyasint,omitempty"`
+	Bytes int64  `cbor:"3,keyasint,omitempty"`
+	// Commit is the commit of git that was checked out, in lower-case hex; "": none. Modified: the files differ
+	// from it.
+	Commit   string `cbor:"4,keyasint,omitempty"`
+	Modified bool   `cbor:"5,keyasint,omitempty"`
+}
+
+// protocolBundles is the agent protocol from which on hosts fetch bundles.
+const protocolBundles = 4
+
+// OwnerKey returns the name under which controllers and hosts store the bundles of an owner: 32 hex digits.
+// The arguments are those of Job.OwnedBy. The name is stored on disks, so it must never change.
+func OwnerKey(identity, submitter string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(identity), identity, submitter))
+	return hex.EncodeToString(sum[:16])
+}
+
+// OwnerKey returns the key of the owner of the job.
+func (j *Job) OwnerKey() string { return OwnerKey(j.Identity, j.Submitter) }
+
+// HasDirectory reports whether the job has a directory of its own on its host, with the files of its submitter.
+func (s *JobSpec) HasDirectory() bool { return s.Files || s.Bundle != nil }
+
+func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == "" }
+
+func (s *JobSpec) checkBundle() error {
+	switch b := s.Bundle; {
+	case b == nil:
+	case s.Files:
+		return errors.New("a job starts with a bundle or with copied files; use one of them")
+	case len(b.ID) != 2*sha256.Size || !isHex(b.ID):
+		return fmt.Errorf("bundle %.80q is not a SHA-256 in lower-case hex; use the ID that the upload has returned", b.ID)
+	case b.Files < 0 || b.Bytes < 0:
+		return errors.New("the number of files and the size of a bundle cannot be negative")
+	case len(b.Commit) > 2*sha256.Size || !isHex(b.Commit):
+		return fmt.Errorf("commit %.80q is not a hash in lower-case hex; omit it, or use the output of git rev-parse HEAD", b.Commit)
+	}
+	return nil
+}
+
+// checkCwd accepts a relative directory only inside the files of a bundle. A copy of such a job has its Cwd, and
+// Files.
+func (s *JobSpec) checkCwd() error {
+	switch clean := path.Clean(s.Cwd); {
+	case s.Cwd == "" || path.IsAbs(s.Cwd):
+	case s.Bundle == nil && (s.Kind != KindCopy || !s.Files):
+		return fmt.Errorf("working directory %.100q is not absolute; use a path on the device host that begins with /", s.Cwd)
+	case clean == ".." || strings.HasPrefix(clean, "../"):
+		return fmt.Errorf("working directory %.100q is outside of the files of the job; name one of their directories, or a path that begins with /", s.Cwd)
+	}
+	return nil
+}
