@@ -30,8 +30,9 @@ func (t *txn) admitToQueue(rows []model.Job) outcome {
 			continue
 		}
 		// The device may go to a job of an earlier command in this entry. Without the bound, the
-		// queue could grow with each such entry.
-		bounded := !t.sched.Pending() || l.total < 2*fair.Ceiling(l.limit)
+		// queue could grow with each such entry. Scheduler.Pending would not do: it can differ
+		// on a controller that has restored a snapshot.
+		bounded := len(t.events) == 0 || l.total < 2*fair.Ceiling(l.limit)
 		if len(rows) == 1 && bounded && t.sched.Placeable(&rows[0], t.UptimeMS()) {
 			continue
 		}

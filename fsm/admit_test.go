@@ -93,6 +93,31 @@ func TestSubmitsBesideTheEndOfAJobCannotGrowTheQueueForever(t *testing.T) {
 	}
 }
 
+// Only the scheduler that was not restored knows that a device was once paused for the user.
+func TestAdmissionIsTheSameAfterASnapshot(t *testing.T) {
+	l := atNewest(t)
+	l.failOnGPU0("ann", "ann", "ann")
+	l.ok(exited(l.queued(ofUser("ann", pinned("box:gpu0"))), "i1", 0))
+	l.failOnGPU0("ann", "ann")
+	last := l.running(l.queued(ofUser("ann", pinned("box:gpu0"))))
+	in := inside(last)
+	in.Hold, in.Of = 0, last.Number
+	l.running(l.queued(in)) // so the end of the job frees no device
+	for range 10 {
+		l.queued(ofUser("ann", pinned("box:gpu0")))
+	}
+	l.ok(configured("max_queued", 1))
+	other := *l
+	other.m = restored(t, l.m)
+	entry := []any{exited(last, "i1", 1), submit(ofUser("ann", pinned("box:gpu1")))}
+	if a, b := l.many(entry...)[1].Code, other.many(entry...)[1].Code; a != b || l.m.Digest() != other.m.Digest() {
+		t.Errorf("the submit has the result %q, and %q after a snapshot", a, b)
+	}
+	if l.device("box:gpu0").Suspect == "" {
+		t.Error("the entry has not made the device suspect")
+	}
+}
+
 func TestOneUserDoesNotDisplaceTheHistoryOfOthers(t *testing.T) {
 	for setting, limit := range map[string]int64{"max_finished": 8, "max_finished_bytes": 1 << 20} {
 		l := atNewest(t)
