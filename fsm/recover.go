@@ -7,10 +7,6 @@ import (
 	"rcd/model"
 )
 
-// levelReturn is the feature level at which the return of a device with its lease obeys
-// Agent.ManualClear and is reported.
-const levelReturn = 3
-
 // agentReport is a report of an agent that can end a quarantine.
 type agentReport struct {
 	jobs     []model.JobRef // supervised by the agent

@@ -2,9 +2,6 @@ package fsm
 
 import "rcd/model/selector"
 
-// levelUnits is the feature level of scheduler.Scheduler.Units, and of the rejection of unknown units.
-const levelUnits = 3
-
 // parseSelector returns a selector that compares as the scheduler does at the feature level of v. The
 // error is a *selector.Error.
 func (v *View) parseSelector(text string) (selector.Selector, error) {

@@ -100,6 +100,8 @@ const (
 	levelPause   = 3 // Device.FailedUsers, scheduler.Scheduler.LastResort
 	levelFair    = 3 // users share limits, see admit.go
 	levelGPUs    = 3 // scheduler.Scheduler.Hardware
+	levelUnits   = 3 // scheduler.Scheduler.Units; unknown units are rejected
+	levelReturn  = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )
 
 func emptyView() *View {
