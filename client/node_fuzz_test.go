@@ -1,0 +1,20 @@
+package client
+
+import "testing"
+
+// Messages show the address of a node, so it must not contain a password or a token.
+func FuzzParseNode(f *testing.F) {
+	for _, text := range []string{"c1:7400", " http://[::1]:7400/rc/ ", "unix:/run/rc.sock", "https://ann:secret@c1", "c1?token=x", "ftp://c1", ":7400"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		n, err := new(Client).parseNode(text)
+		if err != nil {
+			return
+		}
+		u := n.url
+		if u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+			t.Errorf("%q is accepted as %q", text, u)
+		}
+	})
+}
