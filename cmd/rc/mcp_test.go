@@ -69,6 +69,25 @@ func TestAgentReadsOutputFromAnOffset(t *testing.T) {
 	}
 }
 
+func TestAgentIsWarnedOfLinesForSlurm(t *testing.T) {
+	t.Parallel()
+	tools, _ := agentTools(t)
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/job.sh", []byte("#!/bin/sh\n#SBATCH --gpus=2\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for command, want := range map[string]string{
+		"after:0 && bash 'job.sh' 1": "lines of job.sh are ignored",
+		"after:0 \n#SBATCH -t 5":     "lines of the command are ignored",
+		"after:0 && cat job.sh":      "",
+	} {
+		a := use(t, tools, tools.Run, mcp.RunArgs{Command: command, Cwd: dir, MaxRuntime: "1h"}, want)
+		if want == "" && strings.Contains(a.Message, "#SBATCH") {
+			t.Errorf("%q: %s", command, a.Message)
+		}
+	}
+}
+
 func TestAgentWaitsUntilADeadline(t *testing.T) {
 	t.Parallel()
 	tools, c := agentTools(t)

@@ -35,19 +35,12 @@ var directives = [][2]string{
 // does not have the script. A relative path starts at dir. A shell without a script reads stdin, which may
 // be nil; its offset does not change.
 func BatchWarning(command []string, dir string, stdin *os.File) string {
-	if len(command) == 0 {
+	name := scriptOf(command)
+	switch name {
+	case "":
 		return ""
-	}
-	name := command[0]
-	if slices.Contains(shells, path.Base(name)) {
-		if slices.Contains(command, "-c") {
-			return ""
-		}
-		at := slices.IndexFunc(command[1:], func(word string) bool { return !strings.HasPrefix(word, "-") })
-		if at < 0 {
-			return warning("stdin", head(stdin))
-		}
-		name = command[1+at]
+	case "-":
+		return warning("stdin", head(stdin))
 	}
 	file := name
 	if !filepath.IsAbs(file) {
@@ -62,6 +55,47 @@ func BatchWarning(command []string, dir string, stdin *os.File) string {
 	}
 	defer func() { _ = f.Close() }()
 	return warning(name, head(f))
+}
+
+// BatchScript returns the name of a script with #SBATCH lines that a command line of a shell runs, or
+// "the command" if it has such lines itself, else "". It does not follow cd, variables or spaces in quotes.
+func BatchScript(line, dir string) string {
+	if warning("", line) != "" {
+		return "the command"
+	}
+	for _, command := range strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(";&|()\n", r) }) {
+		words := strings.Fields(strings.NewReplacer(`"`, "", "'", "").Replace(command))
+		if BatchWarning(words, dir, nil) != "" {
+			return scriptOf(words)
+		}
+	}
+	return ""
+}
+
+// scriptOf returns the file that a command runs, "-" for the stdin of a shell, or "".
+func scriptOf(command []string) string {
+	// These start the command that follows them.
+	for len(command) > 0 && (path.Base(command[0]) == "env" || command[0] == "exec" || strings.Contains(command[0], "=")) {
+		command = command[1:]
+	}
+	if len(command) == 0 {
+		return ""
+	}
+	if !slices.Contains(shells, path.Base(command[0])) {
+		return command[0]
+	}
+	for i := 1; i < len(command); i++ {
+		switch word := command[i]; {
+		case !strings.HasPrefix(word, "-"):
+			return word
+		case strings.HasPrefix(word, "--"):
+		case strings.Contains(word, "c") && i+1 < len(command):
+			return scriptOf(strings.Fields(command[i+1]))
+		case strings.HasSuffix(word, "o"): // -euo pipefail
+			i++
+		}
+	}
+	return "-"
 }
 
 // head returns the beginning of a regular file, else "".

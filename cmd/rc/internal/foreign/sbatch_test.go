@@ -25,7 +25,10 @@ func TestWarningNamesTheFlagsForTheLinesOfSlurm(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, command := range [][]string{{"./job.sh", "1"}, {"/bin/bash", "-x", path}, {"bash"}} {
+		for _, command := range [][]string{
+			{"./job.sh", "1"}, {"/bin/bash", "-x", path}, {"bash"},
+			{"bash", "job.sh", "-c", "lr.yaml"}, {"bash", "-euo", "pipefail", "job.sh"}, {"bash", "-lc", "./job.sh 1"}, {"env", "A=1", "./job.sh"},
+		} {
 			if got := BatchWarning(command, dir, stdin); !strings.Contains(got, want) || want == "" && got != "" {
 				t.Errorf("%q with %q: %q, want %q", command, script, got, want)
 			}

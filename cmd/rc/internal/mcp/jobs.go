@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -235,7 +237,24 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if err != nil {
 		return nil, err
 	}
-	return t.follow(ctx, o, wait, progress)
+	a, err := t.follow(ctx, o, wait, progress)
+	if err == nil {
+		a.Message += batchWarning(in)
+	}
+	return a, err
+}
+
+// batchWarning returns a line for the message if the command runs a script for Slurm, else "".
+func batchWarning(in RunArgs) string {
+	dir := in.Cwd
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(in.Sync, dir)
+	}
+	script := foreign.BatchScript(in.Command, dir)
+	if script == "" {
+		return ""
+	}
+	return "\nWarning: the #SBATCH lines of " + textfmt.Line(script) + " are ignored; use the arguments gpus, select and max_runtime instead"
 }
 
 // enter returns a hold or a job of the user, after waiting for its device.
