@@ -73,6 +73,7 @@ func (v *holdCmd) Run(a *app) error {
 	if err := v.complete(v.Device, v.Image); err != nil {
 		return err
 	}
+	v.warnOfSelector(a)
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, Count: int(v.Count)}), v.Timeout)
 	if err != nil {
 		return err

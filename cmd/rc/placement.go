@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
+	"rcd/model/selector"
 )
 
 // placementFlags select one or more devices of one host; by default, any GPU.
@@ -73,4 +74,11 @@ func (v *placementFlags) complete(device, image string) error {
 	err := p.Complete()
 	v.Select, v.Count, v.anyGPU = p.Select, amount(p.Count), p.AnyGPU
 	return err
+}
+
+// warnOfSelector prints a warning if the selector is probably not what the user means, also with -o json.
+func (v *placementFlags) warnOfSelector(a *app) {
+	if parsed, err := selector.Parse(v.Select); err == nil && parsed.Warning() != "" {
+		fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(parsed.Warning()))
+	}
 }

@@ -175,6 +175,7 @@ func (v *runCmd) Run(a *app) error {
 		return err
 	}
 	v.warnOfSbatch(a)
+	v.warnOfSelector(a)
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
 	if err != nil {
 		return err

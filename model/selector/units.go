@@ -136,3 +136,23 @@ func (s Selector) CheckUnits() error {
 	}
 	return nil
 }
+
+// Warning describes a term such as vram>=40, whose author has probably not meant bytes, or returns "".
+// The term is valid, because vram>=1 selects every GPU and a declared label can lack a unit too.
+func (s Selector) Warning() string {
+	for _, t := range s.terms {
+		if t.op != opAtLeast && t.op != opAtMost || !strings.Contains(t.key, "vram") || t.rules != sizeRules {
+			continue
+		}
+		v := t.values[0]
+		if v.number == nil || v.unit != noUnit || v.number.Cmp(big.NewRat(1, 1)) <= 0 || v.number.Cmp(leastBytes) >= 0 {
+			continue
+		}
+		unit := "G"
+		if v.number.Cmp(big.NewRat(1000, 1)) >= 0 { // nvidia-smi prints MiB
+			unit = "M"
+		}
+		return fmt.Sprintf("%q means %s bytes; add a unit, as in %s%s", t.text, v.text, t.text, unit)
+	}
+	return ""
+}

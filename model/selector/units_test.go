@@ -3,6 +3,7 @@ package selector
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"rcd/internal/seed"
@@ -69,6 +70,18 @@ func TestSpellingOfASizeNeverChangesAMatch(t *testing.T) {
 			if got := mustParse(t, text).Match(labels(key, label)); got != want {
 				t.Fatalf("%q matches %q: %v, want %v", text, label, got, want)
 			}
+		}
+	}
+}
+
+func TestMemoryOfAFewBytesCausesAWarning(t *testing.T) {
+	for text, want := range map[string]string{
+		"rack=7, vram >= 40": "vram>=40G", "vram_free>=40960": "vram_free>=40960M", "vram<=24": "vram<=24G",
+		"vram>=40G": "", "vram>=1": "", "vram>=40000000000": "", "cpus>=40": "", "vram": "", "vram>=big": "",
+	} {
+		s, err := Parse(text)
+		if got := s.Warning(); err != nil || !strings.HasSuffix(got, want) || want == "" && got != "" {
+			t.Errorf("%q: %q, error %v, want %q", text, got, err, want)
 		}
 	}
 }
