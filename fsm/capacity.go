@@ -6,9 +6,6 @@ import "rcd/model"
 // of their number, so a host that does not change needs no rows. The capacity since a day follows from
 // the present number and the changes since then.
 
-// levelCapacity is the feature level from which the changes are recorded.
-const levelCapacity = 3
-
 // capacityOf returns 1 for a device that counts as capacity, and else 0. One in quarantine counts, and
 // so does one that is no longer declared while a job still uses it.
 func capacityOf(d *model.Device) int64 {

@@ -90,18 +90,19 @@ type metaRow struct {
 // featureLevel is the highest feature level that this build supports. A new cluster starts at
 // firstLevel in every build, so that all builds compute the same digests from its log.
 const (
-	featureLevel = 3
-	firstLevel   = 1
-	levelFill    = 2 // scheduler.Scheduler.FillUnknown
-	levelRetry   = 2 // which jobs are retried after the failure of a host
-	levelLost    = 2 // how the jobs of a lost lease table are restored and adopted
-	levelBlame   = 3 // a job that its host has stopped is retried and makes no device suspect; Job.Earlier
-	levelChecks  = 3 // Device.NeedsProof
-	levelPause   = 3 // Device.FailedUsers, scheduler.Scheduler.LastResort
-	levelFair    = 3 // users share limits, see admit.go
-	levelGPUs    = 3 // scheduler.Scheduler.Hardware
-	levelUnits   = 3 // scheduler.Scheduler.Units; unknown units are rejected
-	levelReturn  = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
+	featureLevel  = 3
+	firstLevel    = 1
+	levelFill     = 2 // scheduler.Scheduler.FillUnknown
+	levelRetry    = 2 // which jobs are retried after the failure of a host
+	levelLost     = 2 // how the jobs of a lost lease table are restored and adopted
+	levelBlame    = 3 // a job that its host has stopped is retried and makes no device suspect; Job.Earlier
+	levelChecks   = 3 // Device.NeedsProof
+	levelPause    = 3 // Device.FailedUsers, scheduler.Scheduler.LastResort
+	levelFair     = 3 // users share limits, see admit.go
+	levelGPUs     = 3 // scheduler.Scheduler.Hardware
+	levelUnits    = 3 // scheduler.Scheduler.Units; unknown units are rejected
+	levelCapacity = 3 // the changes of the capacity are recorded
+	levelReturn   = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )
 
 func emptyView() *View {
