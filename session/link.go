@@ -176,7 +176,11 @@ func (l *Link) logResult(to Route, end attemptResult) {
 	switch {
 	case end.refused != nil:
 		l.book.failed(to, false, end.err)
-		l.log.Error("controller rejected this agent", "controller", to, "code", end.refused.Code, "message", end.refused.Message)
+		level := slog.LevelError
+		if end.refused.Code == RefusedInUse { // also after each reboot under a job
+			level = slog.LevelWarn
+		}
+		l.log.Log(context.Background(), level, "controller rejected this agent", "controller", to, "code", end.refused.Code, "message", end.refused.Message)
 	case end.redirect != (Route{}):
 		l.book.lead(end.redirect, end.follower)
 		l.log.Debug("redirected", "controller", to, "leader", end.redirect)
