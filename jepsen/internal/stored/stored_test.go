@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rcd/agent/state"
+	"rcd/internal/login"
 	"rcd/jepsen/base"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/exe"
@@ -107,6 +108,12 @@ func open(t *testing.T, bin e2e.Binaries, commit string) *opened {
 // testControllers: each controller has the complete lease table and the output of jobs, without any host.
 func (o *opened) testControllers() {
 	for args, old := range o.old.Offline {
+		for _, job := range o.oldJobs() {
+			if job.Kind == model.KindCopy.String() { // the old programs have shown it on a device, which it never had
+				assigned := job.ID + " of ann was assigned to "
+				old = strings.ReplaceAll(old, assigned+"box:gpu0", assigned+"box")
+			}
+		}
 		compare(o.t, "rcd "+args, old, o.rcd(strings.Fields(args)...), "file")
 	}
 	o.webhooks.open()
@@ -149,6 +156,11 @@ func (o *opened) undoDeletion() {
 
 func (o *opened) compareOutput() {
 	o.t.Helper()
+	defer func(admin string) { o.token = admin }(o.token)
+	// Only ann can read the output of her jobs inside a hold.
+	logins, err := login.ReadFile(o.path(loginDir, ".config", "rc", "logins.yaml"))
+	must(o.t, err)
+	o.token = logins.Contexts[logins.CurrentContext].Token
 	for path, old := range o.old.Output {
 		if current := o.get(path); current != old {
 			o.t.Errorf("%s: %s is %q, was %q", o.asked, path, current, old)
@@ -205,6 +217,9 @@ func (o *opened) testAgent() {
 	}
 	o.lockHost()
 	o.startControllers()
+	// A host with leases is admitted from another boot only after both times.
+	o.admin("settings", "unknown_silence_ms", "5s")
+	o.admin("settings", "holdoff_ms", "10s")
 	o.startAgent(agentDir, o.old.Devices)
 
 	jobs := o.old.Jobs
