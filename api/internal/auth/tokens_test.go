@@ -17,7 +17,7 @@ func TestTokensRefused(t *testing.T) {
 		"a:client,:worker":                    "entry 2 has an empty token",
 		"a:client,secret:root":                "entry 2 has an unknown role",
 		"secret:":                             "entry 1 has an unknown role",
-		"secret:Client":                       "entry 1 has an unknown role",
+		"secret:Clients":                      "entry 1 has an unknown role",
 		"a:client,secret:admin,secret:worker": "entries 2 and 3 have the same token",
 		"sec ret:client":                      "entry 1 contains a space",
 	} {
