@@ -1,0 +1,117 @@
+//go:build unix
+
+package room
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// reserve is the disk space that stays free, and reserveFiles the number of inodes. On a small
+	// disk, each is one part in share.
+	reserve      = 64 << 20
+	reserveFiles = 10_000
+	share        = 10
+)
+
+// Block is the usual unit in which file systems allocate space, in bytes.
+const Block = 4096
+
+// Space is an amount of a disk.
+type Space struct {
+	Bytes int64
+	Files int64 // inodes
+}
+
+// Plus returns the sum.
+func (s Space) Plus(t Space) Space { return Space{s.Bytes + t.Bytes, s.Files + t.Files} }
+
+// Minus returns the difference.
+func (s Space) Minus(t Space) Space { return Space{s.Bytes - t.Bytes, s.Files - t.Files} }
+
+// Covers reports whether need fits into s.
+func (s Space) Covers(need Space) bool { return s.Bytes >= need.Bytes && s.Files >= need.Files }
+
+// Disk is the state of a file system.
+type Disk struct {
+	Dir        string // as given to Stat
+	Device     uint64
+	Size, Free Space
+}
+
+// Stat returns the disk that contains a directory, or will contain it.
+func Stat(dir string) (Disk, error) {
+	var file unix.Stat_t
+	var s unix.Statfs_t
+	err := unix.Stat(dir, &file)
+	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
+		d, err := Stat(parent)
+		d.Dir = dir
+		return d, err
+	}
+	if err == nil {
+		err = unix.Statfs(dir, &s)
+	}
+	if err != nil {
+		return Disk{}, fmt.Errorf("get free space of %q: %w", dir, err)
+	}
+	// Some file systems report no size or no inodes.
+	const unlimited = math.MaxInt64 / 4
+	d := Disk{Dir: dir, Device: uint64(file.Dev), Size: Space{unlimited, unlimited}, Free: Space{unlimited, unlimited}}
+	if block := int64(s.Bsize); s.Blocks > 0 {
+		d.Size.Bytes, d.Free.Bytes = int64(s.Blocks)*block, int64(s.Bavail)*block
+	}
+	if s.Files > 0 && s.Files < unlimited {
+		d.Size.Files, d.Free.Files = int64(s.Files), int64(s.Ffree)
+	}
+	return d, nil
+}
+
+func (d Disk) reserve() Space {
+	return Space{min(reserve, d.Size.Bytes/share), min(reserveFiles, d.Size.Files/share)}
+}
+
+// Spare returns what can be used before the reserve. It is negative if a part of that is used.
+func (d Disk) Spare() Space { return d.Free.Minus(d.reserve()) }
+
+// Check returns a *FullError unless need fits before the reserve.
+func (d Disk) Check(need Space) error {
+	if d.Spare().Covers(need) {
+		return nil
+	}
+	return &FullError{d, need}
+}
+
+// FullError names a disk without room. It wraps ENOSPC.
+type FullError struct {
+	Disk Disk
+	Need Space
+}
+
+func (e *FullError) Error() string {
+	d := e.Disk
+	if d.Spare().Bytes >= e.Need.Bytes {
+		return fmt.Sprintf("no room on the disk of %s: the files need %d inodes, %d are free, and %d must stay free",
+			d.Dir, e.Need.Files, max(d.Free.Files, 0), d.reserve().Files)
+	}
+	return fmt.Sprintf("no room on the disk of %s: the files need %s, %s is free, and %s must stay free",
+		d.Dir, size(e.Need.Bytes), size(max(d.Free.Bytes, 0)), size(d.reserve().Bytes))
+}
+
+func (e *FullError) Unwrap() error { return unix.ENOSPC }
+
+func size(n int64) string {
+	switch {
+	case n >= 1<<30:
+		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
+	case n >= 1<<20:
+		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	}
+	return fmt.Sprintf("%d KiB", (n+1023)>>10)
+}

@@ -1,0 +1,85 @@
+//go:build unix
+
+package room
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTheReserveStaysFree(t *testing.T) {
+	small := Disk{Dir: "/data", Size: Space{50 << 20, 1000}, Free: Space{15 << 20, 300}}
+	large := Disk{Dir: "/data", Size: Space{1 << 40, 1 << 30}, Free: Space{1 << 30, 1 << 20}}
+	for _, c := range []struct {
+		disk Disk
+		need Space
+		want string
+	}{
+		{small, Space{10 << 20, 200}, ""},
+		{small, Space{10<<20 + 1, 1}, "/data: the files need 10.0 MiB, 15.0 MiB is free, and 5.0 MiB must"},
+		{small, Space{1, 201}, "/data: the files need 201 inodes, 300 are free, and 100 must"},
+		{large, Space{960 << 20, 1}, ""},
+		{large, Space{961 << 20, 1}, "64.0 MiB must"},
+	} {
+		err := c.disk.Check(c.need)
+		if (err == nil) != (c.want == "") || err != nil && (!errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%+v: %v, want %q", c.need, err, c.want)
+		}
+	}
+	dir := filepath.Join(t.TempDir(), "not", "yet")
+	if d, err := Stat(dir); err != nil || d.Dir != dir || d.Size.Bytes <= 0 || !d.Size.Covers(d.Free) {
+		t.Errorf("%+v, %v", d, err)
+	}
+}
+
+func TestACopyRequestsRoomAndIsRefusedQuickly(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "request")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Int64
+		stat := func(dir string) (Disk, error) {
+			d := Disk{Size: Space{Bytes: 100}, Free: Space{Bytes: free.Load()}}
+			if dir == "elsewhere" {
+				d.Device = 1
+			}
+			return d, nil
+		}
+		ctx, stopAgent := context.WithCancel(t.Context())
+		var agent sync.WaitGroup
+		agent.Go(func() { Serve(ctx, file, func(need Space) { free.Store(min(need.Bytes+10, 50)) }) })
+		check := func(dir string, bytes int64, want error, within time.Duration) {
+			t.Helper()
+			begun := time.Now()
+			if err := await(t.Context(), file, dir, Space{Bytes: bytes}, stat); !errors.Is(err, want) || time.Since(begun) > within {
+				t.Errorf("%d bytes in %s: %v after %v", bytes, dir, err, time.Since(begun))
+			}
+		}
+		check("elsewhere", 30, syscall.ENOSPC, 0)
+		check("job", 30, nil, time.Second)
+		check("job", 41, syscall.ENOSPC, time.Second)
+		stopAgent()
+		agent.Wait()
+		check("job", 41, syscall.ENOSPC, requestTimeout)
+	})
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add("10 2\n")
+	f.Add("-1 9223372036854775807\n")
+	f.Fuzz(func(t *testing.T, line string) {
+		if need, ok := parse(strings.NewReader(line)); ok && !need.Plus(need).Covers(need) {
+			t.Errorf("%+v", need)
+		}
+	})
+}
