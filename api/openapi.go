@@ -128,8 +128,10 @@ func (r route) operation(method, path string, types *schemas) object {
 		op["description"] = "Accepts a token with the role viewer."
 	}
 	parameters := []any{}
-	if strings.Contains(path, "{id}") {
-		parameters = append(parameters, object{"name": "id", "in": "path", "required": true, "schema": object{"type": "string"}})
+	for _, name := range []string{"id", "sum"} {
+		if strings.Contains(path, "{"+name+"}") {
+			parameters = append(parameters, object{"name": name, "in": "path", "required": true, "schema": object{"type": "string"}})
+		}
 	}
 	for _, p := range r.query {
 		parameters = append(parameters, object{"name": p.name, "in": "query", "description": p.text, "schema": types.of(p.kind)})
@@ -155,7 +157,9 @@ func (r route) operation(method, path string, types *schemas) object {
 	if len(parameters) > 0 {
 		op["parameters"] = parameters
 	}
-	if r.request != nil {
+	if media, ok := r.request.(contentType); ok {
+		op["requestBody"] = object{"required": true, "content": object{string(media): object{"schema": object{"type": "string", "format": "binary"}}}}
+	} else if r.request != nil {
 		op["requestBody"] = object{"required": !r.optional, "content": object{"application/json": object{"schema": types.of(r.request)}}}
 	}
 	return op

@@ -53,6 +53,8 @@ type reply struct {
 
 	contentType string // with raw: a response of the leader, forwarded unchanged
 	raw         []byte
+
+	deadline time.Duration // to write it; 0: answerDeadline
 }
 
 func (s *server) send(w http.ResponseWriter, rep reply) error {
@@ -82,7 +84,7 @@ func (s *server) send(w http.ResponseWriter, rep reply) error {
 	}
 	w.Header().Set("Content-Length", strconv.Itoa(len(raw)))
 	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Now().Add(answerDeadline)) // not supported by recorders in tests
+	_ = control.SetWriteDeadline(time.Now().Add(cmp.Or(rep.deadline, answerDeadline))) // not supported by recorders in tests
 	w.WriteHeader(rep.status)
 	_, err := w.Write(raw)
 	_ = control.Flush()
@@ -233,6 +235,13 @@ var statuses = map[command.Code]int{
 	command.NoHost:           http.StatusConflict,
 	command.NoFiles:          http.StatusConflict,
 	command.RestoreRefused:   http.StatusConflict,
+
+	wire.CodeBundleUnsupported: http.StatusConflict,
+	wire.CodeBundleShareUsed:   http.StatusConflict,
+	wire.CodeBundleMissing:     http.StatusConflict,
+	wire.CodeBundleLost:        http.StatusGone,
+	wire.CodeBundleTooLarge:    http.StatusRequestEntityTooLarge,
+	wire.CodeDiskFull:          http.StatusInsufficientStorage,
 
 	wire.CodeBodyTooLarge:    http.StatusRequestEntityTooLarge,
 	command.EnvTooLarge:      http.StatusRequestEntityTooLarge,

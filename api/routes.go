@@ -24,6 +24,8 @@ type route struct {
 	contacts bool                                         // for show: with the last contacts of hosts
 	changes  func(*view, *http.Request) (interest, error) // for show: which events may change the response, if it can wait
 
+	// hosts, for a read: tokens of agents can use it too.
+	hosts bool
 	// edge: only for clients, never forwarded.
 	edge bool
 	// local: served without the lease table, so also without a leader and after a halt, and never
@@ -38,14 +40,14 @@ type route struct {
 
 	summary  string
 	query    []parameter
-	request  any  // a value of the type of the body; nil: no body
+	request  any  // a value of the type of the body, or a contentType; nil: no body
 	optional bool // the body may be omitted
 	status   int  // of a successful response; 0: 200
 	response any  // a value of the type of the response, or a contentType; nil: an empty body
 	codes    []command.Code
 }
 
-// contentType is the type of a response that is not JSON.
+// contentType is the type of a body that is not JSON.
 type contentType string
 
 // parameter is a query parameter.
@@ -75,7 +77,7 @@ var (
 
 // routes lists all routes.
 func (s *server) routes() []route {
-	return slices.Concat(s.jobRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
+	return slices.Concat(s.jobRoutes(), s.bundleRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {
@@ -395,7 +397,8 @@ func enqueueCodes(more command.Code) []command.Code {
 	return []command.Code{more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
 		command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
 		command.NotFound, command.NotJobOwner, command.HoldEnded, command.HoldWaiting, command.HoldFull,
-		command.HostSilent, command.NoHost, command.CopiesFull}
+		command.HostSilent, command.NoHost, command.CopiesFull,
+		wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady}
 }
 
 // ownedCodes are the error codes of routes that change a job, plus more.
@@ -415,6 +418,8 @@ func (s *server) register() {
 			h = s.handle(r.role, s.write(r))
 		case r.show != nil:
 			h = s.handle(r.role, s.show(r))
+		case r.hosts:
+			h = s.handle(r.role, r.read, model.RoleAgent)
 		case r.read != nil:
 			h = s.handle(r.role, r.read)
 		}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -66,7 +67,7 @@ type Config struct {
 	// Streams is the same value for New and NewInternal.
 	Streams *Streams
 	// MaxConnections is the connection limit of the listener, 0 without a limit. Long requests use
-	// at most three quarters of it, so that a kill is always possible.
+	// at most three quarters of it, and uploads an eighth, so that a kill is always possible.
 	MaxConnections int
 }
 
@@ -99,6 +100,7 @@ type server struct {
 	openapiText func() []byte
 
 	submits *fair.Slots // one slot for each submit
+	uploads *fair.Slots // one slot for each request that stores a bundle
 	readers *fair.Slots // one slot for each log or stream
 	waiters *fair.Slots // one slot for each read that waits for a change
 
@@ -113,6 +115,7 @@ func newServer(config Config, backend Backend) *server {
 		backend:   backend,
 		mux:       http.NewServeMux(),
 		submits:   slots(maxSubmits),
+		uploads:   fair.NewSlots(maxUploads, config.MaxConnections/8),
 		readers:   slots(maxReaders),
 		waiters:   slots(maxWaiters),
 		readiness: readiness{slot: make(chan struct{}, 1)},
@@ -172,8 +175,8 @@ func within(slots *fair.Slots, h handler) handler {
 	}
 }
 
-// handle returns a handler for callers that may use the routes of a role.
-func (s *server) handle(role model.Role, h handler) http.HandlerFunc {
+// handle returns a handler for callers that may use the routes of a role, or have one of the other roles.
+func (s *server) handle(role model.Role, h handler, others ...model.Role) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		who, err := s.identify(r, role)
 		var refused *refusal
@@ -183,7 +186,7 @@ func (s *server) handle(role model.Role, h handler) http.HandlerFunc {
 		if _, exposed := r.Context().Value(connection{}).(Exposed); exposed && (who.Role == model.RoleAdmin || who.Role == model.RoleController) && err == nil {
 			err = refuse(wire.CodeForbidden, "this address is not encrypted, so administrators and controllers cannot use it; use the --listen address of the controller")
 		}
-		if err == nil && role != 0 && !auth.May(who, role) {
+		if err == nil && role != 0 && !auth.May(who, role) && !slices.Contains(others, who.Role) {
 			err = refuse(wire.CodeForbidden,
 				"tokens with role %s cannot do this; use a token with role %s", who.Role, role)
 		}

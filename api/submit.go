@@ -29,7 +29,8 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	if err := s.checkInherited(ctx, spec); err != nil {
 		return nil, err
 	}
-	if in.ClientCwd, in.ClientVenv = "", ""; spec.ClientCwd != "" || spec.ClientVenv != "" {
+	in, bundled := withoutBundle(in)
+	if in.ClientCwd, in.ClientVenv = "", ""; bundled || spec.ClientCwd != "" || spec.ClientVenv != "" {
 		if c.compared, err = json.Marshal(in); err != nil {
 			return nil, err
 		}
@@ -39,6 +40,9 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 		return nil, err
 	}
 	if err := s.checkAnyGPU(ctx, in, request, also); err != nil {
+		return nil, err
+	}
+	if err := s.confirmBundles(ctx, c, []model.JobSpec{spec}, request, also); err != nil {
 		return nil, err
 	}
 	if spec.Hold == 0 && spec.Of == 0 && spec.Kind != model.KindCopy { // otherwise it is never queued
@@ -83,14 +87,18 @@ func (s *server) checkAnyGPU(ctx context.Context, in wire.SubmitRequest, request
 	if err != nil {
 		return err
 	}
-	repeated := slices.ContainsFunc(requests, func(r command.Request) bool {
-		known := v.RequestFor(r.Scope, r.ID)
-		return known != nil && (!r.Strict || bytes.Equal(known.Digest, r.Digest))
-	})
-	if repeated || v.HasLabel(anyGPU) {
+	if v.repeats(requests) || v.HasLabel(anyGPU) {
 		return nil
 	}
 	return refuse(string(command.NoMatchingDevice), "no registered device matches %q; see: rc devices", anyGPU)
+}
+
+// repeats reports whether the lease table has accepted one of the requests before.
+func (v *view) repeats(requests []command.Request) bool {
+	return slices.ContainsFunc(requests, func(r command.Request) bool {
+		known := v.RequestFor(r.Scope, r.ID)
+		return known != nil && (!r.Strict || bytes.Equal(known.Digest, r.Digest))
+	})
 }
 
 // submitRequests returns the request IDs of a submit. Each identifies the submit. The header
@@ -198,7 +206,20 @@ func (s *server) submitBatch(ctx context.Context, c *call, in wire.BatchRequest)
 	if err != nil {
 		return nil, err
 	}
+	bundled := false
+	for i := range in.Jobs {
+		one, had := withoutBundle(in.Jobs[i])
+		in.Jobs[i], bundled = one, bundled || had
+	}
+	if bundled {
+		if c.compared, err = json.Marshal(in); err != nil {
+			return nil, err
+		}
+	}
 	request, also, err := submitRequests(c, "a:", in.IdempotencyKey)
+	if err == nil {
+		err = s.confirmBundles(ctx, c, body.Jobs, request, also)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,8 +1,19 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/clock"
+	"rcd/wire"
 )
 
 // Errors about bundles, for use with errors.Is.
@@ -47,13 +58,192 @@ type StoredBundle struct {
 	Sent int64  // bytes
 }
 
+const (
+	// objectsAtOnce is the number of concurrent requests of an upload, and of idle connections to a controller.
+	objectsAtOnce = 4
+	// objectTimeout limits the transfer of one object, as controllers do.
+	objectTimeout = 2 * time.Minute
+	// storeWait is how long a controller may wait for the others before it reports their progress.
+	storeWait = 3 * time.Second
+	// maxUploadRounds limits how often an upload begins. A new leader may have none of the objects.
+	maxUploadRounds = 10
+)
+
 // StoreBundle sends the objects that the cluster lacks, and returns when a majority of the controllers has
-// the bundle on disk.
+// the bundle on disk. Submit the jobs that name it within a few minutes. It retries each request up to
+// LongRetryTimeout, and continues with a new leader. An error creates no job, and the next call sends only
+// what is still missing.
 func (c *Client) StoreBundle(ctx context.Context, source BundleSource, o BundleOptions) (StoredBundle, error) {
-	return StoredBundle{}, ErrBundleUnsupported
+	manifest, err := bundle.DecodeManifest(source.Manifest)
+	if err != nil {
+		return StoredBundle{}, err
+	}
+	u := &bundleUpload{
+		c: c, source: source, report: o.Progress, id: bundle.SumOf(source.Manifest).String(), objects: map[string]bundle.Ref{},
+		query: "?submitter=" + url.QueryEscape(cmp.Or(o.Submitter, c.submitter)),
+	}
+	for _, ref := range manifest.Objects() {
+		u.objects[ref.Sum.String()] = ref
+	}
+	for round := 1; ; round++ {
+		err := u.round(ctx)
+		if !errors.Is(err, ErrBundleMissing) || round == maxUploadRounds {
+			return StoredBundle{ID: u.id, Sent: u.progress.Sent}, err
+		}
+		if err := clock.Sleep(ctx, jitter(min(backoffMin<<(round-1), backoffMax))); err != nil {
+			return StoredBundle{}, err
+		}
+	}
 }
 
-// BundleObject returns an object of the bundle of a job, after it has checked its hash.
+// pace is how long the transfer of an object has taken recently. On a slow link, a second attempt at another
+// controller would only take bandwidth from the first.
+type pace struct{ took atomic.Int64 }
+
+// record halves an earlier time at most, because the sizes of objects differ.
+func (p *pace) record(begun time.Time) { p.took.Store(max(int64(time.Since(begun)), p.took.Load()/2)) }
+
+// allowance returns the time to add to the timeouts of the next transfer.
+func (p *pace) allowance() time.Duration { return min(2*time.Duration(p.took.Load()), objectTimeout) }
+
+// bundleUpload is one call of StoreBundle.
+type bundleUpload struct {
+	c         *Client
+	source    BundleSource
+	id, query string
+	objects   map[string]bundle.Ref // by sum
+
+	mu       sync.Mutex // guards the fields below, and calls of report
+	report   func(BundleProgress)
+	progress BundleProgress
+}
+
+// round does all steps of the upload with one leader.
+func (u *bundleUpload) round(ctx context.Context) error {
+	state, _, err := fetch[wire.BundleState](ctx, u.c, u.call(http.MethodPost, "", u.source.Manifest, storeWait))
+	if err != nil {
+		return uploadError(err)
+	}
+	if err := u.sendAll(ctx, state.Missing); err != nil {
+		return uploadError(err)
+	}
+	for moved := time.Now(); !state.Stored; {
+		before, asked := state.PendingBytes, time.Now()
+		if state, _, err = fetch[wire.BundleState](ctx, u.c, u.call(http.MethodPost, "/"+u.id+"/store", nil, storeWait)); err != nil {
+			return uploadError(err)
+		}
+		u.update(func(p *BundleProgress) { p.Pending = state.PendingBytes })
+		switch {
+		case state.Stored:
+		case state.PendingBytes != before:
+			moved = time.Now()
+		case time.Since(moved) > u.c.longRetryTimeout:
+			return &APIError{Status: http.StatusServiceUnavailable, Code: wire.CodeNotReady,
+				Message: fmt.Sprintf("the other controllers have fetched none of the files for %s, so no majority has them; see: rc status", short(time.Since(moved)))}
+		default:
+			if err := clock.Sleep(ctx, backoffMin-time.Since(asked)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// call returns a step of the upload. The request ID only makes it a change for the retries.
+func (u *bundleUpload) call(method, path string, object []byte, waits time.Duration) *call {
+	r := &call{method: method, path: "/v1/bundles" + path + u.query, requestID: NewRequestID(), retryTimeout: u.c.longRetryTimeout, waits: waits}
+	if object != nil {
+		r.body, r.transfer = object, objectTimeout
+		r.headers = func(h http.Header) { h.Set("Content-Type", wire.ObjectMediaType) }
+	}
+	return r
+}
+
+// uploadError returns the error of a step as that of StoreBundle.
+func uploadError(err error) error {
+	if outage, ok := errors.AsType[*OutageError](err); ok {
+		outage.Unknown = false // there is no job that could exist
+	}
+	if old, ok := errors.AsType[*APIError](err); ok && (old.Code == codeUnknownRoute || old.Status == http.StatusMethodNotAllowed) {
+		return &APIError{Status: http.StatusConflict, Code: wire.CodeBundleUnsupported, Node: old.Node,
+			Message: "a controller has an older version of rcd, so the cluster cannot store files; upgrade all controllers"}
+	}
+	return err
+}
+
+func (u *bundleUpload) update(change func(*BundleProgress)) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if change(&u.progress); u.report != nil {
+		u.report(u.progress)
+	}
+}
+
+// sendAll sends objects, several at once, until the first error.
+func (u *bundleUpload) sendAll(ctx context.Context, sums []string) error {
+	todo, total := make(chan bundle.Ref, len(sums)), int64(0)
+	for _, sum := range sums {
+		ref, ok := u.objects[sum]
+		if !ok {
+			return fmt.Errorf("the controller asks for object %.80q, which is not in the bundle; it may have a different version", sum)
+		}
+		todo <- ref
+		total += ref.Size
+	}
+	close(todo)
+	u.update(func(p *BundleProgress) { p.Total, p.Pending = p.Sent+total, 0 })
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var senders sync.WaitGroup
+	for range min(objectsAtOnce, len(sums)) {
+		senders.Go(func() {
+			for ref := range todo {
+				if err := u.send(ctx, ref); err != nil {
+					cancel(err)
+					return
+				}
+			}
+		})
+	}
+	senders.Wait()
+	return context.Cause(ctx)
+}
+
+func (u *bundleUpload) send(ctx context.Context, ref bundle.Ref) error {
+	object, err := u.source.Object(ref.Sum)
+	if err != nil {
+		return fmt.Errorf("read the files: %w", err)
+	}
+	begun := time.Now()
+	if _, err := u.c.answer(ctx, u.call(http.MethodPut, "/"+u.id+"/objects/"+ref.Sum.String(), object, u.c.objectPace.allowance())); err != nil {
+		return err
+	}
+	u.c.objectPace.record(begun)
+	u.update(func(p *BundleProgress) { p.Sent += ref.Size })
+	return nil
+}
+
+// BundleObject returns the object with this SHA-256 from the bundle of a job, after it has checked the hash.
+// The manifest is the object with the ID of the bundle. jobID must be complete. Only the owner of the job may
+// call it, and the host of the job until it ends. It retries up to RetryTimeout.
 func (c *Client) BundleObject(ctx context.Context, jobID, sum string) ([]byte, error) {
-	return nil, ErrBundleUnsupported
+	want, err := bundle.ParseSum(sum)
+	if err != nil {
+		return nil, err
+	}
+	begun := time.Now()
+	a, err := c.answer(ctx, &call{
+		method: http.MethodGet, path: jobPath(jobID, "/bundle/"+sum+"?submitter="+url.QueryEscape(c.submitter)),
+		retryTimeout: c.retryTimeout, waits: c.objectPace.allowance(),
+		check: func(object []byte) error {
+			if bundle.SumOf(object) != want {
+				return &invalidResponseError{http.StatusOK, "the object does not match its hash"}
+			}
+			return nil
+		},
+	})
+	if err == nil {
+		c.objectPace.record(begun)
+	}
+	return a.body, err
 }

@@ -42,6 +42,10 @@ type call struct {
 	// waits is how long the request asks the node to wait for a change. It is added to all
 	// timeouts.
 	waits time.Duration
+	// transfer is added to the timeout of each attempt, for a large body.
+	transfer time.Duration
+	// check, if not nil, returns an error for a response that another node must replace.
+	check func(body []byte) error
 	// enough is as in search.
 	enough func([]Failure) bool
 	// maybe is set if an attempt has failed but the change may have taken effect.
@@ -199,6 +203,9 @@ func (c *Client) exchange(ctx context.Context, n *node, r *call, connected func(
 	}
 	defer resp.Close()
 	body, err := resp.readAll()
+	if err == nil && r.check != nil {
+		err = r.check(body)
+	}
 	if err != nil {
 		r.maybe.Store(true)
 		return answer{}, resp.limit.explain(err)
@@ -220,7 +227,7 @@ func (r *response) Close() error {
 
 // open sends a request to one node. ctx limits the time until the response, life its body.
 func (c *Client) open(ctx, life context.Context, n *node, r *call, connected func()) (*response, error) {
-	limit := newDeadline(life, answerTimeout+r.waits)
+	limit := newDeadline(life, answerTimeout+r.waits+r.transfer)
 	tied := context.AfterFunc(ctx, func() { limit.cancel(context.Cause(ctx)) })
 	var written atomic.Bool
 	traced := httptrace.WithClientTrace(limit.ctx, &httptrace.ClientTrace{
@@ -351,6 +358,7 @@ func (d *deadline) explain(err error) error {
 // readAll reads the body. It fails if no data arrives for bodyTimeout.
 func (r *response) readAll() ([]byte, error) {
 	var all bytes.Buffer
+	all.Grow(int(min(max(r.ContentLength, 0), wire.MaxBody)))
 	part := make([]byte, 32<<10)
 	for {
 		r.limit.timer.Reset(bodyTimeout)

@@ -95,6 +95,7 @@ type Client struct {
 	dial             func(ctx context.Context, network, address string) (net.Conn, error)
 	retryTimeout     time.Duration
 	longRetryTimeout time.Duration
+	objectPace       pace
 	stale            *staleReads // nil without Options.Stale
 	clock            *Clock      // may be nil
 
@@ -152,7 +153,7 @@ func New(o Options) (*Client, error) {
 	c.transport = &http.Transport{
 		DialContext:         c.dialPlain,
 		DialTLSContext:      c.dialTLS,
-		MaxIdleConnsPerHost: 4,
+		MaxIdleConnsPerHost: objectsAtOnce,
 		IdleConnTimeout:     30 * time.Second,
 	}
 	c.http = &http.Client{Transport: c.transport, CheckRedirect: func(*http.Request, []*http.Request) error {

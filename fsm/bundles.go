@@ -1,6 +1,13 @@
 package fsm
 
-import "rcd/model"
+import (
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// The lease table only names bundles. Which controller has one is not in the log.
 
 // NeededBundle is a bundle that a job names which has not ended.
 type NeededBundle struct {
@@ -9,18 +16,43 @@ type NeededBundle struct {
 	Job   *model.Job // the first of these jobs
 }
 
-// NeededBundles returns each needed bundle once for each owner. The caller owns the slice.
+// NeededBundles returns each needed bundle once for each owner. Its cost depends on their number, not on
+// that of the jobs. The caller owns the slice.
 func (v *View) NeededBundles() []NeededBundle {
 	var all []NeededBundle
-	seen := map[[2]string]bool{}
-	for _, j := range v.jobs.scan {
-		if j.Bundle == nil || j.State.Terminal() {
-			continue
-		}
-		if key := [2]string{j.OwnerKey(), j.Bundle.ID}; !seen[key] {
-			seen[key] = true
-			all = append(all, NeededBundle{key[0], key[1], j})
-		}
+	for at := 0; at < v.bundles.len(); {
+		key, _ := v.bundles.tree.GetAt(at)
+		owner, id, _ := strings.Cut(key.name, "/")
+		all = append(all, NeededBundle{owner, id, v.jobs.get(key.Number)})
+		at = v.bundles.rank(namedKey{key.name, lastOrder})
 	}
 	return all
+}
+
+// bundleName returns the name of the bundle of a job in the index.
+func bundleName(j *model.Job) string { return j.OwnerKey() + "/" + j.Bundle.ID }
+
+// blameOldHosts replaces the rejection of a job that hosts could run without its bundle, so that its client
+// can copy the files instead.
+func (t *txn) blameOldHosts(rejection outcome, s model.JobSpec, identity string) outcome {
+	if s.Bundle == nil || rejection.Code != command.NoMatchingDevice && rejection.Code != command.RuntimeAboveLimit {
+		return rejection
+	}
+	s.Bundle, s.Selector = nil, model.WithoutProtocol(s.Selector)
+	s.SelectHosts()
+	if a := t.checkSpec(&s, identity); a.Code != command.OK {
+		return a
+	}
+	return reject(command.BundleUnsupported, "the hosts that could run the job have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")
+}
+
+// maxDirectory limits model.Job.Directory, in bytes. A part of a path would be wrong, so a longer one is
+// not stored.
+const maxDirectory = 1024
+
+// setDirectory records where the host has put the files of a job.
+func setDirectory(row *model.Job, reported string) {
+	if reported != "" && len(reported) <= maxDirectory && row.Kind == model.KindJob {
+		row.Directory = reported
+	}
 }

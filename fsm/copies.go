@@ -84,7 +84,7 @@ func (t *txn) placeCopy(row model.Job) {
 		Host: t.hostOfCopy(&row.JobSpec), AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term,
 	}
 	if of := t.jobs.get(row.Of); of != nil {
-		row.Pinned, row.Cwd, row.ClientCwd, row.Files = of.Device(), of.Cwd, of.ClientCwd, of.Files
+		row.Pinned, row.Cwd, row.ClientCwd, row.Files = of.Device(), of.Cwd, of.ClientCwd, of.HasDirectory()
 		if of.AwaitsFiles() && of.State == model.JobAssigned {
 			row.Cwd = "" // that of the job may not exist yet
 			job := *of

@@ -28,6 +28,7 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 		}
 		s.SelectHosts()
 		if a := t.checkSpec(s, identity); a.Code != command.OK {
+			a = t.blameOldHosts(a, *s, identity)
 			if len(b.Jobs) > 1 {
 				a.Message = fmt.Sprintf("job %d of the array: %s", i+1, a.Message)
 			}

@@ -27,9 +27,9 @@ func (k namedKey) Less(l namedKey) bool {
 // jobKeys are the keys of a job in the indexes of View. The zero key means that the job is not in
 // the index.
 type jobKeys struct {
-	queue, state, end, start, hold, session scheduler.Order
-	selector, submitter, copies, userEnd    namedKey
-	devices, pinned                         []string
+	queue, state, end, start, hold, session      scheduler.Order
+	selector, submitter, copies, userEnd, bundle namedKey
+	devices, pinned                              []string
 }
 
 // keysOf returns the keys of a job; nil has none.
@@ -44,6 +44,9 @@ func keysOf(j *model.Job) (k jobKeys) {
 	}
 	if j.Kind == model.KindCopy && j.State.Active() {
 		k.copies = namedKey{j.Host, at(0)}
+	}
+	if j.Bundle != nil && !j.State.Terminal() {
+		k.bundle = namedKey{bundleName(j), at(0)}
 	}
 	if hasSession(j) {
 		k.session = at(0)
@@ -75,6 +78,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.byStart.move(was.start, is.start)
 	v.byHold.move(was.hold, is.hold)
 	v.copies.move(was.copies, is.copies)
+	v.bundles.move(was.bundle, is.bundle)
 	v.sessions.move(was.session, is.session)
 	v.bySelector.move(was.selector, is.selector)
 	v.bySubmitter.move(was.submitter, is.submitter)
@@ -185,6 +189,7 @@ const (
 	rowBytes      = 1024
 	argBytes      = 16 + 8
 	variableBytes = 96
+	bundleBytes   = 192 // a model.Bundle, and its key in the index
 )
 
 // jobBytes is the approximate memory of a job, which counts against MaxQueuedBytes, then
@@ -199,6 +204,9 @@ func jobBytes(j *model.Job) int64 {
 	}
 	for _, name := range j.Notify {
 		n += argBytes + len(name)
+	}
+	if j.Bundle != nil {
+		n += bundleBytes + len(j.Bundle.ID) + len(j.Bundle.Commit)
 	}
 	return int64(n) + int64(len(j.Env))*variableBytes + j.EnvBytes()
 }

@@ -33,6 +33,7 @@ type View struct {
 	byStart     index[scheduler.Order] // queued jobs by their deadline to start
 	byHold      index[scheduler.Order] // jobs by the hold that they run or ran inside
 	copies      index[namedKey]        // active copies by host
+	bundles     index[namedKey]        // jobs that have not ended, by their owner and bundle
 	sessions    index[scheduler.Order] // jobs that end when their client is silent
 	pinned      index[namedKey]        // queued jobs by the device that they are pinned to, in scheduling order
 	bySelector  index[namedKey]        // the other queued jobs by selector, in scheduling order
@@ -141,7 +142,7 @@ func (v *View) tables() []rows {
 func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
-		&v.byUserEnd, &v.held,
+		&v.byUserEnd, &v.bundles, &v.held,
 	}
 }
 

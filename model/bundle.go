@@ -10,7 +10,7 @@ import (
 )
 
 // Bundle names the files with which a job starts. The controllers store them outside of the Raft log, for
-// each owner. All fields but ID are what the submitter has stated, for display.
+// each owner. Files, Commit and Modified are what the submitter has stated, for display.
 type Bundle struct {
 	ID    string `cbor:"1,keyasint"` // SHA-256 of the manifest, in lower-case hex
 	Files int64  `cbor:"2,keyasint,omitempty"`

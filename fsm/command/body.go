@@ -56,6 +56,8 @@ type JobStart struct {
 	// has chosen for the job. See model.Job.
 	MasterAddress string `cbor:"5,keyasint,omitempty"`
 	MasterPort    uint32 `cbor:"6,keyasint,omitempty"`
+	// Directory is as in model.Job.
+	Directory string `cbor:"7,keyasint,omitempty"`
 }
 
 // JobFinish reports the result of a job.

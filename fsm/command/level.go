@@ -10,6 +10,9 @@ import (
 // resources and their shutdown.
 const levelHardware = 3
 
+// LevelBundles is the feature level at which jobs can have a bundle, and hosts report their directories.
+const LevelBundles = 3
+
 // Level returns the feature level that a cluster needs for a command with this body.
 //
 // Builds of different versions apply the same log while a cluster is upgraded, and an older one halts at a
@@ -19,9 +22,20 @@ const levelHardware = 3
 func Level(body any) uint32 {
 	hardware := false
 	switch b := body.(type) {
+	case *JobEnqueue:
+		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.Bundle != nil }) {
+			return LevelBundles
+		}
+	case *JobStart:
+		if b.Directory != "" {
+			return LevelBundles
+		}
 	case *AgentRegister:
 		hardware = len(b.Faults) > 0 || len(b.Replaced) > 0
 	case *JobFinish:
+		if b.Directory != "" {
+			return LevelBundles
+		}
 		hardware = b.Used != nil || slices.ContainsFunc(b.Faults, func(f model.Fault) bool { return f.Check != model.CheckNone })
 	case *DeviceFault:
 		hardware = b.Check != model.CheckNone
@@ -46,8 +60,10 @@ func Lower(body any, level uint32) {
 	switch b := body.(type) {
 	case *AgentRegister:
 		b.Faults, b.Replaced = nil, nil // the host sends its faults again
+	case *JobStart:
+		b.Directory = ""
 	case *JobFinish:
-		b.Used, b.Faults = nil, slices.Clone(b.Faults)
+		b.Used, b.Directory, b.Faults = nil, "", slices.Clone(b.Faults)
 		for i := range b.Faults {
 			b.Faults[i].Check = model.CheckNone
 		}

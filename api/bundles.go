@@ -1,0 +1,325 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"rcd/fsm/command"
+	"rcd/internal/bundle"
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+const (
+	// maxUploads limits concurrent requests that store bundles, because their objects (up to 1 MiB) are in
+	// memory. They have slots of their own, so that an upload never delays a submit.
+	maxUploads = 128
+
+	// objectDeadline limits the transfer of one object. A laptop sends several at once over a slow link.
+	objectDeadline = 2 * time.Minute
+)
+
+func (s *server) bundleRoutes() []route {
+	submitter := []parameter{{"submitter", "the submitter of the jobs that will name the bundle; tokens with a name ignore it", ""}}
+	codes := func(more ...command.Code) []command.Code {
+		return append(more, wire.CodeBundleUnsupported, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
+	}
+	object := contentType(wire.ObjectMediaType)
+	return []route{
+		{
+			pattern: "POST /v1/bundles", role: model.RoleClient, read: s.upload(beginBundle),
+			summary: "Begin to store the files of a job. The body is the manifest. The response lists the objects to send; if there are none, " +
+				"it is that of POST /v1/bundles/{id}/store. Every step can be repeated. After " + wire.CodeBundleMissing + ", begin again.",
+			query: submitter, request: object, response: wire.BundleState{},
+			codes: codes(wire.CodeBundleTooLarge, wire.CodeBundleShareUsed, wire.CodeBundleMissing),
+		}, {
+			pattern: "PUT /v1/bundles/{id}/objects/{sum}", role: model.RoleClient, read: s.upload(putObject),
+			summary: "Send an object of a bundle, named by its SHA-256.",
+			query:   submitter, request: object, codes: codes(wire.CodeBundleMissing),
+		}, {
+			pattern: "POST /v1/bundles/{id}/store", role: model.RoleClient, read: s.upload(storeBundle),
+			summary: "Wait for a few seconds until a majority of the controllers has a bundle on disk. Repeat it until stored is true.",
+			query:   submitter, response: wire.BundleState{}, codes: codes(wire.CodeBundleMissing),
+		}, {
+			pattern: "GET /v1/jobs/{id}/bundle/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.bundleObject), edge: true,
+			summary: "Read an object of the bundle of a job, by its complete ID. The manifest is the object with the ID of the bundle. " +
+				"Only for the owner of the job, and for its host until it ends.",
+			query:    []parameter{{"submitter", "the submitter of the job; without it, only the token is checked", ""}},
+			response: object,
+			codes:    []command.Code{wire.CodeNotFound, command.NotJobOwner, wire.CodeBundleLost, wire.CodeBundleUnsupported, wire.CodeNotReady},
+		},
+	}
+}
+
+// uploadStep is one request of an upload. id and sum are zero if its path does not have them.
+type uploadStep struct {
+	owner   string
+	id, sum bundle.Sum
+	body    []byte
+}
+
+// upload returns the handler of a step, which the leader executes. Steps can be repeated, so they need no
+// request ID.
+func (s *server) upload(execute func(context.Context, BundleBackend, uploadStep) (any, error)) handler {
+	return within(s.uploads, func(w http.ResponseWriter, r *http.Request, who Identity) error {
+		body, err := readObject(w, r)
+		if err != nil {
+			return err
+		}
+		submitter := submitterOf(who, r.URL.Query().Get("submitter"))
+		if submitter == "" || !utf8.ValidString(submitter) || model.CheckSubmitter(submitter) != nil {
+			return badRequest("the submitter is missing or invalid; add ?submitter= with the name under which you submit jobs")
+		}
+		step := uploadStep{owner: model.OwnerKey(who.Scope, submitter), body: body}
+		if err := cmp.Or(sumIn(r, "id", &step.id), sumIn(r, "sum", &step.sum)); err != nil {
+			return err
+		}
+		c := &call{who: who, method: r.Method, path: r.URL.EscapedPath() + "?submitter=" + url.QueryEscape(submitter), body: body}
+		try := func(ctx context.Context, _ *call) (reply, error) {
+			bundles, err := s.usableBundles(ctx)
+			if err != nil {
+				return reply{}, err
+			}
+			state, err := execute(ctx, bundles, step)
+			return reply{status: http.StatusOK, body: state, leader: s.NodeID}, bundleError(err)
+		}
+		if s.internal {
+			return s.writeForwarded(w, r, c, try)
+		}
+		rep, err := s.retry(r.Context(), c, try)
+		if errors.Is(err, error(errOutcomeUnknown)) {
+			return refuse(wire.CodeNotReady, "the leader failed during the upload; send the request again")
+		}
+		if err != nil {
+			return err
+		}
+		return s.send(w, rep)
+	})
+}
+
+// readObject is readBody for an object.
+func readObject(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(objectDeadline)) // not supported by recorders in tests
+	body := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), bundle.MaxObject)+bytes.MinRead))
+	if _, err := body.ReadFrom(io.LimitReader(r.Body, bundle.MaxObject+1)); err != nil {
+		return nil, refuse(wire.CodeNotReady, "the request body is incomplete (%v); send it again", err)
+	}
+	if body.Len() > bundle.MaxObject {
+		_, _ = io.CopyN(io.Discard, r.Body, maxDrain)
+		return nil, refuse(wire.CodeBodyTooLarge, "an object of a bundle has at most %d bytes; split it", bundle.MaxObject)
+	}
+	_ = control.SetReadDeadline(time.Time{})
+	w.Header().Del("Connection")
+	return body.Bytes(), nil
+}
+
+// sumIn reads a part of the path, if the route has it.
+func sumIn(r *http.Request, name string, into *bundle.Sum) (err error) {
+	if text := r.PathValue(name); text != "" {
+		if *into, err = bundle.ParseSum(text); err != nil {
+			return badRequest("%v; name bundles and objects by their hash", err)
+		}
+	}
+	return nil
+}
+
+func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
+	step.id = bundle.SumOf(step.body)
+	missing, err := bundles.BeginBundle(ctx, step.owner, step.body)
+	if err != nil {
+		return nil, err
+	}
+	if len(missing) == 0 { // an unchanged tree needs one request
+		return storeBundle(ctx, bundles, step)
+	}
+	state := wire.BundleState{ID: step.id.String()}
+	for _, sum := range missing {
+		state.Missing = append(state.Missing, sum.String())
+	}
+	return state, nil
+}
+
+func putObject(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
+	return nil, bundles.PutBundleObject(ctx, step.owner, step.id, step.sum, step.body)
+}
+
+func storeBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
+	p, err := bundles.StoreBundle(ctx, step.owner, step.id)
+	state := wire.BundleState{ID: step.id.String(), Stored: p.Stored}
+	if !p.Stored {
+		state.PendingBytes = p.Total - p.Bytes
+	}
+	return state, err
+}
+
+var errBundleUnsupported = refuse(wire.CodeBundleUnsupported,
+	"a controller has an older version of rcd, so the cluster cannot store files; upgrade all controllers, or submit the job without a bundle")
+
+// usableBundles returns the store of bundles if the lease table accepts jobs that name one.
+func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
+	bundles, ok := s.backend.(BundleBackend)
+	if !ok {
+		return nil, errBundleUnsupported
+	}
+	// The level never falls, so the usual request does not wait for a read.
+	for _, stale := range []bool{true, false} {
+		v, err := s.viewOnce(ctx, ReadOptions{Stale: stale})
+		if err != nil {
+			return nil, err
+		}
+		if v.FeatureLevel() >= command.LevelBundles {
+			return bundles, nil
+		}
+	}
+	return nil, errBundleUnsupported
+}
+
+// bundleError converts an error of a BundleBackend. None of them leaves the outcome of a submit unknown.
+func bundleError(err error) error {
+	code := wire.CodeNotReady
+	switch {
+	case err == nil, errors.Is(err, raftnode.ErrNotLeader):
+		return err
+	case errors.Is(err, ErrBundleTooLarge):
+		code = wire.CodeBundleTooLarge
+	case errors.Is(err, ErrBundleShare):
+		code = wire.CodeBundleShareUsed
+	case errors.Is(err, ErrBundleNoRoom):
+		code = wire.CodeDiskFull
+	case errors.Is(err, ErrBundleMissing):
+		code = wire.CodeBundleMissing
+	case errors.Is(err, ErrBundleLost):
+		code = wire.CodeBundleLost
+	case errors.Is(err, ErrNotInBundle), errors.Is(err, bundle.ErrInvalid):
+		code = wire.CodeBadRequest
+	default:
+		return refuse(code, "the files cannot be stored or read now (%v); try again, and if this continues, see: rc status", err)
+	}
+	return refuse(code, "%v", err)
+}
+
+// confirmBundles refuses jobs unless a majority has their bundles on disk, for their owners, and sets the
+// sizes of the bundles. A repeated request passes, because it creates no job.
+func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobSpec, requests ...command.Request) error {
+	if !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.Bundle != nil }) {
+		return nil
+	}
+	bundles, err := s.usableBundles(ctx)
+	if err != nil {
+		return err
+	}
+	repeated := func(o ReadOptions) (bool, error) {
+		v, err := s.viewOnce(ctx, o)
+		return err == nil && v.repeats(requests), err
+	}
+	if known, err := repeated(ReadOptions{Stale: true}); known || err != nil {
+		return err
+	}
+	refused := confirmEach(ctx, bundles, c.who, specs)
+	if refused != nil { // a new leader may not have applied the first request yet
+		if known, err := repeated(ReadOptions{}); known || err != nil && ctx.Err() == nil {
+			return err
+		}
+	}
+	return refused
+}
+
+func confirmEach(ctx context.Context, bundles BundleBackend, who Identity, specs []model.JobSpec) error {
+	type key struct{ submitter, id string }
+	sizes := map[key]int64{}
+	for i := range specs {
+		spec := &specs[i]
+		if spec.Bundle == nil || spec.ValidateOptions() != nil { // the lease table rejects the request
+			continue
+		}
+		k := key{spec.Submitter, spec.Bundle.ID}
+		if _, confirmed := sizes[k]; !confirmed {
+			id, err := bundle.ParseSum(k.id)
+			if err == nil {
+				sizes[k], err = bundles.ConfirmBundle(ctx, model.OwnerKey(who.Scope, k.submitter), id)
+			}
+			if err != nil {
+				return bundleError(err)
+			}
+		}
+		spec.Bundle.Bytes = sizes[k]
+	}
+	return nil
+}
+
+// withoutBundle returns a request as it is compared with a repetition, and whether it had a bundle. Another
+// checkout of the same files is another bundle, and a client of an older cluster sends Files instead.
+func withoutBundle(in wire.SubmitRequest) (_ wire.SubmitRequest, had bool) {
+	if had = in.Bundle != nil; had {
+		in.Bundle, in.Files = nil, true
+	}
+	return in, had
+}
+
+// bundleObject responds with an object of the bundle of a job.
+func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identity) error {
+	var sum bundle.Sum
+	if err := cmp.Or(s.ifHalted(), sumIn(r, "sum", &sum)); err != nil {
+		return err
+	}
+	// The state of this controller is enough to allow a read, so that hosts also fetch without a leader.
+	var job *model.Job
+	v, err := s.viewOnce(r.Context(), ReadOptions{Stale: true})
+	if err == nil {
+		job, err = v.jobWithBundle(r, who)
+	}
+	if err != nil {
+		if v, err = s.viewFor(r, false); err == nil {
+			job, err = v.jobWithBundle(r, who)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	bundles, ok := s.backend.(BundleBackend)
+	if !ok {
+		return errBundleUnsupported
+	}
+	id, err := bundle.ParseSum(job.Bundle.ID)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
+	defer cancel()
+	object, err := bundles.BundleObject(ctx, job.OwnerKey(), id, sum)
+	if errors.Is(err, ErrNotInBundle) {
+		return refuse(wire.CodeNotFound, "the bundle of job %s has no object %s; see its manifest", job.ID(), sum)
+	}
+	if err != nil {
+		return bundleError(err)
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	return s.send(w, reply{status: http.StatusOK, raw: object, contentType: wire.ObjectMediaType, deadline: objectDeadline})
+}
+
+// jobWithBundle returns the job in the path of a request if the caller may read its bundle. Administrators
+// are not exempt.
+func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) {
+	job, err := v.exactJob(r.PathValue("id"))
+	switch host := who.Role == model.RoleAgent; {
+	case err != nil:
+		return nil, err
+	case host && (!job.State.Active() || !who.ActsFor(job.Host)):
+		return nil, refuse(wire.CodeForbidden, "job %s does not run on this host, so it cannot read its files; use the token of its owner", job.ID())
+	case !host && !job.OwnedBy(who.Scope, submitterOf(who, r.URL.Query().Get("submitter"))):
+		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files, with the same token", job.ID(), job.Submitter)
+	case job.Bundle == nil:
+		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync", job.ID())
+	}
+	return job, nil
+}
