@@ -1,0 +1,180 @@
+package worktree
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const gitDir = ".git"
+
+// foreignVariables select another repository or change the meaning of paths. Git sets them for hooks.
+var foreignVariables = []string{
+	"GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_OBJECT_DIRECTORY",
+	"GIT_LITERAL_PATHSPECS", "GIT_GLOB_PATHSPECS", "GIT_NOGLOB_PATHSPECS", "GIT_ICASE_PATHSPECS",
+}
+
+// gitCommand returns a command that takes no lock in the repository, and starts no monitor of its files.
+func gitCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor="}, args...)...)
+	cmd.Dir, cmd.WaitDelay = dir, time.Second
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return slices.Contains(foreignVariables, name)
+	})
+	cmd.Env = append(cmd.Env, "GIT_OPTIONAL_LOCKS=0")
+	return cmd
+}
+
+// runGit returns the output of git, also after an error.
+func runGit(ctx context.Context, dir string, args ...string) (string, error) {
+	var out strings.Builder
+	var stderr bytes.Buffer
+	cmd := gitCommand(ctx, dir, args...)
+	cmd.Stdout, cmd.Stderr = &out, &stderr
+	err := cmd.Run()
+	return out.String(), gitError(err, &stderr)
+}
+
+// gitError replaces an exit code by the message of git.
+func gitError(err error, stderr *bytes.Buffer) error {
+	if line, _, _ := strings.Cut(strings.TrimSpace(stderr.String()), "\n"); err != nil && line != "" {
+		return fmt.Errorf("git reports %q", line)
+	}
+	if errors.Is(err, exec.ErrNotFound) {
+		return errors.New("git is not installed")
+	}
+	return err
+}
+
+// repository is what git knows about a directory. Paths begin at the root of the walk, as those of patterns do.
+type repository struct {
+	commit  string
+	tracked map[string]bool // true for a file or a submodule, and false for a directory above one
+	// outer is the repository around one that is no submodule. Its patterns apply too.
+	outer *repository
+
+	top  string // the directory with .git
+	skip int    // the length of its path with the slash
+
+	mu      sync.Mutex // guards the following
+	checker *exec.Cmd  // git check-ignore; started for the first untracked file
+	request io.WriteCloser
+	reply   *bufio.Reader
+	stderr  bytes.Buffer
+	err     error
+}
+
+// openRepository requests the tracked files in dir, whose path is at. It returns nil if dir is in no work tree.
+func openRepository(ctx context.Context, dir, at string) (*repository, error) {
+	var head string
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		head, _ = runGit(ctx, dir, "rev-parse", "--is-inside-work-tree", "--verify", "--quiet", "HEAD")
+	}) // fails before the first commit
+	files, err := runGit(ctx, dir, "ls-files", "-z")
+	wg.Wait()
+	inside, commit, _ := strings.Cut(strings.TrimSpace(head), "\n")
+	if err != nil || inside != "true" {
+		return nil, err
+	}
+	r := &repository{commit: commit, tracked: make(map[string]bool, strings.Count(files, "\x00"))}
+	for name := range strings.SplitSeq(files, "\x00") {
+		if name == "" {
+			continue
+		}
+		name = join(at, name)
+		r.tracked[name] = true
+		for end := strings.LastIndexByte(name, '/'); end > 0 && !r.tracks(name[:end]); end = strings.LastIndexByte(name[:end], '/') {
+			r.tracked[name[:end]] = false
+		}
+	}
+	return r, nil
+}
+
+// tracks reports whether name is tracked, or has tracked files. r can be nil.
+func (r *repository) tracks(name string) bool {
+	if r == nil {
+		return false
+	}
+	_, ok := r.tracked[name]
+	return ok
+}
+
+// ignores reports for each name whether git ignores it. It is safe for concurrent use.
+func (r *repository) ignores(ctx context.Context, names []string) ([]bool, error) {
+	var request []byte
+	for _, name := range names {
+		// "./" keeps a colon from being special.
+		request = append(append(append(request, "./"...), name[r.skip:]...), 0)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.checker == nil && r.err == nil {
+		r.err = r.startChecker(ctx)
+	}
+	if r.err != nil {
+		return nil, r.err
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { _, _ = r.request.Write(request) }) // a failure also ends the reply
+	ignored := make([]bool, len(names))
+	for i := range 4 * len(names) { // the file with the pattern, its line, the pattern and the name
+		field, err := r.reply.ReadString(0)
+		if err != nil {
+			r.err = r.stopChecker()
+			if r.err == nil {
+				r.err = fmt.Errorf("git check-ignore: %w", err)
+			}
+			return nil, r.err
+		}
+		if i%4 == 2 {
+			ignored[i/4] = field[0] != 0 && field[0] != '!'
+		}
+	}
+	return ignored, nil
+}
+
+func (r *repository) startChecker(ctx context.Context) error {
+	cmd := gitCommand(ctx, r.top, "check-ignore", "--stdin", "-z", "--verbose", "--non-matching", "--no-index")
+	cmd.Env, cmd.Stderr = append(cmd.Env, "GIT_FLUSH=1"), &r.stderr
+	request, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	reply, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err == nil {
+		r.checker, r.request, r.reply = cmd, request, bufio.NewReader(reply)
+	}
+	return err
+}
+
+// stopChecker waits for the end of git check-ignore. Its exit code is 1 if it has ignored nothing.
+func (r *repository) stopChecker() error {
+	if r.checker == nil {
+		return nil
+	}
+	_ = r.request.Close() // Wait reports what matters
+	err := r.checker.Wait()
+	r.checker = nil
+	return gitError(err, &r.stderr)
+}
+
+// hasGit reports whether dir is the top of a repository, a work tree or a submodule.
+func hasGit(dir string) bool {
+	_, err := os.Lstat(dir + string(os.PathSeparator) + gitDir)
+	return err == nil
+}

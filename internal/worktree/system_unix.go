@@ -1,0 +1,81 @@
+//go:build unix
+
+package worktree
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// These functions use system calls, because package os needs twice the time for a small file.
+
+// openDir opens a directory, and never a link or a pipe that has replaced it.
+func openDir(name string) (*os.File, error) {
+	return os.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+}
+
+// lstat returns the mode and the stamp of a name in dir.
+func lstat(dir *os.File, name string) (fs.FileMode, Stamp, error) {
+	var s unix.Stat_t
+	if err := uninterrupted(func() error { return unix.Fstatat(int(dir.Fd()), name, &s, unix.AT_SYMLINK_NOFOLLOW) }); err != nil {
+		return 0, Stamp{}, err
+	}
+	mode := fs.FileMode(s.Mode).Perm()
+	switch s.Mode & unix.S_IFMT {
+	case unix.S_IFREG:
+		return mode, stampOf(&s), nil
+	case unix.S_IFDIR:
+		return mode | fs.ModeDir, Stamp{}, nil
+	case unix.S_IFLNK:
+		return fs.ModeSymlink, Stamp{}, nil
+	}
+	return fs.ModeIrregular, Stamp{}, nil
+}
+
+func stampOf(s *unix.Stat_t) Stamp {
+	return Stamp{Size: s.Size, Modified: s.Mtim.Nano(), Changed: s.Ctim.Nano(), Inode: s.Ino}
+}
+
+func readAt(name string, buf []byte, offset int64) (Stamp, error) {
+	var fd int
+	err := uninterrupted(func() (err error) {
+		fd, err = unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		return err
+	})
+	if errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ENOTDIR) {
+		err = fs.ErrNotExist
+	}
+	if err != nil {
+		return Stamp{}, err
+	}
+	defer func() { _ = unix.Close(fd) }() // it was only read
+	for n := 0; len(buf) > 0; buf, offset = buf[n:], offset+int64(n) {
+		err = uninterrupted(func() (err error) {
+			n, err = unix.Pread(fd, buf, offset)
+			return err
+		})
+		if n <= 0 {
+			break
+		}
+	}
+	var s unix.Stat_t
+	if err := uninterrupted(func() error { return unix.Fstat(fd, &s) }); err != nil {
+		return Stamp{}, err
+	}
+	if s.Mode&unix.S_IFMT != unix.S_IFREG || err == nil && len(buf) > 0 {
+		err = fs.ErrNotExist
+	}
+	return stampOf(&s), err
+}
+
+// uninterrupted repeats a call that a signal interrupts, as network file systems allow.
+func uninterrupted(call func() error) error {
+	for {
+		if err := call(); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}

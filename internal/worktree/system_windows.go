@@ -1,0 +1,51 @@
+package worktree
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+func openDir(name string) (*os.File, error) { return os.Open(name) }
+
+// lstat makes everything executable, because Windows does not know which files are. It does not use the
+// listing of dir, whose times can be out of date.
+func lstat(dir *os.File, name string) (fs.FileMode, Stamp, error) {
+	info, err := os.Lstat(filepath.Join(dir.Name(), name))
+	if err != nil {
+		return 0, Stamp{}, err
+	}
+	switch info.Mode().Type() {
+	case 0:
+		return 0o755, stampOf(info), nil
+	case fs.ModeDir:
+		return fs.ModeDir | 0o755, Stamp{}, nil
+	case fs.ModeSymlink:
+		return fs.ModeSymlink, Stamp{}, nil
+	}
+	return fs.ModeIrregular, Stamp{}, nil
+}
+
+func stampOf(info fs.FileInfo) Stamp {
+	at := info.ModTime().UnixNano()
+	return Stamp{Size: info.Size(), Modified: at, Changed: at}
+}
+
+func readAt(name string, buf []byte, offset int64) (Stamp, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return Stamp{}, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	_, readErr := f.ReadAt(buf, offset)
+	info, err := f.Stat()
+	if err != nil {
+		return Stamp{}, err
+	}
+	if !info.Mode().IsRegular() || errors.Is(readErr, io.EOF) {
+		readErr = fs.ErrNotExist
+	}
+	return stampOf(info), readErr
+}

@@ -1,0 +1,192 @@
+package worktree
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// maxNotes limits the notes about one tree.
+const maxNotes = 10
+
+// Entry is a regular file, a directory or a link.
+type Entry struct {
+	Path   string      // below the tree, with slashes
+	Mode   fs.FileMode // type and permissions
+	Target string      // of a link, with slashes
+	Stamp              // of a file
+}
+
+// Stamp is what the file system reports about the content of a file. Each edit changes it, except within the
+// precision of the times.
+type Stamp struct {
+	Size int64
+	// Modified and Changed are the mtime and the ctime in Unix nanoseconds. Windows has only the first for both.
+	Modified, Changed int64
+	Inode             uint64 // 0 on Windows
+}
+
+// Tree is the result of List.
+type Tree struct {
+	Dir     string  // absolute, without links
+	Entries []Entry // each directory is followed by its contents, sorted by name
+	// Files and Bytes are the number and the size of the regular files.
+	Files, Bytes int64
+	// Ignored counts what was left out. A directory counts once.
+	Ignored int64
+	// Commit is the HEAD of the repository, or "" if git has none for Dir.
+	Commit string
+	// Notes are messages for the user, for example that the tree is empty.
+	Notes []string
+	// Unread has an error for each file or directory that could not be listed.
+	Unread []*ReadError
+
+	untracked bool            // a file is sent that git would add
+	removed   map[string]bool // the tracked files and directories that .rcignore removes
+}
+
+// ReadError is a file or directory of a tree that cannot be read.
+type ReadError struct {
+	Path string // below the tree
+	Err  error
+}
+
+func (e *ReadError) Error() string {
+	return fmt.Sprintf("cannot read %q: %v; make it readable, or exclude it in .rcignore", e.Path, e.Err)
+}
+
+func (e *ReadError) Unwrap() error { return e.Err }
+
+func readError(name string, err error) *ReadError {
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
+		err = p.Err
+	}
+	return &ReadError{name, err}
+}
+
+// List returns the files to send from dir, which can be a link to a directory. What it cannot read below dir is
+// in Tree.Unread, and no error. It opens only the files with patterns.
+func List(ctx context.Context, dir string) (*Tree, error) {
+	full, err := resolve(dir)
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, readError(dir, err).Err)
+	}
+	t := &Tree{Dir: full, removed: map[string]bool{}}
+	if err := walk(ctx, t); err != nil {
+		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, err)
+	}
+	slices.SortFunc(t.Unread, func(a, b *ReadError) int { return strings.Compare(a.Path, b.Path) })
+	t.Unread = slices.CompactFunc(t.Unread, func(a, b *ReadError) bool { return a.Path == b.Path })
+	slices.Sort(t.Notes)
+	for i := range t.Entries {
+		switch e := &t.Entries[i]; {
+		case e.Mode.IsRegular():
+			t.Files++
+			t.Bytes += e.Size
+		case e.Target != "" && t.breaks(e):
+			t.Notes = append(t.Notes, fmt.Sprintf("%q is a link to %q, which is not copied", e.Path, e.Target))
+		}
+	}
+	if more := len(t.Notes) - maxNotes; more > 1 {
+		t.Notes = append(t.Notes[:maxNotes], fmt.Sprintf("%d more messages about files are left out", more))
+	}
+	switch {
+	case t.Files > 0:
+	case t.Ignored > 0:
+		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because all in %q are ignored; add some with !NAME in .rcignore", dir))
+	default:
+		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because %q has none", dir))
+	}
+	return t, nil
+}
+
+func resolve(dir string) (string, error) {
+	// Links come first, because Abs would shorten "link/.." to ".".
+	full, err := filepath.EvalSymlinks(dir)
+	if err == nil && !filepath.IsAbs(full) {
+		var here string
+		if here, err = os.Getwd(); err == nil {
+			here, err = filepath.EvalSymlinks(here)
+		}
+		if rooted := filepath.VolumeName(full) != "" || os.IsPathSeparator(full[0]); err == nil && rooted {
+			full, err = filepath.Abs(full) // \dir or C:dir on Windows
+		} else {
+			full = filepath.Join(here, full)
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	if info, err := os.Stat(full); err == nil && !info.IsDir() {
+		return "", errors.New("not a directory")
+	}
+	return full, nil
+}
+
+// breaks reports whether a link leaves the tree, or leads to a file that is left out.
+func (t *Tree) breaks(link *Entry) bool {
+	if path.IsAbs(link.Target) || filepath.IsAbs(link.Target) || !filepath.IsLocal(path.Join(path.Dir(link.Path), link.Target)) {
+		return true
+	}
+	target, err := filepath.EvalSymlinks(t.full(link.Path))
+	if err != nil {
+		return false // the job may create it
+	}
+	name, err := filepath.Rel(t.Dir, target)
+	if err != nil || name == "." {
+		return err != nil
+	}
+	_, found := slices.BinarySearchFunc(t.Entries, strings.Split(filepath.ToSlash(name), "/"), func(e Entry, want []string) int {
+		return slices.Compare(strings.Split(e.Path, "/"), want)
+	})
+	return !found
+}
+
+func (t *Tree) full(name string) string { return filepath.Join(t.Dir, filepath.FromSlash(name)) }
+
+// Modified reports whether the files differ from Commit: one is edited, deleted or new. What git ignores and what
+// .rcignore removes does not count. It is false without a commit, and true if git fails. It can take as long as
+// git status.
+func (t *Tree) Modified(ctx context.Context) bool {
+	if t.Commit == "" || t.untracked {
+		return t.Commit != ""
+	}
+	// The status has paths from the root of the repository, whatever the directory.
+	prefix, err := runGit(ctx, t.Dir, "rev-parse", "--show-prefix")
+	if err != nil {
+		return true
+	}
+	status, err := runGit(ctx, t.Dir, "status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=untracked", "--", ".")
+	for line := range strings.SplitSeq(status, "\x00") {
+		const columns = len("XY ")
+		if len(line) > columns && !t.isRemoved(strings.TrimPrefix(line[columns:], strings.TrimSuffix(prefix, "\n"))) {
+			return true
+		}
+	}
+	return err != nil
+}
+
+func (t *Tree) isRemoved(name string) bool {
+	for ; name != "." && name != "/"; name = path.Dir(name) {
+		if t.removed[name] {
+			return true
+		}
+	}
+	return false
+}
+
+// ReadAt fills buf from a file of the tree, and returns the stamp of the file afterwards. The error is a *ReadError.
+// It matches fs.ErrNotExist if the file is gone, too short or no longer a regular file. It is safe for concurrent use.
+func (t *Tree) ReadAt(e *Entry, buf []byte, offset int64) (Stamp, error) {
+	stamp, err := readAt(t.full(e.Path), buf, offset)
+	if err != nil {
+		return Stamp{}, readError(e.Path, err)
+	}
+	return stamp, nil
+}

@@ -1,0 +1,346 @@
+package worktree
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// walkers is the number of directories that are read at once. Network file systems need more than there are CPUs.
+const walkers = 16
+
+// walker selects the files of a tree. Its paths begin at the top of the repository, because patterns there apply.
+type walker struct {
+	ctx   context.Context
+	fail  context.CancelCauseFunc
+	skip  int           // the length of the path of the tree, with the slash
+	slots chan struct{} // one for each additional goroutine
+
+	mu         sync.Mutex // guards the following
+	tree       *Tree
+	gitFailure bool // has a note
+}
+
+// scope has the rules for the contents of a directory.
+type scope struct {
+	git      *repository // nil where git has no answer
+	ignore   *patterns   // of the .gitignore files that git does not read
+	rcignore *patterns
+	// fallback is the verdict for what no .rcignore matches. If it is unmatched, git or .gitignore decides.
+	fallback verdict
+	foreign  bool // the files are in a repository that the commit does not include
+}
+
+// child is a name in a directory.
+type child struct {
+	Entry    // Path begins at the top of the repository
+	name     string
+	isDir    bool
+	verdict  verdict // of .rcignore
+	tracked  bool
+	ignored  bool // by git or .gitignore
+	selected bool
+	children []child
+}
+
+func join(dir, name string) string {
+	if dir == "" {
+		return name
+	}
+	return dir + "/" + name
+}
+
+// walk fills a tree that has only its Dir.
+func walk(ctx context.Context, t *Tree) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1)}
+	s, at := w.rootScope()
+	if s.git != nil {
+		t.Commit = s.git.commit
+	}
+	children, err := w.visit(at, s, true)
+	if s.git != nil {
+		_ = s.git.stopChecker() // it has responded to all requests
+	}
+	if err != nil {
+		return readError(".", err).Err
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	t.Entries = w.flatten(make([]Entry, 0, count(children)), children)
+	return nil
+}
+
+// rootScope returns the rules from above the tree, and the path of the tree in its repository.
+func (w *walker) rootScope() (s scope, at string) {
+	top := w.tree.Dir
+	for ; !hasGit(top); top = filepath.Dir(top) {
+		if top == filepath.Dir(top) {
+			return scope{}, ""
+		}
+		at = strings.TrimSuffix(filepath.Base(top)+"/"+at, "/")
+	}
+	if at != "" {
+		w.skip = len(at) + 1
+	}
+	if s.git = w.openRepository(at); s.git != nil {
+		s.git.top, s.git.skip = top, 0
+	} else {
+		data, _ := readPatterns(filepath.Join(top, gitDir, "info", "exclude")) // .git can be a file
+		s.ignore = s.ignore.with(data, "")
+	}
+	above := ""
+	for name := range strings.FieldsFuncSeq(at, func(r rune) bool { return r == '/' }) {
+		s = w.withPatterns(s, filepath.Join(top, above), above, ".gitignore")
+		s = w.withPatterns(s, filepath.Join(top, above), above, ".rcignore")
+		above = join(above, name)
+	}
+	// The user can name a directory that is ignored, for example one with results. Then nothing above it applies.
+	if s.rcignore.removesPath(at) {
+		s.rcignore = nil
+	}
+	if s.ignore.removesPath(at) {
+		return scope{}, at
+	}
+	if s.git != nil && at != "" && len(s.git.tracked) == 0 {
+		if ignored, err := s.git.ignores(w.ctx, []string{at}); err != nil {
+			w.fail(err)
+		} else if ignored[0] {
+			_ = s.git.stopChecker() // it has responded
+			return scope{}, at
+		}
+	}
+	return s, at
+}
+
+// openRepository returns what git knows about a directory, or nil.
+func (w *walker) openRepository(at string) *repository {
+	r, err := openRepository(w.ctx, w.full(at), at)
+	if err != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if !w.gitFailure {
+			w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("ignore files alone select the files of %q, because %v", w.full(at), err))
+		}
+		w.gitFailure = true
+	}
+	return r
+}
+
+// relative returns a path from the tree.
+func (w *walker) relative(at string) string { return at[min(w.skip, len(at)):] }
+
+func (w *walker) full(at string) string { return w.tree.full(w.relative(at)) }
+
+// withPatterns adds a file with patterns in dir, whose path is at.
+func (w *walker) withPatterns(s scope, dir, at, name string) scope {
+	file := filepath.Join(dir, name)
+	data, err := readPatterns(file)
+	switch {
+	case err != nil:
+		if name, relErr := filepath.Rel(w.tree.Dir, file); relErr == nil {
+			file = filepath.ToSlash(name)
+		}
+		w.unread(file, err)
+	case name == ".rcignore":
+		s.rcignore = s.rcignore.with(data, at)
+	case s.git == nil, s.ignore != nil, bytes.IndexByte(data, 0) >= 0: // git cannot read the UTF-16 that PowerShell writes
+		s.ignore = s.ignore.with(data, at)
+	}
+	return s
+}
+
+// unread records an error, unless the file has just been deleted.
+func (w *walker) unread(name string, err error) {
+	if !errors.Is(err, fs.ErrNotExist) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.tree.Unread = append(w.tree.Unread, readError(name, err))
+	}
+}
+
+// visit returns the contents of a directory. It returns an error only if it cannot list that directory.
+func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
+	if w.ctx.Err() != nil {
+		return nil, nil
+	}
+	dir, err := openDir(w.full(at))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }() // it was only read
+	found, err := dir.ReadDir(-1)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(found, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	has := func(name string) bool {
+		_, ok := slices.BinarySearchFunc(found, name, func(e fs.DirEntry, name string) int { return strings.Compare(e.Name(), name) })
+		return ok
+	}
+	if !isRoot && s.fallback == unmatched && has(gitDir) {
+		if inner := w.openRepository(at); inner != nil {
+			defer func() { _ = inner.stopChecker() }() // it has responded to all requests
+			inner.top, inner.skip = dir.Name(), len(at)+1
+			if s.git == nil || !s.git.tracked[at] {
+				inner.outer, s.foreign = s.git, true
+			}
+			s.git = inner
+		}
+	}
+	for _, name := range []string{".gitignore", ".rcignore"} {
+		if has(name) {
+			s = w.withPatterns(s, dir.Name(), at, name)
+		}
+	}
+	children := make([]child, len(found))
+	for i, f := range found {
+		c := &children[i]
+		c.name, c.isDir, c.Path = f.Name(), f.IsDir(), join(at, f.Name())
+		c.verdict, c.tracked = s.rcignore.match(c.Path, c.isDir), s.git.tracks(c.Path)
+	}
+	w.markIgnored(children, s)
+	var wg sync.WaitGroup
+	for i := range children {
+		w.visitChild(dir, &children[i], s, &wg)
+	}
+	_ = dir.Close() // so that a wide tree needs few descriptors
+	wg.Wait()
+	w.account(children, s)
+	return children, nil
+}
+
+// markIgnored applies the rules of git to the untracked children for which they matter.
+func (w *walker) markIgnored(children []child, s scope) {
+	var open []*child
+	var names []string
+	for i := range children {
+		switch c := &children[i]; {
+		case c.name == gitDir:
+			c.ignored = true
+		case c.tracked, c.verdict == removed, c.verdict == unmatched && s.fallback != unmatched:
+		case s.ignore.match(c.Path, c.isDir) == removed:
+			c.ignored = true
+		case s.git != nil:
+			open, names = append(open, c), append(names, c.Path)
+		}
+	}
+	for r := s.git; r != nil && len(open) > 0; r = r.outer {
+		ignored, err := r.ignores(w.ctx, names)
+		if err != nil {
+			w.fail(err)
+			return
+		}
+		for i, c := range open {
+			c.ignored = c.ignored || ignored[i]
+		}
+	}
+}
+
+// decide returns whether a child is sent, and the fallback for its contents.
+func (c *child) decide(fallback verdict) (selected bool, below verdict) {
+	switch {
+	case c.verdict == removed:
+		return false, removed
+	case c.verdict == added && (fallback != removed || c.ignored), c.verdict == restored && c.ignored:
+		return true, added
+	case c.verdict != unmatched && fallback == added:
+		return true, added
+	case c.verdict != unmatched: // the pattern only cancels another one of .rcignore
+		return true, unmatched
+	case c.ignored, fallback == removed:
+		return false, removed
+	}
+	return true, fallback
+}
+
+// visitChild completes a child of dir. A directory is complete after wg.Wait.
+func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup) {
+	c.selected, s.fallback = c.decide(s.fallback)
+	if !c.selected && (!c.isDir || !s.rcignore.leadsInto(c.Path)) {
+		return
+	}
+	var err error
+	if c.Mode, c.Stamp, err = lstat(dir, c.name); err == nil && c.Mode.Type() == fs.ModeSymlink {
+		c.Target, err = os.Readlink(w.full(c.Path))
+		c.Target = filepath.ToSlash(c.Target)
+	}
+	switch {
+	case err != nil:
+		w.unread(w.relative(c.Path), err)
+		c.Path, c.selected = "", false
+	case c.Mode.Type() == fs.ModeIrregular:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("left out %q: a device, a pipe or a socket", w.relative(c.Path)))
+		c.Path, c.selected = "", false
+	case c.Mode.IsDir():
+		w.startVisit(c, s, wg)
+	}
+}
+
+// startVisit lists a directory, in another goroutine if one is free.
+func (w *walker) startVisit(c *child, s scope, wg *sync.WaitGroup) {
+	visit := func() {
+		var err error
+		// A directory that is only searched, such as lost+found for "!**/x", need not be readable.
+		if c.children, err = w.visit(c.Path, s, false); err != nil && (c.selected || c.verdict != removed) {
+			w.unread(w.relative(c.Path), err)
+		}
+		c.selected = c.selected || slices.ContainsFunc(c.children, func(c child) bool { return c.selected })
+	}
+	select {
+	case w.slots <- struct{}{}:
+		wg.Go(func() {
+			visit()
+			<-w.slots
+		})
+	default:
+		visit()
+	}
+}
+
+// account records how the contents of a directory differ from the commit.
+func (w *walker) account(children []child, s scope) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range children {
+		switch c := &children[i]; {
+		case !c.selected && c.tracked:
+			w.tree.removed[w.relative(c.Path)] = true
+		case c.selected && !c.isDir && !c.ignored && s.fallback == unmatched && (!c.tracked || s.foreign):
+			w.tree.untracked = true
+		}
+	}
+}
+
+func count(children []child) int {
+	n := len(children)
+	for i := range children {
+		n += count(children[i].children)
+	}
+	return n
+}
+
+// flatten appends the selected children to entries, and counts the ignored ones.
+func (w *walker) flatten(entries []Entry, children []child) []Entry {
+	for i := range children {
+		switch c := &children[i]; {
+		case c.selected:
+			c.Path = w.relative(c.Path)
+			entries = w.flatten(append(entries, c.Entry), c.children)
+		case c.Path != "" && c.name != gitDir:
+			w.tree.Ignored++
+		}
+	}
+	return entries
+}
