@@ -1,0 +1,119 @@
+package pack
+
+import (
+	"io/fs"
+
+	"rcd/internal/bundle"
+	"rcd/internal/worktree"
+)
+
+const (
+	// largeFile is the size from which a file has objects of its own. Such a file also ends the object before
+	// it, so 2 GiB have at most 16,384 objects with data. The rest of bundle.MaxObjects is for lists.
+	largeFile = 256 << 10
+	// maxShared limits an object with small files, and maxList a list. On average, they are half full.
+	maxShared = 512 << 10
+	maxList   = 128 << 10
+	// entryBytes is more than an encoded entry needs besides its path and its target.
+	entryBytes = 48
+)
+
+// piece is an object with data: whole small files, or a part of one large file.
+type piece struct {
+	files        []*worktree.Entry
+	offset, size int64 // offset is in the large file
+}
+
+// dataPieces divides the contents of all files.
+func dataPieces(entries []worktree.Entry) []piece {
+	var pieces []piece
+	var small []*worktree.Entry
+	flush := func() {
+		for _, files := range split(small, maxShared, func(e *worktree.Entry) int64 { return e.Size }) {
+			p := piece{files: files}
+			for _, e := range files {
+				p.size += e.Size
+			}
+			pieces = append(pieces, p)
+		}
+		small = nil
+	}
+	for i := range entries {
+		switch e := &entries[i]; {
+		case e.Size >= largeFile:
+			flush()
+			files := []*worktree.Entry{e}
+			for offset := int64(0); offset < e.Size; offset += bundle.MaxObject {
+				pieces = append(pieces, piece{files, offset, min(bundle.MaxObject, e.Size-offset)})
+			}
+		case e.Size > 0:
+			small = append(small, e)
+		}
+	}
+	flush()
+	return pieces
+}
+
+// listPieces divides the entries into lists.
+func listPieces(entries []worktree.Entry) [][]*worktree.Entry {
+	all := make([]*worktree.Entry, len(entries))
+	for i := range entries {
+		all[i] = &entries[i]
+	}
+	return split(all, maxList, func(e *worktree.Entry) int64 { return int64(len(e.Path) + len(e.Target) + entryBytes) })
+}
+
+// split divides entries into groups of at most limit bytes. It cuts a group that is too large before the entry
+// with the lowest rank. So a cut depends only on the paths near it, and an edit moves no cut elsewhere.
+func split(entries []*worktree.Entry, limit int64, size func(*worktree.Entry) int64) (groups [][]*worktree.Entry) {
+	ranks, before := make([]uint64, len(entries)), make([]int64, len(entries)+1)
+	for i, e := range entries {
+		ranks[i], before[i+1] = rank(e.Path), before[i]+size(e)
+	}
+	var divide func(from, to int)
+	divide = func(from, to int) {
+		if to-from == 1 || before[to]-before[from] <= limit {
+			groups = append(groups, entries[from:to])
+			return
+		}
+		cut := from + 1
+		for i := cut; i < to; i++ {
+			if ranks[i] < ranks[cut] {
+				cut = i
+			}
+		}
+		divide(from, cut)
+		divide(cut, to)
+	}
+	if len(entries) > 0 {
+		divide(0, len(entries))
+	}
+	return groups
+}
+
+// rank is FNV-1a with the last steps of SplitMix64, without which similar paths have similar ranks. After a
+// change of it, each tree is sent once more.
+func rank(path string) uint64 {
+	h := uint64(0xcbf29ce484222325)
+	for i := range len(path) {
+		h = (h ^ uint64(path[i])) * 0x100000001b3
+	}
+	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
+	h = (h ^ h>>27) * 0x94d049bb133111eb
+	return h ^ h>>31
+}
+
+// encodeList keeps the times of files, for make. That of a directory also changes with ignored files.
+func encodeList(entries []*worktree.Entry) []byte {
+	list := make([]bundle.Entry, len(entries))
+	for i, e := range entries {
+		list[i] = bundle.Entry{Path: []byte(e.Path), Type: bundle.File, Mode: uint32(e.Mode.Perm()), Size: e.Size, Modified: e.Modified}
+		switch e.Mode.Type() {
+		case fs.ModeDir:
+			list[i].Type = bundle.Dir
+		case fs.ModeSymlink:
+			list[i].Type, list[i].Target = bundle.Link, []byte(e.Target)
+		}
+	}
+	return bundle.EncodeList(list)
+}

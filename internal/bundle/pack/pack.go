@@ -1,0 +1,353 @@
+package pack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/worktree"
+)
+
+const (
+	// attempts limits how often Tree begins again because a file has changed.
+	attempts = 4
+	// maxKept limits the data that a snapshot keeps in memory: that of files which changed in the last keptAge,
+	// because they are likely to change again during the upload.
+	maxKept = 32 << 20
+	keptAge = time.Minute
+)
+
+var (
+	// ErrChanged is wrapped by errors about a file that has changed since it was listed. A new snapshot can succeed.
+	ErrChanged = errors.New("changed while it was read")
+	// ErrTooLarge is wrapped by the error about a tree above the limits of the format. No file has been read.
+	ErrTooLarge = errors.New("too large for a bundle")
+)
+
+// Options are the options of Tree. Each one can be zero.
+type Options struct {
+	// IndexDir is the directory for the indexes of all trees. It is created if needed. Without it, all files are read.
+	IndexDir string
+	// Check receives the number and the size of the files before any is read. Tree returns its error.
+	Check func(files, bytes int64) error
+	// Progress receives the bytes that have been read, and that have to be. Calls are not concurrent, and must not block.
+	Progress func(done, total int64)
+	// Note receives messages for the user, before Tree returns a snapshot.
+	Note func(line string)
+}
+
+// Snapshot is a directory as a bundle.
+type Snapshot struct {
+	Manifest []byte
+	ID       bundle.Sum
+	// Files, Bytes, Ignored, Commit and Modified are those of worktree.Tree.
+	Files, Bytes, Ignored int64
+	Commit                string
+	Modified              bool
+
+	tree      *worktree.Tree
+	indexFile string
+	kept      map[bundle.Sum][]byte // all lists, and some data
+	data      map[bundle.Sum]*piece
+}
+
+// Tree makes a snapshot of the files that worktree.List selects in dir. The same files with the same times always
+// give the same ID. The error can be a *worktree.ReadError, or wrap ErrChanged or ErrTooLarge.
+func Tree(ctx context.Context, dir string, o Options) (*Snapshot, error) {
+	p := &packer{Options: o, grown: map[string]int{}, kept: map[bundle.Sum][]byte{}}
+	defer func() { p.known.replace(p.indexFile, p.stored) }()
+	for p.attempt = 1; ; p.attempt++ {
+		tree, err := worktree.List(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		s, err := p.snapshot(ctx, tree)
+		if errors.Is(err, ErrChanged) && p.attempt < attempts {
+			continue
+		}
+		if errors.Is(err, ErrChanged) {
+			err = fmt.Errorf("%w; stop the program that writes it, or exclude it in .rcignore", err)
+		}
+		if err == nil && o.Note != nil {
+			for _, line := range tree.Notes {
+				o.Note(line)
+			}
+		}
+		return s, err
+	}
+}
+
+// Object returns the manifest, a list or data. The caller must not change it. Most data is read again,
+// and the error wraps ErrChanged if the files differ now. It is safe for concurrent use.
+func (s *Snapshot) Object(sum bundle.Sum) ([]byte, error) {
+	if sum == s.ID {
+		return s.Manifest, nil
+	}
+	if object, ok := s.kept[sum]; ok {
+		return object, nil
+	}
+	p, ok := s.data[sum]
+	if !ok {
+		return nil, fmt.Errorf("bundle %s has no object %s", s.ID, sum)
+	}
+	object := make([]byte, p.size)
+	var changed *worktree.Entry
+	if err := p.read(s.tree, object, func(e *worktree.Entry, _ worktree.Stamp) { changed = e }); err != nil {
+		return nil, err
+	}
+	if bundle.SumOf(object) == sum {
+		return object, nil
+	}
+	if changed == nil { // for example through mmap, which need not change the times
+		_ = os.Remove(s.indexFile) // else each later snapshot would have the same wrong name
+		return nil, fmt.Errorf("%q or a file after it %w", p.files[0].Path, ErrChanged)
+	}
+	return nil, changedError(changed)
+}
+
+func changedError(e *worktree.Entry) error { return fmt.Errorf("%q %w", e.Path, ErrChanged) }
+
+// read fills buf with the piece, and calls differs for each file that has another stamp now.
+func (p *piece) read(tree *worktree.Tree, buf []byte, differs func(*worktree.Entry, worktree.Stamp)) error {
+	for _, e := range p.files {
+		n := min(e.Size, int64(len(buf)))
+		now, err := tree.ReadAt(e, buf[:n], p.offset)
+		if errors.Is(err, fs.ErrNotExist) {
+			return changedError(e)
+		}
+		if err != nil {
+			return err
+		}
+		if now != e.Stamp {
+			differs(e, now)
+		}
+		buf = buf[n:]
+	}
+	return nil
+}
+
+// packer has what the attempts of one Tree share.
+type packer struct {
+	Options
+	attempt   int
+	indexFile string
+	stored    index // as it was read
+
+	mu        sync.Mutex // guards the following, and calls of Progress
+	known     index
+	kept      map[bundle.Sum][]byte
+	keptBytes int64
+	grown     map[string]int // the first attempt during which a file grew
+}
+
+// snapshot is one attempt. The tree has just been listed.
+func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, error) {
+	listed := time.Now()
+	p.leaveOutIndexes(tree)
+	if err := p.check(tree); err != nil {
+		return nil, err
+	}
+	if p.stored == nil {
+		p.indexFile = indexFile(p.IndexDir, tree.Dir)
+		p.stored = readIndex(p.indexFile)
+		p.known = maps.Clone(p.stored)
+	}
+	lists, pieces := listPieces(tree.Entries), dataPieces(tree.Entries)
+	if n := len(lists) + len(pieces); n > bundle.MaxObjects {
+		return nil, fmt.Errorf("the files are %w: they need %d objects, and the limit is %d", ErrTooLarge, n, bundle.MaxObjects)
+	}
+	m := bundle.Manifest{Lists: make([]bundle.Ref, len(lists)), Data: make([]bundle.Ref, len(pieces))}
+	encoded, keys := make([][]byte, len(lists)), make([]bundle.Sum, len(pieces))
+	parallel(len(lists)+len(pieces), func(_, i int) {
+		if i < len(lists) {
+			encoded[i] = encodeList(lists[i])
+			m.Lists[i] = bundle.Ref{Sum: bundle.SumOf(encoded[i]), Size: int64(len(encoded[i]))}
+		} else {
+			keys[i-len(lists)] = pieces[i-len(lists)].key()
+		}
+	})
+	s := &Snapshot{
+		Files: tree.Files, Bytes: tree.Bytes, Ignored: tree.Ignored, Commit: tree.Commit,
+		tree: tree, indexFile: p.indexFile, kept: p.kept, data: map[bundle.Sum]*piece{},
+	}
+	// Git compares the files with the commit while they are read, and not at all if they are as last time.
+	unknown := slices.ContainsFunc(keys, func(key bundle.Sum) bool { _, ok := p.known[key]; return !ok })
+	var wg sync.WaitGroup
+	if unknown {
+		wg.Go(func() { s.Modified = tree.Modified(ctx) })
+	}
+	err := p.hash(ctx, tree, listed, pieces, keys, m.Data)
+	if wg.Wait(); err != nil {
+		return nil, err
+	}
+	s.Manifest = m.Encode()
+	s.ID = bundle.SumOf(s.Manifest)
+	// The index keeps the result of git as one more pair: the result with the commit, and the ID.
+	clean, modified := bundle.SumOf([]byte("clean "+tree.Commit)), bundle.SumOf([]byte("modified "+tree.Commit))
+	if !unknown && p.known[clean] != s.ID {
+		s.Modified = p.known[modified] == s.ID || tree.Modified(ctx)
+	}
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
+	}
+	current := index{clean: s.ID}
+	if s.Modified {
+		current = index{modified: s.ID}
+	}
+	for i, ref := range m.Data {
+		s.data[ref.Sum] = &pieces[i]
+		if sum, ok := p.known[keys[i]]; ok {
+			current[keys[i]] = sum
+		}
+	}
+	for i, ref := range m.Lists {
+		s.kept[ref.Sum] = encoded[i]
+	}
+	p.known = current
+	return s, nil
+}
+
+// leaveOutIndexes removes the indexes from a tree that contains them, because each snapshot would change it.
+func (p *packer) leaveOutIndexes(tree *worktree.Tree) {
+	dir, err := filepath.EvalSymlinks(p.IndexDir)
+	if err == nil {
+		dir, err = filepath.Rel(tree.Dir, dir)
+	}
+	if err != nil || !filepath.IsLocal(dir) {
+		return
+	}
+	prefix := strings.TrimPrefix(filepath.ToSlash(dir)+"/", "./")
+	tree.Entries = slices.DeleteFunc(tree.Entries, func(e worktree.Entry) bool {
+		isIndex := e.Mode.IsRegular() && strings.HasPrefix(e.Path, prefix) && strings.HasSuffix(e.Path, indexSuffix)
+		if isIndex {
+			tree.Files, tree.Bytes = tree.Files-1, tree.Bytes-e.Size
+		}
+		return isIndex
+	})
+}
+
+// check returns the reason why a tree cannot be a bundle.
+func (p *packer) check(tree *worktree.Tree) error {
+	if len(tree.Unread) > 0 {
+		return tree.Unread[0]
+	}
+	if p.Check != nil {
+		if err := p.Check(tree.Files, tree.Bytes); err != nil {
+			return err
+		}
+	}
+	if limit := int64(bundle.MaxObjects * bundle.MaxObject); tree.Bytes > limit {
+		return fmt.Errorf("the files are %w: they have %d bytes, and the limit is %d", ErrTooLarge, tree.Bytes, limit)
+	}
+	for i := range tree.Entries {
+		if e := &tree.Entries[i]; max(len(e.Path), len(e.Target)) > bundle.MaxPath {
+			return fmt.Errorf("the path %.80q... has more than %d bytes; exclude it in .rcignore", e.Path, bundle.MaxPath)
+		}
+	}
+	return nil
+}
+
+// hash sets the references of all pieces. It reads those that are not in the index, and adds them.
+func (p *packer) hash(ctx context.Context, tree *worktree.Tree, listed time.Time, pieces []piece, keys []bundle.Sum, refs []bundle.Ref) error {
+	var todo []int
+	var done, total int64
+	for i := range pieces {
+		sum, ok := p.known[keys[i]]
+		if refs[i] = (bundle.Ref{Sum: sum, Size: pieces[i].size}); !ok {
+			todo, total = append(todo, i), total+pieces[i].size
+		}
+	}
+	if len(todo) == 0 {
+		return nil
+	}
+	time.Sleep(tick - time.Since(listed))
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var changed error // does not stop the others, so that the next attempt has little to read
+	buffers := make([][]byte, runtime.NumCPU())
+	parallel(len(todo), func(worker, n int) {
+		if ctx.Err() != nil {
+			return
+		}
+		i, stable := todo[n], true
+		buffers[worker] = slices.Grow(buffers[worker][:0], int(pieces[i].size))
+		object := buffers[worker][:pieces[i].size]
+		var differs error
+		err := pieces[i].read(tree, object, func(e *worktree.Entry, now worktree.Stamp) {
+			if stable = false; !p.acceptGrowth(tree, e, now) {
+				differs = changedError(e)
+			}
+		})
+		if errors.Is(err, ErrChanged) {
+			differs = err
+		} else if err != nil {
+			fail(err)
+			return
+		}
+		refs[i].Sum = bundle.SumOf(object)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if differs != nil {
+			changed = differs
+		} else if stable && !pieces[i].isRacy(listed) {
+			p.known[keys[i]] = refs[i].Sum
+		}
+		recent := func(e *worktree.Entry) bool { return listed.Sub(time.Unix(0, e.Changed)) < keptAge }
+		if differs == nil && p.keptBytes+pieces[i].size <= maxKept && slices.ContainsFunc(pieces[i].files, recent) {
+			p.kept[refs[i].Sum] = slices.Clone(object)
+			p.keptBytes += pieces[i].size
+		}
+		if done += pieces[i].size; p.Progress != nil {
+			p.Progress(done, total)
+		}
+	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return changed
+}
+
+// acceptGrowth reports whether to use the start of a file that has changed since the listing. That is right for a
+// log, but not for a file that was saved with a longer text, so the file must have grown in an earlier attempt too.
+func (p *packer) acceptGrowth(tree *worktree.Tree, e *worktree.Entry, now worktree.Stamp) bool {
+	if now.Inode != e.Inode || now.Size <= e.Size {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.grown[e.Path] == 0 {
+		p.grown[e.Path] = p.attempt
+	}
+	if p.grown[e.Path] == p.attempt {
+		return false
+	}
+	if note := fmt.Sprintf("%q is growing, and the job gets its first %d bytes", e.Path, e.Size); !slices.Contains(tree.Notes, note) {
+		tree.Notes = append(tree.Notes, note)
+	}
+	return true
+}
+
+// parallel calls do for each number below n, with one worker for each CPU.
+func parallel(n int, do func(worker, i int)) {
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for worker := range min(n, runtime.GOMAXPROCS(0), runtime.NumCPU()) {
+		wg.Go(func() {
+			for i := next.Add(1); i <= int64(n); i = next.Add(1) {
+				do(worker, int(i-1))
+			}
+		})
+	}
+	wg.Wait()
+}
