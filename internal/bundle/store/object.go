@@ -1,11 +1,13 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,7 +89,7 @@ func (s *Store) fail(err error) error {
 func (s *Store) write(owner Owner, data []byte) (path string, modified int64, err error) {
 	f, err := os.CreateTemp(s.dir(owner), "*.tmp")
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = os.MkdirAll(s.dir(owner), 0o700); err == nil {
+		if err = cmp.Or(os.MkdirAll(s.dir(owner), 0o700), s.syncParents()); err == nil {
 			f, err = os.CreateTemp(s.dir(owner), "*.tmp")
 		}
 	}
@@ -98,7 +100,7 @@ func (s *Store) write(owner Owner, data []byte) (path string, modified int64, er
 		err = f.Sync()
 	}
 	info, errStat := f.Stat()
-	if err = errors.Join(err, errStat, f.Close()); err != nil {
+	if err = cmp.Or(err, errStat, f.Close()); err != nil {
 		_ = os.Remove(f.Name())
 		return "", 0, err
 	}
@@ -166,20 +168,29 @@ func readObject(path string, o object) (data []byte, modified int64, err error) 
 	return data, info.ModTime().UnixNano(), nil
 }
 
-// looksUnchanged reports whether the file of an object has the size and the time that it had.
-func (s *Store) looksUnchanged(owner Owner, o object) bool {
+// trustFor is how long a file that has kept its size and its time is not compared with its sum again.
+const trustFor = 24 * time.Hour
+
+// isTrusted reports whether this process has compared the file of an object with its sum, and it looks unchanged.
+func (s *Store) isTrusted(owner Owner, o object) bool {
 	info, err := os.Lstat(s.path(owner, &o))
-	return err == nil && info.Size() == o.size && info.ModTime().UnixNano() == o.modified
+	return err == nil && info.Size() == o.size && info.ModTime().UnixNano() == o.modified && time.Since(o.checked) < trustFor
 }
 
-// Path returns the file of an object, to clone or to copy it. It compares the file with its sum unless this
-// process has done so since the file was last changed. The file stays while the bundle is held.
+// Has reports whether an object of a bundle is stored, without reading the disk.
+func (s *Store) Has(key Key, sum bundle.Sum) bool {
+	_, was, _ := s.lookUp(key, sum)
+	return was.present
+}
+
+// Path returns the file of an object, to clone or to copy it, after it has checked it as Check does. The file
+// stays while the bundle is held.
 func (s *Store) Path(key Key, sum bundle.Sum) (string, error) {
 	o, was, err := s.lookUp(key, sum)
 	if err != nil {
 		return "", err
 	}
-	if !was.present || was.checked.IsZero() || !s.looksUnchanged(key.Owner, was) {
+	if !was.present || !s.isTrusted(key.Owner, was) {
 		if _, err := s.Get(key, sum); err != nil {
 			return "", err
 		}
@@ -187,25 +198,27 @@ func (s *Store) Path(key Key, sum bundle.Sum) (string, error) {
 	return s.path(key.Owner, o), nil
 }
 
-// Check finds the objects of a bundle whose files were deleted or changed. They are missing from then on.
-func (s *Store) Check(key Key) {
-	for _, o := range s.stored(key) {
-		if !s.looksUnchanged(key.Owner, o) {
-			_, _ = s.Get(key, o.sum) // discards it if it is damaged
-		}
-	}
+// Check finds the objects of a bundle that were deleted or damaged, which are missing from then on. It reads
+// only the files that look changed, or that this process has not compared with their sums within a day.
+func (s *Store) Check(ctx context.Context, key Key) error {
+	s.Scrub(ctx, key, math.MaxInt64)
+	return ctx.Err()
 }
 
-// Scrub compares the objects of a bundle with their sums, except those that were compared after since. It
-// stops after it has read most bytes, and returns how many it has read.
-func (s *Store) Scrub(key Key, since time.Time, most int64) (read int64) {
+// Scrub is a Check that ends when it has read most bytes. It returns how many objects it has looked at, and
+// how many bytes it has read.
+func (s *Store) Scrub(ctx context.Context, key Key, most int64) (objects int, read int64) {
 	for _, o := range s.stored(key) {
-		if read < most && !o.checked.After(since) {
-			_, _ = s.Get(key, o.sum) // discards it if it is damaged
-			read += o.cost()
+		if read >= most || ctx.Err() != nil {
+			break
+		}
+		if objects++; !s.isTrusted(key.Owner, o) {
+			if _, err := s.Get(key, o.sum); err == nil { // otherwise it has discarded the object
+				read += o.size
+			}
 		}
 	}
-	return read
+	return objects, read
 }
 
 // stored returns copies of the objects of a bundle that are not missing.
@@ -239,8 +252,8 @@ func (s *Store) Sync(key Key) error {
 		return nil
 	}
 	err := durable.SyncDir(s.dir(key.Owner))
-	if synced == 0 { // the directories may be new
-		err = errors.Join(err, durable.SyncDir(s.options.Dir), durable.SyncDir(filepath.Dir(s.options.Dir)))
+	if synced == 0 { // the last process may have ended after it created the directory
+		err = cmp.Or(err, s.syncParents())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -249,4 +262,12 @@ func (s *Store) Sync(key Key) error {
 	}
 	a.synced = max(a.synced, written)
 	return nil
+}
+
+// syncParents writes the names of the directories of the owners to the disk.
+func (s *Store) syncParents() error {
+	if !s.options.Durable {
+		return nil
+	}
+	return cmp.Or(durable.SyncDir(s.options.Dir), durable.SyncDir(filepath.Dir(s.options.Dir)))
 }

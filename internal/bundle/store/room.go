@@ -97,6 +97,9 @@ func (s *Store) Begin(ctx context.Context, owner Owner, manifest []byte, share i
 	if err != nil {
 		return nil, err
 	}
+	if err := s.Check(ctx, key); err != nil {
+		return nil, err
+	}
 	if err := s.Put(ctx, key, key.ID, manifest); err != nil {
 		return nil, err
 	}
@@ -204,7 +207,7 @@ func (s *Store) yield(bundles []*entry, owner Owner) (all, own int64) {
 				continue
 			}
 			if all += o.cost(); e.key.Owner == owner {
-				own += o.cost()
+				own += o.weight()
 			}
 		}
 	}

@@ -95,7 +95,7 @@ type Store struct {
 type account struct {
 	objects map[bundle.Sum]*object
 	bundles int
-	bytes   int64
+	bytes   int64 // the weight of the objects and manifests
 	// written counts the new names in the directory. The first synced of them are on the disk.
 	written, synced uint64
 }
@@ -260,7 +260,7 @@ func (s *Store) add(key Key, size int64, m bundle.Manifest) (*entry, error) {
 	slices.SortFunc(e.objects, func(a, b *object) int { return compareSums(a.sum, b.sum) })
 	for o := range e.all {
 		if o.refs++; o.refs == 1 {
-			a.bytes, s.bytes, s.promised = a.bytes+o.cost(), s.bytes+o.cost(), s.promised+o.cost()
+			a.bytes, s.bytes, s.promised = a.bytes+o.weight(), s.bytes+o.cost(), s.promised+o.cost()
 		}
 	}
 	a.bundles++
@@ -280,7 +280,7 @@ func (s *Store) remove(e *entry) (freed int64) {
 			freed += o.cost()
 			s.discard(e.key.Owner, o)
 		}
-		a.bytes, s.bytes, s.promised = a.bytes-o.cost(), s.bytes-o.cost(), s.promised-o.cost()
+		a.bytes, s.bytes, s.promised = a.bytes-o.weight(), s.bytes-o.cost(), s.promised-o.cost()
 		if o != e.manifest {
 			delete(a.objects, o.sum)
 		}
@@ -307,3 +307,17 @@ const block = 4096
 
 // cost returns the space that an object takes on the disk.
 func (o *object) cost() int64 { return (o.size + block - 1) / block * block }
+
+const (
+	leastWeight    = 32 << 10
+	manifestWeight = 8
+)
+
+// weight returns what an object counts towards the share of its owner. Tiny objects and manifests count more
+// than their size, so that a share also limits the memory for them, to about 2 % of it.
+func (o *object) weight() int64 {
+	if o.name != "" {
+		return max(o.size*manifestWeight, leastWeight)
+	}
+	return max(o.cost(), leastWeight)
+}
