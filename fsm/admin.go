@@ -78,7 +78,7 @@ func (t *txn) configSet(b *command.ConfigSet) outcome {
 	next := t.settings
 	for _, s := range b.Settings {
 		rule := settingNamed(s.Name)
-		if rule == nil {
+		if rule == nil || t.meta.Feature < rule.level() {
 			return reject(command.UnknownSetting, "no such setting %q; see: rc settings", short(s.Name))
 		}
 		if s.Value < rule.min || s.Value > rule.max {

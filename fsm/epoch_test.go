@@ -161,6 +161,13 @@ func TestSettingsAreCheckedAndAllOrNothing(t *testing.T) {
 	l.refused(command.SettingRefused, set(command.Setting{Name: "aging_ms", Value: 1}, command.Setting{Name: "holdoff_ms", Value: model.MinHoldoffMS - 1}))
 	l.refused(command.SettingRefused, set(command.Setting{Name: "write_off_after_ms", Value: 30_000}))
 	l.refused(command.SettingRefused, set(command.Setting{Name: "request_min_age_ms", Value: 15*minuteMS - 1}))
+	l.refused(command.UnknownSetting, set(command.Setting{Name: "max_bundle_bytes", Value: 1 << 20})) // as by an older build
+	l.refused(command.UnknownSetting, set(command.Setting{Name: "max_bundle_share_bytes", Value: 1 << 20}))
+	l.ok(&command.MemberPut{ID: "c1", Supports: command.LevelBundles})
+	l.ok(raise(command.LevelBundles, "c1"))
+	if one, _ := SettingValue(l.m.View().Settings(), "max_bundle_bytes"); one != 2<<30 {
+		t.Errorf("max_bundle_bytes is %d by default", one)
+	}
 	for _, name := range SettingNames() {
 		value, ok := SettingValue(l.m.View().Settings(), name)
 		if !ok {
@@ -173,7 +180,7 @@ func TestSettingsAreCheckedAndAllOrNothing(t *testing.T) {
 	if s := l.m.View().Settings(); !s.RetainDisconnected || s.FlapLimit != 9 {
 		t.Errorf("%+v", s)
 	}
-	if s := l.m.View().Settings(); len(settingRules) != 31 || s.AgingMS != 30*minuteMS {
+	if s := l.m.View().Settings(); len(settingRules) != 33 || s.AgingMS != 30*minuteMS {
 		t.Errorf("%d settings have names", len(settingRules))
 	}
 }

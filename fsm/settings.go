@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
+	"rcd/fsm/command"
 	"rcd/model"
 )
 
@@ -54,6 +56,10 @@ var settingRules = []setting{
 		"1 permits once that so many hosts are treated as failed"},
 	{"max_array", 1, 1000, func(s *model.Settings) *int64 { return &s.MaxArray }, nil,
 		"jobs in one request (`array_too_large`)"},
+	{"max_bundle_bytes", 1 << 10, 16 << 30, func(s *model.Settings) *int64 { return &s.MaxBundleBytes }, nil,
+		"files that the controllers store for one `rc run --sync` (`bundle_too_large`)"},
+	{"max_bundle_share_bytes", 1 << 10, 1 << 44, func(s *model.Settings) *int64 { return &s.MaxBundleShareBytes }, nil,
+		"stored files of one user, at most 3/4 of `bundle_space`; those that no job needs are deleted first (`bundle_share_used`)"},
 	{"max_devices_in_host", 1, 4096, func(s *model.Settings) *int64 { return &s.MaxDevicesInHost }, nil,
 		"devices of one host (`limit_exceeded`)"},
 	{"max_env_bytes", 0, 512 << 10, func(s *model.Settings) *int64 { return &s.MaxEnvBytes }, nil,
@@ -100,6 +106,14 @@ func settingNamed(name string) *setting {
 	return &settingRules[i]
 }
 
+// level returns the feature level from which a setting exists.
+func (r *setting) level() uint32 {
+	if strings.HasPrefix(r.name, "max_bundle_") {
+		return command.LevelBundles
+	}
+	return firstLevel
+}
+
 func (r *setting) set(s *model.Settings, value int64) {
 	if r.field == nil {
 		*r.flag(s) = value != 0
@@ -115,7 +129,9 @@ func (r *setting) get(s *model.Settings) int64 {
 		}
 		return 0
 	}
-	return *r.field(s)
+	filled := *s
+	filled.MaxBundleBytes, filled.MaxBundleShareBytes = s.BundleLimits()
+	return *r.field(&filled)
 }
 
 // SettingNames returns the names of all settings, sorted. The caller owns the slice.

@@ -303,7 +303,8 @@ func (s *stream) config() any {
 		return &command.ConfigSet{Settings: []command.Setting{{Name: "max_selectors", Value: 100}, {Name: "max_requests", Value: 10_000}, {Name: "max_finished", Value: 1000}}}
 	}
 	names := slices.DeleteFunc(SettingNames(), func(n string) bool {
-		return n == "max_queued" || n == "max_hosts" || n == "max_array" || n == "max_devices_in_host" || n == "max_labels"
+		return n == "max_queued" || n == "max_hosts" || n == "max_array" || n == "max_devices_in_host" || n == "max_labels" ||
+			n == "max_bundle_bytes" || n == "max_bundle_share_bytes" // the lease table only stores these
 	})
 	name := pick(s, pick(s, names...), "retain_disconnected_jobs", "mass_permit", "flap_limit", "aging_ms", "max_requests", "max_finished")
 	value := pick[int64](s, 0, 1, 50, 10_000, 600_000, 1_000_000, 30*minuteMS)

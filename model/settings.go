@@ -1,5 +1,7 @@
 package model
 
+import "cmp"
+
 // Settings are the replicated settings. Durations are in milliseconds of uptime unless the name
 // has another unit. Limits are numbers of rows or bytes.
 type Settings struct {
@@ -46,6 +48,16 @@ type Settings struct {
 	// IdleAfterMS is how long the GPUs of a job may be idle while another job waits for them; 0: without
 	// a limit.
 	IdleAfterMS int64 `cbor:"32,keyasint,omitempty"`
+
+	// The limits of one bundle, and of the bundles of one owner; 0: the default. Use BundleLimits.
+	MaxBundleBytes      int64 `cbor:"33,keyasint,omitempty"`
+	MaxBundleShareBytes int64 `cbor:"34,keyasint,omitempty"`
+}
+
+// BundleLimits returns the most bytes of one bundle, and of the bundles of one owner. DefaultSettings cannot
+// contain them, because they are a part of the digest of every old log.
+func (s Settings) BundleLimits() (bundle, share int64) {
+	return cmp.Or(s.MaxBundleBytes, 2<<30), cmp.Or(s.MaxBundleShareBytes, 20<<30)
 }
 
 // MinHoldoffMS is the minimum holdoff. Agents need up to ten seconds to connect to a new leader.
