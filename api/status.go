@@ -132,6 +132,8 @@ func alarmCommand(code, id string) string {
 	switch code {
 	case wire.AlarmWriteOffWithheld, wire.AlarmHostClocks, wire.AlarmDuplicateHost:
 		return "rc hosts"
+	case wire.AlarmBundlesAtRisk:
+		return "rc raft peers"
 	case wire.AlarmMemberBehind:
 		return "rc version"
 	case wire.AlarmDisk, wire.AlarmGaveUp, wire.AlarmNoMajority, wire.AlarmOutputCopies:

@@ -48,7 +48,9 @@ type Config struct {
 	WebhookSecret string
 	// OutputCopies limits the size of the local output copies. The zero value disables them.
 	OutputCopies copies.Limit
-	Backups      Backups
+	// BundleSpace limits the size of the stored files of jobs. Nil means 20 % of the disk.
+	BundleSpace *copies.Limit
+	Backups     Backups
 
 	created bool // this process has created the secret of a new cluster
 }
@@ -67,7 +69,7 @@ type Deps struct {
 	// WebhookPause replaces the pause of one second after a failed webhook.
 	WebhookPause time.Duration
 	// Disk replaces the function that returns the size and the free space of the disk for output
-	// copies.
+	// copies and bundles.
 	Disk func(dir string) (size, free int64, err error)
 	// CopyBytes replaces the limit of 1 GiB for the copy of one output.
 	CopyBytes int64

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"rcd/api"
+	"rcd/controller/internal/bundling"
 	"rcd/controller/internal/copying"
 	"rcd/controller/internal/webhook"
 	"rcd/fsm"
@@ -56,6 +57,7 @@ type Controller struct {
 	nonVoters atomic.Pointer[map[string]string]
 	webhooks  *webhook.Sender
 	copier    *copying.Copier
+	bundles   *bundling.Keeper
 	metrics   *measurements
 	opened    chan struct{} // closed when node is set
 
@@ -138,6 +140,9 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.copier = copying.New(parts{c}, copying.Config{
 		NodeID: config.NodeID, DataDir: config.DataDir, Limit: config.OutputCopies, PerJob: deps.CopyBytes, Disk: deps.Disk, Logger: log,
 	})
+	c.bundles = bundling.New(parts{c}, bundling.Config{
+		NodeID: config.NodeID, DataDir: config.DataDir, Limit: config.bundleSpace(), Disk: deps.Disk, Logger: log,
+	})
 	c.webhooks = webhook.New(log, deps.WebhookPause)
 	c.webhooks.Configure(config.WebhookURL, config.WebhookSecret)
 	c.tokenInURL.Store(config.EventsTokenInURL)
@@ -208,7 +213,8 @@ func closeListeners(deps Deps) error {
 // serve starts the goroutines that run until the controller closes.
 func (c *Controller) serve(config api.Config) {
 	forward := c.identity.Members(c.ports.streams.Channel(mux.Forward))
-	c.spawn(func() { c.fail(api.Serve(c.life.ctx, forward, api.NewInternal(config, c, c), c.log)) })
+	internal := c.bundles.Handler(api.NewInternal(config, c.backend(), c))
+	c.spawn(func() { c.fail(api.Serve(c.life.ctx, forward, internal, c.log)) })
 	c.serveClients(config)
 	control, bulk := c.ports.streams.Channel(mux.Agent), c.ports.streams.Channel(mux.Bytes)
 	c.spawn(func() { c.acceptAgents(control, c.hub.ServeControl) })
@@ -218,6 +224,7 @@ func (c *Controller) serve(config api.Config) {
 	c.spawn(func() { c.announce(c.life.ctx) })
 	c.spawn(func() { c.logHalt(c.life.ctx) })
 	c.spawn(func() { c.copier.Run(c.life.ctx) })
+	c.spawn(func() { c.bundles.Run(c.life.ctx) })
 	c.spawn(func() { c.runBackups(c.life.ctx) })
 }
 
@@ -362,6 +369,7 @@ func (r replica) Restore(from io.Reader) error {
 	r.c.decisions.Restored(view.Index())
 	r.c.webhooks.Changed()
 	r.c.copier.Restored()
+	r.c.bundles.Restored()
 	r.c.noteLevel()
 	r.c.notify.all()
 	r.c.hub.NudgeAll()
@@ -375,6 +383,7 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 	c.events.Applied(view, events)
 	c.webhooks.Changed()
 	c.copier.Applied(events)
+	c.bundles.Applied(events)
 	c.notify.events(events)
 	if c.Leader().Self { // only the leader, to avoid duplicates
 		c.logDevices(events)

@@ -88,6 +88,7 @@ func (c *Controller) Metrics(ready bool) http.Handler {
 	return c.metrics.set.Handler(c.log, func(r *http.Request, emit metrics.Emit) {
 		emit(metricReady, metrics.Bool(ready))
 		c.ownMetrics(r.Context(), emit)
+		c.bundleMetrics(emit)
 		if c.Leader().Self {
 			c.clusterMetrics(emit)
 		}

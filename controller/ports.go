@@ -177,7 +177,7 @@ func (l localListener) Accept() (net.Conn, error) {
 
 // serveClients serves the API and the dashboard on all ports.
 func (c *Controller) serveClients(config api.Config) {
-	handler := c.withDashboard(api.New(config, c))
+	handler := c.withDashboard(api.New(config, c.backend()))
 	for _, l := range c.ports.api() {
 		c.spawn(func() { c.fail(api.Serve(c.life.ctx, l, handler, c.log)) })
 	}

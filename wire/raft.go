@@ -76,6 +76,8 @@ const (
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk
 	AlarmGaveUp           = "leadership_given_up" // a leader could not do its work
 	AlarmBackup           = "backup_failed"       // a controller cannot write scheduled backups
+	AlarmBundlesAtRisk    = "bundles_at_risk"     // needed bundles are on fewer than a majority of the voters
+	AlarmBundlesNotStored = "bundles_not_stored"  // a controller has no space for a needed bundle
 )
 
 // RaftPeer is a member as seen by the controller that responds.
@@ -105,6 +107,8 @@ type RaftPeers struct {
 type MemberRemoved struct {
 	Removed string `json:"removed"`
 	Quorum  Quorum `json:"quorum"` // of the remaining controllers
+	// Warnings name the jobs whose files are on fewer than a majority of them, with the next step.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Leadership is the response to POST /v1/members/{id}/lead.

@@ -223,7 +223,7 @@ type raftRemoveCmd struct {
 
 // Help is shown by rc raft remove --help.
 func (raftRemoveCmd) Help() string {
-	return `Removes a controller that you switch off for good, or whose data directory is lost. Fails if the remaining controllers would have no majority. If the controller runs, it stops serving requests. To add it again, stop it, delete the contents of its data directory, run rcd join with a new code, and start it.
+	return `Removes a controller that you switch off for good, or whose data directory is lost. Fails if the remaining controllers would have no majority, and warns if the files of a job are on fewer than a majority of them. If the controller runs, it stops serving requests. To add it again, stop it, delete the contents of its data directory, run rcd join with a new code, and start it.
 
 Requires an admin token.
 
@@ -237,6 +237,9 @@ func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
 	done, err := c.RemoveMember(a.ctx, v.ID)
 	if err != nil {
 		return err
+	}
+	for _, warning := range done.Warnings {
+		a.logf("warning: %s", warning)
 	}
 	return v.show(a.stdout, done, done.Removed, func() error {
 		q := done.Quorum

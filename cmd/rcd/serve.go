@@ -42,6 +42,7 @@ type serveCmd struct {
 	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"Send the events of devices and jobs to this URL, also that of a webhook in Slack or Mattermost; the same on each controller."`
 	WebhookSecretFile string   `name:"webhook-secret-file" type:"path" reload:"" placeholder:"FILE" help:"File with the secret for signing webhooks, at least 16 bytes."`
 	OutputCopies      string   `name:"output-copies" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for copies of job output in the data directory: a share (20%), a size (500G) or 0. The oldest copies are deleted first. Copying stops below 2 GiB or 10% of free space."`
+	BundleSpace       string   `name:"bundle-space" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for the files of rc run --sync in the data directory: a share (20%), a size (500G) or 0. Files that no job needs are deleted first. None are accepted below 2 GiB or 10% of free space."`
 	BackupDir         string   `name:"backup-dir" type:"path" placeholder:"DIR" help:"Write backups of the lease table to this directory. They contain the secret of the cluster and the environment of jobs."`
 	BackupEvery       string   `name:"backup-every" default:"24h" placeholder:"D" help:"Interval of the backups, at least 1m."`
 	BackupKeep        int      `name:"backup-keep" default:"14" placeholder:"N" help:"Number of backups of this controller to keep in --backup-dir."`
@@ -161,6 +162,12 @@ func (c *serveCmd) config() (controller.Config, error) {
 	if config.OutputCopies, err = copies.ParseLimit(c.OutputCopies); err != nil {
 		return config, c.located(&controller.FlagError{Flags: []string{"output-copies"}, Err: fmt.Errorf("--output-copies: %w", err)})
 	}
+	bundleSpace, err := copies.ParseLimit(c.BundleSpace)
+	if err != nil {
+		err = fmt.Errorf("--bundle-space: invalid limit %q; use a percentage of the disk up to 90%%, a size of at least 1M such as 500G, or 0 to store no files", c.BundleSpace)
+		return config, c.located(&controller.FlagError{Flags: []string{"bundle-space"}, Err: err})
+	}
+	config.BundleSpace = &bundleSpace
 	config.Backups = controller.Backups{Dir: c.BackupDir, Keep: c.BackupKeep}
 	if config.Backups.Every, err = model.ParseDuration(c.BackupEvery); err != nil {
 		return config, c.located(&controller.FlagError{Flags: []string{"backup-every"}, Err: fmt.Errorf("--backup-every: %w", err)})

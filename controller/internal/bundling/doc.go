@@ -1,0 +1,13 @@
+// Package bundling keeps the bundles of jobs on the controllers, each in its store of package store.
+//
+// The leader receives an upload, or passes it to another voter if it has no room. The other voters fetch it
+// from there. Before the leader proposes a job, a majority confirms that it has the bundle on disk, and
+// keeps it for leaseTime. From then on the lease table protects it: a controller evicts only after a read
+// that the leader has confirmed. Which controller has a bundle is never in the log.
+//
+// It proposes no commands.
+//
+// Start with upload.go, the steps of the leader. local.go is the part of each controller in them, and peer.go
+// their protocol. fetch.go gets objects from other controllers, repair.go decides when, and census.go counts
+// the copies.
+package bundling

@@ -1,0 +1,155 @@
+package bundling
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
+)
+
+// member is a controller, as the steps of the leader and of repairs see it. Errors wrap those of package
+// store, or bundle.ErrInvalid. After others, the controller has not responded.
+type member interface {
+	// begin is store.Store.Begin, and starts a lease.
+	begin(ctx context.Context, key store.Key, manifest []byte, o terms) ([]bundle.Sum, error)
+	put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error
+	// get returns store.ErrMissing unless the controller has the object, or knows that it is not listed.
+	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
+	// keep renews the lease of a bundle, and reports whether that is on the disk.
+	keep(ctx context.Context, key store.Key, o terms) (progress, error)
+	// count returns how much the controller has of each bundle, without reading its disk.
+	count(ctx context.Context, keys []store.Key) ([]holding, error)
+}
+
+// terms are the parameters of begin and keep.
+type terms struct {
+	after uint64 // the last job of the leader
+	share int64  // for begin; 0: no limit
+	from  string // for keep: fetch what is missing, first from this controller, and wait up to storeWait
+}
+
+// progress is how much of a bundle a controller has.
+type progress struct {
+	Stored bool  `json:"stored"` // all of it survives a power cut
+	Have   int64 `json:"have"`   // as in store.State, like the next two
+	Total  int64 `json:"total"`
+	Bytes  int64 `json:"bytes"`
+}
+
+// holding is how much of a bundle a controller has. The values are part of the protocol.
+type holding byte
+
+const (
+	holdsNothing holding = iota
+	holdsPart
+	holdsAll
+)
+
+// storeWait is how long keep waits for a bundle that is being fetched.
+const storeWait = 2 * time.Second
+
+func (k *Keeper) member(node string) member {
+	if node == k.config.NodeID {
+		return local{k}
+	}
+	return remote{k.c.Peer(node)}
+}
+
+// local is this controller.
+type local struct{ k *Keeper }
+
+func (l local) begin(ctx context.Context, key store.Key, manifest []byte, o terms) ([]bundle.Sum, error) {
+	s, err := l.k.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Hold(key)()
+	refs, err := s.Begin(ctx, key.Owner, manifest, o.share)
+	if err != nil {
+		return nil, err
+	}
+	l.k.renew(key, o.after)
+	s.Touch(key)
+	missing := make([]bundle.Sum, len(refs))
+	for i, ref := range refs {
+		missing[i] = ref.Sum
+	}
+	return missing, nil
+}
+
+func (l local) put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error {
+	s, err := l.k.open(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.Put(ctx, key, sum, object); err != nil {
+		return err
+	}
+	l.k.renew(key, 0)
+	return nil
+}
+
+func (l local) get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error) {
+	s, err := l.k.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	object, err := s.Get(key, sum)
+	if errors.Is(err, store.ErrUnknown) {
+		return nil, store.ErrMissing
+	}
+	return object, err
+}
+
+func (l local) keep(ctx context.Context, key store.Key, o terms) (progress, error) {
+	s, err := l.k.open(ctx)
+	if err != nil {
+		return progress{}, err
+	}
+	if _, known := s.State(key); !known && o.from == "" {
+		return progress{}, nil
+	}
+	l.k.renew(key, o.after)
+	s.Touch(key)
+	stored := false
+	if o.from == "" {
+		if err = s.Check(ctx, key); err == nil {
+			err = s.Sync(key)
+		}
+		stored = err == nil
+	} else {
+		p := l.k.startPull(s, key, o.from, pullWorkers)
+		wait := time.NewTimer(storeWait)
+		defer wait.Stop()
+		select {
+		case <-p.done:
+			stored, err = p.err == nil, p.err
+		case <-wait.C:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	if err != nil && !errors.Is(err, store.ErrMissing) {
+		return progress{}, err
+	}
+	state, known := s.State(key)
+	return progress{Stored: stored && known && len(state.Missing) == 0, Have: state.Have, Total: state.Total, Bytes: state.Bytes}, nil
+}
+
+func (l local) count(ctx context.Context, keys []store.Key) ([]holding, error) {
+	s, err := l.k.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	held := make([]holding, len(keys))
+	for i, key := range keys {
+		if s.Complete(key) {
+			held[i] = holdsAll
+		} else if _, known := s.State(key); known {
+			held[i] = holdsPart
+		}
+	}
+	return held, nil
+}

@@ -1,0 +1,256 @@
+package bundling
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
+)
+
+// Each method of member is a POST to pathPrefix and its name, with the parameters in the query. Controllers
+// of different builds use this protocol together, so no route, parameter or code may change.
+const (
+	pathPrefix = "/internal/bundles/"
+	// headerError contains a key of errorCodes in a response that has the message as its body.
+	headerError = "Rc-Bundle-Error"
+
+	sumSize = len(bundle.Sum{})
+	keySize = len(store.Owner{}) + sumSize
+	// maxCounted limits the keys in one request, so that it is no larger than an object.
+	maxCounted = bundle.MaxObject / keySize
+)
+
+var errorCodes = map[string]error{
+	"invalid": bundle.ErrInvalid, "unknown": store.ErrUnknown, "not_listed": store.ErrNotListed,
+	"missing": store.ErrMissing, "no_room": store.ErrNoRoom, "share": store.ErrShare,
+}
+
+// Handler serves the requests of other controllers about bundles, and passes other requests to next. It trusts
+// its connections: serve it only on the authenticated channel of the controllers.
+func (k *Keeper) Handler(next http.Handler) http.Handler {
+	l := local{k}
+	routes := map[string]func(context.Context, request) ([]byte, error){
+		pathPrefix + "begin": func(ctx context.Context, r request) (out []byte, err error) {
+			missing, err := l.begin(ctx, r.key, r.body, r.terms)
+			for _, sum := range missing {
+				out = append(out, sum[:]...)
+			}
+			return out, err
+		},
+		pathPrefix + "put": func(ctx context.Context, r request) ([]byte, error) { return nil, l.put(ctx, r.key, r.sum, r.body) },
+		pathPrefix + "get": func(ctx context.Context, r request) ([]byte, error) { return l.get(ctx, r.key, r.sum) },
+		pathPrefix + "keep": func(ctx context.Context, r request) ([]byte, error) {
+			p, err := l.keep(ctx, r.key, r.terms)
+			if err != nil {
+				return nil, err
+			}
+			return json.Marshal(p)
+		},
+		pathPrefix + "count": func(ctx context.Context, r request) (out []byte, err error) {
+			var keys []store.Key
+			for rest := r.body; len(rest) >= keySize; rest = rest[keySize:] {
+				keys = append(keys, store.Key{Owner: store.Owner(rest), ID: bundle.Sum(rest[keySize-sumSize:])})
+			}
+			held, err := l.count(ctx, keys)
+			for _, h := range held {
+				out = append(out, byte(h))
+			}
+			return out, err
+		},
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		serve := routes[r.URL.Path]
+		if serve == nil {
+			next.ServeHTTP(w, r)
+			return
+		}
+		in, err := parseRequest(r.URL.Query())
+		if err == nil {
+			in.body, err = readBody(r.Body, r.ContentLength)
+		}
+		var out []byte
+		if err == nil {
+			out, err = serve(r.Context(), in)
+		}
+		if err == nil {
+			w.Header().Set("Content-Type", "application/octet-stream")
+			w.Header().Set("Content-Length", strconv.Itoa(len(out)))
+			_, _ = w.Write(out) // the other controller retries
+			return
+		}
+		for code, kind := range errorCodes {
+			if errors.Is(err, kind) {
+				w.Header().Set(headerError, code)
+			}
+		}
+		http.Error(w, err.Error(), http.StatusConflict)
+	})
+}
+
+// request contains the parameters of any method of member.
+type request struct {
+	key store.Key
+	sum bundle.Sum
+	terms
+	body []byte
+}
+
+func (r request) query() url.Values {
+	return url.Values{
+		"owner": {r.key.Owner.String()}, "id": {r.key.ID.String()}, "sum": {r.sum.String()},
+		"after": {strconv.FormatUint(r.after, 10)}, "share": {strconv.FormatInt(r.share, 10)}, "from": {r.from},
+	}
+}
+
+func parseRequest(q url.Values) (r request, err error) {
+	var errs [5]error
+	r.key.Owner, errs[0] = store.ParseOwner(q.Get("owner"))
+	r.key.ID, errs[1] = bundle.ParseSum(q.Get("id"))
+	r.sum, errs[2] = bundle.ParseSum(q.Get("sum"))
+	r.after, errs[3] = strconv.ParseUint(q.Get("after"), 10, 64)
+	r.share, errs[4] = strconv.ParseInt(q.Get("share"), 10, 64)
+	r.from = q.Get("from")
+	return r, errors.Join(errs[:]...)
+}
+
+// readBody reads a body of this length, which is negative if it is unknown.
+func readBody(body io.Reader, length int64) ([]byte, error) {
+	buffer := bytes.NewBuffer(make([]byte, 0, min(max(length, 0), bundle.MaxObject)+bytes.MinRead))
+	if _, err := buffer.ReadFrom(io.LimitReader(body, bundle.MaxObject+1)); err != nil {
+		return nil, err
+	}
+	if buffer.Len() > bundle.MaxObject {
+		return nil, errors.New("the body is larger than an object")
+	}
+	return buffer.Bytes(), nil
+}
+
+// remote is another controller.
+type remote struct{ transport http.RoundTripper }
+
+// refusal is an error that another controller has responded with.
+type refusal struct {
+	kind    error // may be nil
+	message string
+}
+
+func (e *refusal) Error() string { return e.message }
+func (e *refusal) Unwrap() error { return e.kind }
+
+func (m remote) call(ctx context.Context, method string, in request) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://controller"+pathPrefix+method+"?"+in.query().Encode(), bytes.NewReader(in.body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header["Idempotency-Key"] = nil // net/http then repeats it if an idle connection was closed
+	resp, err := m.transport.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	out, err := readBody(resp.Body, resp.ContentLength)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		return nil, &refusal{errorCodes[resp.Header.Get(headerError)], string(bytes.TrimSpace(out))}
+	}
+	return out, err
+}
+
+func (m remote) begin(ctx context.Context, key store.Key, manifest []byte, o terms) (missing []bundle.Sum, err error) {
+	out, err := m.call(ctx, "begin", request{key: key, terms: o, body: manifest})
+	for ; len(out) >= sumSize; out = out[sumSize:] {
+		missing = append(missing, bundle.Sum(out))
+	}
+	return missing, err
+}
+
+func (m remote) put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error {
+	_, err := m.call(ctx, "put", request{key: key, sum: sum, body: object})
+	return err
+}
+
+func (m remote) get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error) {
+	object, err := m.call(ctx, "get", request{key: key, sum: sum})
+	if err == nil && bundle.SumOf(object) != sum {
+		return nil, fmt.Errorf("object %s was damaged on its way", sum)
+	}
+	return object, err
+}
+
+func (m remote) keep(ctx context.Context, key store.Key, o terms) (p progress, err error) {
+	out, err := m.call(ctx, "keep", request{key: key, terms: o})
+	if err == nil {
+		err = json.Unmarshal(out, &p)
+	}
+	return p, err
+}
+
+func (m remote) count(ctx context.Context, keys []store.Key) (held []holding, err error) {
+	for part := range slices.Chunk(keys, maxCounted) {
+		var body []byte
+		for _, key := range part {
+			body = append(append(body, key.Owner[:]...), key.ID[:]...)
+		}
+		out, err := m.call(ctx, "count", request{body: body})
+		if err != nil {
+			return nil, err
+		}
+		if len(out) != len(part) {
+			return nil, fmt.Errorf("got %d counts for %d bundles", len(out), len(part))
+		}
+		for _, b := range out {
+			held = append(held, holding(b))
+		}
+	}
+	return held, nil
+}
+
+// response is the result of a request to one controller.
+type response[T any] struct {
+	node  string
+	value T
+	err   error
+}
+
+// askAll sends a request to controllers at once, and returns their responses as soon as enough reports true
+// for them, at the latest after within. The other requests then continue, so that a slow controller takes part
+// without delaying the result. Those without a response are at the end, with an error.
+func askAll[T any](ctx context.Context, k *Keeper, nodes []string, within time.Duration,
+	ask func(context.Context, member) (T, error), enough func([]response[T]) bool,
+) (all []response[T]) {
+	arrived := make(chan response[T], len(nodes))
+	for _, node := range nodes {
+		k.c.Spawn(func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, within)
+			defer cancel()
+			value, err := ask(ctx, k.member(node))
+			arrived <- response[T]{node, value, err}
+		})
+	}
+	ctx, cancel := context.WithTimeout(ctx, within) // a call to the local disk may never return
+	defer cancel()
+	for len(all) < len(nodes) && ctx.Err() == nil && (enough == nil || !enough(all)) {
+		select {
+		case r := <-arrived:
+			all = append(all, r)
+		case <-ctx.Done():
+		}
+	}
+	for _, node := range nodes {
+		if !slices.ContainsFunc(all, func(r response[T]) bool { return r.node == node }) {
+			all = append(all, response[T]{node: node, err: errSilent})
+		}
+	}
+	return all
+}
+
+var errSilent = errors.New("no response")

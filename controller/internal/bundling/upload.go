@@ -1,0 +1,223 @@
+package bundling
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/api"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
+)
+
+var _ api.BundleBackend = (*Keeper)(nil)
+
+const (
+	// askWithin limits the wait for the response of a controller to a step of an upload.
+	askWithin = storeWait + 2*time.Second
+	// reserveFrom is the number of missing objects from which a majority reserves room before the upload.
+	// A smaller upload takes no longer than that.
+	reserveFrom = 8
+)
+
+func majority(voters int) int { return voters/2 + 1 }
+
+// BeginBundle implements api.BundleBackend.
+func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
+	m, err := bundle.DecodeManifest(manifest)
+	if err != nil {
+		return nil, err
+	}
+	table := k.c.Table()
+	most, share := table.Settings().BundleLimits()
+	if size := max(m.Bytes(), bundle.Manifest{Data: m.Lists}.Bytes()); size > most {
+		return nil, fmt.Errorf("%w: %s, at most %s; leave some out with .rcignore, or ask an administrator to raise max_bundle_bytes",
+			api.ErrBundleTooLarge, store.Size(size), store.Size(most))
+	}
+	key := keyOf(owner, bundle.SumOf(manifest))
+	target, missing, err := k.beginAnywhere(ctx, key, manifest, terms{after: table.LastJob(), share: share})
+	if err != nil {
+		return nil, err
+	}
+	if len(missing) >= reserveFrom {
+		if err := k.reserve(ctx, key, manifest, terms{after: table.LastJob()}); err != nil {
+			return nil, err
+		}
+	}
+	k.renew(key, table.LastJob())
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	l := k.leases[key]
+	l.target = target
+	k.leases[key] = l
+	return missing, nil
+}
+
+// beginAnywhere begins a bundle on this controller or, if that has no room, on another voter.
+func (k *Keeper) beginAnywhere(ctx context.Context, key store.Key, manifest []byte, o terms) (target string, missing []bundle.Sum, err error) {
+	missing, err = local{k}.begin(ctx, key, manifest, o)
+	if !isRefusal(err) {
+		return k.config.NodeID, missing, err
+	}
+	others := slices.DeleteFunc(k.c.Voters(), func(node string) bool { return node == k.config.NodeID })
+	all := askAll(ctx, k, others, askWithin,
+		func(ctx context.Context, m member) ([]bundle.Sum, error) { return m.begin(ctx, key, manifest, o) },
+		func(all []response[[]bundle.Sum]) bool { return accepted(all) >= majority(len(others)+1) })
+	all = append(all, response[[]bundle.Sum]{node: k.config.NodeID, err: err})
+	if accepted(all) < majority(len(all)) {
+		return "", nil, refuse(ctx, k, key, all)
+	}
+	// The same controller as before has the fewest missing objects.
+	best := slices.MinFunc(slices.DeleteFunc(all, func(r response[[]bundle.Sum]) bool { return r.err != nil }),
+		func(a, b response[[]bundle.Sum]) int { return len(a.value) - len(b.value) })
+	return best.node, best.value, nil
+}
+
+// reserve begins a bundle on all voters, and fails if some have no room and the others are no majority.
+func (k *Keeper) reserve(ctx context.Context, key store.Key, manifest []byte, o terms) error {
+	voters := k.c.Voters()
+	all := askAll(ctx, k, voters, askWithin,
+		func(ctx context.Context, m member) ([]bundle.Sum, error) { return m.begin(ctx, key, manifest, o) },
+		func(all []response[[]bundle.Sum]) bool { return accepted(all) >= majority(len(voters)) })
+	if isRefused(all) {
+		return refuse(ctx, k, key, all)
+	}
+	return nil
+}
+
+func isRefusal(err error) bool {
+	return errors.Is(err, store.ErrNoRoom) || errors.Is(err, store.ErrShare)
+}
+
+func accepted[T any](all []response[T]) (n int) {
+	for _, r := range all {
+		if r.err == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// isRefused reports whether some voters have no room, and those that take part are no majority.
+func isRefused[T any](all []response[T]) bool {
+	return accepted(all) < majority(len(all)) && slices.ContainsFunc(all, func(r response[T]) bool { return isRefusal(r.err) })
+}
+
+// refuse returns the reasons of the voters as an error for the user, and gives the local room back.
+func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response[T]) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	k.endLeases(func(leased store.Key, _ lease) bool { return leased == key })
+	slices.SortFunc(all, func(a, b response[T]) int { return strings.Compare(a.node, b.node) })
+	var full, silent []string
+	reason := ""
+	for _, r := range all {
+		switch {
+		case errors.Is(r.err, store.ErrShare):
+			return fmt.Errorf("%w: the files of your jobs would take %s; wait until some have ended, or ask an administrator for more (max_bundle_share_bytes, bundle_space)",
+				api.ErrBundleShare, detail(r.err, store.ErrShare))
+		case errors.Is(r.err, store.ErrNoRoom):
+			if full = append(full, r.node); reason == "" {
+				reason = "on " + r.node + ", " + detail(r.err, store.ErrNoRoom)
+			}
+		case r.err != nil:
+			silent = append(silent, r.node)
+		}
+	}
+	if len(full) > 1 {
+		reason += "; no room on " + strings.Join(full[1:], ", ") + " either"
+	}
+	if len(silent) > 0 {
+		reason += "; no response from " + strings.Join(silent, ", ")
+	}
+	return fmt.Errorf("%w: %s; send fewer files, or ask an administrator to free space or to raise bundle_space", api.ErrBundleNoRoom, reason)
+}
+
+// detail returns the message of an error without that of its kind.
+func detail(err, kind error) string { return strings.TrimPrefix(err.Error(), kind.Error()+": ") }
+
+// target returns the controller that receives the upload of a bundle.
+func (k *Keeper) target(key store.Key) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if target := k.leases[key].target; target != "" {
+		return target
+	}
+	return k.config.NodeID
+}
+
+var errBeginAgain = fmt.Errorf("%w; upload them again", api.ErrBundleMissing)
+
+// PutBundleObject implements api.BundleBackend.
+func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error {
+	key := keyOf(owner, id)
+	switch err := k.member(k.target(key)).put(ctx, key, sum, object); {
+	case err == nil:
+		k.renew(key, 0)
+		return nil
+	case errors.Is(err, store.ErrNotListed):
+		return api.ErrNotInBundle
+	case errors.Is(err, bundle.ErrInvalid), ctx.Err() != nil:
+		return err
+	}
+	return errBeginAgain // which finds another controller if this one is full or gone
+}
+
+// StoreBundle implements api.BundleBackend.
+func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
+	key, o := keyOf(owner, id), terms{after: k.c.Table().LastJob()}
+	target := k.target(key)
+	source := k.keepOn(ctx, []string{target}, key, o)[0].value
+	if ctx.Err() != nil {
+		return api.BundleProgress{}, ctx.Err()
+	}
+	if !source.Stored {
+		return api.BundleProgress{}, errBeginAgain
+	}
+	k.renew(key, o.after)
+	o.from = target
+	all := k.keepOn(ctx, k.c.Voters(), key, o)
+	if isRefused(all) {
+		return api.BundleProgress{}, refuse(ctx, k, key, all)
+	}
+	have := []int64{0}
+	for _, r := range all {
+		have = append(have, r.value.Have)
+	}
+	slices.Sort(have)
+	return api.BundleProgress{Stored: isStored(all, len(all)), Bytes: have[len(have)-majority(len(all))], Total: source.Total}, nil
+}
+
+// ConfirmBundle implements api.BundleBackend.
+func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum) (int64, error) {
+	all := k.keepOn(ctx, k.c.Voters(), keyOf(owner, id), terms{after: k.c.Table().LastJob()})
+	switch {
+	case isStored(all, len(all)):
+		return all[slices.IndexFunc(all, func(r response[progress]) bool { return r.value.Stored })].value.Bytes, nil
+	case ctx.Err() != nil:
+		return 0, ctx.Err()
+	}
+	return 0, errBeginAgain
+}
+
+// keepOn calls keep on controllers, and returns when a majority of them has stored the bundle.
+func (k *Keeper) keepOn(ctx context.Context, nodes []string, key store.Key, o terms) []response[progress] {
+	return askAll(ctx, k, nodes, askWithin,
+		func(ctx context.Context, m member) (progress, error) { return m.keep(ctx, key, o) },
+		func(all []response[progress]) bool { return isStored(all, len(nodes)) })
+}
+
+// isStored reports whether a majority of the voters has stored a bundle.
+func isStored(all []response[progress], voters int) bool {
+	n := 0
+	for _, r := range all {
+		if r.value.Stored {
+			n++
+		}
+	}
+	return n >= majority(voters)
+}
