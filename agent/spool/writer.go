@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/room"
 )
 
 // Limits of a spool, in bytes on disk, including record headers.
@@ -29,9 +31,6 @@ const (
 	maxSegment = 8 << 20
 	// retryPause is how long a Writer waits after a failed write before it tries the disk again.
 	retryPause = 100 * time.Millisecond
-	// reserve is the free disk space that large outputs do not use, or a tenth of the disk if that
-	// is less. Without free space, no job can start on the host.
-	reserve = 64 << 20
 	// gapLimit limits the recorded gaps. A disk that is full repeatedly causes one each time. At
 	// the limit, the last gap grows over later data, and Readers still deliver the data inside it.
 	gapLimit = 1000
@@ -385,11 +384,11 @@ func (realDisk) replace(path string, data []byte) error {
 }
 
 func (realDisk) spare(dir string) int64 {
-	var fs unix.Statfs_t
-	if unix.Statfs(dir, &fs) != nil {
+	d, err := room.Stat(dir)
+	if err != nil {
 		return math.MaxInt64
 	}
-	return int64(fs.Bavail)*fs.Bsize - min(reserve, int64(fs.Blocks)*fs.Bsize/10)
+	return d.Spare().Bytes
 }
 
 // span is a range of offsets in a segment file and its size on disk.
