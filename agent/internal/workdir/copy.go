@@ -1,0 +1,91 @@
+package workdir
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"rcd/internal/room"
+	"rcd/model"
+)
+
+// A job without a bundle gets its files from a copy, before it is ordered to start.
+
+// awaitedFor is how long the files stay between the copy and the start, even if room is needed. The
+// lease table waits that long for the client.
+const awaitedFor = 10 * time.Minute
+
+// Create makes the directory of a job for a copy, unless it exists.
+func (d *Dirs) Create(ctx context.Context, j Job) error {
+	dir := d.Path(j)
+	if !isDir(dir) { // else the copy may be there to save results
+		if err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}); ctx.Err() != nil {
+			return err // without room, the copy reports it
+		}
+	}
+	if err := makeRoot(dir); err != nil {
+		return err
+	}
+	d.names.Lock()
+	defer d.names.Unlock()
+	if o := readOrigin(dir); o.Cluster != "" && o.Cluster != j.Cluster {
+		if err := d.setAside(dir); err != nil {
+			return err
+		}
+	}
+	switch err := os.Mkdir(dir, 0o700); {
+	case err == nil:
+		if err := writeOrigin(dir, origin{Cluster: j.Cluster, Unstarted: true}, false); err != nil {
+			return err
+		}
+	case !errors.Is(err, fs.ErrExist):
+		return err
+	}
+	return chown(dir, j.User) // an earlier agent may have ended before this
+}
+
+// Copied records that a copy for a job has succeeded, so that the job may start soon.
+func (d *Dirs) Copied(job uint64) {
+	d.updateUnstarted(job, func(o *origin) { o.Awaited = time.Now().Add(awaitedFor) })
+}
+
+// Started records that a job no longer waits for copied files.
+func (d *Dirs) Started(job uint64) {
+	d.updateUnstarted(job, func(o *origin) { o.Unstarted, o.Awaited = false, time.Time{} })
+}
+
+func (d *Dirs) updateUnstarted(job uint64, change func(*origin)) {
+	d.names.Lock()
+	defer d.names.Unlock()
+	for _, root := range d.Roots() {
+		dir := filepath.Join(root, model.JobID(job))
+		if o := readOrigin(dir); o.Unstarted {
+			change(&o)
+			if err := writeOrigin(dir, o, false); err != nil {
+				d.Log.Warn("failed to record the state of the files of a job", "job", job, "err", err)
+			}
+		}
+	}
+}
+
+// requestPrefix and the ID of a copy name the file with which it requests room.
+const requestPrefix = "room-"
+
+// RequestFile creates the file with which a copy requests room for the directory of a job.
+func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
+	file := filepath.Join(filepath.Dir(d.Path(j)), requestPrefix+model.JobID(copy))
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		return "", err
+	}
+	return file, chown(file, j.User)
+}
+
+// Serve makes room for the requests in such a file, until ctx ends.
+func (d *Dirs) Serve(ctx context.Context, file string) {
+	room.Serve(ctx, file, func(need room.Space) {
+		_ = d.free(ctx, filepath.Dir(file), need) // the copy checks the disk itself
+	})
+}

@@ -1,0 +1,254 @@
+package workdir
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/bundle/store"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/durable"
+	"rcd/internal/room"
+	"rcd/model"
+)
+
+const (
+	// Kept is how long a directory stays after the end of its job, and a bundle after its last use.
+	Kept = 7 * 24 * time.Hour
+	// maxCache limits the cache, and cacheShare its part of the disk.
+	maxCache   = 100 << 30
+	cacheShare = 10
+
+	tempPrefix = "tmp-"
+	oldPrefix  = "old-"
+)
+
+// Config configures Dirs.
+type Config struct {
+	DataDir string // absolute
+	BootID  string
+	// InUse reports whether a job or a copy that has not ended uses the directory of this job. It must
+	// report true before the job is passed to a method of Dirs, and must not call one.
+	InUse func(job uint64) bool
+	Log   *slog.Logger
+	// Stat replaces room.Stat.
+	Stat func(dir string) (room.Disk, error)
+}
+
+// Dirs are the directories of a host. Its methods may be called concurrently, and wait for the disk.
+type Dirs struct {
+	Config
+	cache    *store.Store
+	removing chan struct{} // has an element while room is made or directories are removed
+	unsynced atomic.Bool   // a directory may wait for sync
+
+	names sync.Mutex // held while a directory or its origin is checked and then changed
+
+	mu       sync.Mutex                  // guards the fields below
+	promised map[uint64]room.Space       // what Unpack will still write, by device
+	busy     map[string]bool             // the temporary files that are in use
+	fetching map[store.Key]chan struct{} // closed when the fetch has ended
+}
+
+// Open reads the cache. It creates nothing.
+func Open(ctx context.Context, config Config) (*Dirs, error) {
+	if config.Stat == nil {
+		config.Stat = room.Stat
+	}
+	d := &Dirs{
+		Config: config, removing: make(chan struct{}, 1),
+		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
+	}
+	d.unsynced.Store(true) // by an earlier agent
+	options := store.Options{
+		Dir: d.cacheDir(), Keep: Kept, Logger: config.Log,
+		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
+		Disk: func(dir string) (size, free int64, err error) {
+			disk, err := d.disk(dir)
+			return disk.Size.Bytes, disk.Free.Bytes, err
+		},
+	}
+	var err error
+	if d.cache, err = store.Open(ctx, options); err != nil && ctx.Err() == nil {
+		d.Log.Warn("removing the cache of bundles, which cannot be read", "err", err)
+		if err = os.RemoveAll(options.Dir); err == nil {
+			d.cache, err = store.Open(ctx, options)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open the cache of bundles: %w", err)
+	}
+	return d, nil
+}
+
+func (d *Dirs) cacheDir() string { return filepath.Join(d.DataDir, "cache") }
+
+// Roots returns the parents of the directories: for jobs of the agent's user, and for those of others.
+func (d *Dirs) Roots() [2]string {
+	return [2]string{filepath.Join(d.DataDir, "files"), d.DataDir + "-files"}
+}
+
+// Job identifies the directory of a job.
+type Job struct {
+	Cluster string
+	Number  uint64
+	User    *unpack.Owner // nil: that of the agent
+}
+
+// Path returns the directory of a job, which need not exist.
+func (d *Dirs) Path(j Job) string {
+	root := d.Roots()[0]
+	if j.User != nil {
+		root = d.Roots()[1]
+	}
+	return filepath.Join(root, model.JobID(j.Number))
+}
+
+// Ended records the end of a job as the time of its directory, if there is one.
+func (d *Dirs) Ended(job uint64, end time.Time) {
+	for _, root := range d.Roots() {
+		_ = os.Chtimes(filepath.Join(root, model.JobID(job)), time.Time{}, end) // most jobs have none
+	}
+}
+
+// origin states for which job a directory was made. Directories of earlier builds have none.
+type origin struct {
+	Cluster string `json:"cluster"`
+
+	// For a bundle:
+	Generation uint64 `json:"generation,omitempty"`
+	Attempt    uint32 `json:"attempt,omitempty"`
+	Owner      string `json:"owner,omitempty"`
+	Bundle     string `json:"bundle,omitempty"`
+	UID        int    `json:"uid,omitempty"`
+	// Boot is the boot ID of the host until the files are synced. After a power cut, they may be damaged.
+	Boot string `json:"boot,omitempty"`
+	// Retries: a later attempt may need the files, so they are synced.
+	Retries bool `json:"retries,omitempty"`
+
+	// For copied files:
+	Unstarted bool      `json:"unstarted,omitempty"`
+	Awaited   time.Time `json:"awaited,omitzero"` // the job may start until then
+}
+
+func originFile(dir string) string { return filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)) }
+
+// readOrigin returns the zero value for an origin that is missing or damaged.
+func readOrigin(dir string) (o origin) {
+	if data, err := os.ReadFile(originFile(dir)); err != nil || json.Unmarshal(data, &o) != nil {
+		return origin{}
+	}
+	return o
+}
+
+// writeOrigin replaces the origin of a directory. Unless synced, a power cut can damage it.
+func writeOrigin(dir string, o origin, synced bool) error {
+	data, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	if synced {
+		return durable.WriteFile(originFile(dir), data, 0o600)
+	}
+	return os.WriteFile(originFile(dir), data, 0o600)
+}
+
+// makeRoot creates the parent of a directory.
+func makeRoot(dir string) error {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
+		return err
+	}
+	return os.Chmod(filepath.Dir(dir), 0o711) // the agent can have a umask
+}
+
+func chown(path string, user *unpack.Owner) error {
+	if user == nil {
+		return nil
+	}
+	return os.Lchown(path, user.UID, user.GID)
+}
+
+func isDir(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.IsDir()
+}
+
+// setAside renames a directory that belongs to another job, if it exists. It may have results, so it
+// expires like the others. The caller holds names.
+func (d *Dirs) setAside(dir string) error {
+	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
+	switch err := os.Rename(dir, old); {
+	case err == nil:
+		d.Log.Warn("renamed a directory that a job cannot use, because it is of another job or may be damaged", "dir", dir, "to", old)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	return nil
+}
+
+// temporary returns a new name beside a directory. After release, Sweep removes what has that name.
+func (d *Dirs) temporary(dir string) (path string, release func()) {
+	path = filepath.Join(filepath.Dir(dir), tempPrefix+rand.Text())
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.busy[path] = true
+	return path, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.busy, path)
+	}
+}
+
+// syncForRetries writes the directories of jobs with retries to the disk, so that an attempt after a restart
+// of the host can use them. The first attempt does not wait for this.
+func (d *Dirs) syncForRetries() error {
+	if !d.unsynced.Swap(false) {
+		return nil
+	}
+	var all error
+	for _, root := range d.Roots() {
+		waiting := map[string]origin{}
+		for _, e := range d.list(root) {
+			if o := readOrigin(e.path); o.Retries && o.Boot == d.BootID {
+				waiting[e.path] = o
+			}
+		}
+		if len(waiting) == 0 {
+			continue
+		}
+		err := syncDisk(root)
+		d.names.Lock()
+		for dir, o := range waiting {
+			if err == nil && readOrigin(dir) == o {
+				o.Boot = ""
+				err = writeOrigin(dir, o, true)
+			}
+		}
+		d.names.Unlock()
+		all = errors.Join(all, err)
+	}
+	if all != nil {
+		d.unsynced.Store(true)
+	}
+	return all
+}
+
+func syncDisk(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return unix.Syncfs(int(f.Fd()))
+}

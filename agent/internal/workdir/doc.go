@@ -1,0 +1,17 @@
+// Package workdir keeps the directories in which jobs with files start, and the cache of bundles from
+// which they are made.
+//
+//	DATA/cache              bundles, for each cluster and owner; only the agent can read them
+//	DATA/files/j-N          the directory of a job that runs as the user of the agent
+//	DATA-files/j-N          that of a job of another user, who has no access to DATA
+//	.j-N                    beside a directory: the job for which it was made
+//	old-j-N-RANDOM          a directory that was in the way of another job with that number
+//	room-j-N                the requests of a copy, see package room
+//	tmp-RANDOM              a directory that is being made or removed
+//
+// Files never use the reserve of package room. If they do not fit, the cache is removed first, and then
+// the directories of finished jobs, the oldest first. A directory is never removed in vain or while a
+// job uses it.
+//
+// Start with Dirs.Unpack in bundle.go. copy.go has the directories that copies fill, and space.go removes.
+package workdir
