@@ -16,6 +16,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/facts"
 	"rcd/agent/gpu"
+	"rcd/agent/internal/workdir"
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/agent/script"
@@ -78,6 +79,10 @@ type agent struct {
 	hooks     map[string]*script.DeviceHooks // by device; those that have hooks
 	accounts  map[string]config.Account      // by run_as
 	standby   *shim.Standby                  // nil in some tests
+
+	files        *workdir.Dirs
+	filesChanged chan struct{}                // capacity 1; see wakeFiles
+	objects      func() (objectSource, error) // dialControllers, except in tests
 
 	leaderContact atomic.Int64 // time of the last message of a leader in Unix nanoseconds; 0: none
 
@@ -187,6 +192,7 @@ func (a *agent) serve(accounts map[string]config.Account) error {
 	a.openMetrics()
 	a.wait.Go(script.ReleaseIdle(a.hooks))
 	a.wait.Go(a.janitor.run)
+	a.wait.Go(a.sweepFiles)
 	a.wait.Go(a.reloads)
 	a.wait.Go(a.guardShares)
 	a.wait.Go(func() { proc.ReapOrphans(a.ctx) })
@@ -262,6 +268,9 @@ func newAgent(ctx context.Context, config config.Config, deps Deps) (_ *agent, e
 	a.checks = append(a.checks, a.verifyScripts())
 	a.checks = append(a.checks, a.gpuChecks()...) // last: a script may leave a process on a GPU
 	a.janitor = newJanitor(a)
+	if err := a.openFiles(); err != nil {
+		return nil, err
+	}
 	if deps.shaped != nil {
 		deps.shaped(a)
 	}

@@ -1,87 +1,207 @@
 package agent
 
 import (
+	"context"
 	"errors"
-	"io/fs"
-	"os"
+	"fmt"
+	"maps"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"rcd/agent/config"
+	"rcd/agent/internal/workdir"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/room"
 	"rcd/model"
 	"rcd/wire"
 )
 
-// A job can start in a directory of its own, to which its client copies files before. The first copy
-// creates the directory.
+// A job can start in a directory of its own, which has the files of its bundle (bundle.go), or those that
+// its client has copied there before. Package workdir keeps these directories.
 
-// filesKept is how long the directory is kept after the end of the job.
-const filesKept = 7 * 24 * time.Hour
-
-// filesRoots returns the parents of these directories: for jobs of the agent's user, and for those of
-// other users, who have no access to the data directory.
-func (a *agent) filesRoots() [2]string {
-	return [2]string{filepath.Join(a.config.DataDir, "files"), a.config.DataDir + "-files"}
+func (a *agent) openFiles() (err error) {
+	a.filesChanged, a.objects = make(chan struct{}, 1), a.dialControllers
+	// The cache is read even if the agent is stopping, because that is no error.
+	a.files, err = workdir.Open(context.WithoutCancel(a.ctx), workdir.Config{DataDir: a.config.DataDir, BootID: a.bootID, InUse: a.usesFiles, Log: a.log})
+	return err
 }
 
-// enterFiles lets a job or a copy start in the directory with the files of the job, unless the job
-// names another one. A copy creates the directory.
-func (a *agent) enterFiles(start *wire.StartJob, as config.Account) error {
-	if !start.Files || start.Cwd != "" {
-		return nil
+// filesJob returns the job whose directory a job or a copy uses; 0: none.
+func filesJob(start *wire.StartJob) uint64 {
+	switch {
+	case !start.HasDirectory():
+		return 0
+	case start.Kind == model.KindCopy:
+		return start.Of
 	}
-	root, number := a.filesRoots()[0], start.Job
+	return start.Job
+}
+
+// usesFiles reports whether a job, or a copy for it, has not ended.
+func (a *agent) usesFiles(number uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.outcome == nil && (j.job == number || j.filesOf == number) {
+			return true
+		}
+	}
+	return false
+}
+
+// workdirOf identifies the directory that a job or a copy uses.
+func (a *agent) workdirOf(start *wire.StartJob, as config.Account) workdir.Job {
+	w := workdir.Job{Cluster: a.state.Cluster().ClusterID, Number: filesJob(start)}
 	if as.User != nil {
-		root = a.filesRoots()[1]
+		w.User = &unpack.Owner{UID: int(as.User.UID), GID: int(as.User.GID)}
 	}
-	if start.Kind == model.KindCopy {
-		number = start.Of
-	}
-	start.Cwd = filepath.Join(root, model.JobID(number))
-	if start.Kind != model.KindCopy {
+	return w
+}
+
+// enterFiles lets a job or a copy start in the directory with the files of the job, or below it, unless
+// the job names an absolute one. A copy creates the directory.
+func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) error {
+	if !start.HasDirectory() {
 		return nil
 	}
-	err := os.MkdirAll(root, 0o711)
-	if err == nil {
-		err = os.Chmod(root, 0o711) // the agent can have a umask
+	w := a.workdirOf(start, as)
+	elsewhere := filepath.IsAbs(start.Cwd)
+	if !elsewhere {
+		start.Cwd = filepath.Join(a.files.Path(w), start.Cwd)
 	}
+	switch {
+	case start.Kind != model.KindCopy:
+		a.files.Started(j.job)
+		a.setDirectory(j, a.files.Path(w))
+	case !elsewhere:
+		return a.prepareCopy(j, start, w)
+	}
+	return nil
+}
+
+func (a *agent) setDirectory(j *job, dir string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	j.directory = dir
+}
+
+// prepareCopy creates the directory for a copy, and the file with which the copy requests room.
+func (a *agent) prepareCopy(j *job, start *wire.StartJob, w workdir.Job) error {
+	if err := a.awaitUnpacked(j, w.Number); err != nil {
+		return err
+	}
+	ctx, cancel := a.contextOf(j)
+	defer cancel()
+	if err := a.files.Create(ctx, w); err != nil {
+		return a.filesFailed(j, err)
+	}
+	file, err := a.files.RequestFile(w, j.job)
 	if err != nil {
-		return err
-	}
-	if err := os.Mkdir(start.Cwd, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	if as.User == nil {
+		a.log.Warn("a copy cannot request room on the disk", "job", j.job, "err", err) // it may only read
 		return nil
 	}
-	return os.Lchown(start.Cwd, int(as.User.UID), int(as.User.GID)) // an earlier agent may have ended before this
+	env := map[string]string{room.RequestEnv: file}
+	maps.Copy(env, start.Env)
+	start.Env = env
+	return nil
 }
 
-// markFiles records the end of a job as the time of the directory with its files, if there is one. It
-// waits for the file system.
-func (a *agent) markFiles(job uint64, end time.Time) {
-	for _, root := range a.filesRoots() {
-		_ = os.Chtimes(filepath.Join(root, model.JobID(job)), time.Time{}, end) // most jobs have none
-	}
-}
-
-// removeFiles removes the directories of jobs that ended before a time. os.RemoveAll does not follow
-// links, which the user of the job may have created there.
-func (a *agent) removeFiles(before time.Time) {
-	for _, root := range a.filesRoots() {
-		entries, _ := os.ReadDir(root) // it exists only after the first copy
-		for _, e := range entries {
-			number, ok := model.ParseJobID(e.Name())
-			a.mu.Lock()
-			used := a.supervises(number)
-			a.mu.Unlock()
-			info, err := e.Info() // after that, because the end of a job changes the time
-			if !ok || err != nil || used || !info.ModTime().Before(before) {
-				continue
-			}
-			if err := os.RemoveAll(filepath.Join(root, e.Name())); err != nil {
-				a.log.Warn("failed to remove the files of a job", "job", number, "err", err)
-			}
+// awaitUnpacked waits while the directory of a job is being made.
+func (a *agent) awaitUnpacked(j *job, number uint64) error {
+	for {
+		a.mu.Lock()
+		wake, unpacking := a.wake, false
+		for _, other := range a.jobs {
+			unpacking = unpacking || other.job == number && other.unpacking && other.outcome == nil
+		}
+		a.mu.Unlock()
+		if !unpacking {
+			return nil
+		}
+		if err := a.await(j, wake); err != nil {
+			return err
 		}
 	}
 }
+
+// serveCopy makes room for a running copy, until it ends.
+func (a *agent) serveCopy(j *job) {
+	if file := j.handle.Spec().Env[room.RequestEnv]; j.kind == model.KindCopy && file != "" {
+		a.wait.Go(func() {
+			ctx, cancel := a.contextOf(j)
+			defer cancel()
+			a.files.Serve(ctx, file)
+		})
+	}
+}
+
+// contextOf returns a context that ends when a job is killed or has ended, or the agent stops.
+func (a *agent) contextOf(j *job) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(a.ctx)
+	a.wait.Go(func() {
+		defer cancel()
+		select {
+		case <-j.cancel:
+		case <-j.done:
+		case <-ctx.Done():
+		}
+	})
+	return ctx, cancel
+}
+
+// filesFailed returns the error of a job whose directory cannot be made.
+func (a *agent) filesFailed(j *job, err error) error {
+	a.mu.Lock()
+	killed := j.killing.Reason != ""
+	a.mu.Unlock()
+	var full *room.FullError
+	switch {
+	case killed:
+		return errKilled
+	case a.ctx.Err() != nil:
+		return errStopping
+	case errors.As(err, &full):
+		err = errors.New(full.Error() + "; send fewer files, or free space on the host")
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		err = fmt.Errorf("no room on the disk of %s: %w", filepath.Dir(j.directory), err)
+	default:
+		return cannotStart(fmt.Errorf("make the directory of the job: %w", err), model.OriginHost)
+	}
+	j.onlyThisJob = true // jobs without files can start
+	return cannotStart(err, model.OriginHost)
+}
+
+// markFiles records the end of a job for its directory, if there is one. It waits for the file system.
+func (a *agent) markFiles(job uint64, end time.Time) { a.files.Ended(job, end) }
+
+// markCopied records the end of a copy, after which its job may start.
+func (a *agent) markCopied(j *job, o model.Outcome) {
+	if j.kind == model.KindCopy && j.filesOf != 0 && o.ExitCode != nil && *o.ExitCode == 0 {
+		a.files.Copied(j.filesOf)
+	}
+}
+
+// wakeFiles requests a call of removeFiles. It never blocks.
+func (a *agent) wakeFiles() {
+	select {
+	case a.filesChanged <- struct{}{}:
+	default:
+	}
+}
+
+// sweepFiles removes old files until the agent stops. No job waits for it, unless it needs the room.
+func (a *agent) sweepFiles() {
+	for {
+		a.removeFiles(time.Now().Add(-workdir.Kept))
+		select {
+		case <-a.filesChanged:
+		case <-time.After(time.Hour):
+		case <-a.ctx.Done():
+			return
+		}
+	}
+}
+
+// removeFiles removes the directories of jobs that ended before a time.
+func (a *agent) removeFiles(before time.Time) { a.files.Sweep(a.ctx, before) }

@@ -53,13 +53,13 @@ func TestTheUserOfAJobHasAccessToItsFiles(t *testing.T) {
 		t.Skip("only root can run jobs as other users")
 	}
 	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
-	root := a.filesRoots()[1]
+	root := a.files.Roots()[1]
 	if err := os.MkdirAll(filepath.Join(root, "j-1"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(root)
 	start := wire.StartJob{JobRef: model.JobRef{Job: 2}, JobSpec: model.JobSpec{Kind: model.KindCopy, Of: 1, Files: true}}
-	if err := a.enterFiles(&start, config.Account{User: &proc.User{UID: 12345, GID: 12345}}); err != nil {
+	if err := a.enterFiles(a.newJob(key{2, 2}, nil), &start, config.Account{User: &proc.User{UID: 12345, GID: 12345}}); err != nil {
 		t.Fatal(err)
 	}
 	parent, err := os.Stat(root)

@@ -99,7 +99,7 @@ func (a *agent) accept(j *job, start wire.StartJob) bool {
 	if a.ctx.Err() != nil {
 		return false
 	}
-	j.ordered = time.Now()
+	j.ordered, j.filesOf, j.unpacking = time.Now(), filesJob(&start), start.Bundle != nil
 	a.jobs[j.key] = j
 	a.notify()
 	a.wait.Go(func() { a.run(j, &start) })

@@ -129,6 +129,9 @@ func (a *agent) inherit(j *job, start *wire.StartJob) error {
 	if !ownPath {
 		start.ClientVenv = spec.ClientVenv
 	}
+	if j.directory == "" {
+		a.setDirectory(j, spec.Directory)
+	}
 	if start.Cwd == "" {
 		start.Cwd, start.ClientCwd = spec.Cwd, spec.ClientCwd
 	}

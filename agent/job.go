@@ -60,6 +60,9 @@ type job struct {
 	devices []string // names on this host
 	dir     string
 	mark    string // value of RC_JOB_MARK for its processes
+	filesOf uint64 // the job whose directory it uses; 0: none
+	// onlyThisJob: the reason why it cannot start does not affect other jobs. Only for the goroutine of run.
+	onlyThisJob bool
 	// acquired: on_release must run after the job. Only for the goroutine of run.
 	acquired bool
 	// usedBefore is gpu.Health.Used before the job; 0 if an earlier agent started it. Only for the
@@ -70,13 +73,15 @@ type job struct {
 	cancel     chan struct{} // closed when killing is set
 
 	// Guarded by agent.mu. Only the goroutine of run changes the state.
-	state   jobState
-	ran     bool           // its process was started
-	port    uint32         // MASTER_PORT; 0: none yet
-	limitS  int64          // time limit in seconds; 0: none
-	killing model.Kill     // why it is being killed
-	handle  *shim.Handle   // nil without a shim
-	outcome *model.Outcome // nil until the job has ended
+	state     jobState
+	ran       bool           // its process was started
+	port      uint32         // MASTER_PORT; 0: none yet
+	limitS    int64          // time limit in seconds; 0: none
+	killing   model.Kill     // why it is being killed
+	handle    *shim.Handle   // nil without a shim
+	outcome   *model.Outcome // nil until the job has ended
+	directory string         // with its files; "": none. The goroutine of run may read it without the lock
+	unpacking bool           // its bundle is not yet in that directory
 	// holdOutcome is the outcome of its hold, if the hold ended first.
 	holdOutcome *model.Outcome
 }
@@ -87,9 +92,10 @@ func (a *agent) newJob(k key, devices []string) *job {
 
 func (a *agent) dirOf(k key) string { return filepath.Join(a.config.DataDir, jobsDir, k.name()) }
 
-// setSpec sets kind, devices, hold and port from a job's specification.
+// setSpec sets kind, devices, hold, port and files from a job's specification.
 func (j *job) setSpec(spec shim.Spec) {
 	j.kind, j.devices, j.hold, j.port = spec.Kind, orders.NamesOf(spec.Devices), spec.Hold, model.MasterPortIn(spec.Env)
+	j.filesOf, j.directory = filesJob(&spec.StartJob), spec.Directory
 }
 
 // claim returns the entry of the job in the fence.
@@ -119,7 +125,7 @@ func (j *job) phase() wire.JobPhase {
 
 // report returns what the leader receives about a job. The caller holds mu.
 func (j *job) report() wire.ReportedJob {
-	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port}
+	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory}
 	if j.outcome == nil {
 		r.Killing, r.MaxRuntimeS = j.killing.Reason != "", j.limitS
 		if j.handle != nil {

@@ -96,6 +96,9 @@ func (t *startFailures) add(j *job, o *model.Outcome, ran bool) {
 	if slices.ContainsFunc(o.Faults, func(f model.Fault) bool { return f.Check == model.CheckDriver }) {
 		return // the devices have left the pool already, and return with the driver
 	}
+	if j.onlyThisJob {
+		return
+	}
 	if j.handle != nil {
 		if r, err := j.handle.Result(); err == nil && r.OnlyThisJob {
 			return // other jobs can start

@@ -46,7 +46,7 @@ func (g *janitor) wake() {
 func (g *janitor) run() {
 	for {
 		g.sweep(g.agent.ctx)
-		g.agent.removeFiles(time.Now().Add(-filesKept))
+		g.agent.wakeFiles()
 		select {
 		case <-g.work:
 		case <-time.After(time.Hour):

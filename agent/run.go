@@ -84,6 +84,10 @@ func (a *agent) start(j *job, start wire.StartJob) error {
 	if err != nil {
 		return err
 	}
+	// After the environment: the other hosts of the job wait for its port, and then fetch at the same time.
+	if err := a.unpackBundle(j, &start, as); err != nil {
+		return err
+	}
 	j.acquired = true
 	if j.hold == 0 {
 		if err := a.runOnAcquire(j, holderIn(start)); err != nil {
@@ -232,8 +236,8 @@ func (a *agent) prepareEnvironment(j *job, start *wire.StartJob) (config.Account
 	if _, own := start.Env["PATH"]; own {
 		start.ClientVenv = ""
 	}
-	if err := a.enterFiles(start, as); err != nil {
-		return as, cannotStart(err, model.OriginHost)
+	if err := a.enterFiles(j, start, as); err != nil {
+		return as, err
 	}
 	if j.hold != 0 {
 		if err := a.inherit(j, start); err != nil {
@@ -299,10 +303,11 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	a.mu.Lock()
 	start.MaxRuntimeS = j.limitS // the limit may have been extended in the meantime
 	a.mu.Unlock()
+	start.Bundle, start.Owner = nil, "" // an earlier build, which may adopt the job, rejects these fields
 	spec := shim.Spec{
 		StartJob: start, Grace: a.settings().KillGrace, OutputBound: a.settings().SpoolBound,
 		Simulated: a.simulated(j), User: as.User, Home: cmp.Or(as.Home, "/"),
-		Share: a.shareOf(j), Warnings: a.health.Warnings(j.devices),
+		Share: a.shareOf(j), Warnings: a.health.Warnings(j.devices), Directory: j.directory,
 	}
 	if err := a.confine(j, &spec); err != nil {
 		return a.notLaunched(j, err, model.OriginJob)
@@ -356,6 +361,7 @@ func (a *agent) supervise(j *job) {
 	}
 	a.wait.Go(func() { a.endStdin(j.key.job, h) })
 	defer a.pruneAttachments(j.key.job)
+	a.serveCopy(j)
 	a.killUnattended(j, h)
 	select {
 	case <-h.Done():
@@ -386,7 +392,8 @@ func (a *agent) record(j *job, o model.Outcome, stored bool) {
 	o.Job, o.Lease = j.job, j.lease
 	a.starts.add(j, &o, j.handle != nil)
 	if j.handle != nil { // else the disk may hang
-		a.markFiles(j.job, time.Now()) // before the job counts as ended, see removeFiles
+		a.markFiles(j.job, time.Now()) // before the job counts as ended, see usesFiles
+		a.markCopied(j, o)
 	}
 	o.GPU = a.gpuUse(j)
 	if measured := a.addGPUFigures(j, &o); measured || !stored {
@@ -419,6 +426,9 @@ func (a *agent) record(j *job, o model.Outcome, stored bool) {
 // job.
 func (j *job) setOutcome(o model.Outcome) {
 	o.Job, o.Lease = j.job, j.lease
+	if j.handle != nil { // else the directory may not exist
+		o.Directory = j.directory
+	}
 	j.outcome, j.state = &o, jobEnded
 	close(j.done)
 }

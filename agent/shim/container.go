@@ -163,6 +163,11 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 			return nil, err
 		}
 	}
+	if f.Directory != "" { // Cwd may be below it, or elsewhere
+		if err := add(f.Directory, false); err != nil {
+			return nil, err
+		}
+	}
 	if f.Cwd != "/" {
 		if err := add(f.Cwd, false); err != nil {
 			return nil, err

@@ -10,17 +10,18 @@ const (
 // extras are the fields of a Spec without which a job may still run. They have their own file, because
 // a shim of an earlier build rejects a spec with a field that it does not know.
 type extras struct {
-	Share    *proc.Share `cbor:"1,keyasint,omitempty"`
-	Warnings []string    `cbor:"2,keyasint,omitempty"`
-	Derived  []string    `cbor:"3,keyasint,omitempty"`
+	Share     *proc.Share `cbor:"1,keyasint,omitempty"`
+	Warnings  []string    `cbor:"2,keyasint,omitempty"`
+	Derived   []string    `cbor:"3,keyasint,omitempty"`
+	Directory string      `cbor:"4,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
 func writeExtras(dir string, s Spec) error {
-	if s.Share == nil && len(s.Warnings)+len(s.Derived) == 0 {
+	if s.Share == nil && len(s.Warnings)+len(s.Derived)+len(s.Directory) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -28,6 +29,6 @@ func writeExtras(dir string, s Spec) error {
 func readExtras(dir string, s *Spec) {
 	var e extras
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
-		s.Share, s.Warnings, s.Derived = e.Share, e.Warnings, e.Derived
+		s.Share, s.Warnings, s.Derived, s.Directory = e.Share, e.Warnings, e.Derived, e.Directory
 	}
 }

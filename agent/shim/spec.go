@@ -62,6 +62,9 @@ type Spec struct {
 	// Derived are the names of the variables in Env that the agent has derived from the devices of the job.
 	// A job inside this one derives its own.
 	Derived []string `cbor:"-"`
+
+	// Directory has the files of the job, or those of the job that it runs inside; "": none.
+	Directory string `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }
