@@ -28,7 +28,7 @@ func lstat(dir *os.File, name string) (fs.FileMode, Stamp, error) {
 	case unix.S_IFREG:
 		return mode, stampOf(&s), nil
 	case unix.S_IFDIR:
-		return mode | fs.ModeDir, Stamp{}, nil
+		return mode | fs.ModeDir, Stamp{Modified: s.Mtim.Nano()}, nil
 	case unix.S_IFLNK:
 		return fs.ModeSymlink, Stamp{}, nil
 	}

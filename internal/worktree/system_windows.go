@@ -21,7 +21,7 @@ func lstat(dir *os.File, name string) (fs.FileMode, Stamp, error) {
 	case 0:
 		return 0o755, stampOf(info), nil
 	case fs.ModeDir:
-		return fs.ModeDir | 0o755, Stamp{}, nil
+		return fs.ModeDir | 0o755, Stamp{Modified: info.ModTime().UnixNano()}, nil
 	case fs.ModeSymlink:
 		return fs.ModeSymlink, Stamp{}, nil
 	}

@@ -20,7 +20,7 @@ type Entry struct {
 	Path   string      // below the tree, with slashes
 	Mode   fs.FileMode // type and permissions
 	Target string      // of a link, with slashes
-	Stamp              // of a file
+	Stamp              // of a file; a directory has only Modified
 }
 
 // Stamp is what the file system reports about the content of a file. Each edit changes it, except within the

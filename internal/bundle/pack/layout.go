@@ -110,7 +110,7 @@ func encodeList(entries []*worktree.Entry) []byte {
 		list[i] = bundle.Entry{Path: []byte(e.Path), Type: bundle.File, Mode: uint32(e.Mode.Perm()), Size: e.Size, Modified: e.Modified}
 		switch e.Mode.Type() {
 		case fs.ModeDir:
-			list[i].Type = bundle.Dir
+			list[i].Type, list[i].Modified = bundle.Dir, 0
 		case fs.ModeSymlink:
 			list[i].Type, list[i].Target = bundle.Link, []byte(e.Target)
 		}
