@@ -91,8 +91,8 @@ func (x index) encode() []byte {
 	return append(data, sum[:]...)
 }
 
-// replace stores x in a file that had old. Of several processes the last one wins, and each pair is true whoever
-// wrote it. A failure only costs time, so it reports none and does not wait for the disk.
+// replace stores x in a file that had old. Of several processes the last one wins, and its pairs are true for
+// all. A failure only costs time, so it reports none and does not wait for the disk.
 func (x index) replace(file string, old index) {
 	dir := filepath.Dir(file)
 	if file == "" || maps.Equal(x, old) || os.MkdirAll(dir, 0o700) != nil {
