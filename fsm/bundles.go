@@ -32,18 +32,13 @@ func (v *View) NeededBundles() []NeededBundle {
 // bundleName returns the name of the bundle of a job in the index.
 func bundleName(j *model.Job) string { return j.OwnerKey() + "/" + j.Bundle.ID }
 
-// blameOldHosts replaces the rejection of a job that hosts could run without its bundle, so that its client
-// can copy the files instead.
-func (t *txn) blameOldHosts(rejection outcome, s model.JobSpec, identity string) outcome {
-	if s.Bundle == nil || rejection.Code != command.NoMatchingDevice && rejection.Code != command.RuntimeAboveLimit {
-		return rejection
+// checkBundleHosts rejects a job with a bundle and a valid selector if it would wait for an upgrade of hosts.
+// Its client can copy the files instead.
+func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
+	if s.Bundle == nil || t.sched.EnoughHostsSupport(s) {
+		return outcome{}
 	}
-	s.Bundle, s.Selector = nil, model.WithoutProtocol(s.Selector)
-	s.SelectHosts()
-	if a := t.checkSpec(&s, identity); a.Code != command.OK {
-		return a
-	}
-	return reject(command.BundleUnsupported, "the hosts that could run the job have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")
+	return reject(command.BundleUnsupported, "hosts that the job needs have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")
 }
 
 // maxDirectory limits model.Job.Directory, in bytes. A part of a path would be wrong, so a longer one is

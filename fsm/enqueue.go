@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
@@ -28,7 +27,6 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 		}
 		s.SelectHosts()
 		if a := t.checkSpec(s, identity); a.Code != command.OK {
-			a = t.blameOldHosts(a, *s, identity)
 			if len(b.Jobs) > 1 {
 				a.Message = fmt.Sprintf("job %d of the array: %s", i+1, a.Message)
 			}
@@ -108,7 +106,10 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 	if a := t.checkSelector(s.Selector, s.MaxRuntimeS); a.Code != command.OK {
 		return a
 	}
-	return t.checkSet(s)
+	if a := t.checkSet(s); a.Code != command.OK {
+		return a
+	}
+	return t.checkBundleHosts(s)
 }
 
 const submitterTooLong = "the submitter is longer than 256 bytes or contains a control character"
@@ -147,14 +148,13 @@ func (t *txn) checkPinned(s *model.JobSpec) outcome {
 // checkProtocol rejects a job with an option that the agent of its host does not support.
 func (t *txn) checkProtocol(devices []string, s *model.JobSpec) outcome {
 	d := t.devices.get(devices[0])
-	if d == nil || s.HostProtocol() == 0 {
+	switch {
+	case d == nil || s.HostProtocol() == 0 || scheduler.Supports(d, s):
 		return outcome{}
+	case s.Bundle != nil:
+		return reject(command.BundleUnsupported, "host %s has an older version of rcd, which cannot fetch the files of this job; upgrade it, or use another host", d.Host)
 	}
-	text, _ := d.Label(model.ProtocolLabel)
-	if version, err := strconv.Atoi(text); err != nil || version < s.HostProtocol() {
-		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not support an option of this job; upgrade it, or use another host", d.Host)
-	}
-	return outcome{}
+	return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not support an option of this job; upgrade it, or use another host", d.Host)
 }
 
 // checkRuntime rejects a runtime that one of the devices does not allow.

@@ -1,0 +1,35 @@
+package scheduler
+
+import (
+	"strconv"
+
+	"rcd/model"
+)
+
+// Supports reports whether the agent of a device supports all options of a job.
+func Supports(d *model.Device, spec *model.JobSpec) bool {
+	text, _ := d.Label(model.ProtocolLabel)
+	version, _ := strconv.Atoi(text) // an agent without the label is the oldest
+	return version >= spec.HostProtocol()
+}
+
+// EnoughHostsSupport reports whether a job could run without an upgrade of an agent, whatever the state of the
+// devices. Serves must have been called for its selector before.
+func (s *Scheduler) EnoughHostsSupport(spec *model.JobSpec) bool {
+	t, _ := s.targets.Get(spec.Selector)
+	missing := max(spec.Hosts, 1)
+	for _, h := range s.fleet.hosts.Scan {
+		n := 0
+		for _, slot := range h.slots {
+			if d := s.fleet.slots[slot].device; t.stable.has(slot) && max(spec.MaxRuntimeS, 0) <= allowedBy(d) && Supports(d, spec) {
+				n++
+			}
+		}
+		if n >= spec.PerHost() {
+			if missing--; missing == 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
