@@ -61,6 +61,9 @@ var audited = map[string]string{
 	"DELETE /v1/tokens/{id}":       "|admin||token.revoke|j-1|not_found",
 	"POST /v1/quotas":              "|admin||quota.set|ann devices=4|accepted",
 	"PATCH /v1/settings":           "|admin||config.set|aging_ms=1|accepted",
+	beginRoute:                     "- not in the log",
+	putRoute:                       "- not in the log",
+	storeRoute:                     "- not in the log",
 	"POST /v1/backup/parts":        "- see the next route",
 	"POST /v1/backup/restore":      "|admin||backup.restore|upload=a parts=1|restore_refused",
 }

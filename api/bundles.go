@@ -55,7 +55,7 @@ func (s *server) bundleRoutes() []route {
 				"Only for the owner of the job, and for its host until it ends.",
 			query:    []parameter{{"submitter", "the submitter of the job; without it, only the token is checked", ""}},
 			response: object,
-			codes:    []command.Code{wire.CodeNotFound, command.NotJobOwner, wire.CodeBundleLost, wire.CodeBundleUnsupported, wire.CodeNotReady},
+			codes:    []command.Code{wire.CodeNotFound, command.NotJobOwner, wire.CodeBundleLost, wire.CodeNotReady},
 		},
 	}
 }
@@ -288,7 +288,7 @@ func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identi
 	}
 	bundles, ok := s.backend.(BundleBackend)
 	if !ok {
-		return errBundleUnsupported
+		return refuse(wire.CodeNotReady, "controller %s stores no bundles; use another controller", s.NodeID)
 	}
 	id, err := bundle.ParseSum(job.Bundle.ID)
 	if err != nil {

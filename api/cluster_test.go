@@ -49,6 +49,8 @@ type cluster struct {
 	entries []inspect.Entry // all applied entries
 
 	proposals atomic.Int64
+	shelf     shelf
+	protocol  uint32 // of the agent, for register
 }
 
 // node is one controller with two in-memory listeners. The hooks change the responses of its
@@ -206,7 +208,7 @@ func (c *cluster) register() {
 	c.t.Helper()
 	facts := []model.KV{{Key: "cpus", Value: "8"}, {Key: "disk_free_bytes", Value: "1000"}, {Key: "kernel", Value: "6.1"}, {Key: "mem_total_bytes", Value: "1024"}}
 	c.must(&command.AgentRegister{
-		Host: "box", MachineID: "machine", BootID: "boot", Instance: "agent-1",
+		Host: "box", MachineID: "machine", BootID: "boot", Instance: "agent-1", Protocol: c.protocol,
 		Devices: []model.DeviceSpec{
 			{Name: "gpu0", MaxRuntimeS: 3600, Declared: []model.KV{{Key: "rack", Value: "r3"}, {Key: "vram", Value: "80G"}}, Detected: facts},
 			{Name: "gpu1", Detected: facts},

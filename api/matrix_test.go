@@ -71,6 +71,10 @@ POST   /v1/jobs/{id}/tty/in+stdin      ok     owner  role   role   role   role  
 POST   /v1/jobs/{id}/tty/in+copy       ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/tty/in+ssh        ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/tty/in+forward    ok     owner  role   role   role   role   owner
+POST   /v1/bundles                     ok     ok     role   role   role   role   ok
+PUT    /v1/bundles/{id}/objects/{sum}  ok     ok     role   role   role   role   ok
+POST   /v1/bundles/{id}/store          ok     ok     role   role   role   role   ok
+GET    /v1/jobs/{id}/bundle/{sum}      ok     owner  role   ok     host   role   owner
 POST   /v1/streams/{id}                ok     none   none   role   role   role   none
 GET    /v1/devices                     ok     ok     ok     role   role   role   ok
 GET    /v1/devices/{id}/describe       ok     ok     ok     role   role   role   ok
@@ -254,6 +258,11 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 	switch r.pattern {
 	case "GET /v1/jobs/{id}":
 		a.path = "/v1/jobs/j-2"
+	case readRoute:
+		c.allowBundles()
+		n.step("PUT", objectPath, "rc_ann", "", sampleObject)
+		n.submitAs("rc_ann", strings.Replace(submitBundle, `"device_id":"box:gpu1"`, `"hold":"j-1"`, 1))
+		a.path = strings.Replace(a.path, "j-1", "j-3", 1)
 	case "DELETE /v1/tokens/{id}":
 		a.path = "/v1/tokens/bob"
 	case "POST /v1/streams/{id}":

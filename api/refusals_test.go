@@ -29,8 +29,11 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "box"
 	case path == "/v1/explain":
 		path += "?selector=rack"
+	case strings.HasPrefix(path, "/v1/bundles"):
+		id, path = sampleID, path+"?submitter=ann@box"
+		body = map[string]string{beginRoute: sampleManifest, putRoute: sampleObject}[r.pattern]
 	}
-	path = strings.NewReplacer("{id}", id, "{$}", "").Replace(path)
+	path = strings.NewReplacer("{id}", id, "{sum}", sampleSum.String(), "{$}", "").Replace(path)
 	if r.write != nil {
 		body = cmp.Or(map[string]string{
 			"POST /v1/jobs":               submitTrue,
@@ -89,6 +92,8 @@ var plights = map[string]plight{
 		switch {
 		case r.write != nil:
 			return path, body, []string{"Idempotency-Key", "\xff"}
+		case strings.HasPrefix(path, "/v1/bundles"):
+			return path + "%0a", body, nil
 		case path == pathEvents:
 			return path, body, []string{"Last-Event-ID", "yesterday"}
 		case path == "/v1/raft/log":
