@@ -38,7 +38,7 @@ func (k *Keeper) count(ctx context.Context, nodes []string, keys []store.Key) ma
 	return counts
 }
 
-// census tells which controllers have the needed bundles.
+// census lists the controllers that have the needed bundles.
 type census struct {
 	needed []need
 	counts map[string][]holding // by controller, then in the order of needed

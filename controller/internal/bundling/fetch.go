@@ -17,7 +17,7 @@ import (
 
 const (
 	// pullWorkers is the number of objects that are fetched at once for a submit, and repairWorkers that for
-	// a repair, for which nobody waits. maxTransfers limits those of all bundles.
+	// a repair, for which no request waits. maxTransfers limits those of all bundles.
 	pullWorkers   = 8
 	repairWorkers = 2
 	maxTransfers  = 32
@@ -35,7 +35,7 @@ func (k *Keeper) BundleObject(ctx context.Context, owner string, id, sum bundle.
 	if err != nil && !errors.Is(err, store.ErrNotListed) {
 		lacks := errors.Is(err, store.ErrMissing)
 		if object, err = k.fetch(ctx, key, sum, *k.source.Load()); errors.Is(err, store.ErrMissing) {
-			return nil, k.lost(ctx, key, lacks)
+			return nil, k.lost(ctx, lacks)
 		}
 	}
 	if errors.Is(err, store.ErrNotListed) {
@@ -45,7 +45,7 @@ func (k *Keeper) BundleObject(ctx context.Context, owner string, id, sum bundle.
 }
 
 // lost returns the error for an object that the other members lack.
-func (k *Keeper) lost(ctx context.Context, key store.Key, lacks bool) error {
+func (k *Keeper) lost(ctx context.Context, lacks bool) error {
 	if !lacks {
 		return fmt.Errorf("controller %s cannot read its bundles, and no other one has the files", k.config.NodeID)
 	}
@@ -55,7 +55,6 @@ func (k *Keeper) lost(ctx context.Context, key store.Key, lacks bool) error {
 	if _, err := k.c.CurrentTable(ctx); err != nil {
 		return fmt.Errorf("find the files of the job: %w", err)
 	}
-	k.config.Logger.Debug("no controller has an object", "bundle", key.ID)
 	return fmt.Errorf("%w: they were deleted after its end, lost with the disks of controllers, or the cluster was restored from a backup, which contains no files; submit the job again", api.ErrBundleLost)
 }
 

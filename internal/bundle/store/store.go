@@ -199,7 +199,7 @@ func (s *Store) Complete(key Key) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.bundles[key]
-	return e != nil && e.complete()
+	return e != nil && (s.promised == 0 || e.complete())
 }
 
 // all yields the manifest and the other objects.
