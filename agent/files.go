@@ -125,7 +125,7 @@ func (a *agent) awaitUnpacked(j *job, number uint64) error {
 	}
 }
 
-// serveCopy makes room for a running copy, until it ends.
+// serveCopy frees space for a running copy, until it ends.
 func (a *agent) serveCopy(j *job) {
 	if file := j.handle.Spec().Env[room.RequestEnv]; j.kind == model.KindCopy && file != "" {
 		a.wait.Go(func() {

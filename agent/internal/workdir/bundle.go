@@ -111,7 +111,7 @@ func (s *source) close() {
 	}
 }
 
-// prepare makes room for the directory below root, and then fills the cache if that has room too.
+// prepare reserves space for the directory below root, and then fills the cache if that has room too.
 func (d *Dirs) prepare(ctx context.Context, s *source, root string) error {
 	unlock, err := d.lockFetch(ctx, s.key)
 	if err != nil {

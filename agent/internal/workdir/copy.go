@@ -83,7 +83,7 @@ func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
 	return file, chown(file, j.User)
 }
 
-// Serve makes room for the requests in such a file, until ctx ends.
+// Serve frees space for the requests in such a file, until ctx ends.
 func (d *Dirs) Serve(ctx context.Context, file string) {
 	room.Serve(ctx, file, func(need room.Space) {
 		_ = d.free(ctx, filepath.Dir(file), need) // the copy checks the disk itself

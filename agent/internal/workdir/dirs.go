@@ -50,7 +50,7 @@ type Config struct {
 type Dirs struct {
 	Config
 	cache    *store.Store
-	removing chan struct{} // has an element while room is made or directories are removed
+	removing chan struct{} // has an element while space is freed or directories are removed
 	unsynced atomic.Bool   // a directory may wait for sync
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed

@@ -5,7 +5,7 @@
 //	DATA/files/j-N          the directory of a job that runs as the user of the agent
 //	DATA-files/j-N          that of a job of another user, who has no access to DATA
 //	.j-N                    beside a directory: the job for which it was made
-//	old-j-N-RANDOM          a directory that was in the way of another job with that number
+//	old-j-N-RANDOM          a directory that a later job with that number could not use
 //	room-j-N                the requests of a copy, see package room
 //	tmp-RANDOM              a directory that is being made or removed
 //

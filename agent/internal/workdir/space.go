@@ -36,7 +36,7 @@ type promise struct {
 	unchecked int64
 }
 
-// promise makes room below root, and keeps it from other jobs until it is used or released.
+// promise frees space below root, and keeps it from other jobs until it is used or released.
 func (d *Dirs) promise(ctx context.Context, root string, need room.Space) (*promise, error) {
 	if p := d.promiseSpare(root, need); p != nil {
 		return p, nil
@@ -134,7 +134,7 @@ func (d *Dirs) free(ctx context.Context, root string, need room.Space) error {
 	if lack, short := lacking(); short && contain(ctx, finished, lack) {
 		for _, e := range finished {
 			if _, short := lacking(); short && ctx.Err() == nil && d.remove(e) {
-				d.Log.Info("removed the files of a finished job to make room", "dir", e.path)
+				d.Log.Info("removed the files of a finished job to free space", "dir", e.path)
 			}
 		}
 	}
