@@ -236,6 +236,9 @@ func (c *clients) someSpec(device string) model.JobSpec {
 		}
 	}
 	s.Files = s.Kind == model.KindJob && s.Hosts == 0 && rng.IntN(12) == 0
+	if s.Kind == model.KindJob && !s.Files && s.Priority%3 == 1 && c.w.checker.last.FeatureLevel() >= command.LevelBundles {
+		s.Bundle = &model.Bundle{ID: fmt.Sprintf("%064x", s.Priority)}
+	}
 	if s.Kind == model.KindJob && rng.IntN(4) == 0 {
 		s.Retries = 1 + rng.Uint32N(2)
 	}

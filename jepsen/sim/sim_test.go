@@ -50,7 +50,7 @@ var expected = []string{
 	"feature.raise feature_not_supported", "hold ended without its client, queued", "hold ended without its client, running", "host replaced",
 	"host retired with live processes", "host switched off and retired", "host.drain", "hosts written off", "job killed by a drain", "job killed with its hold",
 	"job removed from the fence", "job lost because its host does not report it", "job lost by a registration", "job lost by silence", "job returned to the queue",
-	"idle job ended", "job idle: false", "job idle: true", "job started inside a hold", "job succeeded", "job.enqueue hold_ended", "job.enqueue idempotency_key_reused", "job.enqueue not_placed",
+	"idle job ended", "job idle: false", "job idle: true", "job started inside a hold", "job succeeded", "job with a bundle", "job.enqueue hold_ended", "job.enqueue idempotency_key_reused", "job.enqueue not_placed",
 	"job.enqueue queue_full", "job.enqueue repeated", "job.finish already_ended", "job.finish stale_instance", "job.finish stale_lease", "job.kill repeated",
 	"job.prune", "labels.replace", "late exit code", "leadership moved", "lease.extend",
 	"lease.extend runtime_above_ceiling", "lease.release", "lease.release finalized", "member.put", "member.remove", "order of an old term refused",

@@ -168,6 +168,11 @@ func (s *step) newJob(j *model.Job) {
 		s.w.count("job started inside a hold")
 		spec.Pinned = j.Pinned // the device of the hold
 	}
+	if j.Bundle != nil && spec.Bundle != nil && *j.Bundle == *spec.Bundle {
+		s.w.count("job with a bundle")
+		spec.Bundle = j.Bundle // printed as its address
+		spec.SelectHosts()
+	}
 	if j.Kind == model.KindCopy {
 		spec.Files = j.Files // of the job
 	}
