@@ -58,6 +58,7 @@ var functions = template.FuncMap{
 	"path":      func(parts ...string) string { return pathOf(parts...) },
 	"plural":    textfmt.Count,
 	"bytes":     byteCount,
+	"size":      func(n int64) string { return byteCount(uint64(max(n, 0))) },
 	"memory":    wire.MemoryText,
 	"percent":   percent,
 	"join":      func(list []string) string { return strings.Join(list, ", ") },
