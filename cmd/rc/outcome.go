@@ -37,8 +37,9 @@ type outcome struct {
 	copy        *failure.Copied      // of rc cp; nil: nothing was copied
 	copySummary *failure.CopySummary // set with copy
 
-	mu     sync.Mutex     // guards result, because messages also come from the background
-	result failure.Result // the last message or error
+	mu       sync.Mutex     // guards the fields below, because messages also come from the background
+	result   failure.Result // the last message or error
+	warnings []string
 }
 
 // newOutcome returns the outcome of a command line that requests a final object, else nil.
@@ -56,6 +57,13 @@ func (o *outcome) set(f failure.Result) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.result = f
+}
+
+// warn adds a warning, which later messages do not replace.
+func (o *outcome) warn(text string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.warnings = append(o.warnings, text)
 }
 
 // follow makes a job the subject of the final object.
@@ -84,7 +92,7 @@ func (a *app) finish(code int) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f := o.result
-	o.result = failure.Result{}
+	f.Warnings, o.result, o.warnings = o.warnings, failure.Result{}, nil
 	if f.Code == "" {
 		f.Code = exitNames[code]
 	}

@@ -59,6 +59,7 @@ func TestMain(m *testing.M) {
 //	forget                the next await does not count earlier looks and views
 //	host                  starts a real controller, and a host that runs jobs and copies in the
 //	                      directory home
+//	bundlehost            the same, with a host that also runs jobs with a bundle
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata",
@@ -83,6 +84,8 @@ func TestScripts(t *testing.T) {
 			"forget": forget,
 			"follow": follow,
 			"host":   host,
+
+			"bundlehost": bundleHost,
 			"leaderless": func(ts *testscript.TestScript, neg bool, args []string) {
 				if neg || len(args) > 0 {
 					ts.Fatalf("usage: leaderless")

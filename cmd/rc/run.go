@@ -24,7 +24,7 @@ type jobFlags struct {
 	TTY         bool          `help:"Run the command on a terminal; without a command, run a shell."`
 	NoStdin     bool          `short:"n" help:"Do not forward stdin; the command gets an empty stdin."`
 	Merge       bool          `help:"Print the stderr of the job to stdout, in the original order."`
-	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host."`
+	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
 	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
 	As          string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
@@ -41,9 +41,9 @@ type runCmd struct {
 	placementFlags
 	Hosts   amount `placeholder:"N" help:"Run the command on N hosts, with --gpus or --count devices on each."`
 	Retries int    `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times."`
-	Sync    string `placeholder:"DIR" help:"Copy a local directory to the host first, and start the job in the copy."`
+	Sync    string `placeholder:"DIR" help:"Send a local directory as it is now, and start the job in a copy of it."`
 	In      string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
-	Explain bool   `help:"Show the matching devices and the expected start; submit nothing."`
+	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
 	Stale   bool   `help:"With --explain: use the last known state and print its age, also without a leader."`
 	jobFlags
 	Priority    priority      `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
@@ -68,7 +68,7 @@ The job starts in the home directory, or in --cwd. A host that runs jobs as thei
 
 With --gpus or --count the job gets several devices of one host, all at once. With --hosts it gets them on each of several hosts, and the command runs once on each. The output then has the rank of the host in front of each line, and the first failure ends the job.
 
-With --sync the contents of a local directory are copied to a new directory on the host, in which the job starts. Files that .gitignore or .rcignore exclude are left out, and the next time only changes are sent. The copy is removed 7 days after the end of the job; fetch results with rc cp JOB:PATH before. With --detach, rc exits after the copy.
+With --sync the files of a local directory are stored in the cluster at the submit, and the job starts in a copy of them, so later edits do not change it. They are the files that git sees; .rcignore removes and adds some, and --explain lists them. The next time only changes are sent. The copy is removed 7 days after the end of the job; fetch results with rc cp JOB:PATH before.
 
 With --image the command runs in a container on the host, with the devices of the job, your home directory, the working directory and those of --mount. The messages about the download of the image are part of its stderr.
 
@@ -81,6 +81,7 @@ Examples:
     rc run -- python train.py
     rc run -d box:gpu0 -- python train.py
     rc run --sync . -- python train.py
+    rc run --sync . --explain
     rc run --select 'vram>=40G' --max-runtime 2h --env SEED=1 -- ./bench --all
     rc run --gpus 4 -- torchrun --nproc-per-node=4 train.py
     rc run --image nvcr.io/nvidia/pytorch:25.01-py3 --mount /data:ro -- python train.py
@@ -105,7 +106,7 @@ func (v *runCmd) check() (map[string]string, error) {
 		return nil, &failure.Usage{Text: fmt.Sprintf(format, args...)}
 	}
 	switch {
-	case v.In != "" && (v.Select != "" || v.GPUs > 0 || v.Count > 0 || v.Hosts > 0 || v.Retries > 0 || v.Explain):
+	case v.In != "" && (v.Select != "" || v.GPUs > 0 || v.Count > 0 || v.Hosts > 0 || v.Retries > 0 || v.Explain && v.Sync == ""):
 		return refuse("--in cannot be combined with --select, --gpus, --count, --hosts, --retries or --explain; use --device to choose devices of the hold")
 	case v.In != "" && v.Session:
 		return refuse("--in cannot be combined with --session; use --session with rc hold")
@@ -115,7 +116,7 @@ func (v *runCmd) check() (map[string]string, error) {
 		return refuse("--hosts cannot be combined with --device; use --gpus or --select")
 	case v.Stale && !v.Explain:
 		return refuse("--stale requires --explain; a job cannot be submitted without a leader")
-	case v.Device != "" && v.Explain:
+	case v.Device != "" && v.Explain && v.Sync == "":
 		return refuse("--explain cannot be combined with --device; show the device with rc describe")
 	case v.Hosts > 1 && v.TTY:
 		return refuse("--tty cannot be combined with --hosts; a terminal has one host")
@@ -171,7 +172,7 @@ func (v *runCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	if err := job.CheckSync(v.Sync, v.In != "" || v.Hosts > 1); err != nil {
+	if err := job.CheckSync(v.Sync); err != nil {
 		return err
 	}
 	v.warnOfSbatch(a)
@@ -181,12 +182,9 @@ func (v *runCmd) Run(a *app) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return r.Job })
-	r.AnyGPU = v.anyGPU
+	r.AnyGPU, r.Files = v.anyGPU, v.Sync
 	if v.Explain { // it only reads, also without a leader
 		a.outcome = nil // the explanation replaces the final object
-		if r.Client, err = a.client(); err != nil {
-			return err
-		}
 		return v.explain(r)
 	}
 	switch {
@@ -208,14 +206,19 @@ func (v *runCmd) Run(a *app) error {
 	case term.StdinOpen():
 		a.logf("--detach exits before the job can read stdin, so the job gets an empty stdin; add -n if this is intended")
 	}
-	r.merge, r.Exec, r.detachAfter, r.Files = v.Merge, v.exec, human.FirstOf(v.DetachTimeout, detachTimeout), v.Sync
+	r.merge, r.Exec, r.detachAfter = v.Merge, v.exec, human.FirstOf(v.DetachTimeout, detachTimeout)
 	o := r.Complete(client.SubmitOptions{
 		DeviceID: v.Device, Selector: v.Select, Command: v.Command, Cwd: v.Cwd, Env: env,
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 	})
-	if (!v.Detach || o.Files) && r.Session == 0 {
+	if !v.Detach && r.Session == 0 {
 		o.QueueSession = job.QueueSession
+	}
+	if v.Sync != "" {
+		r.meter = newMeter(a, a.forPrograms)
+		defer r.meter.close()
+		r.Progress = r.meter.update
 	}
 	if v.In != "" {
 		o.NoWait = false // applies to the hold
@@ -241,16 +244,19 @@ func (r *runner) run(detach bool, o client.SubmitOptions) error {
 	}
 	if r.Session > 0 {
 		defer r.KeepSession()()
-	} else if o.QueueSession > 0 { // also if the job has a device: it returns to the queue if its host fails before the start
+	} else if o.QueueSession > 0 || r.Copies { // also if the job has a device: it returns to the queue if its host fails before the start
 		defer r.KeepQueued()()
 	}
-	if o.Files {
-		if err := r.sendFiles(); err != nil {
+	if r.Copies {
+		if err := r.SendFiles(); err != nil {
 			return err
 		}
 		if client.Terminal(r.Job) {
 			return r.exit()
 		}
+	}
+	if r.meter != nil {
+		r.meter.close() // the output of the job is not a message
 	}
 	if detach {
 		return r.detach("Follow: rc logs -f %[1]s   Wait: rc wait %[1]s   Stop: rc kill %[1]s")
@@ -261,7 +267,7 @@ func (r *runner) run(detach bool, o client.SubmitOptions) error {
 	if r.Job.StartedAt == nil && client.Terminal(r.Job) {
 		return r.exit() // it never started, so it has no output
 	}
-	if !r.Exec && !o.Files {
+	if !r.Exec && !r.Copies {
 		r.app.logf("job %s assigned to %s", r.Job.ID, describe.ShortDevices(r.Job))
 	}
 	defer r.WatchContact()()
@@ -344,6 +350,7 @@ func (r *runner) detach(next string) error {
 type runner struct {
 	*job.Tracker
 	app         *app
+	meter       *meter   // prints the progress of --sync; nil without it
 	notify      []string // names to notify of the job
 	merge       bool     // print the job's stderr to stdout
 	stdinLost   error    // why the job may not have received all of its stdin
@@ -361,6 +368,10 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 				m.restart() // the wait in the queue is not a part of the copy
 			}
 		}
+		if w, warns := e.(job.Warning); warns && a.outcome != nil {
+			a.outcome.warn(human.Clean(w.Text))
+			return
+		}
 		a.logf("%s", e)
 	}}
 }
@@ -375,11 +386,4 @@ func (m *meter) restart() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last = time.Now()
-}
-
-// sendFiles copies the directory of --sync, and prints the progress.
-func (r *runner) sendFiles() error {
-	show := newMeter(r.app, r.app.forPrograms)
-	defer show.close()
-	return r.SendFiles(show.update)
 }

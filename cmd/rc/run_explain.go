@@ -7,16 +7,33 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
 )
 
-// explain prints the devices that match the selector, and when a job would start.
-func (v *runCmd) explain(r *runner) error {
-	e, err := r.Explain(client.ExplainOptions{Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority)})
-	if err != nil {
+// explain prints the files of --sync, the devices that match the selector, and when a job would start.
+func (v *runCmd) explain(r *runner) (err error) {
+	var all describe.Explanation
+	if all.Sync, err = r.ListFiles(); err != nil {
 		return err
 	}
+	if all.Sync != nil && v.Output != table.FormatJSON { // also if no controller responds
+		if err := all.Sync.Print(r.app.stdout, term.OnTerminal(r.app.stdout)); err != nil {
+			return err
+		}
+	}
+	if v.Select != "" {
+		if r.Client, err = r.app.client(); err != nil {
+			return err
+		}
+		if all.Explain, err = r.Explain(client.ExplainOptions{Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority)}); err != nil {
+			return err
+		}
+	}
+	e := all.Explain
 	if v.Output == table.FormatJSON {
-		return table.PrintJSON(r.app.stdout, e, true)
+		return table.PrintJSON(r.app.stdout, all, true)
+	} else if e == nil {
+		return nil
 	}
 	states := map[string]string{}
 	for _, id := range e.Free {

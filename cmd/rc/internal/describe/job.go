@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -65,6 +66,9 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"hold", job.Hold},
 		{"command", command},
 		{"image", human.WithNote(job.Image, strings.Join(job.Mounts, ", "))},
+		{"files", filesText(job)},
+		{"commit", commitText(job.Bundle)},
+		{"directory", directoryText(job)},
 		{"submitted", human.Ago(&job.SubmittedAt, now)},
 		{"waiting", waiting},
 		{"no contact", human.Ago(d.NoContactSince, now)},
@@ -103,6 +107,49 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		_, _ = fmt.Fprintf(w, "and %d more: rc jobs --all --hold %s\n", d.MoreInside, d.Job.ID)
 	}
 	return err
+}
+
+// filesText returns the size of the files with which a job starts, and how to fetch them.
+func filesText(job *wire.Job) string {
+	b := job.Bundle
+	if b == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s, %s; fetch them with: rc cp %s:@sync DIR", textfmt.Count(int(b.Files), "file"), human.BytesText(b.Bytes), job.ID)
+}
+
+// commitText returns the commit of a bundle, and whether the files differ from it.
+func commitText(b *wire.Bundle) string {
+	switch {
+	case b == nil || b.Commit == "":
+		return ""
+	case b.Modified:
+		return b.Commit + " (modified)"
+	}
+	return b.Commit + " (not modified)"
+}
+
+// directoryText returns where the files of a job are on its host, and where it starts if that differs.
+func directoryText(job *wire.Job) string {
+	if job.Directory == "" || job.Cwd == "" {
+		return job.Directory
+	}
+	return job.Directory + "; the job starts in " + job.Cwd
+}
+
+// FilesSummary returns the commit and the directory of the files of a job in a sentence, or "".
+func FilesSummary(job *wire.Job) string {
+	var parts []string
+	if commit := commitText(job.Bundle); commit != "" {
+		parts = append(parts, "from commit "+commit)
+	}
+	if job.Directory != "" {
+		parts = append(parts, "in "+job.Directory+" on "+job.Host())
+	}
+	if parts == nil {
+		return ""
+	}
+	return human.Clean("Its files are " + strings.Join(parts, ", "))
 }
 
 // rankListing defines the columns for the hosts of one job.

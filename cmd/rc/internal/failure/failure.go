@@ -91,6 +91,9 @@ type Result struct {
 	// RequestID is the ID of a request for a change, "" for reads.
 	RequestID string `json:"request_id"`
 
+	// Warnings are those of rc run about its files.
+	Warnings []string `json:"warnings,omitempty"`
+
 	Copy *Copied `json:"copy,omitempty"` // of rc cp
 	*CopySummary
 }

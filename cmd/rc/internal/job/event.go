@@ -119,6 +119,11 @@ func (e HostFailed) String() string {
 	return fmt.Sprintf("host %s has failed; job %s is retried", e.Host, e.JobID)
 }
 
+// Warning means that the job may not do what the user expects. Programs must receive it, too.
+type Warning struct{ Text string }
+
+func (e Warning) String() string { return "warning: " + e.Text }
+
 // CopyNote is a message of the copy of files.
 type CopyNote struct{ Text string }
 
@@ -131,8 +136,15 @@ type Copied struct {
 	Took   time.Duration
 }
 
-func (e Copied) String() string {
-	text := fmt.Sprintf("copied %s: %s", e.Dir, describe.CopiedText(e.Result, e.Took))
+func (e Copied) String() string { return e.text("copied") }
+
+// Stored means that the cluster has the files. The job is submitted next.
+type Stored Copied
+
+func (e Stored) String() string { return Copied(e).text("stored") }
+
+func (e Copied) text(verb string) string {
+	text := fmt.Sprintf("%s %s: %s", verb, e.Dir, describe.CopiedText(e.Result, e.Took))
 	if e.Result.Ignored > 0 {
 		text += fmt.Sprintf("; %d ignored by .gitignore or .rcignore", e.Result.Ignored)
 	}

@@ -26,6 +26,11 @@ func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, ru
 		return err
 	}
 	r.Enter(hold, &o)
+	if r.Files != "" && hold.Job.State == model.JobQueued.String() && !noWait { // an edit during the wait must not change the job
+		if err := r.prepareFiles(o); err != nil {
+			return err
+		}
+	}
 	for {
 		if err := r.AwaitHold(hold, noWait); err != nil {
 			return err

@@ -36,10 +36,7 @@ func (r *Tracker) Complete(o client.SubmitOptions) client.SubmitOptions {
 	if o.Kind != describe.KindHold {
 		o.ClientCwd, o.ClientVenv = clientPlace()
 	}
-	if r.Files != "" {
-		o.Files, o.ClientCwd = true, "" // the job starts in the copy
-	}
-	return o
+	return WithSync(o, r.Files)
 }
 
 // clientPlace returns the working directory of rc and the active virtual environment of Python or
@@ -78,11 +75,19 @@ func (r *Tracker) queueContext() (context.Context, context.CancelFunc) {
 	return context.WithDeadline(r.ctx, r.startBy())
 }
 
-// Submit validates the job, submits it and sets r.Job.
+// Submit validates the job, stores its files, submits it and sets r.Job. If r.Copies is set afterwards,
+// the caller must call SendFiles.
 func (r *Tracker) Submit(o client.SubmitOptions) error {
 	if err := o.Validate(); err != nil {
 		return err
 	}
+	if r.Files != "" {
+		return r.submitWithFiles(o)
+	}
+	return r.submit(o)
+}
+
+func (r *Tracker) submit(o client.SubmitOptions) error {
 	ctx, cancel := r.queueContext()
 	defer cancel()
 	job, err := r.Client.Submit(ctx, o)
@@ -101,6 +106,16 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 		return r.undoSubmit(o, err, "", failure.ExitInterrupted)
 	case errors.Is(err, client.ErrUnreachable) && ctx.Err() != nil:
 		return r.undoSubmit(o, err, "no controller accepted the job within "+model.FormatDuration(r.Timeout), failure.ExitDeadline)
+	case err != nil:
+		return r.explainRejection(o, err)
+	}
+	r.Job = job
+	return nil
+}
+
+// explainRejection returns the error of a submit in the terms of the command line.
+func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
+	switch {
 	case errors.Is(err, client.ErrNoDevice):
 		busy := r.Target + " is busy"
 		switch {
@@ -116,11 +131,8 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 		return failure.Busy(busy + "; try again later, or remove --no-wait to wait in the queue")
 	case o.Image != "" && o.Selector != "" && failure.HasCode(err, failure.CodeNoMatch):
 		return failure.NotFound(fmt.Sprintf("no device matches %s; those whose host has docker or podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
-	case err != nil:
-		return err
 	}
-	r.Job = job
-	return nil
+	return err
 }
 
 // undoSubmit handles a submit that was interrupted (why is "") or failed for the

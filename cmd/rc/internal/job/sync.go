@@ -1,27 +1,27 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/filecopy"
+	"rcd/internal/worktree"
 	"rcd/model"
 )
 
-// CheckSync returns an error for a directory that SendFiles cannot copy, before the job is submitted.
-// elsewhere is whether the job runs inside another one or on several hosts.
-func CheckSync(dir string, elsewhere bool) error {
+// CheckSync returns an error for a directory that --sync cannot copy.
+func CheckSync(dir string) error {
 	if dir == "" {
 		return nil
 	}
 	info, err := os.Stat(dir)
 	switch {
-	case elsewhere:
-		return &failure.Usage{Text: "--sync cannot be combined with --in or --hosts; copy the files with rc cp"}
 	case err != nil:
 		return failure.NotFound("no such directory: " + dir)
 	case !info.IsDir():
@@ -30,15 +30,40 @@ func CheckSync(dir string, elsewhere bool) error {
 	return nil
 }
 
+// ListFiles returns what would be sent of the directory of --sync, or nil without one. It reads no file.
+func (r *Tracker) ListFiles() (*describe.FileList, error) {
+	if r.Files == "" {
+		return nil, nil
+	}
+	tree, err := worktree.List(r.ctx, r.Files)
+	if err != nil {
+		return nil, err
+	}
+	if len(tree.Unread) > 0 {
+		return nil, tree.Unread[0]
+	}
+	for _, note := range tree.Notes {
+		r.emit(Warning{Text: note})
+	}
+	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
+	for _, e := range tree.Entries {
+		if !e.Mode.IsDir() {
+			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})
+		}
+	}
+	slices.SortStableFunc(list.Files, func(a, b describe.ListedFile) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return list, nil
+}
+
 // SendFiles waits until the job has a host, and copies the directory of --sync to its working
-// directory. The job starts after that. progress may be nil.
-func (r *Tracker) SendFiles(progress func(filecopy.Progress)) error {
+// directory. The job starts after that.
+func (r *Tracker) SendFiles() error {
 	for {
 		if err := r.WaitInQueue(); err != nil || client.Terminal(r.Job) {
 			return err
 		}
 		r.emit(Assigned{Job: r.Job})
-		err := r.sync(progress)
+		err := r.sync()
 		if err == nil {
 			return nil
 		}
@@ -62,9 +87,9 @@ func (r *Tracker) SendFiles(progress func(filecopy.Progress)) error {
 }
 
 // sync copies the directory once.
-func (r *Tracker) sync(progress func(filecopy.Progress)) error {
+func (r *Tracker) sync() error {
 	o := client.CopyOptions{JobID: r.Job.ID, Submitter: r.Submitter, Push: true, From: r.Files}
-	o.Sync, o.Progress, o.Note = true, progress, func(line string) { r.emit(CopyNote{Text: line}) }
+	o.Sync, o.Progress, o.Note = true, r.Progress, func(line string) { r.emit(CopyNote{Text: line}) }
 	begun := time.Now()
 	_, result, err := r.Client.Copy(r.ctx, o)
 	if err == nil && result.Unread > 0 {

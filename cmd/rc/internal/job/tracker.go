@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/filecopy"
 	"rcd/wire"
 )
 
@@ -58,14 +59,20 @@ type Tracker struct {
 	AnyGPU    bool          // the user has named no device
 	Timeout   time.Duration // maximum time in the queue; 0: no limit
 	Stdio     string        // as in wire.Job
-	Files     string        // directory that SendFiles copies, or ""
+	Files     string        // directory of --sync, or ""
 	Exec      bool          // the job ends with its client
 	Session   time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc
 	Watching  bool          // another client has submitted the job, so an interruption never stops it
 	ForSSH    bool          // the hold is for rc ssh, which can reserve a device itself
+	// Progress receives the progress of storing or copying Files, also from other goroutines; it may be nil.
+	Progress func(filecopy.Progress)
 
 	Job     *wire.Job // last known state; nil before the submit was accepted
 	Missing bool      // part of the output was not received
+	Copies  bool      // the cluster cannot store Files, so the job waits for SendFiles
+
+	bundle      *wire.Bundle // Files, after they have been stored
+	warnedOfCwd bool
 
 	ctx      context.Context
 	begun    time.Time

@@ -28,6 +28,8 @@ type order struct {
 	id        string
 	err       error
 	messages  *notes // of the submit and of the copy of files
+	// queuedWithFiles: the job was queued at its submit, and the cluster has its files. Set with id.
+	queuedWithFiles bool
 
 	// The following fields are guarded by tools.mu.
 	lost bool // the call has ended without a result
@@ -75,8 +77,10 @@ func (t *Tools) submit(requestID string, arguments any, start func(o *order, pla
 	return o, nil
 }
 
-// follow waits for the end of a submitted job, or for the device of a hold, and returns the answer.
-func (t *Tools) follow(ctx context.Context, o *order, wait time.Duration, progress func(string)) (*Answer, error) {
+// follow waits for the end of a submitted job, or for the device of a hold, and returns the answer. It
+// waits for a queued job with stored files only if the call requests that.
+func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress func(string)) (*Answer, error) {
+	wait := args.duration()
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var a *Answer
@@ -86,11 +90,14 @@ func (t *Tools) follow(ctx context.Context, o *order, wait time.Duration, progre
 		if o.err != nil {
 			return nil, o.err
 		}
+		if o.queuedWithFiles && args.Wait <= 0 {
+			cancel()
+		}
 		if a, err = t.report(ctx, limited, OutputArgs{Job: o.id, Wait: int(wait.Seconds())}, progress); err != nil {
 			err = fmt.Errorf("job %s was submitted, but its state could not be read: %s. Try again: %s", o.id, failure.Text(err), next("output", `"job":%q`, o.id))
 		}
 	case <-limited.Done():
-		err = fmt.Errorf(`no controller has accepted the request yet; rc continues to try. For the result, repeat the call with "request_id":%q`, o.requestID)
+		err = fmt.Errorf(`no controller has accepted the request yet; rc continues to try, and to send the files of sync if there are any. For the result, repeat the call with "request_id":%q`, o.requestID)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -101,6 +108,8 @@ func (t *Tools) follow(ctx context.Context, o *order, wait time.Duration, progre
 	}
 	if o.over = a.Ended; a.Ended && a.Output == "" && a.ExitCode == nil {
 		a.Message = strings.TrimSuffix(a.Message+". "+o.messages.sentences(), ". ") // such as why files could not be copied
+	} else {
+		a.Message += o.messages.warningLines()
 	}
 	if again {
 		a.Message += "\nAn earlier call has submitted this job, and ended without a result. To start another job, repeat the call"
@@ -170,8 +179,8 @@ type RunArgs struct {
 	Command string `json:"command" jsonschema:"Shell command line for bash. It runs on the host of the device."`
 	PlaceArgs
 	In         string            `json:"in,omitempty" jsonschema:"Run inside this hold or running job of yours, such as j-48213."`
-	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory. It is copied to the host first, and the command starts in the copy."`
-	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host."`
+	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory. Its files are sent as they are now, and the command starts in a copy of them."`
+	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in."`
 	WaitArgs
@@ -180,7 +189,7 @@ type RunArgs struct {
 
 // Run runs a command on a device, and waits for it for some time.
 func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*Answer, error) {
-	wait := in.duration()
+	wait := in.WaitArgs
 	maxRuntime, err := timeArg("max_runtime", in.MaxRuntime)
 	if err != nil {
 		return nil, err
@@ -197,19 +206,19 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	} else if err := place.Complete(); err != nil {
 		return nil, err
 	}
-	if err := job.CheckSync(in.Sync, in.In != ""); err != nil {
+	if err := job.CheckSync(in.Sync); err != nil {
 		return nil, &failure.Usage{Text: "sync: " + failure.Of(err).Message}
 	}
 	request := client.SubmitOptions{
-		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In, Files: in.Sync != "",
+		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
 		Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
 	}
-	if err := cmp.Or(job.CheckLimit("max_runtime", maxRuntime), request.Validate()); err != nil { // before the wait for a hold
+	if err := cmp.Or(job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
 	}
 	var hold *wire.JobView
 	if in.In != "" {
-		if hold, err = t.enter(ctx, in.In, wait); err != nil {
+		if hold, err = t.enter(ctx, in.In, wait.duration()); err != nil {
 			return nil, err
 		}
 	}
@@ -221,18 +230,16 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		if hold != nil {
 			r.Enter(hold, &request)
 		}
-		if request.Files {
-			request.QueueSession = job.QueueSession
-		}
 		if err := r.Submit(r.Complete(request)); err != nil {
 			return err
 		}
+		o.queuedWithFiles = r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
 		placed(r.Job.ID)
-		if !request.Files {
+		if !r.Copies {
 			return nil
 		}
 		defer r.KeepQueued()()
-		return r.SendFiles(nil)
+		return r.SendFiles()
 	})
 	if err != nil {
 		return nil, err
@@ -281,7 +288,7 @@ type HoldArgs struct {
 
 // Hold reserves a device, and waits for it for some time.
 func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*Answer, error) {
-	wait := in.duration()
+	wait := in.WaitArgs
 	place := in.placement()
 	ttl, err := timeArg("ttl", in.TTL)
 	if err == nil {

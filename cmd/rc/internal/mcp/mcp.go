@@ -114,7 +114,7 @@ func advice(err error) string {
 func (t *Tools) cluster(n *notes) job.Cluster {
 	c := job.Cluster{Client: t.client, Config: t.conf, Now: t.Now}
 	if n != nil {
-		c.Events = func(e job.Event) { n.add(e.String()) }
+		c.Events = n.record
 	}
 	return c
 }
@@ -128,6 +128,27 @@ func (t *Tools) track(ctx context.Context, n *notes) *job.Tracker {
 type notes struct {
 	mu    sync.Mutex
 	texts []string
+	// warnings are also in texts.
+	warnings []string
+}
+
+func (n *notes) record(e job.Event) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.texts = append(n.texts, e.String())
+	if w, warns := e.(job.Warning); warns {
+		n.warnings = append(n.warnings, w.Text)
+	}
+}
+
+// warningLines returns the warnings for the end of a message, each on a new line.
+func (n *notes) warningLines() (lines string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, text := range n.warnings {
+		lines += "\nWarning: " + human.Clean(text)
+	}
+	return lines
 }
 
 func (n *notes) add(texts ...string) {

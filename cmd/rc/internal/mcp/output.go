@@ -66,6 +66,9 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 		}
 		a.Message += ". Used: " + strings.Join(parts, ", ")
 	}
+	if files := describe.FilesSummary(job); files != "" {
+		a.Message += ". " + files
+	}
 	if ranks := client.Ranks(job); len(ranks) > 1 {
 		a.Message += ". This is the output of the first host; the jobs on the others are " + strings.Join(ranks[1:], ", ")
 	}
@@ -121,7 +124,7 @@ func nextSteps(view *wire.JobView) string {
 		return ""
 	case job.Origin != "" && job.Origin != "job" && job.Origin != describe.OriginUser:
 		return "The program is not the cause; run it again"
-	case job.Files && job.StartedAt != nil:
+	case (job.Files || job.Bundle != nil) && job.StartedAt != nil:
 		return fmt.Sprintf("In a shell, rc cp %s:PATH . copies its files back", job.ID)
 	}
 	return ""

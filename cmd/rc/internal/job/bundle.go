@@ -1,0 +1,338 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/pack"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// The directory of --sync is stored in the cluster as a bundle before the submit. If that is not possible,
+// the job is submitted with SubmitOptions.Files instead, and SendFiles copies the directory to its host.
+
+// maxStores limits how often the files are stored for one job, because they have changed meanwhile or
+// the cluster has evicted them.
+const maxStores = 5
+
+// The steps of storing a bundle, for Tracker.Progress.
+const (
+	stepReading     filecopy.Step = "reading"
+	stepUploading   filecopy.Step = "uploading"
+	stepReplicating filecopy.Step = "replicating"
+)
+
+// WithSync returns o for a job that starts in a copy of dir, or unchanged if dir is "". Its bundle is a
+// placeholder for Validate, which Submit replaces.
+func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
+	if dir == "" {
+		return o
+	}
+	o.Bundle, o.ClientCwd = &wire.Bundle{ID: bundle.Sum{}.String()}, ""
+	if !path.IsAbs(o.Cwd) {
+		if o.Cwd = path.Clean(filepath.ToSlash(o.Cwd)); o.Cwd == "." {
+			o.Cwd = ""
+		}
+	}
+	return o
+}
+
+// submitWithFiles stores the files, unless RunInside has done that, and submits the job.
+func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
+	for stores := 1; ; stores++ {
+		if err := r.prepareFiles(o); err != nil {
+			return err
+		}
+		o.Bundle, o.Files, o.StartBy = r.bundle, r.Copies, r.startBy()
+		if r.Copies && r.Session == 0 {
+			o.QueueSession = QueueSession // without rc, the job would never get its files
+		}
+		err := r.submit(o)
+		switch {
+		case errors.Is(err, client.ErrBundleMissing) && stores < maxStores:
+			r.bundle = nil
+		case errors.Is(err, client.ErrBundleUnsupported) && !r.Copies:
+			if err := r.fallBack(o, err); err != nil {
+				return err
+			}
+		case err != nil:
+			return err
+		default:
+			r.checkRepeated()
+			return nil
+		}
+	}
+}
+
+// checkRepeated handles a job that an earlier run has submitted with the same request ID.
+func (r *Tracker) checkRepeated() {
+	switch earlier := r.Job.Bundle; {
+	case earlier == nil:
+		r.Copies = r.Copies || r.Job.Files
+	case r.Copies || earlier.ID != r.bundle.ID:
+		r.Copies = false
+		r.emit(Warning{Text: fmt.Sprintf("job %s was submitted earlier with this request ID, and has the files of that time", r.Job.ID)})
+	}
+}
+
+// prepareFiles sets r.bundle or r.Copies, unless one is set. The time that it takes does not count for
+// Timeout, which is for the queue.
+func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
+	if r.bundle != nil || r.Copies {
+		return nil
+	}
+	err := r.checkPlace(o)
+	if err == nil {
+		begun := time.Now()
+		err = r.storeUnchanged(o)
+		r.begun = r.begun.Add(time.Since(begun))
+	}
+	switch {
+	case err != nil && r.interrupted():
+		return r.abort(failure.ExitInterrupted, "interrupted; nothing was submitted"+r.holdContinues())
+	case errors.Is(err, client.ErrBundleUnsupported), errors.Is(err, client.ErrBundleNoRoom), errors.Is(err, pack.ErrTooLarge):
+		err = r.fallBack(o, err)
+	}
+	if err == nil && path.IsAbs(o.Cwd) && !r.warnedOfCwd {
+		r.warnedOfCwd = true
+		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s on the host, not in the copy of %s; for a directory of the copy, give a relative path", o.Cwd, r.Files)})
+	}
+	return err
+}
+
+// checkPlace returns the rejection that the submit would get for its devices, so that no upload precedes
+// it. The submit decides whatever is not certain.
+func (r *Tracker) checkPlace(o client.SubmitOptions) error {
+	if r.hold != "" {
+		return nil
+	}
+	ctx, cancel := r.queueContext()
+	defer cancel()
+	check := r.checkSelector
+	if o.DeviceID != "" {
+		check = r.checkDevices
+	}
+	switch err := check(ctx, o); {
+	case errors.Is(err, client.ErrUnreachable) && ctx.Err() != nil && !r.interrupted():
+		return r.abort(failure.ExitDeadline, "no controller accepted the job within "+model.FormatDuration(r.Timeout)+"; nothing was submitted")
+	case errors.Is(err, client.ErrNotFound):
+		return nil // the controller lacks the route
+	default:
+		return r.explainRejection(o, err)
+	}
+}
+
+// rejection is what a controller would respond to the submit.
+func rejection(code, message string) error {
+	return &client.APIError{Status: http.StatusBadRequest, Code: code, Message: message}
+}
+
+func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) error {
+	for id := range strings.SplitSeq(o.DeviceID, ",") {
+		id = strings.TrimSpace(id)
+		if _, err := r.Client.Describe(ctx, id); failure.CodeOf(err) == failure.ExitNotFound {
+			return rejection("unknown_device", fmt.Sprintf("no such device %q; see: rc devices", id))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) error {
+	e, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: o.Selector, MaxRuntime: o.MaxRuntime, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter})
+	switch {
+	case err != nil:
+		return err
+	case len(e.Reasons) == 0 || !describe.Unservable(e.Reasons):
+		return nil
+	case e.Reasons[0].Code == wire.WaitNoneTolerates:
+		return rejection("runtime_above_ceiling", e.Reasons[0].Message)
+	case r.AnyGPU || o.Count > 1 || o.Hosts > 1:
+		return nil // the submit tries any device next, or states how many there are
+	}
+	return rejection(failure.CodeNoMatch, fmt.Sprintf("no registered device matches %q; see: rc devices", o.Selector))
+}
+
+// storeUnchanged stores the files, and begins again if one changes between reading and sending it.
+func (r *Tracker) storeUnchanged(o client.SubmitOptions) error {
+	begun := time.Now()
+	options := pack.Options{
+		Check: r.checkSize,
+		Note:  func(line string) { r.emit(Warning{Text: line}) },
+		Progress: func(done, total int64) {
+			r.progress(filecopy.Progress{Step: stepReading, Done: done, Sent: done, Total: total})
+		},
+	}
+	if cache, err := os.UserCacheDir(); err == nil { // without an index, all files are read
+		options.IndexDir = filepath.Join(cache, "rc", "index")
+	}
+	for stores := 1; ; stores++ {
+		tree, err := pack.Tree(r.ctx, r.Files, options)
+		if err != nil {
+			return err
+		}
+		if err := r.checkCwd(tree, o.Cwd); err != nil {
+			return err
+		}
+		switch err := r.store(tree, begun); {
+		case !errors.Is(err, pack.ErrChanged) || r.ctx.Err() != nil:
+			return err
+		case stores == maxStores:
+			return fmt.Errorf("%w, %d times in a row; stop the program that writes it, or exclude it in .rcignore", err, stores)
+		default:
+			r.emit(CopyNote{Text: err.Error() + "; starting again"})
+			options.Note = nil // they would repeat
+		}
+	}
+}
+
+// quickToRead is the size of files that are read in about the time of a request.
+const quickToRead = 16 << 20
+
+// checkSize refuses a tree above the limit of the cluster before its files are read. The controllers
+// check it again, so an error of the request does not matter.
+func (r *Tracker) checkSize(_, bytes int64) error {
+	if bytes <= quickToRead {
+		return nil
+	}
+	if s, err := r.Client.Settings(r.ctx); err == nil {
+		if limit := s.Settings["max_bundle_bytes"]; limit > 0 && bytes > limit {
+			return rejection(wire.CodeBundleTooLarge, fmt.Sprintf("the files have %s, and max_bundle_bytes is %s", human.BytesText(bytes), human.BytesText(limit)))
+		}
+	}
+	return nil
+}
+
+// store sends what the cluster lacks of a tree, and sets r.bundle.
+func (r *Tracker) store(tree *pack.Snapshot, begun time.Time) error {
+	var unread atomic.Pointer[error] // it names the file, which is all that the user needs
+	source := client.BundleSource{Manifest: tree.Manifest, Object: func(sum [32]byte) ([]byte, error) {
+		object, err := tree.Object(sum)
+		if err != nil {
+			unread.Store(&err)
+		}
+		return object, err
+	}}
+	stored, err := r.Client.StoreBundle(r.ctx, source, client.BundleOptions{Submitter: r.Submitter, Progress: func(p client.BundleProgress) {
+		if p.Pending > 0 {
+			r.progress(filecopy.Progress{Step: stepReplicating, Done: max(tree.Bytes-p.Pending, 0), Total: tree.Bytes})
+		} else if p.Sent < p.Total {
+			r.progress(filecopy.Progress{Step: stepUploading, Done: p.Sent, Sent: p.Sent, Total: p.Total})
+		}
+	}})
+	if err != nil && unread.Load() != nil {
+		return *unread.Load()
+	} else if err != nil {
+		return err
+	}
+	r.bundle = &wire.Bundle{ID: stored.ID, Files: tree.Files, Bytes: tree.Bytes, Commit: tree.Commit, Modified: tree.Modified}
+	result := filecopy.Result{Files: int(tree.Files), Bytes: tree.Bytes, Sent: min(stored.Sent, tree.Bytes), Ignored: int(tree.Ignored)}
+	r.emit(Stored{Dir: r.Files, Result: result, Took: time.Since(begun)})
+	return nil
+}
+
+func (r *Tracker) progress(p filecopy.Progress) {
+	if r.Progress != nil {
+		r.Progress(p)
+	}
+}
+
+// fallBack makes SendFiles copy the files, which the cluster cannot store for a reason. It returns an
+// error if the job needs a bundle.
+func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
+	f := failure.Of(reason)
+	why, remedy, _ := strings.Cut(f.Message, "; ")
+	needs := ""
+	switch {
+	case o.Hosts > 1:
+		needs = "on several hosts"
+	case r.hold != "":
+		needs = "inside a hold or a job"
+	case o.Cwd != "" && !path.IsAbs(o.Cwd):
+		needs = "with a relative working directory"
+	}
+	if needs != "" {
+		if errors.Is(reason, client.ErrBundleUnsupported) {
+			remedy = "upgrade rcd"
+		} else if errors.Is(reason, pack.ErrTooLarge) || remedy == "" {
+			remedy = "exclude large files in .rcignore"
+		}
+		return &failure.State{Exit: failure.ExitUsage, Code: f.Code,
+			Text: fmt.Sprintf("a job %s needs its files stored in the cluster, but %s; %s", needs, why, remedy)}
+	}
+	text := why + "; the files are read and copied when the job has its device, so keep rc running and do not edit them until then"
+	if o.Retries > 0 {
+		text += "; retries stay on that host"
+	}
+	r.bundle, r.Copies = nil, true
+	r.emit(Warning{Text: text})
+	return nil
+}
+
+// maxLinks is the number of links that Linux follows in one path.
+const maxLinks = 40
+
+// checkCwd returns an error if the job could not start in cwd, a directory of the tree.
+func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
+	if cwd == "" || path.IsAbs(cwd) {
+		return nil
+	}
+	manifest, err := bundle.DecodeManifest(tree.Manifest)
+	if err != nil {
+		return err
+	}
+	places := map[string]bundle.Entry{} // directories and links
+	for _, ref := range manifest.Lists {
+		object, err := tree.Object(ref.Sum)
+		if err != nil {
+			return err
+		}
+		entries, err := bundle.DecodeList(object)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if e.Type != bundle.File {
+				places[string(e.Path)] = e
+			}
+		}
+	}
+	if isDirectory(places, cwd) {
+		return nil
+	}
+	return &failure.Usage{Text: fmt.Sprintf("working directory %q is not a directory of the copy of %s; add --explain to list its files", cwd, r.Files)}
+}
+
+// isDirectory reports whether a relative path leads to a directory of a tree, and never leaves the tree.
+func isDirectory(places map[string]bundle.Entry, name string) bool {
+	at, rest := ".", strings.Split(name, "/")
+	for links := 0; len(rest) > 0; {
+		next := path.Join(at, rest[0])
+		rest = rest[1:]
+		switch e := places[next]; {
+		case next == "." || e.Type == bundle.Dir:
+			at = next
+		case e.Type == bundle.Link && links < maxLinks && !path.IsAbs(string(e.Target)):
+			links, rest = links+1, append(strings.Split(string(e.Target), "/"), rest...)
+		default:
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,167 @@
+package job
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/unpack"
+)
+
+// SyncPath is the path in JOB:PATH that stands for the files with which the job started.
+const SyncPath = "@sync"
+
+// IsSyncPath reports whether the path of a job is SyncPath. "./@sync" names a file.
+func IsSyncPath(path string) bool { return path == SyncPath || path == SyncPath+"/" }
+
+// Copy is Client.Copy, except that it fetches SyncPath of a job from the controllers.
+func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+	switch {
+	case o.JobID != "" && o.Push && IsSyncPath(o.To):
+		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", o.JobID, SyncPath), Verb: "cp"}
+	case o.JobID == "" || o.Push || !IsSyncPath(o.From):
+		return c.Client.Copy(ctx, o)
+	}
+	var err error
+	if c.Client, err = c.Config.NewClient(client.Options{Submitter: o.Submitter}); err != nil { // the owner includes the submitter
+		return "", filecopy.Result{}, err
+	}
+	defer c.Client.Close()
+	result, err := c.FetchSynced(ctx, o.JobID, o.To, o.Progress)
+	return o.JobID, result, err
+}
+
+// FetchSynced writes the files with which a job started to dir, which must be new or empty, so that it
+// contains nothing else. A new directory appears when it is complete. progress may be nil.
+func (c Cluster) FetchSynced(ctx context.Context, id, dir string, progress func(filecopy.Progress)) (filecopy.Result, error) {
+	job, err := c.Client.Job(ctx, id)
+	switch {
+	case err != nil:
+		return filecopy.Result{}, err
+	case job.Bundle == nil && job.Files:
+		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("the files of job %s were copied to its host, and not stored in the cluster; copy their present state with: rc cp %[1]s:. DIR", job.ID))
+	case job.Bundle == nil:
+		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("job %s was submitted without --sync; for a file with this name, write %[1]s:./%s", job.ID, SyncPath))
+	}
+	result := filecopy.Result{Path: filepath.Clean(dir), Files: int(job.Bundle.Files)}
+	err = intoEmpty(result.Path, func(dir string) error {
+		object, err := c.Client.BundleObject(ctx, job.ID, job.Bundle.ID)
+		if err != nil {
+			return err
+		}
+		manifest, err := bundle.DecodeManifest(object)
+		if err != nil {
+			return err
+		}
+		result.Bytes = manifest.Bytes()
+		d := newDownload(ctx, c.Client, job.ID, manifest.Data)
+		defer d.close()
+		return unpack.Tree(ctx, manifest, d.open, dir, unpack.Options{Progress: func(n int64) error {
+			if result.Sent += n; progress != nil {
+				progress(filecopy.Progress{Step: filecopy.StepCopying, Done: result.Sent, Sent: result.Sent, Total: result.Bytes})
+			}
+			return nil
+		}})
+	})
+	if errors.Is(err, client.ErrBundleLost) {
+		f := failure.Of(err)
+		err = &failure.State{Exit: failure.ExitNotFound, Code: f.Code, Text: f.Message}
+	}
+	return result, err
+}
+
+// intoEmpty calls fill with dir if that is an empty directory, or with a directory that then becomes dir.
+func intoEmpty(dir string, fill func(dir string) error) error {
+	switch entries, err := os.ReadDir(dir); {
+	case err == nil && len(entries) == 0:
+		return fill(dir)
+	case !errors.Is(err, fs.ErrNotExist):
+		if errors.Is(err, fs.ErrPermission) {
+			return err
+		}
+		return &failure.Usage{Text: fmt.Sprintf("%q exists and is not an empty directory; name a new one, so that it has only the files of the job", dir)}
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o777); err != nil {
+		return err
+	}
+	parent, err := os.MkdirTemp(filepath.Dir(dir), ".rc-sync-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(parent) }()
+	partial := filepath.Join(parent, "files") // unlike its parent, it has the mode that the umask gives
+	if err := os.Mkdir(partial, 0o777); err != nil {
+		return err
+	}
+	if err := fill(partial); err != nil {
+		return err
+	}
+	return os.Rename(partial, dir)
+}
+
+// readAhead is the number of objects that a download requests at once, to hide the latency.
+const readAhead = 8
+
+// download fetches the objects of a bundle, those with data ahead of their use.
+type download struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	work    sync.WaitGroup
+	client  *client.Client
+	job     string
+	later   []bundle.Ref // not requested yet
+	pending []*request   // in the order of use
+}
+
+// request is the request for one object. The other fields are set when done is closed.
+type request struct {
+	ref    bundle.Ref
+	done   chan struct{}
+	object []byte
+	err    error
+}
+
+func newDownload(ctx context.Context, c *client.Client, job string, data []bundle.Ref) *download {
+	d := &download{client: c, job: job, later: data}
+	d.ctx, d.cancel = context.WithCancel(ctx)
+	return d
+}
+
+func (d *download) close() {
+	d.cancel()
+	d.work.Wait()
+}
+
+func (d *download) request(ref bundle.Ref) *request {
+	r := &request{ref: ref, done: make(chan struct{})}
+	d.work.Go(func() {
+		defer close(r.done)
+		r.object, r.err = d.client.BundleObject(d.ctx, d.job, ref.Sum.String())
+	})
+	return r
+}
+
+// open is an unpack.Source.
+func (d *download) open(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
+	for len(d.pending) < readAhead && len(d.later) > 0 {
+		d.pending, d.later = append(d.pending, d.request(d.later[0])), d.later[1:]
+	}
+	var r *request
+	if len(d.pending) > 0 && d.pending[0].ref == ref {
+		r, d.pending = d.pending[0], d.pending[1:]
+	} else {
+		r = d.request(ref) // a list
+	}
+	<-r.done
+	return io.NopCloser(bytes.NewReader(r.object)), r.err
+}
