@@ -12,10 +12,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-const gitDir = ".git"
+const (
+	gitDir = ".git"
+	// manyUntracked is the number of untracked names from which it pays to let git list them. That reads all
+	// directories once more, but takes a third of the time for each name.
+	manyUntracked = 500
+)
 
 // foreignVariables select another repository or change the meaning of paths. Git sets them for hooks.
 var foreignVariables = []string{
@@ -66,6 +72,9 @@ type repository struct {
 	top  string // the directory with .git
 	skip int    // the length of its path with the slash
 
+	asked     atomic.Int64           // names
+	untracked func() map[string]bool // the files that git would add; runs git once
+
 	mu      sync.Mutex // guards the following
 	checker *exec.Cmd  // git check-ignore; started for the first untracked file
 	request io.WriteCloser
@@ -88,6 +97,14 @@ func openRepository(ctx context.Context, dir, at string) (*repository, error) {
 		return nil, err
 	}
 	r := &repository{commit: commit, tracked: make(map[string]bool, strings.Count(files, "\x00"))}
+	r.untracked = sync.OnceValue(func() map[string]bool {
+		files, _ := runGit(ctx, dir, "ls-files", "-z", "--others", "--exclude-standard") // what is missing is checked by name
+		found := make(map[string]bool, strings.Count(files, "\x00"))
+		for name := range strings.SplitSeq(files, "\x00") {
+			found[join(at, name)] = true
+		}
+		return found
+	})
 	for name := range strings.SplitSeq(files, "\x00") {
 		if name == "" {
 			continue
@@ -112,10 +129,21 @@ func (r *repository) tracks(name string) bool {
 
 // ignores reports for each name whether git ignores it. It is safe for concurrent use.
 func (r *repository) ignores(ctx context.Context, names []string) ([]bool, error) {
+	var untracked map[string]bool
+	if r.asked.Add(int64(len(names))) > manyUntracked {
+		untracked = r.untracked()
+	}
+	ignored := make([]bool, len(names))
 	var request []byte
-	for _, name := range names {
-		// "./" keeps a colon from being special.
-		request = append(append(append(request, "./"...), name[r.skip:]...), 0)
+	var open []int
+	for i, name := range names {
+		if !untracked[name] {
+			// "./" keeps a colon from being special.
+			request, open = append(append(append(request, "./"...), name[r.skip:]...), 0), append(open, i)
+		}
+	}
+	if len(open) == 0 {
+		return ignored, nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,8 +156,7 @@ func (r *repository) ignores(ctx context.Context, names []string) ([]bool, error
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { _, _ = r.request.Write(request) }) // a failure also ends the reply
-	ignored := make([]bool, len(names))
-	for i := range 4 * len(names) { // the file with the pattern, its line, the pattern and the name
+	for i := range 4 * len(open) {                    // the file with the pattern, its line, the pattern and the name
 		field, err := r.reply.ReadString(0)
 		if err != nil {
 			r.err = r.stopChecker()
@@ -139,7 +166,7 @@ func (r *repository) ignores(ctx context.Context, names []string) ([]bool, error
 			return nil, r.err
 		}
 		if i%4 == 2 {
-			ignored[i/4] = field[0] != 0 && field[0] != '!'
+			ignored[open[i/4]] = field[0] != 0 && field[0] != '!'
 		}
 	}
 	return ignored, nil

@@ -102,6 +102,14 @@ func TestTheFilesAreThoseThatGitSees(t *testing.T) {
 	}
 }
 
+func TestManyUntrackedFilesAreThoseThatGitLists(t *testing.T) {
+	dir := build(t, `new; lines .gitignore '*7' '!17'; mkdir -p s/d; cd s/d; seq 2000 | xargs touch`)
+	want := strings.ReplaceAll(shell(t, dir+"/s", "git ls-files --others --exclude-standard"), "\n", " ")
+	if tree := list(t, dir+"/s"); names(tree) != want || tree.Files != 1801 || tree.Ignored != 199 {
+		t.Errorf("%d files, %d ignored", tree.Files, tree.Ignored)
+	}
+}
+
 func TestRcignoreAddsAndRemoves(t *testing.T) {
 	const files = `lines .gitignore data/ '*.o' 'out/*'; mk a data/big data/small.csv data/d/x.csv out/r src/b src/c.o; `
 	for _, kind := range []string{"", "new; save"} {
@@ -228,4 +236,20 @@ func TestWhatCannotBeReadNamesRcignore(t *testing.T) {
 	if _, err := List(t.Context(), dir+"/a"); err == nil {
 		t.Error("a file is listed")
 	}
+}
+
+func FuzzPatterns(f *testing.F) {
+	f.Add("data/\n!/data/**/a \r\n#\n\\!x\n!*", "data/x/a")
+	f.Fuzz(func(t *testing.T, text, name string) {
+		text = "# UTF-8\n" + strings.ReplaceAll(text, "\x00", "")
+		p := (*patterns)(nil).with([]byte(text), "")
+		p.match(name, false)
+		p.leadsInto(name)
+		if got := p.match(gitDir, true); !strings.Contains(text, gitDir) && (got == added || got == restored) {
+			t.Errorf("%q adds .git", text)
+		}
+		if got := p.with([]byte("/f"), "d").match("d/f", false); got != removed {
+			t.Errorf("%q overrides a deeper file: %d", text, got)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,8 +42,8 @@ type scope struct {
 // child is a name in a directory.
 type child struct {
 	Entry    // Path begins at the top of the repository
-	name     string
 	isDir    bool
+	isGit    bool    // its name is .git
 	verdict  verdict // of .rcignore
 	tracked  bool
 	ignored  bool // by git or .gitignore
@@ -129,7 +130,7 @@ func (w *walker) openRepository(at string) *repository {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if !w.gitFailure {
-			w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("ignore files alone select the files of %q, because %v", w.full(at), err))
+			w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("only .gitignore and .rcignore select the files of %q, because %v", w.full(at), err))
 		}
 		w.gitFailure = true
 	}
@@ -146,6 +147,7 @@ func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 	file := filepath.Join(dir, name)
 	data, err := readPatterns(file)
 	switch {
+	case err != nil && name == ".gitignore" && s.git != nil: // git reads it
 	case err != nil:
 		if name, relErr := filepath.Rel(w.tree.Dir, file); relErr == nil {
 			file = filepath.ToSlash(name)
@@ -205,7 +207,7 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 	children := make([]child, len(found))
 	for i, f := range found {
 		c := &children[i]
-		c.name, c.isDir, c.Path = f.Name(), f.IsDir(), join(at, f.Name())
+		c.isGit, c.isDir, c.Path = f.Name() == gitDir, f.IsDir(), join(at, f.Name())
 		c.verdict, c.tracked = s.rcignore.match(c.Path, c.isDir), s.git.tracks(c.Path)
 	}
 	w.markIgnored(children, s)
@@ -225,7 +227,7 @@ func (w *walker) markIgnored(children []child, s scope) {
 	var names []string
 	for i := range children {
 		switch c := &children[i]; {
-		case c.name == gitDir:
+		case c.isGit:
 			c.ignored = true
 		case c.tracked, c.verdict == removed, c.verdict == unmatched && s.fallback != unmatched:
 		case s.ignore.match(c.Path, c.isDir) == removed:
@@ -270,7 +272,7 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 		return
 	}
 	var err error
-	if c.Mode, c.Stamp, err = lstat(dir, c.name); err == nil && c.Mode.Type() == fs.ModeSymlink {
+	if c.Mode, c.Stamp, err = lstat(dir, path.Base(c.Path)); err == nil && c.Mode.Type() == fs.ModeSymlink {
 		c.Target, err = os.Readlink(w.full(c.Path))
 		c.Target = filepath.ToSlash(c.Target)
 	}
@@ -292,7 +294,7 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 func (w *walker) startVisit(c *child, s scope, wg *sync.WaitGroup) {
 	visit := func() {
 		var err error
-		// A directory that is only searched, such as lost+found for "!**/x", need not be readable.
+		// A directory that .rcignore excludes need not be readable, even if "!**/name" searches it.
 		if c.children, err = w.visit(c.Path, s, false); err != nil && (c.selected || c.verdict != removed) {
 			w.unread(w.relative(c.Path), err)
 		}
@@ -338,7 +340,7 @@ func (w *walker) flatten(entries []Entry, children []child) []Entry {
 		case c.selected:
 			c.Path = w.relative(c.Path)
 			entries = w.flatten(append(entries, c.Entry), c.children)
-		case c.Path != "" && c.name != gitDir:
+		case c.Path != "" && !c.isGit:
 			w.tree.Ignored++
 		}
 	}
