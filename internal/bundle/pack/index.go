@@ -34,14 +34,15 @@ type index map[bundle.Sum]bundle.Sum
 
 // key identifies the content of a piece without reading it.
 func (p *piece) key() bundle.Sum {
-	text := binary.LittleEndian.AppendUint64(make([]byte, 0, 96*len(p.files)), uint64(p.offset))
+	h, text := sha256.New(), make([]byte, 0, 256)
 	for _, e := range p.files {
-		text = append(append(text, e.Path...), 0)
-		for _, n := range [...]uint64{uint64(e.Size), uint64(e.Modified), uint64(e.Changed), e.Inode} {
+		text = append(append(text[:0], e.Path...), 0)
+		for _, n := range [...]uint64{uint64(p.offset), uint64(e.Size), uint64(e.Modified), uint64(e.Changed), e.Inode} {
 			text = binary.LittleEndian.AppendUint64(text, n)
 		}
+		h.Write(text)
 	}
-	return bundle.SumOf(text)
+	return bundle.Sum(h.Sum(nil))
 }
 
 // isRacy reports whether an edit after now could leave the key as it is.
