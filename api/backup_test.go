@@ -64,6 +64,11 @@ func TestABackupIsDownloadedAndRestored(t *testing.T) {
 			t.Errorf("the log is %s", log)
 		}
 
+		misspelled := strings.Replace(n.upload(backup, "cluster-1"), "{", `{"lots":true,`, 1)
+		if resp, raw := n.do("POST", "/v1/backup/restore", adminToken, misspelled); resp.StatusCode != 200 || !strings.Contains(raw, `"warnings":["unknown field \"lots`) {
+			t.Errorf("%d %s", resp.StatusCode, raw)
+		}
+
 		// The backup of another cluster needs a confirmation, all controllers, and an empty cluster.
 		body := n.upload(backup, "cluster-0")
 		resp, raw = n.do("POST", "/v1/backup/restore", adminToken, body)
