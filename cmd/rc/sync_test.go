@@ -41,6 +41,9 @@ func startBundleHost(t testing.TB, home string) (string, *rig.Host) {
 	nodes := rig.Start(t, rig.Config{Controllers: 1})
 	var admin atomic.Pointer[client.Client]
 	box, c := rig.StartBox(t, nodes, func(start wire.StartJob) (*exec.Cmd, error) {
+		if start.Kind == model.KindHold {
+			start.Command = []string{"sleep", "600"}
+		}
 		cmd, err := rig.InHome(home, self, "copy")(start)
 		if err != nil || start.Bundle == nil {
 			return cmd, err

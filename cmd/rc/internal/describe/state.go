@@ -20,7 +20,7 @@ func CopiedText(r filecopy.Result, took time.Duration) string {
 	if r.Files != 1 {
 		text = fmt.Sprintf("%d files, %s", r.Files, text)
 	}
-	if r.Sent < r.Bytes {
+	if r.Sent < r.Bytes && human.BytesText(r.Sent) != human.BytesText(r.Bytes) {
 		text += fmt.Sprintf(" (%s sent, the rest was there)", human.BytesText(r.Sent))
 	}
 	return text

@@ -116,7 +116,7 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 }
 
 // checkPlace returns the rejection that the submit would get for its devices, so that no upload precedes
-// it. The submit decides whatever is not certain.
+// it. Uncertain cases are left to the submit.
 func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	if r.hold != "" {
 		return nil
