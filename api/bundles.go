@@ -319,7 +319,7 @@ func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) 
 	case !host && !job.OwnedBy(who.Scope, submitterOf(who, r.URL.Query().Get("submitter"))):
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files, with the same token", job.ID(), job.Submitter)
 	case job.Bundle == nil:
-		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync", job.ID())
+		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync DIR", job.ID())
 	}
 	return job, nil
 }
