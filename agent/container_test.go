@@ -346,3 +346,24 @@ func TestAContainerThatCannotStartHasAReason(t *testing.T) {
 		job++
 	}
 }
+
+func TestAJobInAContainerHasItsWholeBundle(t *testing.T) {
+	asRoot(t)
+	name, _ := image.Make(t)
+	c := newControl(t)
+	config := testConfig(dataDir(t), c)
+	config.RunAs = "nobody"
+	if err := os.Chmod(filepath.Dir(config.DataDir), 0o711); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(config.DataDir + "-files") })
+	servers := make(chan *bundleServer, 1)
+	startAgentWith(t, config, func(d *Deps) { d.shaped = func(a *agent) { servers <- serveBundle(a, "from the bundle", nil) } })
+	job, id := firstJob(), (<-servers).id
+	c.want(job, in(name, func(s *wire.StartJob) { s.Bundle, s.Cwd = &model.Bundle{ID: id.String()}, "sub" }), "try", "file", "t.sh", "write", "../result")
+	o := c.outcome(t, job)
+	text, err := wholeOutput(t, c, job)
+	if _, statErr := os.Stat(filepath.Join(o.Directory, "result")); !strings.Contains(text, "from the bundle") || err != nil || statErr != nil {
+		t.Errorf("output %q, %v; outcome %+v; result: %v", text, err, o, statErr)
+	}
+}
