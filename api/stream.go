@@ -491,8 +491,8 @@ func splice(ctx context.Context, near net.Conn, far io.ReadWriteCloser) {
 					return
 				}
 			}
-			if n == len(buf) && n < passBuffer { // the client sends bulk data
-				buf = make([]byte, passBuffer)
+			if n == len(buf) && n < wire.MaxFramePayload { // the client sends bulk data
+				buf = make([]byte, 4*n)
 			}
 			if err != nil {
 				return

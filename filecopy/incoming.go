@@ -27,6 +27,7 @@ func (r *receiver) receive(ctx context.Context) error {
 			r.mu.Lock()
 			r.listed, r.now.Step = true, StepCopying
 			r.unread += l.Unread
+			r.window = max(baseWanted, min(l.Wanted, maxWanted))
 			r.changed.Broadcast()
 			r.mu.Unlock()
 		case kindBegin:
@@ -79,12 +80,17 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 	r.mu.Lock()
 	in := r.wanted[b.Index]
 	r.mu.Unlock()
-	if in == nil || r.current != nil || b.From != 0 && b.From != in.want.From || b.Size < b.From || b.Size > maxFileSize || b.Mode&^0o777 != 0 {
+	if in == nil || r.current != nil || b.From != 0 && b.From != in.want.From || b.Size < b.From || b.Size > maxFileSize || b.Mode&^0o777 != 0 ||
+		b.Quick && !in.want.Quick {
 		return fmt.Errorf("%w: data for entry %d", errMessage, b.Index)
 	}
 	b.Mode |= addedMode
 	r.current, in.begin, in.at = in, b, b.From
 	r.settle(b.From, 0)
+	if in.small = b.From == 0 && b.Size <= maxSmall && in.part == nil && r.cache == nil; in.small {
+		in.sum, r.held = newChecksum(b.Quick), r.held[:0]
+		return nil
+	}
 	dir, name, err := r.out.of(string(in.entry.Path))
 	if err != nil {
 		return err
@@ -99,7 +105,7 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 		}
 	}
 	if b.From == 0 {
-		in.sum = sha256.New()
+		in.sum = newChecksum(b.Quick)
 	} else if fresh {
 		// The file may have changed since it was compared, so that its checksum is computed again.
 		old, err := dir.Open(name)
@@ -124,11 +130,13 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 
 func (r *receiver) write(data []byte) error {
 	in := r.current
-	if in == nil || in.part == nil || in.at+int64(len(data)) > in.begin.Size {
+	if in == nil || in.part == nil && !in.small || in.at+int64(len(data)) > in.begin.Size {
 		return fmt.Errorf("%w: unexpected data", errMessage)
 	}
 	in.sum.Write(data)
-	if _, err := in.part.Write(data); err != nil {
+	if in.small {
+		r.held = append(r.held, data...)
+	} else if _, err := in.part.Write(data); err != nil {
 		return err
 	}
 	in.at += int64(len(data))
@@ -198,6 +206,9 @@ func (r *receiver) commit(in *incoming, sum []byte) error {
 	if err != nil {
 		return err
 	}
+	if in.small {
+		return r.writeSmall(dir, name, mode, modified)
+	}
 	if in.part == nil {
 		return errors.Join(unlessForeign(dir.Chmod(name, mode)), unlessForeign(dir.Chtimes(name, modified, modified)))
 	}
@@ -220,6 +231,8 @@ func (r *receiver) release(in *incoming) {
 	}
 	r.mu.Lock()
 	delete(r.wanted, in.want.Index)
+	if len(r.wanted) == r.awaited {
+		r.changed.Broadcast()
+	}
 	r.mu.Unlock()
-	<-r.slots
 }

@@ -60,7 +60,11 @@ const headerSize = 5
 
 const (
 	// maxPending limits the bytes that wait for the connection.
-	maxPending = 4 << 20
+	maxPending = 1 << 20
+	// While messages follow each other closely, they are collected for up to batchDelay, or until
+	// there are batchSize bytes. Each write wakes up all processes between the two sides.
+	batchSize  = 256 << 10
+	batchDelay = 2 * time.Millisecond
 	// aliveAfter is the time without a message after which a side that is busy with its disk
 	// reports that it is alive.
 	aliveAfter = 5 * time.Second
@@ -73,7 +77,7 @@ const (
 type link struct {
 	conn io.ReadWriteCloser
 	in   *bufio.Reader
-	body []byte // of the last message
+	last int // length of the last message, which is still in the buffer of in
 
 	active atomic.Int64 // time of the last progress, in Unix nanoseconds
 	sent   atomic.Int64 // time of the last message to the other side
@@ -84,10 +88,11 @@ type link struct {
 	closing bool
 	err     error // of writing
 	written chan struct{}
+	full    chan struct{} // capacity 1; ends the wait for more messages
 }
 
 func newLink(conn io.ReadWriteCloser) *link {
-	l := &link{conn: conn, in: bufio.NewReaderSize(conn, 256<<10), written: make(chan struct{})}
+	l := &link{conn: conn, in: bufio.NewReaderSize(conn, headerSize+maxMessage), written: make(chan struct{}), full: make(chan struct{}, 1)}
 	l.changed.L = &l.mu
 	l.active.Store(time.Now().UnixNano())
 	l.sent.Store(time.Now().UnixNano())
@@ -119,6 +124,25 @@ func (l *link) write() {
 		}
 		l.active.Store(time.Now().UnixNano())
 		spare = data
+		l.collect()
+	}
+}
+
+// collect waits until a batch is complete, or for batchDelay.
+func (l *link) collect() {
+	timer := time.NewTimer(batchDelay)
+	defer timer.Stop()
+	select {
+	case <-l.full:
+	case <-timer.C:
+	}
+}
+
+// flush ends collect.
+func (l *link) flush() {
+	select {
+	case l.full <- struct{}{}:
+	default:
 	}
 }
 
@@ -138,6 +162,9 @@ func (l *link) send(k kind, payload []byte) error {
 	l.out = append(l.out, payload...)
 	l.sent.Store(time.Now().UnixNano())
 	l.changed.Broadcast()
+	if len(l.out) >= batchSize {
+		l.flush()
+	}
 	return nil
 }
 
@@ -190,27 +217,27 @@ func (l *link) abort(err error) {
 	l.changed.Broadcast()
 }
 
+// read returns the next message. Its payload is in the buffer of the connection.
 func (l *link) read() (kind, []byte, error) {
-	var header [headerSize]byte
-	if _, err := io.ReadFull(l.in, header[:]); err != nil {
-		return 0, nil, err
-	}
-	n := binary.BigEndian.Uint32(header[1:])
-	if n > maxMessage {
-		return 0, nil, fmt.Errorf("%w: %d bytes", errMessage, n)
-	}
-	if cap(l.body) < int(n) {
-		l.body = make([]byte, n)
-	}
-	l.body = l.body[:n]
-	if _, err := io.ReadFull(l.in, l.body); err != nil {
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
+	_, _ = l.in.Discard(l.last) // it is buffered
+	l.last = 0
+	message, err := l.in.Peek(headerSize)
+	if err == nil {
+		n := binary.BigEndian.Uint32(message[1:])
+		if n > maxMessage {
+			return 0, nil, fmt.Errorf("%w: %d bytes", errMessage, n)
 		}
+		message, err = l.in.Peek(headerSize + int(n))
+	}
+	if errors.Is(err, io.EOF) && len(message) > 0 {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
 		return 0, nil, err
 	}
+	l.last = len(message)
 	l.active.Store(time.Now().UnixNano())
-	return kind(header[0]), l.body, nil
+	return kind(message[0]), message[headerSize:], nil
 }
 
 // expect receives a message of one kind.
@@ -243,6 +270,7 @@ func (l *link) close(err error) {
 	failed := l.err != nil
 	l.changed.Broadcast()
 	l.mu.Unlock()
+	l.flush()
 	if failed {
 		l.conn.Close() // write may be blocked
 	}

@@ -38,7 +38,9 @@ const (
 	maxNote = 2 * maxPath
 	// maxWanted limits the files that are requested and not yet received. It hides the delay of
 	// the network for small files.
-	maxWanted = 256
+	maxWanted = 4096
+	// baseWanted replaces maxWanted for a sender that does not report its limit.
+	baseWanted = 256
 	// maxList limits the memory for a list of files: 3 to 5 million files.
 	maxList = 1 << 30
 	// entryCost is the memory for an entry, in addition to its path.
@@ -89,6 +91,7 @@ type entry struct {
 
 type listed struct {
 	Unread int `cbor:"1,keyasint,omitempty"` // files and directories that the sender cannot read
+	Wanted int `cbor:"2,keyasint,omitempty"` // maxWanted of the sender
 }
 
 // want requests the file with this index in the list, from an offset on.
@@ -96,6 +99,7 @@ type want struct {
 	Index int    `cbor:"1,keyasint"`
 	From  int64  `cbor:"2,keyasint,omitempty"`
 	Sum   []byte `cbor:"3,keyasint,omitempty"` // of the bytes before the offset
+	Quick bool   `cbor:"4,keyasint,omitempty"` // permits begin.Quick; only with From 0
 }
 
 // begin is followed by the bytes from an offset up to the size: the offset of the want, or 0 if
@@ -106,6 +110,7 @@ type begin struct {
 	Size     int64  `cbor:"3,keyasint,omitempty"`
 	Mode     uint32 `cbor:"4,keyasint,omitempty"`
 	Modified int64  `cbor:"5,keyasint,omitempty"`
+	Quick    bool   `cbor:"6,keyasint,omitempty"` // selects the checksum in end, see newChecksum
 }
 
 // problem is why a file was not sent completely.

@@ -40,7 +40,7 @@ type receiver struct {
 	target *target
 	old    dirs // for comparing, like buf
 	buf    []byte
-	slots  chan struct{} // one for each requested file
+	made   map[string]bool // directories that this copy has created, so that they have no old files
 
 	mu      sync.Mutex
 	changed sync.Cond
@@ -49,12 +49,15 @@ type receiver struct {
 	listed  bool
 	err     error // of the goroutine that receives
 	wanted  map[int]*incoming
+	window  int // limit of wanted
+	awaited int // length of wanted at which awaitFiles returns
 	now     Progress
 	unread  int
 
 	// The fields below belong to the goroutine that receives.
 	current *incoming
 	out     dirs
+	held    []byte // the data of current, if it is small
 }
 
 // incoming is a requested file.
@@ -66,16 +69,18 @@ type incoming struct {
 	sum   hash.Hash // of the bytes before at
 	at    int64
 	begin begin
+	small bool // its data is collected in memory
 }
 
 // run receives everything and moves it to the destination.
 func (r *receiver) run(ctx context.Context) error {
 	r.changed.L = &r.mu
-	r.slots = make(chan struct{}, maxWanted)
+	r.window, r.made = baseWanted, map[string]bool{}
 	r.wanted = map[int]*incoming{}
 	r.buf = make([]byte, blockSize)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	defer context.AfterFunc(ctx, r.wake)()
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
@@ -159,6 +164,7 @@ func (r *receiver) compare(ctx context.Context) error {
 			}
 			r.old.root, r.out.root = r.target.root, r.target.root
 			if e.Type == typeDir {
+				r.made["."] = r.target.parent != nil && !r.target.resumed
 				continue
 			}
 			e.Path = []byte(r.target.file)
@@ -177,6 +183,9 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 		r.missing("left out " + string(e.Path) + ": this system does not support the name")
 		return nil
 	}
+	if e.Type == typeFile && r.cache == nil && e.Size <= maxSmall && r.made[path.Dir(string(e.Path))] {
+		return r.request(ctx, &incoming{entry: e, want: want{Index: i}}, nil)
+	}
 	dir, name, err := r.old.of(string(e.Path))
 	if err != nil {
 		return err
@@ -190,6 +199,7 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	}
 	switch {
 	case e.Type == typeDir:
+		r.made[string(e.Path)] = there == nil
 		return r.makeDir(dir, name, there)
 	case there != nil && there.IsDir():
 		return targetError("a directory has the name of a file")
@@ -260,18 +270,48 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 			return err
 		}
 	}
-	select {
-	case r.slots <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	if err := r.keep(ctx, in, dir, name, there); err != nil {
-		return err
-	}
+	return r.request(ctx, in, func() error { return r.keep(ctx, in, dir, name, there) })
+}
+
+// request requests a file when the sender accepts another request. It calls prepare before, unless
+// that is nil.
+func (r *receiver) request(ctx context.Context, in *incoming, prepare func() error) error {
 	r.mu.Lock()
-	r.wanted[i] = in
+	full, resume := len(r.wanted) >= r.window, r.window*3/4 // then many requests are sent together
+	r.mu.Unlock()
+	if full {
+		if err := r.awaitFiles(ctx, resume); err != nil {
+			return err
+		}
+	}
+	if prepare != nil {
+		if err := prepare(); err != nil {
+			return err
+		}
+	}
+	in.want.Quick = in.want.From == 0 && r.cache == nil // the cache names files by SHA-256
+	r.mu.Lock()
+	r.wanted[in.want.Index] = in
 	r.mu.Unlock()
 	return r.link.sendValue(kindWant, in.want)
+}
+
+// awaitFiles waits until at most this many requested files have not arrived.
+func (r *receiver) awaitFiles(ctx context.Context, most int) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for r.awaited = most; len(r.wanted) > most; r.changed.Wait() {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+func (r *receiver) wake() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.changed.Broadcast()
 }
 
 // keep finds bytes at the destination that need not be sent again: those of an interrupted copy, or
@@ -350,12 +390,8 @@ func (r *receiver) settle(size, sent int64) {
 
 // finish waits for all requested files, and completes the destination.
 func (r *receiver) finish(ctx context.Context) error {
-	for range cap(r.slots) {
-		select {
-		case r.slots <- struct{}{}:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	if err := r.awaitFiles(ctx, 0); err != nil {
+		return err
 	}
 	if r.target.file != "" {
 		return nil

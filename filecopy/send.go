@@ -3,9 +3,9 @@ package filecopy
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"io/fs"
 	"os"
@@ -116,7 +116,7 @@ func (s *sender) sendList(ctx context.Context) error {
 			first, size = i+1, 0
 		}
 	}
-	return s.link.sendValue(kindListed, listed{Unread: s.source.unread})
+	return s.link.sendValue(kindListed, listed{Unread: s.source.unread, Wanted: maxWanted})
 }
 
 func (s *sender) working(ctx context.Context) error {
@@ -168,7 +168,8 @@ func (s *sender) sendContents(ctx context.Context, e *entry, w want) ([]byte, pr
 		}
 		in, size = bytes.NewReader(data), int64(len(data))
 	}
-	h, from := sha256.New(), int64(0)
+	quick := w.Quick && w.From == 0
+	h, from := newChecksum(quick), int64(0)
 	if w.From > 0 && w.From <= size {
 		working := func() error { return s.working(ctx) }
 		if n, err := readInto(h, f, w.From, s.buf, working); err != nil || n < w.From {
@@ -187,7 +188,7 @@ func (s *sender) sendContents(ctx context.Context, e *entry, w want) ([]byte, pr
 		}
 	}
 	now := entryOf("", info)
-	if err := s.link.sendValue(kindBegin, begin{Index: w.Index, From: from, Size: size, Mode: now.Mode, Modified: now.Modified}); err != nil {
+	if err := s.link.sendValue(kindBegin, begin{Index: w.Index, From: from, Size: size, Mode: now.Mode, Modified: now.Modified, Quick: quick}); err != nil {
 		return nil, 0, err
 	}
 	s.now.Done += from
@@ -212,15 +213,15 @@ func (s *sender) sendContents(ctx context.Context, e *entry, w want) ([]byte, pr
 		s.report(s.now)
 	}
 	sum := h.Sum(nil)
-	if s.changed(ctx, f, info, size, sum) {
+	if s.changed(ctx, f, info, size, h) {
 		return nil, problemChanged, nil
 	}
 	return sum, problemNone, nil
 }
 
-// changed reports whether the first bytes of a file, which have this checksum, were modified after info.
+// changed reports whether the first bytes of a file, whose checksum is in h, were modified after info.
 // A file that has grown is read again: a log still has these bytes, and one that was written again does not.
-func (s *sender) changed(ctx context.Context, f *os.File, info fs.FileInfo, size int64, sum []byte) bool {
+func (s *sender) changed(ctx context.Context, f *os.File, info fs.FileInfo, size int64, h hash.Hash) bool {
 	now, err := f.Stat()
 	if err != nil || now.ModTime().Equal(info.ModTime()) {
 		return false
@@ -231,7 +232,8 @@ func (s *sender) changed(ctx context.Context, f *os.File, info fs.FileInfo, size
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return true
 	}
-	h := sha256.New()
+	sum := h.Sum(nil)
+	h.Reset()
 	_, err = readInto(h, f, size, s.buf, func() error { return s.working(ctx) })
 	return err != nil || !bytes.Equal(h.Sum(nil), sum)
 }

@@ -29,6 +29,7 @@ const (
 type source struct {
 	path string
 	root *os.Root // nil for a file
+	dirs dirs     // below root
 	list []entry
 	// total is the size of all files.
 	total int64
@@ -56,6 +57,7 @@ func openSource(name string, note func(string)) (*source, error) {
 		return nil, err
 	case info.IsDir():
 		s.root, err = os.OpenRoot(name)
+		s.dirs.root = s.root
 	case !info.Mode().IsRegular():
 		return nil, &userError{name + " is a device, a pipe or a socket", nil}
 	}
@@ -68,6 +70,7 @@ func openSource(name string, note func(string)) (*source, error) {
 
 func (s *source) close() {
 	if s.root != nil {
+		s.dirs.close()
 		s.root.Close()
 	}
 }
@@ -169,7 +172,7 @@ func (s *source) open(e *entry) (*os.File, fs.FileInfo, error) {
 	if s.root == nil {
 		f, err = os.OpenFile(s.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	} else {
-		f, err = s.root.OpenFile(string(e.Path), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+		f, err = s.dirs.open(string(e.Path))
 	}
 	if err != nil {
 		return nil, nil, err

@@ -12,6 +12,8 @@ import (
 // It returns the exit code.
 func Main() int {
 	_ = syscall.SetNonblock(syscall.Stdin, true) // makes Close end a waiting Read
+	widen(syscall.Stdin)
+	widen(syscall.Stdout)
 	conn := stdio{os.NewFile(uintptr(syscall.Stdin), "stdin"), os.Stdout}
 	if err := Serve(context.Background(), conn); err != nil {
 		return 1 // the client has received the message

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 	"unicode/utf8"
 )
@@ -194,6 +195,15 @@ func (d *dirs) of(name string) (*os.Root, string, error) {
 		d.path, d.dir = dir, sub
 	}
 	return d.dir, base, nil
+}
+
+// open opens a file for reading, without waiting for the other end of a pipe.
+func (d *dirs) open(name string) (*os.File, error) {
+	dir, base, err := d.of(name)
+	if err != nil {
+		return nil, err
+	}
+	return dir.OpenFile(base, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
 func (d *dirs) close() {

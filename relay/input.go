@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	// inputPiece limits the input in one frame, in bytes.
-	inputPiece = 64 << 10
-	// leastRoom is the free space in the window that is required before more input is read, so that
+	// inputPiece limits the input in one frame, in bytes. Each frame wakes up every process on its
+	// way, so bulk input needs large ones. With their headers, they fit into buffers of 256 KiB.
+	inputPiece = 255 << 10
+	// leastRoom is the part of the window that must be free before more input is read, so that
 	// bulk input is not sent in tiny frames.
-	leastRoom = 8 << 10
+	leastRoom = 8
 )
 
 // InputOptions configure an Input.
@@ -59,6 +60,7 @@ type Input struct {
 	late    bool              // no connection for longer than wire.StdinTimeout, and no ack since
 	skip    int64             // number of bytes from In that the job already has
 	buf     backlog.Bytes     // unacknowledged input
+	piece   []byte            // payload of the last frame of due
 }
 
 // NewInput returns an Input without a connection. Run Read and Send while a Follow reads the
@@ -130,15 +132,15 @@ func (i *Input) acked(offset int64, ack wire.StreamAck) bool {
 
 // Read reads input as long as the window permits, until In or ctx ends. It returns the error of In.
 func (i *Input) Read(ctx context.Context) error {
-	p := make([]byte, inputPiece)
+	p := make([]byte, wire.InputWindow)
 	for {
 		i.mu.Lock()
-		room, over := int(i.window)-i.buf.Len(), i.over
+		room, least, over := int(i.window)-i.buf.Len(), int(i.window)/leastRoom, i.over
 		i.mu.Unlock()
 		if over {
 			room = inputPiece // input to discard
 		}
-		if room < leastRoom {
+		if room < least {
 			select {
 			case <-i.room:
 			case <-ctx.Done():
@@ -146,7 +148,7 @@ func (i *Input) Read(ctx context.Context) error {
 			}
 			continue
 		}
-		n, err := i.options.In(ctx, p[:min(room, inputPiece)]) // discarded if over
+		n, err := i.options.In(ctx, p[:min(room, len(p))]) // discarded if over
 		i.mu.Lock()
 		skip := min(i.skip, int64(n))
 		i.skip -= skip
@@ -157,6 +159,9 @@ func (i *Input) Read(ctx context.Context) error {
 		i.ended = i.ended || errors.Is(err, io.EOF)
 		i.mu.Unlock()
 		signal(i.nudge)
+		if n == len(p) && n < inputPiece {
+			p = make([]byte, inputPiece)
+		}
 		switch {
 		case errors.Is(err, io.EOF), err != nil && ctx.Err() != nil:
 			return nil
@@ -208,7 +213,7 @@ func (i *Input) sentAll() bool {
 	return i.eofSent && !i.over && i.buf.Len() == 0
 }
 
-// due returns the next frame and marks it as sent.
+// due returns the next frame, which is valid until the next call, and marks it as sent.
 func (i *Input) due() (Conn, wire.Frame, bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -224,9 +229,9 @@ func (i *Input) due() (Conn, wire.Frame, bool) {
 	switch {
 	case i.sent < allowed:
 		from := i.sent
-		piece := i.buf.From(int(from-i.base), int(min(inputPiece, allowed-from)))
-		i.sent += int64(len(piece))
-		return i.conn, wire.Frame{Type: wire.FrameInput, Stream: wire.StreamStdin, Offset: from, Payload: piece}, true
+		i.piece = i.buf.Append(i.piece[:0], int(from-i.base), int(min(inputPiece, allowed-from)))
+		i.sent += int64(len(i.piece))
+		return i.conn, wire.Frame{Type: wire.FrameInput, Stream: wire.StreamStdin, Offset: from, Payload: i.piece}, true
 	case i.ended && !i.eofSent && i.sent == end:
 		i.eofSent = true
 		return i.conn, wire.Frame{Type: wire.FrameEOF, Stream: wire.StreamStdin, Offset: end}, true

@@ -2,10 +2,13 @@ package shim
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
+	"rcd/internal/codec"
 	"rcd/model"
 )
 
@@ -48,6 +51,22 @@ type line struct {
 	open   bool
 	writer uint64
 	opened chan struct{} // receives a value when open is set
+	raw    []byte        // the last input that followed its message
+}
+
+// readRaw reads the input that follows a message into its body. The data is valid until the next
+// call.
+func (l *line) readRaw(conn net.Conn, body *inputBody) error {
+	if body == nil || body.Raw == 0 {
+		return nil
+	}
+	if body.Raw < 0 || body.Raw > rawChunk {
+		return codec.ErrTooLarge
+	}
+	l.raw = slices.Grow(l.raw[:0], body.Raw)[:body.Raw]
+	body.Data = l.raw
+	_, err := io.ReadFull(conn, l.raw)
+	return err
 }
 
 // handleAttached handles a message about the input or output of an attached job. It returns false

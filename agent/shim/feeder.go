@@ -17,10 +17,15 @@ import (
 // that the process does not have to wait for the next input.
 const feederBuffer = 256 << 10
 
+// bulkBuffer replaces feederBuffer for a copy. It has room for several times rawChunk, so that the
+// agent does not wait for each one.
+const bulkBuffer = 1 << 20
+
 // feeder is the input of a job in its shim. It accepts each byte once from the current writer, and
 // one goroutine writes them to the process.
 type feeder struct {
 	terminal bool
+	bulk     bool // the job is a copy
 	log      *slog.Logger
 	wake     int // an eventfd for the goroutine
 
@@ -28,7 +33,7 @@ type feeder struct {
 	writer   uint64        // guarded by mu; the highest number so far
 	accepted int64         // guarded by mu; offset of the next byte to receive
 	wrote    bool          // guarded by mu; some input was written
-	buf      backlog.Bytes // guarded by mu; accepted and not written yet, at most feederBuffer
+	buf      backlog.Bytes // guarded by mu; accepted and not written yet, at most capacity
 	ended    bool          // guarded by mu; the writer has closed the input
 	gone     bool          // guarded by mu; the process does not read it any more
 	size     Size          // guarded by mu; of the terminal
@@ -43,8 +48,17 @@ func newFeeder(spec Spec, log *slog.Logger) (*feeder, error) {
 		return nil, fmt.Errorf("prepare input: %w", err)
 	}
 	return &feeder{
-		terminal: spec.Stdio == model.StdioTTY, log: log, wake: wake, size: sizeOf(spec.Env), changed: make(chan struct{}), fd: -1,
+		terminal: spec.Stdio == model.StdioTTY, bulk: spec.Kind == model.KindCopy,
+		log: log, wake: wake, size: sizeOf(spec.Env), changed: make(chan struct{}), fd: -1,
 	}, nil
+}
+
+// capacity returns the limit of buf.
+func (f *feeder) capacity() int {
+	if f.bulk {
+		return bulkBuffer
+	}
+	return feederBuffer
 }
 
 // change notifies waiting goroutines. The caller holds mu.
@@ -73,7 +87,7 @@ func (f *feeder) state(writer uint64) (inputStateBody, <-chan struct{}) {
 	s := inputStateBody{
 		Writer: f.writer, Accepted: f.accepted, Written: f.accepted - int64(f.buf.Len()), Ended: f.ended,
 	}
-	s.Limit = s.Written + feederBuffer
+	s.Limit, s.Raw = s.Written+int64(f.capacity()), f.bulk
 	switch {
 	case writer < f.writer:
 		s.Code = inputTaken
@@ -101,12 +115,19 @@ func (f *feeder) take(writer uint64, offset int64, data []byte) bool {
 		return true
 	}
 	data = data[known:]
-	if f.ended || f.buf.Len()+len(data) > feederBuffer {
+	if f.ended || f.buf.Len()+len(data) > f.capacity() {
 		return false
 	}
-	f.buf.Add(data)
 	f.accepted += int64(len(data))
-	f.notify()
+	if f.bulk && f.fd >= 0 && f.buf.Len() == 0 { // run writes only from buf
+		if n, err := unix.Write(f.fd, data); err == nil { // run handles a full or closed pipe
+			data, f.wrote = data[n:], true
+		}
+	}
+	if len(data) > 0 {
+		f.buf.Add(data)
+		f.notify()
+	}
 	return true
 }
 

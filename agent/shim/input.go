@@ -33,6 +33,8 @@ var (
 const (
 	// inputChunk is the maximum size of input in one message.
 	inputChunk = 64 << 10
+	// rawChunk is the maximum size of input after one message.
+	rawChunk = wire.MaxFramePayload
 	// inputBuffer is how much input an Input buffers that the shim has not accepted: as much as a
 	// writer may send without an ack.
 	inputBuffer = wire.MaxInputWindow
@@ -259,6 +261,9 @@ func (in *Input) connected(ctx context.Context, conn net.Conn) bool {
 	if send(conn, message{Type: typeOpenInput, OpenInput: &openInputBody{Writer: in.writer}}) != nil || !in.receive(conn) {
 		return false
 	}
+	if socket, ok := conn.(*net.UnixConn); ok {
+		_ = socket.SetWriteBuffer(inputBuffer) // the default is smaller than a rawChunk, which is only slower
+	}
 	var receiving sync.WaitGroup
 	defer receiving.Wait()
 	defer cancel()
@@ -320,6 +325,7 @@ type sent struct {
 	offset int64
 	size   Size
 	ended  bool
+	data   []byte // of the last message
 }
 
 // send sends pending messages and pings until ctx ends or the connection fails.
@@ -357,10 +363,16 @@ func (in *Input) nextMessage(done *sent) (message, bool) {
 		done.size = in.size
 		return message{Type: typeResize, Resize: &resizeBody{Cols: in.size.Cols, Rows: in.size.Rows}}, true
 	case done.offset < end:
-		from := done.offset
-		data := in.buf.From(int(from-in.state.Accepted), min(inputChunk, int(end-from)))
-		done.offset += int64(len(data))
-		return message{Type: typeInput, Input: &inputBody{Offset: from, Data: data}}, true
+		body, at := &inputBody{Offset: done.offset}, int(done.offset-in.state.Accepted)
+		n := len(in.buf.From(at, min(inputChunk, int(end-done.offset))))
+		if in.state.Raw {
+			n = min(rawChunk, int(end-done.offset))
+			body.Raw = n
+		}
+		done.data = in.buf.Append(done.data[:0], at, n)
+		done.offset += int64(n)
+		body.Data = done.data
+		return message{Type: typeInput, Input: body}, true
 	case in.ending && !done.ended && done.offset == in.next() && !in.state.Ended:
 		done.ended = true
 		return message{Type: typeEndInput, EndInput: &endInputBody{Offset: done.offset}}, true

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -117,6 +118,8 @@ type openInputBody struct {
 type inputBody struct {
 	Offset int64  `cbor:"1,keyasint"`
 	Data   []byte `cbor:"2,keyasint"`
+	// Raw is the length of the data if it follows the message, see inputStateBody.Raw.
+	Raw int `cbor:"3,keyasint,omitempty"`
 }
 
 // endInputBody marks the end of the input. It has no effect on a terminal.
@@ -142,6 +145,9 @@ type inputStateBody struct {
 	Limit    int64  `cbor:"4,keyasint"` // input must end before this offset
 	Ended    bool   `cbor:"5,keyasint"` // the end of the input was received
 	Code     string `cbor:"6,keyasint,omitempty"`
+	// Raw permits up to rawChunk bytes of input after a message instead of in it. Encoding and
+	// decoding would copy them four times.
+	Raw bool `cbor:"7,keyasint,omitempty"`
 }
 
 type problemBody struct {
@@ -194,7 +200,17 @@ func send(conn net.Conn, m message) error {
 	if err := conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
 	}
-	return codec.WriteMessage(conn, m, messageLimit)
+	if m.Input == nil || m.Input.Raw == 0 {
+		return codec.WriteMessage(conn, m, messageLimit)
+	}
+	data := m.Input.Data
+	m.Input = &inputBody{Offset: m.Input.Offset, Raw: m.Input.Raw}
+	var head bytes.Buffer
+	if err := codec.WriteMessage(&head, m, messageLimit); err != nil {
+		return err
+	}
+	_, err := (&net.Buffers{head.Bytes(), data}).WriteTo(conn)
+	return err
 }
 
 func receive(conn net.Conn) (message, error) {

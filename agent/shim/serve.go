@@ -157,7 +157,7 @@ func (s *server) serve(conn net.Conn) {
 func (s *server) receiveOrders(ctx context.Context, conn net.Conn, l *line) {
 	for {
 		m, err := receive(conn)
-		if err != nil {
+		if err != nil || l.readRaw(conn, m.Input) != nil {
 			return
 		}
 		switch {

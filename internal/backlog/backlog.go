@@ -2,17 +2,26 @@
 // the peer has not acknowledged. The caller keeps the offset and the limit.
 package backlog
 
+import "sync"
+
 // Memory is allocated in pieces, and a piece is freed with its last byte. So an idle stream needs
 // no memory, and a single key press needs only the smallest piece.
 const (
 	smallest = 1 << 10
-	largest  = 64 << 10
+	largest  = 256 << 10
+	// bulk is the size of data from which it gets the largest piece.
+	bulk = 32 << 10
 )
+
+// spare contains the largest pieces for reuse. Without it, a fast stream spends more time on
+// garbage collection than on its data.
+var spare = sync.Pool{New: func() any { return new([largest]byte) }}
 
 // Bytes is a backlog. The zero value is empty. It is not safe for concurrent use.
 type Bytes struct {
-	pieces [][]byte // in order, none empty; their contents are never overwritten
-	length int
+	pieces  [][]byte // in order, none empty
+	dropped int      // bytes at the start of the first piece
+	length  int
 }
 
 // Len returns the number of bytes.
@@ -24,7 +33,7 @@ func (b *Bytes) Add(p []byte) {
 	for len(p) > 0 {
 		last := len(b.pieces) - 1
 		if last < 0 || len(b.pieces[last]) == cap(b.pieces[last]) {
-			b.pieces = append(b.pieces, make([]byte, 0, min(max(len(p), smallest), largest)))
+			b.pieces = append(b.pieces, newPiece(len(p)))
 			last++
 		}
 		piece := b.pieces[last]
@@ -34,15 +43,23 @@ func (b *Bytes) Add(p []byte) {
 	}
 }
 
+func newPiece(size int) []byte {
+	if size < bulk {
+		return make([]byte, 0, max(size, smallest))
+	}
+	return spare.Get().(*[largest]byte)[:0]
+}
+
 // Drop removes the first n bytes, which must exist.
 func (b *Bytes) Drop(n int) {
 	b.length -= n
-	for n > 0 {
-		if n < len(b.pieces[0]) {
-			b.pieces[0] = b.pieces[0][n:]
-			return
+	b.dropped += n
+	for len(b.pieces) > 0 && b.dropped >= len(b.pieces[0]) {
+		first := b.pieces[0]
+		b.dropped -= len(first)
+		if cap(first) == largest {
+			spare.Put((*[largest]byte)(first[:largest]))
 		}
-		n -= len(b.pieces[0])
 		b.pieces[0] = nil
 		b.pieces = b.pieces[1:]
 	}
@@ -52,8 +69,9 @@ func (b *Bytes) Drop(n int) {
 }
 
 // From returns up to limit bytes, starting at index at. It returns at least one byte if there is
-// one. The result is not a copy and stays valid; the caller must not modify it.
+// one. The result is valid until one of its bytes is dropped; the caller must not modify it.
 func (b *Bytes) From(at, limit int) []byte {
+	at += b.dropped
 	for _, piece := range b.pieces {
 		if at < len(piece) {
 			end := min(len(piece), at+limit)
@@ -62,4 +80,14 @@ func (b *Bytes) From(at, limit int) []byte {
 		at -= len(piece)
 	}
 	return nil
+}
+
+// Append appends n bytes, starting at index at, to dst. They must exist.
+func (b *Bytes) Append(dst []byte, at, n int) []byte {
+	for end := at + n; at < end; {
+		part := b.From(at, end-at)
+		dst = append(dst, part...)
+		at += len(part)
+	}
+	return dst
 }

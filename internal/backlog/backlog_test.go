@@ -2,16 +2,20 @@ package backlog
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"rcd/internal/seed"
 )
 
 // TestBytesBehavesLikeASlice compares a backlog with a plain slice, and
-// checks that returned bytes never change.
+// checks that returned bytes do not change until they are dropped.
 func TestBytesBehavesLikeASlice(t *testing.T) {
 	rng := seed.Rand(t, 1)
-	type out struct{ got, want []byte }
+	type out struct {
+		got, want []byte
+		at        int
+	}
 	var b Bytes
 	var want []byte
 	var handed []out
@@ -29,6 +33,10 @@ func TestBytesBehavesLikeASlice(t *testing.T) {
 		}
 		if n := rng.IntN(len(want) + 1); len(want) > 1<<20 || rng.IntN(2) == 0 {
 			b.Drop(n)
+			handed = slices.DeleteFunc(handed, func(h out) bool { return h.at < n })
+			for i := range handed {
+				handed[i].at -= n
+			}
 			want = append([]byte(nil), want[n:]...)
 		}
 		if b.Len() != len(want) {
@@ -39,13 +47,16 @@ func TestBytesBehavesLikeASlice(t *testing.T) {
 		if len(got) > limit || len(got) == 0 && at < len(want) || !bytes.Equal(got, want[at:at+len(got)]) {
 			t.Fatalf("%d bytes from %d of %d on, limit %d, or other ones", len(got), at, len(want), limit)
 		}
-		if rng.IntN(20) == 0 {
-			handed = append(handed, out{got, append([]byte(nil), got...)})
+		if n := min(limit, len(want)-at); !bytes.Equal(b.Append(nil, at, n), want[at:at+n]) {
+			t.Fatalf("Append of %d bytes from %d on returns other ones", n, at)
 		}
-	}
-	for _, h := range handed {
-		if !bytes.Equal(h.got, h.want) {
-			t.Fatal("returned bytes have changed")
+		if len(got) > 0 {
+			handed = append(handed, out{got, bytes.Clone(got), at})
+		}
+		for _, h := range handed {
+			if !bytes.Equal(h.got, h.want) {
+				t.Fatal("returned bytes have changed")
+			}
 		}
 	}
 }

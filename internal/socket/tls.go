@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 )
@@ -24,6 +25,7 @@ type TLS struct {
 	*tls.Conn
 	records *records
 	writing sync.Mutex // held during a write, so that no record waits for those of another one
+	reading sync.Mutex // held during a read; guards records.noWait
 }
 
 // Client is tls.Client.
@@ -49,6 +51,25 @@ func (c *TLS) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// Read implements net.Conn. It returns all records that were received together, as far as they fit.
+// Package tls returns one, which a caller that forwards data would send with a system call of its own.
+func (c *TLS) Read(p []byte) (int, error) {
+	c.reading.Lock()
+	defer c.reading.Unlock()
+	n, err := c.Conn.Read(p)
+	if err != nil || n == len(p) || c.records.in == nil {
+		return n, err
+	}
+	c.records.noWait = true
+	for err == nil && n < len(p) {
+		var more int
+		more, err = c.Conn.Read(p[n:])
+		n += more
+	}
+	c.records.noWait = false
+	return n, nil // package tls returns every error but a timeout again
+}
+
 // CloseWrite closes the connection for writing, after a Write in progress.
 func (c *TLS) CloseWrite() error {
 	c.writing.Lock()
@@ -70,6 +91,8 @@ type records struct {
 
 	large int           // reads of at least one complete record
 	in    *bufio.Reader // nil before bulkAfter of them
+	// noWait makes Read time out instead of waiting for the connection.
+	noWait bool
 }
 
 var batches = sync.Pool{New: func() any { return new([]byte) }}
@@ -99,6 +122,9 @@ func (r *records) Write(record []byte) (int, error) {
 // Read implements net.Conn.
 func (r *records) Read(p []byte) (int, error) {
 	if r.in != nil {
+		if r.noWait && r.in.Buffered() == 0 {
+			return 0, os.ErrDeadlineExceeded
+		}
 		return r.in.Read(p)
 	}
 	n, err := r.Conn.Read(p)

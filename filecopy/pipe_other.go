@@ -1,0 +1,6 @@
+//go:build unix && !linux
+
+package filecopy
+
+// widen does nothing: only Linux can enlarge a pipe.
+func widen(int) {}
