@@ -74,7 +74,7 @@ func (c *cache) add(from *os.File, sum []byte, left int64) {
 		_ = c.root.Remove(p.name) // the disk is full
 		return
 	}
-	_ = p.commit(c.root, 0o600, time.Now())
+	_ = p.commit(c.root, 0o600, time.Now(), unlessForeign)
 }
 
 // clean deletes old contents, and the oldest ones if the cache is too large.

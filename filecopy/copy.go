@@ -2,10 +2,12 @@ package filecopy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +20,13 @@ type Options struct {
 	Sync bool
 	// ConfineLinks makes Pull fail with ErrOutsideLink at a link that can lead out of the source.
 	ConfineLinks bool
+	// FollowLinks copies what the links in a directory point to, instead of the links.
+	FollowLinks bool
+	// More are further sources. The destination of several sources is a directory, which is created
+	// if necessary. A source that is missing counts as unread, unless all are.
+	More []string
+	// Patterns makes Pull expand *, ?, [a-z] and {a,b} like a shell, in sources that do not exist.
+	Patterns bool
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
 	// Progress and Note, if not nil, receive the progress and messages for the user. Calls can be
@@ -57,6 +66,12 @@ type Result struct {
 	Unread int
 	// Ignored is the number of files and directories that Sync has left out.
 	Ignored int
+	// OutsideLinks is the number of links that lead out of the copy, and BrokenLinks the number of
+	// links that work at the source, but not at the destination. If the other side is too old to check
+	// that, all relative links that lead out count as broken.
+	OutsideLinks, BrokenLinks int
+	// Link and LinkTarget are one of these links, a broken one if there is any.
+	Link, LinkTarget string
 }
 
 // maxNotes limits the notes of one copy.
@@ -100,13 +115,16 @@ func (o *Options) normalize() {
 // The error can be a *RemoteError, and match ErrNotFound, ErrTarget and ErrSilent.
 func Push(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
 	o.normalize()
-	source, err := openSource(from, o.Note)
+	source, err := openSources(append([]string{from}, o.More...), false, o)
 	if err != nil {
 		conn.Close()
 		return Result{}, err
 	}
 	defer source.close()
 	r := request{Version: version, Operation: opPush, Path: []byte(to), Name: []byte(nameOf(filepath.ToSlash(from))), Cached: o.Sync}
+	if source.list[0].Several {
+		r.Name = nil
+	}
 	if o.Sync {
 		r.Name, source.ignore = nil, newIgnore(from)
 	}
@@ -139,20 +157,31 @@ func resultOf(list []entry, d done) Result {
 			r.Bytes += list[i].Size
 		}
 	}
+	r.countLinks(list, d)
 	return r
 }
 
-// Pull is Push in the other direction.
+// Pull is Push in the other direction. The error can also match ErrOldHost.
 func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
 	o.normalize()
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, o.Silence)
 	r := &receiver{link: l, to: to, name: nameOf(from), confine: o.ConfineLinks, note: o.Note, report: o.Progress}
-	if err := l.sendValue(kindRequest, request{Version: version, Operation: opPull, Path: []byte(from)}); err != nil {
+	r.sources = append([]string{from}, o.More...)
+	ask := request{Version: version, Operation: opPull, Path: []byte(from), FollowLinks: o.FollowLinks}
+	ask.Patterns = o.Patterns && slices.ContainsFunc(r.sources, isPattern)
+	for _, more := range o.More {
+		ask.More = append(ask.More, []byte(more))
+	}
+	r.selects = ask.Patterns || len(ask.More) > 0
+	if err := l.sendValue(kindRequest, ask); err != nil {
 		l.close(nil)
 		return Result{}, stop(err)
 	}
 	err := stop(r.run(ctx))
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision == 0 && (r.selects || ask.FollowLinks) {
+		err = ErrOldHost
+	}
 	result := resultOf(r.list, r.done)
 	result.Sent = r.now.Sent
 	return result, err
@@ -183,13 +212,18 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
 	case r.Operation == opPull:
-		source, openErr := openSource(string(r.Path), o.Note)
+		names := []string{string(r.Path)}
+		for _, more := range r.More {
+			names = append(names, string(more))
+		}
+		o.FollowLinks = r.FollowLinks
+		source, openErr := openSources(names, r.Patterns, o)
 		if err = openErr; err == nil {
 			defer source.close()
 			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))
 		}
 	case r.Operation == opPush:
-		receiver := &receiver{link: l, to: string(r.Path), name: string(r.Name), note: o.Note, report: o.Progress}
+		receiver := &receiver{link: l, to: string(r.Path), name: string(r.Name), onHost: true, note: o.Note, report: o.Progress}
 		if r.Cached {
 			receiver.cache = openCache()
 		}

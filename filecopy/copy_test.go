@@ -272,7 +272,7 @@ func TestCopyContinuesOneThatIsStillRunning(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	_, _ = running.WriteString("late data")
-	if err := running.commit(root, 0o600, time.Now()); !errors.Is(err, ErrTarget) {
+	if err := running.commit(root, 0o600, time.Now(), unlessForeign); !errors.Is(err, ErrTarget) {
 		t.Errorf("the earlier copy has replaced the complete one: %v", err)
 	}
 	if got, _ := os.ReadFile(dir + "/dst"); string(got) != data {
@@ -407,7 +407,7 @@ func TestCopiesToOneNewDirectoryKeepTheFilesOfEachOther(t *testing.T) {
 		dst := t.TempDir() + "/all"
 		var copies [3]*receiver
 		for i := range copies {
-			to, err := openTarget(dst, "", true)
+			to, err := openTarget(dst, "", true, true)
 			if err != nil {
 				t.Fatal(err)
 			}

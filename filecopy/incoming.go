@@ -140,6 +140,7 @@ func (r *receiver) write(data []byte) error {
 		return err
 	}
 	in.at += int64(len(data))
+	in.arrived.Store(in.at)
 	r.settle(int64(len(data)), int64(len(data)))
 	return nil
 }
@@ -210,9 +211,9 @@ func (r *receiver) commit(in *incoming, sum []byte) error {
 		return r.writeSmall(dir, name, mode, modified)
 	}
 	if in.part == nil {
-		return errors.Join(unlessForeign(dir.Chmod(name, mode)), unlessForeign(dir.Chtimes(name, modified, modified)))
+		return r.setMetadata(dir, name, mode, modified)
 	}
-	if err := in.part.commit(dir, mode, modified); err != nil {
+	if err := in.part.commit(dir, mode, modified, r.optional); err != nil {
 		return err
 	}
 	if r.cache != nil {

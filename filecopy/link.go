@@ -24,14 +24,17 @@ var (
 	ErrTarget = errors.New("the destination cannot be replaced")
 	// ErrSilent means that nothing was transferred for Options.Silence.
 	ErrSilent = errors.New("no data was transferred")
+	// ErrOldHost means that the other side is too old for an option of Pull.
+	ErrOldHost = errors.New("rcd on the host is too old")
 	// ErrOutsideLink: see Options.ConfineLinks.
 	ErrOutsideLink = errors.New("a link leads out of the destination")
 )
 
 // RemoteError is a failure on the other side. It matches ErrNotFound and ErrTarget.
 type RemoteError struct {
-	Text string
-	code code
+	Text     string
+	code     code
+	revision uint
 }
 
 // Error returns the text of the other side, without control characters.
@@ -191,7 +194,7 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 		if err == nil && k == kindFail {
 			var f failure
 			if err = decode(body, &f); err == nil {
-				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code}
+				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision}
 			}
 		}
 		switch {
@@ -256,7 +259,7 @@ func (l *link) expect(k kind, v any, note func(string)) error {
 // connection. The connection must deliver what was written before it was closed.
 func (l *link) close(err error) {
 	if err != nil {
-		f := failure{Text: []byte(err.Error())}
+		f := failure{Text: []byte(err.Error()), Revision: revision}
 		switch {
 		case errors.Is(err, ErrNotFound):
 			f.Code = codeNotFound

@@ -11,6 +11,9 @@ import (
 // version is the version of the protocol.
 const version = 1
 
+// revision counts the additions to the protocol that the other side may have to know about.
+const revision = 1
+
 // kind is the type of a message.
 type kind byte
 
@@ -44,7 +47,7 @@ const (
 	// maxList limits the memory for a list of files: 3 to 5 million files.
 	maxList = 1 << 30
 	// entryCost is the memory for an entry, in addition to its path.
-	entryCost = 160
+	entryCost = 200
 	// maxFileSize is the largest size that every supported file system can have.
 	maxFileSize = 1 << 60
 )
@@ -66,7 +69,21 @@ type request struct {
 	Name []byte `cbor:"4,keyasint,omitempty"`
 	// Cached requests that the receiver keeps the contents for later copies.
 	Cached bool `cbor:"5,keyasint,omitempty"`
+
+	// The fields below are those of Options, for opPull. Hosts with revision 0 reject them.
+	More        [][]byte `cbor:"6,keyasint,omitempty"`
+	Patterns    bool     `cbor:"7,keyasint,omitempty"`
+	FollowLinks bool     `cbor:"8,keyasint,omitempty"`
 }
+
+// linkState is whether the target of a link exists at the source.
+type linkState uint8
+
+const (
+	linkUnknown linkState = iota // the sender has revision 0
+	linkWorks
+	linkBroken
+)
 
 // fileType is the type of an entry.
 type fileType uint8
@@ -80,13 +97,20 @@ const (
 // entry is a file, a directory or a link. The first entry of a list is the source itself, with
 // the path ".". If it is a file, it is the only one.
 type entry struct {
-	Path     []byte   `cbor:"1,keyasint"` // relative, with slashes
-	Type     fileType `cbor:"2,keyasint"`
-	Mode     uint32   `cbor:"3,keyasint,omitempty"` // permission bits
-	Size     int64    `cbor:"4,keyasint,omitempty"` // of a file
-	Modified int64    `cbor:"5,keyasint,omitempty"` // in Unix nanoseconds
-	Target   []byte   `cbor:"6,keyasint,omitempty"` // of a link
-	Sum      []byte   `cbor:"7,keyasint,omitempty"` // SHA-256 of a file, if request.Cached
+	Path     []byte    `cbor:"1,keyasint"` // relative, with slashes
+	Type     fileType  `cbor:"2,keyasint"`
+	Mode     uint32    `cbor:"3,keyasint,omitempty"` // permission bits
+	Size     int64     `cbor:"4,keyasint,omitempty"` // of a file
+	Modified int64     `cbor:"5,keyasint,omitempty"` // in Unix nanoseconds
+	Target   []byte    `cbor:"6,keyasint,omitempty"` // of a link
+	Sum      []byte    `cbor:"7,keyasint,omitempty"` // SHA-256 of a file, if request.Cached
+	Link     linkState `cbor:"8,keyasint,omitempty"`
+	// In the first entry, Name is the name of the only match of a pattern, and Several means that
+	// the directory exists only in the list, and contains the sources.
+	Name    []byte `cbor:"9,keyasint,omitempty"`
+	Several bool   `cbor:"10,keyasint,omitempty"`
+
+	origin *origin // only in the sender
 }
 
 type listed struct {
@@ -132,6 +156,11 @@ type end struct {
 type done struct {
 	Path   []byte `cbor:"1,keyasint"`           // the final destination
 	Unread int    `cbor:"2,keyasint,omitempty"` // files and directories that could not be copied
+	// Broken is the number of links that work at the source and not at the destination, and Example
+	// the index of the first one.
+	Broken   int  `cbor:"3,keyasint,omitempty"`
+	Example  int  `cbor:"4,keyasint,omitempty"`
+	Revision uint `cbor:"5,keyasint,omitempty"`
 }
 
 // code is the cause of a failure.
@@ -144,8 +173,9 @@ const (
 )
 
 type failure struct {
-	Code code   `cbor:"1,keyasint,omitempty"`
-	Text []byte `cbor:"2,keyasint"`
+	Code     code   `cbor:"1,keyasint,omitempty"`
+	Text     []byte `cbor:"2,keyasint"`
+	Revision uint   `cbor:"3,keyasint,omitempty"`
 }
 
 var errMessage = errors.New("invalid message from the other side")

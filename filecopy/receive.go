@@ -11,7 +11,10 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -31,16 +34,21 @@ type receiver struct {
 	confine bool   // Options.ConfineLinks
 	to      string // see openTarget
 	name    string
-	cache   *cache // or nil
+	sources []string // of a Pull
+	selects bool     // the other side finds the names of the sources
+	onHost  bool     // it serves a Push
+	cache   *cache   // or nil
 	note    func(string)
 	report  func(Progress)
 
-	done done // the result
+	done    done      // the result
+	refused sync.Once // see optional
 
-	target *target
-	old    dirs // for comparing, like buf
-	buf    []byte
-	made   map[string]bool // directories that this copy has created, so that they have no old files
+	target     *target
+	old        dirs // for comparing, like buf
+	buf        []byte
+	unreserved int64           // bytes that were requested since the last check of the disk
+	made       map[string]bool // directories that this copy has created, so that they have no old files
 
 	mu      sync.Mutex
 	changed sync.Cond
@@ -62,14 +70,16 @@ type receiver struct {
 
 // incoming is a requested file.
 type incoming struct {
-	entry *entry
-	want  want
-	tries int
-	part  *part     // nil until it is needed
-	sum   hash.Hash // of the bytes before at
-	at    int64
-	begin begin
-	small bool // its data is collected in memory
+	entry    *entry
+	want     want
+	replaces int64 // size of the file at the destination
+	tries    int
+	arrived  atomic.Int64 // at, for the goroutine that compares
+	part     *part        // nil until it is needed
+	sum      hash.Hash    // of the bytes before at
+	at       int64
+	begin    begin
+	small    bool // its data is collected in memory
 }
 
 // run receives everything and moves it to the destination.
@@ -96,8 +106,12 @@ func (r *receiver) run(ctx context.Context) error {
 		err = r.finish(ctx)
 	}
 	if err == nil {
-		r.done = done{Path: []byte(r.target.path), Unread: r.unread}
-		err = r.link.sendValue(kindDone, r.done)
+		r.done = done{Path: []byte(r.target.path), Unread: r.unread, Revision: revision}
+		public := r.done // the host must not learn which files of a client exist
+		if r.checkLinks(&r.done); r.onHost {
+			public = r.done
+		}
+		err = r.link.sendValue(kindDone, public)
 	}
 	if err != nil {
 		r.mu.Lock()
@@ -149,6 +163,7 @@ func (r *receiver) next(i int) (*entry, error) {
 // compare compares the list with the destination. It creates directories and links, and requests
 // the files that differ.
 func (r *receiver) compare(ctx context.Context) error {
+	var allowed func(name string) bool // for the names of several sources
 	for i := 0; ; i++ {
 		e, err := r.next(i)
 		switch {
@@ -159,7 +174,13 @@ func (r *receiver) compare(ctx context.Context) error {
 		case e == nil:
 			return nil
 		case i == 0:
-			if r.target, err = openTarget(r.to, r.name, e.Type == typeDir); err != nil {
+			if err := r.open(e); err != nil {
+				return err
+			}
+			if r.selects && e.Several {
+				allowed = requested(r.sources)
+			}
+			if err := r.reserveAll(ctx); err != nil {
 				return err
 			}
 			r.old.root, r.out.root = r.target.root, r.target.root
@@ -169,10 +190,30 @@ func (r *receiver) compare(ctx context.Context) error {
 			}
 			e.Path = []byte(r.target.file)
 		}
+		if top, _, _ := strings.Cut(string(e.Path), "/"); allowed != nil && !allowed(top) {
+			return fmt.Errorf("%w: %q was not requested", errMessage, top)
+		}
 		if err := r.compareEntry(ctx, i, e); err != nil {
 			return fmt.Errorf("%s: %w", e.Path, err)
 		}
 	}
+}
+
+// open opens the destination for the first entry.
+func (r *receiver) open(first *entry) (err error) {
+	name, named := r.name, string(first.Name)
+	switch {
+	case !r.selects:
+	case first.Several:
+		name = ""
+	case named == "":
+	case !isLocal(named) || !possible(named) || filepath.Base(named) != named || !requested(r.sources)(named):
+		return fmt.Errorf("%w: %q was not requested", errMessage, named)
+	default:
+		name = named
+	}
+	r.target, err = openTarget(r.to, name, first.Type == typeDir, name == r.name)
+	return err
 }
 
 func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
@@ -200,7 +241,7 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	switch {
 	case e.Type == typeDir:
 		r.made[string(e.Path)] = there == nil
-		return r.makeDir(dir, name, there)
+		return r.makeDir(e, dir, name, there)
 	case there != nil && there.IsDir():
 		return targetError("a directory has the name of a file")
 	case e.Type == typeLink && r.confine && leadsOut(string(e.Path), string(e.Target)):
@@ -211,27 +252,35 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 			r.missing("left out " + string(e.Path) + ": this user cannot create links; on Windows, turn on Developer Mode")
 			return nil
 		}
+		if errors.Is(err, syscall.EPERM) || errors.Is(err, errors.ErrUnsupported) {
+			r.missing("left out " + string(e.Path) + ": the destination does not permit links; rc cp -L copies what they point to")
+			return nil
+		}
 		return err
 	}
 	return r.compareFile(ctx, i, e, dir, name, there)
 }
 
-// makeDir creates a directory, or makes an existing one writable. finish sets its permissions.
-func (r *receiver) makeDir(dir *os.Root, name string, there fs.FileInfo) error {
-	if there == nil {
-		return dir.Mkdir(name, 0o700)
-	}
-	if there.Mode().Type() == fs.ModeSymlink {
+// makeDir creates a directory, or makes an existing one writable. finish sets the permissions of its
+// owner. The others are set at once, because after an interruption it counts as an existing one.
+func (r *receiver) makeDir(e *entry, dir *os.Root, name string, there fs.FileInfo) error {
+	if there != nil && there.Mode().Type() == fs.ModeSymlink {
 		var err error
-		if there, err = dir.Stat(name); err != nil {
+		if there, err = r.linkedDir(e, dir, name); err != nil {
 			return err
 		}
+	}
+	if there == nil {
+		if err := dir.Mkdir(name, ownerBits); err != nil {
+			return err
+		}
+		return r.setDirMode(dir, name, fs.FileMode(e.Mode)|ownerBits, fs.ModePerm)
 	}
 	if !there.IsDir() {
 		return targetError("a file has the name of a directory")
 	}
-	if there.Mode()&0o700 != 0o700 {
-		return dir.Chmod(name, there.Mode().Perm()|0o700)
+	if there.Mode()&ownerBits != ownerBits {
+		return r.setDirMode(r.target.root, string(e.Path), ownerBits, ownerBits)
 	}
 	return nil
 }
@@ -259,11 +308,14 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 	if there != nil && there.Mode().IsRegular() && there.Size() == e.Size && there.ModTime().UnixNano()/timeUnit == e.Modified/timeUnit {
 		r.settle(e.Size, 0)
 		if there.Mode().Perm() != mode {
-			return unlessForeign(dir.Chmod(name, mode))
+			return r.optional(dir.Chmod(name, mode))
 		}
 		return nil
 	}
 	in := &incoming{entry: e, want: want{Index: i}}
+	if there != nil {
+		in.replaces = there.Size()
+	}
 	if r.cache != nil && len(e.Sum) > 0 {
 		restored, err := r.restore(ctx, e, dir, name)
 		if err != nil || restored {
@@ -289,10 +341,16 @@ func (r *receiver) request(ctx context.Context, in *incoming, prepare func() err
 			return err
 		}
 	}
+	if in.part != nil {
+		in.arrived.Store(in.want.From)
+	}
 	in.want.Quick = in.want.From == 0 && r.cache == nil // the cache names files by SHA-256
 	r.mu.Lock()
 	r.wanted[in.want.Index] = in
 	r.mu.Unlock()
+	if err := r.reserve(ctx, in.entry.Size, 0); err != nil {
+		return err
+	}
 	return r.link.sendValue(kindWant, in.want)
 }
 
@@ -356,6 +414,9 @@ func (r *receiver) restore(ctx context.Context, e *entry, dir *os.Root, name str
 		return false, nil
 	}
 	defer cached.Close()
+	if err := r.reserve(ctx, e.Size, e.Size); err != nil {
+		return false, err
+	}
 	p, err := openPart(dir, name)
 	if err != nil {
 		return false, err
@@ -376,7 +437,7 @@ func (r *receiver) restore(ctx context.Context, e *entry, dir *os.Root, name str
 		return false, p.Truncate(0)
 	}
 	r.settle(e.Size, 0)
-	return true, p.commit(dir, fs.FileMode(e.Mode), time.Unix(0, e.Modified))
+	return true, p.commit(dir, fs.FileMode(e.Mode), time.Unix(0, e.Modified), r.optional)
 }
 
 // settle reports progress.
@@ -411,11 +472,7 @@ func (r *receiver) finish(ctx context.Context) error {
 		if err := r.working(ctx); err != nil {
 			return err
 		}
-		modified := time.Unix(0, e.Modified)
-		if err := errors.Join(
-			unlessForeign(r.target.root.Chmod(string(e.Path), fs.FileMode(e.Mode))),
-			unlessForeign(r.target.root.Chtimes(string(e.Path), modified, modified)),
-		); err != nil {
+		if err := r.completeDir(e); err != nil {
 			return err
 		}
 	}
@@ -424,15 +481,6 @@ func (r *receiver) finish(ctx context.Context) error {
 	r.old.close()
 	r.out.close()
 	return r.target.commit()
-}
-
-// unlessForeign ignores that the permissions and times of an existing file or directory cannot be
-// changed because it belongs to another user. Its contents are complete.
-func unlessForeign(err error) error {
-	if errors.Is(err, fs.ErrPermission) {
-		return nil
-	}
-	return err
 }
 
 // prune deletes what an interrupted copy has left in the new directory, if the source does not have

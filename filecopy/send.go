@@ -43,13 +43,12 @@ func (s *sender) run(ctx context.Context) error {
 	err := s.sendList(ctx)
 	s.now.Step = StepCopying
 	s.now.Done, s.now.Total = 0, s.source.total
-	for w := range s.wants {
-		if err == nil {
-			err = s.sendFile(ctx, w)
-		}
-		if err != nil {
+	for err == nil {
+		w, more := <-s.wants
+		if !more {
 			break
 		}
+		err = s.sendFile(ctx, w)
 	}
 	s.link.close(err)
 	for range s.wants { // until receive has ended
@@ -88,10 +87,8 @@ func (s *sender) receive() error {
 
 // sendList sends the list of all files.
 func (s *sender) sendList(ctx context.Context) error {
-	if s.source.root != nil {
-		if err := s.source.walk(".", func() error { return s.working(ctx) }); err != nil {
-			return err
-		}
+	if err := s.source.walkAll(func() error { return s.working(ctx) }); err != nil {
+		return err
 	}
 	s.now = Progress{Step: StepChecking, Total: s.source.total}
 	list, first, size := s.source.list, 0, 0

@@ -15,12 +15,12 @@ const maxSmall = 64 << 10
 // writeSmall writes the data in held to a file.
 func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
 	if r.target.parent != nil { // the new directory gets its name only when all files are complete
-		if err := createFile(dir, name, r.held, mode, modified); !errors.Is(err, fs.ErrExist) {
+		if err := r.createFile(dir, name, mode, modified); !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
 	temporary := partName(name, maxParts)
-	err := createFile(dir, temporary, r.held, mode, modified)
+	err := r.createFile(dir, temporary, mode, modified)
 	if err == nil {
 		if err = dir.Rename(temporary, name); err != nil {
 			_ = dir.Remove(temporary) // the first error explains more
@@ -42,21 +42,21 @@ func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modif
 	if _, err := p.Write(r.held); err != nil {
 		return err
 	}
-	return p.commit(dir, mode, modified)
+	return p.commit(dir, mode, modified, r.optional)
 }
 
-// createFile creates a file that does not exist yet. After an error, nothing is left of it.
-func createFile(dir *os.Root, name string, data []byte, mode fs.FileMode, modified time.Time) error {
+// createFile writes held to a new file. After an error, nothing is left of it.
+func (r *receiver) createFile(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
 	// O_NONBLOCK has no effect on a file, but saves package os four system calls.
 	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(data); err == nil {
-		err = f.Chmod(mode)
+	if _, err = f.Write(r.held); err == nil {
+		err = r.optional(f.Chmod(mode))
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = dir.Chtimes(name, modified, modified)
+		err = r.optional(dir.Chtimes(name, modified, modified))
 	}
 	if err != nil {
 		_ = dir.Remove(name) // the first error explains more

@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -15,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -25,11 +27,8 @@ const (
 	maxSizeless = maxMessage
 )
 
-// source is an open file or directory to copy.
+// source is what a copy sends.
 type source struct {
-	path string
-	root *os.Root // nil for a file
-	dirs dirs     // below root
 	list []entry
 	// total is the size of all files.
 	total int64
@@ -37,41 +36,134 @@ type source struct {
 	unread int
 	note   func(string)
 	ignore *ignore // or nil
+	follow bool    // Options.FollowLinks; Sync ignores it
+
+	origins []*origin       // those that the user has named
+	named   map[string]bool // their paths
+	parents []fs.FileInfo   // the directories that are being listed
+	names   map[string]int  // the indexes in list by path, if there are several origins
+	current *origin         // the directory that is open in dirs, or nil
+	dirs    dirs
 }
 
-// openSource opens a file or directory. A link to one is followed, as by scp.
-func openSource(name string, note func(string)) (*source, error) {
-	name, err := expandHome(name)
-	if err != nil {
-		return nil, err
+// origin is a file or directory that the user has named, or the target of a link that is followed.
+// Nothing below it is reached through a link that leads out of it.
+type origin struct {
+	path string // on this machine
+	name string // in the list; "." if it is the only one, or if its contents are copied
+	info fs.FileInfo
+}
+
+// openSources finds the files and directories with these names, which are patterns if expand is set.
+// A link to one is followed, as by scp.
+func openSources(names []string, expand bool, o Options) (*source, error) {
+	s := &source{note: o.Note, follow: o.FollowLinks, named: map[string]bool{}}
+	var failed []error
+	for _, name := range names {
+		if err := s.find(name, expand); err != nil {
+			failed = append(failed, err)
+		}
 	}
-	if name == "" {
-		name = "."
+	if len(s.origins) == 0 {
+		return nil, failed[0]
 	}
-	s := &source{path: name, note: note}
-	info, err := os.Stat(name)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, &userError{"no such file or directory: " + name, ErrNotFound}
-	case err != nil:
-		return nil, err
-	case info.IsDir():
-		s.root, err = os.OpenRoot(name)
-		s.dirs.root = s.root
-	case !info.Mode().IsRegular():
-		return nil, &userError{name + " is a device, a pipe or a socket", nil}
+	for _, err := range failed {
+		s.unread++
+		s.note(err.Error())
 	}
-	if err != nil {
-		return nil, err
+	if len(names) > 1 || len(s.origins) > 1 {
+		s.names = map[string]int{}
+		s.add(entry{Path: []byte("."), Type: typeDir, Mode: 0o755, Modified: time.Now().UnixNano(), Several: true})
+		return s, nil
 	}
-	s.add(entryOf(".", info))
+	only := s.origins[0]
+	first := entryOf(".", only.info)
+	if expand && only.name != "." {
+		first.Name = []byte(only.name)
+	}
+	first.origin, only.name = only, "."
+	s.add(first)
+	if only.info.IsDir() {
+		return s, s.enter(only)
+	}
 	return s, nil
 }
 
+// find adds the origins for one name.
+func (s *source) find(name string, expand bool) error {
+	contents := nameOf(filepath.ToSlash(name)) == ""
+	name, err := expandHome(name)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Lstat(name); err == nil || !expand || !isPattern(name) {
+		return s.addOrigin(cmp.Or(name, "."), contents)
+	}
+	found, err := matches(name)
+	if err != nil {
+		return err
+	}
+	for _, match := range found {
+		if err := s.addOrigin(match, contents); err != nil && len(found) == 1 {
+			return err
+		} else if err != nil {
+			s.unread++
+			s.note(err.Error())
+		}
+	}
+	if len(s.origins) == 0 || len(found) == 0 {
+		return &userError{"no file matches " + name, ErrNotFound}
+	}
+	return nil
+}
+
+func (s *source) addOrigin(name string, contents bool) error {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if to, err := os.Readlink(name); err == nil {
+			return &userError{fmt.Sprintf("%s is a link to %s, which does not exist", name, to), ErrNotFound}
+		}
+		return &userError{"no such file or directory: " + name, ErrNotFound}
+	case err != nil:
+		return err
+	case !info.IsDir() && !info.Mode().IsRegular():
+		return &userError{name + " is a device, a pipe or a socket", nil}
+	}
+	o := &origin{path: name, name: filepath.Base(name), info: info}
+	if contents {
+		o.name = "."
+	}
+	if !s.named[name] {
+		s.named[name] = true
+		s.origins = append(s.origins, o)
+	}
+	return nil
+}
+
+// enter opens the directory of an origin in dirs. Only one is open, because there can be thousands.
+func (s *source) enter(o *origin) error {
+	if s.current == o {
+		return nil
+	}
+	s.close()
+	root, err := os.OpenRoot(o.path)
+	if err != nil {
+		return err
+	}
+	if now, err := root.Stat("."); err != nil || !os.SameFile(now, o.info) {
+		_ = root.Close() // it was only read
+		return cmp.Or(err, fs.ErrNotExist)
+	}
+	s.current, s.dirs = o, dirs{root: root}
+	return nil
+}
+
 func (s *source) close() {
-	if s.root != nil {
+	if s.current != nil {
 		s.dirs.close()
-		s.root.Close()
+		s.dirs.root.Close()
+		s.current = nil
 	}
 }
 
@@ -90,21 +182,56 @@ func (s *source) add(e entry) {
 	s.total += e.Size
 }
 
-// walk lists a directory and everything below it, sorted by name. working is called regularly.
-func (s *source) walk(dir string, working func() error) error {
-	d, err := s.root.Open(dir)
-	if err != nil {
-		return s.skip(dir, err)
+// walkAll completes the list. working is called regularly.
+func (s *source) walkAll(working func() error) error {
+	for _, o := range s.origins {
+		if err := s.walkOrigin(o, working); err != nil {
+			return err
+		}
 	}
-	found, err := d.ReadDir(-1)
-	d.Close()
+	return nil
+}
+
+func (s *source) walkOrigin(o *origin, working func() error) error {
+	if o.name != "." {
+		if err := s.addFrom(o, entryOf(o.name, o.info)); err != nil {
+			return err
+		}
+	}
+	if !o.info.IsDir() {
+		return nil
+	}
+	return s.walk(o, ".", o.info, working)
+}
+
+// addFrom adds an entry of an origin. Directories of several origins with the same name are merged.
+func (s *source) addFrom(o *origin, e entry) error {
+	if i, taken := s.names[string(e.Path)]; taken {
+		if e.Type == typeDir && s.list[i].Type == typeDir {
+			return nil
+		}
+		return fmt.Errorf("both %s and %s would be copied to %q; copy them to different directories", s.list[i].origin.path, o.path, e.Path)
+	}
+	if s.names != nil {
+		s.names[string(e.Path)] = len(s.list)
+	}
+	e.origin = o
+	s.add(e)
+	return nil
+}
+
+// walk lists a directory of an origin and everything below it, sorted by name.
+func (s *source) walk(o *origin, dir string, info fs.FileInfo, working func() error) error {
+	found, err := s.readDir(o, dir)
 	if err != nil {
-		return s.skip(dir, err)
+		return s.skip(path.Join(o.name, dir), err)
 	}
 	slices.SortFunc(found, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	if s.ignore != nil {
-		s.ignore.enter(s.root, dir, found)
+		s.ignore.enter(s.dirs.root, dir, found)
 	}
+	s.parents = append(s.parents, info)
+	defer func() { s.parents = s.parents[:len(s.parents)-1] }()
 	for _, f := range found {
 		name := path.Join(dir, f.Name())
 		if isPart(f.Name()) || s.ignore != nil && s.ignore.match(name, f.IsDir()) {
@@ -112,7 +239,7 @@ func (s *source) walk(dir string, working func() error) error {
 		}
 		err := working()
 		if err == nil {
-			err = s.walkEntry(name, f, working)
+			err = s.walkEntry(o, name, f, working)
 		}
 		if err != nil {
 			return err
@@ -121,29 +248,73 @@ func (s *source) walk(dir string, working func() error) error {
 	return nil
 }
 
-func (s *source) walkEntry(name string, f fs.DirEntry, working func() error) error {
+func (s *source) readDir(o *origin, dir string) ([]fs.DirEntry, error) {
+	if err := s.enter(o); err != nil {
+		return nil, err
+	}
+	d, err := s.dirs.root.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer d.Close()
+	return d.ReadDir(-1)
+}
+
+// walkEntry lists what has the path below in an origin.
+func (s *source) walkEntry(o *origin, below string, f fs.DirEntry, working func() error) error {
+	name := path.Join(o.name, below)
 	info, err := f.Info()
 	if err != nil {
 		return s.skip(name, err)
 	}
 	switch info.Mode().Type() {
 	case 0:
-		s.add(entryOf(name, info))
+		return s.addFrom(o, entryOf(name, info))
 	case fs.ModeDir:
-		s.add(entryOf(name, info))
-		return s.walk(name, working)
-	case fs.ModeSymlink:
-		to, err := s.root.Readlink(name)
-		if err != nil {
-			return s.skip(name, err)
+		if err := s.addFrom(o, entryOf(name, info)); err != nil {
+			return err
 		}
-		to = filepath.ToSlash(to)
+		return s.walk(o, below, info, working)
+	case fs.ModeSymlink:
+		return s.walkLink(o, below, working)
+	}
+	s.note(fmt.Sprintf("left out %s: a device, a pipe or a socket", name))
+	return nil
+}
+
+// walkLink lists a link, or what it points to.
+func (s *source) walkLink(o *origin, below string, working func() error) error {
+	name := path.Join(o.name, below)
+	if err := s.enter(o); err != nil {
+		return s.skip(name, err)
+	}
+	to, err := s.dirs.root.Readlink(below)
+	if err != nil {
+		return s.skip(name, err)
+	}
+	to = filepath.ToSlash(to)
+	local := o.path + string(filepath.Separator) + filepath.FromSlash(below) // Join would resolve .. before links
+	info, err := os.Stat(local)
+	switch {
+	case !s.follow || s.ignore != nil:
 		if s.ignore != nil && (path.IsAbs(to) || !filepath.IsLocal(path.Join(path.Dir(name), to))) {
 			s.note(fmt.Sprintf("%s is a link to %s, which is not copied", name, to))
 		}
-		s.add(entry{Path: []byte(name), Type: typeLink, Target: []byte(to)})
-	default:
+		e := entry{Path: []byte(name), Type: typeLink, Target: []byte(to), Link: linkWorks}
+		if err != nil {
+			e.Link = linkBroken
+		}
+		return s.addFrom(o, e)
+	case err != nil:
+		s.unread++
+		s.note(fmt.Sprintf("cannot follow the link %s to %s: %v", name, to, reason(err)))
+	case slices.ContainsFunc(s.parents, func(parent fs.FileInfo) bool { return os.SameFile(parent, info) }):
+		s.unread++
+		s.note(fmt.Sprintf("cannot follow the link %s to %s: that directory contains it", name, to))
+	case !info.IsDir() && !info.Mode().IsRegular():
 		s.note(fmt.Sprintf("left out %s: a device, a pipe or a socket", name))
+	default:
+		return s.walkOrigin(&origin{path: local, name: name, info: info}, working)
 	}
 	return nil
 }
@@ -169,10 +340,10 @@ func reason(err error) error {
 func (s *source) open(e *entry) (*os.File, fs.FileInfo, error) {
 	var f *os.File
 	var err error
-	if s.root == nil {
-		f, err = os.OpenFile(s.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	} else {
-		f, err = s.dirs.open(string(e.Path))
+	if o := e.origin; !o.info.IsDir() {
+		f, err = os.OpenFile(o.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	} else if err = s.enter(o); err == nil {
+		f, err = s.dirs.open(strings.TrimPrefix(string(e.Path), o.name+"/"))
 	}
 	if err != nil {
 		return nil, nil, err

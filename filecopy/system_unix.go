@@ -3,13 +3,18 @@
 package filecopy
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/room"
 )
 
 // Differences between Unix and Windows, see also system_windows.go.
@@ -65,3 +70,19 @@ func possible(string) bool { return true }
 
 // noLinks reports whether an error means that this user cannot create links.
 func noLinks(error) bool { return false }
+
+// awaitRoom waits until the disk of a directory has room for files. If it has not, it first empties the
+// cache, which can be nil.
+func awaitRoom(ctx context.Context, dir string, bytes, files int64, c *cache) error {
+	need := room.Space{Bytes: bytes, Files: files}
+	if d, err := room.Stat(dir); c != nil && err == nil && d.Check(need) != nil {
+		if other, err := room.Stat(c.root.Name()); err == nil && other.Device == d.Device {
+			c.shrink(time.Now(), 0)
+		}
+	}
+	err := room.Await(ctx, dir, need)
+	if errors.Is(err, syscall.ENOSPC) {
+		return fmt.Errorf("%w; send fewer files, or free space on the host", err)
+	}
+	return err
+}

@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"math"
@@ -38,3 +39,6 @@ const timeUnit = 100
 func possible(path string) bool { return filepath.IsLocal(filepath.FromSlash(path)) }
 
 func noLinks(err error) bool { return errors.Is(err, windows.ERROR_PRIVILEGE_NOT_HELD) }
+
+// awaitRoom does nothing: no host runs Windows.
+func awaitRoom(context.Context, string, int64, int64, *cache) error { return nil }

@@ -30,7 +30,9 @@ type target struct {
 // openTarget finds the destination like cp: an existing directory, or a path that ends with a slash,
 // is a directory to copy into. Otherwise the path is the new name. If name is empty, the contents of
 // a directory are copied, and the path is their directory. An empty path is the working directory.
-func openTarget(to, name string, isDir bool) (*target, error) {
+//
+// If the user has chosen the name, a link to a directory that has this name is followed.
+func openTarget(to, name string, isDir, chosen bool) (*target, error) {
 	to, err := expandHome(to)
 	if err != nil {
 		return nil, err
@@ -41,6 +43,9 @@ func openTarget(to, name string, isDir bool) (*target, error) {
 	info, err := os.Stat(to)
 	if err == nil && !info.IsDir() && !info.Mode().IsRegular() || isOpenFile(to) {
 		return nil, targetError("%s is a device, a pipe or a socket", to)
+	}
+	if link, linkErr := os.Readlink(filepath.Clean(to)); err != nil && linkErr == nil && (isDir || os.IsPathSeparator(to[len(to)-1])) {
+		return nil, targetError("%s is a link to %s: %v; remove the link, or choose another destination", filepath.Clean(to), link, reason(err))
 	}
 	exists := err == nil && info.IsDir()
 	into := exists || os.IsPathSeparator(to[len(to)-1])
@@ -70,6 +75,17 @@ func openTarget(to, name string, isDir bool) (*target, error) {
 	t := &target{path: filepath.Clean(to), root: parent, file: base}
 	there, err := parent.Lstat(base)
 	switch {
+	case err == nil && isDir && there.Mode().Type() == fs.ModeSymlink:
+		defer parent.Close()
+		link, _ := parent.Readlink(base) // only for the message
+		if !chosen {
+			return nil, targetError("%s is a link to %s; name the source without a pattern to copy through it", t.path, link)
+		}
+		t.file = ""
+		if t.root, err = os.OpenRoot(t.path); err != nil {
+			return nil, targetError("%s is a link to %s: %v; remove the link, or choose another destination", t.path, link, reason(err))
+		}
+		return t, nil
 	case err == nil && there.IsDir() != isDir && (isDir || there.IsDir()):
 		parent.Close()
 		if isDir {
@@ -325,15 +341,16 @@ func replaceContents(to, from *os.File) error {
 	return err
 }
 
-// commit sets the permissions and the time, and renames the file to its destination in dir.
-func (p *part) commit(dir *os.Root, mode fs.FileMode, modified time.Time) error {
+// commit sets the permissions and the time, and renames the file to its destination in dir. optional
+// selects the errors of the first two that count.
+func (p *part) commit(dir *os.Root, mode fs.FileMode, modified time.Time, optional func(error) error) error {
 	if err := p.flush(); err != nil {
 		return err
 	}
-	if err := p.Chmod(mode); err != nil {
+	if err := optional(p.Chmod(mode)); err != nil {
 		return err
 	}
-	err := dir.Chtimes(p.name, modified, modified)
+	err := optional(dir.Chtimes(p.name, modified, modified))
 	if err == nil {
 		err = dir.Rename(p.name, p.dest)
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/job"
+
 	"github.com/alecthomas/kong"
 )
 
@@ -31,11 +33,12 @@ func FuzzParseRemote(f *testing.F) {
 	for _, text := range []string{"j-1:a/b", "box:gpu0:/a", "./j-1:a", "a:b"} {
 		f.Add(text)
 	}
+	isDevice := func(id string) bool { return len(id)%2 == 0 }
 	f.Fuzz(func(t *testing.T, text string) {
-		if r, ok := parseRemote(text); ok && r.job+r.device+":"+r.path != text {
+		if r, ok := job.ParseRemote(text, isDevice); ok && r.Job+r.Device+":"+r.Path != text {
 			t.Errorf("%q is %+v", text, r)
 		}
-		if r, ok := parseRemote("./" + text); ok {
+		if r, ok := job.ParseRemote("./"+text, isDevice); ok {
 			t.Errorf("./%s is not local: %+v", text, r)
 		}
 	})

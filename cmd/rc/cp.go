@@ -1,12 +1,13 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,82 +15,70 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
-	"rcd/model"
+	"rcd/wire"
 )
 
 type cpCmd struct {
-	Source      string        `arg:"" name:"src" help:"Source: a local path, or JOB:PATH or HOST:NAME:PATH on a device host."`
-	Destination string        `arg:"" name:"dst" help:"Destination: a directory to copy into, or the new name."`
-	As          string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
-	Timeout     time.Duration `placeholder:"D" help:"Fail if no data is transferred for this time (5m); the total time has no limit."`
-	Quiet       bool          `short:"q" help:"Do not print the progress."`
-	// OutsideLinks is for scripts of a version that refused such links without it.
-	OutsideLinks bool   `help:"Copy links that lead out of a directory; rc also does this without the flag."`
-	Output       string `short:"o" default:"text" enum:"text,table,wide,json,jsonl,yaml,name" help:"Output format: text; json for one final object instead of messages; jsonl or yaml for a summary; name for the destination."`
+	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH or HOST:NAME:PATH on a device host."`
+	Dereference  bool          `short:"L" help:"Copy what links point to, instead of the links."`
+	As           string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Timeout      time.Duration `placeholder:"D" help:"Fail if no data is transferred for this time (5m); the total time has no limit."`
+	Quiet        bool          `short:"q" help:"Do not print the progress."`
+	OutsideLinks bool          `help:"Accept links that lead out of the copy, even if they are broken at the destination."`
+	Output       string        `short:"o" default:"text" enum:"text,table,wide,json,jsonl,yaml,name" help:"Output format: text; json for one final object instead of messages; jsonl or yaml for a summary; name for the destination."`
 }
 
 // Help is shown by rc cp --help.
 func (cpCmd) Help() string {
-	return `Copies a file or a directory to or from a device host. Exactly one path is on the host:
+	return `Copies files and directories to or from a device host. Either the sources or the destination are on a host:
 
 - JOB:PATH: a relative path starts in the working directory of your job. It can have ended.
+- JOB:@sync: the files with which a job of rc run --sync started; ./@sync names a file.
 - HOST:NAME:PATH: a relative path starts in the home directory of the jobs on this device.
 
 The copy needs no device, and works while other jobs use it. It runs as the user of the jobs.
 
-If the destination is an existing directory or ends with /, the source is copied into it. Otherwise the destination is the new name. If the source ends with / or is ".", its contents are copied.
+If the destination is an existing directory or ends with /, the source is copied into it. Otherwise the destination is the new name. If the source ends with / or is ".", its contents are copied. Several sources are copied into a directory. The host expands *, ?, [a-z] and {a,b} in a source; quote them.
 
-Files appear when they are complete, and only what differs is sent. If a copy is interrupted, run the same command again to continue it. Permissions, times and links in directories are preserved, owners are not.
+Files appear when they are complete, and only what differs is sent. If a copy is interrupted, run the same command again to continue it. Permissions, times and links in directories are preserved, owners are not. The copy fails if it breaks a link; -L copies the files instead.
 
 Examples:
 
     rc cp j-12:results .
-    rc cp train.py j-12:
+    rc cp 'j-12:*.pt' .
+    rc cp train.py eval.py j-12:
     rc cp model.bin box:gpu0:/data/
     rc cp src/ box:gpu0:work/src
     rc cp -o json box:gpu0:/data/run-7 results`
 }
 
-// remotePath is a path on a device host.
-type remotePath struct{ device, job, path string }
-
-// parseRemote parses JOB:PATH and HOST:NAME:PATH. What stands before the last colon before the first
-// slash is the ID of a job or device.
-func parseRemote(arg string) (remotePath, bool) {
-	head, _, _ := strings.Cut(arg, "/")
-	i := strings.LastIndexByte(head, ':')
-	if i < 0 {
-		return remotePath{}, false
-	}
-	id, path := arg[:i], arg[i+1:]
-	if _, ok := model.ParseJobID(id); ok {
-		return remotePath{job: id, path: path}, true
-	}
-	if host, _ := model.SplitDeviceID(id); host == "" {
-		return remotePath{}, false
-	}
-	return remotePath{device: id, path: path}, true
-}
-
 func (v *cpCmd) Run(a *app) error {
-	refuse := func(text string) error { return &failure.Usage{Text: text, Verb: "cp"} }
-	from, fromHost := parseRemote(v.Source)
-	to, toHost := parseRemote(v.Destination)
-	switch {
-	case fromHost == toHost:
-		return refuse("exactly one path must be on a device host: JOB:PATH or HOST:NAME:PATH (write ./ before a local path with colons)")
-	case v.Source == "" || v.Destination == "":
-		return refuse("the path is empty")
-	case v.Timeout < 0 || v.Timeout > 0 && v.Timeout < time.Second:
-		return refuse("--timeout must be at least 1s")
+	if v.Timeout < 0 || v.Timeout > 0 && v.Timeout < time.Second {
+		return &failure.Usage{Text: "--timeout must be at least 1s", Verb: "cp"}
 	}
 	// Before the client, which prints its notices through the meter.
 	show := newMeter(a, v.Quiet || a.outcome != nil)
 	defer show.close()
-	c, err := a.client()
+	connect := sync.OnceValues(a.client)
+	devices := sync.OnceValue(func() (all []wire.DeviceView) {
+		if c, err := connect(); err == nil {
+			all, _ = c.Devices(a.ctx) // the copy reports the same error
+		}
+		return all
+	})
+	base := client.CopyOptions{Silence: v.Timeout, Note: func(line string) { a.logf("%s", line) }}
+	base.Progress, base.FollowLinks = show.update, v.Dereference
+	copies, err := job.PlanCopies(v.Paths, base, func(id string) bool {
+		return slices.ContainsFunc(devices(), func(d wire.DeviceView) bool { return d.Device.ID == id })
+	})
+	if err != nil {
+		return err
+	}
+	c, err := connect()
 	if err != nil {
 		return err
 	}
@@ -98,31 +87,25 @@ func (v *cpCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	remote := from
-	o := client.CopyOptions{Submitter: submitter, Push: toHost, From: from.path, To: v.Destination}
-	if toHost {
-		remote, o.From, o.To = to, v.Source, to.path
-		if _, err := os.Stat(v.Source); errors.Is(err, fs.ErrNotExist) {
-			return failure.NotFound("no such file or directory: " + v.Source)
-		}
-	}
-	o.DeviceID, o.JobID = remote.device, remote.job
-	o.Silence, o.Progress, o.Note = v.Timeout, show.update, func(line string) { a.logf("%s", line) }
 	begun := time.Now()
-	id, result, err := c.Copy(a.ctx, o)
+	id, result, err := job.RunCopies(a.ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+		o.Submitter = submitter
+		return a.cluster(c).Copy(ctx, o)
+	}, copies)
 	took := time.Since(begun)
 	show.close()
 	if err != nil {
 		return copyFailed(a, err)
 	}
+	o := copies[len(copies)-1]
 	summary := failure.CopySummary{JobID: id, DeviceID: o.DeviceID, Destination: result.Path, Bytes: result.Bytes,
 		ResumedFrom: max(result.Bytes-result.Sent, 0), Seconds: took.Seconds()}
 	local := result.Path
-	if toHost {
-		local = v.Source
-		result.Path = human.FirstOf(remote.device, remote.job) + ":" + result.Path
+	if o.Push {
+		local = o.From
+		result.Path = cmp.Or(o.DeviceID, o.JobID) + ":" + result.Path
 	}
-	if table.IsData(v.Output) && v.Output != table.FormatName {
+	if table.IsData(v.Output) && v.Output != table.FormatName && len(v.Paths) == 2 {
 		summary.SHA256 = filecopy.Checksum(a.ctx, local)
 	}
 	if a.outcome != nil {
@@ -132,11 +115,12 @@ func (v *cpCmd) Run(a *app) error {
 	if !v.Quiet {
 		a.logf("copied to %s: %s", human.Clean(result.Path), describe.CopiedText(result, took))
 	}
-	if result.Unread > 0 {
-		return fmt.Errorf("%d files or directories could not be copied", result.Unread)
+	warning, err := job.CheckCopy(result, v.OutsideLinks)
+	if warning != "" {
+		a.logf("warning: %s", warning)
 	}
-	if a.outcome != nil {
-		return nil
+	if err != nil || a.outcome != nil {
+		return err
 	}
 	return format{v.Output}.show(a.stdout, summary, summary.Destination, func() error { return nil })
 }

@@ -30,32 +30,6 @@ func host(ts *testscript.TestScript, neg bool, args []string) {
 // testKey is the key of the test that runs a script.
 type testKey struct{}
 
-func TestParseRemote(t *testing.T) {
-	for arg, want := range map[string]remotePath{
-		"box:gpu0:/data/x":     {device: "box:gpu0", path: "/data/x"},
-		"box:gpu0:":            {device: "box:gpu0"},
-		"box:gpu0:a/b:c":       {device: "box:gpu0", path: "a/b:c"},
-		"box:gpu0:/a:b/c:d":    {device: "box:gpu0", path: "/a:b/c:d"},
-		"fe80::1:gpu0:x":       {device: "fe80::1:gpu0", path: "x"},
-		"j-12:out/x":           {job: "j-12", path: "out/x"},
-		"j-12:":                {job: "j-12"},
-		"j-12:/tmp/x":          {job: "j-12", path: "/tmp/x"},
-		"j-12":                 {},
-		"box:gpu0":             {},
-		"./box:gpu0:x":         {},
-		"./j-12:x":             {},
-		"/tmp/box:gpu0:x":      {},
-		"model.bin":            {},
-		":gpu0:x":              {},
-		"":                     {},
-		"dir/box:gpu0:/data/x": {},
-	} {
-		if got, ok := parseRemote(arg); got != want || ok != (want != remotePath{}) {
-			t.Errorf("%q: %+v, %v", arg, got, ok)
-		}
-	}
-}
-
 func TestProgressLineOfACopy(t *testing.T) {
 	for _, tt := range []struct {
 		p    filecopy.Progress

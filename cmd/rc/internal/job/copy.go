@@ -1,0 +1,190 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/filecopy"
+	"rcd/model"
+)
+
+// Remote is a path on a device host. Exactly one of Device and Job is set.
+type Remote struct{ Device, Job, Path string }
+
+// ParseRemote parses JOB:PATH and HOST:NAME:PATH. The ID ends before the first slash. Both the path
+// and the name of a host can contain colons, so isDevice is called if there are several readings.
+func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
+	head, _, _ := strings.Cut(arg, "/")
+	var readings []Remote
+	for i := range len(head) {
+		if head[i] != ':' {
+			continue
+		}
+		id, path := arg[:i], arg[i+1:]
+		if _, ok := model.ParseJobID(id); ok {
+			readings = append(readings, Remote{Job: id, Path: path})
+		} else if host, _ := model.SplitDeviceID(id); strings.Trim(host, ":") != "" && !strings.HasSuffix(host, ":") {
+			readings = append(readings, Remote{Device: id, Path: path})
+		}
+	}
+	if len(readings) == 0 {
+		return Remote{}, false
+	}
+	for _, r := range slices.Backward(readings[1:]) {
+		if isDevice(r.Device) {
+			return r, true
+		}
+	}
+	return readings[0], true
+}
+
+// PlanCopies returns the copies for the paths of rc cp, of which the last is the destination: one to
+// a host, or one for each job or device with sources. base has their other options. The error is a
+// *failure.Usage, or that no local source exists.
+func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string) bool) ([]client.CopyOptions, error) {
+	refuse := func(text string) error { return &failure.Usage{Text: text, Verb: "cp"} }
+	if len(paths) < 2 {
+		return nil, refuse("expected a source and a destination")
+	}
+	if slices.Contains(paths, "") {
+		return nil, refuse("the path is empty")
+	}
+	sources, destination := paths[:len(paths)-1], paths[len(paths)-1]
+	to, push := ParseRemote(destination, isDevice)
+	var copies []client.CopyOptions
+	for _, source := range sources {
+		from, pull := ParseRemote(source, isDevice)
+		if pull && push && exists(source) { // a local name with colons, perhaps from a pattern
+			pull = false
+		}
+		o := base
+		switch {
+		case pull == push:
+			return nil, refuse("exactly one path must be on a device host: JOB:PATH or HOST:NAME:PATH (write ./ before a local path with colons); several sources must all be local, or all on hosts")
+		case pull && from.Job != "" && IsSyncPath(from.Path) && len(sources) > 1:
+			return nil, refuse(fmt.Sprintf("%s must be the only source; for a file with this name, write %s:./%s", source, from.Job, SyncPath))
+		case push:
+			o.Push, o.DeviceID, o.JobID, o.From, o.To = true, to.Device, to.Job, source, to.Path
+		default:
+			o.Patterns, o.DeviceID, o.JobID, o.From, o.To = true, from.Device, from.Job, from.Path, destination
+		}
+		if i := slices.IndexFunc(copies, func(c client.CopyOptions) bool { return c.DeviceID == o.DeviceID && c.JobID == o.JobID }); i >= 0 {
+			copies[i].More = append(copies[i].More, o.From)
+		} else {
+			copies = append(copies, o)
+		}
+	}
+	if push && !slices.ContainsFunc(sources, exists) {
+		return nil, failure.NotFound("no such file or directory: " + sources[0])
+	}
+	if len(copies) > 1 {
+		for i := range copies {
+			copies[i].To = asDirectory(destination)
+		}
+	}
+	return copies, nil
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func asDirectory(name string) string { return strings.TrimSuffix(name, "/") + "/" }
+
+// CopyFunc runs one copy, like (*client.Client).Copy.
+type CopyFunc func(context.Context, client.CopyOptions) (string, filecopy.Result, error)
+
+// RunCopies runs the copies of PlanCopies until one fails. It returns the ID of the last one, and the
+// sum of the results. A source that is missing counts as unread, unless all are.
+func RunCopies(ctx context.Context, run CopyFunc, copies []client.CopyOptions) (string, filecopy.Result, error) {
+	var id string
+	var sum filecopy.Result
+	var missing []error
+	for _, o := range copies {
+		last, r, err := run(ctx, o)
+		if errors.Is(err, filecopy.ErrOldHost) {
+			last, r, err = copyFromOldHost(ctx, run, o)
+		}
+		if errors.Is(err, filecopy.ErrNotFound) {
+			missing = append(missing, err)
+			continue
+		}
+		if err != nil {
+			return last, sum, err
+		}
+		id, sum.Path = last, r.Path
+		if len(copies) > 1 {
+			sum.Path = o.To
+		}
+		if r.Link != "" && sum.BrokenLinks == 0 {
+			sum.Link, sum.LinkTarget = r.Link, r.LinkTarget
+		}
+		sum.Files, sum.Bytes, sum.Sent, sum.Unread = sum.Files+r.Files, sum.Bytes+r.Bytes, sum.Sent+r.Sent, sum.Unread+r.Unread
+		sum.OutsideLinks, sum.BrokenLinks = sum.OutsideLinks+r.OutsideLinks, sum.BrokenLinks+r.BrokenLinks
+	}
+	if len(missing) == len(copies) {
+		return id, sum, missing[0]
+	}
+	for _, err := range missing {
+		sum.Unread++
+		copies[0].Note(err.Error())
+	}
+	return id, sum, nil
+}
+
+// copyFromOldHost does what is possible with a host that accepts only one literal source.
+func copyFromOldHost(ctx context.Context, run CopyFunc, o client.CopyOptions) (string, filecopy.Result, error) {
+	if o.FollowLinks {
+		return "", filecopy.Result{}, fmt.Errorf("%w for -L; upgrade it, or run cp -rL in a job and copy the result", filecopy.ErrOldHost)
+	}
+	sources := append([]string{o.From}, o.More...)
+	if len(o.More) > 0 {
+		o.To = asDirectory(o.To)
+	}
+	o.More, o.Patterns = nil, false
+	var copies []client.CopyOptions
+	for _, o.From = range sources {
+		copies = append(copies, o)
+	}
+	return RunCopies(ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+		id, r, err := run(ctx, o)
+		if errors.Is(err, filecopy.ErrNotFound) && strings.ContainsAny(o.From, "*?[{") {
+			err = fmt.Errorf("%w; rcd on the host is too old for patterns: upgrade it, or name the files", err)
+		}
+		return id, r, err
+	}, copies)
+}
+
+// CheckCopy returns a warning, or "", and an error for a copy that has ended but is not usable.
+// With outsideLinks, the user expects links that lead out of it.
+func CheckCopy(r filecopy.Result, outsideLinks bool) (warning string, err error) {
+	links := func(n int, one, many string) string {
+		if n == 1 {
+			return fmt.Sprintf("the link %s to %s %s", r.Link, r.LinkTarget, one)
+		}
+		return fmt.Sprintf("%d links %s, such as %s to %s", n, many, r.Link, r.LinkTarget)
+	}
+	switch {
+	case outsideLinks:
+	case r.BrokenLinks > 0:
+		err = fmt.Errorf("%s; use -L to copy the files instead of the links, or --outside-links to accept this",
+			links(r.BrokenLinks, "is broken at the destination", "are broken at the destination"))
+	case r.OutsideLinks > 0:
+		warning = links(r.OutsideLinks, "leads out of the copy", "lead out of the copy") + "; use -L to copy the files instead of the links"
+	}
+	if r.Unread > 0 {
+		if err != nil {
+			warning = err.Error()
+		}
+		err = fmt.Errorf("%d files or directories could not be copied", r.Unread)
+	}
+	return warning, err
+}
