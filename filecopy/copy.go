@@ -126,7 +126,7 @@ func Push(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 		r.Name = nil
 	}
 	if o.Sync {
-		r.Name, source.ignore = nil, newIgnore(from)
+		r.Name, source.sync = nil, true
 	}
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, o.Silence)
@@ -137,9 +137,7 @@ func Push(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 	}
 	err = stop(s.run(ctx))
 	result := s.result(s.done)
-	if source.ignore != nil {
-		result.Ignored = source.ignore.skipped
-	}
+	result.Ignored = source.ignored
 	return result, err
 }
 

@@ -87,7 +87,7 @@ func (s *sender) receive() error {
 
 // sendList sends the list of all files.
 func (s *sender) sendList(ctx context.Context) error {
-	if err := s.source.walkAll(func() error { return s.working(ctx) }); err != nil {
+	if err := s.source.walkAll(ctx, func() error { return s.working(ctx) }); err != nil {
 		return err
 	}
 	s.now = Progress{Step: StepChecking, Total: s.source.total}

@@ -33,10 +33,11 @@ type source struct {
 	// total is the size of all files.
 	total int64
 	// unread is the number of files and directories that cannot be read.
-	unread int
-	note   func(string)
-	ignore *ignore // or nil
-	follow bool    // Options.FollowLinks; Sync ignores it
+	unread  int
+	note    func(string)
+	sync    bool // Options.Sync
+	ignored int  // see Result.Ignored
+	follow  bool // Options.FollowLinks; Sync ignores it
 
 	origins []*origin       // those that the user has named
 	named   map[string]bool // their paths
@@ -183,7 +184,10 @@ func (s *source) add(e entry) {
 }
 
 // walkAll completes the list. working is called regularly.
-func (s *source) walkAll(working func() error) error {
+func (s *source) walkAll(ctx context.Context, working func() error) error {
+	if s.sync {
+		return s.walkWorktree(ctx, working)
+	}
 	for _, o := range s.origins {
 		if err := s.walkOrigin(o, working); err != nil {
 			return err
@@ -227,14 +231,11 @@ func (s *source) walk(o *origin, dir string, info fs.FileInfo, working func() er
 		return s.skip(path.Join(o.name, dir), err)
 	}
 	slices.SortFunc(found, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	if s.ignore != nil {
-		s.ignore.enter(s.dirs.root, dir, found)
-	}
 	s.parents = append(s.parents, info)
 	defer func() { s.parents = s.parents[:len(s.parents)-1] }()
 	for _, f := range found {
 		name := path.Join(dir, f.Name())
-		if isPart(f.Name()) || s.ignore != nil && s.ignore.match(name, f.IsDir()) {
+		if isPart(f.Name()) {
 			continue
 		}
 		err := working()
@@ -296,10 +297,7 @@ func (s *source) walkLink(o *origin, below string, working func() error) error {
 	local := o.path + string(filepath.Separator) + filepath.FromSlash(below) // Join would resolve .. before links
 	info, err := os.Stat(local)
 	switch {
-	case !s.follow || s.ignore != nil:
-		if s.ignore != nil && (path.IsAbs(to) || !filepath.IsLocal(path.Join(path.Dir(name), to))) {
-			s.note(fmt.Sprintf("%s is a link to %s, which is not copied", name, to))
-		}
+	case !s.follow:
 		e := entry{Path: []byte(name), Type: typeLink, Target: []byte(to), Link: linkWorks}
 		if err != nil {
 			e.Link = linkBroken
