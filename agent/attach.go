@@ -139,6 +139,9 @@ func inputWindow(handle *shim.Handle, requested uint32) int64 {
 	if handle.Spec().Stdio == model.StdioTTY {
 		return wire.InputWindow
 	}
+	if handle.Spec().Kind == model.KindCopy && requested >= wire.MaxInputWindow {
+		return wire.CopyInputWindow // older clients use only what they have requested
+	}
 	return max(wire.InputWindow, min(int64(requested), wire.MaxInputWindow))
 }
 

@@ -121,7 +121,7 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 		_, err = readInto(in.sum, io.TeeReader(old, in.part), b.From, make([]byte, blockSize), working)
 		return err
 	}
-	if err := in.part.Truncate(b.From); err != nil {
+	if err := in.part.shorten(b.From); err != nil {
 		return err
 	}
 	_, err = in.part.Seek(b.From, io.SeekStart)

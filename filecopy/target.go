@@ -341,6 +341,15 @@ func replaceContents(to, from *os.File) error {
 	return err
 }
 
+// shorten is Truncate, unless the file has this size. After a truncation to 0, ext4 starts to write the
+// whole file to the disk when it is closed, and the close waits for that.
+func (p *part) shorten(size int64) error {
+	if info, err := p.Stat(); err == nil && info.Size() == size {
+		return nil
+	}
+	return p.Truncate(size)
+}
+
 // commit sets the permissions and the time, and renames the file to its destination in dir. optional
 // selects the errors of the first two that count.
 func (p *part) commit(dir *os.Root, mode fs.FileMode, modified time.Time, optional func(error) error) error {

@@ -12,12 +12,14 @@ import (
 )
 
 const (
-	// inputPiece limits the input in one frame, in bytes. Each frame wakes up every process on its
-	// way, so bulk input needs large ones. With their headers, they fit into buffers of 256 KiB.
-	inputPiece = 255 << 10
-	// leastRoom is the part of the window that must be free before more input is read, so that
-	// bulk input is not sent in tiny frames.
-	leastRoom = 8
+	// inputPiece limits the input in one frame, in bytes.
+	inputPiece = 64 << 10
+	// copyPiece replaces it in the window of a copy, because each frame wakes up every process on
+	// its way. With its headers, it fits into buffers of 256 KiB.
+	copyPiece = 255 << 10
+	// leastRoom is the free space in the window that is required before more input is read, so that
+	// bulk input is not sent in tiny frames. The window of a copy must have room for a copyPiece.
+	leastRoom = 8 << 10
 )
 
 // InputOptions configure an Input.
@@ -36,7 +38,7 @@ type InputOptions struct {
 }
 
 // Input sends the input of a job over connections that may fail. It keeps unacknowledged input, at
-// most wire.MaxInputWindow bytes, and sends it again on the next connection. Safe for concurrent
+// most wire.CopyInputWindow bytes, and sends it again on the next connection. Safe for concurrent
 // use.
 type Input struct {
 	options InputOptions
@@ -122,7 +124,7 @@ func (i *Input) acked(offset int64, ack wire.StreamAck) bool {
 		i.buf.Drop(int(done))
 		i.base = offset
 	}
-	i.window = max(wire.InputWindow, min(int64(ack.Window), wire.MaxInputWindow))
+	i.window = max(wire.InputWindow, min(int64(ack.Window), wire.CopyInputWindow))
 	if !i.known {
 		i.known, i.late, i.sent = true, false, i.base
 	}
@@ -132,11 +134,17 @@ func (i *Input) acked(offset int64, ack wire.StreamAck) bool {
 
 // Read reads input as long as the window permits, until In or ctx ends. It returns the error of In.
 func (i *Input) Read(ctx context.Context) error {
-	p := make([]byte, wire.InputWindow)
+	p := make([]byte, inputPiece)
 	for {
 		i.mu.Lock()
-		room, least, over := int(i.window)-i.buf.Len(), int(i.window)/leastRoom, i.over
+		room, least, over := int(i.window)-i.buf.Len(), leastRoom, i.over
+		if i.window > wire.MaxInputWindow {
+			least = copyPiece
+		}
 		i.mu.Unlock()
+		if least > len(p) {
+			p = make([]byte, least)
+		}
 		if over {
 			room = inputPiece // input to discard
 		}
@@ -159,9 +167,6 @@ func (i *Input) Read(ctx context.Context) error {
 		i.ended = i.ended || errors.Is(err, io.EOF)
 		i.mu.Unlock()
 		signal(i.nudge)
-		if n == len(p) && n < inputPiece {
-			p = make([]byte, inputPiece)
-		}
 		switch {
 		case errors.Is(err, io.EOF), err != nil && ctx.Err() != nil:
 			return nil
@@ -228,8 +233,11 @@ func (i *Input) due() (Conn, wire.Frame, bool) {
 	allowed := min(end, i.base+i.window)
 	switch {
 	case i.sent < allowed:
-		from := i.sent
-		i.piece = i.buf.Append(i.piece[:0], int(from-i.base), int(min(inputPiece, allowed-from)))
+		from, most := i.sent, int64(inputPiece)
+		if i.window > wire.MaxInputWindow {
+			most = copyPiece
+		}
+		i.piece = i.buf.Append(i.piece[:0], int(from-i.base), int(min(most, allowed-from)))
 		i.sent += int64(len(i.piece))
 		return i.conn, wire.Frame{Type: wire.FrameInput, Stream: wire.StreamStdin, Offset: from, Payload: i.piece}, true
 	case i.ended && !i.eofSent && i.sent == end:

@@ -59,6 +59,9 @@ const (
 	// MaxInputWindow is the maximum. It makes uploads over slow connections as fast as downloads,
 	// which also have a window of 1 MiB.
 	MaxInputWindow = 1 << 20
+	// CopyInputWindow replaces MaxInputWindow for a copy, if the host permits it. It keeps all
+	// processes on the way busy.
+	CopyInputWindow = 4 << 20
 )
 
 // StdinTimeout is how long the stdin of a job stays open without a client. Clients that lose their

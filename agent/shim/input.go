@@ -54,7 +54,7 @@ type Input struct {
 	changed chan struct{}  // guarded by mu; closed and replaced at each change
 	opened  bool           // guarded by mu; the shim has accepted this writer
 	state   inputStateBody // guarded by mu; last received state
-	buf     backlog.Bytes  // guarded by mu; starts at state.Accepted, at most inputBuffer
+	buf     backlog.Bytes  // guarded by mu; starts at state.Accepted, at most capacity
 	ending  bool           // guarded by mu; the input ends after buf
 	size    Size           // guarded by mu; requested terminal size, zero if none
 	err     error          // guarded by mu; why it has ended
@@ -99,6 +99,14 @@ func (in *Input) awaitOpen() error {
 		}
 		<-changed // also closed when ctx ends
 	}
+}
+
+// capacity returns the limit of buf: inputBuffer, or the larger window of a copy.
+func (in *Input) capacity() int {
+	if in.h.order.Spec.Kind == model.KindCopy {
+		return wire.CopyInputWindow
+	}
+	return inputBuffer
 }
 
 // Next returns the offset of the next byte to write.
@@ -146,7 +154,7 @@ func (in *Input) Wait(ctx context.Context, since int64) (int64, error) {
 func (in *Input) Write(ctx context.Context, offset int64, p []byte) error {
 	for {
 		in.mu.Lock()
-		known, room, err, changed := in.next()-offset, inputBuffer-in.buf.Len(), in.err, in.changed
+		known, room, err, changed := in.next()-offset, in.capacity()-in.buf.Len(), in.err, in.changed
 		if err == nil && known >= 0 && known < int64(len(p)) && in.ending {
 			err = ErrInputGone
 		}
