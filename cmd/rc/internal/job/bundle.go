@@ -110,7 +110,7 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	}
 	if err == nil && path.IsAbs(o.Cwd) && !r.warnedOfCwd {
 		r.warnedOfCwd = true
-		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s on the host, not in the copy of %s; for a directory of the copy, give a relative path", o.Cwd, r.Files)})
+		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s on the host, not in the copy of %q; for a directory of the copy, give a relative path", o.Cwd, r.Files)})
 	}
 	return err
 }
@@ -316,7 +316,7 @@ func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
 	if isDirectory(places, cwd) {
 		return nil
 	}
-	return &failure.Usage{Text: fmt.Sprintf("working directory %q is not a directory of the copy of %s; add --explain to list its files", cwd, r.Files)}
+	return &failure.Usage{Text: fmt.Sprintf("working directory %q is not a directory of the copy of %q; add --explain to list its files", cwd, r.Files)}
 }
 
 // isDirectory reports whether a relative path leads to a directory of a tree, and never leaves the tree.
