@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"rcd/internal/bundle"
+	"rcd/internal/room"
 )
 
 const (
@@ -27,20 +24,17 @@ const (
 	freeShare = 10
 )
 
-// Reserve returns the bytes that stay free on a disk of this size.
+// Reserve returns the bytes that stay free on a disk of this size, as for the copies of output.
 func Reserve(disk int64) int64 { return min(disk/freeShare, leastFree) }
 
-// statDisk returns the size and the free space of the disk that contains a directory, or will contain it.
+// statDisk returns the size and the free space of the disk that contains a directory, or will contain it. A disk
+// with few free inodes has no free space.
 func statDisk(dir string) (size, free int64, err error) {
-	var s unix.Statfs_t
-	err = unix.Statfs(dir, &s)
-	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
-		return statDisk(parent)
+	d, err := room.Stat(dir)
+	if d.Spare().Files <= 0 {
+		return d.Size.Bytes, 0, err
 	}
-	if err != nil {
-		return 0, 0, fmt.Errorf("get free space of %q: %w", dir, err)
-	}
-	return int64(s.Blocks) * int64(s.Bsize), int64(s.Bavail) * int64(s.Bsize), nil
+	return d.Size.Bytes, d.Free.Bytes, err
 }
 
 // disk is the state of the disk, and the limits that follow from it.
