@@ -81,7 +81,11 @@ func (s *Store) Put(ctx context.Context, key Key, sum bundle.Sum, data []byte) e
 
 // fail records that the disk cannot be written; mu is held.
 func (s *Store) fail(err error) error {
-	s.failure, s.failedAt = fmt.Errorf("%w: %w", ErrNoRoom, err), time.Now()
+	var errno syscall.Errno
+	if errors.As(err, &errno) {
+		err = errno // without the name of a temporary file
+	}
+	s.failure, s.failedAt = fmt.Errorf("%w: cannot write to %s: %w", ErrNoRoom, s.options.Dir, err), time.Now()
 	return s.failure
 }
 
