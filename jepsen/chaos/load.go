@@ -58,6 +58,7 @@ var tasks = []task{
 	{"job", 2, (*load).job},
 	{"set", 1, (*load).set},
 	{"rc", 1, (*load).program},
+	{"sync", 1, (*load).sync},
 }
 
 // user is one client.
@@ -432,11 +433,12 @@ func (l *load) devices() []string {
 }
 
 // script locks its devices, writes to a file of each when it has it and when it ends, and prints numbers. The locks last until
-// the last process of the job has ended.
+// the last process of the job has ended. With SUMS, it also records the checksums of the files in its directory.
 const script = `write() { IFS=,; for d in $RC_DEVICE; do echo "$1 $RC_JOB_ID $RC_LEASE_TOKEN" >>"$USES/$d"; done; IFS=' '; }
 exec 8>"$USES/${RC_DEVICE%,*}.lock" 9>"$USES/${RC_DEVICE#*,}.lock"
 flock -n 8 && { [ "$RC_DEVICE" = "${RC_DEVICE#*,}" ] || flock -n 9; } || { write conflict; exit 99; }
 write begin
+[ -z "$SUMS" ] || find . -type f -exec sha256sum {} + >"$USES/$RC_JOB_ID.sums"
 i=0; while [ $i -lt $2 ]; do i=$((i+1)); echo "$1 $i"; [ $((i % 100)) != 0 ] || sleep 0.1; done
 write finish; exit $3`
 
@@ -506,6 +508,7 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" {
 			job.Devices = []string{j.DeviceID}
 		}
+		job.Files = l.foundFiles(j.ID)
 		if j.FinishedAt != nil {
 			job.Finished = j.FinishedAt.Sub(l.start)
 		}

@@ -69,6 +69,8 @@ type Submit struct {
 	Message string `json:"message,omitempty"`
 	// Killed: the client has requested its end.
 	Killed bool `json:"killed,omitempty"`
+	// Files are the checksums of the files of --sync at the time of the request, by path; nil without it.
+	Files map[string]string `json:"files,omitempty"`
 }
 
 // Release is a request to end a hold.
@@ -164,6 +166,8 @@ type Job struct {
 	Lease   uint64   `json:"lease,omitempty"`
 	Devices []string `json:"devices,omitempty"`
 	Ended   bool     `json:"ended"`
+	// Files are the checksums of the files that its process found in its directory, by path.
+	Files map[string]string `json:"files,omitempty"`
 	// Finished is the cluster time of its end since the start of the run, for the report only.
 	Finished time.Duration `json:"finished,omitempty"`
 }
@@ -208,6 +212,7 @@ var Checkers = []struct {
 	{"submits", checkSubmits},
 	{"rejected submits", checkRejected},
 	{"processes of jobs", checkRuns},
+	{"files of jobs", checkFiles},
 	{"output", checkOutput},
 	{"old output", checkOldOutput},
 	{"exit codes", checkExits},
