@@ -32,12 +32,14 @@ func TestJobRunsInACopyOfTheLocalDirectory(t *testing.T) {
 	}
 }
 
-// The job must not start with half of its files, and start exactly once.
+// The files are too large for a bundle, so rc copies them to the host. The job must not start with half of
+// them, and start exactly once.
 func TestJobWithFilesSurvivesAKilledLeader(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
 	defer cancel()
+	c.MustRC("settings", "max_bundle_bytes", "1000000")
 	dir := t.TempDir()
 	size := copySize()
 	want := bulk(t, filepath.Join(dir, "data"), size)
