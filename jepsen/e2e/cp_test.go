@@ -37,8 +37,7 @@ func bulk(t *testing.T, path string, size int64) string {
 	}
 	defer f.Close()
 	sum := sha256.New()
-	var seed [32]byte
-	copy(seed[:], path)
+	seed := sha256.Sum256([]byte(path))
 	if _, err := io.CopyN(io.MultiWriter(f, sum), rand.NewChaCha8(seed), size); err != nil {
 		t.Fatal(err)
 	}
