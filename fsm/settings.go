@@ -57,7 +57,7 @@ var settingRules = []setting{
 	{"max_array", 1, 1000, func(s *model.Settings) *int64 { return &s.MaxArray }, nil,
 		"jobs in one request (`array_too_large`)"},
 	{"max_bundle_bytes", 1 << 10, 16 << 30, func(s *model.Settings) *int64 { return &s.MaxBundleBytes }, nil,
-		"files that the controllers store for one `rc run --sync` (`bundle_too_large`)"},
+		"files that the controllers store for one job with `--sync` (`bundle_too_large`)"},
 	{"max_bundle_share_bytes", 1 << 10, 1 << 44, func(s *model.Settings) *int64 { return &s.MaxBundleShareBytes }, nil,
 		"stored files of one user, at most 3/4 of `bundle_space`; those that no job needs are deleted first (`bundle_share_used`)"},
 	{"max_devices_in_host", 1, 4096, func(s *model.Settings) *int64 { return &s.MaxDevicesInHost }, nil,

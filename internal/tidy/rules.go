@@ -52,7 +52,7 @@ var owners = map[string][]string{
 	"github.com/tidwall/btree":                 {"fsm", "scheduler"},
 	"golang.org/x/sync":                        {"controller", "controller/internal/copying", "controller/internal/bundling", "agent/internal/workdir", "raftnode"},
 	"github.com/google/uuid":                   {"internal/ident"},
-	"github.com/git-pkgs/gitignore":            {"filecopy", "internal/worktree"},
+	"github.com/git-pkgs/gitignore":            {"internal/worktree"},
 	"github.com/goccy/go-yaml":                 {"internal/yamlconf"},
 	"golang.org/x/sys":                         {anyone},
 	"golang.org/x/term":                        {"cmd/rc/internal/term"},
