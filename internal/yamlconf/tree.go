@@ -285,10 +285,10 @@ func (d *Document) convertMapping(n *node, from ast.MapNode) error {
 			}
 			continue
 		}
-		switch {
-		case key.kind == list || key.kind == mapping:
+		switch key.kind {
+		case list, mapping:
 			return d.errorf(key.line, "found %s, expected a key", key.kind)
-		case key.kind == null:
+		case null:
 			key = &node{kind: text, line: key.line, text: "null", value: "null"}
 		}
 		seen[key.text], n.keys, n.items = true, append(n.keys, key), append(n.items, value)
