@@ -17,7 +17,8 @@ import (
 func startSaver(t *testing.T, c *control) {
 	t.Helper()
 	dir := t.TempDir()
-	c.want(1, nil, sh("trap 'exit 0' TERM; touch "+dir+"/ready; sleep 600 & wait")...)
+	// The child reports the start, because before its exec it would take SIGTERM for the trap and survive.
+	c.want(1, nil, sh("trap 'exit 0' TERM; sh -c ': >"+dir+"/ready; exec sleep 600' & wait")...)
 	await.NoError(t, "the job handles SIGTERM", func() error {
 		_, err := os.Stat(dir + "/ready")
 		return err
