@@ -16,7 +16,7 @@ import (
 	"rcd/jepsen/exe"
 )
 
-// skipCompiler puts a go in PATH that writes empty files instead of rc and rcd.
+// skipCompiler puts a go in PATH that writes empty files instead of rc and rcd, and a cross compiler.
 func skipCompiler(t *testing.T) {
 	t.Helper()
 	programs := t.TempDir()
@@ -27,6 +27,9 @@ case $* in *./cmd/*) ;; *) exec '%s' "$@" ;; esac
 while [ "$1" != -o ]; do shift; done
 : >"$2" && chmod +x "$2"
 `, compiler))
+	}
+	if err == nil { // scripts/release only checks that it succeeds
+		err = exe.Write(filepath.Join(programs, "aarch64-linux-gnu-gcc"), "#!/bin/sh\ncat >/dev/null\n")
 	}
 	if err != nil {
 		t.Fatal(err)
