@@ -232,5 +232,5 @@ func (s *server) removeMember(ctx context.Context, c *call) (any, error) {
 	if errors.As(err, &refused) && refused.code == wire.CodeNotFound && removal.Member {
 		err = nil // it had not reported itself yet, or the leader has already deleted its row
 	}
-	return wire.MemberRemoved{Removed: c.target, Quorum: removal.After, Warnings: removal.Warnings}, err
+	return wire.MemberRemoved{Removed: c.target, Quorum: removal.After, Warning: removal.Warning}, err
 }

@@ -209,7 +209,7 @@ func TestRemoveMemberKeepsQuorum(t *testing.T) {
 		leader.reachable = 3
 		for _, id := range []string{"c2", "c3"} { // c3 has no row yet
 			resp, raw = c.nodes["c3"].do("DELETE", "/v1/members/"+id, adminToken, "")
-			if got := decode[wire.MemberRemoved](t, raw); resp.StatusCode != 200 || got.Removed != id || got.Quorum.Voters != 2 || len(got.Warnings) != 1 {
+			if got := decode[wire.MemberRemoved](t, raw); resp.StatusCode != 200 || got.Removed != id || got.Quorum.Voters != 2 || got.Warning == "" {
 				t.Errorf("%d %s", resp.StatusCode, raw)
 			}
 		}

@@ -196,6 +196,6 @@ type MemberRemoval struct {
 	// Member is whether the controller was a member. Otherwise nothing was changed.
 	Member        bool
 	Before, After wire.Quorum // unless After.Kept(), nothing was changed
-	// Warnings describe what the removal means for the files of jobs.
-	Warnings []string
+	// Warning describes what the removal means for the files of jobs, in lines; "": nothing.
+	Warning string
 }

@@ -455,7 +455,7 @@ func (n *node) Metrics(ready bool) http.Handler {
 
 func (n *node) RemoveMember(_ context.Context, id string) (MemberRemoval, error) {
 	return MemberRemoval{Member: id != "c9", Before: wire.Quorum{Voters: 3, Reachable: n.reachable, Needed: 2},
-		After: wire.Quorum{Voters: 2, Reachable: n.reachable - 1, Needed: 2}, Warnings: []string{"only it has the files of j-1"}}, nil
+		After: wire.Quorum{Voters: 2, Reachable: n.reachable - 1, Needed: 2}, Warning: "only it has the files of j-1"}, nil
 }
 
 // TransferLeadership accepts every controller except c9. Those that do not exist are already leaders.

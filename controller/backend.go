@@ -223,7 +223,7 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 		c.log.Info("transferred leadership, because this controller is to be removed", "err", err)
 		return r, raftnode.ErrNotLeader
 	}
-	r.Warnings = c.bundles.RemovalWarnings(ctx, id)
+	r.Warning = strings.Join(c.bundles.RemovalWarnings(ctx, id), "\n")
 	return r, c.node.Remove(ctx, id)
 }
 

@@ -107,8 +107,9 @@ type RaftPeers struct {
 type MemberRemoved struct {
 	Removed string `json:"removed"`
 	Quorum  Quorum `json:"quorum"` // of the remaining controllers
-	// Warnings name the jobs whose files are on fewer than a majority of them, with the next step.
-	Warnings []string `json:"warnings,omitempty"`
+	// Warning names the jobs whose files are on fewer than a majority of them, with the next step. It can
+	// have several lines.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Leadership is the response to POST /v1/members/{id}/lead.

@@ -238,8 +238,8 @@ func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	for _, warning := range done.Warnings {
-		a.logf("warning: %s", warning)
+	for warning := range strings.Lines(done.Warning) {
+		a.logf("warning: %s", strings.TrimSpace(warning))
 	}
 	return v.show(a.stdout, done, done.Removed, func() error {
 		q := done.Quorum
