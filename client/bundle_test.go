@@ -116,7 +116,9 @@ func TestAnUploadContinuesWithANewLeader(t *testing.T) {
 
 func TestAnUploadOverASlowLinkSendsMostObjectsOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, n *network) {
-		l := &bundleLeader{delay: 30 * time.Second}
+		// Not the 30 s of an idle connection: net/http can lose a response that arrives at the instant
+		// of that timer, and the client then sends the object again.
+		l := &bundleLeader{delay: 29 * time.Second}
 		for _, address := range []string{"a:1", "b:1", "c:1"} {
 			n.serve(t, address, address[:1], l.ServeHTTP)
 		}
