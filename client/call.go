@@ -144,6 +144,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 	if r.only == nil {
 		c.prefer(by)
 	}
+	c.learnLeader(a.header)
 	c.stale.record(by, a.header)
 	c.clock.record(r, a.header)
 	if refused, ok := errors.AsType[*APIError](err); ok {

@@ -103,8 +103,9 @@ type Client struct {
 	notify    func(Notice)
 
 	mu      sync.Mutex
-	first   int  // index of the preferred node
-	reached bool // a node has responded before
+	first   int    // index of the preferred node
+	reached bool   // a node has responded before
+	leader  string // its ID in the last response that had one
 }
 
 // New returns a client without connecting. Call Close to close idle connections.

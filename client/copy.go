@@ -75,6 +75,7 @@ func (c *Client) Copy(ctx context.Context, o CopyOptions) (string, filecopy.Resu
 	if o.Push {
 		run = filecopy.Push
 	}
+	c.preferLeader(ctx)
 	pipe := c.OpenPipe(ctx, job.ID, o.Submitter)
 	result, err := run(ctx, pipe, o.From, o.To, o.Options)
 	if err != nil {

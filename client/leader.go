@@ -1,0 +1,43 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"sync"
+
+	"rcd/wire"
+)
+
+// learnLeader stores the ID of the leader from the header of a response.
+func (c *Client) learnLeader(h http.Header) {
+	if id := h.Get(wire.HeaderLeader); id != "" {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.leader = id
+	}
+}
+
+// preferLeader makes the leader the preferred node, if it has one of the client's addresses and responds
+// within connectHedge. A follower would decrypt and encrypt each byte of a stream once more.
+func (c *Client) preferLeader(ctx context.Context) {
+	c.mu.Lock()
+	leader := c.leader
+	c.mu.Unlock()
+	nodes := c.inOrder()
+	if leader == "" || nodes[0].label() == leader {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectHedge)
+	defer cancel()
+	var probes sync.WaitGroup
+	for _, n := range nodes[1:] {
+		probes.Go(func() {
+			a, err := c.exchange(ctx, n, &call{method: http.MethodGet, path: pathHealth}, func() {})
+			if err == nil && a.header.Get(wire.HeaderNode) == leader {
+				c.prefer(n)
+				cancel()
+			}
+		})
+	}
+	probes.Wait()
+}
