@@ -5,5 +5,5 @@
 // .rcignore file overrides both. The package never changes the directory or its repository, and follows no
 // link in it.
 //
-// Start with List in tree.go. walk.go selects the files, with the help of git.go and patterns.go.
+// Start with List in tree.go. walk.go selects the files, with the help of git.go, patterns.go and rcignore.go.
 package worktree

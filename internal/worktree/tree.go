@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rcd/internal/textfile"
 )
 
 // maxNotes limits the notes about one tree.
@@ -58,6 +60,9 @@ type ReadError struct {
 }
 
 func (e *ReadError) Error() string {
+	if _, ok := errors.AsType[*textfile.Error](e.Err); ok { // it has the next step
+		return fmt.Sprintf("cannot read %q: %v", e.Path, e.Err)
+	}
 	return fmt.Sprintf("cannot read %q: %v; make it readable, or exclude it in .rcignore", e.Path, e.Err)
 }
 

@@ -146,12 +146,19 @@ func (w *walker) full(at string) string { return w.tree.full(w.relative(at)) }
 func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 	file := filepath.Join(dir, name)
 	data, err := readPatterns(file)
+	if relative, err := filepath.Rel(w.tree.Dir, file); err == nil {
+		file = filepath.ToSlash(relative)
+	}
+	var doubts []string
+	if name == ".rcignore" && len(data) > 0 {
+		data, doubts, err = parseRcignore(data)
+	}
+	for _, doubt := range doubts {
+		w.note("%q, %s", file, doubt)
+	}
 	switch {
 	case err != nil && name == ".gitignore" && s.git != nil: // git reads it
 	case err != nil:
-		if name, relErr := filepath.Rel(w.tree.Dir, file); relErr == nil {
-			file = filepath.ToSlash(name)
-		}
 		w.unread(file, err)
 	case name == ".rcignore":
 		s.rcignore = s.rcignore.with(data, at)
@@ -159,6 +166,12 @@ func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 		s.ignore = s.ignore.with(data, at)
 	}
 	return s
+}
+
+func (w *walker) note(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.tree.Notes = append(w.tree.Notes, fmt.Sprintf(format, args...))
 }
 
 // unread records an error, unless the file has just been deleted.
@@ -281,9 +294,7 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 		w.unread(w.relative(c.Path), err)
 		c.Path, c.selected = "", false
 	case c.Mode.Type() == fs.ModeIrregular:
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("left out %q: a device, a pipe or a socket", w.relative(c.Path)))
+		w.note("left out %q: a device, a pipe or a socket", w.relative(c.Path))
 		c.Path, c.selected = "", false
 	case c.Mode.IsDir():
 		w.startVisit(c, s, wg)
