@@ -115,7 +115,7 @@ func (v *cpCmd) Run(a *app) error {
 	if !v.Quiet {
 		a.logf("copied to %s: %s", human.Clean(result.Path), describe.CopiedText(result, took))
 	}
-	warning, err := job.CheckCopy(result, v.OutsideLinks)
+	warning, err := job.CheckCopy(result, v.Paths, v.OutsideLinks)
 	if warning != "" {
 		a.logf("warning: %s", warning)
 	}

@@ -11,7 +11,9 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -70,6 +72,8 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 			return nil, refuse("exactly one path must be on a device host: JOB:PATH or HOST:NAME:PATH (write ./ before a local path with colons); several sources must all be local, or all on hosts")
 		case pull && from.Job != "" && IsSyncPath(from.Path) && len(sources) > 1:
 			return nil, refuse(fmt.Sprintf("%s must be the only source; for a file with this name, write %s:./%s", source, from.Job, SyncPath))
+		case pull && from.Job != "" && !IsSyncPath(from.Path) && strings.HasPrefix(from.Path, SyncPath+"/"):
+			return nil, refuse(fmt.Sprintf("%s:%s can only be copied whole; for a file with this name, write %[1]s:./%[3]s", from.Job, SyncPath, from.Path))
 		case push:
 			o.Push, o.DeviceID, o.JobID, o.From, o.To = true, to.Device, to.Job, source, to.Path
 		default:
@@ -164,8 +168,14 @@ func copyFromOldHost(ctx context.Context, run CopyFunc, o client.CopyOptions) (s
 }
 
 // CheckCopy returns a warning, or "", and an error for a copy that has ended but is not usable.
-// With outsideLinks, the user expects links that lead out of it.
-func CheckCopy(r filecopy.Result, outsideLinks bool) (warning string, err error) {
+// With outsideLinks, the user expects links that lead out of it. paths are those of rc cp, and r.Path is
+// written like the last one.
+func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning string, err error) {
+	follow := "use -L to copy the files instead of the links"
+	// The destination exists now, so the same paths with -L could create a second copy inside of it.
+	if source := paths[0]; len(paths) == 2 && !strings.ContainsAny(source, "*?[{") && strings.TrimRight(source, `/\:.`) == source {
+		follow += fmt.Sprintf(" (rc cp -L %s %s)", textfmt.ShellWord(source+"/"), textfmt.ShellWord(human.Clean(r.Path)))
+	}
 	links := func(n int, one, many string) string {
 		if n == 1 {
 			return fmt.Sprintf("the link %s to %s %s", r.Link, r.LinkTarget, one)
@@ -175,16 +185,18 @@ func CheckCopy(r filecopy.Result, outsideLinks bool) (warning string, err error)
 	switch {
 	case outsideLinks:
 	case r.BrokenLinks > 0:
-		err = fmt.Errorf("%s; use -L to copy the files instead of the links, or --outside-links to accept this",
-			links(r.BrokenLinks, "is broken at the destination", "are broken at the destination"))
+		err = fmt.Errorf("%s; %s, or --outside-links to accept this",
+			links(r.BrokenLinks, "is broken at the destination", "are broken at the destination"), follow)
 	case r.OutsideLinks > 0:
-		warning = links(r.OutsideLinks, "leads out of the copy", "lead out of the copy") + "; use -L to copy the files instead of the links"
+		warning = links(r.OutsideLinks, "leads out of the copy", "lead out of the copy") + "; " + follow
 	}
 	if r.Unread > 0 {
 		if err != nil {
 			warning = err.Error()
 		}
-		err = fmt.Errorf("%d files or directories could not be copied", r.Unread)
+		if err = fmt.Errorf("%d files or directories could not be copied", r.Unread); r.Unread == 1 {
+			err = errors.New("1 file or directory could not be copied")
+		}
 	}
 	return warning, err
 }

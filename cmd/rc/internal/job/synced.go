@@ -22,7 +22,9 @@ import (
 const SyncPath = "@sync"
 
 // IsSyncPath reports whether the path of a job is SyncPath. "./@sync" names a file.
-func IsSyncPath(path string) bool { return path == SyncPath || path == SyncPath+"/" }
+func IsSyncPath(path string) bool {
+	return path == SyncPath || path == SyncPath+"/" || path == SyncPath+"/."
+}
 
 // Copy is Client.Copy, except that it fetches SyncPath of a job from the controllers.
 func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
