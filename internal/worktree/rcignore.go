@@ -19,7 +19,7 @@ var (
 
 // parseRcignore returns the patterns of a .rcignore file in the syntax of git, each on its original line. It
 // corrects what can have only one meaning, and returns a doubt for each line that probably matches nothing. Git
-// accepts such lines silently, but here they would send files that the user wants to keep back.
+// accepts such lines silently, but here they would send files that the user has excluded.
 func parseRcignore(data []byte) (text []byte, doubts []string, err error) {
 	if data, err = textfile.UTF8(data); err != nil {
 		return nil, nil, err
