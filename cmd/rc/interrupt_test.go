@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -55,6 +56,31 @@ func TestInterruptDuringSubmitStopsTheJob(t *testing.T) {
 			defer p.controller.mu.Unlock()
 			if n := len(p.controller.jobs); n != 1 {
 				t.Fatalf("%d jobs", n)
+			}
+		})
+	}
+}
+
+// timeout(1) sends its signal twice. Here the second one arrives while rc cancels the job.
+func TestRepeatedSignalDoesNotAbortTheCancellation(t *testing.T) {
+	t.Parallel()
+	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		t.Run(sig.String(), func(t *testing.T) {
+			t.Parallel()
+			p := startable(t, "run", "-d", "box:gpu0", "--", "queue:0", "numb")
+			said := p.watch(t)
+			if err := p.Start(); err != nil {
+				t.Fatal(err)
+			}
+			awaitText(t, said, "queued")
+			first := p.Process.Signal(sig)
+			p.awaits(t, &p.controller.muted)
+			if err := errors.Join(first, p.Process.Signal(sig)); err != nil {
+				t.Fatal(err)
+			}
+			p.controller.CloseClientConnections() // rc repeats its request
+			if code := p.exit(t); code != failure.ExitInterrupted || !strings.Contains(said(), "job j-1") {
+				t.Errorf("exit code %d, stderr %s", code, said())
 			}
 		})
 	}

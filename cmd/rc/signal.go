@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -14,9 +15,13 @@ import (
 	"rcd/cmd/rc/internal/term"
 )
 
+// repeatedSignalGrace is long enough to cancel a job. timeout(1) sends its signal to the command and
+// again to its process group, and a closed terminal can cause two SIGHUPs.
+const repeatedSignalGrace = job.CleanupTimeout + time.Second
+
 // interruptible returns a context that ends with job.ErrInterrupted at the first
-// SIGINT, SIGTERM or SIGHUP, except one that a.choice handles. At the second signal, rc exits immediately, without
-// waiting for a controller. SIGHUP is included so that closing the terminal
+// SIGINT, SIGTERM or SIGHUP, except one that a.choice handles. A second key on a terminal ends rc
+// immediately. Another second signal ends it after repeatedSignalGrace. SIGHUP is included so that closing the terminal
 // releases holds and cancels queued jobs; under nohup it is ignored. SIGPIPE causes
 // write errors instead of ending rc, so that rc run can print how to follow the job.
 func (a *app) interruptible(parent context.Context) (ctx context.Context, stop func()) {
@@ -31,13 +36,19 @@ func (a *app) interruptible(parent context.Context) (ctx context.Context, stop f
 	done, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
+		var overdue <-chan time.Time
 		for {
 			select {
 			case received := <-signals:
 				a.ctrlC.Store(received == syscall.SIGINT)
 				if ctx.Err() != nil {
-					term.RestoreTerminal()
-					os.Exit(failure.ExitInterrupted)
+					if received == syscall.SIGQUIT || received == syscall.SIGINT && term.HasTerminal() {
+						exitInterrupted()
+					}
+					if overdue == nil {
+						overdue = time.After(repeatedSignalGrace)
+					}
+					continue
 				}
 				if choose := a.choice.Load(); choose != nil && received == syscall.SIGINT && (*choose)() {
 					continue
@@ -46,6 +57,8 @@ func (a *app) interruptible(parent context.Context) (ctx context.Context, stop f
 					fmt.Fprintln(a.stderr) // after the ^\ that the terminal shows
 				}
 				cancel(job.ErrInterrupted)
+			case <-overdue:
+				exitInterrupted()
 			case <-done:
 				return
 			}
@@ -58,6 +71,12 @@ func (a *app) interruptible(parent context.Context) (ctx context.Context, stop f
 		<-stopped
 		cancel(context.Canceled)
 	}
+}
+
+// exitInterrupted ends rc without waiting for a controller.
+func exitInterrupted() {
+	term.RestoreTerminal()
+	os.Exit(failure.ExitInterrupted)
 }
 
 // stoppedWatching handles Ctrl-C of a command that only reads.
