@@ -114,10 +114,14 @@ func (s Selector) Legacy() Selector {
 }
 
 // CheckUnits returns an *Error for a number with an unknown unit, if the term needs a number: it uses
-// >= or <=, or its label is a size. So model=7900XTX is valid. Parse does not check this, because
-// queued jobs can have such selectors.
+// >= or <=, or its label is a size. So model=7900XTX is valid. It also refuses such a number with
+// quotes, and a size with a final + or a decimal comma. Parse does not check this, because queued jobs
+// can have such selectors.
 func (s Selector) CheckUnits() error {
 	for _, t := range s.terms {
+		if hint := s.typo(t); hint != "" {
+			return bad(t.offset, t.text, hint)
+		}
 		ordering := t.op == opAtLeast || t.op == opAtMost
 		if t.rules != sizeRules && (t.rules != usualRules || !ordering) {
 			continue
@@ -137,6 +141,42 @@ func (s Selector) CheckUnits() error {
 	return nil
 }
 
+// quotes remain in a selector that has two pairs of them in a shell, or one in JSON or YAML.
+const quotes = "\"'`‘’“”"
+
+// typo returns how to correct a term whose number would be compared as a text, or "".
+func (s Selector) typo(t Term) string {
+	needsNumber := t.rules == sizeRules || t.op == opAtLeast || t.op == opAtMost
+	if t.rules == legacyRules || !needsNumber {
+		return ""
+	}
+	for _, v := range t.values {
+		if bare := strings.Trim(v.text, quotes); bare != v.text && newOperand(bare).digit {
+			return "quotes are part of the value; remove them"
+		}
+		if t.rules != sizeRules {
+			continue
+		}
+		if size, plus := strings.CutSuffix(v.text, "+"); plus && newOperand(size).number != nil {
+			return fmt.Sprintf("a size cannot end with +; for at least this size, write %s>=%s", t.key, strings.TrimSpace(size))
+		}
+		if next := s.after(t); v.unit == noUnit && v.number != nil && t.op != opIn && next != nil && next.op == opPresent && newOperand(next.key).number != nil {
+			return fmt.Sprintf("the comma in %s,%s separates terms; write a fraction with a point, as in 40.5G, and thousands without a separator", v.text, next.key)
+		}
+	}
+	return ""
+}
+
+// after returns the term that follows t in the text, or nil.
+func (s Selector) after(t Term) (next *Term) {
+	for i := range s.terms {
+		if other := &s.terms[i]; other.offset > t.offset && (next == nil || other.offset < next.offset) {
+			next = other
+		}
+	}
+	return next
+}
+
 // Warning describes a term such as vram>=40, whose author has probably not meant bytes, or returns "".
 // The term is valid, because vram>=1 selects every GPU and a declared label can lack a unit too.
 func (s Selector) Warning() string {
@@ -147,6 +187,9 @@ func (s Selector) Warning() string {
 		v := t.values[0]
 		if v.number == nil || v.unit != noUnit || v.number.Cmp(big.NewRat(1, 1)) <= 0 || v.number.Cmp(leastBytes) >= 0 {
 			continue
+		}
+		if s.typo(t) != "" {
+			continue // CheckUnits names the cause
 		}
 		unit := "G"
 		if v.number.Cmp(big.NewRat(1000, 1)) >= 0 { // nvidia-smi prints MiB

@@ -39,6 +39,22 @@ func TestSizesAndVersionsCompareByValueAndLegacyStaysAsItWas(t *testing.T) {
 	}
 }
 
+func TestTypoInANumberIsRefusedWithItsCause(t *testing.T) {
+	for text, cause := range map[string]string{
+		"vram>=40GB+": "write vram>=40GB", "vram=40G +": "write vram>=40G", `vram>="40GB"`: "quotes", "vram!='8G'": "quotes",
+		"cuda>=“12.4”": "quotes", `"vram>=40G"`: "quotes", "vram>=40,5G": "comma in 40,5G", "a=b,vram>=81,920MiB,z": "comma in 81,920MiB",
+		"vram>=40G,5G": "", "5G,vram>=1": "", "vram>=1,ecc,5G": "", "rack=1,5G": "", "vram in (1,2),5G": "", `screen=27"`: "", "kernel>=6.1+": "",
+	} {
+		s := mustParse(t, text)
+		if err := s.CheckUnits(); (err == nil) != (cause == "") || err != nil && (!strings.Contains(err.Error(), cause) || s.Warning() != "") {
+			t.Errorf("%q: %v, warning %q; want %q", text, err, s.Warning(), cause)
+		}
+		if err := s.Legacy().CheckUnits(); err != nil {
+			t.Errorf("%q, legacy: %v", text, err)
+		}
+	}
+}
+
 func TestUnknownUnitIsRefusedOnlyWhereANumberIsNeeded(t *testing.T) {
 	for text, refused := range map[string]bool{
 		"vram>=40GX": true, "rack=r1,vram>=40 gigs": true, "vram!=40X": true, "gpu0.vram_free in (1G,2Q)": true, "link<=100Gbps": true,
