@@ -88,6 +88,14 @@ func TestAgentIsWarnedOfLinesForSlurm(t *testing.T) {
 	}
 }
 
+func TestAgentIsWarnedOfASizeWithoutAUnit(t *testing.T) {
+	t.Parallel()
+	tools, _ := agentTools(t)
+	place, want := mcp.PlaceArgs{Select: "vram>=40"}, "as in vram>=40G"
+	use(t, tools, tools.Run, mcp.RunArgs{PlaceArgs: place, Command: "after:0", MaxRuntime: "1h"}, want)
+	use(t, tools, tools.Hold, mcp.HoldArgs{PlaceArgs: place, TTL: "1h", Reason: "test", Keep: true}, want)
+}
+
 func TestAgentWaitsUntilADeadline(t *testing.T) {
 	t.Parallel()
 	tools, c := agentTools(t)

@@ -246,7 +246,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	}
 	a, err := t.follow(ctx, o, wait, progress)
 	if err == nil {
-		a.Message += batchWarning(in)
+		a.Message += in.warning() + batchWarning(in)
 	}
 	return a, err
 }
@@ -323,7 +323,11 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 	if err != nil {
 		return nil, err
 	}
-	return t.follow(ctx, o, wait, progress)
+	a, err := t.follow(ctx, o, wait, progress)
+	if err == nil {
+		a.Message += in.warning()
+	}
+	return a, err
 }
 
 // timeArg returns the value of an argument, 0 if it is missing.

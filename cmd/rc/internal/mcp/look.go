@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
+	"rcd/model/selector"
 	"rcd/wire"
 )
 
@@ -152,6 +153,15 @@ func (p PlaceArgs) placement() job.Placement {
 	return job.Placement{Device: p.Device, Select: p.Select, GPUs: p.GPUs}
 }
 
+// warning returns a line for the message if the selector is probably not what the caller means, else "".
+func (p PlaceArgs) warning() string {
+	parsed, err := selector.Parse(p.Select)
+	if err != nil || parsed.Warning() == "" {
+		return ""
+	}
+	return "\nWarning: " + human.Clean(parsed.Warning())
+}
+
 type previewArgs struct {
 	PlaceArgs
 	MaxRuntime string `json:"max_runtime,omitempty" jsonschema:"Time limit of the job, such as 30m or 8h."`
@@ -186,7 +196,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		}
 	}
 	fmt.Fprintf(&out, "Nothing was submitted. Next: %s, or %s\n", next("run", `"command":"…"`), next("hold", `"reason":"…","ttl":"1h"`))
-	return &Answer{Message: out.String()}, nil
+	return &Answer{Message: out.String() + strings.TrimPrefix(in.warning(), "\n")}, nil
 }
 
 // previewDevice prints the details of a device, and when it is free.
