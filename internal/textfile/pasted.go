@@ -6,9 +6,16 @@ import (
 )
 
 // Pasted returns a token, a code or a pin without what a sentence or a message puts around it: white
-// space, quotation marks, backticks, brackets, and punctuation at its end. A secret that a person has
-// chosen can contain these, so try the original text first.
+// space, quotation marks, backticks, brackets, punctuation at its end, and the word Bearer. A secret
+// that a person has chosen can contain these, so try the original text first.
 func Pasted(text string) string {
+	return unquoted(bearer.ReplaceAllString(unquoted(text), ""))
+}
+
+// bearer matches what precedes a token in an HTTP header. It is no part of one, which has no spaces.
+var bearer = regexp.MustCompile(`(?i)^(authorization:\s*)?bearer[\s\pZ]+`)
+
+func unquoted(text string) string {
 	const around = "\"'`‘’‚“”„«»<>()*"
 	text = strings.TrimLeftFunc(text, func(r rune) bool { return Blank(r) || strings.ContainsRune(around, r) })
 	return strings.TrimRightFunc(text, func(r rune) bool { return Blank(r) || strings.ContainsRune(around+".,;!。", r) })
@@ -17,13 +24,13 @@ func Pasted(text string) string {
 // generated matches the tokens that rc creates.
 var generated = regexp.MustCompile(`^rc_[a-z2-7]{26}$`)
 
-// Token is Pasted for a token that rc has created. Any other one loses only white space, because only a
-// controller knows whether the rest belongs to it.
+// Token is Pasted for a token that rc has created. Any other one loses only white space and the word
+// Bearer, because only a controller knows whether the rest belongs to it.
 func Token(text string) string {
 	if token := Pasted(text); generated.MatchString(token) {
 		return token
 	}
-	return strings.TrimSpace(text)
+	return bearer.ReplaceAllString(strings.TrimSpace(text), "")
 }
 
 // Secret returns the secret in the content of a file, without the end of its line. Only a line of

@@ -87,9 +87,18 @@ func TestJSONErrorsNameTheCauseAndTheLine(t *testing.T) {
 
 func TestPastedValuesLoseOnlyWhatSurroundsThem(t *testing.T) {
 	const value = "-a.b'c_="
-	for _, form := range []string{"X", `"X"`, "'X'", "`X`", "```\nX\n```", "X.", "`X`.", `"X."`, "“X”,", "\u00a0X\u200b\r\n", "<X>", "(X)", "**X**"} {
+	for _, form := range []string{"X", `"X"`, "'X'", "`X`", "```\nX\n```", "X.", "`X`.", `"X."`, "“X”,", "\u00a0X\u200b\r\n", "<X>", "(X)", "**X**",
+		"Bearer X", `"bearer X"`, "Authorization: Bearer `X`."} {
 		if got := Pasted(strings.Replace(form, "X", value, 1)); got != value {
 			t.Errorf("%q: got %q", form, got)
+		}
+	}
+}
+
+func TestChosenTokenLosesOnlyTheWordBearer(t *testing.T) {
+	for text, want := range map[string]string{" Bearer xyz.\n": "xyz.", "Bearer": "Bearer", "bearer-of-news": "bearer-of-news"} {
+		if got := Token(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
 }
