@@ -174,3 +174,27 @@ func TestAFetchWaitsForALeaderButNotForeverWithOne(t *testing.T) {
 		})
 	}
 }
+
+func TestADirectoryStaysOnlyForAJobThatMayBeRetried(t *testing.T) {
+	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
+	const killed = "touch ../started; exec sleep 600" // the host does not know the cause of a kill
+	for i, c := range []struct {
+		script  string
+		attempt uint32
+		stays   bool
+	}{{killed, 0, true}, {killed, 1, false}, {"exit 0", 0, false}, {"exit 1", 0, false}} {
+		n := uint64(i + 1)
+		dir, o := a.files.Path(workdir.Job{Number: n}), serveBundle(a, c.script, nil).order(n, n)
+		o.Start.Retries, o.Start.Attempt = 1, c.attempt
+		a.Order(t.Context(), o)
+		if c.script == killed {
+			await.True(t, "the start", func() bool { _, err := os.Stat(filepath.Join(dir, "started")); return err == nil })
+			a.Order(t.Context(), order(wire.OrderKill, n, n))
+		}
+		a.awaitOutcome(t, key{n, n})
+		a.removeFiles(time.Now().Add(time.Hour))
+		if _, err := os.Stat(dir); (err == nil) != c.stays {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

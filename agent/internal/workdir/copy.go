@@ -52,23 +52,17 @@ func (d *Dirs) Copied(job uint64) {
 	d.updateUnstarted(job, func(o *origin) { o.Awaited = time.Now().Add(awaitedFor) })
 }
 
-// Started records that a job no longer waits for copied files.
-func (d *Dirs) Started(job uint64) {
-	d.updateUnstarted(job, func(o *origin) { o.Unstarted, o.Awaited = false, time.Time{} })
+// Started records that a job no longer waits for copied files. retries: another attempt may follow.
+func (d *Dirs) Started(job uint64, retries bool) {
+	d.updateUnstarted(job, func(o *origin) { o.Unstarted, o.Awaited, o.Retries = false, time.Time{}, retries })
 }
 
 func (d *Dirs) updateUnstarted(job uint64, change func(*origin)) {
-	d.names.Lock()
-	defer d.names.Unlock()
-	for _, root := range d.Roots() {
-		dir := filepath.Join(root, model.JobID(job))
-		if o := readOrigin(dir); o.Unstarted {
-			change(&o)
-			if err := writeOrigin(dir, o, false); err != nil {
-				d.Log.Warn("failed to record the state of the files of a job", "job", job, "err", err)
-			}
+	d.updateOrigin(job, func(o *origin) {
+		if o.Unstarted {
+			change(o)
 		}
-	}
+	})
 }
 
 // requestPrefix and the ID of a copy name the file with which it requests room.

@@ -26,6 +26,9 @@ import (
 const (
 	// Kept is how long a directory stays after the end of its job, and a bundle after its last use.
 	Kept = 7 * 24 * time.Hour
+	// retryKept is how long the directory of a job that may be retried stays even if room is needed. A host
+	// does not learn that the retry has run on another one.
+	retryKept = 24 * time.Hour
 	// maxCache limits the cache, and cacheShare its part of the disk.
 	maxCache   = 100 << 30
 	cacheShare = 10
@@ -122,9 +125,14 @@ func (d *Dirs) Ended(job uint64, end time.Time) {
 	}
 }
 
+// Finished records that no attempt of a job follows, so that its directory may make room for others.
+func (d *Dirs) Finished(job uint64) { d.updateOrigin(job, func(o *origin) { o.Retries = false }) }
+
 // origin states for which job a directory was made. Directories of earlier builds have none.
 type origin struct {
 	Cluster string `json:"cluster"`
+	// Retries: a later attempt may need the files, so they stay for retryKept. Those of a bundle are synced.
+	Retries bool `json:"retries,omitempty"`
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`
@@ -134,8 +142,6 @@ type origin struct {
 	UID        int    `json:"uid,omitempty"`
 	// Boot is the boot ID of the host until the files are synced. After a power cut, they may be damaged.
 	Boot string `json:"boot,omitempty"`
-	// Retries: a later attempt may need the files, so they are synced.
-	Retries bool `json:"retries,omitempty"`
 
 	// For copied files:
 	Unstarted bool      `json:"unstarted,omitempty"`
@@ -162,6 +168,22 @@ func writeOrigin(dir string, o origin, synced bool) error {
 		return durable.WriteFile(originFile(dir), data, 0o600)
 	}
 	return os.WriteFile(originFile(dir), data, 0o600)
+}
+
+// updateOrigin changes the origin of the directory of a job, if there is one and change does anything.
+func (d *Dirs) updateOrigin(job uint64, change func(*origin)) {
+	d.names.Lock()
+	defer d.names.Unlock()
+	for _, root := range d.Roots() {
+		dir := filepath.Join(root, model.JobID(job))
+		old := readOrigin(dir)
+		o := old
+		if change(&o); o != old {
+			if err := writeOrigin(dir, o, false); err != nil {
+				d.Log.Warn("failed to record the state of the files of a job", "job", job, "err", err)
+			}
+		}
+	}
 }
 
 // makeRoot creates the parent of a directory.

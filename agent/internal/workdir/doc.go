@@ -10,8 +10,8 @@
 //	tmp-RANDOM              a directory that is being made or removed
 //
 // Files never use the reserve of package room. If they do not fit, the cache is removed first, and then
-// the directories of finished jobs, the oldest first. A directory is never removed in vain or while a
-// job uses it.
+// the directories of finished jobs, the oldest first. A directory is never removed in vain, while a
+// job uses it, or in the first day in which a job may wait for its retry.
 //
 // Start with Dirs.Unpack in bundle.go. copy.go has the directories that copies fill, and space.go removes.
 package workdir

@@ -186,9 +186,16 @@ func (d *Dirs) list(root string) (all []entry) {
 	return all
 }
 
-// needed reports whether a job uses a directory, or is about to start in it.
+// needed reports whether a job uses a directory, is about to start in it, or may be queued for a retry.
 func (d *Dirs) needed(e entry) bool {
-	return e.job != 0 && (d.InUse(e.job) || time.Now().Before(readOrigin(e.path).Awaited))
+	if e.job == 0 {
+		return false
+	}
+	if d.InUse(e.job) {
+		return true
+	}
+	o := readOrigin(e.path)
+	return time.Now().Before(o.Awaited) || o.Retries && time.Since(e.ended) < retryKept
 }
 
 // remove removes a directory, unless it is needed or a job has ended in it since it was listed.

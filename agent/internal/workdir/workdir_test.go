@@ -255,6 +255,40 @@ func TestTheOldestFinishedJobsMakeRoom(t *testing.T) {
 	h.want("j-1 j-8")
 }
 
+func TestADirectoryWaitsADayForARetry(t *testing.T) {
+	for name, start := range map[string]func(*host){
+		"bundle": func(h *host) {
+			b := h.bundle(1, "a", 30)
+			b.Retries = true
+			h.run(b, "a", 30)
+		},
+		"copy": func(h *host) {
+			job := Job{Cluster: "c", Number: 1}
+			h.must(h.Create(h.t.Context(), job))
+			h.must(os.WriteFile(filepath.Join(h.Path(job), "data"), contents("a", 30), 0o600))
+			h.Started(1, true)
+		},
+	} {
+		for end, release := range map[string]func(*host){
+			"last attempt": func(h *host) { h.Finished(1) },
+			"a day":        func(h *host) { h.Ended(1, time.Now().Add(-retryKept-time.Minute)) },
+		} {
+			t.Run(name+", "+end, func(t *testing.T) {
+				h := newHost(t, 48)
+				start(h)
+				h.restart("boot 1")
+				if err := h.Unpack(t.Context(), h.bundle(2, "b", 30)); !errors.As(err, new(*room.FullError)) {
+					t.Errorf("while the job may be queued: %v", err)
+				}
+				h.want("j-1")
+				release(h)
+				h.run(h.bundle(2, "b", 30), "b", 30)
+				h.want("j-2")
+			})
+		}
+	}
+}
+
 func TestTheCacheIsBoundedAndGoesFirst(t *testing.T) {
 	h := newHost(t, 100)
 	for job := range uint64(3) {
@@ -323,7 +357,7 @@ func TestACopyGetsRoomAndItsFilesWaitForTheJob(t *testing.T) {
 	if err := h.Unpack(t.Context(), h.bundle(5, "c", 30)); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("before the start of the job: %v", err)
 	}
-	h.Started(job.Number)
+	h.Started(job.Number, false)
 	h.run(h.bundle(5, "c", 30), "c", 30)
 	h.want("j-5")
 }
