@@ -84,6 +84,19 @@ func TestAnUploadBeginsAgainAfterAFailover(t *testing.T) {
 	})
 }
 
+func TestALongUploadSurvivesAPause(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		b := treeOf("ann", "ab")
+		_, err := c.leader().BeginBundle(t.Context(), b.owner, b.manifest)
+		c.must(err)
+		for _, letter := range "ab" {
+			time.Sleep(40 * time.Minute)
+			c.must(c.leader().PutBundleObject(t.Context(), b.owner, b.id, sumOf(letter), contents(letter)))
+		}
+		c.on(b, "c1")
+	})
+}
+
 func TestOneFullDiskStopsNoSubmit(t *testing.T) {
 	for full, others := range map[string][]string{"c1": {"c2", "c3"}, "c2": {"c1", "c3"}} {
 		t.Run(full, func(t *testing.T) {

@@ -88,6 +88,7 @@ func (l local) put(ctx context.Context, key store.Key, sum bundle.Sum, object []
 		return err
 	}
 	l.k.renew(key, 0)
+	s.Touch(key) // a long upload is not abandoned
 	return nil
 }
 
