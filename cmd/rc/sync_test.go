@@ -178,15 +178,26 @@ func TestFileThatChangesDuringTheUploadIsReadAgain(t *testing.T) {
 
 func TestEvictedBundleIsStoredAgain(t *testing.T) {
 	var submits atomic.Int32
-	s := newSyncRig(t, func(_ *syncRig, w http.ResponseWriter, r *http.Request) bool {
-		evicted := r.URL.Path == "/v1/jobs" && submits.Add(1) == 1
+	var edit atomic.Bool
+	s := newSyncRig(t, func(s *syncRig, w http.ResponseWriter, r *http.Request) bool {
+		evicted := r.URL.Path == "/v1/jobs" && submits.Add(1)%2 == 1
 		if evicted {
+			if edit.Load() {
+				s.write(t, "echo second")
+			}
 			refuseAsController(w, http.StatusConflict, wire.CodeBundleMissing)
 		}
 		return evicted
 	})
-	if r, _, err := s.submit(t.Context(), onGPU0); err != nil || r.Job.Bundle == nil || s.uploads.Load() != 2 {
-		t.Errorf("%+v, %v after %d uploads", r.Job, err, s.uploads.Load())
+	for _, edited := range []bool{false, true} {
+		edit.Store(edited)
+		r, messages, err := s.submit(t.Context(), onGPU0)
+		if uploads := s.uploads.Swap(0); err != nil || r.Job.Bundle == nil || uploads != 2 {
+			t.Errorf("%+v, %v after %d uploads", r.Job, err, uploads)
+		}
+		if strings.Contains(messages, "warning: ") != edited {
+			t.Errorf("edited %v: %s", edited, messages)
+		}
 	}
 }
 

@@ -54,9 +54,13 @@ func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
 
 // submitWithFiles stores the files, unless RunInside has done that, and submits the job.
 func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
+	var evicted *wire.Bundle
 	for stores := 1; ; stores++ {
 		if err := r.prepareFiles(o); err != nil {
 			return err
+		}
+		if evicted != nil && r.bundle != nil && r.bundle.ID != evicted.ID {
+			r.emit(Warning{Text: fmt.Sprintf("the cluster no longer had the stored files, and %q has changed since; the job runs the files as they are now", r.Files)})
 		}
 		o.Bundle, o.Files, o.StartBy = r.bundle, r.Copies, r.startBy()
 		if r.Copies && r.Session == 0 {
@@ -65,7 +69,7 @@ func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 		err := r.submit(o)
 		switch {
 		case errors.Is(err, client.ErrBundleMissing) && stores < maxStores:
-			r.bundle = nil
+			evicted, r.bundle = r.bundle, nil
 		case errors.Is(err, client.ErrBundleUnsupported) && !r.Copies:
 			if err := r.fallBack(o, err); err != nil {
 				return err
