@@ -3,12 +3,18 @@ package controller_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"rcd/client"
+	"rcd/controller"
+	"rcd/controller/copies"
 	"rcd/deploy/monitoring"
+	"rcd/internal/bundle"
 	"rcd/jepsen/rig"
 	"rcd/model"
+	"rcd/wire"
 )
 
 func TestAlertsAndDashboardUseMetricsOfControllers(t *testing.T) {
@@ -59,4 +65,53 @@ func TestAlertsAndDashboardUseMetricsOfControllers(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestMetricsShowStoredAndNeededBundlesAndThoseAtRisk(t *testing.T) {
+	c := startWith(t, rig.Config{Controllers: 3, Change: func(id string, config *controller.Config, _ *controller.Deps) {
+		config.BundleSpace = &copies.Limit{Bytes: 900_000}
+		if id == "c3" {
+			config.BundleSpace.Bytes = 0
+		}
+	}})
+	c.waitRunning(c.submit("box:gpu0"))
+	object := []byte("print(1)")
+	stored, err := c.rc.StoreBundle(t.Context(), client.BundleSource{
+		Manifest: bundle.Manifest{Data: []bundle.Ref{{Sum: bundle.SumOf(object), Size: int64(len(object))}}}.Encode(),
+		Object:   func([32]byte) ([]byte, error) { return object, nil },
+	}, client.BundleOptions{Submitter: "ann"})
+	if err == nil {
+		_, err = c.rc.Submit(t.Context(), client.SubmitOptions{DeviceID: "box:gpu0", Command: []string{"true"}, Submitter: "ann", Bundle: &wire.Bundle{ID: stored.ID}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	// want waits until the controllers together have these lines, and no others about bundles.
+	want := func(nodes []*rig.Node, want ...string) {
+		t.Helper()
+		polling.NoError(t, "the metrics of bundles", func() error {
+			var got []string
+			for _, n := range nodes {
+				_, scrape, err := get(n, "/metrics")
+				if err != nil {
+					return err
+				}
+				for line := range strings.SplitSeq(scrape, "\n") {
+					if rest, ok := strings.CutPrefix(line, "rc_bundles_"); ok {
+						got = append(got, rest)
+					}
+				}
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				return fmt.Errorf("got %q, want %q", got, want)
+			}
+			return nil
+		})
+	}
+	// The manifest and the object take one block each.
+	want(c.nodes, "at_risk 0", "bytes 0", "bytes 8192", "bytes 8192", "limit_bytes 0", "limit_bytes 900000", "limit_bytes 900000", "needed 1")
+	if err := c.nodes[0].Stop(); err != nil {
+		t.Fatal(err)
+	}
+	want(c.nodes[1:], "at_risk 1", "bytes 0", "bytes 8192", "limit_bytes 0", "limit_bytes 900000", "needed 1")
 }
