@@ -24,12 +24,12 @@ import (
 
 var (
 	limitRow  = regexp.MustCompile(`^\| (.*?) \| (.*?) \| .*?(?:<!-- (.*) -->)? \|$`)
-	figure    = regexp.MustCompile(`(?:1/)?(-?\d(?:[\d,]*\d)?)(?: (KiB|MiB|GiB|s|min|hour|years)\b)?`)
+	figure    = regexp.MustCompile(`(?:1/)?(-?\d(?:[\d,]*\d)?)(?: (KiB|MiB|GiB|s|min|hours|hour|years)\b)?`)
 	reference = regexp.MustCompile(`[a-z/]+\.\w+`)
 	comment   = regexp.MustCompile(`(?s)<!--.*?-->`)
 	units     = map[string]int64{
 		"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30,
-		"s": int64(time.Second), "min": int64(time.Minute), "hour": int64(time.Hour), "years": int64(365 * 24 * time.Hour),
+		"s": int64(time.Second), "min": int64(time.Minute), "hour": int64(time.Hour), "hours": int64(time.Hour), "years": int64(365 * 24 * time.Hour),
 	}
 	durations = map[string]time.Duration{"Millisecond": time.Millisecond, "Second": time.Second, "Minute": time.Minute, "Hour": time.Hour}
 )
