@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"sync"
 
@@ -32,7 +33,11 @@ func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, fileco
 	case o.JobID != "" && o.Push && IsSyncPath(o.To):
 		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", o.JobID, SyncPath), Verb: "cp"}
 	case o.JobID == "" || o.Push || !IsSyncPath(o.From):
-		return c.Client.Copy(ctx, o)
+		id, result, err := c.Client.Copy(ctx, o)
+		if err == nil && result.Files == 0 && o.JobID != "" && !o.Push && path.Clean(o.From) == "." {
+			err = c.checkRemoved(ctx, o.JobID)
+		}
+		return id, result, err
 	}
 	var err error
 	if c.Client, err = c.Config.NewClient(client.Options{Submitter: o.Submitter}); err != nil { // the owner includes the submitter
@@ -41,6 +46,16 @@ func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, fileco
 	defer c.Client.Close()
 	result, err := c.FetchSynced(ctx, o.JobID, o.To, o.Progress)
 	return o.JobID, result, err
+}
+
+// checkRemoved returns an error if the directory of a job, which has no files, had some at its start. A host
+// that has removed the directory creates an empty one for a copy.
+func (c Cluster) checkRemoved(ctx context.Context, id string) error {
+	job, err := c.Client.Job(ctx, id)
+	if err != nil || !client.Terminal(job) || job.Bundle == nil || job.Bundle.Files == 0 || job.Cwd != "" {
+		return err
+	}
+	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; a host removes them after 7 days, or earlier if its disk fills up; for those of the submit, copy %[1]s:%s", job.ID, SyncPath))
 }
 
 // FetchSynced writes the files with which a job started to dir, which must be new or empty, so that it
