@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"rcd/agent/config"
+	"rcd/agent/script"
 )
 
 // CheckConfig returns the error with which Run would refuse the users of jobs, or their access to the data
@@ -24,4 +25,17 @@ func CheckConfig(c config.Config) error {
 		}
 	}
 	return nil
+}
+
+// Warnings returns what the agent would log about its host at its start, besides config.Config.Notices.
+// It changes nothing.
+func Warnings(c config.Config) (texts []string) {
+	var unsafe *script.AccessError
+	if errors.As(script.CheckAccess(c.DataDir), &unsafe) {
+		texts = append(texts, "other users can replace the data directory: "+unsafe.Error())
+	}
+	if err := CheckRemoveIPC(c); err != nil {
+		texts = append(texts, err.Error())
+	}
+	return texts
 }

@@ -119,9 +119,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		return nil, errors.Join(err, closeListeners(deps))
 	}
 	config = config.withCredentials(credentials)
-	if own := identity.Self().ClusterID; own != "" && credentials.ClusterID != "" && credentials.ClusterID != own {
-		err := fmt.Errorf("%s belongs to cluster %s, and its credentials to cluster %s; to join that one, delete the contents of the directory and run rcd join with a new code",
-			config.DataDir, own, credentials.ClusterID)
+	if err := credentials.checkCluster(identity, config.DataDir); err != nil {
 		return nil, errors.Join(err, closeListeners(deps))
 	}
 	named := config // the certificate is issued while config changes below

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
 	"rcd/internal/durable"
@@ -82,7 +84,17 @@ func (c Config) withCredentials(stored Credentials) Config {
 
 // loadCredentials returns the credentials in the data directory, or else those of RCD_CLUSTER_KEY.
 // Without either, it creates the secret of a new cluster.
-func loadCredentials(config Config) (c Credentials, err error) {
+func loadCredentials(config Config) (Credentials, error) {
+	c, err := readCredentials(config)
+	if err != nil || c.Secret != "" {
+		return c, err
+	}
+	c.Secret, c.created = rand.Text()+rand.Text(), true
+	return c, c.Store(config.DataDir)
+}
+
+// readCredentials is loadCredentials, but returns no secret instead of creating one.
+func readCredentials(config Config) (c Credentials, err error) {
 	data, err := os.ReadFile(filepath.Join(config.DataDir, credentialsFile))
 	switch {
 	case err == nil:
@@ -95,11 +107,32 @@ func loadCredentials(config Config) (c Credentials, err error) {
 		return c, nil
 	case !errors.Is(err, fs.ErrNotExist):
 		return c, fmt.Errorf("read the credentials of the cluster: %w", err)
-	case config.ClusterKey != "":
-		return Credentials{Secret: config.ClusterKey}, nil
 	}
-	c.Secret, c.created = rand.Text()+rand.Text(), true
-	return c, c.Store(config.DataDir)
+	return Credentials{Secret: config.ClusterKey}, nil
+}
+
+// checkCluster returns an error if the credentials are those of another cluster than that of the data
+// directory.
+func (c Credentials) checkCluster(identity *raftnode.Identity, dataDir string) error {
+	if own := identity.Self().ClusterID; own != "" && c.ClusterID != "" && c.ClusterID != own {
+		return fmt.Errorf("%s belongs to cluster %s, and its credentials to cluster %s; to join that one, delete the contents of the directory and run rcd join with a new code",
+			dataDir, own, c.ClusterID)
+	}
+	return nil
+}
+
+// CheckData returns the error with which New would refuse the identity or the credentials in the data
+// directory. It changes nothing and does not read the Raft log, so a controller can be running there.
+func (c Config) CheckData() error {
+	identity, err := raftnode.ReadIdentity(c.DataDir, c.NodeID)
+	if err != nil {
+		return err
+	}
+	credentials, err := readCredentials(c)
+	if err != nil || identity == nil {
+		return err
+	}
+	return cmp.Or(credentials.checkCluster(identity, c.DataDir), checkLevel(identity, fsm.New(fsm.Options{}).Knows()))
 }
 
 // Invite returns an invitation for two more controllers, which is valid for an hour, or nil if this

@@ -66,8 +66,18 @@ type Identity struct {
 // error if the directory belongs to another node ID, and ErrHalted if the node has permanently
 // halted.
 func LoadIdentity(dir, nodeID string) (*Identity, error) {
-	id, err := loadIdentity(dir, nodeID)
-	if err == nil && id.rec.Recovering != 0 {
+	return recovered(loadIdentity(dir, nodeID))
+}
+
+// ReadIdentity is LoadIdentity without a change of the directory. It returns nil if there is no
+// identity yet.
+func ReadIdentity(dir, nodeID string) (*Identity, error) {
+	return recovered(readIdentity(dir, nodeID))
+}
+
+// recovered refuses the identity of a directory that Recovery.Recover has not finished.
+func recovered(id *Identity, err error) (*Identity, error) {
+	if err == nil && id != nil && id.rec.Recovering != 0 {
 		return nil, fmt.Errorf("%w: rcd recover was interrupted; run it again", ErrIdentity)
 	}
 	return id, err
@@ -78,15 +88,29 @@ func loadIdentity(dir, nodeID string) (*Identity, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrIdentity, err)
 	}
-	id := &Identity{path: filepath.Join(dir, identityFile), conns: map[*memberConn]struct{}{}}
+	id, err := readIdentity(dir, nodeID)
+	if id != nil || err != nil {
+		return id, err
+	}
+	id = emptyIdentity(dir)
+	id.rec = record{Version: recordVersion, NodeID: nodeID, Incarnation: ident.New(), Members: map[string]string{}}
+	return id, id.write(id.rec)
+}
+
+func emptyIdentity(dir string) *Identity {
+	return &Identity{path: filepath.Join(dir, identityFile), conns: map[*memberConn]struct{}{}}
+}
+
+// readIdentity returns nil for a directory that no node has used.
+func readIdentity(dir, nodeID string) (*Identity, error) {
+	id := emptyIdentity(dir)
 	data, err := os.ReadFile(id.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(logPath(dir)); err == nil {
 			return nil, fmt.Errorf("%w: %s contains a raft log but no %s: restore that file, or empty the directory and rejoin as a new node",
 				ErrIdentity, dir, identityFile)
 		}
-		id.rec = record{Version: recordVersion, NodeID: nodeID, Incarnation: ident.New(), Members: map[string]string{}}
-		return id, id.write(id.rec)
+		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrIdentity, err)

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +13,6 @@ import (
 
 	"rcd/agent"
 	"rcd/agent/config"
-	"rcd/agent/probe"
 	"rcd/controller"
 	"rcd/internal/pki"
 	"rcd/internal/yamlconf"
@@ -28,6 +25,7 @@ type configCmd struct {
 type configCheckCmd struct {
 	Files  []string `arg:"" optional:"" name:"file" type:"path" help:"Configuration files. Default: those in /etc/rc."`
 	Output string   `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print one object per file."`
+	Strict bool     `help:"Accept only a file with which the daemon would start from this shell."`
 }
 
 // Help is shown by rcd config check --help.
@@ -35,6 +33,10 @@ func (configCheckCmd) Help() string {
 	return `Checks whether rcd serve or rcd agent would accept each file on this host, and prints
 the values that they would use, without secrets. Starts and changes nothing. Like rcd serve,
 it uses the variables of this shell, which can differ from those of the service.
+
+Some obstacles may not exist for the service, or not at its start: missing credentials,
+a missing GPU driver, permissions, and a port that another controller uses. The check names
+each one and when the daemon starts nevertheless. They are errors only with --strict.
 
 The exit code is 1 if a file has an error, and 2 if there is no such file.
 
@@ -55,6 +57,10 @@ type checkedFile struct {
 	Error   string         `json:"error"` // "" if the file is valid
 	Notices []string       `json:"notices"`
 	Values  []checkedValue `json:"values"`
+	// StartsIf contains what the check cannot decide. A notice has the cause of each.
+	StartsIf []string `json:"starts_if"`
+
+	obstacles []error // the causes of StartsIf
 }
 
 type checkedValue struct {
@@ -83,7 +89,7 @@ func (c *configCheckCmd) Run(s *session) error {
 			code = 2
 			continue
 		}
-		result := checkFile(path, data)
+		result := checkFile(path, data, c.Strict)
 		if !result.Valid {
 			code = max(code, 1)
 		}
@@ -98,8 +104,8 @@ func (c *configCheckCmd) Run(s *session) error {
 }
 
 // checkFile checks one file as rcd serve or rcd agent would.
-func checkFile(path string, data []byte) checkedFile {
-	f := checkedFile{File: path, Notices: []string{}, Values: []checkedValue{}}
+func checkFile(path string, data []byte, strict bool) checkedFile {
+	f := checkedFile{File: path, Notices: []string{}, Values: []checkedValue{}, StartsIf: []string{}}
 	keys, err := yamlconf.Keys(path, data)
 	f.Kind = kindOf(path, keys)
 	switch {
@@ -109,9 +115,11 @@ func checkFile(path string, data []byte) checkedFile {
 	default:
 		err = f.checkController()
 	}
-	// The environment of the service can contain what is missing.
-	if errors.Is(err, controller.ErrNoClusterKey) || errors.Is(err, config.ErrNotJoined) || errors.Is(err, agent.ErrNoCredentials) {
-		f.Notices, err = append(f.Notices, err.Error()), nil
+	if err == nil && strict && len(f.obstacles) > 0 {
+		err, f.obstacles = f.obstacles[0], f.obstacles[1:]
+	}
+	for _, cause := range f.obstacles {
+		f.Notices = append(f.Notices, cause.Error())
 	}
 	if f.Valid = err == nil; f.Valid {
 		return f
@@ -154,8 +162,15 @@ func (f *checkedFile) checkController() error {
 	if err != nil {
 		return err
 	}
-	_, err = c.Serve.config()
-	f.Notices = append(append(f.Notices, c.Serve.notices...), unwritable(c.Serve.Data)...)
+	serve, err := c.Serve.config()
+	f.Notices = append(f.Notices, c.Serve.notices...)
+	if errors.Is(err, controller.ErrNoClusterKey) {
+		f.undecided(err, "rcd join has run, or the service has RCD_CLUSTER_KEY")
+		err = nil
+	}
+	if err == nil {
+		err = f.checkControllerHost(&c.Serve, serve)
+	}
 	for _, s := range c.Serve.settings {
 		if text := s.text(); text != "" {
 			f.Values = append(f.Values, checkedValue{s.key, text, s.origin.String()})
@@ -169,14 +184,12 @@ func (f *checkedFile) checkAgent() error {
 	if err != nil && !errors.Is(err, config.ErrNotJoined) {
 		return err
 	}
-	f.Notices = append(append(f.Notices, c.Notices...), unwritable(c.DataDir)...)
-	if err == nil && (c.Token == "" || c.CAPin == (pki.Pin{})) {
-		err = agent.ErrNoCredentials
-	}
-	if c.Auto && len(c.Devices) == 0 {
-		if _, _, err := agent.InspectGPUs(context.Background(), c, probe.All()); errors.Is(err, probe.ErrNotInstalled) {
-			f.Notices = append(f.Notices, "with devices: auto, the agent does not start before a GPU driver is installed")
-		}
+	f.Notices = append(f.Notices, c.Notices...)
+	switch {
+	case err != nil:
+		f.undecided(config.ErrNotJoined, "rcd join has run")
+	case c.Token == "" || c.CAPin == (pki.Pin{}):
+		f.undecided(agent.ErrNoCredentials, "rcd join has run, or the service has RC_TOKEN and RC_CA_PIN")
 	}
 	for _, v := range config.Values(c) {
 		value := v.To
@@ -185,7 +198,7 @@ func (f *checkedFile) checkAgent() error {
 		}
 		f.Values = append(f.Values, checkedValue{Key: v.Key, Value: value})
 	}
-	return cmp.Or(agent.CheckConfig(c), err)
+	return f.checkAgentHost(c)
 }
 
 // print writes an error and notices to stderr, and the rest to stdout.
@@ -199,6 +212,9 @@ func (f *checkedFile) print(s *session, output string) error {
 	if !f.Valid {
 		fmt.Fprintln(s.stderr, "rcd:", &yamlconf.Error{Path: f.File, Line: f.Line, What: f.Error})
 		return nil
+	}
+	for _, condition := range f.StartsIf {
+		fmt.Fprintf(s.stderr, "rcd: %s: the %s starts only if %s\n", f.File, f.Kind, condition)
 	}
 	t := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "%s: valid configuration of the %s\n", f.File, f.Kind)

@@ -19,8 +19,7 @@ import (
 var listenFlags = []string{"listen", "http", "plain-http"}
 
 // startable returns an error for the settings with which a controller would fail to open its data
-// directory or its ports on this host. It does not detect a port that is in use, as it is while the
-// controller runs.
+// directory or its ports on this host. A reload calls it too, so it ignores ports that are in use.
 func (c *serveCmd) startable() error {
 	invalid := func(flag, format string, args ...any) error {
 		return c.located(&controller.FlagError{Flags: []string{flag}, Err: fmt.Errorf("--"+flag+" "+format, args...)})
@@ -82,15 +81,4 @@ func existingDir(dir string) (string, error) {
 		}
 		dir = filepath.Dir(dir)
 	}
-}
-
-// unwritable returns a notice if this user cannot write a data directory. That is no error, because the
-// service can run as another user.
-func unwritable(dir string) []string {
-	if at, err := existingDir(dir); err == nil {
-		if err := unix.Access(at, unix.W_OK|unix.X_OK); err != nil {
-			return []string{fmt.Sprintf("the start would fail for this user, who cannot write %s: %v", at, err)}
-		}
-	}
-	return nil
 }
