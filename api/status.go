@@ -118,8 +118,12 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 			out = append(out, wire.Problem{Code: "controller_unreachable", Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
 		}
 		for _, a := range p.Alarms {
-			if !alarms[a.Message] { // several controllers can report the same
-				alarms[a.Message] = true
+			key := a.Message
+			if a.Code == wire.AlarmClocks { // each controller has its own measurements
+				key = a.Code
+			}
+			if !alarms[key] { // several controllers can report the same
+				alarms[key] = true
 				out = append(out, wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Command: alarmCommand(a.Code, p.ID)})
 			}
 		}

@@ -292,7 +292,7 @@ func (c *clocks) differences(voters int) string {
 	low, high := offsets[nodes[0]], offsets[nodes[0]]
 	for i, node := range nodes {
 		low, high = min(low, offsets[node]), max(high, offsets[node])
-		nodes[i] = fmt.Sprintf("%s %+.1f s", node, offsets[node].Seconds())
+		nodes[i] = fmt.Sprintf("%s %+.1f s", node, offsets[node].Round(100*time.Millisecond).Seconds()) // never -0.0
 	}
 	if high-low <= maxClockSkew {
 		return ""
