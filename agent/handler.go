@@ -211,7 +211,7 @@ func (a *agent) Hello() wire.Hello {
 			detected = nil // sent later as facts, in separate messages
 		}
 		hello.Devices = append(hello.Devices, model.DeviceSpec{
-			Name: d.Name, MaxRuntimeS: int64(d.MaxRuntime.Seconds()), Declared: facts.List(d.Labels), Detected: detected,
+			Name: d.Name, MaxRuntimeS: int64(d.MaxRuntime.Seconds()), Declared: facts.List(a.config.LabelsOf(d)), Detected: detected,
 			KeepDetected: detected == nil, Begun: a.state.Begun(d.Name),
 		})
 	}

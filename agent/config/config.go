@@ -58,6 +58,9 @@ type Config struct {
 	Address string `yaml:"address"`
 	// Metrics is the address for GET /metrics (HOST:PORT or :PORT), without TLS and without a token; "": none.
 	Metrics string `yaml:"metrics"`
+	// Rack and Labels are labels of all devices; see LabelsOf.
+	Rack   string            `yaml:"rack"`
+	Labels map[string]string `yaml:"labels"`
 	// Auto: every GPU of the host is a device, in addition to those in Devices.
 	Auto    bool     `yaml:"-"`
 	Devices []Device `yaml:"-"`

@@ -88,6 +88,7 @@ const kindSimulated = "simulated"
 
 func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 	f.interpret(d)
+	f.noticeRacks(d)
 	if err := f.check(); err != nil {
 		return Config{}, err
 	}
@@ -205,6 +206,9 @@ func (f *fileConfig) check() error {
 	}
 	if f.GPUIDs != "" && f.GPUIDs != GPUNumbers && f.GPUIDs != GPUUUIDs {
 		return at("gpu_ids", "gpu_ids: unknown value %.40q; use %s or %s", f.GPUIDs, GPUNumbers, GPUUUIDs)
+	}
+	if err := f.checkLabels(); err != nil {
+		return err
 	}
 	if len(f.Devices) == 0 {
 		return errors.New("no devices: list at least one under devices, or set devices: auto to use every GPU of the host")
