@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -19,6 +20,7 @@ import (
 	"rcd/fsm"
 	"rcd/internal/clock"
 	"rcd/internal/pki"
+	"rcd/internal/textfmt"
 	"rcd/raftnode"
 )
 
@@ -40,6 +42,7 @@ type Config struct {
 	Tokens         string  // RC_TOKENS
 	ClusterKey     string  // RCD_CLUSTER_KEY; the credentials in DataDir override it
 	Version        string
+	Rack           string // may be ""
 	// EventsTokenInURL is the result of the function in api.Config.
 	EventsTokenInURL bool
 	// WebhookURL, unless "", receives a POST for each event of a device or job, signed with
@@ -82,6 +85,9 @@ type Deps struct {
 // maxNodeID limits the ID of a controller, in bytes. Every connection starts with it.
 const maxNodeID = 64
 
+// maxRack limits the rack of a controller, in bytes. It shares a report of 512 bytes with the address.
+const maxRack = 64
+
 var (
 	// ErrNoClusterKey means that a controller of several has no secret of the cluster.
 	ErrNoClusterKey = errors.New("RCD_CLUSTER_KEY is not set; set the same secret of at least 32 characters on every controller, for example from: openssl rand -hex 32")
@@ -122,6 +128,9 @@ func (c Config) check() (api.Tokens, error) {
 	}
 	if !utf8.ValidString(c.NodeID) || len(c.NodeID) > maxNodeID {
 		return invalid(errBadID, "id")
+	}
+	if len(c.Rack) > maxRack || !utf8.ValidString(c.Rack) || textfmt.Line(c.Rack) != c.Rack || strings.TrimSpace(c.Rack) != c.Rack {
+		return invalid(fmt.Errorf("--rack: invalid name %q; use one line of at most %d bytes without spaces around it, such as r7", c.Rack, maxRack), "rack")
 	}
 	if (c.HTTPCert == "") != (c.HTTPKey == "") || c.HTTPCert != "" && c.HTTP == "" {
 		return invalid(errHTTPCert, "http-cert", "http-key")

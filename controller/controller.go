@@ -177,7 +177,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	}
 	c.node, err = raftnode.Open(raftnode.Config{
 		NodeID: config.NodeID, Dir: config.DataDir, BootstrapExpect: config.BootstrapExpect, Join: config.Join,
-		JoinCluster: config.JoinCluster, Address: config.Advertise, Build: config.Version, Multiplier: config.RaftMultiplier,
+		JoinCluster: config.JoinCluster, Address: config.Advertise, Build: config.Version, Rack: config.Rack, Multiplier: config.RaftMultiplier,
 	}, raftnode.Deps{
 		Identity: identity, Streams: c.ports.streams, Dialer: dialer,
 		StateMachine: table, EpochBegin: c.epochBegin, Clock: deps.Clock, OnApply: c.applied, OnLeader: c.leaderChanged, Logger: deps.Logger,

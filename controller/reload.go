@@ -1,7 +1,7 @@
 package controller
 
 // Reload applies the fields of a configuration that can change at run time: Tokens, EventsTokenInURL,
-// WebhookURL, WebhookSecret, HTTPCert, HTTPKey, OutputCopies and BundleSpace. It ignores the others, which need a
+// WebhookURL, WebhookSecret, HTTPCert, HTTPKey, OutputCopies, BundleSpace and Rack. It ignores the others, which need a
 // restart. If the configuration is invalid, it returns the reason and changes nothing.
 //
 // Connections with a removed token end within a second. If webhooks are enabled or disabled, a leader
@@ -24,5 +24,6 @@ func (c *Controller) Reload(config Config) error {
 	c.webhooks.Configure(config.WebhookURL, config.WebhookSecret)
 	c.copier.SetLimit(config.OutputCopies)
 	c.bundles.SetLimit(config.bundleSpace())
+	c.node.SetRack(config.Rack)
 	return nil
 }

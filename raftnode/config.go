@@ -65,6 +65,7 @@ type Config struct {
 	// the shared port.
 	Address string
 	Build   string // version of this build, for the other controllers
+	Rack    string // of this node, for the other controllers; may be ""
 	// Multiplier multiplies the heartbeat, election and lease timeouts. The minimum is 0.4.
 	Multiplier float64
 	// TrailingLogs is the number of log entries that are kept behind a snapshot; 0 means 4096. A

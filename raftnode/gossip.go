@@ -16,7 +16,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"rcd/internal/clock"
 	"rcd/internal/durable"
 	"rcd/internal/mux"
 )
@@ -37,6 +36,7 @@ type report struct {
 	Incarnation string `json:"incarnation"`
 	Address     string `json:"address"` // HOST:PORT
 	Build       string `json:"build,omitempty"`
+	Rack        string `json:"rack,omitempty"`
 
 	received bool // by this process, not read from the file
 }
@@ -45,11 +45,12 @@ type report struct {
 // which compares and spreads the reports.
 type reports struct {
 	path    string
-	self    report
 	changed chan struct{} // receives a value after a change
 	unsaved chan struct{} // the same, if the file is out of date
+	unsent  chan struct{} // the same, if self has changed
 
-	mu   sync.Mutex // guards byID
+	mu   sync.Mutex // guards self and byID
+	self report
 	byID map[string]report
 }
 
@@ -58,7 +59,7 @@ type reports struct {
 func loadReports(dir string, self report, logger *slog.Logger) *reports {
 	r := &reports{
 		path: filepath.Join(dir, reportsFile), self: self, byID: map[string]report{},
-		changed: make(chan struct{}, 1), unsaved: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), unsaved: make(chan struct{}, 1), unsent: make(chan struct{}, 1),
 	}
 	data, err := os.ReadFile(r.path)
 	if err == nil {
@@ -128,7 +129,7 @@ func (r *reports) NotifyLeave(*memberlist.Node) {}
 
 // NodeMeta implements memberlist.Delegate.
 func (r *reports) NodeMeta(limit int) []byte {
-	data, err := json.Marshal(r.self)
+	data, err := json.Marshal(r.own())
 	if err != nil || len(data) > limit {
 		return nil // the others continue to use the address that they know
 	}
@@ -141,6 +142,26 @@ func (r *reports) NotifyMsg([]byte)                {}
 func (r *reports) GetBroadcasts(int, int) [][]byte { return nil }
 func (r *reports) LocalState(bool) []byte          { return nil }
 func (r *reports) MergeRemoteState([]byte, bool)   {}
+
+// own returns the report of this node.
+func (r *reports) own() report {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.self
+}
+
+// Rack returns the rack of this node, or "".
+func (n *Node) Rack() string { return n.reports.own().Rack }
+
+// SetRack changes the rack of this node. It does not wait until the other controllers have received it.
+func (n *Node) SetRack(rack string) {
+	n.reports.mu.Lock()
+	defer n.reports.mu.Unlock()
+	if n.reports.self.Rack != rack {
+		n.reports.self.Rack = rack
+		signal(n.reports.unsent)
+	}
+}
 
 // reported returns the last report of a member. It returns false if there is none from its present
 // data directory.
@@ -193,7 +214,12 @@ func (n *Node) gossip(ctx context.Context) {
 		if n.Leader().ID == "" {
 			interval = searchInterval
 		}
-		if clock.Sleep(ctx, interval) != nil {
+		select {
+		case <-time.After(interval):
+		case <-n.reports.unsent:
+			// It waits for a packet that is never sent. The next exchange contains the report.
+			_ = list.UpdateNode(time.Nanosecond)
+		case <-ctx.Done():
 			return
 		}
 	}

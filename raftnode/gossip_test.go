@@ -171,3 +171,29 @@ func (r *rig) allStored(id, other string) {
 		return err == nil && json.Unmarshal(data, &stored) == nil && stored[other].Address != ""
 	})
 }
+
+func TestTheRackOfAStoppedControllerStaysKnown(t *testing.T) {
+	virtual(t, func(c *Config, _ *Deps) { c.Rack = "rack of " + c.NodeID }, three, func(t *testing.T, r *rig) {
+		rackOfC3 := func() string {
+			for _, m := range r.hosts["c1"].node.Members() {
+				if m.ID == "c3" {
+					return m.Rack
+				}
+			}
+			return ""
+		}
+		r.startAll()
+		poll.True(t, "the rack from the configuration", func() bool { return rackOfC3() == "rack of c3" })
+		r.hosts["c3"].node.SetRack("010")
+		poll.True(t, "the changed rack in the file", func() bool {
+			return loadReports(r.hosts["c1"].node.config.Dir, report{}, r.hosts["c1"].node.logger).byID["c3"].Rack == "010"
+		})
+		for _, id := range three {
+			r.stop(id)
+		}
+		r.start("c1")
+		poll.True(t, "the stored rack", func() bool { return rackOfC3() == "010" })
+		r.start("c3")
+		poll.True(t, "the rack after a restart", func() bool { return rackOfC3() == "rack of c3" })
+	})
+}

@@ -22,6 +22,7 @@ type Member struct {
 	Addr  string
 	Voter bool
 	Build string // as last reported by the controller; "" if unknown
+	Rack  string // the same; also "" if it has none
 }
 
 // State is the state of a node.
@@ -85,7 +86,10 @@ func (n *Node) Members() []Member {
 	for _, s := range r.servers() {
 		addr, _ := n.addressOf(string(s.ID)) // the configuration contains one
 		last, _ := n.reported(string(s.ID))
-		out = append(out, Member{string(s.ID), addr, s.Suffrage == raft.Voter, last.Build})
+		if string(s.ID) == n.config.NodeID {
+			last.Rack = n.Rack()
+		}
+		out = append(out, Member{ID: string(s.ID), Addr: addr, Voter: s.Suffrage == raft.Voter, Build: last.Build, Rack: last.Rack})
 	}
 	return out
 }

@@ -94,6 +94,7 @@ type RaftPeer struct {
 	Term      uint64 `json:"term"`
 	Build     string `json:"build"`            // its version, as last reported; "" if unknown
 	Halted    string `json:"halted,omitempty"` // why it has stopped permanently
+	Rack      string `json:"rack,omitempty"`   // as last reported; omitted if it has none
 	// Alarms are the conditions that this member reports.
 	Alarms []Alarm `json:"alarms,omitempty"`
 }
