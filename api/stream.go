@@ -341,7 +341,7 @@ func (s *server) plain(w http.ResponseWriter, r *http.Request, who Identity, wan
 			lost = time.Now()
 		}
 		want.offset = offset
-		serve, done, err := s.open(ctx, r, who, want)
+		serve, done, err := s.reopen(ctx, r, who, want)
 		if err == nil {
 			lost = time.Time{}
 			return piped(serve, done), nil
@@ -394,6 +394,23 @@ func (s *server) openFirst(r *http.Request, who Identity, want output) (serve fu
 		case !pause(ctx):
 			s.Logger.Debug("output request timed out", "path", r.URL.Path, "err", err)
 			return nil, nil, s.noLeader(ctx)
+		}
+	}
+}
+
+// reopen is open, but without a leader it waits for one until ctx ends. The pauses of relay.Follow
+// would grow during an election.
+func (s *server) reopen(ctx context.Context, r *http.Request, who Identity, want output) (serve func(net.Conn), done func(), err error) {
+	for {
+		leader := s.backend.Leader()
+		serve, done, err = s.open(ctx, r, who, want)
+		if leader.ID != "" || !errors.Is(err, raftnode.ErrNotLeader) {
+			return serve, done, err
+		}
+		select {
+		case <-leader.Changed:
+		case <-ctx.Done():
+			return nil, nil, err
 		}
 	}
 }

@@ -83,7 +83,7 @@ func (c *Controller) reportDuplicates(now time.Time) {
 }
 
 // Attached implements session.Backend. Readers of the jobs on the host may wait for it.
-func (a agents) Attached(host string) { a.c.notify.jobsOf(a.c.machine.View().LiveJobsOn(host)) }
+func (a agents) Attached(host string) { a.c.notify.jobsOn(a.c.machine.View(), host) }
 
 // WantsProof implements session.Backend. A device whose automatic recoveries are used up waits for
 // an operator, and so do all devices of a host with manual clear. Jobs that the host still reports

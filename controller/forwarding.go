@@ -90,7 +90,8 @@ func (c *Controller) serveForwarded() {
 	})
 }
 
-// forwardAgent forwards a connection of an agent to the leader until it ends.
+// forwardAgent forwards a connection of an agent to the leader, until it ends or there is another
+// leader. The former one may be silent.
 func (c *Controller) forwardAgent(ctx context.Context, conn net.Conn, host string) error {
 	leader, err := c.liveLeader(ctx)
 	if err == nil {
@@ -102,7 +103,24 @@ func (c *Controller) forwardAgent(ctx context.Context, conn net.Conn, host strin
 	}
 	defer c.forwarding.end(host)
 	c.log.Info("forwarding a connection of an agent, because it cannot connect to the leader", "host", host, "leader", leader)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.spawn(func() {
+		defer cancel()
+		c.awaitSuccessor(ctx, leader)
+	})
 	return c.forwarding.dialer.Forward(ctx, conn, c.hub.RemoteHost(conn), c.node.Address(leader))
+}
+
+// awaitSuccessor returns when another controller than leader is the leader, or ctx ends.
+func (c *Controller) awaitSuccessor(ctx context.Context, leader string) {
+	for now := c.Leader(); now.ID == "" || now.ID == leader; now = c.Leader() {
+		select {
+		case <-now.Changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // hostsThrough returns the follower that forwards the connections of each host that cannot connect to the

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"rcd/api"
@@ -171,7 +172,11 @@ func (o *output) step(ctx context.Context) (over bool, err error) {
 	// The job has ended, and its host does not have the rest or is disconnected.
 	if time.Since(o.peersAsked) >= peerInterval {
 		before := o.next
-		if err := o.fromPeers(ctx, row); err != nil || o.next > before {
+		away, stop := o.whileAway(ctx, row.Host)
+		err := o.fromPeers(ctx, away, row)
+		returned := away.Err() != nil
+		stop()
+		if err != nil || o.next > before || returned {
 			return false, err // if the connection failed, the rest may still be available
 		}
 		o.peersAsked = time.Now()
@@ -184,6 +189,32 @@ func (o *output) step(ctx context.Context) (over bool, err error) {
 		return o.step(ctx)
 	}
 	return true, o.end(ctx, row)
+}
+
+// whileAway returns a context that ends when a host attaches from which the reader may get more. The
+// former leader may be silent, and a connect to it must not delay the reader then. Call stop after use.
+func (o *output) whileAway(ctx context.Context, host string) (away context.Context, stop func()) {
+	away, cancel := context.WithCancel(ctx)
+	if o.hostEnd != nil {
+		return away, cancel
+	}
+	wake, unwatch := o.c.notify.watch(o)
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		defer cancel()
+		for !o.c.hub.Attached(host) {
+			select {
+			case <-wake:
+			case <-away.Done():
+				return
+			}
+		}
+	})
+	return away, func() {
+		cancel()
+		waiting.Wait()
+		unwatch()
+	}
 }
 
 // fromHost forwards the spool of the host to the conduit, except for the End.
@@ -213,7 +244,7 @@ func (o *output) fromHost(ctx context.Context, row *model.Job) error {
 	switch {
 	case errors.Is(err, errGap):
 		before := o.next
-		err = o.fromPeers(ctx, row)
+		err = o.fromPeers(ctx, ctx, row)
 		o.gaps = o.next == before
 	case errors.Is(err, errHostAway):
 		return nil
@@ -336,14 +367,15 @@ func (o *output) fromOwn(ctx context.Context, row *model.Job) error {
 	}
 }
 
-// fromPeers forwards the first complete copy of another controller from the next offset on.
-func (o *output) fromPeers(ctx context.Context, row *model.Job) error {
+// fromPeers forwards the first complete copy of another controller from the next offset on. It
+// opens connections until opening ends.
+func (o *output) fromPeers(ctx, opening context.Context, row *model.Job) error {
 	want := api.CopyRequest{Job: row.Number, Lease: row.Lease, Offset: o.next, Whole: true}
 	for _, m := range o.c.node.Members() {
 		if m.ID == o.c.config.NodeID {
 			continue
 		}
-		dialing, cancel := context.WithTimeout(ctx, copying.DialWithin)
+		dialing, cancel := context.WithTimeout(opening, copying.DialWithin)
 		conn, err := o.c.peerClient.Copy(dialing, m.ID, want)
 		cancel()
 		if err != nil {

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"rcd/api"
+	"rcd/fsm"
 	"rcd/fsm/command"
-	"rcd/model"
 	"rcd/raftnode"
 	"rcd/session"
 	"rcd/wire"
@@ -130,12 +130,15 @@ func (n *notifier) events(events []command.Event) {
 	}
 }
 
-// jobsOf wakes the waiters of some jobs, whose host has returned. That causes no event.
-func (n *notifier) jobsOf(rows []*model.Job) {
+// jobsOn wakes the waiters of the jobs on a host that has returned, also of ended ones. That causes no
+// event.
+func (n *notifier) jobsOn(view *fsm.View, host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, j := range rows {
-		n.wake(n.jobs[j.Number])
+	for job, waiters := range n.jobs {
+		if row := view.Job(job); row != nil && row.Host == host {
+			n.wake(waiters)
+		}
 	}
 }
 
