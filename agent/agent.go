@@ -343,6 +343,7 @@ func (a *agent) link() *session.Link {
 	return session.NewLink(session.LinkConfig{
 		Host: a.config.Host, Instance: a.instance, Addresses: a.config.Controllers, Controllers: facts.Controllers,
 		Generation: facts.Generation, Term: facts.Term, Index: facts.Index, Logger: a.log,
+		Watch: func(ctx context.Context, addr string) (net.Conn, error) { return session.DialWatch(ctx, dialer, addr) },
 		Dial: func(ctx context.Context, to session.Route, bulk bool) (net.Conn, error) {
 			conn, err := session.Dial(ctx, dialer, to, bulk)
 			if err != nil {

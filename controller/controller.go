@@ -218,6 +218,7 @@ func (c *Controller) serve(config api.Config) {
 	c.spawn(func() { c.acceptAgents(control, c.hub.ServeControl) })
 	c.spawn(func() { c.acceptAgents(bulk, c.hub.ServeBytes) })
 	c.serveForwarded()
+	c.serveWatches(config.MaxConnections)
 	c.spawn(func() { c.reportContacts(c.life.ctx) })
 	c.spawn(func() { c.announce(c.life.ctx) })
 	c.spawn(func() { c.logHalt(c.life.ctx) })

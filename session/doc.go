@@ -9,9 +9,11 @@
 // Backend. It never waits for a proposal while it processes a heartbeat, and it derives nothing
 // from silence: it only reports contacts.
 //
-// Each connection carries one yamux session. The keepalive of yamux is disabled, and the heartbeat
-// on the control stream detects a dead peer. A write timeout ends the whole session, because yamux
-// v0.1.2 would keep it half open.
+// Beside its session, a Link watches the other controllers, whose Announcer reports a new leader.
+//
+// The connection of a session carries one yamux session. The keepalive of yamux is disabled, and the
+// heartbeat on the control stream detects a dead peer. A write timeout ends the whole session,
+// because yamux v0.1.2 would keep it half open.
 //
 // Start with reconcile.go, then read hub_control.go and link.go.
 package session

@@ -66,13 +66,14 @@ func samples() map[string]wire.AgentMessage {
 			Facts: []byte{1, 2, 3}}},
 		"facts": {Facts: &wire.Facts{Seq: 4, Labels: []model.DeviceLabels{{Name: "gpu0", Labels: []model.KV{{Key: "cpus", Value: "8"}}}},
 			Sheets: []model.SheetText{{Body: "of the host"}, {Name: "gpu0", Body: ""}}}},
-		"fault":       {Fault: &model.Fault{Device: "gpu0", Detail: "its record cannot be read"}},
-		"fault_ack":   {FaultAck: &wire.FaultAck{Fault: model.Fault{Device: "gpu0", Detail: "its record cannot be read"}, Code: "device_not_found", Message: "register it"}},
-		"drain":       {Drain: &wire.HostDrain{Off: true, Kill: true, Reason: "new fans"}},
-		"drain_ack":   {DrainAck: &wire.HostDrainAck{HostDrain: wire.HostDrain{Reason: "new fans"}, Jobs: []uint64{7}, Code: "not_found", Message: "register it"}},
-		"facts_ack":   {FactsAck: &wire.FactsAck{Seq: 4, Index: 905, Code: "sheet_too_large", Message: "shorten it"}},
-		"refused":     {Refused: &wire.Refused{Code: "wrong_machine", Message: "retire the host first"}},
-		"bytes_hello": {BytesHello: &wire.BytesHello{Host: "box", Instance: "i", Term: 5}},
+		"fault":        {Fault: &model.Fault{Device: "gpu0", Detail: "its record cannot be read"}},
+		"fault_ack":    {FaultAck: &wire.FaultAck{Fault: model.Fault{Device: "gpu0", Detail: "its record cannot be read"}, Code: "device_not_found", Message: "register it"}},
+		"drain":        {Drain: &wire.HostDrain{Off: true, Kill: true, Reason: "new fans"}},
+		"drain_ack":    {DrainAck: &wire.HostDrainAck{HostDrain: wire.HostDrain{Reason: "new fans"}, Jobs: []uint64{7}, Code: "not_found", Message: "register it"}},
+		"facts_ack":    {FactsAck: &wire.FactsAck{Seq: 4, Index: 905, Code: "sheet_too_large", Message: "shorten it"}},
+		"refused":      {Refused: &wire.Refused{Code: "wrong_machine", Message: "retire the host first"}},
+		"announcement": {Announcement: &wire.Announcement{Generation: 1, Term: 6, Leader: "c2", Addr: "127.0.0.1:7002"}},
+		"bytes_hello":  {BytesHello: &wire.BytesHello{Host: "box", Instance: "i", Term: 5}},
 	}
 }
 

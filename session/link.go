@@ -37,6 +37,9 @@ const (
 	// directInterval is how often an agent that is connected through a follower tries to connect to the
 	// leader directly.
 	directInterval = 30 * time.Second
+	// directHeadStart is how long an agent tries to connect to an announced leader that it has no watch
+	// to, before it uses the controller that announced it.
+	directHeadStart = 200 * time.Millisecond
 	// resendInterval is when an unacknowledged outcome is sent again.
 	resendInterval = 5 * time.Second
 	// maxOrders limits the orders that wait for the handler.
@@ -96,7 +99,10 @@ type LinkConfig struct {
 	// Generation, Term and Index are the highest values seen, from disk.
 	Generation, Term, Index uint64
 	// Dial opens an authenticated connection for control, or for bulk bytes.
-	Dial   func(ctx context.Context, to Route, bulk bool) (net.Conn, error)
+	Dial func(ctx context.Context, to Route, bulk bool) (net.Conn, error)
+	// Watch opens an authenticated connection for announcements. With nil, the link notices a silent
+	// leader only by its read deadline.
+	Watch  func(ctx context.Context, addr string) (net.Conn, error)
 	Logger *slog.Logger
 }
 
@@ -107,6 +113,7 @@ type Link struct {
 	log     *slog.Logger
 	book    *addressBook
 	bulk    *bulkLink
+	watches *watches
 	drains  chan drainCall // for the session
 
 	mu   sync.Mutex // guards seen
@@ -117,10 +124,11 @@ type Link struct {
 func NewLink(config LinkConfig, handler Handler) *Link {
 	return &Link{
 		config: config, handler: handler, log: config.Logger,
-		book:   newAddressBook(config.Addresses, config.Controllers),
-		bulk:   &bulkLink{},
-		drains: make(chan drainCall),
-		seen:   Position{config.Generation, config.Term, config.Index},
+		book:    newAddressBook(config.Addresses, config.Controllers),
+		bulk:    &bulkLink{},
+		watches: &watches{dial: config.Watch, log: config.Logger},
+		drains:  make(chan drainCall),
+		seen:    Position{config.Generation, config.Term, config.Index},
 	}
 }
 
@@ -128,12 +136,22 @@ func NewLink(config LinkConfig, handler Handler) *Link {
 // only once.
 func (l *Link) Run(ctx context.Context) {
 	defer l.bulk.shut()
+	defer l.watches.shut()
 	pause := backoffMin
 	for ctx.Err() == nil {
+		if leader, from, ok := l.watches.take(); ok {
+			l.followAnnouncement(ctx, leader, from)
+		}
 		to := l.book.next()
-		end := l.attempt(ctx, to)
+		within, cancel := l.watches.until(ctx, to.Addr)
+		end := l.attempt(within, to)
+		cancel(nil)
 		if ctx.Err() != nil {
 			return
+		}
+		if errors.Is(context.Cause(within), errNewLeader) {
+			pause = backoffMin
+			continue
 		}
 		l.logResult(to, end)
 		switch {
@@ -150,12 +168,54 @@ func (l *Link) Run(ctx context.Context) {
 		case errors.Is(end.err, errNoLeader):
 			pause = backoffMin // the session has already waited
 		case end.refused != nil:
-			_ = clock.Sleep(ctx, jitter(refusedPause))
+			l.sleep(ctx, refusedPause)
 			continue
 		}
-		_ = clock.Sleep(ctx, jitter(pause))
+		l.sleep(ctx, pause)
 		pause = min(2*pause, backoffMax)
 	}
+}
+
+// sleep waits for up to d, or until a new leader is announced.
+func (l *Link) sleep(ctx context.Context, d time.Duration) {
+	ctx, cancel := l.watches.until(ctx, "")
+	defer cancel(nil)
+	_ = clock.Sleep(ctx, jitter(d))
+}
+
+// followAnnouncement ends the bytes session and plans the route to the leader that the controller at
+// from has announced. If there is no direct one, that controller forwards the connection without the
+// usual wait, because it has just had contact with the leader.
+func (l *Link) followAnnouncement(ctx context.Context, leader wire.Announcement, from string) {
+	l.log.Info("a new leader was announced", "leader", leader.Leader, "term", leader.Term, "controller", from)
+	l.bulk.drop()
+	direct, through := Route{Addr: leader.Addr}, Route{Addr: leader.Addr, Through: from}
+	switch {
+	case leader.Addr == from:
+		l.book.lead(direct, "")
+	case l.watches.reaches(leader.Addr):
+		l.book.lead(direct, from)
+	case l.book.blocked[leader.Addr] != nil:
+		l.book.lead(through, from)
+	default:
+		ctx, cancel := context.WithTimeout(ctx, directHeadStart)
+		defer cancel()
+		if err := l.tryDirect(ctx, leader.Addr); err != nil {
+			l.book.failed(direct, true, err)
+			l.book.lead(through, from)
+			return
+		}
+		l.book.lead(direct, from)
+	}
+}
+
+// tryDirect opens and closes a direct connection to a controller.
+func (l *Link) tryDirect(ctx context.Context, addr string) error {
+	conn, err := l.dial(ctx, Route{Addr: addr})
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 // freeHops is the number of consecutive redirects without a pause.
@@ -206,6 +266,7 @@ func (l *Link) attempt(ctx context.Context, to Route) attemptResult {
 		return attemptResult{err: err, dialFailed: true}
 	}
 	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // a write to a silent leader may block
 	t, err := newTransport(conn, controlProfile, true, l.log)
 	if err != nil {
 		return attemptResult{err: err}
@@ -230,6 +291,15 @@ func Dial(ctx context.Context, d *mux.Dialer, to Route, bulk bool) (net.Conn, er
 		dial, addr = d.DialThrough, to.Through
 	}
 	conn, err := dial(ctx, addr, kind)
+	if err != nil {
+		return nil, err // not a nil *mux.Conn
+	}
+	return conn, nil
+}
+
+// DialWatch opens a watch of a Link (LinkConfig.Watch) with the dialer of an agent.
+func DialWatch(ctx context.Context, d *mux.Dialer, addr string) (net.Conn, error) {
+	conn, err := d.Dial(ctx, addr, mux.Watch)
 	if err != nil {
 		return nil, err // not a nil *mux.Conn
 	}

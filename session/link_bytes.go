@@ -23,7 +23,8 @@ type bulkLink struct {
 
 	mu      sync.Mutex // guards the fields below
 	shutoff bool
-	dialing bool
+	dialing int    // serial number of the session that is being opened; 0: none
+	term    uint64 // of the newest session
 	cancels map[int]context.CancelFunc
 	serial  int
 }
@@ -33,15 +34,15 @@ type bulkLink struct {
 func (b *bulkLink) dial(l *Link, to Route, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.shutoff || b.dialing {
+	if b.shutoff || b.dialing != 0 && b.term == term {
 		return
 	}
 	if b.cancels == nil {
 		b.cancels = map[int]context.CancelFunc{}
 	}
-	b.dialing = true
 	b.serial++
 	id := b.serial
+	b.dialing, b.term = id, term
 	for _, cancel := range b.cancels {
 		cancel()
 	}
@@ -50,7 +51,7 @@ func (b *bulkLink) dial(l *Link, to Route, term uint64) {
 	b.wait.Add(1)
 	go func() {
 		defer b.wait.Done()
-		err := b.serve(ctx, l, to, term)
+		err := b.serve(ctx, l, to, term, id)
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.cancels[id]()
@@ -59,27 +60,36 @@ func (b *bulkLink) dial(l *Link, to Route, term uint64) {
 	}()
 }
 
-func (b *bulkLink) dialed() {
+func (b *bulkLink) dialed(id int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.dialing = false
+	if b.dialing == id {
+		b.dialing = 0
+	}
+}
+
+// drop ends all sessions, also one that is being opened.
+func (b *bulkLink) drop() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.dialing = 0
+	for _, cancel := range b.cancels {
+		cancel()
+	}
 }
 
 // shut ends all sessions and waits for their goroutines.
 func (b *bulkLink) shut() {
 	b.mu.Lock()
 	b.shutoff = true
-	for _, cancel := range b.cancels {
-		cancel()
-	}
 	b.mu.Unlock()
+	b.drop()
 	b.wait.Wait()
 }
 
 // serve opens and serves one session until it ends.
-func (b *bulkLink) serve(ctx context.Context, l *Link, to Route, term uint64) error {
-	dialed := sync.OnceFunc(b.dialed)
-	defer dialed()
+func (b *bulkLink) serve(ctx context.Context, l *Link, to Route, term uint64, id int) error {
+	defer b.dialed(id)
 	dialCtx, cancel := context.WithTimeout(ctx, bulkDialTimeout)
 	defer cancel()
 	conn, err := l.config.Dial(dialCtx, to, true)
@@ -95,7 +105,7 @@ func (b *bulkLink) serve(ctx context.Context, l *Link, to Route, term uint64) er
 	if err := sendBytesHello(dialCtx, t, wire.BytesHello{Host: l.config.Host, Instance: l.config.Instance, Term: term}); err != nil {
 		return err
 	}
-	dialed()
+	b.dialed(id)
 	return serveStreams(ctx, l, t)
 }
 

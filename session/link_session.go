@@ -120,7 +120,7 @@ func (s *linkSession) run(ctx context.Context) (end attemptResult) {
 			}
 			err = errNoLeader
 		case <-s.direct.C:
-			wait.Go(func() { tried <- s.tryDirect(ctx) })
+			wait.Go(func() { tried <- s.link.tryDirect(ctx, s.to.Addr) })
 		case problem := <-tried:
 			if problem == nil {
 				s.link.log.Info("the leader accepts direct connections again", "leader", s.to.Addr)
@@ -243,6 +243,7 @@ func (s *linkSession) handleWelcome(w wire.Welcome) error {
 		s.direct.Reset(jitter(directInterval))
 	}
 	why := s.link.book.welcomed(s.to)
+	s.link.watches.welcomed(wire.Announcement{Generation: w.Generation, Term: w.Term, Leader: w.Leader, Addr: addressOf(w, s.to.Addr)})
 	s.controllers(w.Controllers)
 	s.link.handler.Welcomed(w)
 	s.facts.Start(s.link.handler.Facts(), w.Facts)
@@ -278,15 +279,6 @@ func (s *linkSession) handleRedirect(r wire.Redirect) *attemptResult {
 // redirected ends the session to continue on a route to the leader.
 func (s *linkSession) redirected(to Route) attemptResult {
 	return attemptResult{redirect: to, follower: cmp.Or(s.to.Through, s.to.Addr)}
-}
-
-// tryDirect opens and closes a direct connection to the leader of a session through a follower.
-func (s *linkSession) tryDirect(ctx context.Context) error {
-	conn, err := s.link.dial(ctx, Route{Addr: s.to.Addr})
-	if err != nil {
-		return err
-	}
-	return conn.Close()
 }
 
 // addressOf returns the address of the leader in a welcome, or other if it is unknown.
@@ -329,6 +321,9 @@ func (s *linkSession) handleOrder(o wire.Order) error {
 func (s *linkSession) controllers(list []wire.Controller) {
 	if s.link.book.update(list) {
 		s.link.handler.Controllers(list)
+	}
+	if s.welcomed {
+		s.link.watches.update(s.link.book.known)
 	}
 }
 

@@ -91,6 +91,8 @@ func describe(msg wire.AgentMessage) string {
 		return "drain ack"
 	case msg.BytesHello != nil:
 		return "bytes hello"
+	case msg.Announcement != nil:
+		return "announcement"
 	}
 	return "message"
 }

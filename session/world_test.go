@@ -43,6 +43,8 @@ type world struct {
 	stops []func()
 	// blocked contains the controllers to which the agent has no direct connection.
 	blocked map[string]bool
+	// watches: agents that start from now on have watches. Otherwise they are like older ones.
+	watches bool
 }
 
 func (w *world) close() {
@@ -60,15 +62,16 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // node is one controller: a hub with its own lease table.
 type node struct {
-	onAttach func() // set before an agent connects
-	id       string
-	w        *world
-	hub      *Hub
-	roles    RoleCell
-	ctx      context.Context
-	cancel   context.CancelFunc
-	wait     sync.WaitGroup
-	stopped  context.CancelFunc // ends the epoch
+	onAttach  func() // set before an agent connects
+	id        string
+	w         *world
+	hub       *Hub
+	announcer *Announcer
+	roles     RoleCell
+	ctx       context.Context
+	cancel    context.CancelFunc
+	wait      sync.WaitGroup
+	stopped   context.CancelFunc // ends the epoch
 
 	mu       sync.Mutex // guards the fields below
 	refuse   bool       // refuse connections
@@ -87,12 +90,15 @@ type node struct {
 	table      factTable
 	index      uint64
 	ended      []error // of control sessions
+	old        bool    // it does not know watches
+	watchDials int
+	lies       *wire.Announcement // see lie
 }
 
 func (w *world) node(id string) *node {
 	n := &node{id: id, w: w, desired: map[uint64]Desired{}, index: 10}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.hub = NewHub(id, n, quiet())
+	n.hub, n.announcer = NewHub(id, n, quiet()), NewAnnouncer(n.announcement, 8)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[id] = n
@@ -290,6 +296,18 @@ func (w *world) dial(ctx context.Context, addr string, bulk bool, host string) (
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
+	return n.connect(ctx, func(conn net.Conn) {
+		if bulk {
+			_ = n.hub.ServeBytes(n.ctx, conn, host)
+			return
+		}
+		err := n.hub.ServeControl(n.ctx, conn, host)
+		n.change(func() { n.ended = append(n.ended, err) })
+	})
+}
+
+// connect opens a connection whose other end the node passes to serve.
+func (n *node) connect(ctx context.Context, serve func(net.Conn)) (net.Conn, error) {
 	n.mu.Lock()
 	if n.hang {
 		n.mu.Unlock()
@@ -306,20 +324,7 @@ func (w *world) dial(ctx context.Context, addr string, bulk bool, host string) (
 		g.remote = mux.ForwardedAddr{Host: "10.0.0.7", Follower: follower}
 	}
 	n.conns = append(n.conns, g)
-	n.wait.Add(1)
-	go func() {
-		defer n.wait.Done()
-		serve := n.hub.ServeControl
-		if bulk {
-			serve = n.hub.ServeBytes
-		}
-		err := serve(n.ctx, g, host)
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if !bulk {
-			n.ended = append(n.ended, err)
-		}
-	}()
+	n.wait.Go(func() { serve(g) })
 	return near, nil
 }
 
@@ -368,10 +373,11 @@ func (w *world) agent(instance string, h *host, addresses ...string) (stop func(
 
 func (w *world) link(instance string, h *host, addresses ...string) (l *Link, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	l = NewLink(LinkConfig{Host: "box", Instance: instance, Addresses: addresses, Logger: quiet(),
-		Dial: func(ctx context.Context, to Route, bulk bool) (net.Conn, error) {
-			return w.route(ctx, to, bulk)
-		}}, h)
+	config := LinkConfig{Host: "box", Instance: instance, Addresses: addresses, Logger: quiet(), Dial: w.route}
+	if w.watches {
+		config.Watch = w.watch
+	}
+	l = NewLink(config, h)
 	done := make(chan struct{})
 	go func() { defer close(done); l.Run(ctx) }()
 	stop = sync.OnceFunc(func() { cancel(); <-done })

@@ -37,6 +37,16 @@ type AgentMessage struct {
 
 	// MasterPort is that of the job of Outcome, whose start may not have been reported; 0: not known.
 	MasterPort uint32 `cbor:"19,keyasint,omitempty"`
+
+	Announcement *Announcement `cbor:"20,keyasint,omitempty"` // controller → agent, on a watch
+}
+
+// Announcement is the leader that a controller knows. Leader and Addr are empty without a leader.
+type Announcement struct {
+	Generation uint64 `cbor:"1,keyasint"`
+	Term       uint64 `cbor:"2,keyasint"`
+	Leader     string `cbor:"3,keyasint"`
+	Addr       string `cbor:"4,keyasint"`
 }
 
 // Controller contains the address of a controller (--listen).

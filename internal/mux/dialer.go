@@ -95,6 +95,8 @@ func (d *Dialer) shake(ctx context.Context, raw net.Conn, kind Type, self Identi
 func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 	if err := writeFrame(c, hello{version, self, d.Token}.encode()); errors.Is(err, pki.ErrNotMember) {
 		return fmt.Errorf("%w: %w", ErrUnauthorized, err)
+	} else if kind == Watch && isAlert(err) {
+		return fmt.Errorf("handshake: %w: %w", ErrUnknownType, err)
 	} else if err != nil {
 		return fmt.Errorf("handshake: %w", err)
 	}
@@ -127,6 +129,13 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 	return nil
 }
 
+// isAlert reports whether the listener has ended the TLS handshake with an alert. Package tls does not
+// export its code. A controller sends one only if it does not know the protocol of the dialer.
+func isAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
+}
+
 // mismatch returns why dialer and listener cannot communicate, or nil. Agents send their last
 // cluster, or none. The listener rejects an agent only if its cluster is different or its
 // generation is higher: in the second case the listener has missed a restore.
@@ -137,7 +146,7 @@ func mismatch(kind Type, dialer, listener Identity) *refusal {
 		if same && dialer.ClusterID != "" && dialer.Generation == listener.Generation {
 			return nil
 		}
-	case kind == Agent || kind == Bytes || kind == ToLeader:
+	case kind.fromAgent():
 		if dialer.ClusterID == "" || listener.ClusterID == "" || same && dialer.Generation <= listener.Generation {
 			return nil
 		}

@@ -17,6 +17,7 @@ const (
 	Forward Type = 'F' // HTTP from one controller to another
 	Probe   Type = 'P' // requests between controllers, also before there is a cluster
 	Members Type = 'M' // reports of the controllers about themselves
+	Watch   Type = 'W' // announcements of new leaders to an agent
 
 	ToLeader     Type = 'T' // from an agent to a follower, which forwards it to the leader
 	FromFollower Type = 'V' // the same connection, from the follower to the leader
@@ -25,7 +26,7 @@ const (
 // types contains the ALPN protocol of each type (RFC 7301).
 var types = map[Type]string{
 	API: "http/1.1", Raft: "rc-raft", Agent: "rc-agent", Bytes: "rc-bytes", Forward: "rc-forward", Probe: "rc-probe",
-	ToLeader: "rc-to-leader", FromFollower: "rc-from-follower", Members: "rc-members",
+	ToLeader: "rc-to-leader", FromFollower: "rc-from-follower", Members: "rc-members", Watch: "rc-watch",
 }
 
 // typeOf returns the type for a negotiated protocol. Clients without ALPN use the API.
@@ -46,6 +47,9 @@ func (t Type) Controllers() bool { return t == Probe || t.sameCluster() }
 func (t Type) sameCluster() bool {
 	return t == Raft || t == Forward || t == Members || t == FromFollower
 }
+
+// fromAgent reports whether the dialer is an agent.
+func (t Type) fromAgent() bool { return t == Agent || t == Bytes || t == ToLeader || t == Watch }
 
 // String returns the name of the type.
 func (t Type) String() string {

@@ -264,7 +264,7 @@ func (l *Listener) admit(kind Type, h hello, state tls.ConnectionState) (*channe
 
 // self returns the identity for the peers of a type.
 func (l *Listener) self(kind Type) Identity {
-	if (kind == Agent || kind == Bytes || kind == ToLeader) && l.config.ForAgents != nil {
+	if kind.fromAgent() && l.config.ForAgents != nil {
 		return l.config.ForAgents()
 	}
 	return l.config.Self()

@@ -19,7 +19,7 @@ import (
 
 // fromAgent reports whether an agent opens connections of a type.
 func fromAgent(kind mux.Type) bool {
-	return kind == mux.Agent || kind == mux.Bytes || kind == mux.ToLeader
+	return kind == mux.Agent || kind == mux.Bytes || kind == mux.ToLeader || kind == mux.Watch
 }
 
 // awaitThrough waits until the agent is connected through a controller, or directly ("").

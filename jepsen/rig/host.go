@@ -80,6 +80,8 @@ type HostConfig struct {
 	Pin pki.Pin
 	// Command runs the jobs as processes; with nil, they are simulated.
 	Command Command
+	// NoWatches makes the host ignore other controllers while it has a session, like an older agent.
+	NoWatches bool
 }
 
 // StartHost attaches a host to a cluster. Stop disconnects it.
@@ -100,12 +102,17 @@ func StartHost(config HostConfig) *Host {
 		Token:       config.Token,
 		DialContext: config.Dial,
 	}
-	h.link = session.NewLink(session.LinkConfig{
+	link := session.LinkConfig{
 		Host: h.Name, Instance: h.Instance, Addresses: config.Addresses, Logger: config.Logger, Index: config.Index,
+		Watch: func(ctx context.Context, addr string) (net.Conn, error) { return session.DialWatch(ctx, dialer, addr) },
 		Dial: func(ctx context.Context, to session.Route, bulk bool) (net.Conn, error) {
 			return session.Dial(ctx, dialer, to, bulk)
 		},
-	}, h)
+	}
+	if config.NoWatches {
+		link.Watch = nil
+	}
+	h.link = session.NewLink(link, h)
 	ctx, cancel := context.WithCancel(context.Background())
 	h.cancel = cancel
 	go func() {

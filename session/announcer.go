@@ -1,0 +1,105 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"rcd/wire"
+)
+
+const (
+	// announceEvery is the interval at which a controller repeats its announcement, so that both sides
+	// notice a dead connection. No failover waits for it.
+	announceEvery = 10 * time.Second
+	// announceDeadline is how long an agent waits for the next announcement. One may be late.
+	announceDeadline = 2*announceEvery + readDeadline
+)
+
+// errWatchClosed ends a watch that the agent has closed.
+var errWatchClosed = errors.New("the agent has closed its watch")
+
+// Announcer is the controllers' side of watches: idle connections on which it announces each new
+// leader to agents. A watch is no contact with a host, because it does not show that the session of
+// the host works. All methods may be called concurrently.
+type Announcer struct {
+	current func() (wire.Announcement, <-chan struct{})
+	limit   int
+
+	mu      sync.Mutex              // guards watches
+	watches map[string]*servedWatch // by host
+}
+
+// servedWatch is the watch of one host.
+type servedWatch struct{ cancel context.CancelCauseFunc }
+
+// NewAnnouncer returns an Announcer for at most limit hosts. current returns the leader as this
+// controller knows it, and a channel that is closed when that changes.
+func NewAnnouncer(current func() (wire.Announcement, <-chan struct{}), limit int) *Announcer {
+	return &Announcer{current: current, limit: limit, watches: map[string]*servedWatch{}}
+}
+
+// Serve serves one accepted watch of a host until it ends, and closes it. It replaces an earlier watch
+// of the host. It returns the reason for the end, after its goroutine has ended.
+func (a *Announcer) Serve(ctx context.Context, conn net.Conn, host string) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer cancel(nil)
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	reading.Go(func() {
+		_, _ = conn.Read(make([]byte, 1)) // an agent sends nothing
+		cancel(errWatchClosed)
+	})
+	w := &servedWatch{cancel}
+	if !a.add(host, w) {
+		return fmt.Errorf("watch of %q: too many watches (limit %d)", host, a.limit)
+	}
+	defer a.remove(host, w)
+	return a.announce(ctx, &messages{conn: conn})
+}
+
+// announce sends the current leader at once, after each change, and at intervals.
+func (a *Announcer) announce(ctx context.Context, out *messages) error {
+	repeat := time.NewTicker(announceEvery)
+	defer repeat.Stop()
+	for due := true; ; {
+		now, changed := a.current()
+		if due || now.Addr != "" { // an election needs the CPU, and agents cannot use its start
+			if err := out.send(wire.AgentMessage{Announcement: &now}); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-changed:
+			due = false
+		case <-repeat.C:
+			due = true
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (a *Announcer) add(host string, w *servedWatch) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if old := a.watches[host]; old != nil {
+		old.cancel(errReplaced)
+	} else if len(a.watches) >= a.limit {
+		return false
+	}
+	a.watches[host] = w
+	return true
+}
+
+func (a *Announcer) remove(host string, w *servedWatch) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.watches[host] == w {
+		delete(a.watches, host)
+	}
+}

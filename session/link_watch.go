@@ -1,0 +1,259 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/internal/mux"
+	"rcd/wire"
+)
+
+const (
+	// watchPauseMax limits the pause between attempts to open a watch. A controller that returns must be
+	// watched before the next leader fails.
+	watchPauseMax = 2 * time.Second
+	// watchRejectedPause is the pause after a controller has rejected a watch. It may be of an older
+	// version, which logs each attempt.
+	watchRejectedPause = time.Minute
+	// maxUnconfirmed is how many announcements of one controller an agent follows without a welcome.
+	// One election can follow another, but announcements must not interrupt each attempt.
+	maxUnconfirmed = 3
+	// distrustFor is how long an agent ignores a controller that has announced a term above that of the
+	// next welcome.
+	distrustFor = time.Minute
+)
+
+// errNewLeader ends an attempt or a session after an announcement.
+var errNewLeader = errors.New("another controller has announced a new leader")
+
+// watches keeps a watch, which is an idle connection, to each controller except the leader, and
+// decides which announcements the agent follows. An announcement only selects the next connection:
+// the agent stores no term before a leader has sent it. All methods may be called concurrently.
+type watches struct {
+	dial func(ctx context.Context, addr string) (net.Conn, error) // nil: no watches
+	log  *slog.Logger
+	wait sync.WaitGroup
+
+	mu        sync.Mutex // guards the fields below, and those of each watch
+	all       []*watch
+	welcome   wire.Announcement       // the leader of the last welcome
+	target    string                  // address to which the link connects, or ""
+	interrupt context.CancelCauseFunc // ends what the link does; nil: nothing to end
+}
+
+// watch is the state of one controller.
+type watch struct {
+	addr      string
+	stop      context.CancelFunc // nil while it is not watched
+	retry     chan struct{}      // capacity 1; ends the pause
+	connected bool
+
+	latest      wire.Announcement
+	followed    wire.Announcement // the last one; none is followed twice
+	unconfirmed int               // announcements followed since the last welcome
+	ignoreUntil time.Time
+}
+
+// newer reports whether a is of a later generation or term than b.
+func newer(a, b wire.Announcement) bool {
+	return a.Generation > b.Generation || a.Generation == b.Generation && a.Term > b.Term
+}
+
+// welcomed records the leader of a new session. Watches that failed are tried again at once, because
+// their controllers may have elected it.
+func (ws *watches) welcomed(leader wire.Announcement) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.welcome, ws.target = leader, leader.Addr
+	for _, w := range ws.all {
+		if w.unconfirmed > 0 && newer(w.followed, leader) {
+			w.ignoreUntil = time.Now().Add(distrustFor)
+			ws.log.Warn("a controller announced a term that the leader does not have; check it with rc raft peers",
+				"controller", w.addr, "announced", w.followed.Term, "term", leader.Term)
+		}
+		w.unconfirmed = 0
+		if w.stop != nil && !w.connected {
+			select {
+			case w.retry <- struct{}{}:
+			default:
+			}
+		}
+	}
+	ws.interruptForNews()
+}
+
+// update starts and stops watches, so that all controllers except the leader have one. Before the first
+// welcome there are none, so that a rejected agent does not open more connections.
+func (ws *watches) update(controllers []wire.Controller) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.dial == nil || ws.welcome.Addr == "" {
+		return
+	}
+	var next []*watch
+	for _, c := range controllers {
+		if c.Addr == "" {
+			continue
+		}
+		w := ws.find(c.Addr)
+		if w == nil {
+			w = &watch{addr: c.Addr, retry: make(chan struct{}, 1)}
+		}
+		next = append(next, w)
+		if c.ID == ws.welcome.Leader {
+			w.close()
+		} else if w.stop == nil {
+			ctx, stop := context.WithCancel(context.Background())
+			w.stop = stop
+			ws.wait.Go(func() { ws.keep(ctx, w) })
+		}
+	}
+	for _, w := range ws.all {
+		if !slices.Contains(next, w) {
+			w.close()
+		}
+	}
+	ws.all = next
+}
+
+// shut ends all watches and waits for their goroutines.
+func (ws *watches) shut() {
+	ws.update(nil)
+	ws.wait.Wait()
+}
+
+// close stops watching. The caller holds watches.mu.
+func (w *watch) close() {
+	if w.stop != nil {
+		w.stop()
+	}
+	w.stop, w.connected, w.latest = nil, false, wire.Announcement{}
+}
+
+// find returns the watch of an address, or nil. The caller holds mu.
+func (ws *watches) find(addr string) *watch {
+	for _, w := range ws.all {
+		if w.addr == addr {
+			return w
+		}
+	}
+	return nil
+}
+
+// reaches reports whether the watch of an address is connected.
+func (ws *watches) reaches(addr string) bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w := ws.find(addr)
+	return w != nil && w.connected
+}
+
+// until returns a context that ends with errNewLeader when there is an announcement to follow, unless
+// that names target. It replaces the previous one.
+func (ws *watches) until(ctx context.Context, target string) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.target, ws.interrupt = target, cancel
+	ws.interruptForNews()
+	return ctx, cancel
+}
+
+// take returns the announcement to follow and the address of its controller, or false.
+func (ws *watches) take() (leader wire.Announcement, from string, ok bool) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w := ws.news()
+	if w == nil {
+		return wire.Announcement{}, "", false
+	}
+	w.followed = w.latest
+	w.unconfirmed++
+	return w.latest, w.addr, true
+}
+
+// news returns the watch with the newest announcement that the agent may follow, or nil. The caller
+// holds mu.
+func (ws *watches) news() *watch {
+	var best *watch
+	for _, w := range ws.all {
+		fresh := w.latest.Addr != "" && w.latest != w.followed && newer(w.latest, ws.welcome)
+		trusted := w.unconfirmed < maxUnconfirmed && !time.Now().Before(w.ignoreUntil)
+		if fresh && trusted && (best == nil || newer(w.latest, best.latest)) {
+			best = w
+		}
+	}
+	return best
+}
+
+// interruptForNews ends the context of until if there is a reason. The caller holds mu.
+func (ws *watches) interruptForNews() {
+	if w := ws.news(); w != nil && w.latest.Addr != ws.target && ws.interrupt != nil {
+		ws.interrupt(errNewLeader)
+	}
+}
+
+// keep opens the connection of a watch again and again, until ctx ends.
+func (ws *watches) keep(ctx context.Context, w *watch) {
+	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, watchPauseMax) {
+		began := time.Now()
+		rejected, err := ws.receive(ctx, w)
+		ws.set(ctx, w, false, wire.Announcement{})
+		switch {
+		case rejected:
+			pause = watchRejectedPause
+		case time.Since(began) > announceEvery:
+			pause = backoffMin
+		}
+		if pause != watchPauseMax { // not each attempt during an outage
+			ws.log.Debug("watch ended", "controller", w.addr, "err", err)
+		}
+		timer := time.NewTimer(jitter(pause))
+		select {
+		case <-timer.C:
+		case <-w.retry:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+// receive opens one connection and records its announcements until it ends. rejected means that the
+// controller runs, but does not accept the watch.
+func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err error) {
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+	conn, err := ws.dial(dialCtx, w.addr)
+	cancel()
+	if err != nil {
+		return errors.Is(err, mux.ErrUnknownType) || errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch), err
+	}
+	ctx, cancel = context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	in := &messages{conn: conn}
+	for first := true; ; first = false {
+		msg, err := in.receive(announceDeadline)
+		if err != nil {
+			return first && errors.Is(err, io.EOF), err // a controller at its limit closes at once
+		}
+		if msg.Announcement != nil { // otherwise a message of a later version
+			ws.set(ctx, w, true, *msg.Announcement)
+		}
+	}
+}
+
+// set records the state of a watch, unless that was stopped with ctx.
+func (ws *watches) set(ctx context.Context, w *watch, connected bool, latest wire.Announcement) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ctx.Err() == nil {
+		w.connected, w.latest = connected, latest
+		ws.interruptForNews()
+	}
+}
