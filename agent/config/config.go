@@ -61,6 +61,8 @@ type Config struct {
 	// Rack and Labels are labels of all devices; see LabelsOf.
 	Rack   string            `yaml:"rack"`
 	Labels map[string]string `yaml:"labels"`
+	// LogFormat is text or json; "": text. The flag and the variable of rcd have priority.
+	LogFormat string `yaml:"log_format"`
 	// Auto: every GPU of the host is a device, in addition to those in Devices.
 	Auto    bool     `yaml:"-"`
 	Devices []Device `yaml:"-"`

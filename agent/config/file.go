@@ -204,6 +204,9 @@ func (f *fileConfig) check() error {
 			return at(fmt.Sprintf("xid.%d", number), "xid %d: unknown meaning %q; use %s, %s or %s", number, meaning, probe.MeansDevice, probe.MeansJob, probe.MeansIgnore)
 		}
 	}
+	if !slices.Contains([]string{"", "text", "json"}, strings.ToLower(f.LogFormat)) {
+		return at("log_format", "log_format: unknown value %.40q; use text or json", f.LogFormat)
+	}
 	if f.GPUIDs != "" && f.GPUIDs != GPUNumbers && f.GPUIDs != GPUUUIDs {
 		return at("gpu_ids", "gpu_ids: unknown value %.40q; use %s or %s", f.GPUIDs, GPUNumbers, GPUUUIDs)
 	}

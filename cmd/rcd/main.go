@@ -53,6 +53,8 @@ type cli struct {
 	Version versionCmd `cmd:"" help:"Print the version."`
 
 	LogLevel string `help:"Minimum log level: debug, info, warn or error." default:"info" enum:"debug,info,warn,error" env:"RCD_LOG_LEVEL" reload:""`
+	// LogFormat is only declared and checked here; see logFormatOf.
+	LogFormat string `help:"Format of the log of rcd serve and rcd agent: text, or json for one object per line." default:"text" enum:"text,json" env:"RCD_LOG_FORMAT"`
 }
 
 // session contains what all commands need.
@@ -62,6 +64,7 @@ type session struct {
 	hangup <-chan os.Signal // SIGHUP, for a command that reloads its configuration; else nil
 	logger *slog.Logger
 	level  *slog.LevelVar // of logger
+	format logFormat      // of logger
 	stdout io.Writer
 	stderr io.Writer
 }
@@ -126,12 +129,16 @@ func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 func run(args []string) int {
 	environment := os.Environ() // before variables are removed from it
 	c, kctx, err := parse(args)
+	format := logText
+	if err != nil || kctx.Command() == agentRun || kctx.Command() == serveRun {
+		format = logFormatOf(args)
+	}
 	if errors.As(err, new(fileError)) {
-		fmt.Fprintln(os.Stderr, "rcd:", err)
+		format.fatal(err)
 		return 1
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "rcd: %v\nrcd: see rcd --help\n", err)
+		format.fatal(fmt.Errorf("%w\nrcd: see rcd --help", err))
 		return 2
 	}
 	var hangup chan os.Signal
@@ -150,28 +157,32 @@ func run(args []string) int {
 	}
 	level := new(slog.LevelVar)
 	if err := level.UnmarshalText([]byte(c.LogLevel)); err != nil {
-		fmt.Fprintln(os.Stderr, "rcd:", err)
+		format.fatal(err)
 		return 2
 	}
 	s := &session{
 		args:   args,
 		ctx:    ctx,
 		hangup: hangup,
-		logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
+		logger: format.logger(os.Stderr, level),
 		level:  level,
+		format: format,
 		stdout: os.Stdout,
 		stderr: os.Stderr,
+	}
+	if format == logJSON {
+		slog.SetDefault(s.logger) // libraries use package log
 	}
 	var code exitCode
 	if err := kctx.Run(s); errors.As(err, &code) {
 		return int(code)
 	} else if err != nil && !errors.Is(err, context.Canceled) {
-		fmt.Fprintln(os.Stderr, "rcd:", err)
+		format.fatal(err)
 		return 1
 	}
 	if errors.Is(context.Cause(ctx), errNewDriver) && signalled.Err() == nil {
 		s.logger.Info("starting the agent again; its jobs continue", "reason", errNewDriver)
-		fmt.Fprintln(os.Stderr, "rcd: start the agent again:", execSelf(environment))
+		format.fatal(fmt.Errorf("start the agent again: %w", execSelf(environment)))
 		return 1
 	}
 	return 0

@@ -206,6 +206,9 @@ func invite(ctx context.Context, s *session, node *controller.Controller, data s
 	case ctx.Err() != nil || invitation == nil && err == nil:
 	case err != nil:
 		s.logger.Warn("no join code for other controllers; create one with rc token create --role controller --name controller", "err", err)
+	case s.format == logJSON: // not with s.logger, whose level could hide it
+		s.format.logger(s.stdout, nil).Info("this host is now a cluster of one controller; run rcd join with the code on two other hosts within an hour, and then rcd serve",
+			"join_code", invitation.String(), "socket", filepath.Join(data, localsock.ControllerFile))
 	default:
 		fmt.Fprintf(s.stdout, `This host is now a cluster of one controller. For a cluster that survives the loss of
 a host, run this on two other hosts within an hour, and then rcd serve:

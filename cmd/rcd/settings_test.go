@@ -18,7 +18,7 @@ func examples(t *testing.T, s setting) [3]string {
 	t.Helper()
 	if s.Enum != "" {
 		values := slices.DeleteFunc(s.EnumSlice(), func(v string) bool { return v == s.Default })
-		return [3]string(values)
+		return [3]string(append(values, s.Default, values[0]))
 	}
 	switch s.Target.Interface().(type) {
 	case string:
