@@ -135,6 +135,16 @@ func (c Config) CheckData() error {
 	return cmp.Or(credentials.checkCluster(identity, c.DataDir), checkLevel(identity, fsm.New(fsm.Options{}).Knows()))
 }
 
+// CreatesCluster reports whether New would create a cluster of one controller, because the data directory
+// has no log and nothing names other controllers. It changes nothing.
+func (c Config) CreatesCluster() bool {
+	credentials, err := readCredentials(c)
+	if err != nil || len(c.withCredentials(credentials).JoinCluster.Addresses) > 0 {
+		return false
+	}
+	return !raftnode.HasLog(c.DataDir) && (len(c.Join) == 0 || c.BootstrapExpect == 1)
+}
+
 // Invite returns an invitation for two more controllers, which is valid for an hour, or nil if this
 // process has not created the cluster. It waits until the controller leads, or until ctx ends.
 func (c *Controller) Invite(ctx context.Context) (*pki.Invitation, error) {

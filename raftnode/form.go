@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -37,6 +39,12 @@ func (n *Node) hasState() (bool, error) {
 		return false, fmt.Errorf("check for raft state in %s: %w", n.config.Dir, err)
 	}
 	return last > 0 || len(snaps) > 0, nil
+}
+
+// HasLog reports whether a data directory contains the file of the Raft log. If in doubt, it does.
+func HasLog(dir string) bool {
+	_, err := os.Stat(logPath(dir))
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // form makes a node without raft state part of a cluster and then starts raft. It returns when raft

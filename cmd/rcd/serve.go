@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,6 +65,7 @@ type serveCmd struct {
 func (serveCmd) Help() string {
 	return `Without flags, the first start creates a cluster of one controller and prints a join
 code. To add a controller, run rcd join with the code on another host, and then rcd serve.
+A controller that has lost its data directory does not create another cluster.
 
 Root and the user of the controller are administrators on this host: rc needs no token.
 
@@ -115,6 +117,7 @@ func (c *serveCmd) Run(s *session) error {
 	defer wait.Wait()
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
+	wait.Go(func() { recordMember(ctx, s.logger, node, c.Data) })
 	wait.Go(func() { invite(ctx, s, node, c.Data) })
 	wait.Go(func() { c.reloads(ctx, s, manager, node) })
 	return node.Run(ctx)
@@ -178,7 +181,7 @@ func (c *serveCmd) config() (controller.Config, error) {
 		return config, c.located(&controller.FlagError{Flags: []string{"webhook-secret-file"}, Err: err})
 	}
 	if err = config.Check(); err == nil || errors.Is(err, controller.ErrNoClusterKey) {
-		if err := c.startable(); err != nil {
+		if err := cmp.Or(c.startable(), checkMember(config)); err != nil {
 			return config, err
 		}
 	}
