@@ -3,5 +3,11 @@
 //	pack DIRECTORY ARCHIVE.tar.gz|ARCHIVE.zip UNIX-TIME
 //
 // All files in the archive are below the name of the directory. Markdown pages are adapted to what the
-// archive contains (pages.go). Only scripts/release uses it.
+// archive contains (pages.go).
+//
+// For the Debian packages (deb/build), it converts a generated page of docs/reference to manual pages:
+//
+//	pack man REFERENCE DIRECTORY VERSION UNIX-TIME
+//
+// Only scripts/release uses it.
 package main

@@ -24,19 +24,23 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) != 3 {
-		return errors.New("usage: pack DIRECTORY ARCHIVE UNIX-TIME")
+	man := len(args) == 5 && args[0] == "man"
+	if len(args) != 3 && !man {
+		return errors.New("usage: pack DIRECTORY ARCHIVE UNIX-TIME, or pack man REFERENCE DIRECTORY VERSION UNIX-TIME")
 	}
-	seconds, err := strconv.ParseInt(args[2], 10, 64)
+	seconds, err := strconv.ParseInt(args[len(args)-1], 10, 64)
 	if err != nil {
 		return err
+	}
+	at := time.Unix(seconds, 0).UTC()
+	if man {
+		return writeManual(args[1], args[2], args[3], at)
 	}
 	out, err := os.Create(args[1])
 	if err != nil {
 		return err
 	}
 	defer out.Close()
-	at := time.Unix(seconds, 0).UTC()
 	if strings.HasSuffix(args[1], ".zip") {
 		err = packZip(out, args[0], at)
 	} else {

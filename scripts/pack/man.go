@@ -1,0 +1,184 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// program is what the manual pages of a program need beyond its help.
+type program struct {
+	section string
+	summary string
+	files   [][2]string // path and purpose
+	seeAlso string
+}
+
+var programs = map[string]program{
+	"rc": {
+		section: "1", summary: "lease GPUs across hosts and run jobs on them", seeAlso: `\fBrcd\fR(8)`,
+		files: [][2]string{
+			{"~/.config/rc/", "The contexts that rc login stores."},
+			{"/usr/share/doc/rc-client/docs/", "The manual. Begin with README.md; reference/ lists the variables and the exit codes."},
+		},
+	},
+	"rcd": {
+		section: "8", summary: "controller and agent of an rc cluster", seeAlso: `\fBrc\fR(1)`,
+		files: [][2]string{
+			{"/etc/rc/controller.yaml", "The configuration of rcd-serve.service."},
+			{"/etc/rc/agent.yaml", "The configuration of rcd-agent.service."},
+			{"/var/lib/rcd/", "The data of a controller, with the lease table."},
+			{"/var/lib/rc-agent/", "The data of an agent, with the output of jobs."},
+			{"/usr/share/doc/rc-client/docs/", "The manual. Begin with operate/first-cluster.md."},
+		},
+	},
+}
+
+// command is a section of a reference page.
+type command struct {
+	name, usage, summary string
+	body                 string // Markdown: the long help, and the tables of arguments and flags
+}
+
+var (
+	referenceTitle = regexp.MustCompile(`^# Commands of (\S+)\n`)
+	commandSection = regexp.MustCompile("(?s)^([^\n]+)\n\n```\n([^\n]+)\n```\n\n([^\n]+)\n(.*)$")
+)
+
+const flagTable = "| flag | |\n"
+
+// writeManual writes the manual pages of a reference page below dir, such as man1/rc-run.1.
+func writeManual(reference, dir, version string, at time.Time) error {
+	text, err := os.ReadFile(reference)
+	if err != nil {
+		return err
+	}
+	pages, err := manual(string(text), version, at)
+	if err != nil {
+		return fmt.Errorf("%s: %w", reference, err)
+	}
+	for name, page := range pages {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(path, []byte(page), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// manual returns the pages of a program and of each of its commands, by their paths. reference is a result of
+// docs.CommandReference, and so the help of the program; one for another CPU could not print it here.
+func manual(reference, version string, at time.Time) (map[string]string, error) {
+	sections := strings.Split(reference, "\n## ")
+	title := referenceTitle.FindStringSubmatch(reference)
+	_, common, hasFlags := strings.Cut(sections[0], flagTable)
+	if title == nil || programs[title[1]].section == "" || !hasFlags {
+		return nil, errors.New("it does not begin like the reference of rc or rcd")
+	}
+	name, p := title[1], programs[title[1]]
+	common = flagTable + common
+
+	pages := map[string]string{}
+	add := func(c command, rest string) {
+		page := pageName(c.name)
+		pages[fmt.Sprintf("man%s/%s.%[1]s", p.section, page)] = fmt.Sprintf(
+			".nr HY 0\n.TH %s %s %s \"rc %s\" \"rc Manual\"\n.nh\n.ad l\n.SH NAME\n%s \\- %s\n.SH SYNOPSIS\n\\fB%s\\fR%s\n%s",
+			strings.ToUpper(page), p.section, at.Format(time.DateOnly), version, roff(page), inline(strings.TrimSuffix(c.summary, ".")),
+			roff(c.name), roff(strings.TrimPrefix(c.usage, c.name)), rest)
+	}
+	var list strings.Builder
+	for _, section := range sections[1:] {
+		m := commandSection.FindStringSubmatch(section)
+		if m == nil {
+			return nil, fmt.Errorf("the section %.30q has no usage or no summary", section)
+		}
+		c := command{name: m[1], usage: m[2], summary: m[3], body: m[4]}
+		add(c, fmt.Sprintf(".SH DESCRIPTION\n%s.SH SEE ALSO\n\\fB%s\\fR(%s)\n", body(c.summary+"\n"+c.body+"\n"+common), name, p.section))
+		fmt.Fprintf(&list, ".TP\n\\fB%s\\fR(%s)\n%s\n", roff(pageName(c.name)), p.section, inline(c.summary))
+	}
+	var files strings.Builder
+	for _, f := range p.files {
+		fmt.Fprintf(&files, ".TP\n\\fI%s\\fR\n%s\n", roff(f[0]), roff(f[1]))
+	}
+	add(command{name: name, usage: name + " COMMAND [FLAGS]", summary: p.summary},
+		fmt.Sprintf(".SH COMMANDS\n%s%s.SH FILES\n%s.SH SEE ALSO\n%s\n", &list, body(common), &files, p.seeAlso))
+	return pages, nil
+}
+
+func pageName(command string) string { return strings.ReplaceAll(command, " ", "-") }
+
+// headings are the lines of Markdown that begin a section of a manual page.
+var headings = map[string]string{"Examples:": "EXAMPLES", "| argument | |": "ARGUMENTS", strings.TrimSpace(flagTable): "OPTIONS"}
+
+// body converts the Markdown of a command: paragraphs, lists, indented code and tables of two columns.
+func body(markdown string) string {
+	var out []string
+	var code, blank bool // the last line with text was code; an empty line has followed it
+	for line := range strings.SplitSeq(markdown, "\n") {
+		if line == "" {
+			blank = len(out) > 0
+			continue
+		}
+		example, indented := strings.CutPrefix(line, "    ")
+		if code && !indented {
+			out = append(out, ".EE", ".RE")
+		}
+		switch {
+		case indented:
+			if !code {
+				out = append(out, ".PP", ".RS 4", ".EX")
+			} else if blank {
+				out = append(out, "")
+			}
+			out = append(out, roff(example))
+		case headings[line] != "":
+			if heading := ".SH " + headings[line]; !slices.Contains(out, heading) { // the common flags follow the others
+				out = append(out, heading)
+			}
+		case line == "|---|---|":
+		case strings.HasPrefix(line, "| "):
+			term, text, _ := strings.Cut(strings.TrimSuffix(line[len("| "):], " |"), " | ")
+			out = append(out, ".TP", inline(term), inline(text))
+		case strings.HasPrefix(line, "- "):
+			out = append(out, `.IP \(bu 2`, inline(line[len("- "):]))
+		case blank || code:
+			out = append(out, ".PP", inline(line))
+		default:
+			out = append(out, inline(line))
+		}
+		code, blank = indented, false
+	}
+	if code {
+		out = append(out, ".EE", ".RE")
+	}
+	return strings.Join(out, "\n") + "\n"
+}
+
+var (
+	// fromMarkdown undoes the escapes of docs.Cell.
+	fromMarkdown = strings.NewReplacer("&lt;", "<", `\*`, "*", `\~`, "~", `\|`, "|")
+	// toRoff keeps the characters of commands, which groff would replace by typographic ones.
+	toRoff   = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "~", `\(ti`, "^", `\(ha`, "…", "...")
+	codeSpan = regexp.MustCompile(`\\\(ga(.*?)\\\(ga`) // after toRoff
+)
+
+// inline converts a line of Markdown. Code becomes bold.
+func inline(markdown string) string {
+	return codeSpan.ReplaceAllString(roff(fromMarkdown.Replace(markdown)), `\fB$1\fR`)
+}
+
+// roff returns a line that prints text as it is.
+func roff(text string) string {
+	if text = toRoff.Replace(text); strings.HasPrefix(text, ".") {
+		return `\&` + text // not a request
+	}
+	return text
+}

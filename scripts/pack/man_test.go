@@ -1,0 +1,51 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestHelpBecomesRoff(t *testing.T) {
+	for markdown, want := range map[string]string{
+		"One\n.rcignore\n\nCtrl-\\ or \\~. &lt;id>\n": "One\n\\&.rcignore\n.PP\nCtrl\\-\\e or \\(ti. <id>\n",
+		"- 'a'\n- b\n": ".IP \\(bu 2\n\\(aqa\\(aq\n.IP \\(bu 2\nb\n",
+		"Examples:\n\n    ls \\*\n\n    b\nText\n": ".SH EXAMPLES\n.PP\n.RS 4\n.EX\nls \\e*\n\nb\n.EE\n.RE\n.PP\nText\n",
+
+		"| flag | |\n|---|---|\n| `-a`, `--b x\\|y` | A. |\n\n| flag | |\n|---|---|\n| `-h` | H. |\n": ".SH OPTIONS\n" +
+			".TP\n\\fB\\-a\\fR, \\fB\\-\\-b x|y\\fR\nA.\n.TP\n\\fB\\-h\\fR\nH.\n",
+	} {
+		if got := body(markdown); got != want {
+			t.Errorf("%q becomes\n%s\nwant\n%s", markdown, got, want)
+		}
+	}
+}
+
+func TestEachCommandHasAManualPageWithItsFlags(t *testing.T) {
+	for name, p := range programs {
+		text, err := os.ReadFile("../../docs/reference/" + name + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages, err := manual(string(text), "1.0.0", time.Unix(0, 0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		page := func(command string) string { return pages["man"+p.section+"/"+pageName(command)+"."+p.section] }
+		command := name
+		for line := range strings.Lines(string(text)) {
+			if title, ok := strings.CutPrefix(line, "## "); ok {
+				command = strings.TrimSpace(title)
+				if !strings.Contains(page(name), roff(pageName(command))) || !strings.Contains(page(command), roff("--help")) {
+					t.Errorf("%s is not listed, or its page lacks the common flags", command)
+				}
+			}
+			if row, ok := strings.CutPrefix(line, "| `"); ok {
+				if flag, _, _ := strings.Cut(row, "`"); !strings.Contains(page(command), ".TP\n"+inline("`"+flag+"`")) {
+					t.Errorf("the page of %s lacks %s", command, flag)
+				}
+			}
+		}
+	}
+}
