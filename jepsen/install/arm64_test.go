@@ -55,6 +55,7 @@ func TestTheArchiveForARM64ListsGPUs(t *testing.T) {
 	run(t, dir, "tar", "-xzf", name+".tar.gz")
 	rcd := filepath.Join(dir, name, "bin", "rcd")
 	checkGlibc(t, rcd)
+	checkPackages(t, dir, filepath.Join(dir, name), "arm64")
 
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH")) // the stand-in is compiled with cc
 	if err := gpus.CompileLibrary(filepath.Join(dir, gpus.LibraryName)); err != nil {

@@ -60,6 +60,7 @@ func TestAReleaseContainsWhatTheDocumentationNames(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	checkPackages(t, releases, dir, runtime.GOARCH)
 	for _, command := range [][]string{{"rc", "version", "--client"}, {"rcd", "version"}, {"rcd-static", "version"}} {
 		if out := run(t, dir, filepath.Join(dir, "bin", command[0]), command[1:]...); !strings.Contains(out, " "+version) {
 			t.Errorf("%s prints %q", command[0], out)

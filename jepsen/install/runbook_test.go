@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -23,6 +24,9 @@ const (
 	otherControllers = "2. Add the other two"
 	deviceHosts      = "3. Add the device hosts"
 )
+
+// exampleRack matches the racks of that page.
+var exampleRack = regexp.MustCompile(`rack: r[0-9]`)
 
 // guide is a page of docs/operate whose steps a test follows, as they are written.
 type guide struct {
@@ -42,7 +46,8 @@ func (s *site) open(name string, pairs ...string) *guide {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	pairs = append(pairs, "devices: auto", "devices: [{name: gpu0, kind: simulated}, {name: gpu1, kind: simulated}]")
+	pairs = append(pairs, "_amd64.deb", "_"+runtime.GOARCH+".deb", "apt install", "apt install --yes", "apt remove", "apt remove --yes",
+		"devices: auto", "devices: [{name: gpu0, kind: simulated}, {name: gpu1, kind: simulated}]")
 	return &guide{site: s, name: name, sections: docs.Sections(string(text)), followed: map[string]bool{}, replace: strings.NewReplacer(pairs...)}
 }
 
@@ -58,6 +63,9 @@ func (g *guide) follow(title string, machines ...*machine) {
 		for i, step := range section.Steps {
 			m := machines[min(i, len(machines)-1)]
 			text := strings.ReplaceAll(g.replace.Replace(step.Text), "rcj1_…", g.site.code)
+			if g.name == firstCluster {
+				text = exampleRack.ReplaceAllLiteralString(text, "rack: "+m.rack)
+			}
 			script := text
 			if step.File != "" {
 				script = fmt.Sprintf("cat > %s <<'END'\n%s\nEND\n", step.File, text)
@@ -154,17 +162,7 @@ func TestRunbooks(t *testing.T) {
 		c1.voters(3)
 	})
 	part("upgrade", func() {
-		g := s.open("upgrade")
-		g.follow("", c1)
-		for _, m := range []*machine{c2, c3, c1} {
-			g.follow("1. Controllers, one after the other", m)
-			m.voters(3)
-		}
-		g.follow("2. Agents, in any order", box)
-		g.follow("2. Agents, in any order", far)
-		g.follow("While versions are mixed", c1)
-		g.follow("Go back", c1)
-		g.complete()
+		s.upgrade([]*machine{c2, c3, c1}, []*machine{box, far})
 	})
 	part("controllers", func() {
 		g := s.open("controllers")
@@ -254,7 +252,7 @@ func TestRunbooks(t *testing.T) {
 		g.follow("Schedule backups", c3)
 		g.follow("", c3)
 		backup := filepath.Join(s.t.TempDir(), "rc.backup")
-		run(s.t, "", "docker", "cp", c3.name+":/root/"+archive+"/rc.backup", backup)
+		run(s.t, "", "docker", "cp", c3.name+":/root/rc.backup", backup)
 		for _, m := range s.machines {
 			if regexp.MustCompile("^c[0-9]$").MatchString(m.host) {
 				m.remove()
@@ -263,7 +261,7 @@ func TestRunbooks(t *testing.T) {
 		c3 = s.add(c3.host)
 		setup.follow("", c3)
 		setup.follow(firstController, c3)
-		run(s.t, "", "docker", "cp", backup, c3.name+":/root/"+archive+"/rc.backup")
+		run(s.t, "", "docker", "cp", backup, c3.name+":/root/rc.backup")
 		g.fails = "rc raft snapshot restore rc.backup"
 		g.follow("Restore after the loss of all controllers", c3)
 		c3.awaitOutput("rc devices", "far:gpu1 busy")

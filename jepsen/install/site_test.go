@@ -26,12 +26,13 @@ type site struct {
 	code     string // the last join code that a command has printed
 }
 
-// machine is a container in which systemd is process 1. It has /usr of this machine without /usr/local/bin, the archive
-// of the release, and no units but the targets that ours need.
+// machine is a container in which systemd is process 1. It has the files of the release in /root, a copy-on-write view
+// of /usr of this machine without /usr/local/bin, and no units but the targets that ours need.
 type machine struct {
 	site    *site
 	name    string // of the container
 	host    string
+	rack    string // replaces the racks that the first cluster names
 	address netip.Addr
 }
 
@@ -42,7 +43,12 @@ var targets = []string{"sysinit", "basic", "multi-user", "network", "network-onl
 // boot is process 1 until systemd replaces it. On a host with cgroup v1, it gives systemd a part of the v2 hierarchy,
 // in which the kernel does not count memory there.
 const boot = `
-export container=docker SYSTEMD_UNIT_PATH=/etc/systemd/system:/units SYSTEMD_GENERATOR_PATH=/none
+mkdir -p /disk/usr /disk/work /disk/local
+mount -t overlay -o lowerdir=/usr,upperdir=/disk/usr,workdir=/disk/work overlay /usr
+mount --bind /disk/local /usr/local/bin
+mount --bind /units /usr/lib/systemd/system
+rm -f /usr/bin/docker
+export container=docker SYSTEMD_GENERATOR_PATH=/none
 start="exec /usr/lib/systemd/systemd --unit=multi-user.target --log-target=console"
 if [ -e /sys/fs/cgroup/cgroup.procs ]; then
 	mount -o remount,rw /sys/fs/cgroup
@@ -70,6 +76,9 @@ func newSite(t *testing.T) *site {
 	if _, err := os.Stat("/usr/lib/systemd/systemd"); err != nil || os.Getuid() != 0 {
 		t.Skip("systemd is not installed, or the test does not run as root")
 	}
+	if _, err := os.Stat("/usr/bin/apt"); err != nil {
+		t.Skip("apt is not installed")
+	}
 	files := map[string]string{
 		"etc/machine-id": strings.Repeat("0", 31) + "1\n", "var/log/": "", "var/lib/": "", "home/": "",
 		"run/": "", "tmp/": "", "proc/": "", "sys/": "", "dev/": "", "root/": "", "usr/": "", "var/tmp/": "",
@@ -77,6 +86,11 @@ func newSite(t *testing.T) *site {
 		"etc/group":         "root:x:0:\n",
 		"etc/login.defs":    "USERGROUPS_ENAB yes\n",
 		"etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
+		// What apt and dpkg need.
+		"etc/apt/apt.conf.d/": "", "etc/apt/preferences.d/": "", "etc/apt/sources.list.d/": "", "var/log/apt/": "",
+		"var/cache/apt/archives/partial/": "", "var/lib/apt/lists/partial/": "", "var/lib/dpkg/updates/": "",
+		"var/lib/dpkg/info/libc6.list": "", "var/lib/dpkg/info/passwd.list": "",
+		"var/lib/dpkg/status": installed("libc6", fmt.Sprint("2.", glibcMinor)) + installed("passwd", "1"),
 		// The log is instead of the journal. Many controllers share this machine, so they wait longer for each other.
 		"etc/systemd/system/service.d/test.conf": "[Service]\nStandardOutput=append:/var/log/units\nStandardError=append:/var/log/units\n" +
 			"Environment=RCD_RAFT_MULTIPLIER=10\n",
@@ -105,6 +119,12 @@ func newSite(t *testing.T) *site {
 	run(t, "", "docker", "network", "create", "--subnet", subnet, s.name)
 	s.prefix = netip.MustParsePrefix(subnet)
 	return s
+}
+
+// installed returns the entry of a package in the database of dpkg.
+func installed(name, version string) string {
+	return fmt.Sprintf("Package: %s\nStatus: install ok installed\nVersion: %s\nArchitecture: %s\nMaintainer: test\nDescription: test\n\n",
+		name, version, runtime.GOARCH)
 }
 
 // layer returns a tar archive. Names that end with a slash are directories.
@@ -164,12 +184,12 @@ func (s *site) add(host string) *machine {
 			address = m.address
 		}
 	}
-	m := &machine{site: s, name: fmt.Sprintf("%s-%d", s.name, len(s.machines)+1), host: host, address: address}
+	m := &machine{site: s, name: fmt.Sprintf("%s-%d", s.name, len(s.machines)+1), host: host, rack: "rack-" + host, address: address}
 	s.machines = append(s.machines, m)
 	// Not --privileged, because systemd would then change settings of this machine.
 	run(s.t, "", "docker", "run", "--detach", "--cap-add", "SYS_ADMIN", "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined",
 		"--network", s.name, "--network-alias", host, "--ip", address.String(), "--name", m.name, "--hostname", host, "--env", "GROUP="+path.Join(s.name, m.name),
-		"--tmpfs", "/run", "--tmpfs", "/tmp:exec", "--volume", "/usr:/usr:ro", "--volume", "/usr/local/bin", "--volume", releases+":/release:ro",
+		"--tmpfs", "/run", "--tmpfs", "/tmp:exec", "--volume", "/usr:/usr:ro", "--volume", "/disk", "--volume", releases+":/release:ro",
 		s.name, "sh", "-euc", boot)
 	m.booted()
 	m.must("ln -s /release/* /root/")

@@ -28,7 +28,7 @@ func TestSystemdRestartsTheAgentAndNotItsJobs(t *testing.T) {
 	job := strings.Fields(m.must(`rc run --detach --no-stdin -- sh -c 'echo $$ > pid; exec sleep 1000'`))[0]
 	var pid string
 	polling.NoError(t, "process of the job", func() (err error) {
-		pid, err = m.try("grep . /home/rc-job/pid")
+		pid, err = m.try("grep . ~rc-job/pid")
 		return err
 	})
 	before := m.process(pid)
@@ -53,7 +53,7 @@ func TestSystemdRestartsTheAgentAndNotItsJobs(t *testing.T) {
 	device("busy")
 	m.must("echo 'kill_grace: 2s' >> /etc/rc/agent.yaml; systemctl reload rcd-agent")
 	m.awaitOutput("grep 'configuration reloaded.*changes=1' /var/log/units", "")
-	m.must("echo 'log_level: debug' > /etc/rc/controller.yaml; systemctl reload rcd-serve")
+	m.must("echo 'log_level: debug' >> /etc/rc/controller.yaml; systemctl reload rcd-serve")
 	m.awaitOutput("grep 'level=INFO.*log_level.*to=debug' /var/log/units", "")
 	m.must("systemctl restart rcd-serve")
 	device("busy")
