@@ -67,7 +67,8 @@ type Config struct {
 	// Streams is the same value for New and NewInternal.
 	Streams *Streams
 	// MaxConnections is the connection limit of the listener, 0 without a limit. Long requests use
-	// at most three quarters of it, and uploads an eighth, so that a kill is always possible.
+	// at most three quarters of it, uploads an eighth, and requests that wait for a new leader a
+	// sixteenth, so that a kill is always possible.
 	MaxConnections int
 }
 
@@ -104,6 +105,8 @@ type server struct {
 	readers *fair.Slots // one slot for each log or stream
 	waiters *fair.Slots // one slot for each read that waits for a change
 
+	leaderWaiters *fair.Slots // one slot for each request that waits for a new leader
+
 	forecasts forecasts
 	readiness readiness
 }
@@ -119,6 +122,8 @@ func newServer(config Config, backend Backend) *server {
 		readers:   slots(maxReaders),
 		waiters:   slots(maxWaiters),
 		readiness: readiness{slot: make(chan struct{}, 1)},
+
+		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/16),
 	}
 	s.openapiText = sync.OnceValue(s.encodeDocument)
 	return s
