@@ -127,11 +127,13 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 	}
 	begun, retryTimeout := time.Now(), r.retryTimeout+r.waits
 	waiting := c.waitingNotice(begun, retryTimeout, r.requestID == "")
+	monitor := c.monitor
 	if r.only != nil {
-		nodes, waiting = []*node{r.only}, nil
+		nodes, waiting, monitor = []*node{r.only}, nil, nil
 	}
+	defer monitor.use()()
 	a, by, failures, err := (&search[answer]{
-		nodes: nodes, hedge: hedge + r.waits, retryTimeout: retryTimeout,
+		nodes: nodes, monitor: monitor, hedge: hedge + r.waits, retryTimeout: retryTimeout,
 		try: func(ctx context.Context, n *node, connected func()) (answer, error) {
 			return c.exchange(ctx, n, r, connected)
 		},
@@ -421,6 +423,7 @@ const (
 // search tries nodes until one responds. All attempts have ended when run returns.
 type search[T any] struct {
 	nodes        []*node
+	monitor      *monitor      // if it finds a node silent, the next attempt begins at once; may be nil
 	hedge        time.Duration // delay between the connection and the next attempt
 	retryTimeout time.Duration
 
@@ -456,13 +459,22 @@ type nodeState struct {
 	retryAt  time.Time
 }
 
+// available reports whether an attempt can begin.
+func (s nodeState) available(now time.Time) bool { return !s.inFlight && !now.Before(s.retryAt) }
+
 // run returns the first response or final error, and its node. After retryTimeout or the end of
 // ctx, by is nil and failures contains the failure of each node.
 func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Failure, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var attempts sync.WaitGroup
 	results := make(chan outcome[T], len(c.nodes)) // one per node, so that sending never blocks
-	connected := make(chan int)
+	connected, silent := make(chan int), make(chan int)
+	report := func(to chan<- int, at int) {
+		select {
+		case to <- at:
+		case <-ctx.Done():
+		}
+	}
 	defer func() {
 		cancel()
 		attempts.Wait()
@@ -481,6 +493,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 
 	state := make([]nodeState, len(c.nodes))
 	newest, ending := -1, false
+	favoured := -1 // the node for the next attempt, if it is available
 	for {
 		if ending && !anyInFlight(state) {
 			return answer, nil, c.failures(state), ErrUnreachable
@@ -503,6 +516,10 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			}
 			now := time.Now()
 			at := pick(state, now)
+			if favoured >= 0 && state[favoured].available(now) {
+				at = favoured
+			}
+			favoured = -1
 			if at < 0 {
 				next.Reset(untilRetry(state, now))
 				continue
@@ -510,18 +527,21 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			newest = at
 			state[at].inFlight = true
 			next.Reset(connectHedge)
+			stop := c.monitor.onSilent(c.nodes[at], func(error) { report(silent, at) })
 			attempts.Go(func() {
-				answer, err := c.try(ctx, c.nodes[at], func() {
-					select {
-					case connected <- at:
-					case <-ctx.Done():
-					}
-				})
+				answer, err := c.try(ctx, c.nodes[at], func() { report(connected, at) })
+				stop()
 				results <- outcome[T]{at, answer, err}
 			})
 		case at := <-connected:
 			if at == newest {
 				next.Reset(c.hedge)
+			}
+		case at := <-silent:
+			// The attempt continues, because the node may still respond.
+			if at == newest {
+				favoured = slices.Index(c.nodes, c.monitor.client.inOrder()[0])
+				next.Reset(0)
 			}
 		case r := <-results:
 			if r.err == nil {
@@ -557,7 +577,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 func pick(state []nodeState, now time.Time) int {
 	best := -1
 	for i, s := range state {
-		if s.inFlight || now.Before(s.retryAt) {
+		if !s.available(now) {
 			continue
 		}
 		if best < 0 || s.failed < state[best].failed {

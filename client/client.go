@@ -40,7 +40,8 @@ const (
 type Options struct {
 	// Controllers contains the addresses of one or more nodes: URLs, or "host:port" for
 	// HTTPS, or "unix:/path" for the socket of a controller on this machine. The
-	// default is DefaultController. The client prefers the node that responded last.
+	// default is DefaultController. The client prefers the node that responded last. With several
+	// addresses, long calls leave a failed node as soon as the others have noticed the failure.
 	Controllers []string
 
 	// Pin identifies the CA of the cluster. If it is zero, the certificates of controllers are checked
@@ -98,6 +99,7 @@ type Client struct {
 	objectPace       pace
 	stale            *staleReads // nil without Options.Stale
 	clock            *Clock      // may be nil
+	monitor          *monitor    // nil with one address, or with Options.Stale
 
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
@@ -149,6 +151,9 @@ func New(o Options) (*Client, error) {
 		if !slices.ContainsFunc(c.nodes, func(m *node) bool { return m.base == n.base }) {
 			c.nodes = append(c.nodes, n)
 		}
+	}
+	if len(c.nodes) > 1 && !o.Stale {
+		c.monitor = &monitor{client: c, alerts: map[*node]alert{}}
 	}
 	// One transport for all nodes, without HTTP/2, which does not support the upgrades of streams.
 	c.transport = &http.Transport{
@@ -232,12 +237,17 @@ func withoutSecrets(address string) string {
 	return before + rest
 }
 
-// label returns the node ID if it is known, else the address.
-func (n *node) label() string {
+// id returns the node ID, or "" if the node has never responded.
+func (n *node) id() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.name != "" {
-		return n.name
+	return n.name
+}
+
+// label returns the node ID if it is known, else the address.
+func (n *node) label() string {
+	if id := n.id(); id != "" {
+		return id
 	}
 	if strings.HasPrefix(n.base, socketScheme) {
 		return n.base
@@ -254,11 +264,17 @@ func (n *node) learnName(h http.Header) {
 	}
 }
 
-// inOrder returns all nodes, starting with the preferred one.
+// inOrder returns all nodes, starting with the preferred one and ending with the silent ones.
 func (c *Client) inOrder() []*node {
+	first := slices.Index(c.nodes, c.preferred())
+	return c.monitor.silentLast(slices.Concat(c.nodes[first:], c.nodes[:first]))
+}
+
+// preferred returns the preferred node.
+func (c *Client) preferred() *node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append(slices.Clone(c.nodes[c.first:]), c.nodes[:c.first]...)
+	return c.nodes[c.first]
 }
 
 // prefer makes n the preferred node.

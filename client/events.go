@@ -67,6 +67,7 @@ func (c *Client) Events(ctx context.Context, o EventsOptions, take func(Event) e
 		path += "?kinds=jobs,devices,cluster"
 	}
 	e := &eventReader{reconnector: reconnector{client: c, lostAt: time.Now()}, last: o.LastEventID, take: take}
+	defer c.monitor.use()()
 	idle := backoffMin
 	for {
 		body, err := connect(ctx, &e.reconnector, func(try context.Context, n *node, connected func()) (*response, error) {
@@ -75,7 +76,9 @@ func (c *Client) Events(ctx context.Context, o EventsOptions, take func(Event) e
 		if err != nil {
 			return e.last, err
 		}
+		stop := c.monitor.onSilent(e.at, body.limit.cancel)
 		lost, final := e.read(body)
+		stop()
 		switch {
 		case final != nil:
 			return e.last, final

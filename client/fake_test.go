@@ -24,6 +24,8 @@ type network struct {
 	mu   sync.Mutex
 	at   map[string]dialFunc
 	asks map[string]int // dials, by address
+	// leader serves pathLeader for the controller with an ID. With nil, controllers are too old for it.
+	leader func(id string, w http.ResponseWriter, r *http.Request)
 }
 
 type dialFunc func(ctx context.Context) (net.Conn, error)
@@ -113,7 +115,14 @@ func (n *network) serve(t *testing.T, address, id string, h http.HandlerFunc) {
 			w.Header().Set(wire.HeaderInstance, "00000000-0000-4000-8000-000000000000")
 			w.Header().Set(wire.HeaderNode, id)
 		}
-		h(w, r)
+		switch {
+		case r.URL.Path != pathLeader:
+			h(w, r)
+		case n.leader == nil:
+			http.NotFound(w, r)
+		default:
+			n.leader(id, w, r)
+		}
 	})}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { server.Close() })

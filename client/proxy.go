@@ -31,6 +31,7 @@ func (c *Client) Proxy() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancel(r.Context())
 		f := &forwarding{client: c, changes: r.Method != http.MethodGet && r.Method != http.MethodHead}
+		defer c.monitor.use()()
 		defer f.watches.Wait()
 		defer cancel()
 		(&httputil.ReverseProxy{
@@ -116,7 +117,14 @@ func (f *forwarding) send(r *http.Request, n *node, repeatable bool) (*http.Resp
 	if !repeatable {
 		out.Body, out.ContentLength = r.Body, r.ContentLength
 	}
-	f.watches.Go(func() { cancel(f.client.watch(ctx, n)) })
+	stop := func() bool { return true }
+	if repeatable { // other requests would fail, although the node may still respond
+		stop = f.client.monitor.onSilent(n, cancel)
+	}
+	f.watches.Go(func() {
+		defer stop()
+		cancel(f.client.watch(ctx, n))
+	})
 	resp, err := f.client.transport.RoundTrip(out)
 	if err != nil {
 		cancel(err)

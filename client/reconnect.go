@@ -38,7 +38,7 @@ func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx cont
 		return none, c.outage(ctx, r.lostAt, []Failure{{r.at.base, r.lostErr}}, &call{})
 	}
 	conn, by, failures, err := (&search[T]{
-		nodes: c.inOrder(), hedge: readHedge, retryTimeout: retryTimeout,
+		nodes: c.inOrder(), monitor: c.monitor, hedge: readHedge, retryTimeout: retryTimeout,
 		try: try, discard: func(conn T) { conn.Close() },
 		waiting: waiting, waitAfter: c.waitAfter(),
 	}).run(ctx)

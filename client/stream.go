@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"rcd/model"
@@ -193,6 +194,7 @@ func (s *stream) follow(ctx context.Context, from int64) (next int64, end Stream
 	if err := checkPath(jobPath(s.id, "")); err != nil {
 		return from, StreamEnd{}, err
 	}
+	defer s.client.monitor.use()()
 	s.lostAt = time.Now()
 	options := relay.FollowOptions{
 		Notice:      s.noticed,
@@ -281,7 +283,9 @@ func (s *stream) open(ctx context.Context, offset int64) (relay.Conn, int64, err
 	if s.input != nil {
 		s.input.SetLink(conn, away)
 	}
-	return &activityConn{Conn: conn, received: s.received}, link.start, nil
+	active := &activityConn{Conn: conn, received: s.received}
+	active.stop = s.client.monitor.onSilent(s.at, active.abandon)
+	return active, link.start, nil
 }
 
 func (s *stream) path(offset int64) string {
@@ -342,12 +346,28 @@ func opened(conn net.Conn, header http.Header) openedStream {
 type activityConn struct {
 	net.Conn
 	received func()
+	stop     func() bool           // cancels the call of abandon
+	why      atomic.Pointer[error] // set by abandon
+}
+
+// abandon closes the connection, so that Read fails with why.
+func (c *activityConn) abandon(why error) {
+	c.why.Store(&why)
+	_ = c.Conn.Close()
+}
+
+func (c *activityConn) Close() error {
+	c.stop()
+	return c.Conn.Close()
 }
 
 func (c *activityConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		c.received()
+	}
+	if why := c.why.Load(); why != nil && err != nil {
+		err = *why
 	}
 	return n, err
 }

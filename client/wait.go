@@ -76,6 +76,7 @@ func (c *Client) WaitTerminal(ctx context.Context, id string, maxWait time.Durat
 // It retries during outages up to LongRetryTimeout. An error contains the last known state of the
 // job, and does not mean that the job has failed. See WatchQueued for the end of the context.
 func (c *Client) Watch(ctx context.Context, id string, update func(*wire.JobView) bool) (*wire.JobView, error) {
+	defer c.monitor.use()() // also between the requests, so that its connections stay open
 	state := "unknown"
 	since := Since{Wait: lookWait}
 	for {
