@@ -67,6 +67,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.FillUnknown = v.meta.Feature >= levelFill
 	s.LastResort = v.meta.Feature >= levelPause
 	s.Hardware = v.meta.Feature >= levelGPUs
+	s.Racks = v.meta.Feature >= levelRacks
 	s.Units = v.meta.Feature >= levelUnits
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)

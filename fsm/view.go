@@ -103,6 +103,7 @@ const (
 	levelGPUs     = 3 // scheduler.Scheduler.Hardware
 	levelUnits    = 3 // scheduler.Scheduler.Units; unknown units are rejected
 	levelCapacity = 3 // the changes of the capacity are recorded
+	levelRacks    = 3 // scheduler.Scheduler.Racks; silent racks are reported
 	levelReturn   = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )
 

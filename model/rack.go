@@ -1,6 +1,9 @@
 package model
 
-import "iter"
+import (
+"iter"
+"strings"
+)
 
 // RackLabel is the label with the rack of a device's host. Racks are compared as text.
 const RackLabel = "rack"
@@ -15,4 +18,20 @@ func RackOf(devices iter.Seq[*Device]) string {
 		}
 	}
 	return ""
+}
+
+// CompareRacks orders racks for display: by name, and "" last.
+func CompareRacks(a, b string) int {
+	if a == "" || b == "" {
+		return strings.Compare(b, a)
+	}
+	return strings.Compare(a, b)
+}
+
+// RackTitle returns the heading for the hosts of a rack, which may be "".
+func RackTitle(rack string) string {
+	if rack == "" {
+		return "no rack"
+	}
+	return "rack " + rack
 }

@@ -141,20 +141,19 @@ func (f *fleet) byNode(of []int, n int) []int {
 	return sorted
 }
 
-// set returns the devices for a job that needs several, by host and ID, or nil. Among the hosts with
-// enough usable devices, those with the fewest free ones come first, so that the largest free sets
-// remain, and before that those where the job needs no suspect device, none that is used outside rc, and
-// no more NVLink islands than its size requires.
+// hostOption is a host with enough usable devices for a job that needs several.
+type hostOption struct {
+	host     *host
+	slots    []int // the usable devices; after bestHosts, those that the job would get
+	suspects int
+	outside  int // set by bestHosts
+	splits   int // set by bestHosts
+}
+
+// set returns the devices for a job that needs several, by host and ID, or nil.
 func (s *Scheduler) set(r *request) []int {
 	f, t, needs := &s.fleet, r.class.target, r.class.needs
-	type option struct {
-		host     *host
-		slots    []int
-		suspects int
-		outside  int
-		splits   int
-	}
-	var options []option
+	var options []hostOption
 	var buffer []int
 	for _, h := range f.hosts.Scan {
 		if h.free < needs.perHost {
@@ -174,16 +173,33 @@ func (s *Scheduler) set(r *request) []int {
 		if len(buffer) < needs.perHost {
 			continue
 		}
-		o := option{host: h, slots: slices.Clone(buffer), suspects: max(needs.perHost-trusted, 0)}
+		o := hostOption{host: h, slots: slices.Clone(buffer), suspects: max(needs.perHost-trusted, 0)}
 		if o.suspects == 0 && t.pinned == nil {
 			o.slots = slices.DeleteFunc(o.slots, func(n int) bool { return f.slots[n].cost >= suspectCost })
 		}
 		options = append(options, o)
 	}
-	if len(options) < needs.hosts {
+	switch {
+	case len(options) < needs.hosts:
 		return nil
+	case s.Racks && needs.hosts > 1:
+		options = s.hostsInOneRack(options, needs)
+	default:
+		options = s.bestHosts(options, needs)
 	}
-	slices.SortStableFunc(options, func(a, b option) int {
+	var chosen []int
+	for _, o := range options {
+		chosen = append(chosen, o.slots...)
+	}
+	return f.byRank(chosen)
+}
+
+// bestHosts returns the hosts for a job among enough options, which it changes. Those with the fewest
+// free devices come first, so that the largest free sets remain, and before that those where the job
+// needs no suspect device, none that is used outside rc, and no more NVLink islands than its size requires.
+func (s *Scheduler) bestHosts(options []hostOption, needs needs) []hostOption {
+	f := &s.fleet
+	slices.SortStableFunc(options, func(a, b hostOption) int {
 		return cmp.Or(cmp.Compare(a.suspects, b.suspects), cmp.Compare(a.host.free, b.host.free))
 	})
 	flawless := 0
@@ -198,13 +214,8 @@ func (s *Scheduler) set(r *request) []int {
 			flawless++
 		}
 	}
-	slices.SortStableFunc(options, func(a, b option) int {
+	slices.SortStableFunc(options, func(a, b hostOption) int {
 		return cmp.Or(cmp.Compare(a.suspects, b.suspects), cmp.Compare(a.outside, b.outside), cmp.Compare(a.splits, b.splits))
 	})
-	var chosen []int
-	for _, o := range options[:needs.hosts] {
-		chosen = append(chosen, o.slots...)
-	}
-	slices.SortFunc(chosen, func(a, b int) int { return cmp.Compare(f.slots[a].rank, f.slots[b].rank) })
-	return chosen
+	return options[:needs.hosts]
 }

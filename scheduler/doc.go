@@ -10,7 +10,8 @@
 // free devices beside it on its host, then the smallest ID. Suspect devices are last. A job waits for
 // other devices instead of one that is paused for its submitter, unless it names the device or the pool
 // has too few that are not suspect (pause.go).
-// hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc.
+// hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc, and racks.go
+// those for the hosts of a job on several.
 //
 // Jobs are grouped, and a pass considers only the first jobs of groups that the entry may have
 // affected, so its cost does not depend on the length of the queue.

@@ -34,8 +34,9 @@ type slot struct {
 // host is a host with at least one device.
 type host struct {
 	name  string
-	slots []int // by device ID
-	free  int   // number of free devices
+	rack  string // see model.RackOf
+	slots []int  // by device ID
+	free  int    // number of free devices
 	rank  setRank
 	moved bool // listed in reservation.moved
 }
@@ -130,6 +131,9 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	if hardware {
 		s.addHardware()
 	}
+	if _, has := d.Label(model.RackLabel); has || s.host.rack != "" {
+		f.updateRack(s.host)
+	}
 	f.setFree(n, d.Free())
 	return c
 }
@@ -157,6 +161,7 @@ func (f *fleet) remove(id string) {
 	f.setFree(n, false)
 	h := f.slots[n].host
 	h.slots = slices.DeleteFunc(h.slots, func(slot int) bool { return slot == n })
+	f.updateRack(h)
 	if len(h.slots) == 0 {
 		f.hosts.Delete(h.name)
 	}

@@ -21,7 +21,7 @@ type oracle struct {
 	used    map[string]int64
 	nowMS   int64
 	fill    bool // see Scheduler.FillUnknown
-	gpus    bool // see Scheduler.Hardware and LastResort
+	gpus    bool // see Scheduler.Hardware, LastResort and Racks
 }
 
 type placement struct {
@@ -212,10 +212,40 @@ func (o *oracle) free(j *model.Job, r *reserved, over bool) []*model.Device {
 	}
 	slices.SortFunc(options, compareOptions)
 	var all []*model.Device
-	for _, each := range options[:needs.hosts] {
+	for _, each := range o.inOneRack(options, needs.hosts) {
 		all = append(all, each.devices...)
 	}
 	return all
+}
+
+// inOneRack returns the first n of the sorted options in the best rack that has as many and needs no
+// more suspect devices; without one, the first n of all.
+func (o *oracle) inOneRack(options []option, n int) []option {
+	sum := func(hosts []option) (suspects, free int64) {
+		for _, h := range hosts {
+			suspects, free = suspects+h.first[0], free+h.first[1]
+		}
+		return suspects, free
+	}
+	byRack := map[string][]option{}
+	for _, each := range options {
+		rack := model.RackOf(slices.Values(o.hosts(func(*model.Device) bool { return true })[each.name]))
+		byRack[rack] = append(byRack[rack], each)
+	}
+	fewest, _ := sum(options[:n])
+	var racks []option
+	for name, hosts := range byRack {
+		if name == "" || len(hosts) < n {
+			continue
+		}
+		if suspects, free := sum(hosts[:n]); suspects == fewest {
+			racks = append(racks, option{name: name, first: []int64{free, int64(len(hosts))}})
+		}
+	}
+	if !o.gpus || n == 1 || racks == nil {
+		return options[:n]
+	}
+	return byRack[slices.MinFunc(racks, compareOptions).name][:n]
 }
 
 // inTime reports whether a job that starts now has left a device at an uptime. Its limit is rounded
@@ -351,6 +381,9 @@ func drawDevice(t *rapid.T, id int) *model.Device {
 	if mode := rapid.SampledFrom([]string{"", "", "off", "on"}).Draw(t, "mig"); mode != "" {
 		d.Detected = append(d.Detected, model.Label{Key: "mig", Value: mode})
 	}
+	if rack := rapid.SampledFrom([]string{"", "r1", "r1", "r2"}).Draw(t, "rack"); rack != "" {
+		d.Declared = append(d.Declared, model.Label{Key: model.RackLabel, Value: rack})
+	}
 	return d
 }
 
@@ -395,7 +428,7 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 		}
 		s, o := New(quotas), &oracle{quotas: quotas, used: map[string]int64{}, fill: rapid.Bool().Draw(t, "fill")}
 		o.gpus = rapid.Bool().Draw(t, "hardware")
-		s.FillUnknown, s.Hardware, s.LastResort = o.fill, o.gpus, o.gpus
+		s.FillUnknown, s.Hardware, s.LastResort, s.Racks = o.fill, o.gpus, o.gpus, o.gpus
 		number := uint64(0)
 		for range rapid.IntRange(1, 30).Draw(t, "passes") {
 			o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")
@@ -444,6 +477,26 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 			}
 			comparePass(t, s, o)
 			compareServing(t, s, o)
+		}
+	})
+}
+
+// TestRacksAreChosenLikeTheOracleDoes has more hosts, and more jobs on several, than the test above.
+func TestRacksAreChosenLikeTheOracleDoes(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s, o := New(nil), &oracle{used: map[string]int64{}, fill: true, gpus: true}
+		s.FillUnknown, s.Hardware, s.LastResort, s.Racks = true, true, true, true
+		for number := range uint64(6) {
+			for range 12 {
+				d := drawDevice(t, 2*rapid.IntRange(0, 15).Draw(t, "id"))
+				o.put(d)
+				s.PutDevice(d)
+			}
+			j := drawJob(t, number+1)
+			j.Pinned, j.Selector, j.Count, j.Hosts = "", "!zz", 1, rapid.Uint32Range(2, 3).Draw(t, "hosts")
+			o.jobs = append(o.jobs, j)
+			s.Add(j)
+			comparePass(t, s, o)
 		}
 	})
 }

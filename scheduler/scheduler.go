@@ -65,6 +65,8 @@ type Scheduler struct {
 	// LastResort: a job that needs several devices gets paused ones if it has no other choice, like a job
 	// that needs one. Set it before the first pass.
 	LastResort bool
+	// Racks: a job on several hosts prefers those of one rack. Set it before the first pass.
+	Racks bool
 
 	fleet   fleet
 	targets btree.Map[string, *target] // of selectors and sets of named devices, by targetText
