@@ -10,6 +10,9 @@ import (
 // hostDrain stops or resumes new jobs on a host, whatever the state of its devices. Jobs on the
 // host continue until the deadline, and jobs can still start inside holds there.
 func (t *txn) hostDrain(b *command.HostDrain) outcome {
+	if b.Rack != "" {
+		return t.rackDrain(b)
+	}
 	a := t.agents.get(b.Host)
 	switch {
 	case a == nil && t.devices.get(b.Host) != nil:

@@ -39,7 +39,7 @@ func (t *txn) replaceLost(least uint64, reason string) {
 	t.meta.LastJob, t.meta.LastLease, t.meta.LastToken, t.meta.LostJob = next, next, next, next
 	for _, a := range t.Agents() {
 		row := *a
-		row.Instance, row.Silent = "", true
+		row.Instance, row.Silent, row.SilentRack = "", true, ""
 		row.RegisteredUptime, row.ContactUptimeMS = t.UptimeMS(), t.UptimeMS()
 		t.agents.put(row)
 		for _, d := range t.DevicesOn(a.Host) {

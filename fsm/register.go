@@ -29,6 +29,9 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 	if fresh && old != nil && old.Instance != "" {
 		row.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.Instance)
 	}
+	if old != nil {
+		row.SilentRack = old.SilentRack
+	}
 	row.MachineID, row.BootID, row.Instance = b.MachineID, b.BootID, b.Instance
 	row.ManualClear, row.ProofDetail = b.RequireManualClear, clip(b.Proof.Detail)
 	t.agents.put(*t.markInContact(&row))

@@ -198,7 +198,8 @@ func parseClear(_ *player, w *words) (stepCommand, error) {
 }
 
 func parseDrain(_ *player, w *words) (stepCommand, error) {
-	b := &command.HostDrain{Host: w.next(), By: "root"}
+	b := drainOf(w)
+	b.By = "root"
 	if w.peek() != "" {
 		b.Reason = w.next()
 	}
@@ -213,7 +214,16 @@ func parseDrain(_ *player, w *words) (stepCommand, error) {
 }
 
 func parseUndrain(_ *player, w *words) (stepCommand, error) {
-	return stepCommand{body: &command.HostDrain{Host: w.next(), Off: true}}, nil
+	b := drainOf(w)
+	b.Off = true
+	return stepCommand{body: b}, nil
+}
+
+func drainOf(w *words) *command.HostDrain {
+	if w.skip("rack") {
+		return &command.HostDrain{Rack: w.next()}
+	}
+	return &command.HostDrain{Host: w.next()}
 }
 
 func parseRetire(_ *player, w *words) (stepCommand, error) {

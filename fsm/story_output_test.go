@@ -34,6 +34,9 @@ func newWebhooks(before, after *View) (out []string) {
 		if w.Job != 0 {
 			about = model.JobID(w.Job)
 		}
+		if w.Rack != "" {
+			about = strings.TrimSpace(about + " (rack " + w.Rack + ")")
+		}
 		out = append(out, w.Kind.String()+" "+about+because(w.Reason))
 	}
 	return out
@@ -163,6 +166,10 @@ func fleetEventWords(e command.Event) string {
 		return e.Host + " accepts jobs again"
 	case command.EventWriteOffWithheld:
 		return "ALARM: too many agents are silent at once, no host is written off: " + e.Reason
+	case command.EventRackSilent:
+		return "ALARM: rack " + e.Reason + " is silent"
+	case command.EventRackContact:
+		return "rack " + e.Reason + " is in contact again"
 	case command.EventFeature:
 		return "the cluster uses feature level " + e.Reason
 	case command.EventMembers:

@@ -19,7 +19,7 @@ import (
 //	sheet box gpu0 "text"               sheet box "text"
 //	fault box:gpu0 "XID 79" (from its agent)
 //	clear box:gpu0      retire box:gpu0      retire host box
-//	drain box "new fans" (deadline 2h)       undrain box
+//	drain box "new fans" (deadline 2h)       undrain box      drain rack r1
 //	submit ann box:gpu0 runtime=2h priority=3 key=k1 -- train, vram>=40G -- eval
 //	submit ann vram count=4 hosts=2 retries=1 -- train
 //	allocate ann box:gpu0 -- probe

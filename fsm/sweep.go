@@ -32,6 +32,7 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 	for _, number := range b.Unordered {
 		t.requeueUnordered(number, b.Unordered) // first, or the jobs would be lost with their host
 	}
+	t.reportSilentRacks() // first, so that the webhooks of devices name their rack
 	t.writeOffAll(due)
 	if holdoffOver {
 		for _, u := range b.Missing {
@@ -51,8 +52,9 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 
 // SweepAtMS returns the uptime in milliseconds from which a sweep has an effect even without
 // silence: it ends the pause of a suspect device, the jobs on a drained host, or a job that one of
-// several hosts has not started, or notifies of the coming end of a hold. It returns false if there is
-// none. Uptime does not advance without entries, so the leader must add the time since the last entry.
+// several hosts has not started, notifies of the coming end of a hold, or reports a silent rack. It
+// returns false if there is none.
+// Uptime does not advance without entries, so the leader must add the time since the last entry.
 func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	due := func(end int64) {
 		if end != 0 && (!ok || end < uptimeMS) {
@@ -72,6 +74,9 @@ func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	}
 	for _, l := range v.leases.scan {
 		due(v.endingNoticeDue(l))
+	}
+	for _, r := range v.racksToReport() {
+		due(v.rackReportDue(r))
 	}
 	return uptimeMS, ok
 }
@@ -107,8 +112,9 @@ func (t *txn) setInContact(host string) bool {
 	return true
 }
 
-// markInContact sets the fields of an agent that is in contact.
+// markInContact sets the fields of an agent that is in contact, and reports the return of its rack.
 func (t *txn) markInContact(row *model.Agent) *model.Agent {
+	t.reportRackReturn(row.Host)
 	row.Silent, row.WrittenOff = false, false
 	row.LastContactMS, row.ContactUptimeMS = t.NowMS(), t.UptimeMS()
 	return row
@@ -131,7 +137,7 @@ func (t *txn) applySilence(s *command.AgentSilence, age int64, holdoffOver bool)
 	}
 	if !a.Silent {
 		row := *a
-		row.Silent = true
+		row.Silent, row.SilentRack = true, ""
 		if s.SilenceMS < age { // otherwise the time of the last contact is unknown
 			row.LastContactMS = max(a.LastContactMS, t.NowMS()-max(silence, 0))
 		}

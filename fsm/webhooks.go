@@ -44,7 +44,7 @@ func (t *txn) addWebhook(w model.Webhook) {
 	}
 	oldest := t.NextWebhook(0)
 	lost := *t.NextWebhook(oldest.Number)
-	lost.Kind, lost.Device, lost.Job, lost.Reason = model.WebhookGap, "", 0, ""
+	lost.Kind, lost.Device, lost.Job, lost.Reason, lost.Rack = model.WebhookGap, "", 0, "", ""
 	lost.Lost = max(oldest.Lost, 1) + max(lost.Lost, 1)
 	t.webhooks.remove(oldest.Number)
 	t.webhooks.put(lost)
@@ -93,7 +93,7 @@ func (t *txn) deviceWebhook(old, now *model.Device) {
 	w := model.Webhook{Device: now.ID, Reason: cmp.Or(now.Detail, now.Reason.String())}
 	switch now.Reason {
 	case model.ReasonWorkerLost:
-		w.Kind = model.WebhookWorkerLost
+		w.Kind, w.Rack = model.WebhookWorkerLost, t.reportedRack(now, now.Reason)
 	case model.ReasonLeaseExpired:
 		w.Kind = model.WebhookDeviceUnhealthy
 	case model.ReasonFault:

@@ -297,6 +297,9 @@ type Agent struct {
 	Drain *Drain `cbor:"14,keyasint,omitempty"`
 	// DrainEndUptimeMS is when a sweep kills the jobs on a drained host; 0: never, or already done.
 	DrainEndUptimeMS int64 `cbor:"15,keyasint,omitempty"`
+	// SilentRack is the rack with which the last silence of the host was reported, or "". It stays after
+	// the next contact, because the devices leave their quarantine later.
+	SilentRack string `cbor:"16,keyasint,omitempty"`
 }
 
 // Drain describes why a host gets no new jobs.
@@ -347,6 +350,8 @@ type Webhook struct {
 	Position   int    `cbor:"9,keyasint"`
 	// Lost is the number of dropped webhooks up to this one, for a WebhookGap.
 	Lost int `cbor:"10,keyasint,omitempty"`
+	// Rack is the rack that is silent or returns. With Device, another webhook reports the whole rack.
+	Rack string `cbor:"12,keyasint,omitempty"`
 }
 
 // EveryUser is the User of the quota that applies to all users without one of their own.

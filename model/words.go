@@ -143,19 +143,23 @@ const (
 	WebhookSessionSilent   WebhookKind = 8  // no contact with the client of a hold
 	WebhookSessionContact  WebhookKind = 9  // contact again
 	WebhookGap             WebhookKind = 10 // webhooks were dropped
-	// The next kinds are notifications, which only jobs and holds with Notify have.
+	// The next four kinds are notifications, which only jobs and holds with Notify have.
 	WebhookJobStarted WebhookKind = 11 // after a time in the queue
 	WebhookJobEnded   WebhookKind = 12
 	WebhookHoldEnding WebhookKind = 13 // a hold reaches its time limit soon
 	WebhookJobIdle    WebhookKind = 14 // its GPUs are idle, and it may end
+
+	WebhookRackSilent  WebhookKind = 15 // no contact with most hosts of a rack
+	WebhookRackContact WebhookKind = 16 // contact again
 )
 
 // Notice reports whether the webhook is a notification for the people in JobSpec.Notify.
-func (k WebhookKind) Notice() bool { return k >= WebhookJobStarted }
+func (k WebhookKind) Notice() bool { return k >= WebhookJobStarted && k <= WebhookJobIdle }
 
 var webhookKinds = [...]string{
 	"", "watchdog_trip", "verify_failed", "device_unhealthy", "worker_lost", "job_lost", "lease_expired", "device_recovered",
 	"hold_session_silent", "hold_session_heard", "webhook_gap", "job_started", "job_ended", "hold_ending", "job_idle",
+	"rack_silent", "rack_returned",
 }
 
 // String returns the name in the API.

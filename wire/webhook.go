@@ -8,6 +8,9 @@ type Webhook struct {
 	Device string `json:"device"` // its ID, or ""
 	Job    string `json:"job"`    // its ID, or ""
 	Reason string `json:"reason"`
+	// Rack is the rack of rack_silent and rack_returned. An event about a device has it only if one of
+	// these two reports the same for the whole rack.
+	Rack string `json:"rack,omitempty"`
 	// Code and Message are how the job ended, as in the job. They are omitted while it has not ended.
 	Code    string    `json:"code,omitempty"`
 	Message string    `json:"message,omitempty"`

@@ -246,6 +246,8 @@ type HostDrain struct {
 	DeadlineMS *int64 `cbor:"5,keyasint"`
 	// Shutdown: the host is going down. This changes no drain that it has already.
 	Shutdown bool `cbor:"6,keyasint,omitempty"`
+	// Rack, unless it is "", replaces Host: the command is for all hosts of this rack.
+	Rack string `cbor:"7,keyasint,omitempty"`
 }
 
 // FeatureRaise raises the feature level of the cluster. Every controller must support the new

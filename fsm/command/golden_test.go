@@ -65,7 +65,7 @@ const lastLevel = levelHardware
 
 var fieldLevels = map[string]uint32{
 	"AgentRegister.Faults": 3, "AgentRegister.Replaced": 3, "Outcome.Used": 3, "Fault.Check": 3, "DeviceFault.Check": 3, "Recover.Passed": 3,
-	"HostDrain.Shutdown": 3, "JobSpec.Bundle": 3, "JobStart.Directory": 3, "Outcome.Directory": 3,
+	"HostDrain.Shutdown": 3, "HostDrain.Rack": 3, "JobSpec.Bundle": 3, "JobStart.Directory": 3, "Outcome.Directory": 3,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

@@ -10,6 +10,9 @@ import (
 // resources and their shutdown.
 const levelHardware = 3
 
+// levelRacks is the feature level at which a rack can be drained.
+const levelRacks = 3
+
 // LevelBundles is the feature level at which jobs can have a bundle, and hosts report their directories.
 const LevelBundles = 3
 
@@ -40,6 +43,9 @@ func Level(body any) uint32 {
 	case *DeviceFault:
 		hardware = b.Check != model.CheckNone
 	case *HostDrain:
+		if b.Rack != "" {
+			return levelRacks
+		}
 		hardware = b.Shutdown
 	case *Recover:
 		hardware = len(b.Passed) > 0

@@ -123,6 +123,8 @@ const (
 	EventHoldEnding                            // Job, Host: the hold reaches its time limit soon
 	EventGeneration                            // Reason: why the lease table has begun a new generation
 	EventJobAdopted                            // Job, Lease, Host, Device: the host runs a job that a lost lease table has placed
+	EventRackSilent                            // Reason: the rack
+	EventRackContact                           // Reason: the rack, which is no longer silent
 )
 
 // Event is a change that an entry made. Index is that of the entry. Fields that the kind does not

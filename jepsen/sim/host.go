@@ -17,6 +17,7 @@ import (
 // host is a machine with devices. Its disk survives everything, its processes end with the machine,
 // and its agent can stop and start at any time.
 type host struct {
+	rack    string
 	w       *World
 	name    string
 	machine int // number of machines that have had this name
@@ -74,7 +75,8 @@ type job struct {
 
 func newHost(w *World, i int) *host {
 	h := &host{
-		w: w, name: fmt.Sprintf("h%d", i+1), cutIn: map[*node]time.Duration{}, cutOut: map[*node]time.Duration{},
+		w: w, name: fmt.Sprintf("h%d", i+1), rack: fmt.Sprintf("r%d", i%2+1),
+		cutIn: map[*node]time.Duration{}, cutOut: map[*node]time.Duration{},
 		manual: w.rng.IntN(6) == 0, container: w.rng.IntN(4) == 0,
 	}
 	for range 1 + w.rng.IntN(3) {
@@ -397,6 +399,7 @@ func (h *host) relabel() {
 		if h.w.rng.IntN(3) > 0 {
 			d.Declared = slices.Delete(d.Declared, 1, 2)
 		}
+		d.Declared = slices.Insert(d.Declared, len(d.Declared)-1, model.KV{Key: model.RackLabel, Value: h.rack})
 	}
 }
 

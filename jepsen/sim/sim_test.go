@@ -56,7 +56,7 @@ var expected = []string{
 	"lease.extend runtime_above_ceiling", "lease.release", "lease.release finalized", "member.put", "member.remove", "order of an old term refused",
 	"order rejected: stale_lease", "order to extend", "order to kill", "order to report", "process orphaned", "process started beside another one of its lease",
 	"device returned by its check", "process survived a kill", "queued job ended with its device", "recover", "session of an unregistered agent ended", "sheet.put", "snapshot restored",
-	"sweep stale_epoch", "write-off withheld",
+	"sweep stale_epoch", "write-off withheld", "job in one rack", "job across racks", "silent rack reported",
 }
 
 // TestMain lets the heap grow, because each world becomes garbage as a whole.

@@ -37,6 +37,7 @@ func (s *step) check() {
 	s.requests()
 	s.extensions()
 	s.queue()
+	s.racks()
 	s.massSilence()
 	s.cluster()
 }

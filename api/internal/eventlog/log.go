@@ -405,6 +405,8 @@ var eventKinds = map[command.EventKind]struct{ name, topic string }{
 
 	command.EventHostDrained:      {"host.drained", wire.EventCluster},
 	command.EventHostUndrained:    {"host.undrained", wire.EventCluster},
+	command.EventRackSilent:       {"rack.silent", wire.EventCluster},
+	command.EventRackContact:      {"rack.returned", wire.EventCluster},
 	command.EventEpoch:            {"cluster.epoch", wire.EventCluster},
 	command.EventSettings:         {"cluster.settings", wire.EventCluster},
 	command.EventFeature:          {"cluster.feature_level", wire.EventCluster},

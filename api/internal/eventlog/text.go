@@ -149,6 +149,10 @@ func (r *Record) Change() string {
 		return "host " + r.Host + " is being drained"
 	case command.EventHostUndrained:
 		return "the drain of host " + r.Host + " ended"
+	case command.EventRackSilent:
+		return "rack " + r.Reason + " was reported as silent"
+	case command.EventRackContact:
+		return "rack " + r.Reason + " is in contact again"
 	}
 	return ""
 }

@@ -67,6 +67,7 @@ type Sender struct {
 type webhookTarget struct {
 	url      string
 	secret   []byte
+	chat     bool          // see isChat
 	replaced chan struct{} // closed when it is no longer the target
 }
 
@@ -89,7 +90,7 @@ func New(log *slog.Logger, pause time.Duration) *Sender {
 func (w *Sender) Configure(to, secret string) {
 	var next *webhookTarget
 	if to != "" {
-		next = &webhookTarget{url: to, secret: []byte(secret), replaced: make(chan struct{})}
+		next = &webhookTarget{url: to, secret: []byte(secret), chat: isChat(to), replaced: make(chan struct{})}
 	}
 	if old := w.target.Swap(next); old != nil {
 		close(old.replaced)
@@ -155,6 +156,10 @@ func (w *Sender) send(ctx context.Context, table func() *fsm.View, sent func(thr
 		if to != receiver {
 			receiver = to
 			queue.forgive()
+		}
+		if to.chat && repeatsRack(next) {
+			queue.finish(next.Number)
+			continue
 		}
 		err := w.post(ctx, to, next, jobOf(table(), next))
 		if ctx.Err() != nil && err != nil {
@@ -233,7 +238,7 @@ func webhookID(w *model.Webhook) string {
 // bodyOf returns the body of a webhook. job is the result of jobOf.
 func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 	body := wire.Webhook{
-		Event: w.Kind.String(), Device: w.Device, Reason: w.Reason,
+		Event: w.Kind.String(), Device: w.Device, Reason: w.Reason, Rack: w.Rack,
 		At: time.UnixMilli(w.AtMS).UTC(), Index: api.EventID(w.Generation, w.Index, w.Position),
 	}
 	if w.Job != 0 {

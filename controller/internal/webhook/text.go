@@ -57,6 +57,10 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	switch w.Kind {
 	case model.WebhookGap:
 		return body.Reason + ": rc status"
+	case model.WebhookRackSilent:
+		return "rack " + w.Rack + " is silent: " + w.Reason + ". Check its power and network. Details: rc status"
+	case model.WebhookRackContact:
+		return "rack " + w.Rack + " is in contact again: " + w.Reason + ". See whether all are back: rc status"
 	case model.WebhookDeviceRecovered:
 		return w.Device + " is in service again after " + w.Reason + details
 	case model.WebhookVerifyFailed, model.WebhookDeviceUnhealthy, model.WebhookWorkerLost:

@@ -1,0 +1,66 @@
+package sim
+
+import (
+	"slices"
+
+	"rcd/fsm"
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// racksLevel is the feature level from which the lease table knows racks.
+const racksLevel = 3
+
+// racks checks that a job on several hosts spans racks only if it has to, and that only a rack with
+// silent hosts is reported.
+func (s *step) racks() {
+	for _, e := range s.events {
+		switch j := s.now.Job(e.Job); {
+		case e.Kind == command.EventRackSilent:
+			s.w.count("silent rack reported")
+			if s.now.FeatureLevel() < racksLevel {
+				s.fail("rack %s was reported at feature level %d", e.Reason, s.now.FeatureLevel())
+			}
+			if len(s.commands) == 1 && !slices.ContainsFunc(s.now.SilentRacks(), func(r fsm.Rack) bool { return r.Name == e.Reason }) {
+				s.fail("rack %s was reported, but is not silent", e.Reason)
+			}
+		case e.Kind == command.EventJobPlaced && j != nil && j.Hosts > 1 && j.Rank == 0 && j.Lease == e.Lease && j.State.Active():
+			s.oneRack(j)
+		}
+	}
+}
+
+// oneRack checks the hosts that a job has just got against the devices that are still free.
+func (s *step) oneRack(j *model.Job) {
+	if s.old.FeatureLevel() < racksLevel {
+		return
+	}
+	racks, own := map[string]bool{}, map[string]bool{}
+	for _, rank := range s.now.Ranks(j) {
+		racks[s.now.RackOf(rank.Host)], own[rank.Host] = true, true
+	}
+	if len(racks) == 1 {
+		s.w.count("job in one rack")
+		return
+	}
+	if s.old.Reservation() != nil || s.now.Reservation() != nil {
+		return // free devices may be reserved; the oracle of package scheduler checks that
+	}
+	s.w.count("job across racks")
+	for _, r := range s.now.Racks() {
+		hosts := 0
+		for _, a := range r.Hosts {
+			devices := s.now.DevicesOn(a.Host)
+			if slices.ContainsFunc(devices, func(d *model.Device) bool { return d.Suspect != "" }) {
+				continue
+			}
+			usable := slices.DeleteFunc(devices, func(d *model.Device) bool { return !d.Free() || !s.canUse(j, d) })
+			if own[a.Host] || len(usable) >= j.PerHost() {
+				hosts++
+			}
+		}
+		if hosts >= int(j.Hosts) {
+			s.fail("job %d spans racks, but %d hosts of rack %s could run it", j.Number, hosts, r.Name)
+		}
+	}
+}
