@@ -13,6 +13,7 @@ import (
 
 	"rcd/agent"
 	"rcd/agent/config"
+	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
 	"rcd/internal/pki"
 	"rcd/internal/yamlconf"
@@ -163,6 +164,9 @@ func (f *checkedFile) checkController() error {
 		return err
 	}
 	serve, err := c.Serve.config()
+	if old := firstformat.Check(c.Serve.Data); old != nil {
+		return old
+	}
 	f.Notices = append(f.Notices, c.Serve.notices...)
 	if errors.Is(err, controller.ErrNoClusterKey) {
 		f.undecided(err, "rcd join has run, or the service has RCD_CLUSTER_KEY")
@@ -180,6 +184,9 @@ func (f *checkedFile) checkController() error {
 }
 
 func (f *checkedFile) checkAgent() error {
+	if err := firstformat.Check(config.DataDirIn(f.File)); err != nil {
+		return err
+	}
 	c, err := config.Load(f.File)
 	if err != nil && !errors.Is(err, config.ErrNotJoined) {
 		return err

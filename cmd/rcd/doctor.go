@@ -13,6 +13,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/probe"
 	"rcd/cmd/rcd/internal/doctor"
+	"rcd/cmd/rcd/internal/firstformat"
 )
 
 type agentDoctorCmd struct {
@@ -33,7 +34,12 @@ nothing. Without a configuration, it assumes devices: auto.`
 
 func (c *agentDoctorCmd) Run(s *session) error {
 	loaded, first := c.load()
-	lines := append([]doctor.Line{first}, doctor.Run(s.ctx, loaded, probe.All())...)
+	lines := []doctor.Line{first}
+	if old := firstformat.Check(c.dataDir()); old != nil {
+		lines = append(lines, doctor.Line{Check: "data directory", Status: doctor.Error, Text: old.Error()})
+	} else {
+		lines = append(lines, doctor.Run(s.ctx, loaded, probe.All())...)
+	}
 	var err error
 	if c.Output == "json" {
 		err = json.NewEncoder(s.stdout).Encode(lines)

@@ -11,6 +11,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/client"
+	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
 	"rcd/internal/localsock"
 	"rcd/internal/pki"
@@ -42,6 +43,9 @@ func (c *joinCmd) Run(s *session) error {
 		configured = all.Serve.Data
 	}
 	controllerDir, agentDir := cmp.Or(c.Data, configured, localsock.ControllerDirs()[0]), cmp.Or(c.Data, config.DataDirIn(agentFile))
+	if err := cmp.Or(firstformat.Check(controllerDir), firstformat.Check(agentDir)); err != nil {
+		return err
+	}
 	// A code for a role that this host cannot have must keep its use.
 	var roles []string
 	var problems []error

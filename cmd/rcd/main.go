@@ -173,6 +173,10 @@ func run(args []string) int {
 	if format == logJSON {
 		slog.SetDefault(s.logger) // libraries use package log
 	}
+	if err := refuseFirstFormat(kctx); err != nil {
+		fmt.Fprintln(os.Stderr, "rcd:", err)
+		return 1
+	}
 	var code exitCode
 	if err := kctx.Run(s); errors.As(err, &code) {
 		return int(code)

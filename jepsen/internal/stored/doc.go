@@ -10,5 +10,8 @@
 // An archive must never be written again to make a test pass, because users cannot do that with their data.
 // Its secrets belong to no real cluster.
 //
+// The archive of e8ce90ec is only for the test that rcd recognises its format; -stored.first writes it.
+// first_format_test.go also tests scripts/migrate, with the real programs of that commit.
+//
 // Start with stored_test.go. write_test.go defines what the data contains.
 package stored
