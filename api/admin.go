@@ -222,10 +222,8 @@ func (s *server) removeMember(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if before, after := removal.Before, removal.After; removal.Member && !after.Kept() {
-		return nil, refuse(wire.CodeQuorumLost,
-			"without %s the cluster would stop: %d of %d voters would be reachable, and %d are needed (now %d of %d, and %d are needed); first start the missing controllers, or add another one",
-			c.target, after.Reachable, after.Voters, after.Needed, before.Reachable, before.Voters, before.Needed)
+	if removal.Member && !removal.After.Kept() {
+		return nil, wouldStop(c.target, removal.Before, removal.After)
 	}
 	_, err = s.propose(ctx, c, &command.MemberRemove{ID: c.target})
 	var refused *refusal

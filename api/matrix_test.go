@@ -102,6 +102,7 @@ POST   /v1/quotas                      role   role   role   role   role   role  
 GET    /v1/usage                       ok     ok     ok     role   role   role   ok
 GET    /v1/members                     ok     ok     ok     role   role   role   ok
 DELETE /v1/members/{id}                role   role   role   role   role   role   ok
+GET    /v1/members/{id}/removal        role   role   role   role   role   role   ok
 POST   /v1/members/{id}/lead           role   role   role   role   role   role   ok
 GET    /v1/backup                      role   role   role   role   role   role   ok
 POST   /v1/backup/parts                role   role   role   role   role   role   ok

@@ -41,11 +41,9 @@ func (s *server) raftStatus(w http.ResponseWriter, r *http.Request, _ Identity) 
 }
 
 func (s *server) raftPeers(w http.ResponseWriter, r *http.Request, _ Identity) error {
-	ctx, cancel := context.WithTimeout(r.Context(), peersWithin)
-	defer cancel()
-	peers := s.backend.RaftPeers(ctx)
-	if len(peers) == 0 {
-		return s.notInCluster(ctx, "no members to list")
+	peers, err := s.peersOfMember(r.Context(), "no members to list")
+	if err != nil {
+		return err
 	}
 	return s.send(w, reply{status: http.StatusOK, body: wire.RaftPeers{Peers: peers}, leader: s.backend.Leader().ID})
 }

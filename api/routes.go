@@ -313,7 +313,7 @@ func (s *server) edgeRoutes() []route {
 		{
 			pattern: "GET /v1/status", role: model.RoleViewer, read: s.status, local: true,
 			summary:  "Show whether the cluster is healthy, what needs an operator, and whether devices are free. Every controller responds, also without a leader.",
-			response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster},
+			response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/jobs/{id}/tty/out", role: model.RoleViewer, read: within(s.readers, s.ttyOut),
 			summary: "Read the stdout of your job with a terminal or a pipe as plain bytes, from the beginning. The attach route includes stderr and can resume.",
@@ -339,6 +339,10 @@ func (s *server) edgeRoutes() []route {
 		}, {
 			pattern: "GET /v1/raft/peers", role: model.RoleViewer, read: s.raftPeers, local: true,
 			summary: "List the controllers and whether this controller can reach them.", response: wire.RaftPeers{}, codes: []command.Code{wire.CodeNotInCluster},
+		}, {
+			pattern: "GET /v1/members/{id}/removal", role: model.RoleAdmin, read: s.previewRemoval, local: true,
+			summary:  "Show what the removal of a controller would mean for racks, redundancy and the files of jobs. It changes nothing.",
+			response: wire.RemovalPreview{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/raft/log", role: model.RoleViewer, read: s.raftLog, local: true,
 			summary: "Show entries of the log of this controller and what they changed, without secrets. With a filter, each response searches 1000 entries.",

@@ -41,9 +41,9 @@ const (
 func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) error {
 	ctx, cancel := context.WithTimeout(r.Context(), peersWithin)
 	defer cancel()
-	peers := s.backend.RaftPeers(ctx)
-	if len(peers) == 0 {
-		return s.notInCluster(ctx, "no status")
+	peers, err := s.peersOfMember(ctx, "no status")
+	if err := cmp.Or(err, s.ifHalted()); err != nil {
+		return err
 	}
 	out := wire.Status{Node: s.NodeID, Problems: []wire.Problem{}, Controllers: wire.QuorumOf(peers, "")}
 	out.Problems = append(out.Problems, controllerProblems(peers, out.Controllers)...)
@@ -65,6 +65,9 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.detourProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)
+	racks, placement := survival(peers, hostRacks(v.View))
+	out.Racks, out.Problems = racks, append(out.Problems, placement...)
+	out.Problems = append(out.Problems, redundancyProblem(peers)...)
 	out.Problems = append(out.Problems, v.versionProblems(peers)...)
 	out.Problems = append(out.Problems, v.restoreProblem()...)
 	v.countDevices(&out)

@@ -222,7 +222,7 @@ func (e *OutageError) Hint() string {
 	case wire.CodeOverloaded:
 		return "The cluster is overloaded. Try again later."
 	case wire.CodeNotInCluster:
-		return "The cluster has not formed yet. Show what a controller waits for: rc raft status --node ID"
+		return "If the cluster has other controllers, add them to RC_CONTROLLER. Show why this one is in none: rc raft status --node ID"
 	case wire.CodeHalted:
 		return "Add the other controllers to RC_CONTROLLER. Show their state: rc raft peers"
 	}

@@ -107,6 +107,29 @@ func (c *Client) majority(ctx context.Context, without string) ([]wire.RaftPeer,
 		now.Reachable, now.Voters, now.Needed, after)}
 }
 
+// PreviewRemoval returns what RemoveMember would mean for the cluster, and changes nothing; for admins.
+// It fails with quorum_lost as RemoveMember does, and with http_404 at a controller that is too old.
+func (c *Client) PreviewRemoval(ctx context.Context, id string) (*wire.RemovalPreview, error) {
+	path := "/v1/members/" + url.PathEscape(id) + "/removal"
+	once := &call{method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, enough: anyRefused}
+	preview, _, err := fetch[wire.RemovalPreview](ctx, c, once)
+	if outage, ok := errors.AsType[*OutageError](err); !ok || !anyRefused(outage.Failures) {
+		return preview, err
+	}
+	if _, err := c.majority(ctx, id); err != nil {
+		return nil, err
+	}
+	return get[wire.RemovalPreview](ctx, c, path)
+}
+
+// anyRefused reports whether a controller has responded with an error.
+func anyRefused(failures []Failure) bool {
+	return slices.ContainsFunc(failures, func(f Failure) bool {
+		_, refused := errors.AsType[*APIError](f.Err)
+		return refused
+	})
+}
+
 // RemoveMember removes a controller from the cluster; for admins. It fails with quorum_lost if the
 // others would have no majority.
 func (c *Client) RemoveMember(ctx context.Context, id string) (*wire.MemberRemoved, error) {
@@ -161,7 +184,8 @@ func (c *Client) Audit(ctx context.Context, nodeID string, o AuditOptions) (*wir
 
 // ask is get from the selected node, or from any.
 func ask[T any](ctx context.Context, c *Client, nodeID, path string) (*T, error) {
-	r := &call{method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, enough: inNoCluster}
+	r := &call{method: http.MethodGet, path: path, retryTimeout: c.retryTimeout}
+	r.enough = func(failures []Failure) bool { return inNoCluster(failures) || allHalted(failures) }
 	if nodeID != "" {
 		n, err := c.find(ctx, nodeID)
 		if err != nil {
@@ -185,6 +209,14 @@ func inNoCluster(failures []Failure) bool {
 	return slices.ContainsFunc(failures, func(f Failure) bool {
 		refusal, ok := errors.AsType[*APIError](f.Err)
 		return ok && refusal.Code == wire.CodeNotInCluster
+	})
+}
+
+// allHalted reports whether each node has responded that it has halted, which is permanent.
+func allHalted(failures []Failure) bool {
+	return !slices.ContainsFunc(failures, func(f Failure) bool {
+		refusal, ok := errors.AsType[*APIError](f.Err)
+		return !ok || refusal.Code != wire.CodeHalted
 	})
 }
 

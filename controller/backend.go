@@ -22,6 +22,7 @@ import (
 var (
 	_ api.Backend  = (*Controller)(nil)
 	_ api.Internal = (*Controller)(nil)
+	_ api.Removals = backend{}
 )
 
 // Propose implements api.Backend.
@@ -225,6 +226,14 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 	}
 	r.Warning = strings.Join(c.bundles.RemovalWarnings(ctx, id), "\n")
 	return r, c.node.Remove(ctx, id)
+}
+
+// Removed implements api.Removals.
+func (b backend) Removed() bool { return b.node.Removed() }
+
+// BundleWarnings implements api.Removals.
+func (b backend) BundleWarnings(ctx context.Context, id string) []string {
+	return b.bundles.RemovalWarnings(ctx, id)
 }
 
 // replayLag is the number of applied entries by which a follower can be behind a busy leader. Above it, the

@@ -10,6 +10,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/metrics"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // The metrics of each controller.
@@ -34,6 +35,7 @@ var (
 var (
 	metricDevices   = metrics.Gauge("rc_devices", "Devices by what a new job can expect of them.", "state")
 	metricJobs      = metrics.Gauge("rc_jobs", "Jobs that have not ended.", "state")
+	metricSurvives  = metrics.Gauge("rc_survives_rack_loss", "1 if the cluster survives the loss of any one rack now, 0 if not; absent if that is not known.")
 	metricLeases    = metrics.Gauge("rc_leases", "Live leases.")
 	metricFirstWait = metrics.Gauge("rc_queue_first_wait_seconds", "Time since the first job of the queue was submitted; 0 if the queue is empty.")
 	metricContact   = metrics.Gauge("rc_host_contact_age_seconds", "Time since the last contact with a host.", "host")
@@ -91,6 +93,7 @@ func (c *Controller) Metrics(ready bool) http.Handler {
 		c.bundleMetrics(emit)
 		if c.Leader().Self {
 			c.clusterMetrics(emit)
+			c.rackMetrics(r.Context(), emit)
 		}
 	})
 }
@@ -139,5 +142,13 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	}
 	for host, offset := range c.hostClocks() {
 		emit(metricClock, offset.Seconds(), host)
+	}
+}
+
+func (c *Controller) rackMetrics(ctx context.Context, emit metrics.Emit) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	if s := api.RackSurvival(c.RaftPeers(ctx), c.machine.View()); s != nil && s.Verdict != wire.SurvivalUnknown {
+		emit(metricSurvives, metrics.Bool(s.Verdict == wire.Survives))
 	}
 }

@@ -1,5 +1,7 @@
 package raftnode
 
+import "errors"
+
 // Halted returns a channel that receives the reason when the node halts. The node then serves no
 // requests and does not take part in the cluster.
 func (n *Node) Halted() <-chan error { return n.halted }
@@ -12,11 +14,26 @@ func (n *Node) Halted() <-chan error { return n.halted }
 func (n *Node) Halt(reason string) {
 	// The goroutine that stops raft stores the reason, because the state machine must not wait for
 	// the disk.
-	n.machine.stop(&permanent{reason})
+	n.machine.stop(&permanent{reason: reason})
+}
+
+// haltRemoved is Halt for a node without which the cluster continues.
+func (n *Node) haltRemoved(reason string) {
+	n.machine.stop(&permanent{reason: reason, removed: true})
+}
+
+// Removed reports whether the node has halted because it was removed, or the cluster was recovered
+// without it.
+func (n *Node) Removed() bool {
+	halt, ok := errors.AsType[*permanent](n.machine.haltError())
+	return ok && halt.removed
 }
 
 // permanent is the error of a halt that ends only with an empty data directory.
-type permanent struct{ reason string }
+type permanent struct {
+	reason  string
+	removed bool
+}
 
 func (p *permanent) Error() string { return ErrHalted.Error() + ": " + p.reason }
 func (p *permanent) Unwrap() error { return ErrHalted }

@@ -216,7 +216,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 			n.haltRecovered()
 			return
 		}
-		n.Halt(fmt.Sprintf("%s was removed from the cluster; to add it again, stop it, delete the contents of %s, run rcd join with a new code, and start it", n.config.NodeID, n.config.Dir))
+		n.haltRemoved(fmt.Sprintf("%s was removed from the cluster; to add it again, stop it, delete the contents of %s, run rcd join with a new code, and start it", n.config.NodeID, n.config.Dir))
 		return
 	}
 }

@@ -307,6 +307,6 @@ func (r *Recovery) appendConfiguration() error {
 
 // haltRecovered halts the node because the cluster was recovered without it.
 func (n *Node) haltRecovered() {
-	n.Halt(fmt.Sprintf("the cluster had lost its majority and was recovered without %s; to add it again, delete the contents of %s, run rcd join with a new code, and start it",
+	n.haltRemoved(fmt.Sprintf("the cluster had lost its majority and was recovered without %s; to add it again, delete the contents of %s, run rcd join with a new code, and start it",
 		n.config.NodeID, n.config.Dir))
 }

@@ -519,6 +519,7 @@ type clusterPage struct {
 	Status  *wire.Status
 	Raft    *wire.RaftStatus
 	Members []member
+	Racks   bool             // a controller has a rack; Members is grouped by them
 	Log     []wire.RaftEntry // newest first
 	Kind    string
 }
@@ -552,6 +553,7 @@ func (v *visit) cluster() (any, error) {
 			builds[m.ID] = m.Build
 		}
 	}
+	p.Racks = wire.GroupByRack(peers)
 	last := uint64(0)
 	for _, peer := range peers {
 		last = max(last, peer.LastLog)

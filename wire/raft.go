@@ -99,6 +99,14 @@ type RaftPeer struct {
 	Alarms []Alarm `json:"alarms,omitempty"`
 }
 
+// DiskFailed reports whether the member cannot use its disk.
+func (p RaftPeer) DiskFailed() bool {
+	return slices.ContainsFunc(p.Alarms, func(a Alarm) bool { return a.Code == AlarmDisk })
+}
+
+// Working reports whether the member is reachable, has not halted, and can use its disk.
+func (p RaftPeer) Working() bool { return p.Reachable && p.Halted == "" && !p.DiskFailed() }
+
 // RaftPeers is the response to GET /v1/raft/peers.
 type RaftPeers struct {
 	Peers []RaftPeer `json:"peers"`
@@ -133,8 +141,7 @@ func QuorumOf(peers []RaftPeer, without string) (q Quorum) {
 			continue
 		}
 		q.Voters++
-		failed := slices.ContainsFunc(p.Alarms, func(a Alarm) bool { return a.Code == AlarmDisk })
-		if p.Reachable && p.Halted == "" && !failed {
+		if p.Working() {
 			q.Reachable++
 		}
 	}

@@ -11,6 +11,8 @@ type Status struct {
 	// has confirmed them.
 	AgeMS       int64  `json:"age_ms"`
 	Controllers Quorum `json:"controllers"`
+	// Racks is omitted if no controller and no host names a rack.
+	Racks *RackSurvival `json:"racks,omitempty"`
 	// Problems are the conditions that an operator should look at, the most important first.
 	Problems []Problem      `json:"problems"`
 	Devices  DeviceCounts   `json:"devices"`
@@ -42,6 +44,9 @@ type Problem struct {
 	ReturnsByItself bool `json:"returns_by_itself,omitempty"`
 }
 
+// ProblemRackDecisive is the code of the problem that one rack has too many of the voters.
+const ProblemRackDecisive = "rack_decisive"
+
 // The codes of minor problems.
 const (
 	ProblemSuspect  = "device_suspect"  // several jobs have failed quickly on a device; they may be the cause
@@ -49,11 +54,17 @@ const (
 	ProblemRestored = "restored_backup" // the lease table was replaced by an older one in the last day
 	// ProblemUsedOutside: a process without a lease uses a GPU.
 	ProblemUsedOutside = "device_used_outside"
+	// ProblemNoRedundancy: there are two voters, and both are needed.
+	ProblemNoRedundancy = "no_redundancy"
 )
 
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
-	return p.Code == ProblemSuspect || p.Code == ProblemVersions || p.Code == ProblemRestored || p.Code == ProblemUsedOutside
+	switch p.Code {
+	case ProblemSuspect, ProblemVersions, ProblemRestored, ProblemUsedOutside, ProblemNoRedundancy:
+		return true
+	}
+	return false
 }
 
 // DeviceCounts is the number of devices by what a new job can expect of them.

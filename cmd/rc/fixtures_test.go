@@ -74,6 +74,7 @@ var fixtures = map[string]string{
 "now":"2026-01-02T03:04:05Z","uptime_ms":7322000,"holdoff_ms":0,"agents":2,"agents_attached":1,"counts":{"jobs running":1,"devices ready":1},"plain_http":"10.0.0.1:8080",
 "alarms":[{"code":"write_off_withheld","since":"2026-01-02T03:00:00Z","message":"4 of 8 hosts are silent; look at the network"}]}`,
 
+	"/v1/members/c4/removal": `{"controller":"c4","quorum":{"voters":2,"reachable":2,"needed":2},"warnings":["without c4, rack r1 is decisive"]}`,
 	"/v1/raft/peers": `{"peers":[
 {"id":"c1","leader":false,"voter":true,"address":"10.0.0.1:7000","http":"10.0.0.1:8080","self":true,"reachable":true,"last_log_index":4120,"applied_index":4119,"term":7,"build":"v1.4.1"},
 {"id":"c2","leader":true,"voter":true,"address":"10.0.0.2:7000","http":"10.0.0.2:8080","self":false,"reachable":true,"last_log_index":4121,"applied_index":4119,"term":7,"build":""},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
@@ -131,7 +132,7 @@ type raftPeersCmd struct {
 
 // Help is shown by rc raft peers --help.
 func (raftPeersCmd) Help() string {
-	return `LAST is the last index in the log, APPLIED the last applied index, as reported by each controller. VERSION is the last one that the controller has reported. A controller in state halted has stopped permanently; rc raft status --node ID shows the reason. Also works without a leader.
+	return `LAST is the last index in the log, APPLIED the last applied index, as reported by each controller. VERSION is the last one that the controller has reported. A controller in state halted has stopped permanently, and one in state disk_failed cannot use its disk; rc raft status --node ID shows the reason. If controllers have racks, the list is grouped by them. Also works without a leader.
 
 Examples:
 
@@ -144,49 +145,10 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return peerListing.Print(a.stdout, v.Output, peers, nil)
+	return describe.Peers(wire.GroupByRack(peers)).Print(a.stdout, v.Output, peers, nil)
 }
 
-var peerListing = table.Listing[wire.RaftPeer]{
-	Name: func(p wire.RaftPeer) string { return p.ID },
-	Columns: []table.Column[wire.RaftPeer]{
-		{Heading: "ID", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.ID }},
-		{Heading: "LEADER", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return yesNo(p.Leader) }},
-		{Heading: "VOTER", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return yesNo(p.Voter) }},
-		{Heading: "ADDRESS", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Address }},
-		{Heading: "HTTP", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.HTTP }},
-		{Heading: "LAST", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifKnown(p, p.LastLog) }},
-		{Heading: "APPLIED", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifKnown(p, p.Applied) }},
-		{Heading: "VERSION", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Build }},
-		{Heading: "TERM", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return ifKnown(p, p.Term) }},
-		{Heading: "STATE", In: table.NarrowOnly, Cell: peerState},
-		{Heading: "STATE", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return human.WithNote(peerState(p), p.Halted) }},
-	},
-}
-
-func ifKnown(p wire.RaftPeer, n uint64) string {
-	if p.Reachable || p.Self {
-		return strconv.FormatUint(n, 10)
-	}
-	return ""
-}
-
-func peerState(p wire.RaftPeer) string {
-	switch {
-	case p.Halted != "":
-		return "halted"
-	case p.Self, p.Reachable:
-		return "up"
-	}
-	return "unreachable"
-}
-
-func yesNo(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
-}
+var yesNo = human.YesNo
 
 type raftTransferCmd struct {
 	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries."`
@@ -212,42 +174,6 @@ func (v *raftTransferCmd) Run(a *app, c *client.Client) error {
 	}
 	return v.show(a.stdout, done, done.Leader, func() error {
 		_, err := fmt.Fprintf(a.stdout, "%s is the leader\n", done.Leader)
-		return err
-	})
-}
-
-type raftRemoveCmd struct {
-	ID string `arg:"" help:"ID of the controller, as in rc raft peers."`
-	format
-}
-
-// Help is shown by rc raft remove --help.
-func (raftRemoveCmd) Help() string {
-	return `Removes a controller that you switch off for good, or whose data directory is lost. Fails if the remaining controllers would have no majority, and warns if the files of a job are on fewer than a majority of them. If the controller runs, it stops serving requests. To add it again, stop it, delete the contents of its data directory, run rcd join with a new code, and start it.
-
-Requires an admin token.
-
-Examples:
-
-    rc raft remove c3
-    rc raft remove c3 -o json`
-}
-
-func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
-	done, err := c.RemoveMember(a.ctx, v.ID)
-	if err != nil {
-		return err
-	}
-	for warning := range strings.Lines(done.Warning) {
-		a.logf("warning: %s", strings.TrimSpace(warning))
-	}
-	return v.show(a.stdout, done, done.Removed, func() error {
-		q := done.Quorum
-		_, err := fmt.Fprintf(a.stdout, "removed %s; %d of %d voters are reachable, and %d are needed\n", done.Removed, q.Reachable, q.Voters, q.Needed)
-		a.logf("%s still knows the secret of the cluster; to replace it, run: rc ca rotate", done.Removed)
-		if q.Reachable == q.Needed {
-			a.logf("if one more controller fails, the cluster stops; add another one")
-		}
 		return err
 	})
 }

@@ -66,6 +66,9 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time) error {
 	if s.AgeMS > 0 {
 		topic("", fmt.Sprintf("%s has no leader; the devices and jobs below are as it last saw them %s ago", s.Node, human.Age(s.AgeMS/1000)))
 	}
+	if s.Racks != nil {
+		topic("racks", s.Racks.Message)
+	}
 	for i, p := range s.Problems {
 		name := ""
 		if i == 0 {

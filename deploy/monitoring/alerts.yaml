@@ -23,6 +23,20 @@ groups:
         annotations:
           summary: Controller {{ $labels.instance }} cannot serve requests.
           description: Run `curl -k https://{{ $labels.instance }}/readyz` for the reason, and `rc status` for the state of the cluster.
+      - alert: RcNoRedundancy
+        expr: rc_raft_voters == 2 and on (instance) rc_raft_leader == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: There are only two controllers with a vote, so the cluster stops if either fails.
+          description: Run `rc token create --role controller --name NAME`, and add a third controller.
+      - alert: RcRackDecisive
+        expr: max(rc_survives_rack_loss) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster does not survive the loss of one of its racks.
+          description: Run `rc status`, which names the rack, and the controller to move or to start.
       - alert: RcAlarm
         expr: rc_alarms > 0
         for: 5m

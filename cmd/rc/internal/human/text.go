@@ -111,3 +111,11 @@ func Wrap(text string, cols int) (lines []string) {
 	}
 	return append(lines, indent+line)
 }
+
+// YesNo returns "yes" or "no".
+func YesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}

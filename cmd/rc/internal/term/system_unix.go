@@ -23,6 +23,13 @@ func BrokenPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }
 // ShowEscapes makes the terminal interpret control sequences, which it does on Unix.
 func ShowEscapes() {}
 
+// startedFromPrompt reports whether rc leads its process group. An interactive shell starts each command
+// so, and a script does not.
+func startedFromPrompt() bool {
+	group, err := syscall.Getpgid(0)
+	return err == nil && group == os.Getpid()
+}
+
 // terminalFile returns a file whose terminal has the size for a job.
 func terminalFile() *os.File { return os.Stdin }
 

@@ -55,6 +55,9 @@ func ShowEscapes() {
 	}
 }
 
+// startedFromPrompt is false, because Windows does not show whether a script has started rc.
+func startedFromPrompt() bool { return false }
+
 // terminalFile returns an output, because the input of a console has no size.
 func terminalFile() *os.File {
 	if IsTerminal(int(os.Stdout.Fd())) {

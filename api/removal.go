@@ -1,0 +1,93 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"rcd/wire"
+)
+
+// Removals is what a Backend can also implement about the removal of controllers.
+type Removals interface {
+	// Removed reports whether this controller has halted because the cluster continues without it.
+	Removed() bool
+	// BundleWarnings returns what the removal of a controller would mean for the files of jobs. It
+	// changes nothing, and needs no leader.
+	BundleWarnings(ctx context.Context, id string) []string
+}
+
+// peersOfMember returns the controllers, or a refusal if this one is not among them: the others reject
+// its requests, so they would seem unreachable. lacks is as for notInCluster.
+func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPeer, error) {
+	if r, ok := s.backend.(Removals); ok && r.Removed() {
+		return nil, refuse(wire.CodeNotInCluster,
+			"this controller was removed from the cluster; use another one. To add it again, see: rc raft status --node %s", s.NodeID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, peersWithin)
+	defer cancel()
+	peers := s.backend.RaftPeers(ctx)
+	if len(peers) == 0 {
+		return nil, s.notInCluster(ctx, lacks)
+	}
+	if !slices.Contains(peerIDs(peers), s.NodeID) {
+		return nil, refuse(wire.CodeNotInCluster, "this controller was removed from the cluster, or is still joining it; use another one")
+	}
+	return peers, nil
+}
+
+// previewRemoval shows what the removal of a controller would mean. It is a route of its own, because a
+// controller that does not know a parameter of the removal would ignore it, and remove.
+func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identity) error {
+	peers, err := s.peersOfMember(r.Context(), "no members to remove")
+	if err != nil {
+		return err
+	}
+	if err := s.ifHalted(); err != nil {
+		return err
+	}
+	id := r.PathValue("id")
+	before, after := wire.QuorumOf(peers, ""), wire.QuorumOf(peers, id)
+	switch {
+	case !before.Kept(): // this controller may be cut off
+		return s.noLeader(r.Context())
+	case !slices.Contains(peerIDs(peers), id):
+		return refuse(wire.CodeNotFound, "there is no controller %q; list the controllers with rc raft peers", id)
+	case !after.Kept():
+		return wouldStop(id, before, after)
+	}
+	out := wire.RemovalPreview{Controller: id, Quorum: after, Warnings: removalWarnings(peers, id)}
+	if removals, ok := s.backend.(Removals); ok {
+		out.Warnings = append(out.Warnings, removals.BundleWarnings(r.Context(), id)...)
+	}
+	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
+}
+
+// removalWarnings returns the failures that the cluster would not survive without a voter. It is never nil.
+func removalWarnings(peers []wire.RaftPeer, id string) []string {
+	warnings := []string{}
+	rest := slices.DeleteFunc(slices.Clone(peers), func(p wire.RaftPeer) bool { return p.Voter && p.ID == id })
+	if len(rest) == len(peers) {
+		return warnings
+	}
+	if verdict, problems := survival(rest, nil); verdict != nil && verdict.Verdict != wire.Survives {
+		text := fmt.Sprintf("without %s, %s", id, verdict.Message)
+		for _, p := range problems {
+			text += "; " + p.Message
+		}
+		warnings = append(warnings, text)
+	}
+	if q := wire.QuorumOf(rest, ""); q.Reachable == q.Needed {
+		warnings = append(warnings, fmt.Sprintf(
+			"without %s, the cluster stops if one more controller fails (%d of %d reachable, %d needed); add another one", id, q.Reachable, q.Voters, q.Needed))
+	}
+	return warnings
+}
+
+// wouldStop returns the refusal of a removal that leaves no majority.
+func wouldStop(id string, before, after wire.Quorum) error {
+	return refuse(wire.CodeQuorumLost,
+		"without %s the cluster would stop: %d of %d voters would be reachable, and %d are needed (now %d of %d, and %d are needed); first start the missing controllers, or add another one",
+		id, after.Reachable, after.Voters, after.Needed, before.Reachable, before.Voters, before.Needed)
+}

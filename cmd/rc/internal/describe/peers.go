@@ -1,0 +1,56 @@
+package describe
+
+import (
+	"slices"
+	"strconv"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/wire"
+)
+
+// Peers returns the table of controllers. With racks, their column replaces that of the HTTP address
+// unless the table is wide.
+func Peers(racks bool) table.Listing[wire.RaftPeer] {
+	type column = table.Column[wire.RaftPeer]
+	id, http := func(p wire.RaftPeer) string { return p.ID }, table.AllTables
+	if racks {
+		http = table.WideOnly
+	}
+	columns := []column{
+		{Heading: "ID", In: table.AllTables, Cell: id},
+		{Heading: "LEADER", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return human.YesNo(p.Leader) }},
+		{Heading: "VOTER", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return human.YesNo(p.Voter) }},
+		{Heading: "ADDRESS", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Address }},
+		{Heading: "HTTP", In: http, Cell: func(p wire.RaftPeer) string { return p.HTTP }},
+		{Heading: "LAST", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.LastLog) }},
+		{Heading: "APPLIED", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Applied) }},
+		{Heading: "VERSION", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Build }},
+		{Heading: "TERM", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Term) }},
+		{Heading: "STATE", In: table.NarrowOnly, Cell: peerState},
+		{Heading: "STATE", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return human.WithNote(peerState(p), p.Halted) }},
+	}
+	if racks {
+		columns = slices.Insert(columns, 1, column{Heading: "RACK", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Rack }})
+	}
+	return table.Listing[wire.RaftPeer]{Name: id, Columns: columns}
+}
+
+func ifReported(p wire.RaftPeer, n uint64) string {
+	if p.Reachable || p.Self {
+		return strconv.FormatUint(n, 10)
+	}
+	return ""
+}
+
+func peerState(p wire.RaftPeer) string {
+	switch {
+	case p.Halted != "":
+		return "halted"
+	case p.DiskFailed():
+		return wire.AlarmDisk
+	case p.Self, p.Reachable:
+		return "up"
+	}
+	return "unreachable"
+}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/term"
+)
+
+type raftRemoveCmd struct {
+	ID     string `arg:"" help:"ID of the controller, as in rc raft peers."`
+	Yes    bool   `help:"Do not ask after a warning."`
+	DryRun bool   `help:"Print the warnings, and remove nothing."`
+	format
+}
+
+// Help is shown by rc raft remove --help.
+func (raftRemoveCmd) Help() string {
+	return `Removes a controller that you switch off for good, or whose data directory is lost. Fails if the remaining controllers would have no majority. If the controller runs, it stops serving requests. To add it again, stop it, delete the contents of its data directory, run rcd join with a new code, and start it.
+
+It first warns if the cluster would not survive the loss of a rack or of one more controller, or if the files of a job would be on too few controllers. If you have typed the command on a terminal, it then asks. In a script it continues.
+
+Requires an admin token.
+
+Examples:
+
+    rc raft remove c3
+    rc raft remove c3 --dry-run
+    rc raft remove c3 --yes -o json`
+}
+
+func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
+	if v.DryRun {
+		return v.preview(a, c)
+	}
+	warned, err := v.warnAndAsk(a, c)
+	if err != nil {
+		return err
+	}
+	done, err := c.RemoveMember(a.ctx, v.ID)
+	if err != nil {
+		return err
+	}
+	for warning := range strings.SplitSeq(done.Warning, "\n") {
+		if warning != "" && !slices.Contains(warned, warning) {
+			a.logf("warning: %s", warning)
+		}
+	}
+	return v.show(a.stdout, done, done.Removed, func() error {
+		q := done.Quorum
+		_, err := fmt.Fprintf(a.stdout, "removed %s; %d of %d voters are reachable, and %d are needed\n", done.Removed, q.Reachable, q.Voters, q.Needed)
+		a.logf("%s still knows the secret of the cluster; to replace it, run: rc ca rotate", done.Removed)
+		if q.Reachable == q.Needed && len(warned) == 0 {
+			a.logf("if one more controller fails, the cluster stops; add another one")
+		}
+		return err
+	})
+}
+
+// preview is rc raft remove --dry-run.
+func (v *raftRemoveCmd) preview(a *app, c *client.Client) error {
+	p, err := c.PreviewRemoval(a.ctx, v.ID)
+	if err != nil {
+		return err
+	}
+	return v.show(a.stdout, p, p.Controller, func() error {
+		for _, warning := range p.Warnings {
+			a.logf("warning: %s", warning)
+		}
+		_, err := fmt.Fprintf(a.stdout, "would remove %s; %d of %d voters would be reachable, and %d are needed\n", p.Controller, p.Quorum.Reachable, p.Quorum.Voters, p.Quorum.Needed)
+		return err
+	})
+}
+
+// warnAndAsk prints the warnings of the preview and returns them. After an error, nothing must be removed.
+func (v *raftRemoveCmd) warnAndAsk(a *app, c *client.Client) (warnings []string, err error) {
+	p, err := c.PreviewRemoval(a.ctx, v.ID)
+	tooOld := failure.HasCode(err, "http_404", "http_405")
+	switch {
+	case tooOld:
+		a.logf("warning: the controller is too old to check the removal in advance")
+	case errors.Is(err, client.ErrNotFound): // the leader decides: the lease table may still have a row
+	case err != nil:
+		return nil, err
+	default:
+		warnings = p.Warnings
+	}
+	for _, warning := range warnings {
+		a.logf("warning: %s", warning)
+	}
+	if (len(warnings) == 0 && !tooOld) || v.Yes || !term.CanAsk() {
+		return warnings, nil
+	}
+	yes, err := term.Confirm(a.ctx, fmt.Sprintf("Remove controller %q?", v.ID))
+	if err == nil && !yes {
+		err = errors.New("not confirmed, so nothing was removed")
+	}
+	return warnings, err
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"bufio"
+	"os"
+	"strings"
+	"testing"
+
+	"rcd/jepsen/e2e"
+)
+
+func TestOnlyAPersonIsAskedBeforeARemovalWithWarnings(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		line, answer   string // exec: rc leads its process group, as at a prompt
+		asked, removed bool
+	}{
+		"yes":                  {"exec rc raft remove c4", "Y\n", true, true},
+		"Enter":                {"exec rc raft remove c4", "\n", true, false},
+		"Ctrl-D":               {"exec rc raft remove c4", "\x04", true, false},
+		"old controller":       {"exec rc raft remove c3", "n\n", true, false},
+		"--yes":                {"exec rc raft remove c4 --yes", "n\n", false, true},
+		"script on a terminal": {"rc raft remove c4; exit $?", "n\n", false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, keys := startable(t), e2e.NewKeyboard(t, 200, 24)
+			p.Path, p.Args = "/bin/sh", []string{"sh", "-c", c.line}
+			keys.Join(p.Cmd)
+			terminal := p.Stdin.(*os.File)
+			p.Stdout, p.Stderr = terminal, terminal
+			if _, err := keys.WriteString(c.answer); err != nil {
+				t.Fatal(err)
+			}
+			if err := p.Start(); err != nil {
+				t.Fatal(err)
+			}
+			code := p.exit(t)
+			if _, err := terminal.WriteString("\x00"); err != nil {
+				t.Fatal(err)
+			}
+			screen, err := bufio.NewReader(keys).ReadString(0)
+			_, after, warned := strings.Cut(screen, "warning: ")
+			if err != nil || !warned || strings.Contains(after, "[y/N]") != c.asked || strings.Contains(after, "removed c") != c.removed || (code == 0) != c.removed {
+				t.Errorf("exit code %d, %v:\n%s", code, err, screen)
+			}
+		})
+	}
+}

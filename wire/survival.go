@@ -1,0 +1,56 @@
+package wire
+
+import (
+	"slices"
+	"strings"
+)
+
+// RackSurvival is whether the controllers keep a majority after the loss of any one rack, now.
+type RackSurvival struct {
+	Verdict Survival `json:"verdict"`
+	Message string   `json:"message"` // the verdict as a sentence
+	// Decisive are the named racks whose loss would stop the cluster, sorted.
+	Decisive []string `json:"decisive,omitempty"`
+	// Down are the voters that are unreachable, have halted or cannot use their disk.
+	Down []string `json:"down,omitempty"`
+	// WithoutRack are the voters that name no rack.
+	WithoutRack []string `json:"without_rack,omitempty"`
+	// Moves are the fewest moves after which no named rack has too many voters.
+	Moves []RackMove `json:"moves,omitempty"`
+}
+
+// Survival is whether a cluster survives the loss of any one rack.
+type Survival string
+
+// The values of Survival.
+const (
+	Survives        Survival = "yes"
+	DoesNotSurvive  Survival = "no"
+	SurvivalUnknown Survival = "unknown" // it depends on where the controllers without a rack are
+)
+
+// RackMove is a controller that should be in another rack.
+type RackMove struct {
+	Controller string `json:"controller"`
+	To         string `json:"to,omitempty"` // omitted: a rack that no controller or host names yet
+}
+
+// RemovalPreview is the response to GET /v1/members/{id}/removal.
+type RemovalPreview struct {
+	Controller string `json:"controller"`
+	Quorum     Quorum `json:"quorum"` // of the remaining controllers
+	// Warnings are about racks, lost redundancy and the files of jobs, each with the next step.
+	Warnings []string `json:"warnings"`
+}
+
+// GroupByRack orders peers by rack, and keeps their order within a rack. Those without one are last.
+// It reports whether any has a rack.
+func GroupByRack(peers []RaftPeer) bool {
+	slices.SortStableFunc(peers, func(a, b RaftPeer) int {
+		if a.Rack == "" || b.Rack == "" {
+			return strings.Compare(b.Rack, a.Rack)
+		}
+		return strings.Compare(a.Rack, b.Rack)
+	})
+	return len(peers) > 0 && peers[0].Rack != ""
+}
