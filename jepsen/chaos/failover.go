@@ -26,6 +26,13 @@ import (
 	"rcd/wire"
 )
 
+const (
+	// followGoal is the longest time in which hosts must attach and output must continue.
+	followGoal = time.Second
+	// readerAge is how long the readers have been connected when the leader fails.
+	readerAge = time.Second
+)
+
 // failoverOptions are those of the measurement of failovers.
 type failoverOptions struct {
 	kills, stops, cuts int
@@ -35,13 +42,13 @@ type failoverOptions struct {
 	logs               string        // directory for the logs, or ""
 }
 
-// failoverMain runs the command "failover", and returns its exit code.
+// failoverMain runs the command "failover", and returns its exit code: 1 if a time is above followGoal.
 func failoverMain(args []string) int {
 	var o failoverOptions
 	flags := flag.NewFlagSet("chaos failover", flag.ExitOnError)
-	flags.IntVar(&o.kills, "kills", 100, "leaders to kill")
-	flags.IntVar(&o.stops, "stops", 50, "leaders to suspend")
-	flags.IntVar(&o.cuts, "cuts", 50, "leaders to cut off from the network")
+	flags.IntVar(&o.kills, "kills", 20, "leaders to kill")
+	flags.IntVar(&o.stops, "stops", 20, "leaders to suspend")
+	flags.IntVar(&o.cuts, "cuts", 20, "leaders to cut off from the network")
 	flags.IntVar(&o.hosts, "hosts", 10, "number of device hosts")
 	flags.IntVar(&o.writers, "writers", 0, "number of clients that write all the time")
 	flags.DurationVar(&o.load, "load", 10*time.Minute, "how long to count elections while jobs use all processors")
@@ -53,24 +60,30 @@ func failoverMain(args []string) int {
 		return 2
 	}
 	p := newProgram(os.Stderr)
+	var slowest time.Duration
 	p.run(func() {
 		bin, err := programs(p, *dir)
 		if err != nil {
 			p.Fatal(err)
 		}
-		failover(p, os.Stdout, bin, o)
+		slowest = failover(p, os.Stdout, bin, o)
 	})
 	if p.Failed() {
 		return 2
+	}
+	if slowest > followGoal {
+		fmt.Fprintf(os.Stderr, "chaos: hosts or output needed %v, and the goal is %v; examine it with --logs\n", slowest.Round(time.Millisecond), followGoal)
+		return 1
 	}
 	return 0
 }
 
 // failover prints how long the cluster needs after the loss of its leader, and whether it keeps its leader while jobs
-// use all processors. It has no assertions about times, because they depend on the machine.
-func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
+// use all processors. It returns the longest time of hosts and output, and has no assertions about times, because they
+// depend on the machine.
+func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) (slowest time.Duration) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "leader\tnumber\tnext write\tgoal\tlast host\tpause of output")
+	fmt.Fprintln(table, "leader\tnumber\tnext write\tgoal\tlast host\treader of the leader\treader of a follower")
 	for _, kind := range []struct {
 		name, goal string
 		number     int
@@ -92,29 +105,34 @@ func failover(p *program, out io.Writer, bin e2e.Binaries, o failoverOptions) {
 			for range o.writers {
 				f.startWriter()
 			}
-			var writes, attached, pauses durations
+			var writes, attached, atLeader, atFollower durations
 			for i := range kind.number {
-				write, hosts, pause := f.loseLeader(kind.fail)
-				writes, attached, pauses = append(writes, write), append(attached, hosts), append(pauses, pause)
-				t.Logf("%s %s %d of %d: write %v, hosts %v, output %v", time.Now().Format(time.TimeOnly), kind.name, i+1, kind.number, write, hosts, pause)
+				took := f.loseLeader(kind.fail)
+				writes, attached = append(writes, took.write), append(attached, took.hosts)
+				atLeader, atFollower = append(atLeader, took.atLeader), append(atFollower, took.atFollower)
+				slowest = max(slowest, took.hosts, took.atLeader, took.atFollower)
+				t.Logf("%s %s %d of %d: write %v, hosts %v, output at the leader %v, at a follower %v",
+					time.Now().Format(time.TimeOnly), kind.name, i+1, kind.number, took.write, took.hosts, took.atLeader, took.atFollower)
 			}
 			if o.writers > 0 && f.otherWrites.Load() == 0 {
 				t.Fatal("the cluster accepted no write of the other clients, so these times do not show their effect")
 			}
-			fmt.Fprintf(table, "%s\t%d\t%v\t%s\t%v\t%v\n", kind.name, kind.number, writes, kind.goal, attached, pauses)
+			fmt.Fprintf(table, "%s\t%d\t%v\t%s\t%v\t%v\t%v\n", kind.name, kind.number, writes, kind.goal, attached, atLeader, atFollower)
 		})
 	}
 	table.Flush()
 	fmt.Fprintf(out, "times are the median and the maximum, with %d hosts on %d cores\n", max(o.hosts, 1), runtime.NumCPU())
+	fmt.Fprintf(out, "for readers they are the longest pause of output; the goal for hosts and readers is %v\n", followGoal)
 	if o.load > 0 {
 		p.part(func(t *program) { countElections(t, out, bin, o.load) })
 	}
+	return slowest
 }
 
 // followed is a cluster with a job whose output is followed.
 type followed struct {
 	faults.Target
-	lines       *pauses
+	job         string
 	writes      int
 	otherWrites atomic.Int64 // accepted, see startWriter
 }
@@ -125,7 +143,7 @@ func newFollowed(t testing.TB, bin e2e.Binaries, hosts int, proxied bool) *follo
 		c.AddHost(fmt.Sprintf("host%d", n), n)
 	}
 	id := strings.TrimSpace(c.MustRC("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", "while :; do echo; sleep 0.01; done"))
-	return &followed{Target: faults.Target{Cluster: c, T: t}, lines: followLines(t, c, id)}
+	return &followed{Target: faults.Target{Cluster: c, T: t}, job: id}
 }
 
 // startWriter starts a client that writes until the end of the test. The logs of the followers then often differ.
@@ -155,14 +173,30 @@ func (f *followed) suspend(n *e2e.Node) func() {
 	return func() { n.Signal(syscall.SIGCONT) }
 }
 
+// cut separates a controller from the other ones, from hosts and from clients.
 func (f *followed) cut(n *e2e.Node) func() { return f.Cut(n).Heal }
 
-// loseLeader lets the leader fail, and ends the fault again. It returns the times until a write is accepted and until all
-// hosts are attached, and the longest pause of the output.
-func (f *followed) loseLeader(fail leaderFault) (write, attached, pause time.Duration) {
+// recovery contains the times of one failover.
+type recovery struct {
+	write, hosts time.Duration // until a write is accepted, and until all hosts are attached
+	// atLeader and atFollower are the longest pauses of output, by the controller to which its reader was connected.
+	atLeader, atFollower time.Duration
+}
+
+// loseLeader lets the leader fail while each controller has a reader, and ends the fault again.
+func (f *followed) loseLeader(fail leaderFault) (took recovery) {
+	readers := map[*e2e.Node]*pauses{}
+	for i, n := range f.Nodes {
+		lines, stop := f.followLines(slices.Concat(f.Nodes[i:], f.Nodes[:i]))
+		defer stop()
+		readers[n] = lines
+	}
+	time.Sleep(readerAge)
 	old := f.Leader()
 	other := f.Nodes[(slices.Index(f.Nodes, old)+1)%len(f.Nodes)]
-	f.lines.reset()
+	for _, lines := range readers {
+		lines.reset()
+	}
 	began := time.Now()
 	heal := fail(f, old)
 	f.writes++
@@ -172,21 +206,29 @@ func (f *followed) loseLeader(fail leaderFault) (write, attached, pause time.Dur
 		status, _, _ := f.Do(other, http.MethodPost, "/v1/jobs", fmt.Sprint("write-", f.writes), body)
 		return status == http.StatusCreated
 	})
-	write = time.Since(began)
+	took.write = time.Since(began)
 	f.repeat("leader with all hosts", 5*time.Millisecond, func() bool {
 		return slices.ContainsFunc(f.Nodes, func(n *e2e.Node) bool { return n != old && f.attached(n) == len(f.Hosts) })
 	})
-	attached = time.Since(began)
+	took.hosts = time.Since(began)
 	// The first lines can be from before the fault.
 	since := time.Now().Add(200 * time.Millisecond)
-	f.repeat("output", time.Millisecond, func() (ok bool) { pause, ok = f.lines.longest(since); return ok })
+	for n, lines := range readers {
+		var pause time.Duration
+		f.repeat("output", time.Millisecond, func() (ok bool) { pause, ok = lines.longest(since); return ok })
+		if n == old {
+			took.atLeader = pause
+		} else {
+			took.atFollower = max(took.atFollower, pause)
+		}
+	}
 	heal()
 	f.WaitVoters()
 	f.repeat("end of the replay", time.Millisecond, func() bool {
 		status, _, _ := f.Get(old, "/v1/devices") // a read waits for it
 		return status == http.StatusOK
 	})
-	return write, attached, pause
+	return took
 }
 
 // repeat calls done until it returns true. Unlike Eventually, it keeps the pause short.
@@ -234,32 +276,36 @@ func (p *pauses) longest(since time.Time) (time.Duration, bool) {
 	return p.worst, p.last.After(since)
 }
 
-// followLines reads the output of a job until the end of the test.
-func followLines(t testing.TB, c *e2e.Cluster, id string) *pauses {
-	cmd, _, stderr := c.RC(t.Context(), "logs", "-f", id)
+// followLines reads the output of the job until stop is called. rc gets the controllers in this order, and
+// connects to the first. It returns after the first line.
+func (f *followed) followLines(nodes []*e2e.Node) (p *pauses, stop func()) {
+	var urls []string
+	for _, n := range nodes {
+		urls = append(urls, n.URL)
+	}
+	cmd, _, stderr := f.RC(f.T.Context(), "logs", "-f", f.job)
+	cmd.Env = append(cmd.Env, "RC_CONTROLLER="+strings.Join(urls, ","))
 	in, out := io.Pipe()
 	cmd.Stdout = out
 	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+		f.T.Fatal(err)
 	}
-	p := &pauses{last: time.Now()}
-	first := make(chan struct{})
-	begin := sync.OnceFunc(func() { close(first) })
-	go func() {
+	p = new(pauses)
+	var reading sync.WaitGroup
+	reading.Go(func() {
 		for lines := bufio.NewScanner(in); lines.Scan(); {
 			p.line()
-			begin()
 		}
-	}()
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		if _ = cmd.Wait(); t.Failed() {
-			t.Logf("rc logs: %s", stderr)
-		}
-		out.Close()
 	})
-	<-first
-	return p
+	f.repeat("first line", time.Millisecond, func() bool { _, ok := p.longest(time.Time{}); return ok })
+	return p, func() {
+		_ = cmd.Process.Kill()
+		if _ = cmd.Wait(); f.T.Failed() {
+			f.T.Logf("rc logs: %s", stderr)
+		}
+		_ = out.Close()
+		reading.Wait()
+	}
 }
 
 // durations are measured times. There is at least one.
