@@ -294,6 +294,7 @@ func (o *opened) lockHost() {
 func (o *opened) testBackup() {
 	compare(o.t, "rc raft snapshot inspect", o.old.Backup, o.admin("raft", "snapshot", "inspect", backupFile, "-o", "json"))
 	must(o.t, os.RemoveAll(o.path("c1")))
+	must(o.t, os.RemoveAll(o.path("c1.member")))
 	o.token = "token-of-the-new-cluster"
 	o.startController("c1", "RC_TOKENS="+o.token+":admin")
 	o.waitServing("c1")
