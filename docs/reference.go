@@ -35,13 +35,23 @@ func Check(t testing.TB, root, page, text string, update bool) {
 // CommandReference returns a page with the commands of a program.
 func CommandReference(app *kong.Application) string {
 	var list, sections strings.Builder
+	written := map[*kong.Node]bool{app.Node: true}
+	var write func(*kong.Node)
+	write = func(command *kong.Node) { // after the groups that contain it, such as rc token
+		if !written[command] {
+			written[command] = true
+			write(command.Parent)
+			writeCommand(&sections, command, command.FullPath())
+		}
+	}
 	for _, command := range app.Leaves(true) {
 		name := command.FullPath()
 		fmt.Fprintf(&list, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), Cell(command.Help))
-		writeCommand(&sections, command, name)
+		write(command)
 	}
-	return fmt.Sprintf("# Commands of %[1]s\n\n```\n%[1]s --help\n```\n\n%[2]s\n| command | purpose |\n|---|---|\n%[3]s\n"+
-		"All commands have these flags:\n\n%[4]s%[5]s", app.Name, Generated, &list, flagTable(app.Node.Flags), &sections)
+	return fmt.Sprintf("# Commands of %[1]s\n\n```\n%[1]s --help\n```\n\n%[2]s\n%[6]s\n\n| command | purpose |\n|---|---|\n%[3]s\n"+
+		"All commands have these flags:\n\n%[4]s%[5]s", app.Name, Generated, &list, flagTable(app.Node.Flags), &sections,
+		strings.TrimSpace(detail(app.Help)))
 }
 
 func writeCommand(b *strings.Builder, command *kong.Node, name string) {
@@ -64,6 +74,9 @@ func writeCommand(b *strings.Builder, command *kong.Node, name string) {
 // usage returns the form of a command, such as "rc kill JOB".
 func usage(command *kong.Node) string {
 	parts := []string{command.FullPath()}
+	if len(command.Children) > 0 {
+		parts = append(parts, "COMMAND")
+	}
 	for _, arg := range command.Positional {
 		text := strings.ToUpper(arg.Name)
 		if arg.IsCumulative() {

@@ -42,15 +42,14 @@ var programs = map[string]program{
 // command is a section of a reference page.
 type command struct {
 	name, usage, summary string
-	body                 string // Markdown: the long help, and the tables of arguments and flags
+	body                 string // Markdown: the whole help, and the tables of arguments and flags
 }
 
 var (
-	referenceTitle = regexp.MustCompile(`^# Commands of (\S+)\n`)
+	// programSection has the name of a program, its description, and the table of the flags of all commands.
+	programSection = regexp.MustCompile(`(?s)^# Commands of (\S+)\n.*This page is generated[^\n]*\n(.*)\| command \|.*(\| flag \|.*)$`)
 	commandSection = regexp.MustCompile("(?s)^([^\n]+)\n\n```\n([^\n]+)\n```\n\n([^\n]+)\n(.*)$")
 )
-
-const flagTable = "| flag | |\n"
 
 // writeManual writes the manual pages of a reference page below dir, such as man1/rc-run.1.
 func writeManual(reference, dir, version string, at time.Time) error {
@@ -78,45 +77,53 @@ func writeManual(reference, dir, version string, at time.Time) error {
 // docs.CommandReference, and so the help of the program; one for another CPU could not print it here.
 func manual(reference, version string, at time.Time) (map[string]string, error) {
 	sections := strings.Split(reference, "\n## ")
-	title := referenceTitle.FindStringSubmatch(reference)
-	_, common, hasFlags := strings.Cut(sections[0], flagTable)
-	if title == nil || programs[title[1]].section == "" || !hasFlags {
+	top := programSection.FindStringSubmatch(sections[0])
+	if top == nil || programs[top[1]].section == "" {
 		return nil, errors.New("it does not begin like the reference of rc or rcd")
 	}
-	name, p := title[1], programs[title[1]]
-	common = flagTable + common
-
-	pages := map[string]string{}
-	add := func(c command, rest string) {
-		page := pageName(c.name)
-		pages[fmt.Sprintf("man%s/%s.%[1]s", p.section, page)] = fmt.Sprintf(
-			".nr HY 0\n.TH %s %s %s \"rc %s\" \"rc Manual\"\n.nh\n.ad l\n.SH NAME\n%s \\- %s\n.SH SYNOPSIS\n\\fB%s\\fR%s\n%s",
-			strings.ToUpper(page), p.section, at.Format(time.DateOnly), version, roff(page), inline(strings.TrimSuffix(c.summary, ".")),
-			roff(c.name), roff(strings.TrimPrefix(c.usage, c.name)), rest)
-	}
-	var list strings.Builder
+	name, p, common := top[1], programs[top[1]], top[3]
+	commands := []command{{name: name, usage: name + " COMMAND [FLAGS]", summary: p.summary, body: top[2]}}
 	for _, section := range sections[1:] {
 		m := commandSection.FindStringSubmatch(section)
 		if m == nil {
 			return nil, fmt.Errorf("the section %.30q has no usage or no summary", section)
 		}
-		c := command{name: m[1], usage: m[2], summary: m[3], body: m[4]}
-		add(c, fmt.Sprintf(".SH DESCRIPTION\n%s.SH SEE ALSO\n\\fB%s\\fR(%s)\n", body(c.summary+"\n"+c.body+"\n"+common), name, p.section))
-		fmt.Fprintf(&list, ".TP\n\\fB%s\\fR(%s)\n%s\n", roff(pageName(c.name)), p.section, inline(c.summary))
+		commands = append(commands, command{name: m[1], usage: m[2], summary: m[3], body: m[3] + "\n" + m[4]})
 	}
-	var files strings.Builder
-	for _, f := range p.files {
-		fmt.Fprintf(&files, ".TP\n\\fI%s\\fR\n%s\n", roff(f[0]), roff(f[1]))
+
+	pages := map[string]string{}
+	for _, c := range commands {
+		var b strings.Builder
+		page := pageName(c.name)
+		// Without hyphenation, so that paths and flags can be copied.
+		fmt.Fprintf(&b, ".nr HY 0\n.TH %s %s %s \"rc %s\" \"rc Manual\"\n.nh\n.ad l\n", strings.ToUpper(page), p.section, at.Format(time.DateOnly), version)
+		fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(page), inline(strings.TrimSuffix(c.summary, ".")))
+		fmt.Fprintf(&b, ".SH SYNOPSIS\n\\fB%s\\fR%s\n", roff(c.name), roff(strings.TrimPrefix(c.usage, c.name)))
+		b.WriteString(".SH DESCRIPTION\n" + body(c.body+"\n"+common))
+		heading := ".SH COMMANDS\n"
+		for _, sub := range commands {
+			if strings.HasPrefix(sub.name, c.name+" ") {
+				fmt.Fprintf(&b, "%s.TP\n\\fB%s\\fR(%s)\n%s\n", heading, roff(pageName(sub.name)), p.section, inline(sub.summary))
+				heading = ""
+			}
+		}
+		seeAlso := fmt.Sprintf(`\fB%s\fR(%s)`, name, p.section)
+		if c.name == name {
+			seeAlso = p.seeAlso
+			b.WriteString(".SH FILES\n")
+			for _, f := range p.files {
+				fmt.Fprintf(&b, ".TP\n\\fI%s\\fR\n%s\n", roff(f[0]), roff(f[1]))
+			}
+		}
+		pages[fmt.Sprintf("man%s/%s.%[1]s", p.section, page)] = b.String() + ".SH SEE ALSO\n" + seeAlso + "\n"
 	}
-	add(command{name: name, usage: name + " COMMAND [FLAGS]", summary: p.summary},
-		fmt.Sprintf(".SH COMMANDS\n%s%s.SH FILES\n%s.SH SEE ALSO\n%s\n", &list, body(common), &files, p.seeAlso))
 	return pages, nil
 }
 
 func pageName(command string) string { return strings.ReplaceAll(command, " ", "-") }
 
 // headings are the lines of Markdown that begin a section of a manual page.
-var headings = map[string]string{"Examples:": "EXAMPLES", "| argument | |": "ARGUMENTS", strings.TrimSpace(flagTable): "OPTIONS"}
+var headings = map[string]string{"Examples:": "EXAMPLES", "| argument | |": "ARGUMENTS", "| flag | |": "OPTIONS"}
 
 // body converts the Markdown of a command: paragraphs, lists, indented code and tables of two columns.
 func body(markdown string) string {
