@@ -94,6 +94,9 @@ func main() {
 			os.Exit(probe.CheckMain())
 		}
 	}
+	if len(os.Args) > 1 && os.Args[1] == completeCommand {
+		os.Exit(complete(os.Stdout, os.Args[2:]))
+	}
 	os.Exit(run(os.Args[1:]))
 }
 
