@@ -547,6 +547,9 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			if r.err == nil {
 				return r.answer, c.nodes[r.at], c.failures(state), nil
 			}
+			if ctx.Err() != nil { // the error may be the cause of ctx, which is no response of this node
+				return answer, nil, c.failures(state), context.Cause(ctx)
+			}
 			s := &state[r.at]
 			s.inFlight, s.last = false, r.err
 			s.failed++
