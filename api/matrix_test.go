@@ -109,6 +109,7 @@ POST   /v1/backup/parts                role   role   role   role   role   role  
 POST   /v1/backup/restore              role   role   role   role   role   role   ok
 GET    /v1/events                      ok     ok     ok     role   role   role   ok
 GET    /v1/status                      ok     ok     ok     role   role   role   ok
+GET    /v1/leader                      ok     ok     ok     role   role   role   ok
 GET    /v1/raft/status                 ok     ok     ok     role   role   role   ok
 GET    /v1/raft/peers                  ok     ok     ok     role   role   role   ok
 GET    /v1/raft/log                    ok     ok     ok     role   role   role   ok

@@ -152,6 +152,9 @@ var unseen = map[string]string{
 	"GET /v1/whoami 500":             "it calls nothing that could fail or panic",
 	"GET /v1/whoami 500 store_error": "see above",
 
+	"GET /v1/leader 503":            "TestRequestsForTheLeaderHaveSlotsOfTheirOwn",
+	"GET /v1/leader 503 overloaded": "see above",
+
 	"POST /v1/ca/rotate 409":               "controller: TestCAIsReplacedWithoutAFailedRequest",
 	"POST /v1/ca/rotate 409 member_silent": "see above",
 

@@ -334,6 +334,14 @@ func (s *server) edgeRoutes() []route {
 			},
 			response: contentType("text/event-stream"),
 		}, {
+			pattern: "GET /v1/leader", role: model.RoleViewer, read: s.leader, local: true,
+			summary: "Show the leader that this controller knows, or wait for a new one. The leader also lists the controllers that do not respond to it.",
+			query: []parameter{
+				{"term", "wait for a leader of a later term, for about 30 s", uint64(0)},
+				{"silent", "with term: the list of the last response, separated by commas; the leader also responds when its list differs", ""},
+			},
+			response: wire.Leader{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeOverloaded},
+		}, {
 			pattern: "GET /v1/raft/status", role: model.RoleViewer, read: s.raftStatus, local: true,
 			summary: "Show the cluster as this controller sees it, also without a leader.", response: wire.RaftStatus{},
 		}, {
