@@ -53,6 +53,9 @@ func Exists(id ID) bool {
 
 // BootID returns the boot ID of the kernel, which changes with each boot of the host.
 func BootID() (string, error) {
+	if simulatedBoot != "" {
+		return simulatedBoot, nil
+	}
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return "", fmt.Errorf("read boot ID: %w", err)

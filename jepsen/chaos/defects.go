@@ -96,7 +96,7 @@ func (l *load) until(done func() bool) {
 func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	f := history.Fault{Name: fault.Name, Start: l.now()}
 	effect := fault.Begin(t)
-	f.Target, f.Silent, f.Leader, f.Ends = effect.On, effect.Silent, effect.Leader, effect.Ends
+	f.Target, f.Silent, f.Leader, f.Ends, f.PowerOff = effect.On, effect.Silent, effect.Leader, effect.Ends, effect.PowerOff
 	l.log("%6.1f s  %s %s", f.Start.Seconds(), f.Name, f.Target)
 	var i int // the history needs the fault also if the run fails before its end
 	l.record(func(h *history.History) { i, h.Faults = len(h.Faults), append(h.Faults, f) })

@@ -31,7 +31,7 @@ func main() {
 	seed := flag.Uint64("seed", rand.Uint64N(1000), "seed of the choice of faults and operations")
 	controllers := flag.Int("controllers", 3, "number of controllers")
 	nemesis := flag.String("nemesis", "", "kinds of faults, separated by commas (default: all)\n"+strings.Join(faults.Names(), " "))
-	dir := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct")
+	dir := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct and hosts keep their boot ID")
 	rate := flag.Float64("rate", validRate, "operations per second before the first fault without which the run shows nothing")
 	defect := flag.String("defect", "", "use programs that break a law, and faults that show it: "+defects())
 	report := flag.String("report", "chaos.html", "file for the report")

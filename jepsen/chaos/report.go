@@ -127,7 +127,7 @@ func drawRun(h *history.History) template.HTML {
 		p.bar("outage", o.Start, o.Start+o.Length, o.String())
 	}
 	for _, n := range h.Nodes {
-		p.lane(n)
+		p.lane(withRack(h, n))
 		faultsOn(p, h, n)
 	}
 	host := ""
@@ -135,7 +135,7 @@ func drawRun(h *history.History) template.HTML {
 		name, _, _ := strings.Cut(d, ":")
 		if name != host {
 			host = name
-			p.lane(host)
+			p.lane(withRack(h, host))
 			faultsOn(p, h, host)
 		}
 		p.lane(d)
@@ -165,10 +165,18 @@ func drawRun(h *history.History) template.HTML {
 	return p.end(shades.String())
 }
 
-// faultsOn draws the faults of a controller or a host. Those of a link or of everything are drawn on all.
+// withRack returns the name of a controller or a host, and its rack if it has one.
+func withRack(h *history.History, name string) string {
+	if rack := h.Racks[name]; rack != "" {
+		return name + " in " + rack
+	}
+	return name
+}
+
+// faultsOn draws the faults of a controller or a host. Those of a link, of a rack or of everything are drawn on all.
 func faultsOn(p *picture, h *history.History, on string) {
 	for _, f := range h.Faults {
-		if f.Target == on || f.Target == "" && slices.Contains(h.Nodes, on) || slices.Contains(strings.Split(f.Target, "-"), on) {
+		if h.Affects(f, on) || f.Target == "" && slices.Contains(h.Nodes, on) || slices.Contains(strings.Split(f.Target, "-"), on) {
 			p.bar("out", f.Start, f.End, f.Name+" "+f.Target)
 		}
 	}

@@ -37,8 +37,10 @@ type options struct {
 }
 
 const (
-	// hosts is the number of device hosts, each with two devices.
-	hosts = 2
+	// racks is the number of racks. Each has a device host with two devices, and one or two controllers.
+	racks = 3
+	// scenarioHosts is the number of device hosts for a scenario. Some defects show only while jobs wait.
+	scenarioHosts = 2
 	// diskSize is the size of the disk of a controller in MiB.
 	diskSize = 512
 	// diskPerMinute is added for each minute of a run. In a minute, the output copies grow by 6 MiB and
@@ -75,12 +77,16 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 			}
 		})
 	}
-	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Proxied: true, Data: prepare})
+	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Racks: racks, Proxied: true, Data: prepare})
 	t.Cleanup(func() { // before the processes end
 		for _, disk := range disks {
 			disk.Thaw()
 		}
 	})
+	hosts := racks
+	if o.Scenario != nil {
+		hosts = scenarioHosts
+	}
 	for i := 1; i < hosts; i++ {
 		c.AddHost(fmt.Sprintf("host%d", i+1), 2*(i+1))
 	}
@@ -91,10 +97,13 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	}
 	if o.Scenario != nil {
 		maps.Copy(settings, o.Scenario.settings)
-	} else if o.long() {
+	} else {
+		settings["unknown_silence_ms"] = 5_000 // a host waits for it after a loss of power
+	}
+	if o.long() {
 		c.Timeout = 4 * time.Minute           // with 50,000 jobs on two cores, a new controller needs 25 s
 		maps.Copy(settings, map[string]int64{ // see loseHost
-			"write_off_after_ms": 20_000, "lost_after_ms": 20_000, "unknown_silence_ms": 5_000, "flap_limit": 1000,
+			"write_off_after_ms": 20_000, "lost_after_ms": 20_000, "flap_limit": 1000,
 		})
 	}
 	if err := configure(c, settings); err != nil {
@@ -121,6 +130,7 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	}()
 
 	target := &faults.Target{Cluster: c, T: t, Rand: rand.New(rand.NewPCG(o.Seed, 1)), Disks: disks}
+	l.record(func(h *history.History) { h.Racks = target.Racks() })
 	if o.Scenario != nil {
 		o.Scenario.inject(l, target)
 		cancel()
@@ -229,7 +239,7 @@ func (l *load) clearSuspects() {
 }
 
 // long reports whether a run has time for the loss of hosts.
-func (o options) long() bool { return o.Time >= 5*time.Minute }
+func (o options) long() bool { return o.Scenario == nil && o.Time >= 5*time.Minute }
 
 // loseHost stops the agent of a host for so long that its jobs are lost, and kills the leader shortly before: the next one must
 // wait for the host again.

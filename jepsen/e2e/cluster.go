@@ -66,6 +66,8 @@ type Options struct {
 	Files int
 	// Sessions gives each controller its own session, and so its own share of the processors, as rcd dev does.
 	Sessions bool
+	// Racks is the number of racks, r1 and so on. Controllers are assigned to them in turn, and so are hosts.
+	Racks int
 	// Data, unless nil, prepares the data directory of each controller, which exists.
 	Data func(id, dir string)
 }
@@ -84,6 +86,7 @@ type Cluster struct {
 	Timeout time.Duration
 
 	procs *procs
+	racks int // see Options.Racks
 }
 
 // Node is one controller. Peers and agents dial Addr, clients URL.
@@ -97,6 +100,7 @@ type Node struct {
 type Proc struct {
 	ID      string
 	DataDir string
+	Rack    string // "" without Options.Racks
 	argv    []string
 	env     []string
 	logPath string
@@ -119,7 +123,7 @@ func pinOf(key string) string {
 // Start starts a cluster and returns when every device is ready. All processes end with the test.
 func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs)}
+	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks}
 	if o.Proxied {
 		if err := checkPeerSocket(); err != nil {
 			t.Fatal(err)
@@ -145,6 +149,7 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 		n.argv = []string{bin.RCD, "serve", "--data", n.DataDir, "--id", n.ID, "--listen", real[2*i], "--plain-http", real[2*i+1],
 			"--bootstrap-expect", fmt.Sprint(o.Controllers), "--join", strings.Join(join, ",")}
 		n.env = append(c.controllerEnv(), o.Env...)
+		c.placeController(n, i)
 		if o.Files > 0 {
 			n.argv = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, o.Files), "sh"}, n.argv...)
 		}
@@ -161,7 +166,7 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	for _, n := range c.Nodes {
 		n.Start(t)
 	}
-	c.Agent = &Proc{ID: "agent", DataDir: filepath.Join(c.Dir, "agent"), logPath: filepath.Join(c.Dir, "agent.log")}
+	c.Agent = &Proc{ID: "agent", Rack: c.rack(0), DataDir: filepath.Join(c.Dir, "agent"), logPath: filepath.Join(c.Dir, "agent.log")}
 	c.Agent.argv = []string{bin.RCD, "agent", "--config", c.agentConfig(o.Devices)}
 	c.Agent.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.Dir, "RC_TOKEN=" + WorkerToken, "RC_CA_PIN=" + c.Pin(), "RCD_LOG_LEVEL=debug"}
 	c.procs.add(c.Agent)
@@ -170,6 +175,21 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	c.WaitReady(o.Devices)
 	c.waitLevel()
 	return c
+}
+
+// rack returns the rack of the controller or the host with an index.
+func (c *Cluster) rack(i int) string {
+	if c.racks == 0 {
+		return ""
+	}
+	return fmt.Sprint("r", i%c.racks+1)
+}
+
+// placeController assigns the controller with an index to its rack, if the cluster has racks.
+func (c *Cluster) placeController(n *Node, i int) {
+	if n.Rack = c.rack(i); n.Rack != "" {
+		n.argv = append(n.argv, "--rack", n.Rack)
+	}
 }
 
 // Pin returns the pin of the CA.
@@ -193,6 +213,7 @@ func (c *Cluster) Add() *Node {
 	}
 	n.argv = []string{c.bin.RCD, "serve", "--data", n.DataDir, "--id", id, "--listen", addrs[0], "--plain-http", addrs[1],
 		"--bootstrap-expect", fmt.Sprint(len(join)), "--join", strings.Join(join, ",")}
+	c.placeController(n, len(c.Nodes)-1)
 	c.procs.add(n.Proc)
 	n.Start(c.t)
 	return n
@@ -269,9 +290,10 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	p := &Proc{ID: name, DataDir: filepath.Join(c.Dir, name), logPath: filepath.Join(c.Dir, name+".log"), env: c.Agent.env}
+	p := &Proc{ID: name, Rack: c.rack(len(c.Hosts)), DataDir: filepath.Join(c.Dir, name), logPath: filepath.Join(c.Dir, name+".log"), env: c.Agent.env}
 	path := filepath.Join(c.Dir, name+".yaml")
-	text := strings.NewReplacer("host: box", "host: "+name, c.Agent.DataDir, p.DataDir, "vram: 80G", "vram: 80G, kind: board").Replace(string(config))
+	text := strings.NewReplacer("host: box", "host: "+name, "rack: "+c.Agent.Rack, "rack: "+p.Rack,
+		c.Agent.DataDir, p.DataDir, "vram: 80G", "vram: 80G, kind: board").Replace(string(config))
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
@@ -301,6 +323,9 @@ func (c *Cluster) agentConfig(devices int) string {
 	b.WriteString("controllers:\n")
 	for _, n := range c.Nodes {
 		fmt.Fprintf(&b, "  - %s\n", n.Addr)
+	}
+	if c.Agent.Rack != "" {
+		fmt.Fprintf(&b, "rack: %s\n", c.Agent.Rack)
 	}
 	fmt.Fprintf(&b, "host: box\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.Agent.DataDir, os.Getuid())
 	for i := range devices {

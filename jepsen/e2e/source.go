@@ -121,7 +121,20 @@ func openFiles(pid int) (names []string) {
 }
 
 // Shims returns the supervisors of the jobs of an agent. They survive it.
-func (p *Proc) Shims() (shims []*os.Process) {
+func (p *Proc) Shims() []*os.Process {
+	return findProcesses(func(pid int) bool {
+		command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		return bytes.HasSuffix(command, []byte("\x00shim\x00")) && p.dataOpenIn(pid)
+	})
+}
+
+// dataOpenIn reports whether a process has opened a file in the data directory.
+func (p *Proc) dataOpenIn(pid int) bool {
+	return slices.ContainsFunc(openFiles(pid), func(name string) bool { return strings.HasPrefix(name, p.DataDir+"/") })
+}
+
+// findProcesses returns the processes that match.
+func findProcesses(match func(pid int) bool) (found []*os.Process) {
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
@@ -132,12 +145,11 @@ func (p *Proc) Shims() (shims []*os.Process) {
 		if err != nil {
 			continue
 		}
-		command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-		if bytes.HasSuffix(command, []byte("\x00shim\x00")) && slices.ContainsFunc(openFiles(pid), func(name string) bool { return strings.HasPrefix(name, p.DataDir+"/") }) {
-			shims = append(shims, process)
+		if match(pid) {
+			found = append(found, process)
 		} else {
 			process.Release()
 		}
 	}
-	return shims
+	return found
 }

@@ -33,11 +33,13 @@ type Target struct {
 
 // Effect is a fault that has begun.
 type Effect struct {
-	On     string // ID of the controller, or name of the device host; "" for all
+	On     string // ID of the controller, or name of the device host or rack; "" for all
 	Silent bool   // the agent of the host does not run
 	Leader bool   // the leader cannot lead any more
 	Ends   bool   // jobs end although their processes continue
-	Heal   func() // ends the fault; the cluster may need time to recover
+	// PowerOff: the jobs that were running have died.
+	PowerOff bool
+	Heal     func() // ends the fault; the cluster may need time to recover
 }
 
 // Fault is a kind of fault.
@@ -59,7 +61,8 @@ var (
 	}}
 )
 
-// All are all faults. Those of disks need Target.Disks, and that of the clock a build with the tag "defect".
+// All are all faults. Those of disks need Target.Disks, and those of racks Options.Racks. Only a build with the
+// tag "defect" can have a wrong clock, or another boot ID after a loss of power.
 var All = []Fault{
 	KillLeader,
 	{"kill-follower", func(t *Target) Effect { return t.Kill(t.Follower()) }},
@@ -72,6 +75,8 @@ var All = []Fault{
 	{"cut-to-leader", func(t *Target) Effect { return t.cutOneWay(t.Leader(), false) }},
 	{"cut-link", cutLink},
 	{"cut-host", cutHost},
+	{"kill-rack", killRack},
+	{"cut-rack", cutRack},
 	{"slow", func(t *Target) Effect { return t.shapeAll(0, 20*time.Millisecond) }},
 	{"lossy", func(t *Target) Effect { return t.shapeAll(0.01, time.Millisecond) }},
 	KillAgent,
@@ -323,6 +328,10 @@ func two(t *Target) Effect {
 
 // Possible reports whether the target can have the fault.
 func (f Fault) Possible(t *Target) bool {
+	if strings.HasSuffix(f.Name, "-rack") {
+		// A rack must not contain a majority, as it does with one controller.
+		return t.Nodes[0].Rack != "" && len(t.Nodes) >= 3
+	}
 	return t.Disks != nil || !strings.HasPrefix(f.Name, "disk-")
 }
 

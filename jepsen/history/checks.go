@@ -187,7 +187,7 @@ func (h *History) lostOutput(s *Submit, j *Job, gap *Output) bool {
 	return s.Exit == 0 && *s.Result == outputMissing && len(j.Devices) > 0 &&
 		gap != nil && !slices.Equal(gap.Ranges, [][2]int{{1, gap.Want}}) &&
 		slices.ContainsFunc(h.Faults, func(f Fault) bool {
-			return f.losesHost() && f.Target == hostOf(j.Devices[0]) && s.Call <= f.End && f.Start+lossAfter <= s.Return
+			return f.losesHost() && h.Affects(f, hostOf(j.Devices[0])) && s.Call <= f.End && f.Start+lossAfter <= s.Return
 		})
 }
 
@@ -196,6 +196,18 @@ const lossAfter = 18 * time.Second
 
 // losesHost reports whether a fault is long enough that its host can count as lost.
 func (f Fault) losesHost() bool { return f.Silent && f.End-f.Start >= lossAfter }
+
+// canEnd reports whether a fault can end a job of its host that was submitted at one time and had ended at
+// another. A job that is submitted during a loss of power must survive it.
+func (f Fault) canEnd(submitted, ended time.Duration) bool {
+	switch {
+	case f.Start > ended:
+		return false
+	case f.Ends || f.losesHost():
+		return submitted <= f.End+inFlight
+	}
+	return f.PowerOff && submitted <= min(f.Start+inFlight, f.End)
+}
 
 // checkLosses checks that only a fault of its host can end a job whose process continues: the loss of a controller, a connection
 // or an agent does not (law 9).
@@ -220,7 +232,7 @@ func checkLosses(h *History) (found []Violation) {
 			until = s.Return
 		}
 		if !slices.ContainsFunc(h.Faults, func(f Fault) bool {
-			return (f.Ends || f.losesHost()) && slices.Contains(hosts[j.Mark], f.Target) && f.Start <= until && f.End+inFlight >= s.Call
+			return f.canEnd(s.Call, until) && slices.ContainsFunc(hosts[j.Mark], func(host string) bool { return h.Affects(f, host) })
 		}) {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("%s ended as %s (%s) without a fault that ends jobs", j.ID, j.State, j.Code), Steps: []Step{{s.Call, until, "from its submit to its end"}}})
 		}
@@ -290,7 +302,7 @@ func checkSilence(h *History) (found []Violation) {
 		out := map[string]observation{} // since which a device is unchanged and not ready
 		for _, r := range h.within(f.Start+inFlight, f.End) {
 			for _, d := range r.Devices {
-				if hostOf(d.ID) != f.Target {
+				if !h.Affects(f, hostOf(d.ID)) {
 					continue
 				}
 				before, was := out[d.ID]

@@ -14,6 +14,8 @@ type History struct {
 	Rate    float64       `json:"rate"`    // operations per second before the first fault
 	Nodes   []string      `json:"nodes"`
 	Devices []string      `json:"devices"`
+	// Racks contains the rack of each controller and each device host.
+	Racks map[string]string `json:"racks,omitempty"`
 	// Quotas are numbers of devices by user. They do not change during the run.
 	Quotas map[string]int `json:"quotas,omitempty"`
 
@@ -40,15 +42,22 @@ type History struct {
 // Fault is a period in which something of the cluster did not work.
 type Fault struct {
 	Name   string        `json:"name"`
-	Target string        `json:"target"` // ID of the controller, or name of the device host
+	Target string        `json:"target"` // ID of the controller, or name of the device host or rack
 	Start  time.Duration `json:"start"`
 	End    time.Duration `json:"end"`
-	// Silent: the agent of the host was not running in this period.
+	// Silent: the agent of the host was not running or reached no majority in this period.
 	Silent bool `json:"silent,omitempty"`
 	// Leader: the leader was killed, so that another epoch began.
 	Leader bool `json:"leader,omitempty"`
 	// Ends: it can end a job whose process continues.
 	Ends bool `json:"ends,omitempty"`
+	// PowerOff: the jobs that were running at its start have died.
+	PowerOff bool `json:"power_off,omitempty"`
+}
+
+// Affects reports whether a controller or a device host is the target of a fault, or in its rack.
+func (h *History) Affects(f Fault, name string) bool {
+	return f.Target != "" && (f.Target == name || f.Target == h.Racks[name])
 }
 
 // Submit is a request for a job.

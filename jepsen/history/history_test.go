@@ -214,6 +214,41 @@ func TestAStaleReadIsFoundAtEachPlaceInAGroup(t *testing.T) {
 	}
 }
 
+func TestALossOfPowerExplainsOnlyTheEndOfJobsThatRanInTheRack(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		host             string
+		submitted, ended time.Duration
+		powerOff, legal  bool
+	}{
+		"ran in the rack":         {"box", 9 * s, 25 * s, true, true},
+		"ran in another rack":     {"far", 9 * s, 25 * s, true, false},
+		"ended before":            {"box", 8 * s, 9 * s, true, false},
+		"submitted without power": {"box", 15 * s, 25 * s, true, false},
+		"the rack was only cut":   {"box", 9 * s, 25 * s, false, false},
+	} {
+		h := &History{
+			Racks:   map[string]string{"box": "r1", "far": "r2"},
+			Faults:  []Fault{{Target: "r1", Start: 10 * s, End: 18 * s, Silent: true, PowerOff: c.powerOff}},
+			Submits: []Submit{{Mark: "a", Call: c.submitted, IDs: []string{"j-1"}}},
+			Ends:    []End{{"j-1", c.ended}},
+			Jobs:    []Job{{ID: "j-1", Mark: "a", State: "lost", Code: "host_lost", Devices: []string{c.host + ":gpu0"}, Ended: true}},
+		}
+		if found := checkLosses(h); (len(found) == 0) != c.legal {
+			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}
+
+func TestNoDeviceOfASilentRackBecomesReady(t *testing.T) {
+	h := valid()
+	h.Racks, h.Faults[1].Target = map[string]string{"box": "r1", "far": "r2"}, "r1"
+	h.Reads[7].Call, h.Reads[7].Return = 35*time.Second, 36*time.Second
+	if found := checkSilence(h); len(found) != 1 {
+		t.Errorf("%+v", found)
+	}
+}
+
 func TestOnlyALeaseWithoutAProcessCanEndOnASilentHost(t *testing.T) {
 	busy := func(at time.Duration, lease uint64) Read {
 		return Read{Call: at, Return: at + ms, Devices: []Device{{ID: "box:gpu0", State: "busy", Lease: lease}}}
