@@ -151,14 +151,14 @@ DEVICE, start the agent, and return the device with rc clear.`
 }
 
 func (c *agentDevicesCmd) Run(s *session) error {
-	config, err := config.Load(c.Config)
-	if err != nil {
+	host, err := config.Load(c.Config)
+	if err != nil && !errors.Is(err, config.ErrNotJoined) { // an operator checks the devices before the host joins
 		return err
 	}
 	if c.Forget != "" {
-		return agent.ForgetGPU(config.DataDir, c.Forget)
+		return agent.ForgetGPU(host.DataDir, c.Forget)
 	}
-	devices, notices, err := agent.InspectGPUs(s.ctx, config, probe.All())
+	devices, notices, err := agent.InspectGPUs(s.ctx, host, probe.All())
 	for _, n := range notices {
 		fmt.Fprintln(s.stderr, "rcd:", n)
 	}
