@@ -367,9 +367,16 @@ func (d *dashboard) signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
+// usesHTTPS reports whether the browser has sent a request with TLS, directly or to a proxy. The header
+// needs no trust: a sender that lies only restricts its own cookie. Several proxies make it a list.
+func usesHTTPS(r *http.Request) bool {
+	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Proto"), ",")
+	return r.TLS != nil || strings.EqualFold(strings.TrimSpace(first), "https")
+}
+
 func cookie(r *http.Request, token string, maxAge int) *http.Cookie {
 	return &http.Cookie{
-		Name: cookieName, Value: token, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: r.TLS != nil,
+		Name: cookieName, Value: token, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: usesHTTPS(r),
 		SameSite: http.SameSiteLaxMode, // so that a link in a chat opens the page and not the sign-in
 	}
 }

@@ -3,9 +3,14 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -51,9 +56,29 @@ func (c *Cluster) nginx(t *testing.T, addr, http string) {
 		}
 	})
 	c.Eventually("nginx", func() error {
-		_, _, err := c.Get(&Node{URL: "http://" + addr}, "/healthz")
-		return err
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
 	})
+}
+
+// certificate writes rc.pem and rc.key for 127.0.0.1 to dir, and returns the configuration of a client.
+func certificate(t *testing.T, dir string) *tls.Config {
+	t.Helper()
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	err = errors.Join(err,
+		os.WriteFile(filepath.Join(dir, "rc.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600),
+		os.WriteFile(filepath.Join(dir, "rc.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(server.Certificate())
+	return &tls.Config{RootCAs: roots}
 }
 
 // The test uses the real nginx, with only proxy_pass and with the configuration in
@@ -71,22 +96,29 @@ func TestRcWorksThroughNginx(t *testing.T) {
 	_, documented, _ := strings.Cut(page(t, "docs/operate/proxy.md"), "```nginx\n")
 	documented, _, _ = strings.Cut(documented, "```")
 	documented = regexp.MustCompile(`(server [0-9.]+:8080;\s*)+`).ReplaceAllLiteralString(documented, servers.String())
+	certificates := t.TempDir()
+	trust := certificate(t, certificates)
+	documented = strings.ReplaceAll(documented, "/etc/nginx", certificates)
 	for name, config := range map[string]string{
-		"plain":      "upstream controllers { " + servers.String() + "}\nserver { listen 8080; location / { proxy_pass http://controllers; } }\n",
+		"plain":      "upstream controllers { " + servers.String() + "}\nserver { listen 443; location / { proxy_pass http://controllers; } }\n",
 		"documented": documented,
 	} {
 		t.Run(name, func(t *testing.T) {
 			addr := addr.Free(t, 1)[0]
-			if !strings.Contains(config, "listen 8080;") {
+			if !strings.Contains(config, "listen 443") {
 				t.Fatalf("no port to replace in %s", config)
 			}
-			c.nginx(t, addr, strings.Replace(config, "listen 8080;", "listen "+addr+";", 1))
+			c.nginx(t, addr, strings.Replace(config, "listen 443", "listen "+addr, 1))
+			scheme := "http"
+			if name == "documented" {
+				scheme = "https"
+			}
 			rc := func(stdin string, code int, args ...string) string {
 				t.Helper()
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				defer cancel()
 				cmd, stdout, stderr := c.RC(ctx, args...)
-				cmd.Env = append(cmd.Env, "RC_CONTROLLER=http://"+addr)
+				cmd.Env = append(cmd.Env, "RC_CONTROLLER="+scheme+"://"+addr, "SSL_CERT_FILE="+filepath.Join(certificates, "rc.pem"))
 				cmd.Stdin = strings.NewReader(stdin)
 				if _ = cmd.Run(); cmd.ProcessState.ExitCode() != code {
 					t.Fatalf("rc %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), cmd.ProcessState.ExitCode(), code, stdout, stderr)
@@ -104,27 +136,34 @@ func TestRcWorksThroughNginx(t *testing.T) {
 			rc("", 0, "release", hold)
 			rc("", 0, "wait", hold)
 			if name == "documented" {
-				dashboardIsLive(t, addr)
+				dashboardIsLive(t, addr, trust)
 			}
 		})
 	}
 }
 
 // dashboardIsLive signs in like a browser, and waits for the first message of the overview.
-func dashboardIsLive(t *testing.T, addr string) {
+func dashboardIsLive(t *testing.T, addr string, trust *tls.Config) {
 	t.Helper()
-	browser := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	browser := &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: trust},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	defer browser.CloseIdleConnections()
-	resp, err := browser.PostForm("http://"+addr+"/sign-in", url.Values{"token": {AdminToken}})
+	resp, err := browser.PostForm("https://"+addr+"/sign-in", url.Values{"token": {AdminToken}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	config, err := websocket.NewConfig("ws://"+addr+"/live", "http://"+addr)
+	config, err := websocket.NewConfig("wss://"+addr+"/live", "https://"+addr)
 	if err != nil {
 		t.Fatal(err)
 	}
+	config.TlsConfig = trust
 	for _, c := range resp.Cookies() {
+		if !c.Secure {
+			t.Errorf("a browser would send the cookie %s without TLS", c.Name)
+		}
 		config.Header.Add("Cookie", c.Name+"="+c.Value)
 	}
 	live, err := config.DialContext(t.Context())
