@@ -37,6 +37,8 @@ type guide struct {
 	replace  *strings.Replacer
 	fails    string // a step that has to fail
 	answer   string // typed on a terminal in each step
+	// mentions are the commands in sentences that a reader does not run there.
+	mentions []string
 }
 
 // open reads a page. Pairs of texts replace names of machines, addresses and tokens.
@@ -60,7 +62,8 @@ func (g *guide) follow(title string, machines ...*machine) {
 			continue
 		}
 		g.followed[title] = true
-		for i, step := range section.Steps {
+		steps := slices.DeleteFunc(slices.Clone(section.Steps), func(s docs.Step) bool { return s.Sentence && slices.Contains(g.mentions, s.Text) })
+		for i, step := range steps {
 			m := machines[min(i, len(machines)-1)]
 			text := strings.ReplaceAll(g.replace.Replace(step.Text), "rcj1_…", g.site.code)
 			if g.name == firstCluster {
@@ -139,7 +142,11 @@ func TestRunbooks(t *testing.T) {
 	setup.follow(otherControllers, c1, c2)
 	setup.follow(otherControllers, c1, c3)
 	setup.follow(deviceHosts, c1, box)
-	s.open(firstCluster, "--name box", "--name far").follow(deviceHosts, c1, far)
+	hosts := s.open("hosts", "--name box", "--name far")
+	hosts.follow("", c1)
+	far.must("printf 'run_as: rc-job\\ndevices: [{name: gpu0, kind: simulated}, {name: gpu1, kind: simulated}]\\n' > /etc/rc/agent.yaml")
+	hosts.follow("2. Configure", far)
+	hosts.follow("3. Start", far, far, c1, c1, far)
 	c1.voters(3)
 	c1.awaitOutput("rc devices", "far:gpu1 ready")
 	setup.follow("4. Run a job", c1)
@@ -160,12 +167,21 @@ func TestRunbooks(t *testing.T) {
 		c1.powerOn()
 		box.powerOn()
 		c1.voters(3)
+		c1.awaitOutput("rc devices", "box:gpu0 ready")
+	})
+	part("proxy", func() { // TestRcWorksThroughNginx has the configuration of nginx
+		s.open("proxy", "10.0.0.1", c1.address.String()).follow("nginx", c1)
+		token := c1.must("rc token create --role viewer --name browser --secret")
+		box.awaitOutput(fmt.Sprintf("RC_CONTROLLER=http://%s:8080 RC_TOKEN=%s rc hosts", c1.address, token), "far ready")
+		c1.must("sed -i /plain_http/d /etc/rc/controller.yaml; systemctl restart rcd-serve") // the address changes later
+		c1.voters(3)
 	})
 	part("upgrade", func() {
 		s.upgrade([]*machine{c2, c3, c1}, []*machine{box, far})
 	})
 	part("controllers", func() {
 		g := s.open("controllers")
+		g.mentions = []string{"rc raft remove c4 --dry-run -o json"}
 		g.follow("", c1)
 		g.follow("Change the configuration", c1)
 		g.follow("Add controllers", c1)
@@ -180,11 +196,15 @@ func TestRunbooks(t *testing.T) {
 		g := s.open("replace-controller")
 		c3.remove()
 		g.follow("", c1)
+		pin := c1.must("rc ca --pin")
 		g.follow("The machine is lost", c1)
+		if c1.must("rc ca --pin") == pin {
+			s.t.Error("the secret on the disk of the lost machine is still valid")
+		}
 		c3 = s.install(c1, "c3")
 		c1.voters(3)
 
-		c3.must("systemctl stop rcd-serve; rm -r /var/lib/rcd; systemctl start rcd-serve")
+		c3.must("systemctl stop rcd-serve; rm -r /var/lib/rcd; systemctl start rcd-serve || true") // it must not found a cluster
 		g.follow("The machine is lost", c1)
 		g.follow("Only its disk is lost", c3)
 		c1.voters(3)
@@ -218,12 +238,16 @@ func TestRunbooks(t *testing.T) {
 	})
 	part("disks", func() {
 		g := s.open("disks")
+		g.mentions = []string{"rc cp"}
+		c2.must("mkdir project; echo text > project/file; rc run --no-stdin -d box:gpu0 --sync project -- cat file")
+		c2.awaitOutput("ls -d /var/lib/rcd/{raft,output,bundles}", "")
+		box.must("ls -d /var/lib/rc-agent/{jobs,cache} /var/lib/rc-agent-files/j-*/file")
 		g.follow("A controller", c2)
 		for range 3 {
 			_, _ = c1.try("rc run -d box:gpu0 -- false")
 		}
 		c1.awaitOutput("rc devices", "suspect")
-		g.follow("A device host", box, c1)
+		g.follow("A device host", far, c1) // a host without the files of any job
 		g.follow("", c1)
 		g.complete()
 	})
@@ -248,6 +272,7 @@ func TestRunbooks(t *testing.T) {
 	})
 	part("backup", func() {
 		g := s.open("backup")
+		g.mentions = []string{"rc run --sync DIR", "rc raft snapshot now --node c1", "rm -f /var/lib/rcd-member/*", "rc ca rotate", "systemctl restart rcd-agent"}
 		c3.must("rc token create --role client --name eve --secret")
 		g.follow("Schedule backups", c3)
 		g.follow("", c3)

@@ -40,14 +40,16 @@ type machine struct {
 var targets = []string{"sysinit", "basic", "multi-user", "network", "network-online", "nss-user-lookup", "sockets", "timers",
 	"paths", "slices", "local-fs", "local-fs-pre", "swap", "shutdown", "umount", "final"}
 
-// boot is process 1 until systemd replaces it. On a host with cgroup v1, it gives systemd a part of the v2 hierarchy,
-// in which the kernel does not count memory there.
+// boot is process 1 until systemd replaces it. Each start has a boot ID of its own. On a host with cgroup v1, it gives
+// systemd a part of the v2 hierarchy, in which the kernel does not count memory there.
 const boot = `
 mkdir -p /disk/usr /disk/work /disk/local
 mount -t overlay -o lowerdir=/usr,upperdir=/disk/usr,workdir=/disk/work overlay /usr
 mount --bind /disk/local /usr/local/bin
 mount --bind /units /usr/lib/systemd/system
 rm -f /usr/bin/docker
+cat /proc/sys/kernel/random/uuid > /run/boot_id
+mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 export container=docker SYSTEMD_GENERATOR_PATH=/none
 start="exec /usr/lib/systemd/systemd --unit=multi-user.target --log-target=console"
 if [ -e /sys/fs/cgroup/cgroup.procs ]; then
