@@ -46,7 +46,12 @@ func (s *server) retireHost(ctx context.Context, c *call) (any, error) {
 
 // drain stops the placement of new jobs on a host. Its devices show the progress.
 func (s *server) drain(ctx context.Context, c *call, in wire.DrainRequest) (any, error) {
-	body := &command.HostDrain{Host: c.target, By: submitterOf(c.who, in.Submitter), Reason: in.Reason}
+	return s.proposeDrain(ctx, c, in, &command.HostDrain{Host: c.target})
+}
+
+// proposeDrain adds the options of a request to body, and proposes it.
+func (s *server) proposeDrain(ctx context.Context, c *call, in wire.DrainRequest, body *command.HostDrain) (any, error) {
+	body.By, body.Reason = submitterOf(c.who, in.Submitter), in.Reason
 	if in.DeadlineSeconds != nil {
 		if *in.DeadlineSeconds < 0 || *in.DeadlineSeconds > longestRuntime {
 			return nil, badRequest("deadline_seconds is %d; use 0 to %d", *in.DeadlineSeconds, longestRuntime)

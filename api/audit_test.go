@@ -53,6 +53,8 @@ var audited = map[string]string{
 	"DELETE /v1/hosts/{id}":        "|admin||device.retire|box|device_busy",
 	"POST /v1/hosts/{id}/drain":    "ann@box?|admin||host.drain|box|accepted",
 	"POST /v1/hosts/{id}/undrain":  "|admin||host.drain|box off|accepted",
+	"POST /v1/racks/{id}/drain":    "ann@box?|admin||host.drain|rack=j-1|not_found",
+	"POST /v1/racks/{id}/undrain":  "|admin||host.drain|off rack=j-1|not_found",
 	"POST /v1/ca/rotate":           "|admin||ca.rotate|pin=0123|accepted",
 	"DELETE /v1/members/{id}":      "|admin||member.remove|j-1|not_found",
 	"POST /v1/members/{id}/lead":   "- the lease table does not change; each term begins with the name of its leader",

@@ -85,6 +85,8 @@ GET    /v1/hosts                       ok     ok     ok     role   role   role  
 DELETE /v1/hosts/{id}                  role   role   role   role   role   role   ok
 POST   /v1/hosts/{id}/drain            role   role   role   role   role   role   ok
 POST   /v1/hosts/{id}/undrain          role   role   role   role   role   role   ok
+POST   /v1/racks/{id}/drain            role   role   role   role   role   role   ok
+POST   /v1/racks/{id}/undrain          role   role   role   role   role   role   ok
 POST   /v1/ca/rotate                   role   role   role   role   role   role   ok
 GET    /v1/explain                     ok     ok     ok     role   role   role   ok
 GET    /v1/state                       ok     ok     ok     role   role   role   ok

@@ -212,6 +212,13 @@ func (s *server) fleetRoutes() []route {
 			pattern: "POST /v1/hosts/{id}/undrain", role: model.RoleAdmin, write: s.undrain,
 			summary: "Allow new jobs on a drained host again.", codes: []command.Code{wire.CodeNotFound},
 		}, {
+			pattern: "POST /v1/racks/{id}/drain", role: model.RoleAdmin, write: change(s.drainRack),
+			summary: "Drain all hosts of a rack at once.",
+			request: wire.DrainRequest{}, optional: true, codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
+		}, {
+			pattern: "POST /v1/racks/{id}/undrain", role: model.RoleAdmin, write: s.undrainRack,
+			summary: "Allow new jobs on all hosts of a rack again.", codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
+		}, {
 			pattern: "POST /v1/ca/rotate", role: model.RoleAdmin, write: s.rotateCA, unlogged: true,
 			summary:  "Replace the secret and the certificate authority of the cluster. All controllers must respond.",
 			response: wire.CA{}, codes: []command.Code{wire.CodeMemberSilent},

@@ -39,9 +39,12 @@ const (
 
 // status reports the condition of the cluster. Every controller can respond, also without a leader.
 func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) error {
-	ctx, cancel := context.WithTimeout(r.Context(), peersWithin)
+	ctx, cancel := context.WithTimeout(r.Context(), statusWithin)
 	defer cancel()
-	peers, err := s.peersOfMember(ctx, "no status")
+	// A controller without power uses up all of its time, and the leader must still be asked then.
+	peersCtx, cancelPeers := context.WithTimeout(ctx, peersWithin)
+	defer cancelPeers()
+	peers, err := s.peersOfMember(peersCtx, "no status")
 	if err := cmp.Or(err, s.ifHalted()); err != nil {
 		return err
 	}
@@ -51,17 +54,17 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 
 	v, err := s.viewWithin(ctx, statusWithin, ReadOptions{Contacts: true})
 	if err != nil {
-		if v, err = s.viewOnce(ctx, ReadOptions{Contacts: true, Stale: true}); err != nil {
+		if v, err = s.viewOnce(r.Context(), ReadOptions{Contacts: true, Stale: true}); err != nil {
 			return err
 		}
 		out.AgeMS = max(v.info.Age.Milliseconds(), 1)
 	}
 	out.Leader = s.backend.Leader().ID
+	out.Problems = v.groupByRack(append(out.Problems, v.hostProblems()...), peers)
 	if out.AgeMS != 0 {
 		out.Health = wire.Unavailable
 		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
 	}
-	out.Problems = append(out.Problems, v.hostProblems()...)
 	out.Problems = append(out.Problems, v.detourProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)
@@ -71,7 +74,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.versionProblems(peers)...)
 	out.Problems = append(out.Problems, v.restoreProblem()...)
 	v.countDevices(&out)
-	out.Ended, out.Changes = v.endedSince(recentHistory), changesSince(s.backend.Events(), v.now.Add(-recentHistory))
+	out.Ended, out.Changes = v.endedSince(recentHistory), v.changesSince(s.backend.Events(), v.now.Add(-recentHistory))
 	if out.Health == "" {
 		out.Health = wire.Healthy
 		if slices.ContainsFunc(out.Problems, func(p wire.Problem) bool { return !p.Minor() }) {
@@ -118,7 +121,7 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 		case p.Halted != "":
 			out = append(out, wire.Problem{Code: "controller_halted", Message: fmt.Sprintf("controller %s has stopped permanently: %s", p.ID, p.Halted), Command: remove})
 		case !p.Reachable:
-			out = append(out, wire.Problem{Code: "controller_unreachable", Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
+			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
 		}
 		for _, a := range p.Alarms {
 			key := a.Message
@@ -182,11 +185,14 @@ func (v *view) hostProblems() (out []wire.Problem) {
 		}
 		since := v.lastContactOf(a.Host).UTC().Truncate(time.Second)
 		text := fmt.Sprintf("no contact with host %s", a.Host)
+		if rack := v.RackOf(a.Host); rack != "" {
+			text += " in rack " + rack
+		}
 		if n := len(v.LiveJobsOn(a.Host)); n > 0 {
 			text += fmt.Sprintf("; %s may still run there", textfmt.Count(n, "job"))
 		}
 		out = append(out, wire.Problem{
-			Code: "host_silent", Message: text + "; check the host and its network, or retire it if it will not return",
+			Code: wire.ProblemHostSilent, Message: text + "; check the host and its network, or retire it if it will not return",
 			Command: "rc retire --host " + a.Host, Since: &since, Host: a.Host,
 		})
 	}
@@ -331,14 +337,19 @@ func (v *view) restoreProblem() []wire.Problem {
 
 // areNamed returns the first names with a verb: "box:gpu0 is", "box:gpu0 and 3 more are".
 func areNamed(names []string) string {
+	if len(names) == 1 {
+		return names[0] + " is"
+	}
+	return firstNamed(names) + " are"
+}
+
+// firstNamed returns the first names, and how many more there are.
+func firstNamed(names []string) string {
 	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
 	if more := len(names) - maxNamed; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
-	if len(names) == 1 {
-		return text + " is"
-	}
-	return text + " are"
+	return text
 }
 
 // CountDevices counts the devices by what a job can expect of them.
@@ -398,13 +409,13 @@ func (v *view) endedSince(period time.Duration) map[string]int {
 }
 
 // changesSince lists the changes of controllers, hosts and devices after a time, newest first.
-func changesSince(l *EventLog, from time.Time) []wire.StatusChange {
+func (v *view) changesSince(l *EventLog, from time.Time) []wire.StatusChange {
 	out := []wire.StatusChange{}
 	for _, r := range slices.Backward(eventlog.All(l)) {
 		if len(out) == maxChanges || r.AtMS < from.UnixMilli() {
 			break
 		}
-		if text := r.Change(); text != "" {
+		if text := r.Change(); text != "" && !v.repeatsRack(r) {
 			out = append(out, wire.StatusChange{At: wireTime(r.AtMS), Message: text})
 		}
 	}

@@ -37,17 +37,31 @@ type DrainOptions struct {
 
 // Drain stops starting jobs on a host; for admins. Running jobs continue.
 func (c *Client) Drain(ctx context.Context, host string, o DrainOptions) error {
+	return c.drain(ctx, "/v1/hosts/"+url.PathEscape(host), o)
+}
+
+// DrainRack is Drain for all hosts that are in a rack now. It drains all of them or none.
+func (c *Client) DrainRack(ctx context.Context, rack string, o DrainOptions) error {
+	return c.drain(ctx, "/v1/racks/"+url.PathEscape(rack), o)
+}
+
+func (c *Client) drain(ctx context.Context, path string, o DrainOptions) error {
 	body := wire.DrainRequest{Submitter: o.By, Reason: o.Reason}
 	if o.Deadline != nil {
 		s := seconds(*o.Deadline)
 		body.DeadlineSeconds = &s
 	}
-	return c.change(ctx, http.MethodPost, "/v1/hosts/"+url.PathEscape(host)+"/drain", body)
+	return c.change(ctx, http.MethodPost, path+"/drain", body)
 }
 
 // Undrain resumes starting jobs on a host; for admins.
 func (c *Client) Undrain(ctx context.Context, host string) error {
 	return c.change(ctx, http.MethodPost, "/v1/hosts/"+url.PathEscape(host)+"/undrain", nil)
+}
+
+// UndrainRack is Undrain for all hosts of a rack, also those that were drained one by one.
+func (c *Client) UndrainRack(ctx context.Context, rack string) error {
+	return c.change(ctx, http.MethodPost, "/v1/racks/"+url.PathEscape(rack)+"/undrain", nil)
 }
 
 // Extend increases the time limit of a job to maxRuntime, in whole seconds (rounded up). With 0, it

@@ -87,9 +87,14 @@ func massSilenceAlarm(view *fsm.View) (wire.Alarm, bool) {
 	}
 	agents := view.Agents()
 	silent := slices.DeleteFunc(slices.Clone(agents), func(a *model.Agent) bool { return !a.Silent || a.WrittenOff })
-	var names []string
+	var names, inRacks []string
+	for _, r := range view.SilentRacks() {
+		names, inRacks = append(names, "rack "+r.Name), append(inRacks, r.SilentHosts()...)
+	}
 	for _, a := range silent {
-		names = append(names, a.Host)
+		if !slices.Contains(inRacks, a.Host) {
+			names = append(names, a.Host)
+		}
 	}
 	message := fmt.Sprintf("%d of %d hosts are unreachable at once (%s). None is marked as lost, and their jobs and leases are kept. "+
 		"Check the network between hosts and controllers. If the hosts are really lost, set mass_permit to 1 to mark them as lost once.",

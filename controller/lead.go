@@ -51,9 +51,10 @@ var errWithheld = errors.New("too many hosts unreachable at once; not marking an
 var errSwitched = errors.New("webhooks were enabled or disabled by a reload")
 
 // moveAway reports whether this epoch was the first to detect a mass silence, and another
-// controller could become the leader.
+// controller could become the leader. If one rack explains the silence, this controller is not the cause.
 func (c *Controller) moveAway(term uint64) bool {
-	return c.machine.View().FirstWithheldIn(term) && len(c.voters()) > 1
+	view := c.machine.View()
+	return view.FirstWithheldIn(term) && len(c.voters()) > 1 && !view.OneRackIsSilent()
 }
 
 // monitor collects evidence and proposes sweeps until ctx ends. It returns errUnreachable,

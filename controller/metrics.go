@@ -136,6 +136,7 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 		break
 	}
 	emit(metricFirstWait, max(wait, 0).Seconds())
+	c.silentRackMetrics(view, emit)
 	ages, _ := c.contactAges(view)
 	for host, age := range ages {
 		emit(metricContact, age.Seconds(), host)

@@ -55,6 +55,21 @@ func (v *View) SilentRacks() []Rack {
 	return nil
 }
 
+// OneRackIsSilent reports whether exactly one rack is silent, and most other hosts are in contact.
+func (v *View) OneRackIsSilent() bool {
+	racks := v.SilentRacks()
+	if len(racks) != 1 {
+		return false
+	}
+	inContact := 0
+	for _, a := range v.agents.scan {
+		if !a.Silent && !slices.Contains(racks[0].Hosts, a) {
+			inContact++
+		}
+	}
+	return 2*inContact > v.agents.len()-len(racks[0].Hosts)
+}
+
 // SilentHosts returns the names of its silent hosts, sorted.
 func (r Rack) SilentHosts() (names []string) {
 	for _, a := range r.Hosts {

@@ -173,6 +173,7 @@ type Drain struct {
 // Host is a device host, an element of the response to GET /v1/hosts.
 type Host struct {
 	Name          string    `json:"name"`
+	Rack          string    `json:"rack,omitempty"` // the label rack of its devices
 	State         HostState `json:"state"`
 	Version       string    `json:"version"` // of its agent; "" if the host has no device or an older agent
 	LastContactAt time.Time `json:"last_contact_at"`
@@ -530,7 +531,8 @@ type Retired struct {
 	Note    string `json:"note"`
 }
 
-// DrainRequest is the body of POST /v1/hosts/{host}/drain. For a host that is already drained,
+// DrainRequest is the body of POST /v1/hosts/{host}/drain and /v1/racks/{rack}/drain.
+// For a host that is already drained,
 // omitted fields do not change.
 type DrainRequest struct {
 	Submitter string `json:"submitter,omitempty"` // who drains the host, for display

@@ -42,7 +42,26 @@ type Problem struct {
 	Devices []string   `json:"devices,omitempty"` // IDs of the devices that cause it
 	// ReturnsByItself: the devices leave the quarantine without an operator when the cause is gone.
 	ReturnsByItself bool `json:"returns_by_itself,omitempty"`
+	// Controller is the ID of an unreachable controller, and Rack the name of a silent rack.
+	Controller string `json:"controller,omitempty"`
+	Rack       string `json:"rack,omitempty"`
+	// Parts are the problems of hosts and controllers that the problem of a silent rack replaces.
+	Parts []ProblemPart `json:"parts,omitempty"`
 }
+
+// ProblemPart is a problem that is not listed, because another one includes it.
+type ProblemPart struct {
+	Code       string `json:"code"`
+	Host       string `json:"host,omitempty"`
+	Controller string `json:"controller,omitempty"`
+}
+
+// The codes of problems without contact.
+const (
+	ProblemUnreachable = "controller_unreachable"
+	ProblemHostSilent  = "host_silent"
+	ProblemRackSilent  = "rack_silent"
+)
 
 // ProblemRackDecisive is the code of the problem that one rack has too many of the voters.
 const ProblemRackDecisive = "rack_decisive"

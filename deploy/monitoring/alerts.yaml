@@ -10,14 +10,14 @@ groups:
           summary: The controllers have no leader, so no job can start. Jobs that run continue.
           description: Run `rc status`, and start the controllers that are unreachable.
       - alert: RcControllerDown
-        expr: up{job="rc"} == 0
+        expr: up{job="rc"} == 0 unless on (instance) (last_over_time(rc_controller_info[1d]) and on (node) rc_rack_silent_controller)
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: Controller {{ $labels.instance }} does not respond.
           description: Run `rc status`. Start the controller again, or replace it.
       - alert: RcControllerNotReady
-        expr: rc_controller_ready == 0
+        expr: rc_controller_ready == 0 unless on (instance) (rc_controller_info and on (node) rc_rack_silent_controller)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -31,14 +31,14 @@ groups:
           summary: There are only two controllers with a vote, so the cluster stops if either fails.
           description: Run `rc token create --role controller --name NAME`, and add a third controller.
       - alert: RcRackDecisive
-        expr: max(rc_survives_rack_loss) == 0
+        expr: max(rc_survives_rack_loss) == 0 unless on () rc_rack_silent_controller
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: The cluster does not survive the loss of one of its racks.
           description: Run `rc status`, which names the rack, and the controller to move or to start.
       - alert: RcAlarm
-        expr: rc_alarms > 0
+        expr: rc_alarms > 0 unless (rc_alarms{code="write_off_withheld"} and on () sum(rc_rack_silent) == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -54,14 +54,22 @@ groups:
 
   - name: rc devices
     rules:
+      # The other rules leave out the hosts and controllers of a silent rack.
+      - alert: RcRackSilent
+        expr: max by (rack) (rc_rack_silent) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Rack {{ $labels.rack }} is silent.
+          description: Run `rc status`. Check the power and the network of the rack.
       - alert: RcHostSilent
-        expr: rc_host_contact_age_seconds > 300
+        expr: rc_host_contact_age_seconds > 300 unless on (host) rc_rack_silent_host
         labels: {severity: warning}
         annotations:
           summary: There was no contact with host {{ $labels.host }} for five minutes.
           description: Run `rc status`. Check the host and its network, or remove it with `rc retire` if it will not return.
       - alert: RcDevicesOutOfService
-        expr: rc_devices{state="out_of_service"} > 0
+        expr: rc_devices{state="out_of_service"} > 0 unless on (instance) rc_devices{state="out_of_service"} <= on (instance) sum by (instance) (rc_rack_silent_devices)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -85,7 +93,9 @@ groups:
   - name: rc device hosts
     rules:
       - alert: RcAgentWithoutLeader
-        expr: rc_agent_leader_contact_age_seconds > 60 or rc_agent_info unless on (instance) rc_agent_leader_contact_age_seconds
+        expr: >-
+          (rc_agent_leader_contact_age_seconds > 60 or rc_agent_info unless on (instance) rc_agent_leader_contact_age_seconds)
+          unless on (instance) (rc_agent_info and on (host) rc_rack_silent_host)
         for: 2m
         labels: {severity: warning}
         annotations:

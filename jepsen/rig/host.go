@@ -70,6 +70,7 @@ type HostConfig struct {
 	Instance  string
 	BootID    string // "boot-1" if empty
 	Devices   int
+	Rack      string // "" for none
 	Addresses []string
 	Token     string
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
@@ -91,7 +92,11 @@ func StartHost(config HostConfig) *Host {
 		jobs: map[uint64]*hostJob{}, starts: map[uint64]int{}, command: config.Command, bootID: cmp.Or(config.BootID, "boot-1"),
 	}
 	for i := range config.Devices {
-		h.Devices = append(h.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Declared: []model.KV{{Key: "vram", Value: "80G"}}})
+		labels := []model.KV{{Key: "vram", Value: "80G"}}
+		if config.Rack != "" {
+			labels = append(labels, model.KV{Key: model.RackLabel, Value: config.Rack})
+		}
+		h.Devices = append(h.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Declared: labels})
 	}
 	if config.Pin == (pki.Pin{}) {
 		config.Pin = Pin()

@@ -1,0 +1,35 @@
+package controller
+
+import (
+	"rcd/fsm"
+	"rcd/internal/metrics"
+)
+
+// The metrics of the racks of hosts, which only the leader has. All but the first let alert rules leave out
+// what the alert for the rack already says.
+var (
+	metricRackSilent     = metrics.Gauge("rc_rack_silent", "1 if several hosts of a rack are silent, and more than half.", "rack")
+	metricRackHost       = metrics.Gauge("rc_rack_silent_host", "1 for each silent host of a silent rack.", "rack", "host")
+	metricRackDevices    = metrics.Gauge("rc_rack_silent_devices", "Devices on the silent hosts of a silent rack.", "rack")
+	metricRackController = metrics.Gauge("rc_rack_silent_controller", "1 for each controller in a silent rack.", "rack", "node")
+)
+
+func (c *Controller) silentRackMetrics(view *fsm.View, emit metrics.Emit) {
+	for _, r := range view.Racks() {
+		emit(metricRackSilent, metrics.Bool(r.Silent()), r.Name)
+		if !r.Silent() {
+			continue
+		}
+		devices := 0
+		for _, host := range r.SilentHosts() {
+			emit(metricRackHost, 1, r.Name, host)
+			devices += len(view.DevicesOn(host))
+		}
+		emit(metricRackDevices, float64(devices), r.Name)
+		for _, m := range c.node.Members() {
+			if m.Rack == r.Name {
+				emit(metricRackController, 1, r.Name, m.ID)
+			}
+		}
+	}
+}
