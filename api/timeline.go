@@ -71,7 +71,7 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 			}
 		}
 		slices.SortStableFunc(lane, func(a, b wire.Period) int { return a.Start.Compare(b.Start) })
-		out.Devices = append(out.Devices, wire.DeviceTimeline{DeviceID: d.ID, Periods: lane})
+		out.Devices = append(out.Devices, wire.DeviceTimeline{DeviceID: d.ID, Rack: v.RackOf(d.Host), Periods: lane})
 	}
 	return out, nil
 }

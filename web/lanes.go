@@ -15,10 +15,12 @@ import (
 // Sizes of the drawing of a timeline, in its own units. The browser scales it to the width of the page.
 const (
 	labelWidth  = 96   // names of hosts and devices
+	hostWidth   = 60   // the part of it for a host
 	lanesWidth  = 1200 // the time
 	laneHeight  = 15
 	barHeight   = 12
 	hostSpacing = 15
+	rackHeight  = 20
 	axisHeight  = 26
 
 	// narrowBar is the width below which a period is only part of a shape, without a link of its own: it would
@@ -28,7 +30,7 @@ const (
 	letterWidth = 6.2
 )
 
-// drawing draws a timeline: a lane for each device, grouped by host.
+// drawing draws a timeline: a lane for each device, grouped by rack and host.
 type drawing struct {
 	strings.Builder
 	t      *wire.Timeline
@@ -59,13 +61,15 @@ func (d *drawing) limitLinks() {
 func lanes(t *wire.Timeline, me string) template.HTML {
 	d := &drawing{t: t, me: me, scale: lanesWidth / max(t.To.Sub(t.From).Seconds(), 1)}
 	d.limitLinks()
-	height := axisHeight
+	devices, racks := lanesByRack(t.Devices)
+	height := axisHeight + len(racks)*rackHeight
 	host := ""
-	for _, lane := range t.Devices {
+	for _, lane := range devices {
 		if name, _, _ := strings.Cut(lane.DeviceID, ":"); name != host {
 			if host != "" {
 				height += hostSpacing
 			}
+			height += nameLine(name)
 			host = name
 		}
 		height += laneHeight
@@ -76,24 +80,37 @@ func lanes(t *wire.Timeline, me string) template.HTML {
 	d.axis(height)
 	var names strings.Builder // drawn last, because they stay in view on a narrow screen
 	y, host := axisHeight, ""
-	for i := range t.Devices {
-		id := t.Devices[i].DeviceID
+	for i := range devices {
+		id := devices[i].DeviceID
 		name, device, _ := strings.Cut(id, ":")
 		if name != host {
 			if host != "" {
 				y += hostSpacing
 			}
+			if title, first := racks[i]; first {
+				fmt.Fprintf(&names, `<a href="%s"><text class="rack" x="0" y="%d">%s</text></a>`, escaped(rackLink(devices[i].Rack)), y+11, escaped(fit(title, lanesWidth/4)))
+				y += rackHeight
+			}
 			host = name
-			fmt.Fprintf(&names, `<a href="%s"><text class="host" x="0" y="%d">%s</text></a>`, escaped(pathOf("hosts", name)), y+10, escaped(fit(name, 60)))
+			fmt.Fprintf(&names, `<a href="%s"><text class="host" x="0" y="%d">%s</text></a>`, escaped(pathOf("hosts", name)), y+10, escaped(fit(name, lanesWidth/4)))
+			y += nameLine(name)
 		}
 		fmt.Fprintf(&names, `<a href="%s"><text x="%d" y="%d" text-anchor="end">%s</text></a>`, escaped(pathOf("devices", id)), labelWidth-8, y+10, escaped(fit(device, 50)))
 		fmt.Fprintf(d, `<rect class="lane" x="%d" y="%d" width="%d" height="%d"/>`, labelWidth, y, lanesWidth, barHeight)
-		d.lane(t.Devices[i].Periods, y)
+		d.lane(devices[i].Periods, y)
 		y += laneHeight
 	}
 	fmt.Fprintf(d, `<line class="now" x1="%.1f" x2="%[1]f" y1="14" y2="%d"/>`, d.at(t.Now), height)
 	fmt.Fprintf(d, `<g class="names"><rect width="%d" height="%d"/>%s</g></svg>`, labelWidth-4, height, &names)
 	return template.HTML(d.String())
+}
+
+// nameLine returns the height of the line for the name of a host: 0 if it fits beside its first device.
+func nameLine(host string) int {
+	if fit(host, hostWidth) == host {
+		return 0
+	}
+	return laneHeight
 }
 
 // axis draws about eight lines at full hours or days.

@@ -122,6 +122,8 @@ func (v *visit) needs(s *wire.Status, t *wire.Timeline) (all []need) {
 		case len(p.Devices) > 0:
 			host, _, _ := strings.Cut(p.Devices[0], ":")
 			n.Link = pathOf("hosts", host)
+		case p.Code == wire.ProblemRackSilent:
+			n.Link = rackLink(p.Rack)
 		case p.Host != "":
 			n.Link = pathOf("hosts", p.Host)
 		default:
@@ -316,14 +318,15 @@ type hostGroup struct {
 }
 
 type devicesPage struct {
-	Hosts       []hostGroup
+	Racks       []rackGroup
+	HasRacks    bool
 	Free, Total int
 	Text        string
 	OnlyFree    bool
 	MayHold     bool
 }
 
-// devices lists the devices by host, with a filter for a text in their names and labels.
+// devices lists the devices by rack and host, with a filter for a text in their names and labels.
 func (v *visit) devices() (any, error) {
 	v.title = "Devices"
 	q := v.r.URL.Query()
@@ -332,7 +335,9 @@ func (v *visit) devices() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var shown []hostGroup
 	for _, h := range hosts {
+		p.HasRacks = p.HasRacks || h.Rack != ""
 		all := h.Devices
 		h.Devices = nil
 		for _, d := range all {
@@ -346,9 +351,10 @@ func (v *visit) devices() (any, error) {
 			}
 		}
 		if len(h.Devices) > 0 || p.Text == "" && !p.OnlyFree {
-			p.Hosts = append(p.Hosts, h)
+			shown = append(shown, h)
 		}
 	}
+	p.Racks = byRack(shown, hosts)
 	return p, nil
 }
 

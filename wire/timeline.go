@@ -14,6 +14,7 @@ type Timeline struct {
 // continues on a device that is out of the pool.
 type DeviceTimeline struct {
 	DeviceID string   `json:"device_id"`
+	Rack     string   `json:"rack,omitempty"` // of its host
 	Periods  []Period `json:"periods"`
 }
 

@@ -42,8 +42,39 @@ func (v *clearCmd) Run(a *app, c *client.Client) error {
 	})
 }
 
+// drainTarget is the host or the rack of rc drain and rc undrain.
+type drainTarget struct {
+	Host string `arg:"" optional:"" help:"Host: the part of its device IDs before the last colon."`
+	Rack string `placeholder:"RACK" help:"All hosts of this rack, instead of one host."`
+}
+
+// names returns the target for a message, and as arguments of rc.
+func (t drainTarget) names() (name, args string, err error) {
+	switch {
+	case (t.Host == "") == (t.Rack == ""):
+		return "", "", &failure.Usage{Text: "give either a host or --rack RACK"}
+	case t.Rack != "":
+		return "rack " + t.Rack, "--rack " + t.Rack, nil
+	}
+	return "host " + t.Host, t.Host, nil
+}
+
+// hosts returns the names of the hosts of the target.
+func (t drainTarget) hosts(a *app, c *client.Client) (names []string, err error) {
+	if t.Rack == "" {
+		return []string{t.Host}, nil
+	}
+	all, err := c.Hosts(a.ctx)
+	for _, h := range all {
+		if h.Rack == t.Rack {
+			names = append(names, h.Name)
+		}
+	}
+	return names, err
+}
+
 type drainCmd struct {
-	Host     string         `arg:"" help:"Host: the part of its device IDs before the last colon."`
+	drainTarget
 	Reason   string         `placeholder:"TEXT" help:"Reason, shown by rc devices."`
 	Deadline *time.Duration `placeholder:"D" help:"Stop the remaining jobs after this time; 0s stops them now."`
 	Detach   bool           `help:"Do not wait for the jobs on the host."`
@@ -54,6 +85,8 @@ type drainCmd struct {
 func (drainCmd) Help() string {
 	return `Prepares a host for maintenance. No new jobs start on it, and rc waits until the running jobs have ended. The host remains drained until rc undrain, also after Ctrl-C and after a restart.
 
+With --rack, drains all hosts that are in the rack now, at once.
+
 Jobs inside an existing hold can still start. Run rc drain again to change the reason or the deadline. Requires an admin token.
 
 Examples:
@@ -61,6 +94,7 @@ Examples:
     rc drain box --reason 'new fans'
     rc drain box --deadline 2h
     rc drain box --deadline 0s
+    rc drain --rack r7 --reason 'new switch'
     rc undrain box`
 }
 
@@ -70,33 +104,45 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	if v.Deadline != nil && (*v.Deadline < 0 || *v.Deadline > longestDeadline) {
 		return &failure.Usage{Text: "--deadline must be from 0s to 3650d"}
 	}
-	if err := c.Drain(a.ctx, v.Host, client.DrainOptions{By: a.conf.Submitter, Reason: v.Reason, Deadline: v.Deadline}); err != nil {
+	name, args, err := v.names()
+	if err != nil {
+		return err
+	}
+	drain := c.Drain
+	if v.Rack != "" {
+		drain = c.DrainRack
+	}
+	if err := drain(a.ctx, v.Host+v.Rack, client.DrainOptions{By: a.conf.Submitter, Reason: v.Reason, Deadline: v.Deadline}); err != nil {
 		return err
 	}
 	devices, err := v.wait(a, c)
 	switch {
 	case a.interrupted():
-		return a.endInterrupted("interrupted; host "+v.Host+" remains drained", "To resume: rc undrain "+v.Host)
+		return a.endInterrupted("interrupted; "+name+" remains drained", "To resume: rc undrain "+args)
 	case errors.Is(err, errUndrained):
-		return fmt.Errorf("host %s gets jobs again: %w", v.Host, err)
+		return fmt.Errorf("%s gets jobs again: %w", name, err)
 	case err != nil:
-		return fmt.Errorf("host %s is drained, but rc could not read its jobs: %w", v.Host, err)
+		return fmt.Errorf("%s is drained, but rc could not read its jobs: %w", name, err)
 	case v.Output != "":
 		return deviceListing.Print(a.stdout, v.Output, devices, nil)
 	}
-	if left := jobsOn(devices); left != "" {
-		fmt.Fprintf(a.stdout, "host %s is draining; remaining jobs: %s\n", v.Host, left)
+	if left := v.jobsOn(devices); left != "" {
+		fmt.Fprintf(a.stdout, "%s is draining; remaining jobs: %s\n", name, left)
 		return nil
 	}
-	fmt.Fprintf(a.stdout, "host %s is drained\n", v.Host)
+	fmt.Fprintf(a.stdout, "%s is drained\n", name)
 	return nil
 }
 
 var errUndrained = errors.New("the drain was ended meanwhile")
 
-// wait waits until no job uses a device of the host, and returns the devices. With
+// wait waits until no job uses a device of the target, and returns the devices. With
 // --detach it does not wait.
 func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
+	hosts, err := v.hosts(a, c)
+	if err != nil {
+		return nil, err
+	}
 	var since client.Since
 	printed := ""
 	for {
@@ -104,11 +150,11 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 		if err != nil {
 			return nil, err
 		}
-		devices = slices.DeleteFunc(devices, func(d wire.DeviceView) bool { return d.Device.Host != v.Host })
+		devices = slices.DeleteFunc(devices, func(d wire.DeviceView) bool { return !slices.Contains(hosts, d.Device.Host) })
 		if len(devices) > 0 && !slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Drain != nil }) {
 			return nil, errUndrained
 		}
-		left := jobsOn(devices)
+		left := v.jobsOn(devices)
 		if left == "" || v.Detach {
 			return devices, nil
 		}
@@ -123,9 +169,12 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 }
 
 // jobsOn lists the jobs that use the devices, "" for none.
-func jobsOn(devices []wire.DeviceView) string {
+func (v *drainCmd) jobsOn(devices []wire.DeviceView) string {
 	var jobs []string
 	for _, d := range devices {
+		if v.Rack != "" {
+			d.Device.Name = d.Device.ID
+		}
 		if d.JobID != "" {
 			jobs = append(jobs, fmt.Sprintf("%s of %s on %s", d.JobID, d.Holder, d.Device.Name))
 		}
@@ -134,7 +183,7 @@ func jobsOn(devices []wire.DeviceView) string {
 }
 
 type undrainCmd struct {
-	Host string `arg:"" help:"Host: the part of its device IDs before the last colon."`
+	drainTarget
 	resultFlag
 }
 
@@ -142,23 +191,38 @@ type undrainCmd struct {
 func (undrainCmd) Help() string {
 	return `Ends the drain of a host. Queued jobs can start on it immediately. Does not change devices in quarantine. Requires an admin token.
 
-Example:
+With --rack, ends the drain of all hosts of the rack, also of those that were drained one by one.
 
-    rc undrain box`
+Examples:
+
+    rc undrain box
+    rc undrain --rack r7`
 }
 
 func (v *undrainCmd) Run(a *app, c *client.Client) error {
+	name, _, err := v.names()
+	if err != nil {
+		return err
+	}
+	hosts, err := v.hosts(a, c)
+	if err != nil {
+		return err
+	}
 	devices, err := c.Devices(a.ctx)
 	if err != nil {
 		return err
 	}
-	if err := c.Undrain(a.ctx, v.Host); err != nil {
+	undrain := c.Undrain
+	if v.Rack != "" {
+		undrain = c.UndrainRack
+	}
+	if err := undrain(a.ctx, v.Host+v.Rack); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Device.Host == v.Host && d.Drain != nil }) {
-		return a.done("host %s accepts new jobs again", v.Host)
+	if slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return slices.Contains(hosts, d.Device.Host) && d.Drain != nil }) {
+		return a.done("%s accepts new jobs again", name)
 	}
-	return a.done("host %s was not drained", v.Host)
+	return a.done("%s was not drained", name)
 }
 
 type retireCmd struct {
@@ -270,7 +334,7 @@ var settingListing = table.Listing[setting]{
 		{Heading: "SETTING", In: table.AllTables, Cell: func(s setting) string { return s.Name }},
 		{Heading: "VALUE", In: table.AllTables, Cell: func(s setting) string { return settingText(s.Name, s.Value) }},
 		{Heading: "DEFAULT", In: table.AllTables, Cell: func(s setting) string { return settingText(s.Name, s.Default) }},
-		{Heading: "CHANGED", In: table.WideOnly, Cell: func(s setting) string { return yesNo(s.Value != s.Default) }},
+		{Heading: "CHANGED", In: table.WideOnly, Cell: func(s setting) string { return human.YesNo(s.Value != s.Default) }},
 	},
 }
 

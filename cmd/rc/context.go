@@ -71,10 +71,10 @@ var contextListing = table.Listing[contextRow]{
 	Name: func(c contextRow) string { return c.Name },
 	Columns: []table.Column[contextRow]{
 		{Heading: "CONTEXT", In: table.AllTables, Cell: func(c contextRow) string { return c.Name }},
-		{Heading: "IN USE", In: table.AllTables, Cell: func(c contextRow) string { return yesNo(c.InUse) }},
+		{Heading: "IN USE", In: table.AllTables, Cell: func(c contextRow) string { return human.YesNo(c.InUse) }},
 		{Heading: "CONTROLLERS", In: table.AllTables, Cell: func(c contextRow) string { return strings.Join(c.Controllers, ",") }},
 		{Heading: "SUBMITTER", In: table.AllTables, Cell: func(c contextRow) string { return c.Submitter }},
-		{Heading: "TOKEN", In: table.AllTables, Cell: func(c contextRow) string { return yesNo(c.Token) }},
+		{Heading: "TOKEN", In: table.AllTables, Cell: func(c contextRow) string { return human.YesNo(c.Token) }},
 	},
 }
 

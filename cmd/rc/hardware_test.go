@@ -115,7 +115,7 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 		func(w io.Writer) error {
 			return describe.PrintDevice(w, &wire.Describe{DeviceView: d}, time.Now(), false)
 		},
-		func(w io.Writer) error { return hostListing(time.Now(), hosts).Table(w, hosts, false) },
+		func(w io.Writer) error { return describe.HostListing(time.Now(), hosts).Table(w, hosts, false) },
 		func(w io.Writer) error { return describe.PrintExplanation(w, explained) },
 	} {
 		wantTexts(t, shownAs(t, true, show), []string{"used outside rc by " + outsider}, "free: 1")
@@ -137,7 +137,7 @@ func TestHostsShowTheirSharesBesideLongNames(t *testing.T) {
 	for i, shares := range []string{"cpu+memory+pids", model.SharesNone, ""} {
 		hosts = append(hosts, wire.Host{Name: "gpu-node-0" + string(rune('1'+i)) + ".example.org", State: wire.HostReady, LastContactAt: time.Now(), Version: "1.12.0", Shares: shares})
 	}
-	table := func(w io.Writer) error { return hostListing(time.Now(), hosts).Table(w, hosts, false) }
+	table := func(w io.Writer) error { return describe.HostListing(time.Now(), hosts).Table(w, hosts, false) }
 	wantTexts(t, shownAs(t, false, table), []string{"cpu+memory+pids gpu-node-02", "none enforced gpu-node-03", "1.12.0 -"})
 	wantTexts(t, shownAs(t, true, table), []string{"all gpu-node-02.example.org", "none gpu-node-03.example.org"}, "…")
 }

@@ -47,8 +47,8 @@ type cli struct {
 	Kill     killCmd     `cmd:"" help:"Stop a running job, or cancel a queued one."`
 	Events   eventsCmd   `cmd:"" help:"Follow the events of jobs and devices."`
 	Clear    clearCmd    `cmd:"" help:"Return a quarantined device to service (admin)."`
-	Drain    drainCmd    `cmd:"" help:"Drain a host before maintenance, and wait for its jobs (admin)."`
-	Undrain  undrainCmd  `cmd:"" help:"End the drain of a host (admin)."`
+	Drain    drainCmd    `cmd:"" help:"Drain a host or a rack, and wait for its jobs (admin)."`
+	Undrain  undrainCmd  `cmd:"" help:"End the drain of a host or a rack (admin)."`
 	Retire   retireCmd   `cmd:"" help:"Remove a device, or a dead host, from the cluster (admin)."`
 	Usage    usageCmd    `cmd:"" help:"Show who uses the devices, and how long jobs wait."`
 	Settings settingsCmd `cmd:"" help:"Show the cluster settings, or change one (admin)."`

@@ -148,8 +148,6 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 	return describe.Peers(wire.GroupByRack(peers)).Print(a.stdout, v.Output, peers, nil)
 }
 
-var yesNo = human.YesNo
-
 type raftTransferCmd struct {
 	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries."`
 	format

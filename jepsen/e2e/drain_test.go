@@ -135,10 +135,49 @@ func TestWaitingDrainFailsAfterUndrain(t *testing.T) {
 	}
 }
 
+// moveToRack restarts the agent of the first host with a rack in its configuration.
+func (c *Cluster) moveToRack(rack string) {
+	c.t.Helper()
+	path := filepath.Join(c.Dir, "agent.yaml")
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, append(text, "rack: "+rack+"\n"...), 0o600)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.Agent.End(syscall.SIGTERM)
+	c.Agent.Start(c.t)
+	polling.True(c.t, "the rack of the host", func() bool { return strings.Contains(c.MustRC("hosts"), " "+rack+" ") })
+}
+
+// rc drain --rack reports the jobs of the rack, and leaves other hosts alone.
+func TestDrainOfARackEndsOnlyItsJobs(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c.AddHost("far", 2)
+	c.moveToRack("r7")
+	for _, device := range []string{"box:gpu0", "far:gpu0"} {
+		c.MustRC("run", "-d", device, "--detach", "--", "sleep", "600")
+	}
+	if out := c.MustRC("drain", "--rack", "r7", "--detach"); !strings.Contains(out, "j-1") || !strings.Contains(out, "box:gpu0") || strings.Contains(out, "j-2") {
+		t.Errorf("the remaining jobs: %s", out)
+	}
+	c.MustRC("drain", "--rack", "r7", "--deadline", "0s")
+	if out := c.MustRC("ps", "-o", "name"); strings.TrimSpace(out) != "j-2" {
+		t.Errorf("the jobs after the drain: %s", out)
+	}
+	if out := c.MustRC("undrain", "--rack", "r7"); !strings.Contains(out, "rack r7 accepts") {
+		t.Errorf("undrain: %s", out)
+	}
+	c.MustRC("run", "-d", "box:gpu0", "--", "true")
+}
+
 // The test runs the drain commands of docs/operate/maintenance.md.
 func TestDocumentedDrainsRun(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c.moveToRack("r7")
 	guide, n := page(t, "docs/operate/maintenance.md"), 0
 	for _, words := range docs.Commands(guide, "rc") {
 		if len(words) > 2 && (words[1] == "drain" || words[1] == "undrain") {

@@ -31,6 +31,15 @@ type Listing[T any] struct {
 	State func(T) string // for the colour of the column STATE; may be nil
 	// OneLine: -o json prints the array on one line, as the ancestor did.
 	OneLine bool
+	Groups  *Groups[T] // may be nil
+}
+
+// Groups sorts the rows of a table into groups. If the table would not fit the terminal, a title above
+// each group replaces the column that names it.
+type Groups[T any] struct {
+	Column  string // its heading
+	Compare func(a, b T) int
+	Title   func(T) string
 }
 
 // Column is one column of a table. An empty cell is printed as a dash.
@@ -90,7 +99,15 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 	if wide {
 		cols = math.MaxInt
 	}
+	if l.Groups != nil {
+		items = slices.SortedStableFunc(slices.Values(items), l.Groups.Compare)
+	}
 	rows, below := l.rows(items, wide), make([]string, len(items)+1)
+	titled := l.Groups != nil && tableWidth(rows) > cols
+	if titled {
+		l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool { return c.Heading == l.Groups.Column })
+		rows = l.rows(items, wide)
+	}
 	if l.Short != nil && tableWidth(rows) > cols {
 		for i, item := range items {
 			cells, line := l.Short(item)
@@ -105,6 +122,9 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 	widths := shorten(rows, cols)
 	var out strings.Builder
 	for i, row := range rows {
+		if titled && i > 0 && (i == 1 || l.Groups.Compare(items[i-2], items[i-1]) != 0) {
+			out.WriteString(p.paint(textfmt.Chars(human.Clean(l.Groups.Title(items[i-1])), cols), bold) + "\n")
+		}
 		left := cols
 		for at, cell := range row {
 			text := textfmt.Chars(cell, left)
@@ -198,6 +218,7 @@ func PageOf(w io.Writer) *Page {
 
 // The colours of a terminal.
 const (
+	bold   = "1"
 	faint  = "2"
 	red    = "31"
 	green  = "32"

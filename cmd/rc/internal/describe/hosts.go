@@ -1,0 +1,96 @@
+package describe
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// clockShown is the difference from which on a clock is shown. At 2 s, the cluster raises an alarm.
+const clockShown = time.Second
+
+// HostListing defines the columns of a list of hosts; now is the current time.
+func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
+	notes := func(h wire.Host, show func(string) string) string {
+		var notes []string
+		if h.Drain != nil && h.Drain.Reason != "" {
+			notes = append(notes, show(h.Drain.Reason))
+		}
+		if h.Through != "" {
+			notes = append(notes, "through "+h.Through)
+		}
+		if offset := time.Duration(h.ClockMS) * time.Millisecond; offset.Abs() >= clockShown {
+			notes = append(notes, fmt.Sprintf("clock %+.1f s", offset.Seconds()))
+		}
+		if len(h.UsedOutside) > 0 {
+			notes = append(notes, outsideOfHost(h.UsedOutside, show))
+		}
+		return strings.Join(notes, ", ")
+	}
+	state := func(h wire.Host, show func(string) string) string {
+		return human.WithNote(string(h.State), notes(h, show))
+	}
+	l := table.Listing[wire.Host]{
+		Short: func(h wire.Host) (map[string]string, string) {
+			cells := map[string]string{"STATE": string(h.State), "SHARES": h.Shares}
+			if h.Shares == allShares {
+				cells["SHARES"] = "all"
+			}
+			return cells, notes(h, human.Whole)
+		},
+		Name:  func(h wire.Host) string { return h.Name },
+		State: func(h wire.Host) string { return string(h.State) },
+		Columns: []table.Column[wire.Host]{
+			{Heading: "HOST", In: table.AllTables, Cell: func(h wire.Host) string { return h.Name }},
+			{Heading: "STATE", In: table.NarrowOnly, Cell: func(h wire.Host) string { return state(h, human.Brief) }},
+			{Heading: "STATE", In: table.WideOnly, Cell: func(h wire.Host) string { return state(h, human.Whole) }},
+			{Heading: "LAST CONTACT", In: table.AllTables, Cell: func(h wire.Host) string { return human.Ago(&h.LastContactAt, now) }},
+			{Heading: "DEVICES", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Devices)) }},
+			{Heading: "DEVICES", In: table.WideOnly, Cell: func(h wire.Host) string { return strings.Join(h.Devices, ",") }},
+			{Heading: "JOBS", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Jobs)) }},
+			{Heading: "JOBS", In: table.WideOnly, Cell: func(h wire.Host) string { return strings.Join(h.Jobs, ",") }},
+			{Heading: "VERSION", In: table.AllTables, Cell: func(h wire.Host) string { return h.Version }},
+		},
+	}
+	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Shares != "" }) {
+		l.Columns = append(l.Columns, table.Column[wire.Host]{Heading: "SHARES", In: table.AllTables, Cell: sharesText})
+	}
+	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Rack != "" }) {
+		l.Columns = slices.Insert(l.Columns, 1, table.Column[wire.Host]{Heading: "RACK", In: table.AllTables, Cell: func(h wire.Host) string { return h.Rack }})
+		l.Groups = &table.Groups[wire.Host]{
+			Column:  "RACK",
+			Compare: func(a, b wire.Host) int { return model.CompareRacks(a.Rack, b.Rack) },
+			Title:   func(h wire.Host) string { return model.RackTitle(h.Rack) },
+		}
+	}
+	return l
+}
+
+// allShares is the label of a host that enforces each share.
+const allShares = "cpu+memory+pids"
+
+func sharesText(h wire.Host) string {
+	if h.Shares == model.SharesNone {
+		return "none enforced"
+	}
+	return h.Shares
+}
+
+// outsideOfHost describes the devices of a host that processes without a lease use; show is brief or whole.
+func outsideOfHost(uses []wire.OutsideUse, show func(string) string) string {
+	var names, processes []string
+	for _, use := range uses {
+		_, name := model.SplitDeviceID(use.DeviceID)
+		if names = append(names, name); !slices.Contains(processes, use.Process) {
+			processes = append(processes, use.Process)
+		}
+	}
+	return strings.Join(names, ",") + " " + OutsideNote(strings.Join(processes, ", "), show)
+}
