@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,19 @@ type snapshots struct {
 	since time.Time  // begin of the failures
 	last  time.Time
 	err   error // of the last one; nil: the last snapshot could be read
+}
+
+// List implements raft.SnapshotStore. If the snapshots are deleted, raft does not get as far as Open.
+func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+	list, err := s.SnapshotStore.List()
+	if len(list) > 0 {
+		return list, err
+	}
+	if first, failed := s.log.FirstIndex(); failed == nil && first > 1 {
+		s.record(cmp.Or(err, fmt.Errorf("there is no snapshot, but the log begins with entry %d", first)), time.Now())
+		time.Sleep(unreadableRetry)
+	}
+	return list, err
 }
 
 // Open implements raft.SnapshotStore. An older snapshot is used if the newest one cannot be listed. It is of no use if

@@ -51,6 +51,9 @@ type Health struct {
 	// Disk is why raft has waited for the disk for 3 s or more, since DiskSince; nil if it has not.
 	Disk      error
 	DiskSince time.Time
+	// Snapshot is why this leader cannot read the snapshot that a follower needs, since SnapshotSince; nil if it can.
+	Snapshot      error
+	SnapshotSince time.Time
 	// Paused: the others continue without this node.
 	Paused bool
 	GivenUp
@@ -62,6 +65,9 @@ func (n *Node) Health() Health {
 	h.DiskSince, h.Disk = n.disk.failure(time.Now(), diskTimeout)
 	if r := n.running(); r != nil {
 		h.Paused = r.transport.streams.pausing() != nil
+		if r.raft.State() == raft.Leader {
+			h.SnapshotSince, h.Snapshot = n.snaps.unreadable(time.Now())
+		}
 		if last := r.gaveUp.Load(); last != nil {
 			h.GivenUp = *last
 		}
