@@ -94,6 +94,9 @@ func (d *Dialer) shake(ctx context.Context, raw net.Conn, kind Type, self Identi
 // introduce exchanges the frames and sets the peer of c.
 func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 	if err := writeFrame(c, hello{version, self, d.Token}.encode()); errors.Is(err, pki.ErrNotMember) {
+		if kind.sameCluster() {
+			return fmt.Errorf("%w: %w: %w", ErrOtherCluster, ErrUnauthorized, err)
+		}
 		return fmt.Errorf("%w: %w", ErrUnauthorized, err)
 	} else if kind == Watch && isAlert(err) {
 		return fmt.Errorf("handshake: %w: %w", ErrUnknownType, err)
@@ -114,6 +117,9 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 		}
 		if self.ClusterID != "" && v.identity.ClusterID == self.ClusterID && v.identity.Generation < self.Generation && v.status == statusIdentityMismatch {
 			return fmt.Errorf("%w: %w", ErrEarlierGeneration, &v.refusal)
+		}
+		if other := v.identity.ClusterID; kind.sameCluster() && self.ClusterID != "" && other != "" && other != self.ClusterID {
+			return fmt.Errorf("%w: %w", ErrOtherCluster, &v.refusal)
 		}
 		return &v.refusal
 	}

@@ -36,6 +36,9 @@ var (
 	// ErrBusy: too many connections of this type wait to be accepted. Try again. If there are too
 	// many handshakes, the connection is closed without an error.
 	ErrBusy = errors.New("too many pending connections")
+	// ErrOtherCluster: the other side is a controller of another cluster. It is returned together with
+	// ErrUnauthorized or ErrIdentityMismatch, for connections between the members of a cluster.
+	ErrOtherCluster = errors.New("another cluster responds")
 	// ErrNotServed: the other side does not serve this type at the moment.
 	ErrNotServed = errors.New("connection type not served")
 	// ErrVersion: the other side uses a different version of the protocol.
