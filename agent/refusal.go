@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/internal/mux"
+	"rcd/internal/pki"
 )
 
 // refusalLogInterval is the least time between two log messages about one controller that the agent
@@ -31,6 +32,9 @@ func (a *agent) logRefusal(addr string, err error) {
 	case quiet:
 	case errors.Is(err, mux.ErrEarlierGeneration):
 		a.log.Warn("a controller has not applied the last restore or recovery yet; if this lasts for minutes, check it with rc raft status", "controller", addr, "err", err)
+	case errors.Is(err, pki.ErrNotMember):
+		a.log.Error("a controller has a certificate that this agent does not trust; check its address; if the cluster was restored from a backup "+
+			"from before rc ca rotate, set ca_pin in agent.yaml to the output of rc ca --pin, and restart the agent", "controller", addr, "err", err)
 	case errors.Is(err, mux.ErrUnauthorized), errors.Is(err, mux.ErrIdentityMismatch):
 		a.log.Error("a controller rejected the connection of this agent", "controller", addr, "err", err)
 	default:

@@ -66,6 +66,7 @@ var audited = map[string]string{
 	beginRoute:                     "- not in the log",
 	putRoute:                       "- not in the log",
 	storeRoute:                     "- not in the log",
+	"POST /v1/raft/snapshot":       "- the lease table does not change",
 	"POST /v1/backup/parts":        "- see the next route",
 	"POST /v1/backup/restore":      "|admin||backup.restore|upload=a parts=1|restore_refused",
 }

@@ -28,6 +28,7 @@ func (s *server) backupRoutes() []route {
 			summary: "Restore the uploaded backup.",
 			request: wire.RestoreRequest{}, response: wire.Restored{}, codes: []command.Code{command.RestoreRefused, wire.CodeMemberSilent},
 		},
+		s.snapshotRoute(),
 	}
 }
 
@@ -42,7 +43,11 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	w.Header().Set(wire.HeaderLeader, about.leader)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	unbuffered(w)
-	return v.WriteBackup(newLogWriter(w), s.backend.BackupHeader())
+	err = v.WriteBackup(newLogWriter(w), s.backend.BackupHeader())
+	if backend, ok := s.backend.(SnapshotBackend); ok && err == nil && r.Method == http.MethodGet {
+		backend.RecordBackup()
+	}
+	return err
 }
 
 // backupPart stores a part of a backup. The audit contains only the restore.

@@ -181,6 +181,9 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 			return bundles, nil
 		}
 	}
+	if held := s.heldLevel(ctx); held != "" {
+		return nil, refuse(wire.CodeBundleUnsupported, "the cluster stores files only from feature level %d: %s", command.LevelBundles, held)
+	}
 	return nil, errBundleUnsupported
 }
 

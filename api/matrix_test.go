@@ -109,6 +109,7 @@ POST   /v1/members/{id}/lead           role   role   role   role   role   role  
 GET    /v1/backup                      role   role   role   role   role   role   ok
 POST   /v1/backup/parts                role   role   role   role   role   role   ok
 POST   /v1/backup/restore              role   role   role   role   role   role   ok
+POST   /v1/raft/snapshot               role   role   role   role   role   role   ok
 GET    /v1/events                      ok     ok     ok     role   role   role   ok
 GET    /v1/status                      ok     ok     ok     role   role   role   ok
 GET    /v1/leader                      ok     ok     ok     role   role   role   ok

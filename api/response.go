@@ -220,6 +220,7 @@ var statuses = map[command.Code]int{
 	wire.CodeNotPlaced:       http.StatusConflict,
 	wire.CodeQuorumLost:      http.StatusConflict,
 	wire.CodeMemberSilent:    http.StatusConflict,
+	wire.CodeSnapshotFailed:  http.StatusConflict,
 	wire.CodeCannotLead:      http.StatusConflict,
 	command.NotCancellable:   http.StatusConflict,
 	command.DeviceNotCleared: http.StatusConflict,

@@ -60,7 +60,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 		out.AgeMS = max(v.info.Age.Milliseconds(), 1)
 	}
 	out.Leader = s.backend.Leader().ID
-	out.Problems = v.groupByRack(append(out.Problems, v.hostProblems()...), peers)
+	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems())...), peers)
 	if out.AgeMS != 0 {
 		out.Health = wire.Unavailable
 		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
@@ -72,6 +72,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Racks, out.Problems = racks, append(out.Problems, placement...)
 	out.Problems = append(out.Problems, redundancyProblem(peers)...)
 	out.Problems = append(out.Problems, v.versionProblems(peers)...)
+	out.Problems = append(out.Problems, v.heldLevelProblem(peers)...)
 	out.Problems = append(out.Problems, v.restoreProblem()...)
 	v.countDevices(&out)
 	out.Ended, out.Changes = v.endedSince(recentHistory), v.changesSince(s.backend.Events(), v.now.Add(-recentHistory))
@@ -120,6 +121,10 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 		switch {
 		case p.Halted != "":
 			out = append(out, wire.Problem{Code: "controller_halted", Message: fmt.Sprintf("controller %s has stopped permanently: %s", p.ID, p.Halted), Command: remove})
+		case p.OtherCluster:
+			out = append(out, wire.Problem{Code: "controller_in_other_cluster", Command: remove, Message: fmt.Sprintf(
+				"another cluster responds at %s, the address of controller %s, which has probably lost its data directory; "+
+					"stop it so that no user reaches it, remove it, empty that directory, and join it again with a new code", p.Address, p.ID)})
 		case !p.Reachable:
 			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
 		}
@@ -146,7 +151,7 @@ func alarmCommand(code, id string) string {
 		return "rc raft peers"
 	case wire.AlarmMemberBehind:
 		return "rc version"
-	case wire.AlarmDisk, wire.AlarmGaveUp, wire.AlarmNoMajority, wire.AlarmOutputCopies:
+	case wire.AlarmDisk, wire.AlarmSnapshot, wire.AlarmGaveUp, wire.AlarmNoMajority, wire.AlarmOutputCopies:
 		return "rc raft status --node " + id
 	}
 	return ""
@@ -161,6 +166,7 @@ func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (o
 	for _, p := range peers {
 		switch {
 		case !p.Reachable || p.Halted != "":
+		case p.LacksSnapshot(peers): // the alarm of the leader has the cause
 		case !p.Voter:
 			text, waiting := "", s.backend.RaftStatus(ctx).NonVoters
 			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"rcd/wire"
 )
@@ -14,10 +15,27 @@ import (
 // backupPart is the size of the parts in which a backup is uploaded.
 const backupPart = 256 << 10
 
+// snapshotTimeout is how long a controller can take for a snapshot and a backup.
+const snapshotTimeout = time.Minute
+
 // Backup returns a backup of the lease table (fsm.ReadBackup); for admins. It contains secrets.
 func (c *Client) Backup(ctx context.Context) ([]byte, error) {
 	a, err := c.answer(ctx, &call{method: http.MethodGet, path: "/v1/backup", retryTimeout: c.retryTimeout, waits: answerTimeout})
 	return a.body, err
+}
+
+// Snapshot makes one controller write a Raft snapshot, and a backup if it has scheduled ones; for admins.
+// For nodeID see RaftStatus. A repeated request does no harm.
+func (c *Client) Snapshot(ctx context.Context, nodeID string) (*wire.Snapshot, error) {
+	r := &call{method: http.MethodPost, path: "/v1/raft/snapshot", retryTimeout: c.retryTimeout, transfer: snapshotTimeout, enough: inNoCluster}
+	if nodeID != "" {
+		var err error
+		if r.only, err = c.find(ctx, nodeID); err != nil {
+			return nil, err
+		}
+	}
+	written, _, err := fetch[wire.Snapshot](ctx, c, r)
+	return written, err
 }
 
 // Restore uploads a lease table (fsm.ReadBackupHeader) and restores it; for admins. It sets the upload in

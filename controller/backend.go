@@ -14,6 +14,7 @@ import (
 	"rcd/api"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/mux"
 	"rcd/raftnode"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
@@ -192,6 +193,8 @@ func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 				peer = c.Peer()
 			} else if response, err := c.peerClient.Peer(ctx, m.ID); err == nil {
 				peer = response
+			} else {
+				peer.OtherCluster = errors.Is(err, mux.ErrOtherCluster)
 			}
 			peer.ID, peer.Voter, peer.Address, peer.Build = m.ID, m.Voter, m.Addr, cmp.Or(peer.Build, m.Build)
 			peer.Self = m.ID == c.config.NodeID

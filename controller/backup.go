@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"rcd/api"
 	"rcd/fsm"
@@ -49,6 +52,13 @@ type Backups struct {
 	Dir   string
 	Every time.Duration // at least a minute
 	Keep  int           // number of backups of this controller in Dir, at least 1
+}
+
+// backupState is what a controller knows about its backups.
+type backupState struct {
+	writing *semaphore.Weighted // 1, held by backupNow
+	check   chan struct{}       // receives a value if a backup may be due before its time
+	last    lastBackup
 }
 
 var errBackups = errors.New("--backup-every must be at least 1m, and --backup-keep at least 1")
@@ -121,14 +131,25 @@ func (c *Controller) runBackups(ctx context.Context) {
 			}
 			c.alarms.raise(wire.AlarmBackup, c.now(c.machine.View()), fmt.Sprintf("%s has no new backup in %s (%s): %v. Check that directory and its disk.", c.config.NodeID, b.Dir, newest, err))
 		}
-		if clock.Sleep(ctx, max(pause, time.Second)) != nil {
+		select {
+		case <-time.After(max(pause, time.Second)):
+		case <-c.backups.check:
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// backupIfDue writes a backup if the last one is older than the interval, and deletes the oldest ones.
-// It returns the time of the last backup; the zero time if there is none.
+// checkBackups makes runBackups check at once whether a backup is due.
+func (c *Controller) checkBackups() {
+	select {
+	case c.backups.check <- struct{}{}:
+	default:
+	}
+}
+
+// backupIfDue writes a backup if the last one is older than the interval or has a former secret. It
+// returns the time of the last backup; the zero time if there is none.
 func (c *Controller) backupIfDue(ctx context.Context) (last time.Time, err error) {
 	b := c.config.Backups
 	if err := os.MkdirAll(b.Dir, 0o700); err != nil {
@@ -139,30 +160,71 @@ func (c *Controller) backupIfDue(ctx context.Context) (last time.Time, err error
 		return last, err
 	}
 	if len(paths) > 0 {
-		last, _ = b.savedAt(c.config.NodeID, paths[len(paths)-1])
+		newest := paths[len(paths)-1]
+		last, _ = b.savedAt(c.config.NodeID, newest)
+		// After the clock was set back, the last backup is in the future.
+		if age := time.Since(last); age >= 0 {
+			c.recordBackup(last)
+			if age < b.Every && !c.hasFormerSecret(newest) {
+				return last, nil
+			}
+		}
 	}
-	// After the clock was set back, the last backup is in the future.
-	if age := time.Since(last); age >= 0 && age < b.Every {
-		return last, nil
+	path, err := c.backupNow(ctx)
+	if at, written := b.savedAt(c.config.NodeID, path); written {
+		last = at
+	}
+	return last, err
+}
+
+// hasFormerSecret reports whether a backup of this cluster is from before a replacement of the CA. Agents
+// that know the new CA would reject a cluster that is restored from it. The backup of another cluster
+// does not count: this one may be about to restore it, and a new backup could delete it.
+func (c *Controller) hasFormerSecret(path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	stored, err := fsm.ReadBackupHeader(bufio.NewReader(file))
+	now := c.BackupHeader()
+	return err == nil && stored.Cluster == now.Cluster && stored.Secret != now.Secret
+}
+
+// backupNow writes a backup and deletes the oldest ones. It returns its path, also if only the deletion
+// has failed.
+func (c *Controller) backupNow(ctx context.Context) (string, error) {
+	if err := c.backups.writing.Acquire(ctx, 1); err != nil {
+		return "", fmt.Errorf("wait for the previous backup: %w", err)
+	}
+	defer c.backups.writing.Release(1)
+	b := c.config.Backups
+	if err := os.MkdirAll(b.Dir, 0o700); err != nil {
+		return "", err
+	}
+	older, err := b.list(c.config.NodeID)
+	if err != nil {
+		return "", err
 	}
 	within, cancel := context.WithTimeout(ctx, backupRead)
 	defer cancel()
 	view, _, err := c.Read(within, api.ReadOptions{})
 	for err != nil {
 		if clock.Sleep(within, backupReadPause) != nil {
-			return last, fmt.Errorf("no leader confirms the lease table: %w", err)
+			return "", fmt.Errorf("no leader confirms the lease table: %w", err)
 		}
 		view, _, err = c.Read(within, api.ReadOptions{})
 	}
 	now := time.Now().UTC()
 	path := b.prefix(c.config.NodeID) + now.Format(backupTime) + backupSuffix
 	if err := durable.Write(path, 0o600, func(w io.Writer) error { return view.WriteBackup(w, c.BackupHeader()) }); err != nil {
-		return last, err
+		return "", err
 	}
 	c.log.Info("backup written", "file", path, "index", view.Index())
-	paths = append(paths, path)
-	for _, old := range paths[:max(0, len(paths)-b.Keep)] {
+	c.recordBackup(now)
+	older = slices.DeleteFunc(older, func(p string) bool { return p == path }) // one of the same second was replaced
+	for _, old := range older[:max(0, len(older)+1-b.Keep)] {
 		err = errors.Join(err, os.Remove(old))
 	}
-	return now, err
+	return path, err
 }

@@ -54,6 +54,8 @@ type Config struct {
 	// BundleSpace limits the size of the stored files of jobs. Nil means 20 % of the disk.
 	BundleSpace *copies.Limit
 	Backups     Backups
+	// MaxFeatureLevel, unless 0, prevents that the leader raises the feature level above it.
+	MaxFeatureLevel int
 
 	created bool // this process has created the secret of a new cluster
 }
@@ -94,6 +96,7 @@ var (
 	errShortToken   = errors.New("RC_TOKENS has a token with less than 16 bytes, which is possible only if all addresses are on loopback; create tokens with: openssl rand -hex 16")
 	errBadID        = errors.New("invalid controller ID; use UTF-8 text of at most 64 bytes, such as c1")
 	errHTTPCert     = errors.New("--http, --http-cert and --http-key belong together; give all three, or only --http")
+	errMaxLevel     = errors.New("--max-feature-level is negative; use the level that rc version shows")
 	errNoID         = errors.New("a controller needs an ID, a data directory and two addresses")
 )
 
@@ -152,6 +155,9 @@ func (c Config) check() (api.Tokens, error) {
 	}
 	if err := c.checkWebhooks(); err != nil {
 		return tokens, err
+	}
+	if c.MaxFeatureLevel < 0 {
+		return invalid(errMaxLevel, "max-feature-level")
 	}
 	if err := c.Backups.check(); err != nil {
 		return invalid(err, "backup-every", "backup-keep")

@@ -64,7 +64,9 @@ type Controller struct {
 	contacts hostContacts
 
 	ports      *ports
-	tokenInURL atomic.Bool // Config.EventsTokenInURL
+	tokenInURL atomic.Bool  // Config.EventsTokenInURL
+	maxLevel   atomic.Int64 // Config.MaxFeatureLevel
+	backups    backupState
 	// rotating is held by RotateCA, settingCA by SetCA.
 	rotating, settingCA sync.Mutex
 	nextSecret          string              // guarded by rotating, like nextLinks; of a replacement that has failed
@@ -144,6 +146,9 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.webhooks = webhook.New(log, deps.WebhookPause)
 	c.webhooks.Configure(config.WebhookURL, config.WebhookSecret)
 	c.tokenInURL.Store(config.EventsTokenInURL)
+	c.maxLevel.Store(int64(config.MaxFeatureLevel))
+	c.backups.writing, c.backups.check = semaphore.NewWeighted(1), make(chan struct{}, 1)
+	c.loadLastBackup()
 	if err := checkLevel(identity, c.machine.Knows()); err != nil {
 		return nil, errors.Join(err, closeListeners(deps))
 	}

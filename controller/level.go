@@ -1,22 +1,60 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/wire"
 )
 
 // proposeSupported proposes an encoded command. While the cluster is upgraded, it rejects one that controllers
 // of earlier versions cannot decode, because they would halt.
 func (c *Controller) proposeSupported(ctx context.Context, cmd []byte) (command.Result, uint64, error) {
-	if result, err := c.checkCommand(cmd, command.Level); err != nil || result.Code != command.OK {
+	result, err := c.checkCommand(cmd, command.Level)
+	if result.Code == command.FeatureRefused {
+		result.Message += c.levelRemedy(ctx)
+	}
+	if err != nil || result.Code != command.OK {
 		return result, 0, err
 	}
-	return c.node.Propose(ctx, cmd)
+	result, index, err := c.node.Propose(ctx, cmd)
+	if has := c.machine.View().FeatureLevel(); result.Code == command.UnknownSetting && has < c.machine.Knows() {
+		result.Message += fmt.Sprintf("; newer settings need a feature level above %d%s", has, c.levelRemedy(ctx))
+	}
+	return result, index, err
 }
+
+// levelRemedy returns the end of a message about a feature level that is too low.
+func (c *Controller) levelRemedy(ctx context.Context) string {
+	query, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	if held := wire.HeldLevel(c.RaftPeers(query)); held != "" {
+		return ": " + held
+	}
+	return "; upgrade all controllers, see: rc version"
+}
+
+// heldLevel returns the feature level at which Config.MaxFeatureLevel holds the cluster, or 0. It is
+// never below the level that the cluster has, because the leader would report this controller as outdated.
+func (c *Controller) heldLevel() uint32 {
+	limit := c.maxLevel.Load()
+	if limit == 0 {
+		return 0
+	}
+	level := max(limit, int64(c.machine.View().FeatureLevel()), int64(c.identity.Level()))
+	if level >= int64(c.machine.Knows()) {
+		return 0
+	}
+	return uint32(level)
+}
+
+// offeredLevel returns the feature level that this controller reports as supported. A leader of any
+// version raises the level only to the lowest of these.
+func (c *Controller) offeredLevel() uint32 { return cmp.Or(c.heldLevel(), c.machine.Knows()) }
 
 // checkCommand rejects a command that needs a higher feature level than that of the cluster. levelOf returns the
 // level that a body needs.
@@ -31,7 +69,7 @@ func (c *Controller) checkCommand(cmd []byte, levelOf func(body any) uint32) (co
 	}
 	if need := levelOf(decoded.Body); need > has {
 		return command.Result{Code: command.FeatureRefused, Message: fmt.Sprintf(
-			"this request needs feature level %d and the cluster has %d; upgrade all controllers, see: rc version", need, has)}, nil
+			"this request needs feature level %d and the cluster has %d", need, has)}, nil
 	}
 	return command.Result{}, nil
 }

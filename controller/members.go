@@ -43,7 +43,7 @@ func (r *reportedMembers) of(id string) command.MemberPut {
 
 // self returns the information about this controller.
 func (c *Controller) self() command.MemberPut {
-	return command.MemberPut{ID: c.config.NodeID, Incarnation: c.identity.Self().Incarnation, Supports: c.machine.Knows(), Build: c.config.Version}
+	return command.MemberPut{ID: c.config.NodeID, Incarnation: c.identity.Self().Incarnation, Supports: c.offeredLevel(), Build: c.config.Version}
 }
 
 // rejectedMembers contains the rows that the lease table rejected in this epoch. The leader does not
@@ -112,7 +112,7 @@ func (c *Controller) noteLevel() {
 	level := c.machine.View().FeatureLevel()
 	c.spawn(func() {
 		if err := c.identity.RaiseLevel(level); err != nil {
-			c.log.Warn("cannot store the feature level in the data directory", "level", level, "err", err)
+			c.log.Warn("cannot store the feature level in the data directory", "feature_level", level, "err", err)
 		}
 	})
 }

@@ -91,6 +91,7 @@ func (c *Controller) Metrics(ready bool) http.Handler {
 		emit(metricReady, metrics.Bool(ready))
 		c.ownMetrics(r.Context(), emit)
 		c.bundleMetrics(emit)
+		c.backupMetrics(emit)
 		if c.Leader().Self {
 			c.clusterMetrics(emit)
 			c.rackMetrics(r.Context(), emit)

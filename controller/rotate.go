@@ -113,6 +113,7 @@ func (c *Controller) SetCA(_ context.Context, step api.SetCA) error {
 		if err := c.keyring.SetLinks(next.Links); err != nil {
 			return err
 		}
+		defer c.checkBackups()
 		return next.Store(c.config.DataDir)
 	case api.OnlyCA:
 		if next.Secret != step.Secret {

@@ -26,6 +26,13 @@ func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 		c.alarms.raise(wire.AlarmDisk, shown.Add(h.DiskSince.Sub(now)),
 			fmt.Sprintf("controller %s cannot use its disk: %v. %s %s", c.config.NodeID, h.Disk, effect, diskRemedy(h.Disk)))
 	}
+	if h.Snapshot == nil {
+		c.alarms.clear(wire.AlarmSnapshot)
+	} else {
+		c.alarms.raise(wire.AlarmSnapshot, shown.Add(h.SnapshotSince.Sub(now)), fmt.Sprintf(
+			"the leader %s cannot read the snapshot that another controller needs to catch up: %v. It writes a new one, or else transfers leadership. Check the disk of %[1]s.",
+			c.config.NodeID, h.Snapshot))
+	}
 	if h.Disk != nil || h.GivenUp.At.IsZero() || now.Sub(h.GivenUp.At) >= gaveUpShown {
 		c.alarms.clear(wire.AlarmGaveUp)
 		return

@@ -25,3 +25,15 @@ type RestoreRequest struct {
 type Restored struct {
 	Generation uint64 `json:"generation"` // of the lease table
 }
+
+// Snapshot is the response to POST /v1/raft/snapshot.
+type Snapshot struct {
+	Node  string `json:"node"`
+	Index uint64 `json:"index"`       // last entry of the log that the snapshot contains
+	First uint64 `json:"first_index"` // oldest entry that the log still contains
+	// Backup is the file on that controller with the new backup; omitted without scheduled backups.
+	Backup string `json:"backup,omitempty"`
+}
+
+// CodeSnapshotFailed has the status 409: the controller could not write a snapshot or its backup.
+const CodeSnapshotFailed = "snapshot_failed"

@@ -75,6 +75,7 @@ const (
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk
 	AlarmGaveUp           = "leadership_given_up" // a leader could not do its work
+	AlarmSnapshot         = "snapshot_unreadable" // the leader cannot read the snapshot that a follower needs
 	AlarmBackup           = "backup_failed"       // a controller cannot write scheduled backups
 	AlarmBundlesAtRisk    = "bundles_at_risk"     // needed bundles are on fewer than a majority of the voters
 	AlarmBundlesNotStored = "bundles_not_stored"  // a controller has no space for a needed bundle
@@ -95,6 +96,10 @@ type RaftPeer struct {
 	Build     string `json:"build"`            // its version, as last reported; "" if unknown
 	Halted    string `json:"halted,omitempty"` // why it has stopped permanently
 	Rack      string `json:"rack,omitempty"`   // as last reported; omitted if it has none
+	// OtherCluster: it is not reachable, and a controller of another cluster responds at its address.
+	OtherCluster bool `json:"other_cluster,omitempty"`
+	// HeldLevel is the feature level at which its max_feature_level holds the cluster; 0 if it does not.
+	HeldLevel uint32 `json:"held_feature_level,omitempty"`
 	// Alarms are the conditions that this member reports.
 	Alarms []Alarm `json:"alarms,omitempty"`
 }
@@ -134,19 +139,28 @@ type Quorum struct {
 }
 
 // QuorumOf returns the quorum of the voters among the peers, except the one with the ID without. A controller that has
-// halted or cannot use its disk does not count as reachable.
+// halted, cannot use its disk or lacks a snapshot does not count as reachable.
 func QuorumOf(peers []RaftPeer, without string) (q Quorum) {
 	for _, p := range peers {
 		if !p.Voter || p.ID == without {
 			continue
 		}
 		q.Voters++
-		if p.Working() {
+		if p.Working() && !p.LacksSnapshot(peers) {
 			q.Reachable++
 		}
 	}
 	q.Needed = q.Voters/2 + 1
 	return q
+}
+
+// LacksSnapshot reports whether the log of p ends before the applied entries of a leader among the peers
+// that cannot read its snapshot. Such a controller does not catch up, and cannot confirm new entries.
+func (p RaftPeer) LacksSnapshot(peers []RaftPeer) bool {
+	const underway = 100 // entries that any follower may lack for a moment
+	return slices.ContainsFunc(peers, func(leader RaftPeer) bool {
+		return p.LastLog+underway < leader.Applied && slices.ContainsFunc(leader.Alarms, func(a Alarm) bool { return a.Code == AlarmSnapshot })
+	})
 }
 
 // Kept reports whether a majority of the voters is reachable.

@@ -71,6 +71,8 @@ const (
 	ProblemSuspect  = "device_suspect"  // several jobs have failed quickly on a device; they may be the cause
 	ProblemVersions = "versions_differ" // an upgrade is not complete
 	ProblemRestored = "restored_backup" // the lease table was replaced by an older one in the last day
+	// ProblemLevelHeld: max_feature_level of a controller holds the feature level.
+	ProblemLevelHeld = "feature_level_held"
 	// ProblemUsedOutside: a process without a lease uses a GPU.
 	ProblemUsedOutside = "device_used_outside"
 	// ProblemNoRedundancy: there are two voters, and both are needed.
@@ -80,7 +82,7 @@ const (
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
 	switch p.Code {
-	case ProblemSuspect, ProblemVersions, ProblemRestored, ProblemUsedOutside, ProblemNoRedundancy:
+	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemNoRedundancy:
 		return true
 	}
 	return false

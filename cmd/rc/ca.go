@@ -61,7 +61,7 @@ type caRotateCmd struct{ format }
 
 // Help is shown by rc ca rotate --help.
 func (caRotateCmd) Help() string {
-	return `Creates a new secret and a new certificate on all controllers, without a restart. Run it after you have removed a controller, because that one still knows the old secret. All controllers must respond. Agents and people stay connected, and the pin in a configuration stays valid until the CA has been replaced 50 times. The new secret replaces RCD_CLUSTER_KEY.
+	return `Creates a new secret and a new certificate on all controllers, without a restart. Run it after you have removed a controller, because that one still knows the old secret. All controllers must respond. Agents and people stay connected, and the pin in a configuration stays valid until the CA has been replaced 50 times. The new secret replaces RCD_CLUSTER_KEY. Make a new backup afterwards, unless the controllers have a backup_dir.
 
 Example:
 
@@ -73,5 +73,6 @@ func (v *caRotateCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	a.logf("agents would reject a cluster that is restored from an earlier backup; controllers with backup_dir write a new one now, otherwise run: rc raft snapshot save FILE")
 	return v.printCA(a, ca, "the cluster has a new CA with the pin "+ca.Pin+"\n")
 }

@@ -107,6 +107,9 @@ func newController(host string) *controller {
 		reply(w, 200, wire.CA{Pin: "cd34", Certificate: "-----BEGIN CERTIFICATE-----\n"})
 	})
 	mux.HandleFunc("GET /v1/backup", backup)
+	mux.HandleFunc("POST /v1/raft/snapshot", func(w http.ResponseWriter, _ *http.Request) {
+		reply(w, 200, wire.Snapshot{Node: "c1", Index: 4119, First: 24, Backup: "/var/backups/rc/rc-c1-20260102T030405Z.backup"})
+	})
 	mux.HandleFunc("POST /v1/backup/parts", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("POST /v1/backup/restore", restoreBackup)
 	mux.HandleFunc("GET /v1/devices", c.devices)

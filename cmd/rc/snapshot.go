@@ -23,6 +23,7 @@ type snapshotCmd struct {
 	Save    snapshotSaveCmd    `cmd:"" help:"Write a backup of the lease table to a file (admin)."`
 	Inspect snapshotInspectCmd `cmd:"" help:"Check a backup, and show what it contains."`
 	Restore snapshotRestoreCmd `cmd:"" help:"Restore a backup (admin)."`
+	Now     snapshotNowCmd     `cmd:"" help:"Make a controller write its snapshot and its backup now (admin)."`
 }
 
 // Help is shown by rc raft snapshot --help.
@@ -239,4 +240,33 @@ func (v *snapshotRestoreCmd) explainLost(a *app, info *backupInfo, view *fsm.Vie
 	for j := range view.Queued() {
 		a.logf("not restored, because it may have run since: %s of %s: %s", j.ID(), j.Submitter, human.WholeCommand(j.Command))
 	}
+}
+
+type snapshotNowCmd struct {
+	nodeFlag
+	format
+}
+
+// Help is shown by rc raft snapshot now --help.
+func (snapshotNowCmd) Help() string {
+	return `The controller writes a Raft snapshot to its data directory and shortens its log, so that its next start is faster. This also replaces a lost snapshot. If it has a backup_dir, it writes a backup there, which counts for backup_keep.
+
+Examples:
+
+    rc raft snapshot now
+    rc raft snapshot now --node c2 -o json`
+}
+
+func (v *snapshotNowCmd) Run(a *app, c *client.Client) error {
+	s, err := c.Snapshot(a.ctx, v.Node)
+	if err != nil {
+		return err
+	}
+	return v.show(a.stdout, s, s.Node, func() error {
+		return table.PrintDetails(a.stdout, [][2]string{
+			{"node", s.Node},
+			{"snapshot", fmt.Sprintf("at %d; the log begins at %d", s.Index, s.First)},
+			{"backup", human.FirstOf(s.Backup, "none without backup_dir; use rc raft snapshot save FILE")},
+		})
+	})
 }

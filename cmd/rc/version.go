@@ -36,7 +36,8 @@ Examples:
 // versions is the output of -o json.
 type versions struct {
 	Client  clientVersion `json:"client"`
-	Cluster *wire.Members `json:"cluster"` // null if no controller was asked or responded
+	Cluster *wire.Members `json:"cluster"`        // null if no controller was asked or responded
+	Held    string        `json:"held,omitempty"` // why the feature level does not rise
 }
 
 type clientVersion struct {
@@ -50,7 +51,7 @@ func (v *versionCmd) Run(a *app) error {
 	all := versions{Client: ownVersion()}
 	var err error
 	if !v.Client {
-		all.Cluster, err = v.cluster(a)
+		all.Cluster, all.Held, err = v.cluster(a)
 	}
 	shown := v.show(a.stdout, all, all.Client.Version, func() error { return printVersions(a.stdout, all) })
 	if err != nil {
@@ -59,17 +60,17 @@ func (v *versionCmd) Run(a *app) error {
 	return shown
 }
 
-func (v *versionCmd) cluster(a *app) (*wire.Members, error) {
+func (v *versionCmd) cluster(a *app) (_ *wire.Members, held string, _ error) {
 	c, err := a.client()
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(a.ctx, versionTimeout)
 	defer cancel()
 	members, err := c.Members(ctx)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	// Without a leader, a controller that has another version now is not recorded yet.
 	peers, _ := c.RaftPeers(ctx, "")
@@ -81,7 +82,7 @@ func (v *versionCmd) cluster(a *app) (*wire.Members, error) {
 			}
 		}
 	}
-	return members, nil
+	return members, wire.HeldLevel(peers), nil
 }
 
 // version is set by scripts/release.
@@ -113,6 +114,9 @@ func printVersions(w io.Writer, all versions) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, m := range all.Cluster.Members {
 		fmt.Fprintf(t, "  %s\t%s\tsupports level %d\n", human.Clean(m.ID), human.Clean(human.FirstOf(m.Build, "unknown build")), m.Supports)
+	}
+	if all.Held != "" {
+		fmt.Fprintln(t, human.Clean(all.Held))
 	}
 	return t.Flush()
 }

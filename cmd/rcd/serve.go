@@ -48,6 +48,7 @@ type serveCmd struct {
 	BackupDir         string   `name:"backup-dir" type:"path" placeholder:"DIR" help:"Write backups of the lease table to this directory. They contain the secret of the cluster and the environment of jobs."`
 	BackupEvery       string   `name:"backup-every" default:"24h" placeholder:"D" help:"Interval of the backups, at least 1m."`
 	BackupKeep        int      `name:"backup-keep" default:"14" placeholder:"N" help:"Number of backups of this controller to keep in --backup-dir."`
+	MaxFeatureLevel   int      `name:"max-feature-level" reload:"" placeholder:"N" help:"Do not raise the feature level of the cluster above N, so that an upgrade can be undone. One controller with this setting is enough. Default: no limit."`
 	RaftMultiplier    float64  `default:"1" placeholder:"X" help:"Factor for the Raft timeouts, which are 400 ms."`
 
 	ClusterKey    string   `hidden:"" secret:"" help:"Secret of all controllers, at least 32 characters. It is used only without a join code."`
@@ -154,6 +155,7 @@ func (c *serveCmd) config() (controller.Config, error) {
 		Advertise:        c.Advertise,
 		BootstrapExpect:  c.BootstrapExpect,
 		RaftMultiplier:   c.RaftMultiplier,
+		MaxFeatureLevel:  c.MaxFeatureLevel,
 		EventsTokenInURL: c.EventsTokenURL,
 		WebhookURL:       c.WebhookURL,
 		Tokens:           strings.Join(c.Tokens, ","),

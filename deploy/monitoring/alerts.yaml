@@ -44,6 +44,21 @@ groups:
         annotations:
           summary: Controller {{ $labels.instance }} reports the alarm {{ $labels.code }}.
           description: Run `rc raft status`, which shows what to do.
+      - alert: RcBackupOld
+        # Two intervals of the scheduled backups, or two days without a schedule.
+        expr: min(rc_backup_age_seconds) > (2 * min(rc_backup_interval_seconds) or vector(172800))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup is {{ $value | humanizeDuration }} old.
+          description: Run `rc status`, which shows why scheduled backups fail, or `rc raft snapshot save` with a file.
+      - alert: RcNoBackup
+        expr: absent(rc_backup_age_seconds)
+        for: 1d
+        labels: {severity: info}
+        annotations:
+          summary: No controller has written a backup.
+          description: Run `rc raft snapshot save` with a file, or set backup_dir in controller.yaml.
       - alert: RcSlowCommits
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(rc_raft_commit_seconds_bucket[5m]))) > 1
         for: 10m

@@ -51,6 +51,8 @@ func peerState(p wire.RaftPeer) string {
 		return wire.AlarmDisk
 	case p.Self, p.Reachable:
 		return "up"
+	case p.OtherCluster:
+		return "other_cluster"
 	}
 	return "unreachable"
 }

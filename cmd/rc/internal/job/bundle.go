@@ -273,7 +273,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	}
 	if needs != "" {
 		if errors.Is(reason, client.ErrBundleUnsupported) {
-			remedy = "upgrade rcd"
+			remedy = "complete the upgrade of rcd, see: rc version"
 		} else if errors.Is(reason, pack.ErrTooLarge) || remedy == "" {
 			remedy = "exclude large files in .rcignore"
 		}

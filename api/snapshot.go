@@ -1,0 +1,54 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// snapshotWithin limits the time for a snapshot and a backup.
+const snapshotWithin = time.Minute
+
+// SnapshotBackend is a Backend that writes snapshots on request, and knows the age of its last backup.
+// Every method may be called concurrently.
+type SnapshotBackend interface {
+	// Snapshot writes a Raft snapshot of this controller, and a backup if it has a directory for them. The
+	// text of an error is a complete message for the user.
+	Snapshot(ctx context.Context) (wire.Snapshot, error)
+
+	// RecordBackup records that a client has received a complete backup.
+	RecordBackup()
+}
+
+func (s *server) snapshotRoute() route {
+	return route{
+		pattern: "POST /v1/raft/snapshot", role: model.RoleAdmin, read: s.snapshot, edge: true, local: true,
+		summary:  "Write a snapshot on this controller and shorten its log, also without a leader. A controller with scheduled backups writes one of them, too.",
+		response: wire.Snapshot{}, codes: []command.Code{wire.CodeSnapshotFailed, wire.CodeNotInCluster, wire.CodeHalted},
+	}
+}
+
+func (s *server) snapshot(w http.ResponseWriter, r *http.Request, who Identity) error {
+	ctx, cancel := context.WithTimeout(r.Context(), snapshotWithin)
+	defer cancel()
+	if err := s.ifHalted(); err != nil {
+		return err
+	}
+	if s.backend.RaftStatus(ctx).Waiting != "" {
+		return s.notInCluster(ctx, "no state for a snapshot")
+	}
+	backend, ok := s.backend.(SnapshotBackend)
+	if !ok {
+		return refuse(wire.CodeSnapshotFailed, "controller %s writes no snapshots on request", s.NodeID)
+	}
+	written, err := backend.Snapshot(ctx)
+	if err != nil {
+		return refuse(wire.CodeSnapshotFailed, "%v", err)
+	}
+	s.Logger.Info("snapshot written on request", "index", written.Index, "by", who.Name)
+	return s.send(w, reply{status: http.StatusOK, body: written, index: written.Index, leader: s.backend.Leader().ID})
+}

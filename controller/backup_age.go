@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"rcd/internal/durable"
+	"rcd/internal/metrics"
+)
+
+var (
+	metricBackupAge = metrics.Gauge("rc_backup_age_seconds",
+		"Time since this controller wrote a backup or sent one to a client; absent if it never has. The minimum is that of the cluster.")
+	metricBackupEvery = metrics.Gauge("rc_backup_interval_seconds", "Interval of the scheduled backups of this controller; absent without them.")
+)
+
+// lastBackupFile contains the time of the last backup, because one that a client has saved leaves no
+// other trace on a controller.
+const lastBackupFile = "last-backup"
+
+// lastBackup is the time of the last backup of this controller.
+type lastBackup struct {
+	storing sync.Mutex   // held while the time changes; a scrape does not wait for the disk
+	unixMS  atomic.Int64 // 0: there is none
+}
+
+// loadLastBackup reads the time that an earlier process has stored.
+func (c *Controller) loadLastBackup() {
+	data, _ := os.ReadFile(filepath.Join(c.config.DataDir, lastBackupFile)) // missing before the first backup
+	if at, err := time.Parse(time.RFC3339, strings.TrimSpace(string(data))); err == nil {
+		c.backups.last.unixMS.Store(at.UnixMilli())
+	}
+}
+
+// RecordBackup implements api.SnapshotBackend.
+func (c *Controller) RecordBackup() { c.recordBackup(time.Now()) }
+
+// recordBackup stores the time of a backup, unless a later one is known.
+func (c *Controller) recordBackup(at time.Time) {
+	last := &c.backups.last
+	last.storing.Lock()
+	defer last.storing.Unlock()
+	// After the clock was set back, the known time is in the future.
+	if known := last.unixMS.Load(); at.UnixMilli() <= known && known <= time.Now().UnixMilli() {
+		return
+	}
+	last.unixMS.Store(at.UnixMilli())
+	if err := durable.WriteFile(filepath.Join(c.config.DataDir, lastBackupFile), []byte(at.UTC().Format(time.RFC3339Nano)+"\n"), 0o600); err != nil {
+		c.log.Warn("cannot store the time of the last backup", "err", err)
+	}
+}
+
+func (c *Controller) backupMetrics(emit metrics.Emit) {
+	if ms := c.backups.last.unixMS.Load(); ms != 0 {
+		emit(metricBackupAge, max(time.Since(time.UnixMilli(ms)), 0).Seconds())
+	}
+	if b := c.config.Backups; b.Dir != "" {
+		emit(metricBackupEvery, b.Every.Seconds())
+	}
+}

@@ -1,0 +1,19 @@
+package wire
+
+import "strings"
+
+// HeldLevel returns a message with the controllers that hold the feature level and the next step, or
+// "" if none does.
+func HeldLevel(peers []RaftPeer) string {
+	var ids []string
+	for _, p := range peers {
+		if p.HeldLevel != 0 {
+			ids = append(ids, p.ID)
+		}
+	}
+	if ids == nil {
+		return ""
+	}
+	return "max_feature_level holds the level on " + strings.Join(ids, ", ") +
+		"; to complete the upgrade, remove the key from controller.yaml and reload rcd-serve"
+}
