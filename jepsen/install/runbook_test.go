@@ -135,7 +135,7 @@ func TestRunbooks(t *testing.T) {
 	s := newSite(t)
 	c1, c2, c3, box, far := s.add("c1"), s.add("c2"), s.add("c3"), s.add("box"), s.add("far")
 	setup := s.open(firstCluster)
-	for _, m := range []*machine{c1, c2, c3, box, far} {
+	for _, m := range []*machine{c1, c2, c3, box} {
 		setup.follow("", m)
 	}
 	setup.follow(firstController, c1)
@@ -144,7 +144,7 @@ func TestRunbooks(t *testing.T) {
 	setup.follow(deviceHosts, c1, box)
 	hosts := s.open("hosts", "--name box", "--name far")
 	hosts.follow("", c1)
-	far.must("printf 'run_as: rc-job\\ndevices: [{name: gpu0, kind: simulated}, {name: gpu1, kind: simulated}]\\n' > /etc/rc/agent.yaml")
+	hosts.follow("1. Install", far)
 	hosts.follow("2. Configure", far)
 	hosts.follow("3. Start", far, far, c1, c1, far)
 	c1.voters(3)
