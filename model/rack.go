@@ -1,8 +1,8 @@
 package model
 
 import (
-"iter"
-"strings"
+	"iter"
+	"strings"
 )
 
 // RackLabel is the label with the rack of a device's host. Racks are compared as text.
