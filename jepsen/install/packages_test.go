@@ -58,7 +58,7 @@ func checkPackages(t *testing.T, dist, archive, arch string) {
 			t.Errorf("%s does not run the program of the package:\n%s", name, unit)
 		}
 	}
-	for _, page := range []string{"man1/rc.1", "man1/rc-run.1", "man1/rc-raft-snapshot-save.1", "man8/rcd.8", "man8/rcd-serve.8"} {
+	for _, page := range []string{"man1/rc.1", "man1/rc-run.1", "man1/rc-raft-snapshot-save.1", "man8/rcd.8", "man8/rcd-agent.8"} {
 		read(files, "usr/share/man", page+".gz")
 	}
 	if _, err := os.Stat(filepath.Join(files, "etc/rc")); err == nil {
@@ -90,8 +90,12 @@ func (s *site) upgrade(controllers, hosts []*machine) {
 		m.repack()
 		g.follow("2. Agents, in any order", m)
 	}
+	for _, m := range controllers {
+		g.follow("4. Release the feature level", m)
+	}
 	g.follow("While versions are mixed", first)
 	g.follow("Go back", first)
+	g.follow("If the feature level does not rise", first)
 	g.complete()
 }
 
@@ -157,6 +161,8 @@ func TestPackagesKeepJobsAndDataFromInstallationToPurge(t *testing.T) {
 	m.powerOn()
 	m.expect(unitStates+"; ls /var/lib/rcd 2>/dev/null || true", "inactive inactive inactive")
 	m.expect("stat -c '%a %U %G' /etc/rc/controller.yaml", "640 root rcd")
+	m.expect(`for program in rc rcd; do . /usr/share/bash-completion/completions/$program
+		COMP_LINE="$program ver" COMP_POINT=99; _$program; echo "${COMPREPLY[@]}"; done`, "version version")
 	setup.follow(firstController, m)
 	setup.follow(deviceHosts, m)
 	job := m.startWaitingJob()
