@@ -43,7 +43,10 @@ func TestRunbookOfRacks(t *testing.T) {
 	r.desk.background(submitter)
 
 	off := r.lose("power", func(lost rack) {
-		r.cutOff(lost) // a machine without power does not close its connections
+		// A machine without power does not close its connections. Docker needs both CPUs to stop a
+		// container, which would add to the pause, so that waits until the others have continued.
+		r.cutOff(lost)
+		r.awaitSubmits()
 		for _, m := range lost.machines {
 			m.powerOff()
 		}
