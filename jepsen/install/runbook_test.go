@@ -145,7 +145,9 @@ func TestRunbooks(t *testing.T) {
 	hosts := s.open("hosts", "--name box", "--name far")
 	hosts.follow("", c1)
 	hosts.follow("1. Install", far)
+	hosts.mentions = []string{"rc hosts"}
 	hosts.follow("2. Configure", far)
+	hosts.mentions = nil
 	hosts.follow("3. Start", far, far, c1, c1, far)
 	c1.voters(3)
 	c1.awaitOutput("rc devices", "far:gpu1 ready")
