@@ -75,6 +75,19 @@ func TestAnErrorAtTheStartHasTheFormatOfTheLog(t *testing.T) {
 	}
 }
 
+func TestTheRefusalOfTheFirstFormatHasTheFormatOfTheLog(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := filepath.Join(dir, "agent.yaml")
+	writeConfig(t, path, "data_dir: %q\nlog_format: json\n", dir)
+	writeConfig(t, filepath.Join(dir, "cluster.cbor"), "of an agent that stored no host name")
+	ok, output := finished(t, "agent", "--config", path)
+	if ok || !strings.Contains(output, "scripts/migrate") {
+		t.Errorf("the agent has printed: %s", output)
+	}
+	wantRecords(t, output)
+}
+
 func TestJSONHasTheValuesOfTheTextFormat(t *testing.T) {
 	var out strings.Builder
 	logJSON.logger(&out, nil).Warn("slow", "after", 1500*time.Millisecond, "index", 7, "err", fmt.Errorf("write: %w", syscall.EIO))

@@ -177,7 +177,7 @@ func run(args []string) int {
 		slog.SetDefault(s.logger) // libraries use package log
 	}
 	if err := refuseFirstFormat(kctx); err != nil {
-		fmt.Fprintln(os.Stderr, "rcd:", err)
+		format.fatal(err)
 		return 1
 	}
 	var code exitCode
