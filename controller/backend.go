@@ -129,6 +129,10 @@ func (c *Controller) Cluster() api.Cluster {
 	return out
 }
 
+// ClusterSize returns the number of controllers in the latest Raft configuration, with non-voters; 0
+// before this one is a member. It may be called concurrently.
+func (c *Controller) ClusterSize() int { return len(c.node.Members()) }
+
 // RaftStatus implements api.Backend.
 func (c *Controller) RaftStatus(context.Context) wire.RaftStatus {
 	stats, status, self := c.node.Stats(), c.node.Status(), c.identityForAgents()

@@ -41,10 +41,14 @@ func (n *Node) hasState() (bool, error) {
 	return last > 0 || len(snaps) > 0, nil
 }
 
-// HasLog reports whether a data directory contains the file of the Raft log. If in doubt, it does.
+// HasLog reports whether a data directory contains the file of the Raft log. If in doubt, it does. An
+// empty file, as after the repair of a file system, is opened as a new log, and does not count.
 func HasLog(dir string) bool {
-	_, err := os.Stat(logPath(dir))
-	return !errors.Is(err, fs.ErrNotExist)
+	info, err := os.Stat(logPath(dir))
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return info.Size() > 0
 }
 
 // form makes a node without raft state part of a cluster and then starts raft. It returns when raft

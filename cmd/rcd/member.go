@@ -18,15 +18,18 @@ import (
 	"rcd/internal/localsock"
 )
 
-// memberRecord records that a data directory has been a member of a cluster. It is stored outside of
-// the directory, because an empty one looks like the first start, which creates a cluster.
+// memberRecord records that a data directory has been in a cluster with other controllers. It is stored
+// outside of the directory, because an empty one looks like the first start, which creates a cluster.
+// A controller that has always been alone has none: no second cluster can result, and scripts empty
+// such a directory to begin again.
 type memberRecord struct {
 	ClusterID string `json:"cluster_id"`
 	Data      string `json:"data"` // for operators; the name of the file may not show it
 }
 
-// memberCheckInterval is the interval at which a controller checks whether it has become a member.
-const memberCheckInterval = 100 * time.Millisecond
+// memberCheckInterval is the interval at which a controller checks whether its cluster has others.
+// A new one needs several seconds to get a vote.
+const memberCheckInterval = 500 * time.Millisecond
 
 // memberFiles returns the possible places of the record of a data directory, the safest first:
 //
@@ -77,14 +80,15 @@ func readMember(path string) (record memberRecord) {
 	return record
 }
 
-// recordMember waits until the controller is a member of a cluster or ctx ends, and writes the record.
-func recordMember(ctx context.Context, logger *slog.Logger, node *controller.Controller, data string) {
-	for len(node.Cluster().Addresses) == 0 {
+// recordMember waits until the controller is in a cluster with others or ctx ends, and writes the record.
+func recordMember(ctx context.Context, logger *slog.Logger, node *controller.Controller, config controller.Config) {
+	for node.ClusterSize() < 2 {
 		if clock.Sleep(ctx, memberCheckInterval) != nil {
 			return
 		}
 	}
-	if err := writeMember(memberRecord{ClusterID: node.Cluster().ID, Data: data}); err != nil {
+	err := writeMember(memberRecord{ClusterID: node.Cluster().ID, Data: config.DataDir})
+	if err != nil && config.BootstrapExpect <= 1 { // with a join list, it would wait for the others
 		logger.Warn("cannot record outside of the data directory that this machine is in a cluster, so it would create a new one after the loss "+
 			"of that directory; install the current rcd-serve.service, or let this user write one of these files", "err", err)
 	}

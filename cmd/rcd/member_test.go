@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,23 +25,37 @@ func TestAMachineThatWasInAClusterCreatesNoOtherOne(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	serve := func() (cluster string) {
+	// serve runs the controller until during returns.
+	serve := func(during func(*supervised)) (cluster string) {
 		t.Helper()
 		s := supervise(t, "", nil, serveRun, "--config", path)
 		s.notified("READY=1")
-		await.True(t, "the record", func() bool { return readMember(record).ClusterID != "" })
+		during(s)
 		if err := s.ends(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 		_, cluster = raftnode.Stored(data)
 		return cluster
 	}
-	first := serve()
+	invited := func(s *supervised) { s.logs("rc token create") } // printed with the join code
+	recorded := func(*supervised) {
+		await.True(t, "the record", func() bool { return readMember(record).ClusterID != "" })
+	}
+	first := serve(func(s *supervised) {
+		invited(s)
+		other := filepath.Join(dir, "c2")
+		if ok, output := finished(t, "join", "--data", other, regexp.MustCompile(`rcj1_\S+`).FindString(s.text())); !ok {
+			t.Fatal(output)
+		}
+		supervise(t, "", nil, serveRun, "--config", os.DevNull, "--id", "c2", "--data", other, "--listen", "127.0.0.1:0")
+		recorded(s)
+	})
 	remove(record) // as after an upgrade from a version without records
-	if again := serve(); again != first {
+	if again := serve(recorded); again != first {
 		t.Fatalf("cluster %s after a restart, want %s", again, first)
 	}
-	for _, lost := range []string{filepath.Join(data, "raft"), data} {
+	writeConfig(t, filepath.Join(data, "raft", "raft.db"), "")
+	for _, lost := range []string{filepath.Join(data, "raft", "snapshots"), filepath.Join(data, "raft"), data} {
 		remove(lost)
 		if f := checked(t, path); f.Valid || !strings.HasSuffix(f.Error, "rm "+record) {
 			t.Fatalf("config check without %s: %+v", lost, f)
@@ -62,8 +77,12 @@ func TestAMachineThatWasInAClusterCreatesNoOtherOne(t *testing.T) {
 	}
 	remove(data)
 	remove(record)
-	if second := serve(); second == first || readMember(record).ClusterID != second {
-		t.Errorf("clusters %s and %s, record %+v", first, second, readMember(record))
+	if second := serve(invited); second == first || second == "" {
+		t.Errorf("clusters %q and %q", first, second)
+	}
+	remove(data)
+	if f := checked(t, path); !f.Valid {
+		t.Errorf("a controller that was always alone cannot begin again: %+v", f)
 	}
 }
 

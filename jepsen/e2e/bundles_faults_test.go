@@ -222,10 +222,8 @@ func TestAfterARestoreAJobWithoutItsFilesFailsWithThatReason(t *testing.T) {
 	job := c.submit(p.run("-d", "box:gpu0", "--detach")...)
 	c.MustRC("raft", "snapshot", "save", backup)
 	n.End(syscall.SIGKILL)
-	for _, lost := range []string{n.DataDir, n.DataDir + ".member"} {
-		if err := os.RemoveAll(lost); err != nil {
-			t.Fatal(err)
-		}
+	if err := os.RemoveAll(n.DataDir); err != nil {
+		t.Fatal(err)
 	}
 	n.Start(t)
 	c.UntilRC("raft", "snapshot", "restore", backup, "--queue", "--yes")
