@@ -43,7 +43,7 @@ const contactPause = 50 * time.Millisecond
 // watchContact makes a follower notice a silent leader as soon as the heartbeat timeout has passed. Raft itself checks
 // at random intervals of one to two timeouts, and a follower grants no pre-vote before its own check. So the election
 // would begin after both have checked. The followers check one after the other, because two candidates at the same time
-// share the votes, and then wait for another timeout.
+// could share the votes; see also rivals.
 func (r *instance) watchContact(ctx context.Context) {
 	timeout := r.config.heartbeat()
 	last := time.Now() // a node that has just started waits for a leader, too

@@ -64,7 +64,7 @@ func TestCutLeaderIsReplacedAndReportsOutcomes(t *testing.T) {
 }
 
 // TestSilentLeaderIsReplacedAfterOneTimeout: both followers notice it as soon as the heartbeat timeout of 400 ms has
-// passed. Sometimes two candidates share the votes, and the next election begins one or two timeouts later.
+// passed.
 func TestSilentLeaderIsReplacedAfterOneTimeout(t *testing.T) {
 	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		var all []time.Duration

@@ -59,7 +59,7 @@ func (n *Node) start() error {
 		listener: n.identity.Members(n.deps.Streams.Channel(mux.Raft)), dialer: n.deps.Dialer, resolve: n.addressOf, check: n.identity.member,
 		onLost: lost.connectionLost, onLater: n.haltRecovered, timeout: n.config.transportTimeout(), conns: map[*raftConn]struct{}{},
 	}
-	r.transport = newTransport(n.config.NodeID, n.identity.joinedAt(), s, n.config.transportTimeout(), n.logger)
+	r.transport = newTransport(n.config.NodeID, n.identity.joinedAt(), s, n.config.transportTimeout(), n.config.heartbeat(), n.logger)
 	store := newRaftStore(n, r.ending, r.transport.appended.set)
 	r.transport.machine, r.transport.early, n.machine.early = n.machine, store.early, store.early
 	cache, err := raft.NewLogCache(logCacheEntries, store)

@@ -24,6 +24,7 @@ type transport struct {
 	done     chan struct{}
 	wait     sync.WaitGroup
 	appended *appended
+	rivals   rivals
 	early    *early // set before raft starts
 	machine  *machine
 	raft     atomic.Pointer[raft.Raft] // nil until it has started
@@ -50,7 +51,7 @@ type ack struct {
 
 // newTransport returns the transport of a node. In configurations before joinedAt the node has no
 // vote; see withoutVote.
-func newTransport(self string, joinedAt uint64, s *streams, timeout time.Duration, logger *slog.Logger) *transport {
+func newTransport(self string, joinedAt uint64, s *streams, timeout, election time.Duration, logger *slog.Logger) *transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   idAddresses{},
 		Logger:                  raftLogger(logger),
@@ -64,6 +65,7 @@ func newTransport(self string, joinedAt uint64, s *streams, timeout time.Duratio
 	t := &transport{
 		NetworkTransport: inner, self: raft.ServerID(self), joinedAt: joinedAt, streams: s,
 		rpcs: make(chan raft.RPC), done: make(chan struct{}), acks: map[string]ack{}, appended: newAppended(),
+		rivals: rivals{window: election, ballots: map[string]*ballot{}},
 	}
 	t.wait.Go(t.forward)
 	return t
@@ -87,6 +89,10 @@ func (t *transport) forward() {
 				t.recordVote(r.Term)
 			case *raft.RequestPreVoteRequest:
 				t.recordVote(r.Term)
+				if t.rivals.deny(r) {
+					rpc.Respond(&raft.RequestPreVoteResponse{Term: r.Term}, nil)
+					continue
+				}
 			case *raft.AppendEntriesRequest:
 				for _, entry := range r.Entries {
 					if entry.Type == raft.LogConfiguration && entry.Index < t.joinedAt {

@@ -1,0 +1,58 @@
+package raftnode
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"rcd/jepsen/bubble"
+)
+
+func TestOfTwoRivalsExactlyOneDeniesTheOtherOnce(t *testing.T) {
+	request := func(id string, term, lastTerm, lastIndex uint64) *raft.RequestPreVoteRequest {
+		return &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}
+	}
+	after := func(ours *raft.RequestPreVoteRequest, peer []byte, window time.Duration) *rivals {
+		r := &rivals{window: window, ballots: map[string]*ballot{}}
+		r.open(string(peer), ours)
+		return r
+	}
+	for name, c := range map[string]struct{ winner, loser *raft.RequestPreVoteRequest }{
+		"equal logs":   {request("c1", 5, 4, 9), request("c2", 5, 4, 9)},
+		"a longer log": {request("c2", 5, 4, 10), request("c1", 5, 4, 9)},
+		"a later term": {request("c2", 5, 4, 8), request("c1", 5, 3, 9)},
+	} {
+		winner := after(c.winner, c.loser.ID, time.Hour)
+		if !winner.deny(c.loser) || after(c.loser, c.winner.ID, time.Hour).deny(c.winner) {
+			t.Errorf("%s: %s is not the only one that denies", name, c.winner.ID)
+		}
+		if winner.open(string(c.loser.ID), c.winner); winner.deny(c.loser) {
+			t.Errorf("%s: denied again in the same term", name)
+		}
+		if after(c.winner, c.loser.ID, 0).deny(c.loser) {
+			t.Errorf("%s: denied after the election", name)
+		}
+	}
+}
+
+// The follower with the smaller ID notices the silence first, while the other still has a leader.
+func TestOneElectionIsEnoughIfTheLaterCandidateHasTheShorterLog(t *testing.T) {
+	formed(t, 3, nil, func(t *testing.T, r *rig) {
+		for range 3 {
+			time.Sleep(15 * time.Second) // raft resumes its replication to the former leader
+			old := r.leader()
+			r.mustWrite(old, "for both")
+			time.Sleep(time.Millisecond)
+			ahead, behind := r.others(old.id)[0], r.others(old.id)[1]
+			r.net.(*bubble.Network).Cut(old.id, behind.id)
+			r.mustWrite(old, "for one")
+			r.net.Isolate(old.id)
+			cut := time.Now()
+			if next := r.leader(old.id); next != ahead || time.Since(cut) > 600*time.Millisecond {
+				t.Errorf("%s leads after %v, want %s after one timeout", next.id, time.Since(cut), ahead.id)
+			}
+			r.net.Heal(old.id)
+		}
+	})
+}
