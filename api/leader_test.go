@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -110,4 +112,18 @@ func TestRequestsForTheLeaderHaveSlotsOfTheirOwn(t *testing.T) {
 		}
 		b.set(Leader{ID: "c3", Term: 5})
 	})
+}
+
+func TestAClientThatStopsWaitingIsNoErrorInTheLog(t *testing.T) {
+	var log strings.Builder
+	b := new(leaderBackend)
+	b.set(Leader{ID: "c2", Term: 4})
+	s := newServer(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, b)
+	ctx, leave := context.WithCancel(t.Context())
+	leave()
+	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/leader?term=4", nil)
+	s.fail(w, r, s.leader(w, r, Identity{Scope: "ann"}))
+	if log.Len() > 0 {
+		t.Errorf("the log has %s", &log)
+	}
 }

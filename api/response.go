@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"time"
@@ -110,7 +111,11 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, raftnode.ErrOverloaded):
 		refused = errOverloaded
 	default:
-		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "err", err)
+		level := slog.LevelError
+		if errors.Is(err, context.Canceled) && r.Context().Err() != nil { // the client has left
+			level = slog.LevelDebug
+		}
+		s.Logger.Log(r.Context(), level, "request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		refused = refuse(wire.CodeStoreError,
 			"controller %s failed to process the request (%v); retry on another controller", s.NodeID, err)
 	}
