@@ -15,6 +15,9 @@ import (
 // clients send them in addition to their streams and waiting reads.
 const maxLeaderWaiters = 4096
 
+// leaderWaiterShare is the fraction (1/16) of the limit of open connections that they may use.
+const leaderWaiterShare = 16
+
 // SilenceBackend is a Backend that knows which controllers do not respond to it as the leader.
 type SilenceBackend interface {
 	// SilentMembers returns their IDs, sorted, and the positive time after which to call it again. It

@@ -123,7 +123,7 @@ func newServer(config Config, backend Backend) *server {
 		waiters:   slots(maxWaiters),
 		readiness: readiness{slot: make(chan struct{}, 1)},
 
-		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/16),
+		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/leaderWaiterShare),
 	}
 	s.openapiText = sync.OnceValue(s.encodeDocument)
 	return s
