@@ -74,6 +74,8 @@ type node struct {
 	seen        *atomic.Pointer[[]byte] // the last proposed command
 	log         LogPage
 	waiting     string // the reason if it is not in a cluster yet
+	unreachable string // the controller that it reports as such
+	heldLevel   uint32 // unless 0, it rejects commands of a higher feature level as the leader
 	status      *wire.RaftStatus
 	peer        *wire.RaftPeer
 	halted      atomic.Pointer[string]
@@ -371,6 +373,9 @@ func (n *node) Propose(ctx context.Context, cmd []byte) (command.Result, uint64,
 	if !n.Leader().Self {
 		return command.Result{}, 0, raftnode.ErrNotLeader
 	}
+	if decoded, err := command.Decode(cmd); err == nil && n.heldLevel > 0 && command.Level(decoded.Body) > n.heldLevel {
+		return command.Result{Code: command.FeatureRefused, Message: "the level is held"}, 0, nil
+	}
 	result, index, err := n.cluster.apply(cmd)
 	if hook := n.after.Load(); hook != nil && err == nil {
 		if err := (*hook)(); err != nil {
@@ -490,7 +495,7 @@ func (n *node) RaftPeers(ctx context.Context) []wire.RaftPeer {
 			continue
 		}
 		if p, err := n.peers.Peer(ctx, id); err == nil {
-			p.Reachable = true
+			p.Reachable = id != n.unreachable
 			out = append(out, p)
 		}
 	}

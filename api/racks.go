@@ -26,7 +26,7 @@ func (s *server) undrainRack(ctx context.Context, c *call) (any, error) {
 	return nil, err
 }
 
-// groupByRack replaces the problems that the loss of a rack causes by one for each rack, which comes
+// groupByRack marks the problems that the loss of a rack causes as parts of one for that rack, which comes
 // first. A single silent host counts as a rack only together with a controller.
 func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wire.Problem {
 	if !slices.ContainsFunc(problems, func(p wire.Problem) bool { return p.Code == wire.ProblemHostSilent }) {
@@ -45,23 +45,22 @@ func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wir
 	var grouped []wire.Problem
 	for _, r := range racks {
 		hosts := r.SilentHosts()
-		var parts []wire.ProblemPart
-		problems = slices.DeleteFunc(problems, func(p wire.Problem) bool {
+		withheld := false
+		for i, p := range problems {
 			isPart := p.Code == wire.ProblemHostSilent && slices.Contains(hosts, p.Host) ||
 				p.Code == wire.ProblemUnreachable && slices.Contains(gone[r.Name], p.Controller) ||
 				p.Code == wire.AlarmWriteOffWithheld && v.OneRackIsSilent() && r.Silent() // otherwise the network is the likely cause
 			if isPart {
-				parts = append(parts, wire.ProblemPart{Code: p.Code, Host: p.Host, Controller: p.Controller})
+				problems[i].PartOf, withheld = r.Name, withheld || p.Code == wire.AlarmWriteOffWithheld
 			}
-			return isPart
-		})
-		grouped = append(grouped, v.rackProblem(r, gone[r.Name], parts))
+		}
+		grouped = append(grouped, v.rackProblem(r, gone[r.Name], withheld))
 	}
 	return append(grouped, problems...)
 }
 
-// rackProblem describes a silent rack with its unreachable controllers.
-func (v *view) rackProblem(r fsm.Rack, controllers []string, parts []wire.ProblemPart) wire.Problem {
+// rackProblem describes a silent rack with its unreachable controllers. withheld: its hosts are not written off.
+func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire.Problem {
 	hosts := r.SilentHosts()
 	var since time.Time // the latest, because one host may have failed long before
 	jobs, drained := 0, true
@@ -93,11 +92,10 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, parts []wire.Proble
 		text += "; it is drained"
 	}
 	text += "; check the power and the network of the rack"
-	withheld := slices.ContainsFunc(parts, func(p wire.ProblemPart) bool { return p.Code == wire.AlarmWriteOffWithheld })
 	if withheld && !v.Settings().MassPermit {
 		text += ". Its jobs are not retried elsewhere, because so many hosts are silent; if it stays down, run rc settings mass_permit 1"
 	}
-	return wire.Problem{Code: wire.ProblemRackSilent, Message: text, Command: "rc hosts", Since: &since, Rack: r.Name, Parts: parts}
+	return wire.Problem{Code: wire.ProblemRackSilent, Message: text, Command: "rc hosts", Since: &since, Rack: r.Name}
 }
 
 // repeatsRack reports whether an event is the start or the end of a quarantine that the events of a silent

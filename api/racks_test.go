@@ -44,12 +44,21 @@ func TestASilentRackIsOneProblem(t *testing.T) {
 		silence(c, 6*time.Minute, "a", "b", "c")
 		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmWriteOffWithheld, Message: "many"}}
 		s := wantStatus(t, n, wire.Degraded, wire.ProblemRackSilent)
-		if p := s.Problems[0]; p.Rack != "r1" || len(p.Parts) != 4 || !strings.Contains(p.Message, "mass_permit") || strings.Contains(p.Message+p.Command, "retire") {
+		if p := s.Problems[0]; p.Rack != "r1" || len(s.Problems) != 5 || !strings.Contains(p.Message, "mass_permit") || strings.Contains(p.Message+p.Command, "retire") {
 			t.Errorf("%+v", p)
+		}
+		if p := s.Problems[2]; p.Code != wire.ProblemHostSilent || p.Host != "a" || p.PartOf != "r1" {
+			t.Errorf("programs that know no racks must still find each silent host, got %+v", s.Problems)
 		}
 		if slices.ContainsFunc(s.Changes, func(c wire.StatusChange) bool { return strings.Contains(c.Message, "gpu0") }) || !strings.Contains(s.Changes[0].Message, "rack r1") {
 			t.Errorf("the changes are %+v; want the rack, and none of its devices", s.Changes)
 		}
+		n.unreachable, c.nodes["c3"].peer.Rack = "c3", "r1"
+		s = wantStatus(t, n, wire.Degraded, wire.ProblemRackSilent)
+		if !slices.ContainsFunc(s.Problems, func(p wire.Problem) bool { return p.Controller == "c3" && p.PartOf == "r1" }) {
+			t.Errorf("the controller is no part of the rack in %+v", s.Problems)
+		}
+		n.unreachable, c.nodes["c3"].peer.Rack = "", ""
 		withRack(c, "r2", "d", "e")
 		silence(c, time.Minute, "d", "e")
 		wantStatus(t, n, wire.Degraded, wire.ProblemRackSilent, wire.ProblemRackSilent, wire.AlarmWriteOffWithheld)
@@ -66,7 +75,9 @@ func TestTheControllerOfASilentRackIsPartOfItsProblem(t *testing.T) {
 			peers := []wire.RaftPeer{{ID: "c3", Rack: rack}}
 			var codes []string
 			for _, p := range v.groupByRack(append(controllerProblems(peers, wire.Quorum{}), v.hostProblems()...), peers) {
-				codes = append(codes, p.Code)
+				if p.PartOf == "" {
+					codes = append(codes, p.Code)
+				}
 			}
 			if !slices.Equal(codes, want) {
 				t.Errorf("controller in rack %s: got %v, want %v", rack, codes, want)
@@ -77,7 +88,14 @@ func TestTheControllerOfASilentRackIsPartOfItsProblem(t *testing.T) {
 
 func TestARackIsDrainedAsAWhole(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
+		c.nodes["c1"].heldLevel = 2
+		for _, verb := range []string{"drain", "undrain"} {
+			resp, raw := c.nodes["c2"].do("POST", "/v1/racks/r3/"+verb, adminToken, "")
+			wantError(t, resp, raw, 409, "feature_not_supported")
+		}
+		c.nodes["c1"].heldLevel = 0
 		n := withHardware(c)
+		n.ask("POST", "/v1/racks/r9/undrain", "", 404)
 		withRack(c, "hall 1/r1", "a", "b")
 		withRack(c, "r2", "c")
 		drained := func() (hosts []string) {

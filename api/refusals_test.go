@@ -27,6 +27,8 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "box:gpu0"
 	case strings.HasPrefix(path, "/v1/hosts"):
 		id = "box"
+	case strings.HasPrefix(path, "/v1/racks"):
+		id = "r3"
 	case path == "/v1/explain":
 		path += "?selector=rack"
 	case strings.HasPrefix(path, "/v1/bundles"):

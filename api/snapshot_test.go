@@ -13,7 +13,7 @@ func (n *node) Snapshot(context.Context) (wire.Snapshot, error) {
 	if n.Leader().ID == "" {
 		return wire.Snapshot{}, errors.New("no leader confirms the lease table")
 	}
-	return wire.Snapshot{Node: n.id, Index: n.cluster.machine.Index()}, nil
+	return wire.Snapshot{Node: n.id, Index: n.cluster.machine.Index(), First: 1, Backup: "/backups/" + n.id}, nil
 }
 
 func (n *node) RecordBackup() {}
@@ -21,7 +21,7 @@ func (n *node) RecordBackup() {}
 func TestTheControllerThatReceivesTheRequestWritesTheSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		if got := decode[wire.Snapshot](t, n.ask("POST", "/v1/raft/snapshot", "", 200)); got.Node != "c2" {
+		if got := decode[wire.Snapshot](t, n.ask("POST", "/v1/raft/snapshot", "", 200)); got.Node != "c2" || got.First != 1 || got.Backup != "/backups/c2" {
 			t.Errorf("%+v", got)
 		}
 		c.lead("")

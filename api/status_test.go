@@ -16,7 +16,7 @@ func wantStatus(t *testing.T, n *node, health wire.Health, problems ...string) w
 	t.Helper()
 	s := decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200))
 	var codes []string
-	for _, p := range s.Problems {
+	for _, p := range s.OwnProblems() {
 		codes = append(codes, p.Code)
 		if p.Message == "" {
 			t.Errorf("%s has no message", p.Code)

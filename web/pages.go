@@ -111,7 +111,7 @@ func (v *visit) overview() (any, error) {
 
 // needs lists what needs a person: the problems of the cluster, and devices that are held but idle.
 func (v *visit) needs(s *wire.Status, t *wire.Timeline) (all []need) {
-	for _, p := range s.Problems {
+	for _, p := range s.OwnProblems() {
 		n := need{Text: p.Message, Since: p.Since, Serious: !p.Minor(), Command: p.Command}
 		switch {
 		case len(p.Devices) == 1 && (p.ReturnsByItself || p.Code == wire.ProblemUsedOutside):

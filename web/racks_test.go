@@ -11,7 +11,7 @@ func TestPagesGroupHostsByRack(t *testing.T) {
 	bodies := lab(1, 1, 1)
 	bodies["/v1/hosts"] = []wire.Host{{Name: "a"}, {Name: "b", Rack: "r2", State: wire.HostUnreachable}, {Name: "c", Rack: "r1"}, {Name: "d", Rack: "r2"}}
 	bodies["/v1/timeline"] = wire.Timeline{Devices: []wire.DeviceTimeline{{DeviceID: "a:gpu0"}, {DeviceID: "b:gpu0", Rack: "r2"}, {DeviceID: "c:gpu0", Rack: "r1"}}}
-	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemRackSilent, Message: "silent", Rack: "r2"}}}
+	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemRackSilent, Message: "silent", Rack: "r2"}, {Message: "a part", PartOf: "r2"}}}
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	for path, want := range map[string]string{
 		"/":        `href="/devices#rack-r2">silent.*>rack r1<.*/hosts/c.*>rack r2<.*/hosts/b.*>no rack<.*/hosts/a`,
@@ -21,6 +21,9 @@ func TestPagesGroupHostsByRack(t *testing.T) {
 		if _, page := b.get(path); !regexp.MustCompile("(?s)" + want).MatchString(page) {
 			t.Errorf("%s does not match %s:\n%s", path, want, page)
 		}
+	}
+	if _, page := b.get("/"); regexp.MustCompile("a part").MatchString(page) {
+		t.Error("a part of the problem of a rack is shown by itself")
 	}
 	if _, page := open(t, &fakeAPI{bodies: lab(2, 1, 1)}, false).get("/devices"); regexp.MustCompile(`(?i)\brack\b`).MatchString(page) {
 		t.Errorf("a cluster without racks shows one:\n%s", page)

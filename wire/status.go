@@ -1,6 +1,9 @@
 package wire
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Status is the response to GET /v1/status: the condition of the cluster as one controller sees it.
 type Status struct {
@@ -45,15 +48,14 @@ type Problem struct {
 	// Controller is the ID of an unreachable controller, and Rack the name of a silent rack.
 	Controller string `json:"controller,omitempty"`
 	Rack       string `json:"rack,omitempty"`
-	// Parts are the problems of hosts and controllers that the problem of a silent rack replaces.
-	Parts []ProblemPart `json:"parts,omitempty"`
+	// PartOf is the name of a silent rack whose problem includes this one. It is listed for programs that
+	// look for its code; show only that of the rack to people.
+	PartOf string `json:"part_of,omitempty"`
 }
 
-// ProblemPart is a problem that is not listed, because another one includes it.
-type ProblemPart struct {
-	Code       string `json:"code"`
-	Host       string `json:"host,omitempty"`
-	Controller string `json:"controller,omitempty"`
+// OwnProblems returns the problems that are not part of another one.
+func (s *Status) OwnProblems() []Problem {
+	return slices.DeleteFunc(slices.Clone(s.Problems), func(p Problem) bool { return p.PartOf != "" })
 }
 
 // The codes of problems without contact.

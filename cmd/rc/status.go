@@ -69,7 +69,7 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time) error {
 	if s.Racks != nil {
 		topic("racks", s.Racks.Message)
 	}
-	for i, p := range s.Problems {
+	for i, p := range s.OwnProblems() {
 		name := ""
 		if i == 0 {
 			name = "to check"

@@ -49,7 +49,7 @@ func TestALostRackIsOneProblemAndTheLeaderStays(t *testing.T) {
 			t.Fatal(err)
 		}
 		var codes []string
-		for _, p := range s.Problems {
+		for _, p := range s.OwnProblems() {
 			if !p.Minor() {
 				codes = append(codes, p.Code)
 			}

@@ -108,8 +108,8 @@ func (r *room) lose(what string, fault func(rack), repair func(*machine)) (lost 
 	began := time.Now()
 	fault(lost)
 	r.awaitStatus("one alarm for "+lost.name, func(s wire.Status) bool {
-		alarms := slices.DeleteFunc(s.Problems, wire.Problem.Minor)
-		return len(alarms) == 1 && alarms[0].Code == wire.ProblemRackSilent && alarms[0].Rack == lost.name && len(alarms[0].Parts) > len(lost.machines)
+		alarms := slices.DeleteFunc(s.OwnProblems(), wire.Problem.Minor)
+		return len(alarms) == 1 && alarms[0].Code == wire.ProblemRackSilent && alarms[0].Rack == lost.name && len(s.Problems)-len(s.OwnProblems()) > len(lost.machines)
 	})
 	status, _ := r.desk.try("rc status") // fails because of the alarm
 	r.t.Logf("%s has lost its %s:\n%s", lost.name, what, status)
