@@ -45,7 +45,7 @@ var errNodeSilent = errors.New("the controller does not respond to the leader")
 
 // monitor finds silent nodes before their connections time out. While long calls are in progress, it has
 // one request at each node that waits for a new leader. A node is silent if it does not report a new
-// term that another one has reported, or if the leader says so.
+// term that another one has reported, or if the leader reports it.
 //
 // That is only a hint: calls continue elsewhere, and still use a silent node if no other one responds.
 // A nil monitor finds nothing.

@@ -6,7 +6,7 @@ import (
 )
 
 // The metrics of the racks of hosts, which only the leader has. All but the first let alert rules leave out
-// what the alert for the rack already says.
+// what the alert for the rack already reports.
 var (
 	metricRackSilent     = metrics.Gauge("rc_rack_silent", "1 if several hosts of a rack are silent, and more than half.", "rack")
 	metricRackHost       = metrics.Gauge("rc_rack_silent_host", "1 for each silent host of a silent rack.", "rack", "host")

@@ -2,7 +2,7 @@ package wire
 
 // Leader is the response of GET /v1/leader: the leader as one controller knows it.
 type Leader struct {
-	// ID and Term are zero while the controller knows no leader.
+	// ID and Term are zero while the controller has no leader.
 	ID   string `json:"leader"`
 	Term uint64 `json:"term"`
 	// Silent lists the controllers that do not respond to the leader, sorted. Only the leader sets it.

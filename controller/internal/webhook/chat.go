@@ -24,5 +24,5 @@ func isChat(address string) bool {
 	return slack || discord || ntfy || mattermostPath.MatchString(u.Path)
 }
 
-// repeatsRack reports whether a webhook is about a device, and another one says the same about its rack.
+// repeatsRack reports whether a webhook is about a device, and another one reports the same for its rack.
 func repeatsRack(w *model.Webhook) bool { return w.Rack != "" && w.Device != "" }
