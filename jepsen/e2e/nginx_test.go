@@ -104,7 +104,7 @@ func TestRcWorksThroughNginx(t *testing.T) {
 		"documented": documented,
 	} {
 		t.Run(name, func(t *testing.T) {
-			addr := addr.Free(t, 1)[0]
+			addr := addr.Local(t, 1)[0] // the address in the certificate
 			if !strings.Contains(config, "listen 443") {
 				t.Fatalf("no port to replace in %s", config)
 			}
