@@ -44,6 +44,14 @@ func (r *rig) promote(id string) {
 	}
 }
 
+// awaitVote waits until others know of the promotion of a host. Before that, they would not elect it.
+func (r *rig) awaitVote(id string, others ...string) {
+	r.t.Helper()
+	for _, other := range others {
+		poll.True(r.t, other+" to know that "+id+" votes", func() bool { return r.hosts[other].isVoter(id) })
+	}
+}
+
 func (r *rig) remove(id string) {
 	r.t.Helper()
 	if err := r.leader(id).node.Remove(r.t.Context(), id); err != nil {
@@ -69,6 +77,7 @@ func TestClusterOfOneBecomesThreeAndSurvivesItsFirstController(t *testing.T) {
 		}
 		r.promote("c2")
 		r.joinAs("c3")
+		r.awaitVote("c3", "c2")
 		r.kill("c1")
 		h := r.leader("c1")
 		h.propose(t, "second")
@@ -83,6 +92,7 @@ func TestControllerJoinsThroughAFollower(t *testing.T) {
 	growing(t, func(t *testing.T, r *rig) {
 		r.joinAs("c2")
 		r.joinAs("c3")
+		r.awaitVote("c3", "c2")
 		r.kill("c1")
 		r.leader("c1")
 		if r.hosts["c2"].leads() {
@@ -175,6 +185,7 @@ func TestControllerThatWasAwayFollowsANewLeader(t *testing.T) {
 		r.stop("c3")
 		r.joinAs("c4")
 		r.joinAs("c5")
+		r.awaitVote("c5", "c2", "c4")
 		r.kill("c1")
 		h := r.leader("c1")
 		if h.id == "c2" {

@@ -135,11 +135,7 @@ func TestRecoveredControllerContinuesAndOldMembersHalt(t *testing.T) {
 			poll.True(t, id+" to have the log", func() bool { return h.state.count("undisturbed") == 1 && h.state.count("before") == 1 })
 			r.promote(id)
 		}
-		// A voter that has not received the last promotion would not vote for that controller.
-		c3.propose(t, "promoted")
-		poll.True(t, "both to know the voters", func() bool {
-			return r.hosts["c1"].state.count("promoted") == 1 && r.hosts["c2"].state.count("promoted") == 1
-		})
+		r.awaitVote("c2", "c1")
 		r.kill("c3")
 		r.leader("c3").propose(t, "last")
 	})
