@@ -149,6 +149,8 @@ func (r *room) cutOff(k rack) {
 	for _, m := range k.machines {
 		m.filter(rules + "-A INPUT -j DROP\n-A OUTPUT -j DROP\n")
 	}
+	// Each look at the cluster is a docker exec, which would take the CPUs from the measured failover.
+	time.Sleep(2 * time.Second)
 }
 
 // filter replaces the packet filter of the machine until it is switched off. The machine lacks the right to do that.
