@@ -45,7 +45,7 @@ var errNodeSilent = errors.New("the controller does not respond to the leader")
 
 // monitor finds silent nodes before their connections time out. While long calls are in progress, it has
 // one request at each node that waits for a new leader. A node is silent if it does not report a new
-// term that another one has reported, or if the leader reports it.
+// term that another one has reported, or if the leader reports it. A replaced leader gets no time for that.
 //
 // That is only a hint: calls continue elsewhere, and still use a silent node if no other one responds.
 // A nil monitor finds nothing.
@@ -71,6 +71,7 @@ type round struct {
 
 	terms  map[*node]uint64 // the highest that each node has reported
 	latest wire.Leader      // the report of the highest term
+	former string           // the leader before that of latest, if it was another controller
 	due    uint64           // the term that every node should have reported by now
 	silent map[*node]bool
 }
@@ -167,6 +168,11 @@ func (c *Client) awaitLeader(ctx context.Context, n *node, known *wire.Leader) (
 // record stores the report of a node. Only the leader knows who is silent.
 func (r *round) record(n *node, report wire.Leader) {
 	r.terms[n] = report.Term
+	if report.Term > r.latest.Term {
+		if r.former = r.latest.ID; r.former == report.ID {
+			r.former = ""
+		}
+	}
 	if report.Term > r.latest.Term || report.Term == r.latest.Term && report.ID == n.id() {
 		r.latest = report
 	}
@@ -178,6 +184,8 @@ func (r *round) whySilent(n *node) error {
 	switch {
 	case r.terms[n] < r.due:
 		return &relay.MovedError{}
+	case id != "" && id == r.former && r.terms[n] < r.latest.Term: // if it works, it ends its streams, too
+		return &relay.MovedError{}
 	case slices.Contains(r.latest.Silent, id):
 		return errNodeSilent
 	case id == "" && len(r.latest.Silent) > 0: // it has never responded, so it may be one of them
@@ -186,9 +194,20 @@ func (r *round) whySilent(n *node) error {
 	return nil
 }
 
+// replacement returns the leader if it has responded in this round, else the node that has just responded.
+// A follower would need a further connection for each stream.
+func (r *round) replacement(nodes []*node, responded *node) *node {
+	for _, n := range nodes {
+		if r.terms[n] > 0 && n.id() == r.latest.ID && r.whySilent(n) == nil {
+			return n
+		}
+	}
+	return responded
+}
+
 // update changes a round after a response of a node, and alerts the users of nodes that have become
-// silent. Before that, it replaces a silent preferred node by the one that has responded: the next one in
-// the list may be in the same rack.
+// silent. Before that, it replaces a silent preferred node, because the next one in the list may be in the
+// same rack.
 func (m *monitor) update(r *round, by *node, change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -196,8 +215,8 @@ func (m *monitor) update(r *round, by *node, change func()) {
 		return
 	}
 	change()
-	if r.whySilent(m.client.preferred()) != nil && r.whySilent(by) == nil {
-		m.client.prefer(by)
+	if next := r.replacement(m.client.nodes, by); r.whySilent(m.client.preferred()) != nil && r.whySilent(next) == nil {
+		m.client.prefer(next)
 	}
 	for _, n := range m.client.nodes {
 		why := r.whySilent(n)

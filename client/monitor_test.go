@@ -265,6 +265,7 @@ func TestAStreamMovesOnlyIfItsOwnControllerFails(t *testing.T) {
 		bubble(t, func(t *testing.T, n *network) {
 			serve, read := streamFor(t, time.Minute)
 			cluster := newCluster(t, n, serve)
+			cluster.leader.ID = frozen
 			c, seen := n.client(t, Options{Controllers: cluster.addresses})
 			time.AfterFunc(5*time.Second, func() { cluster.fail(wire.Leader{ID: "c3", Term: 2, Silent: []string{frozen}}, frozen) })
 			read(c)
@@ -338,4 +339,25 @@ func TestTheMonitorSendsFewRequests(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestALongCallMovesFromAReplacedLeaderToTheNewOneAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, n *network) {
+		cluster := newCluster(t, n, serveLong)
+		c, _ := n.client(t, Options{Controllers: cluster.addresses})
+		done := make(chan error)
+		go func() { done <- longCalls["stream"](t.Context(), c) }()
+		synctest.Wait()
+		begun := time.Now()
+		cluster.fail(wire.Leader{ID: "c4", Term: 2}, "c1")
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(begun); took >= detection+confirmWithin {
+			t.Errorf("the stream continued after %v, so it has waited for the former leader", took)
+		}
+		if got := cluster.requests(); !slices.Equal(got, []string{"c1", "c4"}) {
+			t.Errorf("connections to %v, want c1 and c4", got)
+		}
+	})
 }
