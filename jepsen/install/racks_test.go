@@ -244,12 +244,13 @@ func (r *room) checkJobs(off rack) {
 	r.t.Logf("%d submits have created one job each; the loss of power has interrupted %d of them", len(submits), len(interrupted))
 }
 
-// printer prints a number every 50 ms, and then the word end.
-const printer = `i=0; until [ -e /tmp/end-$RC_JOB_ID ]; do i=$((i+1)); echo $i; sleep 0.05; done; echo end`
+// printer prints a number every 50 ms, and then the word end. It waits without the program sleep: all machines
+// share the CPUs of one, and 120 new processes in each second would delay the measured failover.
+const printer = `exec 3<> <(:); i=0; until [ -e /tmp/end-$RC_JOB_ID ]; do i=$((i+1)); echo $i; read -t 0.05 -u 3; done; echo end`
 
 // startPrinter starts a job that prints on a host, and a reader that records when each line arrives.
 func (r *room) startPrinter(m *machine) (job string) {
-	job = r.desk.must(fmt.Sprintf("rc run --detach --no-stdin -d %s:gpu1 -- sh -c '%s'", m.host, printer))
+	job = r.desk.must(fmt.Sprintf("rc run --detach --no-stdin -d %s:gpu1 -- bash -c '%s'", m.host, printer))
 	r.desk.background(fmt.Sprintf(`rc logs -f %s 2>/tmp/%[1]s.err | while read -r line; do echo "${EPOCHREALTIME/./} $line"; done >/tmp/%[1]s
 touch /tmp/%[1]s.done`, job))
 	r.desk.awaitOutput("test -s /tmp/"+job, "")
