@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/typed"
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -124,7 +122,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	case err != nil:
 		return fmt.Errorf("%s is drained, but rc could not read its jobs: %w", name, err)
 	case v.Output != "":
-		return deviceListing.Print(a.stdout, v.Output, devices, nil)
+		return describe.DeviceListing.Print(a.stdout, v.Output, devices, nil)
 	}
 	if left := v.jobsOn(devices); left != "" {
 		fmt.Fprintf(a.stdout, "%s is draining; remaining jobs: %s\n", name, left)
@@ -294,7 +292,7 @@ func (v *settingsCmd) Run(a *app, c *client.Client) error {
 		if v.Stale {
 			return &failure.Usage{Text: "--stale is only for reading; omit it, or the new value"}
 		}
-		value, err := parseSetting(v.Name, *v.Value)
+		value, err := admin.ParseSetting(v.Name, *v.Value)
 		if err != nil {
 			return &failure.Usage{Text: err.Error()}
 		}
@@ -313,65 +311,9 @@ func (v *settingsCmd) Run(a *app, c *client.Client) error {
 		}
 		all = &wire.Settings{Settings: map[string]int64{v.Name: now}, Defaults: map[string]int64{v.Name: all.Defaults[v.Name]}}
 	}
-	var rows []setting
+	var rows []admin.Setting
 	for _, name := range slices.Sorted(maps.Keys(all.Settings)) {
-		rows = append(rows, setting{name, all.Settings[name], all.Defaults[name]})
+		rows = append(rows, admin.Setting{Name: name, Value: all.Settings[name], Default: all.Defaults[name]})
 	}
-	return settingListing.Print(a.stdout, v.Output, rows, all)
-}
-
-// setting is one row, and one line of -o jsonl. JSON and YAML contain the response
-// of the API.
-type setting struct {
-	Name    string `json:"name"`
-	Value   int64  `json:"value"`
-	Default int64  `json:"default"`
-}
-
-var settingListing = table.Listing[setting]{
-	Name: func(s setting) string { return s.Name },
-	Columns: []table.Column[setting]{
-		{Heading: "SETTING", In: table.AllTables, Cell: func(s setting) string { return s.Name }},
-		{Heading: "VALUE", In: table.AllTables, Cell: func(s setting) string { return settingText(s.Name, s.Value) }},
-		{Heading: "DEFAULT", In: table.AllTables, Cell: func(s setting) string { return settingText(s.Name, s.Default) }},
-		{Heading: "CHANGED", In: table.WideOnly, Cell: func(s setting) string { return human.YesNo(s.Value != s.Default) }},
-	},
-}
-
-const milliseconds = "_ms" // suffix of the names of durations
-
-// parseSetting parses a number, a duration, a size or a boolean.
-func parseSetting(name, text string) (any, error) {
-	if n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil {
-		return n, nil
-	}
-	switch {
-	case strings.HasSuffix(name, milliseconds):
-		d, err := typed.Duration(text)
-		if errors.Is(err, typed.ErrAmbiguous) {
-			return nil, fmt.Errorf("invalid value for %s: %w", name, err)
-		}
-		if err != nil || d%time.Millisecond != 0 {
-			return nil, fmt.Errorf("invalid value %q for %s; use a duration such as 10m or 90d, or milliseconds", text, name)
-		}
-		return d.Milliseconds(), nil
-	case strings.HasSuffix(name, "_bytes"):
-		n, err := typed.Size(text)
-		if err != nil {
-			return nil, fmt.Errorf("invalid value for %s: %w", name, err)
-		}
-		return n, nil
-	}
-	on, err := typed.Bool(text) // the controllers check which settings are booleans
-	if err != nil {
-		return nil, fmt.Errorf("invalid value %q for %s; use a whole number, true or false", text, name)
-	}
-	return on, nil
-}
-
-func settingText(name string, value int64) string {
-	if strings.HasSuffix(name, milliseconds) {
-		return model.FormatDuration(time.Duration(value) * time.Millisecond)
-	}
-	return strconv.FormatInt(value, 10)
+	return admin.SettingListing.Print(a.stdout, v.Output, rows, all)
 }

@@ -1,14 +1,8 @@
 package main
 
 import (
-	"cmp"
-	"fmt"
-	"regexp"
-	"strings"
-
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/admin"
 	"rcd/wire"
 )
 
@@ -37,7 +31,7 @@ Examples:
 func (v *auditCmd) Run(a *app, c *client.Client) error {
 	o := client.AuditOptions{Who: v.Who, Since: localSince(v.Since)}
 	begun := false
-	return printPages(a, changeListing, v.Output, v.Follow, func() ([]wire.Change, bool, error) {
+	return printPages(a, admin.ChangeListing, v.Output, v.Follow, func() ([]wire.Change, bool, error) {
 		page, err := c.Audit(a.ctx, v.Node, o)
 		if err != nil {
 			return nil, false, err
@@ -50,39 +44,3 @@ func (v *auditCmd) Run(a *app, c *client.Client) error {
 		return page.Changes, page.More, nil
 	})
 }
-
-// changeWords describes the actions of wire.Change. Others are shown as they are.
-var changeWords = map[string]string{
-	"job.enqueue": "submit", "job.kill": "kill", "lease.extend": "extend", "lease.release": "release",
-	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
-	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
-	"config.set": "set", "member.remove": "remove controller", "ca.rotate": "replace CA",
-	"quota.set": "set quota", "backup.restore": "restore backup", "files.ready": "finish files of",
-}
-
-// submitWords describes the submits that users do not know as such, by the kind of their job.
-var submitWords = map[string]string{"hold": "hold", "copy": "copy files"}
-
-var changeListing = table.Listing[wire.Change]{
-	Name: func(e wire.Change) string { return fmt.Sprint(e.Index) },
-	Columns: []table.Column[wire.Change]{
-		{Heading: "INDEX", In: table.WideOnly, Cell: func(e wire.Change) string { return fmt.Sprint(e.Index) }},
-		{Heading: "TIME", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Time }},
-		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.Change) string { return subsecond.ReplaceAllString(e.Time, "Z") }},
-		{Heading: "WHO", In: table.AllTables, Cell: func(e wire.Change) string {
-			if e.Claimed {
-				return human.WithNote(e.Who, "claimed")
-			}
-			return e.Who
-		}},
-		{Heading: "ROLE", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Role }},
-		{Heading: "ADDRESS", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Address }},
-		{Heading: "REQUEST", In: table.WideOnly, Cell: func(e wire.Change) string { return e.RequestID }},
-		{Heading: "CHANGE", In: table.AllTables, Cell: func(e wire.Change) string {
-			return strings.TrimSpace(cmp.Or(submitWords[e.JobKind], changeWords[e.Action], e.Action) + " " + e.Target)
-		}},
-		{Heading: "DECISION", In: table.AllTables, Cell: func(e wire.Change) string { return e.Decision }},
-	},
-}
-
-var subsecond = regexp.MustCompile(`\.[0-9]+Z$`)

@@ -3,18 +3,12 @@ package main
 import (
 	"io"
 	"slices"
-	"strings"
-	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
-
-// silentAfterSeconds is how long a host can be silent before the table shows it.
-const silentAfterSeconds = 30
 
 type devicesCmd struct {
 	Select string     `placeholder:"SEL" help:"List only devices that match this selector."`
@@ -56,88 +50,6 @@ func (v *devicesCmd) Run(a *app, c *client.Client) error {
 				return !slices.Contains(matching.Matching, d.Device.ID)
 			})
 		}
-		return func(w io.Writer) error { return deviceListing.Print(w, string(v.Output), devices, nil) }, index, nil
+		return func(w io.Writer) error { return describe.DeviceListing.Print(w, string(v.Output), devices, nil) }, index, nil
 	})
-}
-
-var deviceListing = table.Listing[wire.DeviceView]{
-	Name:  func(d wire.DeviceView) string { return d.Device.ID },
-	State: func(d wire.DeviceView) string { return d.Device.State },
-	Short: func(d wire.DeviceView) (map[string]string, string) {
-		notes := []string{stateNote(d, human.Whole)}
-		if d.Reason != "" {
-			notes = append(notes, "hold: "+d.Reason)
-		}
-		return map[string]string{"STATE": d.Device.State, "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
-	},
-	Columns: []table.Column[wire.DeviceView]{
-		{Heading: "DEVICE", In: table.AllTables, Cell: func(d wire.DeviceView) string { return d.Device.ID }},
-		{Heading: "STATE", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Device.State, stateNote(d, human.Brief)) }},
-		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Device.State, stateNote(d, human.Whole)) }},
-		{Heading: "HOLDER", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, human.Brief(d.Reason)) }},
-		{Heading: "HOLDER", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, d.Reason) }},
-		{Heading: "ELAPSED", In: table.AllTables, Cell: func(d wire.DeviceView) string { return elapsed(d) }},
-		{Heading: "JOB", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return d.JobID }},
-		{Heading: "LAST CONTACT", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.Age(d.HeartbeatAgeSeconds) + " ago" }},
-		{Heading: "LABELS", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return labels(d.Device.Labels) }},
-		{Heading: "COMMAND", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.CommandLine(d.Command) }},
-		{Heading: "COMMAND", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WholeCommand(d.Command) }},
-	},
-}
-
-// elapsed returns how long a device has been held, "" if it is free.
-func elapsed(d wire.DeviceView) string {
-	if d.JobID == "" {
-		return ""
-	}
-	return human.Duration(time.Duration(d.ElapsedSeconds) * time.Second)
-}
-
-// labels returns the effective labels: a detected value overrides a declared one.
-func labels(all []wire.Label) string {
-	values := map[string]string{}
-	for _, l := range all {
-		if _, there := values[l.Key]; !there || l.Source == "detected" {
-			values[l.Key] = l.Value
-		}
-	}
-	var pairs []string
-	for key, value := range values {
-		pairs = append(pairs, key+"="+value)
-	}
-	slices.Sort(pairs)
-	return strings.Join(pairs, ",")
-}
-
-// stateNote returns why a device is not used, or used last; show is brief or whole.
-func stateNote(d wire.DeviceView, show func(string) string) string {
-	var notes []string
-	switch {
-	case d.ReturnsByItself:
-		notes = append(notes, "returns by itself: "+show(d.QuarantineReason))
-	case d.QuarantineCategory != "" && d.QuarantineCategory != d.QuarantineReason:
-		// The category shows whether the device can recover automatically.
-		notes = append(notes, d.QuarantineCategory+": "+show(d.QuarantineReason))
-	case d.QuarantineReason != "":
-		notes = append(notes, show(d.QuarantineReason))
-	}
-	if d.UsedOutside != "" {
-		notes = append(notes, describe.OutsideNote(d.UsedOutside, show))
-	}
-	if d.Drain != nil {
-		notes = append(notes, describe.DrainNote(d.Drain, show))
-	}
-	if d.NotDeclared {
-		notes = append(notes, "no longer declared by its host")
-	}
-	if d.ReservedFor != "" {
-		notes = append(notes, "reserved for "+d.ReservedFor)
-	}
-	if d.Suspect != "" {
-		notes = append(notes, "suspect: "+show(d.Suspect))
-	}
-	if d.HeartbeatAgeSeconds > silentAfterSeconds {
-		notes = append(notes, "no contact "+human.Age(d.HeartbeatAgeSeconds))
-	}
-	return strings.Join(notes, ", ")
 }

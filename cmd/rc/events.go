@@ -1,16 +1,13 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
-	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
-	"rcd/wire"
 )
 
 // eventsCmd prints each event when it arrives, one per line.
@@ -47,7 +44,7 @@ func (v *eventsCmd) Run(a *app, c *client.Client) error {
 
 // print prints one event. Formats for programs contain it as a part of a list.
 func (v *eventsCmd) print(w io.Writer, e client.Event) error {
-	id, text := human.FirstOf(e.ID, "-"), eventLine(e)
+	id, text := human.FirstOf(e.ID, "-"), describe.EventLine(e)
 	switch v.Output {
 	case table.FormatWide:
 		text = human.Clean(id) + "  " + text
@@ -58,30 +55,4 @@ func (v *eventsCmd) print(w io.Writer, e client.Event) error {
 	}
 	_, err := fmt.Fprintln(w, text)
 	return err
-}
-
-// eventLine returns one event as text: its time, name and object, and the new state.
-func eventLine(e client.Event) string {
-	if e.Reset {
-		text := "-  events may be missing here; check the current state: rc ps, rc devices"
-		var why wire.EventReset
-		if json.Unmarshal(e.Payload, &why) == nil && why.Reason != "" {
-			text += " (" + human.Clean(why.Reason) + ")"
-		}
-		return text
-	}
-	text := e.At.UTC().Format(time.RFC3339) + "  " + human.Clean(human.FirstOf(e.Name, e.Kind))
-	var job wire.JobEvent
-	if json.Unmarshal(e.Payload, &job) == nil && job.JobID != "" {
-		// The state is empty if the job was also deleted.
-		return strings.TrimRight(text+"  "+human.Clean(job.JobID+" "+human.FirstOf(job.Message, human.WithNote(job.State, job.Reason))), " ")
-	}
-	var devices []wire.DeviceView
-	if json.Unmarshal(e.Payload, &devices) == nil {
-		for _, d := range devices {
-			text += "  " + human.Clean(d.Device.ID+" "+human.WithNote(d.Device.State, stateNote(d, human.Whole)))
-		}
-		return text
-	}
-	return strings.TrimRight(text+"  "+human.Clean(e.DeviceID), " ")
 }

@@ -3,11 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,10 +12,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/httpstream"
+	"rcd/cmd/rc/internal/forward"
 )
 
 type forwardCmd struct {
@@ -96,15 +91,15 @@ func (v *forwardCmd) Run(a *app) error {
 	defer work.Wait()
 	defer stop()
 	for _, p := range v.Ports {
-		s := &forwarding{app: a, forward: f, port: p.remote}
+		s := &forward.Port{Forward: f, Number: p.remote, Logf: a.logf}
 		l, err := p.listen()
 		problem := ""
 		if err == nil && !slices.Contains(ports, p.remote) {
-			problem = s.outside(ctx)
+			problem = s.Outside(ctx)
 			if problem != "" && cmp.Or(p.local, p.remote) == p.remote {
 				// The host may be this machine. Then the program needs the port that rc has just opened.
 				l.Close()
-				problem = s.outside(ctx)
+				problem = s.Outside(ctx)
 				switch {
 				case p.local == 0:
 					l, err = net.Listen("tcp", anyPort)
@@ -114,7 +109,7 @@ func (v *forwardCmd) Run(a *app) error {
 					l, err = p.listen()
 				}
 			}
-			problem = cmp.Or(problem, fmt.Sprintf("nothing listens on port %d of %s yet%s", p.remote, r.Target, usable(ports)))
+			problem = cmp.Or(problem, fmt.Sprintf("nothing listens on port %d of %s yet%s", p.remote, r.Target, forward.Usable(ports)))
 		}
 		if err != nil {
 			return err
@@ -123,8 +118,8 @@ func (v *forwardCmd) Run(a *app) error {
 		if _, err := fmt.Fprintf(a.stdout, "http://%s\n", l.Addr()); err != nil {
 			return err
 		}
-		s.report(problem)
-		work.Go(func() { s.serve(ctx, l) })
+		s.Report(problem)
+		work.Go(func() { s.Serve(ctx, l) })
 	}
 	a.logf("forwarding to %s on %s until it ends, or until Ctrl-C", r.Target, in.Host())
 	end, err := r.Client.WaitTerminal(a.ctx, in.ID, 0)
@@ -136,89 +131,4 @@ func (v *forwardCmd) Run(a *app) error {
 	}
 	a.logf("%s has ended: %s", r.Target, describe.EndText(end))
 	return nil
-}
-
-// usable returns the end of a message about a port on which nothing listens.
-func usable(ports []uint16) string {
-	if len(ports) == 0 {
-		return ""
-	}
-	return "; there are ports " + strings.Trim(strings.ReplaceAll(fmt.Sprint(ports), " ", ", "), "[]")
-}
-
-// forwarding serves the connections to one port.
-type forwarding struct {
-	app     *app
-	forward *client.Forward
-	port    uint16
-
-	mu   sync.Mutex
-	last string // the last problem that was printed, "" after a connection; browsers try again often
-}
-
-// outside returns a message if only a process outside of the hold or job listens on the port, otherwise "".
-func (s *forwarding) outside(ctx context.Context) string {
-	remote, err := s.forward.Dial(ctx, s.port)
-	if err == nil {
-		remote.Close()
-	}
-	if refused, ok := errors.AsType[*httpstream.StatusError](err); ok && refused.Status == http.StatusForbidden {
-		return refused.Error()
-	}
-	return ""
-}
-
-// report prints a problem, unless it is the last one.
-func (s *forwarding) report(problem string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.last != problem && problem != "" {
-		s.app.logf("%s", problem)
-	}
-	s.last = problem
-}
-
-// serve accepts connections until the listener is closed, and waits for their end.
-func (s *forwarding) serve(ctx context.Context, l net.Listener) {
-	var work sync.WaitGroup
-	defer work.Wait()
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			return
-		}
-		work.Go(func() {
-			defer conn.Close()
-			remote, err := s.forward.Dial(ctx, s.port)
-			if err != nil {
-				if ctx.Err() == nil {
-					s.report(failure.Text(err))
-				}
-				_ = conn.(*net.TCPConn).SetLinger(0) // the client sees a reset, as from a closed port
-				return
-			}
-			s.report("")
-			join(ctx, conn.(*net.TCPConn), remote)
-		})
-	}
-}
-
-// join copies between two connections until the remote one or ctx ends, and closes both.
-func join(ctx context.Context, local *net.TCPConn, remote *httpstream.Stream) {
-	end := func() { local.Close(); remote.Close() }
-	stop := context.AfterFunc(ctx, end)
-	defer stop()
-	var work sync.WaitGroup
-	defer work.Wait()
-	defer end()
-	work.Go(func() {
-		if _, err := io.Copy(remote, local); err != nil {
-			remote.Close()
-			return
-		}
-		_ = remote.CloseWrite()
-	})
-	if _, err := io.Copy(local, remote); err != nil {
-		_ = local.SetLinger(0) // the client must not take this for a complete response
-	}
 }

@@ -111,7 +111,7 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 		Devices: []wire.ExplainedDevice{{WaitDevice: wire.WaitDevice{DeviceID: d.Device.ID, State: "ready"}, Tolerates: true, UsedOutside: outsider}},
 	}
 	for _, show := range []func(io.Writer) error{
-		func(w io.Writer) error { return deviceListing.Table(w, []wire.DeviceView{d}, false) },
+		func(w io.Writer) error { return describe.DeviceListing.Table(w, []wire.DeviceView{d}, false) },
 		func(w io.Writer) error {
 			return describe.PrintDevice(w, &wire.Describe{DeviceView: d}, time.Now(), false)
 		},
@@ -129,7 +129,7 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 func TestADeviceThatReturnsByItselfNeedsNoClear(t *testing.T) {
 	d := wire.Describe{DeviceView: wire.DeviceView{Device: wire.Device{ID: "box:gpu0", State: "unhealthy"}, QuarantineCategory: "fault", QuarantineReason: "in use", ReturnsByItself: true}}
 	wantTexts(t, shownAs(t, true, func(w io.Writer) error { return describe.PrintDevice(w, &d, time.Now(), false) }), []string{"returns by itself"}, "rc clear")
-	wantTexts(t, stateNote(d.DeviceView, human.Whole), []string{"returns by itself", "in use"})
+	wantTexts(t, describe.StateNote(d.DeviceView, human.Whole), []string{"returns by itself", "in use"})
 }
 
 func TestHostsShowTheirSharesBesideLongNames(t *testing.T) {

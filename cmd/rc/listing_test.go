@@ -23,7 +23,7 @@ import (
 func TestASuspectDeviceShowsWhy(t *testing.T) {
 	var list, about bytes.Buffer
 	device := wire.Device{ID: "box:gpu0", State: "ready"}
-	if err := deviceListing.Print(&list, table.FormatWide, []wire.DeviceView{{Device: device, Suspect: "3 jobs failed"}}, nil); err != nil {
+	if err := describe.DeviceListing.Print(&list, table.FormatWide, []wire.DeviceView{{Device: device, Suspect: "3 jobs failed"}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := describe.PrintDevice(&about, &wire.Describe{DeviceView: wire.DeviceView{Device: device, Suspect: "3 jobs failed"}}, time.Now(), false); err != nil {
@@ -45,7 +45,7 @@ func TestLongReasonIsTruncatedInTables(t *testing.T) {
 			return describe.JobListing(time.Now()).Print(w, output, []wire.Job{job}, nil)
 		},
 		"devices": func(w *bytes.Buffer, output string) error {
-			return deviceListing.Print(w, output, []wire.DeviceView{device}, nil)
+			return describe.DeviceListing.Print(w, output, []wire.DeviceView{device}, nil)
 		},
 	} {
 		for _, output := range []string{table.FormatTable, table.FormatWide, table.FormatJSON} {
@@ -128,7 +128,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 		Command: []string{"python", strings.Repeat("train", 20)}}}
 	for name, print := range map[string]func(io.Writer) error{
 		"jobs":    func(w io.Writer) error { return describe.JobListing(time.Now()).Print(w, table.FormatTable, jobs, nil) },
-		"devices": func(w io.Writer) error { return deviceListing.Print(w, table.FormatTable, states, nil) },
+		"devices": func(w io.Writer) error { return describe.DeviceListing.Print(w, table.FormatTable, states, nil) },
 	} {
 		for _, cols := range []int{60, 80, 100, 200} {
 			var out bytes.Buffer
@@ -155,8 +155,8 @@ func TestTablesFitTheTerminal(t *testing.T) {
 // Only the states and the lines below rows have colours, which do not change the layout.
 func TestColoursDoNotChangeTheLayout(t *testing.T) {
 	var plain, coloured bytes.Buffer
-	if err := errors.Join(deviceListing.Print(&table.Page{Writer: &plain, Cols: 80}, table.FormatTable, states, nil),
-		deviceListing.Print(&table.Page{Writer: &coloured, Cols: 80, Colours: true}, table.FormatTable, states, nil)); err != nil {
+	if err := errors.Join(describe.DeviceListing.Print(&table.Page{Writer: &plain, Cols: 80}, table.FormatTable, states, nil),
+		describe.DeviceListing.Print(&table.Page{Writer: &coloured, Cols: 80, Colours: true}, table.FormatTable, states, nil)); err != nil {
 		t.Fatal(err)
 	}
 	if got := regexp.MustCompile("\x1b\\[[0-9]*m").ReplaceAllString(coloured.String(), ""); got != plain.String() || got == coloured.String() {

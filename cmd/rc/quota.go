@@ -1,13 +1,8 @@
 package main
 
 import (
-	"slices"
-	"strconv"
-
 	"rcd/client"
-	"rcd/cmd/rc/internal/table"
-	"rcd/model"
-	"rcd/wire"
+	"rcd/cmd/rc/internal/admin"
 )
 
 type quotaCmd struct {
@@ -48,28 +43,7 @@ func (v *quotaListCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	shared := "unlimited"
-	if i := slices.IndexFunc(list, func(q wire.Quota) bool { return q.User == model.EveryUser }); i >= 0 && list[i].Devices != nil {
-		shared = strconv.FormatInt(*list[i].Devices, 10) + " (*)"
-	}
-	return table.Listing[wire.Quota]{
-		Name: func(q wire.Quota) string { return q.User },
-		Columns: []table.Column[wire.Quota]{
-			{Heading: "USER", In: table.AllTables, Cell: func(q wire.Quota) string { return q.User }},
-			{Heading: "DEVICES", In: table.AllTables, Cell: func(q wire.Quota) string {
-				if q.Devices == nil {
-					return shared
-				}
-				return strconv.FormatInt(*q.Devices, 10)
-			}},
-			{Heading: "IN USE", In: table.AllTables, Cell: func(q wire.Quota) string {
-				if q.User == model.EveryUser {
-					return ""
-				}
-				return strconv.FormatInt(q.InUse, 10)
-			}},
-		},
-	}.Print(a.stdout, v.Output, list, nil)
+	return admin.QuotaListing(list).Print(a.stdout, v.Output, list, nil)
 }
 
 type quotaSetCmd struct {

@@ -3,16 +3,13 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
@@ -62,67 +59,7 @@ func (v *raftStatusCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return v.show(a.stdout, s, s.Node, func() error { return printStatus(a.stdout, s) })
-}
-
-func printStatus(w io.Writer, s *wire.RaftStatus) error {
-	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
-	holdoff, copies, plain := "", "", ""
-	if s.HoldoffMS > 0 {
-		holdoff = human.Duration(time.Duration(s.HoldoffMS)*time.Millisecond) + " remaining"
-	}
-	if o := s.OutputCopies; o != nil {
-		copies = fmt.Sprintf("output of %d jobs, %d of them complete, %d of %d MB", o.Jobs, o.Complete, o.Bytes>>20, o.Limit>>20)
-		if o.Waiting > 0 {
-			copies += fmt.Sprintf("; %d more to copy", o.Waiting)
-		}
-	}
-	if s.PlainHTTP != "" {
-		plain = s.PlainHTTP + " (not encrypted)"
-	}
-	rows := [][2]string{
-		{"node", s.Node},
-		{"state", s.State},
-		{"reason", s.Waiting},
-		{"halted", s.Halted},
-		{"leader", human.WithNote(human.FirstOf(s.Leader, "none"), s.LeaderAddr)},
-		{"voters", strings.Join(s.Voters, ", ")},
-		{"joining", joining(s.NonVoters)},
-		{"term", number(s.Term)},
-		{"epoch", number(s.Epoch)},
-		{"cluster", fmt.Sprintf("%s, generation %d", human.FirstOf(s.ClusterID, "none yet"), s.Generation)},
-		{"log", fmt.Sprintf("last %d, committed %d, applied %d, snapshot at %d", s.LastLog, s.Commit, s.Applied, s.LastSnapshot)},
-		{"table", fmt.Sprintf("at %d, digest %s", s.FSMIndex, s.Digest)},
-		{"holdoff", holdoff},
-		{"now", s.Now.UTC().Format(time.RFC3339)},
-		{"uptime", human.Duration(time.Duration(s.UptimeMS) * time.Millisecond)},
-		{"agents", fmt.Sprintf("%d, %d attached here", s.Agents, s.Attached)},
-		{"rows", counts(s.Counts)},
-		{"copies", copies},
-		{"http", plain},
-	}
-	for _, alarm := range s.Alarms {
-		rows = append(rows, [2]string{"ALARM", fmt.Sprintf("%s since %s: %s", alarm.Code, alarm.Since.UTC().Format(time.RFC3339), alarm.Message)})
-	}
-	return table.PrintDetails(w, rows)
-}
-
-// joining lists the controllers without a vote.
-func joining(list []wire.NonVoter) string {
-	var parts []string
-	for _, n := range list {
-		parts = append(parts, human.WithNote(n.ID, n.Waiting))
-	}
-	return strings.Join(parts, ", ")
-}
-
-func counts(rows map[string]int) string {
-	var parts []string
-	for name, n := range rows {
-		parts = append(parts, fmt.Sprintf("%s %d", name, n))
-	}
-	slices.Sort(parts)
-	return strings.Join(parts, ", ")
+	return v.show(a.stdout, s, s.Node, func() error { return admin.PrintStatus(a.stdout, s) })
 }
 
 type raftPeersCmd struct {
@@ -216,7 +153,7 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 	if v.All {
 		o.Since, o.N = cmp.Or(o.Since, "1"), followN
 	}
-	return printPages(a, entryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
+	return printPages(a, admin.EntryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
 		page, err := c.RaftLog(a.ctx, v.Node, o)
 		if err != nil {
 			return nil, false, err
@@ -231,7 +168,7 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 			entries = slices.DeleteFunc(entries, func(e wire.RaftEntry) bool { return e.Index >= page.Next })
 		}
 		if !table.IsData(v.Output) && v.Output != table.FormatName {
-			entries = withEffects(entries)
+			entries = admin.WithEffects(entries)
 		}
 		if v.Follow {
 			o.N = followN
@@ -254,39 +191,4 @@ func (v *raftLogCmd) noteMissing(a *app, page *wire.RaftLog) {
 	if cut := first > max(page.First, since) || last < page.Last; cut && last-first+1 >= uint64(v.N) {
 		a.logf("only entries %d to %d are listed; use --all, or -n for more", first, last)
 	}
-}
-
-// withEffects adds a row for each effect below its command, and for a decision other than "accepted".
-func withEffects(entries []wire.RaftEntry) (rows []wire.RaftEntry) {
-	for _, e := range entries {
-		rows = append(rows, e)
-		below := wire.RaftEntry{Index: e.Index, Position: e.Position, Term: e.Term, Time: e.Time, Committed: e.Committed}
-		if e.Decision != "" && e.Decision != wire.DecisionAccepted {
-			below.Kind, below.Summary = wire.KindDecision, e.Decision
-			rows = append(rows, below)
-		}
-		for _, text := range e.Effects {
-			below.Kind, below.Summary = wire.KindEffect, text
-			rows = append(rows, below)
-		}
-	}
-	return rows
-}
-
-var entryListing = table.Listing[wire.RaftEntry]{
-	Name: func(e wire.RaftEntry) string { return strconv.FormatUint(e.Index, 10) },
-	Columns: []table.Column[wire.RaftEntry]{
-		{Heading: "INDEX", In: table.AllTables, Cell: func(e wire.RaftEntry) string { return strconv.FormatUint(e.Index, 10) }},
-		{Heading: "POSITION", In: table.WideOnly, Cell: func(e wire.RaftEntry) string { return strconv.Itoa(e.Position) }},
-		{Heading: "TERM", In: table.WideOnly, Cell: func(e wire.RaftEntry) string { return strconv.FormatUint(e.Term, 10) }},
-		{Heading: "TIME", In: table.WideOnly, Cell: func(e wire.RaftEntry) string { return e.Time }},
-		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.RaftEntry) string { return subsecond.ReplaceAllString(e.Time, "Z") }},
-		{Heading: "KIND", In: table.AllTables, Cell: func(e wire.RaftEntry) string { return e.Kind }},
-		{Heading: "SUMMARY", In: table.AllTables, Cell: func(e wire.RaftEntry) string {
-			if !e.Committed {
-				return strings.TrimSpace("uncommitted " + e.Summary)
-			}
-			return e.Summary
-		}},
-	},
 }

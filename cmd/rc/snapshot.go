@@ -3,14 +3,12 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strconv"
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
@@ -39,68 +37,6 @@ Examples:
     rc raft snapshot restore rc.backup --yes`
 }
 
-// backupInfo describes a backup.
-type backupInfo struct {
-	File       string        `json:"file"`
-	SavedAt    time.Time     `json:"saved_at"`
-	Node       string        `json:"node"`
-	Version    string        `json:"version"`
-	ClusterID  string        `json:"cluster_id"`
-	Generation uint64        `json:"generation"`
-	Index      uint64        `json:"index"`
-	Digest     string        `json:"digest"`
-	Hosts      int           `json:"hosts"`
-	Devices    int           `json:"devices"`
-	Queued     int           `json:"jobs_queued"`
-	Active     int           `json:"jobs_active"`
-	Finished   int           `json:"jobs_finished"`
-	Tokens     []backupToken `json:"tokens"`
-}
-
-// backupToken is a token in a backup.
-type backupToken struct {
-	ID        string    `json:"id"`
-	Name      string    `json:"name"`
-	Role      string    `json:"role"`
-	CreatedAt time.Time `json:"created_at"`
-}
-
-// readBackup reads and verifies a backup.
-func readBackup(file string, data []byte) (*backupInfo, *fsm.View, error) {
-	header, view, err := fsm.ReadBackup(bytes.NewReader(data))
-	if errors.Is(err, fsm.ErrFeatureLevel) {
-		return nil, nil, fmt.Errorf("read %s: %w; use the rc of a newer version", file, err)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s is not a complete backup (%w); use another one", file, err)
-	}
-	counts := view.Counts()
-	info := &backupInfo{
-		File: file, SavedAt: time.UnixMilli(header.SavedMS).UTC(), Node: header.Node, Version: header.Build, ClusterID: header.Cluster,
-		Generation: view.Generation(), Index: view.Index(), Digest: view.Digest().String(),
-		Hosts: counts.Agents, Devices: counts.Devices, Queued: counts.Queued, Active: counts.Active, Finished: counts.Finished, Tokens: []backupToken{},
-	}
-	for _, t := range view.Tokens() {
-		if t.Uses == 0 && !t.Expired(view.UptimeMS()) {
-			info.Tokens = append(info.Tokens, backupToken{t.ID(), t.Name, t.Role.String(), time.UnixMilli(t.CreatedAtMS).UTC()})
-		}
-	}
-	return info, view, nil
-}
-
-func (b *backupInfo) print(w io.Writer) error {
-	return table.PrintDetails(w, [][2]string{
-		{"file", b.File},
-		{"saved", b.SavedAt.Format(time.RFC3339) + " by " + human.Clean(b.Node) + " " + human.Clean(b.Version)},
-		{"cluster", fmt.Sprintf("%s, generation %d", human.Clean(b.ClusterID), b.Generation)},
-		{"table", fmt.Sprintf("at %d, digest %s", b.Index, b.Digest)},
-		{"hosts", strconv.Itoa(b.Hosts)},
-		{"devices", strconv.Itoa(b.Devices)},
-		{"jobs", fmt.Sprintf("%d queued, %d active, %d finished", b.Queued, b.Active, b.Finished)},
-		{"tokens", strconv.Itoa(len(b.Tokens))},
-	})
-}
-
 type snapshotSaveCmd struct {
 	File string `arg:"" help:"File for the backup. An existing one is replaced."`
 	format
@@ -126,14 +62,14 @@ func (v *snapshotSaveCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	info, _, err := readBackup(v.File, data)
+	info, _, err := admin.ReadBackup(v.File, data)
 	if err != nil {
 		return err
 	}
 	if err := durable.WriteFile(v.File, data, 0o600); err != nil {
 		return err
 	}
-	return v.show(a.stdout, info, v.File, func() error { return info.print(a.stdout) })
+	return v.show(a.stdout, info, v.File, func() error { return info.Print(a.stdout) })
 }
 
 type snapshotInspectCmd struct {
@@ -156,11 +92,11 @@ func (v *snapshotInspectCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	info, _, err := readBackup(v.File, data)
+	info, _, err := admin.ReadBackup(v.File, data)
 	if err != nil {
 		return err
 	}
-	return v.show(a.stdout, info, v.File, func() error { return info.print(a.stdout) })
+	return v.show(a.stdout, info, v.File, func() error { return info.Print(a.stdout) })
 }
 
 type snapshotRestoreCmd struct {
@@ -190,7 +126,7 @@ func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	info, view, err := readBackup(v.File, data)
+	info, view, err := admin.ReadBackup(v.File, data)
 	if err != nil {
 		return err
 	}
@@ -227,7 +163,7 @@ func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
 }
 
 // explainLost prints which tokens become valid, and which jobs are not restored.
-func (v *snapshotRestoreCmd) explainLost(a *app, info *backupInfo, view *fsm.View) {
+func (v *snapshotRestoreCmd) explainLost(a *app, info *admin.BackupInfo, view *fsm.View) {
 	a.logf("this cluster replaces cluster %s, with the backup of %s; these tokens become valid, also if they were revoked since:",
 		info.ClusterID, info.SavedAt.Format(time.RFC3339))
 	for _, t := range info.Tokens {

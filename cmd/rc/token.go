@@ -2,12 +2,11 @@ package main
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
 	"rcd/internal/pki"
 	"rcd/wire"
 )
@@ -92,35 +91,12 @@ Examples:
     rc token list -o json`
 }
 
-var tokenListing = table.Listing[wire.Token]{
-	Name: func(t wire.Token) string { return t.ID },
-	Columns: []table.Column[wire.Token]{
-		{Heading: "ID", In: table.AllTables, Cell: func(t wire.Token) string { return t.ID }},
-		{Heading: "NAME", In: table.AllTables, Cell: func(t wire.Token) string { return human.Clean(t.Name) }},
-		{Heading: "ROLE", In: table.AllTables, Cell: func(t wire.Token) string { return t.Role }},
-		{Heading: "JOIN CODE", In: table.AllTables, Cell: func(t wire.Token) string {
-			if t.Uses == 0 {
-				return ""
-			}
-			return strconv.Itoa(t.Uses) + " left"
-		}},
-		{Heading: "EXPIRES", In: table.AllTables, Cell: func(t wire.Token) string {
-			if t.ExpiresAt == nil {
-				return "never"
-			}
-			return t.ExpiresAt.Local().Format(time.DateTime)
-		}},
-		{Heading: "CREATED", In: table.WideOnly, Cell: func(t wire.Token) string { return t.CreatedAt.Local().Format(time.DateTime) }},
-		{Heading: "BY", In: table.WideOnly, Cell: func(t wire.Token) string { return human.Clean(t.CreatedBy) }},
-	},
-}
-
 func (v *tokenListCmd) Run(a *app, c *client.Client) error {
 	list, err := c.Tokens(a.ctx)
 	if err != nil {
 		return err
 	}
-	return tokenListing.Print(a.stdout, v.Output, list, nil)
+	return admin.TokenListing.Print(a.stdout, v.Output, list, nil)
 }
 
 type tokenRevokeCmd struct {

@@ -1,17 +1,9 @@
 package main
 
 import (
-	"fmt"
-	"io"
-	"strings"
-	"time"
-
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
-	"rcd/wire"
 )
 
 type whyCmd struct {
@@ -50,49 +42,5 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	if !why.Complete && len(why.Steps) == v.N {
 		defer a.logf("only the last %d entries are listed; use -n for up to 100, or rc raft log with --job or --device", v.N)
 	}
-	return v.show(a.stdout, why, why.ID, func() error { return printWhy(a.stdout, why, v.Output == table.FormatWide) })
-}
-
-// printWhy prints a state and its history. Long sentences continue on the next line.
-func printWhy(w io.Writer, why *wire.Why, wide bool) error {
-	cols := term.TextWidth(w)
-	var text strings.Builder
-	paragraph := func(first, sentence string) {
-		for _, part := range human.Wrap(human.Clean(sentence), max(cols-len(first), table.MinLast)) {
-			fmt.Fprintf(&text, "%s%s\n", first, part)
-			first = strings.Repeat(" ", len(first))
-		}
-	}
-	paragraph("", why.State+".")
-	if len(why.Steps) > 0 || !why.Complete {
-		text.WriteString("\n")
-	}
-	noted := why.Complete || why.From == nil
-	gone := func() {
-		if !noted {
-			paragraph("", fmt.Sprintf("%s shows all entries only since %s; older ones may be missing.", why.Node, human.FullTime(why.From)))
-		}
-		noted = true
-	}
-	for _, step := range why.Steps {
-		if step.Index != 0 {
-			gone()
-		}
-		first := step.Time.UTC().Format(time.RFC3339) + "  "
-		if wide {
-			first += fmt.Sprintf("%-8s", indexText(step.Index))
-		}
-		paragraph(first, step.Text+".")
-	}
-	gone()
-	_, err := io.WriteString(w, text.String())
-	return err
-}
-
-// indexText returns the index of an entry, or a dash for a step whose entry is gone.
-func indexText(index uint64) string {
-	if index == 0 {
-		return "-"
-	}
-	return fmt.Sprint(index)
+	return v.show(a.stdout, why, why.ID, func() error { return describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide) })
 }

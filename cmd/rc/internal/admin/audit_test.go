@@ -1,4 +1,4 @@
-package main
+package admin
 
 import (
 	"strings"
@@ -15,7 +15,7 @@ func TestAuditFitsTheTerminal(t *testing.T) {
 	}
 	for width, want := range map[int]int{80: 80, 120: 120, 1000: 208} {
 		var out strings.Builder
-		if err := changeListing.Print(&table.Page{Writer: &out, Cols: width}, table.FormatTable, changes, nil); err != nil {
+		if err := ChangeListing.Print(&table.Page{Writer: &out, Cols: width}, table.FormatTable, changes, nil); err != nil {
 			t.Fatal(err)
 		}
 		longest := 0

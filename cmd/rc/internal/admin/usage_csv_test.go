@@ -1,4 +1,4 @@
-package main
+package admin
 
 import (
 	"encoding/csv"
@@ -11,7 +11,7 @@ import (
 func TestNamesInCSVAreNotFormulas(t *testing.T) {
 	for name, want := range map[string]string{"=1+1": "'=1+1", "@x": "'@x", "ann@laptop": "ann@laptop", "a,\"b\n": "a,\"b "} {
 		var out strings.Builder
-		if err := usageCSV(&out, "user", []wire.UsageRow{{Name: name}}); err != nil {
+		if err := UsageCSV(&out, "user", []wire.UsageRow{{Name: name}}); err != nil {
 			t.Fatal(err)
 		}
 		rows, err := csv.NewReader(strings.NewReader(out.String())).ReadAll()

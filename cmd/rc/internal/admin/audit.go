@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/wire"
+)
+
+// changeWords describes the actions of wire.Change. Others are shown as they are.
+var changeWords = map[string]string{
+	"job.enqueue": "submit", "job.kill": "kill", "lease.extend": "extend", "lease.release": "release",
+	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
+	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
+	"config.set": "set", "member.remove": "remove controller", "ca.rotate": "replace CA",
+	"quota.set": "set quota", "backup.restore": "restore backup", "files.ready": "finish files of",
+}
+
+// submitWords describes the submits that users do not know as such, by the kind of their job.
+var submitWords = map[string]string{"hold": "hold", "copy": "copy files"}
+
+// ChangeListing is the table of rc audit.
+var ChangeListing = table.Listing[wire.Change]{
+	Name: func(e wire.Change) string { return fmt.Sprint(e.Index) },
+	Columns: []table.Column[wire.Change]{
+		{Heading: "INDEX", In: table.WideOnly, Cell: func(e wire.Change) string { return fmt.Sprint(e.Index) }},
+		{Heading: "TIME", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Time }},
+		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.Change) string { return subsecond.ReplaceAllString(e.Time, "Z") }},
+		{Heading: "WHO", In: table.AllTables, Cell: func(e wire.Change) string {
+			if e.Claimed {
+				return human.WithNote(e.Who, "claimed")
+			}
+			return e.Who
+		}},
+		{Heading: "ROLE", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Role }},
+		{Heading: "ADDRESS", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Address }},
+		{Heading: "REQUEST", In: table.WideOnly, Cell: func(e wire.Change) string { return e.RequestID }},
+		{Heading: "CHANGE", In: table.AllTables, Cell: func(e wire.Change) string {
+			return strings.TrimSpace(cmp.Or(submitWords[e.JobKind], changeWords[e.Action], e.Action) + " " + e.Target)
+		}},
+		{Heading: "DECISION", In: table.AllTables, Cell: func(e wire.Change) string { return e.Decision }},
+	},
+}
+
+var subsecond = regexp.MustCompile(`\.[0-9]+Z$`)

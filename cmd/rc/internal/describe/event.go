@@ -1,0 +1,37 @@
+package describe
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
+	"rcd/wire"
+)
+
+// EventLine returns one event as text: its time, name and object, and the new state.
+func EventLine(e client.Event) string {
+	if e.Reset {
+		text := "-  events may be missing here; check the current state: rc ps, rc devices"
+		var why wire.EventReset
+		if json.Unmarshal(e.Payload, &why) == nil && why.Reason != "" {
+			text += " (" + human.Clean(why.Reason) + ")"
+		}
+		return text
+	}
+	text := e.At.UTC().Format(time.RFC3339) + "  " + human.Clean(human.FirstOf(e.Name, e.Kind))
+	var job wire.JobEvent
+	if json.Unmarshal(e.Payload, &job) == nil && job.JobID != "" {
+		// The state is empty if the job was also deleted.
+		return strings.TrimRight(text+"  "+human.Clean(job.JobID+" "+human.FirstOf(job.Message, human.WithNote(job.State, job.Reason))), " ")
+	}
+	var devices []wire.DeviceView
+	if json.Unmarshal(e.Payload, &devices) == nil {
+		for _, d := range devices {
+			text += "  " + human.Clean(d.Device.ID+" "+human.WithNote(d.Device.State, StateNote(d, human.Whole)))
+		}
+		return text
+	}
+	return strings.TrimRight(text+"  "+human.Clean(e.DeviceID), " ")
+}

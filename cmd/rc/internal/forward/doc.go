@@ -1,0 +1,2 @@
+// Package forward carries the connections of rc forward from a local listener to a port in a hold or job.
+package forward

@@ -1,0 +1,113 @@
+package ui
+
+import (
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"rcd/wire"
+)
+
+// Gate passes on the requests of one browser session and of programs with a token. All others are
+// refused, because any account and any web page can connect to 127.0.0.1.
+type Gate struct {
+	next     http.Handler
+	token    string            // for programs
+	cookie   http.Cookie       // of browsers that have signed in
+	signedIn func(code string) // called with the next code
+
+	mu   sync.Mutex
+	code string // for the next browser; guarded by mu
+}
+
+// NewGate returns a gate with new secrets.
+func NewGate(next http.Handler, signedIn func(code string)) *Gate {
+	return &Gate{next: next, token: rand.Text(), code: rand.Text(), signedIn: signedIn, cookie: http.Cookie{
+		Name:  "rc_ui_" + rand.Text()[:8], // browsers send the cookies of all ports of a host
+		Value: rand.Text(), Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode,
+	}}
+}
+
+// Access returns the code for the next browser, and the token for programs.
+func (g *Gate) Access() (code, token string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.code, g.token
+}
+
+func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	code := r.URL.Query().Get("code")
+	switch {
+	case !isLoopback(r.Host):
+		forbid(w, http.StatusForbidden, wire.CodeForbidden, "rc ui accepts only 127.0.0.1, localhost and [::1]; use one of them in the address")
+	case r.Method == http.MethodGet && r.URL.Path == "/" && code != "":
+		g.signIn(w, r, code)
+	case !sameOrigin(r):
+		forbid(w, http.StatusForbidden, wire.CodeForbidden, "rc ui refuses requests of other web pages")
+	case !g.knows(r):
+		forbid(w, http.StatusUnauthorized, wire.CodeUnauthorized, "open the address that rc ui has printed, or use the printed token")
+	default:
+		g.next.ServeHTTP(w, r)
+	}
+}
+
+// signIn starts the session of a browser if the code is valid, and replaces the code.
+func (g *Gate) signIn(w http.ResponseWriter, r *http.Request, code string) {
+	g.mu.Lock()
+	valid := equal(code, g.code)
+	if valid {
+		g.code = rand.Text()
+		defer g.signedIn(g.code)
+	}
+	g.mu.Unlock()
+	if !valid && !g.knows(r) {
+		forbid(w, http.StatusForbidden, wire.CodeForbidden, "this address was already used; rc ui has printed another one")
+		return
+	}
+	http.SetCookie(w, &g.cookie)
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Referrer-Policy", "no-referrer")
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	// After a redirect, browsers would not send the cookie if the address was opened from a page of
+	// another site, such as a terminal in a browser.
+	_, _ = io.WriteString(w, `<!doctype html><title>rc</title><meta http-equiv="refresh" content="0;url=/"><a href="/">Dashboard</a>`)
+}
+
+// knows reports whether a request has the token or the cookie.
+func (g *Gate) knows(r *http.Request) bool {
+	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	cookie, err := r.Cookie(g.cookie.Name)
+	return equal(token, g.token) || err == nil && equal(cookie.Value, g.cookie.Value)
+}
+
+// equal compares secrets in constant time.
+func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+
+// isLoopback reports whether a request was sent to a name of this machine. Other names can belong to
+// a web page whose DNS server returns 127.0.0.1. ssh -L may change the port.
+func isLoopback(host string) bool {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	return slices.Contains([]string{"127.0.0.1", "localhost", "::1", "[::1]"}, strings.ToLower(host))
+}
+
+// sameOrigin reports whether a request is not from a page of another origin. A page on another port
+// of this machine is one, too, although it is the same site for cookies.
+func sameOrigin(r *http.Request) bool {
+	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
+	return (origin == "" || origin == "http://"+r.Host) && slices.Contains([]string{"", "none", "same-origin"}, site)
+}
+
+// forbid sends an error in the format of the API.
+func forbid(w http.ResponseWriter, status int, code, message string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(wire.Error{Code: code, Message: message})
+}
