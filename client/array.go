@@ -1,0 +1,148 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"rcd/internal/clock"
+	"rcd/wire"
+)
+
+// ArrayOptions describe the members of an array.
+type ArrayOptions struct {
+	// Each lists the axes. There is one job for each combination of their values, up to 10,000. The last axis
+	// varies fastest.
+	Each []wire.Axis
+	// AtOnce is how many members may run at the same time; 0: no limit.
+	AtOnce int
+	// MaxFails is the number of failed members at which the rest is cancelled; 0: no limit.
+	MaxFails int
+}
+
+// SubmitArray submits one job for each combination of values, all or none. {NAME} in the command and in the
+// values of the environment is replaced by the member's value. Retries and errors are those of Submit.
+func (c *Client) SubmitArray(ctx context.Context, o SubmitOptions, a ArrayOptions) (*wire.Array, error) {
+	o.Submitter = cmp.Or(o.Submitter, c.submitter)
+	if err := cmp.Or(o.check(), a.check()); err != nil {
+		return nil, err
+	}
+	array, _, err := fetch[wire.Array](ctx, c, &call{
+		method: http.MethodPost, path: "/v1/arrays", headers: o.headers,
+		in:        wire.ArrayRequest{Job: o.request(), Each: a.Each, AtOnce: a.AtOnce, MaxFails: a.MaxFails},
+		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
+	})
+	return array, err
+}
+
+// check returns an error for a value that is not UTF-8, which JSON would silently change.
+func (a ArrayOptions) check() error {
+	for _, axis := range a.Each {
+		for _, value := range axis.Values {
+			if !utf8.ValidString(value) {
+				return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
+					Message: fmt.Sprintf("the value %.100q of %s is not UTF-8; convert it", value, axis.Name)}
+			}
+		}
+	}
+	return nil
+}
+
+// arrayPath returns the path of an array, followed by rest, such as "/kill".
+func arrayPath(id, rest string) string { return "/v1/arrays/" + url.PathEscape(id) + rest }
+
+// Array returns the summary of the array with an ID such as "a-12".
+func (c *Client) Array(ctx context.Context, id string) (*wire.Array, error) {
+	array, _, err := c.ArraySince(ctx, id, Since{})
+	return array, err
+}
+
+// ArraySince is Array that waits for a change of a member, as DevicesSince does.
+func (c *Client) ArraySince(ctx context.Context, id string, s Since) (*wire.Array, uint64, error) {
+	return fetch[wire.Array](ctx, c, s.read(arrayPath(id, ""), url.Values{}, c.retryTimeout))
+}
+
+// arrayPace is the least time between two requests of WaitArray. The members of an array can end faster
+// than anyone reads its progress.
+const arrayPace = 100 * time.Millisecond
+
+// WaitArray waits until all members of an array have ended, and returns it; check its State. It calls
+// onProgress, if not nil, at the start, after changes, every few seconds and at the end.
+//
+// It retries during outages up to LongRetryTimeout. An error does not mean that the array has failed. See
+// WatchQueued for the end of the context.
+func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire.Array)) (*wire.Array, error) {
+	defer c.monitor.use()() // also between the requests, so that its connections stay open
+	since := Since{Wait: lookWait}
+	for {
+		begun := time.Now()
+		array, index, err := fetch[wire.Array](ctx, c, since.read(arrayPath(id, ""), url.Values{}, c.longRetryTimeout))
+		if err == nil {
+			if onProgress != nil {
+				onProgress(array)
+			}
+			if array.Ended() {
+				return array, nil
+			}
+			pause := arrayPace - time.Since(begun)
+			if since.Index = index; index == 0 {
+				pause = pollEvery
+			}
+			err = clock.Sleep(ctx, max(pause, 0))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("wait for array %s: %w", id, err)
+		}
+	}
+}
+
+// MembersOptions select the members of an array.
+type MembersOptions struct {
+	Result    wire.ArrayState // "": all
+	LastLines bool            // add the last line of each member's output
+	Limit     int             // 0: all
+	Cursor    string          // the NextCursor of an earlier call, or the ID of the first job to return
+}
+
+// ArrayMembers returns the table of an array. It reads as many pages as the limit needs; the summary is
+// that of the last one. NextCursor is set only if the limit has left members out.
+func (c *Client) ArrayMembers(ctx context.Context, id string, o MembersOptions) (*wire.ArrayMembers, error) {
+	members := []wire.ArrayMember{}
+	for {
+		q := url.Values{}
+		if o.Result != "" {
+			q.Set("result", string(o.Result))
+		}
+		if o.LastLines {
+			q.Set("last_line", "true")
+		}
+		if o.Limit != 0 {
+			q.Set("limit", strconv.Itoa(o.Limit-len(members)))
+		}
+		if o.Cursor != "" {
+			q.Set("cursor", o.Cursor)
+		}
+		page, _, err := fetch[wire.ArrayMembers](ctx, c, Since{}.read(arrayPath(id, "/members"), q, c.retryTimeout))
+		if err != nil {
+			return nil, err
+		}
+		members = append(members, page.Members...)
+		if page.NextCursor == "" || page.NextCursor == o.Cursor || o.Limit != 0 && len(members) >= o.Limit {
+			page.Members = members
+			return page, nil
+		}
+		o.Cursor = page.NextCursor
+	}
+}
+
+// KillArray cancels the queued members of an array and requests the end of the running ones, in one step.
+// It returns the array and does not wait for the end. Only the submitter and an admin can do this.
+// ErrNotCancellable means that all members have ended.
+func (c *Client) KillArray(ctx context.Context, id, submitter string) (*wire.Array, error) {
+	return change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(submitter, c.submitter)})
+}
