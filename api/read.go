@@ -266,7 +266,7 @@ func (v *view) state(_ *http.Request, who Identity) (any, error) {
 		QueuedWaitingSeconds: map[string]int64{},
 		ExpectedStarts:       map[string]wire.ExpectedStart{},
 	}
-	for job := range v.Queued() {
+	for job := range v.AllQueued() {
 		if len(out.Queued) < fsm.MaxForecast {
 			out.ExpectedStarts[job.ID()] = v.expectedStart(job)
 		}

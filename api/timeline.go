@@ -112,11 +112,15 @@ func (v *view) queue(r *http.Request, who Identity) (any, error) {
 		return nil, query.err
 	}
 	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}}
-	for j := range v.Queued() {
+	for j := range v.AllQueued() {
 		if len(out.Jobs) == int(limit) {
 			break
 		}
-		out.Jobs = append(out.Jobs, wire.JobView{Job: wireJob(who, j), QueuePosition: len(out.Jobs) + 1, Waiting: v.waiting(j)})
+		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waiting(j)}
+		if j.InQueue() {
+			one.QueuePosition = len(out.Jobs) + 1
+		}
+		out.Jobs = append(out.Jobs, one)
 	}
 	return out, nil
 }

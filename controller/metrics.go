@@ -78,7 +78,8 @@ func (m *measurements) count(view *fsm.View, events []command.Event) {
 		switch {
 		case j == nil:
 		case e.Kind == command.EventJobPlaced && j.Kind != model.KindCopy && j.Hold == 0 && j.Rank == 0 && j.Attempt == 0:
-			m.wait.Observe(time.Duration(view.UptimeMS()-j.QueuedUptimeMS) * time.Millisecond)
+			// Only QueuedAtMS excludes the time at a gate, and only uptime the time without a leader.
+			m.wait.Observe(time.Duration(min(view.UptimeMS()-j.QueuedUptimeMS, view.NowMS()-j.QueuedAtMS)) * time.Millisecond)
 		case e.Kind == command.EventJobEnded && j.Kind == model.KindJob && j.State.Terminal():
 			m.ended.Count(j.State.String())
 		}

@@ -21,9 +21,9 @@ type queueLimit struct {
 // start is accepted.
 func (t *txn) admitToQueue(rows []model.Job) outcome {
 	limits := [...]queueLimit{
-		{heldQueued, t.settings.MaxQueued, int64(t.queue.len()), int64(len(rows))},
+		{heldQueued, t.settings.MaxQueued, int64(t.queue.len() + t.gated.len()), int64(len(rows))},
 		{heldQueuedBytes, t.settings.MaxQueuedBytes, t.queuedBytes, bytesOfAllRanks(rows)},
-		{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors()), int64(t.newSelectors(rows))},
+		{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors() + t.held.gated.Len()), int64(t.newSelectors(rows))},
 	}
 	for _, l := range limits {
 		if l.more == 0 || t.admits(l, rows) {
@@ -33,7 +33,7 @@ func (t *txn) admitToQueue(rows []model.Job) outcome {
 		// queue could grow with each such entry. Scheduler.Pending would not do: it can differ
 		// on a controller that has restored a snapshot.
 		bounded := len(t.events) == 0 || l.total < 2*fair.Ceiling(l.limit)
-		if len(rows) == 1 && bounded && t.sched.Placeable(&rows[0], t.UptimeMS()) {
+		if len(rows) == 1 && rows[0].Gates == 0 && bounded && t.sched.Placeable(&rows[0], t.UptimeMS()) {
 			continue
 		}
 		return t.queueFull(l)

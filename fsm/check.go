@@ -144,6 +144,8 @@ func (c *checker) job(j *model.Job) {
 		c.found("job %d has an exit code and a late one", j.Number)
 	case j.Idle != nil && (j.State != model.JobRunning || j.Hold != 0 || j.Kind == model.KindCopy):
 		c.found("job %d (%s) is idle", j.Number, j.State)
+	case j.Gates != 0 && (j.State != model.JobQueued || j.Retrying):
+		c.found("job %d (%s) is at a gate", j.Number, j.State)
 	case j.State == model.JobQueued && j.Kind == model.KindCopy:
 		c.found("copy %d is queued", j.Number)
 	case j.State == model.JobQueued && j.QueueAtMS != scheduler.KeyAt(j.QueuedUptimeMS, j.Priority, c.v.settings.AgingMS):

@@ -250,7 +250,9 @@ func (t *txn) newSelectors(rows []model.Job) int {
 	var fresh []string
 	for i := range rows {
 		if text := t.sched.NewSelector(&rows[i]); text != "" {
-			fresh = append(fresh, text)
+			if _, known := t.held.gated.Get(targetKey(&rows[i])); !known {
+				fresh = append(fresh, text)
+			}
 		}
 	}
 	slices.Sort(fresh)

@@ -41,6 +41,8 @@ func (f *Forecast) StartOf(j *model.Job) Start {
 	switch {
 	case ok:
 		return start
+	case j.Gates != 0:
+		return Start{Note: gateNote(j.Gates)}
 	case j.Retrying:
 		return Start{Note: "it starts " + afterRanks}
 	case j.Number > f.last:

@@ -33,18 +33,22 @@ type amounts [resources]int64
 type holdings struct {
 	users     *btree.Map[string, amounts] // without users that hold nothing
 	selectors *btree.Map[string, int64]   // number of queued jobs, by submitter and selector
+	gated     *btree.Map[string, int64]   // number of jobs at gates, by selector
 	total     amounts
 }
 
 func (h *holdings) clear() {
 	*h = holdings{users: btree.NewMap[string, amounts](treeDegree), selectors: btree.NewMap[string, int64](treeDegree)}
+	h.gated = btree.NewMap[string, int64](treeDegree)
 }
 
-func (h *holdings) fork() { h.users, h.selectors = h.users.IsoCopy(), h.selectors.IsoCopy() }
+func (h *holdings) fork() {
+	h.users, h.selectors, h.gated = h.users.IsoCopy(), h.selectors.IsoCopy(), h.gated.IsoCopy()
+}
 
 func (h *holdings) equal(other keys) bool {
 	o := other.(*holdings)
-	return h.total == o.total && sameMap(h.users, o.users) && sameMap(h.selectors, o.selectors)
+	return h.total == o.total && sameMap(h.users, o.users) && sameMap(h.selectors, o.selectors) && sameMap(h.gated, o.gated)
 }
 
 func sameMap[V comparable](a, b *btree.Map[string, V]) bool {
@@ -81,22 +85,33 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	default:
 		by[heldQueuedBytes] = jobBytes(j)
 	}
-	if j.InQueue() {
+	if j.InQueue() || j.Gated() {
 		by[heldQueued] = 1
 		if key := selectorKey(j); key != "" {
-			was, _ := h.selectors.Get(key)
-			if was+sign == 0 {
-				h.selectors.Delete(key)
-			} else {
-				h.selectors.Set(key, was+sign)
-			}
-			if was == 0 || was+sign == 0 {
+			if countKey(h.selectors, key, sign) {
 				by[heldSelectors] = 1
+			}
+			if j.Gated() {
+				countKey(h.gated, targetKey(j), sign)
 			}
 		}
 	}
 	h.add(j.Submitter, by, sign)
 }
+
+// countKey adds sign to a counter, and reports whether that has created or deleted it.
+func countKey(counters *btree.Map[string, int64], key string, sign int64) bool {
+	was, _ := counters.Get(key)
+	if was+sign == 0 {
+		counters.Delete(key)
+	} else {
+		counters.Set(key, was+sign)
+	}
+	return was == 0 || was+sign == 0
+}
+
+// targetKey returns the key of a job in holdings.gated.
+func targetKey(j *model.Job) string { return j.Pinned + "\x00" + j.Selector }
 
 // selectorKey returns the key of a job in holdings.selectors, or "" if it names one device. A
 // submitter contains no control character.

@@ -60,9 +60,9 @@ func keysOf(j *model.Job) (k jobKeys) {
 		if k.pinned = j.PinnedDevices(); k.pinned == nil {
 			k.selector = namedKey{j.Selector, k.queue}
 		}
-		if j.StartByMS != 0 {
-			k.start = at(j.StartByMS)
-		}
+	}
+	if j.StartByMS != 0 && (j.InQueue() || j.Gated()) {
+		k.start = at(j.StartByMS)
 	}
 	return k
 }
@@ -72,6 +72,7 @@ func keysOf(j *model.Job) (k jobKeys) {
 func (v *View) indexJob(old, now *model.Job) {
 	was, is := keysOf(old), keysOf(now)
 	v.queue.move(was.queue, is.queue)
+	v.indexGates(old, now)
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
 	v.byUserEnd.move(was.userEnd, is.userEnd)

@@ -218,8 +218,9 @@ type Counts struct {
 
 // Counts returns the sizes of the tables. Its cost does not depend on them.
 func (v *View) Counts() Counts {
+	queued := v.queue.len() + v.gated.len()
 	return Counts{
-		Jobs: v.jobs.len(), Queued: v.queue.len(), Active: v.jobs.len() - v.queue.len() - v.byEnd.len(), Finished: v.byEnd.len(),
+		Jobs: v.jobs.len(), Queued: queued, Active: v.jobs.len() - queued - v.byEnd.len(), Finished: v.byEnd.len(),
 		Leases: v.leases.len(), Devices: v.devices.len(), Agents: v.agents.len(), Requests: v.requests.len(),
 	}
 }
@@ -238,7 +239,7 @@ func (v *View) String() string {
 	return "index " + strconv.FormatUint(v.index, 10) + " digest " + v.digest.String()
 }
 
-// Queued yields the queued jobs in scheduling order.
+// Queued yields the queued jobs in scheduling order, without those at a gate; see AllQueued.
 func (v *View) Queued() iter.Seq[*model.Job] {
 	return func(yield func(*model.Job) bool) {
 		v.queue.tree.Scan(func(o scheduler.Order) bool { return yield(v.jobs.get(o.Number)) })

@@ -118,14 +118,16 @@ func (t *txn) dropHost(host string) {
 	t.reviewWithholding()
 }
 
-// pinnedTo returns the queued jobs that are pinned to a device, in order.
+// pinnedTo returns the queued jobs that are pinned to a device, in order, those at a gate last.
 func (t *txn) pinnedTo(device string) []*model.Job {
 	var rows []*model.Job
-	t.pinned.tree.Ascend(namedKey{device, firstOrder}, func(k namedKey) bool {
-		if k.name == device {
-			rows = append(rows, t.mustJob(k.Number))
-		}
-		return k.name == device
-	})
+	for _, x := range []*index[namedKey]{&t.pinned, &t.gatedPins} {
+		x.tree.Ascend(namedKey{device, firstOrder}, func(k namedKey) bool {
+			if k.name == device {
+				rows = append(rows, t.mustJob(k.Number))
+			}
+			return k.name == device
+		})
+	}
 	return rows
 }

@@ -72,6 +72,9 @@ func (t *txn) abandon(name string, commands int) {
 
 // putJob stores a job and updates the indexes and the scheduler.
 func (t *txn) putJob(row model.Job) *model.Job {
+	if row.State != model.JobQueued {
+		row.Gates = 0
+	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
 	was, is := old != nil && old.InQueue(), now.InQueue()

@@ -39,6 +39,10 @@ const (
 	WaitHostOutdated WaitCode = "host_outdated"
 	// WaitRetrying: the job starts again when it has ended on all of its hosts.
 	WaitRetrying WaitCode = "retrying"
+	// WaitAfter: a job or array that the job depends on has not ended.
+	WaitAfter WaitCode = "after"
+	// WaitAtOnce: the array of the job runs as many jobs as it may.
+	WaitAtOnce WaitCode = "at_once"
 )
 
 // afterRanks is when a job on several hosts starts again.
@@ -95,6 +99,9 @@ func (v *View) WaitingAt(number uint64, nowMS int64) []WaitReason {
 	if j == nil || j.State != model.JobQueued {
 		return nil
 	}
+	if j.Gates != 0 { // without the cost of a survey
+		return v.gateReasons(j)
+	}
 	s, err := v.survey(j, nowMS)
 	if err != nil {
 		return nil // checked at submit
@@ -104,6 +111,9 @@ func (v *View) WaitingAt(number uint64, nowMS int64) []WaitReason {
 
 // reasons returns why a job does not start now, the most important reason first.
 func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
+	if s.job.Gates != 0 {
+		return v.gateReasons(s.job)
+	}
 	if s.job.Retrying {
 		return []WaitReason{{Code: WaitRetrying, Message: "it starts again " + afterRanks}}
 	}

@@ -93,6 +93,8 @@ type Job struct {
 	// EndingNoticeS is the MaxRuntimeS for which the webhook about the coming end of the hold was added;
 	// 0: none yet.
 	EndingNoticeS int64 `cbor:"85,keyasint,omitempty"`
+	// Gates are those at which a queued job waits. When the last one opens, QueuedAtMS is set again.
+	Gates Gates `cbor:"130,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.
@@ -106,7 +108,9 @@ type Idle struct {
 
 // InQueue reports whether the scheduler places the job. A job on several hosts is queued as the one
 // of rank 0.
-func (j *Job) InQueue() bool { return j.State == JobQueued && j.Rank == 0 && !j.Retrying }
+func (j *Job) InQueue() bool {
+	return j.State == JobQueued && j.Rank == 0 && !j.Retrying && j.Gates == 0
+}
 
 // AwaitsFiles reports whether the job must not start yet, because its files are not complete.
 func (j *Job) AwaitsFiles() bool { return j.Files && !j.FilesReady && j.Kind == KindJob }

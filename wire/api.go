@@ -693,6 +693,8 @@ const (
 	WaitQuota          = "over_quota"
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
+	WaitAfter          = "after"
+	WaitAtOnce         = "at_once"
 )
 
 // WaitDevice is a device that a job could use, and why it is not available.

@@ -173,7 +173,7 @@ func (v *snapshotRestoreCmd) explainLost(a *app, info *admin.BackupInfo, view *f
 	if v.Queue {
 		return
 	}
-	for j := range view.Queued() {
+	for j := range view.AllQueued() {
 		a.logf("not restored, because it may have run since: %s of %s: %s", j.ID(), j.Submitter, human.WholeCommand(j.Command))
 	}
 }

@@ -1,0 +1,14 @@
+package model
+
+// Gates is the set of conditions for which a queued job waits before it competes for devices.
+type Gates uint8
+
+// The gates.
+const (
+	GateAfter  Gates = 1 << iota // a job or array in After has not ended
+	GateAtOnce                   // its array runs as many jobs as it may
+)
+
+// Gated reports whether the job is queued and waits at a gate. Like InQueue, it is true only for rank 0
+// of a job on several hosts.
+func (j *Job) Gated() bool { return j.State == JobQueued && j.Rank == 0 && j.Gates != 0 }
