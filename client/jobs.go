@@ -221,6 +221,7 @@ type JobsOptions struct {
 	Submitter string
 	State     string
 	Hold      string // complete ID of the hold that contains the jobs
+	Array     string // ID of the array whose members the jobs are
 	// Cursor is the NextCursor of the last page. The filters must then be empty or the same.
 	Cursor string
 }

@@ -79,6 +79,12 @@ type Job struct {
 
 	Notify []string `json:"notify,omitempty"` // the people whom notifications about the job mention
 
+	// Array is the array of which the job is a member, "a-…". ArrayIndex is the index of its combination, from 0,
+	// and Each contains its values by the names of the axes. Command and Env have the values in place.
+	Array      string            `json:"array,omitempty"`
+	ArrayIndex *int              `json:"array_index,omitempty"`
+	Each       map[string]string `json:"each,omitempty"`
+
 	// EnvNames replaces Env for callers whose token is not that of the submitter. It contains only
 	// the names, sorted.
 	EnvNames []string `json:"env_names,omitempty"`
@@ -241,6 +247,8 @@ type State struct {
 	QueuedWaitingSeconds map[string]int64 `json:"queued_waiting_seconds,omitempty"`
 	// ExpectedStarts contains the first 1,000 queued jobs, by ID.
 	ExpectedStarts map[string]ExpectedStart `json:"expected_starts,omitempty"`
+	// Arrays are the arrays that have not ended, oldest first. Their members are also in Jobs and Queued.
+	Arrays []Array `json:"arrays,omitempty"`
 }
 
 // SubmitRequest is the body of POST /v1/jobs.
