@@ -9,6 +9,9 @@ import (
 // all options of the job; 0: any. An older agent would ignore an option and run the job without it, so the
 // lease table uses only hosts with this version. Each new option that a host must not ignore belongs here.
 func (s *JobSpec) HostProtocol() int {
+	if s.MemoryBytes != 0 {
+		return protocolMemory
+	}
 	if s.Bundle != nil {
 		return protocolBundles
 	}
@@ -21,15 +24,29 @@ func (s *JobSpec) HostProtocol() int {
 // protocolTerm is the beginning of the term that SelectHosts appends.
 const protocolTerm = "," + ProtocolLabel + ">="
 
-// SelectHosts restricts the selector of a job, if it has one, to hosts that support all its options.
+// SelectHosts restricts the selector of a job, if it has one, to hosts that support all its options and
+// meet its requirements. A job with NoGPU that names no slot gets a selector for slots.
 func (s *JobSpec) SelectHosts() {
-	if version := s.HostProtocol(); version > 0 && s.Selector != "" {
-		s.Selector = WithoutProtocol(s.Selector) + fmt.Sprint(protocolTerm, version)
+	anySlot := s.NoGPU && s.Pinned == "" && s.Hold == 0 && s.Of == 0
+	version := s.HostProtocol()
+	if s.Selector == "" && !anySlot || version == 0 && !s.HasRequirements() {
+		return
+	}
+	s.Selector = WithoutProtocol(s.Selector)
+	if s.HasRequirements() {
+		if s.Selector != "" {
+			s.Selector += ","
+		}
+		s.Selector += s.requirementTerms()
+	}
+	if version > 0 {
+		s.Selector += fmt.Sprint(protocolTerm, version)
 	}
 }
 
-// WithoutProtocol returns a selector as it was submitted, without the term of SelectHosts.
+// WithoutProtocol returns a selector as it was submitted, without the terms of SelectHosts.
 func WithoutProtocol(selector string) string {
+	selector = withoutRequirements(selector)
 	if i := strings.LastIndex(selector, protocolTerm); i >= 0 && !strings.Contains(selector[i+1:], ",") {
 		return selector[:i]
 	}

@@ -31,6 +31,9 @@ const (
 	optFiles
 	optImage
 	optMounts
+	optNoGPU
+	optMemory
+	optCPUs
 	optNotify
 	optBundle
 )
@@ -71,6 +74,9 @@ func (s *JobSpec) options() option {
 		optFiles.when(s.Files) |
 		optImage.when(s.Image != "") |
 		optMounts.when(len(s.Mounts) > 0) |
+		optNoGPU.when(s.NoGPU) |
+		optMemory.when(s.MemoryBytes != 0) |
+		optCPUs.when(s.CPUs != 0) |
 		optNotify.when(len(s.Notify) > 0) |
 		optBundle.when(s.Bundle != nil)
 }
@@ -93,6 +99,7 @@ const (
 	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv
 	optsOfProcess   = optCommand | optCwd | optEnv | optIdleTimeout
 	optsOfContainer = optImage | optMounts
+	optsOfHost      = optNoGPU | optMemory | optCPUs
 	optsOfPlacement = optSelector | optCount | optHosts | optRetries
 	optsOfQueue     = optPriority | optNoWait
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
@@ -104,11 +111,11 @@ const filesNeedOneHost = "only a job on one host and outside of holds can start 
 var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
-		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optNotify |
+		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optFiles | optBundle | optHold | optOf,
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optNotify | optBundle | optHold | optOf,
+		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
 			{optSelector, "a job inside a hold runs on the devices of the hold; name some of them or none, and omit the selector"},
@@ -118,7 +125,7 @@ var (
 		},
 	}
 	holdOptions = kindOptions{
-		allows: optsOfAll | optMaxRuntime | optsOfContainer | optNotify | optsOfPlacement | optsOfQueue | optsOfSession,
+		allows: optsOfAll | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfPlacement | optsOfQueue | optsOfSession,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
 			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
@@ -130,6 +137,7 @@ var (
 		// The lease table accepts mounts. ValidateProcess refuses them, because there is no image.
 		allows: optsOfAll | optStdio | optOf | optMounts,
 		refuses: []refusal{
+			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
 			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optImage | optNotify,
 				"a copy uses no device and is never queued; omit everything except its device or job"},

@@ -51,7 +51,7 @@ func (s *JobSpec) Validate() error {
 	if err := s.ValidateOptions(); err != nil {
 		return err
 	}
-	return s.ValidateProcess()
+	return cmp.Or(s.checkSubmittedSelector(), s.ValidateProcess())
 }
 
 // ValidateOptions is the part of Validate that the lease table applies to each log entry: which
@@ -59,7 +59,7 @@ func (s *JobSpec) Validate() error {
 // unchanged, so the result for the existing fields must never change. A stricter rule belongs in
 // ValidateProcess or Validate.
 func (s *JobSpec) ValidateOptions() error {
-	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), CheckPriority(int(s.Priority)))
+	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), s.checkRequirements(), CheckPriority(int(s.Priority)))
 }
 
 // CheckPriority returns an error that wraps ErrPriority if a job cannot have this priority.
@@ -169,7 +169,7 @@ func (s *JobSpec) checkCopy() error {
 // checkQueued checks a job or a hold that waits for devices of its own.
 func (s *JobSpec) checkQueued() error {
 	switch {
-	case s.Pinned == "" && s.Selector == "":
+	case s.Pinned == "" && s.Selector == "" && !s.NoGPU:
 		return errors.New("no device given; name a device or a selector")
 	case s.Pinned != "" && s.Selector != "":
 		return errors.New("both a device and a selector given; use one of them")

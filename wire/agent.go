@@ -6,7 +6,7 @@ import "rcd/model"
 // an agent contains. Unknown fields are ignored, so a new field needs a new version only if an older agent
 // must not ignore it; see model.JobSpec.HostProtocol. Controllers accept agents from MinAgentProtocol on.
 const (
-	AgentProtocol    = 4 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle
+	AgentProtocol    = 5 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit
 	MinAgentProtocol = 1
 )
 
@@ -105,6 +105,9 @@ type Hello struct {
 	Passed []model.PassedCheck `cbor:"15,keyasint,omitempty"`
 	// Replaced are the names of devices whose hardware is now other devices of the host.
 	Replaced []string `cbor:"16,keyasint,omitempty"`
+	// Slots are the slots of the host, see model.SlotName. They are not in Devices, where an older
+	// controller would take them for GPUs.
+	Slots []model.DeviceSpec `cbor:"17,keyasint,omitempty"`
 }
 
 // Welcome admits an agent. Orders follow.

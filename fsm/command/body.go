@@ -40,6 +40,11 @@ type AgentRegister struct {
 	Faults []model.Fault `cbor:"10,keyasint,omitempty"`
 	// Replaced are the names of devices whose hardware is now other devices. They are retired.
 	Replaced []string `cbor:"11,keyasint,omitempty"`
+	// Slots are the slots of the host; see model.SlotName.
+	Slots []model.DeviceSpec `cbor:"12,keyasint,omitempty"`
+	// OnlySlots: the agent has registered while the cluster could not store slots. The command adds them,
+	// and changes nothing else.
+	OnlySlots bool `cbor:"13,keyasint,omitempty"`
 }
 
 // JobEnqueue queues all jobs of the command, or none.

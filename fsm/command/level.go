@@ -10,6 +10,9 @@ import (
 // resources and their shutdown.
 const levelHardware = 3
 
+// LevelSlots is the feature level at which hosts have slots, and jobs can ask for one, for memory or for CPUs.
+const LevelSlots = 3
+
 // levelRacks is the feature level at which a rack can be drained.
 const levelRacks = 3
 
@@ -26,6 +29,9 @@ func Level(body any) uint32 {
 	hardware := false
 	switch b := body.(type) {
 	case *JobEnqueue:
+		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasRequirements() }) {
+			return LevelSlots
+		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.Bundle != nil }) {
 			return LevelBundles
 		}
@@ -34,6 +40,9 @@ func Level(body any) uint32 {
 			return LevelBundles
 		}
 	case *AgentRegister:
+		if len(b.Slots) > 0 || b.OnlySlots {
+			return LevelSlots
+		}
 		hardware = len(b.Faults) > 0 || len(b.Replaced) > 0
 	case *JobFinish:
 		if b.Directory != "" {
@@ -65,7 +74,8 @@ func Lower(body any, level uint32) {
 	}
 	switch b := body.(type) {
 	case *AgentRegister:
-		b.Faults, b.Replaced = nil, nil // the host sends its faults again
+		b.Faults, b.Replaced = nil, nil   // the host sends its faults again
+		b.Slots, b.OnlySlots = nil, false // the leader adds them when the level has risen
 	case *JobStart:
 		b.Directory = ""
 	case *JobFinish:

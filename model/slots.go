@@ -1,0 +1,105 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A slot is a device without hardware, in which a job without a GPU runs. It has leases, a fence and a
+// quarantine like any other, but only what asks for slots sees it.
+
+// MaxSlots limits the slots of a host. They do not count towards Settings.MaxDevicesInHost.
+const MaxSlots = 64
+
+// MinMemoryBytes is the lowest JobSpec.MemoryBytes. Less is a number without its unit.
+const MinMemoryBytes = 16 << 20
+
+// Labels for the requirements of a job.
+const (
+	// SlotLabel is the label that the lease table gives to slots. A selector matches one only if it has
+	// this key.
+	SlotLabel = "rcd_slot"
+	// MemoryLabel is the memory of the host in bytes, and CPUsLabel the number of its CPUs.
+	MemoryLabel = "mem_total_bytes"
+	CPUsLabel   = "cpus"
+)
+
+// slotPrefix begins the names of slots. A host cannot declare a device with a slash in its name.
+const slotPrefix = "cpu/"
+
+// protocolMemory is the version of the agent protocol from which on hosts enforce JobSpec.MemoryBytes.
+const protocolMemory = 5
+
+// SlotName returns the name of slot n of a host, from 0.
+func SlotName(n int) string { return slotPrefix + strconv.Itoa(n) }
+
+// IsSlot reports whether a text is the name or the ID of a slot.
+func IsSlot(device string) bool {
+	return strings.HasPrefix(device[strings.LastIndexByte(device, ':')+1:], slotPrefix)
+}
+
+// IsSlot reports whether the device is a slot.
+func (d *Device) IsSlot() bool { return IsSlot(d.Name) }
+
+// CountDevices returns how many of the device IDs are no slots.
+func CountDevices(ids []string) (n int) {
+	for _, id := range ids {
+		if !IsSlot(id) {
+			n++
+		}
+	}
+	return n
+}
+
+// HasRequirements reports whether the job asks for a slot, for memory or for CPUs.
+func (s *JobSpec) HasRequirements() bool { return s.NoGPU || s.MemoryBytes != 0 || s.CPUs != 0 }
+
+// requirementTerms returns the terms that SelectHosts adds for the requirements. The first one is on
+// SlotLabel, which no submitted selector has, so that withoutRequirements finds where they begin.
+func (s *JobSpec) requirementTerms() string {
+	terms := SlotLabel
+	if !s.NoGPU {
+		terms = "!" + SlotLabel
+	}
+	if s.MemoryBytes != 0 {
+		terms += fmt.Sprintf(",%s>=%d", MemoryLabel, s.MemoryBytes)
+	}
+	if s.CPUs != 0 {
+		terms += fmt.Sprintf(",%s>=%d", CPUsLabel, s.CPUs)
+	}
+	return terms
+}
+
+func withoutRequirements(selector string) string {
+	if before, _, found := strings.Cut(selector, SlotLabel); found {
+		return strings.TrimSuffix(strings.TrimSuffix(before, "!"), ",")
+	}
+	return selector
+}
+
+// checkRequirements checks the options of this file against the others.
+func (s *JobSpec) checkRequirements() error {
+	pinned := s.PinnedDevices()
+	switch {
+	case s.MemoryBytes != 0 && s.MemoryBytes < MinMemoryBytes:
+		return errors.New("the memory of a job must be at least 16M; give a size with a unit, such as 64G")
+	case s.NoGPU && (s.Count > 1 || s.Hosts > 1):
+		return errors.New("a job without a GPU runs in one slot of one host; omit the numbers of devices and hosts")
+	case s.NoGPU && CountDevices(pinned) > 0:
+		return errors.New("a job without a GPU cannot name a device; choose its host with a selector, such as host=NAME")
+	case len(pinned) > 1 && slices.ContainsFunc(pinned, IsSlot):
+		return errors.New("a job can have one slot, and no other device with it; name only one")
+	}
+	return nil
+}
+
+// checkSubmittedSelector refuses a selector that asks for slots by itself.
+func (s *JobSpec) checkSubmittedSelector() error {
+	if strings.Contains(s.Selector, SlotLabel) {
+		return fmt.Errorf("the selector of a job cannot use %s; request no GPU instead (--gpus 0)", SlotLabel)
+	}
+	return nil
+}
