@@ -286,6 +286,7 @@ type cursor struct {
 	Submitter string `json:"s,omitempty"`
 	State     string `json:"t,omitempty"`
 	Hold      string `json:"h,omitempty"`
+	Name      string `json:"n,omitempty"`
 }
 
 // longestCursor limits the input to decode, in bytes. Names have at most a few hundred bytes.
@@ -304,7 +305,7 @@ func (c cursor) String() string {
 func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 	var none fsm.JobFilter
 	query := queryOf(r)
-	list := cursor{Limit: int(query.int("limit", 1, maxJobs, defaultJobs)), Device: query.Get("device"), Submitter: query.Get("submitter"), State: query.Get("state"), Hold: query.Get("hold")}
+	list := cursor{Limit: int(query.int("limit", 1, maxJobs, defaultJobs)), Device: query.Get("device"), Submitter: query.Get("submitter"), State: query.Get("state"), Hold: query.Get("hold"), Name: query.Get("name")}
 	if query.err != nil {
 		return cursor{}, none, query.err
 	}
@@ -313,7 +314,7 @@ func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 		if !ok {
 			return cursor{}, none, badRequest("invalid cursor; use next_cursor of the previous page, or omit it to start with the newest job")
 		}
-		for _, given := range [][2]string{{list.Device, from.Device}, {list.Submitter, from.Submitter}, {list.State, from.State}, {list.Hold, from.Hold}} {
+		for _, given := range [][2]string{{list.Device, from.Device}, {list.Submitter, from.Submitter}, {list.State, from.State}, {list.Hold, from.Hold}, {list.Name, from.Name}} {
 			if given[0] != "" && given[0] != given[1] {
 				return cursor{}, none, badRequest("the cursor belongs to a list with other filters; omit the filters, or start again without the cursor")
 			}
@@ -323,7 +324,7 @@ func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 		}
 		list = from
 	}
-	filter := fsm.JobFilter{Limit: list.Limit, Device: list.Device, Submitter: list.Submitter, Before: list.Before}
+	filter := fsm.JobFilter{Limit: list.Limit, Device: list.Device, Submitter: list.Submitter, Name: list.Name, Before: list.Before}
 	if list.State != "" {
 		state, ok := model.ParseJobState(list.State)
 		if !ok {

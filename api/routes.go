@@ -99,6 +99,7 @@ func (s *server) jobRoutes() []route {
 				{"limit", "maximum number of jobs, 1 to 200 (default 20)", 0},
 				{"device", "only jobs on this device or pinned to it", ""},
 				{"submitter", "only jobs of this submitter", ""},
+				{"name", "only jobs with exactly this name", ""},
 				{"state", "only jobs in this state", ""},
 				{"hold", "only jobs inside this hold (complete ID)", ""},
 				{"cursor", "next_cursor of the previous page, which includes the filters and the limit", ""},

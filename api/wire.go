@@ -74,6 +74,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		Image:              j.Image,
 		Mounts:             j.Mounts,
 		Notify:             j.Notify,
+		Name:               j.Name,
 	}
 	if j.Count > 1 {
 		out.Count = int(j.Count)

@@ -18,6 +18,9 @@ import (
 // SubmitOptions describe a job. Exactly one of DeviceID, Selector and Hold is given, but
 // a job inside a hold can use only some of its devices, in DeviceID.
 type SubmitOptions struct {
+	// Name is shown in lists, and filters them; see wire.SubmitRequest.
+	Name string
+
 	DeviceID string // several of one host are separated by commas
 	Selector string // picks devices by their labels, such as "vram>=40G" or AnyGPU
 	// Count is the number of devices on each host, and Hosts that of hosts, with a selector; 0: one.
@@ -145,7 +148,7 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // check returns an error for text that is not UTF-8. JSON would silently change it, for example to
 // the name of another file.
 func (o SubmitOptions) check() error {
-	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image}, slices.Concat(o.Command, o.Mounts, o.Notify)...)
+	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, o.Name}, slices.Concat(o.Command, o.Mounts, o.Notify)...)
 	for key, value := range o.Env {
 		all = append(all, key, value)
 	}
@@ -164,7 +167,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		DeviceID: o.DeviceID, Selector: o.Selector, Command: o.Command, Cwd: o.Cwd, Env: o.Env,
 		Submitter: o.Submitter, IdempotencyKey: o.IdempotencyKey, Priority: o.Priority,
 		MaxRuntimeSeconds: seconds(o.MaxRuntime), IdleTimeoutSeconds: seconds(o.IdleTimeout),
-		NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
+		Name: o.Name, NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 	}
@@ -219,6 +222,7 @@ type JobsOptions struct {
 	Limit     int // 1 to 200; 0 means the default of the controller (20)
 	Device    string
 	Submitter string
+	Name      string
 	State     string
 	Hold      string // complete ID of the hold that contains the jobs
 	Array     string // ID of the array whose members the jobs are

@@ -27,6 +27,7 @@ func (k namedKey) Less(l namedKey) bool {
 // jobKeys are the keys of a job in the indexes of View. The zero key means that the job is not in
 // the index.
 type jobKeys struct {
+	name                                         namedKey
 	queue, state, end, start, hold, session      scheduler.Order
 	selector, submitter, copies, userEnd, bundle namedKey
 	devices, pinned                              []string
@@ -39,6 +40,9 @@ func keysOf(j *model.Job) (k jobKeys) {
 	}
 	at := func(first int64) scheduler.Order { return scheduler.Order{At: first, Number: j.Number} }
 	k.state, k.submitter, k.devices = at(int64(j.State)), namedKey{j.Submitter, at(0)}, historyDevices(j)
+	if j.Name != "" {
+		k.name = namedKey{j.Name, at(0)}
+	}
 	if j.Hold != 0 {
 		k.hold = at(int64(j.Hold))
 	}
@@ -83,6 +87,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.sessions.move(was.session, is.session)
 	v.bySelector.move(was.selector, is.selector)
 	v.bySubmitter.move(was.submitter, is.submitter)
+	v.byName.move(was.name, is.name)
 	for _, d := range was.devices {
 		if !slices.Contains(is.devices, d) {
 			v.byDevice.drop(namedKey{d, scheduler.Order{Number: old.Number}})
@@ -197,7 +202,7 @@ const (
 // MaxFinishedBytes. It does not change while a job is queued, nor after its end.
 func jobBytes(j *model.Job) int64 {
 	n := rowBytes + len(j.Pinned) + len(j.Selector) + len(j.Cwd) + len(j.ClientCwd) + len(j.ClientVenv) + len(j.Submitter) +
-		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image)
+		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image) + len(j.Name)
 	for _, args := range [][]string{j.Command, j.Mounts} {
 		for _, arg := range args {
 			n += argBytes + len(arg)

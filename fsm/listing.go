@@ -13,6 +13,7 @@ type JobFilter struct {
 	Limit     int // 1 to MaxListed; other values are clamped
 	Device    string
 	Submitter string
+	Name      string
 	State     *model.JobState
 	Hold      uint64 // only jobs inside this hold; 0: all
 	Before    uint64 // only jobs with a smaller number, to continue a list; 0: all
@@ -70,6 +71,9 @@ func (v *View) lists(f *JobFilter) []list {
 	}
 	if f.Submitter != "" {
 		lists = append(lists, named(&v.bySubmitter, f.Submitter))
+	}
+	if f.Name != "" {
+		lists = append(lists, named(&v.byName, f.Name))
 	}
 	if f.Hold != 0 {
 		lists = append(lists, numbered(&v.byHold, int64(f.Hold)))

@@ -41,6 +41,7 @@ type View struct {
 	bySelector  index[namedKey]        // the other queued jobs by selector, in scheduling order
 	byDevice    index[namedKey]        // jobs by the devices that they were placed on, or are pinned to
 	bySubmitter index[namedKey]
+	byName      index[namedKey] // jobs that have a name
 	byUserEnd   index[namedKey] // terminal jobs by submitter, then like byEnd
 	held        holdings
 	requestAge  index[requestKey] // requests by age
@@ -145,7 +146,7 @@ func (v *View) tables() []rows {
 func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
-		&v.byUserEnd, &v.bundles, &v.held, &v.gated, &v.gatedPins,
+		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.gated, &v.gatedPins,
 	}
 }
 

@@ -36,6 +36,7 @@ const (
 	optCPUs
 	optNotify
 	optBundle
+	optName
 )
 
 func (o option) when(set bool) option {
@@ -78,6 +79,7 @@ func (s *JobSpec) options() option {
 		optMemory.when(s.MemoryBytes != 0) |
 		optCPUs.when(s.CPUs != 0) |
 		optNotify.when(len(s.Notify) > 0) |
+		optName.when(s.Name != "") |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -111,11 +113,11 @@ const filesNeedOneHost = "only a job on one host and outside of holds can start 
 var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
-		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optFiles | optBundle | optHold | optOf,
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf,
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
 			{optSelector, "a job inside a hold runs on the devices of the hold; name some of them or none, and omit the selector"},
@@ -125,7 +127,7 @@ var (
 		},
 	}
 	holdOptions = kindOptions{
-		allows: optsOfAll | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfPlacement | optsOfQueue | optsOfSession,
+		allows: optsOfAll | optName | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfPlacement | optsOfQueue | optsOfSession,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
 			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
@@ -139,7 +141,7 @@ var (
 		refuses: []refusal{
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optImage | optNotify,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optImage | optNotify | optName,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

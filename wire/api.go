@@ -34,6 +34,8 @@ type Job struct {
 	StartedAt          *time.Time `json:"started_at,omitempty"`
 	FinishedAt         *time.Time `json:"finished_at,omitempty"`
 
+	Name string `json:"name,omitempty"` // see SubmitRequest
+
 	Lease        string   `json:"lease,omitempty"`          // the fencing token, "l-…"
 	Devices      []string `json:"devices,omitempty"`        // only for several devices
 	Output       string   `json:"output,omitempty"`         // stored | partial: state of the output on its host at the end of the job
@@ -269,6 +271,8 @@ type SubmitRequest struct {
 	Kind               string            `json:"kind,omitempty"`
 	Reason             string            `json:"reason,omitempty"`
 	Stdio              string            `json:"stdio,omitempty"`
+	// Name is shown in lists, and filters them. It has up to 64 characters, and need not be unique.
+	Name string `json:"name,omitempty"`
 	// Count is the number of devices on each host, with a selector; 0: one.
 	Count int `json:"count,omitempty"`
 	// Hosts is the number of hosts on which the command runs, with a selector; 0: one. The response is

@@ -68,6 +68,7 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Image:        in.Image,
 		Mounts:       in.Mounts,
 		Notify:       in.Notify,
+		Name:         in.Name,
 	}, nil
 }
 

@@ -13,6 +13,9 @@ const levelHardware = 3
 // LevelSlots is the feature level at which hosts have slots, and jobs can ask for one, for memory or for CPUs.
 const LevelSlots = 3
 
+// levelNames is the feature level at which jobs can have a name.
+const levelNames = 3
+
 // levelRacks is the feature level at which a rack can be drained.
 const levelRacks = 3
 
@@ -29,6 +32,9 @@ func Level(body any) uint32 {
 	hardware := false
 	switch b := body.(type) {
 	case *JobEnqueue:
+		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.Name != "" }) {
+			return levelNames
+		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasRequirements() }) {
 			return LevelSlots
 		}
