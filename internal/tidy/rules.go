@@ -11,7 +11,7 @@ var layers = map[string]int{
 	"cmd/rcd": 9, "cmd/rc": 9,
 	"controller": 8, "cmd/rc/internal/mcp": 8, "cmd/rcd/internal/firstformat": 8,
 	"controller/internal/webhook": 7, "controller/internal/copying": 7, "controller/offline": 7, "cmd/rcd/internal/dev": 7, "cmd/rcd/internal/doctor": 7,
-	"cmd/rc/internal/job":   7,
+	"cmd/rc/internal/job": 7, "cmd/rc/internal/array": 7,
 	"cmd/rc/internal/admin": 6, "cmd/rc/internal/forward": 6, "cmd/rc/internal/ui": 6,
 	"api": 6, "agent": 6, "web": 6, "cmd/rc/internal/ssh": 7, "cmd/rc/internal/describe": 6, "cmd/rc/internal/config": 6,
 	"api/internal/peer": 5, "cmd/rc/internal/failure": 5, "cmd/rc/internal/table": 5,

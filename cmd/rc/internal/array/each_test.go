@@ -1,0 +1,168 @@
+package array
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"rcd/cmd/rc/internal/failure"
+)
+
+func parsed(t *testing.T, flags ...string) *Each {
+	t.Helper()
+	e, err := ParseEach(flags, strings.NewReader("from\nstdin\n"))
+	if err != nil {
+		t.Fatalf("%q: %v", flags, err)
+	}
+	return e
+}
+
+func TestValuesAreWhatAUserMeans(t *testing.T) {
+	for text, want := range map[string]string{
+		"0-3":                   "0|1|2|3",
+		"0-15:5":                "0|5|10|15",
+		"0-9:4":                 "0|4|8",
+		"08-11":                 "08|09|10|11",
+		"000-2":                 "000|001|002",
+		"8-010":                 "008|009|010",
+		"1-3,7":                 "1|2|3|7",
+		"5-5":                   "5",
+		"1..3":                  "1|2|3",
+		"0..4..2":               "0|2|4",
+		"1–3":                   "1|2|3",
+		"-2-1":                  "-2|-1|0|1",
+		"-3--2":                 "-3|-2",
+		"0.1-0.3:0.1":           "0.1|0.2|0.3",
+		"0-1:0.25":              "0.00|0.25|0.50|0.75|1.00",
+		"2023-2025":             "2023|2024|2025",
+		"1e-3,1e-4":             "1e-3|1e-4",
+		"-1":                    "-1",
+		"-1,0,007":              "-1|0|007",
+		"2024-01-05,2024-01-06": "2024-01-05|2024-01-06",
+		"2024-01,12-2024":       "2024-01|12-2024",
+		"resnet-50,a-z,16:9":    "resnet-50|a-z|16:9",
+		"../a,../b":             "../a|../b",
+		"a, b ,c,":              "a|b|c",
+		"a\nb\r\nc\n":           "a|b|c",
+		"k=1,k=2":               "k=1|k=2",
+		"[64,64],(1,[2,3]),x":   "[64,64]|(1,[2,3])|x",
+		":(,b":                  ":(|b",
+		`a\,b,0\-9,\@x,C:\data`: `a,b|0-9|@x|C:\data`,
+		"@-":                    "from|stdin",
+		"99999999999999999999-100000000000000000000": "99999999999999999999|100000000000000000000",
+	} {
+		e := parsed(t, "x="+text)
+		if got := strings.Join(e.Axes[0].Values, "|"); got != want || e.Warnings != nil {
+			t.Errorf("%q has the values %s and the warnings %q, want %s", text, got, e.Warnings, want)
+		}
+	}
+	if size := parsed(t, "a=1-100", "b=0-99").Size(); size != 10000 {
+		t.Errorf("the largest array has %d jobs", size)
+	}
+}
+
+func TestValuesThatCannotBeMeantAreRefusedWithTheNextStep(t *testing.T) {
+	for flags, want := range map[string]string{
+		"0-9":                            "NAME=VALUES",
+		"=1":                             "NAME=VALUES",
+		"x=":                             "empty",
+		"x=1,,2":                         "empty",
+		"x=9-0":                          "0-9",
+		"x=0-9:0":                        "step",
+		"x=0.10-0.50":                    "0.10-0.50:0.01",
+		"x=0-99%4":                       "--at-once 4",
+		"x=1e-5..1e-3":                   "@FILE",
+		"x=1e-5-1e-3":                    "@FILE",
+		"x=2024-01-01..2024-01-31":       "@FILE",
+		"x=0-10000":                      "10000",
+		"x=0-999999999999999999999999":   "10000",
+		"x=0-1:0.0000000000000000000001": "10000",
+		"x=1-6000,1-6000":                "10000",
+		"x=0-100 y=1-100":                "10100",
+		"x=1 x=2":                        "twice",
+		"x=@":                            "file",
+		"x=@- y=@-":                      "stdin",
+		"x=@.":                           "x: .: ",
+	} {
+		_, err := ParseEach(strings.Fields(flags), strings.NewReader("1"))
+		if failure.CodeOf(err) != failure.ExitUsage || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want a usage error with %q", flags, err, want)
+		}
+	}
+	if _, err := ParseEach([]string{"x=@missing"}, nil); failure.CodeOf(err) != failure.ExitNotFound {
+		t.Errorf("a missing file: %v", err)
+	}
+}
+
+func fileFlag(t *testing.T, content string) string {
+	t.Helper()
+	name := filepath.Join(t.TempDir(), "values.txt")
+	if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "x=@" + name
+}
+
+func TestAFileHasTheSameValuesHoweverItWasSaved(t *testing.T) {
+	wide := ""
+	for _, unit := range utf16.Encode([]rune("\ufeff0-9\r\na, b\r\n#größe\r\n")) {
+		wide += string([]byte{byte(unit), byte(unit >> 8)})
+	}
+	for name, content := range map[string]string{
+		"plain":            "0-9\na, b\n",
+		"no final newline": "0-9\na, b",
+		"Windows":          "\ufeff0-9\r\na, b\r\n\x1a",
+		"old Mac":          "0-9\ra, b\r",
+		"UTF-16":           wide,
+		"blank lines":      "\n0-9\n \t\n\na, b\n\n",
+		"spaces":           "  0-9\u00a0\n\u200ba, b\t\n",
+		"comments":         "# shards\n0-9\n#7\na, b\n",
+		"fence":            "```\n0-9\na, b\n```\n",
+	} {
+		if got := parsed(t, fileFlag(t, content)).Axes[0].Values; !slices.Equal(got, []string{"0-9", "a, b"}) {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+	if got := parsed(t, fileFlag(t, `\#fff`)).Axes[0].Values; got[0] != "#fff" {
+		t.Errorf("an escaped # gives %q", got)
+	}
+	for content, want := range map[string]string{
+		"\n# only\n":                   "no values",
+		"a\ngr\xf6\xdfe\n":             "line 2",
+		"PK\x03\x04\x00\x00":           "not text",
+		strings.Repeat("1\n", 10001):   "10000",
+		strings.Repeat("1", 16<<20+10): "16 MiB",
+	} {
+		if _, err := ParseEach([]string{fileFlag(t, content)}, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.20q: %v, want an error with %q", content, err, want)
+		}
+	}
+}
+
+func TestProbableMistakesGetOneWarning(t *testing.T) {
+	for _, flag := range []string{"x=1 2 3", "x=[1,2,3]", "x=*.csv", "x=1-5,3,4", fileFlag(t, "1,2,3\n"), fileFlag(t, "#fff\nred\n")} {
+		if e := parsed(t, flag); len(e.Warnings) != 1 {
+			t.Errorf("%s: warnings %q", flag, e.Warnings)
+		}
+	}
+	for text, want := range map[string]string{
+		"{seed} {lr} {{seed}}":                "",
+		`{"a": 1} {} {print $1} {epoch} {id}`: "",
+		"${SEED} ${sed} ${seed:-1}":           "",
+		"out/{sed}/{sed}":                     "{seed}",
+		"{seeds}":                             "{seed}",
+		"{LR}":                                "{lr}",
+		"{ seed }":                            "{seed}",
+		"{seed:03d}":                          "{seed}",
+		"echo ${seed}":                        "without $",
+	} {
+		e := parsed(t, "seed=0-9", "lr=1,2")
+		e.CheckBraces([]string{text})
+		if got := strings.Join(e.Warnings, "\n"); len(e.Warnings) != min(len(want), 1) || !strings.Contains(got, want) {
+			t.Errorf("%s: warnings %q, want one with %q", text, got, want)
+		}
+	}
+}
