@@ -180,21 +180,21 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 
 // jobsPage is a list of jobs, newest first.
 type jobsPage struct {
-	Jobs                           []wire.Job
-	State, Submitter, Device, Text string // filters
-	States                         []string
-	Next                           string // address of the next page, or ""
-	Partial                        bool   // the search read only the newest jobs
+	Jobs                                 []wire.Job
+	State, Submitter, Device, Name, Text string // filters
+	States                               []string
+	Next                                 string // address of the next page, or ""
+	Partial                              bool   // the search read only the newest jobs
 }
 
 func (v *visit) jobs() (any, error) {
 	v.title = "Jobs"
 	q := v.r.URL.Query()
 	p := jobsPage{
-		State: q.Get("state"), Submitter: q.Get("submitter"), Device: q.Get("device"), Text: strings.TrimSpace(q.Get("q")),
+		State: q.Get("state"), Submitter: q.Get("submitter"), Device: q.Get("device"), Name: strings.TrimSpace(q.Get("name")), Text: strings.TrimSpace(q.Get("q")),
 		States: []string{"queued", "running", "succeeded", "failed", "killed", "lost"},
 	}
-	o := client.JobsOptions{Limit: jobsOnPage, State: p.State, Submitter: p.Submitter, Device: p.Device, Cursor: q.Get("cursor")}
+	o := client.JobsOptions{Limit: jobsOnPage, State: p.State, Submitter: p.Submitter, Device: p.Device, Name: p.Name, Cursor: q.Get("cursor")}
 	if p.Text == "" {
 		list, _, err := v.JobsSince(v.ctx, o, client.Since{})
 		if err != nil {
@@ -209,7 +209,7 @@ func (v *visit) jobs() (any, error) {
 	read, text := 0, strings.ToLower(p.Text)
 	o.Limit = 200
 	err := v.EachJob(v.ctx, o, func(j *wire.Job) bool {
-		if strings.Contains(strings.ToLower(strings.Join([]string{j.ID, j.Submitter, j.DeviceID, commandText(j)}, " ")), text) {
+		if strings.Contains(strings.ToLower(strings.Join([]string{j.ID, j.Name, j.Submitter, j.DeviceID, commandText(j)}, " ")), text) {
 			p.Jobs = append(p.Jobs, *j)
 		}
 		read++
@@ -246,6 +246,9 @@ func (v *visit) search() (any, error) {
 	if jobs, err := v.Jobs(v.ctx, client.JobsOptions{Limit: 1, Submitter: text}); err != nil || len(jobs) > 0 {
 		return nil, cmp.Or(err, error(redirect(pathOf("users", text))))
 	}
+	if jobs, err := v.Jobs(v.ctx, client.JobsOptions{Limit: 1, Name: text}); err != nil || len(jobs) > 0 {
+		return nil, cmp.Or(err, error(redirect(namedLink(text))))
+	}
 	return nil, redirect("/jobs?q=" + template.URLQueryEscaper(text))
 }
 
@@ -275,7 +278,7 @@ func (v *visit) job() (any, error) {
 		return nil, err
 	}
 	j := &view.Job
-	v.title = j.ID
+	v.title = strings.TrimSpace(j.ID + " " + j.Name)
 	p := jobPage{JobView: view, Hold: j.Kind == "hold", Active: !client.Terminal(j), Mine: v.mine(j) && !v.stale, Env: j.EnvNames}
 	for name := range j.Env {
 		p.Env = append(p.Env, name)

@@ -55,6 +55,7 @@ var functions = template.FuncMap{
 	"seconds":   func(s int64) string { return duration(time.Duration(s) * time.Second) },
 	"hours":     func(s int64) string { return strconv.FormatFloat(float64(s)/3600, 'f', 1, 64) },
 	"command":   commandText,
+	"named":     namedLink,
 	"path":      func(parts ...string) string { return pathOf(parts...) },
 	"plural":    textfmt.Count,
 	"bytes":     byteCount,
@@ -190,6 +191,11 @@ func percent(part, whole int64) int64 {
 		return 0
 	}
 	return min((100*part+whole/2)/whole, 100)
+}
+
+// namedLink returns the address of the jobs with a name. Its type keeps shown from changing the name.
+func namedLink(name string) template.URL {
+	return template.URL("/jobs?name=" + template.URLQueryEscaper(name))
 }
 
 // commandText returns a command as a person would type it in a shell.

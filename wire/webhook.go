@@ -8,6 +8,8 @@ type Webhook struct {
 	Device string `json:"device"` // its ID, or ""
 	Job    string `json:"job"`    // its ID, or ""
 	Reason string `json:"reason"`
+	// Name is the name of the job, if it has one.
+	Name string `json:"name,omitempty"`
 	// Rack is the rack of rack_silent and rack_returned. An event about a device has it only if one of
 	// these two reports the same for the whole rack.
 	Rack string `json:"rack,omitempty"`

@@ -23,6 +23,7 @@ type holdCmd struct {
 	Device string `arg:"" optional:"" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
 	TTL     time.Duration `name:"ttl" placeholder:"D" help:"Time limit of the hold, from when it has the device, e.g. 2h."`
+	Name    string        `placeholder:"NAME" help:"Name of the hold, which lists show and filter by."`
 	Reason  string        `placeholder:"TEXT" help:"Reason for the hold, shown to other users."`
 	As      string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	Timeout time.Duration `placeholder:"D" help:"Cancel the hold if it is still queued after this time."`
@@ -83,7 +84,7 @@ func (v *holdCmd) Run(a *app) error {
 	h := &holder{runner: r, command: cmd}
 	return h.run(v.Detach, r.Complete(client.SubmitOptions{
 		DeviceID: v.Device, Selector: v.Select, Kind: describe.KindHold, Reason: v.Reason, Count: int(v.Count),
-		MaxRuntime: v.TTL, NoWait: v.NoWait, Image: v.Image, Mounts: v.Mount, Notify: r.notify,
+		Name: v.Name, MaxRuntime: v.TTL, NoWait: v.NoWait, Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 	}))
 }
 

@@ -23,6 +23,7 @@ import (
 type jobsCmd struct {
 	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs."`
 	All       bool   `short:"a" help:"List all jobs that match, without a limit."`
+	Name      string `placeholder:"NAME" help:"List only jobs with this name."`
 	Device    string `placeholder:"DEV" help:"List only jobs of this device."`
 	Hold      string `placeholder:"ID" help:"List only jobs inside this hold."`
 	Submitter string `placeholder:"NAME" help:"List only jobs of this submitter."`
@@ -40,6 +41,7 @@ func (jobsCmd) Help() string {
 Examples:
 
     rc jobs -n 50
+    rc jobs --name lr
     rc jobs --state failed --device box:gpu0
     rc jobs --watch --submitter ann@box
     rc jobs -o json
@@ -59,7 +61,7 @@ func (v *jobsCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	which := client.JobsOptions{Limit: v.Limit, Device: v.Device, Submitter: human.FirstOf(v.Submitter, mine), State: v.State, Hold: v.Hold}
+	which := client.JobsOptions{Limit: v.Limit, Name: v.Name, Device: v.Device, Submitter: human.FirstOf(v.Submitter, mine), State: v.State, Hold: v.Hold}
 	cut := false
 	note := sync.OnceFunc(func() { a.logf("older jobs are not listed; use --all, or -n with a number above %d", v.Limit) })
 	err = v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
@@ -82,6 +84,7 @@ type mineFlag struct {
 }
 
 type psCmd struct {
+	Name string `placeholder:"NAME" help:"List only jobs with this name."`
 	mineFlag
 	format
 	staleFlag
@@ -115,7 +118,7 @@ func (v *psCmd) Run(a *app, c *client.Client) error {
 			state.Jobs = client.JoinRanks(describe.WithoutCopies(state.Jobs, v.Output))
 		}
 		return func(w io.Writer) error {
-			return describe.PsListing(a.now()).Print(w, v.Output, describe.PsJobs(state, mine), nil)
+			return describe.PsListing(a.now()).Print(w, v.Output, describe.Named(describe.PsJobs(state, mine), v.Name), nil)
 		}, index, nil
 	})
 }

@@ -18,6 +18,7 @@ import (
 type killCmd struct {
 	Jobs []string `arg:"" optional:"" name:"job" help:"Complete job IDs."`
 	Mine bool     `help:"Stop all your running and queued jobs and holds."`
+	Name string   `placeholder:"NAME" help:"Stop all your jobs and holds with this name; with --user, those of that submitter."`
 	User string   `placeholder:"NAME" help:"Stop all jobs and holds of this submitter (admin)."`
 	As   string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	resultFlag
@@ -34,13 +35,18 @@ Examples:
     rc kill j-48213
     rc kill j-48213 j-48214
     rc kill --mine
+    rc kill --name lr
     rc kill --user bob
     rc kill j-48213 --as bob@desk`
 }
 
 func (v *killCmd) Run(a *app, c *client.Client) error {
-	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != ""
+	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != "" || v.Name != ""
 	switch {
+	case v.Name == "" && a.given("name"): // in a script, a variable without a value
+		return &failure.Usage{Text: "name is empty; leave it out, or give it a value"}
+	case v.Name != "" && len(v.Jobs) > 0:
+		return &failure.Usage{Text: "give either job IDs or --name"}
 	case v.Mine && v.User != "", all && len(v.Jobs) > 0:
 		return &failure.Usage{Text: "give only one of job IDs, --mine and --user"}
 	case !all && len(v.Jobs) == 0:
@@ -57,8 +63,9 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 		if err != nil {
 			return err
 		}
+		which := job.KeepNamed(state, v.Name)
 		if v.Jobs = job.JobsOf(state, owner); len(v.Jobs) == 0 {
-			a.logf("%s has no running or queued jobs", owner)
+			a.logf("%s has no running or queued jobs%s", owner, which)
 			return nil
 		}
 	}

@@ -46,6 +46,7 @@ type runCmd struct {
 	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
 	Stale   bool   `help:"With --explain: use the last known state and print its age, also without a leader."`
 	jobFlags
+	Name        string        `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
 	Priority    priority      `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
 	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
 	Timeout     time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time; with --in, stop waiting for the hold."`
@@ -208,7 +209,7 @@ func (v *runCmd) Run(a *app) error {
 	}
 	r.merge, r.Exec, r.detachAfter = v.Merge, v.exec, human.FirstOf(v.DetachTimeout, detachTimeout)
 	o := r.Complete(client.SubmitOptions{
-		DeviceID: v.Device, Selector: v.Select, Command: v.Command, Cwd: v.Cwd, Env: env,
+		Name: v.Name, DeviceID: v.Device, Selector: v.Select, Command: v.Command, Cwd: v.Cwd, Env: env,
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 	})

@@ -244,6 +244,9 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 	if w.Job != 0 {
 		body.Job = model.JobID(w.Job)
 	}
+	if job != nil {
+		body.Name = job.Name
+	}
 	if job != nil && job.State.Terminal() {
 		body.Code, body.Message = job.EndCode().String(), job.EndText()
 	}

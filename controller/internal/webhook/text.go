@@ -125,6 +125,9 @@ func subjectOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	text := "job " + body.Job
 	if job != nil {
 		text = job.Kind.String() + " " + body.Job
+		if job.Name != "" {
+			text += ` "` + job.Name + `"`
+		}
 		if !slices.Contains(body.Notify, job.Submitter) {
 			text += " of " + job.Submitter
 		}

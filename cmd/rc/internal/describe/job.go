@@ -59,6 +59,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	}
 	table.PrintWrapped(w, job.ID+"  ", EndText(job))
 	err := table.PrintDetails(w, append([][2]string{
+		{"name", job.Name},
 		{"kind", human.WithNote(job.Kind, job.Reason)},
 		{"submitter", job.Submitter},
 		{"notifies", strings.Join(job.Notify, ", ")},

@@ -35,6 +35,7 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 		OneLine: true,
 		Columns: []table.Column[wire.Job]{
 			{Heading: "JOB", In: table.AllTables, Cell: func(j wire.Job) string { return j.ID }},
+			{Heading: "NAME", In: table.AllTables, Optional: true, Cell: func(j wire.Job) string { return j.Name }},
 			{Heading: "DEVICE", In: table.NarrowOnly, Cell: func(j wire.Job) string { return ShortDevices(&j) }},
 			{Heading: "DEVICE", In: table.WideOnly, Cell: func(j wire.Job) string { return j.DeviceID }},
 			{Heading: "STATE", In: table.NarrowOnly, Cell: func(j wire.Job) string { return briefState(&j) }},
@@ -85,6 +86,11 @@ func PsJobs(state *wire.State, submitter string) (jobs []PsJob) {
 	return slices.DeleteFunc(jobs, func(j PsJob) bool { return submitter != "" && j.Submitter != submitter })
 }
 
+// Named removes the jobs with another name from a list, unless name is "".
+func Named(jobs []PsJob, name string) []PsJob {
+	return slices.DeleteFunc(jobs, func(j PsJob) bool { return name != "" && j.Name != name })
+}
+
 // PsJob is a job with its position, from 1, among the queued jobs for the same
 // device; 0 if it is not queued.
 type PsJob struct {
@@ -125,6 +131,7 @@ func PsListing(now time.Time) table.Listing[PsJob] {
 		},
 		Columns: []table.Column[PsJob]{
 			{Heading: "JOB", In: table.AllTables, Cell: func(j PsJob) string { return j.ID }},
+			{Heading: "NAME", In: table.AllTables, Optional: true, Cell: func(j PsJob) string { return j.Name }},
 			{Heading: "DEVICE", In: table.NarrowOnly, Cell: func(j PsJob) string { return ShortDevices(&j.Job) }},
 			{Heading: "DEVICE", In: table.WideOnly, Cell: func(j PsJob) string { return j.DeviceID }},
 			{Heading: "STATE", In: table.AllTables, Cell: func(j PsJob) string { return j.StateAt(now) }},

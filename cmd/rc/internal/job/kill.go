@@ -29,6 +29,18 @@ func JobsOf(state *wire.State, submitter string) (ids []string) {
 	return ids
 }
 
+// KeepNamed removes the jobs and arrays with another name from a state, and returns the end of a message
+// about those that remain. It does nothing if name is "".
+func KeepNamed(state *wire.State, name string) string {
+	if name == "" {
+		return ""
+	}
+	other := func(j wire.Job) bool { return j.Name != name }
+	state.Jobs, state.Queued = slices.DeleteFunc(state.Jobs, other), slices.DeleteFunc(state.Queued, other)
+	state.Arrays = slices.DeleteFunc(state.Arrays, func(a wire.Array) bool { return a.Name != name })
+	return fmt.Sprintf(" with the name %q", name)
+}
+
 // StopOrder divides names into steps, so that stopping one job starts none of the others:
 //
 //  1. The queued jobs for one device.

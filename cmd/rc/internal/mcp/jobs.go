@@ -177,6 +177,7 @@ func (t *Tools) current() (orders []*order) {
 
 type RunArgs struct {
 	Command string `json:"command" jsonschema:"Shell command line for bash. It runs on the host of the device."`
+	Name    string `json:"name,omitempty" jsonschema:"Short name that lists show, such as lr-search."`
 	PlaceArgs
 	In         string            `json:"in,omitempty" jsonschema:"Run inside this hold or running job of yours, such as j-48213."`
 	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory. Its files are sent as they are now, and the command starts in a copy of them."`
@@ -211,7 +212,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	}
 	request := client.SubmitOptions{
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
-		Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
+		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
 	}
 	if err := cmp.Or(job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
@@ -281,6 +282,7 @@ type HoldArgs struct {
 	PlaceArgs
 	TTL    string `json:"ttl" jsonschema:"Time limit of the hold, such as 2h."`
 	Reason string `json:"reason" jsonschema:"Why you need the device. Other users see it."`
+	Name   string `json:"name,omitempty" jsonschema:"Short name that lists show."`
 	Keep   bool   `json:"keep,omitempty" jsonschema:"Keep the hold until its time limit, also after the end of this client. Default: it ends with this client."`
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same hold."`
@@ -307,7 +309,7 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 		}
 		if err := h.Submit(h.Complete(client.SubmitOptions{
 			DeviceID: place.Device, Selector: place.Select, Count: place.Count,
-			Kind: describe.KindHold, Reason: in.Reason, MaxRuntime: ttl, RequestID: o.requestID,
+			Kind: describe.KindHold, Name: in.Name, Reason: in.Reason, MaxRuntime: ttl, RequestID: o.requestID,
 		})); err != nil {
 			return err
 		}

@@ -23,7 +23,8 @@ import (
 const maxQueue = 10
 
 type StatusArgs struct {
-	ID string `json:"id,omitempty" jsonschema:"Show the details of this job, such as why it waits, or of this device, including the rules of its owner. Examples: j-48213, box:gpu0."`
+	ID   string `json:"id,omitempty" jsonschema:"Show the details of this job, such as why it waits, or of this device, including the rules of its owner. Examples: j-48213, box:gpu0."`
+	Name string `json:"name,omitempty" jsonschema:"List the newest jobs with this name instead, also those that have ended."`
 }
 
 // Status shows what is free, what waits and the jobs of the user, or one job or device.
@@ -41,6 +42,9 @@ func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Ans
 		a.Message = out.String()
 		return a, nil
 	}
+	if in.Name != "" {
+		return t.listNamed(ctx, in.Name)
+	}
 	all, err := t.client.Status(ctx, "")
 	if err != nil {
 		return nil, err
@@ -56,6 +60,26 @@ func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Ans
 	state.Jobs = client.JoinRanks(describe.WithoutCopies(state.Jobs, table.FormatTable))
 	err = t.PrintStatus(&out, all, state, me)
 	return &Answer{Message: out.String(), lists: true}, err
+}
+
+// maxNamed is how many jobs with one name the tool status lists.
+const maxNamed = 20
+
+// listNamed lists the newest jobs with a name.
+func (t *Tools) listNamed(ctx context.Context, name string) (*Answer, error) {
+	list, err := job.ListJobs(ctx, t.client, client.JobsOptions{Name: name, Limit: maxNamed}, client.Since{}, table.FormatTable)
+	if err != nil {
+		return nil, err
+	}
+	if len(list.Jobs) == 0 {
+		return &Answer{Message: fmt.Sprintf("no job has the name %q", name)}, nil
+	}
+	var out strings.Builder
+	err = describe.JobListing(t.Now()).Table(&out, list.Jobs, false)
+	if list.Cut {
+		out.WriteString("older jobs are not listed; for all, run in a shell: rc jobs --all --name " + textfmt.ShellWord(human.Clean(name)) + "\n")
+	}
+	return &Answer{Message: out.String()}, err
 }
 
 // printDetails prints the details of a job or a device.

@@ -47,6 +47,19 @@ type Column[T any] struct {
 	Heading string
 	In      tables
 	Cell    func(T) string
+	// Optional: a table has the column only if one of its cells is not empty. If the table would not fit the
+	// terminal, the cells move in front of those of the last column.
+	Optional bool
+}
+
+// after returns a column whose cells begin with those of another one.
+func (c Column[T]) after(first Column[T]) Column[T] {
+	return Column[T]{Heading: first.Heading + ": " + c.Heading, Cell: func(item T) string {
+		if text := first.Cell(item); text != "" {
+			return text + ": " + c.Cell(item)
+		}
+		return c.Cell(item)
+	}}
 }
 
 // tables selects the tables that contain a column.
@@ -102,7 +115,16 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 	if l.Groups != nil {
 		items = slices.SortedStableFunc(slices.Values(items), l.Groups.Compare)
 	}
+	l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool {
+		return !c.In.has(wide) || c.Optional && !slices.ContainsFunc(items, func(item T) bool { return c.Cell(item) != "" })
+	})
 	rows, below := l.rows(items, wide), make([]string, len(items)+1)
+	if at := slices.IndexFunc(l.Columns, func(c Column[T]) bool { return c.Optional }); at >= 0 && tableWidth(rows) > cols {
+		last := len(l.Columns) - 1
+		l.Columns[last] = l.Columns[last].after(l.Columns[at])
+		l.Columns = slices.Delete(l.Columns, at, at+1)
+		rows = l.rows(items, wide)
+	}
 	titled := l.Groups != nil && tableWidth(rows) > cols
 	if titled {
 		l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool { return c.Heading == l.Groups.Column })
@@ -127,13 +149,13 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 		}
 		left := cols
 		for at, cell := range row {
-			text := textfmt.Chars(cell, left)
-			if left -= utf8.RuneCountInString(text); l.State != nil && i > 0 && rows[0][at] == "STATE" {
+			text := cut(cell, left)
+			if left -= widthOf(text); l.State != nil && i > 0 && rows[0][at] == "STATE" {
 				text = p.paint(text, stateColours[l.State(items[i-1])])
 			}
 			out.WriteString(text)
 			if at < len(row)-1 && left > 0 {
-				gap := min(widths[at]-utf8.RuneCountInString(cell)+columnGap, left)
+				gap := min(widths[at]-widthOf(cell)+columnGap, left)
 				out.WriteString(strings.Repeat(" ", gap))
 				left -= gap
 			}
@@ -253,7 +275,7 @@ func columnWidths(rows [][]string) (widths []int, total int) {
 	total = columnGap * (len(widths) - 1)
 	for i := range widths {
 		for _, row := range rows {
-			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+			widths[i] = max(widths[i], widthOf(row[i]))
 		}
 		total += widths[i]
 	}
@@ -287,7 +309,7 @@ func shorten(rows [][]string, cols int) []int {
 			if rows[0][i] == "DEVICE" {
 				row[i] = truncateDevice(row[i], widths[i])
 			}
-			row[i] = textfmt.Chars(row[i], widths[i])
+			row[i] = cut(row[i], widths[i])
 		}
 	}
 	return widths
