@@ -87,13 +87,19 @@ func (a agents) Attached(host string) { a.c.notify.jobsOn(a.c.machine.View(), ho
 
 // WantsProof implements session.Backend. A device whose automatic recoveries are used up waits for
 // an operator, and so do all devices of a host with manual clear. Jobs that the host still reports
-// must end first.
+// must end first. The hello with a proof also has the slots, with their present labels.
 func (a agents) WantsProof(hello wire.Hello) bool {
-	return !hello.RequireManualClear && a.c.machine.View().ProofWanted(hello.Host)
+	view := a.c.machine.View()
+	return !hello.RequireManualClear && view.ProofWanted(hello.Host) || session.MissingSlots(view, hello) != nil
 }
 
 // Prove implements session.Backend.
 func (a agents) Prove(ctx context.Context, hello wire.Hello) error {
+	if body := session.MissingSlots(a.c.machine.View(), hello); body != nil {
+		if _, err := a.record(ctx, body); err != nil {
+			return fmt.Errorf("add the slots of %s: %w", hello.Host, err)
+		}
+	}
 	if !a.WantsProof(hello) {
 		return nil
 	}

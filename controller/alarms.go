@@ -146,7 +146,7 @@ func (c *Controller) logDevices(events []command.Event) {
 		var reasons []string
 		devices := map[string][]string{}
 		for _, e := range events {
-			if e.Kind != message.kind || e.Kind == command.EventDeviceState && e.Reason == "" {
+			if e.Kind != message.kind || e.Kind == command.EventDeviceState && e.Reason == "" || e.Kind == command.EventDeviceRetired && model.IsSlot(e.Device) {
 				continue
 			}
 			reason := e.Reason

@@ -180,7 +180,7 @@ func counts(view *fsm.View) map[string]int {
 	n := view.Counts()
 	return map[string]int{
 		"jobs_queued": n.Queued, "jobs_active": n.Active, "jobs_finished": n.Finished,
-		"leases": n.Leases, "devices": n.Devices, "requests": n.Requests,
+		"leases": n.Leases, "devices": len(view.Devices()), "requests": n.Requests,
 	}
 }
 

@@ -1,8 +1,11 @@
 package controller
 
 import (
+	"slices"
+
 	"rcd/fsm"
 	"rcd/internal/metrics"
+	"rcd/model"
 )
 
 // The metrics of the racks of hosts, which only the leader has. All but the first let alert rules leave out
@@ -23,7 +26,7 @@ func (c *Controller) silentRackMetrics(view *fsm.View, emit metrics.Emit) {
 		devices := 0
 		for _, host := range r.SilentHosts() {
 			emit(metricRackHost, 1, r.Name, host)
-			devices += len(view.DevicesOn(host))
+			devices += len(slices.DeleteFunc(view.DevicesOn(host), (*model.Device).IsSlot))
 		}
 		emit(metricRackDevices, float64(devices), r.Name)
 		for _, m := range c.node.Members() {

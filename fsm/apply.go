@@ -157,6 +157,7 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 
 // schedule places queued jobs on free devices, and ends the no-wait jobs that got none.
 func (t *txn) schedule() {
+	t.removeAbsentSlots()
 	t.endLate()
 	t.placeQueued()
 	for _, number := range t.noWait {

@@ -104,10 +104,10 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 		return t.checkPinned(s)
 	}
 	if a := t.checkSelector(s.Selector, s.MaxRuntimeS); a.Code != command.OK {
-		return a
+		return t.blameRequirements(s, a)
 	}
 	if a := t.checkSet(s); a.Code != command.OK {
-		return a
+		return t.blameRequirements(s, a)
 	}
 	return t.checkBundleHosts(s)
 }
@@ -141,6 +141,9 @@ func (t *txn) checkPinned(s *model.JobSpec) outcome {
 		case !scheduler.Tolerates(d.MaxRuntimeS, s.MaxRuntimeS):
 			return reject(command.RuntimeAboveLimit, "%s is more than %s allows (%s); request less or use another device", model.Seconds(s.MaxRuntimeS), d.ID, model.Seconds(d.MaxRuntimeS))
 		}
+	}
+	if a := t.checkHostSize(ids[0], s); a.Code != command.OK {
+		return a
 	}
 	return t.checkProtocol(ids, s)
 }

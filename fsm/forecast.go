@@ -174,7 +174,7 @@ func (t *trial) place(uptimeMS int64, placed func(j *model.Job, devices []string
 		j := *t.jobs[number]
 		delete(t.jobs, number)
 		t.sched.Remove(&j)
-		t.sched.Use(j.Submitter, len(devices))
+		t.sched.Use(j.Submitter, model.CountDevices(devices))
 		setCeiling(t.v, &j, devices)
 		end := int64(0)
 		if j.MaxRuntimeS != 0 {
@@ -193,7 +193,7 @@ func (t *trial) place(uptimeMS int64, placed func(j *model.Job, devices []string
 
 // free ends the lease of some devices.
 func (t *trial) free(holder string, devices []string) {
-	t.sched.Use(holder, -len(devices))
+	t.sched.Use(holder, -model.CountDevices(devices))
 	for _, id := range devices {
 		if d := t.device(id); d.State == model.DeviceBusy {
 			d.State, d.Lease, d.FreeByMS = model.DeviceReady, 0, 0

@@ -50,6 +50,9 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 			return reject(command.BadRequest, "%q is not a device of %s %s, which has %s; name one of these", short(id), h.Kind, h.ID(), h.Device())
 		}
 	}
+	if a := t.checkRequirementsInside(s, h); a.Code != command.OK {
+		return a
+	}
 	if a := t.checkProtocol(h.Devices, s); a.Code != command.OK {
 		return a
 	}

@@ -39,7 +39,7 @@ func (t *txn) labelsReplace(b *command.LabelsReplace) outcome {
 		if b.Source == model.Detected {
 			row.Detected = t.labels(b.Sets[i].Labels)
 		} else {
-			row.Declared = t.labels(b.Sets[i].Labels)
+			row.Declared = t.labels(withSlotLabel(row.Name, b.Sets[i].Labels))
 		}
 		t.putDevice(row)
 	}

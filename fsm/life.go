@@ -125,7 +125,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		updateState(t, d)
 		t.addFaults(d, faultsOf(d, b, &row)...)
 		byHost := t.meta.Feature >= levelBlame && row.Origin == model.OriginHost && row.State != model.JobSucceeded
-		if slices.Contains(row.Devices, d.ID) && !byHost { // otherwise it may be another device of the hold
+		if slices.Contains(row.Devices, d.ID) && !byHost && !d.IsSlot() { // otherwise it may be another device of the hold
 			t.updateSuspect(d, &row, ranMS)
 		}
 	})

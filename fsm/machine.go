@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"rcd/fsm/command"
+	"rcd/model"
 	"rcd/scheduler"
 )
 
@@ -73,7 +74,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 		s.PutDevice(d)
 	}
 	for _, l := range v.leases.scan {
-		s.Use(l.Holder, len(l.Devices))
+		s.Use(l.Holder, model.CountDevices(l.Devices))
 	}
 	return s
 }

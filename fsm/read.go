@@ -102,10 +102,10 @@ func (v *View) jobsFromDigits(n uint64, digits int) []*model.Job {
 // Device returns the device with this ID, or nil.
 func (v *View) Device(id string) *model.Device { return v.devices.get(id) }
 
-// Devices returns all devices by ID. The caller owns the slice.
-func (v *View) Devices() []*model.Device { return v.devices.all() }
+// Devices returns all devices by ID, without slots. The caller owns the slice.
+func (v *View) Devices() []*model.Device { return withoutSlots(v.devices.all()) }
 
-// DevicesOn returns the devices of a host by ID. The caller owns the slice.
+// DevicesOn returns the devices of a host by ID, with its slots. The caller owns the slice.
 func (v *View) DevicesOn(host string) []*model.Device {
 	return rowsOn(&v.devices, host, func(d *model.Device) string { return d.Host })
 }
@@ -296,7 +296,7 @@ func (v *View) Cluster() string { return v.meta.Cluster }
 // HasLabel reports whether a device has a label, also a device that its host no longer declares.
 func (v *View) HasLabel(key string) bool {
 	for _, d := range v.devices.scan {
-		if _, has := d.Label(key); has {
+		if _, has := d.Label(key); has && !d.IsSlot() {
 			return true
 		}
 	}

@@ -146,7 +146,9 @@ func (t *txn) returnDevice(row model.Device) {
 // reportReturn reports that a device leaves quarantine without an operator.
 func (t *txn) reportReturn(d *model.Device, from model.Reason) {
 	t.emit(command.Event{Kind: command.EventDeviceRecovered, Device: d.ID, Host: d.Host, Reason: from.String()})
-	t.addWebhook(model.Webhook{Kind: model.WebhookDeviceRecovered, Device: d.ID, Reason: from.String(), Rack: t.reportedRack(d, from)})
+	if !d.IsSlot() {
+		t.addWebhook(model.Webhook{Kind: model.WebhookDeviceRecovered, Device: d.ID, Reason: from.String(), Rack: t.reportedRack(d, from)})
+	}
 }
 
 // release ends the quarantine of a device.

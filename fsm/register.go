@@ -13,9 +13,13 @@ import (
 // agentRegister processes the first report of an agent process: its host, devices and jobs, and its
 // proof about other processes. A repeated registration of the same instance only updates the rows.
 func (t *txn) agentRegister(b *command.AgentRegister) outcome {
+	if b.OnlySlots {
+		return t.addSlots(b)
+	}
 	if a := t.checkRegistration(b); a.Code != command.OK {
 		return a
 	}
+	b = slotsAsDevices(b)
 	old := t.agents.get(b.Host)
 	fresh := old == nil || old.Instance != b.Instance
 	row := model.Agent{Host: b.Host, RegisteredAtMS: t.NowMS(), RegisteredUptime: t.UptimeMS()}
@@ -86,7 +90,7 @@ func (t *txn) checkRegistration(b *command.AgentRegister) outcome {
 		return reject(command.BadRequest, "two devices of %q have the same name; rename one", b.Host)
 	}
 	rows := int64(len(names))
-	present := t.DevicesOn(b.Host)
+	present := withoutSlots(t.DevicesOn(b.Host))
 	for _, d := range present {
 		if _, declared := slices.BinarySearch(names, d.Name); !declared && !isReplaced(b, d) {
 			rows++ // the device exists already
@@ -96,7 +100,7 @@ func (t *txn) checkRegistration(b *command.AgentRegister) outcome {
 	if rows > t.settings.MaxDevicesInHost && rows > int64(len(present)) {
 		return reject(command.LimitExceeded, "a host can have at most %d devices, including those it no longer declares; declare fewer, or retire old ones", t.settings.MaxDevicesInHost)
 	}
-	return outcome{}
+	return t.checkSlots(b)
 }
 
 func (t *txn) checkDevice(host string, d *model.DeviceSpec) outcome {
@@ -184,25 +188,7 @@ func (t *txn) declareDevices(b *command.AgentRegister) {
 	declared := make([]string, 0, len(b.Devices))
 	left := t.leftoversOn(b.Host, b.Jobs)
 	for i := range b.Devices {
-		spec := &b.Devices[i]
-		id := model.DeviceID(b.Host, spec.Name)
-		declared = append(declared, id)
-		row := model.Device{ID: id, Host: b.Host, Name: spec.Name}
-		if old := t.devices.get(id); old != nil {
-			row = *old
-		} else if left.has(id) {
-			quarantine(model.ReasonRegistration, "its host reported a job that has no lease")(t, &row)
-		}
-		row.Absent = false
-		row.Drain = t.agents.get(b.Host).Drain
-		row.MaxRuntimeS = spec.MaxRuntimeS
-		row.Declared = t.labels(withProtocol(spec.Declared, b.Protocol))
-		if !spec.KeepDetected {
-			row.Detected = t.labels(spec.Detected)
-		}
-		updateState(t, &row)
-		t.putDevice(row)
-		t.reinherit(id)
+		declared = append(declared, t.declareDevice(b, &b.Devices[i], left))
 	}
 	slices.Sort(declared)
 	for _, d := range t.DevicesOn(b.Host) {
@@ -214,6 +200,29 @@ func (t *txn) declareDevices(b *command.AgentRegister) {
 		updateState(t, &row)
 		t.putDevice(row)
 	}
+}
+
+// declareDevice adds or updates a device, and returns its ID.
+func (t *txn) declareDevice(b *command.AgentRegister, spec *model.DeviceSpec, left leftovers) string {
+	id := model.DeviceID(b.Host, spec.Name)
+	unused := model.IsSlot(spec.Name) && spec.Begun == 0
+	row := model.Device{ID: id, Host: b.Host, Name: spec.Name}
+	if old := t.devices.get(id); old != nil {
+		row = *old
+	} else if left.has(id) && !unused {
+		quarantine(model.ReasonRegistration, "its host reported a job that has no lease")(t, &row)
+	}
+	row.Absent = false
+	row.Drain = t.agents.get(b.Host).Drain
+	row.MaxRuntimeS = spec.MaxRuntimeS
+	row.Declared = t.labels(withSlotLabel(spec.Name, withProtocol(spec.Declared, b.Protocol)))
+	if !spec.KeepDetected {
+		row.Detected = t.labels(spec.Detected)
+	}
+	updateState(t, &row)
+	t.putDevice(row)
+	t.reinherit(id)
+	return id
 }
 
 // addReportedFaults puts the devices in quarantine that their host cannot offer, before any job is placed.

@@ -44,12 +44,18 @@ func (t *txn) deviceRetire(b *command.DeviceRetire) outcome {
 	if d == nil {
 		return reject(command.DeviceNotFound, "no such device %q; see: rc devices", short(b.Device))
 	}
+	if d.IsSlot() {
+		return reject(command.BadRequest, "%s is a slot; lower cpu_slots in agent.yaml of its host, or retire the host", d.ID)
+	}
 	if d.Lease != 0 {
 		return reject(command.DeviceBusy, "%s", t.inUseMessage(d))
 	}
 	t.retire(d)
 	// Remove a silent host with its last device, so that another machine can use the name.
-	if a := t.agents.get(d.Host); a != nil && a.Silent && len(t.DevicesOn(d.Host)) == 0 {
+	if a := t.agents.get(d.Host); a != nil && a.Silent && t.onlyIdleSlots(d.Host) {
+		for _, slot := range t.DevicesOn(d.Host) {
+			t.retire(slot)
+		}
 		t.loseAll(t.LeasesOn(d.Host)) // copies, which no sweep would end without the host
 		t.dropHost(d.Host)
 	}

@@ -218,7 +218,7 @@ func (t *txn) writeOff(host string) {
 	t.agents.put(row)
 	t.endWithFiles(host, ending{end: model.EndHostLost, reason: detail, origin: model.OriginHost, webhook: model.WebhookJobLost})
 	for _, d := range t.DevicesOn(host) {
-		if d.State != model.DeviceUnhealthy {
+		if idleSlot := d.IsSlot() && d.Lease == 0; d.State != model.DeviceUnhealthy && !idleSlot {
 			row := *d
 			quarantine(model.ReasonWorkerLost, detail)(t, &row)
 			t.putDevice(row)

@@ -59,9 +59,9 @@ func (t *txn) pruneUsage() {
 
 // usageOf returns what a job has used under its lease until now, by day and without a name. The
 // last day counts the job. A job inside a hold has used nothing, because the hold has the devices, and
-// a copy uses none.
+// a copy and a job in a slot use none.
 func usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
-	if j.Hold != 0 || len(l.Devices) == 0 {
+	if j.Hold != 0 || model.CountDevices(l.Devices) == 0 {
 		return nil
 	}
 	held, devices := max(nowMS-l.AcquiredAtMS, 1), int64(len(l.Devices))

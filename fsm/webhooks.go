@@ -87,7 +87,7 @@ func (t *txn) deviceWebhook(old, now *model.Device) {
 	if old != nil {
 		was = *old
 	}
-	if was.Reason == now.Reason && was.Detail == now.Detail {
+	if was.Reason == now.Reason && was.Detail == now.Detail || now.IsSlot() {
 		return
 	}
 	w := model.Webhook{Device: now.ID, Reason: cmp.Or(now.Detail, now.Reason.String())}

@@ -121,7 +121,11 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 		if len(s.outdated) > 0 {
 			return []WaitReason{outdated(s.outdated)}
 		}
-		return []WaitReason{unusable(s)}
+		r := unusable(s)
+		if text := v.unmetRequirement(&s.job.JobSpec); text != "" {
+			r.Message = text
+		}
+		return []WaitReason{r}
 	}
 	var reasons []WaitReason
 	if held, quota, over := v.overQuota(s.job); over {
@@ -165,12 +169,12 @@ func outdated(hosts []string) WaitReason {
 // devices.
 func (v *View) overQuota(j *model.Job) (held, quota int64, over bool) {
 	quota, limited := v.Quota(j.Submitter)
-	if !limited {
+	if !limited || j.NoGPU {
 		return 0, 0, false
 	}
 	for _, l := range v.leases.scan {
 		if l.Holder == j.Submitter {
-			held += int64(len(l.Devices))
+			held += int64(model.CountDevices(l.Devices))
 		}
 	}
 	return held, quota, held+int64(j.PerHost())*int64(max(j.Hosts, 1)) > quota

@@ -25,8 +25,10 @@ func (s *JobSpec) HostProtocol() int {
 const protocolTerm = "," + ProtocolLabel + ">="
 
 // SelectHosts restricts the selector of a job, if it has one, to hosts that support all its options and
-// meet its requirements. A job with NoGPU that names no slot gets a selector for slots.
+// meet its requirements. A job with NoGPU that names no slot gets a selector for slots, and one that names
+// a slot gets NoGPU.
 func (s *JobSpec) SelectHosts() {
+	s.NoGPU = s.NoGPU || s.Kind != KindCopy && IsSlot(s.Pinned)
 	anySlot := s.NoGPU && s.Pinned == "" && s.Hold == 0 && s.Of == 0
 	version := s.HostProtocol()
 	if s.Selector == "" && !anySlot || version == 0 && !s.HasRequirements() {

@@ -103,3 +103,20 @@ func (s *JobSpec) checkSubmittedSelector() error {
 	}
 	return nil
 }
+
+// FormatMemory returns an amount of memory as --mem accepts it, such as 64G or 62.7G. It rounds down, so
+// that a host has what is printed for it.
+func FormatMemory(bytes int64) string {
+	for i, unit := range [...]string{"T", "G", "M", "K"} {
+		size := int64(1) << (40 - 10*i)
+		whole, tenth := bytes/size, bytes%size*10/size
+		switch {
+		case whole == 0:
+		case tenth == 0:
+			return fmt.Sprintf("%d%s", whole, unit)
+		default:
+			return fmt.Sprintf("%d.%d%s", whole, tenth, unit)
+		}
+	}
+	return strconv.FormatInt(bytes, 10)
+}

@@ -16,6 +16,7 @@ type target struct {
 	pinned   []string
 	selector selector.Selector // if pinned is nil
 	whole    bool              // slices of GPUs do not match, see NeedsWhole
+	noGPU    bool              // it matches only slots of hosts (model.IsSlot), which count for no quota
 	matched  bitset            // slots of matching devices; unused for one named device
 	stable   bitset            // like matched, without the terms on volatile labels
 	allows   int64             // longest runtime that a device allows, in any state; see Serves
@@ -65,7 +66,7 @@ func (t *target) classFor(n needs, u *user) *class {
 
 // over reports whether the next job of the class would exceed the quota of its submitter.
 func (c *class) over() bool {
-	return c.user != nil && c.user.used+int64(c.needs.devices()) > c.user.quota
+	return c.user != nil && !c.target.noGPU && c.user.used+int64(c.needs.devices()) > c.user.quota
 }
 
 // band contains the jobs of a class whose runtime is at most edge and above the next smaller edge.

@@ -65,9 +65,13 @@ func (f *fleet) add(d *model.Device) int {
 	} else {
 		f.slots = append(f.slots, slot{})
 	}
-	h, ok := f.hosts.Get(d.Host)
+	name := d.Host
+	if d.IsSlot() {
+		name += "/slots" // so that free slots do not change which host gets a job for devices
+	}
+	h, ok := f.hosts.Get(name)
 	if !ok {
-		h = &host{name: d.Host}
+		h = &host{name: name}
 		f.hosts.Set(h.name, h)
 	}
 	f.slots[n] = slot{device: d, host: h}

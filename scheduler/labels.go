@@ -128,7 +128,7 @@ func (x *labels) holding(t *selector.Term) bitset {
 // without the terms on volatile labels.
 func (x *labels) matching(sel selector.Selector) (matched, stable bitset) {
 	matched, stable = slices.Clone(x.live), slices.Clone(x.live)
-	terms := sel.Terms()
+	terms := sel.Conditions()
 	for i := range terms {
 		holds := x.holding(&terms[i])
 		matched.keep(holds)
@@ -150,7 +150,7 @@ func (f *fleet) matches(slot int, t *target) (matched, stable bool) {
 		return false, false
 	}
 	matched, stable = true, true
-	terms := t.selector.Terms()
+	terms := t.selector.Conditions()
 	for i := range terms {
 		if t := &terms[i]; !t.Holds(f.value(slot, t.Key())) {
 			matched = false

@@ -305,7 +305,7 @@ func (s *Scheduler) newTarget(j *model.Job) *target {
 		}
 		return t
 	}
-	t := &target{text: s.targetText(j), pinned: j.PinnedDevices()}
+	t := &target{text: s.targetText(j), pinned: j.PinnedDevices(), noGPU: model.IsSlot(j.Pinned)}
 	for _, id := range t.pinned {
 		if slot, ok := s.fleet.slot(id); ok {
 			t.matched.set(slot, true)
@@ -319,6 +319,7 @@ func (s *Scheduler) selectorTarget(text string, sel selector.Selector) *target {
 		sel = sel.Legacy()
 	}
 	t := &target{text: text, selector: sel, stale: true}
+	t.noGPU = slices.ContainsFunc(sel.Terms(), func(term selector.Term) bool { return term.Key() == model.SlotLabel && !term.Holds(nil) })
 	t.matched, t.stable = s.fleet.known.matching(sel)
 	return t
 }

@@ -70,8 +70,8 @@ func DevicesOf(devices []*model.Device) *Devices {
 
 // AnyMatch reports whether a device of the set matches, including volatile labels.
 func (x *Devices) AnyMatch(sel selector.Selector) bool {
-	for _, key := range sel.Keys() {
-		x.learn(key)
+	for _, term := range sel.Conditions() {
+		x.learn(term.Key())
 	}
 	matched, _ := x.known.matching(sel)
 	return !matched.empty()

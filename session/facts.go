@@ -105,7 +105,7 @@ func differingSheets(table FactTable, host string, reported []model.SheetText, a
 // FactsOf returns the stored facts of the devices in a hello.
 func FactsOf(table FactTable, hello wire.Hello) wire.Facts {
 	f := wire.Facts{Sheets: []model.SheetText{{Body: bodyOf(table, hello.Host, "")}}}
-	for _, d := range hello.Devices {
+	for _, d := range slices.Concat(hello.Devices, hello.Slots) {
 		if row := table.Device(model.DeviceID(hello.Host, d.Name)); row != nil {
 			f.Labels = append(f.Labels, model.DeviceLabels{Name: d.Name, Labels: labelsOf(row.Detected)})
 			f.Sheets = append(f.Sheets, model.SheetText{Name: d.Name, Body: bodyOf(table, hello.Host, d.Name)})

@@ -36,16 +36,18 @@ type Term struct {
 // matches every device; Parse returns it only with an error.
 type Selector struct {
 	terms     []Term // in canonical order
+	all       []Term // terms, and notSlot unless one of them has its key
 	canonical string
 	keys      []string
 	volatile  bool
 }
 
 // Match reports whether a device matches every term. get returns the value of a label and whether
-// the label exists. If it does not exist, only !key matches, not even !=.
+// the label exists. If it does not exist, only !key matches, not even !=. A slot matches only if a
+// term has the key of model.SlotLabel.
 func (s Selector) Match(get func(key string) (string, bool)) bool {
-	for i := range s.terms {
-		if !s.terms[i].match(get) {
+	for i := range s.all {
+		if !s.all[i].match(get) {
 			return false
 		}
 	}
@@ -55,8 +57,8 @@ func (s Selector) Match(get func(key string) (string, bool)) bool {
 // MatchStable is Match without the terms on volatile labels. It reports whether the device could
 // ever match.
 func (s Selector) MatchStable(get func(key string) (string, bool)) bool {
-	for i := range s.terms {
-		if !s.terms[i].volatile && !s.terms[i].match(get) {
+	for i := range s.all {
+		if !s.all[i].volatile && !s.all[i].match(get) {
 			return false
 		}
 	}
@@ -88,6 +90,21 @@ func NewValue(text string) *Value { return &Value{newOperand(text)} }
 
 // Terms returns the conditions of the selector. The caller must not modify the slice.
 func (s Selector) Terms() []Term { return s.terms }
+
+// Conditions returns all that a device must match: Terms, and that it is no slot, unless a term is about
+// slots. The caller must not modify the slice.
+func (s Selector) Conditions() []Term { return s.all }
+
+// notSlot is the term that keeps slots (model.SlotLabel) from selectors that do not ask for them.
+var notSlot = Term{key: "rcd_slot", op: opAbsent}
+
+// conditionsOf returns the conditions of a selector with these terms.
+func conditionsOf(terms []Term) []Term {
+	if slices.ContainsFunc(terms, func(t Term) bool { return t.key == notSlot.key }) {
+		return terms
+	}
+	return append(slices.Clip(terms), notSlot)
+}
 
 // Key returns the label that the term uses.
 func (t *Term) Key() string { return t.key }
@@ -153,7 +170,7 @@ func newSelector(terms []Term) Selector {
 	}
 	slices.SortFunc(terms, func(a, b Term) int { return strings.Compare(a.text, b.text) })
 	terms = slices.CompactFunc(terms, func(a, b Term) bool { return a.text == b.text })
-	s := Selector{terms: terms}
+	s := Selector{terms: terms, all: conditionsOf(terms)}
 	texts := make([]string, len(terms))
 	for i := range terms {
 		texts[i] = terms[i].text

@@ -110,6 +110,7 @@ func (s Selector) Legacy() Selector {
 	for i := range s.terms {
 		s.terms[i].rules = legacyRules
 	}
+	s.all = conditionsOf(s.terms)
 	return s
 }
 
