@@ -42,7 +42,7 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 		if !ok {
 			break
 		}
-		t.indexJob(t.jobs.remove(t.jobToPrune(oldest, exceeded, largest)), nil)
+		t.deleteJob(t.jobToPrune(oldest, exceeded, largest))
 	}
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {

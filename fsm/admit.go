@@ -18,11 +18,11 @@ type queueLimit struct {
 }
 
 // admitToQueue rejects jobs for which their submitter has no room in the queue. A single job that can
-// start is accepted.
-func (t *txn) admitToQueue(rows []model.Job) outcome {
+// start is accepted. One row stands for all members of an array with a template.
+func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 	limits := [...]queueLimit{
-		{heldQueued, t.settings.MaxQueued, int64(t.queue.len() + t.gated.len()), int64(len(rows))},
-		{heldQueuedBytes, t.settings.MaxQueuedBytes, t.queuedBytes, bytesOfAllRanks(rows)},
+		{heldQueued, t.settings.MaxQueued, int64(t.queue.len() + t.gated.len()), jobs},
+		{heldQueuedBytes, t.settings.MaxQueuedBytes, t.queuedBytes, bytes},
 		{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors() + t.held.gated.Len()), int64(t.newSelectors(rows))},
 	}
 	for _, l := range limits {
@@ -33,7 +33,7 @@ func (t *txn) admitToQueue(rows []model.Job) outcome {
 		// queue could grow with each such entry. Scheduler.Pending would not do: it can differ
 		// on a controller that has restored a snapshot.
 		bounded := len(t.events) == 0 || l.total < 2*fair.Ceiling(l.limit)
-		if len(rows) == 1 && rows[0].Gates == 0 && bounded && t.sched.Placeable(&rows[0], t.UptimeMS()) {
+		if jobs == 1 && rows[0].Gates == 0 && bounded && t.sched.Placeable(&rows[0], t.UptimeMS()) {
 			continue
 		}
 		return t.queueFull(l)

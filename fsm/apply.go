@@ -18,6 +18,7 @@ func (t *txn) runAll(commands []command.Command) {
 		t.position = i
 		t.outcomes = append(t.outcomes, t.run(c))
 		t.retryAll()
+		t.settleArrays()
 		if t.unknownLevel != 0 {
 			return // the machine halts
 		}
@@ -159,6 +160,7 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 func (t *txn) schedule() {
 	t.removeAbsentSlots()
 	t.endLate()
+	t.settleArrays()
 	t.placeQueued()
 	for _, number := range t.noWait {
 		// A command of the same entry may have ended and pruned it.
@@ -200,9 +202,12 @@ func (t *txn) result(a outcome) command.Result {
 			r.Code = command.NotPlaced
 		}
 	}
+	if a.array != 0 {
+		r.Array = t.Array(a.array)
+	}
 	t.settleRequest(a, &r)
 	switch {
-	case len(a.jobs) > 0 && len(r.Jobs) == 0 && a.Code == command.OK:
+	case (len(a.jobs) > 0 || a.array != 0) && len(r.Jobs) == 0 && r.Array == nil && a.Code == command.OK:
 		r.Code = command.NotFound
 		r.Message = "the request was accepted earlier and its jobs have been pruned; use a new request ID to submit again"
 	case r.Code == command.NotPlaced:

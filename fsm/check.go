@@ -24,6 +24,10 @@ func (m *Machine) Check() error {
 	c := &checker{v: v}
 	for _, j := range v.jobs.scan {
 		c.job(j)
+		c.member(j)
+	}
+	for _, a := range v.arrays.scan {
+		c.array(a)
 	}
 	for _, l := range v.leases.scan {
 		c.lease(l)
@@ -101,6 +105,9 @@ func (c *checker) found(format string, args ...any) {
 func (c *checker) written() {
 	for j := range c.v.jobs.written {
 		c.job(j)
+	}
+	for a := range c.v.arrays.written {
+		c.array(a)
 	}
 	for l := range c.v.leases.written {
 		c.lease(l)

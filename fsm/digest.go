@@ -59,8 +59,9 @@ const (
 	tableQuotas   tableID = 12
 	tableUsage    tableID = 13
 	tableParts    tableID = 14
+	tableArrays   tableID = 15
 
-	lastTable = tableParts
+	lastTable = tableArrays
 )
 
 // rowSum returns the share of one row in the digest.

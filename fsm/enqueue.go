@@ -13,6 +13,9 @@ import (
 
 // jobEnqueue queues all jobs of the command, or none.
 func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
+	if b.HasTemplate() {
+		return t.arrayEnqueue(b, identity)
+	}
 	if len(b.Jobs) == 0 {
 		return reject(command.BadRequest, "the request contains no job; name at least one")
 	}
@@ -225,7 +228,7 @@ func (t *txn) checkQueue(all []model.Job) outcome {
 		return outcome{}
 	}
 	if t.meta.Feature >= levelFair {
-		return t.admitToQueue(rows)
+		return t.admitToQueue(rows, int64(len(rows)), bytesOfAllRanks(rows))
 	}
 	full := int64(t.queue.len()+len(rows)) > t.settings.MaxQueued
 	if full && !(len(rows) == 1 && t.sched.Placeable(&rows[0], t.UptimeMS())) {

@@ -77,6 +77,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	was, is := keysOf(old), keysOf(now)
 	v.queue.move(was.queue, is.queue)
 	v.indexGates(old, now)
+	v.indexMember(old, now)
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
 	v.byUserEnd.move(was.userEnd, is.userEnd)
@@ -201,6 +202,9 @@ const (
 // jobBytes is the approximate memory of a job, which counts against MaxQueuedBytes, then
 // MaxFinishedBytes. It does not change while a job is queued, nor after its end.
 func jobBytes(j *model.Job) int64 {
+	if j.Template != nil { // see templateBytes
+		return int64(rowBytes + len(j.KillBy) + len(j.EndReason))
+	}
 	n := rowBytes + len(j.Pinned) + len(j.Selector) + len(j.Cwd) + len(j.ClientCwd) + len(j.ClientVenv) + len(j.Submitter) +
 		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image) + len(j.Name)
 	for _, args := range [][]string{j.Command, j.Mounts} {

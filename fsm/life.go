@@ -291,6 +291,9 @@ func (t *txn) addLateResult(j *model.Job, b *command.JobFinish) outcome {
 // on a host that is written off, it ends here, and the flag stays in case the host returns. A kill
 // of a hold includes the jobs inside.
 func (t *txn) jobKill(b *command.JobKill) outcome {
+	if b.Array {
+		return t.arrayKill(b)
+	}
 	j, a := t.owned(b.Job, b.By, b.Identity, b.Admin)
 	if j == nil {
 		return a

@@ -16,6 +16,7 @@ type JobFilter struct {
 	Name      string
 	State     *model.JobState
 	Hold      uint64 // only jobs inside this hold; 0: all
+	Array     uint64 // only members of this array; 0: all
 	Before    uint64 // only jobs with a smaller number, to continue a list; 0: all
 }
 
@@ -77,6 +78,9 @@ func (v *View) lists(f *JobFilter) []list {
 	}
 	if f.Hold != 0 {
 		lists = append(lists, numbered(&v.byHold, int64(f.Hold)))
+	}
+	if f.Array != 0 {
+		lists = append(lists, v.membersOf(f.Array))
 	}
 	if lists == nil {
 		lists = append(lists, v.allJobs)

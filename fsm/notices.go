@@ -24,7 +24,11 @@ func (t *txn) notify(j *model.Job, kind model.WebhookKind, reason string) {
 		return
 	}
 	if t.admitsWebhook(j, MaxNotices, model.WebhookKind.Notice) {
-		t.addWebhook(model.Webhook{Kind: kind, Device: j.Device(), Job: j.Number, Reason: reason})
+		w := model.Webhook{Kind: kind, Device: j.Device(), Job: j.Number, Reason: reason}
+		if j.Template != nil {
+			w.Device, w.Array = "", j.Array
+		}
+		t.addWebhook(w)
 	} else {
 		t.dropWebhook()
 	}
@@ -43,6 +47,9 @@ func (t *txn) dropWebhook() {
 // notifyStart notifies of the start of a job that was queued. Without a queue, it starts while its
 // submitter is still there.
 func (t *txn) notifyStart(j *model.Job) {
+	if j.Template != nil && !t.firstStart(j) {
+		return
+	}
 	waitedMS := t.mustLease(j.Lease).AcquiredUptimeMS - j.QueuedUptimeMS
 	if waitedMS <= 0 || j.Hold != 0 || j.Rank > 0 {
 		return
@@ -59,6 +66,10 @@ func (t *txn) notifyStart(j *model.Job) {
 func (t *txn) notifyEnd(was, j *model.Job) {
 	if len(j.Notify) == 0 {
 		return // most jobs, without reading their rows on other hosts
+	}
+	if j.Template != nil {
+		t.notifyArrayEnd(j)
+		return
 	}
 	if was.State == model.JobQueued && was.NoWait && was.QueuedUptimeMS == t.UptimeMS() {
 		return // the response to the submit reports it

@@ -45,7 +45,7 @@ func (t *txn) once(c command.Command, run func() outcome) outcome {
 		if row == nil {
 			continue
 		}
-		if (r.Strict && !bytes.Equal(r.Digest, row.Digest)) || uint16(c.Kind) != row.Kind {
+		if (r.Strict && !bytes.Equal(r.Digest, row.Digest)) || uint16(c.Kind) != row.Kind || forArray(c) != (row.Array != 0) {
 			return reject(command.KeyReused, "this request ID was already used for a different request; use a new one")
 		}
 		if earlier == nil {
@@ -65,7 +65,7 @@ func (t *txn) once(c command.Command, run func() outcome) outcome {
 	var a outcome
 	switch {
 	case earlier != nil && !defect.Requests:
-		a = outcome{jobs: earlier.Jobs, device: earlier.Device, known: known, firstCode: command.Code(earlier.Outcome)}
+		a = outcome{jobs: earlier.Jobs, array: earlier.Array, device: earlier.Device, known: known, firstCode: command.Code(earlier.Outcome)}
 		a.Repeat, a.Kill = true, command.KillOutcome(earlier.Kill)
 	case !room && submits:
 		holders := ""
@@ -83,6 +83,17 @@ func (t *txn) once(c command.Command, run func() outcome) outcome {
 	return a
 }
 
+// forArray reports whether the result of a command is an array instead of jobs.
+func forArray(c command.Command) bool {
+	switch b := c.Body.(type) {
+	case *command.JobEnqueue:
+		return b.HasTemplate()
+	case *command.JobKill:
+		return b.Array
+	}
+	return false
+}
+
 // storeRequests stores the IDs that are not in the table yet, with the result of an accepted
 // command, and returns their keys.
 func (t *txn) storeRequests(c command.Command, ids []command.Request, a outcome, bound int64) (keys []string) {
@@ -97,7 +108,7 @@ func (t *txn) storeRequests(c command.Command, ids []command.Request, a outcome,
 		}
 		row := model.Request{
 			Scope: r.Scope, ID: r.ID, Digest: r.Digest, Kind: uint16(c.Kind),
-			Jobs: a.jobs, Device: a.device, Kill: uint8(a.Kill), UptimeMS: t.UptimeMS(), Submitter: t.requester(c),
+			Jobs: a.jobs, Array: a.array, Device: a.device, Kill: uint8(a.Kill), UptimeMS: t.UptimeMS(), Submitter: t.requester(c),
 		}
 		t.requests.put(row)
 		t.held.countRequest(&row, 1)

@@ -93,6 +93,7 @@ func (t *txn) restoreDeleted(backup *View) {
 		if j.State.Terminal() && t.jobs.get(j.Number) == nil && j.Number <= t.meta.LastJob && j.Lease <= t.meta.LastLease {
 			row := *j
 			row.EndUptimeMS = min(row.EndUptimeMS, t.UptimeMS())
+			t.restoreMember(backup, &row)
 			t.putJob(row)
 		}
 	}
@@ -145,7 +146,7 @@ func (t *txn) dropUnplaced(keepQueue bool) {
 		default:
 			continue
 		}
-		t.indexJob(t.jobs.remove(j.Number), nil)
+		t.deleteJob(j.Number)
 	}
 }
 

@@ -215,6 +215,7 @@ func (v *View) finish(digest []byte) (_ *View, s *scheduler.Scheduler, err error
 			err = fmt.Errorf("%w: its rows are inconsistent: %v", ErrSnapshot, r)
 		}
 	}()
+	v.linkMembers()
 	v.buildIndexes()
 	return v, rebuildScheduler(v), nil
 }

@@ -35,6 +35,8 @@ type table[K cmp.Ordered, V any] struct {
 	tree  *btree.Map[K, *cell[V]]
 	sum   Digest // of the sealed rows
 	dirty []K    // keys that the current or last entry changed, with duplicates
+	// stored returns a row as digests and snapshots contain it, possibly in scratch; nil: the whole row.
+	stored func(row, scratch *V) *V
 }
 
 // cell is a row and its share of the digest, which is computed once at the end of the entry that
@@ -116,14 +118,27 @@ func (t *table[K, V]) touch(key K, was *cell[V]) {
 	}
 }
 
+// storedForm returns a function like table.stored. Its result is valid until the next call.
+func (t *table[K, V]) storedForm() func(*V) *V {
+	if t.stored == nil {
+		return func(row *V) *V { return row }
+	}
+	scratch := new(V)
+	return func(row *V) *V { return t.stored(row, scratch) }
+}
+
 // seal adds the shares of the rows that this entry wrote.
 func (t *table[K, V]) seal(h *hasher) {
+	if len(t.dirty) == 0 {
+		return
+	}
+	stored := t.storedForm()
 	for _, key := range t.dirty {
 		c, ok := t.tree.Get(key)
 		if !ok || c.sealed {
 			continue
 		}
-		c.sum = hashRow(h, t.id, key, &c.row)
+		c.sum = hashRow(h, t.id, key, stored(&c.row))
 		c.sealed = true
 		t.sum.add(c.sum)
 	}
@@ -146,8 +161,9 @@ func (t *table[K, V]) written(yield func(*V) bool) {
 
 // write writes every row to a snapshot.
 func (t *table[K, V]) write(out *recordWriter) {
+	stored := t.storedForm()
 	for _, row := range t.scan {
-		out.write(rowKind+uint16(t.id), row)
+		out.write(rowKind+uint16(t.id), stored(row))
 	}
 }
 
@@ -168,8 +184,9 @@ func (t *table[K, V]) load(body []byte) error {
 
 // check returns the sum over all rows, computed from their encoding.
 func (t *table[K, V]) check(c *checker) (sum Digest) {
+	stored := t.storedForm()
 	t.tree.Scan(func(key K, row *cell[V]) bool {
-		s := rowSum(t.id, keyBytes(key), codec.MustMarshal(&row.row))
+		s := rowSum(t.id, keyBytes(key), codec.MustMarshal(stored(&row.row)))
 		if s != row.sum || key != t.key(&row.row) {
 			c.found("table %d, key %v: the row was modified in place, or is stored under another key", t.id, key)
 		}

@@ -24,6 +24,7 @@ type txn struct {
 	// notPlaced are the jobs of noWait that found no free device.
 	notPlaced []uint64
 	retries   []uint64 // jobs that have ended and return to the queue at the end of the command
+	unsettled []uint64 // arrays for settleArrays
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
 	unknownLevel uint32
@@ -36,6 +37,7 @@ type txn struct {
 type outcome struct {
 	command.Result
 	jobs   []uint64
+	array  uint64
 	device string
 	// known is the key of the stored request that this command repeats, or "", and firstCode the
 	// code stored there. requests are the keys of the rows that this command added.
@@ -77,6 +79,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
+	t.noteMember(old, now)
 	was, is := old != nil && old.InQueue(), now.InQueue()
 	if was && is && old.QueueAtMS == now.QueueAtMS && scheduler.Runtime(old) == scheduler.Runtime(now) {
 		return now // a queued job keeps its target

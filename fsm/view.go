@@ -26,6 +26,7 @@ type View struct {
 	quotas   table[string, model.Quota] // by user
 	usage    table[string, model.Usage] // by day; see usageKey
 	parts    table[uint64, model.BackupPart]
+	arrays   table[uint64, model.Array]
 
 	queue       index[scheduler.Order] // queued jobs
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
@@ -44,6 +45,7 @@ type View struct {
 	byName      index[namedKey] // jobs that have a name
 	byUserEnd   index[namedKey] // terminal jobs by submitter, then like byEnd
 	held        holdings
+	tallies     tallies
 	requestAge  index[requestKey] // requests by age
 
 	queuedBytes   int64 // of queued jobs, by jobBytes
@@ -107,6 +109,7 @@ const (
 	levelUnits    = 3 // scheduler.Scheduler.Units; unknown units are rejected
 	levelCapacity = 3 // the changes of the capacity are recorded
 	levelRacks    = 3 // scheduler.Scheduler.Racks; silent racks are reported
+	levelArrays   = 3 // a batch keeps the results of its pruned jobs
 	levelReturn   = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )
 
@@ -126,7 +129,9 @@ func emptyView() *View {
 		quotas:   newTable(tableQuotas, func(q *model.Quota) string { return q.User }),
 		usage:    newTable(tableUsage, func(u *model.Usage) string { return usageKey(u.Day, u.By, u.Name) }),
 		parts:    newTable(tableParts, func(p *model.BackupPart) uint64 { return p.Number }),
+		arrays:   newTable(tableArrays, func(a *model.Array) uint64 { return a.Number }),
 	}
+	v.jobs.stored = storedJob
 	for _, x := range v.indexes() {
 		x.clear()
 	}
@@ -139,14 +144,14 @@ func (v *View) Reservation() *scheduler.Reservation { return v.reservation }
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {
-	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts}
+	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays}
 }
 
 // indexes lists every index.
 func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
-		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.gated, &v.gatedPins,
+		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.tallies, &v.gated, &v.gatedPins,
 	}
 }
 

@@ -62,6 +62,10 @@ type Job struct {
 	StartByMS int64 `cbor:"46,keyasint,omitempty"`
 	// Array is the number of the first job of the array; 0: the job is not in an array.
 	Array uint64 `cbor:"48,keyasint,omitempty"`
+	// Template is that of its array, or nil. JobSpec then contains the names of values; see Expanded.
+	// Combination is the index of the values.
+	Template    *Template `cbor:"-"`
+	Combination uint32    `cbor:"120,keyasint,omitempty"`
 
 	// Rank is the number of the host among those of a job on several hosts, from 0. Each host has a
 	// job of its own, and together they are an array.
@@ -356,6 +360,8 @@ type Webhook struct {
 	Lost int `cbor:"10,keyasint,omitempty"`
 	// Rack is the rack that is silent or returns. With Device, another webhook reports the whole rack.
 	Rack string `cbor:"12,keyasint,omitempty"`
+	// Array is the array that a notification is about, or 0. Job is then its first or last member to run.
+	Array uint64 `cbor:"120,keyasint,omitempty"`
 }
 
 // EveryUser is the User of the quota that applies to all users without one of their own.
@@ -380,6 +386,8 @@ type Request struct {
 	Kill     uint8    `cbor:"9,keyasint,omitempty"` // outcome of a kill or release
 	// Submitter is the user of a submit, from feature level 3. Several can share a scope.
 	Submitter string `cbor:"10,keyasint,omitempty"`
+	// Array is the array that the command created or killed, in place of its members in Jobs.
+	Array uint64 `cbor:"120,keyasint,omitempty"`
 }
 
 // BackupPart is a part of an uploaded backup, until the backup is restored.

@@ -60,7 +60,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 		d := Desired{
 			Job: j.Number, Lease: j.Lease, State: j.State, KillRequested: j.KillRequested, Kill: killOf(j),
 			TooLate: j.State == model.JobAssigned && j.StartByMS > 0 && max(uptimeMS, 1) >= j.StartByMS,
-			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.JobSpec, Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
+			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.Expanded(), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
 		if j.Bundle != nil {
 			d.Start.Owner = j.OwnerKey()

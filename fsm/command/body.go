@@ -50,6 +50,18 @@ type AgentRegister struct {
 // JobEnqueue queues all jobs of the command, or none.
 type JobEnqueue struct {
 	Jobs []model.JobSpec `cbor:"1,keyasint"`
+	// Each makes the only job the template of an array, see model.Template. The other fields require it.
+	Each []model.Axis `cbor:"2,keyasint,omitempty"`
+	// Only are the indexes of the combinations that get a job, ascending; empty: all.
+	Only []uint32 `cbor:"3,keyasint,omitempty"`
+	// AtOnce and MaxFails are as in model.Array.
+	AtOnce   uint32 `cbor:"4,keyasint,omitempty"`
+	MaxFails uint32 `cbor:"5,keyasint,omitempty"`
+}
+
+// HasTemplate reports whether the command has a field of an array with a template.
+func (b *JobEnqueue) HasTemplate() bool {
+	return len(b.Each) > 0 || len(b.Only) > 0 || b.AtOnce > 0 || b.MaxFails > 0
 }
 
 // JobStart reports that the host has started the process of a job.
@@ -82,6 +94,8 @@ type JobKill struct {
 	Detached bool `cbor:"4,keyasint"`
 	// Identity is the scope of the caller's token.
 	Identity string `cbor:"5,keyasint,omitempty"`
+	// Array: Job is the number of an array, and the command is for all its members.
+	Array bool `cbor:"6,keyasint,omitempty"`
 }
 
 // DeviceClear returns a device from quarantine because an operator has checked it.

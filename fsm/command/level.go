@@ -22,6 +22,9 @@ const levelRacks = 3
 // LevelBundles is the feature level at which jobs can have a bundle, and hosts report their directories.
 const LevelBundles = 3
 
+// LevelArrays is the feature level at which an array can have a template, and be killed as a whole.
+const LevelArrays = 3
+
 // Level returns the feature level that a cluster needs for a command with this body.
 //
 // Builds of different versions apply the same log while a cluster is upgraded, and an older one halts at a
@@ -31,7 +34,14 @@ const LevelBundles = 3
 func Level(body any) uint32 {
 	hardware := false
 	switch b := body.(type) {
+	case *JobKill:
+		if b.Array {
+			return LevelArrays
+		}
 	case *JobEnqueue:
+		if b.HasTemplate() {
+			return LevelArrays
+		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.Name != "" }) {
 			return levelNames
 		}

@@ -70,6 +70,9 @@ type Result struct {
 	Repeat bool
 	// Kill is the outcome of a job.kill.
 	Kill KillOutcome
+	// Array is the array with a template that the command created, or the array that it killed. Jobs is
+	// then empty.
+	Array *model.ArraySummary
 }
 
 // KillOutcome is the outcome of an accepted job.kill.

@@ -1,0 +1,218 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// arrayEnqueue queues one job for each combination of values, or none. It checks the shared
+// specification once.
+func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
+	if len(b.Jobs) != 1 {
+		return reject(command.BadRequest, "an array with values has one job, and this request has %d; submit them separately", len(b.Jobs))
+	}
+	template := &model.Template{Spec: b.Jobs[0], Each: b.Each}
+	template.Spec.SelectHosts()
+	size, a := t.checkTemplate(template, b.Only, identity)
+	if a.Code != command.OK {
+		return a
+	}
+	row := t.newJob(&template.Spec, identity)
+	row.Array, row.Template = t.meta.LastJob+1, template
+	array := model.Array{
+		Number: row.Array, Size: size, Template: template, Identity: identity,
+		AtOnce: int(min(b.AtOnce, model.MaxMembers)), MaxFails: int(min(b.MaxFails, model.MaxMembers)),
+	}
+	if a := t.admitToQueue([]model.Job{row}, int64(size), int64(size)*jobBytes(&row)+templateBytes(template)); a.Code != command.OK {
+		return a
+	}
+	t.arrays.put(array)
+	t.events = slices.Grow(t.events, size)
+	for i := range size {
+		t.meta.LastJob++
+		row.Number, row.Combination = t.meta.LastJob, uint32(i)
+		if len(b.Only) > 0 {
+			row.Combination = b.Only[i]
+		}
+		if array.AtOnce > 0 && i == array.AtOnce {
+			row.Gates |= model.GateAtOnce
+		}
+		t.emit(command.Event{Kind: command.EventJobQueued, Job: row.Number})
+		t.putJob(row)
+	}
+	return outcome{array: array.Number}
+}
+
+// checkTemplate returns the number of members of an array, or a rejection.
+func (t *txn) checkTemplate(template *model.Template, only []uint32, identity string) (int, outcome) {
+	size, err := template.ValidateOptions()
+	switch {
+	case errors.Is(err, model.ErrArraySize):
+		return 0, reject(command.ArrayTooLarge, "%s", err)
+	case err != nil:
+		return 0, reject(command.BadRequest, "%s", err)
+	}
+	for i, index := range only {
+		if int(index) >= size || i > 0 && index <= only[i-1] {
+			return 0, reject(command.BadRequest, "the indexes of the combinations must ascend, from 0 to at most %d", size-1)
+		}
+	}
+	if _, env := template.LargestBytes(); env > t.settings.MaxEnvBytes {
+		return 0, reject(command.EnvTooLarge, "with its values, the environment of a job has %d bytes and the limit is %d; pass large values in a file", env, t.settings.MaxEnvBytes)
+	}
+	if len(only) > 0 {
+		size = len(only)
+	}
+	return size, t.checkSpec(&template.Spec, identity)
+}
+
+// arrayKill cancels the queued members of an array and kills the others. The scheduler runs later, so no
+// member starts in between.
+func (t *txn) arrayKill(b *command.JobKill) outcome {
+	s := t.Array(b.Job)
+	if s == nil {
+		return reject(command.NotFound, "no such array %s; see: rc jobs", model.ArrayID(b.Job))
+	}
+	members := t.ArrayMembers(b.Job)
+	for _, j := range members { // the jobs of a batch can have different submitters
+		if !b.Admin && !j.OwnedBy(b.Identity, b.By) {
+			return reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwner(j, b.Identity))
+		}
+	}
+	switch {
+	case badName(b.By):
+		return reject(command.BadRequest, submitterTooLong)
+	case s.Ended():
+		return reject(command.NotCancellable, "array %s has already ended (%s)", s.ID(), resultText(s))
+	}
+	by := killReason("killed", s.First, b.By, b.Admin)
+	if s.Stopped == "" {
+		s.Stopped = by
+		t.arrays.put(s.Array)
+	}
+	a := outcome{array: s.Number}
+	a.Kill = command.KillCancelled
+	t.events = slices.Grow(t.events, s.Queued+s.Running)
+	for _, j := range members {
+		if j.State.Terminal() {
+			continue
+		}
+		if j.Template == nil {
+			by = killReason("killed", j, b.By, b.Admin)
+		}
+		if kill := t.killJob(j, by, model.KillByUser, b.Detached).Kill; kill != command.KillCancelled && a.Kill != command.KillOrdered {
+			a.Kill = kill
+		}
+	}
+	return a
+}
+
+// noteMember makes settleArrays consider the array of a member that has ended or returned to the queue.
+func (t *txn) noteMember(old, now *model.Job) {
+	if now.Template == nil || old == nil || old.State == now.State || now.State.Active() {
+		return
+	}
+	if n := len(t.unsettled); n == 0 || t.unsettled[n-1] != now.Array {
+		t.unsettled = append(t.unsettled, now.Array)
+	}
+}
+
+// settleArrays applies the limits of the arrays in which members have ended. It runs after retryAll, so
+// an attempt that is retried is no failure and keeps its turn.
+func (t *txn) settleArrays() {
+	for len(t.unsettled) > 0 {
+		number := t.unsettled[0]
+		t.unsettled = t.unsettled[1:]
+		if row := t.arrays.get(number); row == nil || row.AtOnce == 0 && row.MaxFails == 0 {
+			continue
+		}
+		switch s := t.Array(number); {
+		case s.Queued == 0:
+		case s.MaxFails > 0 && s.Failed >= s.MaxFails:
+			t.cancelRest(s)
+		default:
+			for range min(s.Limited, s.AtOnce-(s.Queued+s.Running-s.Limited)) {
+				t.openGate(t.nextLimited(s), model.GateAtOnce)
+				s.Limited--
+			}
+		}
+	}
+}
+
+// cancelRest cancels the queued members of an array with too many failures. Those that have a device
+// continue, because their work may be nearly done.
+func (t *txn) cancelRest(s *model.ArraySummary) {
+	reason := fmt.Sprintf("%s of array %s failed", textfmt.Count(s.Failed, "job"), s.ID())
+	if s.Stopped == "" {
+		s.Stopped = reason
+		t.arrays.put(s.Array)
+	}
+	t.events = slices.Grow(t.events, s.Queued)
+	for _, j := range t.ArrayMembers(s.Number) {
+		if j.State == model.JobQueued {
+			t.endJob(j, ending{end: model.EndCancelled, reason: reason, origin: model.OriginUser})
+		}
+	}
+}
+
+// nextLimited returns the next member that waits because of AtOnce. Members pass that gate in order, so
+// those at the gate are the last queued ones. The exception is a member that was adopted and is retried.
+func (t *txn) nextLimited(s *model.ArraySummary) *model.Job {
+	end := t.byState.rank(scheduler.Order{At: int64(model.JobQueued), Number: s.Number + uint64(s.Size)})
+	for at := end - s.Limited; ; at-- {
+		key, _ := t.byState.tree.GetAt(at)
+		j := t.mustJob(key.Number)
+		assert(j.Array == s.Number, "an array has the members that it counts")
+		if j.Gates&model.GateAtOnce != 0 {
+			return j
+		}
+	}
+}
+
+// resultText returns the results of the members, such as "197 succeeded, 3 failed".
+func resultText(s *model.ArraySummary) string {
+	text := fmt.Sprint(s.Succeeded, " succeeded")
+	if s.Failed > 0 {
+		text += fmt.Sprint(", ", s.Failed, " failed")
+	}
+	if s.Cancelled > 0 {
+		text += fmt.Sprint(", ", s.Cancelled, " cancelled")
+	}
+	if lost := s.Size - s.Total(); lost > 0 {
+		text += fmt.Sprint(", ", lost, " unknown")
+	}
+	return text
+}
+
+// firstStart reports whether a member with Notify is the first of its array that starts.
+func (t *txn) firstStart(j *model.Job) bool {
+	row := *t.arrays.get(j.Array)
+	if len(j.Notify) == 0 || row.Announced {
+		return false
+	}
+	row.Announced = true
+	t.arrays.put(row)
+	return true
+}
+
+// notifyArrayEnd notifies of the end of an array, if a member that has ended was its last.
+func (t *txn) notifyArrayEnd(j *model.Job) {
+	if own, _ := t.tallies.all.Get(j.Array); !own.Ended() {
+		return
+	}
+	if slices.ContainsFunc(t.retries, func(number uint64) bool { return t.mustJob(number).Array == j.Array }) {
+		return
+	}
+	s := t.Array(j.Array)
+	reason := resultText(s)
+	if s.Stopped != "" {
+		reason += " (" + s.Stopped + ")"
+	}
+	t.notify(j, model.WebhookJobEnded, reason)
+}

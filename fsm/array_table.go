@@ -1,0 +1,277 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"sort"
+
+	"github.com/tidwall/btree"
+
+	"rcd/internal/codec"
+	"rcd/model"
+)
+
+// The members of an array with a template are complete rows in memory, whose texts, slices and maps are
+// those of the template. Digests and snapshots contain them without that part.
+
+// Array returns the array whose first job has this number, or nil. Its cost does not depend on the size
+// of the array. The caller owns the summary, but not the rows in it.
+func (v *View) Array(number uint64) *model.ArraySummary {
+	own, ok := v.tallies.all.Get(number)
+	if !ok {
+		return nil
+	}
+	s := &model.ArraySummary{Array: model.Array{Number: number, Size: own.Total()}, Limited: own.limited}
+	if row := v.arrays.get(number); row != nil {
+		s.Array = *row
+	}
+	s.ArrayCounts = own.Plus(s.Pruned, 1)
+	for _, s.First = range v.jobs.from(number) {
+		break
+	}
+	return s
+}
+
+// Arrays returns the arrays that have not ended, by number. The caller owns the slice.
+func (v *View) Arrays() []*model.ArraySummary {
+	var all []*model.ArraySummary
+	for number := range v.tallies.open.Scan {
+		all = append(all, v.Array(number))
+	}
+	return all
+}
+
+// ArrayMembers returns the members of an array that have not been deleted, by number. The caller owns the
+// slice.
+func (v *View) ArrayMembers(number uint64) []*model.Job {
+	own, ok := v.tallies.all.Get(number)
+	if !ok {
+		return nil
+	}
+	rows := make([]*model.Job, 0, own.Total())
+	for _, j := range v.jobs.from(number) {
+		if j.Array != number {
+			break
+		}
+		rows = append(rows, j)
+	}
+	return rows
+}
+
+// membersOf returns the list of the members of an array.
+func (v *View) membersOf(array uint64) list {
+	members := v.ArrayMembers(array)
+	return func(atMost uint64) (uint64, bool) {
+		n := sort.Search(len(members), func(i int) bool { return members[i].Number > atMost })
+		if n == 0 {
+			return 0, false
+		}
+		return members[n-1].Number, true
+	}
+}
+
+// tally counts the rows of an array.
+type tally struct {
+	model.ArrayCounts
+	limited int // at GateAtOnce
+}
+
+func tallyOf(j *model.Job) (t tally) {
+	if j == nil || !j.InArray() {
+		return t
+	}
+	if t.ArrayCounts = j.Tally(); j.Gates&model.GateAtOnce != 0 {
+		t.limited = 1
+	}
+	return t
+}
+
+// tallies is the index of the arrays that have members.
+type tallies struct {
+	all  *btree.Map[uint64, tally]
+	open *btree.Map[uint64, struct{}] // those that have not ended
+}
+
+func (x *tallies) clear() {
+	*x = tallies{btree.NewMap[uint64, tally](treeDegree), btree.NewMap[uint64, struct{}](treeDegree)}
+}
+
+func (x *tallies) fork() { x.all, x.open = x.all.IsoCopy(), x.open.IsoCopy() }
+
+func (x *tallies) equal(other keys) bool {
+	o := other.(*tallies)
+	return slices.Equal(x.all.Keys(), o.all.Keys()) && slices.Equal(x.all.Values(), o.all.Values()) && slices.Equal(x.open.Keys(), o.open.Keys())
+}
+
+// indexMember updates the tally of an array. old is nil for a new row, now for a deleted one.
+func (v *View) indexMember(old, now *model.Job) {
+	less, more := tallyOf(old), tallyOf(now)
+	if less == more {
+		return
+	}
+	j := now
+	if j == nil {
+		j = old
+	}
+	was, _ := v.tallies.all.Get(j.Array)
+	is := tally{was.Plus(more.ArrayCounts, 1).Plus(less.ArrayCounts, -1), was.limited + more.limited - less.limited}
+	if is.Total() == 0 {
+		v.tallies.all.Delete(j.Array)
+	} else {
+		v.tallies.all.Set(j.Array, is)
+	}
+	switch {
+	case was.Ended() && !is.Ended():
+		v.tallies.open.Set(j.Array, struct{}{})
+	case !was.Ended() && is.Ended():
+		v.tallies.open.Delete(j.Array)
+	}
+	if from, to := was.templateCounts(), is.templateCounts(); j.Template != nil && from != to {
+		v.countTemplate(j.Template, from, -1)
+		v.countTemplate(j.Template, to, 1)
+	}
+}
+
+// templateCounts returns the limit against which the template counts: that of the queue while a member is
+// queued, and that of finished jobs after the end. Otherwise it returns resources, which is none.
+func (t tally) templateCounts() resource {
+	switch {
+	case t.Queued > 0:
+		return heldQueuedBytes
+	case t.Ended() && t.Total() > 0:
+		return heldFinishedBytes
+	}
+	return resources
+}
+
+// countTemplate adds the memory of a template to a resource, or subtracts it if sign is -1.
+func (v *View) countTemplate(template *model.Template, r resource, sign int64) {
+	if r == resources {
+		return
+	}
+	var by amounts
+	by[r] = templateBytes(template)
+	v.queuedBytes += sign * by[heldQueuedBytes]
+	v.finishedBytes += sign * by[heldFinishedBytes]
+	v.held.add(template.Spec.Submitter, by, sign)
+}
+
+// templateBytes is the approximate memory that the members of an array share.
+func templateBytes(template *model.Template) int64 {
+	n := jobBytes(&model.Job{JobSpec: template.Spec})
+	for _, axis := range template.Each {
+		n += int64(2*argBytes + len(axis.Name))
+		for _, value := range axis.Values {
+			n += int64(argBytes + len(value))
+		}
+	}
+	return n
+}
+
+// withOwn returns a specification with those fields of a member's that the lease table changes.
+func withOwn(s model.JobSpec, member *model.JobSpec) model.JobSpec {
+	s.MaxRuntimeS, s.IdleTimeoutS, s.StartWithinMS = member.MaxRuntimeS, member.IdleTimeoutS, member.StartWithinMS
+	s.Count, s.Hold = member.Count, member.Hold
+	return s
+}
+
+// storedJob returns a job as digests and snapshots contain it. It may use scratch for that.
+func storedJob(j, scratch *model.Job) *model.Job {
+	if j.Template == nil {
+		return j
+	}
+	*scratch = *j
+	scratch.JobSpec, scratch.Identity = withOwn(model.JobSpec{}, &j.JobSpec), ""
+	return scratch
+}
+
+// link gives a member the part that its array stores.
+func link(j *model.Job, a *model.Array) {
+	if a != nil && a.Template != nil {
+		j.JobSpec, j.Identity, j.Template = withOwn(a.Template.Spec, &j.JobSpec), a.Identity, a.Template
+	}
+}
+
+// linkMembers completes the members that were read from a snapshot.
+func (v *View) linkMembers() {
+	for number, a := range v.arrays.scan {
+		for _, j := range v.jobs.from(number) {
+			if j.Array != number {
+				break
+			}
+			link(j, a)
+		}
+	}
+}
+
+// deleteJob deletes a job without telling the scheduler. The array of a member keeps its result, and is
+// deleted with the last one.
+func (t *txn) deleteJob(number uint64) {
+	j := t.mustJob(number)
+	if j.InArray() && (j.Template != nil || t.meta.Feature >= levelArrays) {
+		switch s := t.Array(j.Array); {
+		case s.Total()-s.Pruned.Total() == 1:
+			t.arrays.remove(s.Number)
+		case j.State.Terminal():
+			s.Pruned = s.Pruned.Plus(j.Tally(), 1)
+			fallthrough
+		default:
+			t.arrays.put(s.Array)
+		}
+	}
+	t.indexJob(t.jobs.remove(number), nil)
+}
+
+// restoreMember prepares the array for a deleted job that returns from a backup, and links the job to it.
+func (t *txn) restoreMember(backup *View, j *model.Job) {
+	if !j.InArray() {
+		return
+	}
+	row := t.arrays.get(j.Array)
+	if row == nil {
+		if j.Template == nil && (t.meta.Feature < levelArrays || t.Array(j.Array) != nil) {
+			return // a batch whose size follows from its rows
+		}
+		// All members were deleted. The results of those that ended after the backup stay unknown.
+		s := backup.Array(j.Array)
+		s.Pruned = model.ArrayCounts{Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled, Started: s.Started}
+		row = &s.Array
+	}
+	array := *row
+	if less := array.Pruned.Plus(j.Tally(), -1); min(less.Succeeded, less.Failed, less.Cancelled, less.Started) >= 0 {
+		array.Pruned = less
+	} else if t.Array(j.Array).Total() >= array.Size { // an older build has deleted it
+		array.Size++
+	}
+	now, _ := t.arrays.put(array)
+	link(j, now)
+}
+
+// array verifies the row of an array against its tally.
+func (c *checker) array(a *model.Array) {
+	s := c.v.Array(a.Number)
+	switch {
+	case s == nil:
+		c.found("array %d has no members", a.Number)
+	case s.Total() > a.Size || !a.Pruned.Ended() || s.First.Template != a.Template:
+		c.found("array %d of size %d has the members %+v, or not their template", a.Number, a.Size, s.ArrayCounts)
+	case s.Limited > 0 && (a.AtOnce == 0 || s.Queued+s.Running-s.Limited < a.AtOnce):
+		c.found("array %d holds back members and has fewer than %d others", a.Number, a.AtOnce)
+	case s.Queued > 0 && (a.Stopped != "" || a.MaxFails > 0 && s.Failed >= a.MaxFails):
+		c.found("array %d is stopped and has queued members", a.Number)
+	}
+}
+
+// member verifies that a job has the template of its array, and that a restore would give the same row.
+func (c *checker) member(j *model.Job) {
+	a, restored := c.v.arrays.get(j.Array), *storedJob(j, new(model.Job))
+	link(&restored, a)
+	switch {
+	case restored.Template != nil && (a == nil || a.Template != j.Template || j.Number < a.Number || j.Number >= a.Number+uint64(a.Size)):
+		c.found("job %d is no member of array %d, or has another template", j.Number, j.Array)
+	case j.Template != nil && !bytes.Equal(codec.MustMarshal(j), codec.MustMarshal(&restored)):
+		c.found("job %d differs from the template of its array", j.Number)
+	case j.Template == nil && (j.Combination != 0 || j.Gates&model.GateAtOnce != 0):
+		c.found("job %d has a combination or a limit, and no template", j.Number)
+	}
+}

@@ -1,0 +1,98 @@
+package model
+
+import "strconv"
+
+// ArrayID returns the public ID of the array whose first job has number n, such as "a-12".
+func ArrayID(n uint64) string { return "a-" + strconv.FormatUint(n, 10) }
+
+// ParseArrayID returns the number in an array ID. It accepts only the canonical form.
+func ParseArrayID(id string) (uint64, bool) { return parseID(id, "a-") }
+
+// Array is a row of the table of arrays. It is deleted with the last member. A batch, whose jobs have
+// separate specifications, gets a row only when it is killed or a member is deleted.
+type Array struct {
+	Number uint64 `cbor:"1,keyasint"` // of the first job; the others follow without gaps
+	Size   int    `cbor:"2,keyasint"` // number of members, including deleted ones
+	// Template is what the members share; nil for a batch. Identity is then the scope of their token.
+	Template *Template `cbor:"3,keyasint,omitempty"`
+	Identity string    `cbor:"4,keyasint,omitempty"`
+	AtOnce   int       `cbor:"5,keyasint,omitempty"` // most members that run at once; 0: no limit
+	MaxFails int       `cbor:"6,keyasint,omitempty"` // failed members at which the rest is cancelled; 0: no limit
+	// Stopped is why the queued members were cancelled, for display; "": they were not.
+	Stopped string `cbor:"7,keyasint,omitempty"`
+	// Pruned counts the deleted members, so that the result of the array stays known.
+	Pruned ArrayCounts `cbor:"8,keyasint"`
+	// Announced: a member with Notify has started. Only the first start can cause a notification.
+	Announced bool `cbor:"9,keyasint,omitempty"`
+}
+
+// ID returns the public ID.
+func (a *Array) ID() string { return ArrayID(a.Number) }
+
+// ArrayCounts are numbers of members. Each counts in exactly one field besides Started.
+type ArrayCounts struct {
+	Queued    int `cbor:"1,keyasint,omitempty"`
+	Running   int `cbor:"2,keyasint,omitempty"` // or assigned
+	Succeeded int `cbor:"3,keyasint,omitempty"`
+	Failed    int `cbor:"4,keyasint,omitempty"` // also lost, or ended at a limit
+	Cancelled int `cbor:"5,keyasint,omitempty"` // ended in the queue, or killed by a user
+	Started   int `cbor:"6,keyasint,omitempty"` // have or had devices
+}
+
+// Plus returns the counts with others added, or subtracted if sign is -1.
+func (c ArrayCounts) Plus(o ArrayCounts, sign int) ArrayCounts {
+	return ArrayCounts{
+		c.Queued + sign*o.Queued, c.Running + sign*o.Running, c.Succeeded + sign*o.Succeeded,
+		c.Failed + sign*o.Failed, c.Cancelled + sign*o.Cancelled, c.Started + sign*o.Started,
+	}
+}
+
+// Total returns the number of counted members.
+func (c ArrayCounts) Total() int { return c.Queued + c.Running + c.Succeeded + c.Failed + c.Cancelled }
+
+// Ended reports whether no member is queued or running.
+func (c ArrayCounts) Ended() bool { return c.Queued+c.Running == 0 }
+
+// ArraySummary is an array with the current numbers of its members, including pruned ones. Their total
+// is below Size only if a restore has lost members.
+type ArraySummary struct {
+	Array
+	ArrayCounts
+	Limited int  // queued members that wait because of AtOnce
+	First   *Job // the first member that has not been deleted
+}
+
+// AllSucceeded reports whether every member has succeeded.
+func (s *ArraySummary) AllSucceeded() bool { return s.Succeeded == s.Size }
+
+// InArray reports whether the job is a member of the array j.Array. The ranks of a job on several hosts
+// are not.
+func (j *Job) InArray() bool { return j.Array != 0 && j.Hosts <= 1 }
+
+// Index returns the index of a member, from 0: that of its combination, or its position in a batch.
+func (j *Job) Index() int {
+	if j.Template != nil || !j.InArray() {
+		return int(j.Combination)
+	}
+	return int(j.Number - j.Array)
+}
+
+// Tally returns how the job counts in its array.
+func (j *Job) Tally() (c ArrayCounts) {
+	switch {
+	case j.State == JobQueued:
+		c.Queued = 1
+	case j.State.Active():
+		c.Running = 1
+	case j.State == JobSucceeded:
+		c.Succeeded = 1
+	case j.Lease == 0, j.State == JobKilled && j.KillRequested && j.KillCause.ByUser():
+		c.Cancelled = 1
+	default:
+		c.Failed = 1
+	}
+	if j.Lease != 0 || j.Attempt > 0 {
+		c.Started = 1
+	}
+	return c
+}

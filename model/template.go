@@ -1,0 +1,294 @@
+package model
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Limits of an array with axes.
+const (
+	MaxMembers = 10_000
+	MaxAxes    = 32
+	// MaxAxisName limits the name of an axis, in bytes.
+	MaxAxisName = 64
+	// MaxValuesBytes limits all values together. With their lengths and a usual job, they fit into the
+	// 1 MiB of one log entry.
+	MaxValuesBytes = 900 << 10
+	// MaxExpandedBytes limits command and environment of a member. It is the most that a single job can
+	// have.
+	MaxExpandedBytes = 1 << 20
+)
+
+// Variables of a member of an array with axes.
+const (
+	ArrayIndexEnv = "RC_ARRAY_INDEX"
+	eachPrefix    = "RC_EACH_"
+)
+
+// EachEnv returns the variable with the value of an axis.
+func EachEnv(name string) string { return eachPrefix + strings.ToUpper(name) }
+
+// IsMemberEnv reports whether a variable is one of those that the members of an array get.
+func IsMemberEnv(name string) bool {
+	return name == ArrayIndexEnv || strings.HasPrefix(name, eachPrefix)
+}
+
+// ErrArraySize means that an array has too many combinations, or that its values are too large.
+var ErrArraySize = errors.New("the array is too large")
+
+// Axis is a name with its values. They can be empty, and can repeat.
+type Axis struct {
+	Name   string   `cbor:"1,keyasint"`
+	Values []string `cbor:"2,keyasint"`
+}
+
+// Template is what the members of an array share. There is one member for each combination of values.
+// The combinations are numbered from 0, and the last axis varies fastest.
+type Template struct {
+	Spec JobSpec `cbor:"1,keyasint"` // {NAME} in Command and in the values of Env stands for a value
+	Each []Axis  `cbor:"2,keyasint"`
+}
+
+// CheckAxes returns the number of combinations, or an error for the submitter. It wraps ErrArraySize if
+// there are too many.
+func CheckAxes(each []Axis) (size int, err error) {
+	switch {
+	case len(each) == 0:
+		return 0, errors.New("the array has no values; give a name and its values, such as seed=0-9")
+	case len(each) > MaxAxes:
+		return 0, fmt.Errorf("%w: it has %d names and the limit is %d; combine some", ErrArraySize, len(each), MaxAxes)
+	}
+	size, bytes := 1, 0
+	for i, axis := range each {
+		if err := axis.check(each[:i]); err != nil {
+			return 0, err
+		}
+		if len(axis.Values) > MaxMembers/size { // the product could overflow
+			return 0, fmt.Errorf("%w: it has %s combinations and the limit is %d; split it", ErrArraySize, product(each), MaxMembers)
+		}
+		size *= len(axis.Values)
+		for _, value := range axis.Values {
+			bytes += len(value)
+		}
+	}
+	if bytes > MaxValuesBytes {
+		return 0, fmt.Errorf("%w: its values have %d bytes and the limit is %d; shorten them, or split it", ErrArraySize, bytes, MaxValuesBytes)
+	}
+	return size, nil
+}
+
+// product returns the number of combinations for a message, such as "200 x 100".
+func product(each []Axis) string {
+	var factors []string
+	for _, axis := range each {
+		factors = append(factors, strconv.Itoa(len(axis.Values)))
+	}
+	return strings.Join(factors, " x ")
+}
+
+func (a Axis) check(earlier []Axis) error {
+	if a.Name == "" || len(a.Name) > MaxAxisName || nameLength(a.Name) != len(a.Name) || a.Name[0] <= '9' {
+		return fmt.Errorf("%.70q is not a valid name for values; use up to %d letters, digits and _, and no digit first", a.Name, MaxAxisName)
+	}
+	for _, other := range earlier {
+		switch {
+		case other.Name == a.Name:
+			return fmt.Errorf("%q is given twice; list all its values once", a.Name)
+		case strings.EqualFold(other.Name, a.Name):
+			return fmt.Errorf("%q and %q would both set %s; rename one", other.Name, a.Name, EachEnv(a.Name))
+		}
+	}
+	if len(a.Values) == 0 {
+		return fmt.Errorf("%q has no values; give at least one", a.Name)
+	}
+	if i := slices.IndexFunc(a.Values, func(value string) bool { return !plainText(value) }); i >= 0 {
+		return fmt.Errorf("value %d of %q contains a NUL character or is not UTF-8; put it into a file", i+1, a.Name)
+	}
+	return nil
+}
+
+// nameLength returns the number of ASCII letters, digits and underscores at the start of a text.
+func nameLength(text string) int {
+	for i, c := range []byte(text) {
+		if c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') {
+			return i
+		}
+	}
+	return len(text)
+}
+
+// Validate is JobSpec.Validate for an array. The error wraps ErrArraySize if it is too large.
+func (t *Template) Validate() error {
+	if _, err := t.ValidateOptions(); err != nil {
+		return err
+	}
+	if err := t.Spec.Validate(); err != nil || t.Spec.Image == "" {
+		return err
+	}
+	for _, axis := range t.Each {
+		for _, value := range axis.Values {
+			if err := CheckContainerVariable(EachEnv(axis.Name), value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// ValidateOptions returns the number of combinations, or why the job cannot be an array with these axes.
+// The lease table applies it to each log entry, besides JobSpec.ValidateOptions.
+func (t *Template) ValidateOptions() (size int, err error) {
+	if size, err = CheckAxes(t.Each); err != nil {
+		return 0, err
+	}
+	return size, cmp.Or(t.Spec.checkMember(), t.checkExpansion())
+}
+
+// checkMember refuses the options that the members of an array cannot have.
+func (s *JobSpec) checkMember() error {
+	switch {
+	case s.Kind != KindJob:
+		return errors.New("only jobs can be an array, not holds or copies; submit it without values")
+	case s.Hold != 0 || s.Of != 0:
+		return errors.New("an array cannot run inside a hold or a job; submit it with a device or a selector")
+	case s.Hosts > 1:
+		return errors.New("a job on several hosts cannot be in an array; submit it separately")
+	case s.Stdio != StdioLogs:
+		return errors.New("the jobs of an array have no terminal and read no input; omit tty, pipe and stdin")
+	case s.NoWait:
+		return errors.New("the jobs of an array wait in the queue; omit no_wait, or set a time limit for the start")
+	case s.Files:
+		return errors.New("files cannot be copied to each job of an array; use a bundle, as --sync does")
+	case s.SessionS != 0 || s.SessionQueue:
+		return errors.New("an array continues without its client; omit the session")
+	}
+	return nil
+}
+
+// checkExpansion checks what depends on the values in command and environment.
+func (t *Template) checkExpansion() error {
+	for _, name := range slices.Sorted(maps.Keys(t.Spec.Env)) {
+		if name == ArrayIndexEnv || slices.ContainsFunc(t.Each, func(a Axis) bool { return EachEnv(a.Name) == name }) {
+			return fmt.Errorf("rc sets %s for each job of the array; submit it without that variable", name)
+		}
+	}
+	if command, env := t.LargestBytes(); command+env > MaxExpandedBytes {
+		return fmt.Errorf("%w: with its values, a job has %d bytes and the limit is %d; pass large values in a file", ErrArraySize, command+env, MaxExpandedBytes)
+	}
+	shortest := t.pick(slices.MinFunc[[]string])
+	if len(t.Spec.Command) > 0 && t.Spec.Command[0] != "" && expandedBytes(t.Spec.Command[0], shortest) == 0 {
+		return errors.New("the name of the program is empty for one of the values; remove the empty value")
+	}
+	return nil
+}
+
+// pick returns one value of each axis, which choose selects by length.
+func (t *Template) pick(choose func([]string, func(a, b string) int) string) []KV {
+	values := make([]KV, len(t.Each))
+	for i, axis := range t.Each {
+		values[i] = KV{axis.Name, choose(axis.Values, func(a, b string) int { return len(a) - len(b) })}
+	}
+	return values
+}
+
+// LargestBytes returns the sizes of command and environment for the combination of the longest values,
+// without building them. The axes must be valid.
+func (t *Template) LargestBytes() (command, env int64) {
+	longest := t.pick(slices.MaxFunc[[]string])
+	for _, arg := range t.Spec.Command {
+		command += expandedBytes(arg, longest)
+	}
+	env = int64(len(ArrayIndexEnv) + len(strconv.Itoa(MaxMembers-1)))
+	for name, value := range t.Spec.Env {
+		env += int64(len(name)) + expandedBytes(value, longest)
+	}
+	for _, v := range longest {
+		env += int64(len(eachPrefix) + len(v.Key) + len(v.Value))
+	}
+	return command, env
+}
+
+// substitute calls write with the parts of a text in which each {NAME} is replaced by its value. Other
+// braces stay, and so do those in values.
+func substitute(text string, values []KV, write func(string)) {
+	written := 0
+	for at := 0; ; {
+		brace := strings.IndexByte(text[at:], '{')
+		if brace < 0 {
+			write(text[written:])
+			return
+		}
+		at += brace + 1
+		end := at + nameLength(text[at:])
+		i := slices.IndexFunc(values, func(v KV) bool { return v.Key == text[at:end] })
+		if i >= 0 && strings.HasPrefix(text[end:], "}") {
+			write(text[written : at-1])
+			write(values[i].Value)
+			written = end + 1
+		}
+	}
+}
+
+func expandedBytes(text string, values []KV) (n int64) {
+	substitute(text, values, func(part string) { n += int64(len(part)) })
+	return n
+}
+
+func expand(text string, values []KV) string {
+	if !strings.Contains(text, "{") {
+		return text
+	}
+	var out strings.Builder
+	substitute(text, values, func(part string) { out.WriteString(part) })
+	return out.String()
+}
+
+// Values returns the value of each axis for a member, or nil for a job without a template. The caller
+// owns the slice.
+func (j *Job) Values() []KV {
+	if j.Template == nil {
+		return nil
+	}
+	values, rest := make([]KV, len(j.Template.Each)), int(j.Combination)
+	for i, axis := range slices.Backward(j.Template.Each) {
+		values[i] = KV{axis.Name, axis.Values[rest%len(axis.Values)]}
+		rest /= len(axis.Values)
+	}
+	return values
+}
+
+// ExpandedCommand returns the command that the job runs. The caller must not modify it.
+func (j *Job) ExpandedCommand() []string {
+	if j.Template == nil {
+		return j.Command
+	}
+	values, command := j.Values(), make([]string, len(j.Command))
+	for i, arg := range j.Command {
+		command[i] = expand(arg, values)
+	}
+	return command
+}
+
+// Expanded returns the job as it runs: for a member, with its values in command and environment. The
+// caller must not modify its slices and maps.
+func (j *Job) Expanded() JobSpec {
+	s := j.JobSpec
+	if j.Template == nil {
+		return s
+	}
+	values := j.Values()
+	s.Command, s.Env = j.ExpandedCommand(), make(map[string]string, len(j.Env)+len(values)+1)
+	for name, value := range j.Env {
+		s.Env[name] = expand(value, values)
+	}
+	for _, v := range values {
+		s.Env[EachEnv(v.Key)] = v.Value
+	}
+	s.Env[ArrayIndexEnv] = strconv.Itoa(j.Index())
+	return s
+}

@@ -1,0 +1,81 @@
+package model
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestValuesAreSubstitutedInOnePassAndOtherBracesStay(t *testing.T) {
+	each := []Axis{{"a", []string{"0", "{b}"}}, {"b", []string{"x", "$(y) z", ""}}}
+	for text, want := range map[string]string{
+		"{a}": "{b}", "{a}{b}-{b}": "{b}$(y) z-$(y) z", "{{a}}": "{{b}}", "{a{b}": "{a$(y) z",
+		"{} {A} {c} { a} {a": "{} {A} {c} { a} {a", `{"k": {b}}{`: `{"k": $(y) z}{`, "": "",
+	} {
+		spec := JobSpec{Command: []string{"run", text}, Env: map[string]string{"{a}": text}}
+		j := Job{JobSpec: spec, Array: 1, Template: &Template{spec, each}, Combination: 4}
+		got := j.Expanded()
+		env := map[string]string{"{a}": want, "RC_EACH_A": "{b}", "RC_EACH_B": "$(y) z", "RC_ARRAY_INDEX": "4"}
+		if !slices.Equal(got.Command, []string{"run", want}) || !maps.Equal(got.Env, env) || j.Command[1] != text {
+			t.Errorf("%q: command %q, environment %q", text, got.Command, got.Env)
+		}
+		if command, env := j.Template.LargestBytes(); command != int64(len("run"+want)) || env < EnvBytes(got.Env) {
+			t.Errorf("%q: at most %d and %d bytes", text, command, env)
+		}
+	}
+}
+
+func TestInvalidArraysAreRefused(t *testing.T) {
+	valid := func() *Template {
+		return &Template{JobSpec{Selector: "a=b", Submitter: "ann", Command: []string{"{p}"}}, []Axis{{"p", []string{"true", "true"}}}}
+	}
+	if err := valid().Validate(); err != nil {
+		t.Fatal(err)
+	}
+	axis := func(name string, values ...string) func(*Template) {
+		return func(t *Template) { t.Each = append(t.Each, Axis{name, values}) }
+	}
+	for want, change := range map[string]func(*Template){
+		"has no values; give a": func(t *Template) { t.Each = nil },
+		`"" is not a valid`:     axis("", "1"),
+		`"1a" is not a valid`:   axis("1a", "1"),
+		`"a-b" is not a valid`:  axis("a-b", "1"),
+		"given twice":           axis("p", "1"),
+		"both set RC_EACH_P":    axis("P", "1"),
+		`"q" has no values`:     axis("q"),
+		"value 2 of":            axis("q", "", "\x00"),
+		"2 x 5001 comb":         axis("q", make([]string, 5001)...),
+		"its values have":       axis("q", strings.Repeat("x", MaxValuesBytes)),
+		"with its values": func(t *Template) {
+			t.Each[0].Values[1], t.Spec.Command = strings.Repeat("x", 2000), []string{strings.Repeat("{p}", 1000)}
+		},
+		"program is empty": func(t *Template) { t.Each[0].Values[1] = "" },
+		"several lines":    func(t *Template) { t.Each[0].Values[1], t.Spec.Image = "a\nb", "alpine" },
+		"sets RC_EACH_P":   func(t *Template) { t.Spec.Env = map[string]string{"RC_EACH_P": ""} },
+		"not holds":        func(t *Template) { t.Spec.Kind = KindHold },
+		"inside a hold":    func(t *Template) { t.Spec.Of = 1 },
+		"several hosts":    func(t *Template) { t.Spec.Hosts = 2 },
+		"no terminal":      func(t *Template) { t.Spec.Stdio = StdioStdin },
+		"no_wait":          func(t *Template) { t.Spec.NoWait = true },
+		"use a bundle":     func(t *Template) { t.Spec.Files = true },
+		"omit the session": func(t *Template) { t.Spec.SessionS = 60 },
+	} {
+		template := valid()
+		change(template)
+		if err := template.Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
+		}
+	}
+}
+
+func TestTheNumberOfCombinationsCannotOverflow(t *testing.T) {
+	var each []Axis
+	for i := range 8 { // 2^64 combinations
+		each = append(each, Axis{string(rune('a' + i)), make([]string, 256)})
+	}
+	if size, err := CheckAxes(each); !errors.Is(err, ErrArraySize) {
+		t.Errorf("size %d, error %v", size, err)
+	}
+}
