@@ -19,6 +19,13 @@ const leasesName = "leases"
 // shareAttr is the extended attribute with the share of a lease's cgroup, as DEVICES/HOSTDEVICES.
 const shareAttr = "user.rc.share"
 
+// slotsAttr replaces shareAttr on a host with slots. The guard may be the shim of an earlier build, which
+// reads only shareAttr. So that has a share which is not smaller.
+const (
+	slotsAttr   = "user.rc.slots"
+	slotsFormat = "%d %d %d %t" // Devices, HostDevices, Slots, InSlot
+)
+
 // shareControllers are the controllers that enforce shares, with what a kernel needs to have them.
 var shareControllers = []struct{ name, fix string }{
 	{"cpu", "use a kernel with CONFIG_CGROUP_SCHED"},
@@ -152,7 +159,19 @@ func (l lease) create(controllers []string) error {
 }
 
 func (l lease) mark() error {
-	if err := unix.Setxattr(l.path, shareAttr, fmt.Appendf(nil, "%d/%d", l.share.Devices, l.share.HostDevices), 0); err != nil {
+	s := l.share
+	devices, of := uint64(s.Devices), uint64(s.HostDevices)
+	if s.InSlot {
+		devices, of = s.fraction()
+	}
+	var err error
+	if s.Slots > 0 {
+		err = unix.Setxattr(l.path, slotsAttr, fmt.Appendf(nil, slotsFormat, s.Devices, s.HostDevices, s.Slots, s.InSlot), 0)
+	}
+	if err == nil {
+		err = unix.Setxattr(l.path, shareAttr, fmt.Appendf(nil, "%d/%d", devices, of), 0)
+	}
+	if err != nil {
 		return fmt.Errorf("mark %s: %w", l.path, err)
 	}
 	return nil
@@ -216,6 +235,10 @@ func readLease(path string) (l lease, ok bool) {
 	}
 	l.path = path
 	l.share.Devices, l.share.HostDevices, ok = numberPair(string(raw[:n]), "/")
+	if n, err = unix.Getxattr(path, slotsAttr, raw); err == nil {
+		_, err = fmt.Sscanf(string(raw[:n]), slotsFormat, &l.share.Devices, &l.share.HostDevices, &l.share.Slots, &l.share.InSlot)
+		ok = err == nil
+	}
 	return l, ok
 }
 

@@ -122,9 +122,9 @@ func (m *Meter) sampleCgroup() {
 // sampleProcesses adds up the processes of the job. A page that several of them share counts once.
 func (m *Meter) sampleProcesses() {
 	var needed, cache uint64
-	for _, pid := range m.pids() {
+	for _, pid := range pidsOf(m.target, m.container) {
 		s := numbersIn("/proc/" + strconv.Itoa(pid) + "/smaps_rollup")
-		needed += less(s["Pss"], s["Pss_File"]) + s["SwapPss"] // before kernel 5.3, mapped files count
+		needed += neededBy(s)
 		cache = max(cache, less(s["Rss"], s["Anonymous"]))
 	}
 	m.mu.Lock()
@@ -132,15 +132,16 @@ func (m *Meter) sampleProcesses() {
 	m.add(needed, cache, 0)
 }
 
-func (m *Meter) pids() (pids []int) {
+// pidsOf returns the processes whose memory counts for a job.
+func pidsOf(t Target, container bool) (pids []int) {
 	var found []Process
 	switch {
-	case m.container:
-		found = contained(m.target)
-	case m.target.Cgroup != "":
-		pids, _ = cgroupPIDs(m.target.Cgroup)
+	case container:
+		found = contained(t)
+	case t.Cgroup != "":
+		pids, _ = cgroupPIDs(t.Cgroup)
 	default:
-		found, _ = Find(Target{Above: m.target.Above})
+		found, _ = Find(Target{Above: t.Above})
 	}
 	for _, p := range found {
 		pids = append(pids, p.PID)

@@ -16,7 +16,30 @@ import (
 type Share struct {
 	Lease       string `cbor:"1,keyasint"` // name of the lease's cgroup, unique on the machine
 	Devices     int    `cbor:"2,keyasint"` // of the lease
-	HostDevices int    `cbor:"3,keyasint"` // of the host
+	HostDevices int    `cbor:"3,keyasint"` // of the host, without its slots
+
+	// The following fields are stored apart, because an earlier build rejects them.
+
+	Slots  int  `cbor:"-"` // of the host
+	InSlot bool `cbor:"-"` // the lease has a slot in place of devices
+}
+
+// slotsPart: the slots of a host with devices together have one of so many parts of it.
+const slotsPart = 10
+
+// fraction returns the part of the host that the lease has.
+func (s Share) fraction() (parts, of uint64) {
+	devices := uint64(max(s.Devices, 1))
+	all, slots := max(uint64(s.HostDevices), devices), uint64(max(s.Slots, 1))
+	switch {
+	case s.InSlot && s.HostDevices == 0:
+		return 1, slots
+	case s.InSlot:
+		return 1, slotsPart * slots
+	case s.Slots > 0:
+		return (slotsPart - 1) * devices, slotsPart * all
+	}
+	return devices, all
 }
 
 // Capacity is an amount of the resources that jobs share.
@@ -43,7 +66,8 @@ func memoryReserve(size uint64) uint64 { return min(size/8, 1<<30+size/32) }
 // Of returns the amounts of a share on a host: at least one CPU, and memory in whole MiB.
 func (s Share) Of(host Capacity) Capacity {
 	devices := uint64(max(s.Devices, 1))
-	part := func(all uint64) uint64 { return all * devices / max(uint64(s.HostDevices), devices) }
+	parts, of := s.fraction()
+	part := func(all uint64) uint64 { return all * parts / of }
 	return Capacity{
 		CPUs:   max(int(part(uint64(max(host.CPUs-max(host.CPUs/32, 1), 0)))), 1),
 		Memory: part(host.Memory-memoryReserve(host.Memory)) >> 20 << 20,
@@ -52,7 +76,12 @@ func (s Share) Of(host Capacity) Capacity {
 }
 
 // weight returns the cpu.weight of a lease.
-func (s Share) weight() uint64 { return uint64(min(max(s.Devices, 1)*weightPerDevice, maxWeight)) }
+func (s Share) weight() uint64 {
+	if s.InSlot && s.HostDevices > 0 {
+		return uint64(max(s.HostDevices*weightPerDevice/((slotsPart-1)*max(s.Slots, 1)), 1))
+	}
+	return uint64(min(max(s.Devices, 1)*weightPerDevice, maxWeight))
+}
 
 // HostCapacity returns the size of the host for the jobs that this process starts: that of the machine,
 // or of a lower bound on the jobs.

@@ -15,10 +15,15 @@ import (
 // job of its lease, and returns their number. Their memory outlives the job. Jobs often have the same user,
 // so the cgroup that is charged for the first page of a file decides. That needs root; otherwise nothing is
 // removed.
-func RemoveSharedMemory(cgroup string) (removed int) {
+func RemoveSharedMemory(cgroup string) (removed int) { return removeSharedMemory(cgroup, true) }
+
+// RemoveOwnSharedMemory is RemoveSharedMemory without the files of earlier jobs.
+func RemoveOwnSharedMemory(cgroup string) (removed int) { return removeSharedMemory(cgroup, false) }
+
+func removeSharedMemory(cgroup string, earlier bool) (removed int) {
 	own := map[uint64]bool{}
 	var stat unix.Stat_t
-	if dir := filepath.Dir(cgroup); isLeaseCgroup(dir) && unix.Stat(dir, &stat) == nil {
+	if dir := filepath.Dir(cgroup); earlier && isLeaseCgroup(dir) && unix.Stat(dir, &stat) == nil {
 		own[stat.Ino] = true // the kernel reports the parent of a removed cgroup
 	}
 	_ = filepath.WalkDir(cgroup, func(path string, d fs.DirEntry, err error) error {

@@ -70,7 +70,7 @@ func (s *supervisor) fork(path string, argv []string, attr *syscall.ProcAttr) (i
 		return 0, err
 	}
 	pid, plainErr := syscall.ForkExec(path, argv, attr)
-	if plainErr == nil {
+	if s.usage.outside = plainErr == nil; plainErr == nil {
 		s.log.Warn("the job runs outside its cgroup", "cgroup", s.process.Cgroup, "err", err)
 	}
 	return pid, plainErr

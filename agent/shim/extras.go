@@ -18,6 +18,9 @@ type extras struct {
 
 // writeExtras stores the extras of a spec, before the spec itself.
 func writeExtras(dir string, s Spec) error {
+	if err := writeLimits(dir, s); err != nil {
+		return err
+	}
 	if s.Share == nil && len(s.Warnings)+len(s.Derived)+len(s.Directory) == 0 {
 		return nil
 	}
@@ -31,4 +34,5 @@ func readExtras(dir string, s *Spec) {
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
 		s.Share, s.Warnings, s.Derived, s.Directory = e.Share, e.Warnings, e.Derived, e.Directory
 	}
+	readLimits(dir, s)
 }

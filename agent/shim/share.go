@@ -3,6 +3,7 @@ package shim
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"rcd/agent/container"
@@ -17,6 +18,10 @@ type usage struct {
 	misplaced bool
 	meter     *proc.Meter // nil before the job has its cgroup
 	stop      func()
+
+	limited    bool          // the cgroup of the job has its memory limit
+	outside    bool          // the job could not be started in its cgroup
+	aboveLimit atomic.Uint64 // the bytes for which watchMemory has killed the job; 0: it has not
 }
 
 const (
@@ -44,6 +49,7 @@ func (s *supervisor) newCgroup() (string, error) {
 // startUsage starts the meter of the job and the guard of the shares.
 func (s *supervisor) startUsage() {
 	s.usage.inLease = s.usage.inLease && s.process.Cgroup != ""
+	s.limitMemory()
 	target := proc.Target{Above: s.self, Marks: s.order.marks(), Since: s.self.Start, Cgroup: s.process.Cgroup}
 	s.usage.meter = proc.NewMeter(target, s.order.Spec.Container != nil)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -70,12 +76,15 @@ func (s *supervisor) addUsage(r *Result) {
 		return
 	}
 	peak, atKill := s.usage.meter.Finish()
-	if peak != 0 {
+	if peak = max(peak, s.usage.aboveLimit.Load()); peak != 0 {
 		r.Used = &model.Resources{PeakHostBytes: peak}
 	}
 	var victim proc.Use
 	byGuard := readRecord(s.dir, victimName, kindVictim, &victim) == nil
+	atLimit := s.killedAtLimit()
 	switch {
+	case atLimit && (r.failedByItself() || r.End == model.EndExited): // also if the program has ignored it
+		r.setAboveLimit(s.order.Spec.Limits.Memory)
 	case !r.failedByItself():
 	case byGuard:
 		r.setVictim(victim)
@@ -87,8 +96,12 @@ func (s *supervisor) addUsage(r *Result) {
 		}
 	}
 	// Otherwise the memory stays in use, and the next job would be killed for it.
-	if byGuard || r.End == model.EndOutOfMemory && atKill.Excess() > 0 {
-		if proc.RemoveSharedMemory(s.process.Cgroup) > 0 && r.End == model.EndOutOfMemory {
+	if byGuard || r.End == model.EndOutOfMemory && (atLimit || atKill.Excess() > 0) {
+		remove := proc.RemoveSharedMemory
+		if !byGuard && atLimit { // the host has memory, and a later job may need the other files
+			remove = proc.RemoveOwnSharedMemory
+		}
+		if remove(s.process.Cgroup) > 0 && r.End == model.EndOutOfMemory {
 			r.Reason += "; its files in /dev/shm were removed"
 		}
 	}

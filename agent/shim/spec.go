@@ -65,6 +65,8 @@ type Spec struct {
 
 	// Directory has the files of the job, or those of the job that it runs inside; "": none.
 	Directory string `cbor:"-"`
+
+	Limits Limits `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }

@@ -148,6 +148,7 @@ func (s *supervisor) supervise(started func()) Result {
 		s.attached.feeder.start(job.stdin)
 	}
 	s.announce(job.id)
+	defer s.watchMemory()()
 	result := s.watch(job.id, p, started)
 	job.hangUp()
 	p.finish()
