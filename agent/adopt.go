@@ -66,7 +66,7 @@ func (a *agent) adopt() error {
 			for _, d := range a.hooksOf(j) {
 				d.Restore(j.lease, a.holderOf(j), j.handle.Status().Phase != shim.Ended)
 			}
-			a.health.Adopt(j.onGPUs(), j.devices, j.hold != 0)
+			a.health.Adopt(j.onGPUs(), j.hardware(), j.hold != 0)
 			a.health.Began(j.devices, j.handle.Tree().Since)
 			adopted = append(adopted, j)
 		}
@@ -280,7 +280,7 @@ func (a *agent) rebuildFence() error {
 			// The leader does not order a lease again whose end is in the log.
 			if _, unacked := os.Stat(filepath.Join(a.dirOf(k), ackedFile)); errors.Is(err, shim.ErrCorrupt) && unacked != nil {
 				var faults []model.Fault
-				for _, device := range a.deviceNames() {
+				for _, device := range slices.Concat(a.deviceNames(), a.slotNames()) {
 					faults = append(faults, model.Fault{Device: device, Detail: "the record of begun leases was lost and could not be rebuilt: " + err.Error()})
 				}
 				if err := a.fault(faults...); err != nil {

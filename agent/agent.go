@@ -197,6 +197,7 @@ func (a *agent) serve(accounts map[string]config.Account) error {
 	a.wait.Go(a.guardShares)
 	a.wait.Go(func() { proc.ReapOrphans(a.ctx) })
 	a.observe()
+	a.logSlots()
 	if deps.Status != nil {
 		a.deps.StatusEvery = cmp.Or(deps.StatusEvery, defaultStatusEvery)
 		a.wait.Go(a.publishStatus)

@@ -34,6 +34,9 @@ type finding struct {
 // left to another job of the same lease. The error is errStopping.
 func (a *agent) checkDevices(j *job, o *model.Outcome) (checked bool, err error) {
 	last := a.releaseDevices(j)
+	if j.inSlot() {
+		return false, nil
+	}
 	for _, c := range a.checks {
 		if c.applies != nil && !c.applies() {
 			continue

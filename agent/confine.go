@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,9 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 		if _, own := spec.Env[name]; !own {
 			spec.Env[name], spec.Derived = value, append(spec.Derived, name)
 		}
+	}
+	if j.inSlot() { // each value could only name the GPU of another job
+		maps.DeleteFunc(spec.Env, func(name, _ string) bool { return gpu.SelectsGPUs(name) })
 	}
 	for name, value := range access.Env {
 		derive(name, value)

@@ -367,3 +367,22 @@ func TestAJobInAContainerHasItsWholeBundle(t *testing.T) {
 		t.Errorf("output %q, %v; outcome %+v; result: %v", text, err, o, statErr)
 	}
 }
+
+func TestAContainerInASlotSeesNoGPUAndIsKilledAboveItsMemoryLimit(t *testing.T) {
+	name, engine := image.Make(t)
+	c := newControl(t)
+	config := testConfig(dataDir(t), c)
+	config.CPUSlots = 1
+	startAgent(t, config)
+	job := firstJob()
+	c.want(job, in(name, func(s *wire.StartJob) {
+		s.Devices, s.MemoryBytes, s.Env = []string{"box:cpu/0"}, 32<<20, map[string]string{"NVIDIA_VISIBLE_DEVICES": "all", "CUDA_VISIBLE_DEVICES": "0"}
+	}), "try", "env", "NVIDIA_VISIBLE_DEVICES", "env", "CUDA_VISIBLE_DEVICES", "env", "RC_MEMORY", "allocate", "64", "signals", "1")
+	if o := c.outcome(t, job); o.End != model.EndOutOfMemory || !strings.Contains(o.Reason, "--mem") || len(o.Faults) > 0 {
+		t.Errorf("outcome %+v", o)
+	}
+	if text, err := wholeOutput(t, c, job); !strings.HasPrefix(text, "void\n\n33554432\n") || err != nil {
+		t.Errorf("output %q, %v", text, err)
+	}
+	wantNoContainer(t, engine, job)
+}

@@ -11,6 +11,7 @@
 // directory for each job.
 //
 // Several jobs can share one lease: a hold and the jobs that run inside it. See inside.go.
+// A job without a GPU has a slot in place of devices. See slots.go.
 //
 // Hooks, verify scripts and probes run in package agent/script; scripts.go connects them with jobs.
 // Package agent/facts collects the labels that the host publishes about its devices. Package

@@ -78,9 +78,10 @@ func (a *agent) Order(_ context.Context, o wire.Order) wire.OrderAck {
 
 // decide returns what to do with an order for a job. known: the job was here before the order.
 func (a *agent) decide(o wire.Order, j *job, known bool) orders.Decision {
+	devices := slices.Concat(a.deviceNames(), a.slotsFor(o.Start))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	host := orders.Host{Name: a.config.Host, Devices: a.deviceNames(), Fence: a.state.Fence()}
+	host := orders.Host{Name: a.config.Host, Devices: devices, Fence: a.state.Fence()}
 	if known {
 		host.Job = new(j.ordersView())
 	}
@@ -215,11 +216,16 @@ func (a *agent) Hello() wire.Hello {
 			KeepDetected: detected == nil, Begun: a.state.Begun(d.Name),
 		})
 	}
+	hello.Slots = a.slotSpecs(room)
 	return hello
 }
 
 // Facts implements session.Handler.
-func (a *agent) Facts() wire.Facts { return a.facts.Facts() }
+func (a *agent) Facts() wire.Facts {
+	f := a.facts.Facts()
+	f.Labels = append(f.Labels, a.slotLabels()...)
+	return f
+}
 
 // Controllers implements session.Handler.
 func (a *agent) Controllers(list []wire.Controller) {

@@ -68,9 +68,11 @@ type job struct {
 	// usedBefore is gpu.Health.Used before the job; 0 if an earlier agent started it. Only for the
 	// goroutine of run.
 	usedBefore model.GPUUse
-	ordered    time.Time     // when the order to start it arrived
-	done       chan struct{} // closed when outcome is set or the job is dropped
-	cancel     chan struct{} // closed when killing is set
+	// limits are set before the job has a shim, and do not change.
+	limits  shim.Limits
+	ordered time.Time     // when the order to start it arrived
+	done    chan struct{} // closed when outcome is set or the job is dropped
+	cancel  chan struct{} // closed when killing is set
 
 	// Guarded by agent.mu. Only the goroutine of run changes the state.
 	state     jobState
@@ -95,7 +97,7 @@ func (a *agent) dirOf(k key) string { return filepath.Join(a.config.DataDir, job
 // setSpec sets kind, devices, hold, port and files from a job's specification.
 func (j *job) setSpec(spec shim.Spec) {
 	j.kind, j.devices, j.hold, j.port = spec.Kind, orders.NamesOf(spec.Devices), spec.Hold, model.MasterPortIn(spec.Env)
-	j.filesOf, j.directory = filesJob(&spec.StartJob), spec.Directory
+	j.filesOf, j.directory, j.limits = filesJob(&spec.StartJob), spec.Directory, spec.Limits
 }
 
 // claim returns the entry of the job in the fence.

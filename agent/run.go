@@ -98,7 +98,7 @@ func (a *agent) start(j *job, start wire.StartJob) error {
 		return err
 	}
 	a.at(atFenceRaised)
-	a.health.Admit(a.ctx, j.onGPUs(), j.devices, j.hold != 0)
+	a.health.Admit(a.ctx, j.onGPUs(), j.hardware(), j.hold != 0)
 	j.usedBefore = a.health.Used(j.devices)
 	if err := a.claimDevices(j); err != nil {
 		return err
@@ -244,6 +244,9 @@ func (a *agent) prepareEnvironment(j *job, start *wire.StartJob) (config.Account
 			return as, cannotStart(err, model.OriginHost)
 		}
 	}
+	if j.limits, err = a.limitsOf(j, start); err != nil {
+		return as, cannotStart(err, model.OriginHost)
+	}
 	if start.Image != "" { // the variables of the image are valid there, and programs of the host are not
 		for _, name := range []string{"PATH", "LANG", "SHELL", "TMPDIR"} {
 			delete(base, name)
@@ -304,10 +307,14 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	start.MaxRuntimeS = j.limitS // the limit may have been extended in the meantime
 	a.mu.Unlock()
 	start.Bundle, start.Owner = nil, "" // an earlier build, which may adopt the job, rejects these fields
+	start.Name, start.NoGPU, start.MemoryBytes, start.CPUs = "", false, 0, 0
 	spec := shim.Spec{
 		StartJob: start, Grace: a.settings().KillGrace, OutputBound: a.settings().SpoolBound,
 		Simulated: a.simulated(j), User: as.User, Home: cmp.Or(as.Home, "/"),
-		Share: a.shareOf(j), Warnings: a.health.Warnings(j.devices), Directory: j.directory,
+		Share: a.shareOf(j), Warnings: a.health.Warnings(j.hardware()), Directory: j.directory, Limits: j.limits,
+	}
+	if start.Hold == 0 && j.limits.Memory != 0 {
+		spec.Warnings = append(spec.Warnings, limitWarnings(j.limits, proc.HostCapacity())...)
 	}
 	if err := a.confine(j, &spec); err != nil {
 		return a.notLaunched(j, err, model.OriginJob)

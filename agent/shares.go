@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -11,7 +12,9 @@ import (
 
 	"rcd/agent/facts"
 	"rcd/agent/proc"
+	"rcd/agent/shim"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // sharesEvery is how often the agent checks which shares can be enforced. rcd-jobs.service may start
@@ -26,7 +29,7 @@ func (a *agent) leaseShare(j *job) proc.Share {
 	}
 	// The numbers repeat between the agents of a machine.
 	name := fmt.Sprintf("%s-%08x", outer.name(), crc32.ChecksumIEEE([]byte(a.config.DataDir)))
-	return proc.Share{Lease: name, Devices: max(len(a.leased(j)), 1), HostDevices: len(a.deviceNames())}
+	return proc.Share{Lease: name, Devices: max(len(a.leased(j)), 1), HostDevices: len(a.deviceNames()), Slots: j.limits.Slots, InSlot: j.inSlot()}
 }
 
 // shareOf returns the part of the host's CPUs and memory that the lease of a job has; nil: none is set.
@@ -38,9 +41,38 @@ func (a *agent) shareOf(j *job) *proc.Share {
 	return &share
 }
 
+// limitsOf returns the limits of a job that is about to start. A job inside another one stays within the
+// limits of that, and the lease keeps its share if the number of slots has changed since.
+func (a *agent) limitsOf(j *job, start *wire.StartJob) (shim.Limits, error) {
+	limits := shim.Limits{Slots: len(a.slotNames())}
+	if j.hold != 0 {
+		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
+		if err != nil {
+			return limits, err
+		}
+		limits = outer.Limits
+	}
+	limits.Memory, limits.CPUs = within(limits.Memory, uint64(max(start.MemoryBytes, 0))), within(limits.CPUs, int(start.CPUs))
+	return limits, nil
+}
+
+// limitWarnings returns a line for a job whose memory limit is above a bound on all jobs of the host. The
+// leader knows only the memory of the machine.
+func limitWarnings(limits shim.Limits, host proc.Capacity) []string {
+	if limits.Memory <= host.Memory || host.Memory == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("all jobs of this host together can use %d MiB, which is less than --mem; the job may run out of memory earlier", host.Memory>>20)}
+}
+
+// within returns the lower of two limits, of which 0 means none.
+func within[T int | uint64](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
 // shareEnvironment returns the variables that state the share of a job, also where it is not enforced.
+// They do not exceed what the job has requested.
 func (a *agent) shareEnvironment(j *job) map[string]string {
 	amount := a.leaseShare(j).Of(proc.HostCapacity())
+	amount.CPUs, amount.Memory = within(amount.CPUs, j.limits.CPUs), within(amount.Memory, j.limits.Memory)
 	return map[string]string{"RC_CPUS": strconv.Itoa(amount.CPUs), "RC_MEMORY": strconv.FormatUint(amount.Memory, 10)}
 }
 

@@ -52,7 +52,9 @@ func (s Status) Line() string {
 	live := s.Live()
 	for _, j := range live {
 		for _, d := range j.Devices {
-			busy[d] = true
+			if !model.IsSlot(d) {
+				busy[d] = true
+			}
 		}
 	}
 	line := fmt.Sprintf("%d jobs on %d of %d devices", len(live), len(busy), len(s.Devices))

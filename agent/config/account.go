@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/model"
 )
 
 // Account is a user whose identity jobs or scripts use.
@@ -28,8 +29,12 @@ type Account struct {
 // submitter.
 const RunAsSubmitter = "submitter"
 
-// DeviceRunAs returns the value of run_as for a device, or "".
+// DeviceRunAs returns the value of run_as for a device or a slot, or "".
 func (c *Config) DeviceRunAs(device string) string {
+	if model.IsSlot(device) {
+		runAs, _ := c.SlotRunAs()
+		return runAs
+	}
 	if d := find(c.Devices, device); d != nil && d.RunAs != "" {
 		return d.RunAs
 	}
@@ -41,7 +46,7 @@ func (c *Config) DeviceRunAs(device string) string {
 // access that every user has.
 func (c *Config) Accounts() (map[string]Account, error) {
 	var names []string
-	if c.RunAs != "" || c.Auto {
+	if c.RunAs != "" || c.Auto || len(c.Devices) == 0 && c.CPUSlots > 0 {
 		names = append(names, c.RunAs)
 	}
 	for _, d := range c.Devices {

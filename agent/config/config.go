@@ -67,6 +67,10 @@ type Config struct {
 	Auto    bool     `yaml:"-"`
 	Devices []Device `yaml:"-"`
 	DataDir string   `yaml:"data_dir"`
+	// CPUSlots is the number of slots for jobs without a GPU; 0: the default, or with NoCPUSlots none. See
+	// Slots.
+	CPUSlots   int  `yaml:"-"`
+	NoCPUSlots bool `yaml:"-"`
 	// RequireManualClear: an operator must return devices of this host after a quarantine.
 	RequireManualClear bool `yaml:"require_manual_clear"`
 	// RunAs is the name or ID of the user for jobs, or RunAsSubmitter; "": the user of the agent,

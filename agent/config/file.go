@@ -36,6 +36,7 @@ const (
 type fileConfig struct {
 	Config    `yaml:",inline"`
 	Devices   fileDevices `yaml:"devices"`
+	Slots     *int        `yaml:"cpu_slots"`
 	VerifyGPU *bool       `yaml:"verify_gpu"`
 	Hooks     fileHooks   `yaml:"hooks"`
 
@@ -154,6 +155,9 @@ func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 		c.Devices = append(c.Devices, d.device(f.Hooks))
 	}
 	c.Notices = d.Notices
+	if err := c.setSlots(f.Slots); err != nil {
+		return Config{}, keyError{"cpu_slots", err}
+	}
 	return c, nil
 }
 
@@ -213,8 +217,8 @@ func (f *fileConfig) check() error {
 	if err := f.checkLabels(); err != nil {
 		return err
 	}
-	if len(f.Devices) == 0 {
-		return errors.New("no devices: list at least one under devices, or set devices: auto to use every GPU of the host")
+	if len(f.Devices) == 0 && (f.Slots == nil || *f.Slots == 0) {
+		return errors.New("no devices: list at least one under devices, or set devices: auto to use every GPU of the host; on a host without GPUs, set cpu_slots")
 	}
 	if len(f.Devices) > MaxDevices {
 		return at("devices", "%d devices; a host can have at most %d", len(f.Devices), MaxDevices)

@@ -138,7 +138,7 @@ func (s *Store) publishIfChanged() {
 func (s *Store) merged() map[string]map[string]string {
 	all := make(map[string]map[string]string, len(s.devices))
 	excess := ""
-	for _, device := range s.devices {
+	for _, device := range slices.Concat([]string{""}, s.devices) {
 		set := map[string]string{}
 		for _, source := range s.sources {
 			labels := map[string]string{}
@@ -187,7 +187,8 @@ func (s *Store) Facts() wire.Facts {
 	return f
 }
 
-// Detected returns the published labels of a device, or nil before the first ones.
+// Detected returns the published labels of a device, or nil before the first ones. For "", they are those
+// of the whole host.
 func (s *Store) Detected(device string) []model.KV {
 	s.mu.Lock()
 	defer s.mu.Unlock()

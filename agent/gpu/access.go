@@ -7,6 +7,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/agent/proc"
+	"rcd/model"
 )
 
 // Place is where a process runs.
@@ -47,6 +48,9 @@ type Access struct {
 // are certain, because many programs accept nothing else. For that it may scan the GPUs, for a few
 // seconds or until ctx ends.
 func (d *Devices) Access(ctx context.Context, r Request) Access {
+	if slices.ContainsFunc(r.Devices, model.IsSlot) {
+		return d.slotAccess(r.Place)
+	}
 	h := d.holdingOf(r.Devices, r.Files)
 	a := Access{UUIDs: h.uuids, GPUs: len(h.nvidia) + len(h.renderMinors)}
 	if r.Place != Outside {

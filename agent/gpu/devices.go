@@ -117,7 +117,7 @@ func New(c Config) (*Devices, error) {
 	err := record.Read(d.file, kindBindings, &kept)
 	if errors.Is(err, record.ErrCorrupt) {
 		for _, name := range c.Begun() {
-			if !c.Auto && !d.isDeclared(name) {
+			if !c.Auto && !d.isDeclared(name) || model.IsSlot(name) {
 				continue
 			}
 			d.takeOut(name, fmt.Sprintf("it is not known which GPU %s was: %v; check its GPU with rcd agent devices, then return the device", name, err))

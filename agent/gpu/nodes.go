@@ -69,6 +69,11 @@ func (d *Devices) foreignNodes(h holding) (nodes []proc.DeviceNode) {
 	if h.hostHasAMD || len(h.renderMinors) > 0 { // otherwise it is at most the display adapter of the host
 		nodes = append(nodes, h.foreignAMDNodes()...)
 	}
+	return sortedNodes(nodes)
+}
+
+// sortedNodes sorts nodes in place, and returns each one once.
+func sortedNodes(nodes []proc.DeviceNode) []proc.DeviceNode {
 	slices.SortFunc(nodes, func(x, y proc.DeviceNode) int {
 		return cmp.Or(cmp.Compare(x.Major, y.Major), cmp.Compare(x.Minor, y.Minor))
 	})

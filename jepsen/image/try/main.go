@@ -7,6 +7,7 @@
 //	copy                     copy stdin to stdout
 //	size                     print the size of the terminal
 //	signals N                print SIGTERM, SIGUSR1 and SIGWINCH until N SIGTERM have arrived
+//	allocate N               use N MiB of memory until the end
 //	exit N                   exit with this code
 package main
 
@@ -55,6 +56,10 @@ func main() {
 		case "signals":
 			n, _ := strconv.Atoi(next())
 			await(n)
+		case "allocate":
+			n, _ := strconv.Atoi(next())
+			_, err := unix.Mmap(-1, 0, n<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE)
+			report("", err)
 		case "exit":
 			code, _ := strconv.Atoi(next())
 			os.Exit(code)

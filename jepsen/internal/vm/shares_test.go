@@ -245,8 +245,8 @@ func TestAJobFromBeforeAnUpgradeGetsItsShare(t *testing.T) {
 	h := useHost(t)
 	h.boundMemory()
 	const swap = "cd /root; mv /usr/local/bin/rcd .; mv other-rcd /usr/local/bin/rcd; mv rcd other-rcd; systemctl restart rcd-agent"
-	h.run(swap)
-	upgrade := sync.OnceFunc(func() { h.run(swap) })
+	h.run("sed -i /^cpu_slots:/d /etc/rc/agent.yaml; " + swap) // the other build rejects the key
+	upgrade := sync.OnceFunc(func() { h.run("cp /root/agent.yaml /etc/rc; " + swap) })
 	defer upgrade()
 	old := h.submit("-d box:gpu0", "for i in $(seq 20); do load memory 8 & done; wait")
 	h.until("[ $(rc logs " + old + " | grep -c filled) = 20 ]")

@@ -196,6 +196,9 @@ func (p plan) simulated() int {
 	return p.Devices
 }
 
+// devSlots is the number of jobs without a GPU that run at the same time.
+const devSlots = 2
+
 // agentConfig writes the configuration of the agent and returns its path.
 func (p plan) agentConfig(dir, dataDir string) (string, error) {
 	var b strings.Builder
@@ -208,7 +211,7 @@ func (p plan) agentConfig(dir, dataDir string) (string, error) {
 	if u, err := user.LookupId(runAs); err == nil {
 		runAs = u.Username
 	}
-	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %q\ndevices:\n", devHost, dataDir, runAs)
+	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %q\ncpu_slots: %d\ndevices:\n", devHost, dataDir, runAs, devSlots)
 	if p.gpus {
 		b.WriteString("  - auto\n")
 	}

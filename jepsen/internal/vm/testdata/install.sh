@@ -19,6 +19,7 @@ token: $agent
 ca_pin: $RC_CA_PIN
 run_as: rc-job
 devices: auto
+cpu_slots: 0
 END
 cp /etc/rc/agent.yaml /root/agent.yaml
 echo "export RC_CONTROLLER=$address RC_TOKEN=$admin RC_CA_PIN=$RC_CA_PIN" >/root/client.env
