@@ -156,7 +156,12 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 		}
 		return v.explainJob(id)
 	}
+	after, err := v.dependencies(query)
+	if err != nil {
+		return nil, err
+	}
 	e, err := v.Explain(model.JobSpec{
+		After:    after,
 		Selector: text, MaxRuntimeS: runtime, Count: uint32(count), Hosts: uint32(hosts),
 		Submitter: submitterOf(who, query.Get("submitter")), Priority: int8(priority),
 	}, v.now.UnixMilli())

@@ -233,6 +233,8 @@ func (s *server) fleetRoutes() []route {
 				{"hosts", "number of hosts that it needs (default 1)", 0},
 				{"submitter", "its submitter, for the quota; tokens with a name ignore it", ""},
 				{"priority", "its priority, -10 to 10 (default 0)", 0},
+				{"after", "jobs and arrays that must succeed before it starts, separated by commas", ""},
+				{"after_any", "jobs and arrays that must end before it starts, separated by commas", ""},
 				{"job", "ID of a queued job, instead of a selector", ""},
 			}, staleParams...),
 			response: wire.Explain{},

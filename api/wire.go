@@ -76,6 +76,8 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		Notify:             j.Notify,
 		Name:               j.Name,
 	}
+	out.After, out.AfterAny = model.DependencyIDs(j.After)
+	out.Gates = wireGates(j.Gates)
 	if j.Count > 1 {
 		out.Count = int(j.Count)
 	}

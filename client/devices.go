@@ -41,6 +41,8 @@ type ExplainOptions struct {
 	Submitter string
 	Priority  int
 	JobID     string
+	// After and AfterAny are as in SubmitOptions, with commas between the IDs.
+	After, AfterAny string
 }
 
 // Explain returns which devices match a job and when it is expected to start.
@@ -48,6 +50,11 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 	q := url.Values{}
 	if o.Selector != "" {
 		q.Set("selector", o.Selector)
+	}
+	for name, ids := range map[string]string{"after": o.After, "after_any": o.AfterAny} {
+		if ids != "" {
+			q.Set(name, ids)
+		}
 	}
 	if o.JobID != "" {
 		q.Set("job", o.JobID)

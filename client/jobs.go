@@ -41,6 +41,9 @@ type SubmitOptions struct {
 	// zero means the limits of the device.
 	MaxRuntime  time.Duration
 	IdleTimeout time.Duration
+	// After are the IDs of jobs and arrays that must succeed before the job starts, and AfterAny of those
+	// that must end; see wire.SubmitRequest. If one has already failed, Submit returns the cancelled job.
+	After, AfterAny []string
 	// NoWait returns ErrNoDevice instead of queueing the job.
 	NoWait bool
 	// Kind is "job", "hold" or "copy"; "" means a job.
@@ -92,6 +95,11 @@ func (c *Client) Submit(ctx context.Context, o SubmitOptions) (*wire.Job, error)
 		method: http.MethodPost, path: "/v1/jobs", in: o.request(), headers: o.headers,
 		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
 	})
+	if err == nil {
+		if err := c.checkWaits(ctx, o, job); err != nil {
+			return nil, err
+		}
+	}
 	return job, err
 }
 
@@ -167,7 +175,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		DeviceID: o.DeviceID, Selector: o.Selector, Command: o.Command, Cwd: o.Cwd, Env: o.Env,
 		Submitter: o.Submitter, IdempotencyKey: o.IdempotencyKey, Priority: o.Priority,
 		MaxRuntimeSeconds: seconds(o.MaxRuntime), IdleTimeoutSeconds: seconds(o.IdleTimeout),
-		Name: o.Name, NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
+		Name: o.Name, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 	}

@@ -19,6 +19,7 @@ func (t *txn) runAll(commands []command.Command) {
 		t.outcomes = append(t.outcomes, t.run(c))
 		t.retryAll()
 		t.settleArrays()
+		t.settleAfter()
 		if t.unknownLevel != 0 {
 			return // the machine halts
 		}
@@ -161,6 +162,7 @@ func (t *txn) schedule() {
 	t.removeAbsentSlots()
 	t.endLate()
 	t.settleArrays()
+	t.settleAfter()
 	t.placeQueued()
 	for _, number := range t.noWait {
 		// A command of the same entry may have ended and pruned it.
@@ -171,6 +173,7 @@ func (t *txn) schedule() {
 			t.notPlaced = append(t.notPlaced, number)
 		}
 	}
+	t.settleAfter()
 	t.placeQueued() // one of them may have had the reservation
 }
 

@@ -93,6 +93,8 @@ func (t *txn) assertEntry() {
 type checker struct {
 	v        *View
 	findings []error
+	// checkedArray is the last array whose dependencies were checked, which its members share.
+	checkedArray uint64
 }
 
 func (c *checker) found(format string, args ...any) {
@@ -158,6 +160,7 @@ func (c *checker) job(j *model.Job) {
 	case j.State == model.JobQueued && j.QueueAtMS != scheduler.KeyAt(j.QueuedUptimeMS, j.Priority, c.v.settings.AgingMS):
 		c.found("job %d has a wrong queue key", j.Number)
 	}
+	c.after(j)
 	if c.inside(j); live && len(l.Jobs) > 1 {
 		c.sharing(l)
 	}

@@ -96,6 +96,9 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 	if n := model.EnvBytes(s.Env); n > t.settings.MaxEnvBytes {
 		return reject(command.EnvTooLarge, "the environment has %d bytes and the limit is %d; pass large values in a file", n, t.settings.MaxEnvBytes)
 	}
+	if a := t.acceptAfter(s); a.Code != command.OK {
+		return a
+	}
 	switch {
 	case len(s.Notify) > 0 && !t.meta.Webhooks:
 		return reject(command.BadRequest, "this cluster sends no notifications; submit the job without notify, or ask an operator to set --webhook-url")
@@ -194,7 +197,7 @@ func (t *txn) checkSelector(text string, runtimeS int64) outcome {
 func (t *txn) newJob(s *model.JobSpec, identity string) model.Job {
 	j := model.Job{
 		JobSpec: *s, State: model.JobQueued, Identity: identity, RuntimeRequested: s.MaxRuntimeS > 0,
-		SubmittedAtMS: t.NowMS(), QueuedAtMS: t.NowMS(), QueuedUptimeMS: t.UptimeMS(),
+		SubmittedAtMS: t.NowMS(), QueuedAtMS: t.NowMS(), QueuedUptimeMS: t.UptimeMS(), Gates: t.afterGate(s.After),
 	}
 	j.MaxRuntimeS, j.IdleTimeoutS, j.StartWithinMS = max(s.MaxRuntimeS, 0), max(s.IdleTimeoutS, 0), 0
 	if j.Kind == model.KindHold {

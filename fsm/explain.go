@@ -41,6 +41,9 @@ func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
 			return Explanation{}, err
 		}
 	}
+	if j.Gates = v.afterGate(spec.After); j.Gates != 0 {
+		return v.explain(j, &Forecast{}, nowMS), nil
+	}
 	return v.explain(j, v.Forecast(nowMS, j), nowMS), nil
 }
 

@@ -46,6 +46,7 @@ func (v *View) AllQueued() iter.Seq[*model.Job] {
 
 // indexGates updates the indexes of the jobs at gates. old is nil for a new row, now for a deleted one.
 func (v *View) indexGates(old, now *model.Job) {
+	v.dependents.move(old, now)
 	was, is := gateKey(old), gateKey(now)
 	if was == is {
 		return
@@ -74,7 +75,7 @@ func gateKey(j *model.Job) scheduler.Order {
 // gateReasons returns a reason for each gate of a job.
 func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 	if j.Gates&model.GateAfter != 0 {
-		reasons = append(reasons, WaitReason{Code: WaitAfter, Message: "waiting for the jobs that it depends on"})
+		reasons = append(reasons, v.afterReason(j))
 	}
 	if j.Gates&model.GateAtOnce != 0 {
 		reasons = append(reasons, WaitReason{Code: WaitAtOnce, Message: "its array runs as many jobs at once as it may"})

@@ -100,7 +100,7 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 }
 
 // countKey adds sign to a counter, and reports whether that has created or deleted it.
-func countKey(counters *btree.Map[string, int64], key string, sign int64) bool {
+func countKey[K string | uint64](counters *btree.Map[K, int64], key K, sign int64) bool {
 	was, _ := counters.Get(key)
 	if was+sign == 0 {
 		counters.Delete(key)

@@ -196,6 +196,7 @@ const (
 	rowBytes      = 1024
 	argBytes      = 16 + 8
 	variableBytes = 96
+	parentBytes   = 48  // a model.Dependency, and its key in the index
 	bundleBytes   = 192 // a model.Bundle, and its key in the index
 )
 
@@ -215,6 +216,7 @@ func jobBytes(j *model.Job) int64 {
 	for _, name := range j.Notify {
 		n += argBytes + len(name)
 	}
+	n += len(j.After) * parentBytes
 	if j.Bundle != nil {
 		n += bundleBytes + len(j.Bundle.ID) + len(j.Bundle.Commit)
 	}

@@ -147,6 +147,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	}
 	if !retry {
 		t.notifyEnd(j, now)
+		t.noteEnd(now)
 	}
 	// The other hosts start after rank 0, at the address that it reports. Without that report, they never
 	// would.

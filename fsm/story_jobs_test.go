@@ -97,6 +97,16 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		spec.NoWait = true
 	case "notify":
 		spec.Notify = strings.Split(value, "+")
+	case "after", "after-any":
+		var more []model.Dependency
+		if ids := strings.Split(value, "+"); key == "after" {
+			more, err = model.ParseDependencies(ids, nil)
+		} else {
+			more, err = model.ParseDependencies(nil, ids)
+		}
+		spec.After = append(spec.After, more...)
+	case "timeout":
+		spec.StartWithinMS, err = parseMS(value)
 	case "note":
 		spec.Note = value
 	case "key":

@@ -319,6 +319,9 @@ func jobWords(j *model.Job) string {
 	case j.Kind == model.KindCopy:
 		words = append(words, "a copy, as the user of "+j.Pinned)
 	}
+	if j.Gates&model.GateAfter != 0 {
+		words = append(words, "waits for its parents")
+	}
 	if j.Hold != 0 {
 		words = append(words, "inside "+model.JobID(j.Hold))
 	}

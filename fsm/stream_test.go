@@ -201,6 +201,9 @@ func (s *stream) enqueue() any {
 		if s.one(25) {
 			spec.Priority = 11
 		}
+		if v.FeatureLevel() >= command.LevelAfter {
+			s.addParents(&spec)
+		}
 		b.Jobs = append(b.Jobs, spec)
 		if spec.Hold != 0 && s.one(30) {
 			b.Jobs = slices.Repeat([]model.JobSpec{spec}, maxInside+1)

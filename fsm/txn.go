@@ -25,6 +25,8 @@ type txn struct {
 	notPlaced []uint64
 	retries   []uint64 // jobs that have ended and return to the queue at the end of the command
 	unsettled []uint64 // arrays for settleArrays
+	// endedParents are the jobs and arrays for settleAfter.
+	endedParents []model.Dependency
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
 	unknownLevel uint32

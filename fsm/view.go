@@ -31,6 +31,7 @@ type View struct {
 	queue       index[scheduler.Order] // queued jobs
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
 	gatedPins   index[namedKey]        // those of them that are pinned, by device
+	dependents  dependents
 	byState     index[scheduler.Order] // jobs by state, then by number
 	byEnd       index[scheduler.Order] // terminal jobs by the uptime of their end
 	byStart     index[scheduler.Order] // queued jobs by their deadline to start
@@ -151,7 +152,7 @@ func (v *View) tables() []rows {
 func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
-		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.tallies, &v.gated, &v.gatedPins,
+		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.tallies, &v.gated, &v.gatedPins, &v.dependents,
 	}
 }
 

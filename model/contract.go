@@ -79,6 +79,8 @@ type JobSpec struct {
 	// Bundle are the files with which the job starts, in a directory of its own on its host; nil: none. Cwd can
 	// then be relative to that directory.
 	Bundle *Bundle `cbor:"100,keyasint,omitempty"`
+	// After are the jobs and arrays that must have ended before this job starts, at most MaxAfter.
+	After []Dependency `cbor:"111,keyasint,omitempty"`
 	// Name is what the submitter calls the job, for lists and their filters; "": none. It is not unique.
 	Name string `cbor:"110,keyasint,omitempty"`
 	// NoGPU: the job runs in a slot of a host and sees no GPU. It needs no selector.

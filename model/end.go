@@ -31,6 +31,7 @@ const (
 	EndNoDevice       EndKind = 14 // in the queue: no device is free for a no-wait job, or its device was retired
 	EndHostLost       EndKind = 15 // its host is gone or was restarted; the exit code is unknown
 	EndGPUIdle        EndKind = 16 // it did not use its GPUs, and another job waited for them
+	EndDependency     EndKind = 17 // in the queue, because a job or array that it waited for has failed or was cancelled
 )
 
 var endKinds = [...]struct {
@@ -54,6 +55,7 @@ var endKinds = [...]struct {
 	EndNoDevice:       {"no_device", JobKilled},
 	EndHostLost:       {"host_lost", JobLost},
 	EndGPUIdle:        {"gpu_idle", JobKilled},
+	EndDependency:     {"dependency_failed", JobKilled},
 }
 
 // Known reports whether this build knows the kind. A newer agent may report others.
@@ -211,7 +213,7 @@ func (j *Job) endAndReason() string {
 		return withDetail("killed", j.EndReason)
 	case EndReleased:
 		return withDetail(cmp.Or(strings.TrimSuffix(j.KillBy, " by "+j.Submitter), "released"), j.findings())
-	case EndCancelled, EndQueueTimeout, EndNoDevice:
+	case EndCancelled, EndQueueTimeout, EndNoDevice, EndDependency:
 		if j.EndReason == "" || end == EndCancelled && strings.HasSuffix(j.EndReason, " by "+j.Submitter) {
 			return "cancelled"
 		}

@@ -30,6 +30,7 @@ var endMeanings = map[EndKind]string{
 	EndNoDevice:       "No device was free for a job with `--no-wait`, or its device was removed.",
 	EndHostLost:       "The host is gone, or was restarted. The exit code is unknown.",
 	EndGPUIdle:        "The job has not used its GPUs for the time of `idle_after_ms`, and another job needed them.",
+	EndDependency:     "The job was cancelled in the queue: a job or array of `--after` has not succeeded, or one of `--after-any` was cancelled before its start.",
 }
 
 // To update the page: scripts/reference.

@@ -27,6 +27,7 @@ const (
 	optCount
 	optHosts
 	optRetries
+	optAfter
 	optOf
 	optFiles
 	optImage
@@ -71,6 +72,7 @@ func (s *JobSpec) options() option {
 		optCount.when(s.Count != 0) |
 		optHosts.when(s.Hosts != 0) |
 		optRetries.when(s.Retries != 0) |
+		optAfter.when(len(s.After) > 0) |
 		optOf.when(s.Of != 0) |
 		optFiles.when(s.Files) |
 		optImage.when(s.Image != "") |
@@ -103,7 +105,7 @@ const (
 	optsOfContainer = optImage | optMounts
 	optsOfHost      = optNoGPU | optMemory | optCPUs
 	optsOfPlacement = optSelector | optCount | optHosts | optRetries
-	optsOfQueue     = optPriority | optNoWait
+	optsOfQueue     = optPriority | optNoWait | optAfter
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
 )
 
@@ -122,7 +124,8 @@ var (
 			{optFiles, filesNeedOneHost},
 			{optSelector, "a job inside a hold runs on the devices of the hold; name some of them or none, and omit the selector"},
 			{optCount | optHosts | optRetries, "a job inside a hold runs once, on the devices of the hold; omit count, hosts and retries, and name devices to use only some"},
-			{optsOfQueue, "a job inside a hold is never queued; omit priority and no_wait"},
+			{optAfter, "a job inside a hold starts at once; omit after and after_any, and wait with rc wait"},
+			{optPriority | optNoWait, "a job inside a hold is never queued; omit priority and no_wait"},
 			{optsOfSession, "a job inside a hold starts at once and ends with the hold; omit the session and the time limit for the start"},
 		},
 	}

@@ -62,6 +62,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 			TooLate: j.State == model.JobAssigned && j.StartByMS > 0 && max(uptimeMS, 1) >= j.StartByMS,
 			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.Expanded(), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
+		d.Start.After = nil // hosts store the order, and older builds could not read it
 		if j.Bundle != nil {
 			d.Start.Owner = j.OwnerKey()
 		}

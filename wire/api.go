@@ -36,6 +36,12 @@ type Job struct {
 
 	Name string `json:"name,omitempty"` // see SubmitRequest
 
+	After    []string `json:"after,omitempty"`     // see SubmitRequest
+	AfterAny []string `json:"after_any,omitempty"` // see SubmitRequest
+	// Gates are the codes of the reasons, after and at_once, for which a queued job does not compete for
+	// devices yet.
+	Gates []string `json:"gates,omitempty"`
+
 	Lease        string   `json:"lease,omitempty"`          // the fencing token, "l-…"
 	Devices      []string `json:"devices,omitempty"`        // only for several devices
 	Output       string   `json:"output,omitempty"`         // stored | partial: state of the output on its host at the end of the job
@@ -273,6 +279,11 @@ type SubmitRequest struct {
 	Stdio              string            `json:"stdio,omitempty"`
 	// Name is shown in lists, and filters them. It has up to 64 characters, and need not be unique.
 	Name string `json:"name,omitempty"`
+	// After are the complete IDs of jobs and arrays that must succeed before the job starts. If one does not,
+	// the job ends with the code dependency_failed, also if that is known at the submit. Those in AfterAny
+	// can have any result, unless they are cancelled before their start. Together at most 100.
+	After    []string `json:"after,omitempty"`
+	AfterAny []string `json:"after_any,omitempty"` // see After
 	// Count is the number of devices on each host, with a selector; 0: one.
 	Count int `json:"count,omitempty"`
 	// Hosts is the number of hosts on which the command runs, with a selector; 0: one. The response is

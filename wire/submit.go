@@ -40,7 +40,12 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 			return model.JobSpec{}, fmt.Errorf("%s is %d; use 0 to %d", name, n, MaxAmount)
 		}
 	}
+	after, err := model.ParseDependencies(in.After, in.AfterAny)
+	if err != nil {
+		return model.JobSpec{}, err
+	}
 	return model.JobSpec{
+		After:        after,
 		Kind:         kind,
 		Pinned:       pinned(in.DeviceID),
 		Selector:     in.Selector,

@@ -64,6 +64,7 @@ func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("c
 const lastLevel = levelHardware
 
 var fieldLevels = map[string]uint32{
+	"JobSpec.After": 3, "Dependency.Job": 3, "Dependency.Array": 3, "Dependency.Any": 3,
 	"JobEnqueue.Each": 3, "JobEnqueue.Only": 3, "JobEnqueue.AtOnce": 3, "JobEnqueue.MaxFails": 3, "JobKill.Array": 3,
 	"JobSpec.Name":        3,
 	"AgentRegister.Slots": 3, "AgentRegister.OnlySlots": 3, "JobSpec.NoGPU": 3, "JobSpec.MemoryBytes": 3, "JobSpec.CPUs": 3,

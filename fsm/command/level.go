@@ -16,6 +16,9 @@ const LevelSlots = 3
 // levelNames is the feature level at which jobs can have a name.
 const levelNames = 3
 
+// LevelAfter is the feature level at which jobs can have dependencies.
+const LevelAfter = 3
+
 // levelRacks is the feature level at which a rack can be drained.
 const levelRacks = 3
 
@@ -39,6 +42,9 @@ func Level(body any) uint32 {
 			return LevelArrays
 		}
 	case *JobEnqueue:
+		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return len(s.After) > 0 }) {
+			return LevelAfter
+		}
 		if b.HasTemplate() {
 			return LevelArrays
 		}

@@ -1,0 +1,39 @@
+package api
+
+import (
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// dependencies returns those of the hypothetical job of an explanation, or the error of its submit.
+func (v *view) dependencies(query *query) ([]model.Dependency, error) {
+	ids := func(name string) []string {
+		return strings.FieldsFunc(query.Get(name), func(r rune) bool { return r == ',' })
+	}
+	after, err := model.ParseDependencies(ids("after"), ids("after_any"))
+	switch {
+	case err != nil:
+		return nil, badRequest("%v", err)
+	case len(after) > model.MaxAfter:
+		return nil, badRequest("a job can wait for at most %d jobs or arrays; name fewer", model.MaxAfter)
+	}
+	after, rejection := v.ResolveAfter(after)
+	if rejection.Code != command.OK {
+		return nil, refuse(string(rejection.Code), "%s", rejection.Message)
+	}
+	return after, nil
+}
+
+// wireGates returns the codes of the gates of a job.
+func wireGates(gates model.Gates) (codes []string) {
+	if gates&model.GateAfter != 0 {
+		codes = append(codes, wire.WaitAfter)
+	}
+	if gates&model.GateAtOnce != 0 {
+		codes = append(codes, wire.WaitAtOnce)
+	}
+	return codes
+}

@@ -1,0 +1,23 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"rcd/wire"
+)
+
+// checkWaits kills a job whose dependencies the controller has ignored, as the oldest builds do with
+// unknown fields. With an IdempotencyKey, the job may be that of another request.
+func (c *Client) checkWaits(ctx context.Context, o SubmitOptions, job *wire.Job) error {
+	if len(o.After)+len(o.AfterAny) == 0 || len(job.After)+len(job.AfterAny) > 0 || o.IdempotencyKey != "" {
+		return nil
+	}
+	fate := "was killed"
+	if err := c.Kill(ctx, job.ID, o.Submitter); err != nil {
+		fate = "may have started"
+	}
+	return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
+		Message: fmt.Sprintf("a controller has an older version of rcd, which does not wait for other jobs, and job %s %s; upgrade all controllers", job.ID, fate)}
+}

@@ -1,0 +1,370 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// A job with dependencies waits at GateAfter. The command that ends a parent decides about its
+// children, so a child needs no record of the parents that have ended: one that is no longer in the
+// table has met its condition. A parent exists before its child, so there are no cycles.
+
+// Verdict is the state of a dependency.
+type Verdict uint8
+
+// The verdicts.
+const (
+	VerdictUnknown Verdict = iota // the parent never existed, or was deleted
+	VerdictPending                // it has not ended
+	VerdictMet                    // the child can start
+	VerdictUnmet                  // the child can never start
+)
+
+// Verdict returns the state of a dependency. For VerdictUnmet, it also returns the reason.
+func (v *View) Verdict(d model.Dependency) (Verdict, string) {
+	if d.Array {
+		return v.arrayVerdict(d)
+	}
+	ranks := v.parentRanks(d.Job)
+	if len(ranks) == 0 {
+		return VerdictUnknown, ""
+	}
+	verdict := VerdictMet
+	for _, j := range ranks {
+		switch {
+		case !j.State.Terminal():
+			verdict = VerdictPending
+		case j.State != model.JobSucceeded && !d.Any: // the other ranks are being killed
+			return VerdictUnmet, d.ID() + " " + failureOf(j)
+		}
+	}
+	if verdict == VerdictMet && !slices.ContainsFunc(ranks, func(j *model.Job) bool { return !cancelledUnstarted(j) }) {
+		return VerdictUnmet, d.ID() + " " + failureOf(ranks[0])
+	}
+	return verdict, ""
+}
+
+func (v *View) arrayVerdict(d model.Dependency) (Verdict, string) {
+	switch a := v.Array(d.Job); {
+	case a == nil:
+		return VerdictUnknown, ""
+	case !a.Ended():
+		return VerdictPending, ""
+	case a.Started == 0:
+		return VerdictUnmet, d.ID() + " " + wasCancelled
+	case !d.Any && !a.AllSucceeded():
+		return VerdictUnmet, fmt.Sprintf("%d of %d jobs of %s have not succeeded", a.Size-a.Succeeded, a.Size, d.ID())
+	}
+	return VerdictMet, ""
+}
+
+// parentRanks returns the rows of a job on all its hosts, also if the one with this number was pruned.
+func (v *View) parentRanks(number uint64) []*model.Job {
+	for _, j := range v.jobs.from(number) {
+		if j.Number == number || j.Hosts > 1 && j.Array == number {
+			return v.Ranks(j)
+		}
+		break
+	}
+	return nil
+}
+
+// cancelledUnstarted reports whether a job has ended in the queue, or was cancelled before its host
+// reported a start.
+func cancelledUnstarted(j *model.Job) bool {
+	if j.State != model.JobKilled || j.Attempt > 0 || j.StartUptimeMS != 0 {
+		return false
+	}
+	return j.Lease == 0 || j.AwaitsFiles() || j.End == model.EndQueueTimeout || j.KillRequested && j.KillCause.ByUser()
+}
+
+const wasCancelled = "was cancelled before its start"
+
+// failureOf returns how a parent has ended. It omits the reason of the parent, which would make that of
+// each job in a chain longer.
+func failureOf(j *model.Job) string {
+	switch end := j.EndCode(); {
+	case cancelledUnstarted(j):
+		return wasCancelled
+	case end == model.EndExited && j.ExitCode != nil:
+		return fmt.Sprintf("failed with exit code %d", *j.ExitCode)
+	case end == model.EndTimedOut:
+		return "reached its time limit"
+	case end == model.EndOutOfMemory:
+		return "ran out of memory"
+	case j.State == model.JobFailed:
+		return "failed"
+	}
+	return "was " + j.State.String()
+}
+
+// ResolveAfter returns dependencies as they are stored: sorted, each parent once, and with the number of
+// rank 0 for a job on several hosts. If a job cannot have them, it returns the rejection.
+func (v *View) ResolveAfter(after []model.Dependency) ([]model.Dependency, command.Result) {
+	after = slices.Clone(after)
+	for i, d := range after {
+		if a := v.checkParent(d); a.Code != command.OK {
+			return nil, a.Result
+		}
+		if !d.Array {
+			after[i].Job = v.Ranks(v.jobs.get(d.Job))[0].Number
+		}
+	}
+	slices.SortFunc(after, func(a, b model.Dependency) int {
+		return cmp.Or(cmp.Compare(a.Job, b.Job), compareBool(a.Array, b.Array), compareBool(a.Any, b.Any))
+	})
+	// Of two for the same parent, the first is the stricter one.
+	return slices.CompactFunc(after, func(a, b model.Dependency) bool { return parentKey(a) == parentKey(b) }), command.Result{}
+}
+
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
+}
+
+func (v *View) checkParent(d model.Dependency) outcome {
+	j := v.jobs.get(d.Job)
+	switch {
+	case d.Array && v.Array(d.Job) != nil:
+	case d.Array && j != nil && !j.InArray():
+		return reject(command.NotFound, "cannot wait for %s: no such array; for the job, use %s", d.ID(), j.ID())
+	case d.Job > v.meta.LastJob || d.Job == 0:
+		return reject(command.NotFound, "cannot wait for %s: no such job or array; see: rc jobs", d.ID())
+	case d.Array || j == nil || len(v.Ranks(j)) < int(j.Hosts):
+		return reject(command.NotFound, "cannot wait for %s: it is not in the history, so its result is not known; omit it, or see: rc jobs", d.ID())
+	case j.Kind == model.KindCopy:
+		return reject(command.BadRequest, "cannot wait for %s, which is a copy of files; name a job or an array", d.ID())
+	case j.Kind == model.KindHold && !d.Any:
+		return reject(command.BadRequest, "%s is a hold, which never succeeds; wait for its end with --after-any", d.ID())
+	}
+	return outcome{}
+}
+
+// acceptAfter replaces the dependencies of a submitted job by their stored form, or rejects them. If a
+// parent has already failed, the job is cancelled after the command.
+func (t *txn) acceptAfter(s *model.JobSpec) outcome {
+	if len(s.After) == 0 {
+		return outcome{}
+	}
+	after, rejection := t.ResolveAfter(s.After)
+	if rejection.Code != command.OK {
+		return outcome{Result: rejection}
+	}
+	s.After = after
+	for _, d := range after {
+		if verdict, _ := t.Verdict(d); verdict == VerdictUnmet {
+			t.endedParents = append(t.endedParents, d)
+			break
+		}
+	}
+	return outcome{}
+}
+
+// verdictOfAll returns the state of all dependencies of a job together, which is never VerdictUnknown.
+func (v *View) verdictOfAll(after []model.Dependency) (all Verdict, reason string) {
+	all = VerdictMet
+	for _, d := range after {
+		switch verdict, reason := v.Verdict(d); verdict {
+		case VerdictUnmet:
+			return verdict, reason
+		case VerdictPending:
+			all = verdict
+		}
+	}
+	return all, ""
+}
+
+// afterGate returns GateAfter unless all dependencies are met.
+func (v *View) afterGate(after []model.Dependency) model.Gates {
+	if verdict, _ := v.verdictOfAll(after); verdict != VerdictMet {
+		return model.GateAfter
+	}
+	return 0
+}
+
+// noteEnd records the parents that may have ended with a job, for settleAfter.
+func (t *txn) noteEnd(j *model.Job) {
+	parents := []model.Dependency{{Job: j.Number}}
+	if j.Hosts > 1 {
+		parents[0].Job = j.Array
+	} else if j.InArray() {
+		parents = append(parents, model.Dependency{Job: j.Array, Array: true})
+	}
+	for _, d := range parents {
+		repeated := len(t.endedParents) > 0 && t.endedParents[len(t.endedParents)-1] == d // the members of one array
+		if !repeated && t.dependents.any(d) {
+			t.endedParents = append(t.endedParents, d)
+		}
+	}
+}
+
+// settleAfter decides about the children of the parents that have ended, and about theirs. It must run
+// after retryAll, because a parent that is retried has not ended.
+func (t *txn) settleAfter() {
+	for len(t.endedParents) > 0 {
+		parent := t.endedParents[0]
+		t.endedParents = t.endedParents[1:]
+		if verdict, _ := t.Verdict(parent); verdict == VerdictPending {
+			continue
+		}
+		for _, number := range t.dependents.of(parent) {
+			t.settleChildren(t.children(number))
+		}
+	}
+}
+
+// children returns the jobs at GateAfter that have one entry in dependents. There is at least one.
+func (t *txn) children(number uint64) []*model.Job {
+	if j := t.jobs.get(number); j != nil && j.Template == nil {
+		return []*model.Job{j}
+	}
+	return slices.DeleteFunc(t.ArrayMembers(number), func(j *model.Job) bool { return j.Gates&model.GateAfter == 0 })
+}
+
+// settleChildren cancels or releases jobs with the same dependencies, unless they must still wait.
+func (t *txn) settleChildren(children []*model.Job) {
+	verdict, reason := t.verdictOfAll(children[0].After)
+	for _, j := range children {
+		switch verdict {
+		case VerdictUnmet:
+			t.endJob(j, ending{end: model.EndDependency, reason: reason, origin: model.OriginUser})
+		case VerdictMet:
+			t.openGate(j, model.GateAfter)
+		}
+	}
+}
+
+// maxNamedParents is the maximum number of parents in a reason.
+const maxNamedParents = 3
+
+// afterReason returns the reason of a job at GateAfter.
+func (v *View) afterReason(j *model.Job) WaitReason {
+	var pending []string
+	verb := "succeed"
+	for _, d := range j.After {
+		switch verdict, reason := v.Verdict(d); verdict {
+		case VerdictUnmet: // only a job that is explained
+			return WaitReason{Code: WaitAfter, Message: "it would be cancelled, because " + reason}
+		case VerdictPending:
+			if pending = append(pending, d.ID()); d.Any {
+				verb = "end"
+			}
+		}
+	}
+	if more := len(pending) - maxNamedParents; more > 0 {
+		pending = append(pending[:maxNamedParents], fmt.Sprintf("%d more", more))
+	}
+	if last := len(pending) - 1; last > 0 {
+		pending = []string{strings.Join(pending[:last], ", "), pending[last]}
+	}
+	return WaitReason{Code: WaitAfter, Message: "waiting for " + strings.Join(pending, " and ") + " to " + verb}
+}
+
+// dependents is the index of the jobs at GateAfter by their parents. The members of an array with one
+// specification have one entry together, with the number of the array.
+type dependents struct {
+	byParent index[scheduler.Order]    // parentKey, and the number of the entry
+	jobs     *btree.Map[uint64, int64] // how many jobs each entry stands for
+}
+
+func (x *dependents) clear() {
+	x.byParent.clear()
+	x.jobs = btree.NewMap[uint64, int64](treeDegree)
+}
+
+func (x *dependents) fork() {
+	x.byParent.fork()
+	x.jobs = x.jobs.IsoCopy()
+}
+
+func (x *dependents) equal(other keys) bool {
+	o := other.(*dependents)
+	return x.byParent.equal(&o.byParent) && slices.Equal(x.jobs.Keys(), o.jobs.Keys()) && slices.Equal(x.jobs.Values(), o.jobs.Values())
+}
+
+// parentKey identifies the parent of a dependency.
+func parentKey(d model.Dependency) int64 {
+	if d.Array {
+		return ^int64(d.Job & math.MaxInt64)
+	}
+	return int64(d.Job & math.MaxInt64)
+}
+
+func awaitsParents(j *model.Job) bool {
+	return j != nil && j.Gated() && j.Gates&model.GateAfter != 0
+}
+
+// move updates the index for a job. old is nil for a new row, now for a deleted one.
+func (x *dependents) move(old, now *model.Job) {
+	switch was, is := awaitsParents(old), awaitsParents(now); {
+	case was && !is:
+		x.count(old, -1, x.byParent.drop)
+	case is && !was:
+		x.count(now, 1, x.byParent.add)
+	}
+}
+
+// count adds sign to the entry of a job. If that creates or deletes the entry, it calls change for
+// each parent.
+func (x *dependents) count(j *model.Job, sign int64, change func(scheduler.Order)) {
+	number := j.Number
+	if j.Template != nil {
+		number = j.Array
+	}
+	if countKey(x.jobs, number, sign) {
+		for _, d := range j.After {
+			change(scheduler.Order{At: parentKey(d), Number: number})
+		}
+	}
+}
+
+// any reports whether a job waits for a parent.
+func (x *dependents) any(parent model.Dependency) (found bool) {
+	x.byParent.tree.Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
+		found = k.At == parentKey(parent)
+		return false
+	})
+	return found
+}
+
+// of returns the entries that wait for a parent, by number.
+func (x *dependents) of(parent model.Dependency) (numbers []uint64) {
+	x.byParent.tree.Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
+		if k.At == parentKey(parent) {
+			numbers = append(numbers, k.Number)
+		}
+		return k.At == parentKey(parent)
+	})
+	return numbers
+}
+
+// after verifies that a job waits at GateAfter only for parents that can still meet their conditions. The
+// reverse does not hold: a table that replaces a lost one adopts a job whatever it knows of the parents.
+func (c *checker) after(j *model.Job) {
+	if j.Gates&model.GateAfter == 0 || j.Template != nil && c.checkedArray == j.Array {
+		return
+	}
+	if j.Template != nil {
+		c.checkedArray = j.Array
+	}
+	if verdict, _ := c.v.verdictOfAll(j.After); verdict != VerdictPending {
+		c.found("job %d waits for its parents, although they have ended", j.Number)
+	}
+	if slices.ContainsFunc(j.After, func(d model.Dependency) bool { return d.Job >= j.Number }) {
+		c.found("job %d waits for a parent that is not older", j.Number)
+	}
+}

@@ -1,0 +1,65 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// MaxAfter is the maximum number of dependencies of a job. An array counts as one.
+const MaxAfter = 100
+
+// Dependency is a job or an array, the parent, that must have ended before a job starts.
+type Dependency struct {
+	// Job is the number of the parent. For a job on several hosts, the lease table stores that of rank 0.
+	Job   uint64 `cbor:"1,keyasint,omitempty"`
+	Array bool   `cbor:"2,keyasint,omitempty"` // the parent is the array with this number
+	Any   bool   `cbor:"3,keyasint,omitempty"` // it need not succeed, but it must have started
+}
+
+// ID returns the public ID of the parent.
+func (d Dependency) ID() string {
+	if d.Array {
+		return ArrayID(d.Job)
+	}
+	return JobID(d.Job)
+}
+
+// ParseDependencies returns the dependencies for the IDs of jobs and arrays that must succeed, and of
+// those that can have any result. The error is a message for the submitter.
+func ParseDependencies(after, afterAny []string) (all []Dependency, err error) {
+	for i, id := range slices.Concat(after, afterAny) {
+		d, ok := Dependency{Any: i >= len(after)}, false
+		if d.Job, ok = ParseJobID(id); !ok {
+			d.Job, ok = ParseArrayID(id)
+			d.Array = true
+		}
+		if !ok {
+			return nil, fmt.Errorf("cannot wait for %.40q; use the complete ID of a job or an array, such as j-12 or a-12", id)
+		}
+		all = append(all, d)
+	}
+	return all, nil
+}
+
+// DependencyIDs is the reverse of ParseDependencies.
+func DependencyIDs(all []Dependency) (after, afterAny []string) {
+	for _, d := range all {
+		if d.Any {
+			afterAny = append(afterAny, d.ID())
+		} else {
+			after = append(after, d.ID())
+		}
+	}
+	return after, afterAny
+}
+
+func (s *JobSpec) checkAfter() error {
+	switch {
+	case len(s.After) > MaxAfter:
+		return fmt.Errorf("a job can wait for at most %d jobs or arrays, and this one names %d; submit them as an array, and wait for that", MaxAfter, len(s.After))
+	case len(s.After) > 0 && s.NoWait:
+		return errors.New("a job that starts after others must be able to wait; omit no_wait")
+	}
+	return nil
+}
