@@ -9,8 +9,8 @@ import (
 
 // choose returns the slots of the free devices on which the first job of a band would start now, or
 // nil if it must wait. head is the place of the job in the queue.
-func (s *Scheduler) choose(c *class, b *band, head Order) []int {
-	r := request{class: c, band: b, later: s.reserve.holds(c, head)}
+func (s *Scheduler) choose(c *class, b *band, head Turn) []int {
+	r := request{class: c, band: b, later: s.holds(c, head)}
 	if c.needs.devices() == 1 {
 		if slot := s.best(&r); slot >= 0 {
 			return []int{slot}

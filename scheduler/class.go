@@ -16,7 +16,6 @@ type target struct {
 	pinned   []string
 	selector selector.Selector // if pinned is nil
 	whole    bool              // slices of GPUs do not match, see NeedsWhole
-	noGPU    bool              // it matches only slots of hosts (model.IsSlot), which count for no quota
 	matched  bitset            // slots of matching devices; unused for one named device
 	stable   bitset            // like matched, without the terms on volatile labels
 	allows   int64             // longest runtime that a device allows, in any state; see Serves
@@ -28,9 +27,20 @@ type target struct {
 // needs is how many devices a job gets.
 type needs struct {
 	perHost, hosts int
+	slot           bool // the device is a slot; the same for all jobs of a target
 }
 
-func needsOf(j *model.Job) needs { return needs{j.PerHost(), int(max(j.Hosts, 1))} }
+func needsOf(j *model.Job) needs {
+	return needs{j.PerHost(), int(max(j.Hosts, 1)), j.NoGPU || model.IsSlot(j.Pinned)}
+}
+
+// counted returns the number of devices that count for quotas and turns.
+func (n needs) counted() int {
+	if n.slot {
+		return 0
+	}
+	return n.devices()
+}
 
 // devices returns the number of devices on all hosts.
 func (n needs) devices() int { return n.perHost * n.hosts }
@@ -64,15 +74,10 @@ func (t *target) classFor(n needs, u *user) *class {
 	return t.classes[i]
 }
 
-// over reports whether the next job of the class would exceed the quota of its submitter.
-func (c *class) over() bool {
-	return c.user != nil && !c.target.noGPU && c.user.used+int64(c.needs.devices()) > c.user.quota
-}
-
 // band contains the jobs of a class whose runtime is at most edge and above the next smaller edge.
 type band struct {
-	edge int64 // one of Scheduler.edges, 0 (no runtime requested) or noCeiling
-	jobs *btree.BTreeG[place]
+	edge  int64  // one of Scheduler.edges, 0 (no runtime requested) or noCeiling
+	lanes []lane // by the name of the owner, none empty
 
 	// possible is whether the jobs could run if every device of the pool were free, as of a version of
 	// the pool. See reservation.
@@ -83,28 +88,50 @@ type band struct {
 	choiceVersion uint64
 }
 
+// lane contains the jobs of one owner in a band or, without fair turns, all of them.
+type lane struct {
+	owner    *owner
+	head     Order // of the first job
+	priority int8  // of the first job
+	jobs     *btree.BTreeG[place]
+}
+
 type place struct {
 	order     Order
 	runtime   int64
 	submitter string
+	owner     *owner // nil without fair turns
+	priority  int8
 }
+
+func (p place) less(q place) bool { return p.order.Less(q.order) }
 
 // noCeiling is the edge of jobs that only a device without a ceiling can run.
 const noCeiling = unlimited
-
-func newBand(edge int64) *band {
-	less := func(a, b place) bool { return a.order.Less(b.order) }
-	return &band{edge: edge, jobs: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
-}
 
 // toleratedBy reports whether a device with this ceiling can run the jobs of the band.
 func (b *band) toleratedBy(ceilingS int64) bool {
 	return ceilingS == 0 || b.edge <= ceilingS
 }
 
-func (b *band) head() Order {
-	p, _ := b.jobs.Min()
-	return p.order
+func (b *band) find(o *owner) (int, bool) {
+	return slices.BinarySearchFunc(b.lanes, o.text(), func(l lane, name string) int { return cmp.Compare(l.owner.text(), name) })
+}
+
+// all yields the jobs of the band.
+func (b *band) all(yield func(place) bool) {
+	for _, l := range b.lanes {
+		for p := range l.jobs.Scan {
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+func (l *lane) updateHead() {
+	p, _ := l.jobs.Min()
+	l.head, l.priority = p.order, p.priority
 }
 
 func (c *class) find(edge int64) (int, bool) {
@@ -115,25 +142,40 @@ func (c *class) find(edge int64) (int, bool) {
 func (c *class) add(p place, edge int64) bool {
 	i, ok := c.find(edge)
 	if !ok {
-		c.bands = slices.Insert(c.bands, i, newBand(edge))
+		c.bands = slices.Insert(c.bands, i, &band{edge: edge})
 	}
-	if _, replaced := c.bands[i].jobs.Set(p); replaced {
+	b := c.bands[i]
+	n, ok := b.find(p.owner)
+	if !ok {
+		b.lanes = slices.Insert(b.lanes, n, lane{owner: p.owner, jobs: btree.NewBTreeGOptions(place.less, btree.Options{NoLocks: true})})
+	}
+	if _, replaced := b.lanes[n].jobs.Set(p); replaced {
 		return false
 	}
+	b.lanes[n].updateHead()
 	c.jobs++
 	return true
 }
 
 // remove returns false if the job is not there.
-func (c *class) remove(o Order, edge int64) bool {
+func (c *class) remove(p place, edge int64) bool {
 	i, ok := c.find(edge)
 	if !ok {
 		return false
 	}
-	if _, deleted := c.bands[i].jobs.Delete(place{order: o}); !deleted {
+	b := c.bands[i]
+	n, ok := b.find(p.owner)
+	if !ok {
 		return false
 	}
-	if c.bands[i].jobs.Len() == 0 {
+	l := &b.lanes[n]
+	if _, deleted := l.jobs.Delete(p); !deleted {
+		return false
+	}
+	if l.updateHead(); l.jobs.Len() == 0 {
+		b.lanes = slices.Delete(b.lanes, n, n+1)
+	}
+	if len(b.lanes) == 0 {
 		c.bands = slices.Delete(c.bands, i, i+1)
 	}
 	c.jobs--
@@ -186,7 +228,7 @@ func (s *Scheduler) addEdge(ceiling int64) {
 			bands := c.bands
 			c.bands, c.jobs = nil, 0
 			for _, b := range bands {
-				for p := range b.jobs.Scan {
+				for p := range b.all {
 					c.add(p, s.bandEdge(p.runtime))
 				}
 			}

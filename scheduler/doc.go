@@ -11,7 +11,7 @@
 // other devices instead of one that is paused for its submitter, unless it names the device or the pool
 // has too few that are not suspect (pause.go).
 // hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc, and racks.go
-// those for the hosts of a job on several.
+// those for the hosts of a job on several. With fair turns, turns.go sorts the jobs of different users.
 //
 // Jobs are grouped, and a pass considers only the first jobs of groups that the entry may have
 // affected, so its cost does not depend on the length of the queue.

@@ -22,6 +22,12 @@ type oracle struct {
 	nowMS   int64
 	fill    bool // see Scheduler.FillUnknown
 	gpus    bool // see Scheduler.Hardware, LastResort and Racks
+	large   bool // see Scheduler.LargeJobs
+
+	turns   bool
+	agingMS int64
+	since   map[string]int64 // the last start of each user
+	kept    Kept
 }
 
 type placement struct {
@@ -43,12 +49,24 @@ func (o *oracle) pass() []placement {
 		}
 		slices.Sort(ids)
 		made = append(made, placement{job.Number, strings.Join(ids, ",")})
+		r := o.reservation()
 		o.take(job, devices)
+		if r != nil && r.job.Submitter == job.Submitter && OrderOf(job).Less(OrderOf(r.job)) && o.turns {
+			o.kept.Standing = o.standing(job.Submitter) // the owner has had its turn
+			if slices.ContainsFunc(devices, func(d *model.Device) bool { return slices.Contains(r.free, d) }) {
+				o.kept = Kept{}
+			}
+		}
 	}
 }
 
 func (o *oracle) first() (*model.Job, []*model.Device) {
 	r := o.reservation()
+	if r == nil || !o.turns {
+		o.kept = Kept{}
+	} else if r.job.Number != o.kept.Job {
+		o.kept = Kept{r.job.Number, o.standing(r.job.Submitter)}
+	}
 	for _, over := range []bool{false, true} {
 		for _, j := range o.queue() {
 			if o.over(j) != over {
@@ -64,16 +82,78 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 
 func (o *oracle) queue() []*model.Job {
 	return slices.SortedFunc(slices.Values(o.jobs), func(a, b *model.Job) int {
-		if OrderOf(a).Less(OrderOf(b)) {
+		if o.ahead(a, b) {
 			return -1
 		}
 		return 1
 	})
 }
 
+func (o *oracle) standing(user string) Standing { return Standing{o.since[user], o.used[user]} }
+
+// keeps reports whether a job has had the reservation, or is an earlier one of the same owner.
+func (o *oracle) keeps(j *model.Job) bool {
+	return slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
+		return k.Number == o.kept.Job && k.Submitter == j.Submitter && !OrderOf(k).Less(OrderOf(j))
+	})
+}
+
+// ahead reports whether a is before b in the queue.
+func (o *oracle) ahead(a, b *model.Job) bool {
+	if o.turns && a.Submitter != b.Submitter {
+		if c := slices.Compare(o.turn(a), o.turn(b)); c != 0 {
+			return c < 0
+		}
+	}
+	return OrderOf(a).Less(OrderOf(b))
+}
+
+// turn returns what sorts the jobs of different users. A job is never before an earlier one of its owner.
+func (o *oracle) turn(j *model.Job) (last []int64) {
+	since, held := o.since[j.Submitter], o.used[j.Submitter]
+	if o.keeps(j) {
+		since, held = min(since, o.kept.SinceMS), min(held, o.kept.Devices)
+	}
+	for _, k := range o.jobs {
+		if k.Submitter != j.Submitter || OrderOf(j).Less(OrderOf(k)) {
+			continue
+		}
+		priority := int64(k.Priority) - held
+		key := []int64{max(k.QueuedUptimeMS, since) - priority*o.agingMS}
+		if o.agingMS == 0 {
+			key = []int64{-priority, since}
+		}
+		if slices.Compare(key, last) > 0 {
+			last = key
+		}
+	}
+	return last
+}
+
 func (o *oracle) over(j *model.Job) bool {
 	quota, limited := quotaOf(o.quotas, j.Submitter)
-	return limited && o.used[j.Submitter]+int64(needsOf(j).devices()) > quota
+	first := o.large && quota > 0 && o.used[j.Submitter] == 0
+	return limited && o.excess(j) > 0 && !first
+}
+
+func (o *oracle) excess(j *model.Job) int64 {
+	quota, _ := quotaOf(o.quotas, j.Submitter)
+	return o.used[j.Submitter] + int64(needsOf(j).devices()) - quota
+}
+
+// claims returns the queued jobs in the order in which they can get the reservation.
+func (o *oracle) claims() (all []*model.Job) {
+	queue := o.queue()
+	for _, over := range []bool{false, true} {
+		for _, keeps := range []bool{true, false} {
+			for _, j := range queue {
+				if o.over(j) == over && o.keeps(j) == keeps && (o.large || !over) {
+					all = append(all, j)
+				}
+			}
+		}
+	}
+	return all
 }
 
 // reserved is the reservation: a job, and the free devices of its set.
@@ -94,12 +174,12 @@ func compareOptions(a, b option) int {
 	return cmp.Or(slices.Compare(a.first, b.first), cmp.Compare(a.name, b.name))
 }
 
-// reservation reserves the set that becomes free first for the first job that needs several devices,
-// is within its quota and could run if every device of the pool were free.
+// reservation reserves the set that becomes free first for the first job that needs several devices
+// and could run if every device of the pool were free.
 func (o *oracle) reservation() *reserved {
-	for _, j := range o.queue() {
+	for _, j := range o.claims() {
 		needs := needsOf(j)
-		if needs.devices() == 1 || o.over(j) {
+		if needs.devices() == 1 {
 			continue
 		}
 		var options []option
@@ -168,7 +248,10 @@ func (o *oracle) free(j *model.Job, r *reserved, over bool) []*model.Device {
 		if !d.Free() || !o.fits(j, d) {
 			return false
 		}
-		later := r != nil && (over || OrderOf(r.job).Less(OrderOf(j)))
+		later := r != nil && (over || o.ahead(r.job, j))
+		if r != nil && o.over(r.job) {
+			later = over && o.ahead(r.job, j) && o.excess(j) >= o.excess(r.job)
+		}
 		return !later || !slices.Contains(r.free, d) || o.inTime(j, d, r.untilMS)
 	}
 	free := func(host string) int64 {
@@ -284,6 +367,9 @@ func (o *oracle) rests(j *model.Job, d *model.Device) bool {
 func (o *oracle) take(j *model.Job, devices []*model.Device) {
 	o.jobs = slices.DeleteFunc(o.jobs, func(k *model.Job) bool { return k == j })
 	o.used[j.Submitter] += int64(len(devices))
+	if o.turns {
+		o.since[j.Submitter] = o.nowMS
+	}
 	for _, d := range devices {
 		o.put(occupied(d, j, o.nowMS))
 	}
@@ -429,6 +515,11 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 		s, o := New(quotas), &oracle{quotas: quotas, used: map[string]int64{}, fill: rapid.Bool().Draw(t, "fill")}
 		o.gpus = rapid.Bool().Draw(t, "hardware")
 		s.FillUnknown, s.Hardware, s.LastResort, s.Racks = o.fill, o.gpus, o.gpus, o.gpus
+		o.large, o.turns = rapid.Bool().Draw(t, "large jobs"), rapid.Bool().Draw(t, "turns")
+		if s.LargeJobs = o.large; o.turns {
+			o.agingMS, o.since = rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "aging"), map[string]int64{}
+			s.TakeTurns(o.agingMS, Kept{})
+		}
 		number := uint64(0)
 		for range rapid.IntRange(1, 30).Draw(t, "passes") {
 			o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")
@@ -441,6 +532,9 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 				case 1, 2, 3:
 					number++
 					j := drawJob(t, number)
+					if o.turns {
+						o.drawPlace(t, j)
+					}
 					o.jobs = append(o.jobs, j)
 					s.Add(j)
 				case 4, 5:
@@ -510,6 +604,7 @@ func comparePass(t *rapid.T, s *Scheduler, o *oracle) {
 		j := jobs[slices.IndexFunc(jobs, func(j *model.Job) bool { return j.Number == job })]
 		s.Remove(j)
 		s.Use(j.Submitter, len(ids))
+		s.SetSince(j.Submitter, o.nowMS)
 		for _, id := range ids {
 			s.SetDeviceState(occupied(devices[slices.IndexFunc(devices, func(d *model.Device) bool { return d.ID == id })], j, o.nowMS))
 		}
@@ -523,6 +618,9 @@ func comparePass(t *rapid.T, s *Scheduler, o *oracle) {
 	r, shown := o.reservation(), s.Reservation()
 	if (r == nil) != (shown == nil) || r != nil && r.job.Number != shown.Job {
 		t.Fatalf("reservation %+v, want %+v", shown, r)
+	}
+	if s.Kept() != o.kept {
+		t.Fatalf("kept %+v, want %+v", s.Kept(), o.kept)
 	}
 }
 

@@ -10,20 +10,26 @@ import (
 type candidate struct {
 	class *class
 	edge  int64
-	turn  turn
+	turn  precedence
 }
 
-// turn is when a pass considers a job: jobs over their quota come last.
-type turn struct {
+// precedence is when a pass considers a job: jobs over their quota come last.
+type precedence struct {
 	over bool
-	head Order
+	head Turn
 }
 
-func (t turn) less(u turn) bool {
+func (t precedence) less(u precedence) bool {
 	if t.over != u.over {
 		return !t.over
 	}
-	return t.head.Less(u.head)
+	return t.head.Before(u.head)
+}
+
+// precedenceOf returns the precedence of the first job of a band, and its lane.
+func (s *Scheduler) precedenceOf(c *class, b *band) (precedence, *lane) {
+	l, head := s.turns.first(b)
+	return precedence{s.over(c), head}, l
 }
 
 // candidates is a heap with the first job on top.
@@ -48,14 +54,16 @@ func (s *Scheduler) Place(nowMS int64, place func(job uint64, devices []string))
 	var queue candidates
 	for {
 		s.updateReservation()
-		if s.changed() {
-			queue = s.addCandidates(queue)
+		if s.changed() || s.turns.advanced {
+			queue = s.addCandidates(s.refresh(queue))
 			heap.Init(&queue)
 		}
-		job, slots := s.next(&queue)
+		first, slots := s.next(&queue)
 		if slots == nil {
 			return
 		}
+		job := first.head.Number
+		passes := s.turns.protects(first.owner, first.head) && job != s.turns.kept.Job && !queue[0].class.needs.slot
 		before, devices := s.queued, make([]string, len(slots))
 		for i, slot := range slots {
 			devices[i] = s.fleet.slots[slot].device.ID
@@ -64,34 +72,63 @@ func (s *Scheduler) Place(nowMS int64, place func(job uint64, devices []string))
 		if s.queued != before-1 || slices.ContainsFunc(slots, s.fleet.free.has) {
 			panic(fmt.Sprintf("scheduler: job %d was not placed on %v", job, devices))
 		}
+		if passes {
+			s.passKept(slots)
+		}
 	}
 }
 
-// next returns the next job that can start now, and its devices. The slots are nil if no job can.
-func (s *Scheduler) next(queue *candidates) (job uint64, slots []int) {
+// refresh computes the precedence of the candidates again if jobs have moved forward. next notices only
+// those that have moved back.
+func (s *Scheduler) refresh(queue candidates) candidates {
+	if !s.turns.advanced {
+		return queue
+	}
+	s.turns.advanced = false
+	for i := range queue {
+		c := &queue[i]
+		if n, ok := c.class.find(c.edge); ok {
+			c.turn, _ = s.precedenceOf(c.class, c.class.bands[n])
+		}
+	}
+	return queue
+}
+
+// next returns the lane of the next job that can start now, and its devices. Its candidate stays on top.
+// The slots are nil if no job can start.
+func (s *Scheduler) next(queue *candidates) (job *lane, slots []int) {
 	for len(*queue) > 0 {
 		first := &(*queue)[0]
 		i, ok := first.class.find(first.edge)
-		if !ok {
-			heap.Pop(queue) // its last job was placed
+		if !ok || s.exhausted(first.class, first.class.bands[i]) {
+			heap.Pop(queue) // its last job was placed, or its last device was taken
 			continue
 		}
 		b := first.class.bands[i]
-		if now := (turn{first.class.over(), b.head()}); now != first.turn {
-			first.turn = now // its first job was placed, or the quota of its submitter is used up
+		now, l := s.precedenceOf(first.class, b)
+		if now != first.turn {
+			first.turn = now // its first job was placed, or its submitter has got devices
 			heap.Fix(queue, 0)
 			continue
 		}
-		if slots := s.choose(first.class, b, first.turn.head); slots != nil {
-			return first.turn.head.Number, slots
+		if slots := s.choose(first.class, b, now.head); slots != nil {
+			return l, slots
 		}
 		heap.Pop(queue) // until a device becomes free or is no longer reserved
 	}
-	return 0, nil
+	return nil, nil
+}
+
+// exhausted reports whether no device of a band with several lanes is free. It saves a scan of the lanes.
+func (s *Scheduler) exhausted(c *class, b *band) bool {
+	return len(b.lanes) > 1 && len(c.target.pinned) != 1 && !c.target.matched.meets(s.fleet.free)
 }
 
 // Pending reports whether there were changes since the last pass.
-func (s *Scheduler) Pending() bool { return s.changed() || s.reserve.stale || len(s.reserve.moved) > 0 }
+func (s *Scheduler) Pending() bool {
+	r := &s.reserve
+	return s.changed() || r.stale || len(r.moved) > 0 || r.reordered && r.class != nil
+}
 
 func (s *Scheduler) changed() bool { return len(s.dirty) > 0 || !s.freed.empty() }
 
@@ -101,7 +138,8 @@ func (s *Scheduler) changed() bool { return len(s.dirty) > 0 || !s.freed.empty()
 func (s *Scheduler) addCandidates(found candidates) candidates {
 	add := func(c *class) {
 		for _, b := range c.bands {
-			found = append(found, candidate{class: c, edge: b.edge, turn: turn{c.over(), b.head()}})
+			turn, _ := s.precedenceOf(c, b)
+			found = append(found, candidate{class: c, edge: b.edge, turn: turn})
 		}
 	}
 	for _, c := range s.dirty {
@@ -140,9 +178,12 @@ func (s *Scheduler) Next(nowMS int64) (job uint64, devices []string) {
 	s.updateReservation()
 	queue := s.addCandidates(nil)
 	heap.Init(&queue)
-	job, slots := s.next(&queue)
+	first, slots := s.next(&queue)
+	if slots == nil {
+		return 0, nil
+	}
 	for _, slot := range slots {
 		devices = append(devices, s.fleet.slots[slot].device.ID)
 	}
-	return job, devices
+	return first.head.Number, devices
 }

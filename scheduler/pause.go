@@ -47,7 +47,7 @@ func (s *Scheduler) separate(name string) {
 func (s *Scheduler) moveJobs(from *class, u *user) {
 	var own []place
 	for _, b := range from.bands {
-		for p := range b.jobs.Scan {
+		for p := range b.all {
 			if p.submitter == u.name {
 				own = append(own, p)
 			}
@@ -58,7 +58,7 @@ func (s *Scheduler) moveJobs(from *class, u *user) {
 	}
 	to := from.target.classFor(from.needs, u)
 	for _, p := range own {
-		from.remove(p.order, s.bandEdge(p.runtime))
+		from.remove(p, s.bandEdge(p.runtime))
 		to.add(p, s.bandEdge(p.runtime))
 	}
 	s.shrunk(from)

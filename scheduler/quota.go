@@ -59,11 +59,17 @@ func (u *user) drop(c *class) {
 
 // Use adds devices to those that a user holds under live leases, or subtracts them.
 func (s *Scheduler) Use(name string, devices int) {
+	if o := s.turns.owner(name); o != nil {
+		o.Devices += int64(devices)
+		s.reserve.reordered = true
+		s.turns.forget(o)
+	}
 	u := s.users.of(name)
 	if u == nil {
 		return
 	}
 	u.used += int64(devices)
+	s.reserve.reordered = s.reserve.reordered || s.reserve.over
 	for _, c := range u.classes {
 		if devices < 0 {
 			s.recheck(c) // it may be within the quota again
@@ -71,6 +77,21 @@ func (s *Scheduler) Use(name string, devices int) {
 		s.reserve.stale = s.reserve.stale || c.needs.devices() > 1
 	}
 }
+
+// Exceeds reports whether a job with this many devices is over the quota of a user who holds some. With
+// largeJobs, a user who holds none can start one job of any size, unless the quota is 0. Otherwise the
+// single devices of other users, each within the quota, would always come first.
+func Exceeds(quota, held, devices int64, largeJobs bool) bool {
+	return devices > 0 && held+devices > quota && (!largeJobs || held > 0 || quota == 0)
+}
+
+// over reports whether the next job of a class would exceed the quota of its submitter.
+func (s *Scheduler) over(c *class) bool {
+	return c.user != nil && Exceeds(c.user.quota, c.user.used, int64(c.needs.counted()), s.LargeJobs)
+}
+
+// excess returns by how many devices the next job of a class that is over its quota exceeds it.
+func (c *class) excess() int64 { return c.user.used + int64(c.needs.counted()) - c.user.quota }
 
 // quotaOf returns the quota of a user. quotas is sorted by user.
 func quotaOf(quotas []*model.Quota, user string) (devices int64, ok bool) {

@@ -44,13 +44,15 @@ type Reservation struct {
 	UntilMS int64    // uptime at which all of them are free at the latest; 0: unknown
 }
 
-// reservation is computed from the queue and the devices. Nothing about it is stored, so it moves to
-// another set when that becomes free earlier.
+// reservation is computed from the queue and the devices. Its devices are not stored, so it moves to
+// another set when that becomes free earlier. With fair turns, its job is stored; see Kept.
 type reservation struct {
 	class  *class // of the job; nil without a reservation
 	band   *band
-	order  Order // of the job
-	choice bool  // see hasChoice
+	job    lane // a copy, of which the job is the first
+	turn   Turn // of the job
+	over   bool // the job is over its quota
+	choice bool // see hasChoice
 	// untilMS is the uptime at which the set is free at the latest, or unlimited.
 	untilMS int64
 	slots   bitset       // free devices of the set
@@ -61,6 +63,8 @@ type reservation struct {
 	sets    []*class // classes whose jobs need several devices
 	stale   bool     // another job may be the first
 	version uint64   // of the pool: which devices it contains, and their labels and ceilings
+	// reordered: other jobs may have to respect the reservation than in the last pass.
+	reordered bool
 }
 
 // setRank is the place of a host among those that have enough devices for the job.
@@ -102,9 +106,17 @@ func (s *Scheduler) queueChanged(c *class) {
 }
 
 // holds reports whether a job must not delay the reservation: it is behind the one with the
-// reservation, or over its quota.
-func (r *reservation) holds(c *class, job Order) bool {
-	return r.class != nil && (r.order.Less(job) || c.over())
+// reservation, or over its quota. A job that is over its quota itself holds back only the later ones
+// that exceed theirs at least as much, so that no device is kept for a job that others always pass.
+func (s *Scheduler) holds(c *class, job Turn) bool {
+	r := &s.reserve
+	switch {
+	case r.class == nil:
+		return false
+	case r.over:
+		return r.turn.Before(job) && s.over(c) && c.excess() >= r.class.excess()
+	}
+	return r.turn.Before(job) || s.over(c)
 }
 
 // endsInTime reports whether the jobs of a band, started now on a device with this ceiling, have left
@@ -128,14 +140,26 @@ func (s *Scheduler) updateReservation() {
 	was := *r
 	if r.stale {
 		r.stale = false
-		r.class, r.band, r.order = s.firstSet()
+		first := s.firstSet()
+		s.turns.keep(first.lane)
+		r.class, r.band, r.job, r.over = first.class, first.band, lane{}, first.over
+		if first.lane != nil {
+			r.job = *first.lane
+		}
 		r.choice = r.class != nil && s.hasChoice(r.class, r.band)
 		if r.class != was.class || r.band != was.band || r.choice != was.choice {
 			for _, h := range s.fleet.hosts.Scan {
 				r.hostChanged(h)
 			}
 		}
-	} else if len(r.moved) == 0 {
+	}
+	r.turn, r.reordered = s.turns.of(r.job.owner, r.job.head, r.job.priority), false
+	if was.reordered || was.turn.Before(r.turn) || (was.over || r.over) && was.stale {
+		for slot := range was.slots.all {
+			s.noteFree(slot)
+		}
+	}
+	if !was.stale && len(r.moved) == 0 {
 		return
 	}
 	for _, h := range r.moved {
@@ -148,7 +172,7 @@ func (s *Scheduler) updateReservation() {
 	if r.class != nil {
 		s.reserveBest()
 	}
-	longer := was.order.Less(r.order) || was.untilMS < r.untilMS || was.untilMS == unlimited && r.untilMS != unlimited
+	longer := was.untilMS < r.untilMS || was.untilMS == unlimited && r.untilMS != unlimited
 	for slot := range was.slots.all {
 		if longer || !r.slots.has(slot) {
 			s.noteFree(slot)
@@ -156,27 +180,84 @@ func (s *Scheduler) updateReservation() {
 	}
 }
 
-// firstSet returns the first queued job that needs several devices, is within its quota and could
-// run if every device of the pool were free. The class is nil if no job can.
-func (s *Scheduler) firstSet() (first *class, in *band, order Order) {
+// claim is a job that could get the reservation.
+type claim struct {
+	class *class
+	band  *band
+	lane  *lane
+	over  bool
+	kept  bool // see turns.protects
+	turn  Turn
+}
+
+func (c *claim) less(d *claim) bool {
+	switch {
+	case c.over != d.over:
+		return !c.over
+	case c.kept != d.kept:
+		return c.kept
+	}
+	return c.turn.Before(d.turn)
+}
+
+// firstSet returns the first queued job that needs several devices and could run if every device of the
+// pool were free. A kept job comes first. One over its quota comes last, and only with LargeJobs. The
+// class is nil if there is no such job.
+func (s *Scheduler) firstSet() claim {
+	if s.turns.keeper != nil { // then the lanes of other users rarely matter
+		if c := s.firstClaim(s.keptLane); c.class != nil && !c.over {
+			return c
+		}
+	}
+	return s.firstClaim(func(b *band) (*lane, Turn) {
+		if l, turn := s.keptLane(b); l != nil {
+			return l, turn
+		}
+		return s.turns.first(b)
+	})
+}
+
+// keptLane returns the lane of a band that begins with the kept job or an earlier one of its owner, or nil.
+func (s *Scheduler) keptLane(b *band) (*lane, Turn) {
+	t := &s.turns
+	if t.keeper == nil {
+		return nil, Turn{}
+	}
+	i, ok := b.find(t.keeper)
+	if !ok || !t.protects(t.keeper, b.lanes[i].head) {
+		return nil, Turn{}
+	}
+	l := &b.lanes[i]
+	return l, t.of(l.owner, l.head, l.priority)
+}
+
+// firstClaim is firstSet among the jobs that a function chooses from the bands.
+func (s *Scheduler) firstClaim(of func(*band) (*lane, Turn)) claim {
 	r := &s.reserve
 	for {
-		first = nil
+		var first claim
 		for _, c := range r.sets {
-			if c.over() {
+			over := s.over(c)
+			if over && !s.LargeJobs {
 				continue
 			}
 			for _, b := range c.bands {
-				impossible := b.version == r.version && !b.possible
-				if head := b.head(); !impossible && (first == nil || head.Less(order)) {
-					first, in, order = c, b, head
+				if b.version == r.version && !b.possible {
+					continue
+				}
+				l, turn := of(b)
+				if l == nil {
+					continue
+				}
+				if next := (claim{c, b, l, over, s.turns.protects(l.owner, l.head), turn}); first.class == nil || next.less(&first) {
+					first = next
 				}
 			}
 		}
-		if first == nil || in.version == r.version {
-			return first, in, order
+		if first.class == nil || first.band.version == r.version {
+			return first
 		}
-		in.possible, in.version = s.possible(first, in), r.version
+		first.band.possible, first.band.version = s.possible(first.class, first.band), r.version
 	}
 }
 
@@ -271,7 +352,7 @@ func (s *Scheduler) firstHosts(n int) []*host {
 func (s *Scheduler) reserveBest() {
 	r, f := &s.reserve, &s.fleet
 	needs := r.class.needs
-	r.shown = &Reservation{Job: r.order.Number}
+	r.shown = &Reservation{Job: r.job.head.Number}
 	for _, h := range s.firstHosts(needs.hosts) {
 		r.untilMS = max(r.untilMS, h.rank.untilMS)
 		var free, rest []int

@@ -67,6 +67,9 @@ type Scheduler struct {
 	LastResort bool
 	// Racks: a job on several hosts prefers those of one rack. Set it before the first pass.
 	Racks bool
+	// LargeJobs: a quota does not starve a job with several devices; see Exceeds and holds. Set it before
+	// the first pass.
+	LargeJobs bool
 
 	fleet   fleet
 	targets btree.Map[string, *target] // of selectors and sets of named devices, by targetText
@@ -74,6 +77,7 @@ type Scheduler struct {
 	queued  int
 	edges   []int64 // of bands, ascending: the steps of limits and the different ceilings
 	users   users
+	turns   turns
 	reserve reservation
 	nowMS   int64 // uptime of the last pass
 
@@ -105,10 +109,11 @@ func (s *Scheduler) NewSelector(j *model.Job) string {
 
 // Add queues a job. fsm has checked that its selector is valid. Adding a job twice panics.
 func (s *Scheduler) Add(j *model.Job) {
-	c := s.classFor(j)
-	if !c.add(place{OrderOf(j), Runtime(j), j.Submitter}, s.bandEdge(Runtime(j))) {
+	c, p := s.classFor(j), s.placeOf(j)
+	if !c.add(p, s.bandEdge(p.runtime)) {
 		panic(fmt.Sprintf("scheduler: job %d is queued twice", j.Number))
 	}
+	s.join(p)
 	c.target.jobs++
 	s.queued++
 	s.queueChanged(c)
@@ -119,15 +124,21 @@ func (s *Scheduler) Add(j *model.Job) {
 // not queued.
 func (s *Scheduler) Remove(j *model.Job) {
 	c, ok := s.classOf(j)
-	if !ok || !c.remove(OrderOf(j), s.bandEdge(Runtime(j))) {
+	p := s.placeOf(j)
+	if !ok || !c.remove(p, s.bandEdge(p.runtime)) {
 		panic(fmt.Sprintf("scheduler: job %d is not queued", j.Number))
 	}
+	s.leave(p)
 	c.target.jobs--
 	s.queued--
 	s.shrunk(c)
 	if c.target.jobs == 0 {
 		s.retire(c.target)
 	}
+}
+
+func (s *Scheduler) placeOf(j *model.Job) place {
+	return place{OrderOf(j), Runtime(j), j.Submitter, s.turns.owner(j.Submitter), j.Priority}
 }
 
 // shrunk is called after jobs were removed from a class. It removes the class if it is empty.
@@ -224,7 +235,11 @@ func (s *Scheduler) Placeable(j *model.Job, nowMS int64) bool {
 	} else {
 		return false
 	}
-	return s.choose(c, b, OrderOf(j)) != nil
+	o := s.turns.owners[j.Submitter]
+	if o == nil && s.turns.on {
+		o = &owner{Standing: Standing{SinceMS: nowMS}}
+	}
+	return s.choose(c, b, s.turns.of(o, OrderOf(j), j.Priority)) != nil
 }
 
 // RemoveDevice removes a device. Jobs that are pinned to it stay queued.
@@ -305,7 +320,7 @@ func (s *Scheduler) newTarget(j *model.Job) *target {
 		}
 		return t
 	}
-	t := &target{text: s.targetText(j), pinned: j.PinnedDevices(), noGPU: model.IsSlot(j.Pinned)}
+	t := &target{text: s.targetText(j), pinned: j.PinnedDevices()}
 	for _, id := range t.pinned {
 		if slot, ok := s.fleet.slot(id); ok {
 			t.matched.set(slot, true)
@@ -319,7 +334,6 @@ func (s *Scheduler) selectorTarget(text string, sel selector.Selector) *target {
 		sel = sel.Legacy()
 	}
 	t := &target{text: text, selector: sel, stale: true}
-	t.noGPU = slices.ContainsFunc(sel.Terms(), func(term selector.Term) bool { return term.Key() == model.SlotLabel && !term.Holds(nil) })
 	t.matched, t.stable = s.fleet.known.matching(sel)
 	return t
 }

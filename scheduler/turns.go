@@ -1,0 +1,230 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"rcd/model"
+)
+
+// With fair turns, the queue is sorted by a key that depends on the owner of a job, then by Order. The
+// key never decreases along the jobs of one owner, so these keep their Order, and a start or an end
+// changes one Standing instead of the keys of many jobs.
+
+// Turn is the place of a job among those of all users; smaller is first. Without fair turns, Key is 0.
+type Turn struct {
+	Key int64
+	Order
+}
+
+// Before reports whether t comes before u.
+func (t Turn) Before(u Turn) bool { return t.Key < u.Key || t.Key == u.Key && t.Less(u.Order) }
+
+// Standing is what the turns of a user depend on.
+type Standing struct {
+	SinceMS int64 // uptime of the last start; waiting counts from here
+	Devices int64 // under live leases
+}
+
+// Without aging, a level of priority is worth more than any uptime. The sum of the levels must not overflow.
+const (
+	strictLevelMS = 1 << 44
+	maxLevels     = 1 << 18
+)
+
+// TurnOf returns the turn of a job of this user. priority is the lowest among the job and the queued jobs
+// of the user before it, which it must not pass.
+func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
+	if agingMS == 0 {
+		return Turn{s.SinceMS + (min(s.Devices, maxLevels)-int64(priority))*strictLevelMS, job}
+	}
+	return Turn{max(job.At, s.SinceMS-int64(priority)*agingMS) + s.Devices*agingMS, job}
+}
+
+// Kept is the job that has the reservation with fair turns, and the standing of its owner when it got
+// it. The zero value is no job.
+type Kept struct {
+	Job uint64
+	Standing
+}
+
+// Limit returns the standing for the job and for those of its owner before it. Later jobs of the owner
+// that start do not move them back.
+func (k Kept) Limit(now Standing) Standing {
+	return Standing{min(now.SinceMS, k.SinceMS), min(now.Devices, k.Devices)}
+}
+
+// CountedDevices returns how many devices a job adds to the quota and the standing of its owner. A slot
+// adds none.
+func CountedDevices(j *model.Job) int { return needsOf(j).counted() }
+
+// turns is the state of fair turns.
+type turns struct {
+	on      bool
+	agingMS int64
+	owners  map[string]*owner // never iterated
+	kept    Kept
+	// keeper is the owner of the kept job, and keptAt its place; nil if the job is not queued.
+	keeper *owner
+	keptAt Order
+	// advanced: the removal of a job has moved other jobs of its owner forward.
+	advanced bool
+}
+
+// owner is a user with queued jobs or a standing.
+type owner struct {
+	Standing
+	name   string
+	levels []level // ascending by priority, none empty
+}
+
+// level contains the queued jobs of an owner with one priority.
+type level struct {
+	priority int8
+	head     Order
+	jobs     *btree.BTreeG[Order]
+}
+
+// TakeTurns switches fair turns on. Call it before the first job or call of Use.
+func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
+	s.turns = turns{on: true, agingMS: agingMS, owners: map[string]*owner{}, kept: kept}
+	s.reserve.stale = kept.Job != 0
+}
+
+// Kept returns what TakeTurns needs to continue after the last pass.
+func (s *Scheduler) Kept() Kept { return s.turns.kept }
+
+// SetSince sets Standing.SinceMS of a user; 0 forgets it. It has no effect without fair turns.
+func (s *Scheduler) SetSince(name string, uptimeMS int64) {
+	if o := s.turns.owner(name); o != nil {
+		o.SinceMS = uptimeMS
+		s.reserve.reordered = s.reserve.reordered || len(o.levels) > 0
+		s.turns.forget(o)
+	}
+}
+
+// owner returns a user, and creates it if necessary. It returns nil without fair turns.
+func (t *turns) owner(name string) *owner {
+	o := t.owners[name]
+	if o == nil && t.on {
+		o = &owner{name: name}
+		t.owners[name] = o
+	}
+	return o
+}
+
+// forget removes a user about whom nothing is stored.
+func (t *turns) forget(o *owner) {
+	if len(o.levels) == 0 && o.Standing == (Standing{}) {
+		delete(t.owners, o.name)
+	}
+}
+
+func (o *owner) text() string {
+	if o == nil {
+		return ""
+	}
+	return o.name
+}
+
+func (o *owner) find(priority int8) (int, bool) {
+	return slices.BinarySearchFunc(o.levels, priority, func(l level, p int8) int { return cmp.Compare(l.priority, p) })
+}
+
+// join adds a queued job to its owner.
+func (s *Scheduler) join(p place) {
+	o, t := p.owner, &s.turns
+	if o == nil {
+		return
+	}
+	i, ok := o.find(p.priority)
+	if !ok {
+		o.levels = slices.Insert(o.levels, i, level{priority: p.priority, jobs: btree.NewBTreeGOptions(Order.Less, btree.Options{NoLocks: true})})
+	}
+	l := &o.levels[i]
+	l.jobs.Set(p.order)
+	l.head, _ = l.jobs.Min()
+	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1
+	if p.order.Number == t.kept.Job {
+		t.keeper, t.keptAt = o, p.order
+	}
+}
+
+// leave removes a queued job from its owner. The job keeps the reservation if it is added again before
+// the next pass.
+func (s *Scheduler) leave(p place) {
+	o, t := p.owner, &s.turns
+	if o == nil {
+		return
+	}
+	i, _ := o.find(p.priority)
+	l := &o.levels[i]
+	if i < len(o.levels)-1 && l.head == p.order {
+		t.advanced, s.reserve.reordered = true, true
+	}
+	l.jobs.Delete(p.order)
+	if l.head, _ = l.jobs.Min(); l.jobs.Len() == 0 {
+		o.levels = slices.Delete(o.levels, i, i+1)
+	}
+	if p.order.Number == t.kept.Job {
+		t.keeper = nil
+	}
+	t.forget(o)
+}
+
+// protects reports whether a job is the kept one, or one of its owner before it.
+func (t *turns) protects(o *owner, job Order) bool {
+	return o != nil && o == t.keeper && !t.keptAt.Less(job)
+}
+
+// of returns the turn of a job. o is nil without fair turns.
+func (t *turns) of(o *owner, job Order, priority int8) Turn {
+	if o == nil {
+		return Turn{Order: job}
+	}
+	for i := 0; i < len(o.levels) && o.levels[i].priority < priority; i++ {
+		if o.levels[i].head.Less(job) {
+			priority = o.levels[i].priority
+		}
+	}
+	if t.protects(o, job) {
+		return t.kept.Limit(o.Standing).TurnOf(job, priority, t.agingMS)
+	}
+	return o.TurnOf(job, priority, t.agingMS)
+}
+
+// first returns the lane with the first job of a band, and its turn. A scan of a few hundred lanes is
+// cheaper than moving a user in each of its bands at each start and end.
+func (t *turns) first(b *band) (first *lane, turn Turn) {
+	for i := range b.lanes {
+		l := &b.lanes[i]
+		if at := t.of(l.owner, l.head, l.priority); first == nil || at.Before(turn) {
+			first, turn = l, at
+		}
+	}
+	return first, turn
+}
+
+// keep stores which job has the reservation; l is its lane, or nil.
+func (t *turns) keep(l *lane) {
+	switch {
+	case l == nil || l.owner == nil:
+		t.kept, t.keeper = Kept{}, nil
+	case l.head.Number != t.kept.Job:
+		t.kept, t.keeper, t.keptAt = Kept{l.head.Number, l.owner.Standing}, l.owner, l.head
+	}
+}
+
+// passKept is called after a job before the kept one, of the same owner, has got devices. The owner has had
+// its turn. If these were reserved, it has also used the reservation: otherwise one large job behind an
+// array would reserve devices for the whole array.
+func (s *Scheduler) passKept(slots []int) {
+	t := &s.turns
+	t.kept.Standing = t.keeper.Standing
+	if slices.ContainsFunc(slots, s.reserve.slots.has) {
+		t.keep(nil)
+		s.reserve.stale = true
+	}
+}
