@@ -11,7 +11,8 @@
 //	go test ./bench -run BusyHost -bench.host 60s -v
 //	go test ./bench -run StartOfRc -bench.rc 50 -v
 //	go test ./bench -run SharedQueue -bench.queue 10 -v
+//	go test ./bench -run FairTurns -bench.queue 10 -v
 //
-// The last one runs only the scheduler, in virtual time: how long jobs wait in a shared cluster. It prints the same on
-// every machine.
+// The last two run only the scheduler, in virtual time: how long jobs wait in a shared cluster, and what fair turns
+// change. They print the same on every machine.
 package main

@@ -31,6 +31,7 @@ type order struct {
 	quotas []*model.Quota
 	// strict: no job starts before an earlier one. The scheduler receives one job at a time.
 	strict bool
+	turns  bool // fair_turns, with the default aging
 }
 
 var orders = []order{
@@ -44,6 +45,7 @@ var orders = []order{
 type traceJob struct {
 	model.Job
 	runtimeMS, startMS int64
+	member             bool // of an array
 }
 
 func (j *traceJob) endMS() int64   { return j.startMS + j.runtimeMS }
@@ -99,6 +101,9 @@ func newTrace(seed uint64) []*traceJob {
 // replay runs the jobs in virtual time and sets their starts.
 func replay(jobs []*traceJob, o order) {
 	sched := scheduler.New(o.quotas)
+	if o.turns {
+		sched.TakeTurns(model.DefaultSettings().AgingMS, scheduler.Kept{})
+	}
 	rows := map[string]model.Device{}
 	set := func(devices []string, state model.DeviceState, lease uint64, freeByMS int64) {
 		for _, id := range devices {
@@ -122,6 +127,8 @@ func replay(jobs []*traceJob, o order) {
 		sched.Place(now, func(number uint64, devices []string) {
 			j := jobs[number-1]
 			sched.Remove(&j.Job)
+			sched.Use(j.Submitter, len(devices))
+			sched.SetSince(j.Submitter, now)
 			set(devices, model.DeviceBusy, number, now+scheduler.OccupationMS(j.MaxRuntimeS))
 			j.startMS, running[j] = now, devices
 		})
@@ -138,6 +145,7 @@ func replay(jobs []*traceJob, o order) {
 		for j, devices := range running {
 			if j.endMS() == now {
 				set(devices, model.DeviceReady, 0, 0)
+				sched.Use(j.Submitter, -len(devices))
 				delete(running, j)
 			}
 		}
