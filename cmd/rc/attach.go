@@ -244,7 +244,7 @@ func (r *runner) attach() error {
 }
 
 type logsCmd struct {
-	Job    string `arg:"" help:"Job ID, or a unique prefix of at least 3 characters."`
+	Job    string `arg:"" help:"ID of a job or an array, or a unique prefix of at least 3 characters."`
 	Follow bool   `short:"f" help:"Follow the output until the job has ended."`
 	Tail   *int   `placeholder:"N" help:"Begin with the last N lines. Only these are transferred."`
 	Since  string `placeholder:"TIME" help:"Begin with what was written since this time, or within this duration, such as 10m."`
@@ -262,6 +262,8 @@ Only its owner can read the output of a command inside a hold or job, such as th
 
 The output of a job on several hosts has the rank of the host in front of each line. Without -f, rc prints one rank after the other.
 
+The output of an array has the job and its values in front of each line. --tail and --since apply to each job. With -f, rc follows all jobs until the array has ended.
+
 --tail prints the last N lines that exist now and, with -f, all later output. N is at most 100000, and at most the last 16 MiB are searched.
 
 --since also accepts a time in RFC 3339, the local times that --timestamps prints, and a date, which means the beginning of that day. It begins with a complete line. Times are those of the clock of the host. They are not known if the job was started by an older version.
@@ -278,12 +280,16 @@ Examples:
     rc logs --since 10m --timestamps j-48213
     rc logs --since '2026-03-01 12:00' j-48213
     rc logs --since 2026-03-01 j-48213
-    rc logs j-48213 --rank 1`
+    rc logs j-48213 --rank 1
+    rc logs --tail 3 a-48213`
 }
 
 func (v *logsCmd) Run(a *app, c *client.Client) error {
 	if v.Follow && v.Stale {
 		return errStaleFollow("-f")
+	}
+	if describe.IsArrayID(v.Job) {
+		return v.ofArray(a, c)
 	}
 	view, err := a.cluster(c).ResolveJob(a.ctx, v.Job)
 	if err != nil {

@@ -226,7 +226,9 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 	}
 	switch v.Name {
 	case "job", "jobs":
-		return a.jobCandidates(c, node.Name)
+		return append(a.arrayCandidates(c, node.Name), a.jobCandidates(c, node.Name)...)
+	case "array":
+		return a.arrayCandidates(c, node.Name)
 	case "hold", "in":
 		return a.jobCandidates(c, "hold")
 	case "device":
@@ -235,7 +237,7 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 			list = append(list, candidate{d.Device.ID, human.WithNote(d.Device.State, d.Holder)})
 		}
 		if node.Name == "describe" || node.Name == "why" {
-			list = append(list, a.jobCandidates(c, node.Name)...)
+			list = slices.Concat(list, a.arrayCandidates(c, node.Name), a.jobCandidates(c, node.Name))
 		}
 	case "select":
 		devices, _ := c.Devices(a.ctx)

@@ -37,6 +37,7 @@ func (cpCmd) Help() string {
 	return `Copies files and directories to or from a device host. Either the sources or the destination are on a host:
 
 - JOB:PATH: a relative path starts in the working directory of your job. It can have ended.
+- ARRAY:PATH: the path of each job of an array, into a directory with the ID of that job.
 - JOB:@sync: the files with which a job of rc run --sync started; ./@sync names a file.
 - HOST:NAME:PATH: a relative path starts in the home directory of the jobs on this device.
 
@@ -50,6 +51,7 @@ Examples:
 
     rc cp j-12:results .
     rc cp 'j-12:*.pt' .
+    rc cp a-12:metrics.json results
     rc cp train.py eval.py j-12:
     rc cp model.bin box:gpu0:/data/
     rc cp src/ box:gpu0:work/src

@@ -12,6 +12,7 @@ type execCmd struct {
 	Hold   string `arg:"" help:"Hold or running job of yours to run in: its complete ID, or its device (HOST:NAME)."`
 	Device string `short:"d" placeholder:"DEV" help:"Use only this device of it, or several separated by commas."`
 	jobFlags
+	resultFlag
 	Timeout time.Duration `placeholder:"D" help:"Fail if it is still queued after this time."`
 	NoWait  bool          `help:"Fail immediately if it is still queued."`
 }
@@ -38,7 +39,7 @@ Examples:
 }
 
 func (v *execCmd) Run(a *app) error {
-	in := runCmd{In: v.Hold, Device: v.Device, Timeout: v.Timeout, NoWait: v.NoWait, jobFlags: v.jobFlags, exec: true}
+	in := runCmd{In: v.Hold, Device: v.Device, Timeout: v.Timeout, NoWait: v.NoWait, jobFlags: v.jobFlags, runFormat: runFormat(v.resultFlag), exec: true}
 	return in.Run(a)
 }
 

@@ -21,6 +21,7 @@ import (
 )
 
 type jobsCmd struct {
+	Array     string `arg:"" optional:"" help:"List the jobs of this array; all of them, unless -n is given."`
 	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs."`
 	All       bool   `short:"a" help:"List all jobs that match, without a limit."`
 	Name      string `placeholder:"NAME" help:"List only jobs with this name."`
@@ -36,11 +37,12 @@ type jobsCmd struct {
 
 // Help is shown by rc jobs --help.
 func (jobsCmd) Help() string {
-	return `A message on stderr shows if older jobs are left out. -o wide adds absolute times, exit codes, complete commands, copies of files and connections. -o json prints the array on one line.
+	return `An array is one line of the table, unless you filter by state or device. A message on stderr shows if older jobs are left out. -o wide adds absolute times, exit codes, complete commands, copies of files and connections. -o json prints the array on one line.
 
 Examples:
 
     rc jobs -n 50
+    rc jobs a-48213 --state failed
     rc jobs --name lr
     rc jobs --state failed --device box:gpu0
     rc jobs --watch --submitter ann@box
@@ -54,14 +56,16 @@ func (v *jobsCmd) Run(a *app, c *client.Client) error {
 		return &failure.Usage{Text: "-n must be at least 1; use --all for all jobs"}
 	case v.All && a.given("limit"):
 		return &failure.Usage{Text: "--all cannot be combined with -n"}
-	case v.All:
+	case v.Array != "" && !describe.IsArrayID(v.Array):
+		return &failure.Usage{Text: fmt.Sprintf("%q is not the ID of an array, such as a-12; for one job, use rc describe", v.Array)}
+	case v.All, v.Array != "" && !a.given("limit"):
 		v.Limit = math.MaxInt
 	}
 	mine, err := v.mineFlag.submitter(a, c)
 	if err != nil {
 		return err
 	}
-	which := client.JobsOptions{Limit: v.Limit, Name: v.Name, Device: v.Device, Submitter: human.FirstOf(v.Submitter, mine), State: v.State, Hold: v.Hold}
+	which := client.JobsOptions{Limit: v.Limit, Array: v.Array, Name: v.Name, Device: v.Device, Submitter: human.FirstOf(v.Submitter, mine), State: v.State, Hold: v.Hold}
 	cut := false
 	note := sync.OnceFunc(func() { a.logf("older jobs are not listed; use --all, or -n with a number above %d", v.Limit) })
 	err = v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
@@ -95,6 +99,8 @@ type psCmd struct {
 func (psCmd) Help() string {
 	return `Lists jobs that have a device first, then the queue in scheduling order. The number after "queued" is the position among the jobs for the same device, or among all jobs with a selector. The start of a queued job is an estimate: every job ahead runs until its time limit. With -o json these are the fields queue_place and expected_start. A job is shown as idle if its GPUs have not been used for so long that it may end; see rc describe.
 
+An array is one line of the table, with the numbers of its ended jobs and of all its jobs. The other formats list its jobs.
+
 Examples:
 
     rc ps
@@ -118,7 +124,11 @@ func (v *psCmd) Run(a *app, c *client.Client) error {
 			state.Jobs = client.JoinRanks(describe.WithoutCopies(state.Jobs, v.Output))
 		}
 		return func(w io.Writer) error {
-			return describe.PsListing(a.now()).Print(w, v.Output, describe.Named(describe.PsJobs(state, mine), v.Name), nil)
+			jobs := describe.Named(describe.PsJobs(state, mine), v.Name)
+			if isTable(v.Output) {
+				jobs = describe.JoinArrays(jobs, state.Arrays)
+			}
+			return describe.PsListing(a.now()).Print(w, v.Output, jobs, nil)
 		}, index, nil
 	})
 }
@@ -168,7 +178,12 @@ func (v *extendCmd) Run(a *app, c *client.Client) error {
 	case err == nil && by <= 0:
 		return &failure.Usage{Text: "the time to add must be above 0; a limit cannot be reduced"}
 	}
-	return a.each(v.Jobs, func(id string) error { return v.extend(a, c, id, by) })
+	return a.each(v.Jobs, func(id string) error {
+		if err := job.NoArray(id); err != nil {
+			return err
+		}
+		return v.extend(a, c, id, by)
+	})
 }
 
 func (v *extendCmd) extend(a *app, c *client.Client, id string, by time.Duration) error {

@@ -16,7 +16,7 @@ import (
 )
 
 type killCmd struct {
-	Jobs []string `arg:"" optional:"" name:"job" help:"Complete job IDs."`
+	Jobs []string `arg:"" optional:"" name:"job" help:"Complete IDs of jobs or arrays."`
 	Mine bool     `help:"Stop all your running and queued jobs and holds."`
 	Name string   `placeholder:"NAME" help:"Stop all your jobs and holds with this name; with --user, those of that submitter."`
 	User string   `placeholder:"NAME" help:"Stop all jobs and holds of this submitter (admin)."`
@@ -34,6 +34,7 @@ Examples:
 
     rc kill j-48213
     rc kill j-48213 j-48214
+    rc kill a-48213
     rc kill --mine
     rc kill --name lr
     rc kill --user bob
@@ -51,6 +52,8 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 		return &failure.Usage{Text: "give only one of job IDs, --mine and --user"}
 	case !all && len(v.Jobs) == 0:
 		return &failure.Usage{Text: "no job given; add its ID, or use --mine for all your jobs"}
+	case len(v.Jobs) == 1 && describe.IsArrayID(v.Jobs[0]):
+		return a.reportArrayKill(c, v.Jobs[0], a.cluster(c).Kill(a.ctx, v.Jobs[0], by), false)
 	case len(v.Jobs) == 1:
 		return a.reportKill(c, v.Jobs[0], c.Kill(a.ctx, v.Jobs[0], by))
 	}
@@ -73,7 +76,12 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 	if a.interrupted() {
 		return a.endInterrupted("interrupted; some jobs may not have been stopped", "Check: rc ps")
 	}
-	return a.each(v.Jobs, func(id string) error { return a.unlessEnded(c, id, a.reportKill(c, id, results[id])) })
+	return a.each(v.Jobs, func(id string) error {
+		if describe.IsArrayID(id) {
+			return a.reportArrayKill(c, id, results[id], true)
+		}
+		return a.unlessEnded(c, id, a.reportKill(c, id, results[id]))
+	})
 }
 
 // owner returns the submitter of --mine or --user.

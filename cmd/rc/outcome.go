@@ -27,7 +27,9 @@ const resultFormats = "text,json"
 const copyFormats = "text,table,wide,json,jsonl,yaml,name"
 
 // hasFinalObject reports whether json, as the value of a flag -o, selects the final object.
-func hasFinalObject(f *kong.Flag) bool { return f.Enum == resultFormats || f.Enum == copyFormats }
+func hasFinalObject(f *kong.Flag) bool {
+	return f.Enum == resultFormats || f.Enum == runFormats || f.Enum == copyFormats
+}
 
 // outcome collects what the final object contains. A nil outcome means messages.
 type outcome struct {

@@ -32,7 +32,6 @@ type jobFlags struct {
 	// DetachTimeout is parsed by model.DetachTimeout.
 	DetachTimeout string `placeholder:"D" help:"With --tty: kill the job if no client is attached for this time (10m); 0 means no limit."`
 	containerFlags
-	resultFlag
 	Command []string `arg:"" optional:"" passthrough:"" help:"Command and arguments, after --."`
 }
 
@@ -53,6 +52,8 @@ type runCmd struct {
 	NoWait      bool          `help:"Fail immediately if no device is free; with --in, if the hold is still queued."`
 	RequestID   string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
 	sessionFlags
+	arrayFlags
+	runFormat
 
 	exec bool // rc exec: the job ends with rc
 }
@@ -70,6 +71,8 @@ The job starts in the home directory, or in --cwd. A host that runs jobs as thei
 With --gpus or --count the job gets several devices of one host, all at once. With --hosts it gets them on each of several hosts, and the command runs once on each. The output then has the rank of the host in front of each line, and the first failure ends the job.
 
 With --sync the files of a local directory are stored in the cluster at the submit, and the job starts in a copy of them, so later edits do not change it. They are the files that git sees; .rcignore removes and adds some, and --explain lists them. The next time only changes are sent. The copy is removed 7 days after the end of the job; fetch results with rc cp JOB:PATH before.
+
+With --each, rc submits an array: one job for each combination of values, up to 10000. VALUES is a list such as a,b,c, a range such as 0-9, 0-15:4 or 00-15, or @FILE with one value in each line. {NAME} in the command and in --env is replaced by the value, which is also in RC_EACH_NAME. rc shows the progress and then a table of the results, and exits with 0 if all jobs succeeded. The ID of the array, such as a-12, works in rc wait, kill, logs, describe, jobs, why and cp.
 
 With --image the command runs in a container on the host, with the devices of the job, your home directory, the working directory and those of --mount. The messages about the download of the image are part of its stderr.
 
@@ -91,7 +94,8 @@ Examples:
     rc run -d box:gpu0 --tty
     rc run -d box:gpu0 --tty --detach-timeout 2h -- python
     rc run -d box:gpu0 -- bash < train.sh
-    while read seed; do rc run -n -d box:gpu0 -- ./bench $seed; done < seeds
+    rc run --each seed=0-9 --each lr=1e-3,1e-4 --at-once 4 -- python train.py --seed {seed} --lr {lr}
+    rc run --each file=@inputs.txt --max-fails 3 --detach -- ./convert {file}
     rc run --notify=me,bob --detach -- python train.py
     rc run --in j-48213 -- python train.py
     rc run --in j-48213 --detach -- python train.py
@@ -117,7 +121,7 @@ func (v *runCmd) check() (map[string]string, error) {
 		return refuse("--hosts cannot be combined with --device; use --gpus or --select")
 	case v.Stale && !v.Explain:
 		return refuse("--stale requires --explain; a job cannot be submitted without a leader")
-	case v.Device != "" && v.Explain && v.Sync == "":
+	case v.Device != "" && v.Explain && v.Sync == "" && v.Each == nil:
 		return refuse("--explain cannot be combined with --device; show the device with rc describe")
 	case v.Hosts > 1 && v.TTY:
 		return refuse("--tty cannot be combined with --hosts; a terminal has one host")
@@ -165,7 +169,10 @@ func (v *runCmd) check() (map[string]string, error) {
 }
 
 func (v *runCmd) Run(a *app) error {
-	var err error
+	err := v.checkArray(a)
+	if err != nil {
+		return err
+	}
 	if v.Command, err = a.program(v.Command); err != nil {
 		return err
 	}
@@ -174,6 +181,9 @@ func (v *runCmd) Run(a *app) error {
 		return err
 	}
 	if err := job.CheckSync(v.Sync); err != nil {
+		return err
+	}
+	if err := v.readEach(a, env); err != nil {
 		return err
 	}
 	v.warnOfSbatch(a)
@@ -194,7 +204,7 @@ func (v *runCmd) Run(a *app) error {
 			return err
 		}
 		r.Stdio = job.StdioTTY
-	case v.NoStdin || !term.StdinIsData():
+	case v.NoStdin || v.each != nil || !term.StdinIsData():
 	case v.exec:
 		r.Stdio = job.StdioPipe
 		if _, own := env[model.DetachTimeoutEnv]; !own {
@@ -220,6 +230,9 @@ func (v *runCmd) Run(a *app) error {
 		r.meter = newMeter(a, a.forPrograms)
 		defer r.meter.close()
 		r.Progress = r.meter.update
+	}
+	if v.each != nil {
+		return v.runArray(r, o)
 	}
 	if v.In != "" {
 		o.NoWait = false // applies to the hold

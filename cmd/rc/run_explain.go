@@ -21,6 +21,10 @@ func (v *runCmd) explain(r *runner) (err error) {
 			return err
 		}
 	}
+	all.Array = v.each.Plan(v.Command, int(v.AtOnce), int(v.MaxFails))
+	if all.Array != nil && v.Output != table.FormatJSON {
+		fmt.Fprint(r.app.stdout, all.Array)
+	}
 	if v.Select != "" {
 		if r.Client, err = r.app.client(); err != nil {
 			return err

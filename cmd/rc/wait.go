@@ -19,7 +19,7 @@ const (
 )
 
 type waitCmd struct {
-	Jobs    []string      `arg:"" name:"job" help:"IDs of jobs or holds, or unique prefixes of at least 3 characters."`
+	Jobs    []string      `arg:"" name:"job" help:"IDs of jobs, arrays or holds, or unique prefixes of at least 3 characters."`
 	For     string        `default:"done" enum:"scheduled,done" placeholder:"WHAT" help:"What to wait for: scheduled (the job has a device) or done (it has ended)."`
 	Timeout time.Duration `placeholder:"D" help:"Stop waiting after this time and exit with 124."`
 	// Output is empty by default: rc wait prints only messages on stderr.
@@ -30,30 +30,35 @@ type waitCmd struct {
 func (waitCmd) Help() string {
 	return `Waits until all given jobs have ended, or have a device. Never cancels a job: after --timeout, rc prints the state of each unfinished job and exits with 124.
 
-For one job, the exit code is that of the job. For several jobs, it is 0 if all succeeded, else 1. With --for scheduled it is 0 if all jobs got a device. A hold that had a device counts as succeeded.
+For one job, the exit code is that of the job. For several jobs or an array, it is 0 if all succeeded, else 1. With --for scheduled it is 0 if all jobs got a device. A hold that had a device counts as succeeded.
 
-With -o json, "origin" shows what ended a job that did not succeed: the "job" itself, the "agent", the "device", the "host" or a "user".
+For one array alone, -o prints its table, as rc describe does. With -o json, "origin" shows what ended a job that did not succeed: the "job" itself, the "agent", the "device", the "host" or a "user".
 
 Examples:
 
     rc wait j-48213
     rc wait j-48213 j-48214 --timeout 2h
     rc wait j-48213 --for scheduled --timeout 10m
-    rc wait j-48213 -o json`
+    rc wait j-48213 -o json
+    rc wait a-48213 -o table`
 }
 
 func (v *waitCmd) Run(a *app, c *client.Client) error {
 	if v.Timeout < 0 {
 		return &failure.Usage{Text: "--timeout cannot be negative"}
 	}
-	w := &job.Waiter{Cluster: a.cluster(c), IDs: v.Jobs, Scheduled: v.For == forScheduled, Timeout: v.Timeout}
+	arrays, jobs := job.SplitArrays(v.Jobs)
+	w := &job.Waiter{Cluster: a.cluster(c), IDs: jobs, Scheduled: v.For == forScheduled, Timeout: v.Timeout}
 	ctx := a.ctx
 	if v.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, v.Timeout)
 		defer cancel()
 	}
-	err := w.Wait(ctx)
+	err := w.CheckArrays(ctx, arrays)
+	if err == nil {
+		err = w.Wait(ctx)
+	}
 	var late []failure.Result
 	switch {
 	case err == nil:
@@ -66,15 +71,23 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 	default:
 		return err
 	}
-	if v.Output != "" {
-		if err := viewListing(a.now()).Print(a.stdout, v.Output, w.Seen, nil); err != nil {
+	code, lateArrays, err := v.waitForArrays(ctx, a, c, arrays)
+	if err != nil && a.interrupted() {
+		return a.stoppedWatching()
+	} else if err != nil {
+		return err
+	}
+	if late = append(late, lateArrays...); v.Output != "" {
+		if err := v.printWaited(a, c, w.Seen, arrays, lateArrays); err != nil {
 			return err
 		}
 	}
 	if len(late) > 0 {
 		return a.reportLate(late)
 	}
-	if code := w.ExitCode(); code != failure.ExitOK {
+	if code = max(code, w.ExitCode()); code != failure.ExitOK && arrays != nil {
+		return failure.Exit(failure.ExitNoCode)
+	} else if code != failure.ExitOK {
 		return failure.Exit(code)
 	}
 	return nil
@@ -90,7 +103,7 @@ func viewListing(now time.Time) table.Listing[*wire.JobView] {
 		State: func(view *wire.JobView) string { return view.Job.State },
 	}
 	for _, c := range jobs.Columns {
-		l.Columns = append(l.Columns, table.Column[*wire.JobView]{Heading: c.Heading, In: c.In, Cell: func(view *wire.JobView) string { return c.Cell(view.Job) }})
+		l.Columns = append(l.Columns, table.Column[*wire.JobView]{Heading: c.Heading, In: c.In, Optional: c.Optional, Cell: func(view *wire.JobView) string { return c.Cell(view.Job) }})
 	}
 	return l
 }

@@ -11,9 +11,11 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/nearest"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -42,11 +44,14 @@ func ParseEach(flags []string, stdin io.Reader) (*Each, error) {
 		} else if err != nil {
 			return nil, usage("--each %s: %v", name, err)
 		}
-		if size *= len(values); size > maxSize {
-			return nil, usage("with --each %s there are %d combinations, and an array has at most %d; divide the values among several arrays", name, size, maxSize)
+		if size *= len(values); size > model.MaxMembers {
+			return nil, usage("with --each %s there are %d combinations, and an array has at most %d; divide the values among several arrays", name, size, model.MaxMembers)
 		}
 		e.Axes = append(e.Axes, wire.Axis{Name: name, Values: values})
 		e.checkRepeats(name, values)
+	}
+	if _, err := model.CheckAxes(e.modelAxes()); err != nil {
+		return nil, usage("--each: %v", err)
 	}
 	return e, nil
 }
@@ -176,11 +181,26 @@ func (e *Each) CheckUnreplaced(flag string, values ...string) error {
 	return nil
 }
 
-// CheckSplit returns an error if the shell has made several words of the values of a flag, as it does for
-// seed={0..9}, lr=1, 2 and file=$(ls). words are those between the flags and --.
-func CheckSplit(words []string) error {
-	if len(words) == 0 {
+// explained is the number of commands in a plan.
+const explained = 5
+
+// Plan returns the size of the array and its first commands. It is nil if e is.
+func (e *Each) Plan(command []string, atOnce, maxFails int) *describe.ArrayPlan {
+	if e == nil {
 		return nil
 	}
-	return usage("unexpected argument %.60q before --; write the values of --each as one word, such as seed=0-9 or lr=0.1,0.2, or use @FILE", words[0])
+	plan := &describe.ArrayPlan{Size: e.Size(), Each: e.Axes, AtOnce: atOnce, MaxFails: maxFails, Commands: [][]string{}}
+	member := model.Job{JobSpec: model.JobSpec{Command: command}, Template: &model.Template{Each: e.modelAxes()}}
+	for i := 0; i < min(plan.Size, explained) && len(command) > 0; i++ {
+		member.Combination = uint32(i)
+		plan.Commands = append(plan.Commands, member.ExpandedCommand())
+	}
+	return plan
+}
+
+func (e *Each) modelAxes() (axes []model.Axis) {
+	for _, a := range e.Axes {
+		axes = append(axes, model.Axis(a))
+	}
+	return axes
 }

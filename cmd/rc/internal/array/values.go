@@ -11,9 +11,8 @@ import (
 	"strings"
 
 	"rcd/internal/textfile"
+	"rcd/model"
 )
-
-const maxSize = 10_000
 
 const number = `(-?[0-9]+(?:\.[0-9]+)?)`
 
@@ -48,14 +47,14 @@ func ListValues(list string) ([]string, error) {
 		default:
 			values = append(values, unescaped.Replace(item))
 		}
-		if len(values) > maxSize {
+		if len(values) > model.MaxMembers {
 			return nil, errTooMany
 		}
 	}
 	return values, nil
 }
 
-var errTooMany = fmt.Errorf("there are more than %d values, the limit of an array; divide them among several arrays", maxSize)
+var errTooMany = fmt.Errorf("there are more than %d values, the limit of an array; divide them among several arrays", model.MaxMembers)
 
 // splitList splits a list at line breaks, and at commas that are neither escaped nor inside brackets, as in
 // [64,64],[128,128].
@@ -111,8 +110,8 @@ func rangeValues(item, first, last, step, atOnce string) ([]string, error) {
 		return nil, fmt.Errorf("the range %q needs a step, such as %s:0.%s1; %s", item, item, strings.Repeat("0", decimals-1), literal)
 	}
 	steps := new(big.Rat).Sub(to, from)
-	if steps.Quo(steps, by).Cmp(big.NewRat(maxSize, 1)) >= 0 {
-		return nil, fmt.Errorf("the range %q has more than %d values, the limit of an array; divide it among several arrays", item, maxSize)
+	if steps.Quo(steps, by).Cmp(big.NewRat(model.MaxMembers, 1)) >= 0 {
+		return nil, fmt.Errorf("the range %q has more than %d values, the limit of an array; divide it among several arrays", item, model.MaxMembers)
 	}
 	var values []string
 	for at := from; at.Cmp(to) <= 0; at.Add(at, by) {
@@ -153,7 +152,7 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 		case line == "":
 		case line[0] == '#':
 			comments++
-		case len(values) == maxSize:
+		case len(values) == model.MaxMembers:
 			return nil, 0, errTooMany
 		case strings.HasPrefix(line, `\#`):
 			values = append(values, line[1:])

@@ -12,8 +12,9 @@ import (
 
 // Explanation is the result of rc run --explain.
 type Explanation struct {
-	*wire.Explain           // nil if the job has no selector
-	Sync          *FileList `json:"sync,omitempty"`
+	*wire.Explain            // nil if the job has no selector
+	Sync          *FileList  `json:"sync,omitempty"`
+	Array         *ArrayPlan `json:"array,omitempty"`
 }
 
 // FileList is what --sync would send.

@@ -65,6 +65,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"notifies", strings.Join(job.Notify, ", ")},
 		{"device", human.FirstOf(allDevices(job), Requested(job))},
 		{"hold", job.Hold},
+		{"array", arrayText(job)},
 		{"command", command},
 		{"image", human.WithNote(job.Image, strings.Join(job.Mounts, ", "))},
 		{"files", filesText(job)},

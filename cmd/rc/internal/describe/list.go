@@ -23,6 +23,8 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 		Short: func(j wire.Job) (map[string]string, string) {
 			text := stateText(&j)
 			switch {
+			case isArrayRow(&j):
+				return map[string]string{"STATE": shortArrayState(&j)}, ""
 			case utf8.RuneCountInString(text) <= maxState:
 				return nil, ""
 			case j.Code == model.EndExited.String() && j.KillReason == "":
@@ -113,6 +115,8 @@ func (j PsJob) start(now time.Time) string {
 
 func (j PsJob) StateAt(now time.Time) string {
 	switch {
+	case isArrayRow(&j.Job):
+		return j.Message
 	case j.QueuePlace > 0:
 		return fmt.Sprintf("queued (#%d)", j.QueuePlace)
 	case j.Idle != nil:
@@ -127,6 +131,9 @@ func PsListing(now time.Time) table.Listing[PsJob] {
 		State: func(j PsJob) string { return j.State },
 		Short: func(j PsJob) (map[string]string, string) {
 			start, after, _ := strings.Cut(j.start(now), ", ")
+			if isArrayRow(&j.Job) {
+				return map[string]string{"START": start, "STATE": shortArrayState(&j.Job)}, ""
+			}
 			return map[string]string{"START": start}, after
 		},
 		Columns: []table.Column[PsJob]{

@@ -73,6 +73,7 @@ func Forbidden(text string) error {
 type Result struct {
 	// The fields of the job, if there is one, are those of the API.
 	JobID    string `json:"job_id,omitempty"`
+	ArrayID  string `json:"array_id,omitempty"` // in place of JobID
 	State    string `json:"state,omitempty"`
 	ExitCode *int   `json:"exit_code,omitempty"`
 	Signal   string `json:"signal,omitempty"`

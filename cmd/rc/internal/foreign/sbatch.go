@@ -22,6 +22,7 @@ var directives = [][2]string{
 	{"--max-runtime", "--time -t"},
 	{"--hosts", "--nodes -N"},
 	{"--select", "--constraint -C --partition -p --nodelist -w --exclude -x"},
+	{"--each", "--array -a"},
 	{"--grace-signal", "--signal"},
 	{"--cwd", "--chdir -D"},
 	{"--env", "--export"},

@@ -76,6 +76,9 @@ func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 			}
 		case err != nil:
 			return err
+		case r.Array != nil:
+			r.checkRepeatedArray()
+			return nil
 		default:
 			r.checkRepeated()
 			return nil
@@ -264,6 +267,8 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	why, remedy, _ := strings.Cut(f.Message, "; ")
 	needs := ""
 	switch {
+	case r.Members != nil:
+		needs = "of an array"
 	case o.Hosts > 1:
 		needs = "on several hosts"
 	case r.hold != "":

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/filecopy"
@@ -30,7 +31,7 @@ func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 			continue
 		}
 		id, path := arg[:i], arg[i+1:]
-		if _, ok := model.ParseJobID(id); ok {
+		if _, ok := model.ParseJobID(id); ok || describe.IsArrayID(id) {
 			readings = append(readings, Remote{Job: id, Path: path})
 		} else if host, _ := model.SplitDeviceID(id); strings.Trim(host, ":") != "" && !strings.HasSuffix(host, ":") {
 			readings = append(readings, Remote{Device: id, Path: path})
@@ -128,11 +129,7 @@ func RunCopies(ctx context.Context, run CopyFunc, copies []client.CopyOptions) (
 		if len(copies) > 1 {
 			sum.Path = o.To
 		}
-		if r.Link != "" && sum.BrokenLinks == 0 {
-			sum.Link, sum.LinkTarget = r.Link, r.LinkTarget
-		}
-		sum.Files, sum.Bytes, sum.Sent, sum.Unread = sum.Files+r.Files, sum.Bytes+r.Bytes, sum.Sent+r.Sent, sum.Unread+r.Unread
-		sum.OutsideLinks, sum.BrokenLinks = sum.OutsideLinks+r.OutsideLinks, sum.BrokenLinks+r.BrokenLinks
+		addResult(&sum, r)
 	}
 	if len(missing) == len(copies) {
 		return id, sum, missing[0]
@@ -142,6 +139,15 @@ func RunCopies(ctx context.Context, run CopyFunc, copies []client.CopyOptions) (
 		copies[0].Note(err.Error())
 	}
 	return id, sum, nil
+}
+
+// addResult adds the counts of a copy to a sum.
+func addResult(sum *filecopy.Result, r filecopy.Result) {
+	if r.Link != "" && sum.BrokenLinks == 0 {
+		sum.Link, sum.LinkTarget = r.Link, r.LinkTarget
+	}
+	sum.Files, sum.Bytes, sum.Sent, sum.Unread = sum.Files+r.Files, sum.Bytes+r.Bytes, sum.Sent+r.Sent, sum.Unread+r.Unread
+	sum.OutsideLinks, sum.BrokenLinks = sum.OutsideLinks+r.OutsideLinks, sum.BrokenLinks+r.BrokenLinks
 }
 
 // copyFromOldHost does what is possible with a host that accepts only one literal source.

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +20,13 @@ import (
 // which leaves running jobs little time to end and pass their devices on.
 const parallelKills = 16
 
-// JobsOf returns the IDs of the running and queued jobs and holds of a submitter, one for a job on several hosts.
+// JobsOf returns the IDs of the running and queued jobs and holds of a submitter, one for a job on several
+// hosts, and one for an array.
 func JobsOf(state *wire.State, submitter string) (ids []string) {
+	listed := map[string]bool{}
 	for _, j := range client.JoinRanks(describe.WithoutCopies(slices.Concat(state.Jobs, state.Queued), table.FormatName)) {
-		if j.Submitter == submitter {
-			ids = append(ids, j.ID)
+		if id := cmp.Or(j.Array, j.ID); j.Submitter == submitter && !listed[id] {
+			ids, listed[id] = append(ids, id), true
 		}
 	}
 	return ids
@@ -46,7 +49,8 @@ func KeepNamed(state *wire.State, name string) string {
 //  1. The queued jobs for one device.
 //  2. Each queued job for several devices, from the end of the queue, because it may keep free devices
 //     from the jobs behind it.
-//  3. All others, which may free devices.
+//  3. The arrays.
+//  4. All others, which may free devices.
 //
 // The order within a step does not matter. Each name occurs once.
 func StopOrder(state *wire.State, names []string) [][]string {
@@ -65,12 +69,17 @@ func StopOrder(state *wire.State, names []string) [][]string {
 		}
 		delete(left, j.ID)
 	}
-	var rest []string
+	var arrays, rest []string
 	for _, name := range names {
-		if left[name] {
+		if left[name] && describe.IsArrayID(name) {
+			arrays = append(arrays, name)
+		} else if left[name] {
 			rest = append(rest, name)
 		}
 		delete(left, name)
+	}
+	if arrays != nil {
+		steps = append(steps, arrays)
 	}
 	return append(steps, rest)
 }
@@ -89,7 +98,7 @@ func (c Cluster) KillAll(ctx context.Context, state *wire.State, ids []string, s
 			err = &failure.State{Exit: failure.ExitUnreachable, Code: "unreachable",
 				Text: fmt.Sprintf("job %s was not stopped, because no controller responds; repeat the command", id)}
 		} else {
-			err = c.Client.Kill(ctx, id, submitter)
+			err = c.Kill(ctx, id, submitter)
 		}
 		mu.Lock()
 		defer mu.Unlock()

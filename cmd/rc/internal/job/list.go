@@ -27,6 +27,8 @@ func ListJobs(ctx context.Context, c *client.Client, which client.JobsOptions, s
 	if which.Limit = min(limit, pageSize); !all {
 		which.Limit = min(which.Limit+spareJobs, pageSize)
 	}
+	join := (format == table.FormatTable || format == table.FormatText) && which.Array == "" && which.State == "" && which.Device == ""
+	arrays := arrayRows{client: c, listed: map[string]bool{}}
 	var list List
 	var jobs []wire.Job
 	for {
@@ -39,6 +41,14 @@ func ListJobs(ctx context.Context, c *client.Client, which client.JobsOptions, s
 		}
 		if !all {
 			page.Jobs = describe.WithoutCopies(page.Jobs, format)
+		}
+		if join {
+			if page.Jobs, err = arrays.join(ctx, page.Jobs); err != nil {
+				return List{}, err
+			}
+		}
+		if len(arrays.listed) > 0 {
+			which.Limit = pageSize // an array can fill many pages
 		}
 		jobs = append(jobs, page.Jobs...)
 		more := page.NextCursor != "" && page.NextCursor != which.Cursor

@@ -27,6 +27,9 @@ func (c Cluster) ResolveJob(ctx context.Context, id string) (*wire.JobView, erro
 	if len(id) < MinPrefix {
 		return nil, TooShort("job", id)
 	}
+	if err := NoArray(id); err != nil {
+		return nil, err
+	}
 	view, err := c.Client.JobView(ctx, id)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,7 @@ type rankWriter struct {
 	mu       *sync.Mutex
 	out      io.Writer
 	rank     int
+	label    string // if not "", it is printed in place of the rank
 	line     []byte
 	progress time.Time // when a rewritten line was last printed
 }
@@ -72,7 +74,7 @@ func (w *rankWriter) flush() error {
 func (w *rankWriter) print() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, err := fmt.Fprintf(w.out, "%d: %s\n", w.rank, bytes.TrimSuffix(w.line, []byte("\r")))
+	_, err := fmt.Fprintf(w.out, "%s: %s\n", cmp.Or(w.label, strconv.Itoa(w.rank)), bytes.TrimSuffix(w.line, []byte("\r")))
 	w.line = w.line[:0]
 	return err
 }

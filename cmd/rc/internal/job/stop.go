@@ -16,6 +16,9 @@ import (
 // Release ends a hold or a job, given by its ID or its device, and waits for its end up to CancelWait. It
 // returns the job, and the IDs of the jobs inside a hold that have not stopped.
 func (c Cluster) Release(ctx context.Context, id, submitter string, force bool) (job *wire.Job, inside []string, err error) {
+	if err := NoArray(id); err != nil {
+		return nil, nil, err
+	}
 	if strings.Contains(id, ":") {
 		d, err := c.deviceNamed(ctx, id)
 		if err != nil {

@@ -90,13 +90,13 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 func (r *Tracker) submit(o client.SubmitOptions) error {
 	ctx, cancel := r.queueContext()
 	defer cancel()
-	job, err := r.Client.Submit(ctx, o)
+	job, err := r.send(ctx, o)
 	if r.AnyGPU && failure.HasCode(err, failure.CodeNoMatch, failure.CodeKeyReused) && (o.Hosts <= 1 || !r.clusterHasGPU(ctx)) {
 		// Without a GPU in the cluster, any device will do. An earlier run with the same request ID
 		// may have found none.
 		other := o
 		other.Selector = withoutGPU
-		if job2, err2 := r.Client.Submit(ctx, other); err2 == nil || failure.HasCode(err, failure.CodeNoMatch) {
+		if job2, err2 := r.send(ctx, other); err2 == nil || failure.HasCode(err, failure.CodeNoMatch) {
 			o, job, err = other, job2, err2
 			r.useAnyDevice()
 		}
@@ -147,6 +147,9 @@ func (r *Tracker) undoSubmit(o client.SubmitOptions, err error, why string, code
 	defer cancel()
 	if why != "" {
 		why += "; "
+	}
+	if r.Members != nil {
+		return r.undoArray(ctx, o, why, code)
 	}
 	asked := false
 	if r.Job, err = r.Client.Submit(ctx, o); err == nil {

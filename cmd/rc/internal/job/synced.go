@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/filecopy"
 	"rcd/internal/bundle"
@@ -30,6 +31,8 @@ func IsSyncPath(path string) bool {
 // Copy is Client.Copy, except that it fetches SyncPath of a job from the controllers.
 func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	switch {
+	case describe.IsArrayID(o.JobID):
+		return c.copyArray(ctx, o)
 	case o.JobID != "" && o.Push && IsSyncPath(o.To):
 		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", o.JobID, SyncPath), Verb: "cp"}
 	case o.JobID == "" || o.Push || !IsSyncPath(o.From):

@@ -79,6 +79,14 @@ func OutputWidth() int {
 	return width
 }
 
+// ErrorWidth returns the width of the terminal on stderr in characters, or 80 if it is unknown.
+func ErrorWidth() int {
+	if width, _, err := term.GetSize(int(os.Stderr.Fd())); err == nil && width > 0 {
+		return width
+	}
+	return 80
+}
+
 // TextWidth returns how many characters of text fit into a line of w.
 func TextWidth(w io.Writer) int {
 	if cols := OutputWidth(); OnTerminal(w) && cols > 0 { // a serial console does not know its size

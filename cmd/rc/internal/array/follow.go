@@ -1,0 +1,207 @@
+package array
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// linePace is the least time between two lines of progress without a terminal, so that the log of a day
+// stays short.
+const linePace = 30 * time.Second
+
+// Follower waits for an array and reports its progress. It never stops one.
+type Follower struct {
+	Client *client.Client
+	Now    func() time.Time // the time of the cluster
+	Log    func(format string, args ...any)
+	// Bar replaces the line of progress on a terminal, which can change its width. If it is nil, Log gets a
+	// line now and then.
+	Bar func(line func(cols int) string)
+	// Scheduled: wait until no member is queued, not for the end.
+	Scheduled bool
+	// Seen, if not nil, receives each state of the array.
+	Seen func(*wire.Array)
+
+	counts   string    // in the last line
+	printed  time.Time // of the last line
+	why      string    // why the array waits, as last reported
+	asked    time.Time // for that reason
+	reported bool      // the first failure
+}
+
+var errArrived = errors.New("the array has reached the requested state")
+
+// Arrived reports whether an array has reached the requested state.
+func (f *Follower) Arrived(a *wire.Array) bool { return a.Ended() || f.Scheduled && a.Queued == 0 }
+
+// Wait returns an array when it has reached the requested state. After an error, it returns the last known
+// state, or nil.
+func (f *Follower) Wait(ctx context.Context, id string) (last *wire.Array, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	f.counts, f.printed, f.why, f.asked, f.reported = "", f.Now(), "", time.Time{}, false
+	_, err = f.Client.WaitArray(ctx, id, func(a *wire.Array) {
+		if last = a; f.Seen != nil {
+			f.Seen(a)
+		}
+		if f.Arrived(a) {
+			cancel(errArrived)
+			return
+		}
+		f.reportFailure(ctx, a)
+		f.reportWait(ctx, a)
+		f.reportProgress(a)
+	})
+	if errors.Is(context.Cause(ctx), errArrived) {
+		return last, nil
+	}
+	return last, err
+}
+
+func (f *Follower) reportProgress(a *wire.Array) {
+	now, counts := f.Now(), describe.ArrayCounts(a)
+	if f.Bar != nil {
+		f.Bar(func(cols int) string { return bar(a, now.Sub(a.SubmittedAt), cols) })
+	} else if counts != f.counts && now.Sub(f.printed) >= linePace {
+		f.counts, f.printed = counts, now
+		f.Log("array %s: %s", a.ID, counts)
+	}
+}
+
+// bar returns a line that is shorter than cols: "[=====     ] 46/200 ended, 3 failed, 4 running, 2m10s".
+func bar(a *wire.Array, took time.Duration, cols int) string {
+	const widest, narrowest = 24, 5
+	ended := a.Size - a.Queued - a.Running
+	text := fmt.Sprintf("%d/%d ended", ended, a.Size)
+	for _, state := range []wire.ArrayState{wire.ArrayFailed, wire.ArrayCancelled, wire.ArrayRunning} {
+		if n := a.Count(state); n > 0 {
+			text += fmt.Sprintf(", %d %s", n, state)
+		}
+	}
+	text += ", " + human.Duration(took)
+	if cells := min(cols-utf8.RuneCountInString(text)-len("[] ")-1, widest); cells >= narrowest {
+		done := cells * ended / a.Size
+		text = "[" + strings.Repeat("=", done) + strings.Repeat(" ", cells-done) + "] " + text
+	}
+	return textfmt.Chars(text, max(cols-1, 1))
+}
+
+// first returns the first member with a result, or nil, also after an error.
+func first(ctx context.Context, c *client.Client, id string, result wire.ArrayState) *wire.ArrayMember {
+	list, err := c.ArrayMembers(ctx, id, client.MembersOptions{Result: result, Limit: 1})
+	if err != nil || len(list.Members) == 0 {
+		return nil
+	}
+	return &list.Members[0]
+}
+
+// reportFailure reports one failure, so that the user can stop an array in which every job fails.
+func (f *Follower) reportFailure(ctx context.Context, a *wire.Array) {
+	if a.Failed == 0 || f.reported {
+		return
+	}
+	f.reported = true
+	if m := first(ctx, f.Client, a.ID, wire.ArrayFailed); m != nil {
+		f.Log("job %s: %s. Output: rc logs %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State), m.JobID)
+	}
+}
+
+// reportWait reports why no member runs.
+func (f *Follower) reportWait(ctx context.Context, a *wire.Array) {
+	if a.Running > 0 || f.Now().Sub(f.asked) < linePace {
+		return
+	}
+	f.asked = f.Now()
+	m := first(ctx, f.Client, a.ID, wire.ArrayQueued)
+	if m == nil {
+		return
+	}
+	view, err := f.Client.JobView(ctx, m.JobID)
+	if err != nil || view.Waiting == nil || len(view.Waiting.Reasons) == 0 {
+		return // the wait reports errors
+	}
+	if why := describe.WhyItWaits(view.Waiting.Reasons); why != f.why {
+		where, _ := describe.State(view)
+		f.why = why
+		f.Log("the next job of array %s is queued%s", a.ID, where)
+	}
+}
+
+// ExitCode returns the exit code for an array that has reached the requested state: 0 if all members have
+// succeeded, or with Scheduled if all got a device.
+func (f *Follower) ExitCode(ctx context.Context, a *wire.Array) (int, error) {
+	if a.Succeeded == a.Size || f.Scheduled && a.Cancelled == 0 {
+		return failure.ExitOK, nil
+	}
+	if !f.Scheduled {
+		return failure.ExitNoCode, nil
+	}
+	list, err := f.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayCancelled})
+	if err != nil {
+		return 0, err
+	}
+	for _, m := range list.Members {
+		if !describe.HasStarted(&m) {
+			return failure.ExitNoCode, nil
+		}
+	}
+	return failure.ExitOK, nil
+}
+
+// TimedOut reports whether an array has not succeeded only because members were still queued at their deadline.
+func TimedOut(list *wire.ArrayMembers) bool {
+	late := 0
+	for _, m := range list.Members {
+		if m.Code == model.EndQueueTimeout.String() {
+			late++
+		}
+	}
+	return late > 0 && late+list.Array.Succeeded == list.Array.Size
+}
+
+// Why returns the state of an array, and the history of the member that explains it best: the next one in
+// the queue, else the first one that did not succeed.
+func Why(ctx context.Context, c *client.Client, node string, a *wire.Array, limit int) (*wire.Why, error) {
+	var result wire.ArrayState
+	for _, result = range []wire.ArrayState{wire.ArrayQueued, wire.ArrayRunning, wire.ArrayFailed, wire.ArrayCancelled, wire.ArraySucceeded} {
+		if a.Count(result) > 0 {
+			break
+		}
+	}
+	m := first(ctx, c, a.ID, result)
+	if m == nil {
+		m = first(ctx, c, a.ID, "") // it has changed meanwhile, or left the history
+	}
+	if m == nil {
+		return nil, failure.NotFound(fmt.Sprintf("no job of array %s could be read; see: rc describe %[1]s", a.ID))
+	}
+	why, err := c.Why(ctx, node, m.JobID, limit)
+	if err != nil {
+		return nil, err
+	}
+	why.ID, why.State = a.ID, "A"+describe.ArrayText(a)[1:]+". "+why.State
+	return why, nil
+}
+
+// Late describes an array that has not reached the requested state in time. a is nil if it could not be read.
+func Late(id string, a *wire.Array, timeout time.Duration) failure.Result {
+	late := failure.Result{ArrayID: id, Code: failure.CodeDeadline, Hint: fmt.Sprintf("Keep waiting: rc wait %s   Stop: rc kill %[1]s", id),
+		Message: fmt.Sprintf("could not read array %s within %s", id, model.FormatDuration(timeout))}
+	if a != nil {
+		late.State = string(a.State)
+		late.Message = fmt.Sprintf("array %s is still %s after %s: %s", id, a.State, model.FormatDuration(timeout), describe.ArrayCounts(a))
+	}
+	return late
+}

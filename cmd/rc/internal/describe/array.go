@@ -1,0 +1,192 @@
+package describe
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// IsArrayID reports whether id has the form of the ID of an array.
+func IsArrayID(id string) bool {
+	_, ok := model.ParseArrayID(id)
+	return ok
+}
+
+// ArrayCounts returns how many members are in each state: "46 succeeded, 4 running, 150 queued".
+func ArrayCounts(a *wire.Array) string {
+	var parts []string
+	for _, state := range wire.ArrayStates() {
+		if n := a.Count(state); n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", n, state))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// ArrayText describes an array in one line: "array a-12 has ended: 197 succeeded, 3 failed".
+func ArrayText(a *wire.Array) string {
+	text := fmt.Sprintf("array %s has not ended: %s", a.ID, ArrayCounts(a))
+	if a.Ended() {
+		text = fmt.Sprintf("array %s has ended: %s", a.ID, ArrayCounts(a))
+	}
+	return human.WithNote(text, human.Clean(a.Message))
+}
+
+// ArrayStop describes an array after a request to stop it.
+func ArrayStop(a *wire.Array) string {
+	if a.Ended() {
+		return fmt.Sprintf("stopped array %s: %s", a.ID, ArrayCounts(a))
+	}
+	return fmt.Sprintf("stopping %s of array %s; wait for it: rc wait %[2]s", textfmt.Count(a.Running+a.Queued, "job"), a.ID)
+}
+
+// ArrayRow returns the row that stands for an array in a table of jobs. members are those of its jobs that
+// give it their devices and their start.
+func ArrayRow(a *wire.Array, members []wire.Job) wire.Job {
+	row := wire.Job{ID: a.ID, Array: a.ID, Name: a.Name, Submitter: a.Submitter, Command: a.Command, State: string(a.State),
+		SubmittedAt: a.SubmittedAt, FinishedAt: a.FinishedAt}
+	var devices []string
+	for _, m := range members {
+		if m.StartedAt != nil && (row.StartedAt == nil || m.StartedAt.Before(*row.StartedAt)) {
+			row.StartedAt = m.StartedAt
+		}
+		if m.Lease != "" && m.FinishedAt == nil {
+			devices = append(devices, m.DeviceID)
+		}
+	}
+	row.DeviceID = strings.Join(devices, ",")
+	switch a.State {
+	case wire.ArrayRunning:
+		row.Reason = fmt.Sprintf("%d/%d", a.Size-a.Queued-a.Running, a.Size)
+		if a.Failed > 0 {
+			row.Reason += fmt.Sprintf(", %d failed", a.Failed)
+		}
+	case wire.ArrayQueued, wire.ArraySucceeded:
+		row.Reason = textfmt.Count(a.Size, "job")
+	default:
+		row.Reason = fmt.Sprintf("%d of %d", a.Count(a.State), a.Size)
+	}
+	if a.State == wire.ArrayCancelled {
+		row.State = model.JobKilled.String() // as a cancelled job
+	}
+	row.Message = human.WithNote(string(a.State), row.Reason)
+	return row
+}
+
+// isArrayRow reports whether ArrayRow has returned the job.
+func isArrayRow(j *wire.Job) bool { return j.Array != "" && j.ID == j.Array }
+
+// shortArrayState returns the state of a row of an array for a narrow table.
+func shortArrayState(row *wire.Job) string {
+	counts, _, _ := strings.Cut(row.Reason, ",")
+	switch {
+	case row.State == model.JobRunning.String():
+		return counts + " ended"
+	case row.State == model.JobFailed.String() || row.State == model.JobKilled.String():
+		return strings.Replace(counts, " of ", "/", 1) + " " + row.State
+	}
+	return strings.Fields(counts)[0] + " " + row.State
+}
+
+// JoinArrays replaces the members of each of these arrays by one row, in the place of the first one.
+func JoinArrays(jobs []PsJob, arrays []wire.Array) (rows []PsJob) {
+	started := map[string][]wire.Job{}
+	for _, j := range jobs {
+		if j.Array != "" && j.Lease != "" {
+			started[j.Array] = append(started[j.Array], j.Job)
+		}
+	}
+	joined := map[string]bool{}
+	for _, j := range jobs {
+		if joined[j.Array] {
+			continue
+		}
+		if j.Array != "" {
+			if at := slices.IndexFunc(arrays, func(a wire.Array) bool { return a.ID == j.Array }); at >= 0 {
+				joined[j.Array], j.Job = true, ArrayRow(&arrays[at], started[j.Array])
+			}
+		}
+		rows = append(rows, j)
+	}
+	return rows
+}
+
+// ArrayPlan is what rc run --explain shows about --each.
+type ArrayPlan struct {
+	Size     int         `json:"size"`
+	Each     []wire.Axis `json:"each"`
+	AtOnce   int         `json:"at_once,omitempty"`
+	MaxFails int         `json:"max_fails,omitempty"`
+	Commands [][]string  `json:"commands"` // of the first jobs
+}
+
+// String returns the plan as lines.
+func (p *ArrayPlan) String() string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "array: %s", textfmt.Count(p.Size, "job"))
+	if limits := ArrayLimits(p.AtOnce, p.MaxFails); limits != "" {
+		text.WriteString(", " + limits)
+	}
+	const shown = 4
+	for _, axis := range p.Each {
+		values := axis.Values
+		if len(values) > shown+2 {
+			values = append(values[:shown:shown], "…", values[len(values)-1])
+		}
+		fmt.Fprintf(&text, "\n  %s (%d): %s", axis.Name, len(axis.Values), human.Clean(strings.Join(values, ", ")))
+	}
+	if len(p.Commands) > 0 {
+		text.WriteString("\ncommands:")
+		for _, command := range p.Commands {
+			text.WriteString("\n  " + human.Clean(human.WholeCommand(command)))
+		}
+		if more := p.Size - len(p.Commands); more > 0 {
+			fmt.Fprintf(&text, "\n  and %d more", more)
+		}
+	}
+	return text.String() + "\n"
+}
+
+// ArrayLimits describes --at-once and --max-fails, or returns "" without them.
+func ArrayLimits(atOnce, maxFails int) string {
+	var parts []string
+	if atOnce > 0 {
+		parts = append(parts, fmt.Sprintf("%d at once", atOnce))
+	}
+	if maxFails > 0 {
+		parts = append(parts, "until "+textfmt.Count(maxFails, "failure"))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// MemberValues returns the values of a member with their names: "seed=0 lr=1e-3".
+func MemberValues(a *wire.Array, m *wire.ArrayMember) string {
+	var pairs []string
+	for i, value := range m.Values {
+		pairs = append(pairs, a.Axes[i]+"="+human.Clean(textfmt.ShellWord(value)))
+	}
+	return strings.Join(pairs, " ")
+}
+
+// HasStarted reports whether a member has or had a device, so that it may have output and files.
+func HasStarted(m *wire.ArrayMember) bool {
+	return m.StartedAt != nil || m.Result != wire.ArrayQueued && m.Result != wire.ArrayCancelled
+}
+
+// arrayText returns the array of a job and its values, or "".
+func arrayText(job *wire.Job) string {
+	if job.Array == "" || job.ArrayIndex == nil {
+		return job.Array
+	}
+	text := fmt.Sprintf("%s, index %d", job.Array, *job.ArrayIndex)
+	for _, name := range slices.Sorted(maps.Keys(job.Each)) {
+		text += ", " + name + "=" + textfmt.ShellWord(job.Each[name])
+	}
+	return text
+}

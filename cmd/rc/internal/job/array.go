@@ -1,0 +1,328 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/term"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// send submits a job. With r.Members it submits an array, sets r.Array, and returns no job.
+func (r *Tracker) send(ctx context.Context, o client.SubmitOptions) (_ *wire.Job, err error) {
+	if r.Members == nil {
+		return r.Client.Submit(ctx, o)
+	}
+	r.Array, err = r.Client.SubmitArray(ctx, o, *r.Members)
+	return nil, err
+}
+
+// undoArray is undoSubmit for an array whose submit has an unknown outcome.
+func (r *Tracker) undoArray(ctx context.Context, o client.SubmitOptions, why string, code int) error {
+	if _, err := r.send(ctx, o); err != nil {
+		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. Check: rc jobs --submitter %s", why, r.Submitter))
+	}
+	return r.abort(code, why+r.StopArray(ctx, r.Array.ID))
+}
+
+// StopArray stops an array after an interruption, updates r.Array, and returns a message about the result.
+func (r *Tracker) StopArray(ctx context.Context, id string) string {
+	stopped, err := r.Client.KillArray(ctx, id, r.Submitter)
+	switch {
+	case errors.Is(err, client.ErrNotCancellable):
+		return fmt.Sprintf("array %s had already ended. Results: rc describe %[1]s", id)
+	case err != nil:
+		return fmt.Sprintf("could not stop array %s: %s. Stop: rc kill %[1]s", id, failure.Text(err))
+	}
+	r.Array = stopped
+	return describe.ArrayStop(stopped)
+}
+
+// checkRepeatedArray is checkRepeated for an array.
+func (r *Tracker) checkRepeatedArray() {
+	first, _ := model.ParseArrayID(r.Array.ID)
+	if job, err := r.Client.Job(r.ctx, model.JobID(first)); err == nil && job.Bundle != nil && job.Bundle.ID != r.bundle.ID {
+		r.emit(Warning{Text: fmt.Sprintf("array %s was submitted earlier with this request ID, and has the files of that time", r.Array.ID)})
+	}
+}
+
+// FindArray returns the array that a word names, or nil if the word is something else. That includes the
+// start of the ID of a device on a host with a name such as a-1.
+func (c Cluster) FindArray(ctx context.Context, word string) (*wire.Array, error) {
+	if !describe.IsArrayID(word) {
+		return nil, nil
+	}
+	array, err := c.Client.Array(ctx, word)
+	if errors.Is(err, client.ErrNotFound) {
+		c.Events = nil
+		if _, err := c.ResolveDevice(ctx, word); failure.CodeOf(err) != failure.ExitNotFound {
+			return nil, nil
+		}
+	}
+	return array, err
+}
+
+// arrayRows replaces the members of arrays in the pages of a list by one row for each array.
+type arrayRows struct {
+	client *client.Client
+	listed map[string]bool
+}
+
+// join returns the rows for the next page.
+func (a arrayRows) join(ctx context.Context, page []wire.Job) (rows []wire.Job, err error) {
+	for _, j := range page {
+		if j.Array == "" {
+			rows = append(rows, j)
+			continue
+		}
+		if a.listed[j.Array] {
+			continue
+		}
+		first, err := a.client.ArrayMembers(ctx, j.Array, client.MembersOptions{Limit: 1})
+		if errors.Is(err, client.ErrNotFound) {
+			continue // it has left the history meanwhile
+		} else if err != nil {
+			return nil, err
+		}
+		var start []wire.Job
+		for _, m := range first.Members {
+			start = append(start, wire.Job{StartedAt: m.StartedAt})
+		}
+		a.listed[j.Array], rows = true, append(rows, describe.ArrayRow(&first.Array, start))
+	}
+	return rows, nil
+}
+
+// maxLabel limits the values in front of each line of a member, in characters.
+const maxLabel = 40
+
+// arrayLogs prints the output of the members of an array, with the member in front of each line.
+type arrayLogs struct {
+	Cluster
+	out     io.Writer
+	options client.LogsOptions
+	cancel  context.CancelCauseFunc // ends all members after an error that they would all get
+
+	lines   sync.Mutex // guards out and missing
+	missing bool
+
+	seen    map[string]bool // members that are or were printed, or ended without a start
+	next    string          // the first member that is not in seen; "": start at the beginning
+	running sync.WaitGroup
+}
+
+// LogsOfArray writes the output of all members of an array that have started. It writes one member after
+// the other; with o.Follow, it writes those that run at the same time, until the array has ended. The error
+// is client.ErrOutputMissing if only a part of the output could be read.
+func (c Cluster) LogsOfArray(ctx context.Context, id string, out io.Writer, o client.LogsOptions) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	l := &arrayLogs{Cluster: c, out: out, options: o, cancel: cancel, seen: map[string]bool{}}
+	err := l.printNew(ctx, id)
+	if err == nil && o.Follow {
+		l.options.Tail = nil // all output of the other members is new
+		_, err = c.Client.WaitArray(ctx, id, func(a *wire.Array) {
+			if a.Size-a.Queued != len(l.seen) {
+				if err := l.printNew(ctx, id); err != nil && (a.Ended() || !errors.Is(err, client.ErrUnreachable)) {
+					cancel(err)
+				}
+			}
+		})
+	}
+	if err != nil {
+		cancel(err)
+	}
+	l.running.Wait()
+	if err = context.Cause(ctx); err == nil && l.missing {
+		return client.ErrOutputMissing
+	}
+	return err
+}
+
+// printNew prints or follows the members that have started since the last call.
+func (l *arrayLogs) printNew(ctx context.Context, id string) error {
+	queued := false
+	for cursor := l.next; ; {
+		page, err := l.Client.ArrayMembers(ctx, id, client.MembersOptions{Cursor: cursor, Limit: pageSize})
+		if err != nil {
+			return err
+		}
+		for _, m := range page.Members {
+			if !queued {
+				l.next = m.JobID
+			}
+			if l.seen[m.JobID] {
+				continue
+			}
+			if m.Result == wire.ArrayQueued {
+				queued = true
+				continue
+			}
+			l.seen[m.JobID] = true
+			label, o := m.JobID, l.options
+			if values := describe.MemberValues(&page.Array, &m); values != "" {
+				label += " " + textfmt.Chars(values, maxLabel)
+			}
+			if o.Follow && m.Result == wire.ArrayRunning {
+				l.running.Go(func() { l.print(ctx, m.JobID, label, o) })
+			} else if describe.HasStarted(&m) && ctx.Err() == nil {
+				l.print(ctx, m.JobID, label, o)
+			}
+		}
+		// Members start in their order, so the rest of a long queue needs no requests.
+		if cursor = page.NextCursor; cursor == "" || queued && len(l.seen) == page.Array.Size-page.Array.Queued {
+			return nil
+		}
+	}
+}
+
+func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOptions) {
+	out := &rankWriter{mu: &l.lines, out: l.out, label: label}
+	err := l.Client.LogsWith(ctx, id, out, o)
+	err = cmp.Or(out.flush(), err)
+	if err == nil {
+		return
+	}
+	ofAll := errors.As(err, new(*client.OutputError)) || term.BrokenPipe(err) || failure.HasCode(err, wire.CodeBadRequest)
+	if ofAll || ctx.Err() != nil {
+		l.cancel(err)
+		return
+	}
+	l.lines.Lock()
+	defer l.lines.Unlock()
+	if l.missing = true; !errors.Is(err, client.ErrOutputMissing) { // the output has a line for that
+		l.emit(Warning{Text: fmt.Sprintf("could not read the output of job %s: %s", id, failure.Text(err))})
+	}
+}
+
+// parallelCopies is how many members are copied at once: enough to hide the start of each copy, and a small
+// part of the 32 that a host allows for all users.
+const parallelCopies = 4
+
+// copyArray is Copy for an array. It copies from each member that has started, into a directory with the ID
+// of that job. A member whose copy fails counts as unread, unless all fail.
+func (c Cluster) copyArray(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+	id := o.JobID
+	if o.Push {
+		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}
+	}
+	list, err := c.Client.ArrayMembers(ctx, id, client.MembersOptions{})
+	if err != nil {
+		return "", filecopy.Result{}, err
+	}
+	if IsSyncPath(o.From) && len(list.Members) > 0 { // the members share these files
+		o.JobID = list.Members[0].JobID
+		return c.Copy(ctx, o)
+	}
+	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
+	if len(members) == 0 {
+		return "", filecopy.Result{}, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id))
+	}
+	if left := list.Array.Size - len(members); left > 0 {
+		o.Note(fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var mu sync.Mutex // guards sum and failed
+	sum, failed := filecopy.Result{Path: filepath.Clean(o.To)}, make([]error, len(members))
+	var work sync.WaitGroup
+	slots := make(chan struct{}, parallelCopies)
+	for i, m := range members {
+		if slots <- struct{}{}; ctx.Err() != nil {
+			break
+		}
+		one := o
+		one.JobID, one.To, one.Progress = m.JobID, asDirectory(filepath.Join(o.To, m.JobID)), nil
+		one.Note = func(line string) { o.Note(m.JobID + ": " + line) }
+		work.Go(func() {
+			defer func() { <-slots }()
+			_, r, err := RunCopies(ctx, c.Copy, []client.CopyOptions{one})
+			if errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrForbidden) {
+				cancel(err) // every member would get it
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if failed[i] = err; err == nil {
+				addResult(&sum, r)
+			}
+			if o.Progress != nil {
+				o.Progress(filecopy.Progress{Step: filecopy.StepCopying, Done: sum.Bytes})
+			}
+		})
+	}
+	work.Wait()
+	if err := context.Cause(ctx); err != nil {
+		return id, sum, err
+	}
+	if !slices.Contains(failed, nil) {
+		return id, sum, failed[0]
+	}
+	for i, err := range failed {
+		if err != nil {
+			sum.Unread++
+			o.Note(members[i].JobID + ": " + failure.Text(err))
+		}
+	}
+	return id, sum, nil
+}
+
+// SplitArrays separates the IDs of arrays from the others.
+func SplitArrays(ids []string) (arrays, others []string) {
+	for _, id := range ids {
+		if describe.IsArrayID(id) {
+			arrays = append(arrays, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	return arrays, others
+}
+
+// CheckArrays returns an error unless all these arrays exist.
+func (c Cluster) CheckArrays(ctx context.Context, ids []string) error {
+	for _, id := range ids {
+		if _, err := c.Client.Array(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ViewsOfArray returns the jobs of an array in their order, without their places in the queue.
+func ViewsOfArray(ctx context.Context, c *client.Client, id string) (views []*wire.JobView, err error) {
+	err = c.EachJob(ctx, client.JobsOptions{Array: id, Limit: pageSize}, func(j *wire.Job) bool {
+		views = append(views, &wire.JobView{Job: *j})
+		return true
+	})
+	slices.Reverse(views)
+	return views, err
+}
+
+// Kill requests the end of a job or of an array.
+func (c Cluster) Kill(ctx context.Context, id, submitter string) error {
+	if !describe.IsArrayID(id) {
+		return c.Client.Kill(ctx, id, submitter)
+	}
+	_, err := c.Client.KillArray(ctx, id, submitter)
+	return err
+}
+
+// NoArray returns an error if a command for single jobs has got the ID of an array.
+func NoArray(id string) error {
+	if !describe.IsArrayID(id) {
+		return nil
+	}
+	return &failure.Usage{Text: fmt.Sprintf("%s is an array, and this command needs a job; list its jobs with rc jobs %[1]s", id)}
+}
