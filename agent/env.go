@@ -50,7 +50,9 @@ func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) 
 		env[holdEnv] = model.JobID(j.hold)
 	}
 	env["RC_LEASE_TOKEN"] = strconv.FormatUint(j.lease, 10)
-	env["RC_ARRAY_ID"] = model.JobID(start.Job - uint64(start.Rank))
+	if _, member := model.ParseArrayID(start.Env[model.ArrayIDEnv]); !member || start.Env[model.ArrayIndexEnv] == "" {
+		env[model.ArrayIDEnv] = model.JobID(start.Job - uint64(start.Rank))
+	}
 	env["RC_ATTEMPT"] = strconv.Itoa(int(start.Attempt) + 1)
 	env[submitterEnv] = start.Submitter
 	maps.Copy(env, a.shareEnvironment(j))

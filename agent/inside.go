@@ -103,8 +103,8 @@ func (a *agent) killWithHold(j, hold *job) {
 }
 
 // inherit makes a job that runs inside another one start like that: with its variables, in its
-// directory and with its virtual environment. Variables of rc and the port of the other job are not
-// inherited. A hold has none of these.
+// directory and with its virtual environment. The port of the other job and the variables of rc are
+// not inherited, except the values of an array. A hold has none of these.
 func (a *agent) inherit(j *job, start *wire.StartJob) error {
 	spec, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
 	if err != nil || spec.Kind == model.KindHold {
@@ -116,6 +116,8 @@ func (a *agent) inherit(j *job, start *wire.StartJob) error {
 		switch {
 		case slices.Contains(spec.Derived, name):
 			return true
+		case model.IsMemberEnv(name):
+			return false
 		case gpu.SelectsGPUs(name): // the same number may be another GPU
 			return fewer || elsewhere
 		case strings.HasPrefix(name, "CUDA_"), name == processesEnv:

@@ -30,6 +30,10 @@ const (
 	eachPrefix    = "RC_EACH_"
 )
 
+// ArrayIDEnv is the variable with the ID that the submit of a job has returned. The host sets it, unless
+// its order has the ID of an array there.
+const ArrayIDEnv = "RC_ARRAY_ID"
+
 // EachEnv returns the variable with the value of an axis.
 func EachEnv(name string) string { return eachPrefix + strings.ToUpper(name) }
 
@@ -146,7 +150,7 @@ func (t *Template) ValidateOptions() (size int, err error) {
 	if size, err = CheckAxes(t.Each); err != nil {
 		return 0, err
 	}
-	return size, cmp.Or(t.Spec.checkMember(), t.checkExpansion())
+	return size, cmp.Or(t.Spec.checkMember(), t.checkPinned(size), t.checkExpansion())
 }
 
 // checkMember refuses the options that the members of an array cannot have.
@@ -166,6 +170,14 @@ func (s *JobSpec) checkMember() error {
 		return errors.New("files cannot be copied to each job of an array; use a bundle, as --sync does")
 	case s.SessionS != 0 || s.SessionQueue:
 		return errors.New("an array continues without its client; omit the session")
+	}
+	return nil
+}
+
+// checkPinned limits the work for an array that names devices: each member is indexed by each of them.
+func (t *Template) checkPinned(size int) error {
+	if devices := len(t.Spec.PinnedDevices()); size*devices > MaxMembers {
+		return fmt.Errorf("%w: with %d named devices it can have %d jobs, and it has %d; use a selector, or split it", ErrArraySize, devices, MaxMembers/devices, size)
 	}
 	return nil
 }

@@ -51,6 +51,9 @@ func TestInvalidArraysAreRefused(t *testing.T) {
 		"with its values": func(t *Template) {
 			t.Each[0].Values[1], t.Spec.Command = strings.Repeat("x", 2000), []string{strings.Repeat("{p}", 1000)}
 		},
+		"2 named devices": func(t *Template) {
+			t.Each[0].Values, t.Spec.Selector, t.Spec.Pinned = slices.Repeat([]string{"true"}, 5001), "", "box:gpu0,box:gpu1"
+		},
 		"program is empty": func(t *Template) { t.Each[0].Values[1] = "" },
 		"several lines":    func(t *Template) { t.Each[0].Values[1], t.Spec.Image = "a\nb", "alpine" },
 		"sets RC_EACH_P":   func(t *Template) { t.Spec.Env = map[string]string{"RC_EACH_P": ""} },

@@ -62,7 +62,10 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 			TooLate: j.State == model.JobAssigned && j.StartByMS > 0 && max(uptimeMS, 1) >= j.StartByMS,
 			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.Expanded(), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
-		d.Start.After = nil // hosts store the order, and older builds could not read it
+		d.Start.After = nil    // hosts store the order, and older builds could not read it
+		if j.Template != nil { // Expanded has made a new map
+			d.Start.Env[model.ArrayIDEnv] = model.ArrayID(j.Array)
+		}
 		if j.Bundle != nil {
 			d.Start.Owner = j.OwnerKey()
 		}
