@@ -8,6 +8,8 @@ type Webhook struct {
 	Device string `json:"device"` // its ID, or ""
 	Job    string `json:"job"`    // its ID, or ""
 	Reason string `json:"reason"`
+	// Array is the ID of the array that has started or ended. Job is then its first or last job to do so.
+	Array string `json:"array,omitempty"`
 	// Name is the name of the job, if it has one.
 	Name string `json:"name,omitempty"`
 	// Rack is the rack of rack_silent and rack_returned. An event about a device has it only if one of

@@ -247,7 +247,9 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 	if job != nil {
 		body.Name = job.Name
 	}
-	if job != nil && job.State.Terminal() {
+	if w.Array != 0 {
+		body.Array = model.ArrayID(w.Array)
+	} else if job != nil && job.State.Terminal() {
 		body.Code, body.Message = job.EndCode().String(), job.EndText()
 	}
 	if w.Kind == model.WebhookGap {

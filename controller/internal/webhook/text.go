@@ -53,7 +53,7 @@ func textOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 }
 
 func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
-	subject, details := subjectOf(w, body, job), ". Details: rc describe "+cmp.Or(body.Job, w.Device)
+	subject, details := subjectOf(w, body, job), ". Details: rc describe "+cmp.Or(body.Array, body.Job, w.Device)
 	switch w.Kind {
 	case model.WebhookGap:
 		return body.Reason + ": rc status"
@@ -71,6 +71,10 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		return text + ". Details: rc describe " + w.Device
 	}
 	switch {
+	case w.Array != 0 && w.Kind == model.WebhookJobStarted:
+		return subject + " has started: " + w.Reason + details
+	case w.Array != 0:
+		return subject + " has ended: " + w.Reason + details
 	case job != nil && job.Hosts > 1:
 		subject += fmt.Sprintf(" on %d hosts", job.Hosts)
 	case w.Device != "":
@@ -123,8 +127,12 @@ func subjectOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		return ""
 	}
 	text := "job " + body.Job
-	if job != nil {
+	if w.Array != 0 {
+		text = "array " + body.Array
+	} else if job != nil {
 		text = job.Kind.String() + " " + body.Job
+	}
+	if job != nil {
 		if job.Name != "" {
 			text += ` "` + job.Name + `"`
 		}
@@ -135,6 +143,8 @@ func subjectOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 			what := strings.Join(job.Command, " ")
 			if job.Kind == model.KindHold {
 				what = job.Note
+			} else if w.Array == 0 {
+				what = strings.Join(job.ExpandedCommand(), " ")
 			}
 			text += " (" + textfmt.Chars(strings.Join(strings.Fields(what), " "), maxCommand) + ")"
 		}
