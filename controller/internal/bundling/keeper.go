@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -194,7 +195,8 @@ func (k *Keeper) endLeases(over func(store.Key, lease) bool) {
 
 // Applied is called for each entry by the goroutine of the state machine, and does not block.
 func (k *Keeper) Applied(events []command.Event) {
-	for _, e := range events {
+	var done *model.Job
+	for _, e := range slices.Backward(events) {
 		if e.Kind != command.EventJobQueued && e.Kind != command.EventJobPlaced && e.Kind != command.EventJobEnded {
 			continue
 		}
@@ -203,7 +205,12 @@ func (k *Keeper) Applied(events []command.Event) {
 			continue
 		}
 		k.changed.Store(true)
-		if id, err := bundle.ParseSum(j.Bundle.ID); err == nil && j.State.Terminal() {
+		// Of the members of an array, which share their bundle, the last one decides.
+		if !j.State.Terminal() || done != nil && done.Bundle == j.Bundle && done.Number > j.Number {
+			continue
+		}
+		done = j
+		if id, err := bundle.ParseSum(j.Bundle.ID); err == nil {
 			key := keyOf(j.OwnerKey(), id)
 			k.mu.Lock()
 			if k.leases[key].after < j.Number {

@@ -146,7 +146,9 @@ func (k *Copier) Applied(events []command.Event) {
 	for _, e := range events {
 		switch e.Kind {
 		case command.EventJobStarted, command.EventJobEnded, command.EventJobLateResult, command.EventJobRequeued:
-			k.start(e.Job)
+			if e.Host != "" { // thousands of jobs can end in the queue at once, without output
+				k.start(e.Job)
+			}
 		case command.EventAgentRegistered, command.EventDeviceRecovered:
 			k.Attached(e.Host) // the leader can read from it again
 		}
