@@ -112,7 +112,7 @@ func (s *server) changes(entry inspect.Entry) (changes []wire.Change) {
 		}
 		target, claimed := targetOf(cmd)
 		if change.Target = target; cmd.Kind == command.KindJobEnqueue && request != nil && created[decision] {
-			change.Target = jobNames(request.Jobs)
+			change.Target = jobNames(request)
 		}
 		if b, ok := cmd.Body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
 			change.JobKind = b.Jobs[0].Kind.String()
@@ -131,7 +131,11 @@ var created = map[string]bool{
 }
 
 // jobNames names the jobs of one request, which have consecutive numbers.
-func jobNames(jobs []uint64) string {
+func jobNames(request *model.Request) string {
+	if request.Array != 0 {
+		return model.ArrayID(request.Array)
+	}
+	jobs := request.Jobs
 	if len(jobs) == 1 {
 		return model.JobID(jobs[0])
 	}

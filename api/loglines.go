@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"reflect"
 	"slices"
@@ -89,6 +90,10 @@ func (f LogFilter) names(v reflect.Value) bool {
 	return false
 }
 
+// maxEffects is the number of effects of a command after which those on jobs are only counted, except on
+// the job of the filter. One command can change all members of an array.
+const maxEffects = 100
+
 // LogLines returns the selected commands of a log entry, without secrets, and what they changed as far
 // as events and decisions contain it.
 func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f LogFilter) []wire.RaftEntry {
@@ -107,16 +112,21 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 		if applied && line.Decision == "" {
 			line.Decision = audit.About(decisions, entry.Index, line.Position)
 		}
-		ofKind := f.selectsCommand(line.RaftEntry)
+		ofKind, omitted := f.selectsCommand(line.RaftEntry), 0
 		for _, r := range records {
 			if r.Command != i && (i < len(lines)-1 || r.Command < i) {
 				continue
 			}
-			if text := r.Sentence(); text != "" {
+			if len(line.Effects) >= maxEffects && r.OfJobs() && (f.Job == 0 || r.Job != f.Job) {
+				omitted++
+			} else if text := r.Sentence(); text != "" {
 				line.Effects = append(line.Effects, text)
 			}
 			wanted = wanted || f.event(r)
 			ofKind = ofKind || f.selectsEffect(r)
+		}
+		if omitted > 0 {
+			line.Effects = append(line.Effects, fmt.Sprintf("and %d more", omitted))
 		}
 		if wanted && ofKind {
 			selected = append(selected, line.RaftEntry)

@@ -179,6 +179,9 @@ func shownFields(v reflect.Value) string {
 		switch {
 		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
 		case empty && field.Name != "Value": // a setting can be 0
+		case field.Name == "Array" && namesArray(v):
+		case field.Name == "Job" && namesArray(v):
+			fields = append(fields, "job="+model.ArrayID(value.Uint()))
 		case field.Anonymous:
 			fields = append(fields, shownFields(value))
 		case value.Kind() == reflect.Bool:
@@ -188,6 +191,12 @@ func shownFields(v reflect.Value) string {
 		}
 	}
 	return strings.Join(fields, " ")
+}
+
+// namesArray reports whether the field Job of a struct is the number of an array.
+func namesArray(v reflect.Value) bool {
+	array := v.FieldByName("Array")
+	return array.Kind() == reflect.Bool && array.Bool()
 }
 
 var wordStart = regexp.MustCompile("([a-z])([A-Z])")

@@ -122,7 +122,7 @@ func (s *server) stepText(records []*eventlog.Record, about LogFilter) string {
 // freedBy reports whether an event is the end of the job that had a device before the job of the
 // filter got it in the same entry.
 func (f LogFilter) freedBy(r *eventlog.Record, records []*eventlog.Record) bool {
-	return f.Job != 0 && r.Kind == command.EventJobEnded && slices.ContainsFunc(records, func(placed *eventlog.Record) bool {
+	return f.Job != 0 && r.Kind == command.EventJobEnded && r.Host != "" && slices.ContainsFunc(records, func(placed *eventlog.Record) bool {
 		return placed.Job == f.Job && placed.Kind == command.EventJobPlaced &&
 			slices.ContainsFunc(placed.Devices(), func(id string) bool { return id != "" && slices.Contains(r.Devices(), id) })
 	})
