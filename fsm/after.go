@@ -248,8 +248,8 @@ func (t *txn) settleChildren(children []*model.Job) {
 	}
 }
 
-// maxNamedParents is the maximum number of parents in a reason.
-const maxNamedParents = 3
+// namedParents is the maximum number of parents in a reason.
+const namedParents = 3
 
 // afterReason returns the reason of a job at GateAfter.
 func (v *View) afterReason(j *model.Job) WaitReason {
@@ -265,8 +265,8 @@ func (v *View) afterReason(j *model.Job) WaitReason {
 			}
 		}
 	}
-	if more := len(pending) - maxNamedParents; more > 0 {
-		pending = append(pending[:maxNamedParents], fmt.Sprintf("%d more", more))
+	if more := len(pending) - namedParents; more > 0 {
+		pending = append(pending[:namedParents], fmt.Sprintf("%d more", more))
 	}
 	if last := len(pending) - 1; last > 0 {
 		pending = []string{strings.Join(pending[:last], ", "), pending[last]}

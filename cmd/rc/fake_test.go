@@ -191,6 +191,9 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 		MaxRuntimeSeconds: req.MaxRuntimeSeconds, SubmittedAt: now, QueuedAt: &now, State: "queued",
 		Stdio: req.Stdio, SessionSeconds: req.SessionSeconds, Count: req.Count, Retries: req.Retries, Image: req.Image, Mounts: req.Mounts, Notify: req.Notify,
 	}}
+	if job.After, job.AfterAny = req.After, req.AfterAny; len(req.After) > 0 {
+		job.Gates = []string{wire.WaitAfter}
+	}
 	if (req.Hold != "" || req.Job != "") && !c.enter(w, &req, job) {
 		return
 	}
@@ -221,6 +224,9 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 		}
 	} else {
 		job.place()
+	}
+	if step(job.steps, "orphan") != nil { // its parent has already failed
+		job.State, job.Code, job.Message, job.Gates = "killed", "dependency_failed", "cancelled (j-1 failed)", nil
 	}
 	c.jobs = append(c.jobs, job)
 	if step(job.steps, "mute") != nil {

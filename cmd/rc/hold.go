@@ -71,6 +71,9 @@ func (v *holdCmd) Run(a *app) error {
 	if err := job.CheckHold(v.TTL, v.Reason); err != nil {
 		return err
 	}
+	if v.NoWait && v.dependent() {
+		return &failure.Usage{Text: noWaitAfter}
+	}
 	if err := v.complete(v.Device, v.Image); err != nil {
 		return err
 	}
@@ -222,6 +225,8 @@ type sessionFlags struct {
 	// SessionTimeout is 0 if it is not given.
 	SessionTimeout time.Duration `placeholder:"D" help:"With --session: how long the job or hold continues without contact with rc, 15s to 1h (60s)."`
 	Notify         recipients    `placeholder:"NAMES" help:"Send notifications to the chat of the cluster that mention you, or others, e.g. --notify=ann,bob."`
+	After          []string      `placeholder:"ID" sep:"none" help:"Start when this job or array has succeeded; cancel if it has not. Can be repeated."`
+	AfterAny       []string      `placeholder:"ID" sep:"none" help:"Start when this job or array has ended, with any result. Can be repeated."`
 }
 
 // runner checks the flags and returns a runner with its own client, which retries for longer than
@@ -256,6 +261,14 @@ func (v sessionFlags) runner(a *app, submitter, target string, timeout time.Dura
 	}
 	r := a.runner(c, submitter)
 	r.Session, r.Target, r.Timeout, r.ForSSH = session, target, timeout, a.verb == "ssh"
+	if err := r.SetAfter(v.After, v.AfterAny); err != nil {
+		return nil, err
+	}
 	r.notify, err = r.notified(v.Notify)
 	return r, err
 }
+
+// dependent reports whether the job or hold waits for others.
+func (v sessionFlags) dependent() bool { return len(v.After)+len(v.AfterAny) > 0 }
+
+const noWaitAfter = "--no-wait cannot be combined with --after or --after-any; to limit the wait, use --timeout"

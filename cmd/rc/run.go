@@ -78,6 +78,8 @@ With --image the command runs in a container on the host, with the devices of th
 
 With --in the job starts immediately on the devices of your hold, or on those given with -d, and ends with the hold at the latest. See also rc exec.
 
+With --after the job waits until another job or an array has succeeded. If that fails, the job is cancelled, and so are those after it. With --after-any it starts after any result, unless the other job was cancelled before its start.
+
 With --notify, the chat of the cluster gets a message when a queued job has started, and when it has ended. It mentions you, or the names after an equals sign. RC_NOTIFY is your name in the chat, if it is not your submitter name.
 
 Examples:
@@ -96,6 +98,7 @@ Examples:
     rc run -d box:gpu0 -- bash < train.sh
     rc run --each seed=0-9 --each lr=1e-3,1e-4 --at-once 4 -- python train.py --seed {seed} --lr {lr}
     rc run --each file=@inputs.txt --max-fails 3 --detach -- ./convert {file}
+    rc run --after j-48213 --detach -- python report.py
     rc run --notify=me,bob --detach -- python train.py
     rc run --in j-48213 -- python train.py
     rc run --in j-48213 --detach -- python train.py
@@ -113,6 +116,10 @@ func (v *runCmd) check() (map[string]string, error) {
 	switch {
 	case v.In != "" && (v.Select != "" || v.GPUs > 0 || v.Count > 0 || v.Hosts > 0 || v.Retries > 0 || v.Explain && v.Sync == ""):
 		return refuse("--in cannot be combined with --select, --gpus, --count, --hosts, --retries or --explain; use --device to choose devices of the hold")
+	case v.In != "" && v.dependent():
+		return refuse("--in cannot be combined with --after or --after-any; jobs in a hold are not queued, so use rc wait first")
+	case v.NoWait && v.dependent():
+		return refuse(noWaitAfter)
 	case v.In != "" && v.Session:
 		return refuse("--in cannot be combined with --session; use --session with rc hold")
 	case v.In != "" && v.Priority != 0:
@@ -352,9 +359,14 @@ func (r *runner) detach(next string) error {
 	where := "queued for " + r.Target
 	if r.Job.State != "queued" {
 		where = "assigned to " + describe.ShortDevices(r.Job)
+	} else if after := describe.AfterText(r.Job); after != "" {
+		where += ", " + after
 	}
 	if _, err := fmt.Fprintln(r.app.stdout, r.Job.ID); err != nil {
 		return r.LeaveRunning(err, "could not print its ID: "+failure.Text(err))
+	}
+	if r.Job.Code == model.EndDependency.String() { // a parent had already failed
+		return r.exit()
 	}
 	r.app.logf(describe.JobName(r.Job)+" %[2]s. "+next, r.Job.ID, where)
 	return nil

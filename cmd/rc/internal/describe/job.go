@@ -65,6 +65,8 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"notifies", strings.Join(job.Notify, ", ")},
 		{"device", human.FirstOf(allDevices(job), Requested(job))},
 		{"hold", job.Hold},
+		{"after", strings.Join(job.After, ", ")},
+		{"after any", strings.Join(job.AfterAny, ", ")},
 		{"array", arrayText(job)},
 		{"command", command},
 		{"image", human.WithNote(job.Image, strings.Join(job.Mounts, ", "))},
@@ -187,7 +189,7 @@ func waitsFor(d *JobDescription) string {
 			}
 		}
 	}
-	return text
+	return strings.TrimPrefix(text, ": ")
 }
 
 func sessionText(job *wire.Job) string {

@@ -78,8 +78,11 @@ func PsJobs(state *wire.State, submitter string) (jobs []PsJob) {
 	}
 	place := map[string]int{}
 	for _, job := range state.Queued {
-		place[job.DeviceID]++
-		queued := PsJob{Job: job, QueuePlace: place[job.DeviceID]}
+		queued := PsJob{Job: job}
+		if len(job.Gates) == 0 {
+			place[job.DeviceID]++
+			queued.QueuePlace = place[job.DeviceID]
+		}
 		if start, ok := state.ExpectedStarts[job.ID]; ok {
 			queued.ExpectedStart = &start
 		}
@@ -94,7 +97,7 @@ func Named(jobs []PsJob, name string) []PsJob {
 }
 
 // PsJob is a job with its position, from 1, among the queued jobs for the same
-// device; 0 if it is not queued.
+// device; 0 if it is not queued, or waits at a gate.
 type PsJob struct {
 	wire.Job
 	QueuePlace    int                 `json:"queue_place,omitempty"`
@@ -110,7 +113,7 @@ func (j PsJob) start(now time.Time) string {
 		}
 		return text
 	}
-	return human.Ago(j.StartedAt, now)
+	return human.FirstOf(AfterText(&j.Job), human.Ago(j.StartedAt, now))
 }
 
 func (j PsJob) StateAt(now time.Time) string {

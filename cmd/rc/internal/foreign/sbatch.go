@@ -28,6 +28,7 @@ var directives = [][2]string{
 	{"--env", "--export"},
 	{"--priority", "--nice --priority --qos -q"},
 	{"--retries", "--requeue"},
+	{"--after", "--dependency -d"},
 	{"--notify", "--mail-user --mail-type"},
 	{"--name", "--job-name -J"},
 	{"--image", "--container --container-image"},

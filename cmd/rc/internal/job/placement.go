@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -78,7 +79,7 @@ func (r *Tracker) useAnyDevice() {
 
 // Explain returns the devices that match the selector, and when a job would start.
 func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
-	o.Submitter = r.Submitter
+	o.Submitter, o.After, o.AfterAny = r.Submitter, strings.Join(r.After, ","), strings.Join(r.AfterAny, ",")
 	e, err := r.Client.Explain(r.ctx, o)
 	if err == nil && r.AnyGPU && len(e.Matching) == 0 && (o.Hosts <= 1 || !r.clusterHasGPU(r.ctx)) {
 		r.useAnyDevice()

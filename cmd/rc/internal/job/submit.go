@@ -30,6 +30,7 @@ func CheckLimit(flag string, d time.Duration) error {
 // Complete returns o with the settings of the tracker, and with a request ID if it has none.
 func (r *Tracker) Complete(o client.SubmitOptions) client.SubmitOptions {
 	o.Submitter, o.Stdio, o.Session, o.StartBy = r.Submitter, r.Stdio, r.Session, r.startBy()
+	o.After, o.AfterAny = slices.Concat(o.After, r.After), slices.Concat(o.AfterAny, r.AfterAny)
 	if o.RequestID == "" {
 		o.RequestID = client.NewRequestID()
 	}

@@ -58,12 +58,14 @@ type Tracker struct {
 	Target    string        // device ID, selector or hold, for messages
 	AnyGPU    bool          // the user has named no device
 	Timeout   time.Duration // maximum time in the queue; 0: no limit
-	Stdio     string        // as in wire.Job
-	Files     string        // directory of --sync, or ""
-	Exec      bool          // the job ends with its client
-	Session   time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc
-	Watching  bool          // another client has submitted the job, so an interruption never stops it
-	ForSSH    bool          // the hold is for rc ssh, which can reserve a device itself
+	// After and AfterAny are the IDs of the jobs and arrays that the job waits for.
+	After, AfterAny []string
+	Stdio           string        // as in wire.Job
+	Files           string        // directory of --sync, or ""
+	Exec            bool          // the job ends with its client
+	Session         time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc
+	Watching        bool          // another client has submitted the job, so an interruption never stops it
+	ForSSH          bool          // the hold is for rc ssh, which can reserve a device itself
 	// Members, if not nil, makes Submit submit an array, and set Array in place of Job.
 	Members *client.ArrayOptions
 	Array   *wire.Array

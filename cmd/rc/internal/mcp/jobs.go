@@ -28,8 +28,9 @@ type order struct {
 	id        string
 	err       error
 	messages  *notes // of the submit and of the copy of files
-	// queuedWithFiles: the job was queued at its submit, and the cluster has its files. Set with id.
-	queuedWithFiles bool
+	// startsLater: at its submit, the job waited for others, or was queued with files that the cluster has.
+	// Set with id.
+	startsLater bool
 
 	// The following fields are guarded by tools.mu.
 	lost bool // the call has ended without a result
@@ -78,7 +79,7 @@ func (t *Tools) submit(requestID string, arguments any, start func(o *order, pla
 }
 
 // follow waits for the end of a submitted job, or for the device of a hold, and returns the answer. It
-// waits for a queued job with stored files only if the call requests that.
+// waits for a job that starts later only if the call requests that.
 func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress func(string)) (*Answer, error) {
 	wait := args.duration()
 	limited, cancel := context.WithTimeout(ctx, wait)
@@ -90,7 +91,7 @@ func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress fu
 		if o.err != nil {
 			return nil, o.err
 		}
-		if o.queuedWithFiles && args.Wait <= 0 {
+		if o.startsLater && args.Wait <= 0 {
 			cancel()
 		}
 		if a, err = t.report(ctx, limited, OutputArgs{Job: o.id, Wait: int(wait.Seconds())}, progress); err != nil {
@@ -184,6 +185,8 @@ type RunArgs struct {
 	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in."`
+	After      []string          `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
+	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
 }
@@ -213,6 +216,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	request := client.SubmitOptions{
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
+		After: in.After, AfterAny: in.AfterAny,
 	}
 	if err := cmp.Or(job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
@@ -234,7 +238,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		if err := r.Submit(r.Complete(request)); err != nil {
 			return err
 		}
-		o.queuedWithFiles = r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
+		o.startsLater = len(r.Job.Gates) > 0 || r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
 		placed(r.Job.ID)
 		if !r.Copies {
 			return nil

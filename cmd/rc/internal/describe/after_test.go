@@ -1,0 +1,20 @@
+package describe
+
+import (
+	"testing"
+	"time"
+
+	"rcd/wire"
+)
+
+func TestPsShowsWhatAJobWaitsForInPlaceOfAPosition(t *testing.T) {
+	jobs := PsJobs(&wire.State{Queued: []wire.Job{
+		{ID: "j-2", State: "queued", After: []string{"j-1"}},
+		{ID: "j-3", State: "queued", After: []string{"j-2"}, Gates: []string{wire.WaitAfter}},
+	}}, "")
+	for i, want := range []string{"queued (#1) ", "queued after j-2"} {
+		if got := jobs[i].StateAt(time.Time{}) + " " + jobs[i].start(time.Time{}); got != want {
+			t.Errorf("%s: %q, want %q", jobs[i].ID, got, want)
+		}
+	}
+}
