@@ -183,6 +183,9 @@ func (v *view) listQuotas(*http.Request, Identity) (any, error) {
 		rows[q.User] = wire.Quota{QuotaRequest: wire.QuotaRequest{User: q.User, Devices: &q.Devices}}
 	}
 	for _, l := range v.Leases() {
+		if slices.ContainsFunc(l.Devices, model.IsSlot) {
+			continue
+		}
 		row := rows[l.Holder]
 		row.User, row.InUse = l.Holder, row.InUse+int64(len(l.Devices))
 		rows[l.Holder] = row

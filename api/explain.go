@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"math"
 	"net/http"
 	"slices"
 	"sync"
@@ -141,18 +142,20 @@ const longestRuntime = 10 * 365 * 24 * 3600
 func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	query := queryOf(r)
 	text, id := query.Get("selector"), query.Get("job")
-	if (text == "") == (id == "") {
+	noGPU := query.bool("no_gpu", false)
+	if (text == "" && !noGPU) == (id == "") && query.err == nil {
 		return nil, badRequest("use either selector or job, as in /v1/explain?selector=vram>=40G or /v1/explain?job=j-48213")
 	}
 	runtime := query.int("max_runtime_seconds", 0, longestRuntime, 0)
 	count, hosts := query.int("count", 0, wire.MaxAmount, 0), query.int("hosts", 0, wire.MaxAmount, 0)
+	memory, cpus := query.int("memory_bytes", 0, math.MaxInt64, 0), query.int("cpus", 0, wire.MaxAmount, 0)
 	priority := query.int("priority", model.MinPriority, model.MaxPriority, 0)
 	if query.err != nil {
 		return nil, query.err
 	}
 	if id != "" {
-		if query.Has("max_runtime_seconds") || query.Has("count") || query.Has("hosts") {
-			return nil, badRequest("max_runtime_seconds, count and hosts are not possible with job; omit them, or use selector")
+		if slices.ContainsFunc([]string{"max_runtime_seconds", "count", "hosts", "memory_bytes", "cpus"}, query.Has) {
+			return nil, badRequest("max_runtime_seconds, count, hosts, memory_bytes and cpus are not possible with job; omit them, or use selector")
 		}
 		return v.explainJob(id)
 	}
@@ -160,7 +163,11 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if noGPU && max(count, hosts) > 1 {
+		return nil, badRequest("a job without a GPU runs in one slot of one host; omit count and hosts")
+	}
 	e, err := v.Explain(model.JobSpec{
+		NoGPU: noGPU, MemoryBytes: memory, CPUs: uint32(cpus),
 		After:    after,
 		Selector: text, MaxRuntimeS: runtime, Count: uint32(count), Hosts: uint32(hosts),
 		Submitter: submitterOf(who, query.Get("submitter")), Priority: int8(priority),

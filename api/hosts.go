@@ -22,7 +22,9 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 	out := wire.Host{Name: a.Host, Rack: v.RackOf(a.Host), LastContactAt: contact.UTC().Truncate(time.Second), Through: v.info.Through[a.Host], ClockMS: v.info.Clocks[a.Host].Milliseconds(), Devices: []string{}, Jobs: []string{}, Drain: wireDrain(a.Drain), Version: v.agentVersion(a.Host)}
 	for _, d := range v.DevicesOn(a.Host) {
 		if !d.Absent {
-			out.Devices = append(out.Devices, d.ID)
+			if !d.IsSlot() {
+				out.Devices = append(out.Devices, d.ID)
+			}
 			if shares, ok := d.Label(model.SharesLabel); ok {
 				out.Shares = shares
 			}

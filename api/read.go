@@ -256,11 +256,20 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 	return out, nil
 }
 
-func (v *view) listDevices(*http.Request, Identity) (any, error) { return v.deviceViews(), nil }
+func (v *view) listDevices(r *http.Request, _ Identity) (any, error) {
+	query, list := queryOf(r), v.Devices
+	if query.bool("slots", false) {
+		list = v.Slots
+	}
+	if query.err != nil {
+		return nil, query.err
+	}
+	return v.deviceViews(list()), nil
+}
 
 func (v *view) state(_ *http.Request, who Identity) (any, error) {
 	out := wire.State{
-		Devices:              v.deviceViews(),
+		Devices:              v.deviceViews(v.Devices()),
 		Jobs:                 wireJobs(who, v.Active()),
 		Queued:               []wire.Job{},
 		QueuedWaitingSeconds: map[string]int64{},

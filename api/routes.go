@@ -180,7 +180,7 @@ func (s *server) fleetRoutes() []route {
 		{
 			pattern: "GET /v1/devices", role: model.RoleViewer, show: (*view).listDevices, contacts: true, changes: devicesInterest,
 			summary: "List all devices by ID, with their holders.",
-			query:   waitParams, response: []wire.DeviceView{},
+			query:   append([]parameter{{"slots", "list the slots for jobs without a GPU instead", false}}, waitParams...), response: []wire.DeviceView{},
 		}, {
 			pattern: "GET /v1/devices/{id}/describe", role: model.RoleViewer, show: (*view).describe, contacts: true, changes: deviceInterest,
 			summary: "Show the details of a device: labels, usage sheet, recent jobs.",
@@ -231,6 +231,9 @@ func (s *server) fleetRoutes() []route {
 				{"max_runtime_seconds", "maximum runtime of the hypothetical job", uint64(0)},
 				{"count", "number of devices that the hypothetical job needs on each host (default 1)", 0},
 				{"hosts", "number of hosts that it needs (default 1)", 0},
+				{"no_gpu", "it runs in a slot without a GPU; the selector is then optional", false},
+				{"memory_bytes", "memory that its host must have", uint64(0)},
+				{"cpus", "number of CPUs that its host must have", 0},
 				{"submitter", "its submitter, for the quota; tokens with a name ignore it", ""},
 				{"priority", "its priority, -10 to 10 (default 0)", 0},
 				{"after", "jobs and arrays that must succeed before it starts, separated by commas", ""},

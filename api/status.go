@@ -232,14 +232,16 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 	type group struct {
 		host, reason string
 		returns      bool
+		slots        bool
 	}
 	devices := map[group][]string{}
 	var groups []group // in the order of the devices
-	for _, d := range v.Devices() {
+	// A slot is in quarantine only after a job in it, and then needs an operator like any device.
+	for _, d := range slices.Concat(v.Devices(), v.Slots()) {
 		if a := v.Agent(d.Host); a != nil && a.Silent {
 			continue // the host is the problem
 		}
-		g := group{host: d.Host, reason: d.Suspect}
+		g := group{host: d.Host, reason: d.Suspect, slots: d.IsSlot()}
 		if d.State == model.DeviceUnhealthy {
 			g.reason, g.returns = cmp.Or(d.Detail, d.Reason.String()), v.returnsByItself(d)
 		}
@@ -421,7 +423,7 @@ func (v *view) changesSince(l *EventLog, from time.Time) []wire.StatusChange {
 		if len(out) == maxChanges || r.AtMS < from.UnixMilli() {
 			break
 		}
-		if text := r.Change(); text != "" && !v.repeatsRack(r) {
+		if text := r.Change(); text != "" && !v.repeatsRack(r) && !r.OfSlot() {
 			out = append(out, wire.StatusChange{At: wireTime(r.AtMS), Message: text})
 		}
 	}

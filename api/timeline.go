@@ -60,7 +60,11 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 	v.addExpected(to, add)
 	out := wire.Timeline{From: from.UTC().Truncate(time.Second), Now: v.now.UTC().Truncate(time.Second), To: to.UTC().Truncate(time.Second), Devices: []wire.DeviceTimeline{}}
 	of := query.Get("of")
-	for _, d := range v.Devices() {
+	list := v.Devices
+	if model.IsSlot(of) {
+		list = v.Slots
+	}
+	for _, d := range list() {
 		if of != "" && of != d.ID && of != d.Host {
 			continue
 		}

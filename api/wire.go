@@ -73,6 +73,9 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		Directory:          j.Directory,
 		Image:              j.Image,
 		Mounts:             j.Mounts,
+		NoGPU:              j.NoGPU,
+		MemoryBytes:        j.MemoryBytes,
+		CPUs:               int(j.CPUs),
 		Notify:             j.Notify,
 		Name:               j.Name,
 	}
@@ -273,9 +276,9 @@ func wireDrain(d *model.Drain) *wire.Drain {
 	return &wire.Drain{Since: wireTime(d.SinceMS), By: d.By, Reason: d.Reason, Deadline: optionalTime(d.DeadlineMS)}
 }
 
-func (v *view) deviceViews() []wire.DeviceView {
+func (v *view) deviceViews(devices []*model.Device) []wire.DeviceView {
 	out := []wire.DeviceView{}
-	for _, d := range v.Devices() {
+	for _, d := range devices {
 		out = append(out, v.deviceView(d))
 	}
 	return out

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -16,6 +17,22 @@ import (
 func (c *Client) Devices(ctx context.Context) ([]wire.DeviceView, error) {
 	devices, _, err := c.DevicesSince(ctx, Since{})
 	return devices, err
+}
+
+// Slots returns the slots in which jobs without a GPU run, ordered by ID. Devices omits them.
+func (c *Client) Slots(ctx context.Context) ([]wire.DeviceView, error) {
+	slots, _, err := c.SlotsSince(ctx, Since{})
+	return slots, err
+}
+
+// SlotsSince is Slots that waits, as DevicesSince does.
+func (c *Client) SlotsSince(ctx context.Context, s Since) ([]wire.DeviceView, uint64, error) {
+	slots, index, err := fetch[[]wire.DeviceView](ctx, c, s.read("/v1/devices", url.Values{"slots": {"true"}}, c.retryTimeout))
+	if err != nil {
+		return nil, 0, err
+	}
+	// An older controller returns its devices.
+	return slices.DeleteFunc(*slots, func(d wire.DeviceView) bool { return !model.IsSlot(d.Device.ID) }), index, nil
 }
 
 // Hosts returns the device hosts, ordered by name.
@@ -37,6 +54,10 @@ type ExplainOptions struct {
 	MaxRuntime time.Duration
 	// Count is the number of devices on each host, and Hosts that of hosts; 0: one.
 	Count, Hosts int
+	// NoGPU, MemoryBytes and CPUs are as in SubmitOptions.
+	NoGPU       bool
+	MemoryBytes int64
+	CPUs        int
 	// Submitter and Priority decide about the place in the queue.
 	Submitter string
 	Priority  int
@@ -65,7 +86,13 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 	if o.Submitter != "" {
 		q.Set("submitter", o.Submitter)
 	}
-	for name, n := range map[string]int{"count": o.Count, "hosts": o.Hosts, "priority": o.Priority} {
+	if o.NoGPU {
+		q.Set("no_gpu", "true")
+	}
+	if o.MemoryBytes != 0 {
+		q.Set("memory_bytes", strconv.FormatInt(o.MemoryBytes, 10))
+	}
+	for name, n := range map[string]int{"cpus": o.CPUs, "count": o.Count, "hosts": o.Hosts, "priority": o.Priority} {
 		if n != 0 {
 			q.Set(name, strconv.Itoa(n))
 		}

@@ -25,6 +25,11 @@ type SubmitOptions struct {
 	Selector string // picks devices by their labels, such as "vram>=40G" or AnyGPU
 	// Count is the number of devices on each host, and Hosts that of hosts, with a selector; 0: one.
 	Count, Hosts int
+	// NoGPU runs the job in a slot of a host, where it sees no GPU. Selector is then optional.
+	NoGPU bool
+	// MemoryBytes and CPUs choose hosts that have this much. MemoryBytes is also a hard limit for the job.
+	MemoryBytes int64
+	CPUs        int
 	// Retries is how often the job returns to the queue after a failure of its host or device.
 	Retries int
 	Command []string
@@ -177,6 +182,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		MaxRuntimeSeconds: seconds(o.MaxRuntime), IdleTimeoutSeconds: seconds(o.IdleTimeout),
 		Name: o.Name, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,
+		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 	}
 }

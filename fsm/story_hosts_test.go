@@ -49,7 +49,11 @@ func parseRegister(p *player, w *words) (stepCommand, error) {
 		}
 		h.begun[d.Name] = max(h.begun[d.Name], begun)
 		d.Begun = h.begun[d.Name]
-		b.Devices = append(b.Devices, d)
+		if model.IsSlot(d.Name) {
+			b.Slots = append(b.Slots, d)
+		} else {
+			b.Devices = append(b.Devices, d)
+		}
 	}
 	return stepCommand{body: b}, nil
 }

@@ -63,6 +63,8 @@ func (s *submission) job(w *words) (model.JobSpec, error) {
 			return spec, errors.New("of requires a job such as j-1")
 		}
 		spec.Of = n
+	case target == "slot":
+		spec.NoGPU = true
 	case pinnedTarget(target):
 		spec.Pinned = target
 	default:
@@ -93,6 +95,15 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		spec.Kind, spec.Stdio = model.KindCopy, model.StdioPipe
 	case "files":
 		spec.Files = true
+	case "no-gpu":
+		spec.NoGPU = true
+	case "mem": // in G
+		spec.MemoryBytes, err = strconv.ParseInt(value, 10, 32)
+		spec.MemoryBytes <<= 30
+	case "cpus":
+		var n uint64
+		n, err = strconv.ParseUint(value, 10, 32)
+		spec.CPUs = uint32(n)
 	case "no-wait":
 		spec.NoWait = true
 	case "notify":

@@ -26,6 +26,7 @@ type stream struct {
 	instances map[string]int
 	boots     map[string]int
 	requests  int
+	adjust    func(body any) // changes each command; may be nil
 }
 
 func newStream(c chooser, l *log, hosts int) *stream {
@@ -60,6 +61,9 @@ func (s *stream) step() {
 			request = command.Request{Scope: pick(s, "a", "b"), ID: fmt.Sprint("r", n), Digest: []byte{byte(s.c.upTo(2))}, Strict: s.one(2)}
 		}
 		body := s.body()
+		if s.adjust != nil {
+			s.adjust(body)
+		}
 		if h := s.holdOf(body); h != nil && h.Identity != request.Scope {
 			request = command.Request{Scope: h.Identity, ID: fmt.Sprint("inside", s.l.index, len(raw))} // from its owner
 		}

@@ -63,6 +63,10 @@ type Job struct {
 
 	Image  string   `json:"image,omitempty"`  // the container image in which it runs
 	Mounts []string `json:"mounts,omitempty"` // see SubmitRequest
+	// NoGPU, MemoryBytes and CPUs are as in SubmitRequest.
+	NoGPU       bool  `json:"no_gpu,omitempty"`
+	MemoryBytes int64 `json:"memory_bytes,omitempty"`
+	CPUs        int   `json:"cpus,omitempty"`
 
 	// Bundle names the files with which the job starts. Directory is where they are on its host, from its
 	// start on.
@@ -326,6 +330,13 @@ type SubmitRequest struct {
 	// Mounts are directories of the device host that the container has at the same path, as DIR or
 	// DIR:ro. It always has the home and the working directory.
 	Mounts []string `json:"mounts,omitempty"`
+	// NoGPU runs the job in a slot of a host, where it sees no GPU. Selector is then optional, and chooses
+	// the host by its labels.
+	NoGPU bool `json:"no_gpu,omitempty"`
+	// MemoryBytes and CPUs choose hosts that have this much in total. MemoryBytes is also a hard limit for
+	// the job.
+	MemoryBytes int64 `json:"memory_bytes,omitempty"`
+	CPUs        int   `json:"cpus,omitempty"`
 }
 
 // SSHServer is the first line that the SSH server of a hold or job prints (model.SSHCommand), in JSON.

@@ -35,7 +35,7 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 	if !ok && in.Job != "" {
 		return model.JobSpec{}, fmt.Errorf("no such job %q; use the complete ID, as printed by rc jobs", in.Job)
 	}
-	for name, n := range map[string]int{"count": in.Count, "hosts": in.Hosts, "retries": in.Retries} {
+	for name, n := range map[string]int{"count": in.Count, "hosts": in.Hosts, "retries": in.Retries, "cpus": in.CPUs} {
 		if n < 0 || n > MaxAmount {
 			return model.JobSpec{}, fmt.Errorf("%s is %d; use 0 to %d", name, n, MaxAmount)
 		}
@@ -72,6 +72,9 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Bundle:       (*model.Bundle)(in.Bundle),
 		Image:        in.Image,
 		Mounts:       in.Mounts,
+		NoGPU:        in.NoGPU,
+		MemoryBytes:  in.MemoryBytes,
+		CPUs:         uint32(in.CPUs),
 		Notify:       in.Notify,
 		Name:         in.Name,
 	}, nil

@@ -70,6 +70,7 @@ type HostConfig struct {
 	Instance  string
 	BootID    string // "boot-1" if empty
 	Devices   int
+	Slots     int
 	Rack      string // "" for none
 	Addresses []string
 	Token     string
@@ -97,6 +98,9 @@ func StartHost(config HostConfig) *Host {
 			labels = append(labels, model.KV{Key: model.RackLabel, Value: config.Rack})
 		}
 		h.Devices = append(h.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Declared: labels})
+	}
+	for i := range config.Slots {
+		h.Devices = append(h.Devices, model.DeviceSpec{Name: model.SlotName(i)})
 	}
 	if config.Pin == (pki.Pin{}) {
 		config.Pin = Pin()
@@ -228,7 +232,11 @@ func (h *Host) Hello() wire.Hello {
 		Proof: model.Proof{SurvivorsChecked: true, SurvivorsFound: h.survivors}}
 	for _, d := range h.Devices {
 		d.Begun = h.fence.Begun[d.Name]
-		hello.Devices = append(hello.Devices, d)
+		if model.IsSlot(d.Name) {
+			hello.Slots = append(hello.Slots, d)
+		} else {
+			hello.Devices = append(hello.Devices, d)
+		}
 	}
 	return hello
 }

@@ -484,7 +484,17 @@ func Known(l *Log) uint64 {
 func (r *Record) Devices() []string { return strings.Split(r.Device, ",") }
 
 // Topic returns the topic by which readers select the event, or "".
-func (r *Record) Topic() string { return eventKinds[r.Kind].topic }
+func (r *Record) Topic() string {
+	if r.OfSlot() {
+		return ""
+	}
+	return eventKinds[r.Kind].topic
+}
+
+// OfSlot reports whether the event is about a slot itself, and not about a job in it.
+func (r *Record) OfSlot() bool {
+	return eventKinds[r.Kind].topic == wire.EventDevices && model.IsSlot(r.Device)
+}
 
 // OfJobs reports whether the event is about a job.
 func (r *Record) OfJobs() bool { return eventKinds[r.Kind].topic == wire.EventJobs }
