@@ -45,6 +45,8 @@ var audited = map[string]string{
 	"POST /v1/jobs/{id}/extend":    "ann@box?|admin||lease.extend|j-1 max_runtime_s=900|not_extendable",
 	"POST /v1/jobs/{id}/release":   "ann@box?|admin||lease.release|j-1|accepted",
 	"POST /v1/jobs/{id}/heartbeat": "- the leader keeps it in memory",
+	"POST /v1/arrays":              "- it needs feature level 3; see TestKillEndsAWholeArrayOfItsOwner",
+	"POST /v1/arrays/{id}/kill":    "- see above",
 	"POST /v1/jobs/{id}/tty/in":    "- it writes to a job and changes nothing in the lease table",
 	"POST /v1/streams/{id}":        "- see above",
 	"POST /v1/devices/{id}/clear":  "|admin||device.clear|box:gpu0|device_not_cleared",

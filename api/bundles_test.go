@@ -141,7 +141,7 @@ func (n *node) bundleRefusal(pattern string, status int, code string) {
 	t := n.cluster.t
 	t.Helper()
 	method, path, body, _ := sample(route{pattern: pattern})
-	if submit, ok := map[string]string{"/v1/jobs": submitBundle, "/v1/jobs:batch": `{"jobs":[` + submitTrue + "," + submitBundle + `]}`}[path]; ok {
+	if submit, ok := map[string]string{"/v1/jobs": submitBundle, "/v1/arrays": arrayOf(submitBundle), "/v1/jobs:batch": `{"jobs":[` + submitTrue + "," + submitBundle + `]}`}[path]; ok {
 		body = submit
 	}
 	before := n.cluster.machine.Digest()
@@ -251,7 +251,7 @@ func TestAHostReadsABundleOnlyWhileItHasTheJob(t *testing.T) {
 func TestAnOlderClusterRefusesBundles(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		for _, pattern := range []string{beginRoute, putRoute, storeRoute, "POST /v1/jobs", "POST /v1/jobs:batch"} {
+		for _, pattern := range []string{beginRoute, putRoute, storeRoute, "POST /v1/jobs", "POST /v1/jobs:batch", "POST /v1/arrays"} {
 			n.bundleRefusal(pattern, 409, wire.CodeBundleUnsupported)
 		}
 	})
@@ -272,7 +272,7 @@ func TestEachErrorOfTheStoreHasACode(t *testing.T) {
 		{bundle.ErrInvalid, 400, wire.CodeBadRequest, upload},
 		{ErrBundleLost, 410, wire.CodeBundleLost, []string{readRoute}},
 		{raftnode.ErrNotLeader, 503, wire.CodeNoLeader, upload},
-		{context.DeadlineExceeded, 503, wire.CodeNotReady, append([]string{readRoute, "POST /v1/jobs", "POST /v1/jobs:batch"}, upload...)},
+		{context.DeadlineExceeded, 503, wire.CodeNotReady, append([]string{readRoute, "POST /v1/jobs", "POST /v1/jobs:batch", "POST /v1/arrays"}, upload...)},
 	} {
 		withBundle(t, func(t *testing.T, c *cluster, n *node) {
 			n.submit(submitBundle)

@@ -71,6 +71,10 @@ POST   /v1/jobs/{id}/tty/in+stdin      ok     owner  role   role   role   role  
 POST   /v1/jobs/{id}/tty/in+copy       ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/tty/in+ssh        ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/tty/in+forward    ok     owner  role   role   role   role   owner
+POST   /v1/arrays                      ok     ok     role   role   role   role   ok
+GET    /v1/arrays/{id}                 ok     ok     ok     role   role   role   ok
+GET    /v1/arrays/{id}/members         ok     ok     ok     role   role   role   ok
+POST   /v1/arrays/{id}/kill            ok     owner  role   role   role   role   ok
 POST   /v1/bundles                     ok     ok     role   role   role   role   ok
 PUT    /v1/bundles/{id}/objects/{sum}  ok     ok     role   role   role   role   ok
 POST   /v1/bundles/{id}/store          ok     ok     role   role   role   role   ok
@@ -259,6 +263,10 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 			c.start(job)
 			a.path = strings.NewReplacer("j-1", "j-3", "j-2", "j-3").Replace(a.path)
 		}
+	}
+	if strings.HasPrefix(a.path, "/v1/arrays") {
+		c.allowBundles()
+		fetchAs[wire.Array](n, "rc_ann", "POST", "/v1/arrays", arrayOf(strings.Replace(submitTrue, "{", `{"env":{"KEY":"planted"},`, 1)))
 	}
 	switch r.pattern {
 	case "GET /v1/jobs/{id}":

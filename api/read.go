@@ -161,6 +161,9 @@ const maxCandidates = 5
 
 // job returns the job with an ID or a unique prefix.
 func (v *view) job(id string) (*model.Job, error) {
+	if err := v.arrayForJob(id); err != nil {
+		return nil, err
+	}
 	job, err := v.ResolveJob(id)
 	switch {
 	case err == nil:
@@ -274,12 +277,14 @@ func (v *view) state(_ *http.Request, who Identity) (any, error) {
 		Queued:               []wire.Job{},
 		QueuedWaitingSeconds: map[string]int64{},
 		ExpectedStarts:       map[string]wire.ExpectedStart{},
+		Arrays:               v.wireArrays(),
 	}
+	queue := abridger{who: who}
 	for job := range v.AllQueued() {
 		if len(out.Queued) < fsm.MaxForecast {
 			out.ExpectedStarts[job.ID()] = v.expectedStart(job)
 		}
-		out.Queued = append(out.Queued, wireJob(who, job))
+		out.Queued = append(out.Queued, queue.wireJob(job))
 		out.QueuedWaitingSeconds[job.ID()] = v.secondsSinceMS(job.QueuedAtMS)
 	}
 	return out, nil
@@ -295,6 +300,7 @@ type cursor struct {
 	Submitter string `json:"s,omitempty"`
 	State     string `json:"t,omitempty"`
 	Hold      string `json:"h,omitempty"`
+	Array     string `json:"a,omitempty"`
 	Name      string `json:"n,omitempty"`
 }
 
@@ -314,7 +320,7 @@ func (c cursor) String() string {
 func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 	var none fsm.JobFilter
 	query := queryOf(r)
-	list := cursor{Limit: int(query.int("limit", 1, maxJobs, defaultJobs)), Device: query.Get("device"), Submitter: query.Get("submitter"), State: query.Get("state"), Hold: query.Get("hold"), Name: query.Get("name")}
+	list := cursor{Limit: int(query.int("limit", 1, maxJobs, defaultJobs)), Device: query.Get("device"), Submitter: query.Get("submitter"), State: query.Get("state"), Hold: query.Get("hold"), Name: query.Get("name"), Array: query.Get("array")}
 	if query.err != nil {
 		return cursor{}, none, query.err
 	}
@@ -323,7 +329,7 @@ func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 		if !ok {
 			return cursor{}, none, badRequest("invalid cursor; use next_cursor of the previous page, or omit it to start with the newest job")
 		}
-		for _, given := range [][2]string{{list.Device, from.Device}, {list.Submitter, from.Submitter}, {list.State, from.State}, {list.Hold, from.Hold}, {list.Name, from.Name}} {
+		for _, given := range [][2]string{{list.Device, from.Device}, {list.Submitter, from.Submitter}, {list.State, from.State}, {list.Hold, from.Hold}, {list.Name, from.Name}, {list.Array, from.Array}} {
 			if given[0] != "" && given[0] != given[1] {
 				return cursor{}, none, badRequest("the cursor belongs to a list with other filters; omit the filters, or start again without the cursor")
 			}
@@ -347,6 +353,13 @@ func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 			return cursor{}, none, badRequest("no such hold %q; use the complete ID of a hold, as printed by rc jobs", list.Hold)
 		}
 		filter.Hold = hold
+	}
+	if list.Array != "" {
+		array, ok := model.ParseArrayID(list.Array)
+		if !ok {
+			return cursor{}, none, badRequest("%q is not the ID of an array; use one such as a-12", list.Array)
+		}
+		filter.Array = array
 	}
 	return list, filter, nil
 }

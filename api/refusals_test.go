@@ -23,6 +23,8 @@ func sample(r route) (method, path, body string, headers []string) {
 	switch {
 	case strings.HasSuffix(path, "/attach"), strings.Contains(path, "/tty/"):
 		id = "j-2"
+	case strings.HasPrefix(path, "/v1/arrays"):
+		id = "a-3"
 	case strings.HasPrefix(path, "/v1/devices"):
 		id = "box:gpu0"
 	case strings.HasPrefix(path, "/v1/hosts"):
@@ -40,6 +42,7 @@ func sample(r route) (method, path, body string, headers []string) {
 		body = cmp.Or(map[string]string{
 			"POST /v1/jobs":               submitTrue,
 			"POST /v1/jobs:batch":         `{"jobs":[` + submitTrue + `]}`,
+			"POST /v1/arrays":             arrayOf(submitTrue),
 			"POST /v1/jobs/{id}/extend":   `{"submitter":"ann@box","max_runtime_seconds":900}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,

@@ -77,7 +77,7 @@ var (
 
 // routes lists all routes.
 func (s *server) routes() []route {
-	return slices.Concat(s.jobRoutes(), s.bundleRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
+	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.bundleRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {
@@ -102,6 +102,7 @@ func (s *server) jobRoutes() []route {
 				{"name", "only jobs with exactly this name", ""},
 				{"state", "only jobs in this state", ""},
 				{"hold", "only jobs inside this hold (complete ID)", ""},
+				{"array", "only members of this array, such as a-12", ""},
 				{"cursor", "next_cursor of the previous page, which includes the filters and the limit", ""},
 			}, waitParams...),
 			response: wire.JobList{},
@@ -249,7 +250,11 @@ func (s *server) fleetRoutes() []route {
 		}, {
 			pattern: "GET /v1/queue", role: model.RoleViewer, show: (*view).queue, changes: stateInterest,
 			summary: "List the next queued jobs in scheduling order, why they wait, and when they are expected to start.",
-			query:   append([]parameter{{"limit", "maximum number of jobs, 1 to 200 (default 20)", 0}}, waitParams...), response: wire.Queue{},
+			query: append([]parameter{
+				{"limit", "maximum number of jobs, 1 to 200 (default 20)", 0},
+				{"by_array", "list the arrays that have not ended, up to the limit, in place of their members", false},
+			}, waitParams...),
+			response: wire.Queue{},
 		}, {
 			pattern: "GET /v1/timeline", role: model.RoleViewer, show: (*view).timeline,
 			summary: "Show what each device has done, does, and is expected to do: jobs, holds, and times out of the pool.",

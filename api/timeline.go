@@ -85,6 +85,9 @@ func periodOf(j *model.Job, startMS int64) wire.Period {
 	if j.Kind == model.KindHold {
 		p.Kind, p.Reason = wire.PeriodHold, j.Note
 	}
+	if j.InArray() {
+		p.Array = model.ArrayID(j.Array)
+	}
 	if j.Idle != nil {
 		p.IdleSince = optionalTime(j.Idle.SinceMS)
 	}
@@ -111,9 +114,12 @@ func (v *view) addExpected(before time.Time, add func(devices []string, p wire.P
 // queue responds with the next jobs, and why they wait.
 func (v *view) queue(r *http.Request, who Identity) (any, error) {
 	query := queryOf(r)
-	limit := query.int("limit", 1, maxQueue, defaultQueue)
+	limit, byArray := query.int("limit", 1, maxQueue, defaultQueue), query.bool("by_array", false)
 	if query.err != nil {
 		return nil, query.err
+	}
+	if byArray {
+		return v.queueByArray(who, int(limit)), nil
 	}
 	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}}
 	for j := range v.AllQueued() {

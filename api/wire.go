@@ -92,6 +92,9 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	} else {
 		out.EnvNames = slices.Sorted(maps.Keys(j.Env))
 	}
+	if j.InArray() {
+		addArray(&out, who, j)
+	}
 	if j.SessionQueue && j.State != model.JobQueued && !j.AwaitsFiles() {
 		out.SessionSeconds = 0 // it applied only to the queue
 	}
@@ -239,7 +242,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		out.JobID = model.JobID(lease.Jobs[0])
 	}
 	if job := v.holderOf(lease); job != nil {
-		out.JobID, out.Command = job.ID(), job.Command
+		out.JobID, out.Command = job.ID(), job.ExpandedCommand()
 	}
 	return out
 }

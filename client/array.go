@@ -146,3 +146,9 @@ func (c *Client) ArrayMembers(ctx context.Context, id string, o MembersOptions) 
 func (c *Client) KillArray(ctx context.Context, id, submitter string) (*wire.Array, error) {
 	return change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(submitter, c.submitter)})
 }
+
+// QueueByArray is Queue with one entry for each array that has not ended, in place of its members. The limit
+// applies to the jobs and to the arrays.
+func (c *Client) QueueByArray(ctx context.Context, limit int) (*wire.Queue, error) {
+	return get[wire.Queue](ctx, c, "/v1/queue?by_array=true&limit="+strconv.Itoa(limit))
+}

@@ -126,3 +126,10 @@ type ArrayMembers struct {
 	// can be shorter than the limit.
 	NextCursor string `json:"next_cursor,omitempty"`
 }
+
+// QueuedArray is an array that has not ended, in the response to GET /v1/queue?by_array=true.
+type QueuedArray struct {
+	Array Array `json:"array"`
+	// Next is the first of its members in the queue, if it has any.
+	Next *JobView `json:"next,omitempty"`
+}

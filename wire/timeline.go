@@ -27,6 +27,7 @@ type Period struct {
 	// the latest end.
 	End       *time.Time `json:"end,omitempty"`
 	JobID     string     `json:"job_id,omitempty"`
+	Array     string     `json:"array,omitempty"` // of which the job is a member
 	Submitter string     `json:"submitter,omitempty"`
 	// Reason is why the device was out of the pool, or the reason of a hold.
 	Reason string `json:"reason,omitempty"`
@@ -49,4 +50,7 @@ const (
 type Queue struct {
 	Total int       `json:"total"` // number of queued jobs
 	Jobs  []JobView `json:"jobs"`
+	// With by_array, Arrays are the oldest arrays that have not ended, and MoreArrays counts the others.
+	Arrays     []QueuedArray `json:"arrays,omitempty"`
+	MoreArrays int           `json:"more_arrays,omitempty"`
 }

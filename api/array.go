@@ -1,0 +1,305 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"rcd/api/internal/eventlog"
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+func (s *server) arrayRoutes() []route {
+	return []route{
+		{
+			pattern: "POST /v1/arrays", role: model.RoleClient, write: change(s.submitArray), submits: true,
+			summary: "Submit one job for each combination of values, up to 10000, all or none.",
+			request: wire.ArrayRequest{}, status: http.StatusCreated, response: wire.Array{},
+			codes: []command.Code{command.ArrayTooLarge, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice,
+				command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
+				command.NotFound, command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady},
+		}, {
+			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest,
+			summary: "Show how many members of an array wait, run and have ended.",
+			query:   waitParams, response: wire.Array{}, codes: []command.Code{wire.CodeNotFound},
+		}, {
+			pattern: "GET /v1/arrays/{id}/members", role: model.RoleViewer, read: s.arrayMembers, edge: true,
+			summary: "List the members of an array with their values and results.",
+			query: append([]parameter{
+				{"result", "only members with this result: queued, running, succeeded, failed or cancelled", ""},
+				{"last_line", "add the last line of each member's output; the page can then end before the limit", false},
+				{"limit", "maximum number of members, 1 to 10000 (the default)", 0},
+				{"cursor", "next_cursor of the previous page: the ID of the job with which the page begins", ""},
+			}, waitParams...),
+			response: wire.ArrayMembers{}, codes: []command.Code{wire.CodeNotFound},
+		}, {
+			pattern: "POST /v1/arrays/{id}/kill", role: model.RoleClient, write: change(s.killArray),
+			summary: "Cancel the queued members of an array and kill the running ones, in one step. These are stopped after the response.",
+			request: wire.KillRequest{}, optional: true, response: wire.Array{}, codes: ownedCodes(command.NotCancellable, command.FeatureRefused),
+		},
+	}
+}
+
+// submitArray queues the members of an array. A known request ID returns the current state of the earlier array.
+func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest) (any, error) {
+	body, err := c.arraySpec(in)
+	if err != nil {
+		return nil, err
+	}
+	in.Job, _ = withoutBundle(in.Job)
+	in.Job.ClientCwd, in.Job.ClientVenv = "", ""
+	if c.compared, err = json.Marshal(in); err != nil {
+		return nil, err
+	}
+	if err := s.checkAnyGPU(ctx, in.Job, c.request()); err != nil {
+		return nil, err
+	}
+	if err := s.confirmBundles(ctx, c, body.Jobs, c.request()); err != nil {
+		return nil, err
+	}
+	if !c.startBy.IsZero() {
+		if body.Jobs[0].StartWithinMS = time.Until(c.startBy).Milliseconds(); body.Jobs[0].StartWithinMS <= 0 {
+			body.Jobs[0].StartWithinMS = model.StartNever
+		}
+	}
+	result, err := s.propose(ctx, c, body)
+	if err != nil {
+		return nil, err
+	}
+	return s.arrayAnswer(ctx, c, result)
+}
+
+// arraySpec converts the request to the command for the lease table.
+func (c *call) arraySpec(in wire.ArrayRequest) (*command.JobEnqueue, error) {
+	switch {
+	case len(in.Each) == 0:
+		return nil, badRequest(`each is empty; name an axis, such as [{"name":"seed","values":["1","2"]}]`)
+	case in.AtOnce < 0 || in.MaxFails < 0:
+		return nil, badRequest("at_once and max_fails cannot be negative; leave them out for no limit")
+	case in.Job.IdempotencyKey != "":
+		return nil, badRequest("an array has no idempotency_key; use the header %s", wire.HeaderRequestID)
+	case c.queueSessionS > 0:
+		return nil, badRequest("an array does not depend on its client; leave out the header %s", wire.HeaderQueueSession)
+	}
+	spec, err := c.jobSpec(in.Job)
+	if err != nil {
+		return nil, err
+	}
+	template := model.Template{Spec: spec}
+	for _, axis := range in.Each {
+		template.Each = append(template.Each, model.Axis{Name: axis.Name, Values: axis.Values})
+	}
+	switch err := template.Validate(); {
+	case errors.Is(err, model.ErrArraySize):
+		return nil, refuse(string(command.ArrayTooLarge), "%v", err)
+	case err != nil:
+		return nil, badRequest("%v", err)
+	}
+	// A higher limit has the same effect.
+	return &command.JobEnqueue{Jobs: []model.JobSpec{spec}, Each: template.Each,
+		AtOnce: uint32(min(in.AtOnce, model.MaxMembers)), MaxFails: uint32(min(in.MaxFails, model.MaxMembers))}, nil
+}
+
+// arrayAnswer returns the response to an accepted change of an array.
+func (s *server) arrayAnswer(ctx context.Context, _ *call, result command.Result) (any, error) {
+	if result.Array == nil {
+		return nil, refuse(wire.CodeNotFound, "the array of this request ID has been deleted; submit again with a new ID")
+	}
+	if result.Array.Ended() {
+		if v, err := s.viewOnce(ctx, ReadOptions{Stale: true}); err == nil {
+			return v.wireArray(result.Array), nil
+		}
+	}
+	return wireArray(result.Array), nil
+}
+
+// killArray cancels the queued members of an array, and requests the end of the others.
+func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	number, ok := model.ParseArrayID(c.target)
+	if !ok {
+		return nil, v.noArray(c.target)
+	}
+	// Detached has an effect only on lost hosts, so it holds unless one of them has just returned.
+	returned := slices.ContainsFunc(v.Active(), func(j *model.Job) bool {
+		agent := v.Agent(j.Host)
+		return j.Array == number && agent != nil && agent.WrittenOff && s.backend.Attached(j.Host)
+	})
+	result, err := s.propose(ctx, c, &command.JobKill{
+		Job: number, Array: true, By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
+		Detached: !returned,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.arrayAnswer(ctx, c, result)
+}
+
+// exactArray returns the array with an ID. There are no prefixes for arrays.
+func (v *view) exactArray(id string) (*model.ArraySummary, error) {
+	if number, ok := model.ParseArrayID(id); ok {
+		if a := v.Array(number); a != nil {
+			return a, nil
+		}
+	}
+	return nil, v.noArray(id)
+}
+
+// noArray returns the refusal for an ID that names no array. If it has the number of a job, it names that job's array.
+func (v *view) noArray(id string) error {
+	number, ok := model.ParseArrayID(id)
+	if !ok {
+		number, _ = model.ParseJobID(id)
+	}
+	switch job := v.Job(number); {
+	case job == nil:
+		return refuse(wire.CodeNotFound, "no such array %q; list jobs and their arrays with rc jobs", id)
+	case job.InArray():
+		return refuse(wire.CodeNotFound, "no such array %q; job %s is a member of %s", id, job.ID(), model.ArrayID(job.Array))
+	default:
+		return refuse(wire.CodeNotFound, "no such array %q; job %s is not a member of one", id, job.ID())
+	}
+}
+
+// arrayForJob returns the refusal for the ID of an array in a request about one job, or nil for another ID.
+func (v *view) arrayForJob(id string) error {
+	if _, ok := model.ParseArrayID(id); !ok {
+		return nil
+	}
+	a, err := v.exactArray(id)
+	if err != nil {
+		return err
+	}
+	return refuse(wire.CodeNotFound, "%s is an array, and this request is for one job; name a member, such as %s (rc jobs %[1]s lists them), or use /v1/arrays/%[1]s",
+		a.ID(), a.First.ID())
+}
+
+func (v *view) showArray(r *http.Request, _ Identity) (any, error) {
+	a, err := v.exactArray(r.PathValue("id"))
+	if err != nil {
+		return nil, err
+	}
+	return v.wireArray(a), nil
+}
+
+// arrayInterest returns the events that may change an array: those of its members.
+func arrayInterest(v *view, r *http.Request) (interest, error) {
+	a, err := v.exactArray(r.PathValue("id"))
+	if err != nil {
+		return interest{}, err
+	}
+	first, end := a.Number, a.Number+uint64(a.Size)
+	return interest{settle: listSettle, related: func(r *eventlog.Record) bool { return r.Job >= first && r.Job < end }}, nil
+}
+
+// maxMembersBytes limits the values and messages in one page of members. One value can have hundreds of
+// kilobytes, and belong to thousands of members.
+const maxMembersBytes = 8 << 20
+
+// membersQuery selects a page of members.
+type membersQuery struct {
+	result    wire.ArrayState // "": all
+	from      uint64          // the lowest job number
+	limit     int
+	lastLines bool
+}
+
+func parseMembers(r *http.Request) (membersQuery, error) {
+	q := queryOf(r)
+	want := membersQuery{
+		result: wire.ArrayState(q.Get("result")), lastLines: q.bool("last_line", false),
+		limit: int(q.int("limit", 1, model.MaxMembers, model.MaxMembers)),
+	}
+	if want.result != "" && !slices.Contains(wire.ArrayStates(), want.result) {
+		return want, badRequest("result %q is unknown; use queued, running, succeeded, failed or cancelled", want.result)
+	}
+	if text := q.Get("cursor"); text != "" {
+		var ok bool
+		if want.from, ok = model.ParseJobID(text); !ok {
+			return want, badRequest("invalid cursor; use next_cursor of the previous page, or omit it to start with the first member")
+		}
+	}
+	return want, q.err
+}
+
+// arrayMembers responds with a page of the table of an array.
+func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identity) error {
+	want, err := parseMembers(r)
+	if err != nil {
+		return err
+	}
+	v, err := s.viewWhen(r, who, false, arrayInterest)
+	if err != nil {
+		return err
+	}
+	a, err := v.exactArray(r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	out := wire.ArrayMembers{Array: v.wireArray(a), Members: []wire.ArrayMember{}}
+	var rows []*model.Job
+	bytes := 0
+	for _, job := range v.ArrayMembers(a.Number) {
+		if job.Number < want.from || want.result != "" && memberState(job) != want.result {
+			continue
+		}
+		if len(rows) == want.limit || bytes > maxMembersBytes {
+			out.NextCursor = job.ID()
+			break
+		}
+		member := v.wireMember(job)
+		bytes += len(member.Message) + textBytes(member.Values)
+		rows, out.Members = append(rows, job), append(out.Members, member)
+	}
+	if want.lastLines {
+		if !s.readers.Acquire(who.Scope) {
+			return errOverloaded
+		}
+		defer s.readers.Release(who.Scope)
+		if n := s.addLastLines(r, who, rows, out.Members); n < len(rows) {
+			out.Members, out.NextCursor = out.Members[:n], rows[n].ID()
+		}
+	}
+	return s.send(w, v.reply(w, out))
+}
+
+// queueByArray returns the next jobs that are not members of arrays, and the oldest arrays with their next members.
+func (v *view) queueByArray(who Identity, limit int) wire.Queue {
+	arrays := v.Arrays()
+	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}, MoreArrays: max(len(arrays)-limit, 0)}
+	sought := map[uint64]int{} // the position in out.Arrays, by the number of the array
+	for i, a := range arrays[:min(len(arrays), limit)] {
+		if out.Arrays = append(out.Arrays, wire.QueuedArray{Array: wireArray(a)}); a.Queued > 0 {
+			sought[a.Number] = i
+		}
+	}
+	position := 0
+	show := func(j *model.Job) wire.JobView {
+		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waiting(j)}
+		if j.InQueue() {
+			one.QueuePosition = position
+		}
+		return one
+	}
+	for j := range v.AllQueued() {
+		position++
+		switch i, first := sought[j.Array]; {
+		case len(out.Jobs) == limit && len(sought) == 0:
+			return out
+		case first:
+			out.Arrays[i].Next = new(show(j))
+			delete(sought, j.Array)
+		case !j.InArray() && len(out.Jobs) < limit:
+			out.Jobs = append(out.Jobs, show(j))
+		}
+	}
+	return out
+}

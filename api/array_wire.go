@@ -1,0 +1,163 @@
+package api
+
+import (
+	"maps"
+	"slices"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// wireArray returns the public form of an array, without the time of its end.
+func wireArray(a *model.ArraySummary) wire.Array {
+	out := wire.Array{
+		ID: a.ID(), Name: a.First.Name, Submitter: a.First.Submitter, State: arrayState(a), Command: append([]string{}, a.First.Command...),
+		Size: a.Size, Queued: a.Queued, Running: a.Running, Succeeded: a.Succeeded, Failed: a.Failed, Cancelled: a.Cancelled,
+		AtOnce: a.AtOnce, MaxFails: a.MaxFails, Message: a.Stopped, SubmittedAt: wireTime(a.First.SubmittedAtMS),
+	}
+	if a.Template != nil {
+		for _, axis := range a.Template.Each {
+			out.Axes = append(out.Axes, axis.Name)
+		}
+	}
+	return out
+}
+
+// wireArray returns the public form of an array.
+func (v *view) wireArray(a *model.ArraySummary) wire.Array {
+	out := wireArray(a)
+	if a.Ended() {
+		last := int64(0)
+		for _, job := range v.ArrayMembers(a.Number) {
+			last = max(last, job.FinishedAtMS)
+		}
+		out.FinishedAt = optionalTime(last)
+	}
+	return out
+}
+
+// wireArrays returns the arrays that have not ended, oldest first.
+func (v *view) wireArrays() (out []wire.Array) {
+	for _, a := range v.Arrays() {
+		out = append(out, wireArray(a))
+	}
+	return out
+}
+
+func arrayState(a *model.ArraySummary) wire.ArrayState {
+	switch {
+	case a.Queued == a.Size:
+		return wire.ArrayQueued
+	case !a.Ended():
+		return wire.ArrayRunning
+	case a.AllSucceeded():
+		return wire.ArraySucceeded
+	case a.Failed > 0:
+		return wire.ArrayFailed
+	}
+	return wire.ArrayCancelled
+}
+
+// memberState returns how its array counts a job.
+func memberState(j *model.Job) wire.ArrayState {
+	switch count := j.Tally(); {
+	case count.Queued > 0:
+		return wire.ArrayQueued
+	case count.Running > 0:
+		return wire.ArrayRunning
+	case count.Succeeded > 0:
+		return wire.ArraySucceeded
+	case count.Failed > 0:
+		return wire.ArrayFailed
+	}
+	return wire.ArrayCancelled
+}
+
+// wireMember returns a job as a row in the table of its array.
+func (v *view) wireMember(j *model.Job) wire.ArrayMember {
+	out := wire.ArrayMember{
+		JobID: j.ID(), Index: j.Index(), Result: memberState(j), State: j.State.String(), ExitCode: optionalCode(j.ExitCode),
+		DeviceID: j.Device(), StartedAt: optionalTime(j.StartedAtMS), FinishedAt: optionalTime(j.FinishedAtMS),
+	}
+	for _, value := range j.Values() {
+		out.Values = append(out.Values, value.Value)
+	}
+	end := v.now.UnixMilli()
+	if j.State.Terminal() {
+		out.Code, out.Message, end = j.EndCode().String(), j.EndText(), j.FinishedAtMS
+	}
+	if j.StartedAtMS != 0 {
+		out.DurationMS = max(end-j.StartedAtMS, 0)
+	}
+	return out
+}
+
+// addArray completes the public form of a member of an array. Its row has the command and the environment that all
+// members share.
+func addArray(out *wire.Job, who Identity, j *model.Job) {
+	out.Array, out.ArrayIndex = model.ArrayID(j.Array), new(j.Index())
+	if j.Template == nil {
+		return
+	}
+	spec := j.Expanded()
+	out.Command, out.Each = spec.Command, map[string]string{}
+	if j.OwnedBy(who.Scope, "") {
+		out.Env = spec.Env
+	} else {
+		out.EnvNames = slices.Sorted(maps.Keys(spec.Env))
+	}
+	for _, value := range j.Values() {
+		out.Each[value.Key] = value.Value
+	}
+}
+
+// maxRepeatedBytes limits the text in GET /v1/state that queued members repeat from their arrays. It is 400 bytes for each
+// of 10,000. The limits of the queue count this text once, so with an environment of 64 KiB it would be 640 MiB.
+const maxRepeatedBytes = 4 << 20
+
+// abridger converts the jobs of the queue, and abridges the members of arrays after maxRepeatedBytes.
+type abridger struct {
+	who   Identity
+	bytes int
+}
+
+func (a *abridger) wireJob(j *model.Job) wire.Job {
+	if j.Template == nil {
+		return wireJob(a.who, j)
+	}
+	if a.bytes <= maxRepeatedBytes {
+		out := wireJob(a.who, j)
+		a.bytes += len(out.Cwd) + textBytes(out.Command, out.EnvNames, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
+			dependencyBytes*len(j.After)
+		return out
+	}
+	row := *j
+	row.Template, row.Env, row.Cwd, row.Mounts, row.Notify, row.After = nil, nil, "", nil, nil, nil
+	row.Command = []string{textfmt.Ellipsis(j.Command[0], maxShownText), "…"}
+	out := wireJob(a.who, &row)
+	out.ArrayIndex, out.Abridged = new(j.Index()), true
+	return out
+}
+
+// The size of a dependency in JSON, and what a string needs besides its text.
+const (
+	dependencyBytes = 12
+	stringBytes     = 3
+)
+
+func textBytes(lists ...[]string) (n int) {
+	for _, list := range lists {
+		for _, text := range list {
+			n += stringBytes + len(text)
+		}
+	}
+	return n
+}
+
+func mapBytes(values map[string]string) (n int) {
+	for name, value := range values {
+		n += 2*stringBytes + len(name) + len(value)
+	}
+	return n
+}
