@@ -80,6 +80,8 @@ type happening struct {
 	Who  string
 	Text string
 	Job  string
+	// Array is that of the job. Each has only its latest event in the list.
+	Array string
 }
 
 func (v *visit) overview() (any, error) {
@@ -90,14 +92,20 @@ func (v *visit) overview() (any, error) {
 	err := inParallel(
 		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Client.Status(ctx, "") }),
 		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, p.Back, "") }),
-		into(v, &p.Queue, func(ctx context.Context) (*wire.Queue, error) { return v.Client.Queue(ctx, queueOnOverview) }),
+		into(v, &p.Queue, func(ctx context.Context) (*wire.Queue, error) { return v.QueueByArray(ctx, queueOnOverview) }),
 		into(v, &today, func(ctx context.Context) (*wire.Usage, error) { return v.Client.Usage(ctx, "user", "1d", false) }),
 	)
 	if err != nil {
 		return nil, err
 	}
 	p.Today, p.Spare = today.Total, max(p.Status.Controllers.Reachable-p.Status.Controllers.Needed, 0)
-	for _, j := range p.Queue.Jobs {
+	next := slices.Clone(p.Queue.Jobs)
+	for _, a := range p.Queue.Arrays {
+		if a.Next != nil {
+			next = append(next, *a.Next)
+		}
+	}
+	for _, j := range next {
 		if at := j.Job.QueuedAt; at != nil && (p.Longest == nil || at.Before(*p.Longest)) {
 			p.Longest = at
 		}
@@ -151,6 +159,12 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 		if len(last) == eventsShown && !h.At.After(last[eventsShown-1].At) {
 			return // there can be thousands
 		}
+		if i := slices.IndexFunc(last, func(other happening) bool { return h.Array != "" && other.Array == h.Array }); i >= 0 {
+			if h.At.Before(last[i].At) {
+				return
+			}
+			last = slices.Delete(last, i, i+1)
+		}
 		at, _ := slices.BinarySearchFunc(last, h.At, func(other happening, at time.Time) int { return cmp.Or(at.Compare(other.At), -1) })
 		last = slices.Insert(last, at, h)
 		last = last[:min(len(last), eventsShown)]
@@ -169,9 +183,9 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 			if p.Kind == wire.PeriodHold {
 				verb = "took"
 			}
-			add(happening{At: p.Start, Who: p.Submitter, Text: verb, Job: p.JobID})
+			add(happening{At: p.Start, Who: p.Submitter, Text: verb, Job: p.JobID, Array: p.Array})
 			if p.End != nil && !p.End.After(t.Now) {
-				add(happening{At: *p.End, Who: p.Submitter, Text: "is done with", Job: p.JobID})
+				add(happening{At: *p.End, Who: p.Submitter, Text: "is done with", Job: p.JobID, Array: p.Array})
 			}
 		}
 	}
@@ -227,6 +241,9 @@ func (v *visit) search() (any, error) {
 	text := strings.TrimSpace(v.r.URL.Query().Get("q"))
 	if text == "" {
 		return nil, redirect("/jobs")
+	}
+	if arrayID.MatchString(text) {
+		return nil, redirect(pathOf("arrays", text))
 	}
 	if jobID.MatchString(text) {
 		return nil, redirect(pathOf("jobs", "j-"+strings.TrimPrefix(text, "j-")))

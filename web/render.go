@@ -69,6 +69,11 @@ var functions = template.FuncMap{
 	"requested":  requested,
 	"parentPath": parentPath,
 	"usedSoFar":  wire.UsedSoFar,
+
+	"shares":       sharesOf,
+	"words":        func(command []string) string { return commandText(&wire.Job{Command: command}) },
+	"brief":        func(text string) string { return textfmt.Ellipsis(text, wire.MaxLastLine) },
+	"milliseconds": func(ms int64) string { return duration(time.Duration(ms) * time.Millisecond) },
 }
 
 // render sends a page.
@@ -105,6 +110,8 @@ func section(path string) string {
 	switch first {
 	case "hosts", "holds":
 		return "devices"
+	case "arrays":
+		return "jobs"
 	}
 	return first
 }

@@ -213,6 +213,7 @@ async function sampleGPUs() {
   part.hidden = !part.querySelector("li"); // the page may have been made before the host answered
 }
 setInterval(sampleGPUs, 5000);
+setInterval(() => document.querySelector("[data-poll]") && refresh(), 5000); // the last lines of an array change without events
 
 for (const part of document.querySelectorAll("[data-live]")) shown.set(part.id, sent(part));
 adopt(document);

@@ -1,0 +1,125 @@
+package web
+
+import (
+	"context"
+	"net/url"
+	"regexp"
+	"time"
+
+	"rcd/client"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const (
+	membersOnPage = 200
+	// lastLinesTimeout limits how long a page waits for the output of hosts that do not respond.
+	lastLinesTimeout = 3 * time.Second
+)
+
+var arrayID = regexp.MustCompile(`^a-[0-9]+$`)
+
+// arrayPage shows an array with one page of its members.
+type arrayPage struct {
+	*wire.ArrayMembers
+	Result  wire.ArrayState // the filter, or ""
+	Mine    bool            // the person may stop it
+	Waiting *wire.JobView   // the first queued member
+	Deleted bool            // the history no longer has all members
+	// The addresses of other pages, or "".
+	First, Previous, Next, Last string
+}
+
+func (v *visit) array() (any, error) {
+	id, q := v.r.PathValue("id"), v.r.URL.Query()
+	p := arrayPage{Result: wire.ArrayState(q.Get("result"))}
+	o := client.MembersOptions{Result: p.Result, Cursor: q.Get("cursor"), Limit: membersOnPage, LastLines: true}
+	ctx, cancel := context.WithTimeout(v.ctx, lastLinesTimeout)
+	defer cancel()
+	var err error
+	if p.ArrayMembers, err = v.ArrayMembers(ctx, id, o); err != nil && ctx.Err() != nil {
+		o.LastLines = false
+		if p.ArrayMembers, err = v.ArrayMembers(v.ctx, id, o); err == nil {
+			for i := range p.Members {
+				p.Members[i].LastLineMissing = p.Members[i].StartedAt != nil
+			}
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	a := &p.Array
+	v.title, p.Mine = a.ID, v.mine(&wire.Job{Submitter: a.Submitter}) && !v.stale
+	p.Deleted = o.Cursor == "" && p.NextCursor == "" && len(p.Members) < selected(a, p.Result)
+	p.addLinks(o.Cursor)
+	if a.Queued > 0 { // the page is useful without it
+		if next, err := v.ArrayMembers(v.ctx, id, client.MembersOptions{Result: wire.ArrayQueued, Limit: 1}); err == nil && len(next.Members) > 0 {
+			p.Waiting, _ = v.JobView(v.ctx, next.Members[0].JobID)
+		}
+	}
+	return p, nil
+}
+
+// selected returns the number of members with a result, or of all for "".
+func selected(a *wire.Array, result wire.ArrayState) int {
+	if result == "" {
+		return a.Size
+	}
+	return a.Count(result)
+}
+
+// addLinks sets the addresses of the pages around the one at a cursor. Without a filter, the IDs are consecutive, so
+// that the previous and the last page are known.
+func (p *arrayPage) addLinks(cursor string) {
+	link := func(cursor string) string {
+		q := url.Values{}
+		if p.Result != "" {
+			q.Set("result", string(p.Result))
+		}
+		if cursor != "" {
+			q.Set("cursor", cursor)
+		}
+		return (&url.URL{Path: pathOf("arrays", p.Array.ID), RawQuery: q.Encode()}).String()
+	}
+	first, _ := model.ParseArrayID(p.Array.ID)
+	if at, _ := model.ParseJobID(cursor); at > first {
+		if p.First = link(""); p.Result == "" && at > first+membersOnPage {
+			p.Previous = link(model.JobID(at - membersOnPage))
+		}
+	}
+	if p.NextCursor != "" {
+		if p.Next = link(p.NextCursor); p.Result == "" {
+			p.Last = link(model.JobID(first + uint64((p.Array.Size-1)/membersOnPage*membersOnPage)))
+		}
+	}
+}
+
+func (v *visit) killArray() (string, error) {
+	id, submitter := v.r.PathValue("id"), v.name
+	if submitter == "" { // a token without a name
+		a, err := v.Array(v.ctx, id)
+		if err != nil {
+			return "", err
+		}
+		submitter = a.Submitter
+	}
+	_, err := v.KillArray(v.ctx, id, submitter)
+	return pathOf("arrays", id), err
+}
+
+// share is the part of an array's members that is in one state.
+type share struct {
+	State       wire.ArrayState
+	From, Count int // From is the number of members in the shares before it
+}
+
+// sharesOf returns the shares that have members.
+func sharesOf(a wire.Array) (shares []share) {
+	from := 0
+	for _, state := range wire.ArrayStates() {
+		if n := a.Count(state); n > 0 {
+			shares, from = append(shares, share{state, from, n}), from+n
+		}
+	}
+	return shares
+}

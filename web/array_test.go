@@ -1,0 +1,69 @@
+package web
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/wire"
+)
+
+// labWithArray adds a-1, of whose 10,000 members j-1 runs and j-2 is the next.
+func labWithArray() *fakeAPI {
+	bodies := lab(1, 1, 4)
+	a := wire.Array{
+		ID: "a-1", Name: "lr", Submitter: "ann", State: wire.ArrayRunning, Command: []string{"train", "{seed}"}, Axes: []string{"seed"},
+		Size: 10_000, Queued: 9_998, Running: 1, Failed: 1, AtOnce: 4, SubmittedAt: now,
+	}
+	bodies["/v1/arrays/a-1/members"] = wire.ArrayMembers{Array: a, NextCursor: "j-601", Members: slices.Repeat([]wire.ArrayMember{
+		{JobID: "j-2", Values: []string{"<b>7\u202e"}, Result: wire.ArrayFailed, State: "failed", Message: "failed with exit code 3",
+			StartedAt: at(-time.Hour), DurationMS: 90_000, LastLine: "<script>loss 0.25"},
+		{JobID: "j-3", Values: []string{"8"}, Result: wire.ArrayRunning, LastLineMissing: true},
+	}, membersOnPage/2)}
+	next := bodies["/v1/jobs/j-2"].(wire.JobView)
+	next.Job.Array, next.Job.Each = "a-1", map[string]string{"seed": "7"}
+	bodies["/v1/jobs/j-2"] = next
+	bodies["/v1/queue"] = wire.Queue{Total: a.Queued, Arrays: []wire.QueuedArray{{Array: a, Next: &next}}}
+	for i := range bodies["/v1/timeline"].(wire.Timeline).Devices[0].Periods {
+		bodies["/v1/timeline"].(wire.Timeline).Devices[0].Periods[i].Array = "a-1"
+	}
+	return &fakeAPI{bodies: bodies}
+}
+
+func TestAnArrayHasAPageToWhichItsLineAndItsMembersLink(t *testing.T) {
+	b := open(t, labWithArray(), false)
+	for path, wants := range map[string][]string{
+		"/arrays/a-1?cursor=j-401": {
+			`<th scope="col">seed</th>`, `&lt;b&gt;7\u202e`, "failed with exit code 3", "1 min", "&lt;script&gt;loss 0.25", "not available", "all 2 GPUs are busy",
+			"9998 queued", "data-poll", `href="/arrays/a-1">First`, `cursor=j-201">Previous`, `cursor=j-601">Next`, `cursor=j-9801">Last`,
+		},
+		"/arrays/a-1?result=failed": {`aria-current="true">1 failed`, `href="/arrays/a-1?cursor=j-601&amp;result=failed">Next`},
+		"/search?q=a-1":             {"Stop a-1"},
+		"/jobs/j-2":                 {`href="/arrays/a-1"`, "seed=7"},
+		"/":                         {`href="/arrays/a-1"`, "1 failed, 1 running, 9998 queued", "all 2 GPUs are busy"},
+	} {
+		status, page := b.get(path)
+		for _, want := range wants {
+			if status != 200 || !strings.Contains(page, want) {
+				t.Errorf("%s: status %d, without %q", path, status, want)
+			}
+		}
+	}
+	_, page := b.get("/")
+	if _, events, _ := strings.Cut(page, `id="recent"`); strings.Count(events, `href="/jobs/`) != 1 || strings.Contains(page, "No job waits") {
+		t.Errorf("the overview does not show the array once:\n%s", events)
+	}
+}
+
+func TestOnlyItsOwnerGetsTheButtonThatStopsAnArray(t *testing.T) {
+	api := labWithArray()
+	b := open(t, api, false)
+	if status, _ := b.post("/arrays/a-1/kill", nil); status != 200 || !slices.Equal(api.posted, []string{"/v1/arrays/a-1/kill"}) {
+		t.Errorf("status %d, requests %q", status, api.posted)
+	}
+	api.bodies["/v1/whoami"] = wire.Whoami{Role: "client", Name: "bob"}
+	if status, page := b.get("/arrays/a-1"); status != 200 || strings.Contains(page, "Stop a-1") {
+		t.Errorf("for another user: %d\n%s", status, page)
+	}
+}
