@@ -134,15 +134,15 @@ func (t *Tools) others(ctx context.Context, a *Answer) string {
 			t.mu.Unlock()
 			continue
 		}
-		view, err := t.client.JobView(ctx, o.id)
+		state, ended, err := t.stateByID(ctx, o.id)
 		if err != nil {
 			break
 		}
 		t.mu.Lock()
-		if o.over = client.Terminal(&view.Job); o.lost {
-			lost = append(lost, StateOf(view))
+		if o.over = ended; o.lost {
+			lost = append(lost, state)
 		} else if !o.over && !a.lists {
-			running = append(running, StateOf(view))
+			running = append(running, state)
 		}
 		o.lost = false
 		t.mu.Unlock()
@@ -185,8 +185,9 @@ type RunArgs struct {
 	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in."`
-	After      []string          `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
-	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
+	ArrayArgs
+	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
+	AfterAny []string `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
 }
@@ -203,6 +204,10 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		return nil, &failure.Usage{Text: "command is empty"}
 	case in.In == "" && maxRuntime == 0:
 		return nil, &failure.Usage{Text: `max_runtime is missing; add the time after which the job must end, such as "max_runtime":"1h"`}
+	}
+	members, warnings, err := in.members()
+	if err != nil {
+		return nil, err
 	}
 	place := in.placement()
 	if in.In != "" {
@@ -232,11 +237,16 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	o, err := t.submit(requestID, in, func(o *order, placed func(string)) error {
 		r := t.track(t.ctx, o.messages)
 		r.AnyGPU, r.Files, request.RequestID = place.AnyGPU, in.Sync, o.requestID
-		if hold != nil {
+		if r.Members = members; hold != nil {
 			r.Enter(hold, &request)
 		}
 		if err := r.Submit(r.Complete(request)); err != nil {
 			return err
+		}
+		if members != nil {
+			o.startsLater = r.Array.State == wire.ArrayQueued && (in.Sync != "" || len(in.After)+len(in.AfterAny) > 0)
+			placed(r.Array.ID)
+			return nil
 		}
 		o.startsLater = len(r.Job.Gates) > 0 || r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
 		placed(r.Job.ID)
@@ -251,7 +261,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	}
 	a, err := t.follow(ctx, o, wait, progress)
 	if err == nil {
-		a.Message += in.warning() + batchWarning(in)
+		a.Message += in.warning() + batchWarning(in) + warnings
 	}
 	return a, err
 }

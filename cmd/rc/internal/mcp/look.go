@@ -23,13 +23,18 @@ import (
 const maxQueue = 10
 
 type StatusArgs struct {
-	ID   string `json:"id,omitempty" jsonschema:"Show the details of this job, such as why it waits, or of this device, including the rules of its owner. Examples: j-48213, box:gpu0."`
+	ID   string `json:"id,omitempty" jsonschema:"Show the details of this job or array, such as why it waits, or of this device, including the rules of its owner. Examples: j-48213, a-12, box:gpu0."`
 	Name string `json:"name,omitempty" jsonschema:"List the newest jobs with this name instead, also those that have ended."`
 }
 
 // Status shows what is free, what waits and the jobs of the user, or one job or device.
 func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Answer, error) {
 	var out strings.Builder
+	if found, err := t.cluster(nil).FindArray(ctx, in.ID); err != nil {
+		return nil, err
+	} else if found != nil {
+		return t.arrayStatus(ctx, found), nil
+	}
 	if in.ID != "" {
 		if err := t.printDetails(ctx, &out, in.ID); err != nil {
 			return nil, err
@@ -120,7 +125,7 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, state *wire.State, me
 	}
 	printFirst(w, "free:", free)
 	printFirst(w, "used outside rc:", outside)
-	jobs := describe.PsJobs(state, "")
+	jobs := describe.JoinArrays(describe.PsJobs(state, ""), state.Arrays)
 	mine := slices.DeleteFunc(slices.Clone(jobs), func(j describe.PsJob) bool { return j.Submitter != me })
 	others := slices.DeleteFunc(jobs, func(j describe.PsJob) bool { return j.Submitter == me || j.QueuePlace == 0 })
 	list := describe.PsListing(t.Now())
@@ -255,11 +260,14 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 }
 
 type StopArgs struct {
-	Job string `json:"job" jsonschema:"Complete ID of the job or hold, such as j-48213."`
+	Job string `json:"job" jsonschema:"Complete ID of the job, hold or array, such as j-48213 or a-12."`
 }
 
 // Stop stops a job or releases a hold, and waits for its end up to job.CancelWait.
 func (t *Tools) Stop(ctx context.Context, in StopArgs, _ func(string)) (*Answer, error) {
+	if describe.IsArrayID(in.Job) {
+		return t.stopArray(ctx, in.Job)
+	}
 	j, err := t.client.Job(ctx, in.Job)
 	if err != nil {
 		return nil, err

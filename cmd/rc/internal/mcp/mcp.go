@@ -52,8 +52,8 @@ func (t *Tools) Close() {
 type Answer struct {
 	Message    string `json:"message" jsonschema:"what has happened, what is still running, and the next call"`
 	Output     string `json:"output,omitempty" jsonschema:"output of the job"`
-	Job        string `json:"job,omitempty" jsonschema:"ID of the job or hold"`
-	State      string `json:"state,omitempty" jsonschema:"queued, assigned, running, succeeded, failed, killed or lost"`
+	Job        string `json:"job,omitempty" jsonschema:"ID of the job, hold or array"`
+	State      string `json:"state,omitempty" jsonschema:"queued, assigned, running, succeeded, failed, killed or lost; an array can be cancelled"`
 	Ended      bool   `json:"ended,omitempty" jsonschema:"whether the job has ended"`
 	ExitCode   *int   `json:"exit_code,omitempty"`
 	Origin     string `json:"origin,omitempty" jsonschema:"the side that ended a job that has not succeeded: job, user, device, host or agent"`

@@ -30,7 +30,8 @@ const (
 )
 
 type OutputArgs struct {
-	Job    string `json:"job" jsonschema:"ID of the job, such as j-48213."`
+	Job    string `json:"job" jsonschema:"ID of the job, such as j-48213, or of an array, such as a-12, whose output is one line for each job."`
+	Result string `json:"result,omitempty" jsonschema:"For an array: only its jobs that are queued, running, succeeded, failed or cancelled."`
 	Offset int64  `json:"offset,omitempty" jsonschema:"Begin at this offset, such as next_offset of the last result. Default: 0."`
 	Tail   int    `json:"tail,omitempty" jsonschema:"Return only this number of last lines instead."`
 	Limit  int    `json:"limit,omitempty" jsonschema:"Maximum size in bytes, up to 50000. Default: 10000."`
@@ -42,6 +43,9 @@ func (t *Tools) Output(ctx context.Context, in OutputArgs, progress func(string)
 	switch {
 	case in.Offset < 0 || in.Tail < 0 || in.Limit < 0 || in.Wait < 0:
 		return nil, &failure.Usage{Text: "offset, tail, limit and wait cannot be negative"}
+	case describe.IsArrayID(in.Job):
+	case in.Result != "":
+		return nil, &failure.Usage{Text: "result is for an array, such as a-12; leave it out for a job"}
 	case len(in.Job) < job.MinPrefix:
 		return nil, job.TooShort("job", in.Job)
 	}
@@ -52,6 +56,9 @@ func (t *Tools) Output(ctx context.Context, in OutputArgs, progress func(string)
 
 // report waits for a job until limited ends, and returns its state and its output.
 func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress func(string)) (*Answer, error) {
+	if describe.IsArrayID(in.Job) {
+		return t.reportArray(ctx, limited, in, progress)
+	}
 	view, err := t.await(ctx, limited, in.Job, progress)
 	if err != nil {
 		return nil, err
@@ -71,6 +78,9 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	}
 	if ranks := client.Ranks(job); len(ranks) > 1 {
 		a.Message += ". This is the output of the first host; the jobs on the others are " + strings.Join(ranks[1:], ", ")
+	}
+	if job.Array != "" {
+		a.Message += ". It is a member of array " + job.Array
 	}
 	if hint := nextSteps(view); hint != "" {
 		a.Message += ". " + hint

@@ -6,7 +6,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits for a command for some seconds; after that, it continues, and output reads on. For several commands on one device, use hold, then run with "in", then stop. Stop what you no longer need, because others wait for it.
+const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits for a command for some seconds; after that, it continues, and output reads on. For several commands on one device, use hold, then run with "in", then stop. For one command with many values, use run with "each". Stop what you no longer need, because others wait for it.
 The host does not have your local files: use "sync" with a directory. To copy results back, run in a shell: rc cp JOB:PATH .`
 
 // Serve serves the tools until the client disconnects or t.ctx ends.
@@ -22,7 +22,7 @@ func newServer(t *Tools, version string) *mcp.Server {
 	add(server, t, "run", "Run a command on a device. Waits for a free device and for the end of the command, but only for some time: then the job continues, and the result contains its ID.", runs, t.Run)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
 	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
-	add(server, t, "stop", "Stop a job, or release a hold and stop the jobs inside.", ends, t.Stop)
+	add(server, t, "stop", "Stop a job or an array, or release a hold and stop the jobs inside.", ends, t.Stop)
 	return server
 }
 
