@@ -125,7 +125,7 @@ func wireSettings(now model.Settings) wire.Settings {
 	out := wire.Settings{Settings: map[string]int64{}, Defaults: map[string]int64{}}
 	for _, name := range fsm.SettingNames() {
 		out.Settings[name], _ = fsm.SettingValue(now, name)
-		out.Defaults[name], _ = fsm.SettingValue(model.DefaultSettings(), name)
+		out.Defaults[name] = fsm.SettingDefault(name)
 	}
 	return out
 }

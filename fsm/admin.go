@@ -97,9 +97,10 @@ func (t *txn) configSet(b *command.ConfigSet) outcome {
 }
 
 func (t *txn) setSettings(next model.Settings) {
-	aging := t.settings.AgingMS != next.AgingMS
+	was := t.settings
 	t.settings = next
-	if aging {
+	t.adjustTurns(&was)
+	if was.AgingMS != next.AgingMS {
 		t.rekeyQueue()
 	}
 	if next.IdleAfterMS == 0 {

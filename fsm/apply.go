@@ -200,7 +200,11 @@ func (t *txn) result(a outcome) command.Result {
 			continue // pruned by a later command
 		}
 		r.Jobs = append(r.Jobs, j)
-		r.Positions = append(r.Positions, t.QueuePosition(number))
+		position := 0
+		if !t.settings.FairTurns { // with turns, it costs a scan
+			position = t.QueuePosition(number)
+		}
+		r.Positions = append(r.Positions, position)
 		if slices.Contains(t.notPlaced, number) {
 			r.Code = command.NotPlaced
 		}

@@ -154,9 +154,11 @@ func BenchmarkEnqueueQueues(b *testing.B) {
 
 // BenchmarkFinishPlaces ends a job whose device goes to the next job. The devices are far apart in
 // the tables, as in a real cluster.
-func BenchmarkFinishPlaces(b *testing.B) {
+func BenchmarkFinishPlaces(b *testing.B) { eachSize(b, finishes(), submitAgain) }
+
+func finishes() func(l *log, n int) []any {
 	at := 0
-	eachSize(b, func(l *log, n int) (bodies []any) {
+	return func(l *log, n int) (bodies []any) {
 		devices := l.m.View().Counts().Devices
 		for range min(n, devices/2) {
 			at += 7919 // a prime, so that every device is visited before one repeats
@@ -164,19 +166,22 @@ func BenchmarkFinishPlaces(b *testing.B) {
 			bodies = append(bodies, exited(l.job(lease.Jobs[0]), "i1", 0))
 		}
 		return bodies
-	}, func(l *log, results []command.Result) {
-		var body command.JobEnqueue
-		for _, r := range results {
-			j := l.job(l.m.View().Lease(l.device(r.Jobs[0].Device()).Lease).Jobs[0])
-			s := selecting(j.Selector)
-			if j.Pinned != "" {
-				s = pinned(j.Pinned)
-			}
-			body.Jobs = append(body.Jobs, s)
+	}
+}
+
+// submitAgain replaces the queued jobs that got the devices of finished ones.
+func submitAgain(l *log, results []command.Result) {
+	var bodies []any
+	for _, r := range results {
+		j := l.job(l.m.View().Lease(l.device(r.Jobs[0].Device()).Lease).Jobs[0])
+		s := selecting(j.Selector)
+		if j.Pinned != "" {
+			s = pinned(j.Pinned)
 		}
-		l.ok(&body)
-		l.entries = nil
-	})
+		bodies = append(bodies, submit(ofUser(j.Submitter, forS(s, j.MaxRuntimeS))))
+	}
+	l.many(bodies...)
+	l.entries = nil
 }
 
 // loadedSets returns a log with hosts of eight devices, each used by one job, and this many queued

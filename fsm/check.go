@@ -56,6 +56,7 @@ func (m *Machine) Check() error {
 	c.indexes()
 	sched := newScheduler(v) // its results do not depend on earlier entries
 	c.placements(sched)
+	c.turns(sched)
 	if is, want := fmt.Sprintf("%+v", v.reservation), fmt.Sprintf("%+v", sched.Reservation()); is != want {
 		c.found("the reservation is %s, computed from the rows %s", is, want)
 	}
@@ -313,6 +314,7 @@ func (c *checker) placements(s *scheduler.Scheduler) {
 func (c *checker) indexes() {
 	v, want := c.v, emptyView()
 	want.jobs, want.requests = v.jobs, v.requests
+	want.settings = v.settings
 	want.buildIndexes()
 	for i, x := range v.indexes() {
 		if !x.equal(want.indexes()[i]) {

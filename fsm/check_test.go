@@ -89,7 +89,7 @@ func TestEveryTableAndIndexIsListed(t *testing.T) {
 		switch kind, _, _ := strings.Cut(field.Type.Name(), "["); kind {
 		case "table":
 			tables++
-		case "index", "holdings":
+		case "index", "holdings", "tallies", "dependents":
 			indexes++
 		}
 	}

@@ -60,8 +60,9 @@ const (
 	tableUsage    tableID = 13
 	tableParts    tableID = 14
 	tableArrays   tableID = 15
+	tableTurns    tableID = 16
 
-	lastTable = tableArrays
+	lastTable = tableTurns
 )
 
 // rowSum returns the share of one row in the digest.

@@ -84,18 +84,21 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 	uptime := v.uptimeAt(nowMS)
 	offset := nowMS - uptime
 	t := newTrial(v)
-	var last scheduler.Order
+	var last *model.Job
 	for j := range v.Queued() {
 		if len(t.jobs) == MaxForecast {
 			f.limited = true
 			break
 		}
 		t.add(j)
-		last = scheduler.OrderOf(j)
+		last = j
 	}
 	if extra != nil {
-		if !f.limited || scheduler.OrderOf(extra).Less(last) {
+		if !f.limited || v.amongFirst(extra, last) {
 			t.add(extra)
+		}
+		if _, known := v.Standing(extra.Submitter); !known {
+			t.sched.SetSince(extra.Submitter, uptime)
 		}
 		f.last = extra.Number
 	}
@@ -174,7 +177,10 @@ func (t *trial) place(uptimeMS int64, placed func(j *model.Job, devices []string
 		j := *t.jobs[number]
 		delete(t.jobs, number)
 		t.sched.Remove(&j)
-		t.sched.Use(j.Submitter, model.CountDevices(devices))
+		if n := model.CountDevices(devices); n > 0 {
+			t.sched.Use(j.Submitter, n)
+			t.sched.SetSince(j.Submitter, uptimeMS)
+		}
 		setCeiling(t.v, &j, devices)
 		end := int64(0)
 		if j.MaxRuntimeS != 0 {

@@ -183,7 +183,7 @@ func (t *txn) adoptLease(host string, refs []model.JobRef, devices []string) {
 	}
 	lease.Kind, lease.Note = jobs[0].Kind, jobs[0].Note
 	t.leases.put(lease)
-	t.sched.Use(lease.Holder, model.CountDevices(devices))
+	t.use(&lease, 1)
 	for _, id := range devices {
 		d := *t.mustDevice(id)
 		d.Lease, d.HighestLease = lease.Number, max(d.HighestLease, lease.Number)

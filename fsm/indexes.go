@@ -77,6 +77,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	was, is := keysOf(old), keysOf(now)
 	v.queue.move(was.queue, is.queue)
 	v.indexGates(old, now)
+	v.indexLine(old, now)
 	v.indexMember(old, now)
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"rcd/docs"
-	"rcd/model"
 )
 
 // settingsHead is the beginning of docs/reference/settings.md.
@@ -26,13 +25,12 @@ parentheses.
 func TestReferenceOfSettings(t *testing.T) {
 	var page strings.Builder
 	page.WriteString(settingsHead)
-	defaults := model.DefaultSettings()
 	for _, r := range settingRules {
 		if r.effect == "" {
 			t.Errorf("%s has no description", r.name)
 		}
 		fmt.Fprintf(&page, "| `%s` | %s | %s to %s | %s |\n", r.name,
-			quantity(r.name, r.get(&defaults)), quantity(r.name, r.min), quantity(r.name, r.max), r.effect)
+			quantity(r.name, SettingDefault(r.name)), quantity(r.name, r.min), quantity(r.name, r.max), r.effect)
 	}
 	docs.Check(t, "..", "settings.md", page.String(), *update)
 }

@@ -70,6 +70,8 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Hardware = v.meta.Feature >= levelGPUs
 	s.Racks = v.meta.Feature >= levelRacks
 	s.Units = v.meta.Feature >= levelUnits
+	s.LargeJobs = v.meta.Feature >= levelTurns
+	v.loadTurns(s)
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
 	}
@@ -192,6 +194,7 @@ func (m *Machine) attempt(t *txn, commands []command.Command) (name string) {
 		m.afterCommands(t)
 	}
 	t.schedule()
+	t.settleTurns()
 	t.buildResults()
 	t.seal(&m.hash)
 	t.assertEntry()

@@ -78,6 +78,7 @@ func TestASuspectDeviceKeepsNoJobWaitingThatHasNoOtherChoice(t *testing.T) {
 
 func TestAJobPassesThoseOfAUserForWhomTheDeviceIsPaused(t *testing.T) {
 	l := atNewest(t)
+	l.ok(configured("fair_turns", 0)) // else it would be the turn of bob anyway
 	l.queued(pinned("box:gpu1"))
 	var jobs []uint64
 	for _, user := range []string{"ann", "ann", "ann", "ann", "bob"} {

@@ -29,7 +29,7 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 		AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term,
 	}
 	t.leases.put(lease)
-	t.sched.Use(lease.Holder, model.CountDevices(devices))
+	t.use(&lease, 1)
 	setCeiling(t.View, &job, devices)
 	for _, id := range devices {
 		d := *t.mustDevice(id)
@@ -170,7 +170,7 @@ func (t *txn) leaveLease(l *model.Lease, job uint64, after func(*txn, *model.Dev
 	last := len(l.Jobs) == 1
 	if last {
 		t.leases.remove(l.Number)
-		t.sched.Use(l.Holder, -model.CountDevices(l.Devices))
+		t.use(l, -1)
 		t.emit(command.Event{Kind: command.EventLeaseEnded, Lease: l.Number, Host: l.Host})
 	} else {
 		row := *l

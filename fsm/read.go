@@ -241,6 +241,9 @@ func (v *View) String() string {
 
 // Queued yields the queued jobs in scheduling order, without those at a gate; see AllQueued.
 func (v *View) Queued() iter.Seq[*model.Job] {
+	if v.settings.FairTurns {
+		return v.inTurns
+	}
 	return func(yield func(*model.Job) bool) {
 		v.queue.tree.Scan(func(o scheduler.Order) bool { return yield(v.jobs.get(o.Number)) })
 	}
@@ -277,13 +280,15 @@ func (v *View) jobsAt(x *index[scheduler.Order], at int64) []*model.Job {
 }
 
 // QueuePosition returns the place of a job from 1, or 0 if it is not queued. It counts the jobs
-// ahead that are pinned to the same device or, for a job with a selector, all jobs ahead. The cost
-// does not depend on the length of the queue.
+// ahead that are pinned to the same device or, for a job with a selector, all jobs ahead. Without
+// fair_turns, the cost does not depend on the length of the queue.
 func (v *View) QueuePosition(number uint64) int {
 	j := v.jobs.get(number)
 	switch {
 	case j == nil || !j.InQueue():
 		return 0
+	case v.settings.FairTurns:
+		return v.positionInTurns(j)
 	case j.Pinned == "" || j.PerHost() > 1:
 		return v.queue.rank(scheduler.OrderOf(j)) + 1
 	}

@@ -127,6 +127,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 		t.tokens.put(own)
 	}
 	t.dropUnplaced(b.Queue)
+	t.reviewTurns()
 	t.beginCapacity(backup.meta.Feature)
 	if t.meta.Feature >= levelLost {
 		t.forgetTerms()

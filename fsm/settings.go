@@ -32,6 +32,8 @@ const (
 var settingRules = []setting{
 	{"aging_ms", 0, 30 * dayMS, func(s *model.Settings) *int64 { return &s.AgingMS }, nil,
 		"waiting time that one level of `--priority` is worth; 0 means that only the priority counts"},
+	{"fair_turns", 0, 1, nil, func(s *model.Settings) *bool { return &s.FairTurns },
+		"1: users take turns in the queue; 0: jobs are sorted only by time and priority, as in a cluster that was upgraded"},
 	{"finished_age_ms", minuteMS, 3650 * dayMS, func(s *model.Settings) *int64 { return &s.FinishedAgeMS }, nil,
 		"finished jobs are deleted after this time"},
 	{"flap_limit", 0, 1000, func(s *model.Settings) *int64 { return &s.FlapLimit }, nil,
@@ -108,6 +110,9 @@ func settingNamed(name string) *setting {
 
 // level returns the feature level from which a setting exists.
 func (r *setting) level() uint32 {
+	if r.name == "fair_turns" {
+		return levelTurns
+	}
 	if strings.HasPrefix(r.name, "max_bundle_") {
 		return command.LevelBundles
 	}
@@ -150,6 +155,14 @@ func SettingValue(s model.Settings, name string) (int64, bool) {
 		return 0, false
 	}
 	return r.get(&s), true
+}
+
+// SettingDefault returns the value of a setting in a new cluster, or 0 if it does not exist.
+func SettingDefault(name string) int64 {
+	s := model.DefaultSettings()
+	s.FairTurns = true // see beginTurns
+	value, _ := SettingValue(s, name)
+	return value
 }
 
 // SettingIsSwitch reports whether a setting is a boolean, stored as 0 or 1.

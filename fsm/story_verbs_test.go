@@ -30,7 +30,7 @@ import (
 //	sweep silent box 5m detached, silent far 30s, contact near, missing l-1 5m, unordered j-2
 //	sweep client j-1 silent 30s, client j-2 contact
 //	sweep idle j-1 30m, idle j-2 0s     extend j-1 by ann
-//	set aging_ms=30m    prune 100            schedule
+//	set aging_ms=30m    prune 100            quota * 4
 //	member c1 knows 1   member c1 leaves     raise to 2
 //	checkpoint at 4 of 3 c1=good c2=good c3=bad
 //	token ann client s1 (ttl 30d)            the secret is "s1"
@@ -58,7 +58,7 @@ func init() { // not in the declaration, because the verbs use the tables
 		"drain": parseDrain, "undrain": parseUndrain,
 		"submit": parseSubmit, "start": parseStart, "finish": parseFinish,
 		"kill": parseKill, "release": parseRelease, "extend": parseExtend, "files-ready": parseFilesReady,
-		"sweep": parseSweep, "set": parseSet, "prune": parsePrune,
+		"sweep": parseSweep, "set": parseSet, "quota": parseQuota, "prune": parsePrune,
 		"member": parseMember, "raise": parseRaise, "checkpoint": parseCheckpoint,
 		"token": parseToken, "invite": parseInvite, "join": parseJoin, "revoke": parseRevoke,
 	}
@@ -258,6 +258,12 @@ func settingValue(word string) (int64, error) {
 		return n, nil
 	}
 	return parseMS(word)
+}
+
+func parseQuota(_ *player, w *words) (stepCommand, error) {
+	user := w.next()
+	n, err := w.number()
+	return stepCommand{body: &command.QuotaSet{User: user, Devices: n}}, err
 }
 
 func parsePrune(_ *player, w *words) (stepCommand, error) {

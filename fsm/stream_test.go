@@ -311,6 +311,7 @@ func (s *stream) config() any {
 	}
 	names := slices.DeleteFunc(SettingNames(), func(n string) bool {
 		return n == "max_queued" || n == "max_hosts" || n == "max_array" || n == "max_devices_in_host" || n == "max_labels" ||
+			n == "fair_turns" || // see TestLawsHoldWithTurns
 			n == "max_bundle_bytes" || n == "max_bundle_share_bytes" // the lease table only stores these
 	})
 	name := pick(s, pick(s, names...), "retain_disconnected_jobs", "mass_permit", "flap_limit", "aging_ms", "max_requests", "max_finished")

@@ -27,6 +27,7 @@ type txn struct {
 	unsettled []uint64 // arrays for settleArrays
 	// endedParents are the jobs and arrays for settleAfter.
 	endedParents []model.Dependency
+	leaving      []string // users whose row in View.turns may no longer be needed
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
 	unknownLevel uint32
@@ -81,6 +82,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
+	t.noteTurn(old, now)
 	t.noteMember(old, now)
 	was, is := old != nil && old.InQueue(), now.InQueue()
 	if was && is && old.QueueAtMS == now.QueueAtMS && scheduler.Runtime(old) == scheduler.Runtime(now) {

@@ -27,6 +27,7 @@ type View struct {
 	usage    table[string, model.Usage] // by day; see usageKey
 	parts    table[uint64, model.BackupPart]
 	arrays   table[uint64, model.Array]
+	turns    table[string, model.Turn] // by user
 
 	queue       index[scheduler.Order] // queued jobs
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
@@ -45,6 +46,7 @@ type View struct {
 	bySubmitter index[namedKey]
 	byName      index[namedKey] // jobs that have a name
 	byUserEnd   index[namedKey] // terminal jobs by submitter, then like byEnd
+	lines       index[lineKey]  // queued jobs by submitter, only with fair_turns
 	held        holdings
 	tallies     tallies
 	requestAge  index[requestKey] // requests by age
@@ -92,6 +94,11 @@ type metaRow struct {
 	Recovered uint64 `cbor:"22,keyasint,omitempty"`
 	LostJob   uint64 `cbor:"24,keyasint,omitempty"`
 	Cluster   string `cbor:"26,keyasint,omitempty"`
+
+	// The job that has the reservation with fair_turns; see scheduler.Kept.
+	KeptJob     uint64 `cbor:"150,keyasint,omitempty"`
+	KeptSinceMS int64  `cbor:"153,keyasint,omitempty"`
+	KeptDevices int64  `cbor:"156,keyasint,omitempty"`
 }
 
 // featureLevel is the highest feature level that this build supports. A new cluster starts at
@@ -111,6 +118,7 @@ const (
 	levelCapacity = 3 // the changes of the capacity are recorded
 	levelRacks    = 3 // scheduler.Scheduler.Racks; silent racks are reported
 	levelArrays   = 3 // a batch keeps the results of its pruned jobs
+	levelTurns    = 3 // the setting fair_turns; scheduler.Scheduler.LargeJobs
 	levelReturn   = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )
 
@@ -129,6 +137,7 @@ func emptyView() *View {
 		tokens:   newTable(tableTokens, func(t *model.Token) string { return string(t.Hash) }),
 		quotas:   newTable(tableQuotas, func(q *model.Quota) string { return q.User }),
 		usage:    newTable(tableUsage, func(u *model.Usage) string { return usageKey(u.Day, u.By, u.Name) }),
+		turns:    newTable(tableTurns, func(t *model.Turn) string { return t.User }),
 		parts:    newTable(tableParts, func(p *model.BackupPart) uint64 { return p.Number }),
 		arrays:   newTable(tableArrays, func(a *model.Array) uint64 { return a.Number }),
 	}
@@ -145,14 +154,14 @@ func (v *View) Reservation() *scheduler.Reservation { return v.reservation }
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {
-	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays}
+	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns}
 }
 
 // indexes lists every index.
 func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
-		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.tallies, &v.gated, &v.gatedPins, &v.dependents,
+		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.dependents,
 	}
 }
 

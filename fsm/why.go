@@ -150,8 +150,8 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 	for _, c := range s.usable() {
 		devices = append(devices, c.device)
 	}
-	if ahead := v.depthOn(devices, scheduler.OrderOf(s.job)); ahead > 0 {
-		reasons = append(reasons, behind(ahead))
+	if r, ok := v.behindOn(devices, s.job); ok {
+		reasons = append(reasons, r)
 	}
 	return reasons
 }
@@ -177,7 +177,7 @@ func (v *View) overQuota(j *model.Job) (held, quota int64, over bool) {
 			held += int64(model.CountDevices(l.Devices))
 		}
 	}
-	return held, quota, held+int64(j.PerHost())*int64(max(j.Hosts, 1)) > quota
+	return held, quota, scheduler.Exceeds(quota, held, int64(scheduler.CountedDevices(j)), v.meta.Feature >= levelTurns)
 }
 
 // tooFew returns the reason of a job that needs several devices.

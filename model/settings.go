@@ -52,6 +52,9 @@ type Settings struct {
 	// The limits of one bundle, and of the bundles of one owner; 0: the default. Use BundleLimits.
 	MaxBundleBytes      int64 `cbor:"33,keyasint,omitempty"`
 	MaxBundleShareBytes int64 `cbor:"34,keyasint,omitempty"`
+
+	// FairTurns: users take turns in the queue. A new cluster switches it on when it raises its feature level.
+	FairTurns bool `cbor:"35,keyasint,omitempty"`
 }
 
 // BundleLimits returns the most bytes of one bundle, and of the bundles of one owner. DefaultSettings cannot

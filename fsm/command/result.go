@@ -63,7 +63,7 @@ type Result struct {
 	// Jobs are the jobs that the command created or named, after scheduling. For a repeated request
 	// they are the jobs of the first request, in their current state.
 	Jobs []*model.Job
-	// Positions are the queue positions of Jobs, from 1; 0: not queued.
+	// Positions are the queue positions of Jobs, from 1; 0: not queued, or fair_turns is on.
 	Positions []int
 	Device    *model.Device
 	// Repeat: the request ID was known, and the command changed nothing.

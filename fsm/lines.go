@@ -1,0 +1,274 @@
+package fsm
+
+import (
+	"container/heap"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// With fair_turns, each start changes the order of the queue. Users see the order in which a pass would
+// start the jobs if enough devices became free now, so the arrays of two users alternate. It is computed
+// when it is read, by merging the lines of the users.
+
+// lineKey is a job in the line of its owner. It contains what the order depends on, so that counting the
+// jobs ahead reads no rows.
+type lineKey struct {
+	user     string
+	order    scheduler.Order
+	target   string // the named devices, or the selector
+	devices  int32  // see scheduler.CountedDevices
+	priority int8
+	pinned   bool
+}
+
+// Less sorts by user first.
+func (k lineKey) Less(l lineKey) bool {
+	if k.user != l.user {
+		return k.user < l.user
+	}
+	return k.order.Less(l.order)
+}
+
+func lineKeyOf(j *model.Job) lineKey {
+	k := lineKey{user: j.Submitter, order: scheduler.OrderOf(j), target: j.Selector, devices: int32(scheduler.CountedDevices(j)), priority: j.Priority}
+	if j.Pinned != "" {
+		k.target, k.pinned = j.Pinned, true
+	}
+	return k
+}
+
+// indexLine updates View.lines. old is nil for a new row, now for a deleted one.
+func (v *View) indexLine(old, now *model.Job) {
+	if !v.settings.FairTurns {
+		return
+	}
+	var was, is lineKey
+	if old != nil && old.InQueue() {
+		was = lineKeyOf(old)
+	}
+	if now != nil && now.InQueue() {
+		is = lineKeyOf(now)
+	}
+	v.lines.move(was, is)
+}
+
+// line computes the turns of the jobs of one user, one after the other.
+type line struct {
+	v        *View
+	standing scheduler.Standing
+	kept     scheduler.Order // of the job with the reservation while its standing applies, or firstOrder
+	ceiling  int8            // the lowest priority among the jobs that stay in the queue
+	last     scheduler.Turn
+}
+
+func (v *View) lineOf(user string) line {
+	l := line{v: v, kept: firstOrder, ceiling: math.MaxInt8, last: scheduler.Turn{Key: math.MinInt64, Order: firstOrder}}
+	l.standing, _ = v.Standing(user)
+	if j := v.jobs.get(v.meta.KeptJob); j != nil && j.Submitter == user {
+		l.kept = scheduler.OrderOf(j)
+	}
+	return l
+}
+
+// start returns the turn of the next job, and continues as if it had started.
+func (l *line) start(k *lineKey) scheduler.Turn {
+	standing := l.standing
+	if !l.kept.Less(k.order) {
+		standing = l.v.kept().Limit(standing)
+	}
+	if turn := standing.TurnOf(k.order, min(k.priority, l.ceiling), l.v.settings.AgingMS); l.last.Before(turn) {
+		l.last = turn
+	}
+	if k.devices > 0 {
+		l.standing, l.kept = scheduler.Standing{SinceMS: l.v.UptimeMS(), Devices: l.standing.Devices + int64(k.devices)}, firstOrder
+	}
+	return l.last
+}
+
+// skip continues after a job that stays in the queue.
+func (l *line) skip(k *lineKey) { l.ceiling = min(l.ceiling, k.priority) }
+
+// lineHeads yields the first job of each user.
+func (v *View) lineHeads(yield func(lineKey) bool) {
+	for head, ok := v.lines.tree.Min(); ok && yield(head); {
+		ok = false
+		v.lines.tree.Ascend(lineKey{user: head.user, order: lastOrder}, func(k lineKey) bool {
+			head, ok = k, true
+			return false
+		})
+	}
+}
+
+// cursor is a line with the position of its next job.
+type cursor struct {
+	line
+	at btree.IterG[lineKey]
+}
+
+// cursors is a heap with the next job on top.
+type cursors []*cursor
+
+func (h cursors) Len() int           { return len(h) }
+func (h cursors) Less(i, j int) bool { return h[i].last.Before(h[j].last) }
+func (h cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *cursors) Push(x any)        { *h = append(*h, x.(*cursor)) }
+func (h *cursors) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+// inTurns yields the queued jobs in the order of turns.
+func (v *View) inTurns(yield func(*model.Job) bool) {
+	var next cursors
+	for head := range v.lineHeads {
+		c := &cursor{line: v.lineOf(head.user), at: v.lines.tree.Iter()}
+		c.at.Seek(head)
+		c.start(&head)
+		next = append(next, c)
+	}
+	heap.Init(&next)
+	for len(next) > 0 {
+		c := next[0]
+		done := c.at.Item()
+		if !yield(v.jobs.get(done.order.Number)) {
+			return
+		}
+		if !c.at.Next() || c.at.Item().user != done.user {
+			heap.Pop(&next)
+			continue
+		}
+		k := c.at.Item()
+		c.start(&k)
+		heap.Fix(&next, 0)
+	}
+}
+
+// jobsAhead describes the jobs that have their turn before one.
+type jobsAhead struct {
+	count int
+	own   int     // of the same user
+	later lineKey // the first one that is ahead only because of turns; zero: none
+}
+
+// aheadInTurns returns the jobs before one that need not be queued, among those that count. The others stay
+// in the queue. Its cost is that of a scan of the keys ahead.
+func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead jobsAhead) {
+	var k lineKey // outside the loop, because it escapes
+	scan := func(user string, l *line, end scheduler.Order, visit func(scheduler.Turn) bool) {
+		v.lines.tree.Ascend(lineKey{user: user, order: firstOrder}, func(next lineKey) bool {
+			if k = next; k.user != user || !k.order.Less(end) {
+				return false
+			}
+			if !counts(&k) {
+				l.skip(&k)
+				return true
+			}
+			return visit(l.start(&k))
+		})
+	}
+	job, own := lineKeyOf(j), v.lineOf(j.Submitter)
+	scan(job.user, &own, job.order, func(scheduler.Turn) bool {
+		ahead.own++
+		return true
+	})
+	ahead.count = ahead.own
+	turn := own.start(&job)
+	earliest := turn
+	for head := range v.lineHeads {
+		if head.user == job.user {
+			continue
+		}
+		other := v.lineOf(head.user)
+		scan(head.user, &other, lastOrder, func(at scheduler.Turn) bool {
+			if !at.Before(turn) {
+				return false
+			}
+			if ahead.count++; job.order.Less(k.order) && at.Before(earliest) {
+				ahead.later, earliest = k, at
+			}
+			return true
+		})
+	}
+	return ahead
+}
+
+func anyJob(*lineKey) bool { return true }
+
+// positionInTurns is QueuePosition for a queued job.
+func (v *View) positionInTurns(j *model.Job) int {
+	if j.Pinned == "" || j.PerHost() > 1 {
+		return v.aheadInTurns(j, anyJob).count + 1
+	}
+	return v.aheadInTurns(j, func(k *lineKey) bool {
+		return k.pinned && (k.target == j.Pinned || k.devices > 1 && slices.Contains(strings.Split(k.target, ","), j.Pinned))
+	}).count + 1
+}
+
+// usingOneOf returns a function that reports whether a job could run on one of the devices now.
+func (v *View) usingOneOf(devices []*model.Device) func(*lineKey) bool {
+	of := scheduler.DevicesOf(devices)
+	ids, selectors := map[string]bool{}, map[string]bool{} // never iterated
+	for _, d := range devices {
+		ids[d.ID] = true
+	}
+	return func(k *lineKey) bool {
+		if k.pinned {
+			for id := range strings.SplitSeq(k.target, ",") {
+				if ids[id] {
+					return true
+				}
+			}
+			return false
+		}
+		matches, known := selectors[k.target]
+		if !known {
+			parsed, err := v.parseSelector(k.target)
+			matches = err == nil && of.AnyMatch(parsed)
+			selectors[k.target] = matches
+		}
+		return matches
+	}
+}
+
+// behindOn returns the reason of a job behind others that could use one of the devices, if there are any.
+func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool) {
+	if !v.settings.FairTurns {
+		ahead := v.depthOn(devices, scheduler.OrderOf(j))
+		return behind(ahead), ahead > 0
+	}
+	ahead := v.aheadInTurns(j, v.usingOneOf(devices))
+	r := behind(ahead.count)
+	if first := ahead.later; first != (lineKey{}) {
+		own, _ := v.Standing(j.Submitter)
+		other, _ := v.Standing(first.user)
+		cause := "has started a job since this one was submitted"
+		switch {
+		case own.Devices > other.Devices:
+			cause = "holds " + textfmt.Count(int(own.Devices-other.Devices), "device") + " more"
+		case ahead.own > 0:
+			cause = "has earlier jobs in the queue"
+		case v.settings.AgingMS == 0 || own.SinceMS <= j.QueuedUptimeMS:
+			cause = "has had a turn more recently, or has earlier jobs in the queue"
+		}
+		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), short(first.user), short(j.Submitter), cause)
+	}
+	return r, ahead.count > 0
+}
+
+// amongFirst reports whether a job that is not queued would be before the last of the first MaxForecast
+// jobs of the queue.
+func (v *View) amongFirst(j, last *model.Job) bool {
+	if v.settings.FairTurns {
+		return v.aheadInTurns(j, anyJob).count < MaxForecast
+	}
+	return scheduler.OrderOf(j).Less(scheduler.OrderOf(last))
+}

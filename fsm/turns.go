@@ -1,0 +1,185 @@
+package fsm
+
+import (
+	"slices"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// With fair_turns, a user has a row in View.turns while it has queued jobs or devices. A later job is
+// submitted after the last start, so nothing is lost with the row. The job that has the reservation is in
+// metaRow. The rule is in package scheduler.
+
+// Standing returns what the turns of a user depend on, and whether the user has queued jobs or devices
+// while fair_turns is on.
+func (v *View) Standing(user string) (scheduler.Standing, bool) {
+	row := v.turns.get(user)
+	if row == nil {
+		return scheduler.Standing{SinceMS: v.UptimeMS()}, false
+	}
+	return scheduler.Standing{SinceMS: row.SinceMS, Devices: row.Devices}, true
+}
+
+func (v *View) kept() scheduler.Kept {
+	return scheduler.Kept{Job: v.meta.KeptJob, Standing: scheduler.Standing{SinceMS: v.meta.KeptSinceMS, Devices: v.meta.KeptDevices}}
+}
+
+// loadTurns prepares a new scheduler.
+func (v *View) loadTurns(s *scheduler.Scheduler) {
+	if !v.settings.FairTurns {
+		return
+	}
+	s.TakeTurns(v.settings.AgingMS, v.kept())
+	for user, row := range v.turns.scan {
+		s.SetSince(user, row.SinceMS)
+	}
+}
+
+// use adds the devices of a lease to those of its holder, or subtracts them if sign is -1. A copy, a job in a
+// slot and a job inside a hold get none, so they take no turn.
+func (t *txn) use(l *model.Lease, sign int) {
+	n := sign * model.CountDevices(l.Devices)
+	if n == 0 {
+		return
+	}
+	t.sched.Use(l.Holder, n)
+	if !t.settings.FairTurns {
+		return
+	}
+	was, _ := t.Standing(l.Holder)
+	row := model.Turn{User: l.Holder, SinceMS: was.SinceMS, Devices: was.Devices + int64(n)}
+	if n > 0 {
+		row.SinceMS = t.UptimeMS()
+		t.sched.SetSince(row.User, row.SinceMS)
+	} else if row.Devices == 0 {
+		t.mayLeave(row.User)
+	}
+	t.turns.put(row)
+}
+
+// noteTurn is called for each change of a job. old is nil for a new one.
+func (t *txn) noteTurn(old, now *model.Job) {
+	was, is := old != nil && old.State == model.JobQueued, now.State == model.JobQueued
+	switch {
+	case !t.settings.FairTurns || was == is:
+	case was:
+		t.mayLeave(old.Submitter)
+	case t.turns.get(now.Submitter) == nil:
+		t.turns.put(model.Turn{User: now.Submitter, SinceMS: t.UptimeMS()})
+		t.sched.SetSince(now.Submitter, t.UptimeMS())
+	}
+}
+
+// mayLeave makes settleTurns examine the row of a user. Until then it stays, for a job that is retried.
+func (t *txn) mayLeave(user string) {
+	if n := len(t.leaving); n == 0 || t.leaving[n-1] != user {
+		t.leaving = append(t.leaving, user)
+	}
+}
+
+// settleTurns runs after the last pass of an entry. It stores the job with the reservation, and deletes the rows
+// of users without queued jobs and devices.
+func (t *txn) settleTurns() {
+	kept := t.sched.Kept()
+	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = kept.Job, kept.SinceMS, kept.Devices
+	for _, user := range t.leaving {
+		if row := t.turns.get(user); row != nil && row.Devices == 0 && t.held.of(user)[heldQueuedBytes] == 0 {
+			t.turns.remove(user)
+			t.sched.SetSince(user, 0)
+		}
+	}
+}
+
+// reviewTurns makes settleTurns examine all rows, after jobs were deleted.
+func (t *txn) reviewTurns() { t.leaving = append(t.leaving, t.turns.tree.Keys()...) }
+
+// beginTurns switches fair turns on in a new cluster, which has left the feature level before for that of
+// turns, and has had no host and no job.
+func (t *txn) beginTurns(before uint32) {
+	if before == firstLevel && t.meta.Feature >= levelTurns && t.meta.LastJob == 0 && t.agents.len() == 0 {
+		t.settings.FairTurns = true
+	}
+}
+
+// adjustTurns is called after the settings have changed.
+func (t *txn) adjustTurns(was *model.Settings) {
+	switch on := t.settings.FairTurns; {
+	case on != was.FairTurns:
+		t.rebuildTurns()
+	case !on || was.AgingMS == t.settings.AgingMS:
+		return
+	}
+	t.sched = newScheduler(t.View)
+}
+
+// rebuildTurns deletes all state of turns, and creates it again if they are on. The job with the reservation
+// keeps it.
+func (t *txn) rebuildTurns() {
+	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = 0, 0, 0
+	t.lines.clear()
+	for _, row := range t.turns.all() {
+		t.turns.remove(row.User)
+	}
+	if !t.settings.FairTurns {
+		return
+	}
+	for _, row := range t.turnsOfRows() {
+		t.turns.put(row)
+	}
+	for _, j := range t.jobsAt(&t.byState, int64(model.JobQueued)) {
+		t.indexLine(nil, j)
+		if t.reservation != nil && t.reservation.Job == j.Number {
+			own, _ := t.Standing(j.Submitter)
+			t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = j.Number, own.SinceMS, own.Devices
+		}
+	}
+}
+
+// turnsOfRows returns the turns that follow from the leases and the queued jobs. The last start is that of
+// the newest live lease.
+func (v *View) turnsOfRows() (rows []model.Turn) {
+	at := map[string]int{} // the index in rows; never iterated
+	of := func(user string) *model.Turn {
+		if _, ok := at[user]; !ok {
+			at[user], rows = len(rows), append(rows, model.Turn{User: user})
+		}
+		return &rows[at[user]]
+	}
+	for _, l := range v.leases.scan {
+		if n := model.CountDevices(l.Devices); n > 0 {
+			row := of(l.Holder)
+			row.SinceMS, row.Devices = max(row.SinceMS, l.AcquiredUptimeMS), row.Devices+int64(n)
+		}
+	}
+	for _, j := range v.jobsAt(&v.byState, int64(model.JobQueued)) {
+		of(j.Submitter)
+	}
+	return rows
+}
+
+// turns verifies the state of turns against the other rows, and against a scheduler that was built from them.
+func (c *checker) turns(s *scheduler.Scheduler) {
+	v := c.v
+	var want []model.Turn
+	reserved := uint64(0)
+	if v.settings.FairTurns {
+		want = v.turnsOfRows()
+		if v.reservation != nil {
+			reserved = v.reservation.Job
+		}
+	}
+	differs := func(w model.Turn) bool {
+		row := v.turns.get(w.User)
+		return row == nil || row.Devices != w.Devices || row.SinceMS < w.SinceMS || row.SinceMS > v.UptimeMS()
+	}
+	if v.turns.len() != len(want) || slices.ContainsFunc(want, differs) {
+		c.found("the %d turns differ from the leases and the queue, which give %+v", v.turns.len(), want)
+	}
+	if v.kept() != s.Kept() || v.meta.KeptJob != reserved {
+		c.found("%+v keeps the reservation of job %d, computed from the rows %+v", v.kept(), reserved, s.Kept())
+	}
+	if v.settings.FairTurns && v.meta.Feature < levelTurns {
+		c.found("fair_turns is on at feature level %d", v.meta.Feature)
+	}
+}

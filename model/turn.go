@@ -1,0 +1,10 @@
+package model
+
+// Turn is what fair turns store about a user with queued jobs or devices.
+type Turn struct {
+	User string `cbor:"1,keyasint"`
+	// SinceMS is the uptime at which a job of the user last got devices or, before that, at which the row
+	// was created.
+	SinceMS int64 `cbor:"2,keyasint"`
+	Devices int64 `cbor:"3,keyasint"` // under live leases, without slots
+}
