@@ -25,7 +25,7 @@ var options struct {
 func main() {
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	flags.IntVar(&options.rounds, "rounds", 5, "how often to measure each figure; the table has the medians")
-	flags.StringVar(&options.only, "only", "", "measure only this group: jobs, output or idle")
+	flags.StringVar(&options.only, "only", "", "measure only this group: jobs, output, array or idle")
 	flags.StringVar(&options.programs, "programs", "", "directory with the programs rc and rcd to measure, instead of building them")
 	flags.StringVar(&options.config, "config", os.DevNull, "configuration file for the controllers")
 	flags.IntVar(&options.agents, "agents", 1000, "agents of the large idle cluster")
@@ -68,7 +68,7 @@ func table(t *testing.T) {
 	for _, group := range []struct {
 		name    string
 		figures func(*testing.T, e2e.Binaries) []figure
-	}{{"jobs", jobs}, {"output", output}, {"idle", idle}} {
+	}{{"jobs", jobs}, {"output", output}, {"array", arrays}, {"idle", idle}} {
 		if options.only == "" || options.only == group.name {
 			t.Run(group.name, func(t *testing.T) { measure(t, out, group.figures(t, bin)) })
 		}
