@@ -22,6 +22,7 @@ func TestRequestsInAPIDocumentWork(t *testing.T) {
 		c.must(&command.LabelsReplace{Host: "box", Instance: "agent-1", Sets: []model.DeviceLabels{
 			{Name: "gpu0", Labels: []model.KV{{Key: "vram", Value: "80G"}}},
 		}})
+		c.allowBundles()
 		sent := 0
 		for _, block := range strings.Split(string(text), "```http\n")[1:] {
 			block, _, _ = strings.Cut(block, "```")
@@ -52,7 +53,7 @@ func TestRequestsInAPIDocumentWork(t *testing.T) {
 			resp.Body.Close()
 			sent++
 		}
-		if sent < 10 || c.jobCount() != 5 {
+		if sent < 10 || c.jobCount() != 8 {
 			t.Errorf("%d requests sent, %d jobs created", sent, c.jobCount())
 		}
 	})
