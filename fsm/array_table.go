@@ -9,6 +9,7 @@ import (
 
 	"rcd/internal/codec"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // The members of an array with a template are complete rows in memory, whose texts, slices and maps are
@@ -73,14 +74,23 @@ func (v *View) membersOf(array uint64) list {
 // tally counts the rows of an array.
 type tally struct {
 	model.ArrayCounts
+	gated   int // at any gate
 	limited int // at GateAtOnce
+}
+
+// plus returns the tally with another added, or subtracted if sign is -1.
+func (t tally) plus(o tally, sign int) tally {
+	return tally{t.Plus(o.ArrayCounts, sign), t.gated + sign*o.gated, t.limited + sign*o.limited}
 }
 
 func tallyOf(j *model.Job) (t tally) {
 	if j == nil || !j.InArray() {
 		return t
 	}
-	if t.ArrayCounts = j.Tally(); j.Gates&model.GateAtOnce != 0 {
+	if t.ArrayCounts = j.Tally(); j.Gated() {
+		t.gated = 1
+	}
+	if j.Gates&model.GateAtOnce != 0 {
 		t.limited = 1
 	}
 	return t
@@ -114,7 +124,7 @@ func (v *View) indexMember(old, now *model.Job) {
 		j = old
 	}
 	was, _ := v.tallies.all.Get(j.Array)
-	is := tally{was.Plus(more.ArrayCounts, 1).Plus(less.ArrayCounts, -1), was.limited + more.limited - less.limited}
+	is := was.plus(more, 1).plus(less, -1)
 	if is.Total() == 0 {
 		v.tallies.all.Delete(j.Array)
 	} else {
@@ -126,10 +136,59 @@ func (v *View) indexMember(old, now *model.Job) {
 	case !was.Ended() && is.Ended():
 		v.tallies.open.Delete(j.Array)
 	}
-	if from, to := was.templateCounts(), is.templateCounts(); j.Template != nil && from != to {
+	if j.Template != nil {
+		v.indexTemplate(j, was, is)
+	}
+}
+
+// indexTemplate updates what counts once for all members of the array of a job: their bundle, their
+// selector and the memory of the template.
+func (v *View) indexTemplate(j *model.Job, was, is tally) {
+	if sign := begins(!was.Ended(), !is.Ended()); sign != 0 && j.Bundle != nil {
+		key := namedKey{bundleName(j), scheduler.Order{Number: j.Array}}
+		if sign > 0 {
+			v.bundles.add(key)
+		} else {
+			v.bundles.drop(key)
+		}
+	}
+	if sign := begins(was.Queued > 0, is.Queued > 0); sign != 0 {
+		if key := selectorKey(j); key != "" && countKey(v.held.selectors, key, sign) {
+			v.held.add(j.Submitter, amounts{heldSelectors: 1}, sign)
+		}
+	}
+	if sign := begins(was.gated > 0, is.gated > 0); sign != 0 && selectorKey(j) != "" {
+		countKey(v.held.gated, targetKey(j), sign)
+	}
+	if from, to := was.templateCounts(), is.templateCounts(); from != to {
 		v.countTemplate(j.Template, from, -1)
 		v.countTemplate(j.Template, to, 1)
 	}
+}
+
+// begins returns 1 if a condition has become true, -1 if it has become false, and otherwise 0.
+func begins(was, is bool) int64 {
+	switch {
+	case was == is:
+		return 0
+	case is:
+		return 1
+	}
+	return -1
+}
+
+// firstUnended returns the first job from a number on that has not ended. There must be one.
+func (v *View) firstUnended(from uint64) *model.Job {
+	first := v.meta.LastJob
+	for _, state := range []model.JobState{model.JobQueued, model.JobAssigned, model.JobRunning} {
+		v.byState.tree.Ascend(scheduler.Order{At: int64(state), Number: from}, func(k scheduler.Order) bool {
+			if k.At == int64(state) {
+				first = min(first, k.Number)
+			}
+			return false
+		})
+	}
+	return v.jobs.get(first)
 }
 
 // templateCounts returns the limit against which the template counts: that of the queue while a member is

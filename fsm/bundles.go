@@ -23,7 +23,7 @@ func (v *View) NeededBundles() []NeededBundle {
 	for at := 0; at < v.bundles.len(); {
 		key, _ := v.bundles.tree.GetAt(at)
 		owner, id, _ := strings.Cut(key.name, "/")
-		all = append(all, NeededBundle{owner, id, v.jobs.get(key.Number)})
+		all = append(all, NeededBundle{owner, id, v.firstUnended(key.Number)})
 		at = v.bundles.rank(namedKey{key.name, lastOrder})
 	}
 	return all

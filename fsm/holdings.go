@@ -87,6 +87,8 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	}
 	if j.InQueue() || j.Gated() {
 		by[heldQueued] = 1
+	}
+	if by[heldQueued] == 1 && j.Template == nil { // see indexTemplate
 		if key := selectorKey(j); key != "" {
 			if countKey(h.selectors, key, sign) {
 				by[heldSelectors] = 1

@@ -49,7 +49,7 @@ func keysOf(j *model.Job) (k jobKeys) {
 	if j.Kind == model.KindCopy && j.State.Active() {
 		k.copies = namedKey{j.Host, at(0)}
 	}
-	if j.Bundle != nil && !j.State.Terminal() {
+	if j.Bundle != nil && !j.State.Terminal() && j.Template == nil { // see indexTemplate
 		k.bundle = namedKey{bundleName(j), at(0)}
 	}
 	if hasSession(j) {

@@ -205,7 +205,10 @@ type keys interface {
 
 // index is a sorted set of keys that are derived from rows. Digests and snapshots do not contain
 // it.
-type index[K key[K]] struct{ tree *btree.BTreeG[K] }
+type index[K key[K]] struct {
+	tree *btree.BTreeG[K]
+	hint btree.PathHint // of the last change; the members of an array are neighbours
+}
 
 type key[K any] interface {
 	comparable
@@ -227,14 +230,14 @@ func (x *index[K]) len() int { return x.tree.Len() }
 
 // add panics with an invariant if the key exists.
 func (x *index[K]) add(key K) {
-	if _, replaced := x.tree.Set(key); replaced {
+	if _, replaced := x.tree.SetHint(key, &x.hint); replaced {
 		broken("index key added twice")
 	}
 }
 
 // drop panics with an invariant if the key does not exist.
 func (x *index[K]) drop(key K) {
-	if _, deleted := x.tree.Delete(key); !deleted {
+	if _, deleted := x.tree.DeleteHint(key, &x.hint); !deleted {
 		broken("index key missing")
 	}
 }
