@@ -216,3 +216,12 @@ func (t *txn) notifyArrayEnd(j *model.Job) {
 	}
 	t.notify(j, model.WebhookJobEnded, reason)
 }
+
+// atOnceText returns why a member waits at GateAtOnce.
+func (v *View) atOnceText(j *model.Job) string {
+	limit := 1
+	if a := v.arrays.get(j.Array); a != nil {
+		limit = a.AtOnce
+	}
+	return fmt.Sprintf("array %s runs at most %s at once", model.ArrayID(j.Array), textfmt.Count(limit, "job"))
+}

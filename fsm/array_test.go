@@ -237,3 +237,64 @@ func TestAnArrayNotifiesOfItsFirstStartAndItsEnd(t *testing.T) {
 		t.Errorf("webhooks %q, the last %+v", got, last)
 	}
 }
+
+func TestAnArrayNeedsItsBundleUntilItsLastMemberHasEnded(t *testing.T) {
+	l := arrayLog(t, 0)
+	l.ok(register("new", "i1", spec("gpu0", 0, "pool", "a", model.ProtocolLabel, "99")))
+	b := seeds(2)
+	b.Jobs[0].Bundle = &model.Bundle{ID: strings.Repeat("ab", 32)}
+	l.ok(b)
+	for n := uint64(1); n <= 2; n++ {
+		if needed := l.m.View().NeededBundles(); len(needed) != 1 || needed[0].Job.Number != n {
+			t.Fatalf("before the end of job %d: %+v", n, needed)
+		}
+		l.ok(exited(l.job(n), "i1", 0))
+	}
+	if needed := l.m.View().NeededBundles(); len(needed) != 0 {
+		t.Errorf("after the end: %+v", needed)
+	}
+}
+
+func TestAnAdoptedMemberThatIsRetriedBlocksNoOther(t *testing.T) {
+	l := arrayLog(t, 2)
+	b := seeds(3)
+	b.AtOnce, b.Jobs[0].Retries = 1, 1
+	l.ok(b)
+	first := l.job(1)
+	next := l.elsewhere(contents(t, l.m), true)
+	hello := register("box", "i1", spec("gpu0", 0, "pool", "a"), spec("gpu1", 0, "pool", "a"))
+	hello.Devices[0].Begun, hello.Devices[1].Begun = first.Lease, 9
+	hello.Jobs = []model.JobRef{ref(first), {Job: 3, Lease: 9}}
+	next.ok(hello)
+	next.ok(&command.HostDrain{Host: "box"})
+	next.ok(hostFails(next.wantJob(3, model.JobRunning)))
+	next.ok(exited(first, "i1", 0))
+	if next.job(2).Gates == 0 {
+		t.Fatal("two members may run at once")
+	}
+	if next.ok(&command.JobKill{Job: 3}); next.job(2).Gates != 0 {
+		t.Error("the last member still waits")
+	}
+}
+
+func TestCheckFindsAMemberThatARestoreWouldChange(t *testing.T) {
+	l := arrayLog(t, 1)
+	l.ok(seeds(2))
+	changed := *l.job(2)
+	changed.Priority = 1
+	c := &checker{v: l.m.View()}
+	if c.member(&changed); len(c.findings) != 1 {
+		t.Errorf("findings %v", c.findings)
+	}
+}
+
+func TestAnIdleMemberIsReportedAsAJob(t *testing.T) {
+	l := arrayLog(t, 1)
+	b := seeds(2)
+	b.Jobs[0].Notify = []string{"ann"}
+	l.ok(b)
+	(&txn{View: l.m.work}).notify(l.job(1), model.WebhookJobIdle, "idle")
+	if w := l.m.work.NextWebhook(0); w.Array != 0 || w.Device != "box:gpu0" {
+		t.Errorf("the notification about an idle member is %+v", w)
+	}
+}

@@ -78,7 +78,7 @@ func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 		reasons = append(reasons, v.afterReason(j))
 	}
 	if j.Gates&model.GateAtOnce != 0 {
-		reasons = append(reasons, WaitReason{Code: WaitAtOnce, Message: "its array runs as many jobs at once as it may"})
+		reasons = append(reasons, WaitReason{Code: WaitAtOnce, Message: v.atOnceText(j)})
 	}
 	return reasons
 }

@@ -25,7 +25,7 @@ func (t *txn) notify(j *model.Job, kind model.WebhookKind, reason string) {
 	}
 	if t.admitsWebhook(j, MaxNotices, model.WebhookKind.Notice) {
 		w := model.Webhook{Kind: kind, Device: j.Device(), Job: j.Number, Reason: reason}
-		if j.Template != nil {
+		if j.Template != nil && (kind == model.WebhookJobStarted || kind == model.WebhookJobEnded) {
 			w.Device, w.Array = "", j.Array
 		}
 		t.addWebhook(w)

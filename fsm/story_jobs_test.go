@@ -17,7 +17,7 @@ func parseSubmit(_ *player, w *words) (stepCommand, error) {
 	who := w.next()
 	text := who + " " + strings.Join(w.rest, " ")
 	b := &command.JobEnqueue{}
-	s := submission{who: who}
+	s := submission{who: who, body: b}
 	for {
 		spec, err := s.job(w)
 		if err != nil {
@@ -46,6 +46,7 @@ func parseSubmit(_ *player, w *words) (stepCommand, error) {
 type submission struct {
 	who, key, bodyKey string
 	times             int
+	body              *command.JobEnqueue
 }
 
 func (s *submission) job(w *words) (model.JobSpec, error) {
@@ -87,6 +88,9 @@ func (s *submission) job(w *words) (model.JobSpec, error) {
 
 // word parses an option between the target and the command.
 func (s *submission) word(spec *model.JobSpec, word string) (err error) {
+	if ok, err := arrayWord(s.body, word); ok {
+		return err
+	}
 	key, value, _ := strings.Cut(word, "=")
 	switch key {
 	case "hold":
@@ -253,6 +257,10 @@ func parseFilesReady(p *player, w *words) (stepCommand, error) {
 }
 
 func parseKill(p *player, w *words) (stepCommand, error) {
+	if n, ok := model.ParseArrayID(w.peek()); ok {
+		w.next()
+		return stepCommand{body: &command.JobKill{Job: n, Array: true, By: by(w), Admin: w.flag("admin")}}, nil
+	}
 	j, err := w.job(p)
 	if err != nil {
 		return stepCommand{}, err

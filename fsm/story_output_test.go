@@ -34,6 +34,9 @@ func newWebhooks(before, after *View) (out []string) {
 		if w.Job != 0 {
 			about = model.JobID(w.Job)
 		}
+		if w.Array != 0 {
+			about = model.ArrayID(w.Array)
+		}
 		if w.Rack != "" {
 			about = strings.TrimSpace(about + " (rack " + w.Rack + ")")
 		}
@@ -64,6 +67,9 @@ func resultWords(r command.Result) string {
 			words += fmt.Sprintf(" at place %d", place)
 		}
 		about = append(about, words)
+	}
+	if r.Array != nil {
+		about = append(about, arrayWords(r.Array))
 	}
 	if r.Device != nil {
 		about = append(about, r.Device.ID+" is "+r.Device.State.String())
@@ -319,6 +325,7 @@ func jobWords(j *model.Job) string {
 	case j.Kind == model.KindCopy:
 		words = append(words, "a copy, as the user of "+j.Pinned)
 	}
+	words = append(words, memberWords(j)...)
 	if j.Gates&model.GateAfter != 0 {
 		words = append(words, "waits for its parents")
 	}

@@ -23,6 +23,7 @@ import (
 //	submit ann box:gpu0 runtime=2h priority=3 key=k1 -- train, vram>=40G -- eval
 //	submit ann vram count=4 hosts=2 retries=1 -- train
 //	submit ann vram after=j-1+a-2 after-any=j-5 timeout=10m -- report
+//	submit ann vram each=seed:0+1 only=1 at-once=2 max-fails=1 -- train {seed}      kill a-1 by ann
 //	allocate ann box:gpu0 -- probe
 //	start j-1           finish j-1 exit 0    kill j-1 by bob (admin, detached)
 //	release j-1 by ann (admin, detached, force)        extend j-1 to 4h by ann
