@@ -723,6 +723,11 @@ func requested(j *wire.Job) string {
 	if j.Hosts > 1 {
 		hosts = fmt.Sprintf(" on each of %d hosts", j.Hosts)
 	}
+	if j.NoGPU && j.Selector != "" {
+		return "a slot with " + j.Selector
+	} else if j.NoGPU {
+		return cmp.Or(j.DeviceID, "a slot")
+	}
 	switch j.Selector {
 	case "":
 		return j.DeviceID

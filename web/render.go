@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -67,6 +68,7 @@ var functions = template.FuncMap{
 	"lines":      lines,
 	"stateOf":    stateClass,
 	"requested":  requested,
+	"memLimit":   model.FormatMemory,
 	"parentPath": parentPath,
 	"usedSoFar":  wire.UsedSoFar,
 

@@ -12,6 +12,7 @@ import (
 
 type devicesCmd struct {
 	Select string     `placeholder:"SEL" help:"List only devices that match this selector."`
+	Slots  bool       `help:"List the slots for jobs without a GPU instead."`
 	Output bareFormat `short:"o" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml or name; -o alone means json."`
 	JSON   bool       `name:"json" hidden:"" help:"The same as -o json."`
 	staleFlag
@@ -26,6 +27,7 @@ Examples:
 
     rc devices
     rc devices --select 'vram>=40G'
+    rc devices --slots
     rc devices -o wide
     rc devices --watch
     rc devices -o json
@@ -36,13 +38,17 @@ func (v *devicesCmd) Run(a *app, c *client.Client) error {
 	if v.JSON {
 		v.Output = table.FormatJSON
 	}
+	list := c.DevicesSince
+	if v.Slots {
+		list = c.SlotsSince
+	}
 	return v.show(a, string(v.Output), func(since client.Since) (func(io.Writer) error, uint64, error) {
-		devices, index, err := c.DevicesSince(a.ctx, since)
+		devices, index, err := list(a.ctx, since)
 		if err != nil {
 			return nil, 0, err
 		}
 		if v.Select != "" {
-			matching, err := c.Explain(a.ctx, client.ExplainOptions{Selector: v.Select})
+			matching, err := c.Explain(a.ctx, client.ExplainOptions{Selector: v.Select, NoGPU: v.Slots})
 			if err != nil {
 				return nil, 0, err
 			}

@@ -78,7 +78,7 @@ func (v *holdCmd) Run(a *app) error {
 		return err
 	}
 	v.warnOfSelector(a)
-	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, Count: int(v.Count)}), v.Timeout)
+	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count)}), v.Timeout)
 	if err != nil {
 		return err
 	}
@@ -86,6 +86,7 @@ func (v *holdCmd) Run(a *app) error {
 	a.follow(func() *wire.Job { return r.Job })
 	h := &holder{runner: r, command: cmd}
 	return h.run(v.Detach, r.Complete(client.SubmitOptions{
+		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
 		DeviceID: v.Device, Selector: v.Select, Kind: describe.KindHold, Reason: v.Reason, Count: int(v.Count),
 		Name: v.Name, MaxRuntime: v.TTL, NoWait: v.NoWait, Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 	}))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,9 +21,11 @@ import (
 type placementFlags struct {
 	anyGPU bool // the command line names no device; set by complete
 
-	Select string `placeholder:"SEL" help:"Select devices by their labels, e.g. vram>=40G,rack=r3."`
-	GPUs   amount `name:"gpus" placeholder:"N" help:"Use N GPUs of one host; add --select to choose which."`
-	Count  amount `placeholder:"N" help:"With --select: use N devices of one host."`
+	Select string     `placeholder:"SEL" help:"Select devices by their labels, e.g. vram>=40G,rack=r3."`
+	GPUs   gpuCount   `name:"gpus" placeholder:"N" help:"Use N GPUs of one host; add --select to choose which. With 0, use a slot that has no GPU."`
+	Count  amount     `placeholder:"N" help:"With --select: use N devices of one host."`
+	Mem    memorySize `placeholder:"SIZE" help:"Use a host with this much memory, e.g. 64G, and kill a command that needs more."`
+	CPUs   amount     `name:"cpus" placeholder:"N" help:"Use a host with at least N CPUs."`
 }
 
 // containerFlags run a command in a container on the device host.
@@ -43,6 +46,34 @@ func (n *amount) Decode(ctx *kong.DecodeContext) error {
 	}
 	*n = amount(number)
 	return nil
+}
+
+// gpuCount is the flag --gpus: a number from 1, noGPUs, or 0 if it is not given.
+type gpuCount int
+
+// noGPUs is --gpus 0.
+const noGPUs gpuCount = -1
+
+// Decode reads the number.
+func (n *gpuCount) Decode(ctx *kong.DecodeContext) error {
+	word, _ := ctx.Scan.Pop().Value.(string)
+	number, err := strconv.Atoi(strings.TrimPrefix(word, "="))
+	if err != nil || number < 0 {
+		return errors.New("must be a number from 0")
+	}
+	*n = cmp.Or(gpuCount(number), noGPUs)
+	return nil
+}
+
+// memorySize is the flag --mem, in bytes; 0 if it is not given.
+type memorySize int64
+
+// Decode reads the size.
+func (m *memorySize) Decode(ctx *kong.DecodeContext) error {
+	word, _ := ctx.Scan.Pop().Value.(string)
+	bytes, err := job.ParseMemory(strings.TrimPrefix(word, "="))
+	*m = memorySize(bytes)
+	return err
 }
 
 // builtins are commands that only a shell has.
@@ -70,7 +101,7 @@ func shellLine(command []string) string {
 
 // complete checks the flags, and sets Select and Count to those of the request.
 func (v *placementFlags) complete(device, image string) error {
-	p := job.Placement{Device: device, Select: v.Select, GPUs: int(v.GPUs), Count: int(v.Count), Image: image}
+	p := job.Placement{Device: device, Select: v.Select, GPUs: max(int(v.GPUs), 0), NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Image: image}
 	err := p.Complete()
 	v.Select, v.Count, v.anyGPU = p.Select, amount(p.Count), p.AnyGPU
 	return err

@@ -70,6 +70,8 @@ The job starts in the home directory, or in --cwd. A host that runs jobs as thei
 
 With --gpus or --count the job gets several devices of one host, all at once. With --hosts it gets them on each of several hosts, and the command runs once on each. The output then has the rank of the host in front of each line, and the first failure ends the job.
 
+With --gpus 0 the job sees no GPU, and runs in one of the slots of a host; --select then chooses the host. --mem and --cpus choose hosts that have that much in total, and reserve nothing. The job is killed if it needs more than --mem.
+
 With --sync the files of a local directory are stored in the cluster at the submit, and the job starts in a copy of them, so later edits do not change it. They are the files that git sees; .rcignore removes and adds some, and --explain lists them. The next time only changes are sent. The copy is removed 7 days after the end of the job; fetch results with rc cp JOB:PATH before.
 
 With --each, rc submits an array: one job for each combination of values, up to 10000. VALUES is a list such as a,b,c, a range such as 0-9, 0-15:4 or 00-15, or @FILE with one value in each line. {NAME} in the command and in --env is replaced by the value, which is also in RC_EACH_NAME. rc shows the progress and then a table of the results, and exits with 0 if all jobs succeeded. The ID of the array, such as a-12, works in rc wait, kill, logs, describe, jobs, why and cp.
@@ -89,6 +91,7 @@ Examples:
     rc run --sync . -- python train.py
     rc run --sync . --explain
     rc run --select 'vram>=40G' --max-runtime 2h --env SEED=1 -- ./bench --all
+    rc run --gpus 0 --mem 8G -- python prepare.py
     rc run --gpus 4 -- torchrun --nproc-per-node=4 train.py
     rc run --image nvcr.io/nvidia/pytorch:25.01-py3 --mount /data:ro -- python train.py
     rc run --hosts 2 --gpus 8 -- torchrun --nproc-per-node=8 train.py
@@ -114,7 +117,7 @@ func (v *runCmd) check() (map[string]string, error) {
 		return nil, &failure.Usage{Text: fmt.Sprintf(format, args...)}
 	}
 	switch {
-	case v.In != "" && (v.Select != "" || v.GPUs > 0 || v.Count > 0 || v.Hosts > 0 || v.Retries > 0 || v.Explain && v.Sync == ""):
+	case v.In != "" && (v.Select != "" || v.GPUs != 0 || v.Count > 0 || v.Hosts > 0 || v.Retries > 0 || v.Explain && v.Sync == ""):
 		return refuse("--in cannot be combined with --select, --gpus, --count, --hosts, --retries or --explain; use --device to choose devices of the hold")
 	case v.In != "" && v.dependent():
 		return refuse("--in cannot be combined with --after or --after-any; jobs in a hold are not queued, so use rc wait first")
@@ -195,7 +198,7 @@ func (v *runCmd) Run(a *app) error {
 	}
 	v.warnOfSbatch(a)
 	v.warnOfSelector(a)
-	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
+	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
 	if err != nil {
 		return err
 	}
@@ -227,6 +230,7 @@ func (v *runCmd) Run(a *app) error {
 	r.merge, r.Exec, r.detachAfter = v.Merge, v.exec, human.FirstOf(v.DetachTimeout, detachTimeout)
 	o := r.Complete(client.SubmitOptions{
 		Name: v.Name, DeviceID: v.Device, Selector: v.Select, Command: v.Command, Cwd: v.Cwd, Env: env,
+		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 	})

@@ -25,11 +25,14 @@ func (v *runCmd) explain(r *runner) (err error) {
 	if all.Array != nil && v.Output != table.FormatJSON {
 		fmt.Fprint(r.app.stdout, all.Array)
 	}
-	if v.Select != "" {
+	if v.Select != "" || v.GPUs == noGPUs && v.Device == "" {
 		if r.Client, err = r.app.client(); err != nil {
 			return err
 		}
-		if all.Explain, err = r.Explain(client.ExplainOptions{Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority)}); err != nil {
+		if all.Explain, err = r.Explain(client.ExplainOptions{
+			Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority),
+			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
+		}); err != nil {
 			return err
 		}
 	}
@@ -46,7 +49,7 @@ func (v *runCmd) explain(r *runner) (err error) {
 	for _, id := range describe.FreeButUsedOutside(e) {
 		states[id] = "used outside rc"
 	}
-	fmt.Fprintf(r.app.stdout, "selector: %s\nmatching (%d):\n", e.Selector, len(e.Matching))
+	fmt.Fprintf(r.app.stdout, "selector: %s\nmatching (%d):\n", human.FirstOf(e.Selector, "any slot"), len(e.Matching))
 	for _, id := range e.Matching {
 		fmt.Fprintf(r.app.stdout, "  %s  %s\n", id, human.FirstOf(states[id], "busy"))
 	}

@@ -64,6 +64,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"submitter", job.Submitter},
 		{"notifies", strings.Join(job.Notify, ", ")},
 		{"device", human.FirstOf(allDevices(job), Requested(job))},
+		{"needs", Requirements(job)},
 		{"hold", job.Hold},
 		{"after", strings.Join(job.After, ", ")},
 		{"after any", strings.Join(job.AfterAny, ", ")},

@@ -140,7 +140,12 @@ const GPULabel = "vram"
 
 // Requested describes the devices that a job was submitted for.
 func Requested(job *wire.Job) string {
-	if job.Selector == "" {
+	switch {
+	case job.NoGPU && job.Selector != "" && job.Selector != model.ContainerLabel:
+		return "a slot with " + job.Selector
+	case job.NoGPU && job.DeviceID == "":
+		return "a slot"
+	case job.Selector == "":
 		return ShortDevices(job)
 	}
 	count := max(job.Count, 1)
@@ -157,6 +162,18 @@ func Requested(job *wire.Job) string {
 		text += fmt.Sprintf(" on each of %d hosts", job.Hosts)
 	}
 	return text
+}
+
+// Requirements describes the memory and the CPUs that a job was submitted with, or returns "".
+func Requirements(job *wire.Job) string {
+	var parts []string
+	if job.MemoryBytes != 0 {
+		parts = append(parts, model.FormatMemory(job.MemoryBytes)+" of memory (the limit)")
+	}
+	if job.CPUs != 0 {
+		parts = append(parts, textfmt.Count(job.CPUs, "CPU"))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // ShortDevices returns the first device of a job, and how many others it has on all hosts: "box:gpu0 +3".

@@ -20,6 +20,8 @@ var shells = []string{"sh", "bash", "dash", "zsh", "ksh", "csh", "tcsh"}
 var directives = [][2]string{
 	{"--gpus", "--gres --gpus -G --gpus-per-node --gpus-per-task"},
 	{"--max-runtime", "--time -t"},
+	{"--mem", "--mem --mem-per-cpu --mem-per-gpu"},
+	{"--cpus", "--cpus-per-task -c --cpus-per-gpu --mincpus"},
 	{"--hosts", "--nodes -N"},
 	{"--select", "--constraint -C --partition -p --nodelist -w --exclude -x"},
 	{"--each", "--array -a"},

@@ -162,7 +162,10 @@ func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) erro
 }
 
 func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) error {
-	e, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: o.Selector, MaxRuntime: o.MaxRuntime, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter})
+	e, err := r.Client.Explain(ctx, client.ExplainOptions{
+		Selector: o.Selector, MaxRuntime: o.MaxRuntime, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter,
+		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
+	})
 	switch {
 	case err != nil:
 		return err
@@ -170,6 +173,8 @@ func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) err
 		return nil
 	case e.Reasons[0].Code == wire.WaitNoneTolerates:
 		return rejection("runtime_above_ceiling", e.Reasons[0].Message)
+	case hasRequirements(o) && (!r.AnyGPU || r.clusterHasGPU(ctx)):
+		return rejection(failure.CodeNoMatch, e.Reasons[0].Message)
 	case r.AnyGPU || o.Count > 1 || o.Hosts > 1:
 		return nil // the submit tries any device next, or states how many there are
 	}

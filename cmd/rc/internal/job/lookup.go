@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -45,7 +46,7 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	if len(id) < MinPrefix {
 		return "", TooShort("device", id)
 	}
-	devices, err := c.Client.Devices(ctx)
+	devices, err := c.devicesLike(ctx, id)
 	if err != nil {
 		return "", err
 	}
@@ -68,9 +69,17 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	return "", &failure.Usage{Text: fmt.Sprintf("%q matches several devices (%s); use a longer prefix", id, strings.Join(fit[:min(len(fit), MaxNamed)], ", "))}
 }
 
+// devicesLike returns the slots for the ID of a slot, and else the devices.
+func (c Cluster) devicesLike(ctx context.Context, id string) ([]wire.DeviceView, error) {
+	if model.IsSlot(id) {
+		return c.Client.Slots(ctx)
+	}
+	return c.Client.Devices(ctx)
+}
+
 // deviceNamed returns the device with this ID.
 func (c Cluster) deviceNamed(ctx context.Context, id string) (wire.DeviceView, error) {
-	devices, err := c.Client.Devices(ctx)
+	devices, err := c.devicesLike(ctx, id)
 	if err != nil {
 		return wire.DeviceView{}, err
 	}
@@ -86,6 +95,9 @@ func noSuchDevice(id string, devices []wire.DeviceView) error {
 	var names []string
 	for _, d := range devices {
 		names = append(names, d.Device.ID)
+	}
+	if model.IsSlot(id) {
+		return failure.NotFound(fmt.Sprintf("no such slot %q; list the slots with rc devices --slots", id))
 	}
 	return failure.NotFound(fmt.Sprintf("no such device %q%s; list the devices with rc devices", id, human.NearestOf(id, names)))
 }

@@ -2,12 +2,14 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/model/selector"
 	"rcd/wire"
@@ -22,6 +24,7 @@ type Placement struct {
 	Device      string // IDs, separated by commas
 	Select      string
 	GPUs, Count int
+	NoGPU       bool   // a slot of a host
 	Image       string // the host must be able to run containers
 	AnyGPU      bool   // the user has named no device; set by Complete
 }
@@ -33,6 +36,8 @@ func (v *Placement) Complete() error {
 	}
 	if v.Image != "" && v.Select != "" {
 		v.Select, v.AnyGPU = v.Select+","+model.ContainerLabel, false
+	} else if v.Image != "" && v.Device == "" {
+		v.Select = model.ContainerLabel
 	}
 	return nil
 }
@@ -43,6 +48,12 @@ func (v *Placement) count() error {
 	switch {
 	case v.Device != "" && v.Select != "":
 		return refuse("a device cannot be combined with --select")
+	case v.NoGPU && (v.GPUs > 0 || v.Count > 0):
+		return refuse("a job without a GPU runs in one slot; omit the number of devices")
+	case v.NoGPU && v.Device != "" && !model.IsSlot(v.Device):
+		return refuse("a job without a GPU cannot use a device; choose its host with --select host=NAME")
+	case v.NoGPU:
+		return nil
 	case v.Device != "" && (v.GPUs > 0 || v.Count > 0):
 		return refuse("a device cannot be combined with --gpus or --count; name all devices, separated by commas")
 	case v.GPUs > 0 && v.Count > 0:
@@ -64,6 +75,21 @@ func (v *Placement) count() error {
 	return nil
 }
 
+// ParseMemory parses the memory of a job, such as 64G, and returns it in bytes.
+func ParseMemory(text string) (int64, error) {
+	bytes, err := typed.Size(text)
+	if err == nil && bytes < model.MinMemoryBytes {
+		return 0, fmt.Errorf("%.40q is less than %s; give a size with a unit, such as 512M or 64G", text, model.FormatMemory(model.MinMemoryBytes))
+	}
+	return bytes, err
+}
+
+// lacksGPUs reports whether the cluster has no GPU, after none has matched a job. narrow: the job asks for
+// more than any GPU.
+func (r *Tracker) lacksGPUs(ctx context.Context, narrow bool) bool {
+	return !narrow || !r.clusterHasGPU(ctx)
+}
+
 // clusterHasGPU reports whether a GPU or a slice of one is known to exist. A job on several hosts can match
 // nothing although there are some: too few hosts have one, or they are slices.
 func (r *Tracker) clusterHasGPU(ctx context.Context) bool {
@@ -81,7 +107,7 @@ func (r *Tracker) useAnyDevice() {
 func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
 	o.Submitter, o.After, o.AfterAny = r.Submitter, strings.Join(r.After, ","), strings.Join(r.AfterAny, ",")
 	e, err := r.Client.Explain(r.ctx, o)
-	if err == nil && r.AnyGPU && len(e.Matching) == 0 && (o.Hosts <= 1 || !r.clusterHasGPU(r.ctx)) {
+	if err == nil && r.AnyGPU && len(e.Matching) == 0 && r.lacksGPUs(r.ctx, o.Hosts > 1 || o.MemoryBytes != 0 || o.CPUs != 0) {
 		r.useAnyDevice()
 		o.Selector = withoutGPU
 		e, err = r.Client.Explain(r.ctx, o)

@@ -92,7 +92,7 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 	ctx, cancel := r.queueContext()
 	defer cancel()
 	job, err := r.send(ctx, o)
-	if r.AnyGPU && failure.HasCode(err, failure.CodeNoMatch, failure.CodeKeyReused) && (o.Hosts <= 1 || !r.clusterHasGPU(ctx)) {
+	if r.AnyGPU && failure.HasCode(err, failure.CodeNoMatch, failure.CodeKeyReused) && r.lacksGPUs(ctx, o.Hosts > 1 || hasRequirements(o)) {
 		// Without a GPU in the cluster, any device will do. An earlier run with the same request ID
 		// may have found none.
 		other := o
@@ -114,6 +114,11 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 	return nil
 }
 
+// hasRequirements reports whether a job asks for a slot, for memory or for CPUs.
+func hasRequirements(o client.SubmitOptions) bool {
+	return o.NoGPU || o.MemoryBytes != 0 || o.CPUs != 0
+}
+
 // explainRejection returns the error of a submit in the terms of the command line.
 func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 	switch {
@@ -122,6 +127,10 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 		switch {
 		case o.Count > 1 || o.Hosts > 1:
 			busy = "there are not " + r.Target + " free"
+		case o.NoGPU && o.DeviceID == "":
+			busy = "no slot for the job is free"
+		case o.Selector == describe.GPULabel && hasRequirements(o):
+			busy = "no GPU is free on a host that is large enough"
 		case o.Selector == describe.GPULabel:
 			busy = "no GPU is free"
 		case o.DeviceID == "":
@@ -130,7 +139,7 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 			busy = "device " + busy
 		}
 		return failure.Busy(busy + "; try again later, or remove --no-wait to wait in the queue")
-	case o.Image != "" && o.Selector != "" && failure.HasCode(err, failure.CodeNoMatch):
+	case o.Image != "" && o.Selector != "" && !hasRequirements(o) && failure.HasCode(err, failure.CodeNoMatch):
 		return failure.NotFound(fmt.Sprintf("no device matches %s; those whose host has docker or podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
 	}
 	return err

@@ -218,7 +218,12 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if err := job.CheckSync(in.Sync); err != nil {
 		return nil, &failure.Usage{Text: "sync: " + failure.Of(err).Message}
 	}
+	memory, err := in.memory()
+	if err != nil {
+		return nil, err
+	}
 	request := client.SubmitOptions{
+		NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
 		After: in.After, AfterAny: in.AfterAny,
@@ -307,8 +312,9 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 	wait := in.WaitArgs
 	place := in.placement()
 	ttl, err := timeArg("ttl", in.TTL)
+	memory, badMemory := in.memory()
 	if err == nil {
-		err = cmp.Or(job.CheckHold(ttl, in.Reason), place.Complete())
+		err = cmp.Or(job.CheckHold(ttl, in.Reason), badMemory, place.Complete())
 	}
 	if err != nil {
 		return nil, err
@@ -322,7 +328,7 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 			h.Session = job.DefaultSession
 		}
 		if err := h.Submit(h.Complete(client.SubmitOptions{
-			DeviceID: place.Device, Selector: place.Select, Count: place.Count,
+			DeviceID: place.Device, Selector: place.Select, Count: place.Count, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
 			Kind: describe.KindHold, Name: in.Name, Reason: in.Reason, MaxRuntime: ttl, RequestID: o.requestID,
 		})); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/model/selector"
 	"rcd/wire"
 )
@@ -176,10 +177,25 @@ type PlaceArgs struct {
 	Device string `json:"device,omitempty" jsonschema:"Device, such as box:gpu0, or several separated by commas. Default: any free GPU."`
 	Select string `json:"select,omitempty" jsonschema:"Select devices by their labels instead, such as vram>=40G."`
 	GPUs   int    `json:"gpus,omitempty" jsonschema:"Number of GPUs of one host. Default: 1."`
+	NoGPU  bool   `json:"no_gpu,omitempty" jsonschema:"Use no GPU, but a slot of a host. select then chooses the host."`
+	Mem    string `json:"mem,omitempty" jsonschema:"Memory that the host must have, such as 64G. A command that needs more is killed."`
+	CPUs   int    `json:"cpus,omitempty" jsonschema:"Number of CPUs that the host must have."`
+}
+
+// memory returns the argument mem in bytes, or 0.
+func (p PlaceArgs) memory() (int64, error) {
+	if p.Mem == "" {
+		return 0, nil
+	}
+	bytes, err := job.ParseMemory(p.Mem)
+	if err != nil {
+		return 0, &failure.Usage{Text: "mem: " + err.Error()}
+	}
+	return bytes, nil
 }
 
 func (p PlaceArgs) placement() job.Placement {
-	return job.Placement{Device: p.Device, Select: p.Select, GPUs: p.GPUs}
+	return job.Placement{Device: p.Device, Select: p.Select, GPUs: p.GPUs, NoGPU: p.NoGPU}
 }
 
 // warning returns a line for the message if the selector is probably not what the caller means, else "".
@@ -208,12 +224,13 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 	} else {
 		place := in.placement()
 		maxRuntime, err := timeArg("max_runtime", in.MaxRuntime)
-		if err := cmp.Or(err, place.Complete(), job.CheckLimit("max_runtime", maxRuntime)); err != nil {
+		memory, badMemory := in.memory()
+		if err := cmp.Or(err, badMemory, place.Complete(), job.CheckLimit("max_runtime", maxRuntime)); err != nil {
 			return nil, err
 		}
 		r := t.cluster(nil).Track(ctx, "")
 		r.AnyGPU = place.AnyGPU
-		e, err := r.Explain(client.ExplainOptions{Selector: place.Select, Count: place.Count, MaxRuntime: maxRuntime})
+		e, err := r.Explain(client.ExplainOptions{Selector: place.Select, Count: place.Count, MaxRuntime: maxRuntime, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs})
 		if err != nil {
 			return nil, err
 		}
@@ -251,7 +268,7 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 	}
 	queue := 0
 	for _, job := range state.Queued {
-		if job.Selector != "" || slices.Contains(strings.Split(job.DeviceID, ","), id) {
+		if anyOfKind := job.DeviceID == "" && job.NoGPU == model.IsSlot(id); anyOfKind || slices.Contains(strings.Split(job.DeviceID, ","), id) {
 			queue++
 		}
 	}
