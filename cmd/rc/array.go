@@ -128,10 +128,16 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 			return nil
 		}
 		// A job that it waits for has failed, or the request ID is that of an earlier run.
-		if a.reportEnd(submitted); submitted.Cancelled == submitted.Size {
-			return failure.Exit(failure.ExitNoCode)
+		if submitted.Cancelled < submitted.Size {
+			a.reportEnd(&wire.ArrayMembers{Array: *submitted})
+			return nil
 		}
-		return nil
+		list, err := r.Client.ArrayMembers(a.ctx, id, client.MembersOptions{Limit: 1})
+		if err != nil {
+			list = &wire.ArrayMembers{Array: *submitted} // only the reason is missing
+		}
+		a.reportEnd(list)
+		return failure.Exit(failure.ExitNoCode)
 	}
 	a.logf("%s. Output: rc logs -f %s", started, id)
 	f, closeBar := a.follower(r.Client)
@@ -139,7 +145,9 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	latest.Store(submitted)
 	f.Seen = latest.Store
 	endChoice := r.offerArrayChoice(&latest)
+	endLate := r.CancelLate(id)
 	_, err := f.Wait(a.ctx, id)
+	endLate()
 	endChoice()
 	closeBar()
 	var list *wire.ArrayMembers
@@ -156,7 +164,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	if err := array.Print(a.stdout, output, list); err != nil {
 		return err
 	}
-	a.reportEnd(&list.Array)
+	a.reportEnd(list)
 	switch {
 	case a.stopped.Load():
 		return failure.Exit(failure.ExitInterrupted)
@@ -253,10 +261,12 @@ func (a *app) reportArray(of *wire.Array, code, format string, args ...any) {
 }
 
 // reportEnd reports the result of an array that has ended.
-func (a *app) reportEnd(of *wire.Array) {
-	next := ""
+func (a *app) reportEnd(list *wire.ArrayMembers) {
+	of, next := &list.Array, ""
 	if of.Failed > 0 {
 		next = ". Run the failed jobs again: rc again --failed " + of.ID
+	} else if of.Cancelled == of.Size && of.Message == "" && len(list.Members) > 0 {
+		next = fmt.Sprintf("; job %s: %s", list.Members[0].JobID, list.Members[0].Message)
 	}
 	a.reportArray(of, string(of.State), "%s%s", describe.ArrayText(of), next)
 }

@@ -62,6 +62,9 @@ func (v *jobsCmd) Run(a *app, c *client.Client) error {
 		v.Limit = math.MaxInt
 	}
 	mine, err := v.mineFlag.submitter(a, c)
+	if err == nil && v.Array != "" {
+		_, err = c.Array(a.ctx, v.Array) // the list of an unknown one is empty
+	}
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,11 @@ func lastText(m member) string {
 	if m.Message == "" || m.Code == "" || m.Code == model.EndExited.String() {
 		return line
 	}
-	return strings.TrimSpace("[" + strings.TrimPrefix(m.Message, resultText(m)+": ") + "] " + line)
+	why := m.Message
+	if note, ok := strings.CutPrefix(why, resultText(m)+" ("); ok { // the row has the result
+		why = strings.TrimSuffix(note, ")")
+	}
+	return strings.TrimSpace("[" + why + "] " + line)
 }
 
 func valueColumns(axes []string) (columns []table.Column[member]) {

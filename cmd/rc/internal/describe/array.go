@@ -43,7 +43,7 @@ func ArrayStop(a *wire.Array) string {
 	if a.Ended() {
 		return fmt.Sprintf("stopped array %s: %s", a.ID, ArrayCounts(a))
 	}
-	return fmt.Sprintf("stopping %s of array %s; wait for it: rc wait %[2]s", textfmt.Count(a.Running+a.Queued, "job"), a.ID)
+	return fmt.Sprintf("stopping array %s: %s. Wait for it: rc wait %[1]s", a.ID, ArrayCounts(a))
 }
 
 // ArrayRow returns the row that stands for an array in a table of jobs. members are those of its jobs that
@@ -70,7 +70,9 @@ func ArrayRow(a *wire.Array, members []wire.Job) wire.Job {
 	case wire.ArrayQueued, wire.ArraySucceeded:
 		row.Reason = textfmt.Count(a.Size, "job")
 	default:
-		row.Reason = fmt.Sprintf("%d of %d", a.Count(a.State), a.Size)
+		if row.Reason = fmt.Sprintf("%d of %d", a.Count(a.State), a.Size); a.Count(a.State) == a.Size {
+			row.Reason = textfmt.Count(a.Size, "job")
+		}
 	}
 	if a.State == wire.ArrayCancelled {
 		row.State = model.JobKilled.String() // as a cancelled job
@@ -84,14 +86,12 @@ func isArrayRow(j *wire.Job) bool { return j.Array != "" && j.ID == j.Array }
 
 // shortArrayState returns the state of a row of an array for a narrow table.
 func shortArrayState(row *wire.Job) string {
-	counts, _, _ := strings.Cut(row.Reason, ",")
-	switch {
-	case row.State == model.JobRunning.String():
-		return counts + " ended"
-	case row.State == model.JobFailed.String() || row.State == model.JobKilled.String():
-		return strings.Replace(counts, " of ", "/", 1) + " " + row.State
+	state, _, _ := strings.Cut(row.Message, " ")
+	if state == string(wire.ArrayRunning) {
+		state = "ended"
 	}
-	return strings.Fields(counts)[0] + " " + row.State
+	counts, _, _ := strings.Cut(strings.Replace(row.Reason, " of ", "/", 1), " ")
+	return strings.TrimSuffix(counts, ",") + " " + state
 }
 
 // JoinArrays replaces the members of each of these arrays by one row, in the place of the first one.
@@ -109,7 +109,9 @@ func JoinArrays(jobs []PsJob, arrays []wire.Array) (rows []PsJob) {
 		}
 		if j.Array != "" {
 			if at := slices.IndexFunc(arrays, func(a wire.Array) bool { return a.ID == j.Array }); at >= 0 {
-				joined[j.Array], j.Job = true, ArrayRow(&arrays[at], started[j.Array])
+				row := ArrayRow(&arrays[at], started[j.Array])
+				row.Gates, row.After, row.AfterAny = j.Gates, j.After, j.AfterAny // for its start
+				joined[j.Array], j.Job = true, row
 			}
 		}
 		rows = append(rows, j)

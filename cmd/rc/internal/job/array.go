@@ -9,12 +9,14 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
+	"rcd/internal/clock"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -48,6 +50,34 @@ func (r *Tracker) StopArray(ctx context.Context, id string) string {
 	}
 	r.Array = stopped
 	return describe.ArrayStop(stopped)
+}
+
+// lateRetry is the time between two tries of CancelLate. The deadline of the controllers is later than that
+// of rc by the time that the submit took.
+const lateRetry = 250 * time.Millisecond
+
+// CancelLate makes the members of an array end that are still queued after Timeout, until stop. The
+// controllers end all of them with their next log entry, but an idle cluster has none, so it cancels one.
+func (r *Tracker) CancelLate(id string) (stop func()) {
+	if r.Timeout <= 0 {
+		return func() {}
+	}
+	return r.inBackground(r.ctx, time.Until(r.startBy()), func(ctx context.Context, c *client.Client) {
+		for clock.Sleep(ctx, lateRetry) == nil {
+			if left, err := cancelLast(ctx, c, id, r.Submitter); !left && err == nil { // the wait for the array reports errors
+				return
+			}
+		}
+	})
+}
+
+// cancelLast cancels the last member of an array that waits for its first attempt, if one is left.
+func cancelLast(ctx context.Context, c *client.Client, id, submitter string) (left bool, err error) {
+	queued, err := c.Jobs(ctx, client.JobsOptions{Array: id, State: model.JobQueued.String(), Limit: 1})
+	if err != nil || len(queued) == 0 || len(queued[0].EarlierAttempts) > 0 {
+		return false, err
+	}
+	return true, c.Kill(ctx, queued[0].ID, submitter)
 }
 
 // checkRepeatedArray is checkRepeated for an array.
