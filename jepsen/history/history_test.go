@@ -274,6 +274,7 @@ func TestSetsAndReservationsAreChecked(t *testing.T) {
 		ofEve, half   = Device{User: "eve"}, Device{Job: "pair", Count: 2}
 		set, wide     = Waiting{Job: "set", Count: 2}, Waiting{Job: "set", Count: 2, Hosts: 2}
 		one, eve      = Waiting{Job: "one"}, Waiting{Job: "one", User: "eve"}
+		large         = Waiting{Job: "set", Count: 2, User: "eve"}
 	)
 	for name, c := range map[string]struct {
 		devices [4]Device // two on each host
@@ -290,7 +291,10 @@ func TestSetsAndReservationsAreChecked(t *testing.T) {
 		"idle because of a quota":    {[4]Device{free, ofEve}, []Waiting{eve}, "one waited"},
 		"reservation without a job":  {[4]Device{kept, awaited}, nil, "not queued"},
 		"reservation of one device":  {[4]Device{awaited}, []Waiting{{Job: "set"}}, "not queued"},
-		"reservation above a quota":  {[4]Device{kept, awaited}, []Waiting{{Job: "set", Count: 2, User: "eve"}}, "above its quota"},
+		"reservation above a quota":  {[4]Device{kept, awaited, ofEve}, []Waiting{large, {Job: "other", Count: 2}}, "above its quota"},
+		"the same without a rival":   {[4]Device{kept, awaited, ofEve}, []Waiting{large}, ""},
+		"the same without a device":  {[4]Device{kept, awaited}, []Waiting{large, {Job: "other", Count: 2}}, ""},
+		"job between turns":          {[4]Device{kept, awaited}, []Waiting{{Job: "first", Device: "b:0"}, eve, set}, ""},
 		"reservation too large":      {[4]Device{kept, awaited, kept}, []Waiting{set}, "did not match"},
 		"reservation on two hosts":   {[4]Device{kept, out, kept}, []Waiting{set}, "did not match"},
 		"two reservations":           {[4]Device{kept, {Reserved: "other"}}, []Waiting{set}, "another job"},

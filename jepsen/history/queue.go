@@ -18,20 +18,21 @@ func checkQueue(h *History) []Violation {
 	return nil
 }
 
-// wrongReservation describes a reservation that is not exactly the set of one queued job within its
-// quota, or returns "".
+// wrongReservation describes a reservation that is not exactly the set of one queued job, or that a job above
+// its quota has instead of one within. Otherwise it returns "".
 func (h *History) wrongReservation(r Read) string {
 	reserved := r.where(func(d Device) bool { return d.Reserved != "" })
 	if len(reserved) == 0 {
 		return ""
 	}
 	job := reserved[0].Reserved
+	entitled := func(w Waiting) bool { return w.devices() > 1 && !h.aboveQuota(r, w) && w.fits(r.Devices) }
 	switch i := r.position(job); {
 	case slices.ContainsFunc(reserved, func(d Device) bool { return d.Reserved != job }):
 		return fmt.Sprintf("%s and another job had reservations at the same time", job)
 	case i < 0 || r.Waiting[i].devices() == 1:
 		return fmt.Sprintf("%s had a reservation, and was not queued for several devices", job)
-	case h.aboveQuota(r, r.Waiting[i]):
+	case h.aboveQuota(r, r.Waiting[i]) && slices.ContainsFunc(r.Waiting, entitled):
 		return fmt.Sprintf("%s had a reservation above its quota", job)
 	case len(reserved) != r.Waiting[i].devices() || !r.Waiting[i].fits(reserved):
 		return fmt.Sprintf("the reservation of %s did not match its request: %s", job, names(reserved))
@@ -44,7 +45,7 @@ func (h *History) wrongReservation(r Read) string {
 func (h *History) needlessWait(r Read) string {
 	for i, w := range r.Waiting {
 		free := r.where(func(d Device) bool {
-			return d.Usable && (w.Device == "" || w.Device == d.ID) && (d.Reserved == "" || i <= r.position(d.Reserved) && !h.aboveQuota(r, w))
+			return d.Usable && (w.Device == "" || w.Device == d.ID) && (d.Reserved == "" || r.notBehind(i, d.Reserved) && !h.aboveQuota(r, w))
 		})
 		if w.fits(free) {
 			return fmt.Sprintf("%s waited while enough devices were free: %s", w.Job, names(free))
@@ -150,10 +151,23 @@ func (h *History) leasesAboveQuota() map[uint64]Step {
 	return above
 }
 
-// aboveQuota reports whether the start of a job would exceed the quota of its user.
+// aboveQuota reports whether the start of a job would exceed the quota of its user. A user without
+// devices can start a job of any size.
 func (h *History) aboveQuota(r Read, w Waiting) bool {
 	quota, limited := h.Quotas[w.User]
-	return limited && len(r.where(func(d Device) bool { return d.User == w.User }))+w.devices() > quota
+	held := len(r.where(func(d Device) bool { return d.User == w.User }))
+	return limited && held+w.devices() > quota && (held > 0 || quota == 0)
+}
+
+// notBehind reports whether the job at an index of the queue is certainly not behind another. With fair
+// turns, the list has that one where it is after the earlier jobs of its user have started.
+func (r Read) notBehind(i int, job string) bool {
+	at := r.position(job)
+	if i > at {
+		return false
+	}
+	user := r.Waiting[at].User
+	return r.Waiting[i].User == user || !slices.ContainsFunc(r.Waiting[:i], func(w Waiting) bool { return w.User == user })
 }
 
 // where returns the devices that match.
