@@ -200,6 +200,10 @@ func (t *turns) of(o *owner, job Order, priority int8) Turn {
 func (t *turns) first(b *band) (first *lane, turn Turn) {
 	for i := range b.lanes {
 		l := &b.lanes[i]
+		// Most lanes fail this test, which is cheaper: the priority in a key is at most that of the job.
+		if o := l.owner; first != nil && o != t.keeper && turn.Key < o.TurnOf(l.head, l.priority, t.agingMS).Key {
+			continue
+		}
 		if at := t.of(l.owner, l.head, l.priority); first == nil || at.Before(turn) {
 			first, turn = l, at
 		}
