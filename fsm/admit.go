@@ -21,7 +21,7 @@ type queueLimit struct {
 // start is accepted. One row stands for all members of an array with a template.
 func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 	limits := [...]queueLimit{
-		{heldQueued, t.settings.MaxQueued, int64(t.queue.len() + t.gated.len()), jobs},
+		{heldQueued, t.settings.MaxQueued, int64(t.queueLen() + t.gated.len()), jobs},
 		{heldQueuedBytes, t.settings.MaxQueuedBytes, t.queuedBytes, bytes},
 		{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors() + t.held.gated.Len()), int64(t.newSelectors(rows))},
 	}

@@ -185,10 +185,13 @@ func submitAgain(l *log, results []command.Result) {
 }
 
 // loadedSets returns a log with hosts of eight devices, each used by one job, and this many queued
-// jobs of mixed sizes and limits with one of 50 selectors.
-func loadedSets(b *testing.B, devices, jobs int) *log {
+// jobs of mixed sizes and limits with one of 50 selectors. Several users take turns.
+func loadedSets(b *testing.B, devices, jobs, users int) *log {
 	b.Helper()
 	l := beganLarge(b)
+	if users > 1 {
+		l.raiseTo(featureLevel)
+	}
 	for h := range devices / 8 {
 		r := register(fmt.Sprintf("h%05d", h), "i1")
 		for d := range 8 {
@@ -207,7 +210,7 @@ func loadedSets(b *testing.B, devices, jobs int) *log {
 		case size < 4:
 			s.Count = uint32(2 * size)
 		}
-		queue[i] = submit(s)
+		queue[i] = submit(ofUser(fmt.Sprint("user", i/pools%(users+1)%users), s))
 	}
 	for part := range slices.Chunk(queue, 500) {
 		l.many(part...)
@@ -221,13 +224,21 @@ func loadedSets(b *testing.B, devices, jobs int) *log {
 
 // BenchmarkFinishPlacesSet ends a job on eight devices, which go to the next job. That job had the
 // reservation, which goes to a job with another selector.
-func BenchmarkFinishPlacesSet(b *testing.B) {
+func BenchmarkFinishPlacesSet(b *testing.B) { finishPlacesSet(b, 1) }
+
+func BenchmarkFinishPlacesSetWithUsers(b *testing.B) { finishPlacesSet(b, 200) }
+
+func finishPlacesSet(b *testing.B, users int) {
 	const devices = 10_000
 	at := 0
-	eachQueue(b, devices, loadedSets, func(l *log, n int) (bodies []any) {
+	load := func(b *testing.B, devices, jobs int) *log { return loadedSets(b, devices, jobs, users) }
+	eachQueue(b, devices, load, func(l *log, n int) (bodies []any) {
 		for i := range n {
 			first := gpus(8, 1, 7*86400)
 			first.Selector, first.Priority = fmt.Sprintf("vram>=%dG", 40+i%2), 10
+			if users > 1 {
+				first.Submitter = fmt.Sprint("urgent", at) // holds no device
+			}
 			l.ok(submit(first))
 			at += 7919
 			lease := l.m.View().Lease(l.device(fmt.Sprintf("h%05d:g0", at%(devices/8))).Lease)

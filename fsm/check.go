@@ -64,8 +64,8 @@ func (m *Machine) Check() error {
 	if view := m.view.Load(); view.index != v.index || view.digest != v.digest {
 		c.found("the published view differs from the state")
 	}
-	if m.sched.Queued() != v.queue.len() || m.sched.Pending() {
-		c.found("the scheduler has pending work, or %d jobs and the queue %d", m.sched.Queued(), v.queue.len())
+	if m.sched.Queued() != v.queueLen() || m.sched.Pending() {
+		c.found("the scheduler has pending work, or %d jobs and the queue %d", m.sched.Queued(), v.queueLen())
 	}
 	return errors.Join(c.findings...)
 }

@@ -233,7 +233,7 @@ func (t *txn) checkQueue(all []model.Job) outcome {
 	if t.meta.Feature >= levelFair {
 		return t.admitToQueue(rows, int64(len(rows)), bytesOfAllRanks(rows))
 	}
-	full := int64(t.queue.len()+len(rows)) > t.settings.MaxQueued
+	full := int64(t.queueLen()+len(rows)) > t.settings.MaxQueued
 	if full && !(len(rows) == 1 && t.sched.Placeable(&rows[0], t.UptimeMS())) {
 		return reject(command.QueueFull, "the queue is full (max_queued is %d); try again when some jobs have started", t.settings.MaxQueued)
 	}

@@ -111,7 +111,7 @@ func (v *View) idleFor(first *model.Job, reports []model.IdleJob, uptimeMS int64
 // idleEnds returns the jobs among due whose end lets queued jobs start, and these. It frees the devices of
 // one idle job after the other in a trial of the scheduler, the longest idle first.
 func (v *View) idleEnds(due []idleJob, uptimeMS int64) (ends []idleEnd) {
-	if len(due) == 0 || v.queue.tree.Len() == 0 {
+	if len(due) == 0 || v.queueLen() == 0 {
 		return nil
 	}
 	slices.SortStableFunc(due, func(a, b idleJob) int { return cmp.Compare(b.idleMS, a.idleMS) })

@@ -75,9 +75,8 @@ func keysOf(j *model.Job) (k jobKeys) {
 // one.
 func (v *View) indexJob(old, now *model.Job) {
 	was, is := keysOf(old), keysOf(now)
-	v.queue.move(was.queue, is.queue)
+	v.indexQueue(old, now)
 	v.indexGates(old, now)
-	v.indexLine(old, now)
 	v.indexMember(old, now)
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)

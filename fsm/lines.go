@@ -45,11 +45,9 @@ func lineKeyOf(j *model.Job) lineKey {
 	return k
 }
 
-// indexLine updates View.lines. old is nil for a new row, now for a deleted one.
-func (v *View) indexLine(old, now *model.Job) {
-	if !v.settings.FairTurns {
-		return
-	}
+// indexQueue updates View.lines or, without fair_turns, View.queue. old is nil for a new row, now for a
+// deleted one.
+func (v *View) indexQueue(old, now *model.Job) {
 	var was, is lineKey
 	if old != nil && old.InQueue() {
 		was = lineKeyOf(old)
@@ -57,8 +55,15 @@ func (v *View) indexLine(old, now *model.Job) {
 	if now != nil && now.InQueue() {
 		is = lineKeyOf(now)
 	}
-	v.lines.move(was, is)
+	if v.settings.FairTurns {
+		v.lines.move(was, is)
+	} else {
+		v.queue.move(was.order, is.order)
+	}
 }
+
+// queueLen returns the number of queued jobs that are at no gate.
+func (v *View) queueLen() int { return v.queue.len() + v.lines.len() }
 
 // line computes the turns of the jobs of one user, one after the other.
 type line struct {

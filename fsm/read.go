@@ -218,7 +218,7 @@ type Counts struct {
 
 // Counts returns the sizes of the tables. Its cost does not depend on them.
 func (v *View) Counts() Counts {
-	queued := v.queue.len() + v.gated.len()
+	queued := v.queueLen() + v.gated.len()
 	return Counts{
 		Jobs: v.jobs.len(), Queued: queued, Active: v.jobs.len() - queued - v.byEnd.len(), Finished: v.byEnd.len(),
 		Leases: v.leases.len(), Devices: v.devices.len(), Agents: v.agents.len(), Requests: v.requests.len(),

@@ -117,7 +117,11 @@ func (t *txn) adjustTurns(was *model.Settings) {
 // keeps it.
 func (t *txn) rebuildTurns() {
 	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = 0, 0, 0
+	t.queue.clear()
 	t.lines.clear()
+	for _, j := range t.jobsAt(&t.byState, int64(model.JobQueued)) {
+		t.indexQueue(nil, j)
+	}
 	for _, row := range t.turns.all() {
 		t.turns.remove(row.User)
 	}
@@ -127,12 +131,12 @@ func (t *txn) rebuildTurns() {
 	for _, row := range t.turnsOfRows() {
 		t.turns.put(row)
 	}
-	for _, j := range t.jobsAt(&t.byState, int64(model.JobQueued)) {
-		t.indexLine(nil, j)
-		if t.reservation != nil && t.reservation.Job == j.Number {
-			own, _ := t.Standing(j.Submitter)
-			t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = j.Number, own.SinceMS, own.Devices
-		}
+	if t.reservation == nil {
+		return
+	}
+	if j := t.jobs.get(t.reservation.Job); j != nil && j.InQueue() { // it is that of the last entry
+		own, _ := t.Standing(j.Submitter)
+		t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = j.Number, own.SinceMS, own.Devices
 	}
 }
 

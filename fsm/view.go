@@ -29,7 +29,7 @@ type View struct {
 	arrays   table[uint64, model.Array]
 	turns    table[string, model.Turn] // by user
 
-	queue       index[scheduler.Order] // queued jobs
+	queue       index[scheduler.Order] // queued jobs, unless they are in lines
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
 	gatedPins   index[namedKey]        // those of them that are pinned, by device
 	dependents  dependents
