@@ -63,6 +63,8 @@ function adopt(part) {
 /** Replaces the parts of the page that differ from those of a newer one. */
 function update(fresh) {
   lead = leadOf(fresh);
+  // The parts leave the newer page when they replace others, so its order is read first.
+  const previous = new Map([...fresh.querySelectorAll("[data-live]")].map((part) => [part, part.previousElementSibling?.id]));
   for (const old of document.querySelectorAll("[data-live]")) {
     const next = fresh.getElementById(old.id);
     if (inUse(old) || next && shown.get(old.id) === sent(next)) continue;
@@ -83,9 +85,9 @@ function update(fresh) {
       target.focus({ preventScroll: true });
     }
   }
-  for (const next of fresh.querySelectorAll("[data-live]")) { // a part that is new, such as the first problem
+  for (const [next, previousID] of previous) { // a part that is new, such as the first problem
     if (document.getElementById(next.id)) continue;
-    const before = next.previousElementSibling && document.getElementById(next.previousElementSibling.id);
+    const before = previousID && document.getElementById(previousID);
     if (before) {
       shown.set(next.id, sent(next));
       before.after(next);
