@@ -23,6 +23,8 @@ type checker struct {
 	tags    map[string]uint64        // law 3: one job per tag of a request
 	effects map[string]int64         // uptime at which a request took effect
 	pruned  map[uint64]bool
+	rows    map[uint64]*model.Job          // the last row of each job, also of a pruned one
+	arrays  []*array                       // by number
 	runs    map[uint64]model.JobRef        // jobs that got a process
 	truth   map[model.JobRef]model.Outcome // how they ended, as reported by the host
 	granted map[uint64]time.Duration       // when a job got its latest extension
@@ -40,7 +42,7 @@ type checker struct {
 func newChecker(w *World) *checker {
 	return &checker{
 		w: w, last: fsm.New(fsm.Options{}).View(), terms: map[uint64]int64{}, specs: map[string]model.JobSpec{}, tags: map[string]uint64{},
-		effects: map[string]int64{}, pruned: map[uint64]bool{}, runs: map[uint64]model.JobRef{}, truth: map[model.JobRef]model.Outcome{},
+		rows: map[uint64]*model.Job{}, effects: map[string]int64{}, pruned: map[uint64]bool{}, runs: map[uint64]model.JobRef{}, truth: map[model.JobRef]model.Outcome{},
 		granted: map[uint64]time.Duration{}, beats: map[uint64]beat{}, aging: model.DefaultSettings().AgingMS, gone: map[string]bool{},
 		returns: map[string][]int64{}, wroteOff: map[string]int64{}, registered: map[string]int64{}, selectors: map[string]selector.Selector{},
 	}
@@ -183,6 +185,16 @@ func (x *checker) acknowledged(r *request) {
 	for _, j := range r.first.result.Jobs {
 		r.jobs = append(r.jobs, j.Number)
 	}
+	if b, submits := r.body.(*command.JobEnqueue); submits && len(b.Each) > 0 {
+		if a := r.first.result.Array; a == nil || a.Number != x.tags[b.Jobs[0].Note] {
+			x.w.fail("law 2: request %s was acknowledged with another array than %d", r.ID, x.tags[b.Jobs[0].Note])
+		}
+		r.jobs = nil
+		for a, n := x.arrayOf(r.first.result.Array.Number), uint64(0); n < a.size; n++ {
+			r.jobs = append(r.jobs, a.first+n)
+		}
+		return
+	}
 	specs, most := specsOf(r.body), 0
 	for _, spec := range specs {
 		most += int(max(spec.Hosts, 1))
@@ -208,6 +220,9 @@ func (x *checker) repeated(r *request, a response) {
 	}
 	if !a.is(command.OK) && !a.is(command.NotPlaced) || !a.result.Repeat || a.result.Kill != r.first.result.Kill {
 		x.w.fail("law 3: request %s was accepted and returned %q on repeat (repeat %t)", r.ID, a.result.Code, a.result.Repeat)
+	}
+	if was, is := r.first.result.Array, a.result.Array; was != nil && (is == nil || is.Number != was.Number) {
+		x.w.fail("law 3: request %s was about array %d, and its repeat is not", r.ID, was.Number)
 	}
 	for _, j := range a.result.Jobs {
 		if !slices.Contains(r.jobs, j.Number) {

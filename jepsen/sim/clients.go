@@ -65,7 +65,7 @@ func (c *clients) setIdleAfter() {
 
 func (c *clients) set(values ...command.Setting) { c.send(&command.ConfigSet{Settings: values}) }
 
-func live(v *fsm.View) []*model.Job { return slices.AppendSeq(v.Active(), v.Queued()) }
+func live(v *fsm.View) []*model.Job { return slices.AppendSeq(v.Active(), v.AllQueued()) }
 
 // leader picks an epoch whose node believes that it leads, or nil.
 func (c *clients) leader() *epoch {
@@ -242,6 +242,7 @@ func (c *clients) someSpec(device string) model.JobSpec {
 	if s.Kind == model.KindJob && rng.IntN(4) == 0 {
 		s.Retries = 1 + rng.Uint32N(2)
 	}
+	c.addParents(&s)
 	return s
 }
 

@@ -17,6 +17,8 @@ func (w *World) injectFaults(steps int) {
 		do     func()
 	}{
 		{34, w.clients.submitSome},
+		{6, w.clients.submitArray},
+		{1, w.clients.killArray},
 		{8, w.clients.inside},
 		{3, w.clients.copyFiles},
 		{16, w.clients.change},

@@ -569,6 +569,7 @@ func (h *host) execute(o wire.Order) *job {
 	case orders.Extend:
 		j.limit = o.MaxRuntimeS
 	case orders.Start:
+		h.w.checker.ordered(o.Start)
 		if !h.begin(j, o) {
 			return nil
 		}

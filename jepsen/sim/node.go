@@ -38,6 +38,9 @@ type snapshot struct {
 
 func newNode(w *World, i int) *node {
 	n := &node{w: w, id: "c" + string(rune('1'+i)), knows: oneOf[uint32](w, 1, 2, 3, 3, 3, 3), wall: w.between(-time.Second, time.Second)}
+	if w.newCluster() {
+		n.knows = 3
+	}
 	n.start()
 	return n
 }

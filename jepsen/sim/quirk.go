@@ -59,6 +59,13 @@ const (
 	QuirkMachineClears       Quirk = "a registration also ends quarantines for faults"
 	QuirkMachineRetires      Quirk = "a registration retires idle devices of its host"
 	QuirkMachineImpatient    Quirk = "idle jobs end although no job waits for their devices"
+	QuirkMachineNoParents    Quirk = "jobs do not wait for their parents"
+	QuirkMachineAnyResult    Quirk = "jobs start after any result of their parents"
+	QuirkMachineOnlySuccess  Quirk = "jobs start only after the success of their parents"
+	QuirkMachineAllAtOnce    Quirk = "arrays run all their jobs at once"
+	QuirkMachineNoMaxFails   Quirk = "arrays continue after any number of failures"
+	QuirkMachineKillsFirst   Quirk = "the kill of an array ends only its first job"
+	QuirkMachineSwapsAxes    Quirk = "the first axis of an array varies fastest"
 )
 
 func (w *World) broken(q Quirk) bool { return w.options.Quirk == q }
@@ -167,6 +174,7 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			return nil, []any{returned}
 		}
 	case *command.JobKill:
+		b.Array = b.Array && quirk != QuirkMachineKillsFirst
 		if quirk == QuirkMachineShortHoldoff {
 			return during("holdoff_ms", model.MinHoldoffMS, now.HoldoffMS)
 		}
@@ -204,6 +212,18 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			for i := range b.Jobs {
 				b.Jobs[i].Priority = -b.Jobs[i].Priority
 			}
+		case QuirkMachineNoParents:
+			b.Jobs[0].After = nil
+		case QuirkMachineAnyResult, QuirkMachineOnlySuccess:
+			for i := range b.Jobs[0].After {
+				b.Jobs[0].After[i].Any = quirk == QuirkMachineAnyResult
+			}
+		case QuirkMachineAllAtOnce:
+			b.AtOnce = 0
+		case QuirkMachineNoMaxFails:
+			b.MaxFails = 0
+		case QuirkMachineSwapsAxes:
+			slices.Reverse(b.Each)
 		case QuirkMachineNoRequests:
 			c.Request = command.Request{}
 		}

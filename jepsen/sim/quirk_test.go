@@ -42,6 +42,13 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineReverses, 1000, "asked for"},
 		{QuirkMachineRaises, 4000, "feature level is"},
 		{QuirkMachineLeaks, 1000, "law 10"},
+		{QuirkMachineNoParents, 1000, "starts before its parent"},
+		{QuirkMachineAnyResult, 1000, "cannot meet its condition"},
+		{QuirkMachineOnlySuccess, 1000, "none of its parents is a reason"},
+		{QuirkMachineAllAtOnce, 1000, "jobs at once"},
+		{QuirkMachineNoMaxFails, 1000, "are still queued"},
+		{QuirkMachineKillsFirst, 1000, "was killed, and its job"},
+		{QuirkMachineSwapsAxes, 1000, "is ordered as"},
 	}
 	for _, q := range quirks {
 		t.Run(string(q.quirk), func(t *testing.T) {

@@ -114,6 +114,9 @@ func newWorld(o Options) *World {
 func (w *World) boot() {
 	w.log.elect(w.anyNode())
 	w.Run(100 * time.Millisecond)
+	if w.newCluster() {
+		w.raiseLevel()
+	}
 	w.clients.configure(limits[:9]...)
 	w.clients.setIdleAfter()
 	for _, h := range w.hosts {

@@ -31,7 +31,10 @@ func (s *step) fail(format string, args ...any) {
 func (s *step) check() {
 	s.decode()
 	s.epoch()
+	s.recordArrays()
 	s.jobs()
+	s.arrayLimits()
+	s.dependencies()
 	s.devices()
 	s.rejections()
 	s.requests()
@@ -125,7 +128,12 @@ func (s *step) epoch() {
 func (s *step) jobs() {
 	for n := uint64(1); ; n++ {
 		was, is := s.old.Job(n), s.now.Job(n)
+		if is != nil && is != was {
+			s.rows[n] = is
+		}
 		switch {
+		case was == nil && is == nil && !s.pruned[n] && n <= s.now.LastJob():
+			s.shortLivedJob(n)
 		case was == nil && is == nil && !s.pruned[n]:
 			return
 		case was == is:
@@ -139,6 +147,24 @@ func (s *step) jobs() {
 			s.changedJob(was, is)
 		}
 		s.changed++
+	}
+}
+
+// shortLivedJob checks a job that one entry has created, cancelled and pruned. Its row was never seen, so its
+// request gets its number.
+func (s *step) shortLivedJob(n uint64) {
+	s.prunedJob(&model.Job{Number: n})
+	for _, e := range s.events {
+		if e.Kind != command.EventJobQueued || e.Job != n {
+			continue
+		}
+		specs, i := specsOf(s.commands[e.Command].Body), uint64(0)
+		if a := s.arrayOf(n); a != nil && len(specs) > 1 {
+			i = n - a.first
+		}
+		if _, known := s.tags[specs[i].Note]; !known {
+			s.tags[specs[i].Note] = n
+		}
 	}
 }
 
@@ -160,11 +186,16 @@ func (s *step) newJob(j *model.Job) {
 		}
 		return
 	}
-	if first, known := s.tags[j.Note]; known {
+	number := j.Number
+	if a := s.arrayOf(number); a != nil && len(a.request.Each) > 0 { // its members have one tag
+		number = a.first
+	}
+	if first, known := s.tags[j.Note]; known && (first != number || number == j.Number) {
 		s.fail("law 3: %s created job %d and now job %d", j.Note, first, j.Number)
 	}
-	s.tags[j.Note] = j.Number
+	s.tags[j.Note] = number
 	spec := s.specs[j.Note]
+	spec.After = j.After // stored in another form; dependencies checks their effect
 	if j.Hold != 0 {
 		s.w.count("job started inside a hold")
 		spec.Pinned = j.Pinned // the device of the hold
@@ -402,7 +433,7 @@ func (s *step) retirements() {
 		s.returns[was.ID] = nil
 		s.gone[was.ID] = true
 	}
-	for j := range s.now.Queued() {
+	for j := range s.now.AllQueued() {
 		if slices.ContainsFunc(j.PinnedDevices(), func(id string) bool { return s.now.Device(id) == nil }) {
 			s.fail("job %d waits for %s, which no longer exists", j.Number, j.Pinned)
 		}
