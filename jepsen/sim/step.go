@@ -321,6 +321,8 @@ func (s *step) lostJob(is *model.Job) {
 	case has(s, registered):
 		s.w.count("job lost by a registration")
 	case has(s, func(r *command.DeviceRetire) bool { return r.Host == is.Host }):
+	case is.Kind == model.KindCopy && s.now.Agent(is.Host) == nil && slices.ContainsFunc(s.old.DevicesOn(is.Host), s.retired):
+		// A silent host is retired with its last device, and a copy has none.
 	case strings.Contains(is.EndReason, "no longer reports"):
 		s.w.count("job lost because its host does not report it")
 		s.fromSilence("job " + is.ID() + " is lost")
