@@ -227,6 +227,8 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 	switch v.Name {
 	case "job", "jobs":
 		return append(a.arrayCandidates(c, node.Name), a.jobCandidates(c, node.Name)...)
+	case "after", "after-any": // also those that have ended
+		return append(a.arrayCandidates(c, "logs"), a.jobCandidates(c, "logs")...)
 	case "array":
 		return a.arrayCandidates(c, node.Name)
 	case "hold", "in":
