@@ -31,6 +31,7 @@ type checker struct {
 	beats   map[uint64]beat                // the last heartbeat of a hold's client that a leader received
 
 	aging      int64              // milliseconds, as set by entries
+	since      map[string]int64   // uptime from which the jobs of a user wait, with fair turns
 	movedFor   uint64             // the term whose withheld write-off last moved leadership
 	gone       map[string]bool    // devices that were retired
 	returns    map[string][]int64 // uptimes at which a device returned automatically
@@ -42,7 +43,7 @@ type checker struct {
 func newChecker(w *World) *checker {
 	return &checker{
 		w: w, last: fsm.New(fsm.Options{}).View(), terms: map[uint64]int64{}, specs: map[string]model.JobSpec{}, tags: map[string]uint64{},
-		rows: map[uint64]*model.Job{}, effects: map[string]int64{}, pruned: map[uint64]bool{}, runs: map[uint64]model.JobRef{}, truth: map[model.JobRef]model.Outcome{},
+		rows: map[uint64]*model.Job{}, since: map[string]int64{}, effects: map[string]int64{}, pruned: map[uint64]bool{}, runs: map[uint64]model.JobRef{}, truth: map[model.JobRef]model.Outcome{},
 		granted: map[uint64]time.Duration{}, beats: map[uint64]beat{}, aging: model.DefaultSettings().AgingMS, gone: map[string]bool{},
 		returns: map[string][]int64{}, wroteOff: map[string]int64{}, registered: map[string]int64{}, selectors: map[string]selector.Selector{},
 	}

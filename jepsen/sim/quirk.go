@@ -65,6 +65,7 @@ const (
 	QuirkMachineAllAtOnce    Quirk = "arrays run all their jobs at once"
 	QuirkMachineNoMaxFails   Quirk = "arrays continue after any number of failures"
 	QuirkMachineKillsFirst   Quirk = "the kill of an array ends only its first job"
+	QuirkMachineNoTurns      Quirk = "the last starts of users are forgotten"
 	QuirkMachineSwapsAxes    Quirk = "the first axis of an array varies fastest"
 )
 
@@ -226,6 +227,11 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			slices.Reverse(b.Each)
 		case QuirkMachineNoRequests:
 			c.Request = command.Request{}
+		}
+	case *command.JobFinish:
+		if quirk == QuirkMachineNoTurns && now.FairTurns { // this deletes the last starts
+			off, on := during("fair_turns", 0, 1)
+			return append(off, on...), nil
 		}
 	case *command.DeviceFault:
 		if quirk == QuirkMachineNoFault {

@@ -48,6 +48,7 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineAllAtOnce, 1000, "jobs at once"},
 		{QuirkMachineNoMaxFails, 1000, "are still queued"},
 		{QuirkMachineKillsFirst, 1000, "was killed, and its job"},
+		{QuirkMachineNoTurns, 1000, "ahead of it"},
 		{QuirkMachineSwapsAxes, 1000, "is ordered as"},
 	}
 	for _, q := range quirks {

@@ -624,26 +624,38 @@ func (s *step) queue() {
 			}
 		}
 	}
+	turns := s.beginTurns()
 	for _, e := range s.events {
-		got, d := s.now.Job(e.Job), s.now.Device(e.Device)
-		if e.Kind != command.EventJobPlaced || got == nil || got.Lease != e.Lease || !got.State.Active() || d == nil || got.Hold != 0 {
+		got := s.now.Job(e.Job)
+		if e.Kind != command.EventJobPlaced || got == nil || got.Lease != e.Lease || !got.State.Active() {
 			continue
 		}
-		if !s.canHave(s.now, got, d) {
-			s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
+		if d := s.now.Device(e.Device); d != nil && got.Hold == 0 {
+			s.placement(got, d, turns)
 		}
-		if s.old.Reservation() != nil || s.now.Reservation() != nil {
-			continue // short jobs may pass others; the oracle of package scheduler checks that
-		}
-		for j := range s.now.Queued() {
-			if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.before(j, got) && s.canHave(s.now, j, d) {
-				s.fail("job %d got %s, but job %d is ahead of it and could use it", got.Number, d.ID, j.Number)
-			}
+		turns.placed(got)
+	}
+}
+
+// placement checks that a job may have its device, and that no job ahead of it could use that.
+func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
+	if !s.canHave(s.now, got, d) {
+		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
+	}
+	if s.old.Reservation() != nil || s.now.Reservation() != nil {
+		return // short jobs may pass others; the oracle of package scheduler checks that
+	}
+	if got.Rank > 0 && s.now.Settings().FairTurns {
+		return // its first rank has taken the turn
+	}
+	for j := range s.now.Queued() {
+		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) {
+			s.fail("job %d got %s, but job %d is ahead of it and could use it", got.Number, d.ID, j.Number)
 		}
 	}
 }
 
-// before reports whether a is ahead of b in the queue.
+// before reports whether a is ahead of b in the queue, without fair turns.
 func (s *step) before(a, b *model.Job) bool {
 	if s.aging == 0 {
 		return a.Priority > b.Priority || a.Priority == b.Priority && a.Number < b.Number
