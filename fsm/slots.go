@@ -201,6 +201,8 @@ func (v *View) unmetRequirement(s *model.JobSpec) string {
 		return ""
 	case largest.host != "":
 		return fmt.Sprintf("no matching host has %s; the largest is %s with %s; request less", wanted(s), largest.host, largest.describe(s))
+	case v.meta.Feature < command.LevelSlots:
+		return fmt.Sprintf("jobs without a GPU need feature level %d; upgrade all controllers", command.LevelSlots)
 	case !slices.ContainsFunc(v.Slots(), func(d *model.Device) bool { return !d.Absent }):
 		return "no host has slots for jobs without a GPU; set cpu_slots in agent.yaml of a host and restart its agent, or run the job on a device"
 	}

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -122,7 +123,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	case err != nil:
 		return fmt.Errorf("%s is drained, but rc could not read its jobs: %w", name, err)
 	case v.Output != "":
-		return describe.DeviceListing.Print(a.stdout, v.Output, devices, nil)
+		return describe.DeviceListing.Print(a.stdout, v.Output, slices.DeleteFunc(devices, isSlot), nil)
 	}
 	if left := v.jobsOn(devices); left != "" {
 		fmt.Fprintf(a.stdout, "%s is draining; remaining jobs: %s\n", name, left)
@@ -134,7 +135,19 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 
 var errUndrained = errors.New("the drain was ended meanwhile")
 
-// wait waits until no job uses a device of the target, and returns the devices. With
+func isSlot(d wire.DeviceView) bool { return model.IsSlot(d.Device.ID) }
+
+// devicesAndSlots is Client.DevicesSince with the slots after the devices.
+func devicesAndSlots(a *app, c *client.Client, since client.Since) ([]wire.DeviceView, uint64, error) {
+	devices, index, err := c.DevicesSince(a.ctx, since) // it also ends when a slot changes
+	if err != nil {
+		return nil, 0, err
+	}
+	slots, err := c.Slots(a.ctx)
+	return append(devices, slots...), index, err
+}
+
+// wait waits until no job uses a device or a slot of the target, and returns both. With
 // --detach it does not wait.
 func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 	hosts, err := v.hosts(a, c)
@@ -144,7 +157,7 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 	var since client.Since
 	printed := ""
 	for {
-		devices, index, err := c.DevicesSince(a.ctx, since)
+		devices, index, err := devicesAndSlots(a, c, since)
 		if err != nil {
 			return nil, err
 		}
@@ -206,7 +219,7 @@ func (v *undrainCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	devices, err := c.Devices(a.ctx)
+	devices, _, err := devicesAndSlots(a, c, client.Since{})
 	if err != nil {
 		return err
 	}

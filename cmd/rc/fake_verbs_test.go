@@ -156,14 +156,16 @@ func (c *controller) drain(w http.ResponseWriter, r *http.Request) {
 }
 
 // devices returns the devices. After a drain with a deadline, the jobs of the host have ended.
-func (c *controller) devices(w http.ResponseWriter, _ *http.Request) {
+func (c *controller) devices(w http.ResponseWriter, r *http.Request) {
 	var all []wire.DeviceView
 	if err := json.Unmarshal([]byte(fixtures["/v1/devices"]), &all); err != nil {
 		panic(err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.shown++
+	if !r.URL.Query().Has("slots") { // like an older controller, it responds with its devices
+		c.shown++
+	}
 	for i := range all {
 		d := &all[i]
 		if request := c.drained[d.Device.Host]; request != nil {

@@ -52,7 +52,7 @@ func ReadBackup(file string, data []byte) (*BackupInfo, *fsm.View, error) {
 	info := &BackupInfo{
 		File: file, SavedAt: time.UnixMilli(header.SavedMS).UTC(), Node: header.Node, Version: header.Build, ClusterID: header.Cluster,
 		Generation: view.Generation(), Index: view.Index(), Digest: view.Digest().String(),
-		Hosts: counts.Agents, Devices: counts.Devices, Queued: counts.Queued, Active: counts.Active, Finished: counts.Finished, Tokens: []BackupToken{},
+		Hosts: counts.Agents, Devices: len(view.Devices()), Queued: counts.Queued, Active: counts.Active, Finished: counts.Finished, Tokens: []BackupToken{},
 	}
 	for _, t := range view.Tokens() {
 		if t.Uses == 0 && !t.Expired(view.UptimeMS()) {

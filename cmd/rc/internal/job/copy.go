@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -21,9 +23,15 @@ import (
 // Remote is a path on a device host. Exactly one of Device and Job is set.
 type Remote struct{ Device, Job, Path string }
 
-// ParseRemote parses JOB:PATH and HOST:NAME:PATH. The ID ends before the first slash. Both the path
-// and the name of a host can contain colons, so isDevice is called if there are several readings.
+// onSlot matches the beginning of a path on the host of a slot.
+var onSlot = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([^:/]+:cpu/[0-9]+):`) })
+
+// ParseRemote parses JOB:PATH and HOST:NAME:PATH. Except for a slot, the ID ends before the first slash. Both the
+// path and the name of a host can contain colons, so isDevice is called if there are several readings.
 func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
+	if m := onSlot().FindStringSubmatch(arg); m != nil && !describe.JobID.MatchString(arg[:strings.Index(arg, ":")]) {
+		return Remote{Device: m[1], Path: arg[len(m[0]):]}, true
+	}
 	head, _, _ := strings.Cut(arg, "/")
 	var readings []Remote
 	for i := range len(head) {

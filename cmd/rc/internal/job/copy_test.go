@@ -16,6 +16,8 @@ func known(id string) bool { return id == "box:gpu0" || id == "fe80::1:gpu0" }
 func TestParseRemote(t *testing.T) {
 	for arg, want := range map[string]Remote{
 		"box:gpu0:/data/x":          {Device: "box:gpu0", Path: "/data/x"},
+		"box:cpu/1:a/b":             {Device: "box:cpu/1", Path: "a/b"},
+		"j-12:cpu/1:a":              {Job: "j-12", Path: "cpu/1:a"},
 		"box:gpu0:":                 {Device: "box:gpu0"},
 		"box:gpu0:a/b:c":            {Device: "box:gpu0", Path: "a/b:c"},
 		"box:gpu0:/a:b/c:d":         {Device: "box:gpu0", Path: "/a:b/c:d"},
