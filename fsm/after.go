@@ -142,6 +142,8 @@ func (v *View) checkParent(d model.Dependency) outcome {
 	case d.Array && v.Array(d.Job) != nil:
 	case d.Array && j != nil && !j.InArray():
 		return reject(command.NotFound, "cannot wait for %s: no such array; for the job, use %s", d.ID(), j.ID())
+	case d.Array && j != nil && j.Array != j.Number:
+		return reject(command.NotFound, "cannot wait for %s: no such array; %s is a job of %s", d.ID(), j.ID(), model.ArrayID(j.Array))
 	case d.Job > v.meta.LastJob || d.Job == 0:
 		return reject(command.NotFound, "cannot wait for %s: no such job or array; see: rc jobs", d.ID())
 	case d.Array || j == nil || len(v.Ranks(j)) < int(j.Hosts):
@@ -237,7 +239,13 @@ func (t *txn) children(number uint64) []*model.Job {
 
 // settleChildren cancels or releases jobs with the same dependencies, unless they must still wait.
 func (t *txn) settleChildren(children []*model.Job) {
-	verdict, reason := t.verdictOfAll(children[0].After)
+	first := children[0]
+	verdict, reason := t.verdictOfAll(first.After)
+	if verdict == VerdictUnmet && first.Template != nil {
+		array := *must(t.arrays.get(first.Array), "a member has its array")
+		array.Stopped = cmp.Or(array.Stopped, reason)
+		t.arrays.put(array)
+	}
 	for _, j := range children {
 		switch verdict {
 		case VerdictUnmet:

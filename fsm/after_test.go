@@ -60,6 +60,9 @@ func TestTheMembersOfAnArrayWaitTogether(t *testing.T) {
 			t.Errorf("after exit code %d: %+v, want %+v", code, got, want)
 		}
 		if code != 0 {
+			if why := l.m.View().Array(array).Stopped; why != "j-1 failed with exit code 1" {
+				t.Errorf("the array was cancelled because %q", why)
+			}
 			l.wantJob(report.Number, model.JobKilled)
 			continue
 		}

@@ -42,7 +42,11 @@ func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
 		}
 	}
 	if j.Gates = v.afterGate(spec.After); j.Gates != 0 {
-		return v.explain(j, &Forecast{}, nowMS), nil
+		e := v.explain(j, &Forecast{}, nowMS)
+		if verdict, _ := v.verdictOfAll(spec.After); verdict == VerdictUnmet {
+			e.Start.Note = "it would never start"
+		}
+		return e, nil
 	}
 	return v.explain(j, v.Forecast(nowMS, j), nowMS), nil
 }
