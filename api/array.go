@@ -47,10 +47,16 @@ func (s *server) arrayRoutes() []route {
 
 // submitArray queues the members of an array. A known request ID returns the current state of the earlier array.
 func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest) (any, error) {
+	return s.submitCombinations(ctx, c, in, nil)
+}
+
+// submitCombinations is submitArray for the combinations with these indexes, ascending; nil: all.
+func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32) (any, error) {
 	body, err := c.arraySpec(in)
 	if err != nil {
 		return nil, err
 	}
+	body.Only = only
 	in.Job, _ = withoutBundle(in.Job)
 	in.Job.ClientCwd, in.Job.ClientVenv = "", ""
 	if c.compared, err = json.Marshal(in); err != nil {

@@ -36,6 +36,8 @@ POST   /v1/jobs:batch+inside           ok     owner  role   role   role   role  
 GET    /v1/jobs                        ok     ok     ok     role   role   role   ok
 GET    /v1/jobs/{id}                   ok     ok     ok     role   role   role   ok
 POST   /v1/jobs/{id}/kill              ok     owner  role   role   role   role   ok
+POST   /v1/jobs/{id}/again             ok     owner  role   role   role   role   owner
+POST   /v1/arrays/{id}/again           ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/extend            ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/files             ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/release           ok     owner  role   role   role   role   ok
@@ -269,6 +271,8 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		fetchAs[wire.Array](n, "rc_ann", "POST", "/v1/arrays", arrayOf(strings.Replace(submitTrue, "{", `{"env":{"KEY":"planted"},`, 1)))
 	}
 	switch r.pattern {
+	case "POST /v1/jobs/{id}/again":
+		a.path, a.body = "/v1/jobs/j-2/again", `{"stdio":"tty"}`
 	case "GET /v1/jobs/{id}":
 		a.path = "/v1/jobs/j-2"
 	case readRoute:

@@ -42,6 +42,7 @@ func sample(r route) (method, path, body string, headers []string) {
 		body = cmp.Or(map[string]string{
 			"POST /v1/jobs":               submitTrue,
 			"POST /v1/jobs:batch":         `{"jobs":[` + submitTrue + `]}`,
+			"POST /v1/arrays/{id}/again":  `{"job":{"submitter":"ann@box"}}`,
 			"POST /v1/arrays":             arrayOf(submitTrue),
 			"POST /v1/jobs/{id}/extend":   `{"submitter":"ann@box","max_runtime_seconds":900}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
@@ -90,6 +91,7 @@ var plights = map[string]plight{
 	}},
 	"idempotency_key_reused": {422, func(n *node) {
 		n.submitAs(adminToken, submitTrue, "Idempotency-Key", "mine")
+		n.submitAs(clientToken, submitTrue, "Idempotency-Key", "mine")
 	}, func(_ route, path, body string) (string, string, []string) {
 		return path, " " + body, []string{"Idempotency-Key", "mine"}
 	}},
@@ -170,6 +172,15 @@ func TestEveryRouteReturnsItsDeclaredErrors(t *testing.T) {
 // credential returns a credential that the route accepts.
 func (c *cluster) credential(r route) string {
 	c.t.Helper()
+	if r.pattern == "POST /v1/arrays/{id}/again" { // it reads the array before it changes anything
+		for c.jobCount() < 2 { // so that it is a-3
+			c.nodes["c1"].submit(submitTrue)
+		}
+		c.nodes["c1"].do("POST", "/v1/jobs:batch", clientToken, `{"jobs":[`+submitTrue+","+submitTrue+`]}`)
+	}
+	if strings.HasSuffix(r.pattern, "/again") {
+		return clientToken // only for the owner
+	}
 	if r.role != 0 {
 		return adminToken
 	}

@@ -31,6 +31,8 @@ type call struct {
 	body   []byte
 	// compared replaces body in the comparison of requests with the same ID, unless it is nil.
 	compared []byte
+	// origin replaces both for a request from which a submit is derived, unless it is nil.
+	origin []byte
 
 	// key is the Idempotency-Key of the caller, or a generated one, so that the retries of this
 	// controller have one effect.
@@ -51,9 +53,12 @@ type call struct {
 func (c *call) digest() []byte {
 	h := sha256.New()
 	fmt.Fprintf(h, "%s\n%s\n", c.method, c.path)
-	if c.compared != nil {
+	switch {
+	case c.origin != nil:
+		h.Write(c.origin)
+	case c.compared != nil:
 		h.Write(c.compared)
-	} else {
+	default:
 		h.Write(c.body)
 	}
 	return h.Sum(nil)

@@ -1,0 +1,318 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A job is submitted again on the leader, because only the lease table has its whole specification. The
+// result is an ordinary submit, with all its checks.
+
+func (s *server) againRoutes() []route {
+	codes := func(more command.Code) []command.Code {
+		return ownedCodes(more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
+			command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors, command.FeatureRefused,
+			command.HoldEnded, command.HoldWaiting, command.HoldFull, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady)
+	}
+	return []route{
+		{
+			pattern: "POST /v1/jobs/{id}/again", role: model.RoleClient, write: change(s.again), submits: true,
+			summary: "Submit your job again, with its files and options and the given changes. An administrator cannot do this for others.",
+			request: wire.AgainRequest{}, optional: true, status: http.StatusCreated, response: wire.Job{}, codes: codes(wire.CodeNoDevice),
+		}, {
+			pattern: "POST /v1/arrays/{id}/again", role: model.RoleClient, write: change(s.againArray), submits: true,
+			summary: "Submit your array again, or only its members that have not succeeded. An administrator cannot do this for others.",
+			request: wire.ArrayAgainRequest{}, optional: true, status: http.StatusCreated, response: wire.Resubmitted{}, codes: codes(command.ArrayTooLarge),
+		},
+	}
+}
+
+// again submits a job again. A member of an array becomes a job of its own, with its values.
+func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any, error) {
+	v, err := s.viewForAgain(ctx, c, withoutFiles(by))
+	if err != nil {
+		return nil, err
+	}
+	var in wire.SubmitRequest
+	job, err := v.exactJob(c.target)
+	if err == nil {
+		in, err = v.resubmit(c.who, job, &by, "job "+job.ID())
+	}
+	if err != nil {
+		if earlier := v.Job(v.submittedBy(c)); earlier != nil {
+			return wireJob(c.who, earlier), nil
+		}
+		return nil, err
+	}
+	if job.Template != nil {
+		member := *job
+		member.Command, member.Env = in.Command, in.Env
+		expanded := member.Expanded()
+		in.Command, in.Env = expanded.Command, expanded.Env
+	}
+	answer, err := s.submit(ctx, c, in)
+	return answer, explainGone(err, c.target, &by)
+}
+
+// withoutFiles is withoutBundle for the comparison of repeated requests: the files may have changed since.
+func withoutFiles(by wire.AgainRequest) wire.AgainRequest {
+	by.Bundle, by.Files = nil, by.Files || by.Bundle != nil
+	return by
+}
+
+// viewForAgain binds the request ID to a request, and returns the current state. The ID must not depend on the
+// submit that results from it, because the earlier job can change.
+func (s *server) viewForAgain(ctx context.Context, c *call, request any) (v *view, err error) {
+	if c.origin, err = json.Marshal(request); err != nil {
+		return nil, err
+	}
+	if v, err = s.viewOnce(ctx, ReadOptions{}); err == nil {
+		c.index = v.Index()
+	}
+	return v, err
+}
+
+// submittedBy returns the number of the first job that an earlier attempt of a request has submitted, or 0.
+// It remains the result if the original has been deleted since.
+func (v *view) submittedBy(c *call) uint64 {
+	r := c.request()
+	switch known := v.RequestFor(r.Scope, r.ID); {
+	case known == nil || !bytes.Equal(known.Digest, r.Digest):
+		return 0
+	case len(known.Jobs) > 0:
+		return known.Jobs[0]
+	default:
+		return known.Array
+	}
+}
+
+// resubmit returns the submit of a job with changes, or why the caller cannot repeat it. what names the job
+// or its array.
+func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, what string) (wire.SubmitRequest, error) {
+	if err := checkRepeater(who, job, by.Submitter, what); err != nil {
+		return wire.SubmitRequest{}, err
+	}
+	if err := v.checkRepeatable(job, by); err != nil {
+		return wire.SubmitRequest{}, err
+	}
+	return changed(requestOf(job), by)
+}
+
+// checkRepeater refuses all but the owner of a job. Unlike checkOwner, it makes no exception for
+// administrators: the new job would have the owner's secrets and files.
+func checkRepeater(who Identity, job *model.Job, submitter, what string) error {
+	next := "submit a job of your own with rc run"
+	switch submitter = submitterOf(who, submitter); {
+	case submitter != "" && job.OwnedBy(who.Scope, submitter):
+		return nil
+	case who.Scope == job.Identity:
+		next = "if that is you, use --as " + textfmt.ShellWord(job.Submitter)
+	case job.Account() == "":
+		next = "if that is you, use the token that submitted it"
+	}
+	return refuse(string(command.NotJobOwner), "%s belongs to %s, and only its owner can submit it again; %s", what, job.Submitter, next)
+}
+
+// checkRepeatable refuses a job that would lack something that it had the first time.
+func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
+	switch hold := v.Job(job.Hold); {
+	case job.Kind == model.KindHold:
+		return badRequest("%s is a hold, which runs no command; take another one with rc hold", job.ID())
+	case job.Kind == model.KindCopy:
+		return badRequest("%s is a copy of files, which needs its client; repeat the rc cp", job.ID())
+	case job.OwnProgram():
+		return badRequest("%s is a connection of rc ssh or rc forward; repeat that command", job.ID())
+	case job.Stdio != model.StdioLogs && by.Stdio == nil:
+		return badRequest(`job %s had the stdio mode %s, and its input is not stored; set stdio and attach, or set it to "" for no input`, job.ID(), job.Stdio)
+	case job.Files && by.Bundle == nil && !by.Files:
+		return refuse(wire.CodeBundleMissing, "the files of job %s were copied to its host, and the cluster has not stored them; send them again with --sync DIR", job.ID())
+	case job.Hold != 0 && by.Hold+by.Job == "" && !moves(by) && (hold == nil || hold.State.Terminal()):
+		return refuse(string(command.HoldEnded), "job %s ran inside %s, which has ended; name another hold with --in, or devices with --gpus, --select or --device",
+			job.ID(), model.JobID(job.Hold))
+	}
+	return nil
+}
+
+// explainGone returns the error of a submit, with the next step if the bundle of the earlier one is gone.
+func explainGone(err error, id string, by *wire.AgainRequest) error {
+	if refused, ok := errors.AsType[*refusal](err); ok && refused.code == wire.CodeBundleMissing && by.Bundle == nil {
+		return refuse(refused.code, "the cluster no longer has the files of %s; send them again with --sync DIR", id)
+	}
+	return err
+}
+
+// againArray submits all members of an array again, or those that have not succeeded.
+func (s *server) againArray(ctx context.Context, c *call, in wire.ArrayAgainRequest) (any, error) {
+	compared := in
+	compared.Job = withoutFiles(in.Job)
+	v, err := s.viewForAgain(ctx, c, compared)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := s.againMembers(ctx, c, v, &in)
+	if first := v.submittedBy(c); first != 0 && errors.As(err, new(*refusal)) {
+		return v.resubmitted(c.who, first)
+	}
+	return answer, explainGone(err, c.target, &in.Job)
+}
+
+// againMembers checks the array of a request in a view, and submits its members.
+func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.ArrayAgainRequest) (any, error) {
+	a, err := v.exactArray(c.target)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRepeater(c.who, a.First, in.Job.Submitter, "array "+a.ID()); err != nil {
+		return nil, err
+	}
+	submit := s.againBatch
+	if a.Template != nil {
+		submit = s.againTemplate
+	}
+	switch {
+	case in.Failed && len(in.Each) > 0:
+		return nil, badRequest("the failed members keep their values; omit --each or --failed")
+	case in.Failed && !a.Ended():
+		return nil, badRequest("array %s has not ended (%d queued, %d running); wait for it with rc wait %[1]s, or stop it with rc kill %[1]s", a.ID(), a.Queued, a.Running)
+	case in.Failed && a.AllSucceeded():
+		return nil, badRequest("all members of array %s have succeeded; to run them again, omit --failed", a.ID())
+	}
+	return submit(ctx, c, v, a, in)
+}
+
+// resubmitted returns the response for the array or the job with a number.
+func (v *view) resubmitted(who Identity, number uint64) (any, error) {
+	if a := v.Array(number); a != nil {
+		return wire.Resubmitted{Array: new(v.wireArray(a))}, nil
+	}
+	if job := v.Job(number); job != nil {
+		return wire.Resubmitted{Job: new(wireJob(who, job))}, nil
+	}
+	return nil, refuse(wire.CodeNotFound, "the jobs of this request ID have been deleted; submit again with a new ID")
+}
+
+// selected returns the stored members of an array, or those that have not succeeded, and how many more there were.
+func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Job, deleted int) {
+	members = v.ArrayMembers(a.Number)
+	// Of a batch that was pruned before feature level 3, only the gaps show that it was larger.
+	size := max(a.Size, int(members[len(members)-1].Number-a.Number)+1)
+	if !failed {
+		return members, size - len(members)
+	}
+	members = slices.DeleteFunc(members, func(j *model.Job) bool { return j.State == model.JobSucceeded })
+	return members, size - a.Succeeded - len(members)
+}
+
+// errDeleted is the refusal for an array of which the history has lost members that the request needs.
+func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) error {
+	which, next := "", fmt.Sprintf("submit single members again (rc jobs %s lists them), or use rc run", a.ID())
+	if failed {
+		which = " that did not succeed"
+	}
+	if canRepeatAll {
+		next = "omit --failed to run all members again"
+	}
+	return refuse(wire.CodeNotFound, "the history no longer has %s of array %s%s; %s", textfmt.Count(deleted, "member"), a.ID(), which, next)
+}
+
+// againTemplate is againArray for an array with axes.
+func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.ArraySummary, in *wire.ArrayAgainRequest) (any, error) {
+	original := &model.Job{Number: a.First.Number, JobSpec: a.Template.Spec, Identity: a.First.Identity, RuntimeRequested: a.Template.Spec.MaxRuntimeS > 0}
+	job, err := v.resubmit(c.who, original, &in.Job, "array "+a.ID())
+	if err != nil {
+		return nil, err
+	}
+	request := wire.ArrayRequest{Job: job, Each: changedAxes(a.Template.Each, in.Each), AtOnce: a.AtOnce, MaxFails: a.MaxFails}
+	override(&request.AtOnce, in.AtOnce)
+	override(&request.MaxFails, in.MaxFails)
+	var only []uint32
+	if len(in.Each) == 0 {
+		if only, err = v.combinations(a, in.Failed); err != nil {
+			return nil, err
+		}
+	}
+	answer, err := s.submitCombinations(ctx, c, request, only)
+	if array, ok := answer.(wire.Array); ok && err == nil {
+		return wire.Resubmitted{Array: &array}, nil
+	}
+	return nil, err
+}
+
+// changedAxes returns the axes of an array, with new values and further axes.
+func changedAxes(earlier []model.Axis, changes []wire.Axis) (each []wire.Axis) {
+	rest := slices.Clone(changes)
+	for _, old := range earlier {
+		axis := wire.Axis(old)
+		if at := slices.IndexFunc(rest, func(a wire.Axis) bool { return strings.EqualFold(a.Name, old.Name) }); at >= 0 {
+			axis.Values = rest[at].Values
+			rest = slices.Delete(rest, at, at+1)
+		}
+		each = append(each, axis)
+	}
+	return append(each, rest...)
+}
+
+// combinations returns the indexes that run again, ascending; nil: all.
+func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint32, err error) {
+	size, err := model.CheckAxes(a.Template.Each)
+	complete := a.Size == size // otherwise it has the failed members of another array
+	if err != nil || complete && !failed {
+		return nil, err
+	}
+	members, deleted := v.selected(a, failed)
+	if deleted == 0 {
+		for _, j := range members {
+			indexes = append(indexes, uint32(j.Index()))
+		}
+		return indexes, nil
+	}
+	if !complete || a.Pruned.Succeeded > 0 {
+		return nil, errDeleted(a, deleted, failed, complete)
+	}
+	for i := range uint32(size) { // none of the deleted members has succeeded
+		if j := v.Job(a.Number + uint64(i)); j == nil || j.State != model.JobSucceeded {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes, nil
+}
+
+// againBatch is againArray for the jobs of POST /v1/jobs:batch.
+func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.ArraySummary, in *wire.ArrayAgainRequest) (any, error) {
+	members, deleted := v.selected(a, in.Failed)
+	switch limits := func(n *int) bool { return n != nil && *n != 0 }; {
+	case len(in.Each) > 0 || limits(in.AtOnce) || limits(in.MaxFails):
+		return nil, badRequest("array %s is a batch of separate jobs, without values and limits; omit --each, --at-once and --max-fails", a.ID())
+	case !c.startBy.IsZero():
+		return nil, badRequest("array %s is a batch of separate jobs, without a time limit for the start; omit --timeout", a.ID())
+	case deleted > 0:
+		return nil, errDeleted(a, deleted, in.Failed, false)
+	}
+	var batch wire.BatchRequest
+	for _, member := range members {
+		job, err := v.resubmit(c.who, member, &in.Job, "job "+member.ID()+" of the array")
+		if err != nil {
+			return nil, err
+		}
+		batch.Jobs = append(batch.Jobs, job)
+	}
+	if _, err := s.submitBatch(ctx, c, batch); err != nil {
+		return nil, err
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the entry
+	if err != nil {
+		return nil, err
+	}
+	return v.resubmitted(c.who, v.submittedBy(c))
+}

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"rcd/model"
+	"rcd/model/selector"
+	"rcd/wire"
+)
+
+// requestOf returns the submit of a job, without what belonged only to that one request: dependencies,
+// deadline, session, no_wait and key. It shares nothing that a submit changes with the row.
+func requestOf(j *model.Job) wire.SubmitRequest {
+	in := wire.SubmitRequest{
+		Kind: j.Kind.String(), Name: j.Name, Reason: j.Note, Submitter: j.Submitter, Notify: j.Notify,
+		Command: j.Command, Env: maps.Clone(j.Env), Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv,
+		Stdio: j.Stdio.String(), Files: j.Files, Image: j.Image, Mounts: j.Mounts,
+		DeviceID: j.Pinned, Selector: model.WithoutProtocol(j.Selector), Count: int(j.Count), Hosts: int(j.Hosts),
+		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
+		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
+	}
+	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
+		in.MaxRuntimeSeconds = j.MaxRuntimeS
+	}
+	if j.Bundle != nil {
+		in.Bundle = new(wire.Bundle(*j.Bundle))
+	}
+	switch {
+	case j.Of != 0:
+		in.Job, in.Count = model.JobID(j.Of), 0
+	case j.Hold != 0:
+		in.Hold, in.Count = model.JobID(j.Hold), 0
+	}
+	return in
+}
+
+// override sets a value, unless the new one is nil.
+func override[T any](value, with *T) {
+	if with != nil {
+		*value = *with
+	}
+}
+
+// changed returns an earlier submit with the changes of a request. It modifies the environment of in.
+func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, error) {
+	if err := place(&in, by); err != nil {
+		return in, err
+	}
+	if by.Image != nil && *by.Image == "" {
+		in.Mounts = nil
+	}
+	override(&in.Name, by.Name)
+	override(&in.Cwd, by.Cwd)
+	override(&in.Priority, by.Priority)
+	override(&in.MaxRuntimeSeconds, by.MaxRuntimeSeconds)
+	override(&in.IdleTimeoutSeconds, by.IdleTimeoutSeconds)
+	override(&in.Retries, by.Retries)
+	override(&in.MemoryBytes, by.MemoryBytes)
+	override(&in.CPUs, by.CPUs)
+	override(&in.Image, by.Image)
+	override(&in.Mounts, by.Mounts)
+	override(&in.Notify, by.Notify)
+	override(&in.Stdio, by.Stdio)
+	if len(by.Command) > 0 {
+		in.Command = by.Command
+	}
+	for _, name := range by.UnsetEnv {
+		delete(in.Env, name)
+	}
+	if in.Env == nil && len(by.Env) > 0 {
+		in.Env = map[string]string{}
+	}
+	maps.Copy(in.Env, by.Env)
+	if by.Bundle != nil || by.Files {
+		in.Bundle, in.Files, in.ClientCwd = by.Bundle, by.Files, ""
+	}
+	in.After, in.AfterAny, in.NoWait, in.SessionSeconds = by.After, by.AfterAny, by.NoWait, by.SessionSeconds
+	if in.DeviceID == "" && in.Hold+in.Job == "" && (by.Image != nil || moves(by)) {
+		in.Selector = forImage(in.Selector, in.Image, by)
+	}
+	return in, nil
+}
+
+// moves reports whether a request chooses other devices.
+func moves(by *wire.AgainRequest) bool {
+	return by.DeviceID != "" || by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
+}
+
+// place applies the changes of where a job runs.
+func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
+	selects := by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
+	switch inside := by.Hold+by.Job != ""; {
+	case by.Hosts < 0 || by.Count < 0 || by.GPUs != nil && *by.GPUs < 0:
+		return badRequest("gpus, count and hosts cannot be negative")
+	case by.GPUs != nil && by.Count != 0:
+		return badRequest("both gpus and count given; use one of them")
+	case selects && inside:
+		return badRequest("a job inside a hold runs on the devices of the hold; omit selector, gpus, count and hosts")
+	case selects && by.DeviceID != "":
+		return badRequest("a device cannot be combined with selector, gpus, count or hosts; name all devices, separated by commas")
+	case inside || by.DeviceID != "":
+		in.Hold, in.Job, in.DeviceID = by.Hold, by.Job, by.DeviceID
+		in.Selector, in.Count, in.Hosts, in.NoGPU = "", 0, 0, false
+		if inside {
+			in.Priority, in.Retries = 0, 0
+		}
+		return nil
+	}
+	if by.Hosts != 0 && (selects || in.Hosts > 1) {
+		in.Hosts = by.Hosts
+	}
+	if selects {
+		reselect(in, by)
+	}
+	return nil
+}
+
+// reselect applies the changes of a request that chooses devices by a selector or by their number.
+func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
+	if named := strings.Split(in.DeviceID, ","); in.DeviceID != "" {
+		if in.NoGPU = model.IsSlot(named[0]); len(named) > 1 {
+			in.Count = len(named)
+		}
+		if in.Selector = ""; by.Selector == "" && !in.NoGPU {
+			in.Selector = anyGPU
+		}
+	}
+	in.DeviceID, in.Hold, in.Job = "", "", ""
+	gpus := in.Count > 0 && by.Count == 0 && hasTerm(in.Selector, anyGPU) // it was submitted with a number of GPUs
+	switch {
+	case by.Count != 0:
+		in.Count = by.Count
+	case by.GPUs != nil && *by.GPUs > 0:
+		in.Count, in.NoGPU, gpus = *by.GPUs, false, true
+		if hasTerm(in.Selector, "!"+anyGPU) { // the cluster had no GPU
+			in.Selector = without(in.Selector, anyGPU)
+		}
+	case by.GPUs != nil:
+		in.Count, in.Hosts, in.NoGPU, gpus = 0, by.Hosts, true, false
+		in.Selector = without(in.Selector, gpuLabels...)
+	}
+	if by.Selector != "" {
+		in.Selector = by.Selector
+	}
+	if gpus {
+		in.Selector = withKey(in.Selector, anyGPU)
+	}
+}
+
+// gpuLabels are the labels that agents detect for a GPU. No slot has them.
+var gpuLabels = []string{
+	anyGPU, "vram_free", "vendor", "model", "driver", "cuda", "uuid", "pci", "numa", "compute_cap", "ecc", "power_limit", "unified_memory", "gfx",
+	model.NVLinkLabel, model.MIGLabel, model.ProfileLabel, model.UsedOutsideLabel,
+}
+
+// forImage returns a selector that requires a container engine if the job has an image, as that of rc run does.
+func forImage(text, image string, by *wire.AgainRequest) string {
+	if image != "" {
+		return withKey(text, model.ContainerLabel)
+	}
+	if rest := without(text, model.ContainerLabel); by.Image != nil && by.Selector == "" && rest != "" && hasTerm(text, model.ContainerLabel) {
+		return rest
+	}
+	return text
+}
+
+func hasTerm(text, term string) bool { return slices.Contains(strings.Split(text, ","), term) }
+
+// withKey returns a selector that has a term on a label. The lease table reports an invalid one.
+func withKey(text, key string) string {
+	if parsed, err := selector.Parse(text); err == nil && slices.Contains(parsed.Keys(), key) {
+		return text
+	}
+	return strings.TrimPrefix(text+","+key, ",")
+}
+
+// without returns a selector without its terms on some labels.
+func without(text string, keys ...string) string {
+	parsed, err := selector.Parse(text)
+	if err != nil {
+		return text
+	}
+	return parsed.Without(func(key string) bool { return slices.Contains(keys, key) })
+}

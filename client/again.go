@@ -1,0 +1,117 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"rcd/wire"
+)
+
+// AgainOptions are the changes to a job that is submitted again. The fields mean the same as in SubmitOptions;
+// wire.AgainRequest has the details. A nil pointer keeps the earlier value, and one to a zero value removes it.
+type AgainOptions struct {
+	Submitter string
+	Name, Cwd *string
+	Command   []string // empty: the earlier one
+	// Env is added to the earlier environment, after the variables in UnsetEnv have been removed.
+	Env                     map[string]string
+	UnsetEnv                []string
+	Priority, Retries, CPUs *int
+	MaxRuntime, IdleTimeout *time.Duration
+	MemoryBytes             *int64
+	Image                   *string
+	Mounts, Notify          *[]string
+	// Stdio must be set if the earlier job had a terminal or read its stdin.
+	Stdio *string
+	// Bundle or Files replace the files. Without them, ErrBundleMissing means that the earlier ones are gone.
+	Bundle *wire.Bundle
+	Files  bool
+
+	// These choose other devices, if one is set. GPUs is their number on each host; 0: the job runs in a slot.
+	DeviceID, Selector string
+	GPUs               *int
+	Count, Hosts       int
+	Hold, Job          string
+
+	// These never have the value of the earlier job.
+	After, AfterAny       []string
+	NoWait                bool
+	Session, QueueSession time.Duration
+	StartBy               time.Time
+	RequestID             string
+}
+
+// AgainArrayOptions select the members of an array that is submitted again, and change its limits.
+type AgainArrayOptions struct {
+	// Failed selects the members that have not succeeded. They keep their values and their index.
+	Failed bool
+	// Each replaces the values of the axes with these names, and adds the other axes. It excludes Failed.
+	Each             []wire.Axis
+	AtOnce, MaxFails *int // nil: as before; 0: no limit
+}
+
+// Again submits the job with this complete ID again, with its files and options, and returns the new job. Only
+// its owner can do this, not an admin. Retries and errors are those of Submit.
+func (c *Client) Again(ctx context.Context, id string, o AgainOptions) (*wire.Job, error) {
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	job, _, err := fetch[wire.Job](ctx, c, c.againCall(jobPath(id, "/again"), o, o.request(c.submitter)))
+	return job, err
+}
+
+// AgainArray is Again for an array.
+func (c *Client) AgainArray(ctx context.Context, id string, o AgainOptions, a AgainArrayOptions) (*wire.Resubmitted, error) {
+	if err := cmp.Or(o.check(), ArrayOptions{Each: a.Each}.check()); err != nil {
+		return nil, err
+	}
+	in := wire.ArrayAgainRequest{Job: o.request(c.submitter), Failed: a.Failed, Each: a.Each, AtOnce: a.AtOnce, MaxFails: a.MaxFails}
+	out, _, err := fetch[wire.Resubmitted](ctx, c, c.againCall(arrayPath(id, "/again"), o, in))
+	return out, err
+}
+
+func (c *Client) againCall(path string, o AgainOptions, in any) *call {
+	return &call{
+		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession}.headers,
+		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
+	}
+}
+
+// check is SubmitOptions.check.
+func (o AgainOptions) check() error {
+	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
+	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Command: texts}.check()
+}
+
+func valueOf[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
+// request is the body. submitter is that of the client.
+func (o AgainOptions) request(submitter string) wire.AgainRequest {
+	inSeconds := func(d *time.Duration) *int64 {
+		if d == nil {
+			return nil
+		}
+		return new(seconds(*d))
+	}
+	list := func(p *[]string) *[]string { // a nil slice would be null, which keeps the earlier value
+		if p == nil {
+			return nil
+		}
+		return new(append([]string{}, *p...))
+	}
+	return wire.AgainRequest{
+		Submitter: cmp.Or(o.Submitter, submitter), Name: o.Name, Command: o.Command, Cwd: o.Cwd, Env: o.Env, UnsetEnv: o.UnsetEnv,
+		Priority: o.Priority, MaxRuntimeSeconds: inSeconds(o.MaxRuntime), IdleTimeoutSeconds: inSeconds(o.IdleTimeout), Retries: o.Retries,
+		MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Image: o.Image, Mounts: list(o.Mounts), Notify: list(o.Notify), Stdio: o.Stdio,
+		Bundle: o.Bundle, Files: o.Files, DeviceID: o.DeviceID, Selector: o.Selector, GPUs: o.GPUs, Count: o.Count, Hosts: o.Hosts,
+		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
+	}
+}
