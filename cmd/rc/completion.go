@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/internal/login"
 	"rcd/internal/textfmt"
 	"rcd/wire"
@@ -263,6 +264,9 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 			list = append(list, candidate{p.ID, human.FirstOf(p.HTTP, p.Address)})
 		}
 	case "name":
+		if node.Name != "settings" {
+			return words(job.RecentNames(a.ctx, c)...)
+		}
 		if all, err := c.Settings(a.ctx); err == nil {
 			return words(slices.Sorted(maps.Keys(all.Settings))...)
 		}
@@ -296,7 +300,7 @@ func selectorCandidates(devices []wire.DeviceView, current string) (list []candi
 func (a *app) jobCandidates(c *client.Client, verb string) (list []candidate) {
 	options, states := client.JobsOptions{Limit: maxCandidates}, []string{"running", "assigned", "queued"}
 	switch verb {
-	case "logs", "attach":
+	case "logs", "attach", "again":
 		states = []string{""}
 	case "hold":
 		options.Submitter = a.conf.Submitter

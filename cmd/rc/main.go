@@ -27,6 +27,7 @@ import (
 // cli is the command line.
 type cli struct {
 	Run      runCmd      `cmd:"" help:"Run a command on a device and exit with its exit code."`
+	Again    againCmd    `cmd:"" help:"Submit a job or an array again, with the same files and options."`
 	Status   statusCmd   `cmd:"" help:"Show whether the cluster is healthy and devices are free."`
 	Ps       psCmd       `cmd:"" help:"List running and queued jobs."`
 	Devices  devicesCmd  `cmd:"" help:"List the devices and their holders."`
@@ -187,7 +188,7 @@ func run() int {
 // needs grows with the square of their number.
 func splitCommand(args []string) (rest, command []string) {
 	at := slices.Index(args, "--")
-	runs := func(word string) bool { return word == "run" || word == "exec" || word == "hold" || word == "ssh" }
+	runs := func(word string) bool { return slices.Contains([]string{"run", "again", "exec", "hold", "ssh"}, word) }
 	if at < 0 || !slices.ContainsFunc(args[:at], runs) {
 		return args, nil
 	}

@@ -158,8 +158,16 @@ func (v *runCmd) check() (map[string]string, error) {
 	if _, err := model.DetachTimeout(v.DetachTimeout); err != nil {
 		return refuse("--detach-timeout: %v", err)
 	}
+	return environment(v.Env, v.GraceSignal)
+}
+
+// environment returns the variables of --env and --grace-signal.
+func environment(pairs []string, grace graceSignal) (map[string]string, error) {
+	refuse := func(format string, args ...any) (map[string]string, error) {
+		return nil, &failure.Usage{Text: fmt.Sprintf(format, args...)}
+	}
 	env := map[string]string{}
-	for _, pair := range v.Env {
+	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
 			value, ok = os.LookupEnv(key)
@@ -172,8 +180,8 @@ func (v *runCmd) check() (map[string]string, error) {
 		}
 		env[key] = value
 	}
-	if v.GraceSignal != "" {
-		env[model.GraceSignalEnv] = string(v.GraceSignal)
+	if grace != "" {
+		env[model.GraceSignalEnv] = string(grace)
 	}
 	return env, nil
 }
@@ -267,6 +275,11 @@ func (r *runner) run(detach bool, o client.SubmitOptions) error {
 	if err := r.Submit(o); err != nil {
 		return err
 	}
+	return r.followJob(detach, o)
+}
+
+// followJob prints the ID of the job that was submitted with o, with detach. Otherwise it follows it to its end.
+func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 	if r.Session > 0 {
 		defer r.KeepSession()()
 	} else if o.QueueSession > 0 || r.Copies { // also if the job has a device: it returns to the queue if its host fails before the start

@@ -25,7 +25,7 @@ var Commands = []Entry{
 	{"", "cancel scancel stop abort terminate", "use rc kill"},
 	{"", "delete rm remove", "stop a job with rc kill; finished jobs are removed automatically"},
 	{"", "prune", "finished jobs are removed automatically; rc settings shows when"},
-	{"", "retry requeue rerun restart resubmit rollout", "submit the job again with rc run; rc describe shows its command"},
+	{"", "retry requeue rerun restart resubmit rollout", "use rc again"},
 	{"", "lock reserve salloc alloc allocate", "use rc hold"},
 	{"", "unlock", "use rc release"},
 	{"", "shell", "use rc run --tty"},

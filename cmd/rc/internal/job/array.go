@@ -24,6 +24,9 @@ import (
 
 // send submits a job. With r.Members it submits an array, sets r.Array, and returns no job.
 func (r *Tracker) send(ctx context.Context, o client.SubmitOptions) (_ *wire.Job, err error) {
+	if r.again != nil {
+		return r.sendAgain(ctx, o)
+	}
 	if r.Members == nil {
 		return r.Client.Submit(ctx, o)
 	}
@@ -33,7 +36,7 @@ func (r *Tracker) send(ctx context.Context, o client.SubmitOptions) (_ *wire.Job
 
 // undoArray is undoSubmit for an array whose submit has an unknown outcome.
 func (r *Tracker) undoArray(ctx context.Context, o client.SubmitOptions, why string, code int) error {
-	if _, err := r.send(ctx, o); err != nil {
+	if _, err := r.send(ctx, o); err != nil || r.Array == nil {
 		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. Check: rc jobs --submitter %s", why, r.Submitter))
 	}
 	return r.abort(code, why+r.StopArray(ctx, r.Array.ID))

@@ -125,7 +125,7 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 // checkPlace returns the rejection that the submit would get for its devices, so that no upload precedes
 // it. Uncertain cases are left to the submit.
 func (r *Tracker) checkPlace(o client.SubmitOptions) error {
-	if r.hold != "" {
+	if r.hold != "" || r.again != nil {
 		return nil
 	}
 	ctx, cancel := r.queueContext()

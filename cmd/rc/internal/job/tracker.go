@@ -78,6 +78,7 @@ type Tracker struct {
 
 	bundle      *wire.Bundle // Files, after they have been stored
 	warnedOfCwd bool
+	again       *Again // see Repeat
 
 	ctx      context.Context
 	begun    time.Time

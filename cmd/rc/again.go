@@ -1,0 +1,217 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/array"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/term"
+	"rcd/internal/typed"
+	"rcd/model"
+	"rcd/wire"
+)
+
+type againCmd struct {
+	Job    string `arg:"" help:"Complete ID of a job or an array of yours."`
+	Failed bool   `help:"Of an array: only the jobs that did not succeed."`
+	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, in place of the earlier files."`
+
+	Device string `short:"d" placeholder:"DEV" help:"Use this device instead, or several separated by commas."`
+	Select string `placeholder:"SEL" help:"Select the devices by these labels instead."`
+	GPUs   int    `name:"gpus" placeholder:"N" help:"Use N GPUs of one host; 0: none."`
+	Count  amount `placeholder:"N" help:"Use N devices of one host."`
+	Hosts  amount `placeholder:"N" help:"Run the command on N hosts."`
+	Mem    string `placeholder:"SIZE" help:"Memory that the job needs and may use, e.g. 64G."`
+	CPUs   int    `name:"cpus" placeholder:"N" help:"Use a host with at least N CPUs."`
+	In     string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
+
+	Name        string        `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
+	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host, or in the files of the job."`
+	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Add or replace an environment variable; K alone copies yours. Can be repeated."`
+	Unset       []string      `placeholder:"K" sep:"none" help:"Remove an environment variable. Can be repeated."`
+	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
+	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
+	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
+	Priority    priority      `placeholder:"N" help:"Priority from -10 to 10; higher starts sooner."`
+	Retries     int           `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times."`
+	containerFlags
+
+	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Of an array: use these values for NAME. Can be repeated."`
+	AtOnce   int      `placeholder:"N" help:"Of an array: run at most N jobs at the same time."`
+	MaxFails int      `placeholder:"N" help:"Of an array: cancel the queued jobs when N have failed."`
+
+	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time."`
+	NoWait    bool          `help:"Fail immediately if no device is free."`
+	NoStdin   bool          `short:"n" help:"Run a job that had a terminal or read stdin without them."`
+	Merge     bool          `help:"Print the stderr of the job to stdout, in the original order."`
+	As        string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	RequestID string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
+	sessionFlags
+	NoNotify bool `help:"Send no notifications."`
+	runFormat
+	Command []string `arg:"" optional:"" passthrough:"" help:"Another command, after --."`
+}
+
+// Help is shown by rc again --help.
+func (againCmd) Help() string {
+	return `Submits a job or an array again, with the same files, command, environment and options, and follows it as rc run does. Only its owner can do this, not an administrator. With --failed, only the jobs of an array that did not succeed run again, with their values and their RC_ARRAY_INDEX.
+
+Flags replace options; 0 or '' removes one. The new job does not get the --after, --timeout, --no-wait, --session and --request-id of the earlier one. If the cluster no longer has the files, add --sync.
+
+Input is not stored. A job that had a terminal gets yours, and one that read stdin needs it again, unless you add -n. A job inside a hold runs in the same hold, unless you name another one or devices. Holds and copies of files cannot be submitted again.
+
+Examples:
+
+    rc again j-48213
+    rc again j-48213 --max-runtime 8h --env BATCH=16 --detach
+    rc again j-48213 --sync .
+    rc again j-48213 --gpus 2 -- torchrun --nproc-per-node=2 train.py
+    rc again a-12 --failed
+    rc again a-12 --each seed=10-19`
+}
+
+// ifGiven returns the value of a flag, or nil if the command line does not have it.
+func ifGiven[T any](a *app, flag string, value T) *T {
+	if !a.given(flag) {
+		return nil
+	}
+	return &value
+}
+
+// check returns an error for an invalid combination of flags.
+func (v *againCmd) check(a *app) error {
+	refuse := func(text string) error { return &failure.Usage{Text: text} }
+	selects := v.Select != "" || a.given("gpus") || v.Count > 0 || v.Hosts > 1
+	switch isArray := describe.IsArrayID(v.Job); {
+	case !isArray && (v.Failed || v.Each != nil || v.AtOnce != 0 || v.MaxFails != 0 || v.Output == array.FormatCSV):
+		return refuse("--failed, --each, --at-once, --max-fails and -o csv require the ID of an array, such as a-12")
+	case isArray && (v.In != "" || v.Hosts > 1 || v.NoWait || v.Session || v.Merge):
+		return refuse("an array cannot have --in, --hosts, --no-wait, --session or --merge")
+	case v.Output == array.FormatCSV && v.Detach:
+		return refuse("-o csv is for the table at the end, which --detach does not print; use rc describe -o csv later")
+	case selects && (v.Device != "" || v.In != ""):
+		return refuse("--device and --in cannot be combined with --select, --gpus, --count or --hosts")
+	case v.Notify != "" && v.NoNotify:
+		return refuse("--notify cannot be combined with --no-notify")
+	case len(v.Command) > 0: // a second ID must not become the command
+		_, err := a.program(v.Command)
+		return cmp.Or(err, refuse(fmt.Sprintf("unexpected argument %.60q; give one ID, and another command after --", v.Command[0])))
+	case shellLine(a.command) != "":
+		return refuse(shellLine(a.command))
+	}
+	return cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckSync(v.Sync))
+}
+
+// changes returns what the flags change.
+func (v *againCmd) changes(a *app) (*job.Again, error) {
+	env, err := environment(v.Env, v.GraceSignal)
+	if err != nil {
+		return nil, err
+	}
+	memory, err := typed.Size(cmp.Or(v.Mem, "0"))
+	if err != nil {
+		return nil, &failure.Usage{Text: "--mem: " + err.Error()}
+	}
+	again := &job.Again{ID: v.Job, Changes: client.AgainOptions{
+		Name: ifGiven(a, "name", v.Name), Command: a.command, Cwd: ifGiven(a, "cwd", v.Cwd), Env: env, UnsetEnv: v.Unset,
+		Priority: ifGiven(a, "priority", int(v.Priority)), Retries: ifGiven(a, "retries", v.Retries),
+		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), IdleTimeout: ifGiven(a, "idle-timeout", v.IdleTimeout),
+		Image: ifGiven(a, "image", v.Image), Mounts: ifGiven(a, "mount", slices.DeleteFunc(v.Mount, func(dir string) bool { return dir == "" })),
+		DeviceID: v.Device, Selector: v.Select, GPUs: ifGiven(a, "gpus", v.GPUs), Count: int(v.Count), Hosts: int(v.Hosts),
+		MemoryBytes: ifGiven(a, "mem", memory), CPUs: ifGiven(a, "cpus", v.CPUs),
+		NoWait: v.NoWait && v.In == "", RequestID: v.RequestID,
+	}, Members: client.AgainArrayOptions{Failed: v.Failed, AtOnce: ifGiven(a, "at-once", v.AtOnce), MaxFails: ifGiven(a, "max-fails", v.MaxFails)}}
+	if v.Each != nil {
+		each, err := array.ParseEach(v.Each, os.Stdin)
+		if err != nil {
+			return nil, err
+		}
+		for _, text := range each.Warnings {
+			_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+		}
+		again.Members.Each = each.Axes
+	}
+	return again, nil
+}
+
+func (v *againCmd) Run(a *app) error {
+	if err := v.check(a); err != nil {
+		return err
+	}
+	again, err := v.changes(a)
+	if err != nil {
+		return err
+	}
+	(&placementFlags{Select: v.Select}).warnOfSelector(a)
+	r, err := v.runner(a, v.As, "", v.Timeout)
+	if err != nil {
+		return err
+	}
+	a.follow(func() *wire.Job { return r.Job })
+	if r.Files, r.merge = v.Sync, v.Merge; v.Notify != "" || v.NoNotify {
+		again.Changes.Notify = &r.notify
+	}
+	earlier, o, err := r.Repeat(again)
+	if err == nil {
+		err = v.setInput(r, earlier, &again.Changes)
+	}
+	if err != nil {
+		return err
+	}
+	if v.Sync != "" {
+		r.meter = newMeter(a, a.forPrograms)
+		defer r.meter.close()
+		r.Progress = r.meter.update
+	}
+	if o = r.Complete(o); !v.Detach && r.Session == 0 && r.Members == nil {
+		o.QueueSession = job.QueueSession
+	}
+	if v.In != "" {
+		return r.RunInside(v.In, v.NoWait, o, func(o client.SubmitOptions) error { return r.run(v.Detach, o) })
+	}
+	if err := r.Submit(o); err != nil {
+		return err
+	}
+	if r.Array == nil {
+		return r.followJob(v.Detach, o)
+	}
+	if r.meter != nil {
+		r.meter.close()
+	}
+	return r.followArray(r.Array, v.Detach, v.Output)
+}
+
+// setInput gives the job the terminal or the stdin of rc, if the earlier job had one.
+func (v *againCmd) setInput(r *runner, earlier *wire.Job, changes *client.AgainOptions) error {
+	refuse := func(had, needs string) error {
+		return &failure.Usage{Text: fmt.Sprintf("job %s %s; %s, or add -n to run it without input", earlier.ID, had, needs)}
+	}
+	switch {
+	case earlier.Kind != model.KindJob.String() || earlier.Stdio == "" && !v.NoStdin:
+		return nil
+	case v.NoStdin:
+	case r.Members != nil:
+		return refuse("of the array had a terminal or read stdin", "submit it again alone")
+	case earlier.Stdio == job.StdioTTY && !term.IsTerminal(int(os.Stdin.Fd())):
+		return refuse("had a terminal", "run rc again on one")
+	case earlier.Stdio == job.StdioTTY:
+		r.Stdio, r.detachAfter = job.StdioTTY, human.FirstOf(changes.Env[model.DetachTimeoutEnv], earlier.Env[model.DetachTimeoutEnv], detachTimeout)
+		if err := (&runCmd{jobFlags: jobFlags{DetachTimeout: r.detachAfter}}).setTerminal(r.app, changes.Env); err != nil {
+			return err
+		}
+	case v.Detach || !term.StdinIsData():
+		return refuse("read its stdin from rc, and that is not stored", "redirect stdin again, without --detach")
+	default:
+		r.Stdio = job.StdioStdin
+	}
+	changes.Stdio = &r.Stdio
+	return nil
+}

@@ -1,0 +1,131 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
+	"rcd/internal/typed"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// AgainArgs are the arguments of the tool again. Those that are missing keep their earlier value.
+type AgainArgs struct {
+	Job        string            `json:"job" jsonschema:"Complete ID of a job or an array of yours."`
+	Failed     bool              `json:"failed,omitempty" jsonschema:"Of an array: only the jobs that did not succeed."`
+	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory, to send its present files in place of the earlier ones."`
+	Command    string            `json:"command,omitempty" jsonschema:"Another command line for bash."`
+	Env        map[string]string `json:"env,omitempty" jsonschema:"Variables to add or replace."`
+	Name       *string           `json:"name,omitempty" jsonschema:"Another name."`
+	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 8h."`
+	Device     string            `json:"device,omitempty" jsonschema:"Another device."`
+	Select     string            `json:"select,omitempty" jsonschema:"Other labels, such as vram>=80G."`
+	GPUs       *int              `json:"gpus,omitempty" jsonschema:"Another number of GPUs; 0: none."`
+	Mem        string            `json:"mem,omitempty" jsonschema:"Another limit of memory, such as 64G."`
+	CPUs       *int              `json:"cpus,omitempty" jsonschema:"Another minimum of CPUs of the host."`
+	In         string            `json:"in,omitempty" jsonschema:"Run inside this hold of yours."`
+	AtOnce     *int              `json:"at_once,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
+	MaxFails   *int              `json:"max_fails,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
+	After      []string          `json:"after,omitempty" jsonschema:"As in run. The earlier ones do not apply."`
+	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
+	WaitArgs
+	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
+}
+
+// changes returns what the arguments change.
+func (in AgainArgs) changes() (*job.Again, error) {
+	switch isArray := describe.IsArrayID(in.Job); {
+	case !isArray && (in.Failed || in.AtOnce != nil || in.MaxFails != nil):
+		return nil, &failure.Usage{Text: "failed, at_once and max_fails require the ID of an array, such as a-12"}
+	case isArray && in.In != "":
+		return nil, &failure.Usage{Text: "an array cannot run inside a hold; leave out in"}
+	}
+	if err := job.CheckSync(in.Sync); err != nil {
+		return nil, &failure.Usage{Text: "sync: " + failure.Of(err).Message}
+	}
+	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs}
+	if strings.TrimSpace(in.Command) != "" {
+		c.Command = []string{"bash", "-c", in.Command}
+	}
+	limit, err := timeArg("max_runtime", in.MaxRuntime)
+	if err := cmp.Or(err, job.CheckLimit("max_runtime", limit)); err != nil {
+		return nil, err
+	}
+	if limit != 0 {
+		c.MaxRuntime = &limit
+	}
+	if in.Mem != "" {
+		size, err := typed.Size(in.Mem)
+		if err != nil {
+			return nil, &failure.Usage{Text: "mem: " + err.Error()}
+		}
+		c.MemoryBytes = &size
+	}
+	return &job.Again{ID: in.Job, Changes: c, Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
+}
+
+// check refuses a job that the tool run would not submit.
+func (in AgainArgs) check(earlier *wire.Job) error {
+	switch {
+	case earlier.Kind != model.KindJob.String(): // the controllers name the reason
+	case earlier.Stdio != "":
+		return &failure.Usage{Text: "job " + earlier.ID + " had a terminal or read stdin, and its input is not stored; use the tool run"}
+	case earlier.MaxRuntimeSeconds == 0 && in.MaxRuntime == "" && in.In == "" && (earlier.Hold == "" || in.Device+in.Select != "" || in.GPUs != nil):
+		return &failure.Usage{Text: in.Job + ` had no time limit; add the time after which the job must end, such as "max_runtime":"1h"`}
+	}
+	return nil
+}
+
+// Again submits a job or an array again, and waits for it for some time.
+func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) (*Answer, error) {
+	again, err := in.changes()
+	if err != nil {
+		return nil, err
+	}
+	wait, requestID := in.WaitArgs, in.RequestID
+	var hold *wire.JobView
+	if in.In != "" {
+		if hold, err = t.enter(ctx, in.In, wait.duration()); err != nil {
+			return nil, err
+		}
+	}
+	in.Wait, in.RequestID = 0, ""
+	o, err := t.submit(requestID, in, func(o *order, placed func(string)) error {
+		r := t.track(t.ctx, o.messages)
+		r.Files, r.After, r.AfterAny, again.Changes.RequestID = in.Sync, in.After, in.AfterAny, o.requestID
+		earlier, request, err := r.Repeat(again)
+		if err != nil {
+			return err
+		}
+		if err := in.check(earlier); err != nil {
+			return err
+		}
+		if hold != nil {
+			r.Enter(hold, &request)
+		}
+		if err := r.Submit(r.Complete(request)); err != nil {
+			return err
+		}
+		if r.Array != nil {
+			o.startsLater = r.Array.State == wire.ArrayQueued && (earlier.Bundle != nil || len(in.After)+len(in.AfterAny) > 0)
+			placed(r.Array.ID)
+			return nil
+		}
+		o.startsLater = len(r.Job.Gates) > 0 || r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
+		placed(r.Job.ID)
+		if !r.Copies {
+			return nil
+		}
+		defer r.KeepQueued()()
+		return r.SendFiles()
+	})
+	if err != nil {
+		return nil, err
+	}
+	return t.follow(ctx, o, wait, progress)
+}
