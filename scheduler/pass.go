@@ -119,7 +119,7 @@ func (s *Scheduler) next(queue *candidates) (job *lane, slots []int) {
 	return nil, nil
 }
 
-// exhausted reports whether no device of a band with several lanes is free. It saves a scan of the lanes.
+// exhausted reports whether no device of a band with several lanes is free. It saves a search of the lanes.
 func (s *Scheduler) exhausted(c *class, b *band) bool {
 	return len(b.lanes) > 1 && len(c.target.pinned) != 1 && !c.target.matched.meets(s.fleet.free)
 }

@@ -62,7 +62,7 @@ func (s *Scheduler) Use(name string, devices int) {
 	if o := s.turns.owner(name); o != nil {
 		o.Devices += int64(devices)
 		s.reserve.reordered = true
-		s.turns.forget(o)
+		s.turns.update(o)
 	}
 	u := s.users.of(name)
 	if u == nil {

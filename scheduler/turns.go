@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/tidwall/btree"
@@ -64,7 +65,8 @@ func CountedDevices(j *model.Job) int { return needsOf(j).counted() }
 type turns struct {
 	on      bool
 	agingMS int64
-	owners  map[string]*owner // never iterated
+	owners  map[string]*owner     // never iterated
+	waiting *btree.BTreeG[*owner] // those with queued jobs, by owner.least
 	kept    Kept
 	// keeper is the owner of the kept job, and keptAt its place; nil if the job is not queued.
 	keeper *owner
@@ -78,6 +80,8 @@ type owner struct {
 	Standing
 	name   string
 	levels []level // ascending by priority, none empty
+	least  int64   // no job has a lower key, unless turns.protects it
+	listed bool    // in turns.waiting
 }
 
 // level contains the queued jobs of an owner with one priority.
@@ -90,6 +94,8 @@ type level struct {
 // TakeTurns switches fair turns on. Call it before the first job or call of Use.
 func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
 	s.turns = turns{on: true, agingMS: agingMS, owners: map[string]*owner{}, kept: kept}
+	less := func(a, b *owner) bool { return a.least < b.least || a.least == b.least && a.name < b.name }
+	s.turns.waiting = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 	s.reserve.stale = kept.Job != 0
 }
 
@@ -101,7 +107,7 @@ func (s *Scheduler) SetSince(name string, uptimeMS int64) {
 	if o := s.turns.owner(name); o != nil {
 		o.SinceMS = uptimeMS
 		s.reserve.reordered = s.reserve.reordered || len(o.levels) > 0
-		s.turns.forget(o)
+		s.turns.update(o)
 	}
 }
 
@@ -115,9 +121,21 @@ func (t *turns) owner(name string) *owner {
 	return o
 }
 
-// forget removes a user about whom nothing is stored.
-func (t *turns) forget(o *owner) {
-	if len(o.levels) == 0 && o.Standing == (Standing{}) {
+// update is called after each change of a user. It removes one about whom nothing is stored.
+func (t *turns) update(o *owner) {
+	least, waits := int64(0), len(o.levels) > 0
+	if waits {
+		least = o.TurnOf(Order{At: math.MinInt64}, o.levels[len(o.levels)-1].priority, t.agingMS).Key
+	}
+	if least != o.least || waits != o.listed {
+		if o.listed {
+			t.waiting.Delete(o)
+		}
+		if o.least, o.listed = least, waits; waits {
+			t.waiting.Set(o)
+		}
+	}
+	if !waits && o.Standing == (Standing{}) {
 		delete(t.owners, o.name)
 	}
 }
@@ -150,6 +168,7 @@ func (s *Scheduler) join(p place) {
 	if p.order.Number == t.kept.Job {
 		t.keeper, t.keptAt = o, p.order
 	}
+	t.update(o)
 }
 
 // leave removes a queued job from its owner. The job keeps the reservation if it is added again before
@@ -171,7 +190,7 @@ func (s *Scheduler) leave(p place) {
 	if p.order.Number == t.kept.Job {
 		t.keeper = nil
 	}
-	t.forget(o)
+	t.update(o)
 }
 
 // protects reports whether a job is the kept one, or one of its owner before it.
@@ -195,18 +214,36 @@ func (t *turns) of(o *owner, job Order, priority int8) Turn {
 	return o.TurnOf(job, priority, t.agingMS)
 }
 
-// first returns the lane with the first job of a band, and its turn. A scan of a few hundred lanes is
-// cheaper than moving a user in each of its bands at each start and end.
+// first returns the lane with the first job of a band, and its turn. Lanes are not sorted by turn, because
+// each start and end would move a user in all of its bands.
 func (t *turns) first(b *band) (first *lane, turn Turn) {
-	for i := range b.lanes {
-		l := &b.lanes[i]
-		// Most lanes fail this test, which is cheaper: the priority in a key is at most that of the job.
-		if o := l.owner; first != nil && o != t.keeper && turn.Key < o.TurnOf(l.head, l.priority, t.agingMS).Key {
-			continue
-		}
+	consider := func(l *lane) {
 		if at := t.of(l.owner, l.head, l.priority); first == nil || at.Before(turn) {
 			first, turn = l, at
 		}
+	}
+	search := func(o *owner) {
+		if i, ok := b.find(o); ok {
+			consider(&b.lanes[i])
+		}
+	}
+	// One of the first users usually has the job. A search costs as much as a scan of eight lanes.
+	found := false
+	if searches := 2 + len(b.lanes)/8; len(b.lanes) > 1 {
+		if t.keeper != nil {
+			search(t.keeper)
+		}
+		t.waiting.Scan(func(o *owner) bool {
+			if found = first != nil && turn.Key < o.least; found || searches == 0 {
+				return false
+			}
+			searches--
+			search(o)
+			return true
+		})
+	}
+	for i := 0; !found && i < len(b.lanes); i++ {
+		consider(&b.lanes[i])
 	}
 	return first, turn
 }
