@@ -84,10 +84,11 @@ func TestFairTurns(t *testing.T) {
 	if *traces == 0 {
 		t.Skip("measures only with -bench.queue N")
 	}
+	n := max(*traces, 4) // fewer have too few large jobs for a median
 	var table strings.Builder
 	for _, l := range labs {
 		var without, with waits
-		for seed := range *traces {
+		for seed := range n {
 			jobs := l.trace(uint64(seed))
 			replay(jobs, order{})
 			without.add(jobs)
@@ -109,5 +110,5 @@ func TestFairTurns(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("median and 95th percentile of the wait in %d traces:%s", *traces, &table)
+	t.Logf("median and 95th percentile of the wait in %d traces:%s", n, &table)
 }
