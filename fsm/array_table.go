@@ -28,7 +28,9 @@ func (v *View) Array(number uint64) *model.ArraySummary {
 	}
 	s.ArrayCounts = own.Plus(s.Pruned, 1)
 	for _, s.First = range v.jobs.from(number) {
-		break
+		if s.First.Array == number { // see ArrayMembers
+			break
+		}
 	}
 	return s
 }
@@ -43,7 +45,7 @@ func (v *View) Arrays() []*model.ArraySummary {
 }
 
 // ArrayMembers returns the members of an array that have not been deleted, by number. The caller owns the
-// slice.
+// slice. Another job can be between them: one that was adopted after a restore had deleted it.
 func (v *View) ArrayMembers(number uint64) []*model.Job {
 	own, ok := v.tallies.all.Get(number)
 	if !ok {
@@ -51,10 +53,12 @@ func (v *View) ArrayMembers(number uint64) []*model.Job {
 	}
 	rows := make([]*model.Job, 0, own.Total())
 	for _, j := range v.jobs.from(number) {
-		if j.Array != number {
+		if j.Array == number {
+			rows = append(rows, j)
+		}
+		if len(rows) == own.Total() {
 			break
 		}
-		rows = append(rows, j)
 	}
 	return rows
 }
@@ -255,10 +259,12 @@ func link(j *model.Job, a *model.Array) {
 func (v *View) linkMembers() {
 	for number, a := range v.arrays.scan {
 		for _, j := range v.jobs.from(number) {
-			if j.Array != number {
+			if j.Number >= number+uint64(a.Size) {
 				break
 			}
-			link(j, a)
+			if j.Array == number { // see ArrayMembers
+				link(j, a)
+			}
 		}
 	}
 }
@@ -279,6 +285,12 @@ func (t *txn) deleteJob(number uint64) {
 		}
 	}
 	t.indexJob(t.jobs.remove(number), nil)
+}
+
+// hidesSuccess reports whether a deleted member must not return from a backup. A job waits that has seen its
+// array meet the condition, and the array would return with only some of its results.
+func (t *txn) hidesSuccess(backup *View, j *model.Job) bool {
+	return j.InArray() && t.dependents.any(model.Dependency{Job: j.Array, Array: true}) && t.Array(j.Array) == nil && !backup.Array(j.Array).Ended()
 }
 
 // restoreMember prepares the array for a deleted job that returns from a backup, and links the job to it.

@@ -90,7 +90,7 @@ func (t *txn) restoreDeleted(backup *View) {
 		t.quotas.put(*q)
 	}
 	for _, j := range backup.jobs.scan {
-		if j.State.Terminal() && t.jobs.get(j.Number) == nil && j.Number <= t.meta.LastJob && j.Lease <= t.meta.LastLease {
+		if j.State.Terminal() && t.jobs.get(j.Number) == nil && j.Number <= t.meta.LastJob && j.Lease <= t.meta.LastLease && !t.hidesSuccess(backup, j) {
 			row := *j
 			row.EndUptimeMS = min(row.EndUptimeMS, t.UptimeMS())
 			t.restoreMember(backup, &row)
