@@ -182,7 +182,7 @@ func (t *txn) checkExtension(j *model.Job, b *command.LeaseExtend) outcome {
 		// Only jobs that started after the reservation were allowed to use it for a limited time. An earlier command
 		// of this entry may have deleted its job.
 		large := t.jobs.get(r.Job)
-		if t.meta.Feature < levelFill || large == nil || t.mustLease(j.Lease).AcquiredUptimeMS < large.QueuedUptimeMS {
+		if t.meta.Feature < levelFill || large == nil || beganBefore(t.mustLease(j.Lease), large) {
 			return outcome{}
 		}
 		untilMS = t.UptimeMS() + scheduler.OccupationMS(scheduler.FillS) // as when the job started
@@ -195,6 +195,12 @@ func (t *txn) checkExtension(j *model.Job, b *command.LeaseExtend) outcome {
 		return reject(command.NotExtendable, "job %s, which needs several devices, would start later; %sask an administrator to extend", model.JobID(r.Job), less)
 	}
 	return outcome{}
+}
+
+// beganBefore reports whether a lease began before a job competed for devices: before its submit, or while it
+// waited at a gate.
+func beganBefore(l *model.Lease, j *model.Job) bool {
+	return l.AcquiredUptimeMS < j.QueuedUptimeMS || j.QueuedAtMS > j.SubmittedAtMS && l.AcquiredAtMS < j.QueuedAtMS
 }
 
 // tolerated rejects a runtime that the devices of a job do not allow. For a queued job, it is enough
