@@ -151,3 +151,23 @@ func TestTheSchedulerForgetsUsersWhoHaveLeft(t *testing.T) {
 		t.Errorf("%d users are stored", len(s.turns.owners))
 	}
 }
+
+// TestAJobPassesTheReservationWhenItsOwnerReleasesDevices: these need not be devices that it could use.
+func TestAJobPassesTheReservationWhenItsOwnerReleasesDevices(t *testing.T) {
+	o := &oracle{turns: true, agingMS: 1000, nowMS: 1000, used: map[string]int64{"ann": 2}}
+	o.put(&model.Device{ID: "h:0", Host: "h", State: model.DeviceReady})
+	o.put(&model.Device{ID: "h:1", Host: "h", State: model.DeviceBusy, Lease: 9})
+	o.jobs = []*model.Job{
+		{Number: 1, JobSpec: model.JobSpec{Selector: "!zz", Submitter: "ann"}},
+		{Number: 2, JobSpec: model.JobSpec{Selector: "!zz", Submitter: "ben", Count: 2}, QueueAtMS: 1000},
+	}
+	s := o.scheduler()
+	if job, _ := s.Next(o.nowMS); job != 0 {
+		t.Fatalf("job %d takes a reserved device", job)
+	}
+	s.Use("ann", -2)
+	pending := s.Pending()
+	if job, _ := s.Next(o.nowMS); job != 1 || !pending {
+		t.Errorf("job %d starts; a pass was pending: %v", job, pending)
+	}
+}
