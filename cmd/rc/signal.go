@@ -65,7 +65,9 @@ func (a *app) interruptible(parent context.Context) (ctx context.Context, stop f
 		}
 	}()
 	return ctx, func() {
-		signal.Stop(signals)
+		if ctx.Err() == nil { // otherwise a repeated signal could replace the exit code
+			signal.Stop(signals)
+		}
 		signal.Stop(pipes)
 		close(done)
 		<-stopped
