@@ -1,0 +1,163 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"html/template"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/wire"
+)
+
+// hostGroup is a host with its devices.
+type hostGroup struct {
+	wire.Host
+	Devices []wire.DeviceView
+}
+
+type devicesPage struct {
+	Racks       []rackGroup
+	HasRacks    bool
+	Free, Total int
+	Text        string
+	OnlyFree    bool
+	MayHold     bool
+}
+
+// devices lists the devices by rack and host, with a filter for a text in their names and labels.
+func (v *visit) devices() (any, error) {
+	v.title = "Devices"
+	q := v.r.URL.Query()
+	p := devicesPage{Text: strings.TrimSpace(q.Get("q")), OnlyFree: q.Get("free") != "", MayHold: v.me.Role != "viewer" && !v.stale}
+	hosts, err := v.groups()
+	if err != nil {
+		return nil, err
+	}
+	var shown []hostGroup
+	for _, h := range hosts {
+		p.HasRacks = p.HasRacks || h.Rack != ""
+		all := h.Devices
+		h.Devices = nil
+		for _, d := range all {
+			p.Total++
+			free := isFree(&d) && d.UsedOutside == ""
+			if free {
+				p.Free++
+			}
+			if (free || !p.OnlyFree) && matches(&d, p.Text) {
+				h.Devices = append(h.Devices, d)
+			}
+		}
+		if len(h.Devices) > 0 || p.Text == "" && !p.OnlyFree {
+			shown = append(shown, h)
+		}
+	}
+	p.Racks = byRack(shown, hosts)
+	return p, nil
+}
+
+func isFree(d *wire.DeviceView) bool {
+	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared
+}
+
+func matches(d *wire.DeviceView, text string) bool {
+	words := []string{d.Device.ID, d.Holder}
+	for _, l := range d.Device.Labels {
+		words = append(words, l.Key+"="+l.Value)
+	}
+	return strings.Contains(strings.ToLower(strings.Join(words, " ")), strings.ToLower(text))
+}
+
+// groups returns the hosts with their devices.
+func (v *visit) groups() ([]hostGroup, error) {
+	var hosts []wire.Host
+	var devices []wire.DeviceView
+	if err := inParallel(into(v, &hosts, v.Hosts), into(v, &devices, v.Devices)); err != nil {
+		return nil, err
+	}
+	all := make([]hostGroup, len(hosts))
+	at := map[string]*hostGroup{}
+	for i, h := range hosts {
+		all[i] = hostGroup{Host: h}
+		at[h.Name] = &all[i]
+	}
+	for _, d := range devices {
+		if g := at[d.Device.Host]; g != nil {
+			g.Devices = append(g.Devices, d)
+		}
+	}
+	return all, nil
+}
+
+type devicePage struct {
+	*wire.Describe
+	Lanes template.HTML
+	Out   []wire.Period // the last times out of the pool, newest first
+	Steps []wire.WhyStep
+	Free  bool
+	Admin bool
+}
+
+func (v *visit) device() (any, error) {
+	id := v.r.PathValue("id")
+	v.title = id
+	p := devicePage{Admin: v.admin() && !v.stale}
+	var timeline *wire.Timeline
+	err := inParallel(
+		into(v, &p.Describe, func(ctx context.Context) (*wire.Describe, error) { return v.Client.Describe(ctx, id) }),
+		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, "7d", id) }),
+	)
+	if err != nil {
+		return nil, err
+	}
+	if why, err := v.Why(v.ctx, "", id, 10); err == nil {
+		p.Steps = why.Steps
+	}
+	for _, d := range timeline.Devices {
+		for _, period := range slices.Backward(d.Periods) {
+			if period.Kind == wire.PeriodOut {
+				p.Out = append(p.Out, period)
+			}
+		}
+	}
+	p.Free = isFree(&p.DeviceView)
+	if timeline, err = v.Timeline(v.ctx, "24h", id); err != nil {
+		return nil, err
+	}
+	p.Lanes = lanes(timeline, v.name)
+	return p, nil
+}
+
+type hostPage struct {
+	hostGroup
+	Jobs  []wire.Job
+	Lanes template.HTML
+	Admin bool
+}
+
+func (v *visit) host() (any, error) {
+	name := v.r.PathValue("name")
+	v.title = name
+	groups, err := v.groups()
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(groups, func(g hostGroup) bool { return g.Name == name })
+	if at < 0 {
+		return nil, &client.APIError{Status: 404, Code: wire.CodeNotFound, Message: fmt.Sprintf("There is no host %q.", name)}
+	}
+	p := hostPage{hostGroup: groups[at], Admin: v.admin() && !v.stale}
+	timeline, err := v.Timeline(v.ctx, "24h", name)
+	if err != nil {
+		return nil, err
+	}
+	p.Lanes = lanes(timeline, v.name)
+	for _, id := range p.Host.Jobs {
+		if j, err := v.Job(v.ctx, id); err == nil { // it may have been deleted since
+			p.Jobs = append(p.Jobs, *j)
+		}
+	}
+	return p, nil
+}

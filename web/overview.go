@@ -1,0 +1,163 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"html/template"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/wire"
+)
+
+const (
+	queueOnOverview = 12
+	eventsShown     = 12
+)
+
+// overviewPage answers, in this order: is the cluster healthy, can I have a device, what needs a person, who
+// uses what, and why does my job wait.
+type overviewPage struct {
+	Status  *wire.Status
+	Spare   int // controllers that may fail
+	Today   wire.UsageRow
+	Needs   []need
+	Lanes   template.HTML
+	Back    string
+	Choices []string
+	Queue   *wire.Queue
+	Events  []happening
+	Longest *time.Time // when the job that waits longest was queued
+	MayHold bool
+}
+
+// need is a condition that needs a person, with the action that resolves it.
+type need struct {
+	Text    string
+	Since   *time.Time
+	Serious bool
+	Action  string // path of a POST, or ""
+	Button  string
+	Link    string // a page that shows more
+	Command string
+}
+
+// happening is a line in the list of recent events.
+type happening struct {
+	At   time.Time
+	Who  string
+	Text string
+	Job  string
+	// Array is that of the job. Each has only its latest event in the list.
+	Array string
+}
+
+func (v *visit) overview() (any, error) {
+	v.title = "Overview"
+	p := overviewPage{Choices: []string{"6h", "12h", "24h"}, Back: cmp.Or(v.r.URL.Query().Get("back"), "12h")}
+	var timeline *wire.Timeline
+	var today *wire.Usage
+	err := inParallel(
+		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Client.Status(ctx, "") }),
+		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, p.Back, "") }),
+		into(v, &p.Queue, func(ctx context.Context) (*wire.Queue, error) { return v.QueueByArray(ctx, queueOnOverview) }),
+		into(v, &today, func(ctx context.Context) (*wire.Usage, error) { return v.Client.Usage(ctx, "user", "1d", false) }),
+	)
+	if err != nil {
+		return nil, err
+	}
+	p.Today, p.Spare = today.Total, max(p.Status.Controllers.Reachable-p.Status.Controllers.Needed, 0)
+	next := slices.Clone(p.Queue.Jobs)
+	for _, a := range p.Queue.Arrays {
+		if a.Next != nil {
+			next = append(next, *a.Next)
+		}
+	}
+	for _, j := range next {
+		if at := j.Job.QueuedAt; at != nil && (p.Longest == nil || at.Before(*p.Longest)) {
+			p.Longest = at
+		}
+	}
+	p.MayHold = v.me.Role != "viewer" && !v.stale
+	p.Needs = v.needs(p.Status, timeline)
+	p.Events = recent(p.Status, timeline)
+	p.Lanes = lanes(timeline, v.name)
+	return p, nil
+}
+
+// needs lists what needs a person: the problems of the cluster, and devices that are held but idle.
+func (v *visit) needs(s *wire.Status, t *wire.Timeline) (all []need) {
+	for _, p := range s.OwnProblems() {
+		n := need{Text: p.Message, Since: p.Since, Serious: !p.Minor(), Command: p.Command}
+		switch {
+		case len(p.Devices) == 1 && (p.ReturnsByItself || p.Code == wire.ProblemUsedOutside):
+			n.Link = pathOf("devices", p.Devices[0])
+		case len(p.Devices) == 1 && v.admin() && !v.stale:
+			n.Action, n.Button, n.Command = pathOf("devices", p.Devices[0], "clear"), "Return to the pool", ""
+			n.Link = pathOf("devices", p.Devices[0])
+		case len(p.Devices) > 0:
+			host, _, _ := strings.Cut(p.Devices[0], ":")
+			n.Link = pathOf("hosts", host)
+		case p.Code == wire.ProblemRackSilent:
+			n.Link = rackLink(p.Rack)
+		case p.Host != "":
+			n.Link = pathOf("hosts", p.Host)
+		default:
+			n.Link = "/cluster"
+		}
+		all = append(all, n)
+	}
+	seen := map[string]bool{}
+	for _, d := range t.Devices {
+		for _, p := range d.Periods {
+			if p.IdleSince != nil && !seen[p.JobID] {
+				seen[p.JobID] = true
+				all = append(all, need{
+					Text: fmt.Sprintf("%s does not use %s", p.Submitter, d.DeviceID), Since: p.IdleSince, Link: pathOf("jobs", p.JobID),
+				})
+			}
+		}
+	}
+	return all
+}
+
+// recent lists the latest changes of the cluster and of jobs, newest first.
+func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
+	add := func(h happening) {
+		if len(last) == eventsShown && !h.At.After(last[eventsShown-1].At) {
+			return // there can be thousands
+		}
+		if i := slices.IndexFunc(last, func(other happening) bool { return h.Array != "" && other.Array == h.Array }); i >= 0 {
+			if h.At.Before(last[i].At) {
+				return
+			}
+			last = slices.Delete(last, i, i+1)
+		}
+		at, _ := slices.BinarySearchFunc(last, h.At, func(other happening, at time.Time) int { return cmp.Or(at.Compare(other.At), -1) })
+		last = slices.Insert(last, at, h)
+		last = last[:min(len(last), eventsShown)]
+	}
+	for _, c := range s.Changes {
+		add(happening{At: c.At, Text: c.Message})
+	}
+	seen := map[string]bool{}
+	for _, d := range t.Devices {
+		for _, p := range d.Periods {
+			if p.JobID == "" || p.Kind == wire.PeriodExpected || seen[p.JobID] {
+				continue
+			}
+			seen[p.JobID] = true
+			verb := "started"
+			if p.Kind == wire.PeriodHold {
+				verb = "took"
+			}
+			add(happening{At: p.Start, Who: p.Submitter, Text: verb, Job: p.JobID, Array: p.Array})
+			if p.End != nil && !p.End.After(t.Now) {
+				add(happening{At: *p.End, Who: p.Submitter, Text: "is done with", Job: p.JobID, Array: p.Array})
+			}
+		}
+	}
+	return last
+}

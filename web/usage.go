@@ -1,0 +1,69 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"html/template"
+
+	"rcd/client"
+	"rcd/wire"
+)
+
+type userPage struct {
+	Name  string
+	Use   wire.UsageRow
+	Jobs  []wire.Job
+	Quota *int64
+	InUse int64
+}
+
+func (v *visit) user() (any, error) {
+	name := v.r.PathValue("name")
+	v.title = name
+	p := userPage{Name: name}
+	var usage *wire.Usage
+	var quotas []wire.Quota
+	err := inParallel(
+		into(v, &usage, func(ctx context.Context) (*wire.Usage, error) { return v.Client.Usage(ctx, "user", "30d", true) }),
+		into(v, &p.Jobs, func(ctx context.Context) ([]wire.Job, error) {
+			return v.Client.Jobs(ctx, client.JobsOptions{Submitter: name, Limit: jobsOnPage})
+		}),
+		into(v, &quotas, v.Quotas),
+	)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range usage.Rows {
+		if row.Name == name {
+			p.Use = row
+		}
+	}
+	for _, q := range quotas {
+		if q.Devices != nil && (q.User == name || q.User == "*" && p.Quota == nil) {
+			p.Quota = q.Devices
+		}
+		if q.User == name {
+			p.InUse = q.InUse
+		}
+	}
+	return p, nil
+}
+
+type usagePage struct {
+	*wire.Usage
+	Since   string
+	Choices []string
+	Chart   template.HTML
+}
+
+func (v *visit) usage() (any, error) {
+	v.title = "Usage"
+	q := v.r.URL.Query()
+	p := usagePage{Since: cmp.Or(q.Get("since"), "30d"), Choices: []string{"7d", "30d", "90d"}}
+	usage, err := v.Client.Usage(v.ctx, cmp.Or(q.Get("by"), "user"), p.Since, true)
+	if err != nil {
+		return nil, err
+	}
+	p.Usage, p.Chart = usage, days(usage)
+	return p, nil
+}
