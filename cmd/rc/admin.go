@@ -23,15 +23,6 @@ type clearCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc clear --help.
-func (clearCmd) Help() string {
-	return `Ends the quarantine of a device, or resets a suspect device. Check first that the cause is fixed; rc does not check it. Requires an admin token.
-
-Example:
-
-    rc clear box:gpu0`
-}
-
 func (v *clearCmd) Run(a *app, c *client.Client) error {
 	return a.each(v.Devices, func(device string) error {
 		if err := c.Clear(a.ctx, device); err != nil {
@@ -78,23 +69,6 @@ type drainCmd struct {
 	Deadline *time.Duration `placeholder:"D" help:"Stop the remaining jobs after this time; 0s stops them now."`
 	Detach   bool           `help:"Do not wait for the jobs on the host."`
 	Output   string         `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the devices of the host at the end: table, wide, json, jsonl, yaml or name."`
-}
-
-// Help is shown by rc drain --help.
-func (drainCmd) Help() string {
-	return `Prepares a host for maintenance. No new jobs start on it, and rc waits until the running jobs have ended. The host remains drained until rc undrain, also after Ctrl-C and after a restart.
-
-With --rack, drains all hosts that are in the rack now, at once.
-
-Jobs inside an existing hold can still start. Run rc drain again to change the reason or the deadline. Requires an admin token.
-
-Examples:
-
-    rc drain box --reason 'new fans'
-    rc drain box --deadline 2h
-    rc drain box --deadline 0s
-    rc drain --rack r7 --reason 'new switch'
-    rc undrain box`
 }
 
 const longestDeadline = 3650 * 24 * time.Hour
@@ -198,18 +172,6 @@ type undrainCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc undrain --help.
-func (undrainCmd) Help() string {
-	return `Ends the drain of a host. Queued jobs can start on it immediately. Does not change devices in quarantine. Requires an admin token.
-
-With --rack, ends the drain of all hosts of the rack, also of those that were drained one by one.
-
-Examples:
-
-    rc undrain box
-    rc undrain --rack r7`
-}
-
 func (v *undrainCmd) Run(a *app, c *client.Client) error {
 	name, _, err := v.names()
 	if err != nil {
@@ -243,20 +205,6 @@ type retireCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc retire --help.
-func (retireCmd) Help() string {
-	return `Removes a device from the cluster, for example before you remove the card from the machine. Cancels jobs that wait for the device, and keeps the history of its jobs. Fails if the device is in use. First remove the device from agent.yaml; otherwise it returns when the agent restarts.
-
-With --host, removes a dead host with all its devices, and marks its running jobs as lost. Fails if the agent of the host is in contact.
-
-Requires an admin token.
-
-Examples:
-
-    rc retire box:gpu0 --yes
-    rc retire --host box --yes`
-}
-
 func (v *retireCmd) Run(a *app, c *client.Client) error {
 	refuse := func(text string) error { return &failure.Usage{Text: text} }
 	switch {
@@ -284,19 +232,6 @@ type settingsCmd struct {
 	Value *string `arg:"" optional:"" help:"New value (admin)."`
 	format
 	staleFlag
-}
-
-// Help is shown by rc settings --help.
-func (settingsCmd) Help() string {
-	return `Without a value, prints the settings. A new value applies immediately on all controllers. Settings whose names end in _ms are durations, such as 10m, or milliseconds. Those that end in _bytes are sizes, such as 64M. Other settings are numbers, or true or false.
-
-Examples:
-
-    rc settings
-    rc settings aging_ms
-    rc settings aging_ms 10m
-    rc settings retain_disconnected_jobs true
-    rc settings -o json`
 }
 
 func (v *settingsCmd) Run(a *app, c *client.Client) error {

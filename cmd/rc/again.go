@@ -60,24 +60,6 @@ type againCmd struct {
 	Command []string `arg:"" optional:"" passthrough:"" help:"Another command, after --."`
 }
 
-// Help is shown by rc again --help.
-func (againCmd) Help() string {
-	return `Submits a job or an array again, with the same files, command, environment and options, and follows it as rc run does. Only its owner can do this, not an administrator. With --failed, only the jobs of an array that did not succeed run again, with their values and their RC_ARRAY_INDEX.
-
-Flags replace options; 0 or '' removes one. The new job does not get the --after, --timeout, --no-wait, --session and --request-id of the earlier one. If the cluster no longer has the files, add --sync.
-
-Input is not stored. A job that had a terminal gets yours, and one that read stdin needs it again, unless you add -n. A job inside a hold runs in the same hold, unless you name another one or devices. Holds and copies of files cannot be submitted again.
-
-Examples:
-
-    rc again j-48213
-    rc again j-48213 --max-runtime 8h --env BATCH=16 --detach
-    rc again j-48213 --sync .
-    rc again j-48213 --gpus 2 -- torchrun --nproc-per-node=2 train.py
-    rc again a-12 --failed
-    rc again a-12 --each seed=10-19`
-}
-
 // ifGiven returns the value of a flag, or nil if the command line does not have it.
 func ifGiven[T any](a *app, flag string, value T) *T {
 	if !a.given(flag) {

@@ -33,7 +33,7 @@ type arrayFlags struct {
 
 // runFormat is resultFlag for commands that can also print the table of an array.
 type runFormat struct {
-	Output string `short:"o" default:"text" enum:"text,json,csv" help:"Output format: text; json for one final object instead of messages; json or csv for the table of an array."`
+	Output string `short:"o" default:"text" enum:"text,json,csv" placeholder:"FORMAT" help:"Output format: text; json for one final object instead of messages; json or csv for the table of an array."`
 }
 
 // runFormats is the enum of runFormat.

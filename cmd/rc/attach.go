@@ -26,19 +26,6 @@ type attachCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc attach --help.
-func (attachCmd) Help() string {
-	return `Prints the output of a job from the start until the job ends. Waits if the job is queued. The exit code is 0 at the end of the output, even if the job failed; use rc wait for the result. Ctrl-C detaches; the job continues.
-
-Only its owner can attach to a terminal, or to a command inside a hold or job. Several clients of the owner can watch a terminal, but only one can type. If no other client controls the terminal of your job, this one does, and all keys go to the job, including Ctrl-C. Otherwise it only watches; with --take-over it controls the terminal in place of the other client. To detach, type ~. at the start of a line; ~~ sends one ~. To watch only, redirect stdin from /dev/null.
-
-Examples:
-
-    rc attach j-48213
-    rc attach j-48213 --merge
-    rc attach --take-over j-48213`
-}
-
 func (v *attachCmd) Run(a *app, c *client.Client) error {
 	if v.TakeOver && !term.IsTerminal(int(os.Stdin.Fd())) {
 		return &failure.Usage{Text: "--take-over requires a terminal on stdin"}
@@ -252,36 +239,6 @@ type logsCmd struct {
 
 	Timestamps bool `help:"Print the time at which each line was written in front of it."`
 	staleFlag
-}
-
-// Help is shown by rc logs --help.
-func (logsCmd) Help() string {
-	return `Prints the stdout and stderr of a job in the original order. A line marks output that no longer exists: [rc: N bytes missing: cause].
-
-Only its owner can read the output of a command inside a hold or job, such as that of rc exec.
-
-The output of a job on several hosts has the rank of the host in front of each line. Without -f, rc prints one rank after the other.
-
-The output of an array has the job and its values in front of each line. --tail and --since apply to each job. With -f, rc follows all jobs until the array has ended.
-
---tail prints the last N lines that exist now and, with -f, all later output. N is at most 100000, and at most the last 16 MiB are searched.
-
---since also accepts a time in RFC 3339, the local times that --timestamps prints, and a date, which means the beginning of that day. It begins with a complete line. Times are those of the clock of the host. They are not known if the job was started by an older version.
-
-Ctrl-C ends rc logs -f; the job continues.
-
-With --stale, rc prints the output of ended jobs without a leader, if a controller has all of it.
-
-Examples:
-
-    rc logs j-48213
-    rc logs -f j-48213
-    rc logs --tail 20 j-48213
-    rc logs --since 10m --timestamps j-48213
-    rc logs --since '2026-03-01 12:00' j-48213
-    rc logs --since 2026-03-01 j-48213
-    rc logs j-48213 --rank 1
-    rc logs --tail 3 a-48213`
 }
 
 func (v *logsCmd) Run(a *app, c *client.Client) error {

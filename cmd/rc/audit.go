@@ -14,20 +14,6 @@ type auditCmd struct {
 	format
 }
 
-// Help is shown by rc audit --help.
-func (auditCmd) Help() string {
-	return `Prints each change that a person, a host or a program requested, oldest first, with the decision: accepted, repeated, or the code of the rejection. The list reaches back as far as the log of the controller that responds; a message shows that time. Also works without a leader.
-
-The log does not contain decisions. After a restart, a controller shows older changes as request_accepted (with this attempt or another one) or unknown. With -o wide, the list also shows the index in the log, the role, the address and the request ID. "(claimed)" marks a name that the cluster cannot verify, because the token is from RC_TOKENS.
-
-Examples:
-
-    rc audit
-    rc audit --who ann --since 7d
-    rc audit -f
-    rc audit --since 2026-03-01T12:00:00Z -o json`
-}
-
 func (v *auditCmd) Run(a *app, c *client.Client) error {
 	o := client.AuditOptions{Who: v.Who, Since: localSince(v.Since)}
 	begun := false

@@ -32,17 +32,6 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-// Help is shown by rc completion --help.
-func (completionCmd) Help() string {
-	return `Completes commands, flags, and the IDs of jobs and devices. Add the output to the completion directory of your shell.
-
-Examples:
-
-    rc completion bash > ~/.local/share/bash-completion/completions/rc
-    rc completion zsh > ~/.zfunc/_rc
-    rc completion fish > ~/.config/fish/completions/rc.fish`
-}
-
 func (v *completionCmd) Run(a *app) error {
 	script, err := completionScripts.ReadFile("completion/rc." + v.Shell)
 	if err != nil {

@@ -25,38 +25,7 @@ type contextCmd struct {
 	Use  contextUseCmd  `cmd:"" help:"Select the current context."`
 }
 
-// Help is shown by rc context --help.
-func (contextCmd) Help() string {
-	return `A context contains the controller addresses, the token and the submitter name for one cluster. Contexts are defined in the configuration file, which is $RC_CONFIG or rc/config.yaml in your configuration directory:
-
-    current-context: lab
-    contexts:
-      lab:
-        controllers: [10.0.0.1:8080, 10.0.0.2:8080, 10.0.0.3:8080]
-        token: s3cret
-      home:
-        controllers: [localhost:8080]
-
---context overrides the variables RC_CONTROLLER, RC_TOKEN and RC_SUBMITTER. These override the context of RC_CONTEXT or the current context. If no context is selected, rc uses the same keys at the top of the file.
-
-Examples:
-
-    rc context list
-    rc context use lab
-    rc --context home devices`
-}
-
 type contextListCmd struct{ format }
-
-// Help is shown by rc context list --help.
-func (contextListCmd) Help() string {
-	return `Prints whether a context has a token, but not the token itself.
-
-Examples:
-
-    rc context list
-    rc context list -o name`
-}
 
 // contextRow is a row of rc context list.
 type contextRow struct {
@@ -94,16 +63,6 @@ func (v *contextListCmd) Run(a *app) error {
 type contextShowCmd struct {
 	Context string `arg:"" optional:"" name:"name" help:"Context; default: the one in use."`
 	format
-}
-
-// Help is shown by rc context show --help.
-func (contextShowCmd) Help() string {
-	return `Prints the settings that rc uses, and whether each comes from a flag, the environment or the file. Does not print the token.
-
-Examples:
-
-    rc context show
-    rc context show lab -o json`
 }
 
 func (v *contextShowCmd) Run(a *app) error {
@@ -148,15 +107,6 @@ type contextUseCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc context use --help.
-func (contextUseCmd) Help() string {
-	return `Sets current-context in the configuration file. Does not change the rest of the file.
-
-Example:
-
-    rc context use lab`
-}
-
 func (v *contextUseCmd) Run(a *app) error {
 	path := login.ConfigPath(a.env)
 	file, err := login.Read(a.env)
@@ -189,15 +139,6 @@ func (v *contextUseCmd) Run(a *app) error {
 }
 
 type whoamiCmd struct{ format }
-
-// Help is shown by rc whoami --help.
-func (whoamiCmd) Help() string {
-	return `The roles are client, viewer and admin. If the token has a name, that is the submitter of your jobs.
-
-Example:
-
-    rc whoami`
-}
 
 func (v *whoamiCmd) Run(a *app, c *client.Client) error {
 	who, err := c.Whoami(a.ctx)

@@ -29,33 +29,7 @@ type cpCmd struct {
 	Timeout      time.Duration `placeholder:"D" help:"Fail if no data is transferred for this time (5m); the total time has no limit."`
 	Quiet        bool          `short:"q" help:"Do not print the progress."`
 	OutsideLinks bool          `help:"Accept links that lead out of the copy, even if they are broken at the destination."`
-	Output       string        `short:"o" default:"text" enum:"text,table,wide,json,jsonl,yaml,name" help:"Output format: text; json for one final object instead of messages; jsonl or yaml for a summary; name for the destination."`
-}
-
-// Help is shown by rc cp --help.
-func (cpCmd) Help() string {
-	return `Copies files and directories to or from a device host. Either the sources or the destination are on a host:
-
-- JOB:PATH: a relative path starts in the working directory of your job. It can have ended.
-- ARRAY:PATH: the path of each job of an array, into a directory with the ID of that job.
-- JOB:@sync: the files with which a job of rc run --sync started; ./@sync names a file.
-- HOST:NAME:PATH: a relative path starts in the home directory of the jobs on this device.
-
-The copy needs no device, and works while other jobs use it. It runs as the user of the jobs.
-
-If the destination is an existing directory or ends with /, the source is copied into it. Otherwise the destination is the new name. If the source ends with / or is ".", its contents are copied. Several sources are copied into a directory. The host expands *, ?, [a-z] and {a,b} in a source; quote them.
-
-Files appear when they are complete, and only what differs is sent. If a copy is interrupted, run the same command again to continue it. Permissions, times and links in directories are preserved, owners are not. The copy fails if it breaks a link; -L copies the files instead.
-
-Examples:
-
-    rc cp j-12:results .
-    rc cp 'j-12:*.pt' .
-    rc cp a-12:metrics.json results
-    rc cp train.py eval.py j-12:
-    rc cp model.bin box:gpu0:/data/
-    rc cp src/ box:gpu0:work/src
-    rc cp -o json box:gpu0:/data/run-7 results`
+	Output       string        `short:"o" default:"text" enum:"text,table,wide,json,jsonl,yaml,name" placeholder:"FORMAT" help:"Output format: text; json for one final object instead of messages; jsonl or yaml for a summary; name for the destination."`
 }
 
 func (v *cpCmd) Run(a *app) error {

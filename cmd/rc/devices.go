@@ -19,21 +19,6 @@ type devicesCmd struct {
 	watching
 }
 
-// Help is shown by rc devices --help.
-func (devicesCmd) Help() string {
-	return `Lists the devices with their state, holder and command. The state includes the reason for a quarantine and how long the host has been unreachable. A device is suspect after several jobs in a row failed immediately; it is used only if no other device is free. A reserved device is kept for a queued job that needs several; short jobs can use it until then.
-
-Examples:
-
-    rc devices
-    rc devices --select 'vram>=40G'
-    rc devices --slots
-    rc devices -o wide
-    rc devices --watch
-    rc devices -o json
-    rc devices --select 'vram>=40G' -o name`
-}
-
 func (v *devicesCmd) Run(a *app, c *client.Client) error {
 	if v.JSON {
 		v.Output = table.FormatJSON

@@ -16,19 +16,6 @@ type eventsCmd struct {
 	format
 }
 
-// Help is shown by rc events --help.
-func (eventsCmd) Help() string {
-	return `Prints the events of jobs and devices, one per line, until Ctrl-C. Then prints the command that continues after the last event. A line marks places where events may be missing.
-
-With -o json and -o jsonl, each line is one JSON object. -o wide adds the IDs of the events, and -o name prints only the IDs.
-
-Examples:
-
-    rc events
-    rc events -o json
-    rc events --after 1-4120-0`
-}
-
 func (v *eventsCmd) Run(a *app, c *client.Client) error {
 	last, err := c.Events(a.ctx, client.EventsOptions{LastEventID: v.After}, func(e client.Event) error {
 		return v.print(a.stdout, e)

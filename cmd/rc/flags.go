@@ -87,7 +87,7 @@ func isTable(output string) bool {
 
 // format is the flag -o.
 type format struct {
-	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name" help:"Output format: table, wide, json, jsonl, yaml or name."`
+	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml or name."`
 }
 
 // show prints v in the selected format. It calls text for the formats for people,

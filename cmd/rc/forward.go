@@ -22,21 +22,6 @@ type forwardCmd struct {
 	As    string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 }
 
-// Help is shown by rc forward --help.
-func (forwardCmd) Help() string {
-	return `Makes a port of a program in your hold or job available on this machine, for example for Jupyter or TensorBoard. The host needs no open port. Other machines cannot connect.
-
-Only ports on which a process of the hold or job listens can be used. You can start rc forward first, and restart the program at any time. rc forward ends with Ctrl-C, or with the hold or job.
-
-Without LOCAL, rc uses the same port on this machine if it is free, and otherwise another one. The address is printed to stdout.
-
-Examples:
-
-    rc forward j-48213 8888
-    rc forward box:gpu0 8888 6006
-    rc forward j-48213 9000:8888`
-}
-
 // portForward is an argument PORT or LOCAL:PORT.
 type portForward struct{ local, remote uint16 } // local is 0 if it is not given
 

@@ -11,21 +11,11 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/help"
 )
 
 type helpCmd struct {
 	Topic []string `arg:"" optional:"" help:"Command, or: agents."`
-}
-
-// Help is shown by rc help --help.
-func (helpCmd) Help() string {
-	return `rc help agents prints a guide for AI agents and other programs that use devices.
-
-Examples:
-
-    rc help
-    rc help run
-    rc help agents`
 }
 
 // topicAgents is the only topic of rc help that is not a command.
@@ -41,6 +31,9 @@ func (v *helpCmd) Run(a *app, parsed *kong.Context) error {
 		return err
 	}
 	a.verb = "" // for errors; the general help lists the commands
+	if err := kong.Help(help.Full).Apply(parsed.Kong); err != nil {
+		return err
+	}
 	// Prints the help of the command and exits.
 	_, err := parsed.Kong.Parse(append(v.Topic, "--help"))
 	switch {

@@ -36,33 +36,6 @@ type holdCmd struct {
 	ssh bool // the command is rc ssh
 }
 
-// Help is shown by rc hold --help.
-func (holdCmd) Help() string {
-	return `Reserves any free GPU, or the devices that you choose, so that you can run several commands on them with rc exec. Waits in the queue if no device is free. rc stays in the foreground until the hold ends at its time limit, or until Ctrl-C releases it. With --detach, rc exits and the hold continues until its time limit or rc release.
-
-With --image the commands inside the hold run in this container image, each in a new container, unless they name another one.
-
-With --session the hold also ends when rc ends: immediately after Ctrl-C, SIGTERM or a closed terminal, and after --session-timeout if rc was killed or has lost contact. rc prints a warning after half of this time without contact.
-
-With --session you can add a command. It runs on this machine, with the ID of the hold in RC_HOLD_ID. When it ends, rc releases the device and exits with its exit code. If the hold ends first, the command receives SIGTERM.
-
-With --notify, the chat of the cluster gets a message when a queued hold has its device, some minutes before its end, and at its end. It mentions you, or the names after an equals sign.
-
-The exit code is 0 after the end of the hold, 130 after Ctrl-C, 124 after --timeout, and 75 if no device is free with --no-wait.
-
-Examples:
-
-    rc hold box:gpu0 --ttl 2h --reason profiling
-    rc hold --select 'vram>=40G' --ttl 30m --reason 'driver test' --timeout 10m
-    rc hold --gpus 2 --ttl 2h --reason profiling
-    rc hold box:gpu0 --ttl 2h --reason profiling --detach
-    rc hold --image nvcr.io/nvidia/pytorch:25.01-py3 --ttl 8h --reason notebook --detach
-    rc hold box:gpu0 --ttl 2h --reason profiling --detach --notify
-    rc hold box:gpu0 --ttl 8h --reason bisecting --session
-    rc hold box:gpu0 --ttl 8h --reason bisecting --session --session-timeout 5m
-    rc hold box:gpu0 --ttl 1h --reason tests --session -- sh -c 'rc exec $RC_HOLD_ID -- nvidia-smi'`
-}
-
 func (v *holdCmd) Run(a *app) error {
 	cmd, err := v.command(a)
 	if err != nil {

@@ -35,21 +35,6 @@ type jobsCmd struct {
 	watching
 }
 
-// Help is shown by rc jobs --help.
-func (jobsCmd) Help() string {
-	return `An array is one line of the table, unless you filter by state or device. A message on stderr shows if older jobs are left out. -o wide adds absolute times, exit codes, complete commands, copies of files and connections. -o json prints the array on one line.
-
-Examples:
-
-    rc jobs -n 50
-    rc jobs a-48213 --state failed
-    rc jobs --name lr
-    rc jobs --state failed --device box:gpu0
-    rc jobs --watch --submitter ann@box
-    rc jobs -o json
-    rc jobs --submitter ann@box --all -o name`
-}
-
 func (v *jobsCmd) Run(a *app, c *client.Client) error {
 	switch {
 	case v.Limit < 1:
@@ -98,21 +83,6 @@ type psCmd struct {
 	watching
 }
 
-// Help is shown by rc ps --help.
-func (psCmd) Help() string {
-	return `Lists jobs that have a device first, then the queue in scheduling order. The number after "queued" is the position among the jobs for the same device, or among all jobs with a selector. The start of a queued job is an estimate: every job ahead runs until its time limit. With -o json these are the fields queue_place and expected_start. A job is shown as idle if its GPUs have not been used for so long that it may end; see rc describe.
-
-An array is one line of the table, with the numbers of its ended jobs and of all its jobs. The other formats list its jobs.
-
-Examples:
-
-    rc ps
-    rc ps --mine
-    rc ps -o wide
-    rc ps --watch
-    rc ps -o json`
-}
-
 func (v *psCmd) Run(a *app, c *client.Client) error {
 	mine, err := v.submitter(a, c)
 	if err != nil {
@@ -149,21 +119,6 @@ type extendCmd struct {
 	To   string   `placeholder:"WHEN" help:"New limit instead: total time from the start, e.g. 12h, or an end time in RFC 3339."`
 	As   string   `placeholder:"NAME" help:"Submitter of the job or hold, instead of RC_SUBMITTER."`
 	resultFlag
-}
-
-// Help is shown by rc extend --help.
-func (extendCmd) Help() string {
-	return `Extends the time limit of a job or a hold, up to the limit of its device. The time limit cannot be reduced. Only the submitter of the job and an admin can extend it.
-
-If the cluster ends jobs and holds whose GPUs are idle, the time for that starts again. Without a new limit, only this happens.
-
-Examples:
-
-    rc extend j-48213 2h
-    rc extend j-48213
-    rc extend j-48213 j-48214 1d
-    rc extend j-48213 --to 12h
-    rc extend j-48213 --to 2030-01-02T18:00:00Z`
 }
 
 func (v *extendCmd) Run(a *app, c *client.Client) error {

@@ -24,23 +24,6 @@ type killCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc kill --help.
-func (killCmd) Help() string {
-	return `Cancels a queued job, or asks the host to stop all processes of a running job. rc kill does not wait until they have ended; use rc wait. Only the submitter of the job and an admin can stop it. Fails if the job has already ended (not_cancellable).
-
-Of several jobs, the queued ones are cancelled first, so that none gets the device of another. One that has already ended is then no failure.
-
-Examples:
-
-    rc kill j-48213
-    rc kill j-48213 j-48214
-    rc kill a-48213
-    rc kill --mine
-    rc kill --name lr
-    rc kill --user bob
-    rc kill j-48213 --as bob@desk`
-}
-
 func (v *killCmd) Run(a *app, c *client.Client) error {
 	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != "" || v.Name != ""
 	switch {
@@ -137,17 +120,6 @@ type releaseCmd struct {
 	As    string   `placeholder:"NAME" help:"Submitter of the hold or job, instead of RC_SUBMITTER."`
 	Force bool     `help:"End the lease although the host is unreachable; the device stays in quarantine (admin)."`
 	resultFlag
-}
-
-// Help is shown by rc release --help.
-func (releaseCmd) Help() string {
-	return `Ends a hold, or stops a job, and frees its device. Waits up to 10 seconds until the host has stopped all processes. Cancels a hold or job that is still queued. Only its submitter and an admin can release it.
-
-Examples:
-
-    rc release j-48213
-    rc release box:gpu0 box:gpu1
-    rc release j-48213 --force`
 }
 
 func (v *releaseCmd) Run(a *app, c *client.Client) error {

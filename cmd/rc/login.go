@@ -18,16 +18,6 @@ type loginCmd struct {
 	resultFlag
 }
 
-// Help is shown by rc login --help.
-func (loginCmd) Help() string {
-	return `Exchanges a join code for a token of your own and stores it as a context, which becomes the current one. Ask an administrator for a join code. It is valid for one use within an hour.
-
-Examples:
-
-    rc login rcj1_9sKq…
-    rc login rcj1_9sKq… --name lab`
-}
-
 func (v *loginCmd) Run(a *app) error {
 	path := login.LoginsPath(a.env)
 	if path == "" {

@@ -19,6 +19,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/help"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
@@ -26,47 +27,50 @@ import (
 
 // cli is the command line.
 type cli struct {
-	Run      runCmd      `cmd:"" help:"Run a command on a device and exit with its exit code."`
-	Again    againCmd    `cmd:"" help:"Submit a job or an array again, with the same files and options."`
-	Status   statusCmd   `cmd:"" help:"Show whether the cluster is healthy and devices are free."`
-	Ps       psCmd       `cmd:"" help:"List running and queued jobs."`
-	Devices  devicesCmd  `cmd:"" help:"List the devices and their holders."`
-	Hosts    hostsCmd    `cmd:"" help:"List the device hosts, their state and version."`
-	Jobs     jobsCmd     `cmd:"" help:"List jobs, including finished ones, newest first."`
-	Describe describeCmd `cmd:"" help:"Show the details of a device or a job."`
-	Why      whyCmd      `cmd:"" help:"Show how a job or a device came into its state."`
-	Logs     logsCmd     `cmd:"" help:"Print the output of a job."`
-	Attach   attachCmd   `cmd:"" help:"Follow the output of a job from the start, or control its terminal."`
-	Cp       cpCmd       `cmd:"" help:"Copy files to or from the host of a device."`
-	Wait     waitCmd     `cmd:"" help:"Wait until jobs have finished, or have a device."`
-	Hold     holdCmd     `cmd:"" help:"Reserve a device without running a job."`
-	Exec     execCmd     `cmd:"" help:"Run a command or a shell in your hold or running job."`
-	Ssh      sshCmd      `cmd:"" help:"Open an SSH session in your hold or running job."`
-	Forward  forwardCmd  `cmd:"" help:"Use a port of your hold or job on this machine, for example for Jupyter."`
-	Extend   extendCmd   `cmd:"" help:"Extend the time limit of a job or a hold."`
-	Release  releaseCmd  `cmd:"" help:"End a hold or a job early and free its device."`
-	Kill     killCmd     `cmd:"" help:"Stop a running job, or cancel a queued one."`
-	Events   eventsCmd   `cmd:"" help:"Follow the events of jobs and devices."`
-	Clear    clearCmd    `cmd:"" help:"Return a quarantined device to service (admin)."`
-	Drain    drainCmd    `cmd:"" help:"Drain a host or a rack, and wait for its jobs (admin)."`
-	Undrain  undrainCmd  `cmd:"" help:"End the drain of a host or a rack (admin)."`
-	Retire   retireCmd   `cmd:"" help:"Remove a device, or a dead host, from the cluster (admin)."`
-	Usage    usageCmd    `cmd:"" help:"Show who uses the devices, and how long jobs wait."`
-	Settings settingsCmd `cmd:"" help:"Show the cluster settings, or change one (admin)."`
-	Quota    quotaCmd    `cmd:"" help:"Show the quotas of users, or change them (admin)."`
-	Token    tokenCmd    `cmd:"" help:"Create, list and revoke tokens (admin)."`
-	Audit    auditCmd    `cmd:"" help:"List who changed what, and when (admin)."`
-	Raft     raftCmd     `cmd:"" help:"Inspect the controllers and the replicated log."`
-	Ca       caCmd       `cmd:"" help:"Print the certificate of the cluster, or its pin."`
-	Login    loginCmd    `cmd:"" help:"Store access to a cluster, with a join code."`
-	Ui       uiCmd       `cmd:"" help:"Serve the dashboard and the API on this machine."`
-	Mcp      mcpCmd      `cmd:"" help:"Give a coding agent tools to use the devices (MCP)."`
-	Whoami   whoamiCmd   `cmd:"" help:"Show the role of your token and your submitter name."`
-	Version  versionCmd  `cmd:"" help:"Print the versions of rc and of the controllers."`
-	Help     helpCmd     `cmd:"" help:"Show the help of a command, or a guide for AI agents."`
+	Run    runCmd    `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
+	Again  againCmd  `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
+	Wait   waitCmd   `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
+	Extend extendCmd `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
+	Kill   killCmd   `cmd:"" group:"Run" help:"Stop a running job, or cancel a queued one."`
 
-	Context    contextCmd    `cmd:"" help:"List the configured clusters, and select one."`
-	Completion completionCmd `cmd:"" help:"Print the completion script for a shell."`
+	Status   statusCmd   `cmd:"" group:"Look" help:"Show whether the cluster is healthy and devices are free."`
+	Ps       psCmd       `cmd:"" group:"Look" help:"List running and queued jobs."`
+	Jobs     jobsCmd     `cmd:"" group:"Look" help:"List jobs, including finished ones, newest first."`
+	Logs     logsCmd     `cmd:"" group:"Look" help:"Print the output of a job."`
+	Devices  devicesCmd  `cmd:"" group:"Look" help:"List the devices and their holders."`
+	Hosts    hostsCmd    `cmd:"" group:"Look" help:"List the device hosts, their state and version."`
+	Describe describeCmd `cmd:"" group:"Look" help:"Show the details of a device or a job."`
+	Why      whyCmd      `cmd:"" group:"Look" help:"Show how a job or a device came into its state."`
+	Events   eventsCmd   `cmd:"" group:"Look" help:"Follow the events of jobs and devices."`
+	Usage    usageCmd    `cmd:"" group:"Look" help:"Show who uses the devices, and how long jobs wait."`
+	Ui       uiCmd       `cmd:"" group:"Look" help:"Serve the dashboard and the API on this machine."`
+
+	Hold    holdCmd    `cmd:"" group:"Work inside" help:"Reserve a device without running a job."`
+	Ssh     sshCmd     `cmd:"" group:"Work inside" help:"Open an SSH session in your hold or running job."`
+	Exec    execCmd    `cmd:"" group:"Work inside" help:"Run a command or a shell in your hold or running job."`
+	Attach  attachCmd  `cmd:"" group:"Work inside" help:"Follow a job from the start, or control its terminal."`
+	Forward forwardCmd `cmd:"" group:"Work inside" help:"Use a port of your hold or job here, for example for Jupyter."`
+	Cp      cpCmd      `cmd:"" group:"Work inside" help:"Copy files to or from the host of a device."`
+	Release releaseCmd `cmd:"" group:"Work inside" help:"End a hold or a job early and free its device."`
+
+	Drain    drainCmd    `cmd:"" group:"Administer" help:"Drain a host or a rack, and wait for its jobs (admin)."`
+	Undrain  undrainCmd  `cmd:"" group:"Administer" help:"End the drain of a host or a rack (admin)."`
+	Clear    clearCmd    `cmd:"" group:"Administer" help:"Return a quarantined device to service (admin)."`
+	Retire   retireCmd   `cmd:"" group:"Administer" help:"Remove a device, or a dead host, from the cluster (admin)."`
+	Settings settingsCmd `cmd:"" group:"Administer" help:"Show the cluster settings, or change one (admin)."`
+	Quota    quotaCmd    `cmd:"" group:"Administer" help:"Show the quotas of users, or change them (admin)."`
+	Token    tokenCmd    `cmd:"" group:"Administer" help:"Create, list and revoke tokens (admin)."`
+	Audit    auditCmd    `cmd:"" group:"Administer" help:"List who changed what, and when (admin)."`
+	Raft     raftCmd     `cmd:"" group:"Administer" help:"Inspect the controllers and the replicated log."`
+	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the certificate of the cluster, or its pin."`
+
+	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code."`
+	Context    contextCmd    `cmd:"" group:"Set up" help:"List the configured clusters, and select one."`
+	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show the role of your token and your submitter name."`
+	Mcp        mcpCmd        `cmd:"" group:"Set up" help:"Give a coding agent tools to use the devices (MCP)."`
+	Completion completionCmd `cmd:"" group:"Set up" help:"Print the completion script for a shell."`
+	Version    versionCmd    `cmd:"" group:"Set up" help:"Print the versions of rc and of the controllers."`
+	Help       helpCmd       `cmd:"" group:"Set up" help:"Show the help of a command, or a guide for AI agents."`
 
 	globalFlags
 }
@@ -75,21 +79,6 @@ type cli struct {
 type globalFlags struct {
 	ContextName string `name:"context" placeholder:"NAME" help:"Cluster to use; rc context list shows them."`
 }
-
-const description = `Lease whole devices and run jobs on them.
-
-RC_CONTROLLER contains the addresses of one or more controllers, separated by
-commas. RC_TOKEN contains the token, and RC_SUBMITTER the name under which jobs
-are submitted. You can also store these settings, for one or more clusters, in a
-configuration file: see rc context --help.
-
-Examples:
-
-    rc devices
-    rc run -- python train.py
-    rc ps
-    rc logs -f j-48213
-    rc kill j-48213`
 
 // app contains what all commands need.
 type app struct {
@@ -259,9 +248,7 @@ func valuesIn(step *kong.Path) []*kong.Value {
 // newParser returns the parser of a command line that starts with word. If that is a command, it parses
 // no other commands, because their struct tags take a quarter of the time that rc needs to start.
 func newParser(c *cli, word string, stdout, stderr io.Writer) (*kong.Kong, error) {
-	options := append(valueMappers(), kong.Name("rc"), kong.Description(description),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true, WrapUpperBound: helpWidth}),
-		kong.Writers(stdout, stderr))
+	options := slices.Concat(valueMappers(), help.Options(), []kong.Option{kong.Name("rc"), kong.Writers(stdout, stderr)})
 	for field, value := range reflect.ValueOf(c).Elem().Fields() {
 		_, command := field.Tag.Lookup("cmd")
 		if command && strings.ToLower(field.Name) == word && word != "help" { // the help of a command needs that command
@@ -271,9 +258,6 @@ func newParser(c *cli, word string, stdout, stderr io.Writer) (*kong.Kong, error
 	}
 	return kong.New(c, options...)
 }
-
-// helpWidth limits the line length of the help, in characters.
-const helpWidth = 100
 
 // client returns a client that prints its notices. The Run methods of commands
 // receive it as a parameter.

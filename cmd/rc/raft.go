@@ -23,17 +23,6 @@ type raftCmd struct {
 	Snapshot snapshotCmd     `cmd:"" help:"Back up and restore the lease table."`
 }
 
-// Help is shown by rc raft --help.
-func (raftCmd) Help() string {
-	return `Status, peers and log also work without a leader.
-
-Examples:
-
-    rc raft peers
-    rc raft status --node c2
-    rc raft log -n 20`
-}
-
 // nodeFlag selects a controller.
 type nodeFlag struct {
 	Node string `placeholder:"ID|URL" help:"Controller that responds; default: any."`
@@ -42,16 +31,6 @@ type nodeFlag struct {
 type raftStatusCmd struct {
 	nodeFlag
 	format
-}
-
-// Help is shown by rc raft status --help.
-func (raftStatusCmd) Help() string {
-	return `Also works without a leader.
-
-Examples:
-
-    rc raft status
-    rc raft status --node c2 -o json`
 }
 
 func (v *raftStatusCmd) Run(a *app, c *client.Client) error {
@@ -67,16 +46,6 @@ type raftPeersCmd struct {
 	format
 }
 
-// Help is shown by rc raft peers --help.
-func (raftPeersCmd) Help() string {
-	return `LAST is the last index in the log, APPLIED the last applied index, as reported by each controller. VERSION is the last one that the controller has reported. A controller in state halted has stopped permanently, and one in state disk_failed cannot use its disk; rc raft status --node ID shows the reason. If controllers have racks, the list is grouped by them. Also works without a leader.
-
-Examples:
-
-    rc raft peers
-    rc raft peers -o json`
-}
-
 func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 	peers, err := c.RaftPeers(a.ctx, v.Node)
 	if err != nil {
@@ -88,18 +57,6 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 type raftTransferCmd struct {
 	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries."`
 	format
-}
-
-// Help is shown by rc raft transfer --help.
-func (raftTransferCmd) Help() string {
-	return `Makes another controller the leader, for example before you restart the present one. Jobs continue, and other commands wait for about a second. If the controller is already the leader, nothing changes.
-
-Requires an admin token.
-
-Examples:
-
-    rc raft transfer
-    rc raft transfer c2`
 }
 
 func (v *raftTransferCmd) Run(a *app, c *client.Client) error {
@@ -124,22 +81,6 @@ type raftLogCmd struct {
 	Follow bool   `short:"f" help:"Print new entries until Ctrl-C."`
 	nodeFlag
 	format
-}
-
-// Help is shown by rc raft log --help.
-func (raftLogCmd) Help() string {
-	return `Prints the commands in the log of a controller, oldest first, and below each command what it changed. Commands of the same entry have the same index. Entries marked "uncommitted" can still be replaced. Environment variables and secrets are not printed. Also works without a leader.
-
-A controller knows the effects of the entries after the snapshot that it has started from. To read the log of a controller that does not start, see: rcd log --help
-
-Examples:
-
-    rc raft log -n 20
-    rc raft log --job j-41
-    rc raft log --host box --since 2h
-    rc raft log --kind device -f
-    rc raft log --kind allocate
-    rc raft log --since 4000 --node c3 -o json`
 }
 
 // followN is the number of entries that rc raft log -f requests at once.

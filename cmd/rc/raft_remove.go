@@ -18,21 +18,6 @@ type raftRemoveCmd struct {
 	format
 }
 
-// Help is shown by rc raft remove --help.
-func (raftRemoveCmd) Help() string {
-	return `Removes a controller that you switch off for good, or whose data directory is lost. Fails if the remaining controllers would have no majority. If the controller runs, it stops serving requests. To add it again, stop it, delete the contents of its data directory, run rcd join with a new code, and start it.
-
-It first warns if the cluster would not survive the loss of a rack or of one more controller, or if the files of a job would be on too few controllers. If you have typed the command on a terminal, it then asks. In a script it continues.
-
-Requires an admin token.
-
-Examples:
-
-    rc raft remove c3
-    rc raft remove c3 --dry-run
-    rc raft remove c3 --yes -o json`
-}
-
 func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
 	if v.DryRun {
 		return v.preview(a, c)

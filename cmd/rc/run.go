@@ -58,58 +58,6 @@ type runCmd struct {
 	exec bool // rc exec: the job ends with rc
 }
 
-// Help is shown by rc run --help.
-func (runCmd) Help() string {
-	return `Uses any free GPU, or the devices that you choose with --device, --select, --gpus or --count. Queues the job if no device is free, and prints why it waits and when it starts at the latest. Then prints the stdout and stderr of the job, and exits with its exit code, or with 1 if the job ended without one. The job is not affected if a controller fails.
-
-Ctrl-C cancels a queued job. A running job keeps running: press Ctrl-C again to stop it, or Ctrl-\ to leave it running without rc. Without a terminal, SIGINT ends only rc, as SIGTERM does. With --tty all keys go to the job, including Ctrl-C. To detach from the terminal, type ~. at the start of a line; ~~ sends one ~.
-
-If stdin is a pipe or a file, rc forwards it to the job, as ssh does. In a loop that reads from stdin, such as "while read", add -n; otherwise the first rc run reads all remaining lines. With --detach, rc exits before the job can read stdin. It therefore fails if stdin has data, unless -n is given.
-
-The job starts in the home directory, or in --cwd. A host that runs jobs as their submitter uses the current directory and the active Python or conda environment instead, if it has them.
-
-With --gpus or --count the job gets several devices of one host, all at once. With --hosts it gets them on each of several hosts, and the command runs once on each. The output then has the rank of the host in front of each line, and the first failure ends the job.
-
-With --gpus 0 the job sees no GPU, and runs in one of the slots of a host; --select then chooses the host. --mem and --cpus choose hosts that have that much in total, and reserve nothing. The job is killed if it needs more than --mem.
-
-With --sync the files of a local directory are stored in the cluster at the submit, and the job starts in a copy of them, so later edits do not change it. They are the files that git sees; .rcignore removes and adds some, and --explain lists them. The next time only changes are sent. The copy is removed 7 days after the end of the job; fetch results with rc cp JOB:PATH before.
-
-With --each, rc submits an array: one job for each combination of values, up to 10000. VALUES is a list such as a,b,c, a range such as 0-9, 0-15:4 or 00-15, or @FILE with one value in each line. {NAME} in the command and in --env is replaced by the value, which is also in RC_EACH_NAME. rc shows the progress and then a table of the results, and exits with 0 if all jobs succeeded. The ID of the array, such as a-12, works in rc wait, kill, logs, describe, jobs, why and cp.
-
-With --image the command runs in a container on the host, with the devices of the job, your home directory, the working directory and those of --mount. The messages about the download of the image are part of its stderr.
-
-With --in the job starts immediately on the devices of your hold, or on those given with -d, and ends with the hold at the latest. See also rc exec.
-
-With --after the job waits until another job or an array has succeeded. If that fails, the job is cancelled, and so are those after it. With --after-any it starts after any result, unless the other job was cancelled before its start.
-
-With --notify, the chat of the cluster gets a message when a queued job has started, and when it has ended. It mentions you, or the names after an equals sign. RC_NOTIFY is your name in the chat, if it is not your submitter name.
-
-Examples:
-
-    rc run -- python train.py
-    rc run -d box:gpu0 -- python train.py
-    rc run --sync . -- python train.py
-    rc run --sync . --explain
-    rc run --select 'vram>=40G' --max-runtime 2h --env SEED=1 -- ./bench --all
-    rc run --gpus 0 --mem 8G -- python prepare.py
-    rc run --gpus 4 -- torchrun --nproc-per-node=4 train.py
-    rc run --image nvcr.io/nvidia/pytorch:25.01-py3 --mount /data:ro -- python train.py
-    rc run --hosts 2 --gpus 8 -- torchrun --nproc-per-node=8 train.py
-    rc run -d box:gpu0 --max-runtime 2h --grace-signal=USR1@5m -- python train.py
-    rc run -d box:gpu0 --tty
-    rc run -d box:gpu0 --tty --detach-timeout 2h -- python
-    rc run -d box:gpu0 -- bash < train.sh
-    rc run --each seed=0-9 --each lr=1e-3,1e-4 --at-once 4 -- python train.py --seed {seed} --lr {lr}
-    rc run --each file=@inputs.txt --max-fails 3 --detach -- ./convert {file}
-    rc run --after j-48213 --detach -- python report.py
-    rc run --notify=me,bob --detach -- python train.py
-    rc run --in j-48213 -- python train.py
-    rc run --in j-48213 --detach -- python train.py
-    rc run --select rack=r3 --explain
-    rc run --gpus 4 --explain
-    rc run --select 'vram>=40G' --max-runtime 12h --explain`
-}
-
 // check returns an error for an invalid combination of flags, else the
 // environment of the job.
 func (v *runCmd) check() (map[string]string, error) {

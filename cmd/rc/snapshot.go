@@ -24,33 +24,10 @@ type snapshotCmd struct {
 	Now     snapshotNowCmd     `cmd:"" help:"Make a controller write its snapshot and its backup now (admin)."`
 }
 
-// Help is shown by rc raft snapshot --help.
-func (snapshotCmd) Help() string {
-	return `A backup contains the lease table: jobs, devices, tokens, settings and quotas. It does not contain the output of jobs. It contains secrets: that of the cluster, and the environment of jobs.
-
-For scheduled backups, see: rcd serve --help
-
-Examples:
-
-    rc raft snapshot save rc.backup
-    rc raft snapshot inspect rc.backup
-    rc raft snapshot restore rc.backup --yes`
-}
-
 type snapshotSaveCmd struct {
 	File string `arg:"" help:"File for the backup. An existing one is replaced."`
 	format
 	staleFlag
-}
-
-// Help is shown by rc raft snapshot save --help.
-func (snapshotSaveCmd) Help() string {
-	return `Only you can read the file, because it contains secrets. Store it on another machine.
-
-Examples:
-
-    rc raft snapshot save rc.backup
-    rc raft snapshot save rc.backup --stale`
 }
 
 func (v *snapshotSaveCmd) Run(a *app, c *client.Client) error {
@@ -77,16 +54,6 @@ type snapshotInspectCmd struct {
 	format
 }
 
-// Help is shown by rc raft snapshot inspect --help.
-func (snapshotInspectCmd) Help() string {
-	return `Reads the complete file and verifies its digest. Needs no controller. With -o json, it also lists the tokens.
-
-Examples:
-
-    rc raft snapshot inspect rc.backup
-    rc raft snapshot inspect rc.backup -o json`
-}
-
 func (v *snapshotInspectCmd) Run(a *app) error {
 	data, err := os.ReadFile(v.File)
 	if err != nil {
@@ -104,21 +71,6 @@ type snapshotRestoreCmd struct {
 	Yes   bool   `help:"Confirm the restore."`
 	Queue bool   `help:"In a new cluster, start the jobs that were queued, too. Some may have run since the backup."`
 	format
-}
-
-// Help is shown by rc raft snapshot restore --help.
-func (snapshotRestoreCmd) Help() string {
-	return `Without --yes, prints what would change, and changes nothing.
-
-In the cluster of the backup, settings, quotas and deleted history return. Jobs and hosts continue. Tokens stay as they are: a revoked token stays revoked.
-
-In a new cluster without hosts and jobs, the complete backup is restored, and the new cluster replaces the lost one. All tokens in the backup become valid again, also those that were revoked since. Agents connect if a new controller has an address that they know. Jobs that run on their hosts continue.
-
-Examples:
-
-    rc raft snapshot restore rc.backup
-    rc raft snapshot restore rc.backup --yes
-    rc raft snapshot restore rc.backup --yes --queue`
 }
 
 func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
@@ -181,16 +133,6 @@ func (v *snapshotRestoreCmd) explainLost(a *app, info *admin.BackupInfo, view *f
 type snapshotNowCmd struct {
 	nodeFlag
 	format
-}
-
-// Help is shown by rc raft snapshot now --help.
-func (snapshotNowCmd) Help() string {
-	return `The controller writes a Raft snapshot to its data directory and shortens its log, so that its next start is faster. This also replaces a lost snapshot. If it has a backup_dir, it writes a backup there, which counts for backup_keep.
-
-Examples:
-
-    rc raft snapshot now
-    rc raft snapshot now --node c2 -o json`
 }
 
 func (v *snapshotNowCmd) Run(a *app, c *client.Client) error {

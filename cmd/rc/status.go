@@ -20,19 +20,6 @@ type statusCmd struct {
 	format
 }
 
-// Help is shown by rc status --help.
-func (statusCmd) Help() string {
-	return `Shows the condition of the cluster, what needs an operator, free devices, and the changes of the last hour. Also works without a leader.
-
-The exit code is 0 if the cluster is healthy, 1 if something needs an operator, and 69 if the cluster accepts no requests.
-
-Examples:
-
-    rc status
-    rc status --node c2
-    rc status -o json`
-}
-
 func (v *statusCmd) Run(a *app, c *client.Client) error {
 	s, err := c.Status(a.ctx, v.Node)
 	if err != nil {

@@ -17,37 +17,12 @@ type tokenCmd struct {
 	Revoke tokenRevokeCmd `cmd:"" help:"Revoke tokens and end their sessions (admin)."`
 }
 
-// Help is shown by rc token --help.
-func (tokenCmd) Help() string {
-	return `Each person, device host and program has a token of its own. The cluster stores only hashes of them.
-
-Examples:
-
-    rc token create --role client --name ann
-    rc token list
-    rc token revoke ann`
-}
-
 type tokenCreateCmd struct {
 	Role   string        `required:"" enum:"client,agent,viewer,admin,controller" placeholder:"ROLE" help:"client, agent, viewer, admin or controller."`
 	Name   string        `required:"" placeholder:"NAME" help:"Owner of the jobs, or the host of an agent."`
 	TTL    time.Duration `name:"ttl" placeholder:"D" help:"Lifetime of the token, such as 30d; default: unlimited."`
 	Secret bool          `help:"Print a token instead of a join code, for programs that read RC_TOKEN."`
 	format
-}
-
-// Help is shown by rc token create --help.
-func (tokenCreateCmd) Help() string {
-	return `Prints a join code. It is valid for one hour and one use, or two uses for controllers. People run rc login with it, device hosts and controllers rcd join.
-
-Clients change their own jobs. Viewers read everything except secrets. Agents report for the host with their name.
-
-Examples:
-
-    rc token create --role client --name ann
-    rc token create --role agent --name gpu-box-7
-    rc token create --role viewer --name prometheus --secret
-    rc token create --role client --name ci --ttl 30d --secret -o json`
 }
 
 // createdToken is the output of rc token create. One of JoinCode and Token is set.
@@ -81,16 +56,6 @@ type tokenListCmd struct {
 	staleFlag
 }
 
-// Help is shown by rc token list --help.
-func (tokenListCmd) Help() string {
-	return `Join codes show how often they can still be used.
-
-Examples:
-
-    rc token list
-    rc token list -o json`
-}
-
 func (v *tokenListCmd) Run(a *app, c *client.Client) error {
 	list, err := c.Tokens(a.ctx)
 	if err != nil {
@@ -102,16 +67,6 @@ func (v *tokenListCmd) Run(a *app, c *client.Client) error {
 type tokenRevokeCmd struct {
 	Token string `arg:"" help:"ID of a token or a join code, or a name for all of its tokens."`
 	resultFlag
-}
-
-// Help is shown by rc token revoke --help.
-func (tokenRevokeCmd) Help() string {
-	return `Sessions and streams with the token end within 5 seconds. Jobs continue.
-
-Examples:
-
-    rc token revoke t-12
-    rc token revoke ann`
 }
 
 func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {

@@ -24,21 +24,6 @@ type uiCmd struct {
 	format
 }
 
-// Help is shown by rc ui --help.
-func (uiCmd) Help() string {
-	return `Serves the dashboard and the API on 127.0.0.1 until Ctrl-C, with the rights of your token. Open the printed address in a browser; it works once. After that, rc prints an address for another browser.
-
-Programs without support for TLS can use the printed values of RC_CONTROLLER and RC_TOKEN. They are valid until rc ui ends. Other accounts of this machine have no access.
-
-To use the dashboard of a remote machine, forward a port: ssh -L 8080:127.0.0.1:8080 HOST rc ui --port 8080
-
-Examples:
-
-    rc ui
-    rc ui --port 8080
-    rc ui -o json`
-}
-
 // uiAccess is how to use rc ui.
 type uiAccess struct {
 	Address    string `json:"address"` // for a browser, once

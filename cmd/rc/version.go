@@ -22,17 +22,6 @@ type versionCmd struct {
 	staleFlag
 }
 
-// Help is shown by rc version --help.
-func (versionCmd) Help() string {
-	return `Prints the version and the commit of rc and of each controller, and the highest feature level that each controller supports. If no controller responds, rc prints its own version and fails.
-
-Examples:
-
-    rc version
-    rc version --client
-    rc version -o json`
-}
-
 // versions is the output of -o json.
 type versions struct {
 	Client  clientVersion `json:"client"`

@@ -26,23 +26,6 @@ type waitCmd struct {
 	Output string `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the jobs at the end: table, wide, json, jsonl, yaml or name."`
 }
 
-// Help is shown by rc wait --help.
-func (waitCmd) Help() string {
-	return `Waits until all given jobs have ended, or have a device. Never cancels a job: after --timeout, rc prints the state of each unfinished job and exits with 124.
-
-For one job, the exit code is that of the job. For several jobs or an array, it is 0 if all succeeded, else 1. With --for scheduled it is 0 if all jobs got a device. A hold that had a device counts as succeeded.
-
-For one array alone, -o prints its table, as rc describe does. With -o json, "origin" shows what ended a job that did not succeed: the "job" itself, the "agent", the "device", the "host" or a "user".
-
-Examples:
-
-    rc wait j-48213
-    rc wait j-48213 j-48214 --timeout 2h
-    rc wait j-48213 --for scheduled --timeout 10m
-    rc wait j-48213 -o json
-    rc wait a-48213 -o table`
-}
-
 func (v *waitCmd) Run(a *app, c *client.Client) error {
 	if v.Timeout < 0 {
 		return &failure.Usage{Text: "--timeout cannot be negative"}

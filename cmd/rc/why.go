@@ -16,19 +16,6 @@ type whyCmd struct {
 	staleFlag
 }
 
-// Help is shown by rc why --help.
-func (whyCmd) Help() string {
-	return `Prints the present state of a job or a device, and the entries of the log that led to it, oldest first, as sentences for a ticket. For a device, these are its jobs, quarantines and registrations. For an array, they are those of its next job in the queue, or else of the first one that has not succeeded.
-
-A message shows if older entries are gone. Another controller may still have them: --node. With -o wide, each line contains the index in the log.
-
-Examples:
-
-    rc why j-48213
-    rc why box:gpu0 -n 5
-    rc why box:gpu0 --node c2 -o json`
-}
-
 func (v *whyCmd) Run(a *app, c *client.Client) error {
 	why, err := v.read(a, c)
 	if err != nil {

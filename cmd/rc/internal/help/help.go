@@ -1,0 +1,198 @@
+package help
+
+import (
+	"cmp"
+	"embed"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"rcd/cmd/rc/internal/term"
+)
+
+//go:embed texts briefs
+var files embed.FS
+
+// Width is the maximum length of a line, in characters.
+const Width = 80
+
+// Options returns the options of a parser that give each command its text, and make --help print Brief.
+func Options() []kong.Option {
+	return []kong.Option{kong.Help(Brief), kong.PostBuild(func(k *kong.Kong) error {
+		k.Model.Help = file("texts", k.Model.Node)
+		describe(k.Model.Children)
+		return nil
+	})}
+}
+
+func describe(commands []*kong.Node) {
+	for _, command := range commands {
+		command.Detail = file("texts", command)
+		describe(command.Children)
+	}
+}
+
+// file returns the text of a command in a directory, or "" if it has none.
+func file(dir string, command *kong.Node) string {
+	text, _ := files.ReadFile(dir + "/" + strings.ReplaceAll(cmp.Or(command.Path(), "rc"), " ", "-") + ".txt")
+	return strings.TrimSpace(strings.ReplaceAll(string(text), "\r\n", "\n"))
+}
+
+// explained matches the line of a flag in a brief.
+var explained = regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`)
+
+// Brief prints the help for a person in a hurry. For a command without a brief, that is Full.
+func Brief(options kong.HelpOptions, ctx *kong.Context) error {
+	command := cmp.Or(ctx.Selected(), ctx.Model.Node)
+	brief := file("briefs", command)
+	if brief == "" {
+		return Full(options, ctx)
+	}
+	p := newPage(ctx.Stdout, command, command.Help)
+	brief, manual, _ := strings.Cut(brief, "\n\nManual: ")
+	p.block(brief)
+	common := map[string]bool{"help": true}
+	for _, m := range explained.FindAllStringSubmatch(brief, -1) {
+		common[m[1]] = true
+	}
+	var rows [][2]string
+	for _, g := range grouped(slices.DeleteFunc(flagsOf(command), func(f *kong.Flag) bool { return common[f.Name] })) {
+		var names []string
+		for _, flag := range g.flags {
+			names = append(names, strings.Replace(flag.String(), ", ", "/", 1))
+		}
+		rows = append(rows, [2]string{strings.ToLower(g.title), strings.Join(names, " ")})
+	}
+	p.table("More flags", rows, 0)
+	p.prose(fmt.Sprintf(`Run "rc help %s" for all details. Manual: %s`, command.Path(), manual))
+	return p.write(ctx.Stdout)
+}
+
+// Full prints all help of a command.
+func Full(_ kong.HelpOptions, ctx *kong.Context) error {
+	command := cmp.Or(ctx.Selected(), ctx.Model.Node)
+	summary, text, _ := strings.Cut(command.Help+"\n\n"+command.Detail, "\n\n")
+	text, examples, _ := strings.Cut(text, "Examples:\n")
+	p := newPage(ctx.Stdout, command, summary)
+	p.examples(examples)
+	if command.Parent == nil { // the commands matter more than the configuration
+		p.commands(command.Children)
+		p.prose(text)
+	} else {
+		p.prose(text)
+		p.commands(command.Children)
+	}
+	var arguments [][2]string
+	for _, arg := range command.Positional {
+		arguments = append(arguments, [2]string{arg.Summary(), arg.Help})
+	}
+	p.table("Arguments", arguments, 0)
+	flags := flagsOf(command)
+	groups := []group{{"Flags", flags}}
+	if file("briefs", command) != "" {
+		groups = grouped(flags)
+	}
+	widest := 0
+	for _, flag := range flags {
+		widest = max(widest, len(flagName(flag)))
+	}
+	for _, g := range groups {
+		var rows [][2]string
+		for _, flag := range g.flags {
+			rows = append(rows, [2]string{flagName(flag), flag.Help})
+		}
+		p.table(g.title, rows, widest)
+	}
+	if len(command.Children) > 0 {
+		p.prose(fmt.Sprintf(`Run "%s <command> --help" for more information on a command.`, command.FullPath()))
+	}
+	return p.write(ctx.Stdout)
+}
+
+// newPage returns a page for w that begins with the usage and the summary of a command.
+func newPage(w io.Writer, command *kong.Node, summary string) *page {
+	p := &page{width: min(term.TextWidth(w), Width)}
+	usage := strings.TrimSpace(command.Summary())
+	if n := len(command.Positional); n > 0 && command.Positional[n-1].Passthrough { // flags after it would be its own
+		usage = command.Path()
+		for _, arg := range command.Positional[:n-1] {
+			usage += " " + arg.Summary()
+		}
+		usage += " [flags] [-- <command> ...]"
+	}
+	p.block("Usage: rc " + usage)
+	p.prose(summary)
+	return p
+}
+
+// commands adds a table for each group of commands.
+func (p *page) commands(commands []*kong.Node) {
+	var titles []string
+	rows, widest := map[string][][2]string{}, 0
+	for _, command := range commands {
+		title := "Commands"
+		if command.Group != nil {
+			title = command.Group.Title
+		}
+		if rows[title] == nil {
+			titles = append(titles, title)
+		}
+		rows[title] = append(rows[title], [2]string{command.Name, command.Help})
+		widest = max(widest, len(command.Name))
+	}
+	for _, title := range titles {
+		p.table(title, rows[title], widest)
+	}
+}
+
+// flagsOf returns the visible flags of a command, and then those that it inherits.
+func flagsOf(command *kong.Node) []*kong.Flag {
+	levels := command.AllFlags(true)
+	slices.Reverse(levels)
+	return slices.Concat(levels...)
+}
+
+// flagName returns a flag with its placeholder. Long names are aligned.
+func flagName(flag *kong.Flag) string {
+	if flag.Short == 0 {
+		return "    " + flag.String()
+	}
+	return flag.String()
+}
+
+// topics sorts the flags of the commands that have a brief. A flag has the same topic in all commands.
+var topics = []struct{ title, flags string }{
+	{"Devices", "device select gpus count hosts mem cpus in explain stale"},
+	{"Environment", "sync cwd env unset"},
+	{"Container", "image mount"},
+	{"Time limits", "ttl max-runtime idle-timeout grace-signal detach-timeout session session-timeout"},
+	{"Waiting", "priority after after-any timeout no-wait retries request-id"},
+	{"Arrays", "each failed at-once max-fails"},
+	{"Input, output", "tty detach no-stdin merge quiet output notify no-notify"},
+	{"Links", "dereference outside-links"},
+}
+
+// group is some flags with a title.
+type group struct {
+	title string
+	flags []*kong.Flag
+}
+
+// grouped returns flags by their topics, and the others last.
+func grouped(flags []*kong.Flag) []group {
+	groups := make([]group, len(topics)+1)
+	for _, flag := range flags {
+		at, title := len(topics), "Other"
+		for i, topic := range topics {
+			if slices.Contains(strings.Fields(topic.flags), flag.Name) {
+				at, title = i, topic.title
+			}
+		}
+		groups[at] = group{title, append(groups[at].flags, flag)}
+	}
+	return slices.DeleteFunc(groups, func(g group) bool { return g.flags == nil })
+}
