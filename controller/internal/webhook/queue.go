@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -20,20 +18,6 @@ const webhookTries = 3
 
 // droppedAlarm is how long the alarm for dropped webhooks lasts after the last one.
 const droppedAlarm = time.Hour
-
-// webhookRejection is a response that does not accept a webhook.
-type webhookRejection struct {
-	code   int
-	status string
-}
-
-func (r *webhookRejection) Error() string { return "the response was " + r.status }
-
-// final reports whether the same request would probably be rejected again.
-func (r *webhookRejection) final() bool {
-	later := []int{http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests}
-	return r.code >= 400 && r.code < 500 && !slices.Contains(later, r.code)
-}
 
 // webhookQueue determines which webhook to send next. One that the receiver rejects for good does not
 // delay the others. It is dropped only if the receiver has accepted another one since then: a receiver

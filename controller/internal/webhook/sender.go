@@ -172,24 +172,27 @@ func (w *Sender) send(ctx context.Context, table func() *fsm.View, sent func(thr
 			continue
 		}
 		refusal, rejected := errors.AsType[*webhookRejection](err)
-		rejected = rejected && refusal.final()
+		var requested time.Duration
+		if rejected {
+			requested, rejected = refusal.retryAfter, refusal.final()
+		}
 		if rejected && queue.reject(next.Number, time.Now()) {
 			w.log.Error("webhook dropped, because the receiver rejects it and accepts others", "event", next.Kind, "id", webhookID(next),
 				"device", next.Device, "job", model.JobID(next.Job), "err", err)
 			dropped(next, err)
 			continue
 		}
-		w.log.Warn("webhook not delivered; retrying", "event", next.Kind, "id", webhookID(next), "retry_in", pause, "err", err)
+		w.log.Warn("webhook not delivered; retrying", "event", next.Kind, "id", webhookID(next), "retry_in", max(pause, requested), "err", err)
 		first := failing.IsZero()
 		if first {
 			failing = time.Now()
 		}
-		report(time.Since(failing), err)
+		report(time.Since(failing)+requested, err) // the alarm must not wait for the end of a long pause
 		if rejected && first {
 			continue // the next webhook shows whether the receiver rejects all of them
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(max(pause, requested)):
 			pause = min(2*pause, webhookLastPause)
 		case <-to.replaced:
 			pause = w.pause
@@ -291,9 +294,9 @@ func (w *Sender) post(ctx context.Context, to *webhookTarget, row *model.Webhook
 		return err
 	}
 	defer resp.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // so that the connection can be reused
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // also so that the connection can be reused
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		return &webhookRejection{code: resp.StatusCode, status: resp.Status}
+		return rejectionOf(resp, body, r.URL)
 	}
 	return nil
 }
