@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -49,6 +50,8 @@ type Config struct {
 	// WebhookSecret unless that is "". All controllers need the same values.
 	WebhookURL    string
 	WebhookSecret string
+	// WebhookFormat is "json" or "" for all fields, or "text" for a chat that accepts only the field text.
+	WebhookFormat string
 	// OutputCopies limits the size of the local output copies. The zero value disables them.
 	OutputCopies copies.Limit
 	// BundleSpace limits the size of the stored files of jobs. Nil means 20 % of the disk.
@@ -246,8 +249,15 @@ const minWebhookSecret = 16
 
 var errWebhookSecret = errors.New("the webhook secret is too short; use at least 16 bytes, for example from: openssl rand -hex 32")
 
+func (c Config) webhookReceiver() webhook.Receiver {
+	return webhook.Receiver{URL: c.WebhookURL, Secret: c.WebhookSecret, TextOnly: strings.EqualFold(c.WebhookFormat, "text")}
+}
+
 // checkWebhooks validates the webhook options.
 func (c Config) checkWebhooks() error {
+	if !slices.Contains([]string{"", "json", "text"}, strings.ToLower(c.WebhookFormat)) {
+		return &FlagError{Flags: []string{"webhook-format"}, Err: fmt.Errorf("unknown format %q; use json or text", c.WebhookFormat)}
+	}
 	if c.WebhookURL == "" {
 		return nil
 	}

@@ -144,7 +144,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		NodeID: config.NodeID, DataDir: config.DataDir, Limit: config.bundleSpace(), Disk: deps.Disk, Logger: log,
 	})
 	c.webhooks = webhook.New(log, deps.WebhookPause)
-	c.webhooks.Configure(config.WebhookURL, config.WebhookSecret)
+	c.webhooks.Configure(config.webhookReceiver())
 	c.tokenInURL.Store(config.EventsTokenInURL)
 	c.maxLevel.Store(int64(config.MaxFeatureLevel))
 	c.backups.writing, c.backups.check = semaphore.NewWeighted(1), make(chan struct{}, 1)

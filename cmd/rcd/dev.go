@@ -23,7 +23,8 @@ prints the environment variables for rc, and stays in the foreground. Ctrl-C or
 closing the terminal stops all jobs and processes. If you kill a process, it is not
 restarted.
 
-RC_WEBHOOK_URL and RC_WEBHOOK_SECRET have the same effect as with rcd serve.
+RC_WEBHOOK_URL, RC_WEBHOOK_SECRET and RCD_WEBHOOK_FORMAT have the same effect as
+with rcd serve.
 
 Examples:
   rcd dev

@@ -62,7 +62,7 @@ func TestASilentRackIsOneMessageInAChatAndProgramsKeepTheirEvents(t *testing.T) 
 		}))
 		ctx, cancel := context.WithCancel(t.Context())
 		sender := New(slog.New(slog.DiscardHandler), 0)
-		sender.Configure(server.URL+path, "")
+		sender.Configure(Receiver{URL: server.URL + path})
 		var deleted uint64
 		sender.send(ctx, table.machine.View, func(through uint64) error {
 			deleted = through

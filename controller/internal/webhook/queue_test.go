@@ -50,7 +50,7 @@ func deliver(t *testing.T, status func(p *picky, reason string) int, period time
 		table.apply(0, fault("gpu0", reason))
 	}
 	w := New(quiet, 0)
-	w.Configure("http://alerts.example", "")
+	w.Configure(Receiver{URL: "http://alerts.example"})
 	p = &picky{begun: time.Now(), tries: map[string]int{}, took: map[string]time.Duration{}}
 	p.status = func(reason string) int { return status(p, reason) }
 	w.client.Transport = p

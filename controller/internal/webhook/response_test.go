@@ -21,6 +21,7 @@ type chat struct {
 	status   int
 	header   http.Header
 	reason   string
+	textOnly bool
 
 	begun  time.Time
 	at     []time.Duration // of each request
@@ -50,7 +51,7 @@ func (c *chat) receive(t *testing.T) {
 		c.table, c.begun = newWebhookTable(t), time.Now()
 		c.table.apply(0, fault("gpu0", "XID 1"), fault("gpu1", "XID 2"))
 		w := New(quiet, 0)
-		w.Configure("http://chat.example/hooks/s3cret-key", "")
+		w.Configure(Receiver{URL: "http://chat.example/hooks/s3cret-key", TextOnly: c.textOnly})
 		w.client.Transport = c
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 		defer cancel()
@@ -107,5 +108,13 @@ func TestAReasonIsAShortLineWithoutTheURL(t *testing.T) {
 		if got := reasonOf([]byte(body), address); got != want {
 			t.Errorf("%.40q: got %q, want %q", body, got, want)
 		}
+	}
+}
+
+func TestTheFormatTextHasNoOtherField(t *testing.T) {
+	c := &chat{textOnly: true}
+	c.receive(t)
+	if want := `{"text":"box:gpu0 is out of service: XID 1. Details: rc describe box:gpu0"}`; len(c.bodies) != 2 || c.bodies[0] != want {
+		t.Errorf("got %q, want first %q", c.bodies, want)
 	}
 }

@@ -67,7 +67,8 @@ type Sender struct {
 type webhookTarget struct {
 	url      string
 	secret   []byte
-	chat     bool          // see isChat
+	chat     bool // see isChat
+	textOnly bool
 	replaced chan struct{} // closed when it is no longer the target
 }
 
@@ -86,11 +87,19 @@ func New(log *slog.Logger, pause time.Duration) *Sender {
 	}
 }
 
+// Receiver is where and how webhooks are sent.
+type Receiver struct {
+	URL    string // "": nowhere
+	Secret string // for the signature; may be ""
+	// TextOnly: the receiver is a chat, and the body has only the field text.
+	TextOnly bool
+}
+
 // Configure sets the receiver. A webhook that the previous one did not accept is sent again at once.
-func (w *Sender) Configure(to, secret string) {
+func (w *Sender) Configure(to Receiver) {
 	var next *webhookTarget
-	if to != "" {
-		next = &webhookTarget{url: to, secret: []byte(secret), chat: isChat(to), replaced: make(chan struct{})}
+	if to.URL != "" {
+		next = &webhookTarget{url: to.URL, secret: []byte(to.Secret), chat: to.TextOnly || isChat(to.URL), textOnly: to.TextOnly, replaced: make(chan struct{})}
 	}
 	if old := w.target.Swap(next); old != nil {
 		close(old.replaced)
@@ -224,7 +233,7 @@ func raiseWebhookAlarm(c Leader, why error) {
 		return
 	}
 	c.RaiseAlarm(wire.AlarmWebhooks, time.UnixMilli(oldest.AtMS), fmt.Sprintf(
-		"%d webhooks are waiting because the receiver does not accept them (%v). Check the receiver or change --webhook-url. Up to %d webhooks are kept; after that, the oldest are dropped.",
+		"%d webhooks are waiting because the receiver does not accept them (%v). Check the receiver or change --webhook-url; for a chat that refuses unknown fields, set --webhook-format text. Up to %d webhooks are kept; after that, the oldest are dropped.",
 		view.WebhookCount(), why, fsm.MaxWebhooks))
 }
 
@@ -265,10 +274,18 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 	return body
 }
 
+// encode returns a body in the format of the receiver.
+func (to *webhookTarget) encode(body wire.Webhook) ([]byte, error) {
+	if to.textOnly {
+		return json.Marshal(map[string]string{"text": body.Text})
+	}
+	return json.Marshal(body)
+}
+
 // post makes one attempt. job is the result of jobOf. The error does not contain the URL, which may be
 // secret.
 func (w *Sender) post(ctx context.Context, to *webhookTarget, row *model.Webhook, job *model.Job) error {
-	raw, err := json.Marshal(bodyOf(row, job))
+	raw, err := to.encode(bodyOf(row, job))
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}

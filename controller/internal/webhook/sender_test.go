@@ -26,7 +26,7 @@ func sender(t *testing.T, secret string, handler http.HandlerFunc) *Sender {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
 	w := New(quiet, 0)
-	w.Configure(server.URL+"/hook?key=hidden", secret)
+	w.Configure(Receiver{URL: server.URL + "/hook?key=hidden", Secret: secret})
 	t.Cleanup(w.client.CloseIdleConnections)
 	return w
 }
@@ -117,7 +117,7 @@ func TestAWebhookIsRetriedUntilItIsAccepted(t *testing.T) {
 		table.apply(0, fault("gpu0", "XID 1"), fault("gpu1", "XID 2"))
 		table.apply(0, fault("gpu0", "XID 3"))
 		w := New(quiet, 0)
-		w.Configure("http://alerts.example", "")
+		w.Configure(Receiver{URL: "http://alerts.example"})
 		f := &tries{begun: time.Now(), until: 5 * time.Minute}
 		w.client.Transport = f
 		var deleted []uint64

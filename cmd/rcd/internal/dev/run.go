@@ -144,7 +144,7 @@ func (p plan) processes(binary, dir string) ([]*Process, error) {
 	for _, c := range p.Controllers {
 		data := filepath.Join(dir, c.ID)
 		env := maps.Clone(base)
-		maps.Copy(env, inherited("RC_WEBHOOK_URL", "RC_WEBHOOK_SECRET"))
+		maps.Copy(env, inherited("RC_WEBHOOK_URL", "RC_WEBHOOK_SECRET", "RCD_WEBHOOK_FORMAT"))
 		env["RC_TOKENS"] = p.AdminToken + ":admin," + p.WorkerToken + ":worker"
 		env["RCD_CLUSTER_KEY"] = p.ClusterKey
 		env["RCD_CONFIG"] = os.DevNull // not the file of a controller that is installed on this machine
