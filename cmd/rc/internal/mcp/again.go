@@ -45,8 +45,8 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	case isArray && in.In != "":
 		return nil, &failure.Usage{Text: "an array cannot run inside a hold; leave out in"}
 	}
-	if err := job.CheckSync(in.Sync); err != nil {
-		return nil, &failure.Usage{Text: "sync: " + failure.Of(err).Message}
+	if err := checkSync(in.Sync); err != nil {
+		return nil, err
 	}
 	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs}
 	if strings.TrimSpace(in.Command) != "" {

@@ -215,8 +215,8 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	} else if err := place.Complete(); err != nil {
 		return nil, err
 	}
-	if err := job.CheckSync(in.Sync); err != nil {
-		return nil, &failure.Usage{Text: "sync: " + failure.Of(err).Message}
+	if err := checkSync(in.Sync); err != nil {
+		return nil, err
 	}
 	memory, err := in.memory()
 	if err != nil {
@@ -269,6 +269,18 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		a.Message += in.warning() + batchWarning(in) + warnings
 	}
 	return a, err
+}
+
+// checkSync checks the argument sync. The client chooses the directory in which this server starts, often the
+// home, so a relative path does not mean what the agent expects.
+func checkSync(dir string) error {
+	if dir != "" && !filepath.IsAbs(dir) {
+		return &failure.Usage{Text: fmt.Sprintf("sync: %q is relative, and this server does not know your working directory; use an absolute path", dir)}
+	}
+	if err := job.CheckSync(dir); err != nil {
+		return &failure.Usage{Text: "sync: " + failure.Of(err).Message}
+	}
+	return nil
 }
 
 // batchWarning returns a line for the message if the command runs a script for Slurm, else "".

@@ -2,8 +2,12 @@ package mcp
 
 import (
 	"context"
+	"errors"
+	"reflect"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"rcd/internal/textfmt"
 )
 
 const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits for a command for some seconds; after that, it continues, and output reads on. For several commands on one device, use hold, then run with "in", then stop. For one command with many values, use run with "each". Stop what you no longer need, because others wait for it.
@@ -39,6 +43,7 @@ var (
 
 // add adds a tool to the server.
 func add[In any](server *mcp.Server, t *Tools, name, help string, effects mcp.ToolAnnotations, tool func(context.Context, In, func(string)) (*Answer, error)) {
+	server.AddReceivingMiddleware(normalizing(name, argumentsOf(reflect.TypeFor[In]())))
 	about := &mcp.Tool{Name: name, Description: help, Annotations: &effects}
 	mcp.AddTool(server, about, func(ctx context.Context, request *mcp.CallToolRequest, in In) (*mcp.CallToolResult, *Answer, error) {
 		steps, token := 0.0, request.Params.GetProgressToken()
@@ -53,4 +58,22 @@ func add[In any](server *mcp.Server, t *Tools, name, help string, effects mcp.To
 		}
 		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: a.text()}}}, a, nil
 	})
+}
+
+// normalizing normalizes the arguments of a tool before the server compares them with the schema.
+func normalizing(tool string, known map[string]argument) mcp.Middleware {
+	return func(handler mcp.MethodHandler) mcp.MethodHandler {
+		return func(ctx context.Context, method string, request mcp.Request) (mcp.Result, error) {
+			if call, ok := request.(*mcp.CallToolRequest); ok && call.Params != nil && call.Params.Name == tool {
+				exact, err := normalize(known, call.Params.Arguments)
+				if err != nil {
+					refused := &mcp.CallToolResult{}
+					refused.SetError(errors.New(textfmt.Line(err.Error())))
+					return refused, nil
+				}
+				call.Params.Arguments = exact
+			}
+			return handler(ctx, method, request)
+		}
+	}
 }

@@ -7,23 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/modelcontextprotocol/go-sdk/mcp"
-
 	"rcd/wire"
 )
 
 func TestHintsOfToolsAreTrue(t *testing.T) {
-	near, far := mcp.NewInMemoryTransports()
-	server, err := newServer(&Tools{}, "test").Connect(t.Context(), far, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = server.Close() }()
-	session, err := mcp.NewClient(&mcp.Implementation{Name: "test"}, nil).Connect(t.Context(), near, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = session.Close() }()
+	session := connect(t, newServer(&Tools{}, "test"))
 	list, err := session.ListTools(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
