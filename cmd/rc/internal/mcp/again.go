@@ -127,5 +127,9 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	if err != nil {
 		return nil, err
 	}
-	return t.follow(ctx, o, wait, progress)
+	a, err := t.follow(ctx, o, wait, progress)
+	if err == nil {
+		a.Message += PlaceArgs{Select: in.Select}.warning() + batchWarning(RunArgs{Command: in.Command, Sync: in.Sync})
+	}
+	return a, err
 }

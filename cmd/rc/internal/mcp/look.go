@@ -215,6 +215,7 @@ type previewArgs struct {
 // preview shows which devices match, who uses them, and when a job would start.
 func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*Answer, error) {
 	var out strings.Builder
+	var n notes
 	if in.Device != "" {
 		for id := range strings.SplitSeq(in.Device, ",") {
 			if err := t.previewDevice(ctx, &out, id); err != nil {
@@ -228,7 +229,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		if err := cmp.Or(err, badMemory, place.Complete(), job.CheckLimit("max_runtime", maxRuntime)); err != nil {
 			return nil, err
 		}
-		r := t.cluster(nil).Track(ctx, "")
+		r := t.cluster(&n).Track(ctx, "")
 		r.AnyGPU = place.AnyGPU
 		e, err := r.Explain(client.ExplainOptions{Selector: place.Select, Count: place.Count, MaxRuntime: maxRuntime, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs})
 		if err != nil {
@@ -242,7 +243,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		}
 	}
 	fmt.Fprintf(&out, "Nothing was submitted. Next: %s, or %s\n", next("run", `"command":"…"`), next("hold", `"reason":"…","ttl":"1h"`))
-	return &Answer{Message: out.String() + strings.TrimPrefix(in.warning(), "\n")}, nil
+	return &Answer{Message: out.String() + strings.TrimPrefix(in.warning()+n.warningLines(), "\n")}, nil
 }
 
 // previewDevice prints the details of a device, and when it is free.

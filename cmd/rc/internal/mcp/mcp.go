@@ -92,6 +92,9 @@ func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, 
 		half := maxMessage / 2
 		a.Message = fmt.Sprintf("%s\n[%d bytes omitted]\n%s", strings.ToValidUTF8(a.Message[:half], ""), n, strings.ToValidUTF8(a.Message[half+n:], ""))
 	}
+	if t.conf.FileErr != nil { // no agent sees the stderr of this server
+		a.Message += "\nWarning: ignoring the configuration file: " + textfmt.Line(t.conf.FileErr.Error())
+	}
 	if others := t.others(ctx, a); others != "" {
 		a.Message += "\n" + others
 	}
@@ -136,8 +139,11 @@ func (n *notes) record(e job.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.texts = append(n.texts, e.String())
-	if w, warns := e.(job.Warning); warns {
-		n.warnings = append(n.warnings, w.Text)
+	switch e := e.(type) {
+	case job.Warning:
+		n.warnings = append(n.warnings, e.Text)
+	case job.NoGPU, job.SlicesLeftOut, job.CopyNote:
+		n.warnings = append(n.warnings, e.String())
 	}
 }
 

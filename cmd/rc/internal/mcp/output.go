@@ -85,6 +85,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	if hint := nextSteps(view); hint != "" {
 		a.Message += ". " + hint
 	}
+	a.Message += warningsOf(job, t.Now())
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
 		if !a.Ended && job.State != "running" {
 			a.Message += fmt.Sprintf("\nWait: %s   Stop: %s", next("output", `"job":%q,"wait":30`, job.ID), next("stop", `"job":%q`, job.ID))
@@ -109,6 +110,17 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 		a.Message += ". No output"
 	}
 	return a, nil
+}
+
+// warningsOf returns sentences with what rc run prints about a job besides its state, or "".
+func warningsOf(j *wire.Job, now time.Time) (text string) {
+	if j.Background != "" {
+		text += ". Warning: after the command had exited, rc ended " + textfmt.Line(j.Background)
+	}
+	if j.Idle != nil {
+		text += ". Warning: " + job.Idle{Job: j, At: now}.String()
+	}
+	return text
 }
 
 // nextSteps returns what an agent should know about a job or a hold in its state.
