@@ -85,10 +85,10 @@ func (e *Each) values(name, text string, stdin io.Reader) ([]string, error) {
 		return values, err
 	}
 	file := stdin
-	switch {
-	case path == "":
+	switch path {
+	case "":
 		return nil, errors.New("@ needs the name of a file, or - for stdin")
-	case path == "-" || path == "/dev/stdin":
+	case "-", "/dev/stdin":
 		if e.ReadStdin {
 			return nil, errors.New("only one --each can read stdin")
 		}

@@ -37,7 +37,7 @@ type Port struct {
 func (s *Port) Outside(ctx context.Context) string {
 	remote, err := s.Forward.Dial(ctx, s.Number)
 	if err == nil {
-		remote.Close()
+		_ = remote.Close()
 	}
 	if refused, ok := errors.AsType[*httpstream.StatusError](err); ok && refused.Status == http.StatusForbidden {
 		return refused.Error()
@@ -65,7 +65,7 @@ func (s *Port) Serve(ctx context.Context, l net.Listener) {
 			return
 		}
 		work.Go(func() {
-			defer conn.Close()
+			defer func() { _ = conn.Close() }()
 			remote, err := s.Forward.Dial(ctx, s.Number)
 			if err != nil {
 				if ctx.Err() == nil {
@@ -82,7 +82,7 @@ func (s *Port) Serve(ctx context.Context, l net.Listener) {
 
 // join copies between two connections until the remote one or ctx ends, and closes both.
 func join(ctx context.Context, local *net.TCPConn, remote *httpstream.Stream) {
-	end := func() { local.Close(); remote.Close() }
+	end := func() { _, _ = local.Close(), remote.Close() }
 	stop := context.AfterFunc(ctx, end)
 	defer stop()
 	var work sync.WaitGroup
@@ -90,7 +90,7 @@ func join(ctx context.Context, local *net.TCPConn, remote *httpstream.Stream) {
 	defer end()
 	work.Go(func() {
 		if _, err := io.Copy(remote, local); err != nil {
-			remote.Close()
+			_ = remote.Close()
 			return
 		}
 		_ = remote.CloseWrite()
