@@ -56,6 +56,8 @@ func newKey() string { return "e2e-cluster-key-" + rand.Text() }
 type Options struct {
 	Controllers int
 	Devices     int
+	// Slots is the number of slots of each host.
+	Slots int
 	// Proxied puts a Proxy in front of each port, so that it can be cut.
 	Proxied bool
 	// Captured lets each Proxy keep the data for Proxy.Sent.
@@ -167,7 +169,7 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 		n.Start(t)
 	}
 	c.Agent = &Proc{ID: "agent", Rack: c.rack(0), DataDir: filepath.Join(c.Dir, "agent"), logPath: filepath.Join(c.Dir, "agent.log")}
-	c.Agent.argv = []string{bin.RCD, "agent", "--config", c.agentConfig(o.Devices)}
+	c.Agent.argv = []string{bin.RCD, "agent", "--config", c.agentConfig(o.Devices, o.Slots)}
 	c.Agent.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.Dir, "RC_TOKEN=" + WorkerToken, "RC_CA_PIN=" + c.Pin(), "RCD_LOG_LEVEL=debug"}
 	c.procs.add(c.Agent)
 	c.Agent.Start(t)
@@ -318,7 +320,7 @@ func (c *Cluster) stopAgent(p *Proc, config string) {
 	c.checkDevicesLocked(p)
 }
 
-func (c *Cluster) agentConfig(devices int) string {
+func (c *Cluster) agentConfig(devices, slots int) string {
 	var b strings.Builder
 	b.WriteString("controllers:\n")
 	for _, n := range c.Nodes {
@@ -326,6 +328,9 @@ func (c *Cluster) agentConfig(devices int) string {
 	}
 	if c.Agent.Rack != "" {
 		fmt.Fprintf(&b, "rack: %s\n", c.Agent.Rack)
+	}
+	if slots > 0 { // older agents do not know the key
+		fmt.Fprintf(&b, "cpu_slots: %d\n", slots)
 	}
 	fmt.Fprintf(&b, "host: box\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.Agent.DataDir, os.Getuid())
 	for i := range devices {

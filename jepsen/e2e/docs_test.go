@@ -55,7 +55,7 @@ func TestDocumentedScriptsRun(t *testing.T) {
 	// A cluster without a receiver of webhooks rejects the examples with --notify.
 	chat := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer chat.Close()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 8, Env: []string{"RC_WEBHOOK_URL=" + chat.URL}})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 8, Slots: 1, Env: []string{"RC_WEBHOOK_URL=" + chat.URL}})
 	c.AddHost("far", 16)
 	pages, err := docs.Pages(root)
 	if err != nil {

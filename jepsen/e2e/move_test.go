@@ -78,7 +78,7 @@ func TestControllersMoveWhileAJobRuns(t *testing.T) {
 		n.Start(t)
 	}
 	c.Agent.End(syscall.SIGTERM)
-	c.agentConfig(1)
+	c.agentConfig(1, 0)
 	c.Agent.Start(t)
 	begun := time.Now()
 	c.Eventually("contact with the agent", func() error { return c.agentKnows(c.Nodes[2].Addr) })
