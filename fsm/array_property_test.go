@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"rcd/fsm/command"
@@ -26,6 +27,9 @@ func (s *stream) arrayBody() any {
 	spec := &b.Jobs[0]
 	spec.Submitter, spec.Selector, spec.Retries = pick(s, "ann", "bob"), pick(s, "vram>=40G", "fast", "n>=2"), uint32(s.c.upTo(2))
 	spec.MaxRuntimeS, spec.Count = pick[int64](s, 0, 0, 60, -1), pick[uint32](s, 0, 0, 2)
+	if b.AtOnce > 1 {
+		spec.Name = "search"
+	}
 	if s.one(4) {
 		spec.Selector, spec.Pinned, spec.Count = "", s.device(), 0
 	}
@@ -58,6 +62,9 @@ func TestArraysKeepTheirLimitsAndCounts(t *testing.T) {
 			}
 			for _, a := range l.m.View().Arrays() {
 				judgeArray(t, l.m.View(), a, seen)
+			}
+			if l.check {
+				judgeLists(t, l.m.View())
 			}
 			if i == entries-20 {
 				earlier = l.m.View()
@@ -112,4 +119,32 @@ func judgeArray(t *testing.T, v *View, a *model.ArraySummary, seen map[string]in
 	seen["at its limit"] += a.Limited
 	seen["stopped"] += len(a.Stopped)
 	seen["pruned"] += a.Pruned.Total()
+}
+
+// judgeLists compares the pages of the jobs of each submitter, name and device with the rows.
+func judgeLists(t *testing.T, v *View) {
+	t.Helper()
+	want := map[JobFilter][]*model.Job{}
+	for _, j := range slices.Backward(v.jobs.all()) {
+		filters := []JobFilter{{Submitter: j.Submitter}, {Name: j.Name}}
+		for _, d := range historyDevices(j) {
+			filters = append(filters, JobFilter{Device: d})
+		}
+		for _, f := range filters {
+			want[f] = append(want[f], j)
+		}
+	}
+	delete(want, JobFilter{})
+	for f, rows := range want {
+		f.Limit = 7
+		for page := range slices.Chunk(rows, f.Limit) {
+			if got := v.Jobs(f); !slices.Equal(got, page) {
+				t.Fatalf("index %d: %+v lists %d jobs, and not the %d from job %d down", v.Index(), f, len(got), len(page), page[0].Number)
+			}
+			f.Before = page[len(page)-1].Number
+		}
+		if more := v.Jobs(f); len(more) > 0 {
+			t.Fatalf("index %d: %+v lists job %d", v.Index(), f, more[0].Number)
+		}
+	}
 }

@@ -145,9 +145,12 @@ func (v *View) indexMember(old, now *model.Job) {
 	}
 }
 
-// indexTemplate updates what counts once for all members of the array of a job: their bundle, their
-// selector and the memory of the template.
+// indexTemplate updates what counts once for all members of the array of a job: their history, their bundle,
+// their selector and the memory of the template.
 func (v *View) indexTemplate(j *model.Job, was, is tally) {
+	if sign := begins(was.Total() > 0, is.Total() > 0); sign != 0 {
+		v.indexHistory(j, sign)
+	}
 	if sign := begins(!was.Ended(), !is.Ended()); sign != 0 && j.Bundle != nil {
 		key := namedKey{bundleName(j), scheduler.Order{Number: j.Array}}
 		if sign > 0 {

@@ -39,9 +39,15 @@ func keysOf(j *model.Job) (k jobKeys) {
 		return k
 	}
 	at := func(first int64) scheduler.Order { return scheduler.Order{At: first, Number: j.Number} }
-	k.state, k.submitter, k.devices = at(int64(j.State)), namedKey{j.Submitter, at(0)}, historyDevices(j)
-	if j.Name != "" {
-		k.name = namedKey{j.Name, at(0)}
+	k.state = at(int64(j.State))
+	if j.Template == nil { // see indexHistory
+		k.submitter = namedKey{j.Submitter, at(0)}
+		if j.Name != "" {
+			k.name = namedKey{j.Name, at(0)}
+		}
+	}
+	if j.Template == nil || j.Pinned == "" {
+		k.devices = historyDevices(j)
 	}
 	if j.Hold != 0 {
 		k.hold = at(int64(j.Hold))

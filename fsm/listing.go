@@ -68,13 +68,13 @@ func (v *View) lists(f *JobFilter) []list {
 		lists = append(lists, numbered(&v.byState, int64(*f.State)))
 	}
 	if f.Device != "" {
-		lists = append(lists, named(&v.byDevice, f.Device))
+		lists = append(lists, v.history(&v.byDevice, f.Device))
 	}
 	if f.Submitter != "" {
-		lists = append(lists, named(&v.bySubmitter, f.Submitter))
+		lists = append(lists, v.history(&v.bySubmitter, f.Submitter))
 	}
 	if f.Name != "" {
-		lists = append(lists, named(&v.byName, f.Name))
+		lists = append(lists, v.history(&v.byName, f.Name))
 	}
 	if f.Hold != 0 {
 		lists = append(lists, numbered(&v.byHold, int64(f.Hold)))

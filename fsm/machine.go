@@ -37,7 +37,8 @@ type Machine struct {
 	halted error
 	hash   hasher
 
-	view atomic.Pointer[View]
+	view     atomic.Pointer[View]
+	prepared atomic.Pointer[[]*cell[model.Job]] // by Prepare, until the next entry
 
 	// afterCommands runs between the commands of an entry and the scheduler. Tests use it to break
 	// an invariant.
@@ -130,6 +131,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]command.Result, []co
 	t := &txn{View: m.work, sched: m.sched, raftTerm: term, entry: entry, atIndex: index, knows: m.options.Knows}
 	for _, table := range m.work.tables() {
 		table.clean()
+	}
+	if cells := m.prepared.Swap(nil); cells != nil {
+		m.work.jobs.spare = *cells
 	}
 	name := m.attempt(t, commands)
 	if t.unknownLevel != 0 {

@@ -141,7 +141,7 @@ func emptyView() *View {
 		parts:    newTable(tableParts, func(p *model.BackupPart) uint64 { return p.Number }),
 		arrays:   newTable(tableArrays, func(a *model.Array) uint64 { return a.Number }),
 	}
-	v.jobs.stored = storedJob
+	v.jobs.stored, v.jobs.encode = storedJob, encodeJob
 	for _, x := range v.indexes() {
 		x.clear()
 	}

@@ -149,7 +149,7 @@ func (c *class) add(p place, edge int64) bool {
 	if !ok {
 		b.lanes = slices.Insert(b.lanes, n, lane{owner: p.owner, jobs: btree.NewBTreeGOptions(place.less, btree.Options{NoLocks: true})})
 	}
-	if _, replaced := b.lanes[n].jobs.Set(p); replaced {
+	if _, replaced := b.lanes[n].jobs.Load(p); replaced { // like Set, and faster for the last place
 		return false
 	}
 	b.lanes[n].updateHead()

@@ -162,7 +162,7 @@ func (s *Scheduler) join(p place) {
 		o.levels = slices.Insert(o.levels, i, level{priority: p.priority, jobs: btree.NewBTreeGOptions(Order.Less, btree.Options{NoLocks: true})})
 	}
 	l := &o.levels[i]
-	l.jobs.Set(p.order)
+	l.jobs.Load(p.order)
 	l.head, _ = l.jobs.Min()
 	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1
 	if p.order.Number == t.kept.Job {

@@ -235,7 +235,7 @@ func WatchJob(l *Log, job uint64) (<-chan struct{}, func()) {
 // about the state of one device, because each shows the state after the entry. previous is the table
 // before the entry, or nil.
 func recordsOf(previous, table *fsm.View, events []command.Event, show ShowDevice) []*Record {
-	var records []*Record
+	records := make([]*Record, 0, len(events))
 	at := map[string]int{} // device → its record
 	for i, e := range events {
 		if e.Kind == command.EventCheckpoint {

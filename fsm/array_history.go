@@ -1,0 +1,59 @@
+package fsm
+
+import (
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// The members of an array with a template have the same submitter, name and pinned devices. So the indexes
+// of the history have one key for all of them, with this value in At and the number of the array.
+const wholeArray = 1
+
+// indexHistory adds the keys of the array of a member, or drops them if sign is -1.
+func (v *View) indexHistory(j *model.Job, sign int64) {
+	change := func(x *index[namedKey], name string) {
+		if key := (namedKey{name, scheduler.Order{At: wholeArray, Number: j.Array}}); sign > 0 {
+			x.add(key)
+		} else {
+			x.drop(key)
+		}
+	}
+	change(&v.bySubmitter, j.Submitter)
+	if j.Name != "" {
+		change(&v.byName, j.Name)
+	}
+	for _, d := range j.PinnedDevices() {
+		change(&v.byDevice, d)
+	}
+}
+
+// history returns the list of the jobs with this name in an index of the history, including members.
+func (v *View) history(x *index[namedKey], name string) list {
+	single := named(x, name)
+	return func(atMost uint64) (uint64, bool) {
+		number, ok := single(atMost)
+		if !ok {
+			number = 0
+		}
+		x.tree.Descend(namedKey{name, scheduler.Order{At: wholeArray, Number: atMost}}, func(k namedKey) bool {
+			if k.name != name || k.At != wholeArray {
+				return false
+			}
+			member := v.lastMember(v.arrays.get(k.Number), atMost)
+			number = max(number, member)
+			return member == 0
+		})
+		return number, number != 0
+	}
+}
+
+// lastMember returns the highest number of a member that is not above atMost, or 0.
+func (v *View) lastMember(a *model.Array, atMost uint64) (number uint64) {
+	v.jobs.tree.Descend(min(atMost, a.Number+uint64(a.Size)-1), func(n uint64, c *cell[model.Job]) bool {
+		if c.row.Array == a.Number { // see ArrayMembers
+			number = n
+		}
+		return number == 0 && n > a.Number
+	})
+	return number
+}
