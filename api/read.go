@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"net/url"
 	"strconv"
 	"strings"
@@ -271,23 +272,22 @@ func (v *view) listDevices(r *http.Request, _ Identity) (any, error) {
 }
 
 func (v *view) state(_ *http.Request, who Identity) (any, error) {
+	queued := slices.Collect(v.AllQueued())
 	out := wire.State{
 		Devices:              v.deviceViews(v.Devices()),
 		Jobs:                 wireJobs(who, v.Active()),
 		Queued:               []wire.Job{},
-		QueuedWaitingSeconds: map[string]int64{},
+		QueuedWaitingSeconds: make(map[string]int64, len(queued)),
 		ExpectedStarts:       map[string]wire.ExpectedStart{},
 		Arrays:               v.wireArrays(),
 	}
-	queue := abridger{who: who}
-	for job := range v.AllQueued() {
-		if len(out.Queued) < fsm.MaxForecast {
+	for i, job := range queued {
+		if i < fsm.MaxForecast {
 			out.ExpectedStarts[job.ID()] = v.expectedStart(job)
 		}
-		out.Queued = append(out.Queued, queue.wireJob(job))
 		out.QueuedWaitingSeconds[job.ID()] = v.secondsSinceMS(job.QueuedAtMS)
 	}
-	return out, nil
+	return &stateBody{rest: out, queued: queued, who: who}, nil
 }
 
 // cursor is the position of a listing of jobs together with its filters, so that the next page

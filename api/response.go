@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -59,13 +58,9 @@ type reply struct {
 }
 
 func (s *server) send(w http.ResponseWriter, rep reply) error {
-	raw, contentType := rep.raw, rep.contentType
-	if rep.body != nil {
-		var err error
-		if raw, err = json.Marshal(rep.body); err != nil {
-			return err
-		}
-		raw, contentType = append(raw, '\n'), "application/json"
+	parts, contentType, err := rep.encode()
+	if err != nil {
+		return err
 	}
 	if rep.index > 0 {
 		w.Header().Set(wire.HeaderIndex, strconv.FormatUint(rep.index, 10))
@@ -83,11 +78,19 @@ func (s *server) send(w http.ResponseWriter, rep reply) error {
 	if rep.status == http.StatusServiceUnavailable || rep.status == http.StatusTooManyRequests {
 		w.Header().Set("Retry-After", "1")
 	}
-	w.Header().Set("Content-Length", strconv.Itoa(len(raw)))
+	length := 0
+	for _, part := range parts {
+		length += len(part)
+	}
+	w.Header().Set("Content-Length", strconv.Itoa(length))
 	control := http.NewResponseController(w)
 	_ = control.SetWriteDeadline(time.Now().Add(cmp.Or(rep.deadline, answerDeadline))) // not supported by recorders in tests
 	w.WriteHeader(rep.status)
-	_, err := w.Write(raw)
+	for _, part := range parts {
+		if _, err = w.Write(part); err != nil {
+			break
+		}
+	}
 	_ = control.Flush()
 	_ = control.SetWriteDeadline(time.Time{})
 	if err != nil {
