@@ -44,7 +44,7 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 	slices.Sort(spec.Derived)
 	spec.Env[gpuUUIDsEnv] = strings.Join(access.UUIDs, ",")
 	spec.Closed = access.Closed
-	spec.Container, err = a.container(j, spec.StartJob, access)
+	spec.Container, spec.Outer, err = a.container(j, spec.StartJob, access)
 	return err
 }
 

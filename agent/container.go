@@ -42,10 +42,10 @@ func (a *agent) engineSource() facts.Source {
 	}}
 }
 
-// container returns the container of a job, nil if it runs on the host.
-func (a *agent) container(j *job, start wire.StartJob, access gpu.Access) (*container.Container, error) {
+// container returns the container of a job, nil if it runs on the host, and shim.Spec.Outer.
+func (a *agent) container(j *job, start wire.StartJob, access gpu.Access) (c *container.Container, outerImage *shim.Image, err error) {
 	if start.Image == "" || start.Kind != model.KindJob {
-		return nil, nil
+		return nil, nil, nil
 	}
 	ctx, cancel := context.WithTimeout(a.ctx, engineTimeout)
 	defer cancel()
@@ -54,9 +54,9 @@ func (a *agent) container(j *job, start wire.StartJob, access gpu.Access) (*cont
 		err = fmt.Errorf("%w; install one of them, or choose a device with the label %s", err, model.ContainerLabel)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	c := &container.Container{Engine: engine, Name: "rc-" + model.JobID(j.job) + "-" + proc.MarkID(j.mark), ImageTimeout: a.settings().ImageTimeout}
+	c = &container.Container{Engine: engine, Name: "rc-" + model.JobID(j.job) + "-" + proc.MarkID(j.mark), ImageTimeout: a.settings().ImageTimeout}
 	c.GPUs, c.Devices, c.Groups = access.ToolkitNames, access.Files, access.Groups
 	if !engine.Podman {
 		// The toolkit's hook permits these without Docker's knowledge, so systemd revokes that when it
@@ -66,11 +66,37 @@ func (a *agent) container(j *job, start wire.StartJob, access gpu.Access) (*cont
 	if j.hold != 0 {
 		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if outer.Container != nil {
 			c.Inside = outer.Container.Name
 		}
+		if outer.Container != nil && outer.Image == start.Image {
+			outerImage = new(shim.ImageOf(a.dirOf(key{j.hold, j.lease})))
+		}
 	}
-	return c, nil
+	return c, outerImage, nil
+}
+
+// inheritedCwd returns the working directory of a job that names none and runs inside another one. If that
+// has started in a directory of its image, only a container of the same image can follow it.
+func (a *agent) inheritedCwd(j *job, start *wire.StartJob, outer shim.Spec) string {
+	switch dir := shim.ImageOf(a.dirOf(key{j.hold, j.lease})).Used.Dir; {
+	case dir == "":
+		return outer.Cwd
+	case start.Image == outer.Image:
+		return model.ImageDirPrefix + dir
+	}
+	return outer.Directory
+}
+
+// noteImage records the image of a job that runs, for the report of its start.
+func (a *agent) noteImage(j *job) {
+	if j.handle == nil || j.handle.Spec().Container == nil {
+		return
+	}
+	used := shim.ImageOf(j.dir).Report()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	j.usedImage = used
 }

@@ -310,8 +310,9 @@ func TestTheDownloadOfAnImageIsAPartOfTheStart(t *testing.T) {
 	// The engine has the image now.
 	job++
 	c.want(job, in(registry+"/good", nil))
-	if o := c.outcome(t, job); o.End != model.EndStartFailed { // a job requires a command
-		t.Errorf("%+v", o)
+	c.outcome(t, job)
+	if text, err := wholeOutput(t, c, job); err != nil || text != "begin\n" {
+		t.Errorf("without a command: output %q, %v", text, err)
 	}
 }
 

@@ -66,7 +66,7 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 		return nil
 	}
 	w := a.workdirOf(start, as)
-	elsewhere := filepath.IsAbs(start.Cwd)
+	elsewhere := filepath.IsAbs(start.Cwd) || model.InImage(start.Cwd)
 	if !elsewhere {
 		start.Cwd = filepath.Join(a.files.Path(w), start.Cwd)
 	}

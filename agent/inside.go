@@ -135,7 +135,7 @@ func (a *agent) inherit(j *job, start *wire.StartJob) error {
 		a.setDirectory(j, spec.Directory)
 	}
 	if start.Cwd == "" {
-		start.Cwd, start.ClientCwd = spec.Cwd, spec.ClientCwd
+		start.Cwd, start.ClientCwd = a.inheritedCwd(j, start, spec), spec.ClientCwd
 	}
 	return nil
 }

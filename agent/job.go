@@ -76,14 +76,15 @@ type job struct {
 
 	// Guarded by agent.mu. Only the goroutine of run changes the state.
 	state     jobState
-	ran       bool           // its process was started
-	port      uint32         // MASTER_PORT; 0: none yet
-	limitS    int64          // time limit in seconds; 0: none
-	killing   model.Kill     // why it is being killed
-	handle    *shim.Handle   // nil without a shim
-	outcome   *model.Outcome // nil until the job has ended
-	directory string         // with its files; "": none. The goroutine of run may read it without the lock
-	unpacking bool           // its bundle is not yet in that directory
+	ran       bool             // its process was started
+	port      uint32           // MASTER_PORT; 0: none yet
+	limitS    int64            // time limit in seconds; 0: none
+	killing   model.Kill       // why it is being killed
+	handle    *shim.Handle     // nil without a shim
+	outcome   *model.Outcome   // nil until the job has ended
+	directory string           // with its files; "": none. The goroutine of run may read it without the lock
+	unpacking bool             // its bundle is not yet in that directory
+	usedImage *model.UsedImage // from its start on; nil: none
 	// holdOutcome is the outcome of its hold, if the hold ended first.
 	holdOutcome *model.Outcome
 }
@@ -98,6 +99,9 @@ func (a *agent) dirOf(k key) string { return filepath.Join(a.config.DataDir, job
 func (j *job) setSpec(spec shim.Spec) {
 	j.kind, j.devices, j.hold, j.port = spec.Kind, orders.NamesOf(spec.Devices), spec.Hold, model.MasterPortIn(spec.Env)
 	j.filesOf, j.directory, j.limits = filesJob(&spec.StartJob), spec.Directory, spec.Limits
+	if spec.Container != nil {
+		j.usedImage = shim.ImageOf(j.dir).Report()
+	}
 }
 
 // claim returns the entry of the job in the fence.
@@ -127,7 +131,7 @@ func (j *job) phase() wire.JobPhase {
 
 // report returns what the leader receives about a job. The caller holds mu.
 func (j *job) report() wire.ReportedJob {
-	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory}
+	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory, UsedImage: j.usedImage}
 	if j.outcome == nil {
 		r.Killing, r.MaxRuntimeS = j.killing.Reason != "", j.limitS
 		if j.handle != nil {
@@ -138,6 +142,9 @@ func (j *job) report() wire.ReportedJob {
 }
 
 func (a *agent) setState(j *job, state jobState) {
+	if state == jobRunning {
+		a.noteImage(j)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	j.state = state

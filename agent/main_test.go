@@ -100,7 +100,8 @@ type control struct {
 	ends     map[uint64]model.Outcome // by job
 	hellos   []wire.Hello
 	running  map[uint64]bool
-	deaf     bool // outcomes are not acked
+	images   map[uint64]*model.UsedImage // by job, as reported at the start
+	deaf     bool                        // outcomes are not acked
 	facts    []wire.Facts
 	faults   []model.Fault
 	drains   []wire.HostDrain
@@ -123,7 +124,7 @@ func newControl(t *testing.T) *control { return newControlOf(t, token) }
 // newControlOf returns the controller of a separate cluster: parallel tests serve the same host
 // under different tokens.
 func newControlOf(t *testing.T, token string) *control {
-	c := &control{t: t, token: token, desired: map[uint64]session.Desired{}, outcomes: map[uint64]model.Outcome{}, ends: map[uint64]model.Outcome{}, running: map[uint64]bool{}}
+	c := &control{t: t, token: token, desired: map[uint64]session.Desired{}, outcomes: map[uint64]model.Outcome{}, ends: map[uint64]model.Outcome{}, running: map[uint64]bool{}, images: map[uint64]*model.UsedImage{}}
 	c.hub = session.NewHub("c1", c, testLog(t))
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -248,7 +249,7 @@ func (c *control) Started(_ context.Context, start *command.JobStart) error {
 	if d, ok := c.desired[start.Job]; ok {
 		d.State = model.JobRunning
 		c.desired[start.Job] = d
-		c.running[start.Job] = true
+		c.running[start.Job], c.images[start.Job] = true, start.UsedImage
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 	in := wire.SubmitRequest{
 		Kind: j.Kind.String(), Name: j.Name, Reason: j.Note, Submitter: j.Submitter, Notify: j.Notify,
 		Command: j.Command, Env: maps.Clone(j.Env), Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv,
-		Stdio: j.Stdio.String(), Files: j.Files, Image: j.Image, Mounts: j.Mounts,
+		Stdio: j.Stdio.String(), Files: j.Files, Image: j.Image, Mounts: j.Mounts, Entrypoint: j.EntrypointOption(), Pull: string(j.Pull),
 		DeviceID: j.Pinned, Selector: model.WithoutProtocol(j.Selector), Count: int(j.Count), Hosts: int(j.Hosts),
 		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
@@ -49,8 +49,15 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 		return in, err
 	}
 	if by.Image != nil && *by.Image == "" {
-		in.Mounts = nil
+		in.Mounts, in.Entrypoint, in.Pull = nil, nil, ""
+		if model.InImage(in.Cwd) {
+			in.Cwd = ""
+		}
 	}
+	if by.Entrypoint != nil {
+		in.Entrypoint = by.Entrypoint
+	}
+	override(&in.Pull, by.Pull)
 	override(&in.Name, by.Name)
 	override(&in.Cwd, by.Cwd)
 	override(&in.Priority, by.Priority)

@@ -128,13 +128,15 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	}
 	if a.bytes <= maxRepeatedBytes {
 		out := wireJob(a.who, j)
-		a.bytes += len(out.Cwd) + textBytes(out.Command, out.EnvNames, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
+		a.bytes += len(out.Cwd) + len(j.Entrypoint) + textBytes(out.Command, out.EnvNames, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
 			dependencyBytes*len(j.After)
 		return out
 	}
 	row := *j
 	row.Template, row.Env, row.Cwd, row.Mounts, row.Notify, row.After = nil, nil, "", nil, nil, nil
-	row.Command = []string{textfmt.Ellipsis(j.Command[0], maxShownText), "…"}
+	if row.Entrypoint = textfmt.Ellipsis(j.Entrypoint, maxShownText); len(j.Command) > 0 {
+		row.Command = []string{textfmt.Ellipsis(j.Command[0], maxShownText), "…"}
+	}
 	out := wireJob(a.who, &row)
 	out.ArrayIndex, out.Abridged = new(j.Index()), true
 	return out

@@ -224,7 +224,7 @@ func fieldTypes(t reflect.Type) map[string]reflect.Type {
 
 // otherNames lists for a field the names that flags of rc, its MCP tools and other schedulers have for it.
 var otherNames = map[string][]string{
-	"command":             {"cmd", "args", "argv", "script", "entrypoint"},
+	"command":             {"cmd", "args", "argv", "script"},
 	"count":               {"gpus", "gpu", "num_gpus", "gpu_count", "gres", "devices"},
 	"cwd":                 {"workdir", "working_dir", "dir", "chdir"},
 	"devices":             {"gpus", "count", "limit"},
@@ -233,6 +233,7 @@ var otherNames = map[string][]string{
 	"hosts":               {"nodes", "num_nodes"},
 	"max_runtime_seconds": {"time", "timeout", "timeout_seconds", "time_limit", "ttl", "walltime", "duration"},
 	"mounts":              {"volumes"},
+	"pull":                {"pull_policy", "image_pull_policy"},
 	"reason":              {"note", "comment", "message"},
 	"retries":             {"retry", "max_retries"},
 	"selector":            {"constraint", "labels"},

@@ -73,6 +73,8 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		Directory:          j.Directory,
 		Image:              j.Image,
 		Mounts:             j.Mounts,
+		Entrypoint:         j.EntrypointOption(),
+		Pull:               string(j.Pull),
 		NoGPU:              j.NoGPU,
 		MemoryBytes:        j.MemoryBytes,
 		CPUs:               int(j.CPUs),
@@ -81,6 +83,9 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	}
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
+	if j.UsedImage != nil {
+		out.ImageDigest = j.UsedImage.Digest
+	}
 	if j.Count > 1 {
 		out.Count = int(j.Count)
 	}

@@ -22,7 +22,8 @@ type AgainOptions struct {
 	Priority, Retries, CPUs *int
 	MaxRuntime, IdleTimeout *time.Duration
 	MemoryBytes             *int64
-	Image                   *string
+	Image, Pull             *string
+	Entrypoint              *string // "": none, not that of the image
 	Mounts, Notify          *[]string
 	// Stdio must be set if the earlier job had a terminal or read its stdin.
 	Stdio *string
@@ -83,7 +84,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 // check is SubmitOptions.check.
 func (o AgainOptions) check() error {
 	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
-	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Command: texts}.check()
+	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Entrypoint: o.Entrypoint, Command: texts}.check()
 }
 
 func valueOf[T any](p *T) (value T) {
@@ -112,6 +113,7 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Priority: o.Priority, MaxRuntimeSeconds: inSeconds(o.MaxRuntime), IdleTimeoutSeconds: inSeconds(o.IdleTimeout), Retries: o.Retries,
 		MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Image: o.Image, Mounts: list(o.Mounts), Notify: list(o.Notify), Stdio: o.Stdio,
 		Bundle: o.Bundle, Files: o.Files, DeviceID: o.DeviceID, Selector: o.Selector, GPUs: o.GPUs, Count: o.Count, Hosts: o.Hosts,
+		Entrypoint: o.Entrypoint, Pull: o.Pull,
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
 	}
 }

@@ -69,6 +69,9 @@ type SubmitOptions struct {
 	// for it; see wire.SubmitRequest.
 	Image  string
 	Mounts []string
+	// Entrypoint replaces that of the image, unless it is nil; "" removes it. Pull is always, missing or never.
+	Entrypoint *string
+	Pull       string
 	// Notify are the people to notify of the job, see wire.SubmitRequest.
 	Notify []string
 	// Session ends the job after this time without a Heartbeat, in whole seconds (rounded up).
@@ -161,7 +164,7 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // check returns an error for text that is not UTF-8. JSON would silently change it, for example to
 // the name of another file.
 func (o SubmitOptions) check() error {
-	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, o.Name}, slices.Concat(o.Command, o.Mounts, o.Notify)...)
+	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name}, slices.Concat(o.Command, o.Mounts, o.Notify)...)
 	for key, value := range o.Env {
 		all = append(all, key, value)
 	}
@@ -184,6 +187,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,
 		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
+		Entrypoint: o.Entrypoint, Pull: o.Pull,
 	}
 }
 

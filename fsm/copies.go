@@ -85,6 +85,9 @@ func (t *txn) placeCopy(row model.Job) {
 	}
 	if of := t.jobs.get(row.Of); of != nil {
 		row.Pinned, row.Cwd, row.ClientCwd, row.Files = of.Device(), of.Cwd, of.ClientCwd, of.HasDirectory()
+		if startsInImage(of) {
+			row.Cwd = ""
+		}
 		if of.AwaitsFiles() && of.State == model.JobAssigned {
 			row.Cwd = "" // that of the job may not exist yet
 			job := *of

@@ -93,6 +93,9 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 	case err != nil:
 		return reject(command.BadRequest, "%s", err)
 	}
+	if a := t.checkDefaultCommand(s); a.Code != command.OK {
+		return a
+	}
 	if n := model.EnvBytes(s.Env); n > t.settings.MaxEnvBytes {
 		return reject(command.EnvTooLarge, "the environment has %d bytes and the limit is %d; pass large values in a file", n, t.settings.MaxEnvBytes)
 	}

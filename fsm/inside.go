@@ -50,6 +50,9 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 			return reject(command.BadRequest, "%q is not a device of %s %s, which has %s; name one of these", short(id), h.Kind, h.ID(), h.Device())
 		}
 	}
+	if a := checkImageInside(s, h); a.Code != command.OK {
+		return a
+	}
 	if a := t.checkRequirementsInside(s, h); a.Code != command.OK {
 		return a
 	}
@@ -105,9 +108,7 @@ func (t *txn) placeInside(row model.Job) {
 	t.leases.put(l)
 	l.Devices = devicesInside(&row.JobSpec, hold)
 	row.Pinned = strings.Join(l.Devices, ",")
-	if row.Image == "" && !row.OwnProgram() {
-		row.Image, row.Mounts = hold.Image, hold.Mounts
-	}
+	inheritImage(&row, hold)
 	setCeiling(t.View, &row, l.Devices)
 	t.assign(row, &l)
 }

@@ -55,6 +55,7 @@ func (t *txn) jobStart(b *command.JobStart) outcome {
 		row := *j
 		row.State, row.StartedAtMS, row.StartUptimeMS = model.JobRunning, t.NowMS(), max(t.UptimeMS(), 1)
 		setDirectory(&row, b.Directory)
+		setUsedImage(&row, b.UsedImage)
 		if row.Hosts > 1 && row.Rank == 0 {
 			row.MasterAddress, row.MasterPort = clip(b.MasterAddress), b.MasterPort
 		}
@@ -115,6 +116,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	row.ProgramMissing, row.GPU, row.Background = b.ProgramMissing, b.GPU, clip(b.Background)
 	row.Used = b.Used
 	setDirectory(&row, b.Directory)
+	setUsedImage(&row, b.UsedImage)
 	setOutput(&row, b)
 	t.putJob(row)
 	if len(l.Jobs) > 1 {

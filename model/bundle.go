@@ -58,7 +58,7 @@ func (s *JobSpec) checkBundle() error {
 // Files.
 func (s *JobSpec) checkCwd() error {
 	switch clean := path.Clean(s.Cwd); {
-	case s.Cwd == "" || path.IsAbs(s.Cwd):
+	case s.Cwd == "" || path.IsAbs(s.Cwd) || InImage(s.Cwd):
 	case s.Bundle == nil && (s.Kind != KindCopy || !s.Files):
 		return fmt.Errorf("working directory %.100q is not absolute; use a path on the device host that begins with /", s.Cwd)
 	case clean == ".." || strings.HasPrefix(clean, "../"):

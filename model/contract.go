@@ -73,6 +73,11 @@ type JobSpec struct {
 	// default for the jobs inside. Mounts are directories of the host, see ParseMount.
 	Image  string   `cbor:"26,keyasint,omitempty"`
 	Mounts []string `cbor:"27,keyasint,omitempty"`
+	// Entrypoint is a program that replaces the entrypoint of the image, and NoEntrypoint removes that. With
+	// Pull, they are defaults in a hold, like Image.
+	Entrypoint   string `cbor:"160,keyasint,omitempty"`
+	NoEntrypoint bool   `cbor:"161,keyasint,omitempty"`
+	Pull         Pull   `cbor:"162,keyasint,omitempty"`
 	// Notify are the names of the people whom webhooks about the job mention, at most MaxNotify. Without
 	// names, there are none about its start and its usual end.
 	Notify []string `cbor:"30,keyasint,omitempty"`
@@ -146,6 +151,8 @@ type Outcome struct {
 	Used *Resources `cbor:"22,keyasint,omitempty"`
 	// Directory is as in Job, because the start of a short job may not have been reported.
 	Directory string `cbor:"40,keyasint,omitempty"`
+	// UsedImage is as in Job, for the same reason.
+	UsedImage *UsedImage `cbor:"163,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -38,6 +38,9 @@ const (
 	optNotify
 	optBundle
 	optName
+	optEntrypoint
+	optNoEntrypoint
+	optPull
 )
 
 func (o option) when(set bool) option {
@@ -77,6 +80,9 @@ func (s *JobSpec) options() option {
 		optFiles.when(s.Files) |
 		optImage.when(s.Image != "") |
 		optMounts.when(len(s.Mounts) > 0) |
+		optEntrypoint.when(s.Entrypoint != "") |
+		optNoEntrypoint.when(s.NoEntrypoint) |
+		optPull.when(s.Pull != "") |
 		optNoGPU.when(s.NoGPU) |
 		optMemory.when(s.MemoryBytes != 0) |
 		optCPUs.when(s.CPUs != 0) |
@@ -102,7 +108,8 @@ type refusal struct {
 const (
 	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv
 	optsOfProcess   = optCommand | optCwd | optEnv | optIdleTimeout
-	optsOfContainer = optImage | optMounts
+	optsOfImage     = optImage | optEntrypoint | optNoEntrypoint | optPull
+	optsOfContainer = optsOfImage | optMounts
 	optsOfHost      = optNoGPU | optMemory | optCPUs
 	optsOfPlacement = optSelector | optCount | optHosts | optRetries
 	optsOfQueue     = optPriority | optNoWait | optAfter
@@ -144,7 +151,7 @@ var (
 		refuses: []refusal{
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optImage | optNotify | optName,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optsOfImage | optNotify | optName,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

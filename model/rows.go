@@ -88,6 +88,8 @@ type Job struct {
 	FilesReady bool   `cbor:"62,keyasint,omitempty"`
 	// Directory is the directory with the files of the job on its host, from its start on; see HasDirectory.
 	Directory string `cbor:"101,keyasint,omitempty"`
+	// UsedImage is set from the start of a job with an image on, unless its host has an older build.
+	UsedImage *UsedImage `cbor:"163,keyasint,omitempty"`
 	// StartUptimeMS is StartedAtMS in uptime.
 	StartUptimeMS int64 `cbor:"53,keyasint,omitempty"`
 	// Idle is set while the GPUs of an active job are idle, from half of Settings.IdleAfterMS on.

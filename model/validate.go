@@ -185,9 +185,9 @@ func (s *JobSpec) checkQueued() error {
 
 func (s *JobSpec) checkCommand() error {
 	switch {
-	case len(s.Command) == 0:
+	case len(s.Command) == 0 && !s.MayOmitCommand():
 		return errors.New("no command given")
-	case s.Command[0] == "":
+	case len(s.Command) > 0 && s.Command[0] == "":
 		return errors.New("the name of the program is empty")
 	}
 	return nil
@@ -202,7 +202,7 @@ func (s *JobSpec) ValidateProcess() error {
 			return err
 		}
 	}
-	if err := s.checkCwd(); err != nil {
+	if err := cmp.Or(s.checkImageOptions(), s.checkCwd()); err != nil {
 		return err
 	}
 	if err := CheckContainer(s.Image, s.Mounts); err != nil {

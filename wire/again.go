@@ -18,8 +18,10 @@ type AgainRequest struct {
 	Retries            *int              `json:"retries,omitempty"`
 	MemoryBytes        *int64            `json:"memory_bytes,omitempty"`
 	CPUs               *int              `json:"cpus,omitempty"`
-	Image              *string           `json:"image,omitempty"` // "" also removes the mounts
+	Image              *string           `json:"image,omitempty"` // "" also removes its mounts and its other options
 	Mounts             *[]string         `json:"mounts,omitempty"`
+	Entrypoint         *string           `json:"entrypoint,omitempty"` // "": none, not that of the image
+	Pull               *string           `json:"pull,omitempty"`
 	Notify             *[]string         `json:"notify,omitempty"`
 	// Stdio must be given if the earlier job had a terminal or read its stdin, because input is not stored.
 	Stdio *string `json:"stdio,omitempty"`

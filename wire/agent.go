@@ -6,7 +6,7 @@ import "rcd/model"
 // an agent contains. Unknown fields are ignored, so a new field needs a new version only if an older agent
 // must not ignore it; see model.JobSpec.HostProtocol. Controllers accept agents from MinAgentProtocol on.
 const (
-	AgentProtocol    = 5 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit
+	AgentProtocol    = 5 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image
 	MinAgentProtocol = 1
 )
 
@@ -80,6 +80,8 @@ type ReportedJob struct {
 	MasterPort uint32 `cbor:"6,keyasint,omitempty"`
 	// Directory is the directory with the files of the job, if it has one; see model.JobSpec.HasDirectory.
 	Directory string `cbor:"7,keyasint,omitempty"`
+	// UsedImage is the image in which the job has started; nil: none, or not yet.
+	UsedImage *model.UsedImage `cbor:"163,keyasint,omitempty"`
 }
 
 // Hello is the first message of every control stream.

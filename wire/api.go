@@ -63,6 +63,12 @@ type Job struct {
 
 	Image  string   `json:"image,omitempty"`  // the container image in which it runs
 	Mounts []string `json:"mounts,omitempty"` // see SubmitRequest
+	// Entrypoint and Pull are as in SubmitRequest.
+	Entrypoint *string `json:"entrypoint,omitempty"`
+	Pull       string  `json:"pull,omitempty"`
+	// ImageDigest identifies the image in which the job has started: its digest in the registry, or the ID of
+	// an image that was built on the host.
+	ImageDigest string `json:"image_digest,omitempty"`
 	// NoGPU, MemoryBytes and CPUs are as in SubmitRequest.
 	NoGPU       bool  `json:"no_gpu,omitempty"`
 	MemoryBytes int64 `json:"memory_bytes,omitempty"`
@@ -328,11 +334,16 @@ type SubmitRequest struct {
 	ClientCwd  string `json:"client_cwd,omitempty"`
 	ClientVenv string `json:"client_venv,omitempty"`
 	// Image is the container image in which the command runs. Select a device with the label container. For
-	// a hold, it is the default of the jobs inside.
+	// a hold, it is the default of the jobs inside. Without Command, the image runs its default. Cwd can be a
+	// directory of the image; with the prefix "image:", also if the host has the same path.
 	Image string `json:"image,omitempty"`
 	// Mounts are directories of the device host that the container has at the same path, as DIR or
 	// DIR:ro. It always has the home and the working directory.
 	Mounts []string `json:"mounts,omitempty"`
+	// Entrypoint is a program that replaces the entrypoint of the image; "" removes that.
+	Entrypoint *string `json:"entrypoint,omitempty"`
+	// Pull is when the host downloads the image: always, missing or never. The default is missing.
+	Pull string `json:"pull,omitempty"`
 	// NoGPU runs the job in a slot of a host, where it sees no GPU. Selector is then optional, and chooses
 	// the host by its labels.
 	NoGPU bool `json:"no_gpu,omitempty"`

@@ -44,6 +44,10 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 	if err != nil {
 		return model.JobSpec{}, err
 	}
+	entrypoint := ""
+	if in.Entrypoint != nil {
+		entrypoint = *in.Entrypoint
+	}
 	return model.JobSpec{
 		After:        after,
 		Kind:         kind,
@@ -72,6 +76,9 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Bundle:       (*model.Bundle)(in.Bundle),
 		Image:        in.Image,
 		Mounts:       in.Mounts,
+		Entrypoint:   entrypoint,
+		NoEntrypoint: in.Entrypoint != nil && entrypoint == "",
+		Pull:         model.Pull(in.Pull),
 		NoGPU:        in.NoGPU,
 		MemoryBytes:  in.MemoryBytes,
 		CPUs:         uint32(in.CPUs),

@@ -35,12 +35,14 @@ type Container struct {
 type Program struct {
 	Image   string
 	Command []string // the arguments of the image's entrypoint, if it has one
-	Env     map[string]string
-	Dir     string // working directory
-	Mounts  []Mount
-	User    User
-	Input   bool // it reads its stdin
-	TTY     bool
+	// NoEntrypoint: Command runs without the entrypoint of the image.
+	NoEntrypoint bool
+	Env          map[string]string
+	Dir          string // working directory
+	Mounts       []Mount
+	User         User
+	Input        bool // it reads its stdin
+	TTY          bool
 	// LockedMemory is how much memory it can pin for devices and network cards, in bytes. The default of
 	// engines is too little for both.
 	LockedMemory Limit
@@ -111,6 +113,9 @@ func (c Container) createArgs(p Program, envFile string, sources []string) []str
 	}
 	if p.TTY {
 		args = append(args, "--tty")
+	}
+	if p.NoEntrypoint {
+		args = append(args, "--entrypoint=")
 	}
 	return slices.Concat(args, p.Resources, []string{"--", p.Image}, p.Command)
 }

@@ -2,26 +2,104 @@ package container
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"slices"
 	"strings"
+
+	"rcd/model"
 )
 
-// Pull downloads an image unless the host has it, and writes the messages of the engine to progress. ctx
-// limits the time.
-func (c Container) Pull(ctx context.Context, image string, progress io.Writer) error {
-	id, err := c.Engine.output(ctx, "image", "inspect", "--format", "{{.Id}}", image)
-	if strings.TrimSpace(id) != "" {
-		return nil
+// Image is an image that the host has.
+type Image struct {
+	ID string // it never leads to other contents, unlike a name
+	// Digest is that of the registry from which it was downloaded, or its ID with the name of the hash.
+	Digest          string
+	Entrypoint, Cmd []string
+	Dir             string // its WORKDIR; "" if that is /
+}
+
+// Command returns what the image runs for arguments; without any, for its default ones.
+func (i Image) Command(arguments []string) []string {
+	if len(arguments) == 0 {
+		arguments = i.Cmd
 	}
-	if ctx.Err() != nil {
-		return err
+	return slices.Concat(i.Entrypoint, arguments)
+}
+
+// Pull returns the image with a name, and downloads it first if the policy requires that. It writes the
+// messages of the engine to progress. ctx limits the time.
+func (c Container) Pull(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
+	if policy != model.PullAlways {
+		image, err := c.Engine.inspect(ctx, name)
+		switch {
+		case err == nil || ctx.Err() != nil:
+			return image, err
+		case policy == model.PullNever && errors.Is(err, errNoResponse):
+			return Image{}, err
+		case policy == model.PullNever:
+			return Image{}, fmt.Errorf("the host does not have image %s, and pull is never; use --pull missing, or a host that has it", name)
+		}
 	}
+	if err := c.download(ctx, name, progress); err != nil {
+		return Image{}, err
+	}
+	return c.Engine.inspect(ctx, name)
+}
+
+// inspect returns an image of the host.
+func (e Engine) inspect(ctx context.Context, name string) (Image, error) {
+	out, err := e.output(ctx, "image", "inspect", name)
+	var all []struct {
+		ID          string
+		RepoDigests []string
+		Config      struct {
+			Entrypoint, Cmd []string
+			WorkingDir      string
+		}
+	}
+	if json.Unmarshal([]byte(out), &all) != nil || len(all) == 0 || all[0].ID == "" {
+		return Image{}, cmp.Or(err, fmt.Errorf("%s does not describe image %s", e.Name(), name))
+	}
+	found := all[0]
+	return Image{
+		ID: found.ID, Digest: digestOf(name, found.ID, found.RepoDigests), Entrypoint: found.Config.Entrypoint, Cmd: found.Config.Cmd,
+		Dir: strings.TrimSuffix(path.Clean("/"+found.Config.WorkingDir), "/"),
+	}, nil
+}
+
+// digestOf returns Image.Digest. An image has a digest for each repository that has it, as REPOSITORY@DIGEST.
+func digestOf(name, id string, digests []string) string {
+	if _, digest, pinned := strings.Cut(name, "@"); pinned {
+		return digest
+	}
+	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
+		name = name[:colon]
+	}
+	short := func(name string) string {
+		return strings.TrimPrefix(strings.TrimPrefix(name, "docker.io/"), "library/")
+	}
+	for _, prefixed := range []bool{false, true} { // Podman adds a registry to a name without one
+		for _, entry := range digests {
+			repository, digest, _ := strings.Cut(entry, "@")
+			if short(repository) == short(name) || prefixed && strings.HasSuffix(repository, "/"+name) {
+				return digest
+			}
+		}
+	}
+	return "sha256:" + strings.TrimPrefix(id, "sha256:") // Podman omits it
+}
+
+// download requests an image from its registry.
+func (c Container) download(ctx context.Context, image string, progress io.Writer) error {
 	fmt.Fprintf(progress, "rc: downloading image %s\n", image)
 	messages := &tail{Writer: progress}
-	err = c.Engine.run(ctx, messages, messages, "pull", image)
+	err := c.Engine.run(ctx, messages, messages, "pull", image)
 	switch {
 	case err == nil:
 		return nil

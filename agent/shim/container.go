@@ -16,6 +16,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -61,7 +62,20 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 	if err := c.Remove(context.Background()); err != nil {
 		failed.Faults = append(failed.Faults, swept{problem: clip(err.Error())}.faults()...)
 	}
+	s.adviseOnContainer(writer, *failed)
 	return launched{}, failed
+}
+
+// adviseOnContainer adds a line to the output of a job that would not have failed in the directory of its image.
+func (s *supervisor) adviseOnContainer(writer *spool.Writer, r Result) {
+	failed := r.End == model.EndExited && r.ExitCode != nil && *r.ExitCode != 0 || r.ProgramMissing
+	if !failed || len(r.Faults) > 0 {
+		return
+	}
+	if advice := s.directoryAdvice(); advice != "" {
+		output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
+		_, _ = io.WriteString(output, "rc: "+textfmt.Line(advice)+"\n")
+	}
 }
 
 // createContainer downloads the image of the job and creates its container. The job gets its home and
@@ -70,9 +84,10 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	f := finder{Spec: s.order.Spec, waitFor: func(string) {}, fork: syscall.ForkExec}
 	var mounts []container.Mount
 	var notice string
+	var cwd *cwdOfImage
 	err := proc.Respond("a directory of the job", launchTimeout, ctx.Done(), func() error {
 		return f.User.Do(func() (err error) {
-			if notice, err = f.find(); err == nil {
+			if notice, cwd, err = f.findInContainer(); err == nil {
 				mounts, err = f.mounts()
 			}
 			return err
@@ -88,13 +103,24 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	}()
 	output := &earlyOutput{writer: writer, board: s.board, terminal: f.Stdio == model.StdioTTY}
 	_, _ = io.WriteString(output, notice)
-	if err := c.Pull(ctx, f.Image, output); err != nil && ctx.Err() != nil {
+	image, err := f.pull(ctx, c, output)
+	if err != nil && ctx.Err() != nil {
 		return hostError{err}
 	} else if err != nil {
 		return err
 	}
+	if len(f.Command) == 0 && f.Entrypoint == "" && len(image.Command(nil)) == 0 {
+		return fmt.Errorf("image %s has no default command; submit the job with a command", f.Image)
+	}
+	in := &setting{image: image, dir: f.Cwd}
+	for _, m := range mounts {
+		in.mounts = append(in.mounts, m.Target)
+	}
+	if err := in.enter(ctx, c, s.order.Spec, cwd); err != nil {
+		return err
+	}
 	p := s.program()
-	p.Dir, p.Mounts, p.Env, p.Resources = f.Cwd, mounts, f.Env, s.placeContainer(ctx, c)
+	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
 	delete(p.Env, proc.JobIDName) // of the job that has submitted this one
 	for _, mark := range s.order.marks() {
 		name, value, _ := strings.Cut(mark, "=")
@@ -102,6 +128,9 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	}
 	if err = c.Create(ctx, p, s.dir); err != nil && !errors.Is(err, container.ErrEnvironment) {
 		err = hostError{err}
+	}
+	if err == nil {
+		s.recordImage(in)
 	}
 	return err
 }
@@ -114,10 +143,11 @@ func (s *supervisor) containerFailed(err error) *Result {
 	return &result
 }
 
-// program returns what runs in the container of the job, without its directories and environment.
+// program returns what runs in the container of the job, without its image, directories and environment.
 func (s *supervisor) program() container.Program {
 	spec := s.order.Spec
-	p := container.Program{Image: spec.Image, Command: spec.Command, Input: spec.Stdio != model.StdioLogs, TTY: spec.Stdio == model.StdioTTY}
+	p := container.Program{Input: spec.Stdio != model.StdioLogs, TTY: spec.Stdio == model.StdioTTY}
+	p.Command, p.NoEntrypoint = spec.commandInImage()
 	var limit unix.Rlimit // that of jobs on the host
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil {
 		p.LockedMemory = container.Limit{Soft: int64(limit.Cur), Hard: int64(limit.Max)} // no limit is the highest value, so -1
@@ -204,7 +234,7 @@ func openMount(path string, readOnly bool) (container.Mount, error) {
 	return container.Mount{Dir: os.NewFile(uintptr(fd), path), Target: path, ReadOnly: readOnly}, nil
 }
 
-// earlyOutput adds messages to the output of a job before its program runs.
+// earlyOutput adds messages to the output of a job while its program does not run.
 type earlyOutput struct {
 	writer   *spool.Writer
 	board    *board

@@ -14,6 +14,7 @@ type extras struct {
 	Warnings  []string    `cbor:"2,keyasint,omitempty"`
 	Derived   []string    `cbor:"3,keyasint,omitempty"`
 	Directory string      `cbor:"4,keyasint,omitempty"`
+	Outer     *Image      `cbor:"160,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -21,10 +22,10 @@ func writeExtras(dir string, s Spec) error {
 	if err := writeLimits(dir, s); err != nil {
 		return err
 	}
-	if s.Share == nil && len(s.Warnings)+len(s.Derived)+len(s.Directory) == 0 {
+	if s.Share == nil && s.Outer == nil && len(s.Warnings)+len(s.Derived)+len(s.Directory) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -32,7 +33,7 @@ func writeExtras(dir string, s Spec) error {
 func readExtras(dir string, s *Spec) {
 	var e extras
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
-		s.Share, s.Warnings, s.Derived, s.Directory = e.Share, e.Warnings, e.Derived, e.Directory
+		s.Share, s.Warnings, s.Derived, s.Directory, s.Outer = e.Share, e.Warnings, e.Derived, e.Directory, e.Outer
 	}
 	readLimits(dir, s)
 }

@@ -168,5 +168,8 @@ func readResult(dir string) (r Result, err error) {
 	if err == nil && r.End == model.EndSignaled && readRecord(dir, victimName, kindVictim, &use) == nil {
 		r.setVictim(use) // the shim is of a build that does not read this record
 	}
+	if err == nil {
+		r.UsedImage = ImageOf(dir).Report()
+	}
 	return r, err
 }

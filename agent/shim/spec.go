@@ -67,6 +67,10 @@ type Spec struct {
 	Directory string `cbor:"-"`
 
 	Limits Limits `cbor:"-"`
+
+	// Outer is the image of the job that this one runs inside, if both name the same; else nil. This job then
+	// uses it without its entrypoint.
+	Outer *Image `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }
@@ -90,7 +94,7 @@ func (s Spec) check() error {
 		return fmt.Errorf("%w: no job number", ErrSpec)
 	case s.Kind > model.KindCopy:
 		return fmt.Errorf("%w: kind %d", ErrSpec, s.Kind)
-	case s.Kind != model.KindHold && (len(s.Command) == 0 || s.Command[0] == ""):
+	case s.Kind != model.KindHold && (len(s.Command) == 0 || s.Command[0] == "") && (s.Image == "" || !s.MayOmitCommand()):
 		return fmt.Errorf("%w: no command", ErrSpec)
 	case s.Stdio > model.StdioStdin:
 		return fmt.Errorf("%w: stdio %d", ErrSpec, s.Stdio)

@@ -53,6 +53,7 @@ type supervisor struct {
 	usage    usage
 	// containerPID is the first process of the container, as the engine reports it; 0 without one.
 	containerPID int
+	setting      *setting // of its container; nil until that exists
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.
 	terminated atomic.Bool
 }
@@ -152,6 +153,7 @@ func (s *supervisor) supervise(started func()) Result {
 	result := s.watch(job.id, p, started)
 	job.hangUp()
 	p.finish()
+	s.adviseOnContainer(writer, result)
 	if err := closeOutput(s.dir, writer); err != nil {
 		s.log.Error("failed to close the spool", "err", err)
 	}

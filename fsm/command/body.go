@@ -75,6 +75,8 @@ type JobStart struct {
 	MasterPort    uint32 `cbor:"6,keyasint,omitempty"`
 	// Directory is as in model.Job.
 	Directory string `cbor:"7,keyasint,omitempty"`
+	// UsedImage is as in model.Job.
+	UsedImage *model.UsedImage `cbor:"163,keyasint,omitempty"`
 }
 
 // JobFinish reports the result of a job.

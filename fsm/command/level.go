@@ -25,6 +25,10 @@ const levelRacks = 3
 // LevelBundles is the feature level at which jobs can have a bundle, and hosts report their directories.
 const LevelBundles = 3
 
+// LevelImageOptions is the feature level at which jobs can have the options of model.JobSpec.HasImageOptions, and
+// hosts report the images that they have used.
+const LevelImageOptions = 3
+
 // LevelArrays is the feature level at which an array can have a template, and be killed as a whole.
 const LevelArrays = 3
 
@@ -42,6 +46,9 @@ func Level(body any) uint32 {
 			return LevelArrays
 		}
 	case *JobEnqueue:
+		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasImageOptions() }) {
+			return LevelImageOptions
+		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return len(s.After) > 0 }) {
 			return LevelAfter
 		}
@@ -61,6 +68,9 @@ func Level(body any) uint32 {
 		if b.Directory != "" {
 			return LevelBundles
 		}
+		if b.UsedImage != nil {
+			return LevelImageOptions
+		}
 	case *AgentRegister:
 		if len(b.Slots) > 0 || b.OnlySlots {
 			return LevelSlots
@@ -69,6 +79,9 @@ func Level(body any) uint32 {
 	case *JobFinish:
 		if b.Directory != "" {
 			return LevelBundles
+		}
+		if b.UsedImage != nil {
+			return LevelImageOptions
 		}
 		hardware = b.Used != nil || slices.ContainsFunc(b.Faults, func(f model.Fault) bool { return f.Check != model.CheckNone })
 	case *DeviceFault:
@@ -99,8 +112,9 @@ func Lower(body any, level uint32) {
 		b.Faults, b.Replaced = nil, nil   // the host sends its faults again
 		b.Slots, b.OnlySlots = nil, false // the leader adds them when the level has risen
 	case *JobStart:
-		b.Directory = ""
+		b.Directory, b.UsedImage = "", nil
 	case *JobFinish:
+		b.UsedImage = nil
 		b.Used, b.Directory, b.Faults = nil, "", slices.Clone(b.Faults)
 		for i := range b.Faults {
 			b.Faults[i].Check = model.CheckNone

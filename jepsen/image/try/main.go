@@ -8,6 +8,7 @@
 //	size                     print the size of the terminal
 //	signals N                print SIGTERM, SIGUSR1 and SIGWINCH until N SIGTERM have arrived
 //	allocate N               use N MiB of memory until the end
+//	-c LINE                  print the line, in place of a shell
 //	exit N                   exit with this code
 package main
 
@@ -35,6 +36,8 @@ func main() {
 		switch step := next(); step {
 		case "print":
 			fmt.Println(next())
+		case "-c":
+			fmt.Println("shell:", next())
 		case "error":
 			fmt.Fprintln(os.Stderr, next())
 		case "env":

@@ -1,0 +1,152 @@
+package shim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+	"unicode"
+
+	"rcd/agent/container"
+	"rcd/agent/proc"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// A job with a command starts in a directory of the host, but many images expect their own. This file
+// explains a failure that has this cause.
+
+const (
+	// adviceTimeout limits how long the search for the cause keeps the devices of a failed job.
+	adviceTimeout = 10 * time.Second
+	// mostSuspects limits the files that are searched in the image. Each needs a request to the engine.
+	mostSuspects = 6
+)
+
+// directoryAdvice returns what to do if a job has failed because it has not started in the directory of its
+// image, or "". Its container must have been removed.
+func (s *supervisor) directoryAdvice() string {
+	in, spec := s.setting, s.order.Spec
+	if in == nil || in.image.Dir == "" || in.inImage && in.dir == in.image.Dir {
+		return ""
+	}
+	own := in.image.Dir
+	if hiding := in.hiding(own); hiding != "" && (hiding != path.Clean(in.dir) || hiding == spec.Home) {
+		return "" // another working directory would not reveal it
+	}
+	words, whole := spec.commandInImage()
+	if !whole {
+		words = in.image.Command(words)
+	}
+	files, usesOwn := suspects(words, own, path.Clean(in.dir) == own)
+	if len(files) == 0 && !usesOwn {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), adviceTimeout)
+	defer cancel()
+	files, option, err := in.onHost(ctx, spec, files)
+	if err != nil {
+		return ""
+	}
+	c := *spec.Container
+	c.Engine.Env = append(s.order.marks(), c.Engine.Env...)
+	switch file := in.onlyInOwnDir(ctx, c, files); {
+	case file != "" && path.Clean(in.dir) == own:
+		return fmt.Sprintf("%s is in %s of the image, but the job has started in %[2]s of the host; to start in the image, use %s", file, own, option)
+	case file != "":
+		return fmt.Sprintf("%s is in %s of the image, but the job has started in %s; to start in the image, use %s", file, own, in.dir, option)
+	case usesOwn && spec.Cwd == "":
+		return fmt.Sprintf("the job has started in %s, not in %s as with docker run; if it needs files of that directory, use %s", in.dir, own, option)
+	}
+	return ""
+}
+
+// onHost returns those of the files that a working directory of the host does not have, and the option with
+// which the job would start in the directory of its image.
+func (s *setting) onHost(ctx context.Context, spec Spec, files []string) (missing []string, option string, err error) {
+	f, cwd := finder{Spec: spec, fork: syscall.ForkExec}, s.image.Dir
+	files = slices.Clone(files)
+	err = proc.Respond("a directory of the job", adviceTimeout, ctx.Done(), func() error {
+		return f.User.Do(func() error {
+			files = slices.DeleteFunc(files, func(file string) bool {
+				_, err := os.Lstat(path.Join(s.dir, file))
+				return s.hiding(s.dir) != "" && !errors.Is(err, fs.ErrNotExist)
+			})
+			if f.enter(cwd) == nil {
+				cwd = model.ImageDirPrefix + cwd
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return files, "--cwd " + textfmt.ShellWord(cwd), nil
+}
+
+// onlyInOwnDir returns the first of the files that is in the directory which the image names, or "". If the
+// job has started in another directory of the image, that must not have the file.
+func (s *setting) onlyInOwnDir(ctx context.Context, c container.Container, files []string) string {
+	if len(files) == 0 {
+		return ""
+	}
+	dirs := []string{s.image.Dir}
+	if s.hiding(s.dir) == "" {
+		dirs = append(dirs, s.dir)
+	}
+	var paths []string
+	for _, file := range files {
+		for _, dir := range dirs {
+			paths = append(paths, path.Join(dir, file))
+		}
+	}
+	found, err := c.Has(ctx, s.image, paths...)
+	if err != nil {
+		_ = c.Remove(context.Background()) // it has never run, so the devices are free in any case
+		return ""
+	}
+	for i, file := range files {
+		if in := found[i*len(dirs):][:len(dirs)]; in[0] && !slices.Contains(in[1:], true) {
+			return file
+		}
+	}
+	return ""
+}
+
+// projectFiles are the files that programs read from their working directory without an argument.
+var projectFiles = map[string]string{"make": "Makefile", "npm": "package.json", "yarn": "package.json", "poetry": "pyproject.toml", "uv": "pyproject.toml"}
+
+// suspects returns the relative paths that a command line seems to need, also in a line for a shell. usesOwn:
+// it names an absolute path in the directory own. If that directory is hidden, these paths are suspects, too.
+func suspects(command []string, own string, hidden bool) (files []string, usesOwn bool) {
+	words := strings.FieldsFunc(strings.Join(command, " "), func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`;&|<>()'"=`, r) })
+	for i, word := range words {
+		module, _, isApp := strings.Cut(word, ":") // main:app of uvicorn and gunicorn
+		switch {
+		case path.IsAbs(word):
+			if !inDir(word, own) {
+				continue
+			}
+			if usesOwn = true; hidden {
+				files = append(files, "."+strings.TrimPrefix(path.Clean(word), own))
+			}
+		case projectFiles[word] != "":
+			files = append(files, projectFiles[word])
+		case i == 0 && !strings.Contains(word, "/"): // it is found in PATH
+		case strings.HasPrefix(word, "-") || strings.Contains(word, "://") || !strings.ContainsFunc(word, unicode.IsLetter):
+		case isApp || i > 0 && words[i-1] == "-m":
+			if top, _, _ := strings.Cut(module, "."); top != "" {
+				files = append(files, top+".py", top)
+			}
+		case strings.ContainsAny(word, "./"):
+			files = append(files, word)
+		}
+	}
+	return files[:min(len(files), mostSuspects)], usesOwn
+}
