@@ -86,8 +86,8 @@ func (v *againCmd) check(a *app) error {
 	case len(v.Command) > 0: // a second ID must not become the command
 		_, err := a.program(v.Command)
 		return cmp.Or(err, refuse(fmt.Sprintf("unexpected argument %.60q; give one ID, and another command after --", v.Command[0])))
-	case shellLine(a.command) != "":
-		return refuse(shellLine(a.command))
+	case shellLine(v.withEntrypoint(a.command)) != "":
+		return refuse(shellLine(v.withEntrypoint(a.command)))
 	}
 	return cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckSync(v.Sync))
 }
@@ -107,6 +107,7 @@ func (v *againCmd) changes(a *app) (*job.Again, error) {
 		Priority: ifGiven(a, "priority", int(v.Priority)), Retries: ifGiven(a, "retries", v.Retries),
 		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), IdleTimeout: ifGiven(a, "idle-timeout", v.IdleTimeout),
 		Image: ifGiven(a, "image", v.Image), Mounts: ifGiven(a, "mount", slices.DeleteFunc(v.Mount, func(dir string) bool { return dir == "" })),
+		Entrypoint: v.Entrypoint, Pull: ifGiven(a, "pull", v.Pull),
 		DeviceID: v.Device, Selector: v.Select, GPUs: ifGiven(a, "gpus", v.GPUs), Count: int(v.Count), Hosts: int(v.Hosts),
 		MemoryBytes: ifGiven(a, "mem", memory), CPUs: ifGiven(a, "cpus", v.CPUs),
 		NoWait: v.NoWait && v.In == "", RequestID: v.RequestID,

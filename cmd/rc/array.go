@@ -76,7 +76,7 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	if v.each, err = array.ParseEach(v.Each, os.Stdin); err != nil {
 		return err
 	}
-	fixed := map[string][]string{"--cwd": {v.Cwd}, "--name": {v.Name}, "--device": {v.Device}, "--select": {v.Select}, "--image": {v.Image}, "--mount": v.Mount}
+	fixed := map[string][]string{"--cwd": {v.Cwd}, "--name": {v.Name}, "--device": {v.Device}, "--select": {v.Select}, "--image": {v.Image}, "--mount": v.Mount, "--entrypoint": v.withEntrypoint(nil)}
 	for _, flag := range slices.Sorted(maps.Keys(fixed)) {
 		if err := v.each.CheckUnreplaced(flag, fixed[flag]...); err != nil {
 			return err

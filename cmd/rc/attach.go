@@ -189,17 +189,14 @@ func (r *runner) terminal(control control) (client.StreamEnd, error) {
 	return end, err
 }
 
-// shell is the default command of a job with a terminal.
-var shell = []string{"sh", "-c", "if command -v bash >/dev/null 2>&1; then exec bash -i; fi; exec sh -i"}
-
 // setTerminal sets the default command, and the type and size of the local
 // terminal in env. It fails if stdin is not a terminal.
 func (v *runCmd) setTerminal(a *app, env map[string]string) error {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		return &failure.Usage{Text: "--tty requires a terminal on stdin; without --tty, rc " + a.verb + " prints the output of the command"}
 	}
-	if len(v.Command) == 0 {
-		v.Command = shell
+	if len(v.withEntrypoint(v.Command)) == 0 {
+		v.Command = model.ShellCommand
 	}
 	usual := map[string]string{"TERM": human.FirstOf(a.env("TERM"), term.TerminalType), model.DetachTimeoutEnv: human.FirstOf(v.DetachTimeout, detachTimeout)}
 	if cols, rows, ok := term.TerminalSize(); ok {

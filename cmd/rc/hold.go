@@ -61,7 +61,7 @@ func (v *holdCmd) Run(a *app) error {
 	return h.run(v.Detach, r.Complete(client.SubmitOptions{
 		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
 		DeviceID: v.Device, Selector: v.Select, Kind: describe.KindHold, Reason: v.Reason, Count: int(v.Count),
-		Name: v.Name, MaxRuntime: v.TTL, NoWait: v.NoWait, Image: v.Image, Mounts: v.Mount, Notify: r.notify,
+		Name: v.Name, MaxRuntime: v.TTL, NoWait: v.NoWait, Image: v.Image, Mounts: v.Mount, Entrypoint: v.Entrypoint, Pull: v.Pull, Notify: r.notify,
 	}))
 }
 

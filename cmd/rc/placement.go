@@ -30,8 +30,23 @@ type placementFlags struct {
 
 // containerFlags run a command in a container on the device host.
 type containerFlags struct {
-	Image string   `placeholder:"IMAGE" help:"Run the command in this container image, with docker or podman on the host."`
-	Mount []string `placeholder:"DIR[:ro]" sep:"none" help:"With --image: give the container this directory of the host. Can be repeated."`
+	Image      string   `placeholder:"IMAGE" help:"Run the command in this container image, with docker or podman on the host."`
+	Mount      []string `placeholder:"DIR[:ro]" sep:"none" help:"With --image: give the container this directory of the host. Can be repeated."`
+	Entrypoint *string  `placeholder:"PROGRAM" help:"Replace the entrypoint of the image; '' removes it."`
+	Pull       string   `placeholder:"WHEN" help:"Download the image: always, missing (the default) or never."`
+}
+
+// withEntrypoint returns a command after the program of --entrypoint, if there is one.
+func (v *containerFlags) withEntrypoint(command []string) []string {
+	if v.Entrypoint == nil || *v.Entrypoint == "" {
+		return command
+	}
+	return append([]string{*v.Entrypoint}, command...)
+}
+
+// hasProgram reports whether a job needs no command.
+func (v *containerFlags) hasProgram() bool {
+	return v.Entrypoint == nil && v.Image != "" || v.withEntrypoint(nil) != nil
 }
 
 // amount is a flag with a number from 1; 0 if it is not given.

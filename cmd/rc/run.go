@@ -85,14 +85,14 @@ func (v *runCmd) check() (map[string]string, error) {
 		return refuse("--tty cannot be combined with --hosts; a terminal has one host")
 	case v.DetachTimeout != "" && !v.TTY:
 		return refuse("--detach-timeout requires --tty")
-	case len(v.Command) == 0 && v.exec && !v.TTY:
+	case len(v.Command) == 0 && v.exec && !v.TTY && !v.hasProgram():
 		return refuse("no command given; add it after --, or use --tty for a shell")
-	case len(v.Command) == 0 && !v.Explain && !v.TTY:
+	case len(v.Command) == 0 && !v.Explain && !v.TTY && !v.hasProgram():
 		return refuse("no command given; add it after --")
 	case v.NoStdin && v.TTY:
 		return refuse("--tty cannot be combined with --no-stdin")
 	}
-	if text := shellLine(v.Command); text != "" {
+	if text := shellLine(v.withEntrypoint(v.Command)); text != "" {
 		return refuse("%s", text)
 	}
 	if v.In == "" {
@@ -189,6 +189,7 @@ func (v *runCmd) Run(a *app) error {
 		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
+		Entrypoint: v.Entrypoint, Pull: v.Pull,
 	})
 	if !v.Detach && r.Session == 0 {
 		o.QueueSession = job.QueueSession

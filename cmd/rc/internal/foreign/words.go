@@ -71,7 +71,7 @@ var Flags = []Entry{
 	{"run exec", "--volume -v --volumes-from --container-mounts", "use --mount with --image"},
 	{"run exec", "--container --container-image", "use --image"},
 	{"run exec", "--rm", "leave it out, because containers are always removed"},
-	{"run exec", "--entrypoint --command --wrap", "put the command after --"},
+	{"run exec", "--command --wrap", "put the command after --"},
 	{"run exec", "--user -u --uid", "the host chooses the account of a job; --as sets only the submitter name"},
 	{"run hold", "--gres -G --gpus-per-node --gpus-per-task --gpu", "use --gpus, such as --gpus 2"},
 	{"run", "--nodes -N", "use --hosts"},

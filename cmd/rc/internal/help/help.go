@@ -168,7 +168,7 @@ func flagName(flag *kong.Flag) string {
 var topics = []struct{ title, flags string }{
 	{"Devices", "device select gpus count hosts mem cpus in explain stale"},
 	{"Environment", "sync cwd env unset"},
-	{"Container", "image mount"},
+	{"Container", "image mount entrypoint pull"},
 	{"Time limits", "ttl max-runtime idle-timeout grace-signal detach-timeout session session-timeout"},
 	{"Waiting", "priority after after-any timeout no-wait retries request-id"},
 	{"Arrays", "each failed at-once max-fails"},

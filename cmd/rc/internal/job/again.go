@@ -35,6 +35,7 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 		r.emit(Warning{Text: fmt.Sprintf("%s waited for %s; without --after, it now waits for no other job", a.ID, strings.Join(parents, ", "))})
 	}
 	o := client.SubmitOptions{Command: earlier.Command, NoWait: a.Changes.NoWait, RequestID: a.Changes.RequestID}
+	o.Image, o.Entrypoint = earlier.Image, earlier.Entrypoint // they may stand for the command
 	if r.Files != "" {
 		if o.Cwd = earlier.Cwd; a.Changes.Cwd != nil {
 			o.Cwd = *a.Changes.Cwd

@@ -44,13 +44,16 @@ func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
 		return o
 	}
 	o.Bundle, o.ClientCwd = &wire.Bundle{ID: bundle.Sum{}.String()}, ""
-	if !path.IsAbs(o.Cwd) {
+	if !outsideFiles(o.Cwd) {
 		if o.Cwd = path.Clean(filepath.ToSlash(o.Cwd)); o.Cwd == "." {
 			o.Cwd = ""
 		}
 	}
 	return o
 }
+
+// outsideFiles reports whether a working directory is not relative to the files of its job.
+func outsideFiles(cwd string) bool { return path.IsAbs(cwd) || model.InImage(cwd) }
 
 // submitWithFiles stores the files, unless RunInside has done that, and submits the job.
 func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
@@ -278,7 +281,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "on several hosts"
 	case r.hold != "":
 		needs = "inside a hold or a job"
-	case o.Cwd != "" && !path.IsAbs(o.Cwd):
+	case o.Cwd != "" && !outsideFiles(o.Cwd):
 		needs = "with a relative working directory"
 	}
 	if needs != "" {
@@ -304,7 +307,7 @@ const maxLinks = 40
 
 // checkCwd returns an error if the job could not start in cwd, a directory of the tree.
 func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
-	if cwd == "" || path.IsAbs(cwd) {
+	if cwd == "" || outsideFiles(cwd) {
 		return nil
 	}
 	manifest, err := bundle.DecodeManifest(tree.Manifest)
