@@ -33,6 +33,7 @@ type AgainArgs struct {
 	MaxFails   *int              `json:"max_fails,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
 	After      []string          `json:"after,omitempty" jsonschema:"As in run. The earlier ones do not apply."`
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
+	ContainerArgs
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
 }
@@ -66,7 +67,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		}
 		c.MemoryBytes = &size
 	}
-	return &job.Again{ID: in.Job, Changes: c, Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
+	return &job.Again{ID: in.Job, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
 }
 
 // check refuses a job that the tool run would not submit.

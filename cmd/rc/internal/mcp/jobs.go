@@ -185,6 +185,7 @@ type RunArgs struct {
 	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in."`
+	ContainerArgs
 	ArrayArgs
 	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
 	AfterAny []string `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
@@ -210,6 +211,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		return nil, err
 	}
 	place := in.placement()
+	place.Image = in.Image
 	if in.In != "" {
 		place.Count = in.GPUs // for Validate to refuse
 	} else if err := place.Complete(); err != nil {
@@ -222,12 +224,12 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if err != nil {
 		return nil, err
 	}
-	request := client.SubmitOptions{
+	request := in.with(client.SubmitOptions{
 		NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
 		After: in.After, AfterAny: in.AfterAny,
-	}
+	})
 	if err := cmp.Or(job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
 	}
@@ -311,6 +313,7 @@ func (t *Tools) enter(ctx context.Context, name string, wait time.Duration) (*wi
 
 type HoldArgs struct {
 	PlaceArgs
+	ContainerArgs
 	TTL    string `json:"ttl" jsonschema:"Time limit of the hold, such as 2h."`
 	Reason string `json:"reason" jsonschema:"Why you need the device. Other users see it."`
 	Name   string `json:"name,omitempty" jsonschema:"Short name that lists show."`
@@ -323,6 +326,7 @@ type HoldArgs struct {
 func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*Answer, error) {
 	wait := in.WaitArgs
 	place := in.placement()
+	place.Image = in.Image
 	ttl, err := timeArg("ttl", in.TTL)
 	memory, badMemory := in.memory()
 	if err == nil {
@@ -339,10 +343,10 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 		if !in.Keep {
 			h.Session = job.DefaultSession
 		}
-		if err := h.Submit(h.Complete(client.SubmitOptions{
+		if err := h.Submit(h.Complete(in.with(client.SubmitOptions{
 			DeviceID: place.Device, Selector: place.Select, Count: place.Count, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
 			Kind: describe.KindHold, Name: in.Name, Reason: in.Reason, MaxRuntime: ttl, RequestID: o.requestID,
-		})); err != nil {
+		}))); err != nil {
 			return err
 		}
 		placed(h.Job.ID)
