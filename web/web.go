@@ -386,20 +386,29 @@ func cookie(r *http.Request, token string, maxAge int) *http.Cookie {
 //go:embed static
 var static embed.FS
 
-// Stylesheet returns the style of the pages, for other pages that look like them.
+//go:embed style
+var style embed.FS
+
+// Stylesheet returns the style of the pages, for other pages that look like them. It consists of the
+// files in style, in the order of their names.
 func Stylesheet() string {
-	data, err := static.ReadFile("static/style.css")
-	if err != nil {
-		panic("web: " + err.Error()) // it is embedded
+	var all strings.Builder
+	files, _ := style.ReadDir("style") // embedded files can be read
+	for _, f := range files {
+		data, _ := style.ReadFile("style/" + f.Name())
+		all.Write(data)
 	}
-	return string(data)
+	return all.String()
 }
 
 // asset serves a file of static. A browser asks each time whether it has changed.
 func asset(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	data, err := fs.ReadFile(static, "static/"+name)
-	if name == "colours.css" {
+	switch name {
+	case "style.css":
+		data, err = []byte(Stylesheet()), nil
+	case "colours.css":
 		data, err = colours(), nil
 	}
 	if err != nil {
