@@ -23,6 +23,8 @@ type LogFilter struct {
 	Host   string
 	Kind   string    // of the command, such as job.kill, its first part, such as job, or an operation; see ParseKind
 	After  time.Time // by the clock of the leader
+
+	NoRoutine bool // omit the lines that are routine, see wire.RaftEntry
 }
 
 // ParseJob sets Job to the number in a job ID, or to 0 for "".
@@ -105,18 +107,23 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 	if applied {
 		records = eventlog.OfEntry(eventlog.All(events), entry.Index)
 	}
+	if f.NoRoutine && onlyRoutine(entry, records) {
+		return nil
+	}
 	lines := entryLines(entry)
 	var selected []wire.RaftEntry
 	for i, line := range lines {
-		wanted := !f.about() || line.body != nil && f.names(reflect.ValueOf(line.body))
+		wanted := !f.about() || line.cmd.Body != nil && f.names(reflect.ValueOf(line.cmd.Body))
 		if applied && line.Decision == "" {
 			line.Decision = audit.About(decisions, entry.Index, line.Position)
 		}
 		ofKind, omitted := f.selectsCommand(line.RaftEntry), 0
+		var own []*eventlog.Record
 		for _, r := range records {
 			if r.Command != i && (i < len(lines)-1 || r.Command < i) {
 				continue
 			}
+			own = append(own, r)
 			if len(line.Effects) >= maxEffects && r.OfJobs() && (f.Job == 0 || r.Job != f.Job) {
 				omitted++
 			} else if text := r.Sentence(); text != "" {
@@ -128,7 +135,10 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 		if omitted > 0 {
 			line.Effects = append(line.Effects, fmt.Sprintf("and %d more", omitted))
 		}
-		if wanted && ofKind {
+		if !wanted || !ofKind {
+			continue
+		}
+		if line.Text, line.Routine = line.inWords(own); !line.Routine || !f.NoRoutine {
 			selected = append(selected, line.RaftEntry)
 		}
 	}
@@ -137,7 +147,7 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 
 // parseLogFilter reads the filter of a request, and the index at which the list starts.
 func parseLogFilter(q *query) (f LogFilter, start uint64, err error) {
-	f = LogFilter{Device: q.Get("device"), Host: q.Get("host")}
+	f = LogFilter{Device: q.Get("device"), Host: q.Get("host"), NoRoutine: !q.bool("routine", true)}
 	start, err = f.ParseSince(q.Get("since"), time.Now())
 	if next := q.int("index", 0, math.MaxInt64, 0); next > 0 {
 		start = uint64(next)

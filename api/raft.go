@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -52,8 +53,12 @@ func (s *server) raftLog(w http.ResponseWriter, r *http.Request, _ Identity) err
 	q := queryOf(r)
 	n := int(q.int("n", 1, maxEntries, defaultEntries))
 	filter, since, err := parseLogFilter(q)
-	if err != nil {
+	newest := q.bool("newest", false)
+	if err = cmp.Or(err, q.err); err != nil {
 		return err
+	}
+	if newest {
+		return s.newestLog(w, r, filter, since, n)
 	}
 	filtered := filter != LogFilter{}
 	if filtered { // search a page, from the start of the log
@@ -106,7 +111,7 @@ const (
 // logLine is a command of the log, or an entry without commands.
 type logLine struct {
 	wire.RaftEntry
-	body any // of the command; nil if it is not known
+	cmd command.Command // without a body if it is not known
 }
 
 // entryLines returns one line for each command of a Raft log entry, in order, or one line for an
@@ -118,6 +123,7 @@ func entryLines(entry inspect.Entry) []logLine {
 		line.Summary = oneLine(shown("", reflect.ValueOf(entry.Members)), maxSummary)
 	}
 	line.Time = logTime(entry.Appended)
+	line.Text, line.Routine = entryWords(entry)
 	if entry.Kind != inspect.Command {
 		return []logLine{line}
 	}
@@ -137,7 +143,7 @@ func entryLines(entry inspect.Entry) []logLine {
 		if err != nil {
 			one.Summary = fmt.Sprintf("cannot be decoded (%d bytes): %v", len(raw), err)
 		} else {
-			one.Kind, one.Summary, one.body = cmd.Kind.String(), summary(cmd), cmd.Body
+			one.Kind, one.Summary, one.cmd = cmd.Kind.String(), summary(cmd), cmd
 		}
 		if decoded.Term != entry.Term {
 			one.Decision = string(command.StaleEpoch)

@@ -81,7 +81,10 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 }
 
 func periodOf(j *model.Job, startMS int64) wire.Period {
-	p := wire.Period{Kind: wire.PeriodJob, Start: wireTime(startMS), JobID: j.ID(), Submitter: j.Submitter}
+	p := wire.Period{Kind: wire.PeriodJob, Start: wireTime(startMS), JobID: j.ID(), Submitter: j.Submitter, Name: j.Name}
+	if j.State.Terminal() {
+		p.State, p.Code, p.Message = j.State.String(), j.EndCode().String(), oneLine(j.EndText(), maxShownText)
+	}
 	if j.Kind == model.KindHold {
 		p.Kind, p.Reason = wire.PeriodHold, j.Note
 	}

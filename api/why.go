@@ -10,6 +10,7 @@ import (
 	"rcd/api/internal/audit"
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -194,7 +195,7 @@ func (v *view) jobSentence(job *model.Job) string {
 		}
 		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; "))
 	}
-	return text + " is " + job.State.String() + " on " + cmp.Or(strings.Join(job.Devices, " and "), job.Host)
+	return text + " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host)
 }
 
 // deviceSentence describes the present state of a device.

@@ -54,6 +54,10 @@ type LogOptions struct {
 
 	Job, Device, Host string // only commands about this job, device or host
 	Kind              string // only commands of this kind, such as job.kill or job
+
+	NoRoutine bool // omit routine commands, see wire.RaftEntry
+	// Newest searches backwards for the last N commands that the filters select. The next page is then older.
+	Newest bool
 }
 
 // RaftLog returns entries of the node's log, oldest first. With a filter, it returns a page of them.
@@ -66,6 +70,12 @@ func (c *Client) RaftLog(ctx context.Context, nodeID string, o LogOptions) (*wir
 	}
 	if o.N > 0 {
 		q.Set("n", strconv.Itoa(o.N))
+	}
+	if o.NoRoutine {
+		q.Set("routine", "false")
+	}
+	if o.Newest {
+		q.Set("newest", "true")
 	}
 	return ask[wire.RaftLog](ctx, c, nodeID, "/v1/raft/log?"+q.Encode())
 }

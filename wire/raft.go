@@ -180,6 +180,10 @@ type RaftEntry struct {
 	// Effects are the changes by the command, each in words. Those of the last command of an entry
 	// include the jobs that the scheduler placed after it.
 	Effects []string `json:"effects,omitempty"`
+	// Text is the command and its main effects in one line, for people.
+	Text string `json:"text,omitempty"`
+	// Routine: hosts or controllers send such commands all the time, and this one has changed no job, device or host.
+	Routine bool `json:"routine,omitempty"`
 }
 
 // RaftLog is the response to GET /v1/raft/log, oldest entry first.

@@ -33,6 +33,11 @@ type Period struct {
 	Reason string `json:"reason,omitempty"`
 	// IdleSince is set while the GPUs of a running job are idle.
 	IdleSince *time.Time `json:"idle_since,omitempty"`
+	Name      string     `json:"name,omitempty"` // of the job
+	// State, Code and Message are as in Job, and only set after its end. Message is cut after 200 bytes.
+	State   string `json:"state,omitempty"`
+	Code    string `json:"code,omitempty"`
+	Message string `json:"message,omitempty"`
 }
 
 // PeriodKind is the kind of a period.

@@ -2,9 +2,9 @@ package eventlog
 
 import (
 	"cmp"
-	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -24,7 +24,7 @@ func (r *Record) Sentence() string {
 		if r.Device == "" { // a copy
 			return job + " was assigned to " + r.Host
 		}
-		return job + " was assigned to " + strings.Join(r.Devices(), " and ")
+		return job + " was assigned to " + textfmt.DeviceRanges(r.Devices())
 	case command.EventJobRequeued:
 		return job + " returned to the queue"
 	case command.EventJobStarted:
@@ -50,7 +50,7 @@ func (r *Record) Sentence() string {
 	case command.EventHoldEnding:
 		return job + " reaches its time limit soon"
 	case command.EventJobAdopted:
-		return r.Host + " reported that it runs " + job + " on " + strings.Join(r.Devices(), " and ") + ", which a lost lease table had placed there"
+		return r.Host + " reported that it runs " + job + " on " + textfmt.DeviceRanges(r.Devices()) + ", which a lost lease table had placed there"
 	case command.EventGeneration:
 		return "a new generation of the lease table began: " + r.Reason
 	case command.EventDeviceState:

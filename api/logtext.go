@@ -1,0 +1,276 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/api/internal/eventlog"
+	"rcd/fsm/command"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/raftnode/inspect"
+	"rcd/wire"
+)
+
+// maxClauses is the number of effects in the text of a command after which the others are only counted.
+const maxClauses = 4
+
+// routineKinds are the commands that hosts and controllers send all the time. One of them is of interest only
+// if it has a notable event.
+var routineKinds = []command.Kind{
+	command.KindLabelsReplace, command.KindSheetPut, command.KindSweep, command.KindRecover, command.KindCheckpoint,
+	command.KindJobPrune, command.KindWebhooksSent, command.KindMemberPut, command.KindBackupPart,
+}
+
+// notable reports whether an event adds something to the words for its command.
+func notable(r *eventlog.Record) bool {
+	switch r.Kind {
+	case command.EventLabels, command.EventSheets, command.EventMembers, command.EventSettings, command.EventJobQueued:
+		return false
+	}
+	return r.Sentence() != ""
+}
+
+// onlyRoutine reports whether all commands of an entry are routine, without the cost of decoding them.
+func onlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
+	decoded, err := command.DecodeEntry(entry.Data)
+	other := func(raw []byte) bool { return !slices.Contains(routineKinds, command.KindOf(raw)) }
+	return err == nil && !slices.ContainsFunc(decoded.Commands, other) && !slices.ContainsFunc(records, notable)
+}
+
+// inWords returns the fields Text and Routine of a line whose command has caused these events.
+func (line logLine) inWords(records []*eventlog.Record) (text string, routine bool) {
+	if line.cmd.Body == nil {
+		return line.Text, line.Routine
+	}
+	text, byClient := commandWords(line.cmd, records)
+	routine = slices.Contains(routineKinds, line.cmd.Kind) && !slices.ContainsFunc(records, notable)
+	switch line.Decision {
+	case "", wire.DecisionAccepted:
+	case wire.DecisionRepeated:
+		return text + " (repeated, without an effect)", true
+	default:
+		return text + " (refused: " + strings.ReplaceAll(line.Decision, "_", " ") + ")", routine
+	}
+	clauses := effectWords(line.cmd.Kind, records)
+	if byClient || len(clauses) == 0 {
+		clauses = slices.Insert(clauses, 0, text)
+	}
+	return strings.Join(clauses, "; "), routine
+}
+
+// effectWords returns the sentences of the events of a command, without those that repeat it. Devices to which
+// the same has happened share a sentence.
+func effectWords(kind command.Kind, records []*eventlog.Record) []string {
+	type clause struct {
+		before, after string // the devices
+		devices       []string
+	}
+	var clauses []clause
+	more := 0
+	for _, r := range records {
+		if !notable(r) || implied(kind, r) {
+			continue
+		}
+		c := clause{before: r.Sentence()}
+		if before, after, named := strings.Cut(c.before, r.Device); named && r.Job == 0 && r.Device != "" {
+			c = clause{before, after, []string{r.Device}}
+		}
+		if i := slices.IndexFunc(clauses, func(other clause) bool { return other.before == c.before && other.after == c.after }); i >= 0 {
+			clauses[i].devices = append(clauses[i].devices, c.devices...)
+		} else if len(clauses) < maxClauses {
+			clauses = append(clauses, c)
+		} else {
+			more++
+		}
+	}
+	var texts []string
+	for _, c := range clauses {
+		texts = append(texts, oneLine(c.before+textfmt.DeviceRanges(c.devices)+c.after, maxSummary))
+	}
+	if more > 0 {
+		texts = append(texts, "and "+textfmt.Count(more, "more change"))
+	}
+	return texts
+}
+
+// implied reports whether an event only says what the words for a command of this kind say.
+func implied(kind command.Kind, r *eventlog.Record) bool {
+	switch r.Kind {
+	case command.EventKillRequested:
+		return kind == command.KindJobKill || kind == command.KindLeaseRelease
+	case command.EventHostDrained, command.EventHostUndrained:
+		return kind == command.KindHostDrain
+	case command.EventDeviceState: // a device is ready after its job
+		ready := r.Shown != nil && r.Shown.Device.State == model.DeviceReady.String() && r.Shown.Suspect == "" && r.Change() == ""
+		return ready && (kind == command.KindJobFinish || kind == command.KindHostDrain || r.OfSlot())
+	}
+	return false
+}
+
+// commandWords describes a command without secrets. For those of clients, it names who has requested what.
+func commandWords(cmd command.Command, records []*eventlog.Record) (text string, byClient bool) {
+	if text, claimed := requestedBy(cmd.Body, records); text != "" {
+		return oneLine(cmp.Or(claimed, cmd.Caller.Name, "an administrator")+" "+text, maxSummary), true
+	}
+	return oneLine(cmp.Or(reportWords(cmd.Body), "a command of the kind "+cmd.Kind.String()), maxSummary), false
+}
+
+// requestedBy describes the request of a client without a subject, and returns the person that it names. text is ""
+// for other commands.
+func requestedBy(body any, records []*eventlog.Record) (text, who string) {
+	switch b := body.(type) {
+	case *command.JobEnqueue:
+		if len(b.Jobs) > 0 {
+			return submitWords(b, records), b.Jobs[0].Submitter
+		}
+	case *command.JobKill:
+		if b.Array {
+			return "requested to stop " + model.ArrayID(b.Job), b.By
+		}
+		return "requested to stop " + model.JobID(b.Job), b.By
+	case *command.LeaseRelease:
+		return "requested to release " + model.JobID(b.Job), b.By
+	case *command.LeaseExtend:
+		return "requested to extend " + model.JobID(b.Job), b.By
+	case *command.DeviceClear:
+		return "cleared " + b.Device, ""
+	case *command.DeviceRetire:
+		return "retired " + cmp.Or(b.Device, "host "+b.Host), ""
+	case *command.HostDrain:
+		target := "host " + b.Host
+		if b.Rack != "" {
+			target = "rack " + b.Rack
+		}
+		if b.Off {
+			return "ended the drain of " + target, b.By
+		}
+		return eventlog.WithReason("drained "+target, b.Reason), b.By
+	case *command.ConfigSet:
+		var settings []string
+		for _, s := range b.Settings {
+			settings = append(settings, fmt.Sprintf("%s to %d", s.Name, s.Value))
+		}
+		return "set " + strings.Join(settings, ", "), ""
+	case *command.QuotaSet:
+		user := b.User
+		if user == model.EveryUser {
+			user = "every user"
+		}
+		if b.Off {
+			return "removed the quota of " + user, ""
+		}
+		return "set the quota of " + user + " to " + textfmt.Count(int(b.Devices), "device"), ""
+	case *command.TokenCreate:
+		what := "token"
+		if b.Join {
+			what = "join code"
+		}
+		return fmt.Sprintf("created a %s for %s with the role %s", what, cmp.Or(b.Name, "a client"), b.Role), b.By
+	case *command.TokenRevoke:
+		return "revoked the token " + b.Target, ""
+	case *command.CARotate:
+		return "replaced the certificate authority", ""
+	case *command.BackupRestore:
+		return "restored a backup", ""
+	}
+	return "", ""
+}
+
+// submitWords describes a submit, with the IDs of its jobs if the events are known.
+func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
+	var jobs []uint64
+	for _, r := range records {
+		if r.Kind == command.EventJobQueued {
+			jobs = append(jobs, r.Job)
+		}
+	}
+	spec := &b.Jobs[0]
+	what := "a " + spec.Kind.String()
+	switch {
+	case len(jobs) == 1:
+		what = spec.Kind.String() + " " + model.JobID(jobs[0])
+	case len(jobs) > 1:
+		what = fmt.Sprintf("%d jobs, %s to %s", len(jobs), model.JobID(jobs[0]), model.JobID(jobs[len(jobs)-1]))
+	case b.HasTemplate():
+		what = "an array"
+	case len(b.Jobs) > 1:
+		what = textfmt.Count(len(b.Jobs), "job")
+	}
+	if spec.Name != "" {
+		what += " (" + spec.Name + ")"
+	}
+	if spec.Kind == model.KindJob {
+		return "submitted " + what
+	}
+	return eventlog.WithReason("requested "+what, spec.Note)
+}
+
+// reportWords describes a command of a host or of the leader.
+func reportWords(body any) string {
+	switch b := body.(type) {
+	case *command.EpochBegin:
+		return "controller " + b.Node + " became leader"
+	case *command.AgentRegister:
+		return "the agent of " + b.Host + " registered"
+	case *command.JobStart:
+		return model.JobID(b.Job) + " was started on " + b.Host
+	case *command.JobFinish:
+		text := b.Host + " reported the end of " + model.JobID(b.Job)
+		if b.End == model.EndExited && b.ExitCode != nil {
+			text += fmt.Sprintf(" with exit code %d", *b.ExitCode)
+		}
+		return eventlog.WithReason(text, b.Reason)
+	case *command.FilesReady:
+		return "the files of " + model.JobID(b.Job) + " are complete"
+	case *command.DeviceFault:
+		return eventlog.WithReason("a fault of "+b.Device+" was reported", b.Detail)
+	case *command.Recover:
+		return b.Host + " reported the checks of its devices"
+	case *command.LabelsReplace:
+		return b.Host + " reported the labels of " + textfmt.Count(len(b.Sets), "device")
+	case *command.SheetPut:
+		return b.Host + " reported its usage sheets"
+	case *command.Sweep:
+		return "the leader checked the contact with hosts and clients, and the time limits"
+	case *command.JobPrune:
+		return "the leader deleted old jobs from the history"
+	case *command.Checkpoint:
+		return "the controllers compared their lease tables"
+	case *command.WebhooksSent:
+		return "the leader delivered notifications"
+	case *command.FeatureRaise:
+		return fmt.Sprintf("the leader raised the feature level to %d", b.Level)
+	case *command.MemberPut:
+		return "controller " + b.ID + " reported its version " + b.Build
+	case *command.MemberRemove:
+		return "controller " + b.ID + " was removed"
+	case *command.TokenExchange:
+		return "a join code was exchanged for a token"
+	case *command.BackupPart:
+		return "a part of a backup was uploaded"
+	}
+	return ""
+}
+
+// entryWords returns the fields Text and Routine of an entry that Raft itself has written.
+func entryWords(entry inspect.Entry) (text string, routine bool) {
+	switch entry.Kind {
+	case inspect.Configuration:
+		var ids []string
+		for _, m := range entry.Members {
+			if !m.Voter {
+				m.ID += " (without a vote)"
+			}
+			ids = append(ids, m.ID)
+		}
+		return oneLine("the controllers are now "+strings.Join(ids, ", "), maxSummary), false
+	case inspect.Noop:
+		return fmt.Sprintf("term %d began", entry.Term), true
+	case inspect.Barrier:
+		return "the leader waited for the earlier entries", true
+	}
+	return "an entry without readable commands", false
+}
