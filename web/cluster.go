@@ -1,20 +1,36 @@
 package web
 
 import (
+	"cmp"
 	"context"
+	"net/url"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"rcd/client"
 	"rcd/wire"
 )
 
+const (
+	hostsOnCluster = 12
+	entriesOnPage  = 20
+)
+
+// clusterPage shows the members of the cluster, its problems and its log.
 type clusterPage struct {
-	Status  *wire.Status
-	Raft    *wire.RaftStatus
-	Members []member
-	Racks   bool             // a controller has a rack; Members is grouped by them
-	Log     []wire.RaftEntry // newest first
-	Kind    string
+	Status    *wire.Status
+	Raft      *wire.RaftStatus
+	Members   []member
+	Racks     bool        // a controller has a rack; Members is grouped by them
+	Hosts     []wire.Host // first those that are not ready
+	MoreHosts int
+	Log       []logLine // newest first
+	Kind      string
+	Routine   bool   // the log includes routine entries
+	Paged     bool   // the log does not begin with the newest entry
+	Older     string // address of the next page of the log, or ""
 }
 
 // member is a controller with the build that it has reported.
@@ -24,41 +40,77 @@ type member struct {
 	Lag   uint64 // entries behind the first
 }
 
+// logLine is a command of the log with the time that its entry has as text.
+type logLine struct {
+	wire.RaftEntry
+	At time.Time
+}
+
 func (v *visit) cluster() (any, error) {
 	v.title = "Cluster"
-	p := clusterPage{Kind: v.r.URL.Query().Get("kind")}
+	q := v.r.URL.Query()
+	p := clusterPage{Kind: strings.TrimSpace(q.Get("kind")), Routine: q.Get("routine") != ""}
+	before, _ := strconv.ParseUint(q.Get("before"), 10, 63) // else the newest entries
 	var peers []wire.RaftPeer
 	var log *wire.RaftLog
 	err := inParallel(
 		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Client.Status(ctx, "") }),
-		into(v, &p.Raft, func(ctx context.Context) (*wire.RaftStatus, error) { return v.Client.RaftStatus(ctx, "") }),
-		into(v, &peers, func(ctx context.Context) ([]wire.RaftPeer, error) { return v.Client.RaftPeers(ctx, "") }),
+		into(v, &p.Raft, func(ctx context.Context) (*wire.RaftStatus, error) { return v.RaftStatus(ctx, "") }),
+		into(v, &peers, func(ctx context.Context) ([]wire.RaftPeer, error) { return v.RaftPeers(ctx, "") }),
 		into(v, &log, func(ctx context.Context) (*wire.RaftLog, error) {
-			return v.Client.RaftLog(ctx, "", client.LogOptions{N: 30, Kind: p.Kind})
+			// A person who names a kind wants its entries, also those of a routine one.
+			return v.RaftLog(ctx, "", client.LogOptions{Newest: true, Index: before, N: entriesOnPage, Kind: p.Kind, NoRoutine: !p.Routine && p.Kind == ""})
 		}),
 	)
 	if err != nil {
 		return nil, err
 	}
 	builds := map[string]string{}
-	if members, err := v.Client.Members(v.ctx); err == nil {
-		for _, m := range members.Members {
-			builds[m.ID] = m.Build
-		}
-	}
+	_ = inParallel( // they need a leader, and the page is most useful without one
+		func() error {
+			if members, err := v.Members(v.ctx); err == nil {
+				for _, m := range members.Members {
+					builds[m.ID] = m.Build
+				}
+			}
+			return nil
+		},
+		into(v, &p.Hosts, v.Hosts),
+	)
+	p.addMembers(peers, builds)
+	p.addLog(log, before, q)
+	return p, nil
+}
+
+// addMembers adds the controllers, and selects the hosts.
+func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string) {
 	p.Racks = wire.GroupByRack(peers)
 	last := uint64(0)
 	for _, peer := range peers {
 		last = max(last, peer.LastLog)
 	}
 	for _, peer := range peers {
-		m := member{RaftPeer: peer, Build: builds[peer.ID]}
+		m := member{RaftPeer: peer, Build: cmp.Or(builds[peer.ID], peer.Build)}
 		if peer.Reachable {
 			m.Lag = last - peer.Applied
 		}
 		p.Members = append(p.Members, m)
 	}
-	p.Log = log.Entries
-	slices.Reverse(p.Log)
-	return p, nil
+	order := []wire.HostState{wire.HostUnreachable, wire.HostUnknown, wire.HostDraining, wire.HostDrained, wire.HostReady}
+	slices.SortStableFunc(p.Hosts, func(a, b wire.Host) int { return slices.Index(order, a.State) - slices.Index(order, b.State) })
+	p.MoreHosts = max(len(p.Hosts)-hostsOnCluster, 0)
+	p.Hosts = p.Hosts[:len(p.Hosts)-p.MoreHosts]
+}
+
+// addLog adds the page of the log before an index, which is 0 for the newest entries.
+func (p *clusterPage) addLog(log *wire.RaftLog, before uint64, q url.Values) {
+	for _, e := range slices.Backward(log.Entries) {
+		at, _ := time.Parse(time.RFC3339, e.Time)                                 // the first entry has none
+		e.Text = cmp.Or(e.Text, strings.Join(e.Effects, "; "), e.Summary, e.Kind) // an older controller has no text
+		p.Log = append(p.Log, logLine{e, at})
+	}
+	if p.Paged = before != 0; log.More {
+		q.Set("before", strconv.FormatUint(log.Next, 10))
+		p.Older = "/cluster?" + q.Encode() + "#log"
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/client"
 	"rcd/wire"
@@ -14,7 +15,17 @@ import (
 // hostGroup is a host with its devices.
 type hostGroup struct {
 	wire.Host
-	Devices []wire.DeviceView
+	Devices   []wire.DeviceView
+	Inventory string // the hardware of all its devices
+	Uniform   bool   // they are all the same
+	Groups    []deviceGroup
+	Sampled   bool // it has jobs, whose use of GPUs changes without events
+}
+
+// show sets the groups of the devices.
+func (h *hostGroup) show(a activity, now time.Time) {
+	h.Groups = a.groupsOf(h.Devices, now)
+	h.Sampled = slices.ContainsFunc(h.Devices, func(d wire.DeviceView) bool { return d.JobID != "" })
 }
 
 type devicesPage struct {
@@ -24,18 +35,24 @@ type devicesPage struct {
 	Text        string
 	OnlyFree    bool
 	MayHold     bool
+	Partial     bool // the use of some GPUs was not requested
 }
 
-// devices lists the devices by rack and host, with a filter for a text in their names and labels.
+// devices lists the devices by rack and host, with a filter for a text in their names, labels and jobs.
 func (v *visit) devices() (any, error) {
 	v.title = "Devices"
 	q := v.r.URL.Query()
 	p := devicesPage{Text: strings.TrimSpace(q.Get("q")), OnlyFree: q.Get("free") != "", MayHold: v.me.Role != "viewer" && !v.stale}
-	hosts, err := v.groups()
+	var hosts, shown []hostGroup
+	var timeline *wire.Timeline
+	err := inParallel(
+		into(v, &hosts, func(context.Context) ([]hostGroup, error) { return v.groups() }),
+		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, "0s", "") }),
+	)
 	if err != nil {
 		return nil, err
 	}
-	var shown []hostGroup
+	var devices []wire.DeviceView
 	for _, h := range hosts {
 		p.HasRacks = p.HasRacks || h.Rack != ""
 		all := h.Devices
@@ -51,9 +68,14 @@ func (v *visit) devices() (any, error) {
 			}
 		}
 		if len(h.Devices) > 0 || p.Text == "" && !p.OnlyFree {
-			shown = append(shown, h)
+			shown, devices = append(shown, h), append(devices, h.Devices...)
 		}
 	}
+	a := v.activityOf(devices, timeline)
+	for i := range shown {
+		shown[i].show(a, v.now())
+	}
+	p.Partial = a.partial
 	p.Racks = byRack(shown, hosts)
 	return p, nil
 }
@@ -63,7 +85,7 @@ func isFree(d *wire.DeviceView) bool {
 }
 
 func matches(d *wire.DeviceView, text string) bool {
-	words := []string{d.Device.ID, d.Holder}
+	words := []string{d.Device.ID, d.Holder, d.JobID, d.Kind, d.Reason, d.QuarantineReason}
 	for _, l := range d.Device.Labels {
 		words = append(words, l.Key+"="+l.Value)
 	}
@@ -88,22 +110,25 @@ func (v *visit) groups() ([]hostGroup, error) {
 			g.Devices = append(g.Devices, d)
 		}
 	}
+	for i := range all {
+		all[i].Inventory, all[i].Uniform = inventory(all[i].Devices)
+	}
 	return all, nil
 }
 
 type devicePage struct {
 	*wire.Describe
-	Lanes template.HTML
-	Out   []wire.Period // the last times out of the pool, newest first
-	Steps []wire.WhyStep
-	Free  bool
-	Admin bool
+	Lanes                template.HTML
+	Out                  []wire.Period // the last times out of the pool, newest first
+	Steps                []wire.WhyStep
+	Groups               []deviceGroup // one, with this device
+	Free, MayHold, Admin bool
 }
 
 func (v *visit) device() (any, error) {
 	id := v.r.PathValue("id")
 	v.title = id
-	p := devicePage{Admin: v.admin() && !v.stale}
+	p := devicePage{Admin: v.admin() && !v.stale, MayHold: v.me.Role != "viewer" && !v.stale}
 	var timeline *wire.Timeline
 	err := inParallel(
 		into(v, &p.Describe, func(ctx context.Context) (*wire.Describe, error) { return v.Client.Describe(ctx, id) }),
@@ -122,7 +147,9 @@ func (v *visit) device() (any, error) {
 			}
 		}
 	}
-	p.Free = isFree(&p.DeviceView)
+	p.Free, p.Device.Labels = isFree(&p.DeviceView), p.Labels
+	only := []wire.DeviceView{p.DeviceView}
+	p.Groups = v.activityOf(only, timeline).groupsOf(only, v.now())
 	if timeline, err = v.Timeline(v.ctx, "24h", id); err != nil {
 		return nil, err
 	}
@@ -154,6 +181,7 @@ func (v *visit) host() (any, error) {
 		return nil, err
 	}
 	p.Lanes = lanes(timeline, v.name)
+	p.show(v.activityOf(p.Devices, timeline), v.now())
 	for _, id := range p.Host.Jobs {
 		if j, err := v.Job(v.ctx, id); err == nil { // it may have been deleted since
 			p.Jobs = append(p.Jobs, *j)

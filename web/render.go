@@ -35,7 +35,7 @@ var pages embed.FS
 
 // parseTemplates returns the pages by name. They show ages by the clock of the dashboard.
 func (d *dashboard) parseTemplates() map[string]*template.Template {
-	times := template.FuncMap{"ago": d.ago, "since": d.since, "clock": d.clockTime}
+	times := template.FuncMap{"ago": d.ago, "since": d.since, "clock": d.clockTime, "took": d.took}
 	shared := template.Must(template.New("").Funcs(functions).Funcs(times).ParseFS(pages, "pages/layout.html", "pages/parts.html"))
 	all := map[string]*template.Template{}
 	files, err := pages.ReadDir("pages")
@@ -71,6 +71,13 @@ var functions = template.FuncMap{
 	"memLimit":   model.FormatMemory,
 	"parentPath": parentPath,
 	"usedSoFar":  wire.UsedSoFar,
+
+	"ranges":      textfmt.DeviceRanges,
+	"listRanges":  listRanges,
+	"devicesOf":   devicesOf,
+	"devicesPath": devicesPath,
+	"resultOf":    resultOf,
+	"unused":      unusedSeconds,
 
 	"shares":       sharesOf,
 	"words":        func(command []string) string { return commandText(&wire.Job{Command: command}) },

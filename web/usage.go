@@ -67,3 +67,6 @@ func (v *visit) usage() (any, error) {
 	p.Usage, p.Chart = usage, days(usage)
 	return p, nil
 }
+
+// unusedSeconds returns the time in which the devices of a host had no job.
+func unusedSeconds(row wire.UsageRow) int64 { return max(row.CapacitySeconds-row.DeviceSeconds, 0) }

@@ -3,6 +3,8 @@ import { receive } from "/static/socket.js";
 
 const minPause = 1000; // ms between two requests of the page
 const busyShare = 20; // a request that took t ms is followed by a pause of at least 20 t
+const maxPause = 10000; // but never by a longer one than this, in ms
+const requestLimit = 30000; // ms after which a request has failed, so that the next one can begin
 const patience = 3000; // ms without a response before the page reports it
 
 const notice = document.getElementById("connection");
@@ -108,7 +110,7 @@ async function refresh() {
   again = false;
   const begun = performance.now();
   try {
-    const response = await fetch(location.href, { headers: { Accept: "text/html" } });
+    const response = await fetch(location.href, { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(requestLimit) });
     if (response.status >= 500) throw response;
     if (response.status === 401) location.reload(); // to the sign-in
     if (response.ok) update(new DOMParser().parseFromString(await response.text(), "text/html"));
@@ -122,7 +124,7 @@ async function refresh() {
   setTimeout(() => {
     loading = false;
     if (again) refresh();
-  }, Math.max(minPause, busyShare * took));
+  }, Math.min(Math.max(minPause, busyShare * took), maxPause));
 }
 
 /**
@@ -215,7 +217,7 @@ async function sampleGPUs() {
   part.hidden = !part.querySelector("li"); // the page may have been made before the host answered
 }
 setInterval(sampleGPUs, 5000);
-setInterval(() => document.querySelector("[data-poll]") && refresh(), 5000); // the last lines of an array change without events
+setInterval(() => document.querySelector("[data-poll]") && refresh(), 5000); // the last lines of an array and the use of GPUs change without events
 
 for (const part of document.querySelectorAll("[data-live]")) shown.set(part.id, sent(part));
 adopt(document);

@@ -1,0 +1,223 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/wire"
+)
+
+// Limits of the requests for the current use of GPUs, one for each job on a page.
+const (
+	maxSampledJobs = 64
+	sampledAtOnce  = 16
+	sampleTimeout  = time.Second // for all of them
+)
+
+// deviceState is what a person can expect of a device.
+type deviceState string
+
+const (
+	deviceFree       deviceState = "free"
+	deviceBusy       deviceState = "busy"
+	deviceHeld       deviceState = "held"
+	deviceOut        deviceState = "out of the pool"
+	deviceUndeclared deviceState = "not declared by its host"
+	deviceSilent     deviceState = "no contact"
+	deviceDrained    deviceState = "drained"
+	deviceOutside    deviceState = "used outside rc"
+)
+
+func stateOfDevice(d *wire.DeviceView) deviceState {
+	switch {
+	case d.QuarantineReason != "":
+		return deviceOut
+	case d.NotDeclared:
+		return deviceUndeclared
+	case d.Device.State == "unknown":
+		return deviceSilent
+	case d.JobID != "" && d.Kind == "hold":
+		return deviceHeld
+	case d.JobID != "" || d.Device.State != "ready":
+		return deviceBusy
+	case d.Drain != nil:
+		return deviceDrained
+	case d.UsedOutside != "":
+		return deviceOutside
+	}
+	return deviceFree
+}
+
+// Class returns the class that has the colours of the state.
+func (s deviceState) Class() string {
+	switch s {
+	case deviceFree:
+		return "good"
+	case deviceBusy:
+		return "job"
+	case deviceHeld:
+		return "hold"
+	case deviceOut:
+		return "bad"
+	}
+	return "warn"
+}
+
+// occupancy is what neighbouring devices of a host have in common, so that a job with eight GPUs is shown once.
+type occupancy struct {
+	State       deviceState
+	Cause       string // of the state, unless that is a job
+	Process     string // that uses the device outside rc
+	JobID       string
+	ReservedFor string
+}
+
+func occupancyOf(d *wire.DeviceView) occupancy {
+	o := occupancy{State: stateOfDevice(d), JobID: d.JobID, ReservedFor: d.ReservedFor}
+	switch {
+	case o.State == deviceOut && d.ReturnsByItself:
+		o.Cause = d.QuarantineReason + " (returns by itself)"
+	case o.State == deviceOut:
+		o.Cause = d.QuarantineReason
+	case o.State == deviceOutside:
+		o.Process = d.UsedOutside
+	case o.State == deviceFree && d.Suspect != "":
+		o.Cause = "used only if no other device is free: " + d.Suspect
+	}
+	return o
+}
+
+// deviceGroup is neighbouring devices with the same occupancy.
+type deviceGroup struct {
+	occupancy
+	Devices []deviceLine
+	Job     *wire.Job // what the devices and the timeline know of the job or hold, or nil
+	// EndsBy and IdleSince are those of the period of the job.
+	EndsBy, IdleSince *time.Time
+}
+
+// deviceLine is the hardware of a device with its current use.
+type deviceLine struct {
+	ID, Name string
+	hardware
+	Use wire.GPUUse // zero if it is not known
+}
+
+// hardware is the kind of a device, from its labels. What they lack is "".
+type hardware struct{ Model, Memory string }
+
+func hardwareOf(labels []wire.Label) hardware {
+	values := map[string]string{}
+	for _, l := range labels {
+		if _, known := values[l.Key]; !known || l.Source == "detected" { // as in selectors
+			values[l.Key] = l.Value
+		}
+	}
+	h := hardware{Model: strings.TrimSpace(cmp.Or(values["model"], values["gpu"]) + " " + values["profile"]), Memory: values["vram"]}
+	for unit, shift := range map[string]int{"M": 20, "G": 30} {
+		if number, found := strings.CutSuffix(values["vram"], unit); found {
+			if n, err := strconv.ParseUint(number, 10, 32); err == nil {
+				h.Memory = wire.MemoryText(n << shift)
+			}
+		}
+	}
+	return h
+}
+
+// activity is what the jobs on devices do now, by the ID of the device.
+type activity struct {
+	periods map[string]wire.Period // of the job that has the device
+	uses    map[string]wire.GPUUse
+	partial bool // there are more jobs than maxSampledJobs
+}
+
+// activityOf returns the activity on devices. It omits the use of GPUs whose hosts do not respond in time.
+func (v *visit) activityOf(devices []wire.DeviceView, t *wire.Timeline) activity {
+	a := activity{periods: map[string]wire.Period{}, uses: map[string]wire.GPUUse{}}
+	holders := map[string]string{}
+	var jobs []string
+	for _, d := range devices {
+		holders[d.Device.ID] = d.JobID
+		if d.JobID == "" || d.Device.State == "unknown" || v.stale || slices.Contains(jobs, d.JobID) {
+			continue
+		}
+		if a.partial = len(jobs) == maxSampledJobs; !a.partial {
+			jobs = append(jobs, d.JobID)
+		}
+	}
+	for _, lane := range t.Devices {
+		for _, p := range lane.Periods {
+			if p.JobID != "" && p.JobID == holders[lane.DeviceID] && p.Kind != wire.PeriodExpected {
+				a.periods[lane.DeviceID] = p
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(v.ctx, sampleTimeout)
+	defer cancel()
+	uses, turns := make([][]wire.GPUUse, len(jobs)), make(chan struct{}, sampledAtOnce)
+	var wait sync.WaitGroup
+	for i, id := range jobs {
+		turns <- struct{}{}
+		wait.Go(func() {
+			defer func() { <-turns }()
+			uses[i], _ = v.GPUs(ctx, id) // the page is useful without them
+		})
+	}
+	wait.Wait()
+	for _, use := range slices.Concat(uses...) {
+		a.uses[use.Device] = use
+	}
+	return a
+}
+
+// groupsOf returns the devices of a host in the order of their numbers.
+func (a activity) groupsOf(devices []wire.DeviceView, now time.Time) (groups []deviceGroup) {
+	for _, d := range slices.SortedStableFunc(slices.Values(devices), byNumber) {
+		if o := occupancyOf(&d); len(groups) == 0 || groups[len(groups)-1].occupancy != o {
+			g := deviceGroup{occupancy: o}
+			if p := a.periods[d.Device.ID]; d.JobID != "" {
+				g.EndsBy, g.IdleSince = p.End, p.IdleSince
+				if p.Start.IsZero() {
+					p.Start = now.Add(-time.Duration(d.ElapsedSeconds) * time.Second)
+				}
+				g.Job = &wire.Job{ID: d.JobID, Kind: d.Kind, Submitter: d.Holder, Reason: d.Reason, Command: d.Command, Name: p.Name, Array: p.Array, StartedAt: &p.Start}
+			}
+			groups = append(groups, g)
+		}
+		g := &groups[len(groups)-1]
+		g.Devices = append(g.Devices, deviceLine{d.Device.ID, d.Device.Name, hardwareOf(d.Device.Labels), a.uses[d.Device.ID]})
+	}
+	return groups
+}
+
+// byNumber sorts gpu2 before gpu10.
+func byNumber(a, b wire.DeviceView) int {
+	x, y := a.Device.Name, b.Device.Name
+	const digits = "0123456789"
+	return cmp.Or(strings.Compare(strings.TrimRight(x, digits), strings.TrimRight(y, digits)), len(x)-len(y), strings.Compare(x, y))
+}
+
+// inventory returns the hardware of devices, such as "8 × NVIDIA H200, 140.4 GiB", and whether all are the same.
+func inventory(devices []wire.DeviceView) (text string, uniform bool) {
+	var kinds []hardware
+	count := map[hardware]int{}
+	for _, d := range devices {
+		h := hardwareOf(d.Device.Labels)
+		if count[h]++; count[h] == 1 {
+			kinds = append(kinds, h)
+		}
+	}
+	var parts []string
+	for _, h := range kinds {
+		if name := strings.Trim(h.Model+", "+h.Memory, ", "); name != "" {
+			parts = append(parts, fmt.Sprintf("%d × %s", count[h], name))
+		}
+	}
+	return strings.Join(parts, "; "), len(kinds) <= 1
+}
