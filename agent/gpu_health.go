@@ -21,7 +21,7 @@ import (
 // newHealth returns the monitor of the host's GPUs.
 func (a *agent) newHealth() *gpu.Health {
 	h := gpu.NewHealth(a.gpus, func() map[uint64]probe.Meaning { return a.settings().XIDs }, a.holders)
-	h.Stop, h.Trees = a.stopOnBrokenGPU, a.jobTrees
+	h.Stop, h.Trees, h.HasCommand = a.stopOnBrokenGPU, a.jobTrees, a.hasCommand
 	h.Restore(a.bootID)
 	return h
 }

@@ -361,7 +361,7 @@ func (a *agent) supervise(j *job) {
 	}
 	stopMeasuring := func() {}
 	if status.Phase == shim.Running {
-		stopMeasuring = a.health.Measure(j.onGPUs())
+		stopMeasuring = a.measureGPUs(j, status.StartedAt)
 		a.at(atRunningSeen)
 		a.setState(j, jobRunning)
 		a.at(atRunningNoted)

@@ -41,6 +41,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		_ = relay.Refuse(conn, wire.StreamError{Code: "bad_request", Message: "the request has no valid job ID; send an ID like j-7"}) // the client may have disconnected
 		return
 	}
+	if open.GPUHistory != 0 {
+		a.sendGPUHistory(conn, key{number, open.GPUHistory})
+		return
+	}
 	if open.GPUs {
 		a.sendGPUs(ctx, conn, number)
 		return

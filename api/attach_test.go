@@ -28,6 +28,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		return nil, ErrHostAway
 	}
 	here, there := net.Pipe()
+	if open.GPUHistory != 0 {
+		go serveHistory(there, job, open.GPUHistory)
+		return here, nil
+	}
 	if open.GPUs {
 		go func() {
 			_ = wire.WriteFrame(there, wire.GPUsFrame([]wire.GPUUse{{Device: job.Devices[0], Utilization: new(97), MemoryUsed: 70 << 30, MemorySize: 80 << 30, JobUsed: &wire.Used{PeakGPUBytes: 71 << 30}}}))

@@ -42,6 +42,7 @@ POST   /v1/jobs/{id}/extend            ok     owner  role   role   role   role  
 POST   /v1/jobs/{id}/files             ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/release           ok     owner  role   role   role   role   ok
 GET    /v1/jobs/{id}/gpus              ok     ok     ok     role   role   role   ok
+GET    /v1/jobs/{id}/gpus/history      ok     ok     ok     role   role   role   ok
 POST   /v1/jobs/{id}/heartbeat         ok     owner  role   role   role   role   ok
 GET    /v1/jobs/{id}/logs              ok     ok     ok     role   role   role   ok
 GET    /v1/jobs/{id}/logs+stdin        ok     ok     ok     role   role   role   ok

@@ -158,8 +158,12 @@ var unseen = map[string]string{
 	"POST /v1/ca/rotate 409":               "controller: TestCAIsReplacedWithoutAFailedRequest",
 	"POST /v1/ca/rotate 409 member_silent": "see above",
 
-	"GET /v1/jobs/{id}/gpus 504":                       "only if the leader changes while a follower forwards the request",
-	"GET /v1/jobs/{id}/gpus 504 outcome_unknown":       "see above",
+	"GET /v1/jobs/{id}/gpus 504":                 "only if the leader changes while a follower forwards the request",
+	"GET /v1/jobs/{id}/gpus 504 outcome_unknown": "see above",
+
+	"GET /v1/jobs/{id}/gpus/history 504":                 "see above",
+	"GET /v1/jobs/{id}/gpus/history 504 outcome_unknown": "see above",
+
 	"POST /v1/jobs/{id}/heartbeat 504":                 "only if the leader changes while a follower forwards the request",
 	"POST /v1/jobs/{id}/heartbeat 504 outcome_unknown": "see above",
 }

@@ -133,6 +133,10 @@ func (s *server) jobRoutes() []route {
 			summary:  "Show the current use of the GPUs of a running job, as its host measures it. The list is empty if the host does not respond in time.",
 			response: []wire.GPUUse{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
+			pattern: "GET /v1/jobs/{id}/gpus/history", role: model.RoleViewer, write: s.gpuHistory, unlogged: true,
+			summary:  "Show the utilisation and the memory of the GPUs of a job over time, for as long as its host keeps its record.",
+			response: wire.GPUHistory{}, codes: []command.Code{wire.CodeNotFound},
+		}, {
 			pattern: "POST /v1/jobs/{id}/heartbeat", role: model.RoleClient, write: change(s.heartbeat), unlogged: true,
 			summary: "Send a heartbeat for a hold with a session. The hold ends after session_seconds without one.",
 			request: wire.HeartbeatRequest{}, optional: true, response: wire.HeartbeatAnswer{},

@@ -80,6 +80,8 @@ const (
 	// FrameGPUs contains the current use of the GPUs of a job, in place of its output; payload a list of
 	// GPUUse.
 	FrameGPUs FrameType = 14
+	// FrameGPUHistory contains their use over time, in place of the output; payload GPUHistory.
+	FrameGPUHistory FrameType = 15
 )
 
 // Stream is the stream of the process that the data of a frame belongs to.
@@ -116,6 +118,8 @@ var frameRules = [...]frameRule{
 	FrameLive:      {"live", false, []Stream{StreamNone}, true, 0, 0},
 	FrameTimes:     {"times", false, []Stream{StreamNone}, true, stampSize, MaxFramePayload},
 	FrameGPUs:      {"gpus", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
+
+	FrameGPUHistory: {"gpu-history", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
 }
 
 // String returns the name of the type, or its number if it is unknown.

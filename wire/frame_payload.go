@@ -37,6 +37,8 @@ type StreamOpen struct {
 	IfFree bool `cbor:"8,keyasint,omitempty"`
 	// GPUs requests one FrameGPUs in place of the output. Agents that do not know it reject the stream.
 	GPUs bool `cbor:"9,keyasint,omitempty"`
+	// GPUHistory, if not 0, is a lease of the job, and requests one FrameGPUHistory in the same way.
+	GPUHistory uint64 `cbor:"170,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.

@@ -52,6 +52,8 @@ type Health struct {
 	Stop func(Job)
 	// Trees returns the processes of all jobs of the host that have no outcome. nil: none are known.
 	Trees func() []Tree
+	// HasCommand reports whether a job that is no hold runs on a simulated device. nil: none does.
+	HasCommand func(device string) bool
 
 	changed   chan struct{} // capacity 1; see saveSoon
 	saving    sync.Mutex    // guards the file and saveFails; locked before mu
@@ -60,6 +62,7 @@ type Health struct {
 	mu         sync.Mutex // guards what follows
 	gpus       map[string]*state
 	meters     map[Job]*meter
+	recordings map[Job]*recording
 	file, boot string    // see Restore
 	unsaved    bool      // the file lacks a change
 	saved      time.Time // when it was written
@@ -88,12 +91,16 @@ type state struct {
 	// See sampleDue.
 	sampling bool
 	sampled  time.Time
+	// The last memory that was reported, and when.
+	memory     memory
+	memoryRead time.Time
 }
 
 // NewHealth returns the health of the GPUs of devices, after Declare. xids returns the configured
 // meanings of error numbers, holders the jobs that currently use a device, all of one lease.
 func NewHealth(devices *Devices, xids func() map[uint64]probe.Meaning, holders func(device string) []Job) *Health {
 	h := &Health{devices: devices, xids: xids, holders: holders, gpus: map[string]*state{}, meters: map[Job]*meter{}, changed: make(chan struct{}, 1)}
+	h.recordings = map[Job]*recording{}
 	h.lib, _ = devices.Library.(probe.Health)
 	for _, d := range devices.declared {
 		h.names = append(h.names, d.Name)

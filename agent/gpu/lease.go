@@ -156,6 +156,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	if s.responds = err == nil; err != nil {
 		return "", err
 	}
+	s.memory, s.memoryRead = memory{use.UsedBytes, use.TotalBytes}, time.Now()
 	if l.Dirty && l.missedBy(use) {
 		return "", nil // it stays dirty
 	}

@@ -3,6 +3,7 @@ package gpu
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,10 +49,13 @@ func (h *Health) Uses(ctx context.Context, host string, devices []string) []wire
 	loads, all := h.Loads(ctx), []wire.GPUUse{}
 	for _, device := range devices {
 		load, responds := loads[device]
-		if !responds { // a simulated device has only a state
+		if !responds { // a simulated device is not in the library
 			h.mu.Lock()
 			if s := h.gpus[device]; s != nil && s.looked && time.Since(s.read) < maxBetween {
 				load.State = s.last
+				if slices.Contains(h.simulated, device) {
+					load.UsedBytes, load.TotalBytes = s.memory.used, s.memory.size
+				}
 			}
 			h.mu.Unlock()
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,20 +17,58 @@ import (
 // SimulatedEvery is the interval at which the utilisation of simulated devices is read.
 const SimulatedEvery = time.Second
 
-// ReadSimulated reads the utilisation of each simulated device in percent from the file with its name in dir.
-// Without the file, the use of the device is not measured, like that of a device that is no GPU.
+// ReadSimulated reads the use of each simulated device from the file with its name in dir: the utilisation
+// in percent, optionally followed by the used and the total memory in MiB, or the word "demo". Without the
+// file, the use of the device is not measured, like that of a device that is no GPU.
 func (h *Health) ReadSimulated(dir string) error {
-	for _, device := range h.simulated {
-		var now probe.State
+	for i, device := range h.simulated {
+		var r reading
 		text, err := os.ReadFile(filepath.Join(dir, device))
-		if !errors.Is(err, fs.ErrNotExist) {
-			percent, invalid := strconv.Atoi(strings.TrimSpace(string(text)))
-			if err = errors.Join(err, invalid); err != nil {
-				return fmt.Errorf("read the utilisation of %s: %w", device, err)
-			}
-			now.Measured, now.Idle, now.Utilization = true, percent == 0, float64(percent)/100
+		switch words := strings.Fields(string(text)); {
+		case errors.Is(err, fs.ErrNotExist):
+			err = nil
+		case err != nil:
+		case len(words) == 1 && words[0] == "demo":
+			r = demoReading(time.Now().Unix()+7*int64(i), h.HasCommand != nil && h.HasCommand(device))
+		default:
+			r, err = parseReading(words)
 		}
-		h.compare(device, now)
+		if err != nil {
+			return fmt.Errorf("read the utilisation of %s: %w", device, err)
+		}
+		h.compare(device, probe.State{Measured: r.measured, Idle: r.measured && r.percent == 0, Utilization: float64(r.percent) / 100})
+		h.mu.Lock()
+		s := h.of(device)
+		s.memory, s.memoryRead = r.memory, s.read
+		h.mu.Unlock()
 	}
 	return nil
+}
+
+func parseReading(words []string) (reading, error) {
+	var numbers [3]uint64
+	if len(words) != 1 && len(words) != len(numbers) {
+		return reading{}, errors.New(`write "PERCENT", "PERCENT USED_MIB TOTAL_MIB" or "demo"`)
+	}
+	for i, word := range words {
+		var err error
+		if numbers[i], err = strconv.ParseUint(word, 10, 31); err != nil {
+			return reading{}, err
+		}
+	}
+	return reading{measured: true, percent: int(numbers[0]), memory: memory{used: numbers[1] << 20, size: numbers[2] << 20}}, nil
+}
+
+// demoReading returns the use of a GPU of 80 GiB that trains in epochs, with an evaluation after each.
+func demoReading(second int64, busy bool) reading {
+	const epoch, evaluation = 40, 6
+	r := reading{measured: true, memory: memory{size: 80 << 30}}
+	switch at := second % epoch; {
+	case !busy:
+	case at < evaluation:
+		r.percent, r.used = 35, 30<<30
+	default:
+		r.percent, r.used = 90+int(6*math.Sin(float64(at))), 48<<30+uint64(at)<<28
+	}
+	return r
 }

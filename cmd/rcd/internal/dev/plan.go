@@ -218,9 +218,31 @@ func (p plan) agentConfig(dir, dataDir string) (string, error) {
 	for i := range p.simulated() {
 		fmt.Fprintf(&b, "  - name: gpu%d\n    kind: simulated\n    labels: {vram: 80G, simulated: \"true\"}\n", i)
 	}
+	if err := p.simulateUse(dataDir); err != nil {
+		return "", fmt.Errorf("simulate the use of the devices: %w", err)
+	}
 	path := filepath.Join(dir, "agent.yaml")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		return "", fmt.Errorf("write the configuration of the agent: %w", err)
 	}
 	return path, nil
+}
+
+// simulateUse makes the simulated devices report a load while a command runs on them. It keeps the files
+// that the user has written.
+func (p plan) simulateUse(dataDir string) error {
+	dir := filepath.Join(dataDir, "utilisation")
+	for i := range p.simulated() {
+		file := filepath.Join(dir, fmt.Sprintf("gpu%d", i))
+		if _, err := os.Stat(file); err == nil {
+			continue
+		}
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		if err := os.WriteFile(file, []byte("demo\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,0 +1,85 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+// gpuHistory requests the use of the GPUs of a job over time from its host, to which only the leader is
+// connected.
+func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	job, err := v.exactJob(c.target)
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	var history wire.GPUHistory
+	switch {
+	case job.StartedAtMS == 0 || len(job.Devices) == 0 || job.NoGPU || job.Kind == model.KindCopy:
+		history.Missing = wire.HistoryNotMeasured
+	case v.Agent(job.Host) == nil: // it was retired
+		history.Missing = wire.HistoryNotKept
+	case hasOldAgent(v.DevicesOn(job.Host)):
+		history.Missing = wire.HistoryOldAgent
+	default:
+		if history, err = s.historyOnHost(ctx, job); errors.Is(err, raftnode.ErrNotLeader) {
+			return nil, err
+		} else if err != nil {
+			history = wire.GPUHistory{Missing: wire.HistoryHostAway}
+		}
+	}
+	if history.Missing != "" {
+		history.GPUs, history.Message = []wire.GPUSeries{}, whyNoHistory(history.Missing, job)
+	}
+	return history, nil
+}
+
+// hasOldAgent reports whether the agent of a host with these devices keeps no history. It would close the
+// stream, like one that stops.
+func hasOldAgent(devices []*model.Device) bool {
+	for _, d := range devices {
+		text, _ := d.Label(model.ProtocolLabel)
+		if version, _ := strconv.Atoi(text); version >= wire.GPUHistoryProtocol {
+			return false
+		}
+	}
+	return len(devices) > 0
+}
+
+func (s *server) historyOnHost(ctx context.Context, job *model.Job) (wire.GPUHistory, error) {
+	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	defer cancel()
+	conn, err := s.backend.Attach(ctx, job, 0, wire.StreamOpen{Job: job.ID(), GPUHistory: job.Lease})
+	if err != nil {
+		return wire.GPUHistory{}, err
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	frame, err := wire.ReadFrame(conn, nil)
+	if err != nil {
+		return wire.GPUHistory{}, err
+	}
+	return frame.GPUHistory()
+}
+
+func whyNoHistory(missing string, job *model.Job) string {
+	switch missing {
+	case wire.HistoryNotKept:
+		return fmt.Sprintf("%s no longer has the GPU history of %s", job.Host, job.ID())
+	case wire.HistoryOldAgent:
+		return fmt.Sprintf("the agent of %s is too old to record the use of GPUs over time; upgrade rcd on that host", job.Host)
+	case wire.HistoryHostAway:
+		return fmt.Sprintf("%s does not respond; the GPU history of %s is available when it returns", job.Host, job.ID())
+	}
+	return fmt.Sprintf("no use of a GPU was measured for %s", job.ID())
+}

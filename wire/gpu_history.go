@@ -1,0 +1,54 @@
+package wire
+
+import "rcd/internal/codec"
+
+// GPUHistoryProtocol is the agent protocol from which on hosts keep a GPUHistory.
+const GPUHistoryProtocol = 5
+
+// GPUHistory is the use of the GPUs of a job over time, on one host. For a job with retries it is that of
+// the last attempt.
+type GPUHistory struct {
+	// StepSeconds is the time that each point covers. It begins at 1, and doubles as the job gets older.
+	StepSeconds int64 `cbor:"1,keyasint,omitempty" json:"step_seconds,omitempty"`
+	// GPUs are those that were measured; empty if Missing is set.
+	GPUs []GPUSeries `cbor:"2,keyasint,omitempty" json:"gpus"`
+	// Missing is why there is no history: not_measured, not_kept, old_agent or host_away.
+	Missing string `cbor:"3,keyasint,omitempty" json:"missing,omitempty"`
+	// Message explains Missing to people.
+	Message string `cbor:"-" json:"message,omitempty"`
+}
+
+// The values of GPUHistory.Missing.
+const (
+	HistoryNotMeasured = "not_measured" // the job has not started, has no GPU, or was too short
+	HistoryNotKept     = "not_kept"     // the host has deleted the record of the job
+	HistoryOldAgent    = "old_agent"    // the agent of the host keeps no history
+	HistoryHostAway    = "host_away"    // the host does not respond; a later request may succeed
+)
+
+// GPUSeries is the use of one GPU over time. It includes processes of other jobs on the GPU.
+type GPUSeries struct {
+	Device string `cbor:"1,keyasint" json:"device"` // ID
+	// MemorySize is in bytes; omitted if the driver does not report it.
+	MemorySize uint64 `cbor:"2,keyasint,omitempty" json:"memory_size,omitempty"`
+	// Points are in the order of time. A step in which the GPU was not read has none.
+	Points []GPUPoint `cbor:"3,keyasint" json:"points"`
+}
+
+// GPUPoint is the use of a GPU in one step. A value that the driver did not report is omitted.
+type GPUPoint struct {
+	// Seconds is when the step begins, counted from the start of the job.
+	Seconds int64 `cbor:"1,keyasint" json:"seconds"`
+	// Utilization is the mean, in percent.
+	Utilization *int `cbor:"2,keyasint,omitempty" json:"utilization,omitempty"`
+	// MemoryUsed is the highest reading, in bytes.
+	MemoryUsed *uint64 `cbor:"3,keyasint,omitempty" json:"memory_used,omitempty"`
+}
+
+// GPUHistoryFrame returns the frame with the history of the GPUs of a job.
+func GPUHistoryFrame(history GPUHistory) Frame {
+	return Frame{Type: FrameGPUHistory, Payload: codec.MustMarshal(history)}
+}
+
+// GPUHistory returns the payload of a FrameGPUHistory.
+func (f Frame) GPUHistory() (GPUHistory, error) { return decodePayload[GPUHistory](f, FrameGPUHistory) }
