@@ -11,9 +11,6 @@ import (
 	"rcd/wire"
 )
 
-// gpuTimeout limits how long a page waits for the use of GPUs, which the browser also requests later.
-const gpuTimeout = time.Second
-
 // jobPage shows one job.
 type jobPage struct {
 	*wire.JobView
@@ -24,8 +21,7 @@ type jobPage struct {
 	Left     *time.Time
 	Done     int64 // part of the time limit that has passed, in percent
 	Env      []string
-	GPUs     []wire.GPUUse
-	GPUsLate bool          // the host did not answer in time; the browser requests GPUs again
+	GPUs     gpuPanel
 	Output   template.HTML // the last lines
 	NoOutput string        // why there is none
 }
@@ -65,10 +61,9 @@ func (v *visit) job() (any, error) {
 		func() error {
 			ctx, cancel := context.WithTimeout(v.ctx, gpuTimeout)
 			defer cancel()
-			if j.State == "running" && !v.stale {
-				var err error
-				p.GPUs, err = v.GPUs(ctx, j.ID)
-				p.GPUsLate = err != nil
+			// gpus.js keeps the panel up to date, so app.js does not need it when it fetches the page again.
+			if !v.stale && v.r.Header.Get("Sec-Fetch-Dest") != "empty" {
+				p.GPUs = v.gpuPanel(ctx, view)
 			}
 			return nil
 		},

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -241,26 +240,6 @@ func (d *dashboard) act(do action) http.HandlerFunc {
 		}
 		d.fail(w, r, err)
 	}
-}
-
-// gpus sends the current use of the GPUs of a job as a part of its page.
-func (d *dashboard) gpus(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
-	defer cancel()
-	v, err := d.visitOf(ctx, r, false)
-	if err != nil {
-		d.fail(w, r, err)
-		return
-	}
-	defer v.Close()
-	var out bytes.Buffer
-	gpus, err := v.GPUs(ctx, r.PathValue("id"))
-	if err = cmp.Or(err, d.templates()["job.html"].ExecuteTemplate(&out, "gpus", gpus)); err != nil {
-		d.fail(w, r, err)
-		return
-	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	compressed(w, r, http.StatusOK, out.Bytes())
 }
 
 // download sends the stored output of a job as a file.

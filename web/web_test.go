@@ -184,7 +184,7 @@ func TestEveryPageShowsItsDataAndEscapesIt(t *testing.T) {
 		"/?back=24h":         {`aria-current="true">24h`},
 		"/jobs":              {"j-1", "train.py"},
 		"/jobs?q=TRAIN":      {"j-2"},
-		"/jobs/j-1":          {"python train.py", "HOME", "Stop j-1", "ann submitted j-1", "Ends by", `id="gpus" data-live hidden`},
+		"/jobs/j-1":          {"python train.py", "HOME", "Stop j-1", "ann submitted j-1", "Ends by", `id="gpus" hidden`},
 		"/jobs/j-2":          {"Why it waits", "Starts by", "The job has not started."},
 		"/devices":           {"box1", "XID 79"},
 		"/devices/box0:gpu0": {"vram", "Out of the pool: XID 79", "Return to the pool"},

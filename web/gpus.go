@@ -1,0 +1,176 @@
+package web
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/wire"
+)
+
+const (
+	// gpuTimeout limits how long a page waits for the use of GPUs, which the browser also requests later.
+	gpuTimeout = time.Second
+	// maxChartHosts limits the hosts of a job whose GPUs one page shows. Each host has its own page.
+	maxChartHosts = 4
+)
+
+// gpuPanel is the part of a job's page with the use of its GPUs.
+type gpuPanel struct {
+	Hosts []gpuHost // those with something to show
+	More  int       // hosts that are left out
+	Final bool      // it no longer changes
+	Late  bool      // a request has failed
+}
+
+func (p gpuPanel) charts() (all []gpuChart) {
+	for _, h := range p.Hosts {
+		all = append(all, h.Charts...)
+	}
+	return all
+}
+
+// Drawn reports whether a GPU has a history.
+func (p gpuPanel) Drawn() bool {
+	return slices.ContainsFunc(p.charts(), func(c gpuChart) bool { return c.Ticks != nil })
+}
+
+// HasGaps reports whether a history has a gap.
+func (p gpuPanel) HasGaps() bool {
+	return slices.ContainsFunc(p.charts(), func(c gpuChart) bool { return c.Gaps != nil })
+}
+
+// Size returns the class for the number of charts.
+func (p gpuPanel) Size() string {
+	switch count := len(p.charts()); {
+	case count <= 1:
+		return "one"
+	case count <= 3:
+		return "few"
+	}
+	return "many"
+}
+
+// gpuHost has the GPUs of a job on one host.
+type gpuHost struct {
+	Name   string
+	Note   string // why there is no history
+	SoFar  *wire.Used
+	Charts []gpuChart
+
+	late, away bool
+}
+
+// gpuPanel requests the use of the GPUs of a job from its hosts. One that does not respond delays no other.
+func (v *visit) gpuPanel(ctx context.Context, view *wire.JobView) gpuPanel {
+	jobs := view.Ranks
+	if len(jobs) == 0 {
+		jobs = []wire.Job{view.Job}
+	}
+	p := gpuPanel{Final: true, More: max(len(jobs)-maxChartHosts, 0)}
+	own := max(slices.IndexFunc(jobs, func(j wire.Job) bool { return j.ID == view.Job.ID }), 0)
+	jobs = jobs[min(own, p.More):][:len(jobs)-p.More]
+
+	var length time.Duration // of all charts, so that they can be compared
+	for _, j := range jobs {
+		length = max(length, v.runtime(&j))
+	}
+	hosts := make([]gpuHost, len(jobs))
+	var wait sync.WaitGroup
+	for i, j := range jobs {
+		if j.StartedAt != nil {
+			wait.Go(func() { hosts[i] = v.gpuHost(ctx, &j, length) })
+		}
+	}
+	wait.Wait()
+	for i, h := range hosts {
+		p.Late = p.Late || h.late
+		p.Final = p.Final && client.Terminal(&jobs[i]) && !h.late && !h.away
+		if len(h.Charts) > 0 || h.Note != "" {
+			p.Hosts = append(p.Hosts, h)
+		}
+	}
+	return p
+}
+
+// runtime returns how long a job has run.
+func (v *visit) runtime(j *wire.Job) time.Duration {
+	if j.StartedAt == nil {
+		return 0
+	}
+	return cmp.Or(timeOf(j.FinishedAt), v.now()).Sub(*j.StartedAt)
+}
+
+func (v *visit) gpuHost(ctx context.Context, j *wire.Job, length time.Duration) gpuHost {
+	var now []wire.GPUUse
+	var wait sync.WaitGroup
+	if j.State == "running" {
+		wait.Go(func() { now, _ = v.GPUs(ctx, j.ID) }) // the history shows whether the host responds
+	}
+	history, err := v.GPUHistory(ctx, j.ID)
+	wait.Wait()
+
+	h := gpuHost{Name: hostOfDevice(j.DeviceID), SoFar: wire.UsedSoFar(now)}
+	refused, isRefusal := errors.AsType[*client.APIError](err)
+	switch {
+	case isRefusal && refused.Status == http.StatusNotFound:
+		if len(now) > 0 {
+			h.Note = "the controller is too old to show the use of GPUs over time; upgrade rcd there"
+		}
+	case err != nil:
+		h.late, h.Note = true, "waiting for "+cmp.Or(h.Name, "the host")+" to send the use of its GPUs"
+	case history.Missing != wire.HistoryNotMeasured:
+		h.Note, h.away = history.Message, history.Missing == wire.HistoryHostAway
+		step := time.Duration(max(history.StepSeconds, 1)) * time.Second
+		for _, series := range history.GPUs {
+			h.Charts = append(h.Charts, chartOf(series, step, length))
+		}
+	}
+	for _, use := range now {
+		i := slices.IndexFunc(h.Charts, func(c gpuChart) bool { return c.Device == use.Device })
+		if i < 0 {
+			i, h.Charts = len(h.Charts), append(h.Charts, gpuChart{Device: use.Device})
+		}
+		h.Charts[i].Now = &use
+	}
+	if len(h.Charts) > 0 {
+		h.Name = hostOfDevice(h.Charts[0].Device)
+	}
+	return h
+}
+
+// gpus sends the use of the GPUs of a job as a part of its page. It fails if a request has failed, so that
+// the browser keeps its charts while the leader changes.
+func (d *dashboard) gpus(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
+	defer cancel()
+	v, err := d.visitOf(ctx, r, false)
+	if err != nil {
+		d.fail(w, r, err)
+		return
+	}
+	defer v.Close()
+	view, err := v.JobView(ctx, r.PathValue("id"))
+	if err != nil {
+		d.fail(w, r, err)
+		return
+	}
+	var out bytes.Buffer
+	p := v.gpuPanel(ctx, view)
+	if p.Late {
+		d.fail(w, r, client.ErrUnreachable)
+		return
+	}
+	if err := d.templates()["job.html"].ExecuteTemplate(&out, "gpu-use", p); err != nil {
+		d.fail(w, r, err)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	compressed(w, r, http.StatusOK, out.Bytes())
+}
