@@ -16,7 +16,7 @@ async function update() {
 }
 
 async function follow() {
-  for (let pause = "late" in panel().dataset ? 0 : every; !("final" in panel().dataset); pause = every) {
+  for (let pause = panel().hasAttribute("data-late") ? 0 : every; !panel().hasAttribute("data-final"); pause = every) {
     await new Promise((resolve) => setTimeout(resolve, pause));
     if (!document.hidden) await update().catch(() => {}); // app.js reports a controller that does not respond
   }
