@@ -97,8 +97,8 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 		if !f.limited || v.amongFirst(extra, last) {
 			t.add(extra)
 		}
-		if _, known := v.Standing(extra.Submitter); !known {
-			t.sched.SetSince(extra.Submitter, uptime)
+		if _, known := v.Standing(scheduler.PartyOf(extra)); !known {
+			t.sched.SetSince(scheduler.PartyOf(extra), uptime)
 		}
 		f.last = extra.Number
 	}
@@ -177,10 +177,9 @@ func (t *trial) place(uptimeMS int64, placed func(j *model.Job, devices []string
 		j := *t.jobs[number]
 		delete(t.jobs, number)
 		t.sched.Remove(&j)
-		if n := model.CountDevices(devices); n > 0 {
-			t.sched.Use(j.Submitter, n)
-			t.sched.SetSince(j.Submitter, uptimeMS)
-		}
+		party, n := scheduler.PartyOn(j.Submitter, devices)
+		t.sched.Use(party, n)
+		t.sched.SetSince(party, uptimeMS)
 		setCeiling(t.v, &j, devices)
 		end := int64(0)
 		if j.MaxRuntimeS != 0 {
@@ -199,7 +198,8 @@ func (t *trial) place(uptimeMS int64, placed func(j *model.Job, devices []string
 
 // free ends the lease of some devices.
 func (t *trial) free(holder string, devices []string) {
-	t.sched.Use(holder, -model.CountDevices(devices))
+	party, n := scheduler.PartyOn(holder, devices)
+	t.sched.Use(party, -n)
 	for _, id := range devices {
 		if d := t.device(id); d.State == model.DeviceBusy {
 			d.State, d.Lease, d.FreeByMS = model.DeviceReady, 0, 0

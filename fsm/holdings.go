@@ -11,6 +11,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // resource is what users hold of a limit that they share.
@@ -19,6 +20,7 @@ type resource int
 const (
 	heldQueued        resource = iota // jobs in the queue
 	heldQueuedBytes                   // by jobBytes
+	heldQueuedSlots                   // those of heldQueued that need a slot; it has no limit
 	heldSelectors                     // different selectors and lists of devices in the queue
 	heldFinished                      // jobs
 	heldFinishedBytes                 // by jobBytes
@@ -87,6 +89,9 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	}
 	if j.InQueue() || j.Gated() {
 		by[heldQueued] = 1
+		if scheduler.NeedsSlot(j) {
+			by[heldQueuedSlots] = 1
+		}
 	}
 	if by[heldQueued] == 1 && j.Template == nil { // see indexTemplate
 		if key := selectorKey(j); key != "" {

@@ -21,24 +21,24 @@ import (
 // lineKey is a job in the line of its owner. It contains what the order depends on, so that counting the
 // jobs ahead reads no rows.
 type lineKey struct {
-	user     string
+	party    string // see scheduler.PartyOf
 	order    scheduler.Order
 	target   string // the named devices, or the selector
-	devices  int32  // see scheduler.CountedDevices
+	devices  int32  // or slots, on all hosts
 	priority int8
 	pinned   bool
 }
 
-// Less sorts by user first.
+// Less sorts by party first.
 func (k lineKey) Less(l lineKey) bool {
-	if k.user != l.user {
-		return k.user < l.user
+	if k.party != l.party {
+		return k.party < l.party
 	}
 	return k.order.Less(l.order)
 }
 
 func lineKeyOf(j *model.Job) lineKey {
-	k := lineKey{user: j.Submitter, order: scheduler.OrderOf(j), target: j.Selector, devices: int32(scheduler.CountedDevices(j)), priority: j.Priority}
+	k := lineKey{party: scheduler.PartyOf(j), order: scheduler.OrderOf(j), target: j.Selector, devices: int32(j.PerHost() * int(max(j.Hosts, 1))), priority: j.Priority}
 	if j.Pinned != "" {
 		k.target, k.pinned = j.Pinned, true
 	}
@@ -65,7 +65,7 @@ func (v *View) indexQueue(old, now *model.Job) {
 // queueLen returns the number of queued jobs that are at no gate.
 func (v *View) queueLen() int { return v.queue.len() + v.lines.len() }
 
-// line computes the turns of the jobs of one user, one after the other.
+// line computes the turns of the jobs of one party, one after the other.
 type line struct {
 	v        *View
 	standing scheduler.Standing
@@ -74,10 +74,10 @@ type line struct {
 	last     scheduler.Turn
 }
 
-func (v *View) lineOf(user string) line {
+func (v *View) lineOf(party string) line {
 	l := line{v: v, kept: firstOrder, ceiling: math.MaxInt8, last: scheduler.Turn{Key: math.MinInt64, Order: firstOrder}}
-	l.standing, _ = v.Standing(user)
-	if j := v.jobs.get(v.meta.KeptJob); j != nil && j.Submitter == user {
+	l.standing, _ = v.Standing(party)
+	if j := v.jobs.get(v.meta.KeptJob); j != nil && scheduler.PartyOf(j) == party {
 		l.kept = scheduler.OrderOf(j)
 	}
 	return l
@@ -92,20 +92,18 @@ func (l *line) start(k *lineKey) scheduler.Turn {
 	if turn := standing.TurnOf(k.order, min(k.priority, l.ceiling), l.v.settings.AgingMS); l.last.Before(turn) {
 		l.last = turn
 	}
-	if k.devices > 0 {
-		l.standing, l.kept = scheduler.Standing{SinceMS: l.v.UptimeMS(), Devices: l.standing.Devices + int64(k.devices)}, firstOrder
-	}
+	l.standing, l.kept = scheduler.Standing{SinceMS: l.v.UptimeMS(), Devices: l.standing.Devices + int64(k.devices)}, firstOrder
 	return l.last
 }
 
 // skip continues after a job that stays in the queue.
 func (l *line) skip(k *lineKey) { l.ceiling = min(l.ceiling, k.priority) }
 
-// lineHeads yields the first job of each user.
+// lineHeads yields the first job of each party.
 func (v *View) lineHeads(yield func(lineKey) bool) {
 	for head, ok := v.lines.tree.Min(); ok && yield(head); {
 		ok = false
-		v.lines.tree.Ascend(lineKey{user: head.user, order: lastOrder}, func(k lineKey) bool {
+		v.lines.tree.Ascend(lineKey{party: head.party, order: lastOrder}, func(k lineKey) bool {
 			head, ok = k, true
 			return false
 		})
@@ -135,7 +133,7 @@ func (h *cursors) Pop() any {
 func (v *View) inTurns(yield func(*model.Job) bool) {
 	var next cursors
 	for head := range v.lineHeads {
-		c := &cursor{line: v.lineOf(head.user), at: v.lines.tree.Iter()}
+		c := &cursor{line: v.lineOf(head.party), at: v.lines.tree.Iter()}
 		c.at.Seek(head)
 		c.start(&head)
 		next = append(next, c)
@@ -147,7 +145,7 @@ func (v *View) inTurns(yield func(*model.Job) bool) {
 		if !yield(v.jobs.get(done.order.Number)) {
 			return
 		}
-		if !c.at.Next() || c.at.Item().user != done.user {
+		if !c.at.Next() || c.at.Item().party != done.party {
 			heap.Pop(&next)
 			continue
 		}
@@ -160,7 +158,7 @@ func (v *View) inTurns(yield func(*model.Job) bool) {
 // jobsAhead describes the jobs that have their turn before one.
 type jobsAhead struct {
 	count int
-	own   int     // of the same user
+	own   int     // of the same party
 	later lineKey // the first one that is ahead only because of turns; zero: none
 }
 
@@ -168,9 +166,9 @@ type jobsAhead struct {
 // in the queue. Its cost is that of a scan of the keys ahead.
 func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead jobsAhead) {
 	var k lineKey // outside the loop, because it escapes
-	scan := func(user string, l *line, end scheduler.Order, visit func(scheduler.Turn) bool) {
-		v.lines.tree.Ascend(lineKey{user: user, order: firstOrder}, func(next lineKey) bool {
-			if k = next; k.user != user || !k.order.Less(end) {
+	scan := func(party string, l *line, end scheduler.Order, visit func(scheduler.Turn) bool) {
+		v.lines.tree.Ascend(lineKey{party: party, order: firstOrder}, func(next lineKey) bool {
+			if k = next; k.party != party || !k.order.Less(end) {
 				return false
 			}
 			if !counts(&k) {
@@ -180,8 +178,8 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 			return visit(l.start(&k))
 		})
 	}
-	job, own := lineKeyOf(j), v.lineOf(j.Submitter)
-	scan(job.user, &own, job.order, func(scheduler.Turn) bool {
+	job, own := lineKeyOf(j), v.lineOf(scheduler.PartyOf(j))
+	scan(job.party, &own, job.order, func(scheduler.Turn) bool {
 		ahead.own++
 		return true
 	})
@@ -189,11 +187,11 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 	turn := own.start(&job)
 	earliest := turn
 	for head := range v.lineHeads {
-		if head.user == job.user {
+		if head.party == job.party {
 			continue
 		}
-		other := v.lineOf(head.user)
-		scan(head.user, &other, lastOrder, func(at scheduler.Turn) bool {
+		other := v.lineOf(head.party)
+		scan(head.party, &other, lastOrder, func(at scheduler.Turn) bool {
 			if !at.Before(turn) {
 				return false
 			}
@@ -253,18 +251,23 @@ func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool
 	ahead := v.aheadInTurns(j, v.usingOneOf(devices))
 	r := behind(ahead.count)
 	if first := ahead.later; first != (lineKey{}) {
-		own, _ := v.Standing(j.Submitter)
-		other, _ := v.Standing(first.user)
+		own, _ := v.Standing(scheduler.PartyOf(j))
+		other, _ := v.Standing(first.party)
+		user, slots := scheduler.UserOf(first.party)
+		unit := "device"
+		if slots {
+			unit = "slot"
+		}
 		cause := "has started a job since this one was submitted"
 		switch {
 		case own.Devices > other.Devices:
-			cause = "holds " + textfmt.Count(int(own.Devices-other.Devices), "device") + " more"
+			cause = "holds " + textfmt.Count(int(own.Devices-other.Devices), unit) + " more"
 		case ahead.own > 0:
 			cause = "has earlier jobs in the queue"
 		case v.settings.AgingMS == 0 || own.SinceMS <= j.QueuedUptimeMS:
 			cause = "has had a turn more recently, or has earlier jobs in the queue"
 		}
-		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), short(first.user), short(j.Submitter), cause)
+		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), short(user), short(j.Submitter), cause)
 	}
 	return r, ahead.count > 0
 }

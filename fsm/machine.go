@@ -77,7 +77,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 		s.PutDevice(d)
 	}
 	for _, l := range v.leases.scan {
-		s.Use(l.Holder, model.CountDevices(l.Devices))
+		s.Use(scheduler.PartyOn(l.Holder, l.Devices))
 	}
 	return s
 }

@@ -7,14 +7,14 @@ import (
 	"rcd/scheduler"
 )
 
-// With fair_turns, a user has a row in View.turns while it has queued jobs or devices. A later job is
-// submitted after the last start, so nothing is lost with the row. The job that has the reservation is in
-// metaRow. The rule is in package scheduler.
+// With fair_turns, a party (see scheduler.PartyOf) has a row in View.turns while it has queued jobs or
+// devices. A later job is submitted after the last start, so nothing is lost with the row. The job that has
+// the reservation is in metaRow. The rule is in package scheduler.
 
-// Standing returns what the turns of a user depend on, and whether the user has queued jobs or devices
+// Standing returns what the turns of a party depend on, and whether it has queued jobs or devices
 // while fair_turns is on.
-func (v *View) Standing(user string) (scheduler.Standing, bool) {
-	row := v.turns.get(user)
+func (v *View) Standing(party string) (scheduler.Standing, bool) {
+	row := v.turns.get(party)
 	if row == nil {
 		return scheduler.Standing{SinceMS: v.UptimeMS()}, false
 	}
@@ -31,24 +31,24 @@ func (v *View) loadTurns(s *scheduler.Scheduler) {
 		return
 	}
 	s.TakeTurns(v.settings.AgingMS, v.kept())
-	for user, row := range v.turns.scan {
-		s.SetSince(user, row.SinceMS)
+	for party, row := range v.turns.scan {
+		s.SetSince(party, row.SinceMS)
 	}
 }
 
-// use adds the devices of a lease to those of its holder, or subtracts them if sign is -1. A copy, a job in a
-// slot and a job inside a hold get none, so they take no turn.
+// use adds the devices of a lease to those of its holder, or subtracts them if sign is -1. A copy and a job
+// inside a hold get none, so they take no turn.
 func (t *txn) use(l *model.Lease, sign int) {
-	n := sign * model.CountDevices(l.Devices)
-	if n == 0 {
+	party, n := scheduler.PartyOn(l.Holder, l.Devices)
+	if n *= sign; n == 0 {
 		return
 	}
-	t.sched.Use(l.Holder, n)
+	t.sched.Use(party, n)
 	if !t.settings.FairTurns {
 		return
 	}
-	was, _ := t.Standing(l.Holder)
-	row := model.Turn{User: l.Holder, SinceMS: was.SinceMS, Devices: was.Devices + int64(n)}
+	was, _ := t.Standing(party)
+	row := model.Turn{User: party, SinceMS: was.SinceMS, Devices: was.Devices + int64(n)}
 	if n > 0 {
 		row.SinceMS = t.UptimeMS()
 		t.sched.SetSince(row.User, row.SinceMS)
@@ -58,35 +58,50 @@ func (t *txn) use(l *model.Lease, sign int) {
 	t.turns.put(row)
 }
 
+// awaitsTurn reports whether a job is in the queue or at a gate. It is not while it waits for the end of its other
+// ranks, whose devices keep the row.
+func awaitsTurn(j *model.Job) bool { return j != nil && (j.InQueue() || j.Gated()) }
+
+// queuedOf returns the number of jobs of a party that await their turn.
+func (v *View) queuedOf(party string) int64 {
+	user, slots := scheduler.UserOf(party)
+	own := v.held.of(user)
+	if slots {
+		return own[heldQueuedSlots]
+	}
+	return own[heldQueued] - own[heldQueuedSlots]
+}
+
 // noteTurn is called for each change of a job. old is nil for a new one.
 func (t *txn) noteTurn(old, now *model.Job) {
-	was, is := old != nil && old.State == model.JobQueued, now.State == model.JobQueued
-	switch {
-	case !t.settings.FairTurns || was == is:
+	switch was := awaitsTurn(old); {
+	case !t.settings.FairTurns || was == awaitsTurn(now):
 	case was:
-		t.mayLeave(old.Submitter)
-	case t.turns.get(now.Submitter) == nil:
-		t.turns.put(model.Turn{User: now.Submitter, SinceMS: t.UptimeMS()})
-		t.sched.SetSince(now.Submitter, t.UptimeMS())
+		t.mayLeave(scheduler.PartyOf(old))
+	default:
+		if party := scheduler.PartyOf(now); t.turns.get(party) == nil {
+			t.turns.put(model.Turn{User: party, SinceMS: t.UptimeMS()})
+			t.sched.SetSince(party, t.UptimeMS())
+		}
 	}
 }
 
-// mayLeave makes settleTurns examine the row of a user. Until then it stays, for a job that is retried.
-func (t *txn) mayLeave(user string) {
-	if n := len(t.leaving); n == 0 || t.leaving[n-1] != user {
-		t.leaving = append(t.leaving, user)
+// mayLeave makes settleTurns examine the row of a party. Until then it stays, for a job that is retried.
+func (t *txn) mayLeave(party string) {
+	if n := len(t.leaving); n == 0 || t.leaving[n-1] != party {
+		t.leaving = append(t.leaving, party)
 	}
 }
 
 // settleTurns runs after the last pass of an entry. It stores the job with the reservation, and deletes the rows
-// of users without queued jobs and devices.
+// of parties without queued jobs and devices.
 func (t *txn) settleTurns() {
 	kept := t.sched.Kept()
 	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = kept.Job, kept.SinceMS, kept.Devices
-	for _, user := range t.leaving {
-		if row := t.turns.get(user); row != nil && row.Devices == 0 && t.held.of(user)[heldQueuedBytes] == 0 {
-			t.turns.remove(user)
-			t.sched.SetSince(user, 0)
+	for _, party := range t.leaving {
+		if row := t.turns.get(party); row != nil && row.Devices == 0 && t.queuedOf(party) == 0 {
+			t.turns.remove(party)
+			t.sched.SetSince(party, 0)
 		}
 	}
 }
@@ -144,20 +159,22 @@ func (t *txn) rebuildTurns() {
 // the newest live lease.
 func (v *View) turnsOfRows() (rows []model.Turn) {
 	at := map[string]int{} // the index in rows; never iterated
-	of := func(user string) *model.Turn {
-		if _, ok := at[user]; !ok {
-			at[user], rows = len(rows), append(rows, model.Turn{User: user})
+	of := func(party string) *model.Turn {
+		if _, ok := at[party]; !ok {
+			at[party], rows = len(rows), append(rows, model.Turn{User: party})
 		}
-		return &rows[at[user]]
+		return &rows[at[party]]
 	}
 	for _, l := range v.leases.scan {
-		if n := model.CountDevices(l.Devices); n > 0 {
-			row := of(l.Holder)
+		if party, n := scheduler.PartyOn(l.Holder, l.Devices); n > 0 {
+			row := of(party)
 			row.SinceMS, row.Devices = max(row.SinceMS, l.AcquiredUptimeMS), row.Devices+int64(n)
 		}
 	}
 	for _, j := range v.jobsAt(&v.byState, int64(model.JobQueued)) {
-		of(j.Submitter)
+		if awaitsTurn(j) {
+			of(scheduler.PartyOf(j))
+		}
 	}
 	return rows
 }

@@ -27,11 +27,15 @@ func withTurns(t *testing.T, devices int) *log {
 
 func (l *log) addGPUs(host string, n int) {
 	l.tb.Helper()
+	l.ok(withGPUs(host, n))
+}
+
+func withGPUs(host string, n int) *command.AgentRegister {
 	r := register(host, "i1")
 	for i := range n {
 		r.Devices = append(r.Devices, spec(fmt.Sprint("g", i), 0, "vram", "80G"))
 	}
-	l.ok(r)
+	return r
 }
 
 func TestOnlyANewClusterBeginsWithFairTurns(t *testing.T) {
@@ -74,11 +78,15 @@ func TestARestoreWithoutTheQueueDeletesItsTurns(t *testing.T) {
 	}
 }
 
-// randomQueue submits jobs of four users over some hours, of which some start and end.
+// randomQueue submits jobs of four users over some hours, of which some start and end, and some need a slot.
 func randomQueue(l *log, r *rand.Rand, limitS int64) {
 	l.ok(configured("aging_ms", []int64{0, 30 * minuteMS}[r.IntN(2)]))
-	for range 30 {
+	l.addSlots("cpu", 2)
+	for range 40 {
 		s := ofUser(fmt.Sprint("u", r.IntN(4)), gpus(uint32(1+r.IntN(8)/6), 1, limitS))
+		if r.IntN(3) == 0 {
+			s = inSlot(s.Submitter, limitS)
+		}
 		s.Priority = []int8{0, 0, 0, -1, 2}[r.IntN(5)]
 		l.queued(s)
 		l.advanceMS(r.Int64N(20 * minuteMS))
@@ -98,14 +106,16 @@ func TestTheQueueIsListedInTheOrderOfItsStarts(t *testing.T) {
 		l.ok(configured("flap_limit", 3)) // advances the clock
 		v := l.m.View()
 		var listed, placed []uint64
+		rivals := map[bool]int{} // listed jobs, by whether they need a slot
 		for j := range v.Queued() {
 			reasons := v.WaitingAt(j.Number, v.NowMS())
-			if position, ahead := v.QueuePosition(j.Number), reasons[len(reasons)-1].Ahead; position != len(listed)+1 || ahead != len(listed) {
+			if position, ahead := v.QueuePosition(j.Number), reasons[len(reasons)-1].Ahead; position != len(listed)+1 || ahead != rivals[j.NoGPU] {
 				t.Fatalf("seed %d: job %d has position %d and %d jobs ahead, and is listed after %d", seed, j.Number, position, ahead, len(listed))
 			}
 			listed = append(listed, j.Number)
+			rivals[j.NoGPU]++
 		}
-		l.addGPUs("large", 64)
+		l.many(withGPUs("large", 64), withSlots("many", 64))
 		for _, e := range l.events {
 			if e.Kind == command.EventJobPlaced {
 				placed = append(placed, e.Job)
@@ -169,12 +179,11 @@ func TestThePositionOfAPinnedJobCountsTheTurnsOfItsDevice(t *testing.T) {
 	}
 }
 
-// TestOnlyNewDevicesAreATurn: a hold is one, but not a job inside it, a copy or a job in a slot.
+// TestOnlyNewDevicesAreATurn: a hold is one, but not a job inside it, or a copy. A job in a slot
+// is none for the other jobs of its owner.
 func TestOnlyNewDevicesAreATurn(t *testing.T) {
 	l := withTurns(t, 1)
-	cpu := register("cpu", "i1")
-	cpu.Slots = []model.DeviceSpec{{Name: model.SlotName(0)}}
-	l.ok(cpu)
+	l.addSlots("cpu", 1)
 	l.advanceMS(1000)
 	hold := l.queued(model.JobSpec{Kind: model.KindHold, Pinned: "box:g0", Submitter: "ann", MaxRuntimeS: 3600})
 	l.ok(started(hold, "i1"))

@@ -27,7 +27,7 @@ type txn struct {
 	unsettled []uint64 // arrays for settleArrays
 	// endedParents are the jobs and arrays for settleAfter.
 	endedParents []model.Dependency
-	leaving      []string // users whose row in View.turns may no longer be needed
+	leaving      []string // parties whose row in View.turns may no longer be needed
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
 	unknownLevel uint32

@@ -31,10 +31,10 @@ type needs struct {
 }
 
 func needsOf(j *model.Job) needs {
-	return needs{j.PerHost(), int(max(j.Hosts, 1)), j.NoGPU || model.IsSlot(j.Pinned)}
+	return needs{j.PerHost(), int(max(j.Hosts, 1)), NeedsSlot(j)}
 }
 
-// counted returns the number of devices that count for quotas and turns.
+// counted returns the number of devices that count for quotas.
 func (n needs) counted() int {
 	if n.slot {
 		return 0

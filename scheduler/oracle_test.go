@@ -26,7 +26,7 @@ type oracle struct {
 
 	turns   bool
 	agingMS int64
-	since   map[string]int64 // the last start of each user
+	since   map[string]int64 // the last start of each party
 	kept    Kept
 }
 
@@ -51,7 +51,7 @@ func (o *oracle) pass() []placement {
 		made = append(made, placement{job.Number, strings.Join(ids, ",")})
 		r := o.reservation()
 		o.take(job, devices)
-		if r != nil && r.job.Submitter == job.Submitter && OrderOf(job).Less(OrderOf(r.job)) && o.turns {
+		if r != nil && sameParty(r.job, job) && OrderOf(job).Less(OrderOf(r.job)) && o.turns {
 			o.kept.Standing = o.standing(job.Submitter) // the owner has had its turn
 			if slices.ContainsFunc(devices, func(d *model.Device) bool { return slices.Contains(r.free, d) }) {
 				o.kept = Kept{}
@@ -89,18 +89,21 @@ func (o *oracle) queue() []*model.Job {
 	})
 }
 
+// sameParty reports whether two jobs take turns together: they have one owner, and both or neither need a slot.
+func sameParty(a, b *model.Job) bool { return a.Submitter == b.Submitter && a.NoGPU == b.NoGPU }
+
 func (o *oracle) standing(user string) Standing { return Standing{o.since[user], o.used[user]} }
 
 // keeps reports whether a job has had the reservation, or is an earlier one of the same owner.
 func (o *oracle) keeps(j *model.Job) bool {
 	return slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
-		return k.Number == o.kept.Job && k.Submitter == j.Submitter && !OrderOf(k).Less(OrderOf(j))
+		return k.Number == o.kept.Job && sameParty(k, j) && !OrderOf(k).Less(OrderOf(j))
 	})
 }
 
 // ahead reports whether a is before b in the queue.
 func (o *oracle) ahead(a, b *model.Job) bool {
-	if o.turns && a.Submitter != b.Submitter {
+	if o.turns && !sameParty(a, b) {
 		if c := slices.Compare(o.turn(a), o.turn(b)); c != 0 {
 			return c < 0
 		}
@@ -110,12 +113,12 @@ func (o *oracle) ahead(a, b *model.Job) bool {
 
 // turn returns what sorts the jobs of different users. A job is never before an earlier one of its owner.
 func (o *oracle) turn(j *model.Job) (last []int64) {
-	since, held := o.since[j.Submitter], o.used[j.Submitter]
+	since, held := o.since[PartyOf(j)], o.used[PartyOf(j)]
 	if o.keeps(j) {
 		since, held = min(since, o.kept.SinceMS), min(held, o.kept.Devices)
 	}
 	for _, k := range o.jobs {
-		if k.Submitter != j.Submitter || OrderOf(j).Less(OrderOf(k)) {
+		if !sameParty(k, j) || OrderOf(j).Less(OrderOf(k)) {
 			continue
 		}
 		priority := int64(k.Priority) - held
@@ -133,7 +136,7 @@ func (o *oracle) turn(j *model.Job) (last []int64) {
 func (o *oracle) over(j *model.Job) bool {
 	quota, limited := quotaOf(o.quotas, j.Submitter)
 	first := o.large && quota > 0 && o.used[j.Submitter] == 0
-	return limited && o.excess(j) > 0 && !first
+	return limited && o.excess(j) > 0 && !first && !j.NoGPU
 }
 
 func (o *oracle) excess(j *model.Job) int64 {
@@ -366,9 +369,9 @@ func (o *oracle) rests(j *model.Job, d *model.Device) bool {
 
 func (o *oracle) take(j *model.Job, devices []*model.Device) {
 	o.jobs = slices.DeleteFunc(o.jobs, func(k *model.Job) bool { return k == j })
-	o.used[j.Submitter] += int64(len(devices))
+	o.used[PartyOf(j)] += int64(len(devices))
 	if o.turns {
-		o.since[j.Submitter] = o.nowMS
+		o.since[PartyOf(j)] = o.nowMS
 	}
 	for _, d := range devices {
 		o.put(occupied(d, j, o.nowMS))
@@ -603,8 +606,8 @@ func comparePass(t *rapid.T, s *Scheduler, o *oracle) {
 		got = append(got, placement{job, strings.Join(ids, ",")})
 		j := jobs[slices.IndexFunc(jobs, func(j *model.Job) bool { return j.Number == job })]
 		s.Remove(j)
-		s.Use(j.Submitter, len(ids))
-		s.SetSince(j.Submitter, o.nowMS)
+		s.Use(PartyOn(j.Submitter, ids))
+		s.SetSince(PartyOf(j), o.nowMS)
 		for _, id := range ids {
 			s.SetDeviceState(occupied(devices[slices.IndexFunc(devices, func(d *model.Device) bool { return d.ID == id })], j, o.nowMS))
 		}

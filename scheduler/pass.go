@@ -63,7 +63,7 @@ func (s *Scheduler) Place(nowMS int64, place func(job uint64, devices []string))
 			return
 		}
 		job := first.head.Number
-		passes := s.turns.protects(first.owner, first.head) && job != s.turns.kept.Job && !queue[0].class.needs.slot
+		passes := s.turns.protects(first.owner, first.head) && job != s.turns.kept.Job
 		before, devices := s.queued, make([]string, len(slots))
 		for i, slot := range slots {
 			devices[i] = s.fleet.slots[slot].device.ID

@@ -57,12 +57,15 @@ func (u *user) drop(c *class) {
 	}
 }
 
-// Use adds devices to those that a user holds under live leases, or subtracts them.
+// Use adds devices to those that a party holds under live leases, or subtracts them. See PartyOn.
 func (s *Scheduler) Use(name string, devices int) {
 	if o := s.turns.owner(name); o != nil {
 		o.Devices += int64(devices)
 		s.reserve.reordered = true
 		s.turns.update(o)
+	}
+	if _, slots := UserOf(name); slots {
+		return // they count for no quota
 	}
 	u := s.users.of(name)
 	if u == nil {

@@ -138,7 +138,7 @@ func (s *Scheduler) Remove(j *model.Job) {
 }
 
 func (s *Scheduler) placeOf(j *model.Job) place {
-	return place{OrderOf(j), Runtime(j), j.Submitter, s.turns.owner(j.Submitter), j.Priority}
+	return place{OrderOf(j), Runtime(j), j.Submitter, s.turns.owner(PartyOf(j)), j.Priority}
 }
 
 // shrunk is called after jobs were removed from a class. It removes the class if it is empty.
@@ -235,7 +235,7 @@ func (s *Scheduler) Placeable(j *model.Job, nowMS int64) bool {
 	} else {
 		return false
 	}
-	o := s.turns.owners[j.Submitter]
+	o := s.turns.owners[PartyOf(j)]
 	if o == nil && s.turns.on {
 		o = &owner{Standing: Standing{SinceMS: nowMS}}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/tidwall/btree"
 
@@ -23,7 +24,7 @@ type Turn struct {
 // Before reports whether t comes before u.
 func (t Turn) Before(u Turn) bool { return t.Key < u.Key || t.Key == u.Key && t.Less(u.Order) }
 
-// Standing is what the turns of a user depend on.
+// Standing is what the turns of a party depend on; see PartyOf.
 type Standing struct {
 	SinceMS int64 // uptime of the last start; waiting counts from here
 	Devices int64 // under live leases
@@ -57,9 +58,35 @@ func (k Kept) Limit(now Standing) Standing {
 	return Standing{min(now.SinceMS, k.SinceMS), min(now.Devices, k.Devices)}
 }
 
-// CountedDevices returns how many devices a job adds to the quota and the standing of its owner. A slot
-// adds none.
+// CountedDevices returns how many devices a job adds to the quota of its owner. A slot adds none.
 func CountedDevices(j *model.Job) int { return needsOf(j).counted() }
+
+// A user takes turns as two parties: with its jobs in slots, and with all others. Each has a Standing and an
+// order of its own, so neither kind delays the other. The name of the second party is that of the user, which
+// contains no control character.
+const slotParty = "\x00slots"
+
+// NeedsSlot reports whether a job runs in a slot.
+func NeedsSlot(j *model.Job) bool { return j.NoGPU || model.IsSlot(j.Pinned) }
+
+// PartyOf returns the party for which a job takes its turn.
+func PartyOf(j *model.Job) string {
+	if NeedsSlot(j) {
+		return j.Submitter + slotParty
+	}
+	return j.Submitter
+}
+
+// PartyOn returns the party of a user who holds the devices of a lease, and how many they add to its standing.
+func PartyOn(user string, devices []string) (party string, n int) {
+	if n := model.CountDevices(devices); n > 0 || len(devices) == 0 {
+		return user, n
+	}
+	return user + slotParty, len(devices)
+}
+
+// UserOf returns the user of a party, and whether the party is that of its jobs in slots.
+func UserOf(party string) (user string, slots bool) { return strings.CutSuffix(party, slotParty) }
 
 // turns is the state of fair turns.
 type turns struct {
@@ -75,7 +102,7 @@ type turns struct {
 	advanced bool
 }
 
-// owner is a user with queued jobs or a standing.
+// owner is a party with queued jobs or a standing.
 type owner struct {
 	Standing
 	name   string
@@ -102,7 +129,7 @@ func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
 // Kept returns what TakeTurns needs to continue after the last pass.
 func (s *Scheduler) Kept() Kept { return s.turns.kept }
 
-// SetSince sets Standing.SinceMS of a user; 0 forgets it. It has no effect without fair turns.
+// SetSince sets Standing.SinceMS of a party; 0 forgets it. It has no effect without fair turns.
 func (s *Scheduler) SetSince(name string, uptimeMS int64) {
 	if o := s.turns.owner(name); o != nil {
 		o.SinceMS = uptimeMS

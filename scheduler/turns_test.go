@@ -37,7 +37,7 @@ func (o *oracle) scheduler() *Scheduler {
 	return s
 }
 
-// busyOracle returns an oracle with two hosts of four free devices.
+// busyOracle returns an oracle with two hosts of four free devices, and one with two slots.
 func busyOracle(t *rapid.T) *oracle {
 	o := &oracle{used: map[string]int64{}, since: map[string]int64{}, fill: true, large: true}
 	o.agingMS = rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "aging")
@@ -47,6 +47,10 @@ func busyOracle(t *rapid.T) *oracle {
 	for i := range 8 {
 		host := fmt.Sprint("h", i/4)
 		o.put(&model.Device{ID: fmt.Sprint(host, ":", i), Host: host, State: model.DeviceReady})
+	}
+	for i := range 2 {
+		name := model.SlotName(i)
+		o.put(&model.Device{ID: "cpu:" + name, Host: "cpu", Name: name, State: model.DeviceReady, Declared: []model.Label{{Key: model.SlotLabel, Value: "true"}}})
 	}
 	return o
 }
@@ -63,6 +67,9 @@ func busyCluster(t *rapid.T, users []string, schedulers []*Scheduler, oracles []
 			case kind < 5:
 				j := &model.Job{Number: uint64(len(jobs)), JobSpec: model.JobSpec{Selector: "!zz"}}
 				j.Submitter, j.Count = rapid.SampledFrom(users).Draw(t, "user"), rapid.SampledFrom([]uint32{1, 1, 1, 2, 4}).Draw(t, "count")
+				if rapid.IntRange(0, 3).Draw(t, "slot") == 3 {
+					j.NoGPU, j.Selector, j.Count = true, model.SlotLabel, 1
+				}
 				j.MaxRuntimeS = rapid.SampledFrom([]int64{0, 60, 7200}).Draw(t, "limit")
 				j.RuntimeRequested = j.MaxRuntimeS != 0
 				o.drawPlace(t, j)
@@ -78,7 +85,7 @@ func busyCluster(t *rapid.T, users []string, schedulers []*Scheduler, oracles []
 					s.Remove(j)
 				}
 			default:
-				j := jobs[o.devices[rapid.IntRange(0, 7).Draw(t, "ended")].Lease]
+				j := jobs[o.devices[rapid.IntRange(0, len(o.devices)-1).Draw(t, "ended")].Lease]
 				change = func(s *Scheduler, o *oracle) { o.end(s, j) }
 			}
 			for i, o := range oracles {
@@ -94,11 +101,11 @@ func busyCluster(t *rapid.T, users []string, schedulers []*Scheduler, oracles []
 func (o *oracle) end(s *Scheduler, j *model.Job) {
 	for _, d := range slices.Clone(o.devices) {
 		if j != nil && d.Lease == j.Number {
-			free := &model.Device{ID: d.ID, Host: d.Host, State: model.DeviceReady}
+			free := &model.Device{ID: d.ID, Host: d.Host, Name: d.Name, Declared: d.Declared, State: model.DeviceReady}
 			o.put(free)
-			o.used[j.Submitter]--
+			o.used[PartyOf(j)]--
 			s.SetDeviceState(free)
-			s.Use(j.Submitter, -1)
+			s.Use(PartyOf(j), -1)
 		}
 	}
 }
