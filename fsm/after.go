@@ -47,7 +47,7 @@ func (v *View) Verdict(d model.Dependency) (Verdict, string) {
 			return VerdictUnmet, d.ID() + " " + failureOf(j)
 		}
 	}
-	if verdict == VerdictMet && !slices.ContainsFunc(ranks, func(j *model.Job) bool { return !cancelledUnstarted(j) }) {
+	if verdict == VerdictMet && !slices.ContainsFunc(ranks, func(j *model.Job) bool { return !j.CancelledUnstarted() }) {
 		return VerdictUnmet, d.ID() + " " + failureOf(ranks[0])
 	}
 	return verdict, ""
@@ -78,22 +78,13 @@ func (v *View) parentRanks(number uint64) []*model.Job {
 	return nil
 }
 
-// cancelledUnstarted reports whether a job has ended in the queue, or was cancelled before its host
-// reported a start.
-func cancelledUnstarted(j *model.Job) bool {
-	if j.State != model.JobKilled || j.Attempt > 0 || j.StartUptimeMS != 0 {
-		return false
-	}
-	return j.Lease == 0 || j.AwaitsFiles() || j.End == model.EndQueueTimeout || j.KillRequested && j.KillCause.ByUser()
-}
-
 const wasCancelled = "was cancelled before its start"
 
 // failureOf returns how a parent has ended. It omits the reason of the parent, which would make that of
 // each job in a chain longer.
 func failureOf(j *model.Job) string {
 	switch end := j.EndCode(); {
-	case cancelledUnstarted(j):
+	case j.CancelledUnstarted():
 		return wasCancelled
 	case end == model.EndExited && j.ExitCode != nil:
 		return fmt.Sprintf("failed with exit code %d", *j.ExitCode)

@@ -129,7 +129,7 @@ func TestAKillEndsAllMembersOfAnArrayOrBatch(t *testing.T) {
 		}
 		l.wantArray(1, model.ArrayCounts{Running: 1, Cancelled: 2, Started: 1})
 		l.ok(&command.JobFinish{Host: "box", Instance: "i1", Outcome: model.Outcome{JobRef: ref(l.job(1)), End: model.EndKilled}})
-		l.wantArray(1, model.ArrayCounts{Cancelled: 3, Started: 1})
+		l.wantArray(1, model.ArrayCounts{Cancelled: 3})
 		l.wantJob(4, model.JobAssigned)
 		l.refused(command.NotCancellable, &command.JobKill{Job: 1, Array: true})
 		if rows := l.m.View().Jobs(JobFilter{Limit: 9, Array: 1, Before: 3}); len(rows) != 2 || rows[0].Number != 2 || l.m.View().Arrays() != nil {

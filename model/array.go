@@ -36,7 +36,7 @@ type ArrayCounts struct {
 	Succeeded int `cbor:"3,keyasint,omitempty"`
 	Failed    int `cbor:"4,keyasint,omitempty"` // also lost, or ended at a limit
 	Cancelled int `cbor:"5,keyasint,omitempty"` // ended in the queue, or killed by a user
-	Started   int `cbor:"6,keyasint,omitempty"` // have or had devices
+	Started   int `cbor:"6,keyasint,omitempty"` // have or had devices, unless CancelledUnstarted
 }
 
 // Plus returns the counts with others added, or subtracted if sign is -1.
@@ -91,8 +91,17 @@ func (j *Job) Tally() (c ArrayCounts) {
 	default:
 		c.Failed = 1
 	}
-	if j.Lease != 0 || j.Attempt > 0 {
+	if (j.Lease != 0 || j.Attempt > 0) && !j.CancelledUnstarted() {
 		c.Started = 1
 	}
 	return c
+}
+
+// CancelledUnstarted reports whether a job has ended in the queue, or was cancelled before its host
+// reported a start.
+func (j *Job) CancelledUnstarted() bool {
+	if j.State != JobKilled || j.Attempt > 0 || j.StartUptimeMS != 0 {
+		return false
+	}
+	return j.Lease == 0 || j.AwaitsFiles() || j.End == EndQueueTimeout || j.KillRequested && j.KillCause.ByUser()
 }

@@ -1,0 +1,24 @@
+package fsm
+
+import (
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+func TestAnArrayThatIsKilledBeforeAnyStartCancelsAllItsChildren(t *testing.T) {
+	for start, want := range map[bool]model.JobState{false: model.JobKilled, true: model.JobAssigned} {
+		l := arrayLog(t, 2)
+		l.ok(seeds(3))
+		child := l.queued(childOf(model.Dependency{Job: 1, Array: true, Any: true}))
+		if start {
+			l.ok(started(l.job(2), "i1"))
+		}
+		l.ok(&command.JobKill{Job: 1, Array: true})
+		for number := uint64(1); number <= 2; number++ {
+			l.ok(&command.JobFinish{Host: "box", Instance: "i1", Outcome: model.Outcome{JobRef: ref(l.job(number)), End: model.EndKilled}})
+		}
+		l.wantJob(child.Number, want)
+	}
+}
