@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/internal/fair"
@@ -23,7 +24,7 @@ func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 	limits := [...]queueLimit{
 		{heldQueued, t.settings.MaxQueued, int64(t.queueLen() + t.gated.len()), jobs},
 		{heldQueuedBytes, t.settings.MaxQueuedBytes, t.queuedBytes, bytes},
-		{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors() + t.held.gated.Len()), int64(t.newSelectors(rows))},
+		t.selectorLimit(rows),
 	}
 	for _, l := range limits {
 		if l.more == 0 || t.admits(l, rows) {
@@ -39,6 +40,21 @@ func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 		return t.queueFull(l)
 	}
 	return outcome{}
+}
+
+// selectorLimit returns the limit of selectors. One that jobs at gates share with others counts once; finding
+// these costs a scan, so the total can be too high while there is room.
+func (t *txn) selectorLimit(rows []model.Job) queueLimit {
+	l := queueLimit{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors() + t.held.gated.Len()), int64(t.newSelectors(rows))}
+	if l.more == 0 || l.total+l.more <= l.limit {
+		return l
+	}
+	for key := range t.held.gated.Scan {
+		if pinned, selector, _ := strings.Cut(key, "\x00"); t.sched.Uses(pinned, selector) { // see targetKey
+			l.total--
+		}
+	}
+	return l
 }
 
 // admits reports whether a limit has room for an array, whichever of its submitters it counts for.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"testing"
 
 	"rcd/fsm/command"
@@ -21,4 +22,23 @@ func TestAnArrayThatIsKilledBeforeAnyStartCancelsAllItsChildren(t *testing.T) {
 		}
 		l.wantJob(child.Number, want)
 	}
+}
+
+func TestASelectorCountsOnceIfSomeOfItsJobsAreAtAGate(t *testing.T) {
+	const limit = 20
+	l := withTurns(t, 2)
+	l.ok(configured("max_selectors", limit))
+	after := []model.Dependency{{Job: l.queued(gpus(2, 1, 60)).Number}}
+	shared := []model.JobSpec{selecting("!a"), gpus(2, 1, 60), pinned("box:g0,box:g1")}
+	for _, job := range shared {
+		l.queued(job)
+		job.After = after
+		l.queued(job)
+	}
+	for n := range limit - len(shared) {
+		job := selecting(fmt.Sprint("!b", n))
+		job.After = after[:n%2]
+		l.queued(job)
+	}
+	l.refused(command.TooManySelectors, submit(selecting("!c")))
 }

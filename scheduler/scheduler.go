@@ -98,6 +98,18 @@ func (s *Scheduler) Queued() int { return s.queued }
 // devices.
 func (s *Scheduler) Selectors() int { return s.targets.Len() - len(s.idle) }
 
+// Uses reports whether a queued job has this list of several named devices or, if that is "", this selector.
+func (s *Scheduler) Uses(pinned, selector string) bool {
+	has := func(text string) bool {
+		t, ok := s.targets.Get(text)
+		return ok && t.jobs > 0
+	}
+	if pinned != "" {
+		return has("=" + pinned)
+	}
+	return has(selector) || has(setPrefix+selector)
+}
+
 // NewSelector returns the selector of a job, or its list of several named devices, if no queued job
 // has the same. Otherwise it returns "".
 func (s *Scheduler) NewSelector(j *model.Job) string {
