@@ -236,6 +236,8 @@ func (t *txn) settleChildren(children []*model.Job) {
 		array := *must(t.arrays.get(first.Array), "a member has its array")
 		array.Stopped = cmp.Or(array.Stopped, reason)
 		t.arrays.put(array)
+		// One that was adopted and is retried is at no gate.
+		children = slices.DeleteFunc(t.ArrayMembers(first.Array), func(j *model.Job) bool { return j.State != model.JobQueued })
 	}
 	for _, j := range children {
 		switch verdict {

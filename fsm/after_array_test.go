@@ -42,3 +42,28 @@ func TestASelectorCountsOnceIfSomeOfItsJobsAreAtAGate(t *testing.T) {
 	}
 	l.refused(command.TooManySelectors, submit(selecting("!c")))
 }
+
+// A lost lease table has started a member, whose parent is still queued in the backup.
+func TestAnAdoptedMemberDoesNotStartAgainAfterItsArrayWasCancelled(t *testing.T) {
+	for _, cancelledFirst := range []bool{true, false} {
+		l := arrayLog(t, 1)
+		l.ok(&command.HostDrain{Host: "box"})
+		parent := l.queued(pinned("box:gpu0"))
+		b := seeds(2)
+		b.Jobs[0].After, b.Jobs[0].Retries = []model.Dependency{{Job: parent.Number}}, 1
+		member := l.ok(b).Array.Number
+		next := l.elsewhere(contents(t, l.m), true)
+		hello := register("box", "i1", spec("gpu0", 0, "pool", "a"))
+		hello.Devices[0].Begun, hello.Jobs = 2, []model.JobRef{{Job: member, Lease: 2}}
+		next.ok(hello)
+		first, second := any(hostFails(next.wantJob(member, model.JobRunning))), any(&command.JobKill{Job: parent.Number})
+		if cancelledFirst {
+			first, second = second, first
+		}
+		next.ok(first)
+		next.ok(second)
+		if j := next.wantJob(member, model.JobKilled); j.EndReason != "j-1 was cancelled before its start" {
+			t.Errorf("reason %q", j.EndReason)
+		}
+	}
+}

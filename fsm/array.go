@@ -129,13 +129,15 @@ func (t *txn) settleArrays() {
 	for len(t.unsettled) > 0 {
 		number := t.unsettled[0]
 		t.unsettled = t.unsettled[1:]
-		if row := t.arrays.get(number); row == nil || row.AtOnce == 0 && row.MaxFails == 0 {
+		if row := t.arrays.get(number); row == nil || row.AtOnce == 0 && row.MaxFails == 0 && row.Stopped == "" {
 			continue
 		}
 		switch s := t.Array(number); {
 		case s.Queued == 0:
 		case s.MaxFails > 0 && s.Failed >= s.MaxFails:
-			t.cancelRest(s)
+			t.cancelRest(s, fmt.Sprintf("%s of array %s failed", textfmt.Count(s.Failed, "job"), s.ID()))
+		case s.Stopped != "": // a member has returned to the queue
+			t.cancelRest(s, s.Stopped)
 		default:
 			for range min(s.Limited, s.AtOnce-(s.Queued+s.Running-s.Limited)) {
 				t.openGate(t.nextLimited(s), model.GateAtOnce)
@@ -145,10 +147,9 @@ func (t *txn) settleArrays() {
 	}
 }
 
-// cancelRest cancels the queued members of an array with too many failures. Those that have a device
-// continue, because their work may be nearly done.
-func (t *txn) cancelRest(s *model.ArraySummary) {
-	reason := fmt.Sprintf("%s of array %s failed", textfmt.Count(s.Failed, "job"), s.ID())
+// cancelRest cancels the queued members of an array. Those that have a device continue, because their
+// work may be nearly done.
+func (t *txn) cancelRest(s *model.ArraySummary, reason string) {
 	if s.Stopped == "" {
 		s.Stopped = reason
 		t.arrays.put(s.Array)
