@@ -164,7 +164,7 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 		}
 		return
 	}
-	submit := cmp.Or(j.Array, j.Number)
+	submit := t.failedSubmit(j, d.ID)
 	if slices.Contains(d.QuickFailures, submit) {
 		return
 	}

@@ -118,6 +118,7 @@ const (
 	levelCapacity = 3 // the changes of the capacity are recorded
 	levelRacks    = 3 // scheduler.Scheduler.Racks; silent racks are reported
 	levelArrays   = 3 // a batch keeps the results of its pruned jobs
+	levelMembers  = 3 // the members of an array that works elsewhere can make a device suspect
 	levelTurns    = 3 // the setting fair_turns; scheduler.Scheduler.LargeJobs
 	levelReturn   = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )

@@ -210,7 +210,7 @@ type Device struct {
 	// then.
 	Absent bool `cbor:"14,keyasint"`
 	// QuickFailures are the submits, by their first job, that count towards making the device
-	// suspect. Empty while it is suspect.
+	// suspect, and members of arrays that work on other devices. Empty while it is suspect.
 	QuickFailures []uint64 `cbor:"15,keyasint,omitempty"`
 	// Suspect is why the device is used only if no other is free, for display; empty: it is not
 	// suspect.
