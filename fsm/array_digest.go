@@ -60,7 +60,7 @@ func alike(a, b *model.Job) bool {
 func onlyQueued(j *model.Job) bool {
 	return len(j.Devices) == 0 && j.Host == "" && j.Lease == 0 && j.PlacedTerm == 0 && j.StartedAtMS == 0 && j.StartUptimeMS == 0 &&
 		!j.KillRequested && j.KillBy == "" && j.KillCause == 0 && j.Signal == 0 && j.ExitCode == nil && j.LateExitCode == nil &&
-		j.Background == "" && !j.ProgramMissing && j.GPU == nil && j.Used == nil && !j.SessionSilent &&
+		j.Background == "" && !j.ProgramMissing && j.GPU == nil && j.Used == nil && j.UsedImage == nil && !j.SessionSilent &&
 		j.Output == 0 && j.OutputLength == 0 && len(j.OutputDigest) == 0 && !j.OutputKnown && j.OutputStart == 0 &&
 		j.Rank == 0 && j.MasterAddress == "" && j.MasterPort == 0 && j.Attempt == 0 && len(j.Earlier) == 0 && !j.Retrying &&
 		j.FilesHost == "" && !j.FilesReady && j.Directory == "" && j.Idle == nil && j.KeptUptimeMS == 0 && j.EndingNoticeS == 0
