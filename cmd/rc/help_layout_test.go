@@ -50,8 +50,8 @@ func TestEachVerbHasAGroup(t *testing.T) {
 }
 
 func TestHelpFitsATerminalAndNamesEveryFlag(t *testing.T) {
-	// The most lines of --help.
-	const most = 60
+	// The most lines of --help: two screens.
+	const most = 50
 	parser := grammar(t)
 	words := func(text string) string {
 		return strings.Join(strings.Fields(strings.ReplaceAll(text, "\\\n", "")), " ")
