@@ -50,8 +50,19 @@ func (v *runCmd) explain(r *runner) (err error) {
 		states[id] = "used outside rc"
 	}
 	fmt.Fprintf(r.app.stdout, "selector: %s\nmatching (%d):\n", human.FirstOf(e.Selector, "any slot"), len(e.Matching))
-	for _, id := range e.Matching {
-		fmt.Fprintf(r.app.stdout, "  %s  %s\n", id, human.FirstOf(states[id], "busy"))
+	state := func(i int) string { return human.FirstOf(states[e.Matching[i]], "busy") }
+	if term.OnTerminal(r.app.stdout) {
+		rows := describe.ByText(e.Matching, state)
+		for i := range rows {
+			rows[i][0] = "  " + rows[i][0]
+		}
+		if err := table.PrintDetails(r.app.stdout, rows); err != nil {
+			return err
+		}
+	} else { // a script may read the IDs
+		for i, id := range e.Matching {
+			fmt.Fprintf(r.app.stdout, "  %s  %s\n", id, state(i))
+		}
 	}
 	return describe.PrintExplanation(r.app.stdout, e)
 }

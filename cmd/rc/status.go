@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/wire"
@@ -25,7 +26,7 @@ func (v *statusCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := v.show(a.stdout, s, string(s.Health), func() error { return printClusterStatus(a.stdout, s, a.now()) }); err != nil {
+	if err := v.show(a.stdout, s, string(s.Health), func() error { return printClusterStatus(a.stdout, s, a.now(), v.Output == table.FormatWide) }); err != nil {
 		return err
 	}
 	switch s.Health {
@@ -37,8 +38,13 @@ func (v *statusCmd) Run(a *app, c *client.Client) error {
 	return failure.Exit(failure.ExitUnreachable)
 }
 
-// printClusterStatus prints a status for people: each topic as a name and some lines.
-func printClusterStatus(w io.Writer, s *wire.Status, now time.Time) error {
+// printClusterStatus prints a status for people: each topic as a name and some lines. Unless it
+// is wide, it has each cause once.
+func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) error {
+	problems, changes := s.OwnProblems(), s.Changes
+	if !wide {
+		problems, changes = describe.Causes(s), describe.Changes(s)
+	}
 	cols := term.TextWidth(w)
 	var text strings.Builder
 	topic := func(name string, lines ...string) {
@@ -56,7 +62,7 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time) error {
 	if s.Racks != nil {
 		topic("racks", s.Racks.Message)
 	}
-	for i, p := range s.OwnProblems() {
+	for i, p := range problems {
 		name := ""
 		if i == 0 {
 			name = "to check"
@@ -72,7 +78,7 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time) error {
 	}
 	topic("devices", describe.DeviceLine(s, now))
 	topic("last hour", endedLine(s.Ended))
-	for _, change := range s.Changes {
+	for _, change := range changes {
 		topic("", fmt.Sprintf("%-8s %s", human.Ago(&change.At, now), change.Message))
 	}
 	_, err := io.WriteString(w, text.String())

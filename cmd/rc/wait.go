@@ -83,10 +83,10 @@ func viewListing(now time.Time) table.Listing[*wire.JobView] {
 	l := table.Listing[*wire.JobView]{
 		Name:  func(view *wire.JobView) string { return view.Job.ID },
 		Short: func(view *wire.JobView) (map[string]string, string) { return jobs.Short(view.Job) },
-		State: func(view *wire.JobView) string { return view.Job.State },
+		State: func(view *wire.JobView) string { return jobs.State(view.Job) },
 	}
 	for _, c := range jobs.Columns {
-		l.Columns = append(l.Columns, table.Column[*wire.JobView]{Heading: c.Heading, In: c.In, Optional: c.Optional, Cell: func(view *wire.JobView) string { return c.Cell(view.Job) }})
+		l.Columns = append(l.Columns, table.Column[*wire.JobView]{Heading: c.Heading, In: c.In, Optional: c.Optional, Spare: c.Spare, Cell: func(view *wire.JobView) string { return c.Cell(view.Job) }})
 	}
 	return l
 }

@@ -45,7 +45,7 @@ func Print(w io.Writer, format string, list *wire.ArrayMembers) error {
 	rest := []table.Column[member]{
 		{Heading: "STATE", Cell: resultText},
 		{Heading: "DURATION", Cell: durationText},
-		{Heading: "DEVICE", In: table.WideOnly, Cell: func(m member) string { return m.DeviceID }},
+		{Heading: "DEVICE", In: table.WideOnly, Cell: func(m member) string { return textfmt.DeviceRanges(strings.Split(m.DeviceID, ",")) }},
 		{Heading: "LAST LINE", Cell: lastText},
 	}
 	room := table.PageOf(w).Cols - width(rows, first, rest[0], rest[1]) - table.MinLast

@@ -17,7 +17,8 @@ import (
 func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error {
 	holder := "no holder"
 	if d.JobID != "" {
-		holder = fmt.Sprintf("held by %s with job %s for %s", human.Clean(d.Holder), d.JobID, human.Duration(time.Duration(d.ElapsedSeconds)*time.Second))
+		name := human.WithNote(JobName(&wire.Job{ID: d.JobID, Kind: d.Kind}), human.Clean(d.Reason))
+		holder = fmt.Sprintf("held by %s with %s for %s", human.Clean(d.Holder), name, human.Duration(time.Duration(d.ElapsedSeconds)*time.Second))
 	}
 	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), d.Device.State, holder, human.SecondsAgo(d.HeartbeatAgeSeconds))
 	if d.Drain != nil {

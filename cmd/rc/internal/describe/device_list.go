@@ -18,6 +18,7 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 	Name:  func(d wire.DeviceView) string { return d.Device.ID },
 	State: func(d wire.DeviceView) string { return d.Device.State },
 	Short: func(d wire.DeviceView) (map[string]string, string) {
+		d.QuarantineReason = cause(d.QuarantineReason)
 		notes := []string{StateNote(d, human.Whole)}
 		if d.Reason != "" {
 			notes = append(notes, "hold: "+d.Reason)
@@ -34,8 +35,7 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		{Heading: "JOB", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return d.JobID }},
 		{Heading: "LAST CONTACT", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.Age(d.HeartbeatAgeSeconds) + " ago" }},
 		{Heading: "LABELS", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return labels(d.Device.Labels) }},
-		{Heading: "COMMAND", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.CommandLine(d.Command) }},
-		{Heading: "COMMAND", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WholeCommand(d.Command) }},
+		{Heading: "COMMAND", In: table.AllTables, Cell: func(d wire.DeviceView) string { return human.WholeCommand(d.Command) }},
 	},
 }
 

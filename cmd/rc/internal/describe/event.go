@@ -28,10 +28,15 @@ func EventLine(e client.Event) string {
 	}
 	var devices []wire.DeviceView
 	if json.Unmarshal(e.Payload, &devices) == nil {
-		for _, d := range devices {
-			text += "  " + human.Clean(d.Device.ID+" "+human.WithNote(d.Device.State, StateNote(d, human.Whole)))
+		ids := make([]string, len(devices))
+		for i, d := range devices {
+			ids[i] = d.Device.ID
+		}
+		state := func(i int) string { return human.WithNote(devices[i].Device.State, StateNote(devices[i], human.Whole)) }
+		for _, row := range ByText(ids, state) {
+			text += "  " + human.Clean(row[0]+" "+row[1])
 		}
 		return text
 	}
-	return strings.TrimRight(text+"  "+human.Clean(e.DeviceID), " ")
+	return strings.TrimRight(text+"  "+human.Clean(Ranges(e.DeviceID)), " ")
 }

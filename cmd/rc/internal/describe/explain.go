@@ -51,8 +51,14 @@ func explainDevices(w io.Writer, e *wire.Explain) error {
 	}
 	_, _ = fmt.Fprintln(w, "devices, in the order of their expected availability:")
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, d := range e.Devices {
-		_, _ = fmt.Fprintf(t, "  %s\t%s\t%s\n", d.DeviceID, d.State, human.Clean(human.FirstOf(deviceNote(d), "-")))
+	ids := make([]string, len(e.Devices))
+	for i, d := range e.Devices {
+		ids[i] = d.DeviceID
+	}
+	for _, row := range ByText(ids, func(i int) string {
+		return e.Devices[i].State + "\t" + human.Clean(human.FirstOf(deviceNote(e.Devices[i]), "-"))
+	}) {
+		_, _ = fmt.Fprintf(t, "  %s\t%s\n", row[0], row[1])
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -53,7 +54,7 @@ func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
 			{Heading: "STATE", In: table.WideOnly, Cell: func(h wire.Host) string { return state(h, human.Whole) }},
 			{Heading: "LAST CONTACT", In: table.AllTables, Cell: func(h wire.Host) string { return human.Ago(&h.LastContactAt, now) }},
 			{Heading: "DEVICES", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Devices)) }},
-			{Heading: "DEVICES", In: table.WideOnly, Cell: func(h wire.Host) string { return strings.Join(h.Devices, ",") }},
+			{Heading: "DEVICES", In: table.WideOnly, Cell: func(h wire.Host) string { return textfmt.DeviceRanges(h.Devices) }},
 			{Heading: "JOBS", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Jobs)) }},
 			{Heading: "JOBS", In: table.WideOnly, Cell: func(h wire.Host) string { return strings.Join(h.Jobs, ",") }},
 			{Heading: "VERSION", In: table.AllTables, Cell: func(h wire.Host) string { return h.Version }},
@@ -92,5 +93,5 @@ func outsideOfHost(uses []wire.OutsideUse, show func(string) string) string {
 			processes = append(processes, use.Process)
 		}
 	}
-	return strings.Join(names, ",") + " " + OutsideNote(strings.Join(processes, ", "), show)
+	return textfmt.DeviceRanges(names) + " " + OutsideNote(strings.Join(processes, ", "), show)
 }

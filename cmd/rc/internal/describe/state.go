@@ -56,18 +56,38 @@ func RunDuration(job *wire.Job, now time.Time) string {
 }
 
 func exitText(job *wire.Job) string {
-	if job.ExitCode == nil {
+	if job.ExitCode == nil || job.Kind == KindHold { // a hold has no command
 		return ""
 	}
 	return strconv.Itoa(*job.ExitCode)
 }
 
-// stateText returns how a job ended, or its state with the reason for a hold.
+// stateText returns how a job ended, or its state with the progress of an array.
 func stateText(job *wire.Job) string {
-	if client.Terminal(job) {
+	switch {
+	case client.Terminal(job):
 		return EndText(job)
+	case job.Kind == KindHold: // its reason is in place of the command
+		return job.State
 	}
 	return human.WithNote(job.State, job.Reason)
+}
+
+// StateWord returns the state of a job for people. For programs, a job or hold that was released, cancelled
+// or ended at its time limit has the state killed.
+func StateWord(job *wire.Job) string {
+	switch job.Code {
+	case model.EndReleased.String():
+		return "released"
+	case model.EndCancelled.String(), model.EndQueueTimeout.String(), model.EndNoDevice.String(), model.EndDependency.String():
+		return "cancelled"
+	case model.EndTimedOut.String():
+		if job.Kind == KindHold {
+			return "expired"
+		}
+		return "timed out"
+	}
+	return job.State
 }
 
 // maxResult is the maximum length in a table of the result of a job that has run, in characters. What
@@ -114,7 +134,7 @@ func Stop(job *wire.Job) string {
 	case !Reported(job) && job.Origin == OriginUser:
 		// The host is unreachable, so only the lease table was changed.
 		return fmt.Sprintf("%s is marked as %s, but its host is unreachable and may still run it; %s stays in quarantine until the host reports",
-			JobName(job), job.State, ShortDevices(job))
+			JobName(job), StateWord(job), ShortDevices(job))
 	}
 	return JobName(job) + ": " + EndText(job)
 }
@@ -176,29 +196,22 @@ func Requirements(job *wire.Job) string {
 	return strings.Join(parts, ", ")
 }
 
-// ShortDevices returns the first device of a job, and how many others it has on all hosts: "box:gpu0 +3".
+// ShortDevices returns the devices of a job on its first host, and how many it has on other hosts:
+// "box:gpu0-7 +8".
 func ShortDevices(job *wire.Job) string {
-	first, more, _ := strings.Cut(job.DeviceID, ",")
-	if first == "" {
-		return ""
-	}
-	n := 1
-	if more != "" {
-		n += strings.Count(more, ",") + 1
-	}
+	ids := strings.Split(job.DeviceID, ",")
+	first, more := onFirstHosts(ids, 1)
 	if job.Rank == 0 && job.Hosts > 1 {
-		n *= job.Hosts
+		more += len(ids) * (job.Hosts - 1)
 	}
-	if n == 1 {
+	if first == "" || more == 0 {
 		return first
 	}
-	return fmt.Sprintf("%s +%d", first, n-1)
+	return fmt.Sprintf("%s +%d", first, more)
 }
 
-// allDevices returns all devices of a job on its host, such as "box:gpu0,gpu1".
-func allDevices(job *wire.Job) string {
-	return strings.ReplaceAll(job.DeviceID, ","+job.Host()+":", ",")
-}
+// allDevices returns all devices of a job on its host, such as "box:gpu0-1".
+func allDevices(job *wire.Job) string { return Ranges(job.DeviceID) }
 
 // WhyItWaits returns the first reason, and how many jobs are ahead.
 func WhyItWaits(reasons []wire.WaitReason) string {

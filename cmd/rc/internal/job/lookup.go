@@ -96,6 +96,9 @@ func noSuchDevice(id string, devices []wire.DeviceView) error {
 	for _, d := range devices {
 		names = append(names, d.Device.ID)
 	}
+	if advice := describe.RangeAdvice(id); advice != "" {
+		return failure.NotFound(fmt.Sprintf("no such device %q; %s", id, advice))
+	}
 	if model.IsSlot(id) {
 		return failure.NotFound(fmt.Sprintf("no such slot %q; list the slots with rc devices --slots", id))
 	}

@@ -139,6 +139,10 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 			busy = "device " + busy
 		}
 		return failure.Busy(busy + "; try again later, or remove --no-wait to wait in the queue")
+	case failure.HasCode(err, "unknown_device") && describe.RangeAdvice(o.DeviceID) != "":
+		if refusal, ok := errors.AsType[*client.APIError](err); ok {
+			refusal.Message = fmt.Sprintf("no such device in %q; %s", o.DeviceID, describe.RangeAdvice(o.DeviceID))
+		}
 	case o.Image != "" && o.Selector != "" && !hasRequirements(o) && failure.HasCode(err, failure.CodeNoMatch):
 		return failure.NotFound(fmt.Sprintf("no device matches %s; those whose host has docker or podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
 	}

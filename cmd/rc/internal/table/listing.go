@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"unicode/utf8"
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/term"
@@ -50,6 +49,10 @@ type Column[T any] struct {
 	// Optional: a table has the column only if one of its cells is not empty. If the table would not fit the
 	// terminal, the cells move in front of those of the last column.
 	Optional bool
+	// Spare: a table that would not fit the terminal with the cells of Short leaves the column out, or has
+	// Instead in its place.
+	Spare   bool
+	Instead *Column[T]
 }
 
 // after returns a column whose cells begin with those of another one.
@@ -131,17 +134,21 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 		rows = l.rows(items, wide)
 	}
 	if l.Short != nil && tableWidth(rows) > cols {
-		for i, item := range items {
-			cells, line := l.Short(item)
-			below[i+1] = human.Clean(line)
-			for at, heading := range rows[0] {
-				if text, ok := cells[heading]; ok {
-					rows[i+1][at] = tableCell(text)
-				}
-			}
+		rows = l.shortRows(items, below)
+		if tableWidth(rows)-cols > columnGap { // a character or two less are not worth a column
+			l.Columns = withoutSpare(l.Columns)
+			rows = l.shortRows(items, below)
 		}
 	}
-	widths := shorten(rows, cols)
+	widths, more := columnsWithin(rows, cols), map[int]string{}
+	if last := len(widths) - 1; !wide && isCommand(rows[0][last]) && cols == math.MaxInt {
+		limitCommands(rows)
+	} else if !wide && isCommand(rows[0][last]) {
+		more = fitCommands(rows, min(widths[last], maxCommand), max(cols-len(indentBelow), MinLast))
+	}
+	if cols < math.MaxInt {
+		shorten(rows, widths)
+	}
 	var out strings.Builder
 	for i, row := range rows {
 		if titled && i > 0 && (i == 1 || l.Groups.Compare(items[i-2], items[i-1]) != 0) {
@@ -164,7 +171,7 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 			}
 		}
 		out.WriteString("\n")
-		for _, line := range linesBelow(below[i], cols) {
+		for _, line := range slices.Concat(linesBelow(more[i], cols), linesBelow(below[i], cols)) {
 			out.WriteString(p.paint(line, faint) + "\n")
 		}
 	}
@@ -172,13 +179,42 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 	return err
 }
 
+// shortRows returns the rows with the cells of Short, and stores the text for below each one.
+func (l Listing[T]) shortRows(items []T, below []string) [][]string {
+	rows := l.rows(items, false)
+	for i, item := range items {
+		cells, line := l.Short(item)
+		below[i+1] = human.Clean(line)
+		for at, heading := range rows[0] {
+			if text, ok := cells[heading]; ok {
+				rows[i+1][at] = tableCell(text)
+			}
+		}
+	}
+	return rows
+}
+
+// withoutSpare returns the columns of a table that has too little room.
+func withoutSpare[T any](all []Column[T]) (columns []Column[T]) {
+	for _, c := range all {
+		if c.Instead != nil {
+			columns = append(columns, *c.Instead)
+		} else if !c.Spare {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+// indentBelow precedes the lines below a row.
+const indentBelow = "    "
+
 // linesBelow returns the beginning of the text below a row, in up to two lines of cols characters.
 func linesBelow(text string, cols int) []string {
-	const indent = "    "
 	if text == "" {
 		return nil
 	}
-	lines := human.Wrap(indent+text, cols)
+	lines := human.Wrap(indentBelow+text, cols)
 	if len(lines) > 2 {
 		lines = []string{lines[0], strings.Join(append([]string{lines[1]}, strings.Fields(lines[2])...), " ")}
 	}
@@ -251,7 +287,7 @@ const (
 // stateColours are the colours of the states of jobs and devices.
 var stateColours = map[string]string{
 	"ready": green, "succeeded": green, "busy": cyan, "running": cyan, "assigned": cyan,
-	"queued": yellow, "unknown": yellow, "draining": yellow, "drained": yellow, "unreachable": red, "unhealthy": red, "failed": red, "killed": red, "lost": red,
+	"queued": yellow, "unknown": yellow, "draining": yellow, "drained": yellow, "unreachable": red, "unhealthy": red, "failed": red, "killed": red, "lost": red, "timed out": red,
 }
 
 func (p *Page) paint(text, colour string) string {
@@ -288,9 +324,9 @@ func tableWidth(rows [][]string) int {
 	return total - max(widths[len(widths)-1]-MinLast, 0)
 }
 
-// shorten shortens the cells of the last column, and then those of the widest columns, until a table
-// fits into cols characters. It returns the widths of the columns.
-func shorten(rows [][]string, cols int) []int {
+// columnsWithin returns the widths with which a table fits into cols characters. It reduces that of the last
+// column, and then those of the widest columns.
+func columnsWithin(rows [][]string, cols int) []int {
 	widths, total := columnWidths(rows)
 	last := len(widths) - 1
 	if by := min(total-cols, widths[last]-MinLast); by > 0 {
@@ -304,24 +340,19 @@ func shorten(rows [][]string, cols int) []int {
 		}
 		widths[widest]--
 	}
-	for _, row := range rows {
-		for i := range row {
-			if rows[0][i] == "DEVICE" {
-				row[i] = truncateDevice(row[i], widths[i])
-			}
-			row[i] = cut(row[i], widths[i])
-		}
-	}
 	return widths
 }
 
-// truncateDevice shortens the host in the ID of a device: "gpu-node-17…:gpu0".
-func truncateDevice(id string, most int) string {
-	at := strings.LastIndex(id, ":")
-	if room := most - utf8.RuneCountInString(id[max(at, 0):]); at > 0 && room > 1 {
-		return textfmt.Chars(id[:at], room) + id[at:]
+// shorten shortens each cell to the width of its column.
+func shorten(rows [][]string, widths []int) {
+	for i, heading := range rows[0] {
+		if heading == "DEVICE" || heading == "HOST" {
+			fitHosts(rows, i, widths[i])
+		}
+		for _, row := range rows {
+			row[i] = cut(row[i], widths[i])
+		}
 	}
-	return id
 }
 
 // PrintDetails prints one line for each name with a value, values aligned.
