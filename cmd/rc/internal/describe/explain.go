@@ -30,7 +30,7 @@ func PrintExplanation(w io.Writer, e *wire.Explain) error {
 	}
 	_, _ = fmt.Fprintf(w, "expected start: %s\n", wouldStart(e))
 	for _, r := range e.Reasons {
-		_, _ = fmt.Fprintf(w, "reason: %s\n", human.Clean(r.Message))
+		_, _ = fmt.Fprintf(w, "reason: %s\n", waitText(r))
 	}
 	return nil
 }

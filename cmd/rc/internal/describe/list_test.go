@@ -89,6 +89,10 @@ func TestAHoldShowsItsReasonAndIsNotKilled(t *testing.T) {
 			t.Errorf("at %d columns:\n%s", cols, text)
 		}
 	}
+	busy := wire.WaitReason{Message: "waiting for a:gpu0, held by ann with job j-1", Devices: []wire.WaitDevice{{JobID: "j-1", Reason: hold.Reason}}}
+	if got, want := WhyItWaits([]wire.WaitReason{busy}), "waiting for a:gpu0, held by ann with hold j-1 ("+hold.Reason+")"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
 	var out strings.Builder
 	d := &wire.Describe{DeviceView: wire.DeviceView{JobID: "j-1", Kind: KindHold, Holder: "ann", Reason: hold.Reason}}
 	if err := PrintDevice(&out, d, time.Now(), false); err != nil || !strings.Contains(out.String(), "hold j-1 ("+hold.Reason+")") {

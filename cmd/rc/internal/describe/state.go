@@ -213,9 +213,19 @@ func ShortDevices(job *wire.Job) string {
 // allDevices returns all devices of a job on its host, such as "box:gpu0-1".
 func allDevices(job *wire.Job) string { return Ranges(job.DeviceID) }
 
+// waitText returns the message of a reason. If that names a hold, it adds what the hold is for.
+func waitText(r wire.WaitReason) string {
+	text := human.Clean(r.Message)
+	if len(r.Devices) == 0 || r.Devices[0].Reason == "" {
+		return text
+	}
+	d := r.Devices[0]
+	return strings.Replace(text, "with job "+d.JobID, "with hold "+human.WithNote(d.JobID, human.Brief(d.Reason)), 1)
+}
+
 // WhyItWaits returns the first reason, and how many jobs are ahead.
 func WhyItWaits(reasons []wire.WaitReason) string {
-	text := strings.TrimSuffix(human.Clean(reasons[0].Message), ".")
+	text := strings.TrimSuffix(waitText(reasons[0]), ".")
 	for _, r := range reasons[1:] {
 		if r.Code == wire.WaitBehind && r.JobsAhead == 1 {
 			text += ", and 1 job is ahead"
