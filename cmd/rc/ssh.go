@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/ssh"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -33,31 +33,11 @@ type sshCmd struct {
 	NoWait  bool          `help:"Fail immediately if the device is not free."`
 	TTY     bool          `short:"t" help:"Run the command on a terminal."`
 	Config  bool          `help:"Let ssh, scp, rsync and editors find your holds and jobs as rc-ID."`
-	// Prepare and Connect are for the configuration that --config writes.
+	// Match and Connect are for the configuration that --config writes, Prepare for that of earlier builds.
+	Match   string   `hidden:"" placeholder:"HOST" help:"Fail unless the host is one of rc, and write its files."`
 	Prepare string   `hidden:"" placeholder:"HOST" help:"Write the files with which ssh logs in."`
 	Connect string   `hidden:"" placeholder:"HOST" help:"Connect stdin and stdout with the SSH server."`
 	Command []string `arg:"" optional:"" passthrough:"" help:"Command for the shell of the host, after --."`
-}
-
-// Help is shown by rc ssh --help.
-func (sshCmd) Help() string {
-	return `Opens an SSH session in your hold or running job, with its environment, or runs a command there. The host needs no open port, only the package openssh-server. All processes of the session end with the hold or job; until then, programs that you leave in the background continue.
-
-With --ttl, rc first reserves a device, as rc hold does: any free GPU, or the devices that you choose. It is released when you leave the session. If the connection is lost, the hold continues for an hour after the last session, so that you can return with rc ssh ID.
-
-rc ssh --config adds a line to ~/.ssh/config. After that, ssh, scp, rsync, VS Code and JetBrains IDEs find your holds and jobs by themselves: as rc-ID, such as rc-j-48213, or by the device, such as rc-box.gpu0. With a context, the name is rc-CONTEXT--ID.
-
-The SSH key is one that rc creates and keeps beside your login.
-
-Examples:
-
-    rc ssh box:gpu0
-    rc ssh j-48213
-    rc ssh j-48213 -- nvidia-smi
-    rc ssh --ttl 4h
-    rc ssh --gpus 2 --ttl 4h --reason debugging
-    rc ssh --config
-    rc --context lab ssh j-48213`
 }
 
 func (v *sshCmd) Run(a *app) error {
@@ -66,6 +46,7 @@ func (v *sshCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	files.Upgrade()
 	words, err := a.program(v.Command)
 	switch {
 	case err != nil:
@@ -73,7 +54,13 @@ func (v *sshCmd) Run(a *app) error {
 	case v.Config:
 		return v.configure(a, files)
 	case v.Prepare != "":
-		return v.prepare(a, files)
+		return v.prepare(a, files, v.Prepare)
+	case v.Match != "":
+		if !files.Claims(a.ctx, v.Match, a.conf) {
+			return failure.Exit(1) // ssh treats it like any other host
+		}
+		_ = v.prepare(a, files, v.Match) // ssh runs connect next, which reports an error
+		return nil
 	case v.Connect != "":
 		return v.connect(a, files)
 	case v.TTL != 0:
@@ -102,6 +89,11 @@ func (v *sshCmd) open(a *app, files *ssh.Files, name string, words []string) err
 	if err != nil {
 		return err
 	}
+	if in.Image != "" && len(words) == 0 && term.IsTerminal(int(os.Stdin.Fd())) {
+		r.Client.Close()
+		a.logf("the shell runs in a container of %s; for one on the host, use rc ssh -t %s -- bash", in.Image, in.ID)
+		return (&execCmd{Hold: in.ID, jobFlags: jobFlags{TTY: true, As: v.As}}).Run(a)
+	}
 	server, err := r.Client.Forward(in, r.Submitter).SSHServer(a.ctx)
 	if err != nil {
 		return err
@@ -121,6 +113,7 @@ func (v *sshCmd) open(a *app, files *ssh.Files, name string, words []string) err
 	for _, o := range files.Options(as) {
 		argv = append(argv, "-o", o)
 	}
+	argv = append(argv, ssh.SendPlace(r.Complete(client.SubmitOptions{}))...)
 	if v.TTY {
 		argv = append(argv, "-t")
 	}
@@ -160,15 +153,15 @@ func (v *sshCmd) reserve(a *app, words []string) error {
 const exitSSH = 255
 
 // prepare writes the files that ssh reads before it connects.
-func (v *sshCmd) prepare(a *app, files *ssh.Files) error {
-	r, in, err := v.find(a, v.Prepare)
+func (v *sshCmd) prepare(a *app, files *ssh.Files, host string) error {
+	r, in, err := v.find(a, host)
 	if err != nil {
 		return failure.Exit(failure.CodeOf(err)) // ssh runs connect next, which reports it
 	}
 	defer r.Client.Close()
 	server, err := r.Client.Forward(in, r.Submitter).SSHServer(a.ctx)
 	if err == nil {
-		err = files.Remember(v.Prepare, server)
+		err = files.Remember(host, server)
 	}
 	if err != nil {
 		return failure.Exit(failure.CodeOf(err))
@@ -219,6 +212,10 @@ const endOfHold = 2 * time.Second
 // configure is rc ssh --config.
 func (v *sshCmd) configure(a *app, files *ssh.Files) error {
 	path, added, err := files.Configure()
+	if manual, ok := errors.AsType[*ssh.NotIncludedError](err); ok {
+		a.logf("%v; add this line at its start:", manual)
+		return a.done("%s", manual.Line)
+	}
 	if err != nil {
 		return err
 	}
@@ -252,13 +249,9 @@ func (v *sshCmd) find(a *app, host string) (*runner, *wire.Job, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		at := slices.IndexFunc(devices, func(d wire.DeviceView) bool {
-			return strings.EqualFold(strings.ReplaceAll(d.Device.ID, ":", "."), name)
-		})
-		if at < 0 {
-			return nil, nil, failure.NotFound(fmt.Sprintf("no hold, job or device for the host %s; use %sID or %sHOST.DEVICE", host, ssh.HostPrefix, ssh.HostPrefix))
+		if name = ssh.DeviceNamed(devices, name); name == "" {
+			return nil, nil, failure.NotFound(fmt.Sprintf("no hold, job or device for the host %s; use rc-ID or rc-HOST.DEVICE, or run ssh again if it is a host of your own", host))
 		}
-		name = devices[at].Device.ID
 	}
 	r := a.runner(c, v.As)
 	r.ForSSH = true

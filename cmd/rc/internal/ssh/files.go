@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/config"
 	"rcd/internal/durable"
 	"rcd/internal/login"
 	"rcd/internal/sshkey"
@@ -132,8 +131,9 @@ func sshPath(path string) string {
 	return `"` + strings.ReplaceAll(filepath.ToSlash(path), "%", "%%") + `"`
 }
 
-// Configure writes the configuration for all hosts, and includes it in that of the user, whose path it
-// returns. added is false if it was included before.
+// Configure writes the configuration for the hosts of rc, and includes it in that of the user, whose path it
+// returns. added is false if it was included before. The error is a *NotIncludedError if only the user can
+// include it.
 func (f *Files) Configure() (path string, added bool, err error) {
 	if strings.Contains(f.program, `"`) { // only on Windows: the configuration cannot contain quotes in quotes
 		return "", false, fmt.Errorf("ssh cannot start %s: move rc to a directory without spaces in its path", f.program)
@@ -141,41 +141,35 @@ func (f *Files) Configure() (path string, added bool, err error) {
 	if _, err := f.Key(); err != nil { // VS Code reads it before it connects
 		return "", false, err
 	}
-	text := "# Written by rc ssh --config. It finds out the account and the host key when ssh starts.\n" +
-		fmt.Sprintf("Match originalhost %s exec \"%s ssh --prepare %s\"\n    Include %s\n", strings.Join(sshHosts[:], ","), f.program, sshHostName, sshPath(f.Path("accounts"))) +
-		"Host " + strings.Join(sshHosts[:], " ") + "\n"
-	for _, o := range f.Options("") {
-		name, value, _ := strings.Cut(o, "=")
-		text += "    " + name + " " + value + "\n"
-	}
-	if err := f.change(func() error { return durable.WriteFile(f.Path("config"), []byte(text), 0o600) }); err != nil {
+	if err := f.writeConfig(); err != nil {
 		return "", false, err
 	}
-	home, err := os.UserHomeDir()
+	own, err := userConfig()
 	if err != nil {
 		return "", false, err
 	}
-	path = filepath.Join(home, ".ssh", "config")
-	added, err = includeIn(path, "Include "+sshPath(f.Path("config")))
-	return path, added, err
+	added, err = own.include(f.Path("config"))
+	return own.path(), added, err
 }
 
-// includeIn writes a line at the start of a configuration of ssh, where it applies to all hosts, unless the
-// file has it. It does not change the rest.
-func includeIn(path, line string) (added bool, err error) {
-	text, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			return false, err
-		}
-		return true, durable.WriteFile(path, []byte(line+"\n"), 0o600)
-	case err != nil:
-		return false, err
-	case slices.Contains(strings.Split(string(text), "\n"), line):
-		return false, nil
+// writeConfig writes the configuration for the hosts of rc. The patterns also match hosts of the user, so
+// every option depends on the answer of rc; see Files.Claims.
+func (f *Files) writeConfig() error {
+	text := "# Written by rc ssh --config. When ssh starts, rc checks that the host is a hold, a job or a\n" +
+		"# device, and finds out its account and its key.\n" +
+		fmt.Sprintf("Match originalhost %s exec \"%s ssh --match %s\"\n", strings.Join(sshHosts[:], ","), f.program, sshHostName)
+	for _, o := range append(f.Options(""), "Include="+sshPath(f.Path("accounts"))) {
+		name, value, _ := strings.Cut(o, "=")
+		text += "    " + name + " " + value + "\n"
 	}
-	return true, config.ReplaceFile(path, append([]byte(line+"\n\n"), text...))
+	return f.change(func() error { return durable.WriteFile(f.Path("config"), []byte(text), 0o600) })
+}
+
+// Upgrade replaces a configuration of an earlier build, which applies to every host that matches the patterns.
+func (f *Files) Upgrade() {
+	if text, err := os.ReadFile(f.Path("config")); err == nil && bytes.Contains(text, []byte(" ssh --prepare ")) {
+		_ = f.writeConfig() // the old one still works
+	}
 }
 
 const (
@@ -183,7 +177,7 @@ const (
 	HostContext = "--" // between a context and the name
 )
 
-// sshHosts are the patterns of the host names that sshHost returns. Other names with rc- belong to the user.
+// sshHosts are the patterns of the host names that Host returns.
 var sshHosts = [...]string{"rc-j-*", "rc-*.*", "rc-*--*"}
 
 // Host returns the host name of ssh for a hold, job or device. It contains the context if the command
