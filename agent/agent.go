@@ -94,6 +94,8 @@ type agent struct {
 	wait sync.WaitGroup
 	pin  atomic.Pointer[pki.Pin] // of the current CA
 
+	listing sync.Mutex // orders the calls of listLeaseJobs; locked before mu
+
 	mu            sync.Mutex // guards the fields below
 	jobs          map[key]*job
 	attachments   map[uint64]*attachments // by job number

@@ -91,6 +91,7 @@ func drainJob(ctx context.Context, dir string, kill model.Kill, logger *slog.Log
 	case <-ctx.Done():
 		return fmt.Errorf("%w: shim %d with its job: %w", ErrSurvivors, h.Tree().Above.PID, ctx.Err())
 	}
+	_ = os.RemoveAll(leaseDirOf(h.Mark())) // there may be no agent again
 	if result, err := h.Result(); err != nil {
 		return err
 	} else if len(result.Faults) > 0 && result.Faults[0].Device == "" { // otherwise a process of another job

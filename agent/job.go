@@ -63,6 +63,8 @@ type job struct {
 	filesOf uint64 // the job whose directory it uses; 0: none
 	// onlyThisJob: the reason why it cannot start does not affect other jobs. Only for the goroutine of run.
 	onlyThisJob bool
+	// ownProgram: it runs rcd forward or rcd sshd. Only for the goroutine of run.
+	ownProgram bool
 	// acquired: on_release must run after the job. Only for the goroutine of run.
 	acquired bool
 	// usedBefore is gpu.Health.Used before the job; 0 if an earlier agent started it. Only for the

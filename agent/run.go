@@ -256,7 +256,7 @@ func (a *agent) prepareEnvironment(j *job, start *wire.StartJob) (config.Account
 	if err := a.environment(j, *start, base); err != nil {
 		return as, cannotStart(err, model.OriginHost)
 	}
-	start.Env = base
+	start.Env, j.ownProgram = base, start.OwnProgram()
 	switch {
 	case start.Kind == model.KindCopy:
 		start.Command = []string{a.deps.Exec, "copy"}
@@ -319,6 +319,9 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	if err := a.confine(j, &spec); err != nil {
 		return a.notLaunched(j, err, model.OriginJob)
 	}
+	if a.enterLeaseDir(j, &spec); j.ownProgram {
+		a.informOwnProgram(j, &spec)
+	}
 	h, err := shim.Start(shim.Config{
 		Dir: j.dir, Exec: a.deps.Exec, Log: a.log, Mark: j.mark, Cancel: j.cancel, Standby: a.standby, Step: a.step,
 		Spec: spec,
@@ -328,6 +331,11 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 		return a.notLaunched(j, err, shim.OriginOf(err))
 	}
 	a.health.Began(j.devices, h.Tree().Since)
+	if j.hold != 0 {
+		a.listing.Lock()
+		defer a.listing.Unlock()
+		a.listLeaseJobs(j, h, as.User)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	j.handle = h
@@ -398,6 +406,7 @@ func (a *agent) end(j *job, o model.Outcome, stored bool) {
 func (a *agent) record(j *job, o model.Outcome, stored bool) {
 	o.Job, o.Lease = j.job, j.lease
 	a.starts.add(j, &o, j.handle != nil)
+	a.leaveLeaseDir(j)
 	if j.handle != nil { // else the disk may hang
 		a.markFiles(j.job, time.Now()) // before the job counts as ended, see usesFiles
 		a.markFinished(j, o)

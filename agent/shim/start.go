@@ -119,6 +119,12 @@ func Load(dir string) (Spec, error) {
 	return o.Spec, err
 }
 
+// MarkIn returns the mark of the job in a directory. The errors are those of Load.
+func MarkIn(dir string) (string, error) {
+	o, err := readOrder(dir)
+	return o.Mark, err
+}
+
 func readOrder(dir string) (order, error) {
 	var o order
 	err := readRecord(dir, specName, kindSpec, &o)

@@ -4,5 +4,5 @@
 //
 // It must never connect a client with a port of another job.
 //
-// Start with Forward and SSHD.
+// Start with Forward and SSHD. Session starts each session of sshd.
 package tunnel

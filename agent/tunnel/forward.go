@@ -3,8 +3,10 @@ package tunnel
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"os"
@@ -23,18 +25,36 @@ import (
 // leaseEnv has the same value in all processes of a hold or job, including the jobs inside.
 const leaseEnv = "RC_LEASE_TOKEN"
 
+// JobsEnv has the path of a file in which the agent lists the jobs of the lease, as a JSON array of
+// proc.Target. It sets it only for the programs of this package.
+const JobsEnv = "RC_LEASE_JOBS"
+
+// leaseProcesses returns the PIDs of the processes in the lease of the caller. Without a list of its jobs,
+// as with an agent of an earlier build, it must rely on their environment.
+func leaseProcesses() (map[int]bool, error) {
+	text, err := os.ReadFile(os.Getenv(JobsEnv))
+	if errors.Is(err, fs.ErrNotExist) {
+		return proc.Marked(leaseEnv + "=" + os.Getenv(leaseEnv))
+	}
+	var jobs []proc.Target
+	if err == nil {
+		err = json.Unmarshal(text, &jobs)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return proc.Members(jobs)
+}
+
 // Forward is the command "rcd forward": Serve on stdin and stdout, for the lease in the environment. It
 // returns the exit code.
 func Forward() int {
-	lease := os.Getenv(leaseEnv)
-	if lease == "" {
+	if os.Getenv(leaseEnv) == "" {
 		fmt.Fprintln(os.Stderr, "rcd forward runs only in a hold or job; use rc forward")
 		return 2
 	}
 	_ = unix.SetNonblock(unix.Stdin, true) // makes Close end a waiting Read
-	Serve(stdio{os.NewFile(uintptr(unix.Stdin), "stdin"), os.Stdout}, func() (map[int]bool, error) {
-		return proc.Marked(leaseEnv + "=" + lease)
-	})
+	Serve(stdio{os.NewFile(uintptr(unix.Stdin), "stdin"), os.Stdout}, leaseProcesses)
 	return 0
 }
 

@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 
 	"rcd/internal/localsock"
 	"rcd/internal/sshkey"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -84,7 +84,7 @@ func SSHD() int {
 	if err := json.NewEncoder(os.Stdout).Encode(wire.SSHServer{Socket: name, HostKey: public, User: account.Username}); err != nil {
 		return fail(exitFailed, "%v", err)
 	}
-	s := &sshServer{program: program, hostKey: pathOf(hostKey), environment: setEnv(os.Environ())}
+	s := &sshServer{program: program, hostKey: pathOf(hostKey), sessions: sessionConfig(loginShell(account))}
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -112,9 +112,9 @@ func findSSHD() (string, error) {
 }
 
 type sshServer struct {
-	program     string
-	hostKey     string // path
-	environment string // SetEnv
+	program  string
+	hostKey  string // path
+	sessions string // see sessionConfig
 }
 
 // serve runs sshd for one client until the connection ends. Processes that the client leaves running
@@ -190,29 +190,9 @@ func (s *sshServer) config(keys string) string {
 		"PrintMotd no",
 		"PrintLastLog no",
 		"MaxSessions 100",
-		"AcceptEnv LC_* COLORTERM",
-		"Subsystem sftp internal-sftp",
-		s.environment,
+		"AcceptEnv LC_* COLORTERM " + model.SSHCwdEnv + " " + model.SSHVenvEnv,
+		s.sessions,
 	}, "\n") + "\n"
-}
-
-// setByLogin are variables that sshd or the shell sets for each session.
-var setByLogin = []string{"HOME", "LOGNAME", "MAIL", "OLDPWD", "PWD", "SHELL", "SHLVL", "TERM", "USER", "_"}
-
-// setEnv returns the line of the configuration with which sessions get the environment of this process,
-// which includes the marks by which the agent finds the processes of a job. sshd reads only the first such
-// line. Not all versions can read values with quotes, backslashes or line breaks, so these are missing.
-func setEnv(environment []string) string {
-	line := "SetEnv"
-	slices.Sort(environment)
-	for _, entry := range environment {
-		name, _, _ := strings.Cut(entry, "=")
-		if slices.Contains(setByLogin, name) || strings.ContainsAny(entry, "\"'\\\r\n") || strings.ContainsAny(name, " \t#") {
-			continue
-		}
-		line += ` "` + entry + `"`
-	}
-	return line
 }
 
 // memoryFile returns a file that exists only while this process has it open.

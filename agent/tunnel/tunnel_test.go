@@ -131,25 +131,22 @@ func TestSSHDReadsTheConfiguration(t *testing.T) {
 	if out, err := exec.Command("ssh-keygen", "-q", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("ssh-keygen: %v\n%s", err, out)
 	}
-	s := &sshServer{hostKey: key, environment: setEnv([]string{
-		"RC_HOLD_ID=j-1", "CUDA_VISIBLE_DEVICES=GPU-1,GPU-2", "HOME=/wrong", "SPACES=a b  c", "HASH=#x", "EMPTY=", "PERCENT=100%h",
-		`QUOTED={"a":1}`, "LINES=a\nb", `PATTERN=a\b`, "BASH_FUNC_x%%=() {  echo", "EQUALS=a=b",
-	})}
-	config, err := memoryFile("sshd_config", []byte(s.config("/nonexistent")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer config.Close()
-	out, err := exec.Command(program, "-T", "-f", pathOf(config)).CombinedOutput()
-	if err != nil {
-		t.Fatalf("sshd -T: %v\n%s", err, out)
-	}
-	for _, want := range []string{"RC_HOLD_ID=j-1", "CUDA_VISIBLE_DEVICES=GPU-1,GPU-2", "SPACES=a b  c", "HASH=#x", "EMPTY=", "PERCENT=100%h", "EQUALS=a=b"} {
-		if !strings.Contains(string(out), "setenv "+want+"\n") {
-			t.Errorf("%s is missing in\n%s", want, out)
+	t.Setenv("RC_JOB_ID", "j-1")
+	t.Setenv("RC_JOB_MARK", "MARK")
+	t.Setenv("QUOTED", `{"a":1}`)
+	for shell, forced := range map[string]bool{"/bin/sh": true, "": true, "/usr/sbin/nologin": false, "/bin/false": false} {
+		s := &sshServer{hostKey: key, sessions: sessionConfig(shell)}
+		config, err := memoryFile("sshd_config", []byte(s.config("/nonexistent")))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if strings.Contains(string(out), "/wrong") {
-		t.Error("HOME is that of the job")
+		defer config.Close()
+		out, err := exec.Command(program, "-T", "-f", pathOf(config)).CombinedOutput()
+		if err != nil {
+			t.Fatalf("sshd -T: %v\n%s", err, out)
+		}
+		if text := string(out); !strings.Contains(text, "setenv RC_JOB_ID=j-1\nsetenv RC_JOB_MARK=MARK\n") || strings.Contains(text, SessionCommand) != forced {
+			t.Errorf("with the shell %q:\n%s", shell, out)
+		}
 	}
 }

@@ -82,6 +82,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "shim" {
 		os.Exit(shim.Main())
 	}
+	if len(os.Args) == 3 && os.Args[1] == tunnel.SessionCommand {
+		os.Exit(tunnel.Session(os.Args[2]))
+	}
 	if len(os.Args) == 2 {
 		switch os.Args[1] {
 		case "copy":

@@ -28,6 +28,11 @@ const serveHTTP = "serve-http"
 
 // respondWithPID serves HTTP on an address. Each response is the PID.
 func respondWithPID(address string) error {
+	if os.Getenv(setsTitle) != "" {
+		if err := eraseEnvironment(); err != nil {
+			return err
+		}
+	}
 	return http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, os.Getpid()) }))
 }
 

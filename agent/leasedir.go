@@ -1,0 +1,178 @@
+package agent
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"rcd/agent/config"
+	"rcd/agent/proc"
+	"rcd/agent/shim"
+	"rcd/agent/tunnel"
+	"rcd/model"
+)
+
+// Each lease has a directory while its first job runs:
+//
+//	/tmp/rc-ID        belongs to the agent, so that the user cannot redirect its writes
+//	/tmp/rc-ID/run    belongs to the user of the jobs: the sockets of tmux and screen
+//	/tmp/rc-ID/jobs   how to find the processes of the lease, for rcd forward and rcd sshd
+//
+// With their default sockets, tmux and screen would join a server that another lease of the same user has
+// started. Their commands would get the devices of that lease, and end with it.
+
+// leaseDirOf returns the directory of the lease whose first job has a mark. Other users cannot predict it.
+// It is not in TMPDIR, which may be a network share, or too long for the 107 bytes of a socket's path.
+func leaseDirOf(mark string) string {
+	sum := sha256.Sum256([]byte("directory of " + mark))
+	return fmt.Sprintf("/tmp/rc-%x", sum[:8])
+}
+
+// leaseDir returns the directory of a job's lease.
+func (a *agent) leaseDir(j *job) (string, error) {
+	if j.hold == 0 {
+		return leaseDirOf(j.mark), nil
+	}
+	mark, err := shim.MarkIn(a.dirOf(key{j.hold, j.lease})) // the record of the hold is kept while the job exists
+	return leaseDirOf(mark), err
+}
+
+// enterLeaseDir creates the directory of a job's lease, and adds its variables to spec, unless the
+// submitter has set them. A container has its own /tmp. A job can run without the directory.
+func (a *agent) enterLeaseDir(j *job, spec *shim.Spec) {
+	if spec.Kind != model.KindJob || spec.Image != "" {
+		return
+	}
+	dir, err := a.leaseDir(j)
+	run := filepath.Join(dir, "run")
+	if err == nil {
+		err = makeOwnDir(dir, 0o711, nil)
+	}
+	if err == nil {
+		err = makeOwnDir(run, 0o700, spec.User)
+	}
+	if err != nil {
+		a.log.Warn("failed to create the directory of a lease; its tmux and screen are those of other leases", "job", j.job, "err", err)
+		return
+	}
+	// tmux uses /tmp unless its directory exists. screen creates its own, and lists all files in it.
+	for name, value := range map[string]string{"TMUX_TMPDIR": run, "SCREENDIR": filepath.Join(run, "screen")} {
+		if _, own := spec.Env[name]; !own {
+			spec.Env[name] = value
+		}
+	}
+}
+
+// makeOwnDir creates a directory of a user, unless that user has one there; nil is the agent's.
+func makeOwnDir(path string, mode fs.FileMode, u *proc.User) error {
+	uid, gid := os.Geteuid(), os.Getegid()
+	if u != nil {
+		uid, gid = int(u.UID), int(u.GID)
+	}
+	if err := os.Mkdir(path, mode); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if owner := int(info.Sys().(*syscall.Stat_t).Uid); !info.IsDir() || owner != uid && owner != os.Geteuid() {
+		return fmt.Errorf("another user has created %s", path)
+	}
+	return cmp.Or(os.Chmod(path, mode), os.Lchown(path, uid, gid)) // whatever the umask is
+}
+
+// informOwnProgram adds the variables that rcd forward and rcd sshd need about their lease.
+func (a *agent) informOwnProgram(j *job, spec *shim.Spec) {
+	outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
+	if err == nil && outer.Kind == model.KindHold && a.config.DeviceRunAs(j.devices[0]) == config.RunAsSubmitter {
+		spec.Env[tunnel.ClientPlaceEnv] = "1"
+	}
+	a.listing.Lock()
+	defer a.listing.Unlock()
+	if path := a.listLeaseJobs(j, nil, spec.User); path != "" {
+		spec.Env[tunnel.JobsEnv] = path
+	}
+}
+
+// listLeaseJobs writes the list of the jobs of a lease, and returns its path; "" if there is none. started is
+// the shim of j, or nil. The caller holds listing until j has its handle.
+func (a *agent) listLeaseJobs(j *job, started *shim.Handle, u *proc.User) string {
+	var handles []*shim.Handle
+	if started != nil {
+		handles = append(handles, started)
+	}
+	a.mu.Lock()
+	for _, other := range a.jobs {
+		if other.lease == j.lease && other.handle != nil && other.outcome == nil {
+			handles = append(handles, other.handle)
+		}
+	}
+	a.mu.Unlock()
+	var trees []proc.Target
+	for _, h := range handles {
+		tree := h.Tree()
+		if h.Spec().Container == nil {
+			tree.Marks = nil
+		}
+		trees = append(trees, tree)
+	}
+	dir, err := a.leaseDir(j)
+	path := filepath.Join(dir, "jobs")
+	if err == nil {
+		err = makeOwnDir(dir, 0o711, nil)
+	}
+	if err == nil {
+		err = writeTrees(path, trees, u)
+	}
+	if err != nil {
+		a.log.Warn("failed to list the jobs of a lease; rc forward may not find their ports", "job", j.job, "err", err)
+		return ""
+	}
+	return path
+}
+
+// writeTrees replaces a file that only a user can read. It is not synced: no job survives a power cut.
+func writeTrees(path string, trees []proc.Target, u *proc.User) error {
+	text, err := json.Marshal(trees)
+	next := path + ".tmp"
+	if err == nil {
+		err = os.WriteFile(next, text, 0o600)
+	}
+	if err == nil && u != nil {
+		err = os.Chown(next, int(u.UID), int(u.GID))
+	}
+	if err != nil {
+		return err
+	}
+	return os.Rename(next, path)
+}
+
+// leaveLeaseDir removes the directory of a lease at the end of its first job, and of each job that ends
+// later, which may have created it again. It does not wait, because the user may have filled it.
+func (a *agent) leaveLeaseDir(j *job) {
+	a.mu.Lock()
+	continues := j.hold != 0 && a.jobs[key{j.hold, j.lease}].continues()
+	a.mu.Unlock()
+	if continues || j.hold != 0 && j.handle == nil { // without a handle, the data directory may hang
+		return
+	}
+	dir, err := a.leaseDir(j)
+	if err != nil {
+		return
+	}
+	a.wait.Go(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			a.log.Warn("failed to remove the directory of a lease", "job", j.job, "err", err)
+		}
+	})
+}
+
+// continues reports whether the processes of a job have not ended. The caller holds mu.
+func (j *job) continues() bool { return j != nil && j.state < jobStopping }
