@@ -10,7 +10,7 @@ import (
 
 // Limits of a search for the newest lines of the log, in entries.
 const (
-	maxSearchedBack = 10 * maxEntries
+	maxSearchedBack = 10_000
 	entriesAtOnce   = 200
 )
 

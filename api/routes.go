@@ -384,6 +384,8 @@ func (s *server) edgeRoutes() []route {
 				{"device", "only commands about this device", ""},
 				{"host", "only commands about this host, its devices and their jobs", ""},
 				{"kind", "only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover", ""},
+				{"routine", "false: omit routine commands, such as reports of labels", true},
+				{"newest", "search backwards, through up to 10000 entries, for the last n commands before index that the filters select", false},
 			},
 			response: wire.RaftLog{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {

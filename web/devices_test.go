@@ -74,10 +74,10 @@ func busyNode() map[string]any {
 }
 
 func TestDevicesShowModelMemoryUseAndEnd(t *testing.T) {
-	end := "j-1 ann for 2 h, ends by " + at(3*time.Hour).Format("15:04 MST") + " pretrain torchrun"
+	end := "ann j-1 for 2 h, ends by " + at(3*time.Hour).Format("15:04 MST") + " pretrain torchrun"
 	host := []string{
 		"12 × NVIDIA H100, 79.6 GiB", end + " gpu0 97 % busy 60.0 GiB of 80.0 GiB gpu1 79.6 GiB gpu2",
-		"j-3 bo for 1 h, no time limit idle for 1 h hold profiling the loader gpu8 0 % busy", "out of the pool XID 79 gpu9 free gpu10 gpu11",
+		"bo j-3 for 1 h, no time limit idle for 1 h hold profiling the loader gpu8 0 % busy", "out of the pool XID 79 gpu9 free gpu10 gpu11",
 	}
 	b := open(t, &fakeAPI{bodies: busyNode()}, false)
 	b.reads(map[string][]string{
@@ -142,6 +142,7 @@ func TestAResultHasItsOwnWord(t *testing.T) {
 		"a:gpu0 expired " + started:                                ended("hold", "killed", "time_limit", "ended at its time limit"),
 		"a:gpu0 timed out " + started:                              ended("job", "killed", "time_limit", "ended at its time limit"),
 		"killed by bo a:gpu0 killed " + started:                    ended("job", "killed", "killed", "killed by bo"),
+		"vllm:latest a:gpu0 running":                               {ID: "j-3", State: "running", Image: "vllm:latest", DeviceID: "a:gpu0", StartedAt: &now},
 		"run a:gpu0-1 cancelled submitted":                         {ID: "j-3", State: "killed", Code: "cancelled", Message: "cancelled", Command: []string{"run"}, DeviceID: "a:gpu0,a:gpu1", FinishedAt: &now},
 		"run 8 GPUs on each of 2 hosts queued submitted waits 4 h": {ID: "j-3", State: "queued", Command: []string{"run"}, Selector: "vram", Count: 8, Hosts: 2, QueuedAt: at(-4 * time.Hour)},
 	} {

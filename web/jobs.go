@@ -50,7 +50,7 @@ func (v *visit) jobs() (any, error) {
 	read, text := 0, strings.ToLower(p.Text)
 	o.Limit = 200
 	err := v.EachJob(v.ctx, o, func(j *wire.Job) bool {
-		if strings.Contains(strings.ToLower(strings.Join([]string{j.ID, j.Name, j.Submitter, j.DeviceID, j.Reason, commandText(j)}, " ")), text) {
+		if strings.Contains(strings.ToLower(strings.Join([]string{j.ID, j.Name, j.Submitter, j.DeviceID, j.Reason, j.Image, commandText(j)}, " ")), text) {
 			p.Jobs = append(p.Jobs, *j)
 		}
 		read++
