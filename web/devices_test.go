@@ -128,6 +128,7 @@ func TestListsNameAHostOnceAndShowReasonsAndDurations(t *testing.T) {
 	both := []string{"hold profiling the loader node:gpu8 running", "torchrun node:gpu0-7 running " + at(-2*time.Hour).Format("15:04 MST") + " 2 h"}
 	open(t, &fakeAPI{bodies: busyNode()}, false).reads(map[string][]string{
 		"/jobs": both, "/users/ann": both, "/hosts/node": both, "/devices/node:gpu9": both[:1], "/jobs?q=loader": {both[0], "!torchrun"},
+		"/jobs/j-1": {"Devices node:gpu0-7", "Duration 2 h"},
 	})
 }
 

@@ -70,7 +70,6 @@ var functions = template.FuncMap{
 	"requested":  requested,
 	"memLimit":   model.FormatMemory,
 	"parentPath": parentPath,
-	"usedSoFar":  wire.UsedSoFar,
 
 	"ranges":      textfmt.DeviceRanges,
 	"listRanges":  listRanges,

@@ -206,17 +206,6 @@ for (const event of ["click", "focusin"]) {
   });
 }
 
-/** Updates the use of the GPUs on the page of a job. It changes all the time, without events. */
-async function sampleGPUs() {
-  if (document.hidden || !document.getElementById("gpus")) return;
-  const response = await fetch(`${location.pathname}/gpus`).catch(() => null);
-  const text = response?.ok && await response.text();
-  const part = document.getElementById("gpus"), list = part?.querySelector("ul");
-  if (!text || !list || list.contains(document.activeElement)) return;
-  list.outerHTML = text;
-  part.hidden = !part.querySelector("li"); // the page may have been made before the host answered
-}
-setInterval(sampleGPUs, 5000);
 setInterval(() => document.querySelector("[data-poll]") && refresh(), 5000); // the last lines of an array and the use of GPUs change without events
 
 for (const part of document.querySelectorAll("[data-live]")) shown.set(part.id, sent(part));
