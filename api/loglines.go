@@ -126,7 +126,7 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 			own = append(own, r)
 			if len(line.Effects) >= maxEffects && r.OfJobs() && (f.Job == 0 || r.Job != f.Job) {
 				omitted++
-			} else if text := r.Sentence(); text != "" {
+			} else if text := r.Effect(); text != "" {
 				line.Effects = append(line.Effects, text)
 			}
 			wanted = wanted || f.event(r)

@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"cmp"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
@@ -9,7 +10,14 @@ import (
 )
 
 // Sentence describes the event for people; "" for an event that another one explains.
-func (r *Record) Sentence() string {
+func (r *Record) Sentence() string { return r.sentence(textfmt.DeviceRanges) }
+
+// Effect is Sentence with the whole ID of each device, because programs search the log for them.
+func (r *Record) Effect() string {
+	return r.sentence(func(ids []string) string { return strings.Join(ids, " and ") })
+}
+
+func (r *Record) sentence(list func(ids []string) string) string {
 	job := model.JobID(r.Job)
 	if r.Kind == command.EventJobQueued && r.Owner != "" {
 		return r.Owner + " submitted " + job
@@ -24,7 +32,7 @@ func (r *Record) Sentence() string {
 		if r.Device == "" { // a copy
 			return job + " was assigned to " + r.Host
 		}
-		return job + " was assigned to " + textfmt.DeviceRanges(r.Devices())
+		return job + " was assigned to " + list(r.Devices())
 	case command.EventJobRequeued:
 		return job + " returned to the queue"
 	case command.EventJobStarted:
@@ -50,7 +58,7 @@ func (r *Record) Sentence() string {
 	case command.EventHoldEnding:
 		return job + " reaches its time limit soon"
 	case command.EventJobAdopted:
-		return r.Host + " reported that it runs " + job + " on " + textfmt.DeviceRanges(r.Devices()) + ", which a lost lease table had placed there"
+		return r.Host + " reported that it runs " + job + " on " + list(r.Devices()) + ", which a lost lease table had placed there"
 	case command.EventGeneration:
 		return "a new generation of the lease table began: " + r.Reason
 	case command.EventDeviceState:
