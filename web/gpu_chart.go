@@ -17,7 +17,7 @@ const (
 	// read their GPUs every 5 s.
 	maxLag = 15 * time.Second
 	// maxTicks is the number of labels after 0 that fit below the narrowest chart.
-	maxTicks = 4
+	maxTicks = 3
 )
 
 // gpuChart is the use of one GPU over time. Utilisation and memory share the height: the top is 100 % and
@@ -54,6 +54,12 @@ func (c gpuChart) MemoryAxis() [2]string {
 		return wire.MemoryText(n)
 	}
 	return [2]string{label(c.MemorySize), label(c.MemorySize / 2)}
+}
+
+// OfMemory returns a part of the memory, with the unit once if it is the same.
+func (gpuChart) OfMemory(used, size uint64) string {
+	whole := wire.MemoryText(size)
+	return strings.TrimSuffix(wire.MemoryText(used), whole[strings.IndexByte(whole, ' '):]) + " of " + whole
 }
 
 func hostOfDevice(id string) string {
