@@ -153,6 +153,9 @@ func (v *visit) device() (any, error) {
 	if timeline, err = v.Timeline(v.ctx, "24h", id); err != nil {
 		return nil, err
 	}
+	if p.UsedOutside != "" {
+		markUsedOutside(timeline, id)
+	}
 	p.Lanes = lanes(timeline, v.name)
 	return p, nil
 }
@@ -180,8 +183,13 @@ func (v *visit) host() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Lanes = lanes(timeline, v.name)
 	p.show(v.activityOf(p.Devices, timeline), v.now())
+	for _, d := range p.Devices {
+		if d.UsedOutside != "" {
+			markUsedOutside(timeline, d.Device.ID)
+		}
+	}
+	p.Lanes = lanes(timeline, v.name)
 	for _, id := range p.Host.Jobs {
 		if j, err := v.Job(v.ctx, id); err == nil { // it may have been deleted since
 			p.Jobs = append(p.Jobs, *j)

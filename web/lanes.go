@@ -4,266 +4,483 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
-// Sizes of the drawing of a timeline, in its own units. The browser scales it to the width of the page.
+// A timeline is never scaled, so that its text has the same size on every screen. Heights are in pixels,
+// and positions in time are in percent of the width of the lanes.
 const (
-	labelWidth  = 96   // names of hosts and devices
-	hostWidth   = 60   // the part of it for a host
-	lanesWidth  = 1200 // the time
-	laneHeight  = 15
-	barHeight   = 12
-	hostSpacing = 15
-	rackHeight  = 20
-	axisHeight  = 26
+	laneHeight = 16 // also in style/20-overview.css
+	lineHeight = 14 // of a label
+
+	// With more than denseAbove devices on several hosts, lanes have denseHeight and no names. The
+	// page of a host has them.
+	denseAbove  = 96
+	denseHeight = 4
 
 	// narrowBar is the width below which a period is only part of a shape, without a link of its own: it would
-	// be hard to hit. With more than maxLinks periods, only the widest have a link, so that the page stays fast.
-	narrowBar   = 6
-	maxLinks    = 3000
-	letterWidth = 6.2
+	// be hard to hit. With more than maxLinks bars, only the widest have a link, so that the page stays fast.
+	narrowBar = 0.5
+	maxLinks  = 1500
+
+	// Limits in characters for texts of users, which a timeline can repeat for each bar.
+	maxName   = 40
+	maxReason = 100
 )
+
+// periodOutside is a time in which a process without a lease uses a device. The API reports only the
+// present, see markUsedOutside.
+const periodOutside wire.PeriodKind = "outside"
+
+// laneSizes are the least widths of the lanes, in pixels, for which labels are made. The stylesheet shows
+// those with the class that fits the screen.
+var laneSizes = []struct {
+	class string
+	width float64
+}{{"xs", 180}, {"s", 295}, {"m", 560}, {"l", 1080}}
 
 // drawing draws a timeline: a lane for each device, grouped by rack and host.
 type drawing struct {
 	strings.Builder
 	t      *wire.Timeline
 	me     string
-	scale  float64 // units per second
+	dense  bool
 	narrow float64 // see narrowBar
+	ticks  []time.Time
 }
 
-// limitLinks sets the width from which on a period has a link.
-func (d *drawing) limitLinks() {
-	var widths []float64
-	for i := range d.t.Devices {
-		for _, p := range d.t.Devices[i].Periods {
-			end := d.t.Now
-			if p.End != nil {
-				end = *p.End
-			}
-			widths = append(widths, d.at(end)-d.at(p.Start))
+// hostLanes are the lanes of one host.
+type hostLanes struct {
+	name    string
+	rack    string // heading before the host, or ""
+	devices []wire.DeviceTimeline
+	bars    []bar
+}
+
+// bar is a period on adjacent lanes of a host, such as a job with eight GPUs.
+type bar struct {
+	*wire.Period
+	from, to    float64
+	lane, lanes int // the first one, and their number
+}
+
+// markUsedOutside adds to the lanes of devices that they are used outside rc from now on.
+func markUsedOutside(t *wire.Timeline, ids ...string) {
+	for i := range t.Devices {
+		if d := &t.Devices[i]; slices.Contains(ids, d.DeviceID) {
+			d.Periods = append(d.Periods, wire.Period{Kind: periodOutside, Start: t.Now})
 		}
 	}
-	if d.narrow = narrowBar; len(widths) > maxLinks {
-		slices.Sort(widths)
-		d.narrow = max(d.narrow, widths[len(widths)-maxLinks]+1)
-	}
 }
 
-// lanes returns the timeline as SVG. The colours are in the stylesheet. me is the person who looks at it.
+// lanes returns the timeline as HTML with one SVG for each host. The colours are in the stylesheet. me is
+// the person who looks at it.
 func lanes(t *wire.Timeline, me string) template.HTML {
-	d := &drawing{t: t, me: me, scale: lanesWidth / max(t.To.Sub(t.From).Seconds(), 1)}
-	d.limitLinks()
-	devices, racks := lanesByRack(t.Devices)
-	height := axisHeight + len(racks)*rackHeight
-	host := ""
-	for _, lane := range devices {
-		if name, _, _ := strings.Cut(lane.DeviceID, ":"); name != host {
-			if host != "" {
-				height += hostSpacing
-			}
-			height += nameLine(name)
-			host = name
-		}
-		height += laneHeight
+	if len(t.Devices) == 0 {
+		return `<p class="muted">There are no devices to show.</p>`
 	}
-	fmt.Fprintf(d, `<svg viewBox="0 0 %d %d" role="group" aria-label="Use of %s from %s to %s">`, labelWidth+lanesWidth+4, height+8,
+	d := &drawing{t: t, me: me, narrow: narrowBar, ticks: ticksOf(t)}
+	hosts := d.hosts()
+	d.dense = len(hosts) > 1 && len(t.Devices) > denseAbove
+	var widths []float64
+	for _, h := range hosts {
+		for _, b := range h.bars {
+			widths = append(widths, b.to-b.from)
+		}
+	}
+	if len(widths) > maxLinks {
+		slices.Sort(widths)
+		d.narrow = max(d.narrow, widths[len(widths)-maxLinks-1]+0.01)
+	}
+	class := "lanes"
+	if d.dense {
+		class += " dense"
+	}
+	fmt.Fprintf(d, `<div class="%s" role="group" aria-label="Use of %s from %s to %s">`, class,
 		textfmt.Count(len(t.Devices), "device"), t.From.Format("2 Jan 15:04 MST"), t.To.Format("2 Jan 15:04 MST"))
-	d.WriteString(`<defs><pattern id="hatch" width="7" height="7" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M0 0V7"/></pattern></defs>`)
-	d.axis(height)
-	var names strings.Builder // drawn last, because they stay in view on a narrow screen
-	y, host := axisHeight, ""
-	for i := range devices {
-		id := devices[i].DeviceID
-		name, device, _ := strings.Cut(id, ":")
-		if name != host {
-			if host != "" {
-				y += hostSpacing
-			}
-			if title, first := racks[i]; first {
-				fmt.Fprintf(&names, `<a href="%s"><text class="rack" x="0" y="%d">%s</text></a>`, escaped(rackLink(devices[i].Rack)), y+11, escaped(fit(title, lanesWidth/4)))
-				y += rackHeight
-			}
-			host = name
-			fmt.Fprintf(&names, `<a href="%s"><text class="host" x="0" y="%d">%s</text></a>`, escaped(pathOf("hosts", name)), y+10, escaped(fit(name, lanesWidth/4)))
-			y += nameLine(name)
-		}
-		fmt.Fprintf(&names, `<a href="%s"><text x="%d" y="%d" text-anchor="end">%s</text></a>`, escaped(pathOf("devices", id)), labelWidth-8, y+10, escaped(fit(device, 50)))
-		fmt.Fprintf(d, `<rect class="lane" x="%d" y="%d" width="%d" height="%d"/>`, labelWidth, y, lanesWidth, barHeight)
-		d.lane(devices[i].Periods, y)
-		y += laneHeight
+	d.axis()
+	for i := range hosts {
+		d.host(&hosts[i])
 	}
-	fmt.Fprintf(d, `<line class="now" x1="%.1f" x2="%[1]f" y1="14" y2="%d"/>`, d.at(t.Now), height)
-	fmt.Fprintf(d, `<g class="names"><rect width="%d" height="%d"/>%s</g></svg>`, labelWidth-4, height, &names)
+	d.WriteString(`</div>`)
 	return template.HTML(d.String())
 }
 
-// nameLine returns the height of the line for the name of a host: 0 if it fits beside its first device.
-func nameLine(host string) int {
-	if fit(host, hostWidth) == host {
-		return 0
+// hosts groups the lanes. gpu10 follows gpu9.
+func (d *drawing) hosts() (hosts []hostLanes) {
+	devices, racks := lanesByRack(d.t.Devices)
+	for i, lane := range devices {
+		name, _ := model.SplitDeviceID(lane.DeviceID)
+		if len(hosts) == 0 || hosts[len(hosts)-1].name != name {
+			hosts = append(hosts, hostLanes{name: name, rack: racks[i]})
+		}
+		last := &hosts[len(hosts)-1]
+		last.devices = append(last.devices, lane)
 	}
-	return laneHeight
+	for i := range hosts {
+		slices.SortFunc(hosts[i].devices, func(a, b wire.DeviceTimeline) int {
+			x, y := a.DeviceID, b.DeviceID
+			return cmp.Or(cmp.Compare(strings.TrimRight(x, "0123456789"), strings.TrimRight(y, "0123456789")), len(x)-len(y), cmp.Compare(x, y))
+		})
+		hosts[i].bars = d.bars(hosts[i].devices)
+	}
+	return hosts
 }
 
-// axis draws about eight lines at full hours or days.
-func (d *drawing) axis(height int) {
-	step := 12 * time.Hour
-	for _, s := range []time.Duration{time.Hour, 2 * time.Hour, 3 * time.Hour, 4 * time.Hour, 6 * time.Hour} {
-		if d.t.To.Sub(d.t.From)/s <= 9 {
-			step = s
-			break
+// bars joins equal periods of adjacent lanes. Times out of the pool are first, because a job that continues
+// is drawn over them. What has no end reaches the edge: its device is not free after now.
+func (d *drawing) bars(devices []wire.DeviceTimeline) (bars []bar) {
+	type key struct {
+		kind        wire.PeriodKind
+		job, reason string
+		from, to    float64
+	}
+	last := map[key]int{}
+	for lane, device := range devices {
+		for i := range device.Periods {
+			p := &device.Periods[i]
+			k := key{p.Kind, p.JobID, p.Reason, d.at(p.Start), 100}
+			if p.End != nil {
+				k.to = d.at(*p.End)
+			}
+			if at, ok := last[k]; ok && bars[at].lane+bars[at].lanes == lane {
+				bars[at].lanes++
+				continue
+			}
+			last[k] = len(bars)
+			bars = append(bars, bar{p, k.from, k.to, lane, 1})
 		}
 	}
-	for at := d.t.From.Truncate(step).Add(step); at.Before(d.t.To); at = at.Add(step) {
-		x := d.at(at)
-		anchor := "middle"
-		if x > labelWidth+lanesWidth-15 {
-			anchor = "end"
-		}
-		fmt.Fprintf(d, `<line class="grid" x1="%.1f" x2="%[1]f" y1="16" y2="%d"/><text x="%.1f" y="11" text-anchor="%s" data-time="%d">%s</text>`,
-			x, height, x, anchor, at.Unix(), at.UTC().Format("15:04"))
-	}
+	slices.SortStableFunc(bars, func(a, b bar) int { return min(len(a.JobID), 1) - min(len(b.JobID), 1) })
+	return bars
 }
 
 // at returns the position of a time, within the lanes.
 func (d *drawing) at(t time.Time) float64 {
-	return labelWidth + min(max(t.Sub(d.t.From).Seconds()*d.scale, 0), lanesWidth)
+	return min(max(100*t.Sub(d.t.From).Seconds()/max(d.t.To.Sub(d.t.From).Seconds(), 1), 0), 100)
 }
 
-// lane draws the periods of one device. Narrow ones next to each other become one shape.
-func (d *drawing) lane(periods []wire.Period, y int) {
-	narrow := map[string][][2]float64{}
-	for i := range periods {
-		p := &periods[i]
-		end := d.t.Now
-		if p.End != nil {
-			end = *p.End
+// ticksOf returns about eight times at full hours or days.
+func ticksOf(t *wire.Timeline) (ticks []time.Time) {
+	step := 24 * time.Hour
+	for _, hours := range []time.Duration{1, 2, 3, 4, 6, 12} {
+		if t.To.Sub(t.From)/(hours*time.Hour) <= 9 {
+			step = hours * time.Hour
+			break
 		}
-		from, to := d.at(p.Start), d.at(end)
-		kind := d.class(p)
-		if to-from >= d.narrow {
-			d.bar(p, kind, from, to, y)
+	}
+	for at := t.From.Truncate(step).Add(step); at.Before(t.To); at = at.Add(step) {
+		ticks = append(ticks, at)
+	}
+	return ticks
+}
+
+// axis draws "now", and for each size the times that have room.
+func (d *drawing) axis() {
+	const room = 40 // pixels for a time of day
+	now := d.at(d.t.Now)
+	classes := make([]string, len(d.ticks))
+	for _, size := range laneSizes {
+		last, apart := math.Inf(-1), 100*room/size.width
+		for i, tick := range d.ticks {
+			if x := d.at(tick); x-last >= apart && math.Abs(x-now) >= 0.85*apart && 100-x >= apart/2 {
+				classes[i], last = classes[i]+" "+size.class, x
+			}
+		}
+	}
+	d.WriteString(`<div class="axis"><div class="plot"><svg height="18" aria-hidden="true">` +
+		`<defs><pattern id="hatch" width="6" height="6" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M3 0V6"/></pattern></defs>`)
+	for i, tick := range d.ticks {
+		fmt.Fprintf(d, `<text class="sized%s" x="%.2f%%" y="12" data-time="%d">%s</text>`, classes[i], d.at(tick), tick.Unix(), tick.UTC().Format("15:04"))
+	}
+	fmt.Fprintf(d, `<text class="present" x="%.2f%%" y="12">now</text></svg></div></div>`, now)
+}
+
+// host draws the name of a host, the names of its devices, and their lanes.
+func (d *drawing) host(h *hostLanes) {
+	if h.rack != "" {
+		fmt.Fprintf(d, `<div class="rack"><a href="%s">%s</a></div>`, escaped(rackLink(h.devices[0].Rack)), escaped(h.rack))
+	}
+	fmt.Fprintf(d, `<div class="host"><a href="%s">%s</a>`, escaped(pathOf("hosts", h.name)), escaped(h.name))
+	height := laneHeight
+	if d.dense {
+		height = max(denseHeight, laneHeight/len(h.devices))
+	} else {
+		d.outages(h)
+		d.WriteString(`</div><div class="names">`)
+		for _, lane := range h.devices {
+			_, name := model.SplitDeviceID(lane.DeviceID)
+			fmt.Fprintf(d, `<a href="%s">%s</a>`, escaped(pathOf("devices", lane.DeviceID)), escaped(name))
+		}
+	}
+	total := height * len(h.devices)
+	fmt.Fprintf(d, `</div><div class="plot"><svg height="%d">`, total)
+	if d.dense {
+		d.rect("lane", 0, 100, 0, total)
+	} else {
+		for i := range h.devices {
+			d.rect("lane", 0, 100, i*height, height)
+		}
+		for _, tick := range d.ticks {
+			fmt.Fprintf(d, `<line class="grid" x1="%.2f%%" x2="%.2[1]f%%" y2="100%%"/>`, d.at(tick))
+		}
+	}
+	d.narrowBars(h, height)
+	for _, b := range h.bars {
+		if b.to-b.from >= d.narrow {
+			d.bar(b, b.lane*height, b.lanes*height)
+		}
+	}
+	fmt.Fprintf(d, `<line class="now" x1="%.2f%%" x2="%.2[1]f%%" y2="100%%"/></svg></div>`, d.at(d.t.Now))
+}
+
+// outages writes which devices of a host are out of the pool now, and why. Jobs can hide that in the lanes.
+func (d *drawing) outages(h *hostLanes) {
+	const mostReasons = 3
+	names := map[string][]string{}
+	for _, lane := range h.devices {
+		for _, p := range lane.Periods {
+			if p.Kind == wire.PeriodOut && p.End == nil {
+				_, name := model.SplitDeviceID(lane.DeviceID)
+				names[p.Reason] = append(names[p.Reason], name)
+			}
+		}
+	}
+	for i, reason := range slices.Sorted(maps.Keys(names)) {
+		if i == mostReasons {
+			fmt.Fprintf(d, ` <span>and %s</span>`, textfmt.Count(len(names)-i, "other reason"))
+			break
+		}
+		fmt.Fprintf(d, ` <span>%s out of the pool: %s</span>`, escaped(textfmt.DeviceRanges(names[reason])), escaped(reasonOf(reason)))
+	}
+}
+
+func (d *drawing) rect(class string, from, to float64, y, height int) {
+	fmt.Fprintf(d, `<rect class="%s" x="%.2f%%" y="%d" width="%.2f%%" height="%d"/>`, class, from, y, to-from, height)
+}
+
+// part is the part of a bar before or after now.
+type part struct {
+	class    string
+	from, to float64
+}
+
+// parts returns one or two parts. What a job may use after now is pale.
+func (d *drawing) parts(b bar) []part {
+	class, now := "bar", d.at(d.t.Now)
+	switch {
+	case b.Kind == wire.PeriodOut:
+		return []part{{"out", b.from, b.to}}
+	case b.Kind == wire.PeriodExpected, b.Kind == periodOutside:
+		return []part{{"bar " + string(b.Kind), b.from, b.to}}
+	case b.Kind == wire.PeriodHold:
+		class = "bar hold"
+	case b.Submitter == d.me && d.me != "":
+		class = "bar mine"
+	}
+	if b.to <= now {
+		return []part{{class, b.from, b.to}}
+	}
+	now = max(now, b.from)
+	return []part{{class, b.from, now}, {class + " rest", now, b.to}}
+}
+
+// narrowBars draws the bars without a link. Those of one class are one shape, in thousandths of the width.
+func (d *drawing) narrowBars(h *hostLanes, height int) {
+	type row struct{ lane, lanes int }
+	shapes := map[string]map[row][][2]int{}
+	for _, b := range h.bars {
+		if b.to-b.from >= d.narrow {
 			continue
 		}
-		list := narrow[kind]
-		to = max(to, from+1)
-		if n := len(list); n > 0 && from <= list[n-1][1]+1 {
-			list[n-1][1] = max(list[n-1][1], to)
-		} else {
-			list = append(list, [2]float64{from, to})
+		for _, p := range d.parts(b) {
+			if shapes[p.class] == nil {
+				shapes[p.class] = map[row][][2]int{}
+			}
+			from, at := int(10*p.from), row{b.lane, b.lanes}
+			to, list := max(int(10*p.to), from+1), shapes[p.class][at]
+			if n := len(list); n > 0 && from >= list[n-1][0] && from <= list[n-1][1] {
+				list[n-1][1] = max(list[n-1][1], to)
+			} else {
+				shapes[p.class][at] = append(list, [2]int{from, to})
+			}
 		}
-		narrow[kind] = list
 	}
-	kinds := make([]string, 0, len(narrow))
-	for kind := range narrow {
-		kinds = append(kinds, kind)
+	if len(shapes) == 0 {
+		return
 	}
-	slices.Sort(kinds)
-	for _, kind := range kinds {
-		fmt.Fprintf(d, `<path class="%s" d="`, kind)
-		for _, part := range narrow[kind] {
-			fmt.Fprintf(d, "M%.1f %dh%.1fv%dh-%.1fz", part[0], y, part[1]-part[0], barHeight, part[1]-part[0])
+	fmt.Fprintf(d, `<svg viewBox="0 0 1000 %d" preserveAspectRatio="none">`, height*len(h.devices))
+	for _, class := range slices.Backward(slices.Sorted(maps.Keys(shapes))) { // "out" is first
+		fmt.Fprintf(d, `<path class="%s" d="`, class)
+		for _, at := range slices.SortedFunc(maps.Keys(shapes[class]), func(a, b row) int { return cmp.Or(a.lane-b.lane, a.lanes-b.lanes) }) {
+			for _, x := range shapes[class][at] {
+				fmt.Fprintf(d, "M%d %dH%dv%dH%[1]dz", x[0], at.lane*height+1, x[1], at.lanes*height-1)
+			}
 		}
 		d.WriteString(`"/>`)
 	}
+	d.WriteString(`</svg>`)
 }
 
-func (d *drawing) class(p *wire.Period) string {
-	switch {
-	case p.Kind == wire.PeriodOut:
-		return "out"
-	case p.Kind == wire.PeriodExpected:
-		return "bar expected"
-	case p.Submitter == d.me && d.me != "":
-		return "bar mine"
-	case p.Kind == wire.PeriodHold:
-		return "bar hold"
-	}
-	return "bar"
-}
-
-// bar draws one period with a link and a description. What is after now is pale.
-func (d *drawing) bar(p *wire.Period, kind string, from, to float64, y int) {
-	text := describe(p, d.t.Now)
-	if p.JobID != "" {
-		fmt.Fprintf(d, `<a href="%s">`, escaped(pathOf("jobs", p.JobID)))
-	} else {
+// bar draws one bar with a link, a description and a label.
+func (d *drawing) bar(b bar, y, height int) {
+	end := `</g>`
+	if b.JobID == "" {
 		d.WriteString(`<g>`)
-	}
-	fmt.Fprintf(d, `<title>%s</title>`, escaped(text))
-	rect := func(class string, from, to float64) {
-		fmt.Fprintf(d, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"/>`, class, from, y, max(to-from-1, 1), barHeight)
-	}
-	now := d.at(d.t.Now)
-	switch {
-	case p.Kind == wire.PeriodExpected || to <= now:
-		rect(kind, from, to)
-	case from >= now:
-		rect(kind+" rest", from, to)
-	default:
-		rect(kind, from, now)
-		rect(kind+" rest", now, to)
-	}
-	// The name is on one side of now, because the colours differ.
-	class, solid, pale := "in", min(to, now)-from, to-max(from, now)
-	if p.Kind != wire.PeriodExpected && (solid >= pale || fit(p.Submitter, solid-10) == p.Submitter) {
-		class, to = class+strings.TrimPrefix(kind, "bar"), from+solid
 	} else {
-		from = to - pale
+		end = `</a>`
+		fmt.Fprintf(d, `<a href="%s">`, escaped(pathOf("jobs", b.JobID)))
 	}
-	if name := fit(p.Submitter, to-from-10); name != "" {
-		fmt.Fprintf(d, `<text class="%s" x="%.1f" y="%d">%s</text>`, class, from+5, y+10, escaped(name))
+	fmt.Fprintf(d, `<title>%s</title>`, escaped(describe(b.Period, d.t.Now)))
+	parts := d.parts(b)
+	for _, p := range parts {
+		d.rect(p.class, p.from, p.to, y, height)
 	}
-	if p.JobID != "" {
-		d.WriteString(`</a>`)
-	} else {
-		d.WriteString(`</g>`)
+	if b.Kind != wire.PeriodOut && height >= laneHeight {
+		d.labels(b.Period, parts, y, height)
 	}
+	d.WriteString(end)
+}
+
+// labels writes who uses a bar and for what, once for all sizes at which the same text fits. A label is on
+// one side of now, because the colours differ.
+func (d *drawing) labels(p *wire.Period, parts []part, y, height int) {
+	type label struct {
+		on   part
+		line int
+		text string
+	}
+	var all []label
+	classes := map[label]string{}
+	who, what := textfmt.Line(textfmt.Chars(p.Submitter, maxName)), textfmt.Line(purposeOf(p))
+	if p.Kind == periodOutside {
+		who = "used outside rc"
+	}
+	// With less room than for least, the bar has only the user.
+	texts, least := []string{who, what}, ""
+	if what != "" && height < 2*laneHeight {
+		texts, least = []string{who + " · " + what, ""}, who+" · "+textfmt.Chars(what, 9)
+	}
+	widest := max(textWidth(texts[0]), textWidth(texts[1]))
+	for _, size := range laneSizes {
+		room := func(on part) float64 { return (on.to-on.from)*size.width/100 - 8 }
+		add := func(on part, line int, text string) {
+			if text == "" {
+				return
+			}
+			l := label{on, line, text}
+			if classes[l] == "" {
+				all = append(all, l)
+			}
+			classes[l] += " " + size.class
+		}
+		on, rest := parts[0], parts[len(parts)-1]
+		if room(rest) > room(on) && widest > room(on) {
+			on = rest
+		}
+		if textWidth(least) > room(on) {
+			add(on, 0, fit(who, room(on)))
+		} else {
+			for i, text := range texts {
+				add(on, i, fit(text, room(on)))
+			}
+		}
+		if note := "no time limit"; p.End == nil && on != rest && textWidth(note) <= room(rest) {
+			add(rest, 0, note)
+		}
+	}
+	for _, l := range all {
+		fmt.Fprintf(d, `<text class="in%s sized%s" x="%.2f%%" dx="5" y="%d">%s</text>`,
+			strings.TrimPrefix(l.on.class, "bar"), classes[l], l.on.from, y+12+l.line*lineHeight, template.HTMLEscapeString(l.text))
+	}
+}
+
+// purposeOf returns the reason of a hold, or the name of a job or its array; "" if there is none.
+func purposeOf(p *wire.Period) string {
+	return textfmt.Chars(cmp.Or(p.Reason, p.Name, p.Array), maxReason)
+}
+
+func reasonOf(reason string) string {
+	return textfmt.Chars(cmp.Or(reason, "no reason given"), maxReason)
 }
 
 // describe returns a period in words.
 func describe(p *wire.Period, now time.Time) string {
+	const clock = "15:04 MST"
 	switch {
+	case p.Kind == periodOutside:
+		return "used outside rc; it gets a job only if no other device is free"
+	case p.Kind == wire.PeriodOut && p.End == nil:
+		return "out of the pool since " + p.Start.Format(clock) + ": " + reasonOf(p.Reason)
 	case p.Kind == wire.PeriodOut:
-		text := "out of the pool since " + p.Start.Format("15:04 MST")
-		if p.End != nil {
-			text = "out of the pool for " + duration(p.End.Sub(p.Start))
-		}
-		return text + ": " + cmp.Or(p.Reason, "no reason given")
+		return "out of the pool for " + duration(p.End.Sub(p.Start)) + ": " + reasonOf(p.Reason)
+	}
+	text := p.JobID + " of " + textfmt.Chars(p.Submitter, maxName)
+	if p.Kind == wire.PeriodHold {
+		text = "hold " + text
+	}
+	if what := purposeOf(p); what != "" {
+		text += " (" + what + ")"
+	}
+	switch {
 	case p.Kind == wire.PeriodExpected:
-		return fmt.Sprintf("%s of %s, expected to start by %s", p.JobID, p.Submitter, p.Start.Format("15:04 MST"))
+		return text + ", expected to start by " + p.Start.Format(clock)
+	case p.End == nil:
+		return text + ", for " + duration(now.Sub(p.Start)) + ", no time limit"
+	case p.End.After(now):
+		return text + ", for " + duration(now.Sub(p.Start)) + ", ends by " + p.End.Format(clock)
+	case p.State != "":
+		text += ", " + periodResult(p)
 	}
-	text := fmt.Sprintf("%s of %s", p.JobID, p.Submitter)
-	if p.Reason != "" {
-		text += " (" + p.Reason + ")"
+	return text + ", took " + duration(p.End.Sub(p.Start))
+}
+
+// periodResult returns how the job of a period has ended, in a word or two.
+func periodResult(p *wire.Period) string { return resultWord(string(p.Kind), p.State, p.Code) }
+
+// textWidth estimates the width of a label in pixels. The figures are rounded up from DejaVu Sans at 11
+// pixels, which is wider than the fonts of other systems.
+func textWidth(text string) (width float64) {
+	for _, r := range text {
+		switch {
+		case strings.ContainsRune("fijlrtI .,:;'-/()·", r):
+			width += 4.5
+		case r > 0x2ff:
+			width += 14
+		case strings.ContainsRune("mwMW@%#&+<=>^~", r), r > 0x7f:
+			width += 11
+		case r >= 'A' && r <= 'Z':
+			width += 8.7
+		default:
+			width += 7
+		}
 	}
-	if p.End != nil && !p.End.After(now) {
-		return text + ", took " + duration(p.End.Sub(p.Start))
-	}
-	text += ", for " + duration(now.Sub(p.Start))
-	if p.End != nil {
-		text += ", ends by " + p.End.Format("15:04 MST")
-	}
-	return text
+	return width
 }
 
 // fit returns the part of a text that fits into a width, or "" if that is too short to be useful.
 func fit(text string, width float64) string {
-	letters := []rune(text)
-	room := int(width / letterWidth)
-	switch {
-	case len(letters) <= room:
+	if textWidth(text) <= width {
 		return text
-	case room < 4:
+	}
+	width -= 11 // the ellipsis
+	letters := []rune(text)
+	n := 0
+	for ; n < len(letters); n++ {
+		if width -= textWidth(string(letters[n])); width < 0 {
+			break
+		}
+	}
+	if n < 4 {
 		return ""
 	}
-	return textfmt.Chars(text, room)
+	return strings.TrimRight(string(letters[:n]), " ") + "…"
 }

@@ -3,34 +3,38 @@ package web
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"html/template"
 	"slices"
 	"strings"
 	"time"
 
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
 const (
 	queueOnOverview = 12
 	eventsShown     = 12
+	maxNeed         = 300 // characters; its link leads to the rest
+	needsShown      = 8
 )
 
 // overviewPage answers, in this order: is the cluster healthy, can I have a device, what needs a person, who
 // uses what, and why does my job wait.
 type overviewPage struct {
-	Status  *wire.Status
-	Spare   int // controllers that may fail
-	Today   wire.UsageRow
-	Needs   []need
-	Lanes   template.HTML
-	Back    string
-	Choices []string
-	Queue   *wire.Queue
-	Events  []happening
-	Longest *time.Time // when the job that waits longest was queued
-	MayHold bool
+	Status    *wire.Status
+	Spare     int // controllers that may fail
+	Today     wire.UsageRow
+	Needs     []need // the first ones, serious before minor
+	MoreNeeds int
+	Cause     string // why the cluster is not healthy, or ""
+	Lanes     template.HTML
+	Back      string
+	Choices   []string
+	Queue     *wire.Queue
+	Events    []happening
+	Longest   *time.Time // when the job that waits longest was queued
+	MayHold   bool
 }
 
 // need is a condition that needs a person, with the action that resolves it.
@@ -38,8 +42,7 @@ type need struct {
 	Text    string
 	Since   *time.Time
 	Serious bool
-	Action  string // path of a POST, or ""
-	Button  string
+	Clear   string // ID of the device that the person can return to the pool, or ""
 	Link    string // a page that shows more
 	Command string
 }
@@ -50,6 +53,9 @@ type happening struct {
 	Who  string
 	Text string
 	Job  string
+	// Name is that of the job, or the reason of the hold. Result is how the job has ended, or "".
+	Name, Result string
+	Failed       bool
 	// Array is that of the job. Each has only its latest event in the list.
 	Array string
 }
@@ -81,21 +87,41 @@ func (v *visit) overview() (any, error) {
 		}
 	}
 	p.MayHold = v.me.Role != "viewer" && !v.stale
-	p.Needs = v.needs(p.Status, timeline)
+	needs := v.needs(p.Status, timeline)
+	p.Needs, p.MoreNeeds = needs[:min(len(needs), needsShown)], max(len(needs)-needsShown, 0)
+	p.Cause = causeOf(p.Status)
+	for _, problem := range p.Status.Problems {
+		if problem.Code == wire.ProblemUsedOutside {
+			markUsedOutside(timeline, problem.Devices...)
+		}
+	}
 	p.Events = recent(p.Status, timeline)
 	p.Lanes = lanes(timeline, v.name)
 	return p, nil
 }
 
+// causeOf returns the first problem that is not minor, and how many follow.
+func causeOf(s *wire.Status) string {
+	serious := slices.DeleteFunc(s.OwnProblems(), wire.Problem.Minor)
+	if len(serious) == 0 {
+		return ""
+	}
+	cause := textfmt.Chars(serious[0].Message, maxReason)
+	if len(serious) > 1 {
+		cause += ", and " + textfmt.Count(len(serious)-1, "other problem")
+	}
+	return cause
+}
+
 // needs lists what needs a person: the problems of the cluster, and devices that are held but idle.
 func (v *visit) needs(s *wire.Status, t *wire.Timeline) (all []need) {
 	for _, p := range s.OwnProblems() {
-		n := need{Text: p.Message, Since: p.Since, Serious: !p.Minor(), Command: p.Command}
+		n := need{Text: textfmt.Chars(p.Message, maxNeed), Since: p.Since, Serious: !p.Minor(), Command: p.Command}
 		switch {
 		case len(p.Devices) == 1 && (p.ReturnsByItself || p.Code == wire.ProblemUsedOutside):
 			n.Link = pathOf("devices", p.Devices[0])
 		case len(p.Devices) == 1 && v.admin() && !v.stale:
-			n.Action, n.Button, n.Command = pathOf("devices", p.Devices[0], "clear"), "Return to the pool", ""
+			n.Clear, n.Command = p.Devices[0], ""
 			n.Link = pathOf("devices", p.Devices[0])
 		case len(p.Devices) > 0:
 			host, _, _ := strings.Cut(p.Devices[0], ":")
@@ -109,16 +135,38 @@ func (v *visit) needs(s *wire.Status, t *wire.Timeline) (all []need) {
 		}
 		all = append(all, n)
 	}
-	seen := map[string]bool{}
+	slices.SortStableFunc(all, func(a, b need) int {
+		if a.Serious == b.Serious {
+			return 0
+		} else if a.Serious {
+			return -1
+		}
+		return 1
+	})
+	return append(all, idleJobs(t)...)
+}
+
+// idleJobs lists the jobs and holds that do not use their GPUs.
+func idleJobs(t *wire.Timeline) (all []need) {
+	var idle []wire.Period
+	devices := map[string][]string{}
 	for _, d := range t.Devices {
 		for _, p := range d.Periods {
-			if p.IdleSince != nil && !seen[p.JobID] {
-				seen[p.JobID] = true
-				all = append(all, need{
-					Text: fmt.Sprintf("%s does not use %s", p.Submitter, d.DeviceID), Since: p.IdleSince, Link: pathOf("jobs", p.JobID),
-				})
+			if p.IdleSince == nil || p.State != "" {
+				continue
 			}
+			if devices[p.JobID] == nil {
+				idle = append(idle, p)
+			}
+			devices[p.JobID] = append(devices[p.JobID], d.DeviceID)
 		}
+	}
+	for _, p := range idle {
+		text := textfmt.Chars(p.Submitter, maxName) + " does not use " + textfmt.DeviceRanges(devices[p.JobID])
+		if what := purposeOf(&p); what != "" {
+			text += " (" + what + ")"
+		}
+		all = append(all, need{Text: text, Since: p.IdleSince, Link: pathOf("jobs", p.JobID)})
 	}
 	return all
 }
@@ -149,13 +197,14 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 				continue
 			}
 			seen[p.JobID] = true
-			verb := "started"
+			h := happening{At: p.Start, Who: textfmt.Chars(p.Submitter, maxName), Text: "started", Job: p.JobID, Array: p.Array, Name: textfmt.Chars(cmp.Or(p.Reason, p.Name), maxReason)}
 			if p.Kind == wire.PeriodHold {
-				verb = "took"
+				h.Text = "took hold"
 			}
-			add(happening{At: p.Start, Who: p.Submitter, Text: verb, Job: p.JobID, Array: p.Array})
-			if p.End != nil && !p.End.After(t.Now) {
-				add(happening{At: *p.End, Who: p.Submitter, Text: "is done with", Job: p.JobID, Array: p.Array})
+			add(h)
+			if p.State != "" || p.End != nil && p.End.Before(t.Now) { // older controllers send no state
+				h.At, h.Text, h.Result, h.Failed = timeOf(p.End), "", cmp.Or(p.Message, periodResult(&p), "ended"), stateClass(p.State) == "bad"
+				add(h)
 			}
 		}
 	}

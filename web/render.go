@@ -51,25 +51,26 @@ func (d *dashboard) parseTemplates() map[string]*template.Template {
 }
 
 var functions = template.FuncMap{
-	"day":        func(t time.Time) string { return t.UTC().Format("2 Jan") },
-	"duration":   duration,
-	"seconds":    func(s int64) string { return duration(time.Duration(s) * time.Second) },
-	"hours":      func(s int64) string { return strconv.FormatFloat(float64(s)/3600, 'f', 1, 64) },
-	"command":    commandText,
-	"named":      namedLink,
-	"path":       func(parts ...string) string { return pathOf(parts...) },
-	"plural":     textfmt.Count,
-	"bytes":      byteCount,
-	"size":       func(n int64) string { return byteCount(uint64(max(n, 0))) },
-	"memory":     wire.MemoryText,
-	"percent":    percent,
-	"join":       func(list []string) string { return strings.Join(list, ", ") },
-	"shown":      shown,
-	"lines":      lines,
-	"stateOf":    stateClass,
-	"requested":  requested,
-	"memLimit":   model.FormatMemory,
-	"parentPath": parentPath,
+	"day":          func(t time.Time) string { return t.UTC().Format("2 Jan") },
+	"duration":     duration,
+	"seconds":      func(s int64) string { return duration(time.Duration(s) * time.Second) },
+	"hours":        func(s int64) string { return strconv.FormatFloat(float64(s)/3600, 'f', 1, 64) },
+	"command":      shortCommand,
+	"wholeCommand": commandText,
+	"named":        namedLink,
+	"path":         func(parts ...string) string { return pathOf(parts...) },
+	"plural":       textfmt.Count,
+	"bytes":        byteCount,
+	"size":         func(n int64) string { return byteCount(uint64(max(n, 0))) },
+	"memory":       wire.MemoryText,
+	"percent":      percent,
+	"join":         func(list []string) string { return strings.Join(list, ", ") },
+	"shown":        shown,
+	"lines":        lines,
+	"stateOf":      stateClass,
+	"requested":    requested,
+	"memLimit":     model.FormatMemory,
+	"parentPath":   parentPath,
 
 	"ranges":      textfmt.DeviceRanges,
 	"listRanges":  listRanges,
@@ -79,7 +80,8 @@ var functions = template.FuncMap{
 	"unused":      unusedSeconds,
 
 	"shares":       sharesOf,
-	"words":        func(command []string) string { return commandText(&wire.Job{Command: command}) },
+	"words":        shortWords,
+	"wholeWords":   wholeWords,
 	"brief":        func(text string) string { return textfmt.Ellipsis(text, wire.MaxLastLine) },
 	"milliseconds": func(ms int64) string { return duration(time.Duration(ms) * time.Millisecond) },
 }
@@ -212,21 +214,6 @@ func percent(part, whole int64) int64 {
 // namedLink returns the address of the jobs with a name. Its type keeps shown from changing the name.
 func namedLink(name string) template.URL {
 	return template.URL("/jobs?name=" + template.URLQueryEscaper(name))
-}
-
-// commandText returns a command as a person would type it in a shell.
-func commandText(j *wire.Job) string {
-	if len(j.Command) == 0 {
-		if j.Reason != "" {
-			return j.Kind + " (" + j.Reason + ")"
-		}
-		return j.Kind
-	}
-	words := make([]string, len(j.Command))
-	for i, word := range j.Command {
-		words[i] = textfmt.ShellWord(word)
-	}
-	return strings.Join(words, " ")
 }
 
 // stateClass returns the class for the state of a job.

@@ -180,7 +180,7 @@ func (b *browser) read(resp *http.Response, err error) (int, string) {
 func TestEveryPageShowsItsDataAndEscapesIt(t *testing.T) {
 	b := open(t, &fakeAPI{bodies: lab(2, 2, 8)}, false)
 	for path, wants := range map[string][]string{
-		"/":                  {"Needs attention", "Return to the pool", "all 2 GPUs are busy", "1 GPU", "c1 became leader", "3 of 3 controllers; 1 more may fail"},
+		"/":                  {"Needs attention", "Return to the pool", "all 2 GPUs are busy", "1 GPU", "c1 became leader"},
 		"/?back=24h":         {`aria-current="true">24h`},
 		"/jobs":              {"j-1", "train.py"},
 		"/jobs?q=TRAIN":      {"j-2"},

@@ -1,5 +1,6 @@
 // Keeps a page up to date. Without JavaScript, each page still shows everything.
 import { receive } from "/static/socket.js";
+import { stepThrough } from "/static/timeline.js";
 
 const minPause = 1000; // ms between two requests of the page
 const busyShare = 20; // a request that took t ms is followed by a pause of at least 20 t
@@ -56,10 +57,7 @@ const nameOf = (el) => el.getAttribute("href") ?? el.getAttribute("aria-label") 
 /** Prepares a part that was just added. */
 function adopt(part) {
   showTimes(part);
-  for (const timeline of part.querySelectorAll(".timeline svg")) {
-    stepThrough(timeline);
-    keepNames(timeline);
-  }
+  part.querySelectorAll(".lanes").forEach(stepThrough);
 }
 
 /** Replaces the parts of the page that differ from those of a newer one. */
@@ -75,10 +73,10 @@ function update(fresh) {
       old.remove();
     } else {
       shown.set(old.id, sent(next));
-      const scrolled = [...old.querySelectorAll(".scroll")].map((el) => el.scrollLeft);
+      const scrolled = [...old.querySelectorAll(".scroll")].map((el) => [el.scrollLeft, el.scrollTop]);
       old.replaceWith(next);
       adopt(next);
-      next.querySelectorAll(".scroll").forEach((el, i) => (el.scrollLeft = scrolled[i] ?? 0));
+      next.querySelectorAll(".scroll").forEach((el, i) => el.scrollTo(...(scrolled[i] ?? [0, 0])));
     }
     if (focus) {
       const same = next && [...next.querySelectorAll(focus.localName)].find((el) => nameOf(el) === nameOf(focus));
@@ -125,47 +123,6 @@ async function refresh() {
     loading = false;
     if (again) refresh();
   }, Math.min(Math.max(minPause, busyShare * took), maxPause));
-}
-
-/**
- * Makes a timeline one stop for the Tab key. The arrow keys go to its devices and periods, of which there can be
- * thousands. The text of the one with the focus is shown below, because browsers show titles only for a mouse.
- */
-function stepThrough(timeline) {
-  const links = [...timeline.querySelectorAll("a")].map((link) => {
-    const shape = link.querySelector("rect, text"), [x, y] = ["x", "y"].map((name) => Number(shape.getAttribute(name)));
-    return { link, x, lane: shape.localName === "text" ? y - 10 : y }; // see lanes.go
-  }).sort((a, b) => a.lane - b.lane || a.x - b.x);
-  const text = timeline.closest(".timeline").querySelector(".chosen");
-  let stop = links[0]?.link;
-  for (const { link } of links) link.setAttribute("tabindex", link === stop ? "0" : "-1");
-  timeline.addEventListener("focusin", (e) => {
-    stop.setAttribute("tabindex", "-1");
-    stop = e.target;
-    stop.setAttribute("tabindex", "0");
-    text.textContent = stop.querySelector("title")?.textContent ?? stop.textContent;
-  });
-  timeline.addEventListener("keydown", (e) => {
-    const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -1, ArrowDown: 1 }[e.key];
-    if (!step) return;
-    e.preventDefault();
-    let at = links.findIndex(({ link }) => link === stop);
-    const { lane, x } = links[at];
-    at += step;
-    if (e.key === "ArrowUp" || e.key === "ArrowDown") { // the nearest one in the next lane
-      while (links[at]?.lane === lane) at += step;
-      const apart = (i) => Math.abs(links[i].x - x);
-      while (links[at + step] && links[at + step].lane === links[at].lane && apart(at + step) <= apart(at)) at += step;
-    }
-    links[at]?.link.focus();
-  });
-}
-
-/** Keeps the names of the devices in view on a narrow screen, and begins with the present. */
-function keepNames(timeline) {
-  const view = timeline.parentElement, unit = () => timeline.viewBox.baseVal.width / timeline.getBoundingClientRect().width;
-  view.addEventListener("scroll", () => timeline.style.setProperty("--scrolled", `${view.scrollLeft * unit()}px`));
-  view.scrollLeft = timeline.querySelector(".now").getAttribute("x1") / unit() - 0.7 * view.clientWidth;
 }
 
 /** Adds links to this page on other controllers to the notice, by their names. */
