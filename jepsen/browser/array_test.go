@@ -53,24 +53,3 @@ func TestAPersonWatchesAndStopsAnArrayOfTenThousand(t *testing.T) {
 	b.click(`#job a[href="/arrays/` + id + `"]`)
 	b.waits("the array again", "#array .state", "failed")
 }
-
-// readable checks the current page as TestEveryPageIsReadable does, and leaves it light and wide.
-func (b *tab) readable(name string) {
-	b.Helper()
-	for _, view := range []struct {
-		name, scheme string
-		width        int64
-	}{{"narrow", "light", 390}, {"dark", "dark", 1280}, {"light", "light", 1280}} {
-		b.do(colours(view.scheme), chromedp.EmulateViewport(view.width, 900))
-		faults := append(evaluate[[]string](b, lowContrast), b.outlineFaults()...)
-		if evaluate[bool](b, `document.documentElement.scrollWidth > innerWidth + 1`) {
-			faults = append(faults, "wider than the screen")
-		}
-		if len(faults) > 0 {
-			b.Errorf("%s, %s:\n%s", name, view.name, strings.Join(faults, "\n"))
-		}
-		if *screenshots != "" {
-			b.picture(name+"-"+view.name, chromedp.CaptureScreenshot(), nil)
-		}
-	}
-}

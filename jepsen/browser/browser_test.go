@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -30,6 +29,7 @@ import (
 var (
 	browserPath = flag.String("browser", os.Getenv("CHROMIUM"), "path of Chromium; default: $CHROMIUM, or the first that is installed")
 	screenshots = flag.String("screenshots", "", "write a picture of each page to this folder: light, dark and 390 pixels wide")
+	onlyPages   = flag.String("pages", "", "check only the pages with these names, separated by commas, such as overview,job,long-jobs")
 )
 
 // tab is a tab of a browser. The test fails if a page reports an error or sends a request to another origin.
@@ -234,38 +234,13 @@ func TestAPersonWatchesAndStopsAJobWhileTheLeaderDies(t *testing.T) {
 	b.waits("the new leader", "#recent", "became leader")
 	fault(t, c, follower.URL, "box:gpu1")
 	b.waits("the device out of the pool", "#needs", "box:gpu1")
-	b.click(`#needs button`)
+	b.confirm(`#needs details`)
 	b.waits("the device in the pool", "#device .state", "free")
 	leader.Start(t)
-	b.usesRcUI(c)
-	b.losesItsController(c, follower, leader)
-}
-
-// usesRcUI opens the dashboard of rc ui in another tab. It has a sign-in of its own.
-func (b *tab) usesRcUI(c *e2e.Cluster) {
-	b.Helper()
-	cmd, _, stderr := c.RC(b.Context(), "ui", "-o", "jsonl")
-	cmd.Stdout = nil
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer func() {
-		_ = cmd.Process.Signal(os.Interrupt)
-		_ = cmd.Wait()
-	}()
-	var access struct{ Address, Controller string }
-	if err := json.NewDecoder(out).Decode(&access); err != nil {
-		b.Fatalf("rc ui: %v\n%s", err, stderr)
-	}
-	ui := newTab(b.T, b.ctx, access.Controller)
-	ui.do(chromedp.Navigate(access.Address))
-	ui.waits("the overview of rc ui", "#summary", "devices free")
+	ui := b.throughRcUI(c)
 	ui.waitsFor("a message of rc ui", `document.querySelectorAll("#others a").length == 2`)
-	ui.do(chromedp.Navigate("about:blank")) // before rc ui ends
+	ui.do(chromedp.Navigate("about:blank"))
+	b.losesItsController(c, follower, leader)
 }
 
 // losesItsController checks that a page names the other controllers while its own is gone, and then continues.

@@ -33,9 +33,10 @@ type lab struct {
 	events    *api.EventLog
 	decisions api.Decisions
 	random    *rand.Rand
-	began     time.Time
 	hosts     []string
 	ends      map[uint64]time.Time // of running jobs, without those that run until the present
+	runtime   func(*model.Job) time.Duration
+	fails     func(*model.Job) bool
 
 	mu      sync.Mutex // guards the next fields
 	now     time.Time
@@ -45,6 +46,7 @@ type lab struct {
 
 const (
 	labTerm  = 3
+	labLevel = 3
 	labStep  = 2 * time.Minute
 	labToken = "lab-token"
 	keptLog  = 2000
@@ -52,12 +54,12 @@ const (
 
 // labHost is a host with its GPUs.
 type labHost struct {
-	name string
-	gpus int
-	vram string
+	name        string
+	gpus        int
+	model, vram string
 }
 
-var people = []string{"ann", "bo", "chen", "dana", "eli", "farid"}
+var people = []string{"ann", "bob", "ci", "nlp-research", "speech", "vision"}
 
 var programs = [][]string{
 	{"python", "train.py", "--config", "configs/large.yaml", "--seed", "7"},
@@ -67,41 +69,66 @@ var programs = [][]string{
 	{"python", "-m", "segment.train", "--epochs", "40"},
 }
 
-// newLab simulates hosts from a time until now, with a number of jobs whose runtimes have a median.
-func newLab(t testing.TB, hosts []labHost, past time.Duration, jobs int, median time.Duration) *lab {
+// emptyLab returns hosts that have registered some time ago. Nothing has happened since.
+func emptyLab(t testing.TB, hosts []labHost, past time.Duration) *lab {
 	t.Helper()
 	l := &lab{machine: fsm.New(fsm.Options{}), events: api.NewEventLog(), random: rand.New(rand.NewPCG(2, 0)), ends: map[uint64]time.Time{}}
-	until := time.Now()
-	l.began = until.Add(-past)
-	l.now = l.began
+	l.now = time.Now().Add(-past)
 	l.must(t, &command.EpochBegin{Node: "c1", WallMS: l.now.UnixMilli()})
 	for _, id := range []string{"c1", "c2", "c3"} {
-		l.must(t, &command.MemberPut{ID: id, Incarnation: "of-" + id, Supports: 1, Build: "v1.4.0"})
+		l.must(t, &command.MemberPut{ID: id, Incarnation: "of-" + id, Supports: labLevel, Build: "v1.4.0"})
 	}
 	for _, h := range hosts {
 		l.hosts = append(l.hosts, h.name)
 		r := &command.AgentRegister{Host: h.name, MachineID: "m-" + h.name, BootID: "b", Instance: "i-" + h.name, Proof: model.Proof{SurvivorsChecked: true}, Protocol: wire.AgentProtocol}
 		for i := range h.gpus {
-			r.Devices = append(r.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Detected: []model.KV{
-				{Key: "cuda", Value: "13.0"}, {Key: "gpu", Value: "H200"}, {Key: "vendor", Value: "nvidia"}, {Key: "vram", Value: h.vram},
-			}})
+			r.Devices = append(r.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Detected: h.labels()})
 		}
 		l.must(t, r)
 	}
+	return l
+}
+
+// enableFeatures permits names and arrays. Jobs that are submitted together are then an array.
+func (l *lab) enableFeatures(t testing.TB) {
+	for level := uint32(2); level <= labLevel; level++ {
+		l.must(t, &command.FeatureRaise{Level: level})
+	}
+}
+
+func (h labHost) labels() []model.KV {
+	return []model.KV{{Key: "cuda", Value: "13.0"}, {Key: "model", Value: h.model}, {Key: "vendor", Value: "nvidia"}, {Key: "vram", Value: h.vram}}
+}
+
+// step lets labStep pass: jobs end, more can be submitted, and those that have a device start.
+func (l *lab) step(t testing.TB, submit func()) {
+	l.mu.Lock()
+	l.now = l.now.Add(labStep)
+	l.mu.Unlock()
+	l.finishDue(t)
+	submit()
+	l.startPlaced(t)
+}
+
+// newLab simulates hosts from a time until now, with a number of random jobs whose runtimes have a median.
+func newLab(t testing.TB, hosts []labHost, past time.Duration, jobs int, median time.Duration) *lab {
+	t.Helper()
+	l := emptyLab(t, hosts, past)
+	l.runtime = func(*model.Job) time.Duration {
+		return time.Duration(min(math.Exp(l.random.NormFloat64()*0.8), 3.9) * float64(median))
+	}
+	l.fails = func(*model.Job) bool { return l.random.IntN(12) == 0 }
 	steps := int(past / labStep)
 	for step := range steps {
-		l.mu.Lock()
-		l.now = l.began.Add(time.Duration(step+1) * labStep)
-		l.mu.Unlock()
-		l.finishDue(t)
-		var enqueue command.JobEnqueue
-		for range (step+1)*jobs/steps - step*jobs/steps {
-			enqueue.Jobs = append(enqueue.Jobs, l.newJob(median))
-		}
-		if len(enqueue.Jobs) > 0 {
-			l.must(t, &enqueue)
-		}
-		l.startPlaced(t, median)
+		l.step(t, func() {
+			var enqueue command.JobEnqueue
+			for range (step+1)*jobs/steps - step*jobs/steps {
+				enqueue.Jobs = append(enqueue.Jobs, l.newJob(median))
+			}
+			if len(enqueue.Jobs) > 0 {
+				l.must(t, &enqueue)
+			}
+		})
 	}
 	return l
 }
@@ -122,12 +149,11 @@ func (l *lab) newJob(median time.Duration) model.JobSpec {
 }
 
 // startPlaced starts the jobs that have a device.
-func (l *lab) startPlaced(t testing.TB, median time.Duration) {
+func (l *lab) startPlaced(t testing.TB) {
 	for _, j := range l.machine.View().Active() {
 		if j.State == model.JobAssigned {
-			l.must(t, &command.JobStart{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Host: j.Host, Instance: "i-" + j.Host})
-			factor := min(math.Exp(l.random.NormFloat64()*0.8), 3.9)
-			l.ends[j.Number] = l.now.Add(time.Duration(factor * float64(median)))
+			l.must(t, &command.JobStart{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Host: j.Host, Instance: "i-" + j.Host, MasterAddress: j.Host, MasterPort: 29500})
+			l.ends[j.Number] = l.now.Add(l.runtime(j))
 		}
 	}
 }
@@ -140,15 +166,20 @@ func (l *lab) finishDue(t testing.TB) {
 		}
 		delete(l.ends, j.Number)
 		if j.Kind == model.KindHold {
-			l.must(t, &command.JobKill{Job: j.Number, By: j.Submitter})
+			l.must(t, &command.LeaseRelease{Job: j.Number, By: j.Submitter})
 		}
-		code := int32(0)
-		if l.random.IntN(12) == 0 {
+		code, end := int32(0), model.EndExited
+		measured := (l.now.UnixMilli() - j.StartedAtMS) * int64(len(j.Devices))
+		use := model.GPUUse{MeasuredMS: measured, IdleMS: measured / 12}
+		switch {
+		case j.Kind == model.KindHold:
+			end, use.IdleMS = model.EndReleased, measured*2/3
+		case l.fails(j):
 			code = 1
 		}
 		l.must(t, &command.JobFinish{Host: j.Host, Instance: "i-" + j.Host, Outcome: model.Outcome{
-			JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, ExitCode: &code, OutputKnown: true, OutputLength: uint64(len(trainingLog)),
-			GPU: &model.GPUUse{MeasuredMS: 3_600_000, IdleMS: 300_000},
+			JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, End: end, ExitCode: &code, OutputKnown: true, OutputLength: uint64(len(trainingLog)),
+			GPU: &use,
 		}})
 	}
 }

@@ -29,54 +29,21 @@ import (
 
 // smallLab has 14 GPUs, which are in use, and a queue.
 func smallLab(t *testing.T) *lab {
-	l := newLab(t, []labHost{{"lyra", 2, "48G"}, {"nova", 8, "141G"}, {"vega", 4, "80G"}}, 26*time.Hour, 150, 100*time.Minute)
-	l.must(t, &command.HostDrain{Host: "lyra", By: "dana", Reason: "new power supply"})
-	l.must(t, &command.DeviceFault{Device: "vega:gpu3", Detail: "XID 79: the GPU has fallen off the bus"})
-	return l
+	return newLab(t, []labHost{{"lyra", 2, h200, "48G"}, {"nova", 8, h200, "141G"}, {"vega", 4, h200, "80G"}}, 26*time.Hour, 170, 100*time.Minute)
 }
 
-// TestEveryPageIsReadable opens each page light, dark and 390 pixels wide. It checks contrast, width, headings,
-// landmarks and names, and that the keyboard reaches every control.
+// TestEveryPageIsReadable checks each page of a realistic day. With -screenshots, it also writes the
+// picture of the README.
 func TestEveryPageIsReadable(t *testing.T) {
 	findBrowser(t)
 	t.Parallel()
-	l := smallLab(t)
+	l := dayLab(t)
 	b := open(t, l.serve(t))
-	if _, err := chromedp.Call(b.ctx, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true}); err != nil {
-		t.Fatal(err)
-	}
-	pages := l.paths(t)
-	delete(pages, "overview of 24 hours")
-	pages["error"] = missing
-	pages["queued"] = "/jobs/" + l.queued(t).ID()
-	views := []struct {
-		name, scheme string
-		width        int64
-	}{{"light", "light", 1280}, {"dark", "dark", 1280}, {"narrow", "light", 390}}
-	for name, path := range pages {
-		for _, view := range views {
-			b.do(colours(view.scheme), chromedp.EmulateViewport(view.width, 900), chromedp.Navigate(b.origin+path), chromedp.WaitVisible("main"))
-			if name == "job" {
-				b.waits("the output", "#output", "epoch 13")
-			}
-			faults := evaluate[[]string](b, lowContrast)
-			if evaluate[bool](b, `document.documentElement.scrollWidth > innerWidth + 1`) {
-				faults = append(faults, "wider than the screen")
-			}
-			if view.name == "light" {
-				faults = append(faults, b.outlineFaults()...)
-				faults = append(faults, evaluate[[]string](b, withoutKeyboard)...)
-			}
-			if len(faults) > 0 {
-				t.Errorf("%s, %s:\n%s", name, view.name, strings.Join(faults, "\n"))
-			}
-			if *screenshots != "" {
-				b.picture(name+"-"+view.name, chromedp.FullScreenshot(100), nil)
-			}
-		}
-	}
-	if *screenshots != "" {
-		b.do(colours("light"), chromedp.EmulateViewport(1280, 740), chromedp.Navigate(b.origin+"/"), chromedp.WaitVisible("main"))
+	b.readsAll("", l.dayPaths(t))
+	if *screenshots != "" && chosen("dashboard") {
+		b.do(colours("light"), chromedp.Navigate(b.origin+"/"), chromedp.WaitVisible("main"))
+		height := evaluate[int64](b, `Math.ceil(document.getElementById("timeline").getBoundingClientRect().bottom) + 16`)
+		b.do(chromedp.EmulateViewport(1280, height))
 		b.picture("dashboard", chromedp.CaptureScreenshot(), smaller)
 	}
 }
@@ -111,16 +78,6 @@ func smaller(raw []byte) ([]byte, error) {
 	var out bytes.Buffer
 	err = (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, small)
 	return out.Bytes(), err
-}
-
-// queued returns the first job in the queue.
-func (l *lab) queued(t *testing.T) *model.Job {
-	t.Helper()
-	for j := range l.machine.View().Queued() {
-		return j
-	}
-	t.Fatal("the queue is empty")
-	return nil
 }
 
 // outlineFaults checks what a screen reader receives.
@@ -199,7 +156,7 @@ func TestTheKeyboardIsEnough(t *testing.T) {
 		t.Errorf("the devices of the timeline are %d stops: %q", n, stops)
 	}
 
-	b.do(chromedp.Focus(`.timeline svg a`), chromedp.KeyEvent(kb.ArrowDown), chromedp.KeyEvent(kb.ArrowRight))
+	b.do(chromedp.Focus(`.timeline .scroll a`), chromedp.KeyEvent(kb.ArrowDown), chromedp.KeyEvent(kb.ArrowRight))
 	if got := b.focused(); !strings.HasPrefix(got, "a /jobs/") {
 		t.Errorf("the arrow keys lead to %q", got)
 	}
@@ -264,7 +221,7 @@ func colours(scheme string) chromedp.Action[chromedp.Void] {
 // lowContrast lists the texts whose contrast with the background is below 4.5, or 3 for large ones. In a drawing,
 // the background is what was drawn before at the same place.
 const lowContrast = `(() => {
-	const parse = (c) => { const [r, g, b, a = 1] = (c.match(/[\d.]+/g) ?? [0, 0, 0, 0]).map(Number); return [r, g, b, a]; };
+	const parse = (c) => { const [r, g, b, a = 1] = (c.match(/[\d.]+/g) ?? [0, 0, 0, 0]).map(Number), k = c.startsWith("color(") ? 255 : 1; return [k * r, k * g, k * b, a]; };
 	const over = (top, under) => [0, 1, 2].map((i) => top[i] * top[3] + under[i] * (1 - top[3])).concat(1);
 	const light = ([r, g, b]) => { const [x, y, z] = [r, g, b].map((v) => (v /= 255) <= 0.03928 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4); return 0.2126 * x + 0.7152 * y + 0.0722 * z; };
 	const behind = (e) => e ? over(parse(getComputedStyle(e).backgroundColor), behind(e.parentElement)) : [255, 255, 255, 1];
@@ -300,7 +257,7 @@ const withoutKeyboard = `(() => {
 		if (!e.checkVisibility() || e.disabled || e.type === "hidden") continue;
 		const name = e.localName + " " + (e.getAttribute("href") ?? e.textContent.trim()).slice(0, 40);
 		if (e.tabIndex < 0) {
-			if (!e.closest("svg")?.querySelector("a[tabindex='0'], a:not([tabindex])")) faults.push("Tab does not reach " + name);
+			if (!e.closest(".lanes, svg:not(.lanes *)")?.querySelector("a[tabindex='0'], a:not([tabindex])")) faults.push("Tab does not reach " + name);
 			continue;
 		}
 		const before = look(e);

@@ -7,13 +7,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/model"
 )
 
 // largeLab has 504 GPUs and 10,000 jobs of the last 12 hours.
 func largeLab(t testing.TB) *lab {
 	var hosts []labHost
 	for i := range 63 {
-		hosts = append(hosts, labHost{fmt.Sprintf("node%02d", i), 8, "141G"})
+		hosts = append(hosts, labHost{fmt.Sprintf("node%02d", i), 8, h200, "143771M"})
 	}
 	return newLab(t, hosts, 12*time.Hour, 10_000, 25*time.Minute)
 }
@@ -41,7 +43,7 @@ func fetch(t testing.TB, address string) int64 {
 // paths returns the address of each page by name, with a running job and its device.
 func (l *lab) paths(t testing.TB) map[string]string {
 	for _, j := range l.machine.View().Active() {
-		if j.Submitter == "ann" && len(j.Command) > 0 {
+		if j.Submitter == "ann" && j.Kind != model.KindHold && !j.InArray() {
 			return map[string]string{
 				"overview": "/", "overview of 24 hours": "/?back=24h", "jobs": "/jobs", "search": "/jobs?q=evaluate", "job": "/jobs/" + j.ID(), "devices": "/devices",
 				"device": "/devices/" + j.Devices[0], "host": "/hosts/" + j.Host, "user": "/users/ann", "usage": "/usage", "cluster": "/cluster", "hold": "/holds/new",
