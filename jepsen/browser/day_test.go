@@ -23,10 +23,10 @@ const (
 )
 
 var dayHosts = []labHost{
-	{"gpu-node-01", 8, h200, "143771M"},
-	{"gpu-node-02", 8, h200, "143771M"},
-	{"dgx-h100-rack12-03", 8, "NVIDIA H100 80GB HBM3", "81559M"},
-	{drainedHost, 8, "NVIDIA A100-SXM4-40GB", "40960M"},
+	{"gpu-node-01", 8, h200, 143771},
+	{"gpu-node-02", 8, h200, 143771},
+	{"dgx-h100-rack12-03", 8, "NVIDIA H100 80GB HBM3", 81559},
+	{drainedHost, 8, "NVIDIA A100-SXM4-40GB", 40960},
 }
 
 // work is a job of the day, or without a command a hold, whose reason is its name. Times are in hours.

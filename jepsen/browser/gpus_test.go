@@ -12,8 +12,7 @@ import (
 // labGPUs returns the response of a host to a request for the use of the GPUs of a job, now or over time. Jobs
 // load their data and then train, with an evaluation after each epoch. Holds are used now and then. The agents of
 // jobs on several hosts were away for a while.
-func labGPUs(job *model.Job, open wire.StreamOpen, now time.Time) wire.Frame {
-	const size = 81559 << 20
+func labGPUs(job *model.Job, size uint64, open wire.StreamOpen, now time.Time) wire.Frame {
 	end := job.FinishedAtMS
 	if end == 0 {
 		end = now.UnixMilli()
@@ -42,7 +41,7 @@ func labGPUs(job *model.Job, open wire.StreamOpen, now time.Time) wire.Frame {
 			case i == 5: // it waits for its data
 				busy -= 40
 			}
-			series.Points = append(series.Points, wire.GPUPoint{Seconds: at, Utilization: new(int(busy)), MemoryUsed: new(uint64(memory * size))})
+			series.Points = append(series.Points, wire.GPUPoint{Seconds: at, Utilization: new(int(busy)), MemoryUsed: new(uint64(memory * float64(size)))})
 		}
 		last := series.Points[len(series.Points)-1]
 		history.GPUs = append(history.GPUs, series)

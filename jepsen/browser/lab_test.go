@@ -33,6 +33,7 @@ type lab struct {
 	events    *api.EventLog
 	decisions api.Decisions
 	random    *rand.Rand
+	memory    map[string]uint64 // of each GPU of a host, in bytes
 	hosts     []string
 	ends      map[uint64]time.Time // of running jobs, without those that run until the present
 	runtime   func(*model.Job) time.Duration
@@ -54,9 +55,10 @@ const (
 
 // labHost is a host with its GPUs.
 type labHost struct {
-	name        string
-	gpus        int
-	model, vram string
+	name      string
+	gpus      int
+	model     string
+	mebibytes uint64 // of each GPU
 }
 
 var people = []string{"ann", "bob", "ci", "nlp-research", "speech", "vision"}
@@ -72,14 +74,14 @@ var programs = [][]string{
 // emptyLab returns hosts that have registered some time ago. Nothing has happened since.
 func emptyLab(t testing.TB, hosts []labHost, past time.Duration) *lab {
 	t.Helper()
-	l := &lab{machine: fsm.New(fsm.Options{}), events: api.NewEventLog(), random: rand.New(rand.NewPCG(2, 0)), ends: map[uint64]time.Time{}}
+	l := &lab{machine: fsm.New(fsm.Options{}), events: api.NewEventLog(), random: rand.New(rand.NewPCG(2, 0)), ends: map[uint64]time.Time{}, memory: map[string]uint64{}}
 	l.now = time.Now().Add(-past)
 	l.must(t, &command.EpochBegin{Node: "c1", WallMS: l.now.UnixMilli()})
 	for _, id := range []string{"c1", "c2", "c3"} {
 		l.must(t, &command.MemberPut{ID: id, Incarnation: "of-" + id, Supports: labLevel, Build: "v1.4.0"})
 	}
 	for _, h := range hosts {
-		l.hosts = append(l.hosts, h.name)
+		l.hosts, l.memory[h.name] = append(l.hosts, h.name), h.mebibytes<<20
 		r := &command.AgentRegister{Host: h.name, MachineID: "m-" + h.name, BootID: "b", Instance: "i-" + h.name, Proof: model.Proof{SurvivorsChecked: true}, Protocol: wire.AgentProtocol}
 		for i := range h.gpus {
 			r.Devices = append(r.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Detected: h.labels()})
@@ -89,7 +91,7 @@ func emptyLab(t testing.TB, hosts []labHost, past time.Duration) *lab {
 	return l
 }
 
-// enableFeatures permits names and arrays. Jobs that are submitted together are then an array.
+// enableFeatures permits names and arrays.
 func (l *lab) enableFeatures(t testing.TB) {
 	for level := uint32(2); level <= labLevel; level++ {
 		l.must(t, &command.FeatureRaise{Level: level})
@@ -97,7 +99,7 @@ func (l *lab) enableFeatures(t testing.TB) {
 }
 
 func (h labHost) labels() []model.KV {
-	return []model.KV{{Key: "cuda", Value: "13.0"}, {Key: "model", Value: h.model}, {Key: "vendor", Value: "nvidia"}, {Key: "vram", Value: h.vram}}
+	return []model.KV{{Key: "cuda", Value: "13.0"}, {Key: "model", Value: h.model}, {Key: "vendor", Value: "nvidia"}, {Key: "vram", Value: fmt.Sprintf("%dM", h.mebibytes)}}
 }
 
 // step lets labStep pass: jobs end, more can be submitted, and those that have a device start.
@@ -168,19 +170,17 @@ func (l *lab) finishDue(t testing.TB) {
 		if j.Kind == model.KindHold {
 			l.must(t, &command.LeaseRelease{Job: j.Number, By: j.Submitter})
 		}
-		code, end := int32(0), model.EndExited
+		outcome := model.Outcome{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, ExitCode: new(int32(0)), OutputKnown: true, OutputLength: uint64(len(trainingLog))}
 		measured := (l.now.UnixMilli() - j.StartedAtMS) * int64(len(j.Devices))
 		use := model.GPUUse{MeasuredMS: measured, IdleMS: measured / 12}
 		switch {
 		case j.Kind == model.KindHold:
-			end, use.IdleMS = model.EndReleased, measured*2/3
+			outcome.End, outcome.OutputLength, use.IdleMS = model.EndReleased, 0, measured*2/3
 		case l.fails(j):
-			code = 1
+			*outcome.ExitCode = 1
 		}
-		l.must(t, &command.JobFinish{Host: j.Host, Instance: "i-" + j.Host, Outcome: model.Outcome{
-			JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, End: end, ExitCode: &code, OutputKnown: true, OutputLength: uint64(len(trainingLog)),
-			GPU: &use,
-		}})
+		outcome.GPU = &use
+		l.must(t, &command.JobFinish{Host: j.Host, Instance: "i-" + j.Host, Outcome: outcome})
 	}
 }
 
@@ -227,13 +227,9 @@ func (l *lab) Attached(string) bool      { return true }
 func (l *lab) Copied(*model.Job) int64   { return 0 }
 
 // Attach responds with the use of the GPUs of a job.
-func (l *lab) Attach(_ context.Context, job *model.Job, _ int64, _ wire.StreamOpen) (net.Conn, error) {
+func (l *lab) Attach(_ context.Context, job *model.Job, _ int64, open wire.StreamOpen) (net.Conn, error) {
 	near, far := net.Pipe()
-	var gpus []wire.GPUUse
-	for i, id := range job.Devices {
-		gpus = append(gpus, wire.GPUUse{Device: id, Utilization: new(97 - 3*i), MemoryUsed: 118_200_000_000, MemorySize: 150_800_000_000})
-	}
-	go func() { _ = wire.WriteFrame(far, wire.GPUsFrame(gpus)) }()
+	go func() { _ = wire.WriteFrame(far, labGPUs(job, l.memory[job.Host], open, time.Now())) }()
 	return near, nil
 }
 

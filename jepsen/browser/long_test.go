@@ -16,7 +16,7 @@ func TestTheLongestTextsAreReadable(t *testing.T) {
 	t.Parallel()
 	word := func(n int) string { return strings.Repeat("W", n) }
 	host, user, reason := strings.Repeat("m", 63), word(model.MaxNameBytes), word(model.MaxNoteBytes)
-	l := emptyLab(t, []labHost{{host, 8, word(100), "80G"}}, 10*time.Hour)
+	l := emptyLab(t, []labHost{{host, 8, word(100), 81559}}, 10*time.Hour)
 	l.enableFeatures(t)
 	l.runtime = func(j *model.Job) time.Duration { return time.Duration(2+2*(j.Number%6)) * time.Hour }
 	l.fails = func(*model.Job) bool { return true }
@@ -54,7 +54,7 @@ func TestTheOverviewOfAThousandDevicesIsReadable(t *testing.T) {
 	}
 	var hosts []labHost
 	for i := range 125 {
-		hosts = append(hosts, labHost{fmt.Sprintf("gpu-node-%03d", i), 8, h200, "143771M"})
+		hosts = append(hosts, labHost{fmt.Sprintf("gpu-node-%03d", i), 8, h200, 143771})
 	}
 	b := open(t, newLab(t, hosts, 12*time.Hour, 2500, 2*time.Hour).serve(t))
 	b.readsAll("large-", map[string]string{"overview": "/"})

@@ -29,7 +29,7 @@ import (
 
 // smallLab has 14 GPUs, which are in use, and a queue.
 func smallLab(t *testing.T) *lab {
-	return newLab(t, []labHost{{"lyra", 2, h200, "48G"}, {"nova", 8, h200, "141G"}, {"vega", 4, h200, "80G"}}, 26*time.Hour, 170, 100*time.Minute)
+	return newLab(t, []labHost{{"lyra", 2, h200, 143771}, {"nova", 8, h200, 143771}, {"vega", 4, h200, 143771}}, 26*time.Hour, 170, 100*time.Minute)
 }
 
 // TestEveryPageIsReadable checks each page of a realistic day. With -screenshots, it also writes the
@@ -190,7 +190,7 @@ func TestManyTabsStayLive(t *testing.T) {
 	tabs := []*tab{first}
 	var jobs []*model.Job
 	for _, j := range l.machine.View().Active() {
-		if len(j.Command) > 0 && len(jobs) < 8 {
+		if j.Kind != model.KindHold && j.State == model.JobRunning && len(jobs) < 8 {
 			jobs = append(jobs, j)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func largeLab(t testing.TB) *lab {
 	var hosts []labHost
 	for i := range 63 {
-		hosts = append(hosts, labHost{fmt.Sprintf("node%02d", i), 8, h200, "143771M"})
+		hosts = append(hosts, labHost{fmt.Sprintf("node%02d", i), 8, h200, 143771})
 	}
 	return newLab(t, hosts, 12*time.Hour, 10_000, 25*time.Minute)
 }
@@ -43,7 +43,7 @@ func fetch(t testing.TB, address string) int64 {
 // paths returns the address of each page by name, with a running job and its device.
 func (l *lab) paths(t testing.TB) map[string]string {
 	for _, j := range l.machine.View().Active() {
-		if j.Submitter == "ann" && j.Kind != model.KindHold && !j.InArray() {
+		if j.Submitter == "ann" && j.Kind != model.KindHold {
 			return map[string]string{
 				"overview": "/", "overview of 24 hours": "/?back=24h", "jobs": "/jobs", "search": "/jobs?q=evaluate", "job": "/jobs/" + j.ID(), "devices": "/devices",
 				"device": "/devices/" + j.Devices[0], "host": "/hosts/" + j.Host, "user": "/users/ann", "usage": "/usage", "cluster": "/cluster", "hold": "/holds/new",
