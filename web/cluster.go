@@ -54,7 +54,7 @@ func (v *visit) cluster() (any, error) {
 	var peers []wire.RaftPeer
 	var log *wire.RaftLog
 	err := inParallel(
-		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Client.Status(ctx, "") }),
+		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Status(ctx, "") }),
 		into(v, &p.Raft, func(ctx context.Context) (*wire.RaftStatus, error) { return v.RaftStatus(ctx, "") }),
 		into(v, &peers, func(ctx context.Context) ([]wire.RaftPeer, error) { return v.RaftPeers(ctx, "") }),
 		into(v, &log, func(ctx context.Context) (*wire.RaftLog, error) {

@@ -131,7 +131,7 @@ func (v *visit) device() (any, error) {
 	p := devicePage{Admin: v.admin() && !v.stale, MayHold: v.me.Role != "viewer" && !v.stale}
 	var timeline *wire.Timeline
 	err := inParallel(
-		into(v, &p.Describe, func(ctx context.Context) (*wire.Describe, error) { return v.Client.Describe(ctx, id) }),
+		into(v, &p.Describe, func(ctx context.Context) (*wire.Describe, error) { return v.Describe(ctx, id) }),
 		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, "7d", id) }),
 	)
 	if err != nil {

@@ -66,10 +66,10 @@ func (v *visit) overview() (any, error) {
 	var timeline *wire.Timeline
 	var today *wire.Usage
 	err := inParallel(
-		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Client.Status(ctx, "") }),
+		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Status(ctx, "") }),
 		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, p.Back, "") }),
 		into(v, &p.Queue, func(ctx context.Context) (*wire.Queue, error) { return v.QueueByArray(ctx, queueOnOverview) }),
-		into(v, &today, func(ctx context.Context) (*wire.Usage, error) { return v.Client.Usage(ctx, "user", "1d", false) }),
+		into(v, &today, func(ctx context.Context) (*wire.Usage, error) { return v.Usage(ctx, "user", "1d", false) }),
 	)
 	if err != nil {
 		return nil, err

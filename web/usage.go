@@ -24,9 +24,9 @@ func (v *visit) user() (any, error) {
 	var usage *wire.Usage
 	var quotas []wire.Quota
 	err := inParallel(
-		into(v, &usage, func(ctx context.Context) (*wire.Usage, error) { return v.Client.Usage(ctx, "user", "30d", true) }),
+		into(v, &usage, func(ctx context.Context) (*wire.Usage, error) { return v.Usage(ctx, "user", "30d", true) }),
 		into(v, &p.Jobs, func(ctx context.Context) ([]wire.Job, error) {
-			return v.Client.Jobs(ctx, client.JobsOptions{Submitter: name, Limit: jobsOnPage})
+			return v.Jobs(ctx, client.JobsOptions{Submitter: name, Limit: jobsOnPage})
 		}),
 		into(v, &quotas, v.Quotas),
 	)
@@ -60,7 +60,7 @@ func (v *visit) usage() (any, error) {
 	v.title = "Usage"
 	q := v.r.URL.Query()
 	p := usagePage{Since: cmp.Or(q.Get("since"), "30d"), Choices: []string{"7d", "30d", "90d"}}
-	usage, err := v.Client.Usage(v.ctx, cmp.Or(q.Get("by"), "user"), p.Since, true)
+	usage, err := v.Usage(v.ctx, cmp.Or(q.Get("by"), "user"), p.Since, true)
 	if err != nil {
 		return nil, err
 	}

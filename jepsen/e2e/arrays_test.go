@@ -174,12 +174,12 @@ func TestCtrlCCancelsAQueuedArrayAndAsksBeforeItStopsARunningOne(t *testing.T) {
 	shows("Ctrl-C again")
 	press(running, ctrlBackslash)
 	shows("rc kill a-1")
-	_ = <-running.done // it was interrupted
+	t.Log("rc has exited:", <-running.done)
 
 	queued, shows := start("] 0/3 ended")
 	press(queued, ctrlC)
 	shows("3 cancelled")
-	_ = <-queued.done // it was interrupted
+	t.Log("rc has exited:", <-queued.done)
 	c.waitArray("a-1", 1, 0)
 	c.exits(t, 124, "run", "--each", "i=1-2", "--timeout", "1s", "--", "true")
 	c.MustRC("kill", "a-1")

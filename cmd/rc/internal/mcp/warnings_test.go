@@ -29,7 +29,7 @@ func TestResultsHaveTheWarningsOfTheVerbs(t *testing.T) {
 			err = json.NewEncoder(w).Encode(wire.JobView{Job: j})
 		case r.Method == http.MethodPost:
 			var in wire.SubmitRequest
-			if err = json.NewDecoder(r.Body).Decode(&in); in.Selector == "vram" {
+			if json.NewDecoder(r.Body).Decode(&in) != nil || in.Selector == "vram" {
 				w.WriteHeader(http.StatusBadRequest)
 				err = json.NewEncoder(w).Encode(wire.Error{Code: "no_matching_device", Message: "no GPU"})
 			} else {
