@@ -96,7 +96,7 @@ func effectWords(kind command.Kind, records []*eventlog.Record) []string {
 	return texts
 }
 
-// implied reports whether an event only says what the words for a command of this kind say.
+// implied reports whether an event only repeats the text for a command of this kind.
 func implied(kind command.Kind, r *eventlog.Record) bool {
 	switch r.Kind {
 	case command.EventKillRequested:

@@ -272,7 +272,7 @@ func (v *View) linkMembers() {
 	}
 }
 
-// deleteJob deletes a job without telling the scheduler. The array of a member keeps its result, and is
+// deleteJob deletes a job without updating the scheduler. The array of a member keeps its result, and is
 // deleted with the last one.
 func (t *txn) deleteJob(number uint64) {
 	j := t.mustJob(number)

@@ -115,7 +115,7 @@ func (c contrast) command(text string, columns int) string {
 var hostNumber = regexp.MustCompile(`^[^.]*[0-9]`)
 
 // host returns the name of a host in at most this many columns, such as "gpu-n…17". It keeps the number of
-// the host, which also tells it from hosts that are not in the table.
+// the host, which also distinguishes it from hosts that are not in the table.
 func (c contrast) host(name string, columns int) string {
 	e := excerpt{text: name, columns: columns}
 	forks := slices.DeleteFunc(slices.Clone(c[name]), func(at int) bool { return at == 0 })
