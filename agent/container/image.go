@@ -32,9 +32,15 @@ func (i Image) Command(arguments []string) []string {
 	return slices.Concat(i.Entrypoint, arguments)
 }
 
-// Pull returns the image with a name, and downloads it first if the policy requires that. It writes the
+// Pull is Obtain with the default policy, for a caller that needs nothing of the image.
+func (c Container) Pull(ctx context.Context, image string, progress io.Writer) error {
+	_, err := c.Obtain(ctx, image, model.PullMissing, progress)
+	return err
+}
+
+// Obtain returns the image with a name, and downloads it first if the policy requires that. It writes the
 // messages of the engine to progress. ctx limits the time.
-func (c Container) Pull(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
+func (c Container) Obtain(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
 	if policy != model.PullAlways {
 		image, err := c.Engine.inspect(ctx, name)
 		switch {

@@ -81,9 +81,9 @@ func (s Spec) commandInImage() (command []string, whole bool) {
 // pull returns the image of a job, after a download if it needs one.
 func (s Spec) pull(ctx context.Context, c container.Container, progress io.Writer) (container.Image, error) {
 	if s.Outer == nil || s.Outer.ID == "" || s.Pull == model.PullAlways {
-		return c.Pull(ctx, s.Image, s.Pull, progress)
+		return c.Obtain(ctx, s.Image, s.Pull, progress)
 	}
-	image, err := c.Pull(ctx, s.Outer.ID, model.PullNever, progress)
+	image, err := c.Obtain(ctx, s.Outer.ID, model.PullNever, progress)
 	image.Digest = s.Outer.Used.Digest
 	return image, err
 }
