@@ -52,10 +52,7 @@ func (a *agent) enterLeaseDir(j *job, spec *shim.Spec) {
 	dir, err := a.leaseDir(j)
 	run := filepath.Join(dir, "run")
 	if err == nil {
-		err = makeOwnDir(dir, 0o711, nil)
-	}
-	if err == nil {
-		err = makeOwnDir(run, 0o700, spec.User)
+		err = makeRunDir(dir, spec.User)
 	}
 	if err != nil {
 		a.log.Warn("failed to create the directory of a lease; its tmux and screen are those of other leases", "job", j.job, "err", err)
@@ -69,23 +66,44 @@ func (a *agent) enterLeaseDir(j *job, spec *shim.Spec) {
 	}
 }
 
-// makeOwnDir creates a directory of a user, unless that user has one there; nil is the agent's.
-func makeOwnDir(path string, mode fs.FileMode, u *proc.User) error {
-	uid, gid := os.Geteuid(), os.Getegid()
-	if u != nil {
-		uid, gid = int(u.UID), int(u.GID)
+// openLeaseDir creates the directory of a lease if necessary. Once it is removed, any user can create another
+// one with its name, so all writes must use the result and not the path.
+func openLeaseDir(path string) (*os.Root, error) {
+	if err := os.Mkdir(path, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
 	}
-	if err := os.Mkdir(path, mode); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
+	root, err := os.OpenRoot(path)
+	if err != nil {
+		return nil, err
 	}
-	info, err := os.Lstat(path)
+	opened, errOpened := root.Stat(".")
+	named, errNamed := os.Lstat(path) // OpenRoot follows a link
+	if err = cmp.Or(errOpened, errNamed); err == nil {
+		if !os.SameFile(opened, named) || int(opened.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
+			err = fmt.Errorf("another user has created %s", path)
+		} else {
+			err = root.Chmod(".", 0o711) // whatever the umask is
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(err, root.Close())
+	}
+	return root, nil
+}
+
+// makeRunDir creates the directory for the sockets of a user; nil is the agent's.
+func makeRunDir(dir string, u *proc.User) error {
+	root, err := openLeaseDir(dir)
 	if err != nil {
 		return err
 	}
-	if owner := int(info.Sys().(*syscall.Stat_t).Uid); !info.IsDir() || owner != uid && owner != os.Geteuid() {
-		return fmt.Errorf("another user has created %s", path)
+	if err = root.Mkdir("run", 0o700); err == nil || errors.Is(err, fs.ErrExist) {
+		err = root.Chmod("run", 0o700)
 	}
-	return cmp.Or(os.Chmod(path, mode), os.Lchown(path, uid, gid)) // whatever the umask is
+	if err == nil && u != nil {
+		err = root.Lchown("run", int(u.UID), int(u.GID))
+	}
+	return errors.Join(err, root.Close())
 }
 
 // informOwnProgram adds the variables that rcd forward and rcd sshd need about their lease.
@@ -124,34 +142,34 @@ func (a *agent) listLeaseJobs(j *job, started *shim.Handle, u *proc.User) string
 		trees = append(trees, tree)
 	}
 	dir, err := a.leaseDir(j)
-	path := filepath.Join(dir, "jobs")
 	if err == nil {
-		err = makeOwnDir(dir, 0o711, nil)
-	}
-	if err == nil {
-		err = writeTrees(path, trees, u)
+		err = writeTrees(dir, trees, u)
 	}
 	if err != nil {
 		a.log.Warn("failed to list the jobs of a lease; rc forward may not find their ports", "job", j.job, "err", err)
 		return ""
 	}
-	return path
+	return filepath.Join(dir, "jobs")
 }
 
-// writeTrees replaces a file that only a user can read. It is not synced: no job survives a power cut.
-func writeTrees(path string, trees []proc.Target, u *proc.User) error {
-	text, err := json.Marshal(trees)
-	next := path + ".tmp"
-	if err == nil {
-		err = os.WriteFile(next, text, 0o600)
-	}
-	if err == nil && u != nil {
-		err = os.Chown(next, int(u.UID), int(u.GID))
-	}
+// writeTrees replaces the file jobs, which only a user can read. It is not synced: no job survives a power cut.
+func writeTrees(dir string, trees []proc.Target, u *proc.User) error {
+	root, err := openLeaseDir(dir)
 	if err != nil {
 		return err
 	}
-	return os.Rename(next, path)
+	const next = "jobs.tmp"
+	text, err := json.Marshal(trees)
+	if err == nil {
+		err = root.WriteFile(next, text, 0o600)
+	}
+	if err == nil && u != nil {
+		err = root.Lchown(next, int(u.UID), int(u.GID))
+	}
+	if err == nil {
+		err = root.Rename(next, "jobs")
+	}
+	return errors.Join(err, root.Close())
 }
 
 // leaveLeaseDir removes the directory of a lease at the end of its first job, and of each job that ends
