@@ -58,6 +58,10 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 	if job.Template != nil {
 		member := *job
 		member.Command, member.Env = in.Command, in.Env
+		sizes := model.Template{Spec: member.JobSpec, Each: job.Template.Each}
+		if command, env := sizes.LargestBytes(); command+env > model.MaxExpandedBytes {
+			return nil, badRequest("with its values, the job would have more than %d bytes; pass large values in a file", model.MaxExpandedBytes)
+		}
 		expanded := member.Expanded()
 		in.Command, in.Env = expanded.Command, expanded.Env
 	}
@@ -298,6 +302,10 @@ func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.Arra
 		return nil, badRequest("array %s is a batch of separate jobs, without a time limit for the start; omit --timeout", a.ID())
 	case deleted > 0:
 		return nil, errDeleted(a, deleted, in.Failed, false)
+	}
+	// A batch has the changes once for each job.
+	if changes, err := json.Marshal(in.Job); err != nil || len(changes)*len(members) > wire.MaxBody {
+		return nil, badRequest("the changes are too large to repeat them for the %d jobs of array %s; pass large values in a file", len(members), a.ID())
 	}
 	var batch wire.BatchRequest
 	for _, member := range members {

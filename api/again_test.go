@@ -373,3 +373,14 @@ func TestAgainIsCheckedLikeASubmit(t *testing.T) {
 		refused(bundled, 503, wire.CodeNotReady)
 	})
 }
+
+func TestAgainRefusesChangesThatWouldBeMultipliedBeyondALimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		command := func(word string, count int) string { return `"command":["echo","` + strings.Repeat(word, count) + `"]` }
+		n.do("POST", "/v1/jobs:batch", clientToken, `{"jobs":[`+strings.Repeat(submitTrue+",", 99)+submitTrue+`]}`)
+		n.notAgain("a-1", arrayChanges(command("x", wire.MaxBody/100), ""), 400, wire.CodeBadRequest, "too large to repeat")
+		n.do("POST", "/v1/arrays", clientToken, `{"job":`+submitTrue+`,"each":[{"name":"x","values":["`+strings.Repeat("v", 2000)+`"]}]}`)
+		n.notAgain("j-101", ofAnn(command("{x}", 1000)), 400, wire.CodeBadRequest, "with its values")
+	})
+}
