@@ -37,7 +37,7 @@ func sessionConfig(shell string) string {
 	// not read .bashrc, which that of the session does.
 	config := fmt.Sprintf("SetEnv %s=%s %s=%s SHLVL=1\nSubsystem sftp %s", proc.JobIDName, os.Getenv(proc.JobIDName), proc.JobMarkName, os.Getenv(proc.JobMarkName), internalSFTP)
 	if name := filepath.Base(shell); name == "nologin" || name == "false" {
-		return config + " -d " + self + "/cwd"
+		return config
 	}
 	return fmt.Sprintf("%s\nForceCommand exec %s/exe %s %[2]s", config, self, SessionCommand)
 }
@@ -64,6 +64,7 @@ func Session(server string) int {
 
 func startSession(server string) error {
 	command, shell := os.Getenv("SSH_ORIGINAL_COMMAND"), cmp.Or(os.Getenv("SHELL"), "/bin/sh")
+	home := os.Getenv("HOME")
 	if err := enterJob(server); err != nil {
 		return fmt.Errorf("enter the hold or job: %w", err)
 	}
@@ -86,6 +87,8 @@ func startSession(server string) error {
 		if err != nil {
 			return err
 		}
+		// scp sends ~/file as a relative path. Without a home, the directory of the job remains.
+		_ = os.Chdir(home)
 		argv = []string{program}
 	case command != "":
 		argv = append(argv, "-c", command)

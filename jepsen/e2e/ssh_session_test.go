@@ -254,16 +254,16 @@ func TestASessionHasTheEnvironmentAndDirectoryOfExec(t *testing.T) {
 			t.Errorf("a terminal in %s: %q", dir, out)
 		}
 		file := filepath.Join(local, "src", "train.py")
-		s.must("scp", "-q", file, host+":by-scp")
+		s.must("scp", "-q", file, host+":~/by-scp-"+job)
 		s.must("scp", "-q", "-O", file, host+":by-old-scp")
-		s.typed("put "+file+" by-sftp\n", "sftp", "-b", "-", host)
+		s.typed("put "+file+" by-sftp-"+job+"\n", "sftp", "-b", "-", host)
 		rsync := exec.CommandContext(s.ctx, "rsync", "-e", "ssh -F "+filepath.Join(s.Dir, ".ssh", "config"), file, host+":by-rsync")
 		rsync.Env = s.Env(AdminToken)
 		if out, err := rsync.CombinedOutput(); err != nil {
 			t.Errorf("rsync: %v\n%s", err, out)
 		}
-		for _, name := range []string{"by-scp", "by-old-scp", "by-sftp", "by-rsync"} {
-			if text, err := os.ReadFile(filepath.Join(dir, name)); string(text) != "code" {
+		for _, name := range []string{home + "/by-scp-" + job, home + "/by-sftp-" + job, dir + "/by-old-scp", dir + "/by-rsync"} {
+			if text, err := os.ReadFile(name); string(text) != "code" {
 				t.Errorf("%s: %q, %v", name, text, err)
 			}
 		}
@@ -326,7 +326,7 @@ func TestAnAccountWithoutAShellCanCopyFiles(t *testing.T) {
 	writeText(t, filepath.Join(home, "a b", "result"), "")
 	job := s.submit("run", "--detach", "-d", "box:gpu0", "--cwd", filepath.Join(home, "a b"), "--", "sleep", "600")
 	s.state(job, "running")
-	if out := s.typed("ls\n", "sftp", "-b", "-", "rc-"+job); !strings.Contains(out, "result") {
+	if out := s.typed("ls \"a b\"\n", "sftp", "-b", "-", "rc-"+job); !strings.Contains(out, "result") {
 		t.Errorf("sftp lists %q", out)
 	}
 }
