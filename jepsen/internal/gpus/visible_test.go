@@ -100,7 +100,7 @@ func createdContainer(h *Host, device string) string {
 case $1 in
 --version) echo Docker;;
 ps) echo NAMES;;
-image) echo sha256:1;;
+image) echo '[{"Id": "sha256:1"}]';;
 create) echo "$@" >%[1]s/options; until [ "$1" = --env-file ]; do shift; done; grep VISIBLE "$2" >%[1]s/variables; exit 1;;
 esac
 `, h.Dir)))
