@@ -74,6 +74,7 @@ func busyNode() map[string]any {
 }
 
 func TestDevicesShowModelMemoryUseAndEnd(t *testing.T) {
+	resetNow()
 	end := "ann j-1 for 2 h, ends by " + at(3*time.Hour).Format("15:04 MST") + " pretrain torchrun"
 	host := []string{
 		"12 × NVIDIA H100, 79.6 GiB", end + " gpu0 97 % busy 60.0 GiB of 80.0 GiB gpu1 79.6 GiB gpu2",
@@ -133,6 +134,7 @@ func TestListsNameAHostOnceAndShowReasonsAndDurations(t *testing.T) {
 }
 
 func TestAResultHasItsOwnWord(t *testing.T) {
+	resetNow()
 	started := at(-3*time.Hour).Format("15:04 MST") + " 1 h 30 min"
 	ended := func(kind, state, code, message string) wire.Job {
 		return wire.Job{ID: "j-3", Kind: kind, State: state, Code: code, Message: message, Command: []string{"run"}, DeviceID: "a:gpu0", StartedAt: at(-3 * time.Hour), FinishedAt: at(-90 * time.Minute)}

@@ -60,6 +60,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 var now = time.Now().UTC().Truncate(time.Second)
 
+// resetNow is for a test that expects exact ages, which grow while earlier tests run.
+func resetNow() { now = time.Now().UTC().Truncate(time.Second) }
+
 func at(d time.Duration) *time.Time {
 	t := now.Add(d)
 	return &t
