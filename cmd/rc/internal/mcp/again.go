@@ -109,21 +109,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 		if hold != nil {
 			r.Enter(hold, &request)
 		}
-		if err := r.Submit(r.Complete(request)); err != nil {
-			return err
-		}
-		if r.Array != nil {
-			o.startsLater = r.Array.State == wire.ArrayQueued && (earlier.Bundle != nil || len(in.After)+len(in.AfterAny) > 0)
-			placed(r.Array.ID)
-			return nil
-		}
-		o.startsLater = len(r.Job.Gates) > 0 || r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
-		placed(r.Job.ID)
-		if !r.Copies {
-			return nil
-		}
-		defer r.KeepQueued()()
-		return r.SendFiles()
+		return o.start(r, request, earlier.Bundle != nil || len(in.After)+len(in.AfterAny) > 0, placed)
 	})
 	if err != nil {
 		return nil, err

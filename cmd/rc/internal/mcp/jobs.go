@@ -247,21 +247,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		if r.Members = members; hold != nil {
 			r.Enter(hold, &request)
 		}
-		if err := r.Submit(r.Complete(request)); err != nil {
-			return err
-		}
-		if members != nil {
-			o.startsLater = r.Array.State == wire.ArrayQueued && (in.Sync != "" || len(in.After)+len(in.AfterAny) > 0)
-			placed(r.Array.ID)
-			return nil
-		}
-		o.startsLater = len(r.Job.Gates) > 0 || r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
-		placed(r.Job.ID)
-		if !r.Copies {
-			return nil
-		}
-		defer r.KeepQueued()()
-		return r.SendFiles()
+		return o.start(r, request, in.Sync != "" || len(in.After)+len(in.AfterAny) > 0, placed)
 	})
 	if err != nil {
 		return nil, err
@@ -271,6 +257,26 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		a.Message += in.warning() + batchWarning(in) + warnings
 	}
 	return a, err
+}
+
+// start submits a job or an array, passes its ID to placed, and then copies its files if the cluster cannot store
+// them. deferred: an array has stored files or dependencies, so the call need not wait while it is queued.
+func (o *order) start(r *job.Tracker, request client.SubmitOptions, deferred bool, placed func(id string)) error {
+	if err := r.Submit(r.Complete(request)); err != nil {
+		return err
+	}
+	if r.Array != nil {
+		o.startsLater = deferred && r.Array.State == wire.ArrayQueued
+		placed(r.Array.ID)
+		return nil
+	}
+	o.startsLater = len(r.Job.Gates) > 0 || r.Job.Bundle != nil && r.Job.State == model.JobQueued.String()
+	placed(r.Job.ID)
+	if !r.Copies {
+		return nil
+	}
+	defer r.KeepQueued()()
+	return r.SendFiles()
 }
 
 // checkSync checks the argument sync. The client chooses the directory in which this server starts, often the
