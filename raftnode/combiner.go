@@ -3,7 +3,9 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -22,6 +24,11 @@ const (
 
 	// commandOverhead is the maximum encoding overhead of a command in an entry.
 	commandOverhead = 8
+
+	// startLinger is how long reports of started jobs wait for another command, and maxLingering how
+	// many of them. A session has at most 64 reports in progress, and its results need room.
+	startLinger  = 10 * time.Millisecond
+	maxLingering = 16
 )
 
 // log is the part of raft that the combiner uses. A future can be awaited only once.
@@ -47,7 +54,7 @@ type proposal struct {
 }
 
 // combiner creates entries from the commands that are proposed within one epoch. An entry contains
-// the commands that are queued when it starts. There is no timer, so a single command never waits,
+// the commands that are queued when it starts. A single command does not wait, except in linger,
 // and a thousand share one disk write. The combiner opens after the start of the epoch and closes
 // when leadership is lost.
 type combiner struct {
@@ -153,17 +160,54 @@ func (c *combiner) run() {
 		case <-c.done:
 			return
 		}
+		stamp := c.linger()
 		batch := c.take()
 		if len(batch) == 0 {
 			continue
 		}
-		future, err := c.submit(batch)
+		// Starts alone keep the earlier stamp, so that the wait is not missing from the duration of a job.
+		if stamp == 0 || !onlyStarts(batch) {
+			stamp = c.stamp()
+		}
+		future, err := c.submit(batch, stamp)
 		if err != nil {
 			answer(batch, err)
 			continue
 		}
 		c.finish(batch, future)
 	}
+}
+
+// linger waits for another command while the queue has only reports of started jobs. Their processes
+// already run. An entry of their own would double the cost of a short job, and delay its result.
+//
+// It returns the stamp from before the wait, or 0 if it has not waited.
+func (c *combiner) linger() (began int64) {
+	if !c.canLinger() {
+		return 0
+	}
+	began = c.stamp()
+	timer := time.NewTimer(startLinger)
+	defer timer.Stop()
+	for c.canLinger() {
+		select {
+		case <-c.wake:
+		case <-c.done:
+		case <-timer.C:
+			return began
+		}
+	}
+	return began
+}
+
+func (c *combiner) canLinger() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.queue) > 0 && len(c.queue) <= maxLingering && onlyStarts(c.queue)
+}
+
+func onlyStarts(proposals []*proposal) bool {
+	return !slices.ContainsFunc(proposals, func(p *proposal) bool { return command.KindOf(p.cmd) != command.KindJobStart })
 }
 
 // take removes the commands of the next entry from the queue.
@@ -194,12 +238,12 @@ func (c *combiner) take() []*proposal {
 	return batch
 }
 
-func (c *combiner) submit(batch []*proposal) (raft.ApplyFuture, error) {
+func (c *combiner) submit(batch []*proposal, stamp int64) (raft.ApplyFuture, error) {
 	commands := make([][]byte, len(batch))
 	for i, p := range batch {
 		commands[i] = p.cmd
 	}
-	data, err := command.EncodeEntry(c.term, c.stamp(), commands)
+	data, err := command.EncodeEntry(c.term, stamp, commands)
 	if err != nil {
 		return nil, err
 	}

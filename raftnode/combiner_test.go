@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -119,6 +120,46 @@ func TestCombinerBatchesQueuedCommands(t *testing.T) {
 		c.close()
 		c.wait.Wait()
 	})
+}
+
+func TestReportsOfStartsWaitBrieflyForAnotherCommand(t *testing.T) {
+	start, err := command.Encode(command.Request{}, &command.JobStart{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		name          string
+		later         [][]byte // proposed a millisecond after the first start
+		sent, stamped time.Duration
+	}{
+		{"alone", nil, startLinger, 0},
+		{"with another start", [][]byte{start}, startLinger, 0},
+		{"with another command", [][]byte{[]byte("other")}, time.Millisecond, time.Millisecond},
+		{"with many starts", slices.Repeat([][]byte{start}, maxLingering), time.Millisecond, 0},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, began := newFakeLog(), time.Now()
+				c := newCombiner(t.Context(), testTerm, func() int64 { return time.Now().UnixNano() }, l)
+				first := proposeAsync(t.Context(), c, start)
+				time.Sleep(time.Millisecond)
+				for _, cmd := range test.later {
+					proposeAsync(t.Context(), c, cmd)
+				}
+				f := <-l.entries
+				sent, stamped := time.Since(began), time.Unix(0, f.entry.Stamp).Sub(began)
+				if n := len(f.entry.Commands); n != 1+len(test.later) || sent != test.sent || stamped != test.stamped {
+					t.Errorf("an entry with %d commands was sent after %v, with the time %v", n, sent, stamped)
+				}
+				f.accept(testTerm)
+				if g := <-first; g.err != nil {
+					t.Error(g.err)
+				}
+				c.close()
+				c.wait.Wait()
+			})
+		})
+	}
 }
 
 func TestEntriesStayWithinTheirBounds(t *testing.T) {
