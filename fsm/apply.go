@@ -14,6 +14,7 @@ func (t *txn) runAll(commands []command.Command) {
 	if t.current() {
 		t.tick()
 	}
+	t.outcomes = make([]outcome, 0, len(commands))
 	for i, c := range commands {
 		t.position = i
 		t.outcomes = append(t.outcomes, t.run(c))

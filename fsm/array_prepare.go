@@ -26,6 +26,9 @@ func (m *Machine) Prepare(cmd []byte) {
 
 // membersWritten returns about how many members of an array a command writes if it is accepted.
 func (v *View) membersWritten(cmd []byte) int {
+	if !command.MayHaveArray(cmd) {
+		return 0
+	}
 	c, err := command.Decode(cmd)
 	if err != nil {
 		return 0

@@ -24,7 +24,7 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 	}
 	rows := make([]model.Job, 0, len(b.Jobs))
 	for i := range b.Jobs {
-		s := new(b.Jobs[i])
+		s := &b.Jobs[i] // decoded for this entry, so it can be changed
 		if s.Kind == model.KindJob && s.Hold == 0 {
 			s.Hold = s.Of
 		}
@@ -182,7 +182,7 @@ func (t *txn) checkRuntime(devices []string, runtimeS int64) outcome {
 // checkSelector rejects a selector that no registered device matches, and a runtime that none of the
 // matching devices allows.
 func (t *txn) checkSelector(text string, runtimeS int64) outcome {
-	parsed, err := t.parseNewSelector(text)
+	parsed, err := t.lastSelector.parse(t.View, text)
 	if err != nil {
 		return reject(command.BadSelector, "%s.", err)
 	}
@@ -224,11 +224,10 @@ func (t *txn) newJob(s *model.JobSpec, identity string) model.Job {
 // other devices does not block it. Several such jobs in one entry may need the same device, so the
 // limit can be exceeded by less than one entry.
 func (t *txn) checkQueue(all []model.Job) outcome {
-	rows := make([]model.Job, 0, len(all))
-	for i := range all {
-		if all[i].Hold == 0 && all[i].Rank == 0 && all[i].Kind != model.KindCopy {
-			rows = append(rows, all[i])
-		}
+	neverQueued := func(j model.Job) bool { return j.Hold != 0 || j.Rank != 0 || j.Kind == model.KindCopy }
+	rows := all
+	if slices.ContainsFunc(all, neverQueued) {
+		rows = slices.DeleteFunc(slices.Clone(all), neverQueued)
 	}
 	if len(rows) == 0 {
 		return outcome{}

@@ -36,6 +36,8 @@ type Machine struct {
 	sched  *scheduler.Scheduler
 	halted error
 	hash   hasher
+	// lastSelector only saves time: it has no effect on the state.
+	lastSelector lastSelector
 
 	view     atomic.Pointer[View]
 	prepared atomic.Pointer[[]*cell[model.Job]] // by Prepare, until the next entry
@@ -128,7 +130,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]command.Result, []co
 		return nil, nil, m.halt(fmt.Errorf("apply index %d: %w", index, err))
 	}
 	marks := m.work.marksBefore(index)
-	t := &txn{View: m.work, sched: m.sched, raftTerm: term, entry: entry, atIndex: index, knows: m.options.Knows}
+	t := &txn{View: m.work, sched: m.sched, raftTerm: term, entry: entry, atIndex: index, knows: m.options.Knows, lastSelector: &m.lastSelector}
 	for _, table := range m.work.tables() {
 		table.clean()
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"rcd/fsm/command"
@@ -12,7 +13,9 @@ import (
 // requestName returns the key of a request row. It starts with the length of the scope, which makes
 // it unique.
 func requestName(scope, id string) string {
-	return string(keyBytes(uint64(len(scope)))) + scope + id
+	var length [8]byte
+	binary.BigEndian.PutUint64(length[:], uint64(len(scope)))
+	return string(length[:]) + scope + id
 }
 
 // reservedRequests is the number of request IDs beyond max_requests that are reserved for commands
@@ -28,7 +31,7 @@ const reservedRequests = 1000
 // command runs without its ID being stored, and a retry runs again. That is harmless: it changes
 // nothing, or is rejected because the job has ended or the device is ready.
 func (t *txn) once(c command.Command, run func() outcome) outcome {
-	var ids []command.Request
+	ids := make([]command.Request, 0, 2)
 	for _, r := range []command.Request{c.Request, c.Also} {
 		if len(r.ID) > command.MaxRequestID {
 			return reject(command.BadRequest, "the request ID is longer than %d bytes; use a shorter one, such as a UUID", command.MaxRequestID)
@@ -123,6 +126,9 @@ func (t *txn) storeRequests(c command.Command, ids []command.Request, a outcome,
 // because the command may still be rejected. It never returns the rows of the IDs themselves. If
 // the table is far above a limit that was lowered, job.prune reduces it.
 func (t *txn) evictable(ids []command.Request, bound int64) (oldest []requestKey, enough bool) {
+	if int64(t.requests.len()+len(ids)) <= bound {
+		return nil, true
+	}
 	var own []string
 	fresh := 0
 	for _, r := range ids {

@@ -20,3 +20,22 @@ func (v *View) parseNewSelector(text string) (selector.Selector, error) {
 	}
 	return parsed, parsed.CheckUnits()
 }
+
+// lastSelector is the last valid selector of a submit. Submits in a row mostly have the same.
+type lastSelector struct {
+	text   string
+	level  uint32 // the feature level with which it was parsed; 0: none was
+	parsed selector.Selector
+}
+
+// parse returns the result of v.parseNewSelector.
+func (l *lastSelector) parse(v *View, text string) (selector.Selector, error) {
+	if l.level == v.meta.Feature && l.text == text {
+		return l.parsed, nil
+	}
+	parsed, err := v.parseNewSelector(text)
+	if err == nil {
+		*l = lastSelector{text, v.meta.Feature, parsed}
+	}
+	return parsed, err
+}

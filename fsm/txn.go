@@ -18,6 +18,8 @@ type txn struct {
 	atIndex  uint64
 	entry    command.Entry
 
+	lastSelector *lastSelector
+
 	position int // of the command that runs; see command.Event
 	outcomes []outcome
 	noWait   []uint64 // no-wait jobs of this entry
