@@ -385,7 +385,9 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 	view := c.machine.View()
 	c.contacts.observeEntry(time.UnixMilli(view.NowMS()))
 	c.events.Applied(view, events)
-	c.webhooks.Changed()
+	if view.SendsWebhooks() {
+		c.webhooks.Changed()
+	}
 	c.copier.Applied(events)
 	c.bundles.Applied(events)
 	c.notify.events(events)
