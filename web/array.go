@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 	"regexp"
+	"sync"
 	"time"
 
 	"rcd/client"
@@ -17,7 +18,7 @@ const (
 	lastLinesTimeout = 3 * time.Second
 )
 
-var arrayID = regexp.MustCompile(`^a-[0-9]+$`)
+var arrayID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^a-[0-9]+$`) })
 
 // arrayPage shows an array with one page of its members.
 type arrayPage struct {

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"rcd/client"
 	"rcd/internal/textfmt"
@@ -60,7 +61,7 @@ func (v *visit) jobs() (any, error) {
 	return p, err
 }
 
-var jobID = regexp.MustCompile(`^(j-)?[0-9]+$`)
+var jobID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(j-)?[0-9]+$`) })
 
 // search shows the page of the job, device, host or user with exactly this name, or the jobs that contain
 // the text.
@@ -69,10 +70,10 @@ func (v *visit) search() (any, error) {
 	if text == "" {
 		return nil, redirect("/jobs")
 	}
-	if arrayID.MatchString(text) {
+	if arrayID().MatchString(text) {
 		return nil, redirect(pathOf("arrays", text))
 	}
-	if jobID.MatchString(text) {
+	if jobID().MatchString(text) {
 		return nil, redirect(pathOf("jobs", "j-"+strings.TrimPrefix(text, "j-")))
 	}
 	hosts, err := v.Hosts(v.ctx)

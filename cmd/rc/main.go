@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -289,7 +290,7 @@ func (a *app) logf(format string, args ...any) {
 }
 
 // nextStep is the start of a next step at the end of a message, such as "Stop: rc kill j-1".
-var nextStep = regexp.MustCompile(`(?:\. |   )([A-Z][a-z ]*: rc )`)
+var nextStep = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:\. |   )([A-Z][a-z ]*: rc )`) })
 
 // stepsBelow puts each next step on a line of its own, so that a terminal does not break the command.
-func stepsBelow(text string) string { return nextStep.ReplaceAllString(text, "\n    $1") }
+func stepsBelow(text string) string { return nextStep().ReplaceAllString(text, "\n    $1") }

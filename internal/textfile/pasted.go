@@ -3,17 +3,26 @@ package textfile
 import (
 	"regexp"
 	"strings"
+	"sync"
+	"unicode"
 )
 
 // Pasted returns a token, a code or a pin without what a sentence or a message puts around it: white
 // space, quotation marks, backticks, brackets, punctuation at its end, and the word Bearer. A secret
 // that a person has chosen can contain these, so try the original text first.
 func Pasted(text string) string {
-	return unquoted(bearer.ReplaceAllString(unquoted(text), ""))
+	return unquoted(withoutBearer(unquoted(text)))
 }
 
 // bearer matches what precedes a token in an HTTP header. It is no part of one, which has no spaces.
-var bearer = regexp.MustCompile(`(?i)^(authorization:\s*)?bearer[\s\pZ]+`)
+var bearer = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^(authorization:\s*)?bearer[\s\pZ]+`) })
+
+func withoutBearer(text string) string {
+	if !strings.ContainsFunc(text, unicode.IsSpace) { // the usual case, at each start of rc
+		return text
+	}
+	return bearer().ReplaceAllString(text, "")
+}
 
 func unquoted(text string) string {
 	const around = "\"'`‘’‚“”„«»<>()*"
@@ -22,15 +31,15 @@ func unquoted(text string) string {
 }
 
 // generated matches the tokens that rc creates.
-var generated = regexp.MustCompile(`^rc_[a-z2-7]{26}$`)
+var generated = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^rc_[a-z2-7]{26}$`) })
 
 // Token is Pasted for a token that rc has created. Any other one loses only white space and the word
 // Bearer, because only a controller knows whether the rest belongs to it.
 func Token(text string) string {
-	if token := Pasted(text); generated.MatchString(token) {
+	if token := Pasted(text); token == text || generated().MatchString(token) {
 		return token
 	}
-	return bearer.ReplaceAllString(strings.TrimSpace(text), "")
+	return withoutBearer(strings.TrimSpace(text))
 }
 
 // Secret returns the secret in the content of a file, without the end of its line. Only a line of

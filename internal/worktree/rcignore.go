@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/git-pkgs/gitignore"
@@ -13,8 +14,8 @@ import (
 )
 
 var (
-	lateComment      = regexp.MustCompile(`[^\\]\s#`)
-	windowsSeparator = regexp.MustCompile(`(^|[^\\])\\([\pL\pN_]|$)|[^\\]\\\*\.`)
+	lateComment      = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[^\\]\s#`) })
+	windowsSeparator = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])\\([\pL\pN_]|$)|[^\\]\\\*\.`) })
 )
 
 // parseRcignore returns the patterns of a .rcignore file in the syntax of git, each on its original line. It
@@ -63,9 +64,9 @@ func doubtAbout(pattern string) string {
 	switch {
 	case !utf8.ValidString(pattern):
 		return "is not UTF-8; save the file as UTF-8"
-	case lateComment.MatchString(pattern):
+	case lateComment().MatchString(pattern):
 		return "is one pattern; put a comment on its own line"
-	case windowsSeparator.MatchString(pattern):
+	case windowsSeparator().MatchString(pattern):
 		return `has a \ that separates no directories; write /`
 	case strings.IndexAny(strings.TrimPrefix(pattern, "!"), `"'“‘`) == 0:
 		return "matches only names with these quotes; remove them"

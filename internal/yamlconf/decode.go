@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"rcd/internal/typed"
@@ -138,14 +139,14 @@ func (d decoder) single(n *node, to reflect.Value) error {
 	default:
 		return d.errorf(n.line, "%.40s is out of range", n.text)
 	}
-	if value != math.Trunc(value) || thousands.MatchString(n.text) {
+	if value != math.Trunc(value) || thousands().MatchString(n.text) {
 		d.Noticef(n.line, "%.40s is read as %.0f; write a whole number, without a point", n.text, math.Trunc(value))
 	}
 	return nil
 }
 
 // thousands matches a number whose point may separate thousands.
-var thousands = regexp.MustCompile(`^[1-9][0-9]{0,2}\.[0-9]{3}$`)
+var thousands = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[1-9][0-9]{0,2}\.[0-9]{3}$`) })
 
 // number returns the value of a number, which can be in quotes. A leading zero does not make it octal.
 func (n *node) number() (float64, bool) {

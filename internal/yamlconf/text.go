@@ -3,6 +3,7 @@ package yamlconf
 import (
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"rcd/internal/textfile"
@@ -22,7 +23,7 @@ type spacer struct {
 }
 
 // blockStart matches the rest of a line that starts a block scalar.
-var blockStart = regexp.MustCompile(`^[|>][-+0-9]*(\s+#.*|\s*)$`)
+var blockStart = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[|>][-+0-9]*(\s+#.*|\s*)$`) })
 
 // respace runs a spacer on text.
 func respace(text string, tab int) *spacer {
@@ -108,7 +109,7 @@ func (s *spacer) line(number int, rest string) {
 			s.flow, start = s.flow-1, false
 		case s.flow > 0 && r == ',':
 			start = true
-		case start && s.flow == 0 && (r == '|' || r == '>') && blockStart.MatchString(rest):
+		case start && s.flow == 0 && (r == '|' || r == '>') && blockStart().MatchString(rest):
 			s.block, size = parent, len(rest)
 		default:
 			if start && (r == '"' || r == '\'') {
@@ -126,14 +127,14 @@ func (s *spacer) line(number int, rest string) {
 
 // mistakes are forms of a line that the parser reports with a message that does not help.
 var mistakes = []struct {
-	form *regexp.Regexp
+	form string // a regular expression
 	what string
 }{
-	{regexp.MustCompile("^ *```"), "found a code fence of Markdown; remove it, and the text outside of it"},
-	{regexp.MustCompile(`^ *(//|;)`), "a comment starts with #"},
-	{regexp.MustCompile(`^ *[–—•−] `), "an item of a list starts with a plain hyphen (-)"},
-	{regexp.MustCompile(`^[ -]*(export )?[\w-]+ *=`), "found KEY=VALUE; write KEY: VALUE"},
-	{regexp.MustCompile(`^[ -]*[A-Za-z_][\w-]*(:[^ /]|:/[^/]|：)`), "a key needs a colon and a space after it; write KEY: VALUE"},
+	{"^ *```", "found a code fence of Markdown; remove it, and the text outside of it"},
+	{`^ *(//|;)`, "a comment starts with #"},
+	{`^ *[–—•−] `, "an item of a list starts with a plain hyphen (-)"},
+	{`^[ -]*(export )?[\w-]+ *=`, "found KEY=VALUE; write KEY: VALUE"},
+	{`^[ -]*[A-Za-z_][\w-]*(:[^ /]|:/[^/]|：)`, "a key needs a colon and a space after it; write KEY: VALUE"},
 }
 
 // mistakeIn returns the error for the last of the mistakes at or directly before a line, or nil.
@@ -141,7 +142,7 @@ func (d *Document) mistakeIn(text string, line int) error {
 	lines := strings.Split(text, "\n")
 	for seen := 0; line > 0 && line <= len(lines) && seen < 2; line-- {
 		for _, m := range mistakes {
-			if m.form.MatchString(lines[line-1]) {
+			if regexp.MustCompile(m.form).MatchString(lines[line-1]) {
 				return d.errorf(line, "%s", m.what)
 			}
 		}

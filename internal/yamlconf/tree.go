@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
@@ -201,7 +202,7 @@ func (d *Document) checkShape(tokens token.Tokens) error {
 }
 
 // curly matches a value in the quotation marks of a word processor.
-var curly = regexp.MustCompile(`^[“„‘]([^“”‘’]*)[”“’]$`)
+var curly = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[“„‘]([^“”‘’]*)[”“’]$`) })
 
 // convert returns the node for a node of the parser.
 func (d *Document) convert(from ast.Node) (*node, error) {
@@ -234,7 +235,7 @@ func (d *Document) convert(from ast.Node) (*node, error) {
 		n.kind, n.text, n.value = text, from.Value.Value, from.Value.Value
 	case *ast.StringNode:
 		n.kind, n.text = text, from.Value
-		if inner := curly.FindStringSubmatch(n.text); inner != nil && from.Token.Type == token.StringType {
+		if inner := curly().FindStringSubmatch(n.text); inner != nil && from.Token.Type == token.StringType {
 			n.text = inner[1]
 			d.Noticef(n.line, `curly quotation marks are read as plain ones; write "`)
 		}

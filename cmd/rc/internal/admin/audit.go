@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
@@ -29,7 +30,7 @@ var ChangeListing = table.Listing[wire.Change]{
 	Columns: []table.Column[wire.Change]{
 		{Heading: "INDEX", In: table.WideOnly, Cell: func(e wire.Change) string { return fmt.Sprint(e.Index) }},
 		{Heading: "TIME", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Time }},
-		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.Change) string { return subsecond.ReplaceAllString(e.Time, "Z") }},
+		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.Change) string { return subsecond().ReplaceAllString(e.Time, "Z") }},
 		{Heading: "WHO", In: table.AllTables, Cell: func(e wire.Change) string {
 			if e.Claimed {
 				return human.WithNote(e.Who, "claimed")
@@ -46,4 +47,4 @@ var ChangeListing = table.Listing[wire.Change]{
 	},
 }
 
-var subsecond = regexp.MustCompile(`\.[0-9]+Z$`)
+var subsecond = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\.[0-9]+Z$`) })

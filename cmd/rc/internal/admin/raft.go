@@ -99,7 +99,7 @@ var EntryListing = table.Listing[wire.RaftEntry]{
 		{Heading: "POSITION", In: table.WideOnly, Cell: func(e wire.RaftEntry) string { return strconv.Itoa(e.Position) }},
 		{Heading: "TERM", In: table.WideOnly, Cell: func(e wire.RaftEntry) string { return strconv.FormatUint(e.Term, 10) }},
 		{Heading: "TIME", In: table.WideOnly, Cell: func(e wire.RaftEntry) string { return e.Time }},
-		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.RaftEntry) string { return subsecond.ReplaceAllString(e.Time, "Z") }},
+		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.RaftEntry) string { return subsecond().ReplaceAllString(e.Time, "Z") }},
 		{Heading: "KIND", In: table.AllTables, Cell: func(e wire.RaftEntry) string { return e.Kind }},
 		{Heading: "SUMMARY", In: table.AllTables, Cell: func(e wire.RaftEntry) string {
 			if !e.Committed {

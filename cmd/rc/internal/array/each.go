@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
@@ -145,7 +146,9 @@ func (e *Each) Size() int {
 }
 
 // braces matches {name}, also with a $ before it, with spaces, or with a format as in Python.
-var braces = regexp.MustCompile(`(\$?)\{( *([A-Za-z_][A-Za-z0-9_-]*) *(?:[:!][^{} ]*)?)\}`)
+var braces = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(\$?)\{( *([A-Za-z_][A-Za-z0-9_-]*) *(?:[:!][^{} ]*)?)\}`)
+})
 
 // CheckBraces adds a warning for each {name} in the arguments or variables of a job that was probably meant
 // for an axis, and does not become its value.
@@ -155,7 +158,7 @@ func (e *Each) CheckBraces(texts []string) {
 		lower[i] = strings.ToLower(a.Name)
 	}
 	for _, text := range texts {
-		for _, m := range braces.FindAllStringSubmatch(text, -1) {
+		for _, m := range braces().FindAllStringSubmatch(text, -1) {
 			found, ofShell, exact, word := m[0], m[1] != "", e.axis(m[2]) != nil, strings.ToLower(m[3])
 			at := slices.Index(lower, word)
 			if at < 0 {

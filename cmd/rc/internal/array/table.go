@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -162,10 +163,10 @@ func fitValues(rows []member, columns []table.Column[member], room int) []table.
 }
 
 // plainNumber matches what a spreadsheet reads as a number, not as a formula, although it may have a sign.
-var plainNumber = regexp.MustCompile(`^[-+]?[0-9]*\.?[0-9]+([eE][-+]?[0-9]+)?$`)
+var plainNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[-+]?[0-9]*\.?[0-9]+([eE][-+]?[0-9]+)?$`) })
 
 func csvCell(text string) string {
-	if plainNumber.MatchString(text) {
+	if plainNumber().MatchString(text) {
 		return text
 	}
 	return textfmt.Cell(text)

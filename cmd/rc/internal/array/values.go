@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"regexp"
 	"strings"
+	"sync"
 
 	"rcd/internal/textfile"
 	"rcd/model"
@@ -19,11 +20,17 @@ const number = `(-?[0-9]+(?:\.[0-9]+)?)`
 var (
 	// rangeForm is FIRST-LAST:STEP as in Slurm, or FIRST..LAST..STEP as in bash. Word processors turn the
 	// hyphen into a dash.
-	rangeForm = regexp.MustCompile(`^` + number + ` *(?:-|–|—|\.\.) *` + number + `(?:(?::|\.\.)` + number + `)?(%[0-9]+)?$`)
+	rangeForm = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^` + number + ` *(?:-|–|—|\.\.) *` + number + `(?:(?::|\.\.)` + number + `)?(%[0-9]+)?$`)
+	})
 	// otherRange is a range of something else, such as dates or 1e-5..1e-3.
-	otherRange = regexp.MustCompile(`^[-+.eE0-9]*[0-9]\.\.+[-+0-9][-+.eE0-9:]*$|^[.0-9]+[eE]-?[0-9]+-[.0-9]+[eE]-?[0-9]+$`)
-	month      = regexp.MustCompile(`^[12][0-9]{3}-(0[1-9]|1[0-2])$|^(0[1-9]|1[0-2])-(19|20)[0-9]{2}$`)
-	unescaped  = strings.NewReplacer(`\,`, ",", `\-`, "-", `\@`, "@")
+	otherRange = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[-+.eE0-9]*[0-9]\.\.+[-+0-9][-+.eE0-9:]*$|^[.0-9]+[eE]-?[0-9]+-[.0-9]+[eE]-?[0-9]+$`)
+	})
+	month = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[12][0-9]{3}-(0[1-9]|1[0-2])$|^(0[1-9]|1[0-2])-(19|20)[0-9]{2}$`)
+	})
+	unescaped = strings.NewReplacer(`\,`, ",", `\-`, "-", `\@`, "@")
 )
 
 // ListValues returns the values of a list whose items can be ranges, such as 1-3,7. It reads no file.
@@ -32,17 +39,17 @@ func ListValues(list string) ([]string, error) {
 	items := splitList(list)
 	for i, item := range items {
 		item = strings.TrimFunc(item, textfile.Blank)
-		switch parts := rangeForm.FindStringSubmatch(item); {
+		switch parts := rangeForm().FindStringSubmatch(item); {
 		case item == "" && i > 0 && i == len(items)-1: // as tr and printf write a list
 		case item == "":
 			return nil, errors.New("a value is empty; write a list such as a,b,c, a range such as 0-9, or @FILE")
-		case parts != nil && !month.MatchString(item):
+		case parts != nil && !month().MatchString(item):
 			more, err := rangeValues(item, parts[1], parts[2], parts[3], parts[4])
 			if err != nil {
 				return nil, err
 			}
 			values = append(values, more...)
-		case otherRange.MatchString(item):
+		case otherRange().MatchString(item):
 			return nil, fmt.Errorf("%q is not a range of plain numbers; list the values, or put them into a file and use @FILE", item)
 		default:
 			values = append(values, unescaped.Replace(item))

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"rcd/internal/textfmt"
@@ -15,23 +16,27 @@ import (
 var (
 	// gpuUUID matches the UUID of a GPU or of a MIG instance in the reason of a fault, with the words that
 	// only introduce it.
-	gpuUUID = regexp.MustCompile(`\b(GPU )?(GPU|MIG|AMD)-[0-9a-f]{4,}[-/0-9a-z]*( of [\w.-]*\w)?`)
+	gpuUUID = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`\b(GPU )?(GPU|MIG|AMD)-[0-9a-f]{4,}[-/0-9a-z]*( of [\w.-]*\w)?`)
+	})
 	// pciAddress matches the place of a missing card, which differs for each one.
-	pciAddress = regexp.MustCompile(` \(it was at PCI address [^)]*\)`)
+	pciAddress = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(` \(it was at PCI address [^)]*\)`) })
 	// aboutDevices matches the message of a problem of devices, after their names.
-	aboutDevices = regexp.MustCompile(`(?s) (?:is|are) (out of service: |used last: |used outside rc by )(.*)`)
+	aboutDevices = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?s) (?:is|are) (out of service: |used last: |used outside rc by )(.*)`)
+	})
 	// returnNote is the end of that message if the devices return by themselves.
-	returnNote = regexp.MustCompile(`; \w+ returns by itself[^;]*$`)
+	returnNote = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`; \w+ returns by itself[^;]*$`) })
 )
 
 // cause returns the reason of a fault without what differs between GPUs with the same fault. rc describe
 // shows all of it.
 func cause(reason string) string {
-	if !gpuUUID.MatchString(reason) {
+	if !gpuUUID().MatchString(reason) {
 		return reason
 	}
 	first, _, _ := strings.Cut(reason, "; ")
-	return pciAddress.ReplaceAllString(gpuUUID.ReplaceAllString(first, "the GPU"), "")
+	return pciAddress().ReplaceAllString(gpuUUID().ReplaceAllString(first, "the GPU"), "")
 }
 
 // maxHosts is how many hosts a line of a status names.
@@ -70,12 +75,12 @@ func Causes(s *wire.Status) (causes []wire.Problem) {
 	}
 	places := map[kind]int{}
 	for _, p := range s.OwnProblems() {
-		m := aboutDevices.FindStringSubmatch(p.Message)
+		m := aboutDevices().FindStringSubmatch(p.Message)
 		if m == nil || p.Devices == nil {
 			causes = append(causes, p)
 			continue
 		}
-		k := kind{m[1] + cause(returnNote.ReplaceAllString(m[2], "")), p.ReturnsByItself}
+		k := kind{m[1] + cause(returnNote().ReplaceAllString(m[2], "")), p.ReturnsByItself}
 		if _, known := places[k]; !known {
 			places[k], causes = len(causes), append(causes, wire.Problem{Code: p.Code, Command: p.Command, Since: p.Since})
 		}

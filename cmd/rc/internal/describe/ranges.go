@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"rcd/internal/textfmt"
 )
@@ -33,16 +34,16 @@ func ByText(ids []string, text func(i int) string) (rows [][2]string) {
 }
 
 // rangeOfDevices matches a range as lists show it.
-var rangeOfDevices = regexp.MustCompile(`^([^:,]+:[^:,]*?)([0-9]{1,3})-([0-9]{1,3})$`)
+var rangeOfDevices = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([^:,]+:[^:,]*?)([0-9]{1,3})-([0-9]{1,3})$`) })
 
 // RangeAdvice returns the next step if an unknown device is a range from a list, and otherwise "".
 func RangeAdvice(ids string) string {
 	all := strings.Split(ids, ",")
-	at := slices.IndexFunc(all, rangeOfDevices.MatchString)
+	at := slices.IndexFunc(all, rangeOfDevices().MatchString)
 	if at < 0 {
 		return ""
 	}
-	m := rangeOfDevices.FindStringSubmatch(all[at])
+	m := rangeOfDevices().FindStringSubmatch(all[at])
 	first, _ := strconv.Atoi(m[2]) // up to three digits
 	next := fmt.Sprintf("%0*d", len(m[2]), first+1)
 	return "a range is only for display, so name each device: " + m[1] + m[2] + ", " + m[1] + next + " and so on"

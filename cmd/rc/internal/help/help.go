@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/alecthomas/kong"
 
@@ -43,7 +44,7 @@ func file(dir string, command *kong.Node) string {
 }
 
 // explained matches the line of a flag in a brief.
-var explained = regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`)
+var explained = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`) })
 
 // Brief prints the help for a person in a hurry. For a command without a brief, that is Full.
 func Brief(options kong.HelpOptions, ctx *kong.Context) error {
@@ -56,7 +57,7 @@ func Brief(options kong.HelpOptions, ctx *kong.Context) error {
 	brief, manual, _ := strings.Cut(brief, "\n\nManual: ")
 	p.block(brief)
 	common := map[string]bool{"help": true}
-	for _, m := range explained.FindAllStringSubmatch(brief, -1) {
+	for _, m := range explained().FindAllStringSubmatch(brief, -1) {
 		common[m[1]] = true
 	}
 	var rows [][2]string

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"rcd/cmd/rc/internal/config"
@@ -33,8 +34,8 @@ const (
 )
 
 var (
-	option   = regexp.MustCompile(`^\s*(\w+)\s*=?(.*)`)
-	argument = regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
+	option   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*(\w+)\s*=?(.*)`) })
+	argument = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`) })
 )
 
 // walk calls visit for each option in a file and in those that it includes. hosts are the patterns of the
@@ -43,12 +44,12 @@ var (
 func (c ownConfig) walk(file string, hosts []string, depth int, visit func(hosts []string, keyword string, args []string)) {
 	text, _ := os.ReadFile(file)
 	for line := range strings.Lines(strings.TrimPrefix(string(text), byteOrderMark)) {
-		parts := option.FindStringSubmatch(line)
+		parts := option().FindStringSubmatch(line)
 		if parts == nil {
 			continue
 		}
 		var args []string
-		for _, arg := range argument.FindAllString(parts[2], -1) {
+		for _, arg := range argument().FindAllString(parts[2], -1) {
 			if arg[0] == '#' {
 				break
 			}

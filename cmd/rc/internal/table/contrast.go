@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -59,7 +60,7 @@ const (
 )
 
 // script matches the name of a script in a command.
-var script = regexp.MustCompile(`[^ /']+\.(py|sh|jl|R)\b`)
+var script = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[^ /']+\.(py|sh|jl|R)\b`) })
 
 // command returns a command in at most this many columns, such as "train.py…--seed 3".
 func (c contrast) command(text string, columns int) string {
@@ -96,7 +97,7 @@ func (c contrast) command(text string, columns int) string {
 			e.add(before)
 		}
 	}
-	if at := script.FindStringIndex(text); at != nil {
+	if at := script().FindStringIndex(text); at != nil {
 		e.add(span{at[0], at[1]})
 	}
 	for to := program.to; e.add(span{0, to}) && to < len(text); {
@@ -112,7 +113,7 @@ func (c contrast) command(text string, columns int) string {
 }
 
 // hostNumber matches the name of a host up to the last digit before its domain.
-var hostNumber = regexp.MustCompile(`^[^.]*[0-9]`)
+var hostNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[^.]*[0-9]`) })
 
 // host returns the name of a host in at most this many columns, such as "gpu-n…17". It keeps the number of
 // the host, which also distinguishes it from hosts that are not in the table.
@@ -120,7 +121,7 @@ func (c contrast) host(name string, columns int) string {
 	e := excerpt{text: name, columns: columns}
 	forks := slices.DeleteFunc(slices.Clone(c[name]), func(at int) bool { return at == 0 })
 	slices.Reverse(forks)
-	if at := hostNumber.FindStringIndex(name); at != nil {
+	if at := hostNumber().FindStringIndex(name); at != nil {
 		forks = append(forks, at[1]-1)
 	}
 	if e.beginningShows(forks, inHosts) {

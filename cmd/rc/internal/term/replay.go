@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"regexp"
+	"sync"
 )
 
 // Replay writes the output of a terminal job without the questions to the terminal in
@@ -19,19 +20,21 @@ type Replay struct {
 
 // questions matches control sequences that a terminal answers; see "XTerm Control
 // Sequences" and the documentation of kitty.
-var questions = regexp.MustCompile(`\x1b(?:Z` + // identify terminal
-	`|\[(?:[>=]?[0-9;]*c` + // device attributes
-	`|\??[0-9;]*n` + // status, cursor position
-	`|\??[0-9;]*\$p` + // mode
-	`|>[0-9;]*q` + // version
-	`|\?[0-9;]*[gmuS]` + // keyboard modes, graphics
-	`|(?:1[1345689]|2[01])(?:;[0-9]*)*t` + // size, position and title of the window
-	`|[0-9;]*(?:x|\$[uw]|&u|\*y|"v|'\||#[R|]))` + // parameters, state, checksum, extent, locator, colors
-	`|\](?:(?:4|5|1[0-9]|50|52)(?:;[^;\x07\x1b]*)*;\?(?:;[^\x07\x1b]*)?` + // colors, font, clipboard
-	`|21;[^\x07\x1b]*=\?[^\x07\x1b]*` + // colors of kitty
-	`|1337;Report[^\x07\x1b]*)(?:\x07|\x1b\\)` + // iTerm2
-	`|P[0-9;]*[+$][qQ][^\x1b]*\x1b\\` + // capabilities, settings, resources
-	`|_G(?:[^;\x1b]*,)?a=q[^\x1b]*\x1b\\)`) // graphics of kitty
+var questions = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\x1b(?:Z` + // identify terminal
+		`|\[(?:[>=]?[0-9;]*c` + // device attributes
+		`|\??[0-9;]*n` + // status, cursor position
+		`|\??[0-9;]*\$p` + // mode
+		`|>[0-9;]*q` + // version
+		`|\?[0-9;]*[gmuS]` + // keyboard modes, graphics
+		`|(?:1[1345689]|2[01])(?:;[0-9]*)*t` + // size, position and title of the window
+		`|[0-9;]*(?:x|\$[uw]|&u|\*y|"v|'\||#[R|]))` + // parameters, state, checksum, extent, locator, colors
+		`|\](?:(?:4|5|1[0-9]|50|52)(?:;[^;\x07\x1b]*)*;\?(?:;[^\x07\x1b]*)?` + // colors, font, clipboard
+		`|21;[^\x07\x1b]*=\?[^\x07\x1b]*` + // colors of kitty
+		`|1337;Report[^\x07\x1b]*)(?:\x07|\x1b\\)` + // iTerm2
+		`|P[0-9;]*[+$][qQ][^\x1b]*\x1b\\` + // capabilities, settings, resources
+		`|_G(?:[^;\x1b]*,)?a=q[^\x1b]*\x1b\\)`) // graphics of kitty
+})
 
 // enquiry is a character that some terminals answer with their name.
 var enquiry = []byte{5}
@@ -47,12 +50,12 @@ func (r *Replay) Write(p []byte) (int, error) {
 	r.held = nil
 	if r.at < r.Live { // otherwise the rest of the sequence is new
 		tail := max(0, len(text)-maxSequence)
-		if open := openSequence.FindIndex(text[tail:]); open != nil {
+		if open := openSequence().FindIndex(text[tail:]); open != nil {
 			r.held = bytes.Clone(text[tail+open[0]:])
 			text = text[:tail+open[0]]
 		}
 	}
-	text = bytes.ReplaceAll(questions.ReplaceAll(text, nil), enquiry, nil)
+	text = bytes.ReplaceAll(questions().ReplaceAll(text, nil), enquiry, nil)
 	if _, err := r.Out.Write(append(text, p[old:]...)); err != nil {
 		return 0, err
 	}

@@ -29,7 +29,7 @@ const maxSequence = 4 << 10
 // openSequence matches output that ends inside a control sequence: after ESC and its
 // intermediate bytes, inside ESC [ up to a final byte, or inside ESC ] and similar up
 // to BEL or ESC \.
-var openSequence = regexp.MustCompile(`\x1b([ -/]*|\[[ -?]*|[\]PX^_][^\x07\x1b]*\x1b?)$`)
+var openSequence = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b([ -/]*|\[[ -?]*|[\]PX^_][^\x07\x1b]*\x1b?)$`) })
 
 // insideSequence reports whether output ends inside a control sequence or a character.
 func insideSequence(output []byte) bool {
@@ -38,7 +38,7 @@ func insideSequence(output []byte) bool {
 			return true
 		}
 	}
-	return openSequence.Match(output)
+	return openSequence().Match(output)
 }
 
 // Write writes the output of the job.
