@@ -51,6 +51,7 @@ type supervisor struct {
 	process  processRecord
 	dirFile  *os.File // the open directory, also after a rename
 	usage    usage
+	launched time.Time // before the fork of the main process; zero for a container
 	// containerPID is the first process of the container, as the engine reports it; 0 without one.
 	containerPID int
 	setting      *setting // of its container; nil until that exists
@@ -134,6 +135,8 @@ func (s *supervisor) supervise(started func()) Result {
 	if s.order.Spec.Container != nil {
 		started() // the agent forwards the messages about the download
 		start = func() (launched, *Result) { return s.startContainer(writer) }
+	} else {
+		s.launched = time.Now()
 	}
 	job, failed := start()
 	if failed != nil {
@@ -295,6 +298,9 @@ func (s *supervisor) sweepProcesses(root proc.ID, r *reaper, grace time.Duration
 	case <-r.childless:
 		// The shim has no descendants, so only processes that others started for the job can be
 		// left. These do not fork without being seen, so one scan is enough.
+		if !s.launched.IsZero() && proc.NoneLeft(target, s.launched) {
+			return swept{}
+		}
 		if found, err := proc.Find(target); err == nil && len(found) == 0 {
 			return swept{}
 		}
