@@ -58,6 +58,19 @@ func MakeCgroup(job, mark, owner string) (string, error) {
 	return path, nil
 }
 
+// PlannedCgroup returns the path that MakeCgroup returns if it succeeds, or MakeCgroupIn unless share
+// is nil. It creates nothing, and returns "" if the caller has no cgroup.
+func PlannedCgroup(share *Share, job, mark string) string {
+	own, err := ownCgroup()
+	switch {
+	case err != nil:
+		return ""
+	case share != nil:
+		return filepath.Join(filepath.Dir(own), jobsUnit, leasesName, share.Lease, cgroupName(job, mark))
+	}
+	return filepath.Join(jobsCgroup(own), cgroupName(job, mark))
+}
+
 func makeJobCgroup(path, owner string) error {
 	if err := unix.Mkdir(path, 0o755); err != nil {
 		return fmt.Errorf("make %s: %w", path, err)

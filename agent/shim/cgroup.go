@@ -10,10 +10,35 @@ import (
 	"syscall"
 
 	"rcd/agent/proc"
+	"rcd/model"
 )
 
 // makeCgroup is replaced by tests of hosts without cgroups.
 var makeCgroup = proc.MakeCgroup
+
+// recordStart records that the job has started, with the cgroup that it is going to have. One that
+// does not exist counts as empty. A second record before the fork would be slow: ext4 writes a file
+// that replaces another one to disk, and the next replacement waits for that.
+func (s *supervisor) recordStart() error {
+	rec := s.process
+	if spec := s.order.Spec; spec.Kind != model.KindHold {
+		rec.Cgroup = proc.PlannedCgroup(spec.Share, model.JobID(spec.Job), s.order.Mark)
+	}
+	s.recordedCgroup = rec.Cgroup
+	return writeRecord(s.dir, processName, kindProcess, rec, replace)
+}
+
+// recordCgroup corrects the record if the job has another cgroup than planned, or none.
+func (s *supervisor) recordCgroup() error {
+	if s.process.Cgroup == s.recordedCgroup {
+		return nil
+	}
+	err := writeRecord(s.dir, processName, kindProcess, s.process, replace)
+	if err == nil {
+		s.recordedCgroup = s.process.Cgroup
+	}
+	return err
+}
 
 // createCgroup creates the cgroup of the job, records its path, and denies the job access to closed
 // devices. If the host has no cgroup v2 or the agent may not create one, the job runs without it,
@@ -23,7 +48,7 @@ func (s *supervisor) createCgroup() error {
 	path, err := s.newCgroup()
 	if err == nil {
 		s.process.Cgroup = path
-		if err = writeRecord(s.dir, processName, kindProcess, s.process, replace); err == nil && len(closed) > 0 {
+		if err = s.recordCgroup(); err == nil && len(closed) > 0 {
 			err = proc.CloseDevices(path, closed)
 		}
 		if err != nil {
@@ -35,7 +60,7 @@ func (s *supervisor) createCgroup() error {
 	case len(closed) > 0:
 		return hostError{fmt.Errorf("cannot deny the job access to the GPUs of other devices, although that worked when the agent started: %w; restart the agent and check its log", err)}
 	default:
-		s.log.Warn("the job runs without a cgroup; if this shim dies, processes that changed their session and environment cannot be found", "err", err)
+		s.log.Warn("the job runs without a cgroup; if this shim dies, processes that changed their session and environment cannot be found", "err", errors.Join(err, s.recordCgroup()))
 	}
 	s.startUsage()
 	return nil

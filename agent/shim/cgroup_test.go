@@ -89,6 +89,41 @@ func TestJobRunsOutsideACgroupThatCannotTakeIt(t *testing.T) {
 	}
 }
 
+func TestTheRecordHasTheRealCgroupBeforeTheFork(t *testing.T) {
+	needsCgroup(t)
+	for name, c := range map[string]struct {
+		share           *proc.Share
+		none, rewritten bool
+	}{
+		"as planned":      {},
+		"without a lease": {share: &proc.Share{Lease: "no/such/lease", Devices: 1, HostDevices: 1}, rewritten: true},
+		"without any":     {none: true, rewritten: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &supervisor{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true"), Mark: rand.Text()}}
+			s.order.Spec.Share = c.share
+			if c.none {
+				makeCgroup = func(string, string, string) (string, error) { return "", proc.ErrNoCgroup }
+				defer func() { makeCgroup = proc.MakeCgroup }()
+			}
+			if err := s.recordStart(); err != nil {
+				t.Fatal(err)
+			}
+			first, _ := os.Stat(filepath.Join(s.dir, processName))
+			if err := s.createCgroup(); err != nil {
+				t.Fatal(err)
+			}
+			defer s.removeCgroup()
+			if path, err := cgroupOf(s.dir); err != nil || path != s.process.Cgroup || (path == "") != c.none {
+				t.Errorf("recorded %q, %v; the job has %q", path, err, s.process.Cgroup)
+			}
+			if second, _ := os.Stat(filepath.Join(s.dir, processName)); os.SameFile(first, second) == c.rewritten {
+				t.Errorf("written again: %v", !c.rewritten)
+			}
+		})
+	}
+}
+
 func TestFailedStartLeavesNoCgroup(t *testing.T) {
 	needsCgroup(t)
 	h := start(t, config(t, []string{"no-such-program-here"}))

@@ -80,7 +80,7 @@ func runShim(dir string, report *reporter, log *slog.Logger) error {
 		return err
 	}
 	defer func() { _, _ = s.listener.Close(), s.dirFile.Close() }()
-	if err := writeRecord(dir, processName, kindProcess, s.process, replace); err != nil {
+	if err := s.recordStart(); err != nil {
 		return err
 	}
 	// From here on the job has started and always gets a result.

@@ -52,6 +52,8 @@ type supervisor struct {
 	dirFile  *os.File // the open directory, also after a rename
 	usage    usage
 	launched time.Time // before the fork of the main process; zero for a container
+	// recordedCgroup is the cgroup in the record on disk before the fork.
+	recordedCgroup string
 	// containerPID is the first process of the container, as the engine reports it; 0 without one.
 	containerPID int
 	setting      *setting // of its container; nil until that exists
