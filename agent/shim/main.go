@@ -34,7 +34,7 @@ func Main() int {
 	unix.CloseOnExec(agentFD)
 	closeInherited()
 	// Do the slow work that needs no order first.
-	defer catchSignals()()
+	catchSignals()
 	_ = codec.MustMarshal(order{})
 	conn := os.NewFile(agentFD, "agent")
 	dir, lock, err := awaitOrder(conn)
@@ -166,12 +166,11 @@ func prepare(dir string, log *slog.Logger) (*supervisor, error) {
 }
 
 // catchSignals prevents signals from ending the shim. It catches them instead of ignoring them,
-// because a job would inherit ignored signals.
-func catchSignals() (stop func()) {
+// because a job would inherit ignored signals. They stay caught until the process exits.
+func catchSignals() {
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGUSR1, unix.SIGUSR2, unix.SIGALRM, unix.SIGPIPE,
 		unix.SIGTSTP, unix.SIGTTIN, unix.SIGTTOU)
-	return func() { signal.Stop(caught) }
 }
 
 // closeInherited closes file descriptors that the agent inherited by accident. Otherwise the shim

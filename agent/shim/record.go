@@ -184,7 +184,6 @@ func writeRecord(dir, name string, kind uint16, v any, mode writeMode) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
-	defer func() { _ = os.Remove(temp.Name()) }()
 	_, err = temp.Write(data)
 	if err == nil && mode == synced {
 		err = temp.Sync()
@@ -199,6 +198,9 @@ func writeRecord(dir, name string, kind uint16, v any, mode writeMode) error {
 		} else {
 			err = os.Rename(temp.Name(), path)
 		}
+	}
+	if err != nil || mode == once {
+		_ = os.Remove(temp.Name())
 	}
 	if err == nil && mode == synced {
 		err = syncRecord(dir)

@@ -91,7 +91,9 @@ func TestOutputThatAFullDiskRefusedIsOnRecord(t *testing.T) {
 
 func TestTheRoomOfAResultIsGivenBack(t *testing.T) {
 	cfg := job(t, "true")
-	await(t, start(t, cfg))
+	h := start(t, cfg)
+	await(t, h)
+	poll.True(t, "the shim has exited", func() bool { return !proc.Alive(shimOf(h)) })
 	if left, err := filepath.Glob(filepath.Join(cfg.Dir, "*.room")); err != nil || len(left) > 0 {
 		t.Error(left, err)
 	}

@@ -86,6 +86,7 @@ func (s *supervisor) run(report *reporter) {
 	report.send(message{Type: typeHello, Hello: &srv.hello, Status: s.board.now().body()})
 	_ = s.listener.Close()
 	<-served
+	releaseSpace(s.dir) // last, because freeing blocks can wait for the disk
 	_ = os.Remove(filepath.Join(s.dir, socketName))
 }
 
@@ -93,7 +94,7 @@ func (s *supervisor) run(report *reporter) {
 // device busy until an operator frees space, which may take days; the log is on that disk, too.
 func (s *supervisor) write(result Result) {
 	for logged := false; ; time.Sleep(writePause) {
-		err := writeResult(s.dir, result)
+		err := writeLast(s.dir, resultName, kindResult, result)
 		switch {
 		case err == nil && logged:
 			s.log.Info("wrote the result")
