@@ -1,13 +1,9 @@
 package proc
 
 import (
-	"errors"
 	"fmt"
 	"os"
 
-	"github.com/cilium/ebpf"
-	"github.com/cilium/ebpf/asm"
-	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 )
 
@@ -37,36 +33,40 @@ func CloseDevices(cgroup string, nodes []DeviceNode) error {
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil && unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) == nil {
 		defer func() { _ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit) }()
 	}
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "rc_devices", Type: ebpf.CGroupDevice, Instructions: refuse(nodes), License: "MIT"})
-	if err != nil {
+	if err := attachDeviceFilter(dir, refuse(nodes)); err != nil {
 		return fmt.Errorf("close devices: %w", err)
 	}
-	// The cgroup keeps the program. A link would end with this process.
-	err = link.RawAttachProgram(link.RawAttachProgramOptions{
-		Target: int(dir.Fd()), Program: program, Attach: ebpf.AttachCGroupDevice, Flags: unix.BPF_F_ALLOW_MULTI,
-	})
-	return errors.Join(err, program.Close())
+	return nil
 }
 
 // refuse returns a program that denies access to the nodes only. The kernel passes it struct
 // bpf_cgroup_dev_ctx: the kind of device in the lower half of the first word, then major and minor.
-func refuse(nodes []DeviceNode) asm.Instructions {
-	program := asm.Instructions{
-		asm.LoadMem(asm.R2, asm.R1, 0, asm.Word),
-		asm.And.Imm(asm.R2, 0xffff),
-		asm.JNE.Imm(asm.R2, charDevice, "allow"),
-		asm.LoadMem(asm.R3, asm.R1, 4, asm.Word),
-		asm.LSh.Imm(asm.R3, 32),
-		asm.LoadMem(asm.R4, asm.R1, 8, asm.Word),
-		asm.Or.Reg(asm.R3, asm.R4),
+func refuse(nodes []DeviceNode) []instruction {
+	const (
+		load     = unix.BPF_LDX | unix.BPF_MEM | unix.BPF_W
+		loadWide = unix.BPF_LD | unix.BPF_IMM | unix.BPF_DW // the next instruction has the upper half
+		set      = unix.BPF_ALU64 | unix.BPF_MOV
+		exit     = unix.BPF_JMP | unix.BPF_EXIT
+		perNode  = 3 // instructions
+	)
+	// A jump counts the instructions that it skips.
+	rest := int16(perNode * len(nodes))
+	program := []instruction{
+		{load, registers(2, 1), 0, 0},
+		{unix.BPF_ALU64 | unix.BPF_AND, registers(2, 0), 0, 0xffff},
+		{unix.BPF_JMP | unix.BPF_JNE, registers(2, 0), 4 + rest, charDevice},
+		{load, registers(3, 1), 4, 0},
+		{unix.BPF_ALU64 | unix.BPF_LSH, registers(3, 0), 0, 32},
+		{load, registers(4, 1), 8, 0},
+		{unix.BPF_ALU64 | unix.BPF_OR | unix.BPF_X, registers(3, 4), 0, 0},
 	}
 	for _, n := range nodes {
-		program = append(program, asm.LoadImm(asm.R5, int64(n.Major)<<32|int64(n.Minor), asm.DWord), asm.JEq.Reg(asm.R3, asm.R5, "refuse"))
+		rest -= perNode
+		program = append(program,
+			instruction{loadWide, registers(5, 0), 0, n.Minor}, instruction{value: n.Major},
+			instruction{unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_X, registers(3, 5), rest + 2, 0})
 	}
 	return append(program,
-		asm.Mov.Imm(asm.R0, 1).WithSymbol("allow"),
-		asm.Return(),
-		asm.Mov.Imm(asm.R0, 0).WithSymbol("refuse"),
-		asm.Return(),
-	)
+		instruction{code: set, value: 1}, instruction{code: exit}, // allow
+		instruction{code: set, value: 0}, instruction{code: exit}) // refuse
 }

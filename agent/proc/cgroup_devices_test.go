@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,8 +23,10 @@ func TestClosedDevicesCannotBeOpenedInCgroup(t *testing.T) {
 	if _, err := os.Open(filepath.Join(dir, "zero")); err != nil {
 		t.Skip("cannot open device nodes: ", err)
 	}
-	if err := CloseDevices(cgroup, []DeviceNode{{1, 5}, {1, 8}, {195, 0}}); err != nil {
+	if err := CloseDevices(cgroup, []DeviceNode{{1, 5}, {1, 8}, {195, 0}}); errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSYS) {
 		t.Skip("cannot close devices with this kernel or user: ", err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 	below := filepath.Join(cgroup, "below")
 	if err := os.Mkdir(below, 0o755); err != nil {

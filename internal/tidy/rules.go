@@ -47,7 +47,7 @@ var owners = map[string][]string{
 	"go.etcd.io/bbolt":                         {"raftnode", "raftnode/inspect"},
 	"github.com/hashicorp/yamux":               {"session"},
 	"github.com/NVIDIA/go-nvml":                {"agent/probe"},
-	"github.com/cilium/ebpf":                   {"agent/proc"},
+	"github.com/cilium/ebpf":                   {testsOnly},
 	"github.com/alecthomas/kong":               {"cmd/rc", "cmd/rc/internal/help", "cmd/rcd", "internal/typedflag"},
 	"github.com/fxamacker/cbor/v2":             {"internal/codec"},
 	"github.com/tidwall/btree":                 {"fsm", "scheduler"},
