@@ -37,6 +37,8 @@ type Deps struct {
 	// Exec is the rcd executable, run as `Exec shim …` for each job; "" is this
 	// process's own.
 	Exec string
+	// ShimProgram is the content of an executable of the same build that is only the shim; "": there is none.
+	ShimProgram string
 	// Dial connects to a controller, without the handshake; nil is TCP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Ready, if set, is called once the agent has adopted its jobs.
@@ -188,7 +190,7 @@ func (a *agent) serve(accounts map[string]config.Account) error {
 	}
 	a.gpus.CheckClosing()
 	a.leader = a.link()
-	a.standby = shim.NewStandby(deps.Exec)
+	a.standby = a.newStandby()
 	defer a.standby.Close()
 	a.openControl()
 	a.openMetrics()

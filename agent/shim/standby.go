@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,7 +23,10 @@ type process struct {
 
 // startProcess starts a shim in a new session. It waits for its order, and exits if this process
 // ends first.
-func startProcess(exec string, env []string) (*process, error) {
+func startProcess(exec string, env []string) (*process, error) { return startProgram(exec, exec, env) }
+
+// startProgram is startProcess with another executable. Lists of processes still show `exec shim`.
+func startProgram(program, exec string, env []string) (*process, error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -36,7 +40,7 @@ func startProcess(exec string, env []string) (*process, error) {
 	defer func() { _ = theirs.Close() }()
 	_ = unix.SetNonblock(pair[0], true) // for deadlines
 	conn := os.NewFile(uintptr(pair[0]), "shim")
-	p, err := os.StartProcess(exec, []string{exec, "shim"}, &os.ProcAttr{
+	p, err := os.StartProcess(program, []string{exec, "shim"}, &os.ProcAttr{
 		Dir: "/",
 		// A shim has few goroutines, but needs a second processor while it forks. It does not need
 		// the agent's environment.
@@ -46,7 +50,7 @@ func startProcess(exec string, env []string) (*process, error) {
 	})
 	if err != nil {
 		_ = conn.Close()
-		if Advice(err) == "" {
+		if program == exec && Advice(err) == "" {
 			err = fmt.Errorf("%w; reinstall rcd on the host and restart the agent", err)
 		}
 		return nil, err
@@ -113,84 +117,140 @@ func awaitOrder(conn *os.File) (dir string, lock *os.File, err error) {
 	return string(text[:n]), os.NewFile(uintptr(files[0]), lockName), nil
 }
 
+// refillDelay is the time from the start of a job to that of the next shim, which would otherwise compete with
+// the job and its client for the CPUs. If jobs follow each other faster, each starts its own shim.
+const refillDelay = 20 * time.Millisecond
+
 // Standby keeps a started shim for the next job, because starting the process takes half of the
 // time of a job's start. A nil Standby never has one. Safe for concurrent use.
 type Standby struct {
-	exec string
+	exec   string
+	failed func(error) // see NewStandbyOf
 
-	mu     sync.Mutex
-	ready  *process    // guarded by mu; nil if there is none
-	build  fs.FileInfo // guarded by mu; of exec, when ready was started
-	closed bool        // guarded by mu
-	wait   sync.WaitGroup
+	mu        sync.Mutex
+	program   string      // guarded by mu; the executable of shims
+	ready     *process    // guarded by mu; nil if there is none
+	build     fs.FileInfo // guarded by mu; of program, when ready was started
+	refilling bool        // guarded by mu
+	closed    chan struct{}
+	wait      sync.WaitGroup
 }
 
 // NewStandby starts the first shim in the background. exec is the rcd executable.
-func NewStandby(exec string) *Standby {
-	s := &Standby{exec: exec}
-	s.refill()
+func NewStandby(exec string) *Standby { return NewStandbyOf(exec, exec, nil) }
+
+// NewStandbyOf is NewStandby with a program that is only the shim. If that cannot be started and exec can,
+// failed is called once with the reason, and all later shims run exec.
+func NewStandbyOf(exec, program string, failed func(error)) *Standby {
+	s := &Standby{exec: exec, program: program, failed: failed, closed: make(chan struct{})}
+	s.refillAfter(0)
 	return s
 }
 
-// take returns a shim that waits for its order, nil if there is none. If the executable has changed
-// since, the shim is killed.
+// start starts a shim, and returns the file that it runs.
+func (s *Standby) start() (*process, fs.FileInfo, error) {
+	try := func(program string) (*process, fs.FileInfo, error) {
+		build, err := os.Stat(program)
+		if err != nil {
+			return nil, nil, err
+		}
+		p, err := startProgram(program, s.exec, nil)
+		return p, build, err
+	}
+	s.mu.Lock()
+	program := s.program
+	s.mu.Unlock()
+	p, build, first := try(program)
+	if first == nil || program == s.exec {
+		return p, build, first
+	}
+	p, build, err := try(s.exec)
+	if err != nil { // the host cannot start any process now
+		return nil, nil, err
+	}
+	s.mu.Lock()
+	report := s.program != s.exec
+	s.program = s.exec
+	s.mu.Unlock()
+	if report {
+		s.failed(first)
+	}
+	return p, build, nil
+}
+
+// take returns a shim that waits for its order, or nil; then the caller starts rcd. If the executable has
+// changed since the start of the shim, that is killed.
 func (s *Standby) take() *process {
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
-	p, build := s.ready, s.build
+	p, build, program := s.ready, s.build, s.program
 	s.ready = nil
 	s.mu.Unlock()
-	if p == nil {
-		return nil
-	}
-	if now, err := os.Stat(s.exec); err != nil || !os.SameFile(now, build) || !now.ModTime().Equal(build.ModTime()) {
+	if p != nil {
+		if now, err := os.Stat(program); err == nil && os.SameFile(now, build) && now.ModTime().Equal(build.ModTime()) {
+			return p
+		}
 		p.dismiss()
+	}
+	if program == s.exec {
 		return nil
 	}
+	p, _, _ = s.start() // the caller gets the same error
 	return p
 }
 
 // refill starts a shim in the background if none is ready.
 func (s *Standby) refill() {
-	if s == nil {
-		return
+	if s != nil {
+		s.refillAfter(refillDelay)
 	}
+}
+
+func (s *Standby) refillAfter(delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.ready != nil {
+	if s.isClosed() || s.ready != nil || s.refilling {
 		return
 	}
+	s.refilling = true
 	s.wait.Go(func() {
-		build, err := os.Stat(s.exec)
-		if err != nil {
-			return // the start of a job reports this error
-		}
-		p, err := startProcess(s.exec, nil)
-		if err != nil {
-			return
+		var p *process
+		var build fs.FileInfo
+		select {
+		case <-time.After(delay):
+			p, build, _ = s.start() // the start of a job reports the error
+		case <-s.closed:
 		}
 		s.mu.Lock()
-		if !s.closed && s.ready == nil {
-			s.ready, s.build, p = p, build, nil
-		}
-		s.mu.Unlock()
-		if p != nil {
-			p.dismiss()
-		}
+		defer s.mu.Unlock()
+		s.ready, s.build, s.refilling = p, build, false
 	})
+}
+
+func (s *Standby) isClosed() bool {
+	select {
+	case <-s.closed:
+		return true
+	default:
+		return false
+	}
 }
 
 // Close kills the waiting shim. Jobs are not affected.
 func (s *Standby) Close() {
 	s.mu.Lock()
-	s.closed = true
+	if !s.isClosed() {
+		close(s.closed)
+	}
+	s.mu.Unlock()
+	s.wait.Wait()
+	s.mu.Lock()
 	p := s.ready
 	s.ready = nil
 	s.mu.Unlock()
 	if p != nil {
 		p.dismiss()
 	}
-	s.wait.Wait()
 }

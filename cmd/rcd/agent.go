@@ -84,7 +84,7 @@ func (c *agentRunCmd) Run(s *session) error {
 	defer wait.Wait()
 	defer cancel()
 	return agent.Run(serving, config, agent.Deps{
-		Logger: s.logger, Version: build(), GPUs: probe.All(), Containers: true, Reload: reload,
+		Logger: s.logger, Version: build(), GPUs: probe.All(), Containers: true, Reload: reload, ShimProgram: shimProgram,
 		Ready: func() { manager.Send(sdnotify.Ready) },
 		Status: func(status agent.Status) {
 			manager.Send(sdnotify.Status(status.Line()), sdnotify.Alive)
