@@ -54,14 +54,14 @@ func publish(t *testing.T) string {
 }
 
 // followFirstJob starts rcd dev in dir as a page describes it, and runs the page's job from another directory.
-// programs is the only directory in PATH.
-func followFirstJob(t *testing.T, page, dir, programs string) {
+// programs is the only directory in PATH. shim is the name of the executable that must supervise the job.
+func followFirstJob(t *testing.T, page, dir, programs, shim string) {
 	t.Helper()
 	project := t.TempDir()
 	if err := exe.Write(filepath.Join(programs, "python3"), "#!/bin/sh\n. \"./$1\"\n"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(project, "train.py"), []byte(`echo "trained on $RC_DEVICE"; exit 3`), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(project, "train.py"), []byte(`read shim </proc/$PPID/comm; echo "below $shim, trained on $RC_DEVICE"; exit 3`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	env := []string{"PATH=" + programs, "HOME=" + t.TempDir(), "TMPDIR=" + t.TempDir()}
@@ -86,14 +86,14 @@ func followFirstJob(t *testing.T, page, dir, programs string) {
 		}
 	}
 	job := shell(t, project, env, exports+block(t, page, "rc run"))
-	if out, err := job.CombinedOutput(); job.ProcessState.ExitCode() != 3 || !strings.Contains(string(out), "trained on dev:gpu") {
+	if out, err := job.CombinedOutput(); job.ProcessState.ExitCode() != 3 || !strings.Contains(string(out), "below "+shim+", trained on dev:gpu") {
 		t.Errorf("the job: %v\n%s", err, out)
 	}
 }
 
 func TestTheReadmeOfAnArchiveRunsAJob(t *testing.T) {
 	dir := unpacked(t)
-	followFirstJob(t, filepath.Join(dir, "README.md"), dir, t.TempDir())
+	followFirstJob(t, filepath.Join(dir, "README.md"), dir, t.TempDir(), "rcd-shim")
 }
 
 func TestGoInstallIsSilentAndItsProgramsNeedNoClone(t *testing.T) {
@@ -110,7 +110,7 @@ func TestGoInstallIsSilentAndItsProgramsNeedNoClone(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "rc")); err != nil {
 		t.Fatal(err)
 	}
-	followFirstJob(t, page, dir, programs)
+	followFirstJob(t, page, dir, programs, "rcd")
 	// The server exits at the end of its input.
 	if out, err := shell(t, dir, []string{"PATH=" + programs, "HOME=" + dir}, "rc mcp").CombinedOutput(); err != nil {
 		t.Errorf("rc mcp: %v\n%s", err, out)
