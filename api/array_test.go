@@ -83,7 +83,7 @@ func TestAnArrayHasAJobForEachCombination(t *testing.T) {
 		if fmt.Sprint(own.Array, *own.ArrayIndex, own.Each, own.Command) != "a-12 map[lr:a seed:2] [train --seed=2 a]" || own.Env["KEY"] != secret+"-2" {
 			t.Errorf("%+v", own)
 		}
-		for _, path := range []string{"/v1/jobs/j-3", "/v1/jobs?array=a-1", "/v1/state", "/v1/queue?by_array=true", "/v1/arrays/a-1", "/v1/arrays/a-1/members", "/v1/raft/log"} {
+		for _, path := range []string{"/v1/jobs/j-3", "/v1/jobs?array=a-1", "/v1/state", "/v1/ps?detail=full", "/v1/ps?by_array=true", "/v1/queue?by_array=true", "/v1/arrays/a-1", "/v1/arrays/a-1/members", "/v1/raft/log"} {
 			if raw := n.ask("GET", path, "", 200); strings.Contains(raw, secret) {
 				t.Errorf("%s shows the environment to an administrator: %s", path, raw)
 			}

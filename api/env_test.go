@@ -94,7 +94,7 @@ func TestNoRouteShowsAnotherTokensEnvironment(t *testing.T) {
 				}
 			}
 			// The owner can still read the values.
-			for _, path := range []string{"/v1/jobs/j-2", "/v1/jobs", "/v1/state", "/v1/devices/box:gpu1/describe"} {
+			for _, path := range []string{"/v1/jobs/j-2", "/v1/jobs", "/v1/state", "/v1/ps?detail=full", "/v1/devices/box:gpu1/describe"} {
 				if raw := n.raw("GET", path, clientToken, "", nil); !strings.Contains(raw, `"HF_TOKEN":"`+secret) || strings.Contains(raw, "env_names") {
 					t.Errorf("%s does not contain the values of the owner: %s", path, raw)
 				}

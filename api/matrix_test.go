@@ -97,6 +97,7 @@ POST   /v1/racks/{id}/undrain          role   role   role   role   role   role  
 POST   /v1/ca/rotate                   role   role   role   role   role   role   ok
 GET    /v1/explain                     ok     ok     ok     role   role   role   ok
 GET    /v1/state                       ok     ok     ok     role   role   role   ok
+GET    /v1/ps                          ok     ok     ok     role   role   role   ok
 GET    /v1/queue                       ok     ok     ok     role   role   role   ok
 GET    /v1/timeline                    ok     ok     ok     role   role   role   ok
 GET    /v1/whoami                      ok     ok     ok     role   role   role   ok

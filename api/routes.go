@@ -252,6 +252,10 @@ func (s *server) fleetRoutes() []route {
 			summary: "Show all devices, the active jobs and the queue in order.",
 			query:   waitParams, response: wire.State{},
 		}, {
+			pattern: "GET /v1/ps", role: model.RoleViewer, show: (*view).ps, changes: stateInterest,
+			summary: "List the active jobs, newest first, and then the queue in order, as rows for a table. Filters change no place in the queue.",
+			query:   slices.Concat(psParams, waitParams), response: wire.JobRows{},
+		}, {
 			pattern: "GET /v1/queue", role: model.RoleViewer, show: (*view).queue, changes: stateInterest,
 			summary: "List the next queued jobs in scheduling order, why they wait, and when they are expected to start.",
 			query: append([]parameter{

@@ -57,6 +57,8 @@ func (rep *reply) encode() (parts [][]byte, contentType string, err error) {
 		return [][]byte{rep.raw}, rep.contentType, nil
 	case *stateBody:
 		parts, err = body.encode()
+	case *psBody:
+		parts, err = body.encode()
 	default:
 		var raw []byte
 		raw, err = json.Marshal(body)

@@ -131,6 +131,11 @@ func (h *cursors) Pop() any {
 
 // inTurns yields the queued jobs in the order of turns.
 func (v *View) inTurns(yield func(*model.Job) bool) {
+	v.keysInTurns(func(k lineKey) bool { return yield(v.jobs.get(k.order.Number)) })
+}
+
+// keysInTurns is inTurns without reading the rows.
+func (v *View) keysInTurns(yield func(lineKey) bool) {
 	var next cursors
 	for head := range v.lineHeads {
 		c := &cursor{line: v.lineOf(head.party), at: v.lines.tree.Iter()}
@@ -142,7 +147,7 @@ func (v *View) inTurns(yield func(*model.Job) bool) {
 	for len(next) > 0 {
 		c := next[0]
 		done := c.at.Item()
-		if !yield(v.jobs.get(done.order.Number)) {
+		if !yield(done) {
 			return
 		}
 		if !c.at.Next() || c.at.Item().party != done.party {

@@ -102,7 +102,7 @@ type Job struct {
 	Array      string            `json:"array,omitempty"`
 	ArrayIndex *int              `json:"array_index,omitempty"`
 	Each       map[string]string `json:"each,omitempty"`
-	// Abridged is only set in GET /v1/state, for the queued members of arrays after the first 4 MiB of their text. Such a
+	// Abridged is only set in /v1/state and /v1/ps, for the queued members of arrays after 4 MiB of their text. Such a
 	// job has only the first word of its command, and no environment, values, directory, mounts, people or dependencies.
 	Abridged bool `json:"abridged,omitempty"`
 

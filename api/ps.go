@@ -1,0 +1,186 @@
+package api
+
+import (
+	"encoding/json"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/fsm"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// psParams are the parameters of GET /v1/ps, in the order in which they apply.
+var psParams = []parameter{
+	{"submitter", "only jobs of this submitter", ""},
+	{"name", "only jobs with exactly this name", ""},
+	{"ids", "only these jobs: up to 200 complete IDs, separated by commas", ""},
+	{"except", "no jobs of this submitter", ""},
+	{"for_device", "only queued jobs that name this device, or name none and need one of its kind (a slot or not); selectors are not compared", ""},
+	{"by_array", "one row for each array, in place of its members", false},
+	{"in_queue", "only rows with a queue_place", false},
+	{"by_submitter", "only the first row of each submitter", false},
+	{"limit", "maximum number of rows, from 1 (default: all); more counts the others", 0},
+	{"detail", "brief (the default), wide: with selector, priority and submitted_at, or full: with the whole job", ""},
+}
+
+func parsePs(r *http.Request) (q wire.RowQuery, f fsm.UnfinishedFilter, err error) {
+	query := queryOf(r)
+	q = wire.RowQuery{
+		Except: query.Get("except"), ForDevice: query.Get("for_device"),
+		ByArray: query.bool("by_array", false), InQueue: query.bool("in_queue", false), BySubmitter: query.bool("by_submitter", false),
+		Limit: int(query.int("limit", 1, math.MaxInt32, math.MaxInt32)), Detail: wire.RowDetail(strings.ToLower(query.Get("detail"))),
+	}
+	if !slices.Contains([]wire.RowDetail{"", wire.RowsBrief, wire.RowsWide, wire.RowsFull}, q.Detail) {
+		return q, f, badRequest("detail %q is unknown; use brief, wide or full", query.Get("detail"))
+	}
+	f = fsm.UnfinishedFilter{Submitter: query.Get("submitter"), Name: query.Get("name")}
+	if ids := query.Get("ids"); ids != "" {
+		for id := range strings.SplitSeq(ids, ",") {
+			number, ok := model.ParseJobID(id)
+			if !ok {
+				return q, f, badRequest("%q is not the ID of a job; use complete IDs such as j-12, separated by commas", id)
+			}
+			if f.Numbers = append(f.Numbers, number); len(f.Numbers) > wire.MaxRowIDs {
+				return q, f, badRequest("ids has more than %d jobs; omit it to list all", wire.MaxRowIDs)
+			}
+		}
+	}
+	return q, f, query.err
+}
+
+// ps responds with the jobs that have not ended. wire.State.Rows computes the same from GET /v1/state.
+func (v *view) ps(r *http.Request, who Identity) (any, error) {
+	q, filter, err := parsePs(r)
+	if err != nil {
+		return nil, err
+	}
+	body := &psBody{v: v, query: q, queue: abridger{who: who}, started: map[uint64][]*model.Job{}}
+	joined, submitters := map[uint64]bool{}, map[string]bool{}
+	for at := range v.Unfinished(filter) {
+		j, queued := at.Job, at.Position > 0
+		if q.Except != "" && j.Submitter == q.Except || q.ForDevice != "" && !(queued && q.MayUse(j.Pinned, j.NoGPU)) {
+			continue
+		}
+		if q.ByArray && j.InArray() {
+			if !queued {
+				body.started[j.Array] = append(body.started[j.Array], j)
+			}
+			if joined[j.Array] {
+				continue
+			}
+			joined[j.Array] = true
+		}
+		if q.InQueue && at.Place == 0 || submitters[j.Submitter] {
+			continue
+		}
+		if q.BySubmitter {
+			submitters[j.Submitter] = true
+		}
+		if len(body.listed) == q.Limit {
+			body.more++
+		} else {
+			body.listed = append(body.listed, at)
+		}
+	}
+	return body, nil
+}
+
+// psBody is a wire.JobRows that is converted and encoded in parts, for the same reason as stateBody.
+type psBody struct {
+	v        *view
+	query    wire.RowQuery
+	listed   []fsm.Listed
+	more     int
+	started  map[uint64][]*model.Job // the members with devices, by array
+	queue    abridger
+	forecast *fsm.Forecast // nil until a row needs it
+}
+
+// rowsInPart is the number of rows that are encoded at once. Brief ones have about 100 bytes.
+const rowsInPart = 256
+
+// encode returns the JSON in parts.
+func (b *psBody) encode() (parts [][]byte, err error) {
+	parts = append(parts, []byte(`{"rows":[`))
+	rows := make([]wire.JobRow, 0, min(len(b.listed), rowsInPart))
+	for chunk := range slices.Chunk(b.listed, rowsInPart) {
+		rows = rows[:0]
+		for _, at := range chunk {
+			rows = append(rows, b.row(at))
+		}
+		part, err := json.Marshal(rows)
+		if err != nil {
+			return nil, err
+		}
+		if part = part[:len(part)-len("]")]; len(parts) == 1 {
+			part = part[len("["):]
+		} else {
+			part[0] = ','
+		}
+		parts = append(parts, part)
+	}
+	end := "]}\n"
+	if b.more > 0 {
+		end = `],"more":` + strconv.Itoa(b.more) + "}\n"
+	}
+	return append(parts, []byte(end)), nil
+}
+
+func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
+	j, detail := at.Job, b.query.Detail
+	switch {
+	case at.Position == 0:
+		row = new(wireJob(b.queue.who, j)).Row(detail)
+	case detail != wire.RowsFull && j.Template == nil && j.Gates == 0:
+		row = queuedRow(j, detail)
+	default:
+		row = new(b.queue.wireJob(j)).Row(detail)
+	}
+	row.QueuePlace = at.Place
+	if at.Position > 0 && at.Position <= fsm.MaxForecast {
+		if b.forecast == nil {
+			b.forecast = b.v.forecasts.of(b.v)
+		}
+		if start := b.forecast.StartOf(j); start.AtMS != 0 || detail == wire.RowsFull {
+			row.ExpectedStart = new(b.v.wireStart(start))
+		}
+	}
+	if !b.query.ByArray || !j.InArray() {
+		return row
+	}
+	var started []wire.JobRow
+	for _, m := range b.started[j.Array] {
+		started = append(started, wire.JobRow{DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS)})
+	}
+	first := row // so that only the rows of arrays are on the heap
+	return new(wireArray(b.v.Array(j.Array))).Row(&first, started, detail)
+}
+
+// queuedRow returns the row of a job in the queue that has no template. It equals that of wireJob, whose other
+// fields would be most of the cost of a long queue.
+func queuedRow(j *model.Job, detail wire.RowDetail) wire.JobRow {
+	row := wire.JobRow{
+		ID: j.ID(), Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Note, Image: j.Image, DeviceID: j.Pinned,
+		StartedAt: optionalTime(j.StartedAtMS),
+	}
+	if j.Kind != model.KindJob {
+		row.Kind = j.Kind.String()
+	}
+	if j.Hold != 0 {
+		row.Hold = model.JobID(j.Hold)
+	}
+	if j.Count > 1 {
+		row.Count = int(j.Count)
+	}
+	if j.Hosts > 1 {
+		row.Hosts = int(j.Hosts)
+	}
+	if detail == wire.RowsWide {
+		row.Selector, row.Priority, row.SubmittedAt = model.WithoutProtocol(j.Selector), int(j.Priority), new(wireTime(j.SubmittedAtMS))
+	}
+	return row
+}

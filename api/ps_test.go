@@ -1,0 +1,133 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// registerFar registers a second host, with one GPU.
+func registerFar(c *cluster) {
+	c.must(&command.AgentRegister{
+		Host: "far", MachineID: "far", BootID: "boot", Instance: "agent-2", Protocol: c.protocol, Proof: model.Proof{SurvivorsChecked: true},
+		Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "vram", Value: "80G"}}, Detected: []model.KV{{Key: "cpus", Value: "8"}}}},
+	})
+}
+
+// submitMixed fills the cluster with jobs of each form that a row distinguishes.
+func submitMixed(c *cluster, n *node) {
+	registerFar(c)
+	job := func(submitter, fields string) string {
+		return `{"submitter":"` + submitter + `","command":["train","{seed}"],"max_runtime_seconds":60,` + fields + `}`
+	}
+	n.submit(job("bob", `"device_id":"box:gpu1","name":"lr","env":{"KEY":"`+secret+`"}`))
+	n.submitArray(rangeOf(job("ann", `"selector":"vram","name":"lr"`), 5))
+	c.start(1)
+	for _, member := range []uint64{2, 3} {
+		if c.job(member).Host == "box" {
+			c.start(member)
+		}
+	}
+	for _, submitter := range []string{"ann", "bob", "cyd"} {
+		n.submit(job(submitter, `"selector":"vram","priority":2,"name":"lr"`))
+		n.submit(job(submitter, `"device_id":"box:gpu1"`))
+		n.submit(job(submitter, `"device_id":"box:gpu0,box:gpu1"`))
+		n.submit(job(submitter, `"selector":"cpus","count":2`))
+		n.submit(job(submitter, `"selector":"vram","hosts":2`))
+		n.submit(job(submitter, `"selector":"vram","after":["j-1"],"after_any":["j-7"]`))
+		n.submit(`{"submitter":"` + submitter + `","kind":"hold","reason":"profiling","device_id":"box:gpu1","max_runtime_seconds":60}`)
+	}
+	n.submitArray(strings.Replace(rangeOf(job("cyd", `"device_id":"box:gpu1"`), 3), "{", `{"at_once":1,`, 1))
+	fetchAs[wire.Batch](n, clientToken, "POST", "/v1/jobs:batch", `{"jobs":[`+job("bob", `"selector":"vram"`)+","+job("bob", `"selector":"vram","name":"lr"`)+`]}`)
+}
+
+func TestRowsAreThoseOfTheWholeState(t *testing.T) {
+	filters := map[string]wire.RowQuery{
+		"":                                    {},
+		"submitter=ann":                       {Submitter: "ann"},
+		"submitter=cyd":                       {Submitter: "cyd"},
+		"submitter=nobody":                    {Submitter: "nobody"},
+		"name=lr":                             {Name: "lr"},
+		"name=lr&submitter=bob":               {Name: "lr", Submitter: "bob"},
+		"ids=j-13,j-1,j-5,j-16,j-12,j-5,j-99": {IDs: []string{"j-13", "j-1", "j-5", "j-16", "j-12", "j-99"}},
+		"except=bob&in_queue=true&limit=3":    {Except: "bob", InQueue: true, Limit: 3},
+		"for_device=box:gpu0":                 {ForDevice: "box:gpu0"},
+		"for_device=box:cpu/0":                {ForDevice: "box:cpu/0"},
+		"by_submitter=true":                   {BySubmitter: true},
+	}
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		submitMixed(c, n)
+		for turns, token := range []string{viewerToken, clientToken} {
+			n.ask("PATCH", "/v1/settings", fmt.Sprintf(`{"fair_turns":%d}`, turns), 200)
+			state := fetchAs[wire.State](n, token, "GET", "/v1/state", "")
+			if len(state.Jobs) != 3 || len(state.Queued) != 29 {
+				t.Fatalf("%d active and %d queued jobs", len(state.Jobs), len(state.Queued))
+			}
+			for filter, q := range filters {
+				for _, form := range []wire.RowQuery{{}, {ByArray: true}, {ByArray: true, Detail: wire.RowsWide}, {Detail: wire.RowsFull}} {
+					q.ByArray, q.Detail = form.ByArray, form.Detail
+					path := fmt.Sprintf("/v1/ps?by_array=%t&detail=%s&%s", q.ByArray, q.Detail, filter)
+					want, err := json.Marshal(state.Rows(q))
+					if _, got := n.do("GET", path, token, ""); err != nil || got != string(want)+"\n" {
+						t.Fatalf("fair_turns %d, %s: %v\n got %swant %s", turns, path, err, got, want)
+					}
+				}
+			}
+		}
+	})
+}
+
+func TestRowsHaveHoldsRanksAndImages(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		registerFar(c)
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","kind":"hold","max_runtime_seconds":86400,"reason":"editor"}`)
+		c.start(1)
+		n.ask("PATCH", "/v1/settings", `{"idle_after_ms":3600000}`, 200)
+		c.advance(40 * time.Minute)
+		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Idle: []model.IdleJob{{JobRef: c.ref(1), IdleMS: (35 * time.Minute).Milliseconds()}}})
+		n.submit(submitInside)
+		n.submit(`{"submitter":"ann@box","selector":"vram","hosts":2,"command":["true"]}`)
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","image":"ubuntu:24.04"}`)
+		var got []string
+		for _, r := range fetchAs[wire.JobRows](n, viewerToken, "GET", "/v1/ps?submitter=ann@box", "").Rows {
+			got = append(got, fmt.Sprintf("%s %d %s%s %t", r.ID, r.Rank, r.Hold, r.Image, r.Idle != nil))
+		}
+		if want := []string{"j-4 1  false", "j-3 0  false", "j-2 0 j-1 false", "j-1 0  true", "j-5 0 ubuntu:24.04 false"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	})
+}
+
+func TestAFewRowsOfALongQueueAreASmallResponse(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		const size = 2*rowsInPart + 1
+		n.submitArray(rangeOf(submitTrue, size))
+		n.submit(strings.NewReplacer("ann@box", "bob", "{", `{"name":"last","priority":-1,`).Replace(submitTrue))
+		for query, want := range map[string]int{"submitter=bob": 1, "name=last": 1, "by_array=true": 2, "by_submitter=true": 2, "limit=2": 2} {
+			raw := n.ask("GET", "/v1/ps?"+query, "", 200)
+			if rows := decode[wire.JobRows](t, raw).Rows; len(rows) != want || len(raw) > 700 {
+				t.Errorf("%s: %d rows in %d bytes", query, len(rows), len(raw))
+			}
+		}
+		raw := n.ask("GET", "/v1/ps", "", 200)
+		rows := decode[wire.JobRows](t, raw).Rows
+		if len(rows) != size+1 || len(raw) > 120*size {
+			t.Fatalf("%d rows in %d bytes", len(rows), len(raw))
+		}
+		for place, row := range rows {
+			if row.QueuePlace != place {
+				t.Fatalf("row %d: %+v", place, row)
+			}
+		}
+		for _, query := range []string{"detail=all", "ids=a-1", "limit=0", "by_array=perhaps", "ids=j-1" + strings.Repeat(",j-1", wire.MaxRowIDs)} {
+			n.ask("GET", "/v1/ps?"+query, "", 400)
+		}
+	})
+}

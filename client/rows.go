@@ -1,0 +1,64 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"rcd/wire"
+)
+
+// Rows returns the jobs that have a device, newest first, and then the queue in order, as rows for a table. The
+// controller selects them, so the cost depends on their number. From an older controller, it reads the whole
+// State.
+func (c *Client) Rows(ctx context.Context, q wire.RowQuery) (*wire.JobRows, error) {
+	rows, _, err := c.RowsSince(ctx, q, Since{})
+	return rows, err
+}
+
+// RowsSince is Rows that waits, as DevicesSince does.
+func (c *Client) RowsSince(ctx context.Context, q wire.RowQuery, s Since) (*wire.JobRows, uint64, error) {
+	a, err := c.answer(ctx, s.read("/v1/ps", rowParams(q), c.retryTimeout))
+	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
+		state, index, err := c.StateSince(ctx, s)
+		if err != nil {
+			return nil, 0, err
+		}
+		return state.Rows(q), index, nil
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	// The decoder would copy a growing list about five times.
+	list := &wire.JobRows{Rows: make([]wire.JobRow, 0, bytes.Count(a.body, []byte(`{"id":`)))}
+	if err := json.Unmarshal(a.body, list); err != nil {
+		return nil, 0, fmt.Errorf("decode response to GET /v1/ps: %w; the controllers may have a different version", err)
+	}
+	index, _ := strconv.ParseUint(a.header.Get(wire.HeaderIndex), 10, 64)
+	return list, index, nil
+}
+
+func rowParams(q wire.RowQuery) url.Values {
+	params := url.Values{}
+	for name, value := range map[string]string{
+		"submitter": q.Submitter, "name": q.Name, "ids": strings.Join(q.IDs, ","), "except": q.Except, "for_device": q.ForDevice, "detail": string(q.Detail),
+	} {
+		if value != "" {
+			params.Set(name, value)
+		}
+	}
+	for name, on := range map[string]bool{"by_array": q.ByArray, "in_queue": q.InQueue, "by_submitter": q.BySubmitter} {
+		if on {
+			params.Set(name, "true")
+		}
+	}
+	if q.Limit != 0 {
+		params.Set("limit", strconv.Itoa(q.Limit))
+	}
+	return params
+}

@@ -1,0 +1,209 @@
+package wire
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/model"
+)
+
+// JobRows is the response to GET /v1/ps: the jobs that have devices, newest first, and then the queue in
+// order. All rows are from one state.
+type JobRows struct {
+	Rows []JobRow `json:"rows"`
+	More int      `json:"more,omitempty"` // number of rows after the limit
+}
+
+// JobRow is what a table shows of a job that has not ended. Fields without a comment are those of Job.
+type JobRow struct {
+	ID        string   `json:"id"`
+	Submitter string   `json:"submitter"`
+	Command   []string `json:"command,omitempty"`
+	// QueuePlace is the position, from 1, among all queued jobs with the same DeviceID. It is omitted for a job
+	// that is not queued, or waits at a gate.
+	QueuePlace int `json:"queue_place,omitempty"`
+	// ExpectedStart is only set for the first 1,000 jobs of the queue. Without RowsFull, it is also omitted if no
+	// time is known.
+	ExpectedStart *ExpectedStart `json:"expected_start,omitempty"`
+
+	State     string     `json:"state,omitempty"` // omitted: queued
+	Kind      string     `json:"kind,omitempty"`  // omitted: job
+	Name      string     `json:"name,omitempty"`
+	Reason    string     `json:"reason,omitempty"`
+	Image     string     `json:"image,omitempty"`
+	DeviceID  string     `json:"device_id,omitempty"`
+	Hold      string     `json:"hold,omitempty"`
+	Count     int        `json:"count,omitempty"`
+	Hosts     int        `json:"hosts,omitempty"`
+	Rank      int        `json:"rank,omitempty"`
+	StartedAt *time.Time `json:"started_at,omitempty"`
+	Idle      *Idle      `json:"idle,omitempty"`
+	Gates     []string   `json:"gates,omitempty"`
+	After     []string   `json:"after,omitempty"` // After and AfterAny of a job at a gate
+
+	// Array is set if the row stands for an array. It has the place of the first member, the devices of all
+	// members and their earliest start.
+	Array *Array `json:"array,omitempty"`
+
+	// Only with RowsWide.
+	Selector    string     `json:"selector,omitempty"`
+	Priority    int        `json:"priority,omitempty"`
+	SubmittedAt *time.Time `json:"submitted_at,omitempty"`
+
+	Job *Job `json:"job,omitempty"` // only with RowsFull
+}
+
+// RowDetail selects the fields of rows.
+type RowDetail string
+
+// The levels of detail. The default is RowsBrief.
+const (
+	RowsBrief RowDetail = "brief"
+	RowsWide  RowDetail = "wide" // with the selector, the priority and the time of the submit
+	RowsFull  RowDetail = "full" // with the whole job
+)
+
+// MaxRowIDs limits RowQuery.IDs.
+const MaxRowIDs = 200
+
+// RowQuery contains the parameters of GET /v1/ps. They apply in the order of the fields, and change no place
+// in the queue. The zero value selects all jobs that have not ended.
+type RowQuery struct {
+	Submitter string
+	Name      string
+	IDs       []string // complete IDs of jobs
+	Except    string   // a submitter whose jobs are left out
+	// ForDevice selects the queued jobs that name this device, or name none and need one of its kind: a slot or
+	// not. Selectors are not compared.
+	ForDevice string
+
+	ByArray     bool // one row for each array, in place of its members
+	InQueue     bool // only rows with a QueuePlace
+	BySubmitter bool // only the first row of each submitter
+	Limit       int  // 0: none
+
+	Detail RowDetail
+}
+
+// MayUse reports whether a queued job with these named devices passes ForDevice.
+func (q *RowQuery) MayUse(named string, noGPU bool) bool {
+	if named == "" {
+		return noGPU == model.IsSlot(q.ForDevice)
+	}
+	return slices.Contains(strings.Split(named, ","), q.ForDevice)
+}
+
+// Row returns the row of a job, without its place in the queue and its expected start. The row shares memory
+// with the job.
+func (j *Job) Row(detail RowDetail) JobRow {
+	row := JobRow{
+		ID: j.ID, Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Reason, Image: j.Image, DeviceID: j.DeviceID,
+		Hold: j.Hold, Count: j.Count, Hosts: j.Hosts, Rank: j.Rank, StartedAt: j.StartedAt, Idle: j.Idle, Gates: j.Gates,
+	}
+	if j.State != model.JobQueued.String() {
+		row.State = j.State
+	}
+	if j.Kind != model.KindJob.String() {
+		row.Kind = j.Kind
+	}
+	if len(j.Gates) > 0 {
+		row.After = slices.Concat(j.After, j.AfterAny)
+	}
+	switch detail {
+	case RowsWide:
+		row.Selector, row.Priority, row.SubmittedAt = j.Selector, j.Priority, &j.SubmittedAt
+	case RowsFull:
+		row.Job = j
+	}
+	return row
+}
+
+// Row returns the row that stands for an array. first is the row of its first member in the list, and started
+// are those of its members with devices.
+func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
+	row := JobRow{
+		ID: a.ID, Submitter: a.Submitter, Command: a.Command, Name: a.Name, Array: a,
+		QueuePlace: first.QueuePlace, ExpectedStart: first.ExpectedStart, Gates: first.Gates, After: first.After,
+	}
+	if a.State != ArrayQueued {
+		row.State = string(a.State)
+	}
+	if detail == RowsWide {
+		row.SubmittedAt = &a.SubmittedAt
+	}
+	devices := make([]string, len(started))
+	for i := range started {
+		devices[i] = started[i].DeviceID
+		if at := started[i].StartedAt; at != nil && (row.StartedAt == nil || at.Before(*row.StartedAt)) {
+			row.StartedAt = at
+		}
+	}
+	row.DeviceID = strings.Join(devices, ",")
+	return row
+}
+
+// Rows returns the response to GET /v1/ps for a state, for controllers without that route. The rows share
+// memory with the state.
+func (s *State) Rows(q RowQuery) *JobRows {
+	arrays := map[string]*Array{}
+	if q.ByArray {
+		for i := range s.Arrays {
+			arrays[s.Arrays[i].ID] = &s.Arrays[i]
+		}
+	}
+	started := map[string][]JobRow{}
+	for i := range s.Jobs {
+		if j := &s.Jobs[i]; arrays[j.Array] != nil && q.selects(j, false) {
+			started[j.Array] = append(started[j.Array], j.Row(RowsBrief))
+		}
+	}
+	out := &JobRows{Rows: []JobRow{}}
+	joined, submitters := map[*Array]bool{}, map[string]bool{}
+	add := func(j *Job, queued bool, place int) {
+		array := arrays[j.Array]
+		if !q.selects(j, queued) || joined[array] {
+			return
+		}
+		row := j.Row(q.Detail)
+		row.QueuePlace = place
+		if start, ok := s.ExpectedStarts[j.ID]; ok && (start.Latest != nil || q.Detail == RowsFull) {
+			row.ExpectedStart = &start
+		}
+		if array != nil {
+			row, joined[array] = array.Row(&row, started[j.Array], q.Detail), true
+		}
+		if q.InQueue && place == 0 || q.BySubmitter && submitters[j.Submitter] {
+			return
+		}
+		if submitters[j.Submitter] = true; q.Limit > 0 && len(out.Rows) == q.Limit {
+			out.More++
+		} else {
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	for i := range s.Jobs {
+		add(&s.Jobs[i], false, 0)
+	}
+	places := map[string]int{}
+	for i := range s.Queued {
+		if j := &s.Queued[i]; len(j.Gates) == 0 {
+			places[j.DeviceID]++
+			add(j, true, places[j.DeviceID])
+		} else {
+			add(j, true, 0)
+		}
+	}
+	return out
+}
+
+// selects reports whether a job passes the filters before ByArray.
+func (q *RowQuery) selects(j *Job, queued bool) bool {
+	switch {
+	case q.Submitter != "" && j.Submitter != q.Submitter, q.Name != "" && j.Name != q.Name:
+		return false
+	case len(q.IDs) > 0 && !slices.Contains(q.IDs, j.ID), q.Except != "" && j.Submitter == q.Except:
+		return false
+	}
+	return q.ForDevice == "" || queued && q.MayUse(j.DeviceID, j.NoGPU)
+}
