@@ -49,6 +49,9 @@ func fitCommands(rows [][]string, width, cols int) (more map[int]string) {
 // beginning, which scripts search.
 func limitCommands(rows [][]string) {
 	last := len(rows[0]) - 1
+	if !slices.ContainsFunc(rows, func(row []string) bool { return len(row[last]) > maxCommand }) {
+		return
+	}
 	whole := cellsOf(rows, last)
 	for _, row := range rows {
 		row[last] = cut(row[last], maxCommand)

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"math"
@@ -122,18 +123,18 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 		return !c.In.has(wide) || c.Optional && !slices.ContainsFunc(items, func(item T) bool { return c.Cell(item) != "" })
 	})
 	rows, below := l.rows(items, wide), make([]string, len(items)+1)
-	if at := slices.IndexFunc(l.Columns, func(c Column[T]) bool { return c.Optional }); at >= 0 && tableWidth(rows) > cols {
+	if at := slices.IndexFunc(l.Columns, func(c Column[T]) bool { return c.Optional }); at >= 0 && tooWide(rows, cols) {
 		last := len(l.Columns) - 1
 		l.Columns[last] = l.Columns[last].after(l.Columns[at])
 		l.Columns = slices.Delete(l.Columns, at, at+1)
 		rows = l.rows(items, wide)
 	}
-	titled := l.Groups != nil && tableWidth(rows) > cols
+	titled := l.Groups != nil && tooWide(rows, cols)
 	if titled {
 		l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool { return c.Heading == l.Groups.Column })
 		rows = l.rows(items, wide)
 	}
-	if l.Short != nil && tableWidth(rows) > cols {
+	if l.Short != nil && tooWide(rows, cols) {
 		rows = l.shortRows(items, below)
 		if tableWidth(rows)-cols > columnGap { // a character or two less are not worth a column
 			l.Columns = withoutSpare(l.Columns)
@@ -149,35 +150,44 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 	if cols < math.MaxInt {
 		shorten(rows, widths)
 	}
-	var out strings.Builder
+	out := bufio.NewWriterSize(w, outputBuffer)
+	write := func(text string) { _, _ = out.WriteString(text) } // Flush returns the error
 	for i, row := range rows {
 		if titled && i > 0 && (i == 1 || l.Groups.Compare(items[i-2], items[i-1]) != 0) {
-			out.WriteString(p.paint(textfmt.Chars(human.Clean(l.Groups.Title(items[i-1])), cols), bold) + "\n")
+			write(p.paint(textfmt.Chars(human.Clean(l.Groups.Title(items[i-1])), cols), bold) + "\n")
 		}
 		left := cols
 		for at, cell := range row {
-			text := cut(cell, left)
-			if left -= widthOf(text); l.State != nil && i > 0 && rows[0][at] == "STATE" {
+			text, width := cell, widthOf(cell)
+			if width <= left {
+				left -= width
+			} else {
+				text = cut(cell, left)
+				left -= widthOf(text)
+			}
+			if p.Colours && l.State != nil && i > 0 && rows[0][at] == "STATE" {
 				text = p.paint(text, stateColours[l.State(items[i-1])])
 			}
-			out.WriteString(text)
+			write(text)
 			if at < len(row)-1 && left > 0 {
-				gap := min(widths[at]-widthOf(cell)+columnGap, left)
-				out.WriteString(strings.Repeat(" ", gap))
+				gap := min(widths[at]-width+columnGap, left)
+				write(strings.Repeat(" ", gap))
 				left -= gap
 			}
 			if left == 0 {
 				break
 			}
 		}
-		out.WriteString("\n")
+		write("\n")
 		for _, line := range slices.Concat(linesBelow(more[i], cols), linesBelow(below[i], cols)) {
-			out.WriteString(p.paint(line, faint) + "\n")
+			write(p.paint(line, faint) + "\n")
 		}
 	}
-	_, err := io.WriteString(w, out.String())
-	return err
+	return out.Flush()
 }
+
+// outputBuffer is the number of bytes of a table that are written at once. It is the capacity of a pipe.
+const outputBuffer = 64 << 10
 
 // shortRows returns the rows with the cells of Short, and stores the text for below each one.
 func (l Listing[T]) shortRows(items []T, below []string) [][]string {
@@ -226,17 +236,17 @@ func linesBelow(text string, cols int) []string {
 
 // rows returns the headings and the cells of a table.
 func (l Listing[T]) rows(items []T, wide bool) [][]string {
-	rows := make([][]string, len(items)+1)
-	for _, c := range l.Columns {
-		if !c.In.has(wide) {
-			continue
-		}
-		rows[0] = append(rows[0], c.Heading)
-		for i, item := range items {
-			rows[i+1] = append(rows[i+1], tableCell(c.Cell(item)))
+	columns := slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool { return !c.In.has(wide) })
+	cells := make([]string, 0, (len(items)+1)*len(columns))
+	for _, c := range columns {
+		cells = append(cells, c.Heading)
+	}
+	for _, item := range items {
+		for i := range columns {
+			cells = append(cells, tableCell(columns[i].Cell(item)))
 		}
 	}
-	return rows
+	return slices.AppendSeq(make([][]string, 0, len(items)+1), slices.Chunk(cells, len(columns)))
 }
 
 // tableCell returns text for one cell.
@@ -309,11 +319,15 @@ const (
 func columnWidths(rows [][]string) (widths []int, total int) {
 	widths = make([]int, len(rows[0]))
 	total = columnGap * (len(widths) - 1)
-	for i := range widths {
-		for _, row := range rows {
-			widths[i] = max(widths[i], widthOf(row[i]))
+	for _, row := range rows {
+		for i, cell := range row {
+			if len(cell) > widths[i] { // no character has more columns than bytes
+				widths[i] = max(widths[i], widthOf(cell))
+			}
 		}
-		total += widths[i]
+	}
+	for _, width := range widths {
+		total += width
 	}
 	return widths, total
 }
@@ -323,6 +337,9 @@ func tableWidth(rows [][]string) int {
 	widths, total := columnWidths(rows)
 	return total - max(widths[len(widths)-1]-MinLast, 0)
 }
+
+// tooWide reports whether a table does not fit into cols characters.
+func tooWide(rows [][]string, cols int) bool { return cols < math.MaxInt && tableWidth(rows) > cols }
 
 // columnsWithin returns the widths with which a table fits into cols characters. It reduces that of the last
 // column, and then those of the widest columns.

@@ -35,14 +35,18 @@ func columnsOf(r rune) int {
 // widthOf returns how many columns of a terminal a cell needs.
 func widthOf(cell string) (columns int) {
 	for _, r := range cell {
-		columns += columnsOf(r)
+		if r <= unicode.MaxLatin1 { // without a call
+			columns++
+		} else {
+			columns += columnsOf(r)
+		}
 	}
 	return columns
 }
 
 // cut returns a cell in at most this many columns, from 1. It ends with … if it was longer.
 func cut(cell string, columns int) string {
-	if widthOf(cell) <= columns {
+	if len(cell) <= columns || widthOf(cell) <= columns {
 		return cell
 	}
 	for at, r := range cell {
