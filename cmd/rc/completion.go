@@ -235,12 +235,13 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 		devices, _ := c.Devices(a.ctx)
 		return selectorCandidates(devices, current)
 	case "submitter":
-		if state, err := c.State(a.ctx); err == nil {
-			names := map[string]bool{}
-			for _, job := range slices.Concat(state.Jobs, state.Queued) {
-				names[job.Submitter] = true
+		if list, err := c.Rows(a.ctx, wire.RowQuery{BySubmitter: true}); err == nil {
+			var names []string
+			for _, row := range list.Rows {
+				names = append(names, row.Submitter)
 			}
-			return words(slices.Sorted(maps.Keys(names))...)
+			slices.Sort(names)
+			return words(names...)
 		}
 	case "host":
 		hosts, _ := c.Hosts(a.ctx)

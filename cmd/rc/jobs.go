@@ -13,7 +13,6 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/typed"
 	"rcd/model"
@@ -89,20 +88,8 @@ func (v *psCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	return v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
-		state, index, err := c.StateSince(a.ctx, since)
-		if err != nil {
-			return nil, 0, err
-		}
-		if !table.IsData(v.Output) {
-			state.Jobs = client.JoinRanks(describe.WithoutCopies(state.Jobs, v.Output))
-		}
-		return func(w io.Writer) error {
-			jobs := describe.Named(describe.PsJobs(state, mine), v.Name)
-			if isTable(v.Output) {
-				jobs = describe.JoinArrays(jobs, state.Arrays)
-			}
-			return describe.PsListing(a.now()).Print(w, v.Output, jobs, nil)
-		}, index, nil
+		list, index, err := c.RowsSince(a.ctx, describe.PsQuery(mine, v.Name, v.Output), since)
+		return func(w io.Writer) error { return describe.PrintPs(w, v.Output, list.Rows, a.now()) }, index, err
 	})
 }
 

@@ -40,22 +40,11 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 	case len(v.Jobs) == 1:
 		return a.reportKill(c, v.Jobs[0], c.Kill(a.ctx, v.Jobs[0], by))
 	}
-	state, err := c.State(a.ctx)
-	if err != nil {
+	rows, err := v.find(a, c, by)
+	if err != nil || len(v.Jobs) == 0 {
 		return err
 	}
-	if all {
-		owner, err := v.owner(a, c, by)
-		if err != nil {
-			return err
-		}
-		which := job.KeepNamed(state, v.Name)
-		if v.Jobs = job.JobsOf(state, owner); len(v.Jobs) == 0 {
-			a.logf("%s has no running or queued jobs%s", owner, which)
-			return nil
-		}
-	}
-	results := a.cluster(c).KillAll(a.ctx, state, v.Jobs, by)
+	results := a.cluster(c).KillAll(a.ctx, rows, v.Jobs, by)
 	if a.interrupted() {
 		return a.endInterrupted("interrupted; some jobs may not have been stopped", "Check: rc ps")
 	}
@@ -65,6 +54,26 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 		}
 		return a.unlessEnded(c, id, a.reportKill(c, id, results[id]))
 	})
+}
+
+// find returns the rows of the jobs to stop. Without IDs, it sets them, or reports that there are none.
+func (v *killCmd) find(a *app, c *client.Client, by string) (rows []wire.JobRow, err error) {
+	if len(v.Jobs) > 0 {
+		return a.cluster(c).RowsOf(a.ctx, v.Jobs)
+	}
+	owner, err := v.owner(a, c, by)
+	if err != nil {
+		return nil, err
+	}
+	if v.Jobs, rows, err = a.cluster(c).JobsOf(a.ctx, owner, v.Name); err != nil || len(v.Jobs) > 0 {
+		return rows, err
+	}
+	if v.Name == "" {
+		a.logf("%s has no running or queued jobs", owner)
+	} else {
+		a.logf("%s has no running or queued jobs with the name %q", owner, v.Name)
+	}
+	return nil, nil
 }
 
 // owner returns the submitter of --mine or --user.
@@ -126,11 +135,11 @@ func (v *releaseCmd) Run(a *app, c *client.Client) error {
 	if len(v.Jobs) == 1 {
 		return v.release(a, c, v.Jobs[0])
 	}
-	state, err := c.State(a.ctx)
+	rows, err := a.cluster(c).RowsOf(a.ctx, v.Jobs)
 	if err != nil {
 		return err
 	}
-	return a.each(slices.Concat(job.StopOrder(state, v.Jobs)...), func(name string) error {
+	return a.each(slices.Concat(job.StopOrder(rows, v.Jobs)...), func(name string) error {
 		return a.unlessEnded(c, name, v.release(a, c, name))
 	})
 }

@@ -47,20 +47,15 @@ func ArrayStop(a *wire.Array) string {
 }
 
 // ArrayRow returns the row that stands for an array in a table of jobs. members are those of its jobs that
-// give it their devices and their start.
+// give it their start.
 func ArrayRow(a *wire.Array, members []wire.Job) wire.Job {
 	row := wire.Job{ID: a.ID, Array: a.ID, Name: a.Name, Submitter: a.Submitter, Command: a.Command, State: string(a.State),
 		SubmittedAt: a.SubmittedAt, FinishedAt: a.FinishedAt}
-	var devices []string
 	for _, m := range members {
 		if m.StartedAt != nil && (row.StartedAt == nil || m.StartedAt.Before(*row.StartedAt)) {
 			row.StartedAt = m.StartedAt
 		}
-		if m.Lease != "" && m.FinishedAt == nil {
-			devices = append(devices, m.DeviceID)
-		}
 	}
-	row.DeviceID = strings.Join(devices, ",")
 	switch a.State {
 	case wire.ArrayRunning:
 		row.Reason = fmt.Sprintf("%d/%d", a.Size-a.Queued-a.Running, a.Size)
@@ -92,31 +87,6 @@ func shortArrayState(row *wire.Job) string {
 	}
 	counts, _, _ := strings.Cut(strings.Replace(row.Reason, " of ", "/", 1), " ")
 	return strings.TrimSuffix(counts, ",") + " " + state
-}
-
-// JoinArrays replaces the members of each of these arrays by one row, in the place of the first one.
-func JoinArrays(jobs []PsJob, arrays []wire.Array) (rows []PsJob) {
-	started := map[string][]wire.Job{}
-	for _, j := range jobs {
-		if j.Array != "" && j.Lease != "" {
-			started[j.Array] = append(started[j.Array], j.Job)
-		}
-	}
-	joined := map[string]bool{}
-	for _, j := range jobs {
-		if joined[j.Array] {
-			continue
-		}
-		if j.Array != "" {
-			if at := slices.IndexFunc(arrays, func(a wire.Array) bool { return a.ID == j.Array }); at >= 0 {
-				row := ArrayRow(&arrays[at], started[j.Array])
-				row.Gates, row.After, row.AfterAny = j.Gates, j.After, j.AfterAny // for its start
-				joined[j.Array], j.Job = true, row
-			}
-		}
-		rows = append(rows, j)
-	}
-	return rows
 }
 
 // ArrayPlan is what rc run --explain shows about --each.

@@ -1,7 +1,6 @@
 package describe
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,103 +95,9 @@ func WithoutCopies(jobs []wire.Job, format string) []wire.Job {
 	if format == table.FormatWide {
 		return jobs
 	}
-	return slices.DeleteFunc(jobs, func(j wire.Job) bool {
-		return j.Kind == model.KindCopy.String() || j.Hold != "" && slices.Equal(j.Command, model.ForwardCommand)
-	})
+	return slices.DeleteFunc(jobs, func(j wire.Job) bool { return isCopy(j.Kind, j.Hold, j.Command) })
 }
 
-// PsJobs returns the jobs that have devices, and then the queue. If submitter is not "", it returns only
-// its jobs.
-func PsJobs(state *wire.State, submitter string) (jobs []PsJob) {
-	for _, job := range state.Jobs {
-		jobs = append(jobs, PsJob{Job: job})
-	}
-	place := map[string]int{}
-	for _, job := range state.Queued {
-		queued := PsJob{Job: job}
-		if len(job.Gates) == 0 {
-			place[job.DeviceID]++
-			queued.QueuePlace = place[job.DeviceID]
-		}
-		if start, ok := state.ExpectedStarts[job.ID]; ok {
-			queued.ExpectedStart = &start
-		}
-		jobs = append(jobs, queued)
-	}
-	return slices.DeleteFunc(jobs, func(j PsJob) bool { return submitter != "" && j.Submitter != submitter })
-}
-
-// Named removes the jobs with another name from a list, unless name is "".
-func Named(jobs []PsJob, name string) []PsJob {
-	return slices.DeleteFunc(jobs, func(j PsJob) bool { return name != "" && j.Name != name })
-}
-
-// PsJob is a job with its position, from 1, among the queued jobs for the same
-// device; 0 if it is not queued, or waits at a gate.
-type PsJob struct {
-	wire.Job
-	QueuePlace    int                 `json:"queue_place,omitempty"`
-	ExpectedStart *wire.ExpectedStart `json:"expected_start,omitempty"` // only while it is queued
-}
-
-// start returns when the job has started, or when and after which other job it is expected to start.
-func (j PsJob) start(now time.Time) string {
-	if e := j.ExpectedStart; e != nil && e.Latest != nil && e.Earliest != nil {
-		text := "in " + human.Duration(e.Latest.Sub(*e.Earliest))
-		if e.After != "" {
-			text += ", after " + e.After
-		}
-		return text
-	}
-	return human.FirstOf(AfterText(&j.Job), human.Ago(j.StartedAt, now))
-}
-
-func (j PsJob) StateAt(now time.Time) string {
-	switch {
-	case isArrayRow(&j.Job):
-		return j.Message
-	case j.QueuePlace > 0:
-		return fmt.Sprintf("queued (#%d)", j.QueuePlace)
-	case j.Idle != nil:
-		return "idle for " + human.Age(int64(now.Sub(j.Idle.Since)/time.Second))
-	}
-	return j.State
-}
-
-func PsListing(now time.Time) table.Listing[PsJob] {
-	// In place of two columns: for how long a job has run, or when it starts.
-	both := &table.Column[PsJob]{Heading: "TIME", Cell: func(j PsJob) string {
-		start, _, _ := strings.Cut(j.start(now), ", ")
-		return human.FirstOf(RunDuration(&j.Job, now), start)
-	}}
-	return table.Listing[PsJob]{
-		Name:  func(j PsJob) string { return j.ID },
-		State: func(j PsJob) string { return j.State },
-		Short: func(j PsJob) (map[string]string, string) {
-			start, after, _ := strings.Cut(j.start(now), ", ")
-			cells := map[string]string{"START": start, "SUBMITTER": shortSubmitter(&j.Job)}
-			if isArrayRow(&j.Job) {
-				cells["STATE"] = shortArrayState(&j.Job)
-				return cells, ""
-			}
-			return cells, holdBelow(&j.Job, after)
-		},
-		Columns: []table.Column[PsJob]{
-			{Heading: "JOB", In: table.AllTables, Cell: func(j PsJob) string { return j.ID }},
-			{Heading: "NAME", In: table.AllTables, Optional: true, Cell: func(j PsJob) string { return j.Name }},
-			{Heading: "DEVICE", In: table.NarrowOnly, Cell: func(j PsJob) string { return ShortDevices(&j.Job) }},
-			{Heading: "DEVICE", In: table.WideOnly, Cell: func(j PsJob) string { return Ranges(j.DeviceID) }},
-			{Heading: "STATE", In: table.AllTables, Cell: func(j PsJob) string { return j.StateAt(now) }},
-			{Heading: "START", In: table.AllTables, Spare: true, Instead: both, Cell: func(j PsJob) string { return j.start(now) }},
-			{Heading: "SUBMITTER", In: table.AllTables, Cell: func(j PsJob) string { return j.Submitter }},
-			{Heading: "KIND", In: table.WideOnly, Cell: func(j PsJob) string { return human.WithNote(j.Kind, j.Reason) }},
-			{Heading: "SUBMITTED", In: table.WideOnly, Cell: func(j PsJob) string { return human.Ago(&j.SubmittedAt, now) }},
-			{Heading: "PRIORITY", In: table.WideOnly, Cell: func(j PsJob) string { return strconv.Itoa(j.Priority) }},
-			{Heading: "SELECTOR", In: table.WideOnly, Cell: func(j PsJob) string { return j.Selector }},
-			{Heading: "HOLD", In: table.WideOnly, Cell: func(j PsJob) string { return j.Hold }},
-			{Heading: "DURATION", In: table.AllTables, Spare: true, Cell: func(j PsJob) string { return RunDuration(&j.Job, now) }},
-			{Heading: "COMMAND", In: table.NarrowOnly, Cell: func(j PsJob) string { return commandText(&j.Job) }},
-			{Heading: "COMMAND", In: table.WideOnly, Cell: func(j PsJob) string { return human.WholeCommand(j.Command) }},
-		},
-	}
+func isCopy(kind, hold string, command []string) bool {
+	return kind == model.KindCopy.String() || hold != "" && slices.Equal(command, model.ForwardCommand)
 }

@@ -17,7 +17,9 @@ func bothLists(t *testing.T, cols int, now time.Time, jobs ...wire.Job) map[stri
 	t.Helper()
 	lists := map[string]string{}
 	for name, list := range map[string]func(io.Writer) error{
-		"ps":   func(w io.Writer) error { return PsListing(now).Table(w, PsJobs(&wire.State{Jobs: jobs}, ""), false) },
+		"ps": func(w io.Writer) error {
+			return PrintPs(w, table.FormatTable, (&wire.State{Jobs: jobs}).Rows(wire.RowQuery{}).Rows, now)
+		},
 		"jobs": func(w io.Writer) error { return JobListing(now).Table(w, jobs, false) },
 	} {
 		var out strings.Builder

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/table"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -21,27 +21,39 @@ import (
 const parallelKills = 16
 
 // JobsOf returns the IDs of the running and queued jobs and holds of a submitter, one for a job on several
-// hosts, and one for an array.
-func JobsOf(state *wire.State, submitter string) (ids []string) {
-	listed := map[string]bool{}
-	for _, j := range client.JoinRanks(describe.WithoutCopies(slices.Concat(state.Jobs, state.Queued), table.FormatName)) {
-		if id := cmp.Or(j.Array, j.ID); j.Submitter == submitter && !listed[id] {
-			ids, listed[id] = append(ids, id), true
-		}
+// hosts and one for an array, and the rows for StopOrder. name is "" or the name of the jobs.
+func (c Cluster) JobsOf(ctx context.Context, submitter, name string) (ids []string, rows []wire.JobRow, err error) {
+	if submitter == "" {
+		return nil, nil, nil // the request would select all jobs
 	}
-	return ids
+	list, err := c.Client.Rows(ctx, wire.RowQuery{Submitter: submitter, Name: name, ByArray: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, r := range describe.ShownRows(list.Rows, table.FormatName) {
+		ids = append(ids, r.ID)
+	}
+	return ids, list.Rows, nil
 }
 
-// KeepNamed removes the jobs and arrays with another name from a state, and returns the end of a message
-// about those that remain. It does nothing if name is "".
-func KeepNamed(state *wire.State, name string) string {
-	if name == "" {
-		return ""
+// RowsOf returns the rows that StopOrder needs for some names.
+func (c Cluster) RowsOf(ctx context.Context, names []string) ([]wire.JobRow, error) {
+	var q wire.RowQuery
+	for _, name := range names {
+		if _, isJob := model.ParseJobID(name); isJob {
+			q.IDs = append(q.IDs, name)
+		}
 	}
-	other := func(j wire.Job) bool { return j.Name != name }
-	state.Jobs, state.Queued = slices.DeleteFunc(state.Jobs, other), slices.DeleteFunc(state.Queued, other)
-	state.Arrays = slices.DeleteFunc(state.Arrays, func(a wire.Array) bool { return a.Name != name })
-	return fmt.Sprintf(" with the name %q", name)
+	if len(q.IDs) == 0 {
+		q.Limit = 1 // no row is needed, but an outage must be reported before the first change
+	} else if len(q.IDs) > wire.MaxRowIDs {
+		q.IDs = nil
+	}
+	list, err := c.Client.Rows(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return list.Rows, nil
 }
 
 // StopOrder divides names into steps, so that stopping one job starts none of the others:
@@ -53,13 +65,16 @@ func KeepNamed(state *wire.State, name string) string {
 //  4. All others, which may free devices.
 //
 // The order within a step does not matter. Each name occurs once.
-func StopOrder(state *wire.State, names []string) [][]string {
+func StopOrder(rows []wire.JobRow, names []string) [][]string {
 	left := map[string]bool{}
 	for _, name := range names {
 		left[name] = true
 	}
 	steps := [][]string{nil}
-	for _, j := range slices.Backward(state.Queued) {
+	for _, j := range slices.Backward(rows) {
+		if j.State != "" || j.Array != nil {
+			continue // not a queued job
+		}
 		switch {
 		case !left[j.ID]:
 		case j.Count > 1 || j.Hosts > 1 || strings.Contains(j.DeviceID, ","):
@@ -86,7 +101,7 @@ func StopOrder(state *wire.State, names []string) [][]string {
 
 // KillAll requests the end of jobs in their StopOrder, and returns the result for each ID. After an outage
 // it sends no further requests, because a queued job may be left that would get the device of a running one.
-func (c Cluster) KillAll(ctx context.Context, state *wire.State, ids []string, submitter string) map[string]error {
+func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, submitter string) map[string]error {
 	var mu sync.Mutex // guards results and outage
 	results, outage := map[string]error{}, false
 	kill := func(id string) {
@@ -105,7 +120,7 @@ func (c Cluster) KillAll(ctx context.Context, state *wire.State, ids []string, s
 		results[id], outage = err, outage || errors.Is(err, client.ErrUnreachable)
 	}
 	slots := make(chan struct{}, parallelKills)
-	for _, step := range StopOrder(state, ids) {
+	for _, step := range StopOrder(rows, ids) {
 		var requests sync.WaitGroup
 		for _, id := range step {
 			slots <- struct{}{}

@@ -31,10 +31,11 @@ func clientOf(t *testing.T, retry time.Duration, handler http.HandlerFunc) *clie
 }
 
 func TestNoStepFreesADeviceForALaterOne(t *testing.T) {
-	state := &wire.State{Queued: []wire.Job{
+	rows := []wire.JobRow{
+		{ID: "j-1", State: "running"},
 		{ID: "j-3", Count: 4}, {ID: "j-4"}, {ID: "j-5", DeviceID: "a:0,a:1"}, {ID: "j-6"}, {ID: "j-7", Hosts: 2}, {ID: "j-9"},
-	}}
-	got := fmt.Sprint(StopOrder(state, strings.Fields("j-1 j-2 j-3 j-4 j-5 j-6 j-7 j-1 j-4 box:gpu0")))
+	}
+	got := fmt.Sprint(StopOrder(rows, strings.Fields("j-1 j-2 j-3 j-4 j-5 j-6 j-7 j-1 j-4 box:gpu0")))
 	if want := "[[j-6 j-4] [j-7] [j-5] [j-3] [j-1 j-2 box:gpu0]]"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
@@ -46,7 +47,7 @@ func TestRunningJobIsLeftIfAQueuedOneMayRemain(t *testing.T) {
 		killed.CompareAndSwap(false, strings.Contains(r.URL.Path, "j-1"))
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
-	results := Cluster{Client: c}.KillAll(t.Context(), &wire.State{Queued: []wire.Job{{ID: "j-2"}}}, []string{"j-1", "j-2"}, "ann")
+	results := Cluster{Client: c}.KillAll(t.Context(), []wire.JobRow{{ID: "j-2"}}, []string{"j-1", "j-2"}, "ann")
 	if killed.Load() || failure.CodeOf(results["j-1"]) != failure.ExitUnreachable || failure.CodeOf(results["j-2"]) != failure.ExitUnreachable {
 		t.Errorf("request for j-1: %v, results %v", killed.Load(), results)
 	}

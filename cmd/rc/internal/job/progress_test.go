@@ -119,7 +119,7 @@ rc: hold j-1: no GPU use for 2h; it ends as soon as another job needs its device
 	if stderr.String() != want {
 		t.Errorf("%s", &stderr)
 	}
-	if got := (describe.PsJob{Job: idle}).StateAt(now); got != "idle for 35m" {
+	if got := describe.RowState(new(idle.Row(wire.RowsBrief)), now); got != "idle for 35m" {
 		t.Errorf("%q", got)
 	}
 }

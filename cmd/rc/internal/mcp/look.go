@@ -15,7 +15,6 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
-	"rcd/model"
 	"rcd/model/selector"
 	"rcd/wire"
 )
@@ -55,7 +54,23 @@ func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Ans
 	if err != nil {
 		return nil, err
 	}
-	state, err := t.client.State(ctx)
+	o, err := t.readOverview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = t.PrintStatus(&out, all, o)
+	return &Answer{Message: out.String(), lists: true}, err
+}
+
+// Overview is what the tool status lists.
+type Overview struct {
+	Devices []wire.DeviceView // at least those without a job
+	Mine    wire.JobRows
+	Others  wire.JobRows // the beginning of their queue
+}
+
+func (t *Tools) readOverview(ctx context.Context) (*Overview, error) {
+	devices, err := t.client.Devices(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +78,17 @@ func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Ans
 	if err != nil {
 		return nil, err
 	}
-	state.Jobs = client.JoinRanks(describe.WithoutCopies(state.Jobs, table.FormatTable))
-	err = t.PrintStatus(&out, all, state, me)
-	return &Answer{Message: out.String(), lists: true}, err
+	mine := &wire.JobRows{}
+	if me != "" {
+		if mine, err = t.client.Rows(ctx, wire.RowQuery{Submitter: me, ByArray: true}); err != nil {
+			return nil, err
+		}
+	}
+	others, err := t.client.Rows(ctx, wire.RowQuery{Except: me, ByArray: true, InQueue: true, Limit: maxQueue})
+	if err != nil {
+		return nil, err
+	}
+	return &Overview{Devices: devices, Mine: *mine, Others: *others}, nil
 }
 
 // maxNamed is how many jobs with one name the tool status lists.
@@ -109,13 +132,13 @@ func jobCalls(id string) string {
 	return fmt.Sprintf("Output: %s   Stop: %s", next("output", `"job":%q`, id), next("stop", `"job":%q`, id))
 }
 
-func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, state *wire.State, me string) error {
+func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	if all.Health != wire.Healthy {
 		fmt.Fprintln(w, "cluster:", describe.ClusterLine(all))
 	}
 	fmt.Fprintln(w, "devices:", describe.DeviceLine(all, t.Now()))
 	var free, outside []string
-	for _, d := range state.Devices {
+	for _, d := range o.Devices {
 		switch {
 		case d.Device.State != "ready" || d.JobID != "" || d.Drain != nil:
 		case d.UsedOutside != "":
@@ -126,9 +149,7 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, state *wire.State, me
 	}
 	printFirst(w, "free:", free)
 	printFirst(w, "used outside rc:", outside)
-	jobs := describe.JoinArrays(describe.PsJobs(state, ""), state.Arrays)
-	mine := slices.DeleteFunc(slices.Clone(jobs), func(j describe.PsJob) bool { return j.Submitter != me })
-	others := slices.DeleteFunc(jobs, func(j describe.PsJob) bool { return j.Submitter == me || j.QueuePlace == 0 })
+	mine, others := describe.ShownRows(o.Mine.Rows, table.FormatTable), describe.ShownRows(o.Others.Rows, table.FormatTable)
 	list := describe.PsListing(t.Now())
 	if len(mine) == 0 {
 		fmt.Fprintln(w, "You have no jobs. Next: "+next("preview", "")+", then "+next("run", `"command":"…"`))
@@ -137,16 +158,16 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, state *wire.State, me
 		if err := list.Table(w, mine, false); err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(mine, func(j describe.PsJob) bool { return j.Kind != describe.KindHold }); i >= 0 {
+		if i := slices.IndexFunc(mine, func(j *wire.JobRow) bool { return j.Kind != describe.KindHold }); i >= 0 {
 			fmt.Fprintln(w, jobCalls(mine[i].ID))
 		}
 	}
 	if len(others) == 0 {
 		return nil
 	}
-	fmt.Fprintf(w, "\nqueue of other users (%d):\n", len(others))
-	err := list.Table(w, others[:min(len(others), maxQueue)], false)
-	if n := len(others) - maxQueue; n > 0 {
+	fmt.Fprintf(w, "\nqueue of other users (%d):\n", len(others)+o.Others.More)
+	err := list.Table(w, others, false)
+	if n := o.Others.More; n > 0 {
 		fmt.Fprintf(w, "and %d more; rc ps lists all\n", n)
 	}
 	return err
@@ -263,17 +284,11 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 	if end := describe.LatestEnd(holder); !end.IsZero() {
 		free = "free " + human.Ago(&end, t.Now()) + " at the latest"
 	}
-	state, err := t.client.State(ctx)
+	queue, err := t.client.Rows(ctx, wire.RowQuery{ForDevice: id, Limit: 1})
 	if err != nil {
 		return err
 	}
-	queue := 0
-	for _, job := range state.Queued {
-		if anyOfKind := job.DeviceID == "" && job.NoGPU == model.IsSlot(id); anyOfKind || slices.Contains(strings.Split(job.DeviceID, ","), id) {
-			queue++
-		}
-	}
-	fmt.Fprintf(w, "%s: %s; %s in the queue may use it first\n", id, free, textfmt.Count(queue, "job"))
+	fmt.Fprintf(w, "%s: %s; %s in the queue may use it first\n", id, free, textfmt.Count(len(queue.Rows)+queue.More, "job"))
 	return nil
 }
 
