@@ -131,3 +131,24 @@ func TestAFewRowsOfALongQueueAreASmallResponse(t *testing.T) {
 		}
 	})
 }
+
+func TestDevicesAreSelectedByTheController(t *testing.T) {
+	withArrays(t, func(t *testing.T, _ *cluster, n *node) {
+		n.submit(submitTrue)
+		for query, want := range map[string]string{
+			"": "box:gpu0 box:gpu1", "prefix=box:gpu1": "box:gpu1", "prefix=ox": "", "ids=box:gpu1,far:gpu0": "box:gpu1",
+			"limit=1": "box:gpu0", "use=free": "box:gpu0", "use=outside": "", "use=free&prefix=box:gpu1": "",
+		} {
+			var ids []string
+			for _, d := range fetchAs[[]wire.DeviceView](n, viewerToken, "GET", "/v1/devices?"+query, "") {
+				ids = append(ids, d.Device.ID)
+			}
+			if got := strings.Join(ids, " "); got != want {
+				t.Errorf("%s: %q, want %q", query, got, want)
+			}
+		}
+		for _, query := range []string{"use=busy", "limit=0", "ids=" + strings.Repeat("a,", wire.MaxRowIDs) + "a"} {
+			n.ask("GET", "/v1/devices?"+query, "", 400)
+		}
+	})
+}

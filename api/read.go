@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -261,14 +262,35 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 }
 
 func (v *view) listDevices(r *http.Request, _ Identity) (any, error) {
-	query, list := queryOf(r), v.Devices
-	if query.bool("slots", false) {
-		list = v.Slots
+	query := queryOf(r)
+	q := wire.DeviceQuery{
+		Slots: query.bool("slots", false), Prefix: query.Get("prefix"), Use: wire.DeviceUse(strings.ToLower(query.Get("use"))),
+		Limit: int(query.int("limit", 1, math.MaxInt32, math.MaxInt32)),
 	}
-	if query.err != nil {
+	if ids := query.Get("ids"); ids != "" {
+		q.IDs = strings.Split(ids, ",")
+	}
+	switch {
+	case query.err != nil:
 		return nil, query.err
+	case q.Use != "" && q.Use != wire.UseFree && q.Use != wire.UseOutside:
+		return nil, badRequest("use %q is unknown; use free or outside", query.Get("use"))
+	case len(q.IDs) > wire.MaxRowIDs:
+		return nil, badRequest("ids has more than %d devices; omit it to list all", wire.MaxRowIDs)
 	}
-	return v.deviceViews(list()), nil
+	out := []wire.DeviceView{}
+	for d := range v.DevicesWithPrefix(q.Prefix) {
+		if d.IsSlot() != q.Slots || !q.SelectsID(d.ID) || q.Use != "" && d.Lease != 0 {
+			continue
+		}
+		if one := v.deviceView(d); q.Selects(&one) {
+			out = append(out, one)
+		}
+		if len(out) == q.Limit {
+			break
+		}
+	}
+	return out, nil
 }
 
 func (v *view) state(_ *http.Request, who Identity) (any, error) {

@@ -184,8 +184,15 @@ func (s *server) fleetRoutes() []route {
 	return []route{
 		{
 			pattern: "GET /v1/devices", role: model.RoleViewer, show: (*view).listDevices, contacts: true, changes: devicesInterest,
-			summary: "List all devices by ID, with their holders.",
-			query:   append([]parameter{{"slots", "list the slots for jobs without a GPU instead", false}}, waitParams...), response: []wire.DeviceView{},
+			summary: "List the devices by ID, with their holders.",
+			query: append([]parameter{
+				{"slots", "list the slots for jobs without a GPU instead", false},
+				{"prefix", "only devices whose IDs start with this text, such as box:", ""},
+				{"ids", "only these devices: up to 200 IDs, separated by commas", ""},
+				{"use", "only devices that are ready, have no job and are not drained: free, or outside if a process without a lease uses them", ""},
+				{"limit", "maximum number of devices, from 1 (default: all)", 0},
+			}, waitParams...),
+			response: []wire.DeviceView{},
 		}, {
 			pattern: "GET /v1/devices/{id}/describe", role: model.RoleViewer, show: (*view).describe, contacts: true, changes: deviceInterest,
 			summary: "Show the details of a device: labels, usage sheet, recent jobs.",

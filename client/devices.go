@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -27,12 +26,34 @@ func (c *Client) Slots(ctx context.Context) ([]wire.DeviceView, error) {
 
 // SlotsSince is Slots that waits, as DevicesSince does.
 func (c *Client) SlotsSince(ctx context.Context, s Since) ([]wire.DeviceView, uint64, error) {
-	slots, index, err := fetch[[]wire.DeviceView](ctx, c, s.read("/v1/devices", url.Values{"slots": {"true"}}, c.retryTimeout))
+	return c.SelectDevices(ctx, wire.DeviceQuery{Slots: true}, s)
+}
+
+// SelectDevices is DevicesSince for the devices or slots that match a query. The controller selects them; from
+// an older one, it reads all.
+func (c *Client) SelectDevices(ctx context.Context, q wire.DeviceQuery, s Since) ([]wire.DeviceView, uint64, error) {
+	params := url.Values{}
+	for name, value := range map[string]string{"prefix": q.Prefix, "ids": strings.Join(q.IDs, ","), "use": string(q.Use)} {
+		if value != "" {
+			params.Set(name, value)
+		}
+	}
+	if q.Slots {
+		params.Set("slots", "true")
+	}
+	if q.Limit != 0 {
+		params.Set("limit", strconv.Itoa(q.Limit))
+	}
+	all, index, err := fetch[[]wire.DeviceView](ctx, c, s.read("/v1/devices", params, c.retryTimeout))
 	if err != nil {
 		return nil, 0, err
 	}
-	// An older controller returns its devices.
-	return slices.DeleteFunc(*slots, func(d wire.DeviceView) bool { return !model.IsSlot(d.Device.ID) }), index, nil
+	// An older controller ignores the parameters.
+	devices := slices.DeleteFunc(*all, func(d wire.DeviceView) bool { return !q.Selects(&d) })
+	if q.Limit > 0 {
+		devices = devices[:min(len(devices), q.Limit)]
+	}
+	return devices, index, nil
 }
 
 // Hosts returns the device hosts, ordered by name.

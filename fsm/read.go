@@ -105,6 +105,17 @@ func (v *View) Device(id string) *model.Device { return v.devices.get(id) }
 // Devices returns all devices by ID, without slots. The caller owns the slice.
 func (v *View) Devices() []*model.Device { return withoutSlots(v.devices.all()) }
 
+// DevicesWithPrefix yields the devices and slots whose IDs start with prefix, by ID.
+func (v *View) DevicesWithPrefix(prefix string) iter.Seq[*model.Device] {
+	return func(yield func(*model.Device) bool) {
+		for id, d := range v.devices.from(prefix) {
+			if !strings.HasPrefix(id, prefix) || !yield(d) {
+				return
+			}
+		}
+	}
+}
+
 // DevicesOn returns the devices of a host by ID, with its slots. The caller owns the slice.
 func (v *View) DevicesOn(host string) []*model.Device {
 	return rowsOn(&v.devices, host, func(d *model.Device) string { return d.Host })

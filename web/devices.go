@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -46,7 +47,7 @@ func (v *visit) devices() (any, error) {
 	var hosts, shown []hostGroup
 	var timeline *wire.Timeline
 	err := inParallel(
-		into(v, &hosts, func(context.Context) ([]hostGroup, error) { return v.groups() }),
+		into(v, &hosts, func(context.Context) ([]hostGroup, error) { return v.groups("") }),
 		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, "0s", "") }),
 	)
 	if err != nil {
@@ -92,11 +93,15 @@ func matches(d *wire.DeviceView, text string) bool {
 	return strings.Contains(strings.ToLower(strings.Join(words, " ")), strings.ToLower(text))
 }
 
-// groups returns the hosts with their devices.
-func (v *visit) groups() ([]hostGroup, error) {
+// groups returns the hosts, each with its devices whose IDs start with prefix.
+func (v *visit) groups(prefix string) ([]hostGroup, error) {
 	var hosts []wire.Host
 	var devices []wire.DeviceView
-	if err := inParallel(into(v, &hosts, v.Hosts), into(v, &devices, v.Devices)); err != nil {
+	selected := func(ctx context.Context) ([]wire.DeviceView, error) {
+		list, _, err := v.SelectDevices(ctx, wire.DeviceQuery{Prefix: prefix}, client.Since{})
+		return list, err
+	}
+	if err := inParallel(into(v, &hosts, v.Hosts), into(v, &devices, selected)); err != nil {
 		return nil, err
 	}
 	all := make([]hostGroup, len(hosts))
@@ -170,7 +175,7 @@ type hostPage struct {
 func (v *visit) host() (any, error) {
 	name := v.r.PathValue("name")
 	v.title = name
-	groups, err := v.groups()
+	groups, err := v.groups(model.DeviceID(name, ""))
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ const (
 	RowsFull  RowDetail = "full" // with the whole job
 )
 
-// MaxRowIDs limits RowQuery.IDs.
+// MaxRowIDs limits RowQuery.IDs and DeviceQuery.IDs.
 const MaxRowIDs = 200
 
 // RowQuery contains the parameters of GET /v1/ps. They apply in the order of the fields, and change no place

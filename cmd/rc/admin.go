@@ -111,13 +111,18 @@ var errUndrained = errors.New("the drain was ended meanwhile")
 
 func isSlot(d wire.DeviceView) bool { return model.IsSlot(d.Device.ID) }
 
-// devicesAndSlots is Client.DevicesSince with the slots after the devices.
-func devicesAndSlots(a *app, c *client.Client, since client.Since) ([]wire.DeviceView, uint64, error) {
-	devices, index, err := c.DevicesSince(a.ctx, since) // it also ends when a slot changes
+// devicesAndSlots is Client.DevicesSince with the slots after the devices, for the host of the target or for all.
+func (t drainTarget) devicesAndSlots(a *app, c *client.Client, since client.Since) ([]wire.DeviceView, uint64, error) {
+	var q wire.DeviceQuery
+	if t.Host != "" {
+		q.Prefix = model.DeviceID(t.Host, "")
+	}
+	devices, index, err := c.SelectDevices(a.ctx, q, since) // it also ends when a slot changes
 	if err != nil {
 		return nil, 0, err
 	}
-	slots, err := c.Slots(a.ctx)
+	q.Slots = true
+	slots, _, err := c.SelectDevices(a.ctx, q, client.Since{})
 	return append(devices, slots...), index, err
 }
 
@@ -131,7 +136,7 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 	var since client.Since
 	printed := ""
 	for {
-		devices, index, err := devicesAndSlots(a, c, since)
+		devices, index, err := v.devicesAndSlots(a, c, since)
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +186,7 @@ func (v *undrainCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	devices, _, err := devicesAndSlots(a, c, client.Since{})
+	devices, _, err := v.devicesAndSlots(a, c, client.Since{})
 	if err != nil {
 		return err
 	}

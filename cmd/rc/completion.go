@@ -224,7 +224,8 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 	case "hold", "in":
 		return a.jobCandidates(c, "hold")
 	case "device":
-		devices, _ := c.Devices(a.ctx)
+		// Twice as many, because those that need quotes or are in the line are left out.
+		devices, _, _ := c.SelectDevices(a.ctx, wire.DeviceQuery{Prefix: current, Limit: 2 * maxCandidates}, client.Since{})
 		for _, d := range devices {
 			list = append(list, candidate{d.Device.ID, human.WithNote(d.Device.State, d.Holder)})
 		}

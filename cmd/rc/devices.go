@@ -1,8 +1,8 @@
 package main
 
 import (
+	"context"
 	"io"
-	"slices"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -27,19 +27,15 @@ func (v *devicesCmd) Run(a *app, c *client.Client) error {
 	if v.Slots {
 		list = c.SlotsSince
 	}
+	if v.Select != "" {
+		list = func(ctx context.Context, since client.Since) ([]wire.DeviceView, uint64, error) {
+			return a.cluster(c).MatchingDevices(ctx, v.Select, v.Slots, since)
+		}
+	}
 	return v.show(a, string(v.Output), func(since client.Since) (func(io.Writer) error, uint64, error) {
 		devices, index, err := list(a.ctx, since)
 		if err != nil {
 			return nil, 0, err
-		}
-		if v.Select != "" {
-			matching, err := c.Explain(a.ctx, client.ExplainOptions{Selector: v.Select, NoGPU: v.Slots})
-			if err != nil {
-				return nil, 0, err
-			}
-			devices = slices.DeleteFunc(devices, func(d wire.DeviceView) bool {
-				return !slices.Contains(matching.Matching, d.Device.ID)
-			})
 		}
 		return func(w io.Writer) error { return describe.DeviceListing.Print(w, string(v.Output), devices, nil) }, index, nil
 	})

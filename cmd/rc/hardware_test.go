@@ -121,7 +121,7 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 		wantTexts(t, shownAs(t, true, show), []string{"used outside rc by " + outsider}, "free: 1")
 	}
 	agent := shownAs(t, false, func(w io.Writer) error {
-		return (&mcp.Tools{Now: time.Now}).PrintStatus(w, status, &mcp.Overview{Devices: []wire.DeviceView{d}})
+		return (&mcp.Tools{Now: time.Now}).PrintStatus(w, status, &mcp.Overview{Outside: []wire.DeviceView{d}})
 	})
 	wantTexts(t, agent, []string{"0 of 1 free, 1 used outside rc", outsider}, "free:")
 }

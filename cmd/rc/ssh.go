@@ -245,11 +245,10 @@ func (v *sshCmd) find(a *app, host string) (*runner, *wire.Job, error) {
 		return nil, nil, err
 	}
 	if _, isJob := model.ParseJobID(name); !isJob {
-		devices, err := c.Devices(a.ctx)
-		if err != nil {
+		if name, err = ssh.FindDevice(a.ctx, c, name); err != nil {
 			return nil, nil, err
 		}
-		if name = ssh.DeviceNamed(devices, name); name == "" {
+		if name == "" {
 			return nil, nil, failure.NotFound(fmt.Sprintf("no hold, job or device for the host %s; use rc-ID or rc-HOST.DEVICE, or run ssh again if it is a host of your own", host))
 		}
 	}

@@ -61,7 +61,7 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	}
 	switch len(fit) {
 	case 0:
-		return "", noSuchDevice(id, devices)
+		return "", c.unknownDevice(ctx, id)
 	case 1:
 		c.emit(Matched{What: "device", ID: fit[0], Prefix: id})
 		return fit[0], nil
@@ -69,13 +69,47 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	return "", &failure.Usage{Text: fmt.Sprintf("%q matches several devices (%s); use a longer prefix", id, strings.Join(fit[:min(len(fit), MaxNamed)], ", "))}
 }
 
-// devicesLike returns the slots for the ID of a slot, and else the devices.
+// devicesLike returns the first devices whose IDs start with id, or slots for the ID of a slot. One with exactly
+// that ID is the first.
 func (c Cluster) devicesLike(ctx context.Context, id string) ([]wire.DeviceView, error) {
-	if model.IsSlot(id) {
-		return c.Client.Slots(ctx)
-	}
-	return c.Client.Devices(ctx)
+	devices, _, err := c.Client.SelectDevices(ctx, wire.DeviceQuery{Slots: model.IsSlot(id), Prefix: id, Limit: MaxNamed}, client.Since{})
+	return devices, err
 }
+
+// unknownDevice is noSuchDevice among all devices.
+func (c Cluster) unknownDevice(ctx context.Context, id string) error {
+	devices, err := c.Client.Devices(ctx)
+	if err != nil {
+		return err
+	}
+	return noSuchDevice(id, devices)
+}
+
+// MatchingDevices returns the devices or slots that match a selector, after a change as described by since.
+func (c Cluster) MatchingDevices(ctx context.Context, selector string, slots bool, since client.Since) ([]wire.DeviceView, uint64, error) {
+	// Explain cannot wait for a change.
+	_, index, err := c.Client.SelectDevices(ctx, wire.DeviceQuery{Slots: slots, Limit: 1}, since)
+	if err != nil {
+		return nil, 0, err
+	}
+	e, err := c.Client.Explain(ctx, client.ExplainOptions{Selector: selector, NoGPU: slots})
+	if err != nil || len(e.Matching) == 0 {
+		return nil, index, err
+	}
+	q := wire.DeviceQuery{Slots: slots}
+	if len(e.Matching) <= wire.MaxRowIDs && len(strings.Join(e.Matching, ",")) <= maxIDBytes {
+		q.IDs = e.Matching
+	}
+	devices, _, err := c.Client.SelectDevices(ctx, q, client.Since{})
+	slices.Sort(e.Matching)
+	return slices.DeleteFunc(devices, func(d wire.DeviceView) bool {
+		_, matches := slices.BinarySearch(e.Matching, d.Device.ID)
+		return !matches
+	}), index, err
+}
+
+// maxIDBytes limits the IDs in a URL. With escapes, it stays below the 8 KiB that proxies accept.
+const maxIDBytes = 2500
 
 // deviceNamed returns the device with this ID.
 func (c Cluster) deviceNamed(ctx context.Context, id string) (wire.DeviceView, error) {
@@ -85,7 +119,7 @@ func (c Cluster) deviceNamed(ctx context.Context, id string) (wire.DeviceView, e
 	}
 	at := slices.IndexFunc(devices, func(d wire.DeviceView) bool { return d.Device.ID == id })
 	if at < 0 {
-		return wire.DeviceView{}, noSuchDevice(id, devices)
+		return wire.DeviceView{}, c.unknownDevice(ctx, id)
 	}
 	return devices[at], nil
 }

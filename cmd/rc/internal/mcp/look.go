@@ -64,13 +64,18 @@ func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Ans
 
 // Overview is what the tool status lists.
 type Overview struct {
-	Devices []wire.DeviceView // at least those without a job
-	Mine    wire.JobRows
-	Others  wire.JobRows // the beginning of their queue
+	Free, Outside []wire.DeviceView // the first ones with each wire.DeviceUse
+	Mine          wire.JobRows
+	Others        wire.JobRows // the beginning of their queue
 }
 
 func (t *Tools) readOverview(ctx context.Context) (*Overview, error) {
-	devices, err := t.client.Devices(ctx)
+	// One more than is listed shows whether there are more.
+	free, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseFree, Limit: maxQueue + 1}, client.Since{})
+	if err != nil {
+		return nil, err
+	}
+	outside, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseOutside, Limit: maxQueue + 1}, client.Since{})
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +93,7 @@ func (t *Tools) readOverview(ctx context.Context) (*Overview, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Overview{Devices: devices, Mine: *mine, Others: *others}, nil
+	return &Overview{Free: free, Outside: outside, Mine: *mine, Others: *others}, nil
 }
 
 // maxNamed is how many jobs with one name the tool status lists.
@@ -138,17 +143,14 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	}
 	fmt.Fprintln(w, "devices:", describe.DeviceLine(all, t.Now()))
 	var free, outside []string
-	for _, d := range o.Devices {
-		switch {
-		case d.Device.State != "ready" || d.JobID != "" || d.Drain != nil:
-		case d.UsedOutside != "":
-			outside = append(outside, d.Device.ID+" by "+human.Brief(d.UsedOutside))
-		default:
-			free = append(free, human.WithNote(d.Device.ID, memoryOf(d.Device)))
-		}
+	for _, d := range o.Free {
+		free = append(free, human.WithNote(d.Device.ID, memoryOf(d.Device)))
 	}
-	printFirst(w, "free:", free)
-	printFirst(w, "used outside rc:", outside)
+	for _, d := range o.Outside {
+		outside = append(outside, d.Device.ID+" by "+human.Brief(d.UsedOutside))
+	}
+	printFirst(w, "free:", free, all.Devices.Free)
+	printFirst(w, "used outside rc:", outside, all.Devices.UsedOutside)
 	mine, others := describe.ShownRows(o.Mine.Rows, table.FormatTable), describe.ShownRows(o.Others.Rows, table.FormatTable)
 	list := describe.PsListing(t.Now())
 	if len(mine) == 0 {
@@ -173,9 +175,11 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	return err
 }
 
-// printFirst prints a line with the beginning of a list, unless it is empty.
-func printFirst(w io.Writer, name string, list []string) {
-	if n := len(list) - maxQueue; n > 0 {
+// printFirst prints a line with the beginning of a list, unless it is empty. total is the length of the whole
+// list, from an earlier read.
+func printFirst(w io.Writer, name string, list []string, total int) {
+	if len(list) > maxQueue {
+		n := max(total, len(list)) - maxQueue
 		list = append(list[:maxQueue:maxQueue], fmt.Sprintf("and %d more", n))
 	}
 	if list != nil {

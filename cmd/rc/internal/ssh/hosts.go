@@ -42,8 +42,8 @@ func (f *Files) Claims(ctx context.Context, host string, conf config.Config) boo
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	devices, _ := c.Devices(ctx)
-	return DeviceNamed(devices, name) != ""
+	id, _ := FindDevice(ctx, c, name)
+	return id != ""
 }
 
 // SendPlace returns the arguments with which ssh sends the directory and the virtual environment in o to the
@@ -57,6 +57,18 @@ func SendPlace(o client.SubmitOptions) []string {
 func (f *Files) knows(host string) bool {
 	text, _ := os.ReadFile(f.Path("known_hosts"))
 	return strings.Contains("\n"+string(text), "\n"+strings.ToLower(host)+" ")
+}
+
+// FindDevice is DeviceNamed in a cluster. It reads all devices only if the name is not HOST.DEVICE in the same case.
+func FindDevice(ctx context.Context, c *client.Client, name string) (string, error) {
+	if at := strings.LastIndex(name, "."); at >= 0 {
+		likely, _, err := c.SelectDevices(ctx, wire.DeviceQuery{Prefix: model.DeviceID(name[:at], name[at+1:]), Limit: 1}, client.Since{})
+		if id := DeviceNamed(likely, name); id != "" || err != nil {
+			return id, err
+		}
+	}
+	devices, err := c.Devices(ctx)
+	return DeviceNamed(devices, name), err
 }
 
 // DeviceNamed returns the ID of the device that HOST.DEVICE means, or "".

@@ -1,0 +1,40 @@
+package wire
+
+import (
+	"slices"
+	"strings"
+
+	"rcd/model"
+)
+
+// DeviceQuery contains the parameters of GET /v1/devices. The zero value selects all devices.
+type DeviceQuery struct {
+	Slots  bool   // the slots for jobs without a GPU instead
+	Prefix string // of the ID
+	IDs    []string
+	Use    DeviceUse // "": any
+	Limit  int       // 0: none
+}
+
+// DeviceUse selects devices that are ready, have no job and are not drained.
+type DeviceUse string
+
+// The uses, as DeviceCounts counts them.
+const (
+	UseFree    DeviceUse = "free"
+	UseOutside DeviceUse = "outside" // by a process without a lease
+)
+
+// SelectsID reports whether a device in a response passes Slots, Prefix and IDs.
+func (q *DeviceQuery) SelectsID(id string) bool {
+	return (!q.Slots || model.IsSlot(id)) && strings.HasPrefix(id, q.Prefix) && (len(q.IDs) == 0 || slices.Contains(q.IDs, id))
+}
+
+// Selects reports whether a device passes all filters.
+func (q *DeviceQuery) Selects(d *DeviceView) bool {
+	if q.Use == "" {
+		return q.SelectsID(d.Device.ID)
+	}
+	unleased := d.Device.State == model.DeviceReady.String() && d.JobID == "" && d.Drain == nil
+	return unleased && (d.UsedOutside != "") == (q.Use == UseOutside) && q.SelectsID(d.Device.ID)
+}
