@@ -35,7 +35,7 @@ func Main() int {
 	closeInherited()
 	// Do the slow work that needs no order first.
 	catchSignals()
-	_ = codec.MustMarshal(order{})
+	prepareCodec()
 	conn := os.NewFile(agentFD, "agent")
 	dir, lock, err := awaitOrder(conn)
 	if err != nil {
@@ -54,6 +54,16 @@ func Main() int {
 		return 1
 	}
 	return 0
+}
+
+// prepareCodec makes the codec analyze the types that a start needs, which it does at their first
+// use.
+func prepareCodec() {
+	empty := codec.MustMarshal(struct{}{})
+	for _, v := range []any{new(order), new(extras), new(Limits)} {
+		_ = codec.Unmarshal(empty, v)
+	}
+	_, _ = codec.MustMarshal(processRecord{}), codec.MustMarshal(message{})
 }
 
 // reporter sends one message about the start to the agent that started the shim.
@@ -125,11 +135,8 @@ func hasBegun(dir string) (bool, error) {
 
 // prepare does everything that can fail before the job starts.
 func prepare(dir string, log *slog.Logger) (*supervisor, error) {
-	var o order
-	if err := readRecord(dir, specName, kindSpec, &o); err != nil {
-		return nil, err
-	}
-	if err := checkSpec(dir); err != nil {
+	o, err := readStrictOrder(dir)
+	if err != nil {
 		return nil, err
 	}
 	readExtras(dir, &o.Spec)

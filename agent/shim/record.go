@@ -127,18 +127,21 @@ func openRecord(kind uint16, data []byte) ([]byte, error) {
 // errNewerAgent means that the shim cannot run a job because its own program is older than the agent.
 var errNewerAgent = errors.New("the job has an option that the installed rcd does not support, because it is older than the running agent; restart the agent")
 
-// checkSpec returns errNewerAgent if the spec in a job's directory has a field that this build does not
-// have. Without this check, the job would run without the option.
-func checkSpec(dir string) error {
-	data, err := os.ReadFile(filepath.Join(dir, specName))
-	if err != nil {
-		return fmt.Errorf("read record: %w", err)
+// readStrictOrder reads the spec in a job's directory. It returns errNewerAgent if that has a field that
+// this build does not have. Without this check, the job would run without the option.
+func readStrictOrder(dir string) (order, error) {
+	var body codec.RawMessage
+	var o order
+	if err := readRecord(dir, specName, kindSpec, &body); err != nil {
+		return order{}, err
 	}
-	body, err := openRecord(kindSpec, data)
-	if err == nil && codec.Unmarshal(body, new(order)) != nil {
-		err = errNewerAgent
+	if codec.Unmarshal(body, &o) == nil {
+		return o, nil
 	}
-	return err
+	if err := codec.UnmarshalKnown(body, new(order)); err != nil {
+		return order{}, &CorruptError{File: filepath.Join(dir, specName), Err: err}
+	}
+	return order{}, errNewerAgent
 }
 
 // readRecord reads a record of a job's directory into v. os.ErrNotExist if there is none, a
