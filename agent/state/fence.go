@@ -148,21 +148,72 @@ func (f Fence) Raised(devices []string, c Claim) Fence {
 	return next
 }
 
+// beginning is a call of Begin.
+type beginning struct {
+	devices []string
+	claim   Claim
+
+	done    chan struct{} // closed when the following fields are set
+	verdict Verdict
+	err     error
+}
+
 // Begin records that a claim begins on devices, if the fence is open. With
-// FenceOpen and no error only this caller may start it.
+// FenceOpen and no error only this caller may start it. Concurrent calls share a write, and other
+// methods see a claim only when it is on disk.
 func (s *Store) Begin(devices []string, c Claim) (Verdict, error) {
+	b := &beginning{devices: devices, claim: c, done: make(chan struct{})}
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if v := s.fence.Check(devices, c); v != FenceOpen {
-		return v, nil
+	s.waiting = append(s.waiting, b)
+	s.mu.Unlock()
+	select {
+	case <-b.done:
+	case s.writing <- struct{}{}:
+		s.beginWaiting()
+		<-s.writing
 	}
-	next := s.fence.Raised(devices, c)
-	next.BeginBoot = s.boot
-	if err := s.writeFence(next); err != nil {
-		return FenceOpen, err
+	return b.verdict, b.err
+}
+
+// beginWaiting executes all waiting calls of Begin in their order, with one write. The caller holds writing.
+func (s *Store) beginWaiting() {
+	s.mu.Lock()
+	calls, before := s.waiting, s.fence
+	s.waiting = nil
+	s.mu.Unlock()
+	next, raised := before, false
+	for _, b := range calls {
+		if b.verdict = next.Check(b.devices, b.claim); b.verdict == FenceOpen {
+			next, raised = next.Raised(b.devices, b.claim), true
+		}
 	}
-	s.fence = next
-	return FenceOpen, nil
+	var err error
+	if raised {
+		next.BeginBoot = s.boot
+		if err = s.writeFence(next); err == nil {
+			s.mu.Lock()
+			next.Marks = s.fence.Marks // they may have changed during the write
+			s.fence = next
+			s.mu.Unlock()
+		}
+	}
+	for _, b := range calls {
+		// A claim that was not written has not begun, so it is no reason to refuse another one.
+		if err != nil && before.Check(b.devices, b.claim) == FenceOpen {
+			b.verdict, b.err = FenceOpen, err
+		}
+		close(b.done)
+	}
+}
+
+// lockFence acquires writing and mu.
+func (s *Store) lockFence() (unlock func()) {
+	s.writing <- struct{}{}
+	s.mu.Lock()
+	return func() {
+		s.mu.Unlock()
+		<-s.writing
+	}
 }
 
 // BegunBeforeRestart reports whether a job may have begun before the last restart of the host. Its
@@ -190,8 +241,7 @@ func (s *Store) BegunBeforeRestart(lease, job uint64) bool {
 // Raise is Begin for what is known to have begun. After an error the fence is
 // that high for as long as this process runs.
 func (s *Store) Raise(devices []string, c Claim) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockFence()()
 	next := s.fence
 	for _, d := range devices {
 		if next.Begun[d] < c.Lease { // a job inside has begun only after its lease
@@ -213,8 +263,7 @@ func (s *Store) Raise(devices []string, c Claim) error {
 // hold, even if the fence does not have it. After an error the fence is that low for as
 // long as this process runs, or until something begins.
 func (s *Store) Lower(lease, job uint64, inside bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockFence()()
 	next, changed := s.fence.Lowered(lease, job, inside)
 	if !changed {
 		return nil
@@ -240,7 +289,7 @@ func (f Fence) Lowered(lease, job uint64, inside bool) (next Fence, changed bool
 	return next, changed
 }
 
-// writeFence writes a fence to disk. The caller holds mu.
+// writeFence writes a fence to disk. The caller holds writing.
 func (s *Store) writeFence(f Fence) error {
 	if err := record.Write(filepath.Join(s.dir, FenceFile), kindFence, f); err != nil {
 		return fmt.Errorf("write fence: %w", err)

@@ -21,9 +21,10 @@ func (s *Store) AddMark(mark string) {
 // RemoveMark removes the mark of a job whose processes are known to be gone. It is
 // written with the next change: a mark too many costs only one more search.
 func (s *Store) RemoveMark(mark string) {
+	gone := proc.MarkID(mark)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fence.Marks = slices.DeleteFunc(slices.Clone(s.fence.Marks), func(id string) bool { return id == proc.MarkID(mark) })
+	s.fence.Marks = slices.DeleteFunc(slices.Clone(s.fence.Marks), func(id string) bool { return id == gone })
 }
 
 // Marks returns the marks of the jobs that may have left processes, by proc.MarkID. Unless
@@ -38,8 +39,7 @@ func (s *Store) Marks() (marks []string, complete bool) {
 // UpdateMarks stores the result of a search through all processes, after which Marks
 // is complete: the marks in gone have no process, those in found have one.
 func (s *Store) UpdateMarks(boot string, gone, found []string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockFence()()
 	next := s.fence.clone()
 	next.Boot = boot
 	next.Marks = slices.DeleteFunc(slices.Clone(next.Marks), func(id string) bool { return slices.Contains(gone, id) })

@@ -49,8 +49,13 @@ type Store struct {
 	dir  string
 	boot string // boot ID of the host
 
-	mu      sync.Mutex // guards what follows, and the files
+	// writing has an element while the fence is checked, changed and written. It is acquired before mu.
+	// Only marks change without it.
+	writing chan struct{}
+
+	mu      sync.Mutex // guards what follows, and the other files
 	fence   Fence
+	waiting []*beginning // for the next write of the fence
 	cluster Cluster
 	faults  faults
 	found   map[string]foundFault // by device
@@ -60,7 +65,7 @@ type Store struct {
 // problems: the host must still get its jobs. With fenceLost the caller must raise the fence for
 // the jobs that have a record. boot is the boot ID of the host.
 func Open(dir, boot string) (s *Store, fenceLost bool, problems []error, err error) {
-	s = &Store{dir: dir, boot: boot, found: map[string]foundFault{}}
+	s = &Store{dir: dir, boot: boot, writing: make(chan struct{}, 1), found: map[string]foundFault{}}
 	for _, file := range []struct {
 		name string
 		kind uint16
