@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -83,9 +84,9 @@ func (a *agent) addMaster(j *job, start wire.StartJob, env map[string]string) er
 func (a *agent) reservePort(j *job) (uint32, error) {
 	limits, _ := os.ReadFile(portRangeFile)
 	ports := portsOutside(string(limits))
-	first := rand.IntN(len(ports)) // another agent on this machine does not know the ports of this one
-	for i := range ports {
-		port := ports[(first+i)%len(ports)]
+	first := rand.N(ports.count()) // another agent on this machine does not know the ports of this one
+	for i := range ports.count() {
+		port := ports.at((first + i) % ports.count())
 		if a.setPort(j, port) && canListen(port) {
 			return port, nil
 		}
@@ -106,27 +107,36 @@ func (a *agent) setPort(j *job, port uint32) bool {
 	return true
 }
 
+// portSet is the lowest and the highest ports for jobs, by their numbers.
+type portSet struct{ lowest, highest uint32 }
+
+func (p portSet) count() uint32 { return p.lowest + p.highest }
+
+// at returns the port with an index below count, in ascending order.
+func (p portSet) at(i uint32) uint32 {
+	if i < p.lowest {
+		return firstPort + i
+	}
+	return lastPort + 1 - (p.count() - i)
+}
+
 // portsOutside returns the ports for jobs that are not in a range such as "32768 60999", from which any
 // process may get one at any time. If the range includes all ports for jobs, it returns them.
-func portsOutside(limits string) []uint32 {
+func portsOutside(limits string) portSet {
 	var low, high uint32
 	_, _ = fmt.Sscan(limits, &low, &high) // without limits, all ports are outside
-	var all, outside []uint32
-	for port := uint32(firstPort); port <= lastPort; port++ {
-		all = append(all, port)
-		if port < low || port > high {
-			outside = append(outside, port)
-		}
+	low, high = max(low, firstPort), min(high, lastPort)
+	if low > high || low == firstPort && high == lastPort {
+		return portSet{lowest: lastPort - firstPort + 1}
 	}
-	if len(outside) == 0 {
-		return all
-	}
-	return outside
+	return portSet{lowest: low - firstPort, highest: lastPort - high}
 }
 
 // canListen reports whether no process listens on a TCP port of any address.
 func canListen(port uint32) bool {
-	l, err := net.Listen("tcp", ":"+strconv.Itoa(int(port)))
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // the default needs a second socket in the kernel
+	l, err := config.Listen(context.Background(), "tcp", ":"+strconv.Itoa(int(port)))
 	if err == nil {
 		l.Close()
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -76,11 +77,22 @@ func TestPortsForJobsAreFree(t *testing.T) {
 	if port := uint32(l.Addr().(*net.TCPAddr).Port); canListen(port) {
 		t.Errorf("port %d is in use", port)
 	}
-	for limits, want := range map[string][2]uint32{
-		"": {20000, 29999}, "32768\t60999\n": {20000, 29999}, "25000 65535": {20000, 24999}, "1024 27000": {27001, 29999}, "1024 65535": {20000, 29999},
+	for limits, excluded := range map[string][2]uint32{
+		"": {}, "32768\t60999\n": {}, "1024 4999": {}, "1024 65535": {}, "20000 29999": {},
+		"25000 65535": {25000, 29999}, "1024 27000": {20000, 27000}, "20001 29998": {20001, 29998}, "25000 25000": {25000, 25000},
 	} {
-		if ports := portsOutside(limits); ports[0] != want[0] || ports[len(ports)-1] != want[1] {
-			t.Errorf("outside %q: %d to %d, want %v", limits, ports[0], ports[len(ports)-1], want)
+		var got, want []uint32
+		for port := uint32(20000); port <= 29999; port++ {
+			if port < excluded[0] || port > excluded[1] {
+				want = append(want, port)
+			}
+		}
+		ports := portsOutside(limits)
+		for i := range ports.count() {
+			got = append(got, ports.at(i))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("outside %q: %+v, want all but %v", limits, ports, excluded)
 		}
 	}
 }
