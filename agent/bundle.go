@@ -71,7 +71,11 @@ func (a *agent) unpackBundle(j *job, start *wire.StartJob, as config.Account) er
 		return nil
 	}
 	defer func() {
-		a.wakeFiles()
+		if start.Retries > start.Attempt {
+			a.wakeFiles() // syncs the files for the next attempt
+		} else {
+			a.janitor.wake()
+		}
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		j.unpacking = false

@@ -238,17 +238,21 @@ func (a *agent) Acked(ack wire.OutcomeAck) {
 		return
 	}
 	j.state = jobReported
+	a.janitor.index(j.key) // first, so that a stream always finds the job
 	delete(a.jobs, j.key)
 	a.notify()
 	a.mu.Unlock()
-	if j.handle != nil {
-		j.handle.Close()
-	}
 	a.at(atAckReceived)
 	// Not synced: if a power cut removes the mark, the outcome is only reported again.
 	if err := os.WriteFile(filepath.Join(j.dir, ackedFile), nil, 0o600); err != nil {
 		a.log.Warn("failed to mark a job as acked", "job", ack.Job, "err", err)
 	}
 	a.at(atAckMarked)
-	a.janitor.wake()
+	a.wait.Go(func() { // the next order must not wait for the exit of the shim
+		if j.handle != nil {
+			j.handle.Close()
+		}
+		a.janitor.add(j.key)
+		a.janitor.wake()
+	})
 }

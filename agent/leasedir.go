@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/shim"
@@ -186,10 +188,20 @@ func (a *agent) leaveLeaseDir(j *job) {
 		return
 	}
 	a.wait.Go(func() {
-		if err := os.RemoveAll(dir); err != nil {
+		if err := removeLeaseDir(dir); err != nil {
 			a.log.Warn("failed to remove the directory of a lease", "job", j.job, "err", err)
 		}
 	})
+}
+
+// removeLeaseDir is os.RemoveAll that lists nothing if the directory was not used, as by most jobs.
+func removeLeaseDir(dir string) error {
+	// Another user may have created a link with its name, see openLeaseDir.
+	if fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err == nil {
+		_ = unix.Unlinkat(fd, "run", unix.AT_REMOVEDIR)
+		_ = unix.Close(fd)
+	}
+	return os.RemoveAll(dir)
 }
 
 // continues reports whether the processes of a job have not ended. The caller holds mu.

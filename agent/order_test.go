@@ -218,6 +218,7 @@ func TestARecordThatIsBeingReadIsKept(t *testing.T) {
 		a.awaitOutcome(t, key{n + 1, n + 1})
 		a.Acked(wire.OutcomeAck{Job: n + 1, Lease: n + 1})
 	}
+	await.True(t, "histories of the GPUs written", func() bool { a.janitor.mu.Lock(); defer a.janitor.mu.Unlock(); return len(a.janitor.held) == 0 })
 	k, release := a.janitor.holdLatest(1)
 	if release == nil || k != (key{1, 1}) {
 		t.Fatalf("held %v", k)
