@@ -386,3 +386,28 @@ func TestEachAckedHeartbeatCountsAsAMessageOfTheLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestEachChangeAfterAQuietTimeIsSent(t *testing.T) {
+	held := wire.Facts{
+		Labels: []model.DeviceLabels{{Name: "gpu0", Labels: []model.KV{{Key: "vram", Value: "80G"}}}},
+		Sheets: []model.SheetText{{Body: "old"}},
+	}
+	var b FactBook
+	b.Start(held, held.Digest())
+	for name, change := range map[string]func(){
+		"a value":       func() { held.Labels[0].Labels[0].Value = "40G" },
+		"a device":      func() { held.Labels[0].Name = "gpu1" },
+		"a sheet":       func() { held.Sheets[0].Body = "new" },
+		"a new session": func() { b.Start(held, nil) },
+	} {
+		for range 2 {
+			if msg := b.Next(held, time.Time{}); msg != nil {
+				t.Fatalf("sent %+v without a change", msg)
+			}
+		}
+		change()
+		if msg := b.Next(held, time.Time{}); msg == nil || !b.Acked(msg.Seq) {
+			t.Fatalf("%s is not sent", name)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package session
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"rcd/internal/codec"
@@ -25,6 +26,7 @@ type factKey struct {
 type FactBook struct {
 	confirmed map[factKey]string // acknowledged by the leader
 	sent      map[factKey]string // in the unacknowledged message; may be nil
+	settled   *wire.Facts        // facts that are all confirmed; may be nil
 	seq       uint64
 	at        time.Time // when it was sent
 }
@@ -32,7 +34,7 @@ type FactBook struct {
 // Start starts a session. If the digest of the leader matches the facts of the host, nothing needs
 // to be sent.
 func (b *FactBook) Start(held wire.Facts, digest []byte) {
-	b.confirmed, b.sent = map[factKey]string{}, nil
+	b.confirmed, b.sent, b.settled = map[factKey]string{}, nil, nil
 	if bytes.Equal(held.Digest(), digest) {
 		for _, item := range items(held) {
 			b.confirmed[item.key] = item.text
@@ -46,6 +48,10 @@ func (b *FactBook) Next(held wire.Facts, now time.Time) *wire.Facts {
 	if b.confirmed == nil || b.sent != nil && now.Sub(b.at) < resendInterval {
 		return nil
 	}
+	if b.settled != nil && sameFacts(*b.settled, held) {
+		return nil // the usual case, after each change of a job
+	}
+	b.settled = nil
 	var out wire.Facts
 	sent := map[factKey]string{}
 	size := 0
@@ -68,6 +74,7 @@ func (b *FactBook) Next(held wire.Facts, now time.Time) *wire.Facts {
 		}
 	}
 	if b.sent = nil; len(sent) == 0 {
+		b.settled = cloneFacts(held)
 		return nil
 	}
 	b.seq++
@@ -85,6 +92,20 @@ func (b *FactBook) Acked(seq uint64) bool {
 	}
 	b.sent = nil
 	return true
+}
+
+func sameFacts(a, b wire.Facts) bool {
+	return slices.Equal(a.Sheets, b.Sheets) && slices.EqualFunc(a.Labels, b.Labels, func(x, y model.DeviceLabels) bool {
+		return x.Name == y.Name && slices.Equal(x.Labels, y.Labels)
+	})
+}
+
+func cloneFacts(f wire.Facts) *wire.Facts {
+	f.Labels, f.Sheets = slices.Clone(f.Labels), slices.Clone(f.Sheets)
+	for i := range f.Labels {
+		f.Labels[i].Labels = slices.Clone(f.Labels[i].Labels)
+	}
+	return &f
 }
 
 func sheetBytes(f wire.Facts) (n int) {

@@ -36,6 +36,7 @@ type Store struct {
 	mu      sync.Mutex // guards what follows
 	sources []*sourceState
 	labels  map[string]map[string]string // as published, by device; nil before there are any
+	lists   map[string][]model.KV        // labels, sorted by key
 	bodies  map[string]string            // sheets by device, "" is the host; missing: not readable
 	noticed map[string]string            // the last logged notice about each sheet
 	excess  bool                         // a device has more labels than are published
@@ -129,7 +130,10 @@ func (s *Store) publishIfChanged() {
 	case maps.EqualFunc(s.labels, next, maps.Equal[map[string]string, map[string]string]):
 		return
 	}
-	s.labels = next
+	s.labels, s.lists = next, make(map[string][]model.KV, len(next))
+	for device, labels := range next {
+		s.lists[device] = List(labels)
+	}
 	s.changed()
 }
 
@@ -176,7 +180,7 @@ func (s *Store) Facts() wire.Facts {
 	var f wire.Facts
 	for _, device := range s.devices {
 		if s.labels != nil {
-			f.Labels = append(f.Labels, model.DeviceLabels{Name: device, Labels: List(s.labels[device])})
+			f.Labels = append(f.Labels, model.DeviceLabels{Name: device, Labels: s.list(device)})
 		}
 	}
 	for _, name := range slices.Concat([]string{""}, s.devices) {
@@ -195,8 +199,11 @@ func (s *Store) Detected(device string) []model.KV {
 	if s.labels == nil {
 		return nil
 	}
-	return List(s.labels[device])
+	return s.list(device)
 }
+
+// list returns a copy of the published labels of a device, never nil. The caller holds mu.
+func (s *Store) list(device string) []model.KV { return append([]model.KV{}, s.lists[device]...) }
 
 // List returns labels sorted by key.
 func List(labels map[string]string) []model.KV {
