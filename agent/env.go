@@ -88,6 +88,9 @@ func baseEnvironment(as config.Account, cancel <-chan struct{}) (map[string]stri
 		env["USER"], env["LOGNAME"] = as.Name, as.Name
 	}
 	tmp := env["TMPDIR"]
+	if tmp == "" {
+		return env, nil
+	}
 	err := proc.Respond("TMPDIR "+tmp, script.FileTimeout, cancel, func() error { return as.Access(unix.W_OK, tmp) })
 	if errors.Is(err, proc.ErrNoResponse) {
 		return nil, err

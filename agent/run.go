@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"rcd/agent/config"
@@ -275,7 +276,7 @@ func (a *agent) recordBegin(j *job) error {
 	raised := make(chan state.Verdict, 1)
 	err := proc.Respond("data directory "+a.config.DataDir, diskTimeout, nil, func() error {
 		a.state.AddMark(j.mark)
-		verdict, err := a.raise(j)
+		verdict, err := a.raiseDuring(j, shim.Prepare)
 		raised <- verdict
 		return err
 	})
@@ -291,13 +292,19 @@ func (a *agent) recordBegin(j *job) error {
 }
 
 // raise raises the fence of a job's devices. The directory is created first: if the agent dies in
-// between, the next agent finds an empty directory, which means that the job has not started. Only
+// between, the next agent finds one without a spec, which means that the job has not started. Only
 // the fence is synced, see BegunBeforeRestart.
-func (a *agent) raise(j *job) (state.Verdict, error) {
+func (a *agent) raise(j *job) (state.Verdict, error) { return a.raiseDuring(j, func(string) {}) }
+
+// raiseDuring is raise that calls prepare for the directory of the job while the fence waits for the disk.
+func (a *agent) raiseDuring(j *job, prepare func(dir string)) (state.Verdict, error) {
 	if err := os.MkdirAll(j.dir, 0o700); err != nil {
 		return state.FenceOpen, err
 	}
 	a.at(atDirMade)
+	var preparing sync.WaitGroup
+	defer preparing.Wait()
+	preparing.Go(func() { prepare(j.dir) })
 	return a.state.Begin(j.claim())
 }
 
@@ -330,7 +337,7 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	if err != nil {
 		return a.notLaunched(j, err, shim.OriginOf(err))
 	}
-	a.health.Began(j.devices, h.Tree().Since)
+	a.health.Began(j.devices, h.Since())
 	if j.hold != 0 {
 		a.listing.Lock()
 		defer a.listing.Unlock()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,6 +50,26 @@ func Alive(id ID) bool {
 func Exists(id ID) bool {
 	now, err := Identify(id.PID)
 	return err == nil && !id.Zero() && now == id
+}
+
+// AwaitExit waits until the process has ended, at most until the deadline. It returns immediately if
+// the kernel has no pidfds, so the caller must check the process afterwards.
+func AwaitExit(id ID, deadline time.Time) {
+	fd, err := unix.PidfdOpen(id.PID, 0)
+	if err != nil {
+		return
+	}
+	_ = unix.SetNonblock(fd, true) // else the deadline cannot be set
+	file := os.NewFile(uintptr(fd), "pidfd")
+	defer func() { _ = file.Close() }()
+	ended := func(fd uintptr) bool {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		return n != 0 || err != nil
+	}
+	raw, err := file.SyscallConn()
+	if err == nil && !ended(uintptr(fd)) && Exists(id) && file.SetReadDeadline(deadline) == nil {
+		_ = raw.Read(ended)
+	}
 }
 
 // BootID returns the boot ID of the kernel, which changes with each boot of the host.

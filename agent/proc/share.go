@@ -2,7 +2,6 @@ package proc
 
 import (
 	"math"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -164,8 +163,25 @@ func numberPair(text, separator string) (a, b int, ok bool) {
 
 // textIn returns the content of a file of the kernel, "" if it cannot be read.
 func textIn(path string) string {
-	raw, _ := os.ReadFile(path)
-	return strings.TrimSpace(string(raw))
+	// os.ReadFile needs twice the system calls, and each job reads dozens of these files.
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	for err == unix.EINTR {
+		fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	}
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = unix.Close(fd) }()
+	var text strings.Builder
+	var chunk [2048]byte
+	for {
+		switch n, err := unix.Read(fd, chunk[:]); {
+		case n > 0:
+			text.Write(chunk[:n])
+		case err != unix.EINTR:
+			return strings.TrimSpace(text.String())
+		}
+	}
 }
 
 // limitIn returns the number in a file; the highest number for "max" or without the file.

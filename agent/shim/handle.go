@@ -98,6 +98,13 @@ func (h *Handle) Tree() proc.Target {
 	return proc.Target{Root: h.status.Job, Above: h.shim, Marks: h.order.marks(), Since: h.shim.Start, Cgroup: cgroup}
 }
 
+// Since is Tree().Since, without reading a file.
+func (h *Handle) Since() uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.shim.Start
+}
+
 // Wait returns the status when it differs from since. During output it changes at most every 5 ms.
 // For an ended job it returns immediately. The only error is that of ctx.
 func (h *Handle) Wait(ctx context.Context, since Status) (Status, error) {
@@ -362,7 +369,9 @@ func (h *Handle) reap() {
 	h.mu.Lock()
 	shim := h.shim
 	h.mu.Unlock()
-	for deadline := time.Now().Add(shimExit); proc.Exists(shim) && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	deadline := time.Now().Add(shimExit)
+	proc.AwaitExit(shim, deadline)
+	for ; proc.Exists(shim) && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		pid, err := unix.Wait4(shim.PID, nil, unix.WNOHANG, nil)
 		if pid == shim.PID {
 			return

@@ -36,6 +36,9 @@ func reserveSpace(dir string) error {
 // reserveFile creates a file of that size unless it exists. It is linked to its name when it is
 // complete, because a rename could replace a file that is being written.
 func reserveFile(path string, size int64) error {
+	if unix.Access(path, unix.F_OK) == nil {
+		return nil
+	}
 	temp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
 	if err != nil {
 		return err

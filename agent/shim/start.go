@@ -82,13 +82,17 @@ func Start(cfg Config) (*Handle, error) {
 	if err := spec.check(); err != nil {
 		return nil, err
 	}
+	_, err := os.Stat(filepath.Join(cfg.Dir, specName))
+	repeated := !errors.Is(err, os.ErrNotExist)
 	o, err := place(cfg.Dir, spec, cmp.Or(cfg.Mark, rand.Text()))
 	if err != nil {
 		return nil, err
 	}
 	cfg.step(SpecWritten)
-	if h, err := Adopt(cfg.Dir, cfg.Log); !errors.Is(err, ErrNotBegun) {
-		return h, err
+	if repeated { // else spawn finds a job that a concurrent call has started
+		if h, err := Adopt(cfg.Dir, cfg.Log); !errors.Is(err, ErrNotBegun) {
+			return h, err
+		}
 	}
 	status, id, err := spawn(cfg)
 	if err != nil {
@@ -111,6 +115,17 @@ func Start(cfg Config) (*Handle, error) {
 	}
 	h.begin()
 	return h, nil
+}
+
+// Prepare creates the files of a new job that do not depend on its spec, so that Start has less to
+// do. The directory must exist, and still holds no job afterwards. Start repeats what has failed.
+func Prepare(dir string) {
+	if reserveSpace(dir) != nil {
+		return
+	}
+	for _, name := range []string{lockName, logName} {
+		_ = unix.Mknod(filepath.Join(dir, name), unix.S_IFREG|0o600, 0)
+	}
 }
 
 // Load returns the spec in a job's directory. ErrNoJob, or a CorruptError.
