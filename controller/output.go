@@ -447,6 +447,9 @@ func (c *Controller) Copy(ctx context.Context, r api.CopyRequest) (api.CopySourc
 	if store == nil {
 		return nil, fmt.Errorf("copy of %s: %w", model.JobID(r.Job), copies.ErrNone)
 	}
+	if r.Follow && row != nil && c.hub.Attached(row.Host) {
+		c.copier.Await(ctx, row, r.Offset)
+	}
 	// A damaged copy has more than one with gaps.
 	if state, ok := store.State(r.Job); r.Whole && !(ok && (state.Complete || state.Damaged) && !state.Gaps) {
 		return nil, fmt.Errorf("whole copy of %s: %w", model.JobID(r.Job), copies.ErrNone)

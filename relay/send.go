@@ -100,6 +100,7 @@ func Send(ctx context.Context, conn Conn, from int64, source Source, opts SendOp
 type sender struct {
 	link   *link
 	opts   SendOptions
+	flush  func() error // sends buffered frames; nil if link has no buffer
 	buf    []byte
 	broken bool // a write failed, so the reader may have received a partial frame
 }
@@ -128,6 +129,13 @@ func (s *sender) pump(ctx context.Context, g *gather) error {
 		}
 		if err != nil {
 			return err
+		}
+		if s.flush == nil {
+			continue
+		}
+		if err := s.flush(); err != nil {
+			s.broken = true
+			return s.gone(err)
 		}
 	}
 }

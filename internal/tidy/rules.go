@@ -51,7 +51,7 @@ var owners = map[string][]string{
 	"github.com/alecthomas/kong":               {"cmd/rc", "cmd/rc/internal/help", "cmd/rcd", "internal/typedflag"},
 	"github.com/fxamacker/cbor/v2":             {"internal/codec"},
 	"github.com/tidwall/btree":                 {"fsm", "scheduler"},
-	"golang.org/x/sync":                        {"controller", "controller/internal/copying", "controller/internal/bundling", "agent/internal/workdir", "raftnode"},
+	"golang.org/x/sync":                        {"controller", "controller/internal/bundling", "agent/internal/workdir", "raftnode"},
 	"github.com/google/uuid":                   {"internal/ident"},
 	"github.com/git-pkgs/gitignore":            {"internal/worktree"},
 	"github.com/goccy/go-yaml":                 {"internal/yamlconf"},

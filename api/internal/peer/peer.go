@@ -42,6 +42,9 @@ const (
 
 	// peerDeadline limits a request whose context has no deadline.
 	peerDeadline = 5 * time.Second
+
+	// maxIdle limits the idle connections to one controller, except those for copies.
+	maxIdle = 64
 )
 
 // Server is what the routes need from the HTTP API, so that they have its limits and responses.
@@ -122,32 +125,40 @@ func (c *Client) Close() {
 	defer c.mu.Unlock()
 	for _, p := range c.peers {
 		p.transport.CloseIdleConnections()
+		p.copies.CloseIdleConnections()
 	}
 }
 
 // To returns the round tripper for one controller, for api.Backend.Forward. After an error other than
 // ErrNotSent, the request may have arrived. A request with an Idempotency-Key may be sent twice if
 // an idle connection was already closed.
-func (c *Client) To(nodeID string) http.RoundTripper {
+func (c *Client) To(nodeID string) http.RoundTripper { return c.peer(nodeID) }
+
+func (c *Client) peer(nodeID string) *peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[nodeID]
 	if p == nil {
-		p = &peer{transport: &http.Transport{
-			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return c.dial(ctx, nodeID)
-			},
-			MaxIdleConnsPerHost: 64,
-			IdleConnTimeout:     90 * time.Second,
-			DisableCompression:  true,
-		}}
+		dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, nodeID) }
+		p = &peer{transport: newTransport(dial, maxIdle), copies: newTransport(limitDials(dial), maxIdleCopies)}
 		c.peers[nodeID] = p
 	}
 	return p
 }
 
 // peer contains the connections to one controller.
-type peer struct{ transport *http.Transport }
+type peer struct {
+	transport *http.Transport
+	// copies has connections of its own, so that no other request waits for a handshake because of them.
+	copies *http.Transport
+}
+
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// newTransport returns a transport that keeps this many idle connections.
+func newTransport(dial dialFunc, idle int) *http.Transport {
+	return &http.Transport{DialContext: dial, MaxIdleConnsPerHost: idle, IdleConnTimeout: 90 * time.Second, DisableCompression: true}
+}
 
 // RoundTrip sends the request. It returns ErrNotSent only if there was no connection, although
 // other errors may also mean that nothing was sent.
@@ -301,83 +312,4 @@ func RefusedBy(resp *http.Response) error {
 		return raftnode.ErrOutcomeUnknown
 	}
 	return nil
-}
-
-// CopyRequest requests a controller's own copy of the output of a job.
-type CopyRequest struct {
-	Job, Lease uint64
-	Offset     int64
-	// Follow waits for more while the copy is being written.
-	Follow bool
-	// Whole rejects a copy that is incomplete or has gaps.
-	Whole bool
-}
-
-// CopySource is an open copy. Its End is Complete if the copy is complete.
-type CopySource interface {
-	relay.Source
-	// Close releases it. Call it after the last call of Next.
-	Close()
-}
-
-func (c CopyRequest) query() url.Values {
-	return url.Values{
-		"job": {strconv.FormatUint(c.Job, 10)}, "lease": {strconv.FormatUint(c.Lease, 10)},
-		"offset": {strconv.FormatInt(c.Offset, 10)}, "follow": {strconv.FormatBool(c.Follow)},
-		"whole": {strconv.FormatBool(c.Whole)},
-	}
-}
-
-func copyRequest(q url.Values) (c CopyRequest, err error) {
-	if c.Job, err = strconv.ParseUint(q.Get("job"), 10, 64); err != nil {
-		return c, fmt.Errorf("job: %w", err)
-	}
-	if c.Lease, err = strconv.ParseUint(q.Get("lease"), 10, 64); err != nil {
-		return c, fmt.Errorf("lease: %w", err)
-	}
-	if c.Offset, err = strconv.ParseInt(q.Get("offset"), 10, 64); err != nil || c.Offset < 0 {
-		return c, fmt.Errorf("offset: %q is not a valid offset", q.Get("offset"))
-	}
-	c.Follow, c.Whole = q.Get("follow") == "true", q.Get("whole") == "true"
-	return c, nil
-}
-
-// copyStream serves the local copy of an output to another controller.
-func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		want, err := copyRequest(r.URL.Query())
-		if err != nil {
-			return s.Refuse(wire.CodeBadRequest, "%v", err)
-		}
-		source, err := internal.Copy(r.Context(), want)
-		if err != nil {
-			return s.Refuse(wire.CodeNotFound, "controller %s has no such copy; use another controller", nodeID)
-		}
-		defer source.Close() // after Send, which does not use it any more
-		conn, err := s.Upgrade(w, r)
-		if err != nil {
-			return err
-		}
-		if err := relay.Send(r.Context(), conn, want.Offset, source, relay.SendOptions{}); err != nil {
-			logger.Debug("copy ended early", "job", model.JobID(want.Job), "err", err)
-		}
-		return nil
-	}
-}
-
-// Copy opens a stream from a controller's own copy of an output, for relay.Receive. ctx limits only
-// the opening. It returns an error if the controller has no copy.
-func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
-	r, err := http.NewRequest(http.MethodGet, peerURL+pathCopy+"?"+want.query().Encode(), nil)
-	if err != nil {
-		return nil, fmt.Errorf("request to %s: %w", nodeID, err)
-	}
-	conn, resp, err := relay.DialUpgrade(ctx, r, func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, nodeID) })
-	if resp != nil && err != nil {
-		resp.Body.Close()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("request copy from %s: %w", nodeID, err)
-	}
-	return conn, nil
 }

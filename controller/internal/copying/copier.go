@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"rcd/api"
 	"rcd/controller/copies"
 	"rcd/fsm"
@@ -28,7 +26,10 @@ const copiesDir = "output"
 
 // Limits and intervals of copying.
 const (
-	maxCopying    = 64                     // concurrent copies; each connection needs about 150 KB
+	maxCopying    = 64                     // concurrent copies of running jobs; each connection needs about 150 KB
+	maxFinishing  = 32                     // concurrent copies of ended jobs
+	maxRetries    = 50                     // attempts a second that follow one without progress, for running and for ended jobs
+	copyAwait     = time.Second            // how long the request of a follower waits for the copy of the leader
 	copyTurn      = 5 * time.Second        // time slice for one output while others wait
 	copyTick      = time.Second            // interval of checks for new work
 	copyCleanup   = time.Minute            // interval of checks for pruned jobs and damaged copies
@@ -37,10 +38,10 @@ const (
 	copyFirst     = 100 * time.Millisecond // first pause after an attempt, doubled each time without progress
 	copyLast      = 5 * time.Second        // maximum pause
 	copyTries     = 10                     // attempts without progress after the end of a job
-	maxCopyTasks  = 4096                   // outputs with a goroutine
+	maxCopyTasks  = 1 << 15                // outputs with a goroutine; each running job has one
 
-	// maxResumed is the number of ended jobs whose copies start in one copyTick. Each copy needs a new
-	// connection. Without a limit, a new controller opened 700 a second, and reads took 80 ms instead of 2 ms.
+	// maxResumed is the number of ended jobs whose copies start in one copyTick. Without a limit, the
+	// copies of a new controller slow down the reads of the leader.
 	maxResumed = 100
 )
 
@@ -100,15 +101,15 @@ type Copier struct {
 	// store is nil until the cluster ID is known and the directory was read.
 	store   atomic.Pointer[copies.Store]
 	pace    pace
-	slots   *semaphore.Weighted
-	waiting atomic.Int64           // number of outputs that wait for a slot
+	running *lane
+	ended   *lane
 	refused atomic.Pointer[string] // why the store rejected data since the last check
 	pending atomic.Int64           // see countPending
 
-	mu    sync.Mutex               // guards the fields below
-	tasks map[uint64]chan struct{} // by job; the channel receives when the job has changed
-	hosts map[string]bool          // hosts that have returned since the last check
-	below uint64                   // all jobs with a smaller number are to be checked
+	mu    sync.Mutex      // guards the fields below
+	tasks map[uint64]task // by job
+	hosts map[string]bool // hosts that have returned since the last check
+	below uint64          // all jobs with a smaller number are to be checked
 
 	// Owned by Run.
 	backlog     []uint64 // ended jobs whose copies wait for their start, in order
@@ -118,12 +119,19 @@ type Copier struct {
 	lastRefused time.Time // last time when there was a reason
 }
 
+// task is the goroutine that copies one output.
+type task struct {
+	changed chan struct{} // receives when the job has changed
+	done    chan struct{} // closed when the task is removed
+}
+
 // New returns a Copier, which copies nothing until Run is called.
 func New(c Controller, config Config) *Copier {
 	k := &Copier{
 		c: c, node: config.NodeID, dir: filepath.Join(config.DataDir, copiesDir),
 		perJob: config.PerJob, disk: config.Disk, log: config.Logger, inBacklog: map[uint64]bool{},
-		slots: semaphore.NewWeighted(maxCopying), tasks: map[uint64]chan struct{}{}, hosts: map[string]bool{}, below: math.MaxUint64,
+		running: newLane(maxCopying), ended: newLane(maxFinishing),
+		tasks: map[uint64]task{}, hosts: map[string]bool{}, below: math.MaxUint64,
 	}
 	k.SetLimit(config.Limit)
 	return k
@@ -369,9 +377,9 @@ func needsCopy(store *copies.Store, row *model.Job) bool {
 func (k *Copier) start(job uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if changed := k.tasks[job]; changed != nil {
+	if t, ok := k.tasks[job]; ok {
 		select {
-		case changed <- struct{}{}:
+		case t.changed <- struct{}{}:
 		default:
 		}
 		return true
@@ -382,7 +390,7 @@ func (k *Copier) start(job uint64) bool {
 	}
 	changed := make(chan struct{}, 1)
 	if k.c.Spawn(func(ctx context.Context) { k.copyJob(ctx, job, changed) }) {
-		k.tasks[job] = changed
+		k.tasks[job] = task{changed: changed, done: make(chan struct{})}
 	}
 	return true
 }
@@ -391,24 +399,48 @@ func (k *Copier) start(job uint64) bool {
 func (k *Copier) finish(job uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.tasks[job]) > 0 {
+	if len(k.tasks[job].changed) > 0 {
 		return false
 	}
+	close(k.tasks[job].done)
 	delete(k.tasks, job)
 	return true
+}
+
+// Await waits for a short time while the output of an ended job is about to be copied and the copy has
+// nothing after offset. All controllers start at the same entry, so without it most first requests of
+// followers would come too early.
+func (k *Copier) Await(ctx context.Context, row *model.Job, offset int64) {
+	k.mu.Lock()
+	t, ok := k.tasks[row.Number]
+	k.mu.Unlock()
+	store := k.store.Load()
+	if !ok || store == nil || !row.State.Terminal() {
+		return
+	}
+	if state, _ := store.State(row.Number); state.Length > offset {
+		return
+	}
+	timer := time.NewTimer(copyAwait)
+	defer timer.Stop()
+	select {
+	case <-t.done:
+	case <-timer.C:
+	case <-ctx.Done():
+	}
 }
 
 // copyJob copies the output of a job until the copy is complete. After the end of the job, it gives
 // up when no source has more.
 func (k *Copier) copyJob(ctx context.Context, job uint64, changed <-chan struct{}) {
+	// The first pause is for short jobs: they need the processors themselves, and those without
+	// output need no copy.
 	pause, tries := copyFirst, 0
-	for {
-		// The first pause is for short jobs: they need the processors themselves, and those without
-		// output need no copy.
+	for ctx.Err() == nil {
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
-			pause = min(2*pause, copyLast)
+			pause = min(max(2*pause, copyFirst), copyLast)
 		case <-changed:
 			pause, tries = copyFirst, 0
 		case <-ctx.Done():
@@ -423,35 +455,44 @@ func (k *Copier) copyJob(ctx context.Context, job uint64, changed <-chan struct{
 			}
 			continue // the job has changed
 		}
-		if k.attempt(ctx, store, row, tries) {
+		lane := k.running
+		if row.State.Terminal() {
+			lane = k.ended
+		}
+		if !lane.acquire(ctx, changed, pause > 2*copyFirst || tries > 0) {
+			pause, tries = 0, 0 // the job has changed, and may belong to the other lane or need no copy
+			continue
+		}
+		progress := k.attempt(ctx, lane, store, row, tries)
+		lane.release()
+		switch state, _ := store.State(job); {
+		case progress && state.Complete && state.Lease == row.Lease:
+			pause, tries = 0, 0 // requests in Await wait for the end of the task
+		case progress:
 			pause, tries = copyFirst, 0
-		} else if row.State.Terminal() {
+		case row.State.Terminal():
 			tries++
 		}
 	}
 }
 
-// attempt copies from one source when there is a free slot. It ends early if the leader changes,
+// attempt copies from one source, with a slot of lane. It ends early if the leader changes,
 // because two controllers that copy from each other would wait forever, and after copyTurn if other
 // outputs wait. It reports whether it copied anything.
-func (k *Copier) attempt(ctx context.Context, store *copies.Store, row *model.Job, tries int) bool {
-	k.waiting.Add(1)
-	err := k.slots.Acquire(ctx, 1)
-	k.waiting.Add(-1)
-	if err != nil {
-		return false
-	}
-	defer k.slots.Release(1)
+func (k *Copier) attempt(ctx context.Context, lane *lane, store *copies.Store, row *model.Job, tries int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	leader := k.c.Leader()
+	leader, length := k.c.Leader(), copyTurn
+	if !leader.Self {
+		length += copyTick // the turn of the leader ends first, which ends the stream and keeps its connection
+	}
 	go func() {
-		turn := time.NewTicker(copyTurn)
+		turn := time.NewTicker(length)
 		defer turn.Stop()
 		for {
 			select {
 			case <-turn.C:
-				if k.waiting.Load() == 0 {
+				if lane.waiting.Load() == 0 {
 					continue
 				}
 			case <-leader.Changed:

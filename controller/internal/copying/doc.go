@@ -3,5 +3,6 @@
 //
 // It proposes no commands, and nothing waits for a copy.
 //
-// Start with Copier.Run in copier.go. fetch.go copies one output from one source.
+// Start with Copier.Run in copier.go. fetch.go copies one output from one source,
+// and lane.go limits the attempts.
 package copying

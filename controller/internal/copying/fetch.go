@@ -47,7 +47,7 @@ func (k *Copier) fetch(ctx context.Context, store *copies.Store, row *model.Job,
 	}
 	if !IsComplete(row, from) {
 		// Do not replace a damaged copy with one that may have less.
-		want := api.CopyRequest{Job: key.Job, Lease: key.Lease, Offset: from, Whole: damaged && !state.Gaps && row.State.Terminal()}
+		want := api.CopyRequest{Job: key.Job, Lease: key.Lease, Offset: from, InBody: true, Whole: damaged && !state.Gaps && row.State.Terminal()}
 		conn, err := k.source(ctx, want, row, leader, tries)
 		if err != nil {
 			return false, err

@@ -1,0 +1,208 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"os"
+	"strconv"
+	"time"
+
+	"rcd/model"
+	"rcd/relay"
+	"rcd/wire"
+)
+
+const (
+	// maxIdleCopies limits the idle connections for copies to one controller. It is above the number
+	// of concurrent copies, so that each finds one.
+	maxIdleCopies = 128
+	// maxCopyDials limits the handshakes for copies that are in progress with one controller, so that
+	// they leave CPU time for heartbeats.
+	maxCopyDials = 2
+)
+
+// CopyRequest requests a controller's own copy of the output of a job.
+type CopyRequest struct {
+	Job, Lease uint64
+	Offset     int64
+	// Follow waits for more while the copy is being written.
+	Follow bool
+	// Whole rejects a copy that is incomplete or has gaps.
+	Whole bool
+	// InBody permits the stream in the body of the response, which keeps the connection for the next
+	// request. The reader must not pause for long (relay.SendBody). Older controllers ignore it.
+	InBody bool
+}
+
+// CopySource is an open copy. Its End is Complete if the copy is complete.
+type CopySource interface {
+	relay.Source
+	// Close releases it. Call it after the last call of Next.
+	Close()
+}
+
+func (c CopyRequest) query() url.Values {
+	return url.Values{
+		"job": {strconv.FormatUint(c.Job, 10)}, "lease": {strconv.FormatUint(c.Lease, 10)},
+		"offset": {strconv.FormatInt(c.Offset, 10)}, "follow": {strconv.FormatBool(c.Follow)},
+		"whole": {strconv.FormatBool(c.Whole)}, "in_body": {strconv.FormatBool(c.InBody)},
+	}
+}
+
+func copyRequest(q url.Values) (c CopyRequest, err error) {
+	if c.Job, err = strconv.ParseUint(q.Get("job"), 10, 64); err != nil {
+		return c, fmt.Errorf("job: %w", err)
+	}
+	if c.Lease, err = strconv.ParseUint(q.Get("lease"), 10, 64); err != nil {
+		return c, fmt.Errorf("lease: %w", err)
+	}
+	if c.Offset, err = strconv.ParseInt(q.Get("offset"), 10, 64); err != nil || c.Offset < 0 {
+		return c, fmt.Errorf("offset: %q is not a valid offset", q.Get("offset"))
+	}
+	c.Follow, c.Whole, c.InBody = q.Get("follow") == "true", q.Get("whole") == "true", q.Get("in_body") == "true"
+	return c, nil
+}
+
+// copyStream serves the local copy of an output to another controller.
+func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		want, err := copyRequest(r.URL.Query())
+		if err != nil {
+			return s.Refuse(wire.CodeBadRequest, "%v", err)
+		}
+		source, err := internal.Copy(r.Context(), want)
+		if err != nil {
+			return s.Refuse(wire.CodeNotFound, "controller %s has no such copy; use another controller", nodeID)
+		}
+		defer source.Close() // after Send, which does not use it any more
+		if want.InBody {
+			w.Header().Set("Content-Type", wire.StreamMediaType)
+			err = relay.SendBody(r.Context(), w, want.Offset, source)
+		} else {
+			var conn relay.Conn
+			if conn, err = s.Upgrade(w, r); err != nil {
+				return err
+			}
+			err = relay.Send(r.Context(), conn, want.Offset, source, relay.SendOptions{})
+		}
+		if err != nil {
+			logger.Debug("copy ended early", "job", model.JobID(want.Job), "err", err)
+		}
+		return nil
+	}
+}
+
+// Copy opens a stream from a controller's own copy of an output, for relay.Receive. ctx limits only
+// the opening. It returns an error if the controller has no copy. The connection serves further
+// copies after a refusal, and after the End of a stream with InBody.
+func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, peerDeadline)
+		defer cancel()
+	}
+	stream, cancel := context.WithCancelCause(context.Background())
+	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
+	conn, err := c.peer(nodeID).openCopy(stream, cancel, want)
+	if err != nil {
+		cancel(nil)
+		return nil, fmt.Errorf("request copy from %s: %w", nodeID, err)
+	}
+	return conn, nil
+}
+
+// openCopy sends the request for a stream that lasts until ctx ends; cancel ends ctx.
+func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, want CopyRequest) (relay.Conn, error) {
+	var conn net.Conn
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
+	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodGet, peerURL+pathCopy+"?"+want.query().Encode(), nil)
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Connection", "Upgrade")
+	r.Header.Set("Upgrade", relay.UpgradeProtocol)
+	resp, err := p.copies.RoundTrip(r)
+	if err != nil {
+		if !errors.Is(err, context.Canceled) {
+			p.copies.CloseIdleConnections() // they may be dead, too, and each would cost a timeout
+		}
+		return nil, err
+	}
+	switch resp.StatusCode {
+	case http.StatusSwitchingProtocols:
+		cancel(nil) // the connection no longer belongs to the request
+		return upgraded{conn, resp.Body}, nil
+	case http.StatusOK:
+		return newBodyConn(resp.Body, cancel), nil
+	}
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxPeerBody)) // keeps the connection
+	_ = resp.Body.Close()
+	return nil, fmt.Errorf("%w: %s", ErrPeerFailed, resp.Status)
+}
+
+// limitDials returns dial with at most maxCopyDials calls at a time.
+func limitDials(dial dialFunc) dialFunc {
+	running := make(chan struct{}, maxCopyDials)
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, peerDeadline) // that of net/http outlives the request
+		defer cancel()
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+			return dial(ctx, network, address)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// upgraded is a connection after status 101. in also returns what was read with the response.
+type upgraded struct {
+	net.Conn
+	in io.Reader
+}
+
+func (u upgraded) Read(p []byte) (int, error) { return u.in.Read(p) }
+
+// bodyConn is the body of a response as a relay.Conn. It discards the acks of its reader. A deadline
+// applies to one Read.
+type bodyConn struct {
+	body     io.ReadCloser
+	cancel   context.CancelCauseFunc // ends the request
+	deadline *time.Timer
+}
+
+func newBodyConn(body io.ReadCloser, cancel context.CancelCauseFunc) *bodyConn {
+	return &bodyConn{body, cancel, time.AfterFunc(peerDeadline, func() { cancel(os.ErrDeadlineExceeded) })}
+}
+
+func (c *bodyConn) Read(p []byte) (int, error) {
+	defer c.deadline.Stop()
+	return c.body.Read(p)
+}
+
+func (*bodyConn) Write(p []byte) (int, error)      { return len(p), nil }
+func (*bodyConn) SetWriteDeadline(time.Time) error { return nil }
+
+func (c *bodyConn) SetReadDeadline(t time.Time) error {
+	if t.IsZero() {
+		c.deadline.Stop()
+	} else {
+		c.deadline.Reset(time.Until(t))
+	}
+	return nil
+}
+
+// Close ends the request. That closes the connection, unless the body was read to its end.
+func (c *bodyConn) Close() error {
+	c.deadline.Stop()
+	c.cancel(nil)
+	return c.body.Close()
+}
