@@ -3,8 +3,14 @@
 //
 //	go run ./bench
 //
-// It has no assertions, because the figures depend on the machine. docs/performance.md explains them. Start with
-// main.go. The times of failovers are measured by jepsen/chaos.
+// Two commands compare rc with Slurm and etcd, and clusters of several sizes with each other:
+//
+//	go run ./bench peers
+//	go run ./bench growth
+//
+// No figure has a bound, because they depend on the machine. docs/performance.md and the pages it links explain
+// them. Start with main.go, and for the two commands with commands.go.
+// The times of failovers with many hosts are measured by jepsen/chaos.
 //
 // The tests of this package print further figures:
 //

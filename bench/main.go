@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"rcd/internal/sandbox"
 	"rcd/jepsen/e2e"
 )
 
@@ -23,10 +24,18 @@ var options struct {
 }
 
 func main() {
+	sandbox.Init()
+	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
+		os.Exit(commands[os.Args[1]](os.Args[2:]))
+	}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
+	flags.Usage = func() {
+		fmt.Fprint(os.Stderr, "Usage: go run ./bench [FLAG]...\n       go run ./bench peers|growth [-h] [FLAG]...\n\n")
+		flags.PrintDefaults()
+	}
 	flags.IntVar(&options.rounds, "rounds", 5, "how often to measure each figure; the table has the medians")
 	flags.StringVar(&options.only, "only", "", "measure only this group: jobs, output, array or idle")
-	flags.StringVar(&options.programs, "programs", "", "directory with the programs rc and rcd to measure, instead of building them")
+	flags.StringVar(&options.programs, "programs", "", programsHelp)
 	flags.StringVar(&options.config, "config", os.DevNull, "configuration file for the controllers")
 	flags.IntVar(&options.agents, "agents", 1000, "agents of the large idle cluster")
 	flags.DurationVar(&options.idle, "idle", 10*time.Second, "how long to measure an idle controller")
@@ -79,14 +88,14 @@ func table(t *testing.T) {
 
 // programs returns the programs to measure.
 func programs(t *testing.T) e2e.Binaries {
-	if dir := options.programs; dir != "" {
-		return e2e.Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")}
+	dir := options.programs
+	if dir == "" {
+		dir = filepath.Join(t.TempDir(), "bin")
+		if err := build(t.Context(), dir); err != nil {
+			t.Fatal(err)
+		}
 	}
-	bin, err := e2e.Build(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return bin
+	return e2e.Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")}
 }
 
 // start starts a cluster of three controllers.

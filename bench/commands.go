@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"rcd/bench/internal/growth"
+	"rcd/bench/internal/peers"
+	"rcd/internal/sandbox"
+)
+
+const programsHelp = "directory with the programs rc and rcd to measure, instead of building them"
+
+// commands are the measurements that print a Markdown table. Each returns the exit code.
+var commands = map[string]func(args []string) int{"peers": peersCommand, "growth": growthCommand}
+
+// newFlags returns the flags of a command, with -programs.
+func newFlags(name, usage string, programs *string) *flag.FlagSet {
+	flags := flag.NewFlagSet(name, flag.ExitOnError)
+	flags.StringVar(programs, "programs", "", programsHelp)
+	flags.Usage = func() {
+		fmt.Fprintf(os.Stderr, "Usage: go run ./bench %s [FLAG]...\n\n%s\n\n", name, usage)
+		flags.PrintDefaults()
+	}
+	return flags
+}
+
+func peersCommand(args []string) int {
+	var o peers.Options
+	flags := newFlags("peers", "Measure rc beside Slurm and etcd, if they are installed. Slurm needs root.", &o.Programs)
+	flags.BoolVar(&o.Small, "small", false, "use small sizes, only to see that the rows work")
+	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(peers.Rows(), ", "), func(text string) error {
+		o.Rows = strings.Split(text, ",")
+		return peers.CheckRows(o.Rows)
+	})
+	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return peers.Run(ctx, o, os.Stdout, os.Stderr) })
+}
+
+func growthCommand(args []string) int {
+	o := growth.Options{Devices: []int{100, 1000, 10_000}, Job: 30 * time.Second, Window: 8 * time.Second}
+	flags := newFlags("growth", "Measure the controllers while all simulated devices keep finishing jobs.", &o.Programs)
+	flags.Func("job", fmt.Sprintf("`duration` of a job (default %v)", o.Job), atLeastASecond(&o.Job))
+	flags.Func("window", fmt.Sprintf("`duration` for which CPU time and jobs are counted (default %v)", o.Window), atLeastASecond(&o.Window))
+	flags.Func("devices", "`sizes` of the clusters, separated by commas (default 100,1000,10000)", func(text string) error {
+		o.Devices = nil
+		for word := range strings.SplitSeq(text, ",") {
+			n, err := strconv.Atoi(word)
+			if err != nil || n < 1 {
+				return fmt.Errorf("%q is not a positive number", word)
+			}
+			o.Devices = append(o.Devices, n)
+		}
+		return nil
+	})
+	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return growth.Run(ctx, o, os.Stdout, os.Stderr) })
+}
+
+func atLeastASecond(into *time.Duration) func(string) error {
+	return func(text string) (err error) {
+		if *into, err = time.ParseDuration(text); err == nil && *into < time.Second {
+			err = errors.New("it must be at least 1s")
+		}
+		return err
+	}
+}
+
+// execute parses the flags, runs a measurement until it ends or is interrupted, and returns the exit code.
+func execute(flags *flag.FlagSet, args []string, programs *string, measure func(context.Context) error) int {
+	if err := flags.Parse(args); err != nil || flags.NArg() > 0 {
+		flags.Usage()
+		return 2
+	}
+	// With SIGPIPE, a reader such as head does not end the program before it has cleaned up.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	code, err := inSandbox(ctx, append([]string{flags.Name()}, args...), programs, measure)
+	switch {
+	case ctx.Err() != nil:
+		return 130
+	case err != nil:
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		return 1
+	}
+	return code
+}
+
+// inSandbox builds the programs, unless they are given, and measures in new namespaces if it can create them.
+func inSandbox(ctx context.Context, args []string, programs *string, measure func(context.Context) error) (code int, err error) {
+	if sandbox.Isolated() {
+		return 0, measure(ctx)
+	}
+	dir, err := os.MkdirTemp("", "bench-")
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if *programs == "" {
+		fmt.Fprintln(os.Stderr, "building the programs")
+		*programs = filepath.Join(dir, "bin")
+		if err := build(ctx, *programs); err != nil {
+			return 0, err
+		}
+	}
+	if *programs, err = filepath.Abs(*programs); err != nil {
+		return 0, err
+	}
+	for _, name := range []string{"rc", "rcd"} {
+		if _, err := exec.LookPath(filepath.Join(*programs, name)); err != nil {
+			return 0, fmt.Errorf("%w; give -programs the directory that scripts/build writes", err)
+		}
+	}
+	load, _ := os.ReadFile("/proc/loadavg") // only for information
+	fmt.Printf("%s, %d cores, load %.4s\n", time.Now().Format(time.DateOnly), runtime.NumCPU(), load)
+	code, err = sandbox.Isolate(ctx, dir, append(args, "-programs", *programs)...)
+	if errors.Is(err, sandbox.ErrNoNamespaces) {
+		fmt.Fprintf(os.Stderr, "%v; measuring on the loopback interface of this machine\n", err)
+		return 0, measure(ctx)
+	}
+	return code, err
+}
+
+// build writes the programs to dir with scripts/build, so that they are those that users get.
+func build(ctx context.Context, dir string) error {
+	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "rcd").Output()
+	if err != nil {
+		return fmt.Errorf("find the repository: %w; run the command in a clone, or use -programs", err)
+	}
+	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build"))
+	script.Env = append(os.Environ(), "RC_BUILD_DIR="+dir, "GOTMPDIR="+filepath.Dir(dir))
+	script.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	script.Cancel = func() error { return syscall.Kill(-script.Process.Pid, syscall.SIGKILL) } // with its compilers
+	if text, err := script.CombinedOutput(); err != nil {
+		return fmt.Errorf("scripts/build: %w\n%s", err, text)
+	}
+	return nil
+}

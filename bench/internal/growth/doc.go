@@ -1,0 +1,7 @@
+// Package growth measures the controllers of clusters of several sizes, in which all devices keep finishing jobs.
+//
+// The controllers and rc are the real programs. The hosts are simulated in this process: they use the agent protocol,
+// but start no processes.
+//
+// Start with Run.
+package growth

@@ -1,0 +1,155 @@
+package peers
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"rcd/bench/internal/report"
+	"rcd/bench/internal/system"
+)
+
+const (
+	// attemptInterval is the time between two writes after a fault. They overlap, because etcd keeps a write for
+	// seconds that it has forwarded to a dead leader.
+	attemptInterval = 5 * time.Millisecond
+	failoverLimit   = 30 * time.Second
+)
+
+// clientCounts are the numbers of concurrent clients for which rates are measured.
+var clientCounts = []int{1, 64}
+
+func rateOf(what string, clients int) figure {
+	name := fmt.Sprintf("%s, %d clients", what, clients)
+	if clients == 1 {
+		name = what + ", 1 client"
+	}
+	return figure{name: name, unit: "/s", more: true}
+}
+
+// load describes clients that each repeat a call.
+type load struct {
+	clients int
+	limit   time.Duration // no call starts after it
+	calls   int           // of all clients together; 0: no limit
+}
+
+// run returns the number of calls. The first error ends it.
+func (l load) run(ctx context.Context, call func(context.Context) error) (int, error) {
+	var begun, done atomic.Int64
+	group, ctx := errgroup.WithContext(ctx)
+	deadline := time.Now().Add(l.limit)
+	for range l.clients {
+		group.Go(func() error {
+			for time.Now().Before(deadline) && (l.calls == 0 || begun.Add(1) <= int64(l.calls)) {
+				if err := call(ctx); err != nil {
+					return err
+				}
+				done.Add(1)
+			}
+			return nil
+		})
+	}
+	err := group.Wait()
+	return int(done.Load()), err
+}
+
+// rate returns the calls a second, until the last one has returned.
+func (l load) rate(ctx context.Context, call func(context.Context) error) (float64, error) {
+	begun := time.Now()
+	n, err := l.run(ctx, call)
+	return float64(n) / time.Since(begun).Seconds(), err
+}
+
+// writeToLeader returns a call that writes to the current leader.
+func writeToLeader(ctx context.Context, s system.Store) (func(context.Context) error, error) {
+	leader, err := s.Leader(ctx)
+	return func(ctx context.Context) error { return s.Write(ctx, leader) }, err
+}
+
+// writes measures the rate of accepted writes. All GPUs of rc are busy, so its jobs stay queued.
+func (c *comparison) writes(ctx context.Context) error {
+	systems, err := c.stores(ctx, gpus)
+	if err != nil {
+		return err
+	}
+	for _, clients := range clientCounts {
+		err := sample(c, rateOf("API writes", clients), systems, c.sizes.rounds, func(s system.Store) (float64, error) {
+			write, err := writeToLeader(ctx, s)
+			if err != nil {
+				return 0, err
+			}
+			connect := load{clients: clients, limit: time.Minute, calls: clients}
+			if _, err := connect.run(ctx, write); err != nil {
+				return 0, err
+			}
+			return load{clients: clients, limit: c.sizes.load}.rate(ctx, write)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failover measures the time from kill -9 of the leader to the next write that another member accepts.
+func (c *comparison) failover(ctx context.Context) error {
+	systems, err := c.stores(ctx, 0)
+	if err != nil {
+		return err
+	}
+	f := figure{name: "next write after the leader is killed", unit: "ms"}
+	return sample(c, f, systems, c.sizes.faults, func(s system.Store) (float64, error) {
+		leader, err := s.Leader(ctx)
+		if err != nil {
+			return 0, err
+		}
+		took, err := killAndWrite(ctx, s, leader)
+		if err != nil {
+			return 0, err
+		}
+		if err := s.Restart(leader); err != nil {
+			return 0, err
+		}
+		_, err = s.Leader(ctx) // the member catches up before the turn of the other system
+		return report.MS(took), err
+	})
+}
+
+func killAndWrite(ctx context.Context, s system.Store, leader int) (time.Duration, error) {
+	followers := []int{(leader + 1) % system.Members, (leader + 2) % system.Members}
+	for _, member := range followers { // opens the connections
+		if err := s.Write(ctx, member); err != nil {
+			return 0, err
+		}
+	}
+	var attempts sync.WaitGroup
+	ctx, cancel := context.WithTimeout(ctx, failoverLimit)
+	defer cancel()
+	killed := time.Now()
+	if err := syscall.Kill(s.PID(leader), syscall.SIGKILL); err != nil {
+		return 0, fmt.Errorf("kill the leader: %w", err)
+	}
+	var first sync.Once
+	var took time.Duration
+	ticks := time.Tick(attemptInterval) // the signal takes effect before the first tick
+	for i := 0; ctx.Err() == nil; i++ {
+		<-ticks
+		attempts.Go(func() {
+			if s.Write(ctx, followers[i%len(followers)]) == nil {
+				first.Do(func() { took = time.Since(killed) })
+				cancel()
+			}
+		})
+	}
+	attempts.Wait()
+	if took == 0 {
+		return 0, fmt.Errorf("no write was accepted: %w", ctx.Err())
+	}
+	return took, nil
+}

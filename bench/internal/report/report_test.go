@@ -1,0 +1,18 @@
+package report
+
+import "testing"
+
+func TestNumbersHaveCommasAndNoExponent(t *testing.T) {
+	for value, want := range map[float64]string{0: "0", 0.00001: "0", 0.384: "0.38", 1.176: "1.18", 29.04: "29",
+		99.97: "100", 999.6: "1,000", 5312.4: "5,312", 1234567: "1,234,567"} {
+		if got := Number(value); got != want {
+			t.Errorf("%v: got %q, want %q", value, got, want)
+		}
+	}
+}
+
+func TestTheMedianOfAnEvenCountIsBetweenTheMiddleValues(t *testing.T) {
+	if odd, even := Median([]float64{9, 1, 2}), Median([]float64{9, 1, 2, 4}); odd != 2 || even != 3 {
+		t.Errorf("got %v and %v, want 2 and 3", odd, even)
+	}
+}

@@ -1,0 +1,175 @@
+package system
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"strings"
+
+	"rcd/internal/sandbox"
+)
+
+// EtcdValueBytes is the size of a value, and that of the log entry of a small job.
+const EtcdValueBytes = 300
+
+// CheckEtcd returns why StartEtcd cannot work, or nil.
+func CheckEtcd() error {
+	if _, err := exec.LookPath("etcd"); err != nil {
+		return errors.New("not installed (no etcd in PATH)")
+	}
+	return nil
+}
+
+// Etcd is a private cluster on loopback, with default timeouts, and without TLS and authentication.
+type Etcd struct {
+	site           *sandbox.Site
+	clients, peers []string // URLs
+	pids           [Members]int
+	rest, grpc     *http.Client
+}
+
+// StartEtcd starts a cluster, and waits for its leader.
+func StartEtcd(ctx context.Context) (*Etcd, error) {
+	urls, err := freeURLs(2 * Members)
+	if err != nil {
+		return nil, err
+	}
+	site, err := sandbox.NewSite("etcd")
+	if err != nil {
+		return nil, err
+	}
+	var http2 http.Protocols
+	http2.SetUnencryptedHTTP2(true)
+	e := &Etcd{site: site, clients: urls[:Members], peers: urls[Members:],
+		rest: newHTTP(&http.Transport{}), grpc: newHTTP(&http.Transport{Protocols: &http2})}
+	for member := range Members {
+		err = errors.Join(err, e.Restart(member))
+	}
+	if err == nil {
+		_, err = e.Leader(ctx)
+	}
+	if err != nil {
+		return nil, site.Abort(fmt.Errorf("start etcd: %w", err))
+	}
+	return e, nil
+}
+
+// freeURLs returns unused ports below those of outgoing connections, so that they stay free while a member is down.
+func freeURLs(n int) (urls []string, err error) {
+	for port := 12_000; port < 13_000 && len(urls) < n; port++ {
+		var l net.Listener
+		if l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+			urls, err = append(urls, "http://"+l.Addr().String()), l.Close()
+		}
+	}
+	if len(urls) < n {
+		return nil, fmt.Errorf("find %d free ports: %w", n, err)
+	}
+	return urls, nil
+}
+
+// Name implements System.
+func (e *Etcd) Name() Name { return NameEtcd }
+
+// Site implements System.
+func (e *Etcd) Site() *sandbox.Site { return e.site }
+
+// Version implements System.
+func (e *Etcd) Version(ctx context.Context) (string, error) {
+	out, err := e.site.Run(ctx, "etcd", "--version")
+	if err != nil {
+		return "", err
+	}
+	return wordAfter(out, "Version:")
+}
+
+// Close implements System.
+func (e *Etcd) Close() error {
+	e.rest.CloseIdleConnections()
+	e.grpc.CloseIdleConnections()
+	return e.site.Close()
+}
+
+// PID implements Store.
+func (e *Etcd) PID(member int) int { return e.pids[member] }
+
+// Restart implements Store.
+func (e *Etcd) Restart(member int) error {
+	var all []string
+	for i, url := range e.peers {
+		all = append(all, fmt.Sprintf("e%d=%s", i, url))
+	}
+	name := fmt.Sprint("e", member)
+	server, err := e.site.Start(e.site.Env, "etcd", "--name", name, "--data-dir", e.site.Path(name),
+		"--listen-client-urls", e.clients[member], "--advertise-client-urls", e.clients[member],
+		"--listen-peer-urls", e.peers[member], "--initial-advertise-peer-urls", e.peers[member],
+		"--initial-cluster", strings.Join(all, ","))
+	if err == nil {
+		e.pids[member] = server.Pid
+	}
+	return err
+}
+
+// etcdStatus is a StatusResponse. Its numbers are strings in JSON.
+type etcdStatus struct {
+	Header struct {
+		MemberID string `json:"member_id"`
+	}
+	Leader, RaftIndex string
+}
+
+// Leader implements Store.
+func (e *Etcd) Leader(ctx context.Context) (leader int, err error) {
+	err = sandbox.Until(ctx, "a leader of etcd", func(ctx context.Context) error {
+		var all [Members]etcdStatus
+		leader = -1
+		for member, url := range e.clients {
+			s := &all[member]
+			text, _, err := post(ctx, e.rest, url+"/v3/maintenance/status", http.Header{}, []byte("{}"))
+			if err == nil {
+				err = json.Unmarshal(text, s)
+			}
+			if err != nil {
+				return err
+			}
+			if s.Leader != all[0].Leader || s.RaftIndex != all[0].RaftIndex {
+				return fmt.Errorf("the members differ: %+v", all)
+			}
+			if s.Leader == s.Header.MemberID {
+				leader = member
+			}
+		}
+		if leader < 0 {
+			return errors.New("no member leads")
+		}
+		return nil
+	})
+	return leader, err
+}
+
+// Write implements Store. It puts a new key with gRPC, like etcd's own clients; the JSON gateway is slower.
+func (e *Etcd) Write(ctx context.Context, member int) error {
+	header := http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
+	body := putRequest(rand.Text(), strings.Repeat("v", EtcdValueBytes))
+	_, trailer, err := post(ctx, e.grpc, e.clients[member]+"/etcdserverpb.KV/Put", header, body)
+	if err == nil && trailer.Get("Grpc-Status") != "0" {
+		err = fmt.Errorf("etcd rejected a write: %v", trailer)
+	}
+	return err
+}
+
+// putRequest returns a gRPC message: a flag for compression, the length, and the protocol buffer.
+func putRequest(key, value string) []byte {
+	const prefix, keyTag, valueTag = 5, 0x0a, 0x12 // fields 1 and 2, each with a length
+	b := make([]byte, prefix)
+	b = append(binary.AppendUvarint(append(b, keyTag), uint64(len(key))), key...)
+	b = append(binary.AppendUvarint(append(b, valueTag), uint64(len(value))), value...)
+	binary.BigEndian.PutUint32(b[1:], uint32(len(b)-prefix))
+	return b
+}
