@@ -80,11 +80,6 @@ func (r *runner) notified(flag recipients) ([]string, error) {
 
 var formats = []string{table.FormatTable, table.FormatText, table.FormatWide, table.FormatJSON, table.FormatJSONL, table.FormatYAML, table.FormatName}
 
-// isTable reports whether a format is the short table; "" is the default of rc devices.
-func isTable(output string) bool {
-	return output == "" || output == table.FormatTable || output == table.FormatText
-}
-
 // format is the flag -o.
 type format struct {
 	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml or name."`

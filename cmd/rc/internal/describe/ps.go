@@ -16,7 +16,7 @@ import (
 
 // PsQuery returns the request for the rows that a format of rc ps shows.
 func PsQuery(submitter, name, format string) wire.RowQuery {
-	q := wire.RowQuery{Submitter: submitter, Name: name, ByArray: format == table.FormatTable || format == table.FormatText}
+	q := wire.RowQuery{Submitter: submitter, Name: name, ByArray: format == "" || format == table.FormatTable || format == table.FormatText}
 	if table.IsData(format) {
 		q.Detail = wire.RowsFull
 	} else if format == table.FormatWide {
