@@ -39,13 +39,16 @@ func (k *Copier) fetch(ctx context.Context, store *copies.Store, row *model.Job,
 	from := int64(0)
 	state, held := store.State(row.Number)
 	damaged := held && state.Lease == row.Lease && state.Damaged
-	if !damaged { // a damaged copy is replaced only when new data arrives
+	// A damaged copy is replaced only when new data arrives. A follower creates no files before there is
+	// output. The leader does, because followers wait in its copy.
+	lazy := !held && !leader.Self && store.Stopped() == ""
+	if !damaged && !lazy {
 		if err := begin(); err != nil {
 			return false, err
 		}
 		from = w.Length()
 	}
-	if !IsComplete(row, from) {
+	if w == nil || !IsComplete(row, from) {
 		// Do not replace a damaged copy with one that may have less.
 		want := api.CopyRequest{Job: key.Job, Lease: key.Lease, Offset: from, InBody: true, Whole: damaged && !state.Gaps && row.State.Terminal()}
 		conn, err := k.source(ctx, want, row, leader, tries)
@@ -55,7 +58,7 @@ func (k *Copier) fetch(ctx context.Context, store *copies.Store, row *model.Job,
 		next, _, err := relay.Receive(ctx, conn, from, relay.SinkFunc(func(ctx context.Context, record relay.Record) error {
 			data, isData := record.(relay.Data)
 			if w == nil {
-				if !isData {
+				if _, isEnd := record.(relay.End); isEnd || damaged && !isData {
 					return errNoSource
 				}
 				if err := begin(); err != nil {
