@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 
 // readBuffer is the size of the read buffer of Receive. Larger frames bypass it.
 const readBuffer = 64 << 10
+
+// readers contains unused read buffers. Most streams are much shorter than one.
+var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, readBuffer) }}
 
 // ackAfter is the maximum amount of data between two acks. A job with a slow reader pauses while 1
 // MiB is unread, and must not wait for the next periodic ack.
@@ -77,7 +81,12 @@ type receiver struct {
 }
 
 func (r *receiver) run(ctx context.Context) (End, error) {
-	in := bufio.NewReaderSize(r.link, readBuffer)
+	in := readers.Get().(*bufio.Reader)
+	in.Reset(r.link)
+	defer func() {
+		in.Reset(nil)
+		readers.Put(in)
+	}()
 	buf := make([]byte, 4<<10) // grows to the size of the largest frame
 	for {
 		frame, err := wire.ReadFrame(in, buf)

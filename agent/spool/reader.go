@@ -15,6 +15,9 @@ var ErrNothingYet = errors.New("nothing in the spool yet")
 // readAhead is the number of bytes that a Reader reads at a time. A complete record fits into it.
 const readAhead = 256 << 10
 
+// firstRead replaces readAhead until a read is this large, because most outputs are short.
+const firstRead = 4 << 10
+
 // Record is a part of the output, or a gap.
 type Record struct {
 	Offset int64
@@ -285,11 +288,14 @@ func (c *cursor) next(offset int64) (Record, error) {
 // fill reads more data after the unread part. It returns false if there is none.
 func (c *cursor) fill() (bool, error) {
 	if c.room == nil {
-		c.room = make([]byte, readAhead)
+		c.room = make([]byte, firstRead)
 	}
 	have := copy(c.room, c.buf)
 	n, err := c.file.ReadAt(c.room[have:], c.pos+int64(have))
 	c.buf = c.room[:have+n]
+	if len(c.buf) == len(c.room) && len(c.room) < readAhead {
+		c.room = make([]byte, readAhead)
+	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("read spool: %w", err)
 	}
