@@ -122,6 +122,7 @@ func (c *serveCmd) Run(s *session) error {
 	defer wait.Wait()
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
+	wait.Go(func() { paceCollector(ctx) })
 	wait.Go(func() { recordMember(ctx, s.logger, node, config) })
 	wait.Go(func() { invite(ctx, s, node, c.Data) })
 	wait.Go(func() { c.reloads(ctx, s, manager, node) })
