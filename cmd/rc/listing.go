@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"slices"
@@ -42,8 +43,16 @@ func (v watching) show(a *app, output string, read readFunc) error {
 			}
 			return err
 		}
-		var now bytes.Buffer
 		p := *table.PageOf(a.stdout)
+		if !v.Watch {
+			out := bufio.NewWriter(a.stdout)
+			p.Writer = out
+			if err := show(&p); err != nil {
+				return err
+			}
+			return out.Flush()
+		}
+		var now bytes.Buffer
 		p.Writer = &now
 		if err := show(&p); err != nil {
 			return err
@@ -51,7 +60,7 @@ func (v watching) show(a *app, output string, read readFunc) error {
 		if last == nil || !bytes.Equal(last, now.Bytes()) {
 			text := now.Bytes()
 			switch {
-			case !v.Watch || table.IsData(output) || output == table.FormatName:
+			case table.IsData(output) || output == table.FormatName:
 			case term.OnTerminal(a.stdout):
 				text = term.Redrawn(now.String(), term.OutputHeight(), last == nil)
 			case last != nil:
@@ -60,9 +69,6 @@ func (v watching) show(a *app, output string, read readFunc) error {
 			if _, err := a.stdout.Write(text); err != nil {
 				return err
 			}
-		}
-		if !v.Watch {
-			return nil
 		}
 		last = now.Bytes()
 		if since.Index = index; !a.pauseUnless(index != 0) {
