@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"rcd/agent/script"
 	"rcd/agent/shim"
 	"rcd/internal/durable"
 )
@@ -21,7 +22,11 @@ func (a *agent) newStandby() *shim.Standby {
 	}
 	failed := func(err error) {
 		a.log.Warn("shims run all of rcd, which needs more time and memory for each job; "+
-			"to avoid that, allow programs in the data directory and restart the agent", "err", err)
+			"to avoid that, use a data directory that is private and can contain programs, and restart the agent", "err", err)
+	}
+	if err := script.CheckAccess(a.config.DataDir); err != nil { // another user could choose the program
+		failed(err)
+		return shim.NewStandby(a.deps.Exec)
 	}
 	// The file is replaced, not overwritten, because running shims use the earlier one.
 	if err := durable.Write(path, 0o700, func(w io.Writer) error {
