@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -147,6 +148,9 @@ func NewStandbyOf(exec, program string, failed func(error)) *Standby {
 	return s
 }
 
+// passingErrors do not show that a program cannot be started later.
+var passingErrors = []error{unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.ETXTBSY}
+
 // start starts a shim, and returns the file that it runs.
 func (s *Standby) start() (*process, fs.FileInfo, error) {
 	try := func(program string) (*process, fs.FileInfo, error) {
@@ -167,6 +171,9 @@ func (s *Standby) start() (*process, fs.FileInfo, error) {
 	p, build, err := try(s.exec)
 	if err != nil { // the host cannot start any process now
 		return nil, nil, err
+	}
+	if slices.ContainsFunc(passingErrors, func(e error) bool { return errors.Is(first, e) }) {
+		return p, build, nil
 	}
 	s.mu.Lock()
 	report := s.program != s.exec

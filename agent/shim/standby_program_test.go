@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	poll "rcd/internal/await"
 	"rcd/jepsen/exe"
 	"rcd/model"
 )
@@ -65,4 +66,25 @@ func TestShimsRunTheSmallProgramWhileItWorks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAProgramThatWasBusyIsTriedAgain(t *testing.T) {
+	rcd, small := executable(t), filepath.Join(t.TempDir(), "rcd-shim")
+	if err := exe.Copy(rcd, small); err != nil {
+		t.Fatal(err)
+	}
+	writer, err := os.OpenFile(small, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewStandbyOf(rcd, small, func(err error) { t.Errorf("reported %v", err) })
+	t.Cleanup(s.Close)
+	s.await(t)
+	if err := writer.Close(); err != nil {
+		t.Fatal(err)
+	}
+	poll.True(t, "a shim runs the small program", func() bool { // a concurrent fork can keep the file open
+		program, _ := programOf(t, s)
+		return program == small
+	})
 }
