@@ -59,11 +59,11 @@ func MakeCgroup(job, mark, owner string) (string, error) {
 }
 
 // PlannedCgroup returns the path that MakeCgroup returns if it succeeds, or MakeCgroupIn unless share
-// is nil. It creates nothing, and returns "" if the caller has no cgroup.
+// is nil. It creates nothing, and returns "" if the caller has no cgroup that it may change.
 func PlannedCgroup(share *Share, job, mark string) string {
 	own, err := ownCgroup()
 	switch {
-	case err != nil:
+	case err != nil, unix.Access(own, unix.W_OK) != nil: // on a read-only mount, a missing one cannot be removed
 		return ""
 	case share != nil:
 		return filepath.Join(filepath.Dir(own), jobsUnit, leasesName, share.Lease, cgroupName(job, mark))
