@@ -136,18 +136,6 @@ func TestEnvironmentIsExactlyWhatWasGiven(t *testing.T) {
 	}
 }
 
-func TestAJobHasTheTimerSlackOfTheAgent(t *testing.T) {
-	own, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := start(t, job(t, "cat /proc/self/timerslack_ns"))
-	wantEnd(t, await(t, h), model.EndExited, 0, "")
-	if all, _, _ := output(t, h); all != fmt.Sprintln(own) {
-		t.Errorf("%q, want %d", all, own)
-	}
-}
-
 func TestSignalsAndPipesOfAJobAreAsUsual(t *testing.T) {
 	// Jobs would inherit ignored signals and non-blocking pipes, which break some programs.
 	leak, err := unix.Open(os.DevNull, unix.O_RDONLY, 0) // not close-on-exec

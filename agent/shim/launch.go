@@ -57,7 +57,6 @@ func (s *supervisor) launchJob() (launched, *Result) {
 	started := make(chan struct{})
 	go proc.OnOwnThread(func() { // launch changes the keyring and the mounts of its thread
 		defer close(started)
-		proc.RestoreTimers(timerSlack)
 		job, err = launch(s.client(), s.order.marks(), s.attached.size(), func(path string) { waitsFor.Store(path) },
 			func(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
 				if over.Load() || !forking.TryLock() {

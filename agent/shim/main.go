@@ -26,17 +26,12 @@ const (
 	// lockTimeout covers the time for which an agent holds the lock while it checks a shim that
 	// does not respond.
 	lockTimeout = 2 * time.Second
-	// timerSlack is how late a timer of a shim may expire. With the default, short sleeps of the Go
-	// runtime during system calls take a tenth of the CPU time for a short job. A larger value delays
-	// the start.
-	timerSlack = 320 * time.Microsecond
 )
 
 // Main is `rcd shim`. It waits for an order of the agent that started it, runs the job and returns
 // the exit status of the process: 0 if the job has a result or there was no order.
 func Main() int {
 	unix.CloseOnExec(agentFD)
-	_ = proc.CoarsenTimers(timerSlack)
 	closeInherited()
 	// Do the slow work that needs no order first.
 	catchSignals()

@@ -96,7 +96,7 @@ Examples:
 func (c *serveCmd) Run(s *session) error {
 	hideSecrets(s.logger)
 	unix.Umask(0o077) // raft creates snapshots, which contain the environment of jobs, with mode 0666
-	if err := proc.CoarsenTimers(controllerTimerSlack); err != nil {
+	if err := coarsenTimers(); err != nil {
 		s.logger.Debug("timer slack not set", "err", err)
 	}
 	manager := serviceManager(s.logger)
