@@ -48,6 +48,8 @@ type CopySource interface {
 	Close()
 }
 
+func (c CopyRequest) url() string { return peerURL + pathCopy + "?" + c.query().Encode() }
+
 func (c CopyRequest) query() url.Values {
 	return url.Values{
 		"job": {strconv.FormatUint(c.Job, 10)}, "lease": {strconv.FormatUint(c.Lease, 10)},
@@ -100,9 +102,12 @@ func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger)
 }
 
 // Copy opens a stream from a controller's own copy of an output, for relay.Receive. ctx limits only
-// the opening. It returns an error if the controller has no copy. The connection serves further
-// copies after a refusal, and after the End of a stream with InBody.
+// the opening. It returns an error if the controller has no copy. With InBody, the connection serves
+// further copies after a refusal or the End.
 func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
+	if !want.InBody {
+		return c.dialCopy(ctx, nodeID, want)
+	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, peerDeadline)
@@ -118,15 +123,32 @@ func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (rel
 	return conn, nil
 }
 
+// dialCopy is Copy on a new connection. An idle one may be dead without an error, and the reader of an
+// output would get a gap because of that.
+func (c *Client) dialCopy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
+	r, err := http.NewRequest(http.MethodGet, want.url(), nil)
+	if err != nil {
+		return nil, fmt.Errorf("request to %s: %w", nodeID, err)
+	}
+	conn, resp, err := relay.DialUpgrade(ctx, r, func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, nodeID) })
+	if err != nil {
+		if resp != nil {
+			_ = resp.Body.Close()
+		}
+		return nil, fmt.Errorf("request copy from %s: %w", nodeID, err)
+	}
+	return conn, nil
+}
+
 // openCopy sends the request for a stream that lasts until ctx ends; cancel ends ctx.
 func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, want CopyRequest) (relay.Conn, error) {
 	var conn net.Conn
 	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
-	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodGet, peerURL+pathCopy+"?"+want.query().Encode(), nil)
+	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodGet, want.url(), nil)
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("Connection", "Upgrade")
+	r.Header.Set("Connection", "Upgrade") // for a controller that ignores InBody
 	r.Header.Set("Upgrade", relay.UpgradeProtocol)
 	resp, err := p.copies.RoundTrip(r)
 	if err != nil {
