@@ -62,7 +62,10 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 	joined, submitters := map[uint64]bool{}, map[string]bool{}
 	for at := range v.Unfinished(filter) {
 		j, queued := at.Job, at.Position > 0
-		if q.Except != "" && j.Submitter == q.Except || q.ForDevice != "" && !(queued && q.MayUse(j.Pinned, j.NoGPU)) {
+		if q.Except != "" && j.Submitter == q.Except {
+			continue
+		}
+		if q.ForDevice != "" && (!queued || !q.MayUse(j.Pinned, j.NoGPU)) {
 			continue
 		}
 		if q.ByArray && j.InArray() {
