@@ -126,7 +126,7 @@ const refillDelay = 20 * time.Millisecond
 // time of a job's start. A nil Standby never has one. Safe for concurrent use.
 type Standby struct {
 	exec   string
-	failed func(error) // see NewStandbyOf
+	failed *func(error) // see NewStandbyOf; a pointer keeps the type comparable
 
 	mu        sync.Mutex
 	program   string      // guarded by mu; the executable of shims
@@ -143,7 +143,7 @@ func NewStandby(exec string) *Standby { return NewStandbyOf(exec, exec, nil) }
 // NewStandbyOf is NewStandby with a program that is only the shim. If that cannot be started and exec can,
 // failed is called once with the reason, and all later shims run exec.
 func NewStandbyOf(exec, program string, failed func(error)) *Standby {
-	s := &Standby{exec: exec, program: program, failed: failed, closed: make(chan struct{})}
+	s := &Standby{exec: exec, program: program, failed: &failed, closed: make(chan struct{})}
 	s.refillAfter(0)
 	return s
 }
@@ -180,7 +180,7 @@ func (s *Standby) start() (*process, fs.FileInfo, error) {
 	s.program = s.exec
 	s.mu.Unlock()
 	if report {
-		s.failed(first)
+		(*s.failed)(first)
 	}
 	return p, build, nil
 }
