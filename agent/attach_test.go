@@ -214,7 +214,7 @@ func TestALateTryDoesNotTakeTheInput(t *testing.T) {
 	if _, now, _ := client.state(); now != number {
 		t.Errorf("writer %d was replaced by %d", number, now)
 	}
-	client.types("it\n")
+	client.presses("it\n")
 	client.sees("got it")
 }
 
