@@ -16,6 +16,7 @@ type host struct {
 	mu          sync.Mutex // guards the fields below
 	jobs        map[jobKey]wire.ReportedJob
 	outcomes    map[jobKey]model.Outcome
+	fenced      []jobKey // have ended, and do not start again, as on a real host
 	changed     chan struct{}
 	events      []string
 	controllers []wire.Controller
@@ -72,7 +73,7 @@ func (h *host) Order(_ context.Context, o wire.Order) wire.OrderAck {
 	k := jobKey{o.Job, o.Lease}
 	switch o.Kind {
 	case wire.OrderStart:
-		if _, ok := h.jobs[k]; !ok {
+		if _, ok := h.jobs[k]; !ok && !slices.Contains(h.fenced, k) {
 			h.jobs[k] = wire.ReportedJob{Job: o.Job, Lease: o.Lease, Phase: wire.PhaseRunning}
 		}
 	case wire.OrderKill:
@@ -96,7 +97,7 @@ func (h *host) end(o model.Outcome) {
 }
 
 func (h *host) endLocked(k jobKey, o model.Outcome) {
-	h.outcomes[k] = o
+	h.outcomes[k], h.fenced = o, append(h.fenced, k)
 	h.jobs[k] = wire.ReportedJob{Job: o.Job, Lease: o.Lease, Phase: wire.PhaseEnded}
 }
 
