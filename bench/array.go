@@ -72,6 +72,7 @@ func arrays(t *testing.T, bin e2e.Binaries) []figure {
 	times, delays := make([][]float64, len(steps)), make([][]float64, len(steps))
 	for range options.rounds {
 		for i, step := range steps {
+			exitIfInterrupted(t)
 			stop := slowest(func() { other.submit(t, "box:gpu0", "true") })
 			begun := time.Now()
 			jobs, err := step.run()

@@ -209,12 +209,13 @@ func idle(t *testing.T, bin e2e.Binaries) []figure {
 	measure := func(agents int) func() float64 {
 		return func() float64 {
 			for attached < agents {
+				exitIfInterrupted(t)
 				join(t, c, fmt.Sprintf("h%d", attached), 1)
 				if attached++; attached%50 == 0 || attached == agents {
 					c.WaitReady(attached)
 				}
 			}
-			time.Sleep(2 * time.Second) // after the admission of the agents
+			pause(t, 2*time.Second) // after the admission of the agents
 			return profile(t, leader, fmt.Sprintf("idle-%d", agents), func() float64 {
 				return cpu(t, pidOf(t, leader.DataDir))
 			})
@@ -234,7 +235,7 @@ func idle(t *testing.T, bin e2e.Binaries) []figure {
 // cpu returns the CPU time of a process as a percentage of one core.
 func cpu(t *testing.T, pid int) float64 {
 	before, begun := usageOf(t, pid).cpu, time.Now()
-	time.Sleep(options.idle)
+	pause(t, options.idle)
 	return 100 * (usageOf(t, pid).cpu - before).Seconds() / time.Since(begun).Seconds()
 }
 

@@ -75,20 +75,28 @@ func atLeastASecond(into *time.Duration) func(string) error {
 	}
 }
 
+// exitInterrupted is the exit code after a signal, as in a shell after Ctrl-C.
+const exitInterrupted = 130
+
+// interruptible returns a context that ends at a signal, which then does not end the program.
+func interruptible() (context.Context, context.CancelFunc) {
+	// With SIGPIPE, a reader such as head does not end the program before it has cleaned up.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+}
+
 // execute parses the flags, runs a measurement until it ends or is interrupted, and returns the exit code.
 func execute(flags *flag.FlagSet, args []string, programs *string, measure func(context.Context) error) int {
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 {
 		flags.Usage()
 		return 2
 	}
-	// With SIGPIPE, a reader such as head does not end the program before it has cleaned up.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := interruptible()
 	defer stop()
 	code, err := inSandbox(ctx, append([]string{flags.Name()}, args...), programs, measure)
 	switch {
 	case ctx.Err() != nil:
-		return 130
+		return exitInterrupted
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		return 1

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"rcd/internal/clock"
 	"rcd/internal/sandbox"
 	"rcd/jepsen/e2e"
 )
@@ -21,6 +23,22 @@ var options struct {
 	rounds, agents                  int
 	idle                            time.Duration
 	only, profile, programs, config string
+}
+
+// interrupt ends with the first signal that would end the program.
+var interrupt = context.Background()
+
+// exitIfInterrupted ends the test after a signal, so that it stops its clusters and removes its directories.
+func exitIfInterrupted(t *testing.T) {
+	if interrupt.Err() != nil {
+		t.SkipNow()
+	}
+}
+
+// pause sleeps, unless a signal ends the test.
+func pause(t *testing.T, d time.Duration) {
+	_ = clock.Sleep(interrupt, d)
+	exitIfInterrupted(t)
 }
 
 func main() {
@@ -45,6 +63,9 @@ func main() {
 		flags.Usage()
 		os.Exit(2)
 	}
+	var stop context.CancelFunc
+	interrupt, stop = interruptible()
+	defer stop()
 	// The clusters of e2e belong to a test: it owns their directories and processes.
 	os.Args = []string{os.Args[0], "-test.timeout=0"}
 	testing.Main(func(string, string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "bench", F: table}}, nil, nil)
@@ -70,6 +91,11 @@ func (f figure) format(value float64) string {
 // table prints every figure with its floor. Both are measured alternately, so that a change of the load on the machine
 // affects both.
 func table(t *testing.T) {
+	t.Cleanup(func() { // runs after all others
+		if interrupt.Err() != nil {
+			os.Exit(exitInterrupted)
+		}
+	})
 	bin := programs(t)
 	fmt.Printf("%s; %s\n", machine(t), time.Now().Format(time.DateOnly))
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
@@ -80,6 +106,7 @@ func table(t *testing.T) {
 	}{{"jobs", jobs}, {"output", output}, {"array", arrays}, {"idle", idle}} {
 		if options.only == "" || options.only == group.name {
 			t.Run(group.name, func(t *testing.T) { measure(t, out, group.figures(t, bin)) })
+			exitIfInterrupted(t)
 		}
 	}
 	out.Flush()
@@ -91,7 +118,8 @@ func programs(t *testing.T) e2e.Binaries {
 	dir := options.programs
 	if dir == "" {
 		dir = filepath.Join(t.TempDir(), "bin")
-		if err := build(t.Context(), dir); err != nil {
+		if err := build(interrupt, dir); err != nil {
+			exitIfInterrupted(t)
 			t.Fatal(err)
 		}
 	}
@@ -107,6 +135,7 @@ func measure(t *testing.T, out io.Writer, all []figure) {
 	for _, f := range all {
 		var measured, floors, ratios []float64
 		for range options.rounds {
+			exitIfInterrupted(t)
 			measured = append(measured, f.measure())
 			if f.floor != nil {
 				floors = append(floors, f.floor())
