@@ -14,8 +14,12 @@ import (
 const timeout = 10 * time.Second
 
 // ShuttingDown reports whether a reboot, poweroff or halt of the machine has begun; false if that is
-// not known. It runs a child process, but does not need its exit status.
+// not known. It may run a child process, but does not need its exit status.
 func ShuttingDown() bool {
+	// This is the usual case at the end of each job, where systemctl would take half as long as the shim.
+	if booted() && hasNoJobs(systemBus) {
+		return false
+	}
 	// For the last step, in which all processes get SIGTERM, systemd replaces itself with
 	// systemd-shutdown. The kernel cuts the name.
 	if name, _ := os.ReadFile("/proc/1/comm"); strings.HasPrefix(string(name), "systemd-shutdow") {
@@ -52,9 +56,15 @@ func Lingers(user string) bool {
 	return err == nil && !info.IsDir()
 }
 
+// booted reports whether systemd manages the machine; see sd_booted(3).
+func booted() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
 // query returns the stdout of a program of systemd, or "". The caller may have no PATH.
 func query(program string, args ...string) string {
-	if _, err := os.Stat("/run/systemd/system"); err != nil { // see sd_booted(3)
+	if !booted() {
 		return ""
 	}
 	for _, dir := range []string{"/usr/bin/", "/bin/", "/run/current-system/sw/bin/"} { // the last is that of NixOS
