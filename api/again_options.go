@@ -20,6 +20,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		DeviceID: j.Pinned, Selector: model.WithoutProtocol(j.Selector), Count: int(j.Count), Hosts: int(j.Hosts),
 		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
+		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
 	}
 	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
 		in.MaxRuntimeSeconds = j.MaxRuntimeS
@@ -64,6 +65,9 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	override(&in.MaxRuntimeSeconds, by.MaxRuntimeSeconds)
 	override(&in.IdleTimeoutSeconds, by.IdleTimeoutSeconds)
 	override(&in.Retries, by.Retries)
+	override(&in.Requeue, by.Requeue)
+	override(&in.Preemptible, by.Preemptible)
+	override(&in.KeepSeconds, by.KeepSeconds)
 	override(&in.MemoryBytes, by.MemoryBytes)
 	override(&in.CPUs, by.CPUs)
 	override(&in.Image, by.Image)
@@ -112,6 +116,7 @@ func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 		in.Selector, in.Count, in.Hosts, in.NoGPU = "", 0, 0, false
 		if inside {
 			in.Priority, in.Retries = 0, 0
+			in.Requeue, in.Preemptible, in.KeepSeconds = false, false, 0
 		}
 		return nil
 	}

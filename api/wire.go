@@ -68,6 +68,12 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		SessionSeconds:     j.SessionS,
 		SessionSilent:      j.SessionSilent,
 		Retries:            int(j.Retries),
+		Requeue:            j.Requeue,
+		Preemptible:        j.Preemptible,
+		KeepSeconds:        j.KeepS,
+		Requeues:           int(j.Requeues),
+		Preemptions:        int(j.Preemptions),
+		Claim:              j.Claim,
 		Files:              j.Files,
 		Bundle:             (*wire.Bundle)(j.Bundle),
 		Directory:          j.Directory,
@@ -83,6 +89,12 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	}
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
+	if j.KeptBy != 0 {
+		out.KeptBy = model.JobID(j.KeptBy)
+	}
+	if j.HeldAfter != 0 {
+		out.HeldAfter = model.JobID(j.HeldAfter)
+	}
 	if j.UsedImage != nil {
 		out.ImageDigest = j.UsedImage.Digest
 	}

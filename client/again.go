@@ -21,6 +21,8 @@ type AgainOptions struct {
 	UnsetEnv                []string
 	Priority, Retries, CPUs *int
 	MaxRuntime, IdleTimeout *time.Duration
+	Keep                    *time.Duration
+	Requeue, Preemptible    *bool
 	MemoryBytes             *int64
 	Image, Pull             *string
 	Entrypoint              *string // "": none, not that of the image
@@ -113,7 +115,7 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Priority: o.Priority, MaxRuntimeSeconds: inSeconds(o.MaxRuntime), IdleTimeoutSeconds: inSeconds(o.IdleTimeout), Retries: o.Retries,
 		MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Image: o.Image, Mounts: list(o.Mounts), Notify: list(o.Notify), Stdio: o.Stdio,
 		Bundle: o.Bundle, Files: o.Files, DeviceID: o.DeviceID, Selector: o.Selector, GPUs: o.GPUs, Count: o.Count, Hosts: o.Hosts,
-		Entrypoint: o.Entrypoint, Pull: o.Pull,
+		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: inSeconds(o.Keep),
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
 	}
 }

@@ -32,6 +32,12 @@ type SubmitOptions struct {
 	CPUs        int
 	// Retries is how often the job returns to the queue after a failure of its host or device.
 	Retries int
+	// Requeue returns the job to the end of the queue when it reaches its time limit.
+	Requeue bool
+	// Preemptible lets the job use only idle devices. It returns to the queue when another job needs them.
+	Preemptible bool
+	// Keep is how long the devices become a hold of the submitter if the program fails.
+	Keep    time.Duration
 	Command []string
 	Cwd     string // on the device host
 	// ClientCwd and ClientVenv are hints for device hosts that run jobs as their submitter, see
@@ -187,7 +193,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,
 		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
-		Entrypoint: o.Entrypoint, Pull: o.Pull,
+		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: seconds(o.Keep),
 	}
 }
 

@@ -164,6 +164,7 @@ func (t *txn) schedule() {
 	t.endLate()
 	t.settleArrays()
 	t.settleAfter()
+	t.settleClaims()
 	t.placeQueued()
 	for _, number := range t.noWait {
 		// A command of the same entry may have ended and pruned it.

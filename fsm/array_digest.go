@@ -35,7 +35,8 @@ func encodeJob(h *hasher, j *model.Job) {
 	}
 }
 
-// split finds the two numbers in the encoding. Number is the first field, and only Gates follows Combination.
+// split finds the two numbers in the encoding. Number is the first field, and only Gates follows Combination
+// in a job that is onlyQueued.
 func (e *jobEncoder) split() {
 	row := *storedJob(e.last, &e.scratch)
 	row.Number, row.Combination = math.MaxUint64, math.MaxUint32
@@ -63,5 +64,6 @@ func onlyQueued(j *model.Job) bool {
 		j.Background == "" && !j.ProgramMissing && j.GPU == nil && j.Used == nil && j.UsedImage == nil && !j.SessionSilent &&
 		j.Output == 0 && j.OutputLength == 0 && len(j.OutputDigest) == 0 && !j.OutputKnown && j.OutputStart == 0 &&
 		j.Rank == 0 && j.MasterAddress == "" && j.MasterPort == 0 && j.Attempt == 0 && len(j.Earlier) == 0 && !j.Retrying &&
-		j.FilesHost == "" && !j.FilesReady && j.Directory == "" && j.Idle == nil && j.KeptUptimeMS == 0 && j.EndingNoticeS == 0
+		j.FilesHost == "" && !j.FilesReady && j.Directory == "" && j.Idle == nil && j.KeptUptimeMS == 0 && j.EndingNoticeS == 0 &&
+		j.Requeues == 0 && j.Preemptions == 0 && len(j.Claim) == 0 && j.KeptBy == 0 && j.HeldAfter == 0 && j.EndByMS == 0 && len(j.CredentialHash) == 0
 }

@@ -72,6 +72,8 @@ var settingRules = []setting{
 		"memory of finished jobs; they are deleted as for `max_finished`"},
 	{"max_hosts", 1, 100_000, func(s *model.Settings) *int64 { return &s.MaxHosts }, nil,
 		"hosts (`limit_exceeded`)"},
+	{"max_keep_ms", 0, dayMS, func(s *model.Settings) *int64 { return &s.MaxKeepMS }, nil,
+		"longest time for which `--keep` holds the devices of a failed job; 0 disables it"},
 	{"max_labels", 1, 4096, func(s *model.Settings) *int64 { return &s.MaxLabels }, nil,
 		"labels of one device from one source (`limit_exceeded`)"},
 	{"max_queued", 1, 1_000_000, func(s *model.Settings) *int64 { return &s.MaxQueued }, nil,
@@ -88,6 +90,8 @@ var settingRules = []setting{
 		"all descriptions of one host (`sheet_too_large`)"},
 	{"max_tokens", 10, 1_000_000, func(s *model.Settings) *int64 { return &s.MaxTokens }, nil,
 		"tokens and join codes (`limit_exceeded`)"},
+	{"preempt_after_ms", 0, dayMS, func(s *model.Settings) *int64 { return &s.PreemptAfterMS }, nil,
+		"a job with `--preemptible` runs at least this long before it is stopped for another"},
 	{"request_min_age_ms", 15 * minuteMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.RequestMinAgeMS }, nil,
 		"request IDs are stored for at least this time"},
 	{"retain_disconnected_jobs", 0, 1, nil, func(s *model.Settings) *bool { return &s.RetainDisconnected },
@@ -116,13 +120,24 @@ func (r *setting) level() uint32 {
 	if strings.HasPrefix(r.name, "max_bundle_") {
 		return command.LevelBundles
 	}
+	if r.zeroIsDefault() {
+		return command.LevelRequeue
+	}
 	return firstLevel
+}
+
+// zeroIsDefault reports whether the value 0 is stored as -1, because a stored 0 means the default.
+func (r *setting) zeroIsDefault() bool {
+	return r.name == "preempt_after_ms" || r.name == "max_keep_ms"
 }
 
 func (r *setting) set(s *model.Settings, value int64) {
 	if r.field == nil {
 		*r.flag(s) = value != 0
 		return
+	}
+	if value == 0 && r.zeroIsDefault() {
+		value = -1
 	}
 	*r.field(s) = value
 }
@@ -136,6 +151,7 @@ func (r *setting) get(s *model.Settings) int64 {
 	}
 	filled := *s
 	filled.MaxBundleBytes, filled.MaxBundleShareBytes = s.BundleLimits()
+	filled.PreemptAfterMS, filled.MaxKeepMS = s.PreemptAfter(), s.MaxKeep()
 	return *r.field(&filled)
 }
 

@@ -80,12 +80,13 @@ func (t *txn) abandon(name string, commands int) {
 // putJob stores a job and updates the indexes and the scheduler.
 func (t *txn) putJob(row model.Job) *model.Job {
 	if row.State != model.JobQueued {
-		row.Gates = 0
+		row.Gates, row.Claim = 0, nil
 	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
 	t.noteTurn(old, now)
 	t.noteMember(old, now)
+	t.followClaim(old, now)
 	was, is := old != nil && old.InQueue(), now.InQueue()
 	if was && is && old.QueueAtMS == now.QueueAtMS && scheduler.Runtime(old) == scheduler.Runtime(now) {
 		return now // a queued job keeps its target

@@ -9,6 +9,9 @@ import (
 // all options of the job; 0: any. An older agent would ignore an option and run the job without it, so the
 // lease table uses only hosts with this version. Each new option that a host must not ignore belongs here.
 func (s *JobSpec) HostProtocol() int {
+	if s.HasEndOptions() {
+		return ProtocolRequeue
+	}
 	if s.HasImageOptions() {
 		return protocolImageOptions
 	}

@@ -94,6 +94,14 @@ type JobSpec struct {
 	// the job.
 	MemoryBytes int64  `cbor:"113,keyasint,omitempty"`
 	CPUs        uint32 `cbor:"114,keyasint,omitempty"`
+	// Requeue: the job returns to the end of the queue when it reaches its time limit.
+	Requeue bool `cbor:"180,keyasint,omitempty"`
+	// Preemptible: the job uses only devices that no other job can use, and returns to the queue when
+	// one needs them.
+	Preemptible bool `cbor:"181,keyasint,omitempty"`
+	// KeepS is for how many seconds the devices become a hold of the owner if the program fails; 0: they
+	// do not.
+	KeepS int64 `cbor:"182,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.
@@ -153,6 +161,9 @@ type Outcome struct {
 	Directory string `cbor:"40,keyasint,omitempty"`
 	// UsedImage is as in Job, for the same reason.
 	UsedImage *UsedImage `cbor:"163,keyasint,omitempty"`
+	// Warned: the job had received its grace signal before it ended, so its exit code does not show whether
+	// its work is complete.
+	Warned bool `cbor:"183,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -32,6 +32,8 @@ const (
 	EndHostLost       EndKind = 15 // its host is gone or was restarted; the exit code is unknown
 	EndGPUIdle        EndKind = 16 // it did not use its GPUs, and another job waited for them
 	EndDependency     EndKind = 17 // in the queue, because a job or array that it waited for has failed or was cancelled
+	EndRequeued       EndKind = 18 // stopped to return to the queue; final only if it could not return
+	EndPreempted      EndKind = 19 // stopped for an ordinary job; final only if it could not return
 )
 
 var endKinds = [...]struct {
@@ -56,6 +58,8 @@ var endKinds = [...]struct {
 	EndHostLost:       {"host_lost", JobLost},
 	EndGPUIdle:        {"gpu_idle", JobKilled},
 	EndDependency:     {"dependency_failed", JobKilled},
+	EndRequeued:       {"requeued", JobKilled},
+	EndPreempted:      {"preempted", JobKilled},
 }
 
 // Known reports whether this build knows the kind. A newer agent may report others.
@@ -85,18 +89,21 @@ type KillCause uint8
 
 // The causes are persisted: append only.
 const (
-	KillByUser       KillCause = 0  // a request
-	KillByAgent      KillCause = 1  // the host is drained, or the lease has ended without the job
-	KillByHost       KillCause = 2  // the host cannot run the job any more
-	KillUnattended   KillCause = 3  // no client is attached to the terminal or pipe of the job
-	KillTimeLimit    KillCause = 4  // the time limit
-	KillWithHold     KillCause = 5  // the hold that the job runs inside has ended
-	KillWithRank     KillCause = 6  // the job on another host, which belongs to the same submit, has failed
-	KillRelease      KillCause = 7  // a request to release the devices
-	KillSilentClient KillCause = 8  // no contact with the client of a job or hold with a session
-	KillIdle         KillCause = 9  // the idle timeout
-	KillTooLate      KillCause = 10 // the deadline for its start
-	KillGPUIdle      KillCause = 11 // idle GPUs that another job waits for
+	KillByUser         KillCause = 0  // a request
+	KillByAgent        KillCause = 1  // the host is drained, or the lease has ended without the job
+	KillByHost         KillCause = 2  // the host cannot run the job any more
+	KillUnattended     KillCause = 3  // no client is attached to the terminal or pipe of the job
+	KillTimeLimit      KillCause = 4  // the time limit
+	KillWithHold       KillCause = 5  // the hold that the job runs inside has ended
+	KillWithRank       KillCause = 6  // the job on another host, which belongs to the same submit, has failed
+	KillRelease        KillCause = 7  // a request to release the devices
+	KillSilentClient   KillCause = 8  // no contact with the client of a job or hold with a session
+	KillIdle           KillCause = 9  // the idle timeout
+	KillTooLate        KillCause = 10 // the deadline for its start
+	KillGPUIdle        KillCause = 11 // idle GPUs that another job waits for
+	KillRequeue        KillCause = 12 // a request to queue the job again, behind those that wait
+	KillPreempted      KillCause = 13 // an ordinary job needs the devices of a preemptible one
+	KillRequeueInPlace KillCause = 14 // KillRequeue by an administrator: the job keeps its place in the queue
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.
@@ -123,6 +130,10 @@ func (c KillCause) End() EndKind {
 		return EndQueueTimeout
 	case KillGPUIdle:
 		return EndGPUIdle
+	case KillRequeue, KillRequeueInPlace:
+		return EndRequeued
+	case KillPreempted:
+		return EndPreempted
 	}
 	return EndKilled
 }

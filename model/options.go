@@ -41,6 +41,9 @@ const (
 	optEntrypoint
 	optNoEntrypoint
 	optPull
+	optRequeue
+	optPreemptible
+	optKeep
 )
 
 func (o option) when(set bool) option {
@@ -88,6 +91,9 @@ func (s *JobSpec) options() option {
 		optCPUs.when(s.CPUs != 0) |
 		optNotify.when(len(s.Notify) > 0) |
 		optName.when(s.Name != "") |
+		optRequeue.when(s.Requeue) |
+		optPreemptible.when(s.Preemptible) |
+		optKeep.when(s.KeepS != 0) |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -114,6 +120,7 @@ const (
 	optsOfPlacement = optSelector | optCount | optHosts | optRetries
 	optsOfQueue     = optPriority | optNoWait | optAfter
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
+	optsOfEnd       = optRequeue | optPreemptible | optKeep
 )
 
 const filesNeedOneHost = "only a job on one host and outside of holds can start with copied files"
@@ -123,7 +130,7 @@ var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
-			optsOfPlacement | optsOfQueue | optsOfSession | optFiles | optBundle | optHold | optOf,
+			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf,
 	}
 	insideOptions = kindOptions{
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf,
@@ -134,6 +141,7 @@ var (
 			{optAfter, "a job inside a hold starts at once; omit after and after_any, and wait with rc wait"},
 			{optPriority | optNoWait, "a job inside a hold is never queued; omit priority and no_wait"},
 			{optsOfSession, "a job inside a hold starts at once and ends with the hold; omit the session and the time limit for the start"},
+			{optsOfEnd, "a job inside a hold runs once, and the hold keeps the devices; omit requeue, preemptible and keep"},
 		},
 	}
 	holdOptions = kindOptions{
@@ -143,6 +151,7 @@ var (
 			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
 			{optsOfProcess | optStdio, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
+			{optsOfEnd, "a hold is never queued again, preempted or kept; omit requeue, preemptible and keep"},
 		},
 	}
 	copyOptions = kindOptions{
@@ -151,7 +160,7 @@ var (
 		refuses: []refusal{
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optHold | optFiles | optBundle | optsOfImage | optNotify | optName,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfImage | optNotify | optName,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

@@ -74,7 +74,7 @@ type Job struct {
 	// job of rank 0 has them, from its start on.
 	MasterAddress string `cbor:"54,keyasint,omitempty"`
 	MasterPort    uint32 `cbor:"55,keyasint,omitempty"`
-	// Attempt is how often the job has returned to the queue because its host or device had failed.
+	// Attempt is how often the job has returned to the queue after a run; see RetriesUsed.
 	Attempt uint32 `cbor:"56,keyasint,omitempty"`
 	// Earlier are the last attempts before this one, oldest first, at most MaxAttempts.
 	Earlier []Attempt `cbor:"91,keyasint,omitempty"`
@@ -101,6 +101,21 @@ type Job struct {
 	EndingNoticeS int64 `cbor:"85,keyasint,omitempty"`
 	// Gates are those at which a queued job waits. When the last one opens, QueuedAtMS is set again.
 	Gates Gates `cbor:"130,keyasint,omitempty"`
+	// Requeues and Preemptions are the parts of Attempt that have used no retry. Requeues is at most MaxRequeues.
+	Requeues    uint32 `cbor:"184,keyasint,omitempty"`
+	Preemptions uint32 `cbor:"185,keyasint,omitempty"`
+	// Claim are the devices, by rank and ID, that a job at GateClaim gets when their leases have ended. Only
+	// rank 0 has it.
+	Claim []string `cbor:"186,keyasint,omitempty"`
+	// KeptBy is the hold that has got the devices after the failure of this job, and HeldAfter, in that hold, the
+	// failed job; 0: none.
+	KeptBy    uint64 `cbor:"187,keyasint,omitempty"`
+	HeldAfter uint64 `cbor:"188,keyasint,omitempty"`
+	// EndByMS is the uptime at which the time limit of the failed job, whose devices this hold or job has got,
+	// would have ended; 0: there is no such limit.
+	EndByMS int64 `cbor:"189,keyasint,omitempty"`
+	// CredentialHash is the SHA-256 of the secret with which the running attempt calls the API, or empty.
+	CredentialHash []byte `cbor:"190,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.
@@ -233,6 +248,8 @@ type Device struct {
 	// Outages are the last times when the device was out of the pool, oldest first, at most MaxOutages.
 	// The last one continues if its EndMS is 0.
 	Outages []Outage `cbor:"21,keyasint,omitempty"`
+	// ClaimedBy is the queued job that has the device in its Claim; 0: none.
+	ClaimedBy uint64 `cbor:"191,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.
@@ -252,7 +269,7 @@ func (d *Device) InPool() bool {
 }
 
 // Free reports whether a job can be placed on the device now.
-func (d *Device) Free() bool { return d.State == DeviceReady && d.InPool() }
+func (d *Device) Free() bool { return d.State == DeviceReady && d.InPool() && d.ClaimedBy == 0 }
 
 // HostLabel is the label with the name of the host. Its agent detects it.
 const HostLabel = "host"

@@ -55,7 +55,25 @@ type Settings struct {
 
 	// FairTurns: users take turns in the queue. A new cluster switches it on when it raises its feature level.
 	FairTurns bool `cbor:"35,keyasint,omitempty"`
+
+	// 0 means the default, and -1 means 0. Use PreemptAfter and MaxKeep.
+	PreemptAfterMS int64 `cbor:"37,keyasint,omitempty"`
+	MaxKeepMS      int64 `cbor:"38,keyasint,omitempty"`
 }
+
+// Defaults of the settings that DefaultSettings cannot contain, as for BundleLimits.
+const (
+	defaultPreemptAfterMS = 10 * minute
+	defaultMaxKeepMS      = 30 * minute
+)
+
+// PreemptAfter returns how long a preemptible job runs at least, in milliseconds.
+func (s Settings) PreemptAfter() int64 {
+	return max(cmp.Or(s.PreemptAfterMS, defaultPreemptAfterMS), 0)
+}
+
+// MaxKeep returns the longest time of a hold after a failure, in milliseconds; 0: there are no such holds.
+func (s Settings) MaxKeep() int64 { return max(cmp.Or(s.MaxKeepMS, defaultMaxKeepMS), 0) }
 
 // BundleLimits returns the most bytes of one bundle, and of the bundles of one owner. DefaultSettings cannot
 // contain them, because they are a part of the digest of every old log.

@@ -118,7 +118,7 @@ func (s *JobSpec) checkKind() error {
 	case s.Hold != 0 || s.Of != 0:
 		return cmp.Or(s.checkInside(), s.checkCommand(), s.checkAllowed(insideOptions))
 	}
-	return cmp.Or(s.checkAllowed(jobOptions), s.checkQueued(), s.checkHosts(), s.checkCommand())
+	return cmp.Or(s.checkAllowed(jobOptions), s.checkQueued(), s.checkHosts(), s.checkCommand(), s.checkReturns(), s.checkKeep())
 }
 
 // checkAllowed refuses the options that a kind does not allow.

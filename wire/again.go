@@ -16,6 +16,9 @@ type AgainRequest struct {
 	MaxRuntimeSeconds  *int64            `json:"max_runtime_seconds,omitempty"`
 	IdleTimeoutSeconds *int64            `json:"idle_timeout_seconds,omitempty"`
 	Retries            *int              `json:"retries,omitempty"`
+	Requeue            *bool             `json:"requeue,omitempty"`
+	Preemptible        *bool             `json:"preemptible,omitempty"`
+	KeepSeconds        *int64            `json:"keep_seconds,omitempty"`
 	MemoryBytes        *int64            `json:"memory_bytes,omitempty"`
 	CPUs               *int              `json:"cpus,omitempty"`
 	Image              *string           `json:"image,omitempty"` // "" also removes its mounts and its other options

@@ -115,6 +115,20 @@ type Job struct {
 	Used *Used `json:"used,omitempty"`
 	// EarlierAttempts are the last five runs after which the job was retried, oldest first.
 	EarlierAttempts []Attempt `json:"earlier_attempts,omitempty"`
+
+	Requeue     bool  `json:"requeue,omitempty"`      // it returns to the queue at its time limit
+	Preemptible bool  `json:"preemptible,omitempty"`  // it is stopped when an ordinary job needs its devices
+	KeepSeconds int64 `json:"keep_seconds,omitempty"` // for which its devices become a hold if its program fails
+	// Requeues is how often the job was queued again by a request or at its time limit, and Preemptions how
+	// often it was preempted.
+	Requeues    int `json:"requeues,omitempty"`
+	Preemptions int `json:"preemptions,omitempty"`
+	// Claim are the devices that a queued job gets as soon as their jobs have stopped.
+	Claim []string `json:"claim,omitempty"`
+	// KeptBy is the hold that has got the devices after the failure of the job, "j-…". In that hold, HeldAfter is
+	// the failed job.
+	KeptBy    string `json:"kept_by,omitempty"`
+	HeldAfter string `json:"held_after,omitempty"`
 }
 
 // Attempt is a run of a job that a failure of its host or device has ended. Its fields are those of a job.
@@ -270,87 +284,6 @@ type State struct {
 	ExpectedStarts map[string]ExpectedStart `json:"expected_starts,omitempty"`
 	// Arrays are the arrays that have not ended, oldest first. Their members are also in Jobs and Queued.
 	Arrays []Array `json:"arrays,omitempty"`
-}
-
-// SubmitRequest is the body of POST /v1/jobs.
-type SubmitRequest struct {
-	// DeviceID contains one device ID, or several of one host separated by commas. With Hold, the job
-	// uses only these devices of the hold.
-	DeviceID           string            `json:"device_id,omitempty"`
-	Selector           string            `json:"selector,omitempty"`
-	Command            []string          `json:"command,omitempty"`
-	Cwd                string            `json:"cwd,omitempty"`
-	Env                map[string]string `json:"env,omitempty"`
-	Submitter          string            `json:"submitter"`
-	IdempotencyKey     string            `json:"idempotency_key,omitempty"`
-	Priority           int               `json:"priority,omitempty"`
-	MaxRuntimeSeconds  int64             `json:"max_runtime_seconds,omitempty"`
-	IdleTimeoutSeconds int64             `json:"idle_timeout_seconds,omitempty"`
-	NoWait             bool              `json:"no_wait,omitempty"`
-	Kind               string            `json:"kind,omitempty"`
-	Reason             string            `json:"reason,omitempty"`
-	Stdio              string            `json:"stdio,omitempty"`
-	// Name is shown in lists, and filters them. It has up to 64 characters, and need not be unique.
-	Name string `json:"name,omitempty"`
-	// After are the complete IDs of jobs and arrays that must succeed before the job starts. If one does not,
-	// the job ends with the code dependency_failed, also if that is known at the submit. Those in AfterAny
-	// can have any result, unless they are cancelled before their start. Together at most 100.
-	After    []string `json:"after,omitempty"`
-	AfterAny []string `json:"after_any,omitempty"` // see After
-	// Count is the number of devices on each host, with a selector; 0: one.
-	Count int `json:"count,omitempty"`
-	// Hosts is the number of hosts on which the command runs, with a selector; 0: one. The response is
-	// the job of rank 0.
-	Hosts int `json:"hosts,omitempty"`
-	// Retries is how often the job returns to the queue after a failure of its host or device.
-	Retries int `json:"retries,omitempty"`
-	// Hold is a running hold of the submitter in which the job runs. It replaces the selector.
-	Hold string `json:"hold,omitempty"`
-	// Job is a running job of the submitter. This job runs inside it: it starts at once on the same
-	// devices, with the same environment, directory and user, and ends with it at the latest.
-	//
-	// For a copy (Kind), Job is the job whose files it transfers, which may have ended. The copy
-	// runs on the host of the job, as its user and in its working directory. With DeviceID instead, the
-	// copy runs as the user of the jobs on that device. A copy has Stdio pipe, uses no device and is
-	// never queued.
-	Job string `json:"job,omitempty"`
-	// Files: the job gets a directory of its own, in which it starts unless Cwd is set. When it is
-	// assigned, copy files there with a copy of this job, then send POST /v1/jobs/{id}/files. It starts
-	// after that. Until then, send heartbeats; without one for 10 minutes, the job is cancelled. It stays on
-	// the host; if the host is lost, the job ends. The directory is removed 7 days after the end of the job.
-	Files bool `json:"files,omitempty"`
-	// Bundle names files that the submitter has stored with POST /v1/bundles. The job starts in a directory of
-	// its own with these files, on each of its hosts, and Cwd can be relative to it. It excludes Files.
-	Bundle *Bundle `json:"bundle,omitempty"`
-	// SessionSeconds ends the job after this time without a heartbeat.
-	SessionSeconds int64 `json:"session_seconds,omitempty"`
-	// Notify are up to 10 people to notify when the job has started after a time in the queue, when it has
-	// ended, and before a hold or an idle job ends. The webhooks job_started, job_ended, hold_ending and
-	// job_idle mention them.
-	Notify []string `json:"notify,omitempty"`
-	// ClientCwd is the working directory of the client, and ClientVenv its active virtual
-	// environment. A host that runs jobs as their submitter uses them if it has them, and Cwd and
-	// PATH are not set. They may differ in a repeated request.
-	ClientCwd  string `json:"client_cwd,omitempty"`
-	ClientVenv string `json:"client_venv,omitempty"`
-	// Image is the container image in which the command runs. Select a device with the label container. For
-	// a hold, it is the default of the jobs inside. Without Command, the image runs its default. Cwd can be a
-	// directory of the image; with the prefix "image:", also if the host has the same path.
-	Image string `json:"image,omitempty"`
-	// Mounts are directories of the device host that the container has at the same path, as DIR or
-	// DIR:ro. It always has the home and the working directory.
-	Mounts []string `json:"mounts,omitempty"`
-	// Entrypoint is a program that replaces the entrypoint of the image; "" removes that.
-	Entrypoint *string `json:"entrypoint,omitempty"`
-	// Pull is when the host downloads the image: always, missing or never. The default is missing.
-	Pull string `json:"pull,omitempty"`
-	// NoGPU runs the job in a slot of a host, where it sees no GPU. Selector is then optional, and chooses
-	// the host by its labels.
-	NoGPU bool `json:"no_gpu,omitempty"`
-	// MemoryBytes and CPUs choose hosts that have this much in total. MemoryBytes is also a hard limit for
-	// the job.
-	MemoryBytes int64 `json:"memory_bytes,omitempty"`
-	CPUs        int   `json:"cpus,omitempty"`
 }
 
 // SSHServer is the first line that the SSH server of a hold or job prints (model.SSHCommand), in JSON.

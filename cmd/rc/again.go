@@ -42,6 +42,7 @@ type againCmd struct {
 	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
 	Priority    priority      `placeholder:"N" help:"Priority from -10 to 10; higher starts sooner."`
 	Retries     int           `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times."`
+	endFlags
 	containerFlags
 
 	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Of an array: use these values for NAME. Can be repeated."`
@@ -89,7 +90,7 @@ func (v *againCmd) check(a *app) error {
 	case shellLine(v.withEntrypoint(a.command)) != "":
 		return refuse(shellLine(v.withEntrypoint(a.command)))
 	}
-	return cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckSync(v.Sync))
+	return cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckLimit("--keep", v.Keep), job.CheckSync(v.Sync))
 }
 
 // changes returns what the flags change.
@@ -105,6 +106,7 @@ func (v *againCmd) changes(a *app) (*job.Again, error) {
 	again := &job.Again{ID: v.Job, Changes: client.AgainOptions{
 		Name: ifGiven(a, "name", v.Name), Command: a.command, Cwd: ifGiven(a, "cwd", v.Cwd), Env: env, UnsetEnv: v.Unset,
 		Priority: ifGiven(a, "priority", int(v.Priority)), Retries: ifGiven(a, "retries", v.Retries),
+		Requeue: ifGiven(a, "requeue", v.Requeue), Preemptible: ifGiven(a, "preemptible", v.Preemptible), Keep: ifGiven(a, "keep", v.Keep),
 		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), IdleTimeout: ifGiven(a, "idle-timeout", v.IdleTimeout),
 		Image: ifGiven(a, "image", v.Image), Mounts: ifGiven(a, "mount", slices.DeleteFunc(v.Mount, func(dir string) bool { return dir == "" })),
 		Entrypoint: v.Entrypoint, Pull: ifGiven(a, "pull", v.Pull),

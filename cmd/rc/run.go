@@ -35,6 +35,13 @@ type jobFlags struct {
 	Command []string `arg:"" optional:"" passthrough:"" help:"Command and arguments, after --."`
 }
 
+// endFlags are the flags of rc run and rc again for what happens when a job is stopped or fails.
+type endFlags struct {
+	Requeue     bool          `negatable:"" help:"Queue the job again when it reaches its time limit."`
+	Preemptible bool          `negatable:"" help:"Use only idle devices, and return to the queue when another job needs them."`
+	Keep        time.Duration `placeholder:"D" help:"If the program fails, hold its devices for this time, e.g. 15m."`
+}
+
 type runCmd struct {
 	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
@@ -45,12 +52,13 @@ type runCmd struct {
 	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
 	Stale   bool   `help:"With --explain: use the last known state and print its age, also without a leader."`
 	jobFlags
-	Name        string        `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
-	Priority    priority      `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
-	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
-	Timeout     time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time; with --in, stop waiting for the hold."`
-	NoWait      bool          `help:"Fail immediately if no device is free; with --in, if the hold is still queued."`
-	RequestID   string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
+	Name        string      `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
+	Priority    priority    `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
+	GraceSignal graceSignal `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
+	endFlags
+	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time; with --in, stop waiting for the hold."`
+	NoWait    bool          `help:"Fail immediately if no device is free; with --in, if the hold is still queued."`
+	RequestID string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
 	sessionFlags
 	arrayFlags
 	runFormat
@@ -71,6 +79,8 @@ func (v *runCmd) check() (map[string]string, error) {
 		return refuse("--in cannot be combined with --after or --after-any; jobs in a hold are not queued, so use rc wait first")
 	case v.NoWait && v.dependent():
 		return refuse(noWaitAfter)
+	case v.In != "" && v.endFlags != endFlags{}:
+		return refuse("--in cannot be combined with --requeue, --preemptible or --keep; the hold keeps the devices")
 	case v.In != "" && v.Session:
 		return refuse("--in cannot be combined with --session; use --session with rc hold")
 	case v.In != "" && v.Priority != 0:
@@ -100,7 +110,7 @@ func (v *runCmd) check() (map[string]string, error) {
 			return nil, err
 		}
 	}
-	if err := cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout)); err != nil {
+	if err := cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckLimit("--keep", v.Keep)); err != nil {
 		return nil, err
 	}
 	if _, err := model.DetachTimeout(v.DetachTimeout); err != nil {
@@ -189,7 +199,7 @@ func (v *runCmd) Run(a *app) error {
 		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
-		Entrypoint: v.Entrypoint, Pull: v.Pull,
+		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
 	})
 	if !v.Detach && r.Session == 0 {
 		o.QueueSession = job.QueueSession

@@ -32,6 +32,10 @@ const LevelImageOptions = 3
 // LevelArrays is the feature level at which an array can have a template, and be killed as a whole.
 const LevelArrays = 3
 
+// LevelRequeue is the feature level at which jobs can be queued again, changed, preempted and kept, and have a
+// credential.
+const LevelRequeue = 3
+
 // Level returns the feature level that a cluster needs for a command with this body.
 //
 // Builds of different versions apply the same log while a cluster is upgraded, and an older one halts at a
@@ -46,6 +50,9 @@ func Level(body any) uint32 {
 			return LevelArrays
 		}
 	case *JobEnqueue:
+		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasEndOptions() }) {
+			return LevelRequeue
+		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasImageOptions() }) {
 			return LevelImageOptions
 		}
@@ -83,6 +90,9 @@ func Level(body any) uint32 {
 		if b.UsedImage != nil {
 			return LevelImageOptions
 		}
+		if b.Warned {
+			return LevelRequeue
+		}
 		hardware = b.Used != nil || slices.ContainsFunc(b.Faults, func(f model.Fault) bool { return f.Check != model.CheckNone })
 	case *DeviceFault:
 		hardware = b.Check != model.CheckNone
@@ -114,7 +124,7 @@ func Lower(body any, level uint32) {
 	case *JobStart:
 		b.Directory, b.UsedImage = "", nil
 	case *JobFinish:
-		b.UsedImage = nil
+		b.UsedImage, b.Warned = nil, false
 		b.Used, b.Directory, b.Faults = nil, "", slices.Clone(b.Faults)
 		for i := range b.Faults {
 			b.Faults[i].Check = model.CheckNone

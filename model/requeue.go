@@ -1,0 +1,49 @@
+package model
+
+import (
+	"errors"
+	"time"
+)
+
+// Limits of jobs that are stopped to return to the queue.
+const (
+	// MaxRequeues is how often a job can be queued again by a request or at its time limit. Preemption
+	// does not count.
+	MaxRequeues = 100
+	// MaxStopGrace limits JobSpec.StopGrace, because another job may wait for the devices.
+	MaxStopGrace = 5 * time.Minute
+)
+
+// ProtocolRequeue is the version of the agent protocol from which on hosts stop a job with its grace signal,
+// report Outcome.Warned and support the options of JobSpec.HasEndOptions.
+const ProtocolRequeue = 5
+
+// HasEndOptions reports whether the job has Requeue, Preemptible or KeepS.
+func (s *JobSpec) HasEndOptions() bool { return s.options()&optsOfEnd != 0 }
+
+// Returns reports whether a job that is killed for this cause returns to the queue. Its host sends the
+// grace signal first, and waits for JobSpec.StopGrace.
+func (c KillCause) Returns() bool {
+	return c == KillRequeue || c == KillRequeueInPlace || c == KillPreempted
+}
+
+// StopGrace returns how long a job that is stopped to return to the queue can run after its grace signal; 0
+// if it has requested none.
+func (s *JobSpec) StopGrace() time.Duration {
+	g, err := ParseGraceSignal(s.Env[GraceSignalEnv])
+	if err != nil {
+		return 0
+	}
+	return min(g.Before, MaxStopGrace)
+}
+
+// RetriesUsed returns how often the job has returned to the queue after a failure of its host or device.
+func (j *Job) RetriesUsed() uint32 { return j.Attempt - j.Requeues - j.Preemptions }
+
+// checkReturns checks the options with which a job runs more than once.
+func (s *JobSpec) checkReturns() error {
+	if (s.Requeue || s.Preemptible) && s.Stdio != StdioLogs {
+		return errors.New("a job with requeue or preemptible runs several times, so it cannot have a terminal or read stdin; put its input into a file")
+	}
+	return nil
+}
