@@ -100,7 +100,7 @@ func effectWords(kind command.Kind, records []*eventlog.Record) []string {
 func implied(kind command.Kind, r *eventlog.Record) bool {
 	switch r.Kind {
 	case command.EventKillRequested:
-		return kind == command.KindJobKill || kind == command.KindLeaseRelease
+		return kind == command.KindJobKill || kind == command.KindLeaseRelease || kind == command.KindJobRequeue
 	case command.EventHostDrained, command.EventHostUndrained:
 		return kind == command.KindHostDrain
 	case command.EventDeviceState: // a device is ready after its job
@@ -131,6 +131,8 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 			return "requested to stop " + model.ArrayID(b.Job), b.By
 		}
 		return "requested to stop " + model.JobID(b.Job), b.By
+	case *command.JobRequeue:
+		return "requested to requeue " + model.JobID(b.Job), b.By
 	case *command.LeaseRelease:
 		return "requested to release " + model.JobID(b.Job), b.By
 	case *command.LeaseExtend:

@@ -234,6 +234,7 @@ var statuses = map[command.Code]int{
 	command.DeviceNotCleared: http.StatusConflict,
 	command.DeviceBusy:       http.StatusConflict,
 	command.NotExtendable:    http.StatusConflict,
+	command.NotRequeueable:   http.StatusConflict,
 	command.NotReleasable:    http.StatusConflict,
 	command.FeatureRefused:   http.StatusConflict,
 	command.StaleCheckpoint:  http.StatusConflict,

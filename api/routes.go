@@ -116,6 +116,11 @@ func (s *server) jobRoutes() []route {
 			summary: "Kill a job. A queued job is cancelled at once. A running job is stopped after the response; its state shows the result.",
 			request: wire.KillRequest{}, codes: ownedCodes(command.NotCancellable),
 		}, {
+			pattern: "POST /v1/jobs/{id}/requeue", role: model.RoleClient, write: change(s.requeue),
+			summary: "Stop a job and queue it again with the same ID and output. It gets its grace signal after the response. A queued job stays as it is.",
+			request: wire.RequeueRequest{}, optional: true, response: wire.Job{},
+			codes: ownedCodes(command.NotRequeueable, command.FeatureRefused),
+		}, {
 			pattern: "POST /v1/jobs/{id}/extend", role: model.RoleClient, write: change(s.extend),
 			summary: "Increase the maximum runtime of a job, up to the limit of its device.",
 			request: wire.ExtendRequest{}, response: wire.Job{},

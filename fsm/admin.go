@@ -3,7 +3,6 @@ package fsm
 import (
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/scheduler"
 )
 
 // deviceClear returns a device from quarantine, or ends that it is suspect, because an operator has
@@ -115,7 +114,7 @@ func (t *txn) setSettings(next model.Settings) {
 func (t *txn) rekeyQueue() {
 	for _, j := range t.jobsAt(&t.byState, int64(model.JobQueued)) {
 		row := *j
-		row.QueueAtMS = scheduler.KeyAt(row.QueuedUptimeMS, row.Priority, t.settings.AgingMS)
+		row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
 		t.putJob(row)
 	}
 }

@@ -76,6 +76,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.jobFinish(b)
 	case *command.JobKill:
 		return t.jobKill(b)
+	case *command.JobRequeue:
+		return t.jobRequeue(b)
 	case *command.DeviceClear:
 		return t.deviceClear(b)
 	case *command.Sweep:

@@ -156,9 +156,11 @@ func (c *checker) job(j *model.Job) {
 		c.found("job %d (%s) is idle", j.Number, j.State)
 	case j.Gates != 0 && (j.State != model.JobQueued || j.Retrying):
 		c.found("job %d (%s) is at a gate", j.Number, j.State)
+	case j.Requeues > model.MaxRequeues || j.Requeues+j.Preemptions > j.Attempt:
+		c.found("job %d has %d requeues and %d preemptions after %d attempts", j.Number, j.Requeues, j.Preemptions, j.Attempt)
 	case j.State == model.JobQueued && j.Kind == model.KindCopy:
 		c.found("copy %d is queued", j.Number)
-	case j.State == model.JobQueued && j.QueueAtMS != scheduler.KeyAt(j.QueuedUptimeMS, j.Priority, c.v.settings.AgingMS):
+	case j.State == model.JobQueued && j.QueueAtMS != c.v.queueKey(j.QueuedUptimeMS, j.Priority):
 		c.found("job %d has a wrong queue key", j.Number)
 	}
 	c.after(j)
@@ -270,7 +272,7 @@ func (c *checker) inside(j *model.Job) {
 		c.found("job %d runs inside %d, which runs inside %d", j.Number, j.Hold, h.Hold)
 	case len(j.Devices) == 0 || slices.ContainsFunc(j.Devices, func(id string) bool { return !slices.Contains(h.Devices, id) }):
 		c.found("job %d has devices that its hold %d does not have", j.Number, j.Hold)
-	case h.KillRequested && !j.KillRequested:
+	case h.KillRequested && !stopping(h) && !j.KillRequested:
 		c.found("hold %d is being killed and job %d inside is not", j.Hold, j.Number)
 	}
 }

@@ -215,7 +215,7 @@ func (t *txn) newJob(s *model.JobSpec, identity string) model.Job {
 	if j.Kind != model.KindCopy {
 		setCeiling(t.View, &j, j.PinnedDevices()) // a job with a selector gets its ceiling when it is placed
 	}
-	j.QueueAtMS = scheduler.KeyAt(j.QueuedUptimeMS, j.Priority, t.settings.AgingMS)
+	j.QueueAtMS = t.queueKey(j.QueuedUptimeMS, j.Priority)
 	return j
 }
 

@@ -35,7 +35,7 @@ type ExplainedDevice struct {
 func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
 	spec.SelectHosts()
 	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
-	j.QueueAtMS = scheduler.KeyAt(v.uptimeAt(nowMS), spec.Priority, v.settings.AgingMS)
+	j.QueueAtMS = v.queueKey(v.uptimeAt(nowMS), spec.Priority)
 	if spec.Pinned == "" {
 		if _, err := v.parseNewSelector(spec.Selector); err != nil {
 			return Explanation{}, err

@@ -105,17 +105,20 @@ func killReason(verb string, j *model.Job, by string, admin bool) string {
 }
 
 // flagKill records that a placed job is being killed, and with a hold the jobs inside it. The first
-// reason is kept.
+// reason is kept, unless it would let the job return to the queue. During a stop, the jobs inside continue
+// until the job has ended, because they may have to save its state.
 func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Job {
 	// A user also ends a job that would be retried after its current end.
-	overrides := cause.ByUser() && !j.KillCause.ByUser() && j.Attempt < j.Retries
-	if !j.KillRequested || overrides {
+	overrides := cause.ByUser() && !j.KillCause.ByUser() && j.RetriesUsed() < j.Retries
+	if !j.KillRequested || overrides || stopping(j) && !cause.Returns() {
 		row := *j
 		row.KillRequested, row.KillBy, row.KillCause = true, by, cause
 		j = t.putJob(row)
 	}
 	t.emit(command.Event{Kind: command.EventKillRequested, Job: j.Number, Lease: j.Lease, Host: j.Host})
-	t.killInside(t.mustLease(j.Lease), j.Number)
+	if !stopping(j) {
+		t.killInside(t.mustLease(j.Lease), j.Number)
+	}
 	return j
 }
 

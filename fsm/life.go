@@ -99,7 +99,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	t.recordContact(b.Host)
 	l := t.mustLease(j.Lease)
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
-	e := endingOf(b, j)
+	e := t.interrupted(j, endingOf(b, j), b.Warned)
 	if b.End == model.EndSupervisorDied && t.meta.Feature >= levelRetry {
 		e.inputRead = j.Stdio != model.StdioLogs // the host has no record of it
 	}

@@ -66,6 +66,7 @@ func (t *txn) featureRaise(b *command.FeatureRaise) outcome {
 	t.meta.Feature = b.Level
 	t.beginCapacity(before)
 	t.beginTurns(before)
+	t.beginQueueKeys(before)
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	t.emit(command.Event{Kind: command.EventFeature, Reason: strconv.FormatUint(uint64(b.Level), 10)})
 	return outcome{}

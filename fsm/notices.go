@@ -56,7 +56,7 @@ func (t *txn) notifyStart(j *model.Job) {
 	}
 	reason := "waited " + model.Seconds((waitedMS+secondMS-1)/secondMS) + " in the queue"
 	if j.Attempt > 0 {
-		reason = fmt.Sprintf("attempt %d, after a failure of its host or device", j.Attempt+1)
+		reason = fmt.Sprintf("attempt %d, %s", j.Attempt+1, attemptCause(j))
 	}
 	t.notify(j, model.WebhookJobStarted, reason)
 }

@@ -96,7 +96,7 @@ func (t *txn) requeue(j *model.Job) {
 		row.KillRequested, row.KillBy, row.KillCause = false, "", 0
 	}
 	setCeiling(t.View, &row, row.PinnedDevices())
-	row.QueueAtMS = scheduler.KeyAt(row.QueuedUptimeMS, row.Priority, t.settings.AgingMS)
+	row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
 	t.putJob(row)
 	if row.NoWait {
 		t.noWait = append(t.noWait, row.Number)

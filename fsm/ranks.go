@@ -41,21 +41,23 @@ func (t *txn) endRanks(failed *model.Job, retry bool) {
 			t.endJob(j, ending{end: model.EndWithRank, reason: fmt.Sprintf("not retried, because rank %d has succeeded on host %s", failed.Rank, failed.Host), origin: model.OriginHost, ranksDone: true})
 		case j.State == model.JobQueued:
 			t.endJob(j, ending{end: failed.End, signal: failed.Signal, reason: failed.EndReason, origin: failed.Origin, ranksDone: true})
-		case !j.KillRequested:
+		case !j.KillRequested && retry && requeuesAtLimit(failed, failed.End):
+			t.flagKill(j, fmt.Sprintf("requeued at the time limit of rank %d on host %s", failed.Rank, failed.Host), model.KillRequeue)
+		case !j.KillRequested, stopping(j) && !retry:
 			t.flagKill(j, fmt.Sprintf("rank %d on host %s has ended (%s)", failed.Rank, failed.Host, failed.State), model.KillWithRank)
 		}
 	}
 }
 
 // killRanks records that a user kills a placed job, on all its hosts. If it is about to be retried, it
-// no longer is.
+// no longer is, unless the cause Returns.
 func (t *txn) killRanks(j *model.Job, by string, cause model.KillCause) *model.Job {
 	for _, each := range t.Ranks(j) {
 		switch {
 		case each.Number == j.Number || each.State.Terminal():
 		case each.State.Active():
 			t.flagKill(each, by, cause)
-		default:
+		case !cause.Returns():
 			t.endJob(each, ending{end: cause.End(), reason: by, origin: model.OriginUser, ranksDone: true})
 		}
 	}

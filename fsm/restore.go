@@ -133,6 +133,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 		t.forgetTerms()
 	}
 	t.sched = newScheduler(t.View)
+	t.beginQueueKeys(backup.meta.Feature)
 	t.replaceLost(0, "a backup of cluster "+b.Lost+" was restored")
 }
 

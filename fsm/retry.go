@@ -7,20 +7,21 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/model/selector"
-	"rcd/scheduler"
 )
 
 // mayRetry reports whether a job returns to the queue after this end: its host or device has failed,
-// and it has retries left. The jobs on its other hosts return with it. The reason says why a job with
-// retries ends although its host has failed.
+// and it has retries left, or it needs none (see returnsFree). The jobs on its other hosts return with it.
+// The reason says why a job ends although it should return.
 func (t *txn) mayRetry(j *model.Job, e ending) (retry bool, reason string) {
+	if j.State != model.JobQueued && t.returnsFree(j, e) {
+		return t.mayReturn(j, e)
+	}
 	byHost := j.KillRequested && j.KillCause == model.KillByHost
 	ranks := t.Ranks(j)
 	stopped := t.meta.Feature >= levelBlame && e.end == model.EndKilled && (e.origin == model.OriginHost || e.origin == model.OriginDevice)
 	failed := byHost || stopped || e.state() == model.JobLost || e.state() == model.JobFailed &&
 		(e.origin == model.OriginHost || e.origin == model.OriginDevice || t.meta.Feature >= levelRetry && t.lacksRank(j, ranks))
-	retried := func(other *model.Job) bool { return other.Retrying || slices.Contains(t.retries, other.Number) }
-	with := j.KillCause == model.KillWithRank && slices.ContainsFunc(ranks, retried)
+	with := j.KillCause == model.KillWithRank && slices.ContainsFunc(ranks, t.retried)
 	switch {
 	case j.State == model.JobQueued || j.Retries == 0 || j.Hold != 0 || j.Kind != model.KindJob || !failed && !with || j.KillRequested && !with && !byHost:
 		return false, ""
@@ -28,13 +29,11 @@ func (t *txn) mayRetry(j *model.Job, e ending) (retry bool, reason string) {
 		return false, ""
 	case e.over:
 		return false, "not retried, because it may have succeeded"
-	case j.Attempt >= j.Retries:
+	case j.RetriesUsed() >= j.Retries:
 		return false, "no retries are left"
 	case e.inputRead:
 		return false, "not retried, because the job has read input"
-	case len(ranks) < int(j.Hosts) || slices.ContainsFunc(ranks, func(other *model.Job) bool { // one that has ended may have been pruned
-		return other.Number != j.Number && other.State.Terminal() && !retried(other)
-	}):
+	case t.endedElsewhere(j):
 		return false, "not retried, because it has already ended on another host"
 	}
 	return true, ""
@@ -70,7 +69,8 @@ func (t *txn) stayOnHost(row *model.Job) {
 // other command sees them as ended. On several hosts, a job waits in the queue until all have ended it.
 func (t *txn) retryAll() {
 	for _, number := range t.retries {
-		row := *t.mustJob(number)
+		ended := t.mustJob(number)
+		row := *ended
 		if row.FilesHost != "" {
 			t.stayOnHost(&row)
 		}
@@ -82,7 +82,7 @@ func (t *txn) retryAll() {
 		if t.meta.Feature >= levelBlame {
 			earlier = append(slices.Clone(row.Earlier[max(len(row.Earlier)+1-model.MaxAttempts, 0):]), row.AsAttempt())
 		}
-		// What describes the attempt is reset. The session and the deadline were for the first start.
+		// What describes the attempt is reset. The deadline was for the first start.
 		row = model.Job{
 			Number: row.Number, JobSpec: row.JobSpec, State: model.JobQueued, Identity: row.Identity,
 			SubmittedAtMS: row.SubmittedAtMS, QueuedAtMS: row.QueuedAtMS, QueuedUptimeMS: row.QueuedUptimeMS,
@@ -90,10 +90,14 @@ func (t *txn) retryAll() {
 			Attempt: row.Attempt + 1, Earlier: earlier, OutputStart: row.OutputStart, FilesHost: row.FilesHost, FilesReady: row.FilesReady,
 		}
 		row.NoWait = false
-		if !row.AwaitsFiles() { // otherwise it would keep its next device if its client is gone
+		t.countReturn(ended, &row)
+		// Without its session, a job that awaits files would keep its next device if its client is gone, and a
+		// requeue would detach a job from the client that it is to end with.
+		bound := !row.SessionQueue && row.RetriesUsed() == ended.RetriesUsed()
+		if !row.AwaitsFiles() && !bound {
 			row.SessionS, row.SessionQueue = 0, false
 		}
-		row.QueueAtMS = scheduler.KeyAt(row.QueuedUptimeMS, row.Priority, t.settings.AgingMS)
+		row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
 		setCeiling(t.View, &row, row.PinnedDevices())
 		row.Retrying = slices.ContainsFunc(t.Ranks(&row), func(other *model.Job) bool { return other.State.Active() })
 		t.putJob(row)

@@ -175,7 +175,7 @@ func (v *View) lostEarly(l *model.Lease) bool {
 	j := v.Job(l.Jobs[0])
 	again := j.Retries > 0
 	if v.meta.Feature >= levelRetry {
-		again = j.Attempt < j.Retries && j.Stdio == model.StdioLogs // see mayRetry
+		again = j.RetriesUsed() < j.Retries && j.Stdio == model.StdioLogs || stopping(j) // see mayRetry
 	}
 	return j.Hosts > 1 || again || j.Kind == model.KindCopy || j.FilesHost != "" && j.State == model.JobAssigned
 }

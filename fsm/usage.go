@@ -82,7 +82,7 @@ func usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
 		if j.State != model.JobQueued && j.Rank == 0 && j.Attempt == 0 { // count each submit once
 			u.CountWait(time.Duration(l.AcquiredAtMS-j.QueuedAtMS) * time.Millisecond)
 		}
-		if j.State == model.JobLost && j.Attempt >= j.Retries {
+		if j.State == model.JobLost && j.RetriesUsed() >= j.Retries && !stopping(j) {
 			u.Lost = 1
 		}
 		return append(days, u)

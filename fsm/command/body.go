@@ -100,6 +100,14 @@ type JobKill struct {
 	Array bool `cbor:"6,keyasint,omitempty"`
 }
 
+// JobRequeue stops a job so that it returns to the queue. Its fields are as in JobKill.
+type JobRequeue struct {
+	Job      uint64 `cbor:"1,keyasint"`
+	By       string `cbor:"2,keyasint"`
+	Admin    bool   `cbor:"3,keyasint"`
+	Identity string `cbor:"4,keyasint"`
+}
+
 // DeviceClear returns a device from quarantine because an operator has checked it.
 type DeviceClear struct {
 	Device string `cbor:"1,keyasint"`

@@ -37,6 +37,7 @@ const (
 	KindWebhooksSent  Kind = 34
 	KindQuotaSet      Kind = 35
 	KindFilesReady    Kind = 36
+	KindJobRequeue    Kind = 37
 	KindTokenCreate   Kind = 40
 	KindTokenExchange Kind = 41
 	KindTokenRevoke   Kind = 42
@@ -100,6 +101,8 @@ func (k Kind) String() string {
 		return "quota.set"
 	case KindFilesReady:
 		return "files.ready"
+	case KindJobRequeue:
+		return "job.requeue"
 	case KindTokenCreate:
 		return "token.create"
 	case KindTokenExchange:
@@ -168,6 +171,8 @@ func newBody(k Kind) any {
 		return new(QuotaSet)
 	case KindFilesReady:
 		return new(FilesReady)
+	case KindJobRequeue:
+		return new(JobRequeue)
 	case KindTokenCreate:
 		return new(TokenCreate)
 	case KindTokenExchange:
@@ -236,6 +241,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindQuotaSet, true
 	case *FilesReady:
 		return KindFilesReady, true
+	case *JobRequeue:
+		return KindJobRequeue, true
 	case *TokenCreate:
 		return KindTokenCreate, true
 	case *TokenExchange:

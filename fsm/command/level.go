@@ -45,6 +45,8 @@ const LevelRequeue = 3
 func Level(body any) uint32 {
 	hardware := false
 	switch b := body.(type) {
+	case *JobRequeue:
+		return LevelRequeue
 	case *JobKill:
 		if b.Array {
 			return LevelArrays

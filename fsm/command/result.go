@@ -41,6 +41,7 @@ const (
 	SheetTooLarge     Code = "sheet_too_large"
 	NotExtendable     Code = "not_extendable"
 	NotReleasable     Code = "not_releasable"
+	NotRequeueable    Code = "not_requeueable"
 	FeatureRefused    Code = "feature_not_supported" // a controller does not support the level
 	StaleCheckpoint   Code = "stale_checkpoint"      // at or below the last checkpoint
 	HoldEnded         Code = "hold_ended"            // the hold has ended or is being killed
@@ -95,7 +96,7 @@ const (
 	EventAgentRegistered                       // Host, Instance
 	EventJobQueued                             // Job
 	EventJobPlaced                             // Job, Lease, Host, Device
-	EventJobRequeued                           // Job returned to its place in the queue
+	EventJobRequeued                           // Job returned to the queue
 	EventJobStarted                            // Job, Lease, Host
 	EventJobEnded                              // Job, Host, Reason
 	EventJobLateResult                         // Job, Host
