@@ -25,6 +25,7 @@ type sentKey struct {
 	kind ActionKind
 	jobKey
 	limit int64 // of an extend: another limit is another order
+	stop  bool  // of a kill: one that overrides a stop is another order
 }
 
 // NewOrderBook returns the book for a new session of an agent with these jobs.
@@ -85,7 +86,7 @@ func (b *OrderBook) Due(desired []Desired, now time.Time) []Action {
 	maps.DeleteFunc(b.sent, func(_ sentKey, at time.Time) bool { return now.Sub(at) >= resendAfter })
 	var due []Action
 	for _, a := range Reconcile(desired, slices.Collect(maps.Values(b.reported))) {
-		key := sentKey{a.Kind, jobKey{a.Job, a.Lease}, a.MaxRuntimeS}
+		key := sentKey{a.Kind, jobKey{a.Job, a.Lease}, a.MaxRuntimeS, a.Kill.Cause.Returns()}
 		if _, recently := b.sent[key]; recently {
 			continue
 		}

@@ -58,13 +58,16 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 			continue
 		}
 		d := Desired{
-			Job: j.Number, Lease: j.Lease, State: j.State, KillRequested: j.KillRequested, Kill: killOf(j),
+			Job: j.Number, Lease: j.Lease, State: j.State, KillRequested: j.KillRequested, Kill: killOf(view, j),
 			TooLate: j.State == model.JobAssigned && j.StartByMS > 0 && max(uptimeMS, 1) >= j.StartByMS,
 			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.Expanded(), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
 		d.Start.After = nil    // hosts store the order, and older builds could not read it
 		if j.Template != nil { // Expanded has made a new map
 			d.Start.Env[model.ArrayIDEnv] = model.ArrayID(j.Array)
+		}
+		if j.Retries > 0 { // hosts compare it with Attempt, which also counts the returns that use no retry
+			d.Start.Retries += j.Attempt - j.RetriesUsed()
 		}
 		if j.Bundle != nil {
 			d.Start.Owner = j.OwnerKey()
@@ -80,7 +83,20 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 
 // killOf returns the reason that the host receives and reports in the outcome. It is "" for the
 // reason that clients of the ancestor know. Only reasons that the ancestor did not have are sent.
-func killOf(j *model.Job) model.Kill {
+//
+// A job inside one that is being stopped gets the same stop, so that it has the grace time, too.
+func killOf(view JobTable, j *model.Job) model.Kill {
+	switch {
+	case !j.KillRequested:
+	case j.KillCause.Returns():
+		return model.Kill{Reason: cmp.Or(j.KillBy, j.KillCause.End().String()), Cause: j.KillCause}
+	case j.KillCause == model.KillWithHold:
+		if outer := view.Job(j.Hold); outer != nil && outer.Lease == j.Lease && outer.State.Active() {
+			if kill := killOf(view, outer); kill.Cause.Returns() {
+				return kill
+			}
+		}
+	}
 	if j.Hold == 0 && (j.SessionS == 0 || j.SessionQueue) && j.KillCause != model.KillByAgent && j.KillCause != model.KillGPUIdle {
 		return model.Kill{}
 	}
@@ -166,7 +182,8 @@ var (
 //     host then never starts the job and reports that.
 //
 // A job that is not in the lease table is killed (once, not again while the host is stopping it)
-// and reported after its end.
+// and reported after its end. A host that gives a job its grace time still receives a kill that
+// overrides the stop.
 func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 	wanted := make(map[uint64]*Desired, len(desired))
 	for i := range desired {
@@ -220,7 +237,7 @@ func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 }
 
 func appendKill(actions []Action, r wire.ReportedJob, kill model.Kill) []Action {
-	if r.Killing {
+	if r.Killing && (!r.Yielding || kill.Cause.Returns()) {
 		return actions
 	}
 	return append(actions, Action{Kind: ActKill, Job: r.Job, Lease: r.Lease, Kill: kill})
