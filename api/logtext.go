@@ -137,6 +137,11 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return "requested to release " + model.JobID(b.Job), b.By
 	case *command.LeaseExtend:
 		return "requested to extend " + model.JobID(b.Job), b.By
+	case *command.JobChange:
+		if b.Array {
+			return "requested to change " + model.ArrayID(b.Job), b.By
+		}
+		return "requested to change " + model.JobID(b.Job), b.By
 	case *command.DeviceClear:
 		return "cleared " + b.Device, ""
 	case *command.DeviceRetire:

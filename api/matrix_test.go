@@ -39,6 +39,8 @@ POST   /v1/jobs/{id}/kill              ok     owner  role   role   role   role  
 POST   /v1/jobs/{id}/again             ok     owner  role   role   role   role   owner
 POST   /v1/arrays/{id}/again           ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/extend            ok     owner  role   role   role   role   ok
+POST   /v1/jobs/{id}/change            ok     owner  role   role   role   role   ok
+POST   /v1/arrays/{id}/change          ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/files             ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/release           ok     owner  role   role   role   role   ok
 GET    /v1/jobs/{id}/gpus              ok     ok     ok     role   role   role   ok
@@ -275,6 +277,10 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 	switch r.pattern {
 	case "POST /v1/jobs/{id}/again":
 		a.path, a.body = "/v1/jobs/j-2/again", `{"stdio":"tty"}`
+	case "POST /v1/jobs/{id}/change":
+		c.allowBundles()
+		n.submitAs("rc_ann", submitTrue)
+		a.path = "/v1/jobs/j-3/change"
 	case "GET /v1/jobs/{id}":
 		a.path = "/v1/jobs/j-2"
 	case readRoute:

@@ -45,6 +45,8 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/arrays/{id}/again":  `{"job":{"submitter":"ann@box"}}`,
 			"POST /v1/arrays":             arrayOf(submitTrue),
 			"POST /v1/jobs/{id}/extend":   `{"submitter":"ann@box","max_runtime_seconds":900}`,
+			"POST /v1/jobs/{id}/change":   `{"submitter":"ann@box","name":"new"}`,
+			"POST /v1/arrays/{id}/change": `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,
 			"POST /v1/quotas":             `{"user":"ann","devices":4}`,

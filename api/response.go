@@ -235,6 +235,7 @@ var statuses = map[command.Code]int{
 	command.DeviceBusy:       http.StatusConflict,
 	command.NotExtendable:    http.StatusConflict,
 	command.NotRequeueable:   http.StatusConflict,
+	command.NotChangeable:    http.StatusConflict,
 	command.NotReleasable:    http.StatusConflict,
 	command.FeatureRefused:   http.StatusConflict,
 	command.StaleCheckpoint:  http.StatusConflict,

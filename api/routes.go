@@ -77,7 +77,7 @@ var (
 
 // routes lists all routes.
 func (s *server) routes() []route {
-	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.bundleRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
+	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {

@@ -131,6 +131,7 @@ func (f LogFilter) freedBy(r *eventlog.Record, records []*eventlog.Record) bool 
 
 // requestWords describes commands whose events do not contain who requested them.
 var requestWords = map[command.Kind]string{
+	command.KindJobChange:   "changed by ",
 	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
 }
 

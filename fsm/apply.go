@@ -92,6 +92,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.filesReady(b)
 	case *command.LeaseExtend:
 		return t.leaseExtend(b)
+	case *command.JobChange:
+		return t.jobChange(b)
 	case *command.LabelsReplace:
 		return t.labelsReplace(b)
 	case *command.SheetPut:

@@ -113,11 +113,12 @@ func (v *View) indexJob(old, now *model.Job) {
 			v.pinned.add(namedKey{d, is.queue})
 		}
 	}
-	if was.state != is.state {
+	resized := was.state != is.state || was.name != is.name
+	if resized {
 		v.countBytes(old, -1)
 		v.countBytes(now, 1)
 	}
-	if was.state != is.state || was.queue != is.queue || was.submitter != is.submitter {
+	if resized || was.queue != is.queue || was.submitter != is.submitter {
 		v.held.countJob(old, -1)
 		v.held.countJob(now, 1)
 	}
@@ -207,7 +208,7 @@ const (
 )
 
 // jobBytes is the approximate memory of a job, which counts against MaxQueuedBytes, then
-// MaxFinishedBytes. It does not change while a job is queued, nor after its end.
+// MaxFinishedBytes. While a job is queued, only a new name changes it; after its end, nothing does.
 func jobBytes(j *model.Job) int64 {
 	if j.Template != nil { // see templateBytes
 		return int64(rowBytes + len(j.KillBy) + len(j.EndReason))

@@ -91,6 +91,8 @@ func forArray(c command.Command) bool {
 	switch b := c.Body.(type) {
 	case *command.JobEnqueue:
 		return b.HasTemplate()
+	case *command.JobChange:
+		return b.Array
 	case *command.JobKill:
 		return b.Array
 	}

@@ -375,7 +375,7 @@ func (a *app) arrayCandidates(c *client.Client, verb string) (list []candidate) 
 	switch verb {
 	case "attach", "extend", "release":
 		return nil
-	case "wait", "kill":
+	case "wait", "kill", "change":
 		states[1] = "queued"
 	}
 	for _, state := range states {

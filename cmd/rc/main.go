@@ -31,6 +31,7 @@ type cli struct {
 	Run    runCmd    `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
 	Again  againCmd  `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
 	Wait   waitCmd   `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
+	Change changeCmd `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`
 	Extend extendCmd `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
 	Kill   killCmd   `cmd:"" group:"Run" help:"Stop a running job, or cancel a queued one."`
 

@@ -38,6 +38,7 @@ const (
 	KindQuotaSet      Kind = 35
 	KindFilesReady    Kind = 36
 	KindJobRequeue    Kind = 37
+	KindJobChange     Kind = 38
 	KindTokenCreate   Kind = 40
 	KindTokenExchange Kind = 41
 	KindTokenRevoke   Kind = 42
@@ -103,6 +104,8 @@ func (k Kind) String() string {
 		return "files.ready"
 	case KindJobRequeue:
 		return "job.requeue"
+	case KindJobChange:
+		return "job.change"
 	case KindTokenCreate:
 		return "token.create"
 	case KindTokenExchange:
@@ -173,6 +176,8 @@ func newBody(k Kind) any {
 		return new(FilesReady)
 	case KindJobRequeue:
 		return new(JobRequeue)
+	case KindJobChange:
+		return new(JobChange)
 	case KindTokenCreate:
 		return new(TokenCreate)
 	case KindTokenExchange:
@@ -243,6 +248,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindFilesReady, true
 	case *JobRequeue:
 		return KindJobRequeue, true
+	case *JobChange:
+		return KindJobChange, true
 	case *TokenCreate:
 		return KindTokenCreate, true
 	case *TokenExchange:

@@ -47,6 +47,8 @@ func Level(body any) uint32 {
 	switch b := body.(type) {
 	case *JobRequeue:
 		return LevelRequeue
+	case *JobChange:
+		return LevelRequeue
 	case *JobKill:
 		if b.Array {
 			return LevelArrays

@@ -40,6 +40,7 @@ const (
 	DeviceBusy        Code = "device_busy" // the device has a live lease
 	SheetTooLarge     Code = "sheet_too_large"
 	NotExtendable     Code = "not_extendable"
+	NotChangeable     Code = "not_changeable"
 	NotReleasable     Code = "not_releasable"
 	NotRequeueable    Code = "not_requeueable"
 	FeatureRefused    Code = "feature_not_supported" // a controller does not support the level
@@ -129,6 +130,7 @@ const (
 	EventJobAdopted                            // Job, Lease, Host, Device: the host runs a job that a lost lease table has placed
 	EventRackSilent                            // Reason: the rack
 	EventRackContact                           // Reason: the rack, which is no longer silent
+	EventJobChanged                            // Job, Reason: its new options
 )
 
 // Event is a change that an entry made. Index is that of the entry. Fields that the kind does not

@@ -389,6 +389,7 @@ var eventKinds = map[command.EventKind]struct{ name, topic string }{
 	command.EventJobLateResult: {"job.late_truth", wire.EventJobs},
 	command.EventKillRequested: {"job.kill_requested", wire.EventJobs},
 	command.EventJobExtended:   {"job.extended", wire.EventJobs},
+	command.EventJobChanged:    {"job.changed", wire.EventJobs},
 	command.EventFilesReady:    {"job.files_ready", wire.EventJobs},
 	command.EventHoldSilent:    {"hold.session_silent", wire.EventJobs},
 	command.EventHoldContact:   {"hold.session_heard", wire.EventJobs},

@@ -45,6 +45,8 @@ func (r *Record) sentence(list func(ids []string) string) string {
 		return WithReason(job+" is to end", r.Words)
 	case command.EventJobExtended:
 		return "the time limit of " + job + " is now " + r.Words
+	case command.EventJobChanged:
+		return job + " now has " + r.Reason
 	case command.EventFilesReady:
 		return "the files of " + job + " are complete on " + r.Host
 	case command.EventHoldSilent:

@@ -25,6 +25,7 @@ func newServer(t *Tools, version string) *mcp.Server {
 	add(server, t, "preview", "Show which devices match, who uses them, and when a job would start. Takes no device.", reads, t.preview)
 	add(server, t, "run", "Run a command on a device. Waits for a free device and for the end of the command, but only for some time: then the job continues, and the result contains its ID.", runs, t.Run)
 	add(server, t, "again", "Run a job or an array of yours again, with the same files and options except those that you give. Waits like run.", runs, t.Again)
+	add(server, t, "change", "Change the time limit, the priority or the name of a queued job or array of yours. It keeps its place in the queue.", changes, t.Change)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
 	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
 	add(server, t, "stop", "Stop a job or an array, or release a hold and stop the jobs inside.", ends, t.Stop)
@@ -38,6 +39,7 @@ var (
 	reads    = mcp.ToolAnnotations{ReadOnlyHint: true, DestructiveHint: &no, IdempotentHint: true, OpenWorldHint: &no}
 	runs     = mcp.ToolAnnotations{DestructiveHint: &yes, OpenWorldHint: &yes}
 	reserves = mcp.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no}
+	changes  = mcp.ToolAnnotations{DestructiveHint: &no, IdempotentHint: true, OpenWorldHint: &no}
 	ends     = mcp.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &no}
 )
 

@@ -1,0 +1,74 @@
+package api
+
+import (
+	"context"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// changeRoutes are the routes that change the options of queued jobs.
+func (s *server) changeRoutes() []route {
+	codes := ownedCodes(command.NotChangeable, command.PriorityOutOfRange, command.RuntimeAboveLimit, command.NoMatchingDevice, command.FeatureRefused)
+	return []route{
+		{
+			pattern: "POST /v1/jobs/{id}/change", role: model.RoleClient, write: change(s.changeQueued),
+			summary: "Change the time limit, the priority or the name of a queued job. It keeps its time of submit.",
+			request: wire.ChangeRequest{}, response: wire.Job{}, codes: codes,
+		}, {
+			pattern: "POST /v1/arrays/{id}/change", role: model.RoleClient, write: change(s.changeArray),
+			summary: "Change the time limit of the queued members of an array, or its priority or name.",
+			request: wire.ChangeRequest{}, response: wire.Array{}, codes: codes,
+		},
+	}
+}
+
+// changeQueued changes the options of a queued job.
+func (s *server) changeQueued(ctx context.Context, c *call, in wire.ChangeRequest) (any, error) {
+	body, err := jobChange(c, in)
+	if err != nil {
+		return nil, err
+	}
+	_, job, err := s.resolveJob(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	body.Job = job.Number
+	return s.changeJob(ctx, c, job, body)
+}
+
+// changeArray changes the options of the queued members of an array.
+func (s *server) changeArray(ctx context.Context, c *call, in wire.ChangeRequest) (any, error) {
+	body, err := jobChange(c, in)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	if body.Job, body.Array = model.ParseArrayID(c.target); !body.Array {
+		return nil, v.noArray(c.target)
+	}
+	result, err := s.propose(ctx, c, body)
+	if err != nil {
+		return nil, err
+	}
+	return s.arrayAnswer(ctx, c, result)
+}
+
+// jobChange returns the command for a request, without its job.
+func jobChange(c *call, in wire.ChangeRequest) (*command.JobChange, error) {
+	body := &command.JobChange{
+		By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
+		MaxRuntimeS: in.MaxRuntimeSeconds, Name: in.Name,
+	}
+	if in.Priority != nil {
+		if err := model.CheckPriority(*in.Priority); err != nil { // before the conversion can overflow
+			return nil, refuse(string(command.PriorityOutOfRange), "%v", err)
+		}
+		body.Priority = new(int8(*in.Priority))
+	}
+	return body, nil
+}

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
+	"rcd/wire"
+)
+
+type changeCmd struct {
+	Jobs       []string      `arg:"" name:"job" help:"Complete IDs of queued jobs, holds or arrays."`
+	MaxRuntime time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means that of the device."`
+	Priority   priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
+	Name       string        `placeholder:"NAME" help:"New name; '' removes it."`
+	As         string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	resultFlag
+}
+
+func (v *changeCmd) Run(a *app, c *client.Client) error {
+	o := client.ChangeOptions{
+		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), Priority: ifGiven(a, "priority", int(v.Priority)), Name: ifGiven(a, "name", v.Name),
+	}
+	if o == (client.ChangeOptions{}) {
+		return &failure.Usage{Text: "nothing to change; add --max-runtime, --priority or --name"}
+	}
+	if err := job.CheckLimit("--max-runtime", v.MaxRuntime); err != nil {
+		return err
+	}
+	o.Submitter = human.FirstOf(v.As, a.conf.Submitter)
+	return a.each(v.Jobs, func(id string) error {
+		changed, text, err := a.cluster(c).Change(a.ctx, id, o)
+		if err != nil {
+			return err
+		}
+		a.follow(func() *wire.Job { return changed })
+		a.logf("%s", text)
+		return nil
+	})
+}

@@ -1,0 +1,58 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Change changes a queued job or the queued members of an array, and describes the result. The job is nil
+// for an array.
+func (c Cluster) Change(ctx context.Context, id string, o client.ChangeOptions) (*wire.Job, string, error) {
+	if describe.IsArrayID(id) {
+		a, err := c.Client.ChangeArray(ctx, id, o)
+		if err != nil {
+			return nil, "", err
+		}
+		return nil, fmt.Sprintf("array %s now has %s; %s queued, %d running", a.ID, newOptions(o), textfmt.Count(a.Queued, "job"), a.Running), nil
+	}
+	j, err := c.Client.Change(ctx, id, o)
+	if err != nil {
+		return nil, "", err
+	}
+	where := "it is still queued"
+	if j.State != model.JobQueued.String() {
+		where = "it is assigned to " + describe.ShortDevices(j)
+	}
+	return j, fmt.Sprintf("%s %s now has %s; %s", j.Kind, j.ID, newOptions(o), where), nil
+}
+
+// newOptions returns a text such as "a time limit of 2h, priority 3".
+func newOptions(o client.ChangeOptions) string {
+	var parts []string
+	switch {
+	case o.MaxRuntime == nil:
+	case *o.MaxRuntime == 0:
+		parts = append(parts, "no time limit of its own")
+	default:
+		parts = append(parts, "a time limit of "+human.Duration(*o.MaxRuntime))
+	}
+	if o.Priority != nil {
+		parts = append(parts, fmt.Sprint("priority ", *o.Priority))
+	}
+	switch {
+	case o.Name == nil:
+	case *o.Name == "":
+		parts = append(parts, "no name")
+	default:
+		parts = append(parts, fmt.Sprintf("the name %q", *o.Name))
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,42 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
+)
+
+// ChangeArgs are the arguments of the tool change. Those that are missing keep their value.
+type ChangeArgs struct {
+	Job        string  `json:"job" jsonschema:"Complete ID of a queued job, hold or array of yours."`
+	MaxRuntime string  `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 2h."`
+	Priority   *int    `json:"priority,omitempty" jsonschema:"From -10 to 10; higher starts sooner."`
+	Name       *string `json:"name,omitempty" jsonschema:"Another name."`
+}
+
+// Change changes a queued job or array.
+func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Answer, error) {
+	limit, err := timeArg("max_runtime", in.MaxRuntime)
+	if err := cmp.Or(err, job.CheckLimit("max_runtime", limit)); err != nil {
+		return nil, err
+	}
+	o := client.ChangeOptions{Submitter: t.conf.Submitter, Priority: in.Priority, Name: in.Name}
+	if limit != 0 {
+		o.MaxRuntime = &limit
+	} else if in.Priority == nil && in.Name == nil {
+		return nil, &failure.Usage{Text: "nothing to change; add max_runtime, priority or name"}
+	}
+	changed, text, err := t.cluster(nil).Change(ctx, in.Job, o)
+	if err != nil {
+		return nil, err
+	}
+	a := &Answer{Job: in.Job}
+	if changed != nil {
+		a = answerFor(changed)
+	}
+	a.Message = text + ". Wait for it: " + next("output", `"job":%q,"wait":30`, in.Job)
+	return a, nil
+}

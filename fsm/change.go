@@ -1,0 +1,198 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// jobChange changes a queued job on all of its hosts. It keeps its time of submit, and so has the place that
+// a submit with the new options would have given it.
+func (t *txn) jobChange(b *command.JobChange) outcome {
+	if a := checkChange(b); a.Code != command.OK {
+		return a
+	}
+	if b.Array {
+		return t.arrayChange(b)
+	}
+	j, a := t.owned(b.Job, b.By, b.Identity, b.Admin)
+	if j == nil {
+		return a
+	}
+	ranks := t.Ranks(j)
+	for _, each := range ranks {
+		if a := checkStillQueued(each); a.Code != command.OK {
+			return a
+		}
+	}
+	if j.Template != nil && (b.Priority != nil || b.Name != nil) {
+		return reject(command.NotChangeable, "job %s has the priority and the name of its array; change them for all of its jobs with: rc change %s", j.ID(), model.ArrayID(j.Array))
+	}
+	if a := t.checkNewLimit(ranks[0], b.MaxRuntimeS); a.Code != command.OK {
+		return a
+	}
+	what := changeText(b)
+	for _, each := range ranks {
+		t.putChanged(*each, b, what)
+	}
+	return outcome{jobs: []uint64{j.Number}}
+}
+
+// arrayChange changes all queued members of an array, or none.
+func (t *txn) arrayChange(b *command.JobChange) outcome {
+	s := t.Array(b.Job)
+	if s == nil {
+		return reject(command.NotFound, "no such array %s; see: rc jobs", model.ArrayID(b.Job))
+	}
+	members := t.ArrayMembers(b.Job)
+	for _, j := range members { // the jobs of a batch can have different submitters
+		if !b.Admin && !j.OwnedBy(b.Identity, b.By) {
+			return reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwner(j, b.Identity))
+		}
+	}
+	switch {
+	case badName(b.By):
+		return reject(command.BadRequest, submitterTooLong)
+	case s.Ended():
+		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: rc again %[1]s", s.ID(), resultText(s))
+	case s.Queued == 0:
+		return reject(command.NotChangeable, "no job of array %s is queued; to give a running one more time, use rc extend", s.ID())
+	}
+	checked := false // the members of a template need the same devices
+	for _, j := range members {
+		if j.State != model.JobQueued || checked && j.Claim == nil {
+			continue
+		}
+		if a := t.checkNewLimit(j, b.MaxRuntimeS); a.Code != command.OK {
+			return a
+		}
+		checked = j.Template != nil
+	}
+	array, what := t.changeTemplate(s, b), changeText(b)
+	t.events = slices.Grow(t.events, s.Queued)
+	for _, j := range members {
+		row := *j
+		if link(&row, array); row.State == model.JobQueued {
+			t.putChanged(row, b, what)
+		} else if row.Template != nil {
+			t.putJob(row) // it keeps its time limit
+		}
+	}
+	return outcome{array: s.Number}
+}
+
+// changeTemplate replaces the template of an array and returns its row, to which the caller links all
+// members. It returns nil for a batch.
+func (t *txn) changeTemplate(s *model.ArraySummary, b *command.JobChange) *model.Array {
+	if s.Template == nil {
+		return nil
+	}
+	template := *s.Template
+	applyChange(&template.Spec, b)
+	s.Template = &template
+	array, _ := t.arrays.put(s.Array)
+	own, _ := t.tallies.all.Get(s.Number)
+	first := *s.First
+	t.indexTemplate(&first, own, tally{})
+	link(&first, array)
+	t.indexTemplate(&first, tally{}, own)
+	return array
+}
+
+// checkChange rejects values that no job can have.
+func checkChange(b *command.JobChange) outcome {
+	var s model.JobSpec
+	applyChange(&s, b)
+	if err := model.CheckPriority(int(s.Priority)); err != nil {
+		return reject(command.PriorityOutOfRange, "%s", err)
+	}
+	switch err := model.CheckJobName(s.Name); {
+	case err != nil:
+		return reject(command.BadRequest, "%s", err)
+	case s.MaxRuntimeS < 0 || s.MaxRuntimeS > maxRuntimeS:
+		return reject(command.BadRequest, "the maximum runtime must be from 0s to 3650d")
+	case b.MaxRuntimeS == nil && b.Priority == nil && b.Name == nil:
+		return reject(command.BadRequest, "the request changes nothing; give a time limit, a priority or a name")
+	}
+	return outcome{}
+}
+
+// checkStillQueued rejects a job that has left the queue.
+func checkStillQueued(j *model.Job) outcome {
+	switch {
+	case j.State == model.JobQueued:
+		return outcome{}
+	case j.State.Active():
+		return reject(command.NotChangeable, "job %s is %s, and only a queued job can be changed; to give it more time, use: rc extend %[1]s TIME", j.ID(), j.State)
+	case j.Kind != model.KindJob:
+		return reject(command.NotChangeable, "%s %s has already ended (%s); request a new one", j.Kind, j.ID(), j.State)
+	}
+	return reject(command.NotChangeable, "job %s has already ended (%s); submit it with other options: rc again %[1]s", j.ID(), j.State)
+}
+
+// checkNewLimit rejects a time limit that a queued job cannot get. nil is no new limit.
+func (t *txn) checkNewLimit(j *model.Job, limitS *int64) outcome {
+	if limitS == nil {
+		return outcome{}
+	}
+	longer := j.MaxRuntimeS != 0 && (*limitS > j.MaxRuntimeS || *limitS == 0 && j.RuntimeRequested)
+	switch {
+	case *limitS == 0 && j.Kind == model.KindHold:
+		return reject(command.BadRequest, "a hold requires a duration")
+	case longer && (j.Claim != nil || j.EndByMS != 0): // it was given them because it ends before the reservation needs them
+		return reject(command.NotChangeable, "devices are being freed for job %s with its time limit of %s; request less, or use rc extend after its start", j.ID(), model.Seconds(j.MaxRuntimeS))
+	case j.Claim != nil:
+		return t.checkRuntime(j.Claim, *limitS)
+	}
+	return t.tolerated(j, *limitS)
+}
+
+func applyChange(s *model.JobSpec, b *command.JobChange) {
+	if b.MaxRuntimeS != nil {
+		s.MaxRuntimeS = *b.MaxRuntimeS
+	}
+	if b.Priority != nil {
+		s.Priority = *b.Priority
+	}
+	if b.Name != nil {
+		s.Name = *b.Name
+	}
+}
+
+// putChanged stores a queued job with its new options. what describes them.
+func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
+	applyChange(&row.JobSpec, b)
+	if b.MaxRuntimeS != nil {
+		row.RuntimeRequested = row.MaxRuntimeS > 0
+		setCeiling(t.View, &row, row.PinnedDevices())
+	}
+	row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
+	t.putJob(row)
+	t.emit(command.Event{Kind: command.EventJobChanged, Job: row.Number, Reason: what})
+}
+
+// changeText returns the new values, such as "time limit 2h, priority 3".
+func changeText(b *command.JobChange) string {
+	var parts []string
+	switch {
+	case b.MaxRuntimeS == nil:
+	case *b.MaxRuntimeS == 0:
+		parts = append(parts, "no time limit of its own")
+	default:
+		parts = append(parts, "time limit "+model.Seconds(*b.MaxRuntimeS))
+	}
+	if b.Priority != nil {
+		parts = append(parts, fmt.Sprint("priority ", *b.Priority))
+	}
+	switch {
+	case b.Name == nil:
+	case *b.Name == "":
+		parts = append(parts, "no name")
+	default:
+		parts = append(parts, `name "`+*b.Name+`"`) // %q depends on the version of Unicode
+	}
+	return strings.Join(parts, ", ")
+}

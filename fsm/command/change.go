@@ -1,0 +1,15 @@
+package command
+
+// JobChange changes options of a queued job, or of the queued members of an array. A nil field keeps its
+// value. None has omitempty, which would also omit a pointer to zero.
+type JobChange struct {
+	Job      uint64 `cbor:"1,keyasint"`
+	Array    bool   `cbor:"2,keyasint"` // Job is the number of an array
+	By       string `cbor:"3,keyasint"`
+	Identity string `cbor:"4,keyasint"` // scope of the caller's token
+	Admin    bool   `cbor:"5,keyasint"`
+
+	MaxRuntimeS *int64  `cbor:"6,keyasint"` // 0: the job gets the ceiling of its devices
+	Priority    *int8   `cbor:"7,keyasint"`
+	Name        *string `cbor:"8,keyasint"` // "": none
+}

@@ -1,0 +1,11 @@
+package wire
+
+// ChangeRequest is the body of POST /v1/jobs/{id}/change and POST /v1/arrays/{id}/change. An option that is
+// omitted keeps its value. The response is the job or the array.
+type ChangeRequest struct {
+	Submitter string `json:"submitter,omitempty"`
+	// MaxRuntimeSeconds is the time limit. With 0, the job gets that of its devices.
+	MaxRuntimeSeconds *int64  `json:"max_runtime_seconds,omitempty"`
+	Priority          *int    `json:"priority,omitempty"`
+	Name              *string `json:"name,omitempty"` // "" removes it
+}
