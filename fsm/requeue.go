@@ -104,6 +104,10 @@ func exitedItself(end model.EndKind) bool {
 // of the stop or of the limit, with the program's exit code. Programs exit with any code after they have saved
 // their state, so the code does not show whether the work is complete. warned is Outcome.Warned.
 func (t *txn) interrupted(j *model.Job, e ending, warned bool) ending {
+	stopped := e.end == model.EndRequeued || e.end == model.EndPreempted
+	if j.Hold == 0 && j.KillRequested && !stopping(j) && (stopped || warned && exitedItself(e.end) && j.KillCause.ByUser()) {
+		e.end, e.reason = j.KillCause.End(), j.KillBy // the host had not received the kill that has replaced the stop
+	}
 	if !exitedItself(e.end) {
 		return e
 	}

@@ -22,6 +22,9 @@ func parseRegister(p *player, w *words) (stepCommand, error) {
 		Host: name, MachineID: fmt.Sprint("machine-", h.machine), BootID: fmt.Sprint("boot-", h.boot), Instance: h.instance(),
 		Proof: proofOption(w), RequireManualClear: w.flag("manual clear"),
 	}
+	if w.flag("new agent") {
+		b.Protocol = model.ProtocolRequeue
+	}
 	if b.Jobs, err = supervised(p, w); err != nil {
 		return stepCommand{}, err
 	}

@@ -108,6 +108,8 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		var n uint64
 		n, err = strconv.ParseUint(value, 10, 32)
 		spec.CPUs = uint32(n)
+	case "requeue":
+		spec.Requeue = true
 	case "no-wait":
 		spec.NoWait = true
 	case "notify":
@@ -208,17 +210,19 @@ func parseFinish(p *player, w *words) (stepCommand, error) {
 		b.ExitCode = &code
 	case "killed":
 		b.End = model.EndKilled
+	case "timed-out":
+		b.End = model.EndTimedOut
 	case "start-failed":
 		b.End, b.OutputLength, b.OutputDigest = model.EndStartFailed, 0, nil
 	case "supervisor-died":
 		b.End, b.OutputKnown = model.EndSupervisorDied, false
 	default:
-		return stepCommand{}, fmt.Errorf("unknown end %q; use exit, killed, start-failed or supervisor-died", how)
+		return stepCommand{}, fmt.Errorf("unknown end %q; use exit, killed, timed-out, start-failed or supervisor-died", how)
 	}
 	if w.flag("output unknown") {
 		b.OutputKnown = false
 	}
-	b.OutputGap = w.flag("output has a gap")
+	b.OutputGap, b.Warned = w.flag("output has a gap"), w.flag("warned")
 	if reason, ok := w.value("because"); ok {
 		b.Reason = reason
 	}
@@ -266,6 +270,14 @@ func parseKill(p *player, w *words) (stepCommand, error) {
 		return stepCommand{}, err
 	}
 	return stepCommand{body: &command.JobKill{Job: j.Number, By: by(w), Admin: w.flag("admin"), Detached: w.flag("detached")}}, nil
+}
+
+func parseRequeue(p *player, w *words) (stepCommand, error) {
+	j, err := w.job(p)
+	if err != nil {
+		return stepCommand{}, err
+	}
+	return stepCommand{body: &command.JobRequeue{Job: j.Number, By: by(w), Admin: w.flag("admin")}}, nil
 }
 
 func parseRelease(p *player, w *words) (stepCommand, error) {

@@ -116,7 +116,7 @@ func eventWords(e command.Event) string {
 	case command.EventJobPlaced:
 		return fmt.Sprintf("%s was placed on %s under %s", job, cmp.Or(e.Device, "host "+e.Host), lease)
 	case command.EventJobRequeued:
-		return fmt.Sprintf("%s returned to its place in the queue, %s is not used again", job, lease)
+		return fmt.Sprintf("%s returned to the queue, %s is not used again", job, lease)
 	case command.EventJobStarted:
 		return job + " started on " + e.Host
 	case command.EventJobEnded:

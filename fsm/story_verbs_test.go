@@ -26,6 +26,7 @@ import (
 //	submit ann vram each=seed:0+1 only=1 at-once=2 max-fails=1 -- train {seed}      kill a-1 by ann
 //	allocate ann box:gpu0 -- probe
 //	start j-1           finish j-1 exit 0    kill j-1 by bob (admin, detached)
+//	requeue j-1 by ann (admin)          finish j-1 exit 0 (warned)      finish j-1 timed-out
 //	release j-1 by ann (admin, detached, force)        extend j-1 to 4h by ann
 //	submit ann box:gpu0 hold runtime=2h session=1m      submit ann inside j-1 -- test
 //	sweep silent box 5m detached, silent far 30s, contact near, missing l-1 5m, unordered j-2
@@ -58,7 +59,7 @@ func init() { // not in the declaration, because the verbs use the tables
 		"fault": parseFault, "clear": parseClear, "retire": parseRetire,
 		"drain": parseDrain, "undrain": parseUndrain,
 		"submit": parseSubmit, "start": parseStart, "finish": parseFinish,
-		"kill": parseKill, "release": parseRelease, "extend": parseExtend, "files-ready": parseFilesReady,
+		"requeue": parseRequeue, "kill": parseKill, "release": parseRelease, "extend": parseExtend, "files-ready": parseFilesReady,
 		"sweep": parseSweep, "set": parseSet, "quota": parseQuota, "prune": parsePrune,
 		"member": parseMember, "raise": parseRaise, "checkpoint": parseCheckpoint,
 		"token": parseToken, "invite": parseInvite, "join": parseJoin, "revoke": parseRevoke,
