@@ -80,10 +80,8 @@ func (h *releases) Pop() any {
 // Forecast runs the scheduler from the current state on, at the time nowMS in cluster time (see
 // WaitingAt). extra is a job that is not in the queue, or nil.
 func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
-	f := &Forecast{starts: map[uint64]Start{}, last: v.meta.LastJob}
-	uptime := v.uptimeAt(nowMS)
-	offset := nowMS - uptime
-	t := newTrial(v)
+	t := v.newForecaster(nowMS)
+	f := &Forecast{starts: t.starts, last: v.meta.LastJob}
 	var last *model.Job
 	for j := range v.Queued() {
 		if len(t.jobs) == MaxForecast {
@@ -98,46 +96,73 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 			t.add(extra)
 		}
 		if _, known := v.Standing(scheduler.PartyOf(extra)); !known {
-			t.sched.SetSince(scheduler.PartyOf(extra), uptime)
+			t.sched.SetSince(scheduler.PartyOf(extra), t.uptimeMS)
 		}
 		f.last = extra.Number
 	}
-	var ends releases
+	for t.pass(); t.advance(); {
+		t.pass()
+	}
+	return f
+}
+
+// forecaster is a trial in which time passes, and each job runs until its limit.
+type forecaster struct {
+	*trial
+	starts   map[uint64]Start // by job; never iterated
+	uptimeMS int64
+	offsetMS int64  // from uptime to cluster time
+	after    uint64 // the job that has ended last
+	ends     releases
+}
+
+// newForecaster returns a forecaster without queued jobs, at the time nowMS in cluster time.
+func (v *View) newForecaster(nowMS int64) *forecaster {
+	uptime := v.uptimeAt(nowMS)
+	t := &forecaster{trial: newTrial(v), starts: map[uint64]Start{}, uptimeMS: uptime, offsetMS: nowMS - uptime}
 	for _, l := range v.leases.scan {
 		if len(l.Devices) == 0 {
 			continue // a copy
 		}
 		if d := v.devices.get(l.Devices[0]); d.FreeByMS >= max(uptime, 1) {
-			ends = append(ends, release{atMS: d.FreeByMS, job: l.Jobs[0], holder: l.Holder, devices: l.Devices})
+			t.ends = append(t.ends, release{atMS: d.FreeByMS, job: l.Jobs[0], holder: l.Holder, devices: l.Devices})
 		}
 	}
 	for _, d := range v.devices.scan {
 		if d.PauseEndUptimeMS != 0 {
-			ends = append(ends, release{atMS: max(d.PauseEndUptimeMS, uptime), paused: d.ID})
+			t.ends = append(t.ends, release{atMS: max(d.PauseEndUptimeMS, uptime), paused: d.ID})
 		}
 	}
-	heap.Init(&ends)
-	after := uint64(0)
-	for {
-		t.place(uptime, func(j *model.Job, devices []string, endMS int64) {
-			start := Start{AtMS: uptime + offset, After: after, Devices: devices}
-			if endMS != 0 {
-				start.EndMS = endMS + offset
-				heap.Push(&ends, release{atMS: endMS, job: j.Number, holder: j.Submitter, devices: devices})
-			}
-			f.starts[j.Number] = start
-		})
-		if len(t.jobs) == 0 || len(ends) == 0 {
-			return f
+	heap.Init(&t.ends)
+	return t
+}
+
+// pass starts the jobs that can start at the present time.
+func (t *forecaster) pass() {
+	t.place(t.uptimeMS, func(j *model.Job, devices []string, endMS int64) {
+		start := Start{AtMS: t.uptimeMS + t.offsetMS, After: t.after, Devices: devices}
+		if endMS != 0 {
+			start.EndMS = endMS + t.offsetMS
+			heap.Push(&t.ends, release{atMS: endMS, job: j.Number, holder: j.Submitter, devices: devices})
 		}
-		next := heap.Pop(&ends).(release)
-		uptime, after = next.atMS, next.job
-		if next.paused != "" {
-			t.endPause(next.paused)
-		} else {
-			t.free(next.holder, next.devices)
-		}
+		t.starts[j.Number] = start
+	})
+}
+
+// advance frees the next devices, and moves the time to then. It returns false if no job is queued, or no
+// device becomes free any more.
+func (t *forecaster) advance() bool {
+	if len(t.jobs) == 0 || len(t.ends) == 0 {
+		return false
 	}
+	next := heap.Pop(&t.ends).(release)
+	t.uptimeMS, t.after = next.atMS, next.job
+	if next.paused != "" {
+		t.endPause(next.paused)
+	} else {
+		t.free(next.holder, next.devices)
+	}
+	return true
 }
 
 // trial runs the scheduler on a copy of the devices and of some queued jobs, to find out what it would do.
