@@ -35,5 +35,8 @@ func wireGates(gates model.Gates) (codes []string) {
 	if gates&model.GateAtOnce != 0 {
 		codes = append(codes, wire.WaitAtOnce)
 	}
+	if gates&model.GateClaim != 0 {
+		codes = append(codes, wire.WaitClaim)
+	}
 	return codes
 }

@@ -168,7 +168,7 @@ func (t *txn) schedule() {
 	t.endLate()
 	t.settleArrays()
 	t.settleAfter()
-	t.settleClaims()
+	t.noteHosts()
 	t.placeQueued()
 	for _, number := range t.noWait {
 		// A command of the same entry may have ended and pruned it.
@@ -184,9 +184,7 @@ func (t *txn) schedule() {
 }
 
 func (t *txn) placeQueued() {
-	if t.sched.Pending() {
-		t.sched.Place(t.UptimeMS(), t.place)
-	}
+	t.runPasses()
 	t.reservation = t.sched.Reservation()
 }
 

@@ -53,6 +53,7 @@ func (m *Machine) Check() error {
 	for _, t := range v.tokens.scan {
 		c.token(t)
 	}
+	c.preemption()
 	c.indexes()
 	sched := newScheduler(v) // its results do not depend on earlier entries
 	c.placements(sched)
@@ -158,12 +159,15 @@ func (c *checker) job(j *model.Job) {
 		c.found("job %d (%s) is at a gate", j.Number, j.State)
 	case j.Requeues > model.MaxRequeues || j.Requeues+j.Preemptions > j.Attempt:
 		c.found("job %d has %d requeues and %d preemptions after %d attempts", j.Number, j.Requeues, j.Preemptions, j.Attempt)
+	case j.KillCause == model.KillPreempted && !j.Preemptible && j.Hold == 0:
+		c.found("job %d is preempted and not preemptible", j.Number)
 	case j.State == model.JobQueued && j.Kind == model.KindCopy:
 		c.found("copy %d is queued", j.Number)
 	case j.State == model.JobQueued && j.QueueAtMS != c.v.queueKey(j.QueuedUptimeMS, j.Priority):
 		c.found("job %d has a wrong queue key", j.Number)
 	}
 	c.after(j)
+	c.claim(j)
 	if c.inside(j); live && len(l.Jobs) > 1 {
 		c.sharing(l)
 	}
@@ -220,6 +224,7 @@ func (c *checker) device(d *model.Device) {
 	case !sortedLabels(d.Declared) || !sortedLabels(d.Detected):
 		c.found("device %s has unsorted labels", d.ID)
 	}
+	c.claimed(d)
 }
 
 func (c *checker) token(t *model.Token) {
@@ -308,7 +313,7 @@ func (c *checker) sharing(l *model.Lease) {
 // placements verifies law 6.
 func (c *checker) placements(s *scheduler.Scheduler) {
 	if job, devices := s.Next(c.v.UptimeMS()); job != 0 {
-		c.found("job %d is queued and could start on %v", job, devices)
+		c.found("job %d is queued and could start on %v, or claim them", job, devices)
 	}
 }
 

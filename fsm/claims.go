@@ -14,61 +14,75 @@ import (
 // claim keeps devices, in the order of place, for a job that is in the queue.
 func (t *txn) claim(j *model.Job, devices []string) {
 	assert(j.InQueue(), "only a job in the queue claims devices")
+	t.putClaim(j, devices, nil)
+}
+
+// dropClaim returns a job with a claim to its place in the queue.
+func (t *txn) dropClaim(j *model.Job) { t.putClaim(j, nil, nil) }
+
+// putClaim stores the claim of a job on all its hosts, or removes it if there are no devices.
+func (t *txn) putClaim(j *model.Job, devices []string, preempts *model.Preemption) {
 	for _, each := range t.Ranks(j) {
 		row := *each
-		if row.Gates |= model.GateClaim; row.Rank == 0 {
-			row.Claim = devices
+		if row.Gates &^= model.GateClaim; len(devices) > 0 {
+			row.Gates |= model.GateClaim
+		}
+		if row.Rank == 0 {
+			row.Claim, row.Preempts = devices, preempts
 		}
 		t.putJob(row)
 	}
 }
 
-// dropClaim returns a job with a claim to its place in the queue.
-func (t *txn) dropClaim(j *model.Job) {
-	for _, each := range t.Ranks(j) {
-		row := *each
-		row.Gates, row.Claim = row.Gates&^model.GateClaim, nil
-		t.putJob(row)
-	}
-}
-
-// followClaim updates Device.ClaimedBy after a change of a job. old is nil for a new row.
+// followClaim updates the claimed devices after a change of a job. old is nil for a new row.
 func (t *txn) followClaim(old, now *model.Job) {
 	var was []string
 	if old != nil {
 		was = old.Claim
 	}
+	if now.Preempts != nil {
+		t.changedClaims = append(t.changedClaims, now.Number)
+	}
 	if slices.Equal(was, now.Claim) {
 		return
+	}
+	if old != nil && old.Preempts != nil {
+		t.hold(scheduler.PartyOf(old), -len(was))
+	}
+	if now.Preempts != nil {
+		t.hold(scheduler.PartyOf(now), len(now.Claim))
 	}
 	for _, id := range was {
 		if d := t.devices.get(id); d != nil && d.ClaimedBy == now.Number { // it may have been retired
 			row := *d
-			row.ClaimedBy = 0
+			row.ClaimedBy, row.ClaimedUntilMS = 0, 0
 			t.putDevice(row)
 		}
 	}
+	untilMS := t.claimEndMS(now)
 	for _, id := range now.Claim {
 		row := *t.mustDevice(id)
 		assert(row.ClaimedBy == 0, "a device has one claim")
-		row.ClaimedBy = now.Number
+		row.ClaimedBy, row.ClaimedUntilMS = now.Number, untilMS
 		t.putDevice(row)
 	}
 }
 
-// settleClaims places the jobs whose claimed devices have no leases any more, and drops the claims of which
-// a device has left the pool.
-func (t *txn) settleClaims() {
-	for _, key := range t.claims.tree.Items() {
-		j := t.mustJob(key.Number)
-		switch {
-		case slices.ContainsFunc(j.Claim, func(id string) bool { return !t.staysClaimed(id, j) }):
-			t.dropClaim(j)
-		case !slices.ContainsFunc(j.Claim, func(id string) bool { return t.mustDevice(id).Lease != 0 }):
-			t.dropClaim(j)
-			t.place(j.Number, j.Claim)
-		}
+// claimEndMS returns the uptime at which a job has left the devices of its claim at the latest, or 0.
+func (v *View) claimEndMS(j *model.Job) int64 {
+	placed := *j
+	if setCeiling(v, &placed, j.Claim); len(j.Claim) == 0 || placed.MaxRuntimeS == 0 {
+		return 0
 	}
+	graceMS := int64(0)
+	for _, victim := range v.Victims(j) {
+		graceMS = max(graceMS, victim.StopGrace().Milliseconds())
+	}
+	endMS := max(v.UptimeMS(), v.PreemptionAtMS(j)) + graceMS + scheduler.EndAllowanceMS + occupationMS(&placed)
+	if j.EndByMS != 0 {
+		return min(endMS, j.EndByMS+scheduler.EndAllowanceMS)
+	}
+	return endMS
 }
 
 // staysClaimed reports whether a job can still get a device that it has claimed.
@@ -77,10 +91,62 @@ func (v *View) staysClaimed(id string, j *model.Job) bool {
 	return d != nil && d.InPool() && d.ClaimedBy == j.Number && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j))
 }
 
+// claimants yields the jobs with a claim, by number.
+func (v *View) claimants(yield func(*model.Job) bool) {
+	v.claims.tree.Scan(func(key scheduler.Order) bool { return yield(v.jobs.get(key.Number)) })
+}
+
+// dropClaims drops all claims of a table that was just loaded from a backup, before its queued jobs are deleted.
+func (t *txn) dropClaims() {
+	if t.claims.len() == 0 {
+		return
+	}
+	t.sched = newScheduler(t.View)
+	for _, j := range slices.Collect(t.claimants) {
+		t.dropClaim(j)
+	}
+}
+
 // claimKey returns the key of a job in View.claims, or the zero key.
 func claimKey(j *model.Job) scheduler.Order {
 	if j == nil || len(j.Claim) == 0 {
 		return scheduler.Order{}
 	}
 	return scheduler.Order{Number: j.Number}
+}
+
+// claimReason returns the reason of a job at GateClaim.
+func (v *View) claimReason(j *model.Job) WaitReason {
+	r := WaitReason{Code: WaitClaim, Message: "its devices are kept for it, and their jobs are ending"}
+	if victims := v.Victims(v.jobs.get(firstRank(j))); len(victims) > 0 {
+		r.Message = "its devices are kept for it, and it starts when these preemptible jobs have stopped: " + jobList(victims)
+	}
+	return r
+}
+
+// claim verifies a job against the devices that it has claimed.
+func (c *checker) claim(j *model.Job) {
+	switch claims := len(j.Claim) > 0; {
+	case claims != (j.Gates&model.GateClaim != 0 && j.Rank == 0) || j.Preempts != nil && !claims:
+		c.found("job %d has a claim without its gate, or the reverse", j.Number)
+	case claims && len(j.Claim) != j.PerHost()*int(max(j.Hosts, 1)):
+		c.found("job %d has claimed %d devices", j.Number, len(j.Claim))
+	case j.Preempts != nil && j.Preemptible:
+		c.found("job %d is preemptible and preempts others", j.Number)
+	}
+	for _, id := range j.Claim {
+		if d := c.v.devices.get(id); d == nil || d.ClaimedBy != j.Number {
+			c.found("job %d has claimed device %s, which is not kept for it", j.Number, id)
+		}
+	}
+}
+
+// claimed verifies a device against the job that has claimed it.
+func (c *checker) claimed(d *model.Device) {
+	if d.ClaimedBy == 0 && d.ClaimedUntilMS == 0 {
+		return
+	}
+	if j := c.v.jobs.get(d.ClaimedBy); j == nil || !slices.Contains(j.Claim, d.ID) {
+		c.found("device %s is kept for job %d, which has not claimed it", d.ID, d.ClaimedBy)
+	}
 }

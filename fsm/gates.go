@@ -81,6 +81,9 @@ func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 	if j.Gates&model.GateAtOnce != 0 {
 		reasons = append(reasons, WaitReason{Code: WaitAtOnce, Message: v.atOnceText(j)})
 	}
+	if j.Gates&model.GateClaim != 0 {
+		reasons = append(reasons, v.claimReason(j))
+	}
 	return reasons
 }
 
@@ -88,6 +91,9 @@ func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 func gateNote(gates model.Gates) string {
 	if gates&model.GateAfter != 0 {
 		return "it waits for other jobs to end"
+	}
+	if gates&model.GateClaim != 0 {
+		return "it waits for the jobs on its devices to stop"
 	}
 	return "it waits for earlier jobs of its array to end"
 }

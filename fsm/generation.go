@@ -181,7 +181,7 @@ func (t *txn) adoptLease(host string, refs []model.JobRef, devices []string) {
 		}
 		jobs, lease.Jobs = append(jobs, row), append(lease.Jobs, ref.Job)
 	}
-	lease.Kind, lease.Note = jobs[0].Kind, jobs[0].Note
+	lease.Kind, lease.Note, lease.Preemptible = jobs[0].Kind, jobs[0].Note, jobs[0].Preemptible
 	t.leases.put(lease)
 	t.use(&lease, 1)
 	for _, id := range devices {

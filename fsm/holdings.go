@@ -18,13 +18,14 @@ import (
 type resource int
 
 const (
-	heldQueued        resource = iota // jobs in the queue
-	heldQueuedBytes                   // by jobBytes
-	heldQueuedSlots                   // those of heldQueued that need a slot; it has no limit
-	heldSelectors                     // different selectors and lists of devices in the queue
-	heldFinished                      // jobs
-	heldFinishedBytes                 // by jobBytes
-	heldRequests                      // request IDs of submits
+	heldQueued           resource = iota // jobs in the queue
+	heldQueuedBytes                      // by jobBytes
+	heldQueuedSlots                      // those of heldQueued that need a slot and are not preemptible; it has no limit
+	heldQueuedBackground                 // those of heldQueued that are preemptible; it has no limit
+	heldSelectors                        // different selectors and lists of devices in the queue
+	heldFinished                         // jobs
+	heldFinishedBytes                    // by jobBytes
+	heldRequests                         // request IDs of submits
 	resources
 )
 
@@ -89,7 +90,9 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	}
 	if j.InQueue() || j.Gated() {
 		by[heldQueued] = 1
-		if scheduler.NeedsSlot(j) {
+		if j.Preemptible {
+			by[heldQueuedBackground] = 1
+		} else if scheduler.NeedsSlot(j) {
 			by[heldQueuedSlots] = 1
 		}
 	}

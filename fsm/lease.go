@@ -132,6 +132,8 @@ func (t *txn) leaseExtend(b *command.LeaseExtend) outcome {
 	switch {
 	case j.State.Terminal():
 		return reject(command.NotExtendable, "job %s has already ended (%s); submit it again", j.ID(), j.State)
+	case t.PreemptedFor(j) != nil && (!j.KillRequested || j.KillCause == model.KillPreempted):
+		return t.refuseVictim(j)
 	case j.KillRequested:
 		return reject(command.NotExtendable, "job %s is ending (%s); submit it again", j.ID(), j.KillBy)
 	case b.KeepLimit:
@@ -177,7 +179,7 @@ func (t *txn) checkExtension(j *model.Job, b *command.LeaseExtend) outcome {
 		return a
 	}
 	r := t.reservation
-	if r == nil || b.Admin || j.Hold != 0 || !slices.ContainsFunc(j.Devices, func(id string) bool { return slices.Contains(r.Devices, id) }) {
+	if r == nil || b.Admin || j.Hold != 0 || j.Preemptible || !slices.ContainsFunc(j.Devices, func(id string) bool { return slices.Contains(r.Devices, id) }) {
 		return outcome{}
 	}
 	untilMS := r.UntilMS

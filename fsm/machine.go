@@ -65,7 +65,7 @@ func (m *Machine) load(v *View, sched *scheduler.Scheduler) {
 	m.view.Store(v.clone())
 }
 
-// newFleet returns a scheduler for the devices and leases of v, without jobs.
+// newFleet returns a scheduler for the devices, leases and claims of v, without jobs.
 func newFleet(v *View) *scheduler.Scheduler {
 	s := scheduler.New(v.Quotas())
 	s.FillUnknown = v.meta.Feature >= levelFill
@@ -74,12 +74,18 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Racks = v.meta.Feature >= levelRacks
 	s.Units = v.meta.Feature >= levelUnits
 	s.LargeJobs = v.meta.Feature >= levelTurns
+	s.PreemptAfterMS = v.settings.PreemptAfter()
 	v.loadTurns(s)
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
 	}
 	for _, l := range v.leases.scan {
-		s.Use(scheduler.PartyOn(l.Holder, l.Devices))
+		s.Use(scheduler.PartyOfLease(l))
+	}
+	for j := range v.claimants {
+		if j.Preempts != nil {
+			s.Use(scheduler.PartyOf(j), len(j.Claim))
+		}
 	}
 	return s
 }
@@ -89,6 +95,11 @@ func newScheduler(v *View) *scheduler.Scheduler {
 	s := newFleet(v)
 	for j := range v.Queued() {
 		s.Add(j)
+	}
+	for j := range v.claimants {
+		if j.Preempts != nil {
+			s.Add(j)
+		}
 	}
 	return s
 }

@@ -26,7 +26,7 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 	lease := model.Lease{
 		Number: t.meta.LastLease, Devices: devices, Jobs: []uint64{job.Number},
 		Kind: job.Kind, Holder: job.Submitter, Note: job.Note, Host: t.mustDevice(devices[0]).Host,
-		AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term,
+		AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term, Preemptible: job.Preemptible,
 	}
 	t.leases.put(lease)
 	t.use(&lease, 1)
@@ -35,6 +35,7 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 		d := *t.mustDevice(id)
 		assert(d.Free() && d.Lease == 0 && d.Host == lease.Host, "only free devices of one host can be placed on")
 		d.State, d.Lease, d.HighestLease = model.DeviceBusy, lease.Number, lease.Number
+		d.Victim = newVictim(&job, t.UptimeMS())
 		if job.MaxRuntimeS != 0 {
 			d.FreeByMS = t.UptimeMS() + occupationMS(&job)
 		}
@@ -183,7 +184,7 @@ func (t *txn) leaveLease(l *model.Lease, job uint64, after func(*txn, *model.Dev
 		assert(was.Lease == l.Number, "a device does not hold its lease")
 		d := *was
 		if last {
-			d.Lease, d.FreeByMS = 0, 0
+			d.Lease, d.FreeByMS, d.Victim = 0, 0, nil
 		}
 		after(t, &d)
 		t.putDevice(d)

@@ -126,6 +126,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 		}
 		t.tokens.put(own)
 	}
+	t.dropClaims()
 	t.dropUnplaced(b.Queue)
 	t.reviewTurns()
 	t.beginCapacity(backup.meta.Feature)

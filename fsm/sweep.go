@@ -47,12 +47,13 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 	t.endDrained()
 	t.endLateRanks()
 	t.notifyEndings()
+	t.reviewClaims()
 	return outcome{}
 }
 
 // SweepAtMS returns the uptime in milliseconds from which a sweep has an effect even without
 // silence: it ends the pause of a suspect device, the jobs on a drained host, or a job that one of
-// several hosts has not started, notifies of the coming end of a hold, or reports a silent rack. It
+// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, or reports a silent rack. It
 // returns false if there is none.
 // Uptime does not advance without entries, so the leader must add the time since the last entry.
 func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
@@ -74,6 +75,9 @@ func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	}
 	for _, l := range v.leases.scan {
 		due(v.endingNoticeDue(l))
+	}
+	for j := range v.claimants {
+		due(v.PreemptionAtMS(j))
 	}
 	for _, r := range v.racksToReport() {
 		due(v.rackReportDue(r))

@@ -39,8 +39,13 @@ func (v *View) loadTurns(s *scheduler.Scheduler) {
 // use adds the devices of a lease to those of its holder, or subtracts them if sign is -1. A copy and a job
 // inside a hold get none, so they take no turn.
 func (t *txn) use(l *model.Lease, sign int) {
-	party, n := scheduler.PartyOn(l.Holder, l.Devices)
-	if n *= sign; n == 0 {
+	party, n := scheduler.PartyOfLease(l)
+	t.hold(party, n*sign)
+}
+
+// hold adds devices to those of a party, which is its turn, or subtracts them.
+func (t *txn) hold(party string, n int) {
+	if n == 0 {
 		return
 	}
 	t.sched.Use(party, n)
@@ -66,10 +71,13 @@ func awaitsTurn(j *model.Job) bool { return j != nil && (j.InQueue() || j.Gated(
 func (v *View) queuedOf(party string) int64 {
 	user, slots := scheduler.UserOf(party)
 	own := v.held.of(user)
-	if slots {
+	switch {
+	case scheduler.IsBackground(party):
+		return own[heldQueuedBackground]
+	case slots:
 		return own[heldQueuedSlots]
 	}
-	return own[heldQueued] - own[heldQueuedSlots]
+	return own[heldQueued] - own[heldQueuedSlots] - own[heldQueuedBackground]
 }
 
 // noteTurn is called for each change of a job. old is nil for a new one.
@@ -156,7 +164,7 @@ func (t *txn) rebuildTurns() {
 }
 
 // turnsOfRows returns the turns that follow from the leases and the queued jobs. The last start is that of
-// the newest live lease.
+// the newest live lease, or claim that preempts.
 func (v *View) turnsOfRows() (rows []model.Turn) {
 	at := map[string]int{} // the index in rows; never iterated
 	of := func(party string) *model.Turn {
@@ -166,7 +174,7 @@ func (v *View) turnsOfRows() (rows []model.Turn) {
 		return &rows[at[party]]
 	}
 	for _, l := range v.leases.scan {
-		if party, n := scheduler.PartyOn(l.Holder, l.Devices); n > 0 {
+		if party, n := scheduler.PartyOfLease(l); n > 0 {
 			row := of(party)
 			row.SinceMS, row.Devices = max(row.SinceMS, l.AcquiredUptimeMS), row.Devices+int64(n)
 		}
@@ -174,6 +182,10 @@ func (v *View) turnsOfRows() (rows []model.Turn) {
 	for _, j := range v.jobsAt(&v.byState, int64(model.JobQueued)) {
 		if awaitsTurn(j) {
 			of(scheduler.PartyOf(j))
+		}
+		if j.Preempts != nil {
+			row := of(scheduler.PartyOf(j))
+			row.SinceMS, row.Devices = max(row.SinceMS, j.Preempts.AtMS), row.Devices+int64(len(j.Claim))
 		}
 	}
 	return rows

@@ -30,6 +30,9 @@ type txn struct {
 	// endedParents are the jobs and arrays for settleAfter.
 	endedParents []model.Dependency
 	leaving      []string // parties whose row in View.turns may no longer be needed
+	// changedClaims are the jobs for settleClaims, waitingClaims those for signalVictims, and changedVictims the
+	// leases for updateVictims.
+	changedClaims, waitingClaims, changedVictims []uint64
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
 	unknownLevel uint32
@@ -80,15 +83,16 @@ func (t *txn) abandon(name string, commands int) {
 // putJob stores a job and updates the indexes and the scheduler.
 func (t *txn) putJob(row model.Job) *model.Job {
 	if row.State != model.JobQueued {
-		row.Gates, row.Claim = 0, nil
+		row.Gates, row.Claim, row.Preempts = 0, nil, nil
 	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
 	t.noteTurn(old, now)
 	t.noteMember(old, now)
 	t.followClaim(old, now)
-	was, is := old != nil && old.InQueue(), now.InQueue()
-	if was && is && old.QueueAtMS == now.QueueAtMS && scheduler.Runtime(old) == scheduler.Runtime(now) {
+	t.noteVictim(old)
+	was, is := old != nil && scheduler.Considers(old), scheduler.Considers(now)
+	if was && is && old.Preempts == now.Preempts && old.QueueAtMS == now.QueueAtMS && scheduler.Runtime(old) == scheduler.Runtime(now) {
 		return now // a queued job keeps its target
 	}
 	if was {
@@ -105,6 +109,9 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	t.updateOutages(&row)
 	now, old := t.devices.put(row)
 	t.countCapacity(old, now)
+	if now.ClaimedBy != 0 {
+		t.changedClaims = append(t.changedClaims, now.ClaimedBy)
+	}
 	switch {
 	case old == nil || old.MaxRuntimeS != now.MaxRuntimeS || old.Absent != now.Absent || old.Suspect != now.Suspect ||
 		old.PauseEndUptimeMS != now.PauseEndUptimeMS || !slices.Equal(old.FailedUsers, now.FailedUsers) || !sameLabels(old, now):

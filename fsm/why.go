@@ -43,6 +43,8 @@ const (
 	WaitAfter WaitCode = "after"
 	// WaitAtOnce: the array of the job runs as many jobs as it may.
 	WaitAtOnce WaitCode = "at_once"
+	// WaitClaim: devices are kept for the job, and their jobs have not stopped yet.
+	WaitClaim WaitCode = "claim"
 )
 
 // afterRanks is when a job on several hosts starts again.

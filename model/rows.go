@@ -107,6 +107,8 @@ type Job struct {
 	// Claim are the devices, by rank and ID, that a job at GateClaim gets when their leases have ended. Only
 	// rank 0 has it.
 	Claim []string `cbor:"186,keyasint,omitempty"`
+	// Preempts is set with a Claim for which preemptible jobs are stopped.
+	Preempts *Preemption `cbor:"210,keyasint,omitempty"`
 	// KeptBy is the hold that has got the devices after the failure of this job, and HeldAfter, in that hold, the
 	// failed job; 0: none.
 	KeptBy    uint64 `cbor:"187,keyasint,omitempty"`
@@ -188,6 +190,8 @@ type Lease struct {
 	AcquiredUptimeMS int64    `cbor:"9,keyasint"`
 	Term             uint64   `cbor:"10,keyasint"` // as Job.PlacedTerm
 	Begun            bool     `cbor:"11,keyasint"` // the host has reported the start of a job
+	// Preemptible is that of its first job.
+	Preemptible bool `cbor:"211,keyasint,omitempty"`
 }
 
 // Label is a property of a device.
@@ -250,6 +254,11 @@ type Device struct {
 	Outages []Outage `cbor:"21,keyasint,omitempty"`
 	// ClaimedBy is the queued job that has the device in its Claim; 0: none.
 	ClaimedBy uint64 `cbor:"191,keyasint,omitempty"`
+	// ClaimedUntilMS is FreeByMS for the job that has claimed the device.
+	ClaimedUntilMS int64 `cbor:"212,keyasint,omitempty"`
+	// Victim is the preemptible job on the device. It is nil while one of its hosts is silent, because the job
+	// could not be stopped there.
+	Victim *Victim `cbor:"213,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.

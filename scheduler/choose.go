@@ -17,6 +17,9 @@ func (s *Scheduler) choose(c *class, b *band, head Turn) []int {
 		}
 		return nil
 	}
+	if c.needs.role == claimant {
+		return s.chooseAgain(&r)
+	}
 	return s.set(&r)
 }
 
@@ -28,10 +31,13 @@ type request struct {
 }
 
 // usable reports whether a free device that matches can run the job.
-func (s *Scheduler) usable(r *request, slot int) bool {
+func (s *Scheduler) usable(r *request, slot int) bool { return s.usableAt(r, slot, s.nowMS) }
+
+// usableAt is usable for a job that gets the device at an uptime.
+func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 	ceiling := s.fleet.slots[slot].ceiling
 	return r.band.toleratedBy(ceiling) && !s.avoids(r.class, r.band, slot) &&
-		(!r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling))
+		(!r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling, startMS))
 }
 
 // best returns the best device for a job that needs one, or -1: the one with the lowest cost, then

@@ -24,19 +24,25 @@ type target struct {
 	classes  []*class          // sorted by needs and user, none empty
 }
 
-// needs is how many devices a job gets.
+// needs is how many devices a job gets, and how.
 type needs struct {
 	perHost, hosts int
 	slot           bool // the device is a slot; the same for all jobs of a target
+	role           role
+	job            uint64 // a claimant with several devices, which has a class of its own; otherwise 0
 }
 
 func needsOf(j *model.Job) needs {
-	return needs{j.PerHost(), int(max(j.Hosts, 1)), NeedsSlot(j)}
+	n := needs{perHost: j.PerHost(), hosts: int(max(j.Hosts, 1)), slot: NeedsSlot(j), role: roleOf(j)}
+	if n.role == claimant && n.devices() > 1 {
+		n.job = j.Number
+	}
+	return n
 }
 
 // counted returns the number of devices that count for quotas.
 func (n needs) counted() int {
-	if n.slot {
+	if n.slot || !n.role.competes() {
 		return 0
 	}
 	return n.devices()
@@ -59,7 +65,8 @@ type class struct {
 
 func (t *target) find(n needs, u *user) (int, bool) {
 	return slices.BinarySearchFunc(t.classes, n, func(c *class, n needs) int {
-		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts), cmp.Compare(c.user.text(), u.text()))
+		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts),
+			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()))
 	})
 }
 

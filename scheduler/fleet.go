@@ -19,6 +19,10 @@ type fleet struct {
 	byID   []int  // used slots by device ID
 	hosts  btree.Map[string, *host]
 	known  labels
+
+	yielding bitset         // slots of the devices that an ordinary job can claim, and that are not free
+	open     bitset         // these and the free ones
+	marked   map[uint64]int // number of claimed devices, by their victim; never iterated
 }
 
 type slot struct {
@@ -37,6 +41,7 @@ type host struct {
 	rack  string // see model.RackOf
 	slots []int  // by device ID
 	free  int    // number of free devices
+	open  int    // number of open ones
 	rank  setRank
 	moved bool // listed in reservation.moved
 }
@@ -74,7 +79,8 @@ func (f *fleet) add(d *model.Device) int {
 		h = &host{name: name}
 		f.hosts.Set(h.name, h)
 	}
-	f.slots[n] = slot{device: d, host: h}
+	f.slots[n] = slot{host: h}
+	f.setRow(n, d)
 	f.known.live.set(n, true)
 	i, _ := f.find(d.ID)
 	f.byID = slices.Insert(f.byID, i, n)
@@ -129,7 +135,8 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	}
 	s := &f.slots[n]
 	c := change{slot: n, isNew: !ok, allows: allowedBy(s.device) != allowedBy(d)}
-	s.device, s.ceiling = d, d.MaxRuntimeS
+	f.setRow(n, d)
+	s.ceiling = d.MaxRuntimeS
 	s.labels, c.keys = f.known.replace(n, s.labels, d)
 	s.cost = costOf(d, len(s.labels))
 	if hardware {
@@ -138,21 +145,18 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	if _, has := d.Label(model.RackLabel); has || s.host.rack != "" {
 		f.updateRack(s.host)
 	}
-	f.setFree(n, d.Free())
 	return c
 }
 
-// setState stores a device of which only the state has changed. It returns its slot, and whether the
-// device has entered or left the pool.
-func (f *fleet) setState(d *model.Device) (slot int, moved bool) {
+// setState stores a device of which only the state has changed. It returns its slot and its last row.
+func (f *fleet) setState(d *model.Device) (slot int, was *model.Device) {
 	n, ok := f.slot(d.ID)
 	if !ok {
 		panic("scheduler: unknown device " + d.ID)
 	}
-	moved = f.slots[n].device.InPool() != d.InPool()
-	f.slots[n].device = d
-	f.setFree(n, d.Free())
-	return n, moved
+	was = f.slots[n].device
+	f.setRow(n, d)
+	return n, was
 }
 
 // remove removes a registered device.
@@ -162,7 +166,7 @@ func (f *fleet) remove(id string) {
 	for _, v := range f.slots[n].labels {
 		f.known.drop(n, v)
 	}
-	f.setFree(n, false)
+	f.setRow(n, nil)
 	h := f.slots[n].host
 	h.slots = slices.DeleteFunc(h.slots, func(slot int) bool { return slot == n })
 	f.updateRack(h)

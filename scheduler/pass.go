@@ -13,15 +13,37 @@ type candidate struct {
 	turn  precedence
 }
 
-// precedence is when a pass considers a job: jobs over their quota come last.
+// tier is a group of jobs that a pass considers before those of the next.
+type tier uint8
+
+const (
+	tierClaimant tier = iota
+	tierOrdinary
+	tierOverQuota
+	tierBackground
+)
+
+func (s *Scheduler) tierOf(c *class) tier {
+	switch {
+	case c.needs.role == claimant:
+		return tierClaimant
+	case c.needs.role == background:
+		return tierBackground
+	case s.over(c):
+		return tierOverQuota
+	}
+	return tierOrdinary
+}
+
+// precedence is when a pass considers a job.
 type precedence struct {
-	over bool
+	tier tier
 	head Turn
 }
 
 func (t precedence) less(u precedence) bool {
-	if t.over != u.over {
-		return !t.over
+	if t.tier != u.tier {
+		return t.tier < u.tier
 	}
 	return t.head.Before(u.head)
 }
@@ -29,7 +51,7 @@ func (t precedence) less(u precedence) bool {
 // precedenceOf returns the precedence of the first job of a band, and its lane.
 func (s *Scheduler) precedenceOf(c *class, b *band) (precedence, *lane) {
 	l, head := s.turns.first(b)
-	return precedence{s.over(c), head}, l
+	return precedence{s.tierOf(c), head}, l
 }
 
 // candidates is a heap with the first job on top.
@@ -50,6 +72,13 @@ func (h *candidates) Pop() any {
 // state of the devices (SetDeviceState) before it returns. Otherwise Place panics. Afterwards no
 // queued job could start without delaying the reservation.
 func (s *Scheduler) Place(nowMS int64, place func(job uint64, devices []string)) {
+	s.PlaceOrClaim(nowMS, place, nil)
+}
+
+// PlaceOrClaim is Place with preemption, unless claim is nil. It calls claim for a job that can start when the
+// preemptible jobs on some of the devices have ended. claim must remove the job and set Device.ClaimedBy. It can
+// add the job again with Preempts and Claim; place is then called if free devices let it start earlier.
+func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devices []string)) {
 	s.nowMS = nowMS
 	var queue candidates
 	for {
@@ -58,18 +87,25 @@ func (s *Scheduler) Place(nowMS int64, place func(job uint64, devices []string))
 			queue = s.addCandidates(s.refresh(queue))
 			heap.Init(&queue)
 		}
-		first, slots := s.next(&queue)
+		first, slots := s.next(&queue, claim != nil)
 		if slots == nil {
 			return
 		}
 		job := first.head.Number
 		passes := s.turns.protects(first.owner, first.head) && job != s.turns.kept.Job
-		before, devices := s.queued, make([]string, len(slots))
+		left, devices := s.queued-1, make([]string, len(slots))
+		if s.claimants[job] != nil {
+			left++
+		}
 		for i, slot := range slots {
 			devices[i] = s.fleet.slots[slot].device.ID
 		}
-		place(job, devices)
-		if s.queued != before-1 || slices.ContainsFunc(slots, s.fleet.free.has) {
+		if slices.ContainsFunc(slots, s.fleet.yielding.has) {
+			claim(job, devices)
+		} else {
+			place(job, devices)
+		}
+		if s.queued != left || slices.ContainsFunc(slots, s.fleet.free.has) {
 			panic(fmt.Sprintf("scheduler: job %d was not placed on %v", job, devices))
 		}
 		if passes {
@@ -94,9 +130,9 @@ func (s *Scheduler) refresh(queue candidates) candidates {
 	return queue
 }
 
-// next returns the lane of the next job that can start now, and its devices. Its candidate stays on top.
-// The slots are nil if no job can start.
-func (s *Scheduler) next(queue *candidates) (job *lane, slots []int) {
+// next returns the lane of the next job that can start now, or claim devices if claims is set, and its devices.
+// Its candidate stays on top. The slots are nil if there is no such job.
+func (s *Scheduler) next(queue *candidates, claims bool) (job *lane, slots []int) {
 	for len(*queue) > 0 {
 		first := &(*queue)[0]
 		i, ok := first.class.find(first.edge)
@@ -114,14 +150,19 @@ func (s *Scheduler) next(queue *candidates) (job *lane, slots []int) {
 		if slots := s.choose(first.class, b, now.head); slots != nil {
 			return l, slots
 		}
+		if claims && first.class.needs.role == ordinary && !s.fleet.yielding.empty() {
+			if slots := s.chooseClaim(first.class, b, now.head); slots != nil {
+				return l, slots
+			}
+		}
 		heap.Pop(queue) // until a device becomes free or is no longer reserved
 	}
 	return nil, nil
 }
 
-// exhausted reports whether no device of a band with several lanes is free. It saves a search of the lanes.
+// exhausted reports whether no device of a band with several lanes is open. It saves a search of the lanes.
 func (s *Scheduler) exhausted(c *class, b *band) bool {
-	return len(b.lanes) > 1 && len(c.target.pinned) != 1 && !c.target.matched.meets(s.fleet.free)
+	return len(b.lanes) > 1 && len(c.target.pinned) != 1 && !c.target.matched.meets(s.fleet.open)
 }
 
 // Pending reports whether there were changes since the last pass.
@@ -148,7 +189,7 @@ func (s *Scheduler) addCandidates(found candidates) candidates {
 	}
 	s.dirty = s.dirty[:0]
 	freed := slices.Clone(s.freed)
-	freed.keep(s.fleet.free)
+	freed.keep(s.fleet.open)
 	clear(s.freed)
 	if freed.empty() {
 		return found
@@ -171,14 +212,14 @@ func (s *Scheduler) addCandidates(found candidates) candidates {
 	return found
 }
 
-// Next returns the job that a pass at the uptime nowMS would place first, and its devices by ID; 0 if
-// no queued job can start. After another result the scheduler cannot be used any more.
+// Next returns the job that a pass at the uptime nowMS would place first, or let claim devices, and these by ID; 0 if
+// there is none. After another result the scheduler cannot be used any more.
 func (s *Scheduler) Next(nowMS int64) (job uint64, devices []string) {
 	s.nowMS = nowMS
 	s.updateReservation()
 	queue := s.addCandidates(nil)
 	heap.Init(&queue)
-	first, slots := s.next(&queue)
+	first, slots := s.next(&queue, true)
 	if slots == nil {
 		return 0, nil
 	}

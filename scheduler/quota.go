@@ -64,8 +64,8 @@ func (s *Scheduler) Use(name string, devices int) {
 		s.reserve.reordered = true
 		s.turns.update(o)
 	}
-	if _, slots := UserOf(name); slots {
-		return // they count for no quota
+	if user, _ := UserOf(name); user != name {
+		return // slots and preemptible jobs count for no quota
 	}
 	u := s.users.of(name)
 	if u == nil {

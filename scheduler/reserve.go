@@ -55,7 +55,7 @@ type reservation struct {
 	choice bool // see hasChoice
 	// untilMS is the uptime at which the set is free at the latest, or unlimited.
 	untilMS int64
-	slots   bitset       // free devices of the set
+	slots   bitset       // open devices of the set
 	shown   *Reservation // nil without a reservation
 
 	moved []*host // hosts whose rank must be computed again
@@ -92,7 +92,7 @@ func (r *reservation) hostChanged(h *host) {
 
 // queueChanged updates the reservation after a job was added to a class or removed from it.
 func (s *Scheduler) queueChanged(c *class) {
-	if c.needs.devices() == 1 {
+	if c.needs.devices() == 1 || !c.needs.role.competes() {
 		return
 	}
 	r := &s.reserve
@@ -113,15 +113,19 @@ func (s *Scheduler) holds(c *class, job Turn) bool {
 	switch {
 	case r.class == nil:
 		return false
+	case c.needs.role == claimant:
+		return true
+	case c.needs.role == background: // an ordinary job may get the devices in this entry, when the no-wait job has ended
+		return r.class.needs.role == noWait
 	case r.over:
 		return r.turn.Before(job) && s.over(c) && c.excess() >= r.class.excess()
 	}
 	return r.turn.Before(job) || s.over(c)
 }
 
-// endsInTime reports whether the jobs of a band, started now on a device with this ceiling, have left
+// endsInTime reports whether the jobs of a band, started at an uptime on a device with this ceiling, have left
 // it when the reserved set becomes free.
-func (s *Scheduler) endsInTime(b *band, ceilingS int64) bool {
+func (s *Scheduler) endsInTime(b *band, ceilingS, startMS int64) bool {
 	limitS := cmp.Or(b.edge, ceilingS) // a job without a limit gets the ceiling
 	if limitS == 0 {
 		return false
@@ -130,7 +134,7 @@ func (s *Scheduler) endsInTime(b *band, ceilingS int64) bool {
 	if s.reserve.untilMS == unlimited {
 		return s.FillUnknown && step <= FillS
 	}
-	return step != unlimited && s.nowMS+OccupationMS(step) <= s.reserve.untilMS
+	return step != unlimited && startMS+OccupationMS(step) <= s.reserve.untilMS
 }
 
 // updateReservation computes the reservation again after changes. The next pass considers the
@@ -154,7 +158,8 @@ func (s *Scheduler) updateReservation() {
 		}
 	}
 	r.turn, r.reordered = s.turns.of(r.job.owner, r.job.head, r.job.priority), false
-	if was.reordered || was.turn.Before(r.turn) || (was.over || r.over) && was.stale {
+	wasNoWait := was.class != r.class && was.class != nil && was.class.needs.role == noWait
+	if was.reordered || wasNoWait || was.turn.Before(r.turn) || (was.over || r.over) && was.stale {
 		for slot := range was.slots.all {
 			s.noteFree(slot)
 		}
@@ -292,11 +297,14 @@ func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if
-// it is free, unlimited if that is not known. avoided: the job waits for the end of its pause.
+// it is open, unlimited if that is not known. avoided: the job waits for the end of its pause.
 func freeAt(d *model.Device, avoided bool) int64 {
-	at := d.FreeByMS
-	if d.Lease != 0 && at == 0 {
-		return unlimited
+	var at int64
+	switch {
+	case d.ClaimedBy != 0:
+		at = cmp.Or(d.ClaimedUntilMS, unlimited)
+	case d.Lease != 0 && d.Victim == nil:
+		at = cmp.Or(d.FreeByMS, unlimited)
 	}
 	if avoided {
 		at = max(at, d.PauseEndUptimeMS)
@@ -359,7 +367,7 @@ func (s *Scheduler) reserveBest() {
 		for _, slot := range h.slots {
 			switch {
 			case !s.couldUse(r.class, r.band, slot):
-			case f.free.has(slot):
+			case f.open.has(slot):
 				free = append(free, slot)
 			default:
 				rest = append(rest, slot)

@@ -24,8 +24,16 @@ func (o Order) Less(p Order) bool {
 	return o.Number < p.Number
 }
 
+// backgroundAt is added to the places and turns of preemptible jobs, which are behind all others.
+const backgroundAt = 1 << 61
+
 // OrderOf returns the place of a queued job.
-func OrderOf(j *model.Job) Order { return Order{At: j.QueueAtMS, Number: j.Number} }
+func OrderOf(j *model.Job) Order {
+	if j.Preemptible {
+		return Order{At: j.QueueAtMS + backgroundAt, Number: j.Number}
+	}
+	return Order{At: j.QueueAtMS, Number: j.Number}
+}
 
 // KeyAt returns the first part of the queue key for a priority and the uptime of the submission. A
 // level of priority is worth agingMS of waiting; with 0, priority is strict.
@@ -70,6 +78,8 @@ type Scheduler struct {
 	// LargeJobs: a quota does not starve a job with several devices; see Exceeds and holds. Set it before
 	// the first pass.
 	LargeJobs bool
+	// PreemptAfterMS is model.Settings.PreemptAfter. Call Recheck after a change.
+	PreemptAfterMS int64
 
 	fleet   fleet
 	targets btree.Map[string, *target] // of selectors and sets of named devices, by targetText
@@ -81,17 +91,19 @@ type Scheduler struct {
 	reserve reservation
 	nowMS   int64 // uptime of the last pass
 
+	claimants map[uint64]*model.Job // the jobs with Preempts, which are not in queued; never iterated
+
 	idle  []*target // selectors without jobs, oldest first, kept for the next job
 	dirty []*class  // classes with a new job since the last pass, or a changed quota
-	freed bitset    // slots of devices that were free after a change since the last pass
+	freed bitset    // slots of devices that were open after a change since the last pass
 }
 
 // New returns an empty scheduler. quotas are sorted by user and must not change.
 func New(quotas []*model.Quota) *Scheduler {
-	return &Scheduler{edges: slices.Clone(steps[:]), users: newUsers(quotas)}
+	return &Scheduler{edges: slices.Clone(steps[:]), users: newUsers(quotas), claimants: map[uint64]*model.Job{}}
 }
 
-// Queued returns the number of queued jobs.
+// Queued returns the number of queued jobs without a claim.
 func (s *Scheduler) Queued() int { return s.queued }
 
 // Selectors returns the number of different selectors of queued jobs, and of lists of several named
@@ -119,7 +131,7 @@ func (s *Scheduler) NewSelector(j *model.Job) string {
 	return s.targetText(j)
 }
 
-// Add queues a job. fsm has checked that its selector is valid. Adding a job twice panics.
+// Add queues a job, see Considers. fsm has checked that its selector is valid. Adding a job twice panics.
 func (s *Scheduler) Add(j *model.Job) {
 	c, p := s.classFor(j), s.placeOf(j)
 	if !c.add(p, s.bandEdge(p.runtime)) {
@@ -127,7 +139,11 @@ func (s *Scheduler) Add(j *model.Job) {
 	}
 	s.join(p)
 	c.target.jobs++
-	s.queued++
+	if c.needs.role == claimant {
+		s.claimants[j.Number] = j
+	} else {
+		s.queued++
+	}
 	s.queueChanged(c)
 	s.recheck(c)
 }
@@ -142,7 +158,11 @@ func (s *Scheduler) Remove(j *model.Job) {
 	}
 	s.leave(p)
 	c.target.jobs--
-	s.queued--
+	if c.needs.role == claimant {
+		delete(s.claimants, j.Number)
+	} else {
+		s.queued--
+	}
 	s.shrunk(c)
 	if c.target.jobs == 0 {
 		s.retire(c.target)
@@ -150,6 +170,9 @@ func (s *Scheduler) Remove(j *model.Job) {
 }
 
 func (s *Scheduler) placeOf(j *model.Job) place {
+	if j.Preempts != nil { // it has had its turn
+		return place{order: OrderOf(j), runtime: Runtime(j), submitter: j.Submitter}
+	}
 	return place{OrderOf(j), Runtime(j), j.Submitter, s.turns.owner(PartyOf(j)), j.Priority}
 }
 
@@ -191,32 +214,35 @@ func (s *Scheduler) PutDevice(d *model.Device) {
 		return true
 	})
 	s.reserve.poolChanged()
-	s.deviceChanged(slot)
+	s.deviceChanged(slot, true)
 	s.notePaused()
 }
 
 // SetDeviceState is PutDevice for a change of the state only.
 func (s *Scheduler) SetDeviceState(d *model.Device) {
-	slot, moved := s.fleet.setState(d)
-	if moved {
+	slot, was := s.fleet.setState(d)
+	if was.InPool() != d.InPool() {
 		s.reserve.poolChanged()
 	}
-	s.deviceChanged(slot)
+	s.deviceChanged(slot, d.Free() || opens(was, d))
 	if !d.InPool() {
 		s.notePaused()
 	}
 }
 
-// deviceChanged makes the next pass consider a device.
-func (s *Scheduler) deviceChanged(slot int) {
+// deviceChanged makes the next pass consider a device. better: more jobs than before may be able to use it.
+func (s *Scheduler) deviceChanged(slot int, better bool) {
 	s.reserve.hostChanged(s.fleet.slots[slot].host)
-	s.noteFree(slot)
+	s.claimChanged(s.fleet.slots[slot].device)
+	if better {
+		s.noteFree(slot)
+	}
 }
 
 // notePaused makes the next pass consider the paused devices, because the last other device that
 // could run a job may have left the pool.
 func (s *Scheduler) notePaused() {
-	for slot := range s.fleet.free.all {
+	for slot := range s.fleet.open.all {
 		if s.fleet.slots[slot].cost >= restingCost {
 			s.noteFree(slot)
 		}
@@ -224,13 +250,13 @@ func (s *Scheduler) notePaused() {
 }
 
 func (s *Scheduler) noteFree(slot int) {
-	if s.fleet.free.has(slot) {
+	if s.fleet.open.has(slot) {
 		s.freed.set(slot, true)
 	}
 }
 
-// Recheck makes the next pass consider every free device, and so every job that could run.
-func (s *Scheduler) Recheck() { s.freed = slices.Clone(s.fleet.free) }
+// Recheck makes the next pass consider every open device, and so every job that could run.
+func (s *Scheduler) Recheck() { s.freed = slices.Clone(s.fleet.open) }
 
 // Placeable reports whether free devices could run a job that is not queued, at the uptime nowMS. The
 // caller must have called Serves for its selector before.

@@ -39,10 +39,14 @@ const (
 // TurnOf returns the turn of a job of this user. priority is the lowest among the job and the queued jobs
 // of the user before it, which it must not pass.
 func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
-	if agingMS == 0 {
-		return Turn{s.SinceMS + (min(s.Devices, maxLevels)-int64(priority))*strictLevelMS, job}
+	since := s.SinceMS
+	if job.At >= backgroundAt/2 {
+		since += backgroundAt
 	}
-	return Turn{max(job.At, s.SinceMS-int64(priority)*agingMS) + s.Devices*agingMS, job}
+	if agingMS == 0 {
+		return Turn{since + (min(s.Devices, maxLevels)-int64(priority))*strictLevelMS, job}
+	}
+	return Turn{max(job.At, since-int64(priority)*agingMS) + s.Devices*agingMS, job}
 }
 
 // Kept is the job that has the reservation with fair turns, and the standing of its owner when it got
@@ -58,26 +62,44 @@ func (k Kept) Limit(now Standing) Standing {
 	return Standing{min(now.SinceMS, k.SinceMS), min(now.Devices, k.Devices)}
 }
 
-// CountedDevices returns how many devices a job adds to the quota of its owner. A slot adds none.
+// CountedDevices returns how many devices a job adds to the quota of its owner. A slot, a preemptible job
+// and one whose claim has counted add none.
 func CountedDevices(j *model.Job) int { return needsOf(j).counted() }
 
-// A user takes turns as two parties: with its jobs in slots, and with all others. Each has a Standing and an
-// order of its own, so neither kind delays the other. The name of the second party is that of the user, which
-// contains no control character.
-const slotParty = "\x00slots"
+// A user takes turns as three parties: with its preemptible jobs, with its other jobs in slots, and with the rest.
+// Each has a Standing and an order of its own, so no kind delays another. The name of the last party is that of
+// the user, which contains no control character.
+const (
+	backgroundParty = "\x00preemptible"
+	slotParty       = "\x00slots"
+)
 
 // NeedsSlot reports whether a job runs in a slot.
 func NeedsSlot(j *model.Job) bool { return j.NoGPU || model.IsSlot(j.Pinned) }
 
 // PartyOf returns the party for which a job takes its turn.
 func PartyOf(j *model.Job) string {
-	if NeedsSlot(j) {
+	switch {
+	case j.Preemptible:
+		return j.Submitter + backgroundParty
+	case NeedsSlot(j):
 		return j.Submitter + slotParty
 	}
 	return j.Submitter
 }
 
-// PartyOn returns the party of a user who holds the devices of a lease, and how many they add to its standing.
+// PartyOfLease returns the party that holds a lease, and how many devices it adds to its standing.
+func PartyOfLease(l *model.Lease) (party string, n int) {
+	if l.Preemptible {
+		return l.Holder + backgroundParty, len(l.Devices)
+	}
+	return PartyOn(l.Holder, l.Devices)
+}
+
+// IsBackground reports whether a party is that of preemptible jobs.
+func IsBackground(party string) bool { return strings.HasSuffix(party, backgroundParty) }
+
+// PartyOn is PartyOfLease for the devices of a user, if they are not for a preemptible job.
 func PartyOn(user string, devices []string) (party string, n int) {
 	if n := model.CountDevices(devices); n > 0 || len(devices) == 0 {
 		return user, n
@@ -86,7 +108,9 @@ func PartyOn(user string, devices []string) (party string, n int) {
 }
 
 // UserOf returns the user of a party, and whether the party is that of its jobs in slots.
-func UserOf(party string) (user string, slots bool) { return strings.CutSuffix(party, slotParty) }
+func UserOf(party string) (user string, slots bool) {
+	return strings.CutSuffix(strings.TrimSuffix(party, backgroundParty), slotParty)
+}
 
 // turns is the state of fair turns.
 type turns struct {
@@ -152,7 +176,11 @@ func (t *turns) owner(name string) *owner {
 func (t *turns) update(o *owner) {
 	least, waits := int64(0), len(o.levels) > 0
 	if waits {
-		least = o.TurnOf(Order{At: math.MinInt64}, o.levels[len(o.levels)-1].priority, t.agingMS).Key
+		first := Order{At: math.MinInt64}
+		if IsBackground(o.name) {
+			first.At = backgroundAt / 2
+		}
+		least = o.TurnOf(first, o.levels[len(o.levels)-1].priority, t.agingMS).Key
 	}
 	if least != o.least || waits != o.listed {
 		if o.listed {

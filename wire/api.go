@@ -38,8 +38,8 @@ type Job struct {
 
 	After    []string `json:"after,omitempty"`     // see SubmitRequest
 	AfterAny []string `json:"after_any,omitempty"` // see SubmitRequest
-	// Gates are the codes of the reasons, after and at_once, for which a queued job does not compete for
-	// devices yet.
+	// Gates are the codes of the reasons, after, at_once and claim, for which a queued job does not compete for
+	// devices now.
 	Gates []string `json:"gates,omitempty"`
 
 	Lease        string   `json:"lease,omitempty"`          // the fencing token, "l-…"
@@ -676,6 +676,7 @@ const (
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"
 	WaitAtOnce         = "at_once"
+	WaitClaim          = "claim"
 )
 
 // WaitDevice is a device that a job could use, and why it is not available.

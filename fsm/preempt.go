@@ -1,0 +1,304 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// The scheduler chooses the devices that an ordinary job claims from preemptible ones. The jobs on them are its
+// victims; nothing else marks them, so they are free again when the claim ends. All are signalled together when
+// the youngest has run for Settings.PreemptAfter, and the job is placed when their leases have ended.
+
+// preempt lets a job in the queue claim devices, of which some have preemptible jobs.
+func (t *txn) preempt(number uint64, devices []string) {
+	j := t.mustJob(number)
+	standing, _ := t.Standing(scheduler.PartyOf(j))
+	t.putClaim(j, devices, &model.Preemption{AtMS: t.UptimeMS(), SinceMS: standing.SinceMS, RuntimeS: scheduler.Runtime(j)})
+}
+
+// start is place for a job that may have a claim.
+func (t *txn) start(number uint64, devices []string) {
+	if j := t.mustJob(number); len(j.Claim) > 0 {
+		t.dropClaim(j)
+	}
+	t.place(number, devices)
+}
+
+// runPasses runs the scheduler until no job can start, claim devices or signal its victims.
+func (t *txn) runPasses() {
+	if afterMS := t.settings.PreemptAfter(); t.sched.PreemptAfterMS != afterMS {
+		t.sched.PreemptAfterMS = afterMS
+		t.sched.Recheck()
+	}
+	for {
+		t.settleClaims()
+		switch {
+		case t.sched.Pending():
+			t.sched.PlaceOrClaim(t.UptimeMS(), t.start, t.preempt)
+		case len(t.waitingClaims) > 0:
+			t.signalVictims()
+		case len(t.changedClaims)+len(t.changedVictims) == 0:
+			return
+		}
+	}
+}
+
+// settleClaims places the jobs that have preempted others and whose devices have no leases any more, and drops
+// the claims that have failed. It considers only those of which the job or a device has changed.
+func (t *txn) settleClaims() {
+	t.updateVictims()
+	for _, number := range takeAll(&t.changedClaims) {
+		switch j := t.jobs.get(number); {
+		case j == nil || j.Preempts == nil:
+		case !t.keepsClaim(j):
+			t.dropClaim(j)
+			t.returnTurn(j)
+		case !slices.ContainsFunc(j.Claim, func(id string) bool { return t.mustDevice(id).Lease != 0 }):
+			t.start(number, j.Claim)
+		default:
+			t.waitingClaims = append(t.waitingClaims, number)
+		}
+	}
+}
+
+// takeAll empties a list, and returns its different numbers in ascending order.
+func takeAll(list *[]uint64) []uint64 {
+	numbers := *list
+	*list = nil
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// keepsClaim reports whether a job that preempts others can still get all its devices, and run there without
+// delaying the reservation.
+func (t *txn) keepsClaim(j *model.Job) bool {
+	if was, is := j.Preempts.RuntimeS, scheduler.Runtime(j); was != 0 && (is == 0 || is > was) {
+		return false
+	}
+	return !slices.ContainsFunc(j.Claim, func(id string) bool {
+		d := t.devices.get(id)
+		return !t.staysClaimed(id, j) || !t.sched.Matches(j, id) || d.Lease != 0 && d.Victim == nil
+	})
+}
+
+// returnTurn gives the owner of a job its waiting time back after its claim has failed, unless it has had
+// another turn since.
+func (t *txn) returnTurn(j *model.Job) {
+	party, claimedMS := scheduler.PartyOf(j), j.Preempts.AtMS
+	was := t.turns.get(party)
+	if was == nil || was.SinceMS != claimedMS {
+		return
+	}
+	row := *was
+	row.SinceMS = j.Preempts.SinceMS
+	for other := range t.claimants {
+		if other.Preempts != nil && scheduler.PartyOf(other) == party {
+			if row.SinceMS = max(row.SinceMS, other.Preempts.AtMS); row.SinceMS == claimedMS {
+				return
+			}
+		}
+	}
+	for _, l := range t.leases.scan {
+		if holder, n := scheduler.PartyOfLease(l); holder == party && n > 0 {
+			row.SinceMS = max(row.SinceMS, l.AcquiredUptimeMS)
+		}
+	}
+	t.turns.put(row)
+	t.sched.SetSince(party, row.SinceMS)
+}
+
+// signalVictims stops the victims of the claims that have changed, if all victims of the claim are due. It runs
+// after the pass, in which the job may have started elsewhere.
+func (t *txn) signalVictims() {
+	for _, number := range takeAll(&t.waitingClaims) {
+		j := t.jobs.get(number)
+		if j.Preempts == nil || t.PreemptionAtMS(j) > max(t.UptimeMS(), 1) {
+			continue
+		}
+		for _, id := range j.Claim {
+			d := t.mustDevice(id)
+			if d.Victim == nil || d.Victim.Stopping {
+				continue
+			}
+			for _, each := range t.Ranks(t.firstOn(d)) {
+				if each.State.Active() && !each.KillRequested {
+					t.flagKill(each, "preempted for "+j.ID()+" of "+j.Submitter, model.KillPreempted)
+				}
+			}
+		}
+	}
+}
+
+// reviewClaims makes the entry signal all victims that are due.
+func (t *txn) reviewClaims() {
+	for j := range t.claimants {
+		t.waitingClaims = append(t.waitingClaims, j.Number)
+	}
+}
+
+// firstOn returns the first job of the lease of a device.
+func (v *View) firstOn(d *model.Device) *model.Job { return v.jobs.get(v.leases.get(d.Lease).Jobs[0]) }
+
+// Victims returns the preemptible jobs that a job waits for, in the order of its Claim. A job on several hosts is
+// listed once, by its rank 0 unless that has been pruned. The caller owns the slice.
+func (v *View) Victims(claimant *model.Job) (victims []*model.Job) {
+	for _, id := range claimant.Claim {
+		d := v.devices.get(id)
+		if d == nil || d.Victim == nil || d.Lease == 0 {
+			continue
+		}
+		if j := cmp.Or(v.jobs.get(d.Victim.Job), v.firstOn(d)); !slices.Contains(victims, j) {
+			victims = append(victims, j)
+		}
+	}
+	return victims
+}
+
+// PreemptionAtMS returns the uptime from which the victims of a job are signalled, or 0 if all have been, or it
+// has none.
+func (v *View) PreemptionAtMS(claimant *model.Job) (uptimeMS int64) {
+	if claimant.Preempts == nil {
+		return 0
+	}
+	for _, id := range claimant.Claim {
+		if d := v.devices.get(id); d != nil && d.Victim != nil && !d.Victim.Stopping {
+			uptimeMS = max(uptimeMS, d.Victim.DueMS(v.settings.PreemptAfter()), 1)
+		}
+	}
+	return uptimeMS
+}
+
+// PreemptedFor returns the job that has claimed a device of a preemptible job on one of its hosts, or nil. Among
+// several, it is the one whose victims are signalled first.
+func (v *View) PreemptedFor(j *model.Job) (claimant *model.Job) {
+	if !j.Preemptible {
+		return nil
+	}
+	for _, each := range v.Ranks(j) {
+		if !each.State.Active() {
+			continue
+		}
+		for _, id := range each.Devices {
+			other := v.jobs.get(v.devices.get(id).ClaimedBy)
+			if other != nil && (claimant == nil || v.PreemptionAtMS(other) < v.PreemptionAtMS(claimant)) {
+				claimant = other
+			}
+		}
+	}
+	return claimant
+}
+
+// refuseVictim rejects the extension of a job that is marked for preemption.
+func (t *txn) refuseVictim(j *model.Job) outcome {
+	return reject(command.NotExtendable, "job %s is being preempted for %s, and returns to the queue; extend it there", j.ID(), t.PreemptedFor(j).ID())
+}
+
+// victimOf returns Device.Victim for the devices of a lease.
+func (v *View) victimOf(l *model.Lease) *model.Victim {
+	if l == nil || !l.Preemptible {
+		return nil
+	}
+	j := v.jobs.get(l.Jobs[0])
+	switch {
+	case j.Hold != 0: // only the jobs inside are left
+		return &model.Victim{Job: j.Hold, Stopping: true}
+	case j.KillRequested:
+		return &model.Victim{Job: firstRank(j), Stopping: true}
+	}
+	victim := newVictim(j, 0)
+	for _, each := range v.Ranks(j) {
+		if !each.State.Active() {
+			continue
+		}
+		if a := v.agents.get(each.Host); a == nil || a.Silent {
+			return nil
+		}
+		victim.StartMS = max(victim.StartMS, cmp.Or(each.StartUptimeMS, v.leases.get(each.Lease).AcquiredUptimeMS))
+	}
+	return victim
+}
+
+// newVictim returns Device.Victim for a job that has started at an uptime, or nil if it is not preemptible.
+func newVictim(j *model.Job, startMS int64) *model.Victim {
+	if !j.Preemptible {
+		return nil
+	}
+	return &model.Victim{Job: firstRank(j), Devices: j.PerHost() * int(max(j.Hosts, 1)), StartMS: startMS}
+}
+
+// noteVictim is called for each change of a job. old is nil for a new one.
+func (t *txn) noteVictim(old *model.Job) {
+	if old == nil || !old.Preemptible || !old.State.Active() {
+		return
+	}
+	t.changedVictims = append(t.changedVictims, old.Lease)
+	t.noteRanks(old)
+}
+
+// noteRanks makes updateVictims consider the leases of a job on all its hosts.
+func (t *txn) noteRanks(j *model.Job) {
+	for _, each := range t.Ranks(j) {
+		if each.State.Active() {
+			t.changedVictims = append(t.changedVictims, each.Lease)
+		}
+	}
+}
+
+// noteHosts makes updateVictims consider the preemptible jobs on the hosts that the entry has changed, which may
+// have become silent or returned.
+func (t *txn) noteHosts() {
+	for _, host := range t.agents.dirty {
+		for _, l := range t.LeasesOn(host) {
+			if l.Preemptible {
+				t.noteRanks(t.mustJob(l.Jobs[0]))
+			}
+		}
+	}
+}
+
+// updateVictims updates Device.Victim for the leases that may have changed.
+func (t *txn) updateVictims() {
+	for _, number := range takeAll(&t.changedVictims) {
+		l := t.leases.get(number)
+		if l == nil {
+			continue
+		}
+		victim := t.victimOf(l)
+		for _, id := range l.Devices {
+			if d := *t.mustDevice(id); !sameVictim(d.Victim, victim) {
+				d.Victim = victim
+				t.putDevice(d)
+			}
+		}
+	}
+}
+
+func sameVictim(a, b *model.Victim) bool { return a == b || a != nil && b != nil && *a == *b }
+
+// preemption verifies the exception of law 6: a job waits for claimed devices only while one of them has a
+// preemptible job that is not due yet, or is being stopped. No other job is preempted.
+func (c *checker) preemption() {
+	v := c.v
+	for _, d := range v.devices.scan {
+		if want := v.victimOf(v.leases.get(d.Lease)); !sameVictim(d.Victim, want) {
+			c.found("device %s has the victim %+v, computed from the rows %+v", d.ID, d.Victim, want)
+		}
+	}
+	for j := range v.claimants {
+		if j.Preempts == nil {
+			continue
+		}
+		for _, id := range j.Claim {
+			if d := v.devices.get(id); !v.staysClaimed(id, j) || d.Lease != 0 && d.Victim == nil {
+				c.found("job %d waits for device %s, which no preemption frees", j.Number, id)
+			}
+		}
+		if len(v.Victims(j)) == 0 {
+			c.found("job %d is queued and could start on its claim %v", j.Number, j.Claim)
+		}
+	}
+}

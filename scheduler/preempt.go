@@ -1,0 +1,348 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"rcd/model"
+)
+
+// A device is open if it is free, or has a model.Victim and no claim. For ordinary jobs and the reservation,
+// all open devices count as free. So they start in the same order as without preemptible jobs, but a job that
+// finds too few free devices claims open ones and waits until their jobs have ended.
+
+// StopAllowanceMS is the longest time from the signal to a victim until its devices are free.
+const StopAllowanceMS = int64(model.MaxStopGrace/1e6) + EndAllowanceMS
+
+// role is how a queued job competes for devices.
+type role uint8
+
+const (
+	ordinary   role = iota
+	noWait          // ordinary, but it claims nothing
+	claimant        // it has claimed devices, and starts on others if these are free first
+	background      // preemptible
+)
+
+func roleOf(j *model.Job) role {
+	switch {
+	case j.Preempts != nil:
+		return claimant
+	case j.Preemptible:
+		return background
+	case j.NoWait:
+		return noWait
+	}
+	return ordinary
+}
+
+// competes reports whether such jobs count for quotas and can get the reservation. A claim has counted already.
+func (r role) competes() bool { return r == ordinary || r == noWait }
+
+// Considers reports whether a job belongs into the scheduler: it is in the queue, or preempts others.
+func Considers(j *model.Job) bool { return j.InQueue() || j.Preempts != nil }
+
+// yields reports whether an ordinary job can claim a device that is not free.
+func yields(d *model.Device) bool { return d.Victim != nil && d.ClaimedBy == 0 && d.InPool() }
+
+// opens reports whether the change of a device can let a job claim it that could neither claim nor use it before.
+func opens(was, now *model.Device) bool {
+	switch {
+	case was.Free():
+		return false
+	case !yields(was) || now.Victim == nil:
+		return true
+	}
+	return now.Victim.StartMS < was.Victim.StartMS || now.Victim.Stopping
+}
+
+// setOpen stores whether a device is open.
+func (f *fleet) setOpen(slot int, open bool) {
+	if f.open.has(slot) == open {
+		return
+	}
+	f.open.set(slot, open)
+	if open {
+		f.slots[slot].host.open++
+	} else {
+		f.slots[slot].host.open--
+	}
+}
+
+// setRow replaces the row of a device, which is nil if it is removed.
+func (f *fleet) setRow(slot int, d *model.Device) {
+	f.countClaim(f.slots[slot].device, -1)
+	f.countClaim(d, 1)
+	f.slots[slot].device = d
+	free, yielding := d != nil && d.Free(), d != nil && yields(d)
+	f.setFree(slot, free)
+	f.setOpen(slot, free || yielding)
+	f.yielding.set(slot, yielding)
+}
+
+// countClaim adds a device to fleet.marked, or subtracts it if sign is -1.
+func (f *fleet) countClaim(d *model.Device, sign int) {
+	if d == nil || d.Victim == nil || d.ClaimedBy == 0 || d.Victim.Stopping {
+		return
+	}
+	if f.marked == nil {
+		f.marked = map[uint64]int{}
+	}
+	if f.marked[d.Victim.Job] += sign; f.marked[d.Victim.Job] == 0 {
+		delete(f.marked, d.Victim.Job)
+	}
+}
+
+// chooseAgain is choose for a claimant with several devices. It can combine free devices with those of its
+// claim that have no lease any more.
+func (s *Scheduler) chooseAgain(r *request) []int {
+	f := &s.fleet
+	var own []int
+	for _, id := range s.claimants[r.class.needs.job].Claim {
+		if slot, ok := f.slot(id); ok && f.slots[slot].device.State == model.DeviceReady && f.slots[slot].device.InPool() && !f.free.has(slot) {
+			own = append(own, slot)
+			f.setFree(slot, true)
+		}
+	}
+	slots := s.set(r)
+	for _, slot := range own {
+		f.setFree(slot, false)
+	}
+	return slots
+}
+
+// claimChanged makes the next pass consider the claimant of a device, if it has several.
+func (s *Scheduler) claimChanged(d *model.Device) {
+	if d.ClaimedBy == 0 || d.Lease != 0 {
+		return
+	}
+	if j := s.claimants[d.ClaimedBy]; j != nil && len(j.Claim) > 1 {
+		c, _ := s.classOf(j)
+		s.recheck(c)
+	}
+}
+
+// Matches reports whether a device has the labels that a job requires. The scheduler must have the job.
+func (s *Scheduler) Matches(j *model.Job, device string) bool {
+	slot, known := s.fleet.slot(device)
+	t, _ := s.targetOf(j)
+	return known && (j.Pinned != "" || t.matched.has(slot))
+}
+
+// signalAt returns the earliest uptime at which the job on an open device can be signalled.
+func (s *Scheduler) signalAt(slot int) int64 {
+	if v := s.fleet.slots[slot].device.Victim; v != nil {
+		return max(s.nowMS, v.DueMS(s.PreemptAfterMS))
+	}
+	return s.nowMS
+}
+
+// loss returns the work that is lost if a victim is stopped now, in milliseconds of one device. It is 0
+// only for one that is stopped anyway.
+func (s *Scheduler) loss(v *model.Victim) int64 {
+	if v.Stopping || s.fleet.marked[v.Job] > 0 {
+		return 0
+	}
+	return int64(v.Devices) * (max(s.nowMS-v.StartMS, 0) + 1)
+}
+
+// claimable reports whether an open device that matches can run the job, if its victims are signalled at an uptime.
+func (s *Scheduler) claimable(r *request, slot int, signalMS int64) bool {
+	return s.signalAt(slot) <= signalMS && s.usableAt(r, slot, signalMS+StopAllowanceMS)
+}
+
+// flawed reports whether a device is suspect or used outside rc.
+func (f *fleet) flawed(slot int) bool { return f.slots[slot].cost >= outsideCost }
+
+// chooseClaim returns the open devices that the first job of a band claims, or nil. Too few are free.
+// The best set has no flawed device, then the victims that can be signalled first, then the least loss.
+func (s *Scheduler) chooseClaim(c *class, b *band, head Turn) []int {
+	r := &request{class: c, band: b, later: s.holds(c, head)}
+	if c.needs.devices() == 1 {
+		if slot := s.bestVictim(r); slot >= 0 {
+			return []int{slot}
+		}
+		return nil
+	}
+	if !c.target.matched.meets(s.fleet.yielding) {
+		return nil
+	}
+	hosts := s.openHosts(r)
+	if len(hosts) < c.needs.hosts {
+		return nil
+	}
+	if slots := s.earliestSet(r, hosts, false); slots != nil {
+		return slots
+	}
+	return s.earliestSet(r, hosts, true)
+}
+
+// bestVictim returns the device that a job claims if it needs one, or -1.
+func (s *Scheduler) bestVictim(r *request) int {
+	f, t := &s.fleet, r.class.target
+	if len(t.pinned) == 1 {
+		slot, ok := f.slot(t.pinned[0])
+		if !ok || !f.yielding.has(slot) || !s.claimable(r, slot, s.signalAt(slot)) {
+			return -1
+		}
+		return slot
+	}
+	found, least := -1, [5]int64{}
+	for slot := range t.matched.both(f.yielding) {
+		d := &f.slots[slot]
+		key := [5]int64{0, s.signalAt(slot), s.loss(d.device.Victim), int64(d.cost), int64(d.rank)}
+		if f.flawed(slot) {
+			key[0] = 1
+		}
+		if (found < 0 || slices.Compare(key[:], least[:]) < 0) && s.claimable(r, slot, key[1]) {
+			found, least = slot, key
+		}
+	}
+	return found
+}
+
+// openHosts returns the devices that a job could claim, for each host that has enough.
+func (s *Scheduler) openHosts(r *request) (hosts [][]int) {
+	f, perHost := &s.fleet, r.class.needs.perHost
+	var slots []int
+	for _, h := range f.hosts.Scan {
+		if h.open < perHost {
+			continue
+		}
+		slots = slots[:0]
+		for _, slot := range h.slots {
+			if f.open.has(slot) && r.class.target.matched.has(slot) && s.claimable(r, slot, s.signalAt(slot)) {
+				slots = append(slots, slot)
+			}
+		}
+		if len(slots) >= perHost {
+			hosts = append(hosts, slices.Clone(slots))
+		}
+	}
+	return hosts
+}
+
+// earliestSet returns the cheapest among the sets whose victims can be signalled first, or nil. A later time
+// allows more victims, but fewer reserved devices.
+func (s *Scheduler) earliestSet(r *request, hosts [][]int, withFlawed bool) []int {
+	needs := r.class.needs
+	var times, firsts []int64
+	for _, slots := range hosts {
+		from := len(times)
+		for _, slot := range slots {
+			if withFlawed || !s.fleet.flawed(slot) {
+				times = append(times, s.signalAt(slot))
+			}
+		}
+		if own := times[from:]; len(own) >= needs.perHost {
+			slices.Sort(own)
+			firsts = append(firsts, own[needs.perHost-1])
+		}
+	}
+	if len(firsts) < needs.hosts {
+		return nil
+	}
+	slices.Sort(firsts)
+	slices.Sort(times)
+	for _, at := range slices.Compact(times) {
+		if at < firsts[needs.hosts-1] {
+			continue
+		}
+		var options [][]int
+		for _, slots := range hosts {
+			usable := slices.DeleteFunc(slices.Clone(slots), func(slot int) bool {
+				return !withFlawed && s.fleet.flawed(slot) || !s.claimable(r, slot, at)
+			})
+			if len(usable) >= needs.perHost {
+				options = append(options, usable)
+			}
+		}
+		if len(options) >= needs.hosts {
+			return s.cheapestSet(options, needs)
+		}
+	}
+	return nil
+}
+
+// cover is a choice among the victims of one host.
+type cover struct {
+	loss  int64
+	slots []int // of these victims
+}
+
+// cheapestSet returns the devices with the least loss, on one host after the other. A victim on several hosts
+// counts for the first of them. Each option has enough devices.
+func (s *Scheduler) cheapestSet(options [][]int, needs needs) (chosen []int) {
+	f := &s.fleet
+	var taken []uint64 // victims that also run on other hosts
+	var covers []cover
+	for range needs.hosts {
+		for i := len(covers); i < len(options); i++ {
+			covers = append(covers, s.cheapestCover(options[i], needs.perHost, taken))
+		}
+		best := 0
+		for i := range options {
+			a, b := f.slots[options[i][0]].host, f.slots[options[best][0]].host
+			if cmp.Or(cmp.Compare(covers[i].loss, covers[best].loss), cmp.Compare(a.open, b.open)) < 0 {
+				best = i
+			}
+		}
+		slots := f.byRank(covers[best].slots)
+		chosen = append(chosen, s.complete(slots, options[best], needs.perHost)...)
+		options, covers = slices.Delete(options, best, best+1), slices.Delete(covers, best, best+1)
+		for _, slot := range slots {
+			if v := f.slots[slot].device.Victim; v.Devices > 1 && !slices.Contains(taken, v.Job) {
+				taken, covers = append(taken, v.Job), nil
+			}
+		}
+	}
+	return f.byRank(chosen)
+}
+
+// complete returns n devices of a host: those of the victims first, so that other jobs can start on the free ones.
+func (s *Scheduler) complete(victims, all []int, n int) []int {
+	if len(victims) >= n {
+		return s.pick(victims, n)
+	}
+	free := slices.DeleteFunc(slices.Clone(all), func(slot int) bool { return !s.fleet.free.has(slot) })
+	return append(s.pick(free, n-len(victims)), victims...)
+}
+
+// cheapestCover returns the victims with the least loss that leave n of these open devices of a host free.
+// Those that are taken lose nothing.
+func (s *Scheduler) cheapestCover(open []int, n int, taken []uint64) cover {
+	var jobs []model.Victim
+	var victims []cover
+	for _, slot := range open {
+		v := s.fleet.slots[slot].device.Victim
+		if v == nil {
+			n--
+			continue
+		}
+		i := slices.Index(jobs, *v)
+		if i < 0 {
+			i, jobs, victims = len(jobs), append(jobs, *v), append(victims, cover{})
+			if !slices.Contains(taken, v.Job) {
+				victims[i].loss = s.loss(v)
+			}
+		}
+		victims[i].slots = append(victims[i].slots, slot)
+	}
+	if n <= 0 {
+		return cover{}
+	}
+	best := make([]cover, n+1) // by the number of devices that they have at least; without slots: none yet
+	for _, v := range victims {
+		for have := n; have > 0; have-- {
+			missing := max(have-len(v.slots), 0)
+			rest := best[missing]
+			if missing > 0 && rest.slots == nil {
+				continue
+			}
+			if loss := rest.loss + v.loss; best[have].slots == nil || loss < best[have].loss {
+				best[have] = cover{loss, slices.Concat(rest.slots, v.slots)}
+			}
+		}
+	}
+	return best[n]
+}
