@@ -54,6 +54,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 		return nil
 	}
 	a.logf("job %s assigned to %s", r.Job.ID, describe.ShortDevices(r.Job))
+	defer r.WatchAttempts(a.ctx, r.Job)()
 	if err := r.Stream(r.app.stdout, r.app.stderr, r.merge); err != nil {
 		return err
 	}
@@ -253,6 +254,9 @@ func (v *logsCmd) Run(a *app, c *client.Client) error {
 		if _, err := a.cluster(c).WatchQueued(a.ctx, &view.Job); err != nil && a.interrupted() {
 			return a.stoppedWatching()
 		} // after another error, the request for the output reports it
+	}
+	if v.Follow && !client.Terminal(&view.Job) {
+		defer a.cluster(c).WatchAttempts(a.ctx, &view.Job)()
 	}
 	ids := client.Ranks(&view.Job)
 	switch {

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -84,6 +85,10 @@ type Retried struct {
 }
 
 func (e Retried) String() string {
+	switch e.Attempt.Code {
+	case model.EndRequeued.String(), model.EndPreempted.String(), model.EndTimedOut.String():
+		return fmt.Sprintf("job %s was queued again; %s", e.JobID, describe.AttemptText(e.Attempt))
+	}
 	return fmt.Sprintf("job %s was retried; %s", e.JobID, describe.AttemptText(e.Attempt))
 }
 

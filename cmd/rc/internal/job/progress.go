@@ -107,7 +107,7 @@ func (t *contactReporter) update(c Cluster, view *wire.JobView) {
 // WatchContact runs a contactReporter for the job until stop.
 func (r *Tracker) WatchContact() (stop func()) {
 	id := r.Job.ID
-	return r.inBackground(r.ctx, contactAfter, func(ctx context.Context, c *client.Client) {
+	return r.inBackground(r.ctx, watchDelay(r.Job), func(ctx context.Context, c *client.Client) {
 		var reporter contactReporter
 		// The wait for the job reports outages.
 		_, _ = c.Watch(ctx, id, func(view *wire.JobView) bool {
@@ -120,3 +120,24 @@ func (r *Tracker) WatchContact() (stop func()) {
 
 // ReportAttempts reports the earlier attempts of the job that were not reported yet.
 func (r *Tracker) ReportAttempts() { r.attempts.update(r.emit, r.Job) }
+
+// watchDelay returns how long rc follows a job before it monitors its state.
+func watchDelay(job *wire.Job) time.Duration {
+	if job.Requeue || job.Preemptible || len(job.EarlierAttempts) > 0 {
+		return 0
+	}
+	return contactAfter
+}
+
+// WatchAttempts reports how the current and later attempts of a job end if it returns to the queue, until stop.
+func (c Cluster) WatchAttempts(ctx context.Context, job *wire.Job) (stop func()) {
+	var attempts attemptReporter
+	attempts.update(func(Event) {}, job)
+	return c.inBackground(ctx, watchDelay(job), func(ctx context.Context, own *client.Client) {
+		// The reading of the output reports outages.
+		_, _ = own.Watch(ctx, job.ID, func(view *wire.JobView) bool {
+			attempts.update(c.emit, &view.Job)
+			return client.Terminal(&view.Job)
+		})
+	})
+}
