@@ -49,7 +49,7 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.sendGPUs(ctx, conn, number)
 		return
 	}
-	source := &output{agent: a, job: number, offset: offset, follow: open.Follow}
+	source := &output{agent: a, job: number, offset: offset, follow: open.Follow, lease: open.Lease}
 	defer source.close()
 	if open.Attach {
 		a.serveAttached(ctx, conn, source, open)
@@ -67,6 +67,7 @@ type output struct {
 	job    uint64
 	offset int64
 	follow bool
+	lease  uint64 // see wire.StreamOpen
 	// opened, if set, is closed when handle is set; then joined is called. The client acks the
 	// output itself.
 	opened chan struct{}
@@ -76,6 +77,7 @@ type output struct {
 	handle  *shim.Handle
 	reader  *spool.Reader
 	release func()
+	earlier bool // handle is that of an earlier attempt, whose output another one continues
 }
 
 func (o *output) close() {
@@ -126,6 +128,10 @@ func (o *output) Next(ctx context.Context) (relay.Record, error) {
 				Offset: record.Offset, Stream: wire.Stream(record.Stream), Bytes: record.Data,
 				Times: []wire.Stamp{{Offset: record.Offset, MS: record.MS}},
 			}, nil
+		case errors.Is(err, io.EOF) && o.earlier:
+			o.close()
+			o.reader, o.release = nil, nil
+			return o.Next(ctx)
 		case errors.Is(err, io.EOF):
 			return o.end(), nil
 		case !errors.Is(err, spool.ErrNothingYet):
@@ -169,6 +175,7 @@ func (o *output) open(ctx context.Context) (relay.Record, error) {
 		if err != nil {
 			return nil, err
 		}
+		found = o.attempt(found)
 		switch {
 		case found.handle != nil:
 			o.handle, o.release = found.handle, found.release
@@ -208,6 +215,7 @@ func (o *output) open(ctx context.Context) (relay.Record, error) {
 // release allows the janitor to delete the record.
 type found struct {
 	known   bool
+	lease   uint64
 	outcome *model.Outcome
 	handle  *shim.Handle
 	release func()
@@ -225,7 +233,7 @@ func (a *agent) find(number uint64) (found, <-chan struct{}, error) {
 	}
 	if latest != nil {
 		defer a.mu.Unlock()
-		f := found{known: true, outcome: latest.outcome, handle: latest.handle}
+		f := found{known: true, lease: latest.lease, outcome: latest.outcome, handle: latest.handle}
 		if f.handle != nil {
 			f.release = a.janitor.hold(latest.key)
 		}
@@ -245,8 +253,8 @@ func (a *agent) find(number uint64) (found, <-chan struct{}, error) {
 		if j == nil {
 			return found{}, wake, nil
 		}
-		return found{known: true, outcome: j.outcome}, wake, nil
+		return found{known: true, lease: k.lease, outcome: j.outcome}, wake, nil
 	}
 	handle := j.handle
-	return found{known: true, outcome: j.outcome, handle: handle, release: func() { handle.Close(); release() }}, wake, nil
+	return found{known: true, lease: k.lease, outcome: j.outcome, handle: handle, release: func() { handle.Close(); release() }}, wake, nil
 }

@@ -148,6 +148,7 @@ func (a agents) Started(ctx context.Context, start *command.JobStart) error {
 
 // Finish implements session.Backend.
 func (a agents) Finish(ctx context.Context, host, instance string, o model.Outcome) (uint64, bool, error) {
+	a.c.copier.AwaitAttempt(ctx, o)
 	result, index, err := a.c.propose(ctx, &command.JobFinish{Outcome: o, Host: host, Instance: instance})
 	if err != nil {
 		return 0, false, err

@@ -15,6 +15,7 @@ import (
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
+	"rcd/scheduler"
 	"rcd/wire"
 )
 
@@ -296,7 +297,7 @@ func (o *output) hostGone(row *model.Job) bool {
 // endWhole writes the End of a complete output.
 func (o *output) endWhole(ctx context.Context, row *model.Job) error {
 	state := row.State.String()
-	if row.Background != "" {
+	if row.Background != "" || row.Attempt > row.RetriesUsed() {
 		state = "" // as from the host: the client then reads the job
 	}
 	return o.conduit.Take(ctx, relay.End{Length: o.next, StreamEnd: wire.StreamEnd{
@@ -421,6 +422,16 @@ func (c closableStream) Close() error {
 	return c.Conn.Close()
 }
 
+// knowsAttempts reports whether the host of a job supports wire.StreamOpen.Lease. An older agent rejects a
+// stream that has it.
+func (c *Controller) knowsAttempts(row *model.Job) bool {
+	if len(row.Devices) == 0 {
+		return false
+	}
+	d := c.machine.View().Device(row.Devices[0])
+	return d != nil && scheduler.Supports(d, &model.JobSpec{Requeue: true})
+}
+
 // openSpool opens a stream from the spool of a job on its host. It does not follow a job whose result
 // has arrived: the host may have deleted it, and would wait a minute for its start.
 func (c *Controller) openSpool(ctx context.Context, row *model.Job, offset int64, follow bool) (relay.Conn, error) {
@@ -429,7 +440,11 @@ func (c *Controller) openSpool(ctx context.Context, row *model.Job, offset int64
 	if err != nil {
 		return nil, err
 	}
-	if err := relay.WriteOpen(conn, offset, wire.StreamOpen{Job: row.ID(), Follow: follow}); err != nil {
+	open := wire.StreamOpen{Job: row.ID(), Follow: follow}
+	if row.Attempt > 0 && c.knowsAttempts(row) {
+		open.Lease = row.Lease
+	}
+	if err := relay.WriteOpen(conn, offset, open); err != nil {
 		conn.Close()
 		return nil, err
 	}

@@ -39,6 +39,9 @@ type StreamOpen struct {
 	GPUs bool `cbor:"9,keyasint,omitempty"`
 	// GPUHistory, if not 0, is a lease of the job, and requests one FrameGPUHistory in the same way.
 	GPUHistory uint64 `cbor:"170,keyasint,omitempty"`
+	// Lease, with Follow, is the least lease of the job. The host waits for that attempt instead of ending the
+	// stream with an earlier one.
+	Lease uint64 `cbor:"205,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.
