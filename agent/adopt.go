@@ -166,6 +166,7 @@ func (a *agent) load(k key, reported bool) (*job, error) {
 		if status.Killing.Reason != "" {
 			j.killing = status.Killing
 			close(j.cancel)
+			h.Kill(j.killing) // the leader does not repeat it, and the shim may fail to complete it
 		}
 	case shim.Ended:
 		if reported {

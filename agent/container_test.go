@@ -16,6 +16,7 @@ import (
 	"rcd/internal/await"
 	"rcd/jepsen/image"
 	"rcd/model"
+	"rcd/relay"
 	"rcd/wire"
 )
 
@@ -385,5 +386,31 @@ func TestAContainerInASlotSeesNoGPUAndIsKilledAboveItsMemoryLimit(t *testing.T) 
 	if text, err := wholeOutput(t, c, job); !strings.HasPrefix(text, "void\n\n33554432\n") || err != nil {
 		t.Errorf("output %q, %v", text, err)
 	}
+	wantNoContainer(t, engine, job)
+}
+
+func TestAStoppedJobInAContainerGetsItsSignalAndReadsTheReason(t *testing.T) {
+	name, engine := image.Make(t)
+	s, job := newStopTest(t), firstJob()
+	o := order(wire.OrderStart, job, 1, "try", "signals", "1", "named", model.StopFileEnv)
+	o.Start.Image, o.Start.Env = name, map[string]string{model.GraceSignalEnv: "TERM@5m"}
+	s.start1(t, o)
+	source := &output{agent: s.agent, job: job, follow: true}
+	defer source.close()
+	text := ""
+	for {
+		record, _ := source.Next(t.Context())
+		data, ok := record.(relay.Data)
+		if !ok {
+			break
+		}
+		if text += string(data.Bytes); text == "ready\n" {
+			s.send(job, preemption)
+		}
+	}
+	if text != "ready\nTERM\npreempted\n" {
+		t.Errorf("output %q", text)
+	}
+	s.wantEnd(key{job, 1}, model.EndExited, 0, true)
 	wantNoContainer(t, engine, job)
 }

@@ -175,12 +175,12 @@ func (a *agent) filesFailed(j *job, err error) error {
 // markFiles records the end of a job for its directory, if there is one. It waits for the file system.
 func (a *agent) markFiles(job uint64, end time.Time) { a.files.Ended(job, end) }
 
-// markFinished lets the directory of a job with retries make room for others, unless the lease table may
+// markFinished lets the directory of a job make room for others, unless the lease table may
 // return the job to the queue after this outcome. j has a handle.
 func (a *agent) markFinished(j *job, o model.Outcome) {
 	spec := j.handle.Spec()
 	switch {
-	case spec.Retries == 0:
+	case a.keepFiles(j, o), spec.Retries == 0 && spec.Attempt == 0:
 	case spec.Attempt >= spec.Retries, o.End.State(o.ExitCode) == model.JobSucceeded:
 		a.files.Finished(j.job)
 	case o.Origin == model.OriginJob && spec.Hosts <= 1: // on several hosts, the failure of another can cause an error

@@ -35,7 +35,7 @@ func (a *agent) stopOnBrokenGPU(ref gpu.Job) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	j := a.jobs[key{ref.Job, ref.Lease}]
-	if j == nil || j.kind == model.KindHold || !j.usesDevices() || j.killing.Reason != "" {
+	if j == nil || j.kind == model.KindHold || !j.usesDevices() || j.killing.Reason != "" && !j.killing.Cause.Returns() {
 		return
 	}
 	a.log.Warn("stopping a job whose GPU no longer works", "job", j.job, "lease", j.lease)

@@ -135,7 +135,7 @@ func (j *job) phase() wire.JobPhase {
 func (j *job) report() wire.ReportedJob {
 	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory, UsedImage: j.usedImage}
 	if j.outcome == nil {
-		r.Killing, r.MaxRuntimeS = j.killing.Reason != "", j.limitS
+		r.Killing, r.Yielding, r.MaxRuntimeS = j.killing.Reason != "", j.killing.Cause.Returns(), j.limitS
 		if j.handle != nil {
 			r.MaxRuntimeS = int64(j.handle.Status().MaxRuntime / time.Second)
 		}
@@ -163,16 +163,21 @@ func (a *agent) notify() {
 	a.factsChanged()
 }
 
-// kill requests a kill of the job. Only the first reason counts. It does not wait. The caller holds
-// mu.
+// kill requests a kill of the job. Only the first reason counts, unless that is a stop. It does not
+// wait. The caller holds mu.
 func (a *agent) kill(j *job, kill model.Kill) {
 	if j.outcome != nil {
 		return
 	}
-	if j.killing.Reason == "" {
+	if kill.Replaces(j.killing) {
+		if j.killing.Reason == "" {
+			close(j.cancel)
+		}
 		j.killing = kill
-		close(j.cancel)
 		a.notify()
+	}
+	if j.killing.Cause.Returns() {
+		a.stopInside(j, j.killing)
 	}
 	a.at(atKillOrdered)
 	if j.handle != nil {

@@ -329,6 +329,7 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	if a.enterLeaseDir(j, &spec); j.ownProgram {
 		a.informOwnProgram(j, &spec)
 	}
+	a.prepareStop(j, &spec)
 	h, err := shim.Start(shim.Config{
 		Dir: j.dir, Exec: a.deps.Exec, Log: a.log, Mark: j.mark, Cancel: j.cancel, Standby: a.standby, Step: a.step,
 		Spec: spec,
@@ -389,7 +390,9 @@ func (a *agent) supervise(j *job) {
 	case <-h.Done():
 		stopMeasuring()
 		a.at(atEnded)
-		a.end(j, a.outcomeOf(j, h), true)
+		if o, stored, err := a.finalOutcome(j); err == nil {
+			a.end(j, o, stored)
+		}
 	case <-a.ctx.Done():
 	}
 }
@@ -466,7 +469,9 @@ func (a *agent) recordKilled(j *job) {
 	a.mu.Lock()
 	kill := j.killing
 	a.mu.Unlock()
-	a.record(j, a.killedOutcome(j, kill), false)
+	o := a.killedOutcome(j, kill)
+	a.keepFiles(j, o)
+	a.record(j, o, false)
 }
 
 // drop removes a job that waited until a later lease began on its device.

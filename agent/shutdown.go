@@ -109,7 +109,7 @@ func (a *agent) shutDown(r controlRequest) (left []string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, j := range a.jobs {
-		if j.killing.Reason == "" {
+		if shim.KillShutdown.Replaces(j.killing) {
 			a.kill(j, shim.KillShutdown)
 		}
 		left = append(left, model.JobID(j.job))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -195,6 +196,11 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 	}
 	if f.Directory != "" { // Cwd may be below it, or elsewhere
 		if err := add(f.Directory, false); err != nil {
+			return nil, err
+		}
+	}
+	if f.Stop.File != "" {
+		if err := add(filepath.Dir(f.Stop.File), true); err != nil {
 			return nil, err
 		}
 	}

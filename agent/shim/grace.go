@@ -22,6 +22,7 @@ type warning struct {
 	request   model.GraceSignal
 	timer     *time.Timer // never fires without a request or a limit
 	sent      bool
+	delivered bool // the job has received a signal, also if sent was reset
 	unhandled bool // the last attempt has found no handler
 	log       *slog.Logger
 }
@@ -65,10 +66,11 @@ func (w *warning) send(signal func(unix.Signal) error) {
 		w.log.Warn("failed to send the grace signal", "err", err)
 		return
 	}
+	w.delivered = true
 	w.log.Info("sent the grace signal", "signal", unix.SignalName(sig), "before", w.request.Before)
 }
 
-// explain adds to the kill at the time limit that the job has missed its warning.
+// explain adds to the kill at the time limit, or at the end of a stop, that the job has missed its warning.
 func (w *warning) explain(kill model.Kill) model.Kill {
 	if w.unhandled {
 		kill.Reason += "; " + model.SignalName(uint8(w.request.Signal)) + " was not sent because no process had a handler for it"

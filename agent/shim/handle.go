@@ -51,9 +51,10 @@ type Handle struct {
 
 	forceKillSweep *swept // guarded by mu; result of the sweep if this handle has killed the shim
 
-	wakeup        chan struct{} // capacity 1; wakes the goroutine that sends orders
-	killRequested chan struct{} // closed by the first Kill
-	ended         chan struct{}
+	wakeup         chan struct{} // capacity 1; wakes the goroutine that sends orders
+	killRequested  chan struct{} // closed by the first Kill
+	stopOverridden chan struct{} // closed by the Kill that overrides a stop
+	ended          chan struct{}
 
 	cancel context.CancelFunc
 	work   sync.WaitGroup
@@ -66,7 +67,7 @@ func newHandle(dir string, o order, log *slog.Logger) *Handle {
 	return &Handle{
 		dir: dir, order: o, log: log, status: Status{Phase: Starting, MaxRuntime: o.Spec.maxRuntime()},
 		changed: make(chan struct{}), wakeup: make(chan struct{}, 1), killRequested: make(chan struct{}), ended: make(chan struct{}),
-		cancel: func() {},
+		stopOverridden: make(chan struct{}), cancel: func() {},
 	}
 }
 
@@ -132,12 +133,20 @@ func (h *Handle) Done() <-chan struct{} { return h.ended }
 // empty means "cancelled". A job that exits before the kill keeps its own result. If the shim does
 // not respond within seconds, it is killed together with the job after the grace period; then the
 // outcome is SupervisorDied without an exit code.
+//
+// If the cause Returns, the job first gets its grace signal and time, and a kill with another cause
+// overrides that.
 func (h *Handle) Kill(kill model.Kill) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.kill.Reason == "" {
-		h.kill = model.Kill{Reason: killReason(strings.ToValidUTF8(kill.Reason, "?")), Cause: kill.Cause}
+	kill.Reason = killReason(strings.ToValidUTF8(kill.Reason, "?"))
+	switch {
+	case h.kill.Reason == "":
+		h.kill = kill
 		close(h.killRequested)
+	case kill.Replaces(h.kill):
+		h.kill = kill
+		close(h.stopOverridden)
 	}
 	select {
 	case h.wakeup <- struct{}{}:
@@ -311,7 +320,7 @@ func (h *Handle) sendOrders(ctx context.Context, conn net.Conn) {
 	for {
 		h.mu.Lock()
 		kill := h.kill
-		pending := kill.Reason != "" && h.status.Killing.Reason == ""
+		pending := kill.Replaces(h.status.Killing)
 		extend, consumed := h.extension(), h.consumed
 		h.mu.Unlock()
 		if consumed > sent {

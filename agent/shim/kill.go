@@ -35,6 +35,7 @@ func (h *Handle) superviseKill(ctx context.Context) {
 		return
 	}
 	h.recordEarlyKill()
+	h.awaitStop(ctx)
 	for since := time.Now(); ; {
 		select {
 		case <-time.After(killTimeout):

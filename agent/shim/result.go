@@ -30,6 +30,9 @@ type Result struct {
 	WithHold bool `cbor:"3,keyasint,omitempty"`
 	// OnlyThisJob: the host has caused the end, but can start jobs that use other files.
 	OnlyThisJob bool `cbor:"4,keyasint,omitempty"`
+	// Stop is the stop that the job has received while it ran, unless another kill has overridden it. The job
+	// may have exited by itself after that.
+	Stop model.Kill `cbor:"205,keyasint,omitzero"`
 }
 
 // killed returns the result of a job that was killed, without its exit code and output.

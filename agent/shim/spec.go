@@ -71,6 +71,8 @@ type Spec struct {
 	// Outer is the image of the job that this one runs inside, if both name the same; else nil. This job then
 	// uses it without its entrypoint.
 	Outer *Image `cbor:"-"`
+
+	Stop Stop `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }

@@ -56,7 +56,8 @@ type supervisor struct {
 	recordedCgroup string
 	// containerPID is the first process of the container, as the engine reports it; 0 without one.
 	containerPID int
-	setting      *setting // of its container; nil until that exists
+	setting      *setting  // of its container; nil until that exists
+	stopFile     *stopFile // nil if the job has none
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.
 	terminated atomic.Bool
 }
@@ -132,6 +133,11 @@ func (s *supervisor) supervise(started func()) Result {
 	}
 	defer s.removeCgroup()
 	s.writeWarnings(writer)
+	if s.stopFile, err = openStopFile(s.order.Spec.Stop.File); err != nil {
+		s.log.Error("failed to create the stop file; the job cannot read why it is stopped", "err", err)
+		s.order.Spec.Stop.File = ""
+	}
+	defer s.stopFile.close()
 	// The job must inherit the normal score, so the shim's score is lowered after the fork.
 	_ = proc.SetOOMScore(0, 0)
 	start := s.launchJob
@@ -209,6 +215,8 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 		sweeping     = make(chan swept, 1)
 		sweepStarted bool
 		killedFor    *model.Kill
+		stop         model.Kill // that the job has received; zero if there is none, or it is overridden
+		stopEnds     <-chan time.Time
 	)
 	startSweep := func(notice, grace time.Duration) {
 		if !sweepStarted {
@@ -224,43 +232,83 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 		}
 		startSweep(notice, min(spec.Grace, stragglerGrace))
 	}
-	kill := func(kill model.Kill) {
+	runs := func() bool {
 		if mainExit != nil || sweepStarted {
-			return
+			return false
 		}
 		// A main process that has exited keeps its own result, even if its exit was not received
 		// yet.
 		if !proc.Alive(job) {
 			if e := s.lastExit(r); e != nil {
 				mainExited(e)
-				return
+				return false
 			}
+		}
+		return true
+	}
+	kill := func(kill model.Kill) {
+		overrides := killedFor != nil && kill.Replaces(*killedFor) // the sweep of a stop continues
+		if !overrides && !runs() {
+			return
+		}
+		if !kill.Cause.Returns() {
+			stop = model.Kill{}
 		}
 		killedFor = &kill
 		s.board.change(func(st *Status) { st.Killing = kill })
-		startSweep(s.noticeOf(kill, job, warning), spec.Grace)
+		if !overrides {
+			startSweep(s.noticeOf(kill, job, warning), spec.Grace)
+		}
+	}
+	// expire ends the job at one of its own limits. During a stop, that only shortens the grace time.
+	expire := func(limit model.Kill) {
+		switch {
+		case sweepStarted:
+		case stop.Reason != "":
+			kill(warning.explain(stop))
+		default:
+			kill(limit)
+		}
 	}
 	for {
 		select {
 		case k := <-s.kills:
-			kill(k)
+			if !k.Cause.Returns() {
+				kill(k)
+			} else if stop.Reason == "" && runs() {
+				g := spec.stopSignal()
+				stop, stopEnds = k, time.After(g.Before)
+				s.announceEnd(k.Cause.End())
+				s.board.change(func(st *Status) { st.Killing = k })
+				if g.Before > 0 {
+					warning.beginStop(g, &s.limit)
+				}
+			}
+		case <-stopEnds:
+			expire(stop)
 		case longer := <-s.limits:
-			if !sweepStarted {
+			if !sweepStarted && stop.Reason == "" {
 				s.lengthen(longer)
 				warning.aim(&s.limit)
 			}
 		case <-warning.timer.C:
-			if !sweepStarted {
+			if runs() {
+				if stop.Reason == "" {
+					s.announceEnd(model.EndTimedOut)
+				}
 				warning.send(func(sig unix.Signal) error { return s.signal(job, sig) })
 			}
 		case <-s.limit.watchdog.C:
-			kill(warning.explain(s.limit.Kill()))
+			if stop.Reason == "" && runs() {
+				s.announceEnd(model.EndTimedOut)
+			}
+			expire(warning.explain(s.limit.Kill()))
 		case <-idle.C:
 			if quiet := p.idle(); quiet < idleTimeout {
 				idle.Reset(idleTimeout - quiet)
 				continue
 			}
-			kill(model.Kill{Reason: "idle: no output for " + model.FormatDuration(idleTimeout), Cause: model.KillIdle})
+			expire(model.Kill{Reason: "idle: no output for " + model.FormatDuration(idleTimeout), Cause: model.KillIdle})
 		case <-dirCheck.C:
 			if s.dirDeleted() {
 				kill(killDirDeleted)
@@ -271,7 +319,9 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			if mainExit == nil && sw.clean() {
 				mainExit = s.lastExit(r)
 			}
-			return s.result(mainExit, killedFor, sw)
+			result := s.result(mainExit, killedFor, sw)
+			result.Stop, result.Warned = stop, warning.delivered || killedFor != nil && killedFor.Cause.Returns()
+			return result
 		}
 	}
 }

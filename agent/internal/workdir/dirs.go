@@ -128,6 +128,12 @@ func (d *Dirs) Ended(job uint64, end time.Time) {
 // Finished records that no attempt of a job follows, so that its directory may make room for others.
 func (d *Dirs) Finished(job uint64) { d.updateOrigin(job, func(o *origin) { o.Retries = false }) }
 
+// Returns records that another attempt of a job may follow, also if it has no retries. Call Sweep afterwards.
+func (d *Dirs) Returns(job uint64) {
+	d.updateOrigin(job, func(o *origin) { o.Retries = *o != origin{} }) // most jobs have no directory
+	d.unsynced.Store(true)
+}
+
 // origin states for which job a directory was made. Directories of earlier builds have none.
 type origin struct {
 	Cluster string `json:"cluster"`

@@ -2,6 +2,7 @@
 //
 //	print TEXT, error TEXT   print a line to stdout or stderr
 //	env NAME, file PATH      print a variable, or the contents of a file
+//	named NAME               print the contents of the file that a variable names
 //	write PATH               create a file
 //	identity                 print the user, the groups, the directory and the process ID
 //	copy                     copy stdin to stdout
@@ -44,6 +45,9 @@ func main() {
 			fmt.Println(os.Getenv(next()))
 		case "file":
 			data, err := os.ReadFile(next())
+			report(string(data), err)
+		case "named":
+			data, err := os.ReadFile(os.Getenv(next()))
 			report(string(data), err)
 		case "write":
 			report("", os.WriteFile(next(), nil, 0o644))

@@ -1,0 +1,154 @@
+package agent
+
+import (
+	"path/filepath"
+	"time"
+
+	"rcd/agent/shim"
+	"rcd/model"
+)
+
+// A stop is a kill after which the job returns to the queue. Its shim sends the grace signal and measures the
+// grace time. The agent extends it to the jobs inside, which may do the work of the job.
+
+// prepareStop sets how a job learns of a stop. Only a job that expects one gets a file, because a container
+// needs a mount for it.
+func (a *agent) prepareStop(j *job, spec *shim.Spec) {
+	if spec.Kind != model.KindJob {
+		return
+	}
+	expects := spec.Requeue || spec.Preemptible || spec.Env[model.GraceSignalEnv] != ""
+	if j.hold != 0 {
+		if outer, err := shim.Load(a.dirOf(key{j.hold, j.lease})); err == nil {
+			spec.Stop.OuterSignal = outer.Env[model.GraceSignalEnv]
+			if outer.Hold != 0 {
+				spec.Stop.OuterSignal = outer.Stop.OuterSignal
+			}
+			expects = expects || outer.Stop.File != ""
+		}
+		if j.ownProgram { // rcd sshd and rcd forward have no work to save
+			spec.Env[model.GraceSignalEnv], expects = "", false
+		}
+	}
+	if !expects {
+		return
+	}
+	dir, err := a.leaseDir(j)
+	if err == nil {
+		err = makeRunDir(dir, spec.User)
+	}
+	if err != nil {
+		a.log.Warn("failed to create the directory of a lease; its job cannot read why it is stopped", "job", j.job, "err", err)
+		return
+	}
+	spec.Stop.File = filepath.Join(dir, model.JobID(j.job), "stop")
+	spec.Env[model.StopFileEnv] = spec.Stop.File
+}
+
+// inside returns the jobs inside a job that have no outcome. The caller holds mu.
+func (a *agent) inside(j *job) (all []*job) {
+	for _, other := range a.jobs {
+		if other.hold == j.job && other.lease == j.lease && other.outcome == nil {
+			all = append(all, other)
+		}
+	}
+	return all
+}
+
+// stopInside passes the stop of a job to those inside it. The leader orders the same, but the job may exit
+// before these orders arrive. The caller holds mu.
+func (a *agent) stopInside(j *job, stop model.Kill) {
+	for _, other := range a.inside(j) {
+		a.kill(other, stop)
+	}
+}
+
+// awaitInside waits until the jobs inside a stopped job have used their grace time, which the end of the job
+// would cut short. It returns early at the time limit of the job, and if another kill overrides the stop. The
+// only error is errStopping.
+func (a *agent) awaitInside(j *job, stop model.Kill) error {
+	var limit <-chan time.Time
+	if status := j.handle.Status(); status.MaxRuntime > 0 {
+		limit = time.After(time.Until(status.StartedAt.Add(status.MaxRuntime)))
+	}
+	a.mu.Lock()
+	a.kill(j, stop) // an earlier agent may have received it
+	a.mu.Unlock()
+	for {
+		a.mu.Lock()
+		wake, waits := a.wake, false
+		for _, other := range a.inside(j) {
+			// A job without a signal and a file is no part of the work, such as the server of rc ssh.
+			waits = waits || j.killing.Cause.Returns() && other.handle != nil && other.handle.Spec().Stop.File != ""
+		}
+		a.mu.Unlock()
+		if !waits {
+			return nil
+		}
+		select {
+		case <-wake:
+		case <-limit:
+			return nil
+		case <-a.ctx.Done():
+			return errStopping
+		}
+	}
+}
+
+// warnedInside reports whether a stop has interrupted a job inside this one. A script can then exit with 0
+// although its work is not complete. It reads the results from the disk, because they may be acked already.
+func (a *agent) warnedInside(j *job) bool {
+	keys, _ := a.jobKeys()
+	for _, k := range keys {
+		if k.lease != j.lease || k == j.key {
+			continue
+		}
+		if h := a.ran(a.newJob(k, nil)); h != nil {
+			r, err := h.Result()
+			h.Close()
+			if err == nil && r.Warned && r.Stop.Reason != "" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// finalOutcome returns the outcome of a job that its shim has ended. After a stop, it waits for the jobs
+// inside. The only error is errStopping.
+func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
+	o = a.outcomeOf(j, j.handle)
+	result, _ := j.handle.Result()
+	if result.Stop.Reason == "" {
+		return o, true, nil
+	}
+	if err := a.awaitInside(j, result.Stop); err != nil {
+		return o, false, err
+	}
+	if !o.Warned && a.warnedInside(j) {
+		o.Warned = true
+		return o, false, nil
+	}
+	return o, true, nil
+}
+
+// mayReturn reports whether the lease table may return a job to the queue without a retry. The caller holds mu.
+func (j *job) mayReturn(o model.Outcome) bool {
+	if j.hold != 0 || j.killing.Reason != "" {
+		return j.hold == 0 && j.killing.Cause.Returns()
+	}
+	return j.handle != nil && j.handle.Spec().Requeue && (o.Warned || o.End == model.EndTimedOut)
+}
+
+// keepFiles keeps the directory of a job that may return to the queue, and reports whether it does. It waits
+// for the file system.
+func (a *agent) keepFiles(j *job, o model.Outcome) bool {
+	a.mu.Lock()
+	returns := j.mayReturn(o)
+	a.mu.Unlock()
+	if returns {
+		a.files.Returns(j.job)
+		a.wakeFiles() // syncs the files for the next attempt
+	}
+	return returns
+}
