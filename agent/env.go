@@ -33,10 +33,12 @@ const submitterEnv = "RC_SUBMITTER"
 // submitter and then those of rc. confine adds those for GPUs.
 func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) error {
 	maps.Copy(env, start.Env)
+	delete(env, model.JobTokenEnv) // an older controller has accepted it
 	switch start.Kind {
 	case model.KindCopy:
 		env[model.DetachTimeoutEnv] = model.CopyDetachTimeout.String()
 	case model.KindJob:
+		env[model.JobTokenEnv] = a.newJobToken(j)
 		if err := a.addMaster(j, start, env); err != nil {
 			return err
 		}

@@ -137,7 +137,7 @@ func (j *job) report() wire.ReportedJob {
 	if j.outcome == nil {
 		r.Killing, r.Yielding, r.MaxRuntimeS = j.killing.Reason != "", j.killing.Cause.Returns(), j.limitS
 		if j.handle != nil {
-			r.MaxRuntimeS = int64(j.handle.Status().MaxRuntime / time.Second)
+			r.MaxRuntimeS, r.TokenHash = int64(j.handle.Status().MaxRuntime/time.Second), tokenHashIn(j.handle.Spec().Env)
 		}
 	}
 	return r

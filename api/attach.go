@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/api/internal/auth"
 	"rcd/api/internal/eventlog"
 	"rcd/api/internal/peer"
 	"rcd/model"
@@ -375,7 +376,7 @@ func (c *servedConn) Close() error {
 func (s *server) streamInBody(w http.ResponseWriter, r *http.Request, who Identity) (net.Conn, error) {
 	near, far := net.Pipe()
 	id := s.NodeID + "." + rand.Text()
-	s.Streams.set(id, &bodyStream{scope: who.Scope, conn: far})
+	s.Streams.set(id, &bodyStream{scope: auth.OwnScope(who), conn: far})
 	w.Header().Set("Content-Type", wire.StreamMediaType)
 	w.Header().Set(wire.HeaderStream, id)
 	unbuffered(w)
@@ -445,7 +446,7 @@ func (s *server) streamInput(w http.ResponseWriter, r *http.Request, who Identit
 	id := r.PathValue("id")
 	node := id[:max(strings.LastIndex(id, "."), 0)]
 	if node == s.NodeID || s.internal {
-		if err := s.Streams.deliver(id, who.Scope, at, frames); err != nil {
+		if err := s.Streams.deliver(id, auth.OwnScope(who), at, frames); err != nil {
 			return err
 		}
 		return s.send(w, reply{status: http.StatusOK})

@@ -108,7 +108,7 @@ func (s *server) changes(entry inspect.Entry) (changes []wire.Change) {
 		change := wire.Change{
 			Index: entry.Index, Position: i, Time: logTime(entry.Appended),
 			Who: cmd.Caller.Name, Role: cmd.Caller.Role.String(), Address: cmd.Caller.Address,
-			RequestID: id, Action: cmd.Kind.String(), Decision: decision,
+			RequestID: id, Action: cmd.Kind.String(), Decision: decision, ByJob: auth.JobInScope(cmd.Request.Scope),
 		}
 		target, claimed := targetOf(cmd)
 		if change.Target = target; cmd.Kind == command.KindJobEnqueue && request != nil && created[decision] {
@@ -160,7 +160,7 @@ func targetOf(cmd command.Command) (target, claimed string) {
 	if by := body.FieldByName("By"); by.IsValid() {
 		claimed = by.String()
 	}
-	for _, name := range []string{"By", "Admin", "Detached", "Hash", "Code"} {
+	for _, name := range []string{"By", "Admin", "Detached", "Hash", "Code", "FromJob"} {
 		if field := body.FieldByName(name); field.IsValid() {
 			field.SetZero()
 		}

@@ -25,12 +25,15 @@ type Trusted interface{ Administrator() string }
 type Exposed interface{ Exposed() }
 
 // identify returns the identity of the caller, or a refusal. Without a role, the credential is a join
-// code.
+// code. It also refuses a job that cannot use the route.
 func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 	if s.internal {
 		who, ok := peer.Caller(r.Header)
 		if !ok {
 			return Identity{}, refuse(wire.CodeUnauthorized, "the forwarded request does not identify the caller")
+		}
+		if who.Role == model.RoleJob {
+			return s.admitJob(r, who)
 		}
 		return who, nil
 	}
@@ -50,6 +53,9 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 		secret = ""
 	}
 	secret = strings.TrimSpace(secret)
+	if token, ok := model.ParseJobToken(secret); ok && role != 0 {
+		return s.admitJob(r, auth.ClaimsJob(token.JobRef, token.Hash(), addressOf(r.RemoteAddr)))
+	}
 	find := s.Access.Identify
 	if role == 0 {
 		find = func(code string) (Identity, bool) { return auth.JoinCode(s.Access, code) }
@@ -94,7 +100,11 @@ var errRevoked = refuse(wire.CodeUnauthorized, "the token was revoked or has exp
 // watched returns the request with a context that ends when the token is no longer valid.
 func watched(a *Access, r *http.Request, who Identity) (_ *http.Request, done func()) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	unwatch := a.Watch(who, func() { cancel(errRevoked) })
+	cause := errRevoked
+	if who.Role == model.RoleJob {
+		cause = errJobToken
+	}
+	unwatch := a.Watch(who, func() { cancel(cause) })
 	return r.WithContext(ctx), func() {
 		unwatch()
 		cancel(nil)
@@ -105,5 +115,8 @@ func watched(a *Access, r *http.Request, who Identity) (_ *http.Request, done fu
 func submitterOf(who Identity, claimed string) string { return cmp.Or(who.Name, claimed) }
 
 func callerOf(who Identity) command.Caller {
+	if who.Role == model.RoleJob && who.Scope != model.UserScope(who.Name) {
+		who.Name = "" // the owner of the job has only claimed it
+	}
 	return command.Caller{Name: who.Name, Role: who.Role, Address: who.Address}
 }

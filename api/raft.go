@@ -184,6 +184,7 @@ func shownFields(v reflect.Value) string {
 		name := strings.ToLower(wordStart.ReplaceAllString(field.Name, "${1}_${2}")) // MaxRuntimeS: max_runtime_s
 		switch {
 		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
+		case field.Name == "TokenHash": // of no use to a reader
 		case empty && field.Name != "Value": // a setting can be 0
 		case field.Name == "Array" && namesArray(v):
 		case field.Name == "Job" && namesArray(v):

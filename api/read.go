@@ -59,11 +59,16 @@ func (s *server) viewFor(r *http.Request, contacts bool) (*view, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
 	defer cancel()
+	return s.viewAt(ctx, r, ReadOptions{Stale: stale, Contacts: contacts})
+}
+
+// viewAt reads the state for a request, with retries until ctx ends.
+func (s *server) viewAt(ctx context.Context, r *http.Request, o ReadOptions) (*view, error) {
 	for {
 		if err := s.ifHalted(); err != nil && !s.internal {
 			return nil, err
 		}
-		v, err := s.viewOnce(ctx, ReadOptions{Stale: stale, Contacts: contacts})
+		v, err := s.viewOnce(ctx, o)
 		if err == nil {
 			return v, nil
 		}
@@ -219,7 +224,7 @@ const (
 )
 
 func (s *server) whoami(w http.ResponseWriter, _ *http.Request, who Identity) error {
-	return s.send(w, reply{status: http.StatusOK, body: wire.Whoami{Role: who.Role.String(), Name: who.Name}})
+	return s.send(w, reply{status: http.StatusOK, body: wire.Whoami{Role: who.Role.String(), Name: who.Name, Job: s.actingFor(who)}})
 }
 
 // show returns the handler of a route that reads the lease table. If the query contains an index, it

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"rcd/api/internal/auth"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/wire"
@@ -15,6 +16,6 @@ func (s *server) requeue(ctx context.Context, c *call, in wire.RequeueRequest) (
 		return nil, err
 	}
 	return s.changeJob(ctx, c, job, &command.JobRequeue{
-		Job: job.Number, By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
+		Job: job.Number, By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin, FromJob: auth.Job(c.who),
 	})
 }

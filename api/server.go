@@ -184,6 +184,9 @@ func within(slots *fair.Slots, h handler) handler {
 func (s *server) handle(role model.Role, h handler, others ...model.Role) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		who, err := s.identify(r, role)
+		if err != nil {
+			err = s.peerError(w, err)
+		}
 		var refused *refusal
 		if errors.As(err, &refused) && refused.status == http.StatusUnauthorized && !s.internal && !s.Access.Refused(r.Context(), addressOf(r.RemoteAddr)) {
 			panic(http.ErrAbortHandler)
@@ -191,7 +194,7 @@ func (s *server) handle(role model.Role, h handler, others ...model.Role) http.H
 		if _, exposed := r.Context().Value(connection{}).(Exposed); exposed && (who.Role == model.RoleAdmin || who.Role == model.RoleController) && err == nil {
 			err = refuse(wire.CodeForbidden, "this address is not encrypted, so administrators and controllers cannot use it; use the --listen address of the controller")
 		}
-		if err == nil && role != 0 && !auth.May(who, role) && !slices.Contains(others, who.Role) {
+		if err == nil && role != 0 && who.Role != model.RoleJob && !auth.May(who, role) && !slices.Contains(others, who.Role) {
 			err = refuse(wire.CodeForbidden,
 				"tokens with role %s cannot do this; use a token with role %s", who.Role, role)
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/api/internal/auth"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
@@ -24,6 +25,9 @@ const filesSessionS = 600
 func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (any, error) {
 	spec, err := c.jobSpec(in)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkSubmitOfJob(c.who, &spec); err != nil {
 		return nil, err
 	}
 	if err := s.checkInherited(ctx, spec); err != nil {
@@ -59,7 +63,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 			}
 		}
 	}
-	result, err := s.proposeBoth(ctx, c, request, also, &command.JobEnqueue{Jobs: []model.JobSpec{spec}})
+	result, err := s.proposeBoth(ctx, c, request, also, &command.JobEnqueue{Jobs: []model.JobSpec{spec}, FromJob: auth.Job(c.who)})
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +116,7 @@ func submitRequests(c *call, prefix, clientKey string) (header, field command.Re
 	if len(clientKey) > command.MaxRequestID {
 		return header, field, badRequest("idempotency_key has %d bytes; use at most %d", len(clientKey), command.MaxRequestID)
 	}
-	field = command.Request{Scope: c.who.Scope, ID: storedRequestID(prefix, clientKey), Digest: c.digest()}
+	field = command.Request{Scope: auth.OwnScope(c.who), ID: storedRequestID(prefix, clientKey), Digest: c.digest()}
 	if c.generated {
 		return field, header, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"rcd/api/internal/auth"
 	"rcd/api/internal/peer"
 	"rcd/fsm/command"
 	"rcd/internal/codec"
@@ -66,7 +67,7 @@ func (c *call) digest() []byte {
 
 // request returns the request ID of the header. The prefix separates it from the keys in the body.
 func (c *call) request() command.Request {
-	return command.Request{Scope: c.who.Scope, ID: storedRequestID("h:", c.key), Digest: c.digest(), Strict: true}
+	return command.Request{Scope: auth.OwnScope(c.who), ID: storedRequestID("h:", c.key), Digest: c.digest(), Strict: true}
 }
 
 // attempt executes a call once on this controller, which is the leader. It returns the JSON body of
@@ -302,6 +303,9 @@ func (s *server) proposeBoth(ctx context.Context, c *call, request, also command
 			codec.MaxArrayElements, codec.MaxMapPairs)
 	case err != nil:
 		return command.Result{}, badRequest("the request cannot be encoded: %v", err)
+	}
+	if err := checkNoJobToken(cmd); err != nil {
+		return command.Result{}, err
 	}
 	result, index, err := s.backend.Propose(ctx, cmd)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"rcd/internal/httpstream"
 	"rcd/internal/login"
 	"rcd/internal/pki"
+	"rcd/model"
 )
 
 // Pin identifies the CA of a cluster. Its text is the value of RC_CA_PIN.
@@ -23,6 +24,7 @@ func ParsePin(text string) (Pin, error) { return pki.ParsePin(text) }
 // Connect returns a client of the cluster that rc would use: that of RC_CONTROLLER, RC_TOKEN and
 // RC_CA_PIN, or of the context that RC_CONTEXT, the configuration file or rc login selects. The client
 // sends the submitter name of rc with changes of jobs that name none. Like New, it sends no request.
+// Inside a job and without a login, it is ConnectAsJob.
 func Connect() (*Client, error) {
 	o, err := LoadOptions("")
 	if err != nil {
@@ -36,7 +38,7 @@ func Connect() (*Client, error) {
 // RC_CONTROLLER selects the cluster. If the cluster replaces its CA, PinChanged updates the stored login.
 func LoadOptions(context string) (Options, error) {
 	conf := login.Load(context, os.Getenv)
-	if conf.FileErr != nil && conf.From.Controllers != "RC_CONTROLLER" {
+	if conf.FileErr != nil && conf.From.Controllers != "RC_CONTROLLER" && conf.From.Controllers != model.JobTokenEnv {
 		return Options{}, conf.FileErr
 	}
 	if conf.Err != nil {

@@ -13,6 +13,9 @@ import (
 
 // jobEnqueue queues all jobs of the command, or none.
 func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
+	if b.FromJob != nil {
+		return t.commandEnqueue(b)
+	}
 	if b.HasTemplate() {
 		return t.arrayEnqueue(b, identity)
 	}

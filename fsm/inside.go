@@ -113,12 +113,14 @@ func (t *txn) placeInside(row model.Job) {
 	t.assign(row, &l)
 }
 
-// killInside kills the jobs inside a hold that has ended or is being killed. It does nothing for
-// other jobs of the lease.
+// killInside kills the jobs inside a hold that has ended or is being killed. Of another job of the
+// lease, it kills the commands that this has started.
 func (t *txn) killInside(l *model.Lease, hold uint64) {
 	for _, number := range l.Jobs {
 		if j := t.mustJob(number); j.Hold == hold && !j.KillRequested {
 			t.flagKill(j, model.EndOfHold(hold, l.Kind).Reason, model.KillWithHold)
+		} else if j.StartedBy == hold && !j.KillRequested {
+			t.flagKill(j, model.EndOfHold(hold, model.KindJob).Reason, model.KillWithHold)
 		}
 	}
 }

@@ -56,6 +56,7 @@ func (t *txn) jobStart(b *command.JobStart) outcome {
 		row.State, row.StartedAtMS, row.StartUptimeMS = model.JobRunning, t.NowMS(), max(t.UptimeMS(), 1)
 		setDirectory(&row, b.Directory)
 		setUsedImage(&row, b.UsedImage)
+		setCredential(&row, b.TokenHash)
 		if row.Hosts > 1 && row.Rank == 0 {
 			row.MasterAddress, row.MasterPort = clip(b.MasterAddress), b.MasterPort
 		}
@@ -114,7 +115,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		row.StartedAtMS = t.NowMS() // it ran, but the report of its start has not arrived
 	}
 	row.ProgramMissing, row.GPU, row.Background = b.ProgramMissing, b.GPU, clip(b.Background)
-	row.Used = b.Used
+	row.Used, row.CredentialHash = b.Used, nil
 	setDirectory(&row, b.Directory)
 	setUsedImage(&row, b.UsedImage)
 	setOutput(&row, b)

@@ -16,6 +16,11 @@ import (
 // jobRequeue stops a placed job on all its hosts, so that it returns to the queue. It changes nothing for a
 // job that is queued or already being stopped.
 func (t *txn) jobRequeue(b *command.JobRequeue) outcome {
+	if b.FromJob != nil {
+		if _, runs := t.JobCaller(*b.FromJob); !runs {
+			return attemptEnded(command.NotRequeueable, *b.FromJob)
+		}
+	}
 	j, a := t.owned(b.Job, b.By, b.Identity, b.Admin)
 	if j == nil {
 		return a

@@ -118,6 +118,8 @@ type Job struct {
 	EndByMS int64 `cbor:"189,keyasint,omitempty"`
 	// CredentialHash is the SHA-256 of the secret with which the running attempt calls the API, or empty.
 	CredentialHash []byte `cbor:"190,keyasint,omitempty"`
+	// StartedBy is the job that has started this command with its JobToken, by its FirstRank; 0: a user has.
+	StartedBy uint64 `cbor:"225,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.

@@ -15,20 +15,21 @@ const (
 	RoleViewer     Role = 3 // reads everything except secrets
 	RoleAdmin      Role = 4 // everything
 	RoleController Role = 5 // only joins the cluster
+	RoleJob        Role = 6 // of a JobToken; no other token can have it
 )
 
-var roles = [...]string{"", "client", "agent", "viewer", "admin", "controller"}
+var roles = [...]string{"", "client", "agent", "viewer", "admin", "controller", "job"}
 
 // String returns the name in the API and in RC_TOKENS.
 func (r Role) String() string { return word(roles[:], uint8(r)) }
 
-// ParseRole parses the name of a role. "worker" is the ancestor's name of an agent.
+// ParseRole parses the name of a role that a Token can have. "worker" is the ancestor's name of an agent.
 func ParseRole(s string) (Role, bool) {
 	if s = strings.ToLower(s); s == "worker" {
 		return RoleAgent, true
 	}
 	for i, w := range roles {
-		if w == s && i > 0 {
+		if w == s && i > 0 && Role(i) != RoleJob {
 			return Role(i), true
 		}
 	}

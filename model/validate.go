@@ -51,7 +51,7 @@ func (s *JobSpec) Validate() error {
 	if err := s.ValidateOptions(); err != nil {
 		return err
 	}
-	return cmp.Or(s.checkSubmittedSelector(), s.ValidateProcess())
+	return cmp.Or(s.checkSubmittedSelector(), s.checkJobTokenEnv(), s.ValidateProcess())
 }
 
 // ValidateOptions is the part of Validate that the lease table applies to each log entry: which

@@ -22,7 +22,7 @@ func (s *controlSession) reconcile(role Role) error {
 	for _, a := range s.jobs.Due(supported(desired, s.hello.Protocol), time.Now()) {
 		if a.Kind == ActAdopt {
 			if a.MarkStarted {
-				s.started(wire.ReportedJob{Job: a.Job, Lease: a.Lease, MasterPort: a.MasterPort, Directory: a.Directory, UsedImage: a.UsedImage})
+				s.started(wire.ReportedJob{Job: a.Job, Lease: a.Lease, MasterPort: a.MasterPort, Directory: a.Directory, UsedImage: a.UsedImage, TokenHash: a.TokenHash})
 			}
 			continue
 		}
@@ -115,7 +115,7 @@ func (s *controlSession) started(j wire.ReportedJob) {
 func (s *controlSession) proposeStart(ctx context.Context, j wire.ReportedJob) error {
 	start := &command.JobStart{
 		JobRef: model.JobRef{Job: j.Job, Lease: j.Lease}, Host: s.hello.Host, Instance: s.hello.Instance, Directory: j.Directory,
-		UsedImage: j.UsedImage,
+		UsedImage: j.UsedImage, TokenHash: j.TokenHash,
 	}
 	if j.MasterPort != 0 {
 		start.MasterAddress, start.MasterPort = s.address, j.MasterPort

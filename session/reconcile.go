@@ -137,12 +137,13 @@ type Action struct {
 	Job   uint64
 	Lease uint64
 	Kill  model.Kill // why the job is killed
-	// MarkStarted, for an adopt: the job is still assigned in the lease table. MasterPort, Directory and
-	// UsedImage are as reported.
+	// MarkStarted, for an adopt: the job is still assigned in the lease table. MasterPort, Directory,
+	// UsedImage and TokenHash are as reported.
 	MarkStarted bool
 	MasterPort  uint32
 	Directory   string
 	UsedImage   *model.UsedImage
+	TokenHash   string
 	// Start contains the job for a start. It is also set for the kill of a job that the host does
 	// not report, so that the host can reject a later start.
 	Start *wire.StartJob
@@ -210,7 +211,7 @@ func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 			actions = appendKill(actions, r, d.kill())
 		default:
 			actions = append(actions, Action{Kind: ActAdopt, Job: r.Job, Lease: r.Lease,
-				MarkStarted: d.State == model.JobAssigned && r.Phase == wire.PhaseRunning, MasterPort: r.MasterPort, Directory: r.Directory, UsedImage: r.UsedImage})
+				MarkStarted: d.State == model.JobAssigned && r.Phase == wire.PhaseRunning, MasterPort: r.MasterPort, Directory: r.Directory, UsedImage: r.UsedImage, TokenHash: r.TokenHash})
 			if r.MaxRuntimeS > 0 && !r.Killing && d.Start.MaxRuntimeS > r.MaxRuntimeS {
 				actions = append(actions, Action{Kind: ActExtend, Job: r.Job, Lease: r.Lease, MaxRuntimeS: d.Start.MaxRuntimeS})
 			}

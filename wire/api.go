@@ -406,6 +406,8 @@ type Joined struct {
 type Whoami struct {
 	Role string `json:"role"`
 	Name string `json:"name,omitempty"` // the submitter of all its jobs; "" if requests name their submitter
+	// Job is, for the token of a job, the job whose rights it has: its own, or the one that it runs inside.
+	Job string `json:"job,omitempty"`
 }
 
 // Ready is the response to GET /readyz of a controller that can serve requests.

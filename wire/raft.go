@@ -246,6 +246,8 @@ type Change struct {
 	Decision  string `json:"decision"` // one of the following, or the code of a rejection
 	// JobKind is what a job.enqueue has requested: job, hold or copy.
 	JobKind string `json:"job_kind,omitempty"`
+	// ByJob is the job that has sent the request with its token. Who is then its owner, and Role is job.
+	ByJob string `json:"by_job,omitempty"`
 }
 
 // Decisions about changes. A controller knows them from the snapshot on that it started from.

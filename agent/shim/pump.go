@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/spool"
 	"rcd/internal/defect"
+	"rcd/model"
 )
 
 // pumpChunk is the maximum size of one read: the default size of a pipe.
@@ -33,6 +34,9 @@ type pump struct {
 	held  atomic.Bool  // output is being written, or the job is paused because its output is not read
 
 	pipes [2]int // stdout, stderr; -1 when closed
+	// masks remove the tokens of jobs from stored output, which other users can read. Many scripts print
+	// their environment.
+	masks [2]model.JobTokenMask
 
 	mu   sync.Mutex
 	stop [2]int // a byte wakes the pump, closing it ends the pump; stop[1] is guarded by mu and -1 after close
@@ -183,6 +187,7 @@ func (p *pump) read(i int, room []byte) int {
 		if defect.Output && p.last.Load() > 0 {
 			return n
 		}
+		p.masks[i].Apply(room[:n])
 		p.note(p.writer.Append(stream, room[:n]))
 	}
 	p.board.grow(p.writer.Length())

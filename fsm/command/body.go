@@ -57,6 +57,8 @@ type JobEnqueue struct {
 	// AtOnce and MaxFails are as in model.Array.
 	AtOnce   uint32 `cbor:"4,keyasint,omitempty"`
 	MaxFails uint32 `cbor:"5,keyasint,omitempty"`
+	// FromJob is the attempt that has sent the request with its token; nil: a user has.
+	FromJob *model.JobRef `cbor:"225,keyasint,omitempty"`
 }
 
 // HasTemplate reports whether the command has a field of an array with a template.
@@ -77,6 +79,8 @@ type JobStart struct {
 	Directory string `cbor:"7,keyasint,omitempty"`
 	// UsedImage is as in model.Job.
 	UsedImage *model.UsedImage `cbor:"163,keyasint,omitempty"`
+	// TokenHash is model.Job.CredentialHash in hexadecimal digits.
+	TokenHash string `cbor:"225,keyasint,omitempty"`
 }
 
 // JobFinish reports the result of a job.
@@ -106,6 +110,8 @@ type JobRequeue struct {
 	By       string `cbor:"2,keyasint"`
 	Admin    bool   `cbor:"3,keyasint"`
 	Identity string `cbor:"4,keyasint"`
+	// FromJob is as in JobEnqueue.
+	FromJob *model.JobRef `cbor:"225,keyasint,omitempty"`
 }
 
 // DeviceClear returns a device from quarantine because an operator has checked it.

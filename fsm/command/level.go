@@ -54,7 +54,7 @@ func Level(body any) uint32 {
 			return LevelArrays
 		}
 	case *JobEnqueue:
-		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasEndOptions() }) {
+		if b.FromJob != nil || slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasEndOptions() }) {
 			return LevelRequeue
 		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasImageOptions() }) {
@@ -76,6 +76,9 @@ func Level(body any) uint32 {
 			return LevelBundles
 		}
 	case *JobStart:
+		if b.TokenHash != "" {
+			return LevelRequeue
+		}
 		if b.Directory != "" {
 			return LevelBundles
 		}
@@ -126,7 +129,7 @@ func Lower(body any, level uint32) {
 		b.Faults, b.Replaced = nil, nil   // the host sends its faults again
 		b.Slots, b.OnlySlots = nil, false // the leader adds them when the level has risen
 	case *JobStart:
-		b.Directory, b.UsedImage = "", nil
+		b.Directory, b.UsedImage, b.TokenHash = "", nil, ""
 	case *JobFinish:
 		b.UsedImage, b.Warned = nil, false
 		b.Used, b.Directory, b.Faults = nil, "", slices.Clone(b.Faults)

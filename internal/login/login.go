@@ -169,7 +169,7 @@ func localController() string {
 }
 
 // Load reads flag, environment and file. flag is the name of a context, or "". A missing file counts
-// as empty, and so does an invalid file.
+// as empty, and so does an invalid file. Inside a job and without a login, the result has the token of the job.
 func Load(flag string, env func(string) string) Config {
 	path := ConfigPath(env)
 	file, err := Read(env)
@@ -222,6 +222,7 @@ func Load(flag string, env func(string) string) Config {
 		source{path, file.Top.Submitter}, // default for all contexts
 		source{"default", defaultSubmitter(env)})...)
 	c.Controllers = SplitAddresses(addresses)
+	c.addJobToken(env)
 	return c
 }
 

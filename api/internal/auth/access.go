@@ -115,6 +115,10 @@ func (a *Access) invalid() (ends []func()) {
 		if who.listed {
 			return tokens.contains(who)
 		}
+		if who.Role == model.RoleJob {
+			_, _, runs := OfJob(view, who.job, Hash(who))
+			return runs
+		}
 		row := view.Token([]byte(who.hash))
 		return row != nil && !row.Expired(view.UptimeMS())
 	}

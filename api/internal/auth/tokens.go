@@ -41,6 +41,8 @@ type Identity struct {
 
 	hash   string // SHA-256 of a token or a join code in the lease table, or ""
 	listed bool   // the token is in the RC_TOKENS of this controller
+
+	job model.JobRef // the attempt whose token the caller has, with model.RoleJob
 }
 
 // Hash returns the SHA-256 of the token or join code of who in the lease table. It is empty for

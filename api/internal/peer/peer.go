@@ -251,6 +251,7 @@ const (
 	headerScope    = "Rc-Forward-Scope"
 	headerName     = "Rc-Forward-Name"
 	headerToken    = "Rc-Forward-Token" // SHA-256 of a token in the lease table
+	headerJob      = "Rc-Forward-Job"   // JOB/LEASE, if the token is that of a job
 	headerAddress  = "Rc-Forward-Address"
 	headerDeadline = "Rc-Forward-Deadline-Ms" // time left
 	HeaderRefused  = "Rc-Forward-Refused"     // in responses: why the requesting controller should retry
@@ -261,7 +262,7 @@ const (
 
 // DropHeaders removes the headers between controllers, from a request of a client.
 func DropHeaders(h http.Header) {
-	for _, name := range []string{headerRole, headerScope, headerName, headerToken, headerAddress, headerDeadline, HeaderRefused} {
+	for _, name := range []string{headerRole, headerScope, headerName, headerToken, headerJob, headerAddress, headerDeadline, HeaderRefused} {
 		h.Del(name)
 	}
 }
@@ -272,6 +273,11 @@ func Caller(h http.Header) (auth.Identity, bool) {
 	scope, err := url.QueryUnescape(h.Get(headerScope))
 	name, errName := url.QueryUnescape(h.Get(headerName))
 	hash, errHash := hex.DecodeString(h.Get(headerToken))
+	if attempt := h.Get(headerJob); attempt != "" {
+		var ref model.JobRef
+		_, err := fmt.Sscanf(attempt, "%d/%d", &ref.Job, &ref.Lease)
+		return auth.ClaimsJob(ref, hash, h.Get(headerAddress)), err == nil && errHash == nil
+	}
 	if errors.Join(err, errName, errHash) == nil && known && scope != "" {
 		return auth.WithHash(auth.Identity{Role: role, Scope: scope, Name: name, Address: h.Get(headerAddress)}, hash), true
 	}
@@ -297,6 +303,9 @@ func ForwardRequest(ctx context.Context, method, path string, who auth.Identity,
 	r.Header.Set(headerScope, url.QueryEscape(who.Scope)) // names can contain any letters
 	r.Header.Set(headerName, url.QueryEscape(who.Name))
 	r.Header.Set(headerToken, hex.EncodeToString(auth.Hash(who)))
+	if ref := auth.Job(who); ref != nil {
+		r.Header.Set(headerJob, fmt.Sprintf("%d/%d", ref.Job, ref.Lease))
+	}
 	r.Header.Set(headerAddress, who.Address)
 	r.Header.Set(headerDeadline, strconv.FormatInt(time.Until(deadline).Milliseconds(), 10))
 	return r, nil

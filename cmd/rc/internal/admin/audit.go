@@ -32,6 +32,9 @@ var ChangeListing = table.Listing[wire.Change]{
 		{Heading: "TIME", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Time }},
 		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.Change) string { return subsecond().ReplaceAllString(e.Time, "Z") }},
 		{Heading: "WHO", In: table.AllTables, Cell: func(e wire.Change) string {
+			if e.ByJob != "" {
+				return human.WithNote(e.Who, "job "+e.ByJob)
+			}
 			if e.Claimed {
 				return human.WithNote(e.Who, "claimed")
 			}

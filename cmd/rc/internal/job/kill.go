@@ -50,6 +50,9 @@ func (c Cluster) RowsOf(ctx context.Context, names []string) ([]wire.JobRow, err
 		q.IDs = nil
 	}
 	list, err := c.Client.Rows(ctx, q)
+	if failure.HasCode(err, wire.CodeForbidden) {
+		return nil, nil // the token of a job lists nothing, and stops no queued job
+	}
 	if err != nil {
 		return nil, err
 	}

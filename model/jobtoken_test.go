@@ -1,0 +1,42 @@
+package model
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+)
+
+var sampleToken = JobToken{JobRef: JobRef{Job: 12, Lease: 7}, Secret: "ABCDEFGHIJKLMNOPQRSTUVW237", Pin: "0a1b", Addresses: []string{"[::1]:7400", "c_2???:7400"}}
+
+func TestAJobTokenIsParsedOnlyIfComplete(t *testing.T) {
+	text := sampleToken.Text()
+	if got, ok := ParseJobToken(text); !ok || !reflect.DeepEqual(got, sampleToken) {
+		t.Errorf("%s is parsed as %+v", text, got)
+	}
+	for _, bad := range []string{"", "rc_" + text, text[:30], text + "!", strings.Replace(text, "_12_", "_0_", 1), strings.Replace(text, "_7_", "_x_", 1), strings.Replace(text, "ABC", "A", 1)} {
+		if _, ok := ParseJobToken(bad); ok {
+			t.Errorf("%q is accepted", bad)
+		}
+	}
+}
+
+func TestTheSecretOfAJobIsMaskedWhereverTheStreamIsCut(t *testing.T) {
+	text := "r rcj rcjob1_ rrcjob1_x A=rcjob" + sampleToken.Text() + "\nRCJOB1_ABC rcjob1_" + sampleToken.Secret + "MORE"
+	want := strings.ReplaceAll(text, sampleToken.Secret, strings.Repeat("*", len(sampleToken.Secret)))
+	for first := range len(text) {
+		for _, size := range []int{1, 7, 8, len(text)} {
+			var mask JobTokenMask
+			stream := []byte(text)
+			mask.Apply(stream[:first])
+			for at := first; at < len(stream); at += size {
+				mask.Apply(stream[at:min(at+size, len(stream))])
+			}
+			if string(stream) != want {
+				t.Fatalf("%d bytes, then parts of %d: %s", first, size, stream)
+			}
+		}
+	}
+	if !ContainsJobToken([]byte(text)) || ContainsJobToken([]byte(want)) {
+		t.Error("the search does not distinguish a secret from a masked one")
+	}
+}
