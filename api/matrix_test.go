@@ -38,6 +38,7 @@ GET    /v1/jobs/{id}                   ok     ok     ok     role   role   role  
 POST   /v1/jobs/{id}/kill              ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/again             ok     owner  role   role   role   role   owner
 POST   /v1/arrays/{id}/again           ok     owner  role   role   role   role   owner
+POST   /v1/jobs/{id}/requeue           ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/extend            ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/change            ok     owner  role   role   role   role   ok
 POST   /v1/arrays/{id}/change          ok     owner  role   role   role   role   ok
@@ -277,6 +278,8 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 	switch r.pattern {
 	case "POST /v1/jobs/{id}/again":
 		a.path, a.body = "/v1/jobs/j-2/again", `{"stdio":"tty"}`
+	case "POST /v1/jobs/{id}/requeue":
+		c.allowBundles()
 	case "POST /v1/jobs/{id}/change":
 		c.allowBundles()
 		n.submitAs("rc_ann", submitTrue)

@@ -167,7 +167,7 @@ func (s *server) requesters(index uint64, about LogFilter, positions map[int]boo
 func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
 	all := []eventlog.Record{{AtMS: job.SubmittedAtMS, Kind: command.EventJobQueued}}
 	for _, a := range job.Earlier {
-		all = append(all, eventlog.Record{AtMS: a.FinishedAtMS, Kind: command.EventJobEnded, Words: a.EndText() + "; it was retried"})
+		all = append(all, eventlog.Record{AtMS: a.FinishedAtMS, Kind: command.EventJobEnded, Words: a.EndText() + "; it returned to the queue"})
 	}
 	all = append(all, eventlog.Record{AtMS: job.StartedAtMS, Kind: command.EventJobStarted}, eventlog.Record{AtMS: job.FinishedAtMS, Kind: command.EventJobEnded, Words: job.EndText()})
 	for _, known := range all {

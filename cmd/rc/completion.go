@@ -293,6 +293,8 @@ func (a *app) jobCandidates(c *client.Client, verb string) (list []candidate) {
 	switch verb {
 	case "logs", "attach", "again":
 		states = []string{""}
+	case "requeue":
+		states = []string{"running", "assigned"}
 	case "change":
 		states = []string{"queued"}
 	case "hold":

@@ -28,12 +28,13 @@ import (
 
 // cli is the command line.
 type cli struct {
-	Run    runCmd    `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
-	Again  againCmd  `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
-	Wait   waitCmd   `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
-	Change changeCmd `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`
-	Extend extendCmd `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
-	Kill   killCmd   `cmd:"" group:"Run" help:"Stop a running job, or cancel a queued one."`
+	Run     runCmd     `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
+	Again   againCmd   `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
+	Wait    waitCmd    `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
+	Change  changeCmd  `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`
+	Extend  extendCmd  `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
+	Requeue requeueCmd `cmd:"" group:"Run" help:"Stop a job and queue it again, with the same ID and output."`
+	Kill    killCmd    `cmd:"" group:"Run" help:"Stop a running job, or cancel a queued one."`
 
 	Status   statusCmd   `cmd:"" group:"Look" help:"Show whether the cluster is healthy and devices are free."`
 	Ps       psCmd       `cmd:"" group:"Look" help:"List running and queued jobs."`

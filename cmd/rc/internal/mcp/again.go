@@ -34,6 +34,7 @@ type AgainArgs struct {
 	After      []string          `json:"after,omitempty" jsonschema:"As in run. The earlier ones do not apply."`
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
 	ContainerArgs
+	EndArgs
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
 }
@@ -59,6 +60,9 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	}
 	if limit != 0 {
 		c.MaxRuntime = &limit
+	}
+	if c, err = in.changeEnd(c); err != nil {
+		return nil, err
 	}
 	if in.Mem != "" {
 		size, err := typed.Size(in.Mem)

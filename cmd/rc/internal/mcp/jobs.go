@@ -187,6 +187,7 @@ type RunArgs struct {
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in."`
 	ContainerArgs
 	ArrayArgs
+	EndArgs
 	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
 	AfterAny []string `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
 	WaitArgs
@@ -224,13 +225,13 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if err != nil {
 		return nil, err
 	}
-	request := in.with(client.SubmitOptions{
+	request, err := in.withEnd(in.with(client.SubmitOptions{
 		NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
 		After: in.After, AfterAny: in.AfterAny,
-	})
-	if err := cmp.Or(job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
+	}))
+	if err := cmp.Or(err, job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
 	}
 	var hold *wire.JobView

@@ -28,6 +28,7 @@ func newServer(t *Tools, version string) *mcp.Server {
 	add(server, t, "change", "Change the time limit, the priority or the name of a queued job or array of yours. It keeps its place in the queue.", changes, t.Change)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
 	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
+	add(server, t, "requeue", "Stop a running job of yours, or those of an array, and queue it again behind the jobs that wait, with the same ID and output.", restarts, t.Requeue)
 	add(server, t, "stop", "Stop a job or an array, or release a hold and stop the jobs inside.", ends, t.Stop)
 	return server
 }
@@ -40,6 +41,7 @@ var (
 	runs     = mcp.ToolAnnotations{DestructiveHint: &yes, OpenWorldHint: &yes}
 	reserves = mcp.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no}
 	changes  = mcp.ToolAnnotations{DestructiveHint: &no, IdempotentHint: true, OpenWorldHint: &no}
+	restarts = mcp.ToolAnnotations{DestructiveHint: &yes, OpenWorldHint: &no}
 	ends     = mcp.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &no}
 )
 

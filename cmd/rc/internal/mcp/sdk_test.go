@@ -29,7 +29,7 @@ func TestHintsOfToolsAreTrue(t *testing.T) {
 	want := map[string]hints{
 		"status": reading, "preview": reading, "output": reading, "hold": {},
 		"run": {destructive: true, openWorld: true}, "stop": {destructive: true, idempotent: true},
-		"again": {destructive: true, openWorld: true}, "change": {idempotent: true},
+		"again": {destructive: true, openWorld: true}, "change": {idempotent: true}, "requeue": {destructive: true},
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)

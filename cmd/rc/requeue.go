@@ -1,0 +1,34 @@
+package main
+
+import (
+	"slices"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
+	"rcd/wire"
+)
+
+type requeueCmd struct {
+	Jobs []string `arg:"" name:"job" help:"Complete IDs of jobs or arrays."`
+	As   string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	resultFlag
+}
+
+func (v *requeueCmd) Run(a *app, c *client.Client) error {
+	if len(v.Jobs) > 1 { // the queued ones first, or one could start on a freed device and then be stopped
+		rows, err := a.cluster(c).RowsOf(a.ctx, v.Jobs)
+		if err != nil {
+			return err
+		}
+		v.Jobs = slices.Concat(job.StopOrder(rows, v.Jobs)...)
+	}
+	return a.each(v.Jobs, func(id string) error {
+		stopped, text, err := a.cluster(c).Requeue(a.ctx, id, human.FirstOf(v.As, a.conf.Submitter))
+		if text != "" {
+			a.follow(func() *wire.Job { return stopped })
+			a.logf("%s", text)
+		}
+		return err
+	})
+}
