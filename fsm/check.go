@@ -277,7 +277,7 @@ func (c *checker) inside(j *model.Job) {
 		c.found("job %d runs inside %d, which runs inside %d", j.Number, j.Hold, h.Hold)
 	case len(j.Devices) == 0 || slices.ContainsFunc(j.Devices, func(id string) bool { return !slices.Contains(h.Devices, id) }):
 		c.found("job %d has devices that its hold %d does not have", j.Number, j.Hold)
-	case h.KillRequested && !stopping(h) && !j.KillRequested:
+	case h.KillRequested && !j.KillRequested:
 		c.found("hold %d is being killed and job %d inside is not", j.Hold, j.Number)
 	}
 }

@@ -105,21 +105,28 @@ func killReason(verb string, j *model.Job, by string, admin bool) string {
 }
 
 // flagKill records that a placed job is being killed, and with a hold the jobs inside it. The first
-// reason is kept, unless it would let the job return to the queue. During a stop, the jobs inside continue
-// until the job has ended, because they may have to save its state.
+// reason is kept, unless it would let the job return to the queue.
 func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Job {
 	// A user also ends a job that would be retried after its current end.
 	overrides := cause.ByUser() && !j.KillCause.ByUser() && j.RetriesUsed() < j.Retries
-	if !j.KillRequested || overrides || stopping(j) && !cause.Returns() {
+	if !j.KillRequested || overrides || t.endsStop(j, cause) {
 		row := *j
 		row.KillRequested, row.KillBy, row.KillCause = true, by, cause
 		j = t.putJob(row)
 	}
 	t.emit(command.Event{Kind: command.EventKillRequested, Job: j.Number, Lease: j.Lease, Host: j.Host})
-	if !stopping(j) {
-		t.killInside(t.mustLease(j.Lease), j.Number)
-	}
+	t.killInside(t.mustLease(j.Lease), j.Number)
 	return j
+}
+
+// endsStop reports whether a kill replaces the stop of a job, or for a job inside, the time that it gets
+// from the stop of the outer one.
+func (t *txn) endsStop(j *model.Job, cause model.KillCause) bool {
+	if j.KillCause == model.KillWithHold && cause.ByUser() {
+		outer := t.jobs.get(j.Hold)
+		return outer != nil && stopping(outer)
+	}
+	return stopping(j) && !cause.Returns()
 }
 
 // leaseExtend increases the maximum runtime of a job, up to the ceiling of its devices. It never

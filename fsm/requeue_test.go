@@ -266,3 +266,25 @@ func TestARequeuedJobStillEndsWithItsClient(t *testing.T) {
 		t.Errorf("%+v", j)
 	}
 }
+
+func TestJobsInsideEndWithTheirAttempt(t *testing.T) {
+	l := requeueHosts(t, "a")
+	j := l.running(l.queued(selecting("vram")))
+	in := model.JobSpec{Hold: j.Number, Of: j.Number, Command: []string{"true"}, Submitter: "ann"}
+	killed, left := l.running(l.queued(in)), l.running(l.queued(in))
+	l.bundleHost("b", model.ProtocolRequeue)
+	l.ok(requeueOf(j))
+	l.ok(&command.JobKill{Job: killed.Number, By: "ann"})
+	if a, b := l.job(killed.Number), l.job(left.Number); a.KillCause != model.KillByUser || b.KillCause != model.KillWithHold {
+		t.Errorf("%+v\n%+v", a, b)
+	}
+	l.ok(endedAs(killed, model.EndKilled))
+	l.ok(afterSignal(j, 0))
+	if now := l.wantReturns(j, 1, 0); now.Host != "b" || l.device("a:gpu0").Lease != j.Lease {
+		t.Errorf("%+v", now)
+	}
+	l.ok(afterSignal(left, 0))
+	if !l.job(left.Number).State.Terminal() || !l.device("a:gpu0").Free() {
+		t.Errorf("%+v", l.job(left.Number))
+	}
+}
