@@ -106,17 +106,21 @@ func TestAStoppedJobGetsOneSignalAlsoAfterARestartOfItsAgent(t *testing.T) {
 }
 
 func TestAStopEndsAJobAfterItsGraceTime(t *testing.T) {
-	for name, c := range map[string]struct {
-		signal string
-		limitS int64
-	}{"no signal": {}, "a signal": {"USR1@100ms", 0}, "at the time limit": {"USR1@5m", 2}} {
+	for name, signal := range map[string]string{"no signal": "", "a signal": "USR1@100ms"} {
 		t.Run(name, func(t *testing.T) {
 			s := newStopTest(t)
-			s.launch(1, c.signal, noteSignal+untilGo, func(o *wire.Order) { o.Start.MaxRuntimeS = c.limitS })
+			s.launch(1, signal, noteSignal+untilGo, nil)
 			s.send(1, requeue)
 			s.wantEnd(key{1, 1}, model.EndRequeued, 143, true)
 		})
 	}
+}
+
+func TestAStopEndsAtTheTimeLimit(t *testing.T) {
+	s := newStopTest(t)
+	s.launch(1, "USR1@5m", noteSignal+untilGo, func(o *wire.Order) { o.Start.MaxRuntimeS = 8 })
+	s.send(1, preemption)
+	s.wantEnd(key{1, 1}, model.EndPreempted, 143, true)
 }
 
 func TestAKillOverridesAStop(t *testing.T) {
