@@ -14,7 +14,7 @@ import (
 
 // changeWords describes the actions of wire.Change. Others are shown as they are.
 var changeWords = map[string]string{
-	"job.enqueue": "submit", "job.kill": "kill", "job.change": "change", "lease.extend": "extend", "lease.release": "release",
+	"job.enqueue": "submit", "job.kill": "kill", "job.requeue": "requeue", "job.change": "change", "lease.extend": "extend", "lease.release": "release",
 	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
 	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
 	"config.set": "set", "member.remove": "remove controller", "ca.rotate": "replace CA",
