@@ -83,14 +83,13 @@ func joinRanks(view *wire.JobView) {
 }
 
 // causesOfRetries returns the attempts of a job, each replaced by that of the rank whose host or device
-// has failed, or that has reached its time limit.
+// has failed.
 func causesOfRetries(own []wire.Attempt, ranks []wire.Job) []wire.Attempt {
 	all := slices.Clone(own)
 	for _, rank := range slices.Backward(ranks) {
 		for _, a := range rank.EarlierAttempts {
 			cause := a.Code != model.EndWithRank.String() && (a.Origin == model.OriginDevice.String() || a.Origin == model.OriginHost.String())
-			i := slices.IndexFunc(all, func(b wire.Attempt) bool { return b.Number == a.Number })
-			if i >= 0 && (cause || a.Code == model.EndTimedOut.String() && all[i].Code == model.EndWithRank.String()) {
+			if i := slices.IndexFunc(all, func(b wire.Attempt) bool { return b.Number == a.Number }); cause && i >= 0 {
 				all[i] = a
 			}
 		}
