@@ -38,12 +38,3 @@ func tokenHashIn(env map[string]string) string {
 	}
 	return hex.EncodeToString(token.Hash())
 }
-
-// maskTokens removes the tokens of jobs from the texts of an outcome, which can quote the arguments of
-// processes.
-func maskTokens(o *model.Outcome) {
-	o.Reason, o.Background, o.Faults = model.MaskJobTokens(o.Reason), model.MaskJobTokens(o.Background), slices.Clone(o.Faults)
-	for i := range o.Faults {
-		o.Faults[i].Detail = model.MaskJobTokens(o.Faults[i].Detail)
-	}
-}

@@ -456,7 +456,6 @@ func (j *job) setOutcome(o model.Outcome) {
 	if j.handle != nil { // else the directory may not exist
 		o.Directory = j.directory
 	}
-	maskTokens(&o)
 	j.outcome, j.state = &o, jobEnded
 	close(j.done)
 }

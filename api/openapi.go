@@ -127,6 +127,10 @@ func (r route) operation(method, path string, types *schemas) object {
 	} else if r.role == model.RoleViewer {
 		op["description"] = "Accepts a token with the role viewer."
 	}
+	if jobTokenRoutes[r.pattern] != 0 {
+		roles, _ := op["description"].(string)
+		op["description"] = strings.TrimSpace(roles + " Accepts the token of a job, for what belongs to that job.")
+	}
 	parameters := []any{}
 	for _, name := range []string{"id", "sum"} {
 		if strings.Contains(path, "{"+name+"}") {

@@ -22,6 +22,7 @@ import (
 
 	"rcd/internal/pki"
 	"rcd/jepsen/addr"
+	"rcd/model"
 )
 
 // planted are secrets and the files that may contain them. The keys of secrets and allowed describe
@@ -211,6 +212,27 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 		submit(n, "true", map[string]string{"KEY": value + strings.Repeat("x", 70_000)})
 	}
 	run(bin.RC, append(c.Env(ClientToken), "KEY="+value), "run", "-d", "box:gpu0", "--env", "KEY", "--", "true")
+
+	// A job prints its token, passes it on, and leaves a process that has it as an argument.
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	const careless = `printf %s $RC_JOB_TOKEN > $OUT; env; env >&2; sh -c 'sleep 1000; :' $RC_JOB_TOKEN &
+		$RC exec $RC_JOB_ID --env RC_JOB_TOKEN -- true; export COPY=$RC_JOB_TOKEN; $RC exec $RC_JOB_ID --env COPY -- true
+		$RC ps; $RC context show -o json; $RC exec $RC_JOB_ID -- env`
+	id := strings.TrimSpace(c.MustRC("run", "--detach", "-d", "box:gpu0", "--env", "OUT="+tokenFile, "--env", "RC="+bin.RC,
+		"--env", "RC_CONFIG="+tokenFile+".none", "--", "sh", "-c", careless))
+	c.MustRC("wait", id)
+	output.WriteString(c.MustRC("logs", id) + c.MustRC("describe", id, "-o", "json") + c.MustRC("audit", "-o", "json"))
+	text, err := os.ReadFile(tokenFile)
+	ofJob, ok := model.ParseJobToken(string(text))
+	if err != nil || !ok {
+		t.Fatalf("the job has the token %q: %v", text, err)
+	}
+	p.plant("token of a job", ofJob.Secret, `agent/jobs/[^/]+/spec\.cbor`)
+	_, backup, err := c.Do(c.Leader(), http.MethodGet, "/v1/backup", "", nil)
+	if err != nil || !bytes.Contains(backup, []byte(tokenFile)) || bytes.Contains(backup, []byte(ofJob.Secret)) {
+		t.Errorf("the backup must have the job without its token: %v", err)
+	}
+
 	c.Leader().End(syscall.SIGKILL)
 	submit(c.Leader(), "sleep 1000", map[string]string{"KEY": value})
 	for _, n := range c.Nodes {
@@ -284,7 +306,7 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	// Otherwise the search would prove nothing.
 	for _, want := range []string{
 		"environment in raft.db", "environment in state.bin", "environment in spec.cbor", "token of a person in logins.yaml",
-		"token of the agent in credentials.json", "new secret of the cluster in credentials.json",
+		"token of the agent in credentials.json", "new secret of the cluster in credentials.json", "token of a job in spec.cbor",
 	} {
 		if !p.found[want] {
 			t.Errorf("the search has not found the %s; it found %v", want, slices.Sorted(maps.Keys(p.found)))
