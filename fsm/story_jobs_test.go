@@ -110,6 +110,8 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		spec.CPUs = uint32(n)
 	case "requeue":
 		spec.Requeue = true
+	case "preemptible":
+		spec.Preemptible = true
 	case "no-wait":
 		spec.NoWait = true
 	case "notify":

@@ -251,6 +251,9 @@ func deviceWords(v *View, d *model.Device) string {
 		}
 		words += ", held by " + l.Holder + " for " + strings.Join(jobs, " and ")
 	}
+	if d.ClaimedBy != 0 {
+		words += ", claimed by " + model.JobID(d.ClaimedBy)
+	}
 	if d.Suspect != "" {
 		words += ", suspect: " + d.Suspect
 	}
@@ -328,6 +331,12 @@ func jobWords(j *model.Job) string {
 	words = append(words, memberWords(j)...)
 	if j.Gates&model.GateAfter != 0 {
 		words = append(words, "waits for its parents")
+	}
+	if j.Preemptible && !j.State.Terminal() {
+		words = append(words, "preemptible")
+	}
+	if len(j.Claim) > 0 {
+		words = append(words, "claims "+strings.Join(j.Claim, " and "))
 	}
 	if j.Hold != 0 {
 		words = append(words, "inside "+model.JobID(j.Hold))

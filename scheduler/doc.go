@@ -13,6 +13,10 @@
 // hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc, and racks.go
 // those for the hosts of a job on several. With fair turns, turns.go sorts the jobs of different users.
 //
+// Preemptible jobs come after all others, count for no quota and take turns only among themselves. For the other
+// jobs and the reservation, their devices count as free. If the first job that can start needs such a device, it
+// claims its set instead of starting; preempt.go chooses the set, and preempt_test.go has that part of the steps.
+//
 // Jobs are grouped, and a pass considers only the first jobs of groups that the entry may have
 // affected, so its cost does not depend on the length of the queue.
 //

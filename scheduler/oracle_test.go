@@ -28,6 +28,9 @@ type oracle struct {
 	agingMS int64
 	since   map[string]int64 // the last start of each party
 	kept    Kept
+
+	claimants []*model.Job // jobs that wait for victims, and are not in jobs
+	afterMS   int64        // see Scheduler.PreemptAfterMS
 }
 
 type placement struct {
@@ -49,17 +52,23 @@ func (o *oracle) pass() []placement {
 		}
 		slices.Sort(ids)
 		made = append(made, placement{job.Number, strings.Join(ids, ",")})
-		r := o.reservation()
-		o.take(job, devices)
-		if r != nil && sameParty(r.job, job) && OrderOf(job).Less(OrderOf(r.job)) && o.turns {
-			o.kept.Standing = o.standing(job.Submitter) // the owner has had its turn
-			if slices.ContainsFunc(devices, func(d *model.Device) bool { return slices.Contains(r.free, d) }) {
-				o.kept = Kept{}
-			}
+		o.takeTurn(job, devices, func() { o.take(job, devices) })
+	}
+}
+
+// takeTurn calls take, which gives devices to a job or lets it claim them.
+func (o *oracle) takeTurn(job *model.Job, devices []*model.Device, take func()) {
+	r := o.reservation()
+	take()
+	if r != nil && sameParty(r.job, job) && OrderOf(job).Less(OrderOf(r.job)) && o.turns && job.Preempts == nil {
+		o.kept.Standing = o.standing(job.Submitter) // the owner has had its turn
+		if slices.ContainsFunc(devices, func(d *model.Device) bool { return slices.Contains(r.free, d) }) {
+			o.kept = Kept{}
 		}
 	}
 }
 
+// first returns the next job that starts or claims devices, and these.
 func (o *oracle) first() (*model.Job, []*model.Device) {
 	r := o.reservation()
 	if r == nil || !o.turns {
@@ -67,14 +76,29 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 	} else if r.job.Number != o.kept.Job {
 		o.kept = Kept{r.job.Number, o.standing(r.job.Submitter)}
 	}
+	if j, devices := o.startsElsewhere(r); j != nil {
+		return j, devices
+	}
+	queue := o.queue()
 	for _, over := range []bool{false, true} {
-		for _, j := range o.queue() {
-			if o.over(j) != over {
+		for _, j := range queue {
+			if o.over(j) != over || j.Preemptible {
 				continue
 			}
-			if devices := o.free(j, r, over); devices != nil {
+			if devices := o.free(j, r); devices != nil {
 				return j, devices
 			}
+			if sets := o.claimable(j, r); sets != nil {
+				return j, sets[0]
+			}
+		}
+	}
+	for _, j := range queue {
+		if !j.Preemptible {
+			continue
+		}
+		if devices := o.free(j, r); devices != nil {
+			return j, devices
 		}
 	}
 	return nil, nil
@@ -89,8 +113,10 @@ func (o *oracle) queue() []*model.Job {
 	})
 }
 
-// sameParty reports whether two jobs take turns together: they have one owner, and both or neither need a slot.
-func sameParty(a, b *model.Job) bool { return a.Submitter == b.Submitter && a.NoGPU == b.NoGPU }
+// sameParty reports whether two jobs take turns together: they have one owner and are of one kind.
+func sameParty(a, b *model.Job) bool {
+	return a.Submitter == b.Submitter && a.Preemptible == b.Preemptible && (a.NoGPU == b.NoGPU || a.Preemptible)
+}
 
 func (o *oracle) standing(user string) Standing { return Standing{o.since[user], o.used[user]} }
 
@@ -103,6 +129,9 @@ func (o *oracle) keeps(j *model.Job) bool {
 
 // ahead reports whether a is before b in the queue.
 func (o *oracle) ahead(a, b *model.Job) bool {
+	if a.Preemptible != b.Preemptible {
+		return b.Preemptible
+	}
 	if o.turns && !sameParty(a, b) {
 		if c := slices.Compare(o.turn(a), o.turn(b)); c != 0 {
 			return c < 0
@@ -150,7 +179,7 @@ func (o *oracle) claims() (all []*model.Job) {
 	for _, over := range []bool{false, true} {
 		for _, keeps := range []bool{true, false} {
 			for _, j := range queue {
-				if o.over(j) == over && o.keeps(j) == keeps && (o.large || !over) {
+				if o.over(j) == over && o.keeps(j) == keeps && (o.large || !over) && !j.Preemptible {
 					all = append(all, j)
 				}
 			}
@@ -159,7 +188,7 @@ func (o *oracle) claims() (all []*model.Job) {
 	return all
 }
 
-// reserved is the reservation: a job, and the free devices of its set.
+// reserved is the reservation: a job, and the devices of its set that are free or can be claimed.
 type reserved struct {
 	job     *model.Job
 	free    []*model.Device
@@ -214,9 +243,9 @@ func (o *oracle) reservation() *reserved {
 	return nil
 }
 
-// held returns the devices of a host that are free and reserved for a job.
+// held returns the devices of a host that are reserved for a job, and free or can be claimed.
 func (o *oracle) held(j *model.Job, devices []*model.Device) []*model.Device {
-	free := slices.DeleteFunc(slices.Clone(devices), func(d *model.Device) bool { return !d.Free() })
+	free := slices.DeleteFunc(slices.Clone(devices), func(d *model.Device) bool { return !d.Free() && !stoppable(d) })
 	slices.SortStableFunc(free, func(a, b *model.Device) int { return cheaper(j, a, b) })
 	return free[:min(len(free), needsOf(j).perHost)]
 }
@@ -244,19 +273,25 @@ func (o *oracle) hosts(condition func(*model.Device) bool) map[string][]*model.D
 	return found
 }
 
-// free returns the devices on which a job can start now, or nil.
-func (o *oracle) free(j *model.Job, r *reserved, over bool) []*model.Device {
-	needs := needsOf(j)
-	usable := func(d *model.Device) bool {
-		if !d.Free() || !o.fits(j, d) {
-			return false
-		}
-		later := r != nil && (over || o.ahead(r.job, j))
-		if r != nil && o.over(r.job) {
-			later = over && o.ahead(r.job, j) && o.excess(j) >= o.excess(r.job)
-		}
-		return !later || !slices.Contains(r.free, d) || o.inTime(j, d, r.untilMS)
+// delays reports whether a job that gets a device at an uptime delays the reservation, and must not.
+func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int64) bool {
+	switch {
+	case r == nil || !slices.Contains(r.free, d) || o.inTime(j, d, startMS, r.untilMS):
+		return false
+	case j.Preempts != nil:
+		return true
+	case j.Preemptible:
+		return r.job.NoWait
+	case o.over(r.job):
+		return o.over(j) && o.ahead(r.job, j) && o.excess(j) >= o.excess(r.job)
 	}
+	return o.over(j) || o.ahead(r.job, j)
+}
+
+// free returns the devices on which a job can start now, or nil.
+func (o *oracle) free(j *model.Job, r *reserved) []*model.Device {
+	needs := needsOf(j)
+	usable := func(d *model.Device) bool { return d.Free() && o.fits(j, d) && !o.delays(j, d, r, o.nowMS) }
 	free := func(host string) int64 {
 		return int64(len(o.hosts(func(d *model.Device) bool { return d.Free() && d.Host == host })[host]))
 	}
@@ -334,9 +369,9 @@ func (o *oracle) inOneRack(options []option, n int) []option {
 	return byRack[slices.MinFunc(racks, compareOptions).name][:n]
 }
 
-// inTime reports whether a job that starts now has left a device at an uptime. Its limit is rounded
+// inTime reports whether a job that starts at one uptime has left a device at another. Its limit is rounded
 // up.
-func (o *oracle) inTime(j *model.Job, d *model.Device, untilMS int64) bool {
+func (o *oracle) inTime(j *model.Job, d *model.Device, startMS, untilMS int64) bool {
 	limit := cmp.Or(Runtime(j), d.MaxRuntimeS)
 	if limit == 0 {
 		return false
@@ -346,7 +381,7 @@ func (o *oracle) inTime(j *model.Job, d *model.Device, untilMS int64) bool {
 	}
 	for _, step := range steps {
 		if limit <= step {
-			return o.nowMS+OccupationMS(step) <= untilMS
+			return startMS+OccupationMS(step) <= untilMS
 		}
 	}
 	return false
@@ -382,6 +417,9 @@ func (o *oracle) take(j *model.Job, devices []*model.Device) {
 func occupied(d *model.Device, j *model.Job, nowMS int64) *model.Device {
 	busy := *d
 	busy.State, busy.Lease, busy.FreeByMS = model.DeviceBusy, j.Number, 0
+	if j.Preemptible {
+		busy.Victim = &model.Victim{Job: j.Number, Devices: needsOf(j).devices(), StartMS: nowMS}
+	}
 	if limit := cmp.Or(Runtime(j), d.MaxRuntimeS); limit != 0 {
 		busy.FreeByMS = nowMS + OccupationMS(limit)
 	}
