@@ -63,7 +63,9 @@ func (v *View) ExplainJob(number uint64, f *Forecast, nowMS int64) (Explanation,
 func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 	s, _ := v.survey(j, nowMS) // the selector is valid
 	e := Explanation{Start: f.StartOf(j)}
-	if j.Number != forecastJob || e.Start.AtMS == 0 || e.Start.AtMS > nowMS {
+	if j.Number == forecastJob && len(f.victims) > 0 {
+		e.Reasons = []WaitReason{wouldPreempt(f.victims)}
+	} else if j.Number != forecastJob || e.Start.AtMS == 0 || e.Start.AtMS > nowMS {
 		e.Reasons = v.reasons(&s, nowMS)
 	}
 	described := s.usable()

@@ -15,11 +15,13 @@ const MaxForecast = 1000
 // forecastJob is the number of the job that Forecast adds to the queue.
 const forecastJob = math.MaxUint64
 
-// Forecast contains when queued jobs start if every job runs until its limit, and no job, device or
-// limit changes. Jobs usually end earlier, and then later ones start earlier. It is immutable and
+// Forecast contains when queued jobs start if every job runs until its limit or its preemption, and no job,
+// device or limit changes. Jobs usually end earlier, and then later ones start earlier. It is immutable and
 // safe for concurrent use.
 type Forecast struct {
 	starts  map[uint64]Start // by job; never iterated
+	stops   map[uint64]Stop  // the same
+	victims []*model.Job     // those that the extra job would preempt at once
 	limited bool             // the queue was too long
 	last    uint64           // the newest job
 }
@@ -55,11 +57,11 @@ func (f *Forecast) StartOf(j *model.Job) Start {
 
 // release is a moment at which devices become free.
 type release struct {
-	atMS    int64 // uptime
-	job     uint64
-	holder  string
-	devices []string
-	paused  string // or the device whose pause ends
+	atMS     int64 // uptime
+	job      uint64
+	lease    *model.Lease
+	paused   string // or the device whose pause ends
+	claimant uint64 // or the job whose victims are signalled
 }
 
 // releases is a heap with the first one on top.
@@ -81,10 +83,11 @@ func (h *releases) Pop() any {
 // WaitingAt). extra is a job that is not in the queue, or nil.
 func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 	t := v.newForecaster(nowMS)
-	f := &Forecast{starts: t.starts, last: v.meta.LastJob}
+	f := &Forecast{starts: t.starts, stops: t.stops, last: v.meta.LastJob}
 	var last *model.Job
+	claimants := t.waiting
 	for j := range v.Queued() {
-		if len(t.jobs) == MaxForecast {
+		if t.waiting-claimants == MaxForecast {
 			f.limited = true
 			break
 		}
@@ -100,32 +103,48 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 		}
 		f.last = extra.Number
 	}
-	for t.pass(); t.advance(); {
+	t.pass()
+	for f.victims = t.victims; t.advance(); {
 		t.pass()
 	}
 	return f
 }
 
-// forecaster is a trial in which time passes, and each job runs until its limit.
+// forecaster is a trial in which time passes, and each job runs until its limit or its preemption. Its maps are by
+// job, and never iterated.
 type forecaster struct {
 	*trial
-	starts   map[uint64]Start // by job; never iterated
+	starts   map[uint64]Start
 	uptimeMS int64
 	offsetMS int64  // from uptime to cluster time
 	after    uint64 // the job that has ended last
 	ends     releases
+	waiting  int // jobs without a start
+
+	runs     map[uint64]*backgroundRun
+	stops    map[uint64]Stop
+	returned map[uint64]bool // victims, whose later starts are not reported
+	victims  []*model.Job    // those of forecastJob
 }
 
-// newForecaster returns a forecaster without queued jobs, at the time nowMS in cluster time.
+// newForecaster returns a forecaster at the time nowMS in cluster time. Of the queued jobs, it has only those
+// with a claim.
 func (v *View) newForecaster(nowMS int64) *forecaster {
 	uptime := v.uptimeAt(nowMS)
-	t := &forecaster{trial: newTrial(v), starts: map[uint64]Start{}, uptimeMS: uptime, offsetMS: nowMS - uptime}
+	t := &forecaster{
+		trial: newTrial(v), starts: map[uint64]Start{}, uptimeMS: uptime, offsetMS: nowMS - uptime,
+		runs: map[uint64]*backgroundRun{}, stops: map[uint64]Stop{}, returned: map[uint64]bool{},
+	}
 	for _, l := range v.leases.scan {
 		if len(l.Devices) == 0 {
 			continue // a copy
 		}
-		if d := v.devices.get(l.Devices[0]); d.FreeByMS >= max(uptime, 1) {
-			t.ends = append(t.ends, release{atMS: d.FreeByMS, job: l.Jobs[0], holder: l.Holder, devices: l.Devices})
+		end := release{atMS: v.devices.get(l.Devices[0]).FreeByMS, job: l.Jobs[0], lease: l}
+		if l.Preemptible {
+			end.job = v.victimNumber(l)
+		}
+		if end.atMS >= max(uptime, 1) {
+			t.ends = append(t.ends, end)
 		}
 	}
 	for _, d := range v.devices.scan {
@@ -134,110 +153,49 @@ func (v *View) newForecaster(nowMS int64) *forecaster {
 		}
 	}
 	heap.Init(&t.ends)
+	t.addPreemption()
 	return t
 }
 
-// pass starts the jobs that can start at the present time.
-func (t *forecaster) pass() {
-	t.place(t.uptimeMS, func(j *model.Job, devices []string, endMS int64) {
-		start := Start{AtMS: t.uptimeMS + t.offsetMS, After: t.after, Devices: devices}
-		if endMS != 0 {
-			start.EndMS = endMS + t.offsetMS
-			heap.Push(&t.ends, release{atMS: endMS, job: j.Number, holder: j.Submitter, devices: devices})
-		}
-		t.starts[j.Number] = start
-	})
+// add adds a job whose start is sought.
+func (t *forecaster) add(j *model.Job) {
+	t.trial.add(j)
+	t.waiting++
 }
 
-// advance frees the next devices, and moves the time to then. It returns false if no job is queued, or no
-// device becomes free any more.
+// pass starts the jobs that can start at the present time.
+func (t *forecaster) pass() { t.place(t.uptimeMS, trialPass{placed: t.placed, claimed: t.claimed}) }
+
+// placed is trialPass.placed.
+func (t *forecaster) placed(j *model.Job, l *model.Lease, endMS int64) {
+	start := Start{AtMS: t.uptimeMS + t.offsetMS, After: t.after, Devices: l.Devices}
+	if endMS != 0 {
+		start.EndMS = endMS + t.offsetMS
+		heap.Push(&t.ends, release{atMS: endMS, job: j.Number, lease: l})
+	}
+	if t.track(j, l); !t.returned[j.Number] {
+		t.starts[j.Number] = start
+		t.waiting--
+	}
+}
+
+// advance frees the next devices or signals the next victims, and moves the time to then. It returns false if
+// each job has a start, or no device becomes free any more.
 func (t *forecaster) advance() bool {
-	if len(t.jobs) == 0 || len(t.ends) == 0 {
+	if t.waiting == 0 || len(t.ends) == 0 {
 		return false
 	}
 	next := heap.Pop(&t.ends).(release)
-	t.uptimeMS, t.after = next.atMS, next.job
-	if next.paused != "" {
+	switch t.uptimeMS, t.after = next.atMS, next.job; {
+	case next.paused != "":
 		t.endPause(next.paused)
-	} else {
-		t.free(next.holder, next.devices)
+	case next.claimant != 0:
+		t.signal(next.claimant)
+	case t.isLive(next.lease):
+		t.free(next.lease)
+		t.endRun(next.job)
 	}
 	return true
-}
-
-// trial runs the scheduler on a copy of the devices and of some queued jobs, to find out what it would do.
-type trial struct {
-	v       *View
-	sched   *scheduler.Scheduler
-	jobs    map[uint64]*model.Job    // that are still queued; never iterated
-	changed map[string]*model.Device // rows that differ from those of v; never iterated
-}
-
-func newTrial(v *View) *trial {
-	return &trial{v: v, sched: newFleet(v), jobs: map[uint64]*model.Job{}, changed: map[string]*model.Device{}}
-}
-
-func (t *trial) add(j *model.Job) {
-	t.jobs[j.Number] = j
-	t.sched.Add(j)
-}
-
-// device returns the row of a device, which the caller may change.
-func (t *trial) device(id string) model.Device {
-	if d := t.changed[id]; d != nil {
-		return *d
-	}
-	return *t.v.devices.get(id)
-}
-
-func (t *trial) put(d model.Device) {
-	t.changed[d.ID] = &d
-	t.sched.SetDeviceState(&d)
-}
-
-// place places all queued jobs that can start at an uptime. placed may be nil. It receives each job with
-// its devices and the uptime at which it has left them at the latest; 0: it has no time limit.
-func (t *trial) place(uptimeMS int64, placed func(j *model.Job, devices []string, endMS int64)) {
-	t.sched.Place(uptimeMS, func(number uint64, devices []string) {
-		j := *t.jobs[number]
-		delete(t.jobs, number)
-		t.sched.Remove(&j)
-		party, n := scheduler.PartyOn(j.Submitter, devices)
-		t.sched.Use(party, n)
-		t.sched.SetSince(party, uptimeMS)
-		setCeiling(t.v, &j, devices)
-		end := int64(0)
-		if j.MaxRuntimeS != 0 {
-			end = uptimeMS + occupationMS(&j)
-		}
-		if placed != nil {
-			placed(&j, devices, end)
-		}
-		for _, id := range devices {
-			d := t.device(id)
-			d.State, d.Lease, d.FreeByMS = model.DeviceBusy, number, end
-			t.put(d)
-		}
-	})
-}
-
-// free ends the lease of some devices.
-func (t *trial) free(holder string, devices []string) {
-	party, n := scheduler.PartyOn(holder, devices)
-	t.sched.Use(party, -n)
-	for _, id := range devices {
-		if d := t.device(id); d.State == model.DeviceBusy {
-			d.State, d.Lease, d.FreeByMS = model.DeviceReady, 0, 0
-			t.put(d)
-		}
-	}
-}
-
-func (t *trial) endPause(id string) {
-	d := t.device(id)
-	d.PauseEndUptimeMS = 0
-	t.changed[id] = &d
-	t.sched.PutDevice(&d)
 }
 
 // uptimeAt returns the uptime at a time in cluster time, which is later than that of the view if the

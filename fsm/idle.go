@@ -129,23 +129,29 @@ func (v *View) idleEnds(due []idleJob, uptimeMS int64) (ends []idleEnd) {
 	t.addFor(devices)
 	for _, l := range v.leases.scan { // jobs that are being killed leave their devices anyway
 		if len(l.Devices) > 0 && v.jobs.get(l.Jobs[0]).KillRequested {
-			t.free(l.Holder, l.Devices)
+			t.free(l)
 		}
 	}
-	t.place(uptimeMS, nil)
+	t.place(uptimeMS, trialPass{})
 	ended := make([]bool, len(due))
 	for _, job := range due {
 		for _, j := range v.Ranks(job.Job) {
-			l := v.leases.get(j.Lease)
-			t.free(l.Holder, l.Devices)
+			t.free(v.leases.get(j.Lease))
 		}
-		t.place(uptimeMS, func(waiting *model.Job, devices []string, _ int64) {
+		needs := func(waiting *model.Job, devices []string) {
 			for _, id := range devices {
 				if i, idle := owners[id]; idle && !ended[i] {
 					ended[i] = true
 					ends = append(ends, idleEnd{due[i], waiting.Number})
 				}
 			}
+		}
+		t.place(uptimeMS, trialPass{
+			placed: func(j *model.Job, l *model.Lease, _ int64) { needs(j, l.Devices) },
+			claimed: func(j *model.Job, devices []string) int64 {
+				needs(j, devices)
+				return uptimeMS + scheduler.StopAllowanceMS
+			},
 		})
 	}
 	return ends
@@ -168,7 +174,7 @@ func (t *trial) addFor(devices []*model.Device) {
 	for j := range t.v.Queued() {
 		ends := j.NoWait || j.StartByMS != 0 && j.StartByMS <= t.v.UptimeMS() // with the entry that is being applied
 		switch {
-		case len(t.jobs) == MaxForecast:
+		case len(t.jobs) == MaxForecast, j.Preemptible: // those are last, and no job ends for them
 			return
 		case !ends && (j.PerHost() > 1 || j.Hosts > 1 || match(j)):
 			t.add(j)

@@ -29,6 +29,7 @@ func (k namedKey) Less(l namedKey) bool {
 type jobKeys struct {
 	name                                         namedKey
 	queue, state, end, start, hold, session      scheduler.Order
+	returned                                     scheduler.Order
 	selector, submitter, copies, userEnd, bundle namedKey
 	devices, pinned                              []string
 }
@@ -57,6 +58,9 @@ func keysOf(j *model.Job) (k jobKeys) {
 	}
 	if j.Bundle != nil && !j.State.Terminal() && j.Template == nil { // see indexTemplate
 		k.bundle = namedKey{bundleName(j), at(0)}
+	}
+	if n := len(j.Earlier); n > 0 {
+		k.returned = at(j.Earlier[n-1].FinishedAtMS)
 	}
 	if hasSession(j) {
 		k.session = at(0)
@@ -87,6 +91,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
 	v.byUserEnd.move(was.userEnd, is.userEnd)
+	v.returned.move(was.returned, is.returned)
 	v.byStart.move(was.start, is.start)
 	v.byHold.move(was.hold, is.hold)
 	v.copies.move(was.copies, is.copies)

@@ -255,7 +255,7 @@ func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool
 	}
 	ahead := v.aheadInTurns(j, v.usingOneOf(devices))
 	r := behind(ahead.count)
-	if first := ahead.later; first != (lineKey{}) {
+	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {
 		own, _ := v.Standing(scheduler.PartyOf(j))
 		other, _ := v.Standing(first.party)
 		user, slots := scheduler.UserOf(first.party)

@@ -128,7 +128,7 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 		s.unmet = append(s.unmet, unmet...)
 		return
 	}
-	switch c := (candidate{device: d, freeMS: v.freeMS(d, nowMS)}); {
+	switch c := (candidate{device: d, freeMS: v.freeFor(s, d, nowMS)}); {
 	case !d.InPool():
 		s.out = append(s.out, c)
 	case d.Free():
@@ -145,6 +145,10 @@ func (v *View) freeMS(d *model.Device, nowMS int64) int64 {
 	switch {
 	case !d.InPool():
 		return 0
+	case d.ClaimedBy != 0 && d.ClaimedUntilMS < max(uptime, 1):
+		return 0
+	case d.ClaimedBy != 0:
+		return nowMS + d.ClaimedUntilMS - uptime
 	case d.Lease == 0:
 		return nowMS
 	case d.FreeByMS < max(uptime, 1):

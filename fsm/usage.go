@@ -28,7 +28,12 @@ func usageKey(day int64, by model.UsageBy, name string) string {
 // addUsage records what a job that leaves its lease has used. A job that returns to the queue is
 // counted when it ends.
 func (t *txn) addUsage(l *model.Lease, job uint64) {
-	for _, u := range usageOf(t.mustJob(job), l, t.NowMS()) {
+	j := t.mustJob(job)
+	days := usageOf(j, l, t.NowMS())
+	if len(days) > 0 && j.Rank == 0 && j.KillCause == model.KillPreempted && slices.Contains(t.retries, job) {
+		days[len(days)-1].Preemptions = 1
+	}
+	for _, u := range days {
 		t.countUsage(u, model.UsageByUser, l.Holder)
 		t.countUsage(u, model.UsageByHost, l.Host)
 	}
@@ -74,12 +79,19 @@ func usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
 		u := model.Usage{Day: at / dayMS}
 		end := min((u.Day+1)*dayMS, nowMS)
 		u.DeviceMS = (end - at) * devices
+		if j.Preemptible {
+			u.BackgroundMS = u.DeviceMS
+		}
 		u.MeasuredMS, u.IdleMS = portion(use.MeasuredMS, end-at, held), portion(use.IdleMS, end-at, held)
 		if at = end; at < nowMS {
 			days = append(days, u)
 			continue
 		}
-		if j.State != model.JobQueued && j.Rank == 0 && j.Attempt == 0 { // count each submit once
+		switch {
+		case j.State == model.JobQueued || j.Rank != 0 || j.Attempt != 0: // count each submit once
+		case j.Preemptible: // it waits on purpose
+			u.BackgroundJobs = 1
+		default:
 			u.CountWait(time.Duration(l.AcquiredAtMS-j.QueuedAtMS) * time.Millisecond)
 		}
 		if j.State == model.JobLost && j.RetriesUsed() >= j.Retries && !stopping(j) {

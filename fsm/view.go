@@ -32,6 +32,7 @@ type View struct {
 	queue       index[scheduler.Order] // queued jobs, unless they are in lines
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
 	claims      index[scheduler.Order] // jobs with a Claim, by number
+	returned    index[scheduler.Order] // jobs with earlier attempts, by the end of the last one
 	gatedPins   index[namedKey]        // those of them that are pinned, by device
 	dependents  dependents
 	byState     index[scheduler.Order] // jobs by state, then by number
@@ -162,7 +163,7 @@ func (v *View) tables() []rows {
 // indexes lists every index.
 func (v *View) indexes() []keys {
 	return []keys{
-		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
+		&v.queue, &v.returned, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents,
 	}
 }

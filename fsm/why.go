@@ -45,6 +45,10 @@ const (
 	WaitAtOnce WaitCode = "at_once"
 	// WaitClaim: devices are kept for the job, and their jobs have not stopped yet.
 	WaitClaim WaitCode = "claim"
+	// WaitClaimed: matching devices are kept for other jobs.
+	WaitClaimed WaitCode = "claimed"
+	// WaitPreemptible: the job is preemptible, so it starts only on devices that no ordinary job can use.
+	WaitPreemptible WaitCode = "preemptible"
 )
 
 // afterRanks is when a job on several hosts starts again.
@@ -130,6 +134,9 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 		return []WaitReason{r}
 	}
 	var reasons []WaitReason
+	if s.job.Preemptible {
+		reasons = append(reasons, preemptibleReason)
+	}
 	if held, quota, over := v.overQuota(s.job); over {
 		reasons = append(reasons, WaitReason{Code: WaitQuota, Message: fmt.Sprintf(
 			"%s holds %d devices and the quota is %d; the job starts when no job within its quota could use the devices", short(s.job.Submitter), held, quota)})
@@ -139,9 +146,7 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 	} else if r, ok := v.reserved(s, nowMS); ok {
 		reasons = append(reasons, r)
 	}
-	if len(s.busy) > 0 {
-		reasons = append(reasons, v.busy(s.busy, nowMS))
-	}
+	reasons = append(reasons, v.inUse(s.busy, nowMS)...)
 	if len(s.out) > 0 {
 		reasons = append(reasons, v.outOfPool(s.out, nowMS))
 	}
@@ -171,12 +176,17 @@ func outdated(hosts []string) WaitReason {
 // devices.
 func (v *View) overQuota(j *model.Job) (held, quota int64, over bool) {
 	quota, limited := v.Quota(j.Submitter)
-	if !limited || j.NoGPU {
+	if !limited || j.NoGPU || j.Preemptible {
 		return 0, 0, false
 	}
 	for _, l := range v.leases.scan {
-		if l.Holder == j.Submitter {
+		if l.Holder == j.Submitter && !l.Preemptible {
 			held += int64(model.CountDevices(l.Devices))
+		}
+	}
+	for other := range v.claimants {
+		if other.Preempts != nil && other.Submitter == j.Submitter {
+			held += int64(model.CountDevices(other.Claim))
 		}
 	}
 	return held, quota, scheduler.Exceeds(quota, held, int64(scheduler.CountedDevices(j)), v.meta.Feature >= levelTurns)
@@ -208,7 +218,11 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 	}
 	r := WaitReason{Code: WaitSet}
 	pool, most, host := count(slices.Concat(s.free, s.busy))
-	switch free, now, on := count(s.free); {
+	open, available := s.open(), "free"
+	if len(open) > len(s.free) {
+		available = "free or preemptible"
+	}
+	switch free, now, on := count(open); {
 	case pool < hosts && hosts > 1:
 		r.Message = fmt.Sprintf("%s; hosts with enough devices in the pool: %d", need, pool)
 	case pool < hosts && most == 0:
@@ -216,11 +230,11 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 	case pool < hosts:
 		r.Message = fmt.Sprintf("%s, and the most in the pool is %d (%s)", need, most, host)
 	case hosts > 1:
-		r.Message = fmt.Sprintf("%s; hosts with enough free devices: %d", need, free)
+		r.Message = fmt.Sprintf("%s; hosts with enough %s devices: %d", need, available, free)
 	case now == 0:
 		r.Message = need + ", and none is free"
 	default:
-		r.Message = fmt.Sprintf("%s, and the most that are free is %d (%s)", need, now, on)
+		r.Message = fmt.Sprintf("%s, and the most that are %s is %d (%s)", need, available, now, on)
 	}
 	return r, true
 }
@@ -228,11 +242,15 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 // reserved returns the reason of a job that could use free devices, if they were not reserved for
 // another job.
 func (v *View) reserved(s *survey, nowMS int64) (WaitReason, bool) {
-	if v.reservation == nil || len(s.free) == 0 {
+	if v.reservation == nil || s.job.Preemptible {
+		return WaitReason{}, false
+	}
+	open := s.open()
+	if len(open) == 0 {
 		return WaitReason{}, false
 	}
 	r := WaitReason{Code: WaitReserved}
-	r.Devices, r.More = v.waitDevices(s.free, nowMS)
+	r.Devices, r.More = v.waitDevices(open, nowMS)
 	r.Message = fmt.Sprintf("%s is reserved for job %s, which needs several devices", r.Devices[0].Device, model.JobID(v.reservation.Job))
 	limit := scheduler.LongestLimit(v.reservation.UntilMS - v.uptimeAt(nowMS))
 	if v.reservation.UntilMS == 0 && v.meta.Feature >= levelFill {
@@ -285,6 +303,8 @@ func (v *View) busy(held []candidate, nowMS int64) WaitReason {
 	switch {
 	case first.Past:
 		holder += ", which is past its time limit"
+	case v.leases.get(held[0].device.Lease).Preemptible:
+		holder += ", which is preemptible"
 	case first.LatestEndMS == 0:
 		holder += " without a time limit"
 	}

@@ -15,12 +15,14 @@ type Attempt struct {
 	ExitCode     *int32   `cbor:"7,keyasint"`
 	Signal       uint8    `cbor:"8,keyasint"`
 	Kill         Kill     `cbor:"9,keyasint"` // KillBy and KillCause
+
+	StartedAtMS int64 `cbor:"215,keyasint,omitempty"` // 0: its process did not start
 }
 
 // AsAttempt returns the end of a job that is retried.
 func (j *Job) AsAttempt() Attempt {
 	return Attempt{
-		Number: j.Attempt + 1, Devices: j.Devices, FinishedAtMS: j.FinishedAtMS,
+		Number: j.Attempt + 1, Devices: j.Devices, StartedAtMS: j.StartedAtMS, FinishedAtMS: j.FinishedAtMS,
 		End: j.End, EndReason: j.EndReason, Origin: j.Origin, ExitCode: j.ExitCode, Signal: j.Signal,
 		Kill: Kill{Reason: j.KillBy, Cause: j.KillCause},
 	}

@@ -51,6 +51,11 @@ type Usage struct {
 	// the first step of waitSteps that is not shorter. Zeros at the end are omitted.
 	Waits   []uint32 `cbor:"7,keyasint"`
 	Devices int64    `cbor:"8,keyasint,omitempty"` // see UsageCapacity
+	// BackgroundMS is the part of DeviceMS that preemptible jobs had. BackgroundJobs counts these jobs, which are
+	// not in Waits, and Preemptions how often one returned to the queue for another job.
+	BackgroundMS   int64  `cbor:"215,keyasint,omitempty"`
+	BackgroundJobs uint32 `cbor:"216,keyasint,omitempty"`
+	Preemptions    uint32 `cbor:"217,keyasint,omitempty"`
 }
 
 // waitSteps are the times in the queue that a usage report distinguishes. Longer ones count as the
@@ -77,6 +82,9 @@ func (u *Usage) Add(other Usage) {
 	u.IdleMS += other.IdleMS
 	u.Lost += other.Lost
 	u.Devices += other.Devices
+	u.BackgroundMS += other.BackgroundMS
+	u.BackgroundJobs += other.BackgroundJobs
+	u.Preemptions += other.Preemptions
 	u.addWaits(other.Waits)
 }
 
@@ -94,18 +102,21 @@ func (u *Usage) addWaits(more []uint32) {
 }
 
 // Jobs returns the number of jobs that ended.
-func (u *Usage) Jobs() (n int64) {
+func (u *Usage) Jobs() (n int64) { return u.waited() + int64(u.BackgroundJobs) }
+
+// waited returns the number of jobs in Waits.
+func (u *Usage) waited() (n int64) {
 	for _, count := range u.Waits {
 		n += int64(count)
 	}
 	return n
 }
 
-// Wait returns the time within which this percentage of the jobs left the queue, rounded up to the
+// Wait returns the time within which this percentage of the ordinary jobs left the queue, rounded up to the
 // next step; 0 without jobs.
 func (u *Usage) Wait(percent int64) time.Duration {
 	var passed int64
-	jobs := u.Jobs()
+	jobs := u.waited()
 	for i, count := range u.Waits {
 		if passed += int64(count); passed*100 >= jobs*percent {
 			return waitSteps[i]

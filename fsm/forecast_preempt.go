@@ -1,0 +1,165 @@
+package fsm
+
+import (
+	"container/heap"
+	"slices"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// In a forecast, a victim uses all of its grace time and returns to the queue. There it can delay later jobs
+// again, by its minimum runtime.
+
+// Stop is when a preemptible job has left its devices to another one at the latest.
+type Stop struct {
+	AtMS int64  // Unix milliseconds of cluster time
+	For  uint64 // the other job
+}
+
+// StopOf returns the expected preemption of a running job, or of a queued one after its expected start. It is zero
+// if there is none.
+func (f *Forecast) StopOf(j *model.Job) Stop { return f.stops[j.Number] }
+
+// backgroundRun is an attempt of a preemptible job.
+type backgroundRun struct {
+	job      *model.Job // of rank 0
+	leases   []*model.Lease
+	stopping bool
+}
+
+// stopMS returns the longest time from the signal to a job until its devices are free.
+func stopMS(j *model.Job) int64 { return j.StopGrace().Milliseconds() + scheduler.EndAllowanceMS }
+
+// track adds a lease to the run of its job.
+func (t *forecaster) track(j *model.Job, l *model.Lease) {
+	if !j.Preemptible {
+		return
+	}
+	run := t.runs[j.Number]
+	if run == nil {
+		run = &backgroundRun{job: j}
+		t.runs[j.Number] = run
+	}
+	run.leases = append(run.leases, l)
+}
+
+// addPreemption adds the preemptible jobs that run, and the claims.
+func (t *forecaster) addPreemption() {
+	v := t.v
+	var killed []*model.Job
+	for _, l := range v.leases.scan {
+		if !l.Preemptible {
+			continue
+		}
+		if j := v.jobs.get(v.victimNumber(l)); j != nil {
+			if t.track(j, l); v.jobs.get(l.Jobs[0]).KillRequested {
+				killed = append(killed, j)
+			}
+		}
+	}
+	for _, j := range killed {
+		claimant := uint64(0)
+		if other := v.PreemptedFor(j); other != nil {
+			claimant = other.Number
+		}
+		t.stop(t.runs[j.Number], claimant)
+	}
+	for j := range v.claimants {
+		if t.add(j); j.Preempts != nil {
+			t.claimed(j, j.Claim)
+			continue
+		}
+		// It takes over a hold, which is being killed. The jobs inside end after it.
+		if l := v.leases.get(v.devices.get(j.Claim[0]).Lease); l != nil {
+			heap.Push(&t.ends, release{atMS: t.uptimeMS + 2*scheduler.EndAllowanceMS, job: l.Jobs[0], lease: l})
+		}
+	}
+}
+
+// victimNumber returns model.Victim.Job for the lease of a preemptible job, also if a host is silent.
+func (v *View) victimNumber(l *model.Lease) uint64 {
+	j := v.jobs.get(l.Jobs[0])
+	if j.Hold != 0 { // only the jobs inside are left
+		return j.Hold
+	}
+	return firstRank(j)
+}
+
+// runsOn returns the runs on devices, and the uptime at which all of them can be signalled.
+func (t *forecaster) runsOn(devices []string) (runs []*backgroundRun, dueMS int64) {
+	dueMS = t.uptimeMS
+	for _, id := range devices {
+		victim := t.device(id).Victim
+		if victim == nil {
+			continue
+		}
+		dueMS = max(dueMS, victim.DueMS(t.v.settings.PreemptAfter()))
+		if run := t.runs[victim.Job]; run != nil && !slices.Contains(runs, run) {
+			runs = append(runs, run)
+		}
+	}
+	return runs, dueMS
+}
+
+// claimed is trialPass.claimed.
+func (t *forecaster) claimed(j *model.Job, devices []string) (startMS int64) {
+	runs, dueMS := t.runsOn(devices)
+	heap.Push(&t.ends, release{atMS: dueMS, claimant: j.Number})
+	for _, run := range runs {
+		startMS = max(startMS, dueMS+stopMS(run.job))
+		if j.Number == forecastJob {
+			t.victims = append(t.victims, run.job)
+		}
+	}
+	return startMS
+}
+
+// signal stops the victims of a job, unless it has started on other devices.
+func (t *forecaster) signal(number uint64) {
+	if j := t.jobs[number]; j != nil {
+		runs, _ := t.runsOn(j.Claim)
+		for _, run := range runs {
+			t.stop(run, number)
+		}
+	}
+}
+
+// stop ends a run after its grace time. claimant is the job for which that happens, or 0.
+func (t *forecaster) stop(run *backgroundRun, claimant uint64) {
+	if run.stopping {
+		return
+	}
+	run.stopping = true
+	j, atMS := run.job, t.uptimeMS+stopMS(run.job)
+	for _, l := range run.leases {
+		if !t.isLive(l) {
+			continue
+		}
+		if limitMS := t.device(l.Devices[0]).FreeByMS; limitMS >= max(t.uptimeMS, 1) {
+			atMS = min(atMS, limitMS)
+		}
+		t.update(l.Devices, func(d *model.Device) { d.Victim = &model.Victim{Job: j.Number, Stopping: true} })
+		heap.Push(&t.ends, release{atMS: atMS, job: j.Number, lease: l})
+	}
+	if _, known := t.stops[j.Number]; !known && claimant != 0 {
+		t.stops[j.Number] = Stop{AtMS: atMS + t.offsetMS, For: claimant}
+	}
+}
+
+// endRun is called after the end of a lease. After its last one, a victim returns to the queue.
+func (t *forecaster) endRun(number uint64) {
+	run := t.runs[number]
+	if run == nil || slices.ContainsFunc(run.leases, t.isLive) {
+		return
+	}
+	delete(t.runs, number)
+	j := *run.job
+	if !run.stopping || j.KillRequested && !j.KillCause.Returns() {
+		return
+	}
+	j.State, j.Devices, j.KillRequested, j.Retrying = model.JobQueued, nil, false, false
+	j.QueueAtMS = t.v.queueKey(j.QueuedUptimeMS, j.Priority)
+	t.trial.add(&j)
+	t.returned[number] = true
+}

@@ -1,0 +1,145 @@
+package fsm
+
+import (
+	"slices"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// trial runs the scheduler on a copy of the devices and of some queued jobs, to find out what it would do.
+type trial struct {
+	v       *View
+	sched   *scheduler.Scheduler
+	jobs    map[uint64]*model.Job    // that are still queued; never iterated
+	changed map[string]*model.Device // rows that differ from those of v; never iterated
+	leases  uint64                   // the last number of one
+	freed   []uint64                 // jobs of whose claim a device has lost its lease since the last pass
+}
+
+func newTrial(v *View) *trial {
+	return &trial{v: v, sched: newFleet(v), jobs: map[uint64]*model.Job{}, changed: map[string]*model.Device{}, leases: v.meta.LastLease}
+}
+
+// add adds a job that is in the queue or has a claim.
+func (t *trial) add(j *model.Job) {
+	if t.jobs[j.Number] = j; scheduler.Considers(j) {
+		t.sched.Add(j)
+	}
+}
+
+// remove removes a job with its claim, and returns a copy without that.
+func (t *trial) remove(number uint64) *model.Job {
+	j := *t.jobs[number]
+	if delete(t.jobs, number); scheduler.Considers(&j) {
+		t.sched.Remove(&j)
+	}
+	if j.Preempts != nil {
+		t.sched.Use(scheduler.PartyOf(&j), -len(j.Claim))
+	}
+	t.update(j.Claim, func(d *model.Device) { d.ClaimedBy, d.ClaimedUntilMS = 0, 0 })
+	j.Gates, j.Claim, j.Preempts = 0, nil, nil
+	return &j
+}
+
+// device returns the row of a device, which the caller must not change.
+func (t *trial) device(id string) *model.Device {
+	if d := t.changed[id]; d != nil {
+		return d
+	}
+	return t.v.devices.get(id)
+}
+
+// update changes the state of devices.
+func (t *trial) update(devices []string, change func(*model.Device)) {
+	for _, id := range devices {
+		d := *t.device(id)
+		change(&d)
+		t.changed[id] = &d
+		t.sched.SetDeviceState(&d)
+	}
+}
+
+// trialPass receives what a pass does. Each function may be nil.
+type trialPass struct {
+	// placed receives each job with one lease for all its devices, and the uptime at which it has left them at the
+	// latest; 0: it has no time limit.
+	placed func(j *model.Job, l *model.Lease, endMS int64)
+	// claimed receives each job that claims devices. It returns the uptime at which it gets them at the latest.
+	claimed func(j *model.Job, devices []string) (startMS int64)
+}
+
+// place places all queued jobs that can start at an uptime, and lets others claim devices.
+func (t *trial) place(uptimeMS int64, pass trialPass) {
+	for _, number := range takeAll(&t.freed) {
+		if j := t.jobs[number]; j != nil && !slices.ContainsFunc(j.Claim, func(id string) bool { return !t.isReady(id) }) {
+			t.start(number, j.Claim, uptimeMS, pass)
+		}
+	}
+	t.sched.PlaceOrClaim(uptimeMS,
+		func(number uint64, devices []string) { t.start(number, devices, uptimeMS, pass) },
+		func(number uint64, devices []string) { t.claim(number, devices, uptimeMS, pass) })
+}
+
+func (t *trial) isReady(id string) bool { return t.device(id).State == model.DeviceReady }
+
+// limitEnd returns the uptime at which a job that starts on devices has left them at the latest, or 0.
+func (t *trial) limitEnd(j model.Job, devices []string, startMS int64) int64 {
+	if setCeiling(t.v, &j, devices); j.MaxRuntimeS == 0 {
+		return 0
+	}
+	return startMS + occupationMS(&j)
+}
+
+func (t *trial) start(number uint64, devices []string, uptimeMS int64, pass trialPass) {
+	j := t.remove(number)
+	t.leases++
+	l := &model.Lease{Number: t.leases, Devices: devices, Jobs: []uint64{number}, Holder: j.Submitter, Preemptible: j.Preemptible}
+	party, n := scheduler.PartyOfLease(l)
+	t.sched.Use(party, n)
+	t.sched.SetSince(party, uptimeMS)
+	endMS, victim := t.limitEnd(*j, devices, uptimeMS), newVictim(j, uptimeMS)
+	if pass.placed != nil {
+		pass.placed(j, l, endMS)
+	}
+	t.update(devices, func(d *model.Device) {
+		d.State, d.Lease, d.FreeByMS, d.Victim = model.DeviceBusy, l.Number, endMS, victim
+	})
+}
+
+func (t *trial) claim(number uint64, devices []string, uptimeMS int64, pass trialPass) {
+	j, startMS := t.remove(number), uptimeMS
+	if pass.claimed != nil {
+		startMS = pass.claimed(j, devices)
+	}
+	j.Gates, j.Claim, j.Preempts = model.GateClaim, devices, &model.Preemption{AtMS: uptimeMS, RuntimeS: scheduler.Runtime(j)}
+	t.sched.Use(scheduler.PartyOf(j), len(devices))
+	t.sched.SetSince(scheduler.PartyOf(j), uptimeMS)
+	untilMS := t.limitEnd(*j, devices, startMS)
+	t.update(devices, func(d *model.Device) { d.ClaimedBy, d.ClaimedUntilMS = number, untilMS })
+	t.add(j)
+}
+
+// isLive reports whether a lease with devices has not ended.
+func (t *trial) isLive(l *model.Lease) bool { return t.device(l.Devices[0]).Lease == l.Number }
+
+// free ends a lease with devices.
+func (t *trial) free(l *model.Lease) {
+	party, n := scheduler.PartyOfLease(l)
+	t.sched.Use(party, -n)
+	t.update(l.Devices, func(d *model.Device) {
+		if d.Lease, d.FreeByMS, d.Victim = 0, 0, nil; d.State == model.DeviceBusy {
+			d.State = model.DeviceReady
+		}
+		if d.ClaimedBy != 0 {
+			t.freed = append(t.freed, d.ClaimedBy)
+		}
+	})
+}
+
+func (t *trial) endPause(id string) {
+	d := *t.device(id)
+	d.PauseEndUptimeMS = 0
+	t.changed[id] = &d
+	t.sched.PutDevice(&d)
+}

@@ -1,0 +1,91 @@
+package fsm
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// preemptibleReason is the first reason of a preemptible job that some device could run.
+var preemptibleReason = WaitReason{Code: WaitPreemptible, Message: "it is preemptible, so it waits for devices that no ordinary job can use"}
+
+// open returns the devices that are free for the job, or that it could claim from preemptible jobs.
+func (s *survey) open() []candidate {
+	return append(slices.DeleteFunc(slices.Clone(s.busy), func(c candidate) bool { return !s.mayClaim(c.device) }), s.free...)
+}
+
+// mayClaim reports whether the job of a survey could preempt the one on a device in the pool.
+func (s *survey) mayClaim(d *model.Device) bool {
+	return d.Victim != nil && d.ClaimedBy == 0 && !s.job.Preemptible && !s.job.NoWait
+}
+
+// freeFor is freeMS for the job of a survey, which may preempt the one on the device.
+func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
+	limitMS := v.freeMS(d, nowMS)
+	if !d.InPool() || !s.mayClaim(d) {
+		return limitMS
+	}
+	stoppedMS := nowMS + max(d.Victim.DueMS(v.settings.PreemptAfter())-v.uptimeAt(nowMS), 0) + stopMS(v.firstOn(d))
+	if limitMS == 0 {
+		return stoppedMS
+	}
+	return min(limitMS, stoppedMS)
+}
+
+// inUse returns the reasons for devices in the pool that are not free.
+func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
+	var held, claimed []candidate
+	for _, c := range devices {
+		if c.device.ClaimedBy != 0 {
+			claimed = append(claimed, c)
+		} else {
+			held = append(held, c)
+		}
+	}
+	if len(held) > 0 {
+		reasons = append(reasons, v.busy(held, nowMS))
+	}
+	if len(claimed) == 0 {
+		return reasons
+	}
+	first := claimed[0].device
+	claimant := v.jobs.get(first.ClaimedBy)
+	r := WaitReason{Code: WaitClaimed, Message: fmt.Sprintf("%s is kept for job %s of %s", first.ID, claimant.ID(), short(claimant.Submitter))}
+	if len(claimed) > 1 {
+		r.Message = fmt.Sprintf("%d devices are kept for other jobs, such as %s for job %s of %s", len(claimed), first.ID, claimant.ID(), short(claimant.Submitter))
+	}
+	r.Devices, r.More = v.waitDevices(claimed, nowMS)
+	return append(reasons, r)
+}
+
+// wouldPreempt returns the reason of a hypothetical job that would claim devices at once.
+func wouldPreempt(victims []*model.Job) WaitReason {
+	return WaitReason{Code: WaitClaim, Message: "it would start when these preemptible jobs have stopped: " + jobList(victims)}
+}
+
+// ClaimantsFirst yields the jobs with a claim, which start next, and then the others of a list of queued jobs.
+func (v *View) ClaimantsFirst(queued iter.Seq[*model.Job]) iter.Seq[*model.Job] {
+	return func(yield func(*model.Job) bool) {
+		for j := range v.claimants {
+			if !yield(j) {
+				return
+			}
+		}
+		for j := range queued {
+			if len(j.Claim) == 0 && !yield(j) {
+				return
+			}
+		}
+	}
+}
+
+// ReturnedSince yields the jobs with an earlier attempt that ended at or after a time in cluster time, the
+// latest first.
+func (v *View) ReturnedSince(fromMS int64) iter.Seq[*model.Job] {
+	return func(yield func(*model.Job) bool) {
+		v.returned.tree.Reverse(func(o scheduler.Order) bool { return o.At >= fromMS && yield(v.jobs.get(o.Number)) })
+	}
+}
