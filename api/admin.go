@@ -183,7 +183,7 @@ func (v *view) listQuotas(*http.Request, Identity) (any, error) {
 		rows[q.User] = wire.Quota{QuotaRequest: wire.QuotaRequest{User: q.User, Devices: &q.Devices}}
 	}
 	for _, l := range v.Leases() {
-		if slices.ContainsFunc(l.Devices, model.IsSlot) {
+		if l.Preemptible || slices.ContainsFunc(l.Devices, model.IsSlot) {
 			continue
 		}
 		row := rows[l.Holder]

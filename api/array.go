@@ -295,8 +295,10 @@ func (v *view) queueByArray(who Identity, limit int) wire.Queue {
 		}
 		return one
 	}
-	for j := range v.AllQueued() {
-		position++
+	for j := range v.ClaimantsFirst(v.AllQueued()) {
+		if j.InQueue() {
+			position++
+		}
 		switch i, first := sought[j.Array]; {
 		case len(out.Jobs) == limit && len(sought) == 0:
 			return out

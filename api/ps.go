@@ -137,14 +137,14 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	j, detail := at.Job, b.query.Detail
 	switch {
 	case at.Position == 0:
-		row = new(wireJob(b.queue.who, j)).Row(detail)
+		row = new(b.v.shownJob(b.queue.who, j)).Row(detail)
 	case detail != wire.RowsFull && j.Template == nil && j.Gates == 0:
 		row = queuedRow(j, detail)
 	default:
 		row = new(b.queue.wireJob(j)).Row(detail)
 	}
 	row.QueuePlace = at.Place
-	if at.Position > 0 && at.Position <= fsm.MaxForecast {
+	if at.Position > 0 && at.Position <= fsm.MaxForecast || len(j.Claim) > 0 {
 		if b.forecast == nil {
 			b.forecast = b.v.forecasts.of(b.v)
 		}
@@ -168,7 +168,8 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 func queuedRow(j *model.Job, detail wire.RowDetail) wire.JobRow {
 	row := wire.JobRow{
 		ID: j.ID(), Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Note, Image: j.Image, DeviceID: j.Pinned,
-		StartedAt: optionalTime(j.StartedAtMS),
+		StartedAt:   optionalTime(j.StartedAtMS),
+		Preemptible: j.Preemptible, Preemptions: int(j.Preemptions), Requeue: j.Requeue, Requeues: int(j.Requeues),
 	}
 	if j.Kind != model.KindJob {
 		row.Kind = j.Kind.String()

@@ -249,7 +249,7 @@ func (v *view) listJobs(r *http.Request, who Identity) (any, error) {
 		return nil, err
 	}
 	rows := v.Jobs(filter)
-	return wire.JobList{Jobs: wireJobs(who, rows), NextCursor: v.nextCursor(list, filter, rows)}, nil
+	return wire.JobList{Jobs: v.shownJobs(who, rows), NextCursor: v.nextCursor(list, filter, rows)}, nil
 }
 
 func (v *view) showJob(r *http.Request, who Identity) (any, error) {
@@ -258,10 +258,10 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 		return nil, err
 	}
 	out := wire.JobView{
-		Job: wireJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waiting(job), NoContactSince: v.noContactSince(job),
+		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waiting(job), NoContactSince: v.noContactSince(job),
 	}
 	if job.Hosts > 1 {
-		out.Ranks = wireJobs(who, v.Ranks(job))
+		out.Ranks = v.shownJobs(who, v.Ranks(job))
 	}
 	return out, nil
 }
@@ -302,14 +302,14 @@ func (v *view) state(_ *http.Request, who Identity) (any, error) {
 	queued := slices.Collect(v.AllQueued())
 	out := wire.State{
 		Devices:              v.deviceViews(v.Devices()),
-		Jobs:                 wireJobs(who, v.Active()),
+		Jobs:                 v.shownJobs(who, v.Active()),
 		Queued:               []wire.Job{},
 		QueuedWaitingSeconds: make(map[string]int64, len(queued)),
 		ExpectedStarts:       map[string]wire.ExpectedStart{},
 		Arrays:               v.wireArrays(),
 	}
 	for i, job := range queued {
-		if i < fsm.MaxForecast {
+		if i < fsm.MaxForecast || len(job.Claim) > 0 {
 			out.ExpectedStarts[job.ID()] = v.expectedStart(job)
 		}
 		out.QueuedWaitingSeconds[job.ID()] = v.secondsSinceMS(job.QueuedAtMS)
@@ -429,7 +429,7 @@ func (v *view) describe(r *http.Request, who Identity) (any, error) {
 		DeviceView:      about,
 		Labels:          about.Device.Labels,
 		LabelAgeSeconds: map[string]int64{},
-		RecentJobs:      wireJobs(who, jobs[:min(len(jobs), recentJobs)]),
+		RecentJobs:      v.shownJobs(who, jobs[:min(len(jobs), recentJobs)]),
 		MoreJobs:        len(jobs) > recentJobs,
 		Through:         v.info.Through[device.Host],
 	}

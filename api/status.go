@@ -370,11 +370,17 @@ func CountDevices(table *fsm.View) (n wire.DeviceCounts) {
 			n.OutOfService++
 		case d.Lease != 0:
 			n.Busy++
-			if j := v.holderOf(v.Lease(d.Lease)); j != nil && j.Idle != nil {
+			l := v.Lease(d.Lease)
+			if j := v.holderOf(l); j != nil && j.Idle != nil {
 				n.Idle++
+			}
+			if l.Preemptible {
+				n.Preemptible++
 			}
 		case d.Drain != nil:
 			n.Drained++
+		case d.ClaimedBy != 0:
+			n.Claimed++
 		case usedOutside(d) != "":
 			n.UsedOutside++
 		default:
@@ -394,7 +400,7 @@ func (v *view) countDevices(out *wire.Status) {
 	uptime := v.UptimeMS() + max(v.now.UnixMilli()-v.NowMS(), 0)
 	var next *model.Device
 	for _, d := range v.Devices() {
-		if !outOfService(d) && d.Lease != 0 && d.Drain == nil && d.FreeByMS != 0 && (next == nil || d.FreeByMS < next.FreeByMS) {
+		if !outOfService(d) && d.Lease != 0 && d.Drain == nil && d.ClaimedBy == 0 && d.FreeByMS != 0 && (next == nil || d.FreeByMS < next.FreeByMS) {
 			next = d
 		}
 	}

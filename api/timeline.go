@@ -45,6 +45,7 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 			add(j.Devices, p)
 		}
 	}
+	v.addAttempts(from, add)
 	offset := v.now.UnixMilli() - v.UptimeMS() - max(v.now.UnixMilli()-v.NowMS(), 0)
 	for _, l := range v.Leases() {
 		j := v.holderOf(l)
@@ -55,6 +56,7 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 		if d := v.Device(l.Devices[0]); d != nil && d.FreeByMS != 0 {
 			p.End = optionalTime(max(d.FreeByMS+offset, v.now.UnixMilli()))
 		}
+		v.endAtPreemption(&p, j)
 		add(l.Devices, p)
 	}
 	v.addExpected(to, add)
@@ -81,7 +83,7 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 }
 
 func periodOf(j *model.Job, startMS int64) wire.Period {
-	p := wire.Period{Kind: wire.PeriodJob, Start: wireTime(startMS), JobID: j.ID(), Submitter: j.Submitter, Name: j.Name}
+	p := wire.Period{Kind: wire.PeriodJob, Start: wireTime(startMS), JobID: j.ID(), Submitter: j.Submitter, Name: j.Name, Preemptible: j.Preemptible}
 	if j.State.Terminal() {
 		p.State, p.Code, p.Message = j.State.String(), j.EndCode().String(), oneLine(j.EndText(), maxShownText)
 	}
@@ -100,7 +102,7 @@ func periodOf(j *model.Job, startMS int64) wire.Period {
 // addExpected adds the queued jobs that are expected to start before a time.
 func (v *view) addExpected(before time.Time, add func(devices []string, p wire.Period)) {
 	forecast, n := v.forecasts.of(v), 0
-	for j := range v.Queued() {
+	for j := range v.ClaimantsFirst(v.Queued()) {
 		if n++; n > fsm.MaxForecast {
 			return
 		}
@@ -110,6 +112,7 @@ func (v *view) addExpected(before time.Time, add func(devices []string, p wire.P
 		}
 		p := periodOf(j, max(start.AtMS, v.now.UnixMilli()))
 		p.Kind, p.End = wire.PeriodExpected, optionalTime(start.EndMS)
+		v.endAtPreemption(&p, j)
 		add(start.Devices, p)
 	}
 }
@@ -125,13 +128,15 @@ func (v *view) queue(r *http.Request, who Identity) (any, error) {
 		return v.queueByArray(who, int(limit)), nil
 	}
 	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}}
-	for j := range v.AllQueued() {
+	position := 0
+	for j := range v.ClaimantsFirst(v.AllQueued()) {
 		if len(out.Jobs) == int(limit) {
 			break
 		}
 		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waiting(j)}
 		if j.InQueue() {
-			one.QueuePosition = len(out.Jobs) + 1
+			position++
+			one.QueuePosition = position
 		}
 		out.Jobs = append(out.Jobs, one)
 	}

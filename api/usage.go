@@ -66,5 +66,6 @@ func wireUsage(u model.Usage) wire.UsageRow {
 	return wire.UsageRow{
 		Name: u.Name, DeviceSeconds: u.DeviceMS / 1000, MeasuredSeconds: u.MeasuredMS / 1000, IdleSeconds: u.IdleMS / 1000,
 		Jobs: u.Jobs(), Lost: int64(u.Lost), WaitMedianSeconds: int64(u.Wait(50) / time.Second), WaitP95Seconds: int64(u.Wait(95) / time.Second),
+		BackgroundSeconds: u.BackgroundMS / 1000, BackgroundJobs: int64(u.BackgroundJobs), Preemptions: int64(u.Preemptions),
 	}
 }

@@ -194,9 +194,9 @@ func (v *view) jobSentence(job *model.Job) string {
 				reasons = append(reasons, r.Message)
 			}
 		}
-		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; "))
+		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; ")) + v.claimText(job)
 	}
-	return text + " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host)
+	return text + " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host) + v.preemptionText(job)
 }
 
 // deviceSentence describes the present state of a device.
@@ -223,6 +223,12 @@ func (v *view) deviceSentence(device *model.Device) string {
 	}
 	if d.JobID != "" {
 		text += "; " + d.JobID + " of " + d.Holder + " holds it"
+	}
+	if d.Preemptible {
+		text += ", and is preemptible"
+	}
+	if d.ClaimedFor != "" {
+		text += "; it is kept for " + d.ClaimedFor
 	}
 	if a := v.Agent(device.Host); d.QuarantineReason != "" && a != nil && a.ManualClear && !a.Silent {
 		text += "; its host is in contact and requires a manual return"

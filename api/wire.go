@@ -121,7 +121,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	for _, a := range j.Earlier {
 		out.EarlierAttempts = append(out.EarlierAttempts, wire.Attempt{
 			Number: int(a.Number), DeviceID: strings.Join(a.Devices, ","), FinishedAt: wireTime(a.FinishedAtMS),
-			Code: a.End.String(), Message: a.EndText(), Origin: a.Origin.String(),
+			Code: a.End.String(), Message: a.EndText(), Origin: a.Origin.String(), StartedAt: optionalTime(a.StartedAtMS),
 		})
 	}
 	if j.Hold != 0 {
@@ -238,6 +238,9 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 	if r := v.Reservation(); r != nil && slices.Contains(r.Devices, d.ID) {
 		out.ReservedFor = model.JobID(r.Job)
 	}
+	if d.ClaimedBy != 0 {
+		out.ClaimedFor = model.JobID(d.ClaimedBy)
+	}
 	if d.State == model.DeviceUnhealthy {
 		out.QuarantineCategory = d.Reason.String()
 		out.QuarantineReason = cmp.Or(d.Detail, out.QuarantineCategory)
@@ -260,6 +263,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 	}
 	if job := v.holderOf(lease); job != nil {
 		out.JobID, out.Command = job.ID(), job.ExpandedCommand()
+		out.Preemptible, out.Preemption = job.Preemptible, v.preemption(job)
 	}
 	return out
 }

@@ -33,22 +33,23 @@ var (
 
 // The metrics of the cluster. Only the leader has them, so that sums are correct and no value is old.
 var (
-	metricDevices   = metrics.Gauge("rc_devices", "Devices by what a new job can expect of them.", "state")
-	metricJobs      = metrics.Gauge("rc_jobs", "Jobs that have not ended.", "state")
-	metricSurvives  = metrics.Gauge("rc_survives_rack_loss", "1 if the cluster survives the loss of any one rack now, 0 if not; absent if that is not known.")
-	metricLeases    = metrics.Gauge("rc_leases", "Live leases.")
-	metricFirstWait = metrics.Gauge("rc_queue_first_wait_seconds", "Time since the first job of the queue was submitted; 0 if the queue is empty.")
-	metricContact   = metrics.Gauge("rc_host_contact_age_seconds", "Time since the last contact with a host.", "host")
-	metricClock     = metrics.Gauge("rc_host_clock_offset_seconds", "Clock of a host minus the median of those of the controllers; only from 0.1 s.", "host")
+	metricDevices     = metrics.Gauge("rc_devices", "Devices by what a new job can expect of them.", "state")
+	metricPreemptible = metrics.Gauge("rc_devices_preemptible", "Busy devices whose job is preemptible.")
+	metricJobs        = metrics.Gauge("rc_jobs", "Jobs that have not ended.", "state")
+	metricSurvives    = metrics.Gauge("rc_survives_rack_loss", "1 if the cluster survives the loss of any one rack now, 0 if not; absent if that is not known.")
+	metricLeases      = metrics.Gauge("rc_leases", "Live leases.")
+	metricFirstWait   = metrics.Gauge("rc_queue_first_wait_seconds", "Time since the first ordinary job of the queue was submitted; 0 if there is none.")
+	metricContact     = metrics.Gauge("rc_host_contact_age_seconds", "Time since the last contact with a host.", "host")
+	metricClock       = metrics.Gauge("rc_host_clock_offset_seconds", "Clock of a host minus the median of those of the controllers; only from 0.1 s.", "host")
 )
 
 // measurements count events that leave no state. Events of jobs are counted by the leader at that time, so the
 // sum over all controllers is the number for the cluster.
 type measurements struct {
-	set           *metrics.Set
-	commit, apply metrics.Histogram
-	wait          metrics.Histogram
-	ended         metrics.Counter
+	set             *metrics.Set
+	commit, apply   metrics.Histogram
+	wait            metrics.Histogram
+	ended, returned metrics.Counter
 }
 
 func newMeasurements() *measurements {
@@ -60,10 +61,12 @@ func newMeasurements() *measurements {
 			ms, 2*ms, 5*ms, 10*ms, 20*ms, 50*ms, 100*ms, 200*ms, 500*ms, time.Second, 2*time.Second, 5*time.Second),
 		apply: set.Histogram("rc_raft_apply_seconds", "Time in which a log entry was applied to the lease table.",
 			ms/10, ms/4, ms, 4*ms, 16*ms, 64*ms, 256*ms, time.Second),
-		wait: set.Histogram("rc_queue_wait_seconds", "Time in the queue of jobs that got a device.",
+		wait: set.Histogram("rc_queue_wait_seconds", "Time in the queue of ordinary jobs that got a device.",
 			time.Second, 10*time.Second, time.Minute, 5*time.Minute, 15*time.Minute, time.Hour, 4*time.Hour, 12*time.Hour, day, 3*day, 7*day),
 		ended: set.Counter("rc_jobs_ended_total", "Jobs that have ended.", "state",
 			model.JobSucceeded.String(), model.JobFailed.String(), model.JobKilled.String(), model.JobLost.String()),
+		returned: set.Counter("rc_jobs_returned_total", "Runs of jobs that were stopped, and have returned to the queue.", "cause",
+			model.EndPreempted.String(), model.EndRequeued.String()),
 	}
 }
 
@@ -77,11 +80,15 @@ func (m *measurements) count(view *fsm.View, events []command.Event) {
 		j := view.Job(e.Job)
 		switch {
 		case j == nil:
-		case e.Kind == command.EventJobPlaced && j.Kind != model.KindCopy && j.Hold == 0 && j.Rank == 0 && j.Attempt == 0:
+		case e.Kind == command.EventJobPlaced && j.Kind != model.KindCopy && j.Hold == 0 && j.Rank == 0 && j.Attempt == 0 && !j.Preemptible:
 			// Only QueuedAtMS excludes the time at a gate, and only uptime the time without a leader.
 			m.wait.Observe(time.Duration(min(view.UptimeMS()-j.QueuedUptimeMS, view.NowMS()-j.QueuedAtMS)) * time.Millisecond)
 		case e.Kind == command.EventJobEnded && j.Kind == model.KindJob && j.State.Terminal():
 			m.ended.Count(j.State.String())
+		case e.Kind == command.EventJobEnded && j.Rank == 0 && len(j.Earlier) > 0:
+			if cause := j.Earlier[len(j.Earlier)-1].Kill.Cause; cause.Returns() {
+				m.returned.Count(cause.End().String())
+			}
 		}
 	}
 }
@@ -127,6 +134,8 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricDevices, float64(devices.Free), "free")
 	emit(metricDevices, float64(devices.Busy), "busy")
 	emit(metricDevices, float64(devices.UsedOutside), "used_outside")
+	emit(metricDevices, float64(devices.Claimed), "claimed")
+	emit(metricPreemptible, float64(devices.Preemptible))
 	emit(metricDevices, float64(devices.Drained), "drained")
 	emit(metricDevices, float64(devices.OutOfService), "out_of_service")
 	emit(metricJobs, float64(counts.Queued), "queued")
@@ -134,7 +143,9 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricLeases, float64(counts.Leases))
 	wait := time.Duration(0)
 	for first := range view.Queued() {
-		wait = c.now(view).Sub(time.UnixMilli(first.QueuedAtMS))
+		if !first.Preemptible { // those are last
+			wait = c.now(view).Sub(time.UnixMilli(first.QueuedAtMS))
+		}
 		break
 	}
 	emit(metricFirstWait, max(wait, 0).Seconds())

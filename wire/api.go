@@ -125,6 +125,8 @@ type Job struct {
 	Preemptions int `json:"preemptions,omitempty"`
 	// Claim are the devices that a queued job gets as soon as their jobs have stopped.
 	Claim []string `json:"claim,omitempty"`
+	// Preemption is set while the devices of a preemptible job are kept for another job.
+	Preemption *Preemption `json:"preemption,omitempty"`
 	// KeptBy is the hold that has got the devices after the failure of the job, "j-…". In that hold, HeldAfter is
 	// the failed job.
 	KeptBy    string `json:"kept_by,omitempty"`
@@ -139,6 +141,8 @@ type Attempt struct {
 	Code       string    `json:"code"`
 	Message    string    `json:"message"`
 	Origin     string    `json:"origin"`
+
+	StartedAt *time.Time `json:"started_at,omitempty"`
 }
 
 // Idle describes a job or hold whose GPUs are idle.
@@ -196,6 +200,11 @@ type DeviceView struct {
 	Drain   *Drain `json:"drain,omitempty"` // only while its host is drained
 	// ReservedFor is the queued job that needs several devices and for which this one is reserved.
 	ReservedFor string `json:"reserved_for,omitempty"`
+	// ClaimedFor is the queued job that gets the device when all devices of its claim have no job. The device is
+	// not free, even if its state is ready.
+	ClaimedFor  string      `json:"claimed_for,omitempty"`
+	Preemptible bool        `json:"preemptible,omitempty"` // as in its job
+	Preemption  *Preemption `json:"preemption,omitempty"`  // as in its job
 	// ReturnsByItself: the quarantine ends without an operator, when its host finds that the cause is gone.
 	ReturnsByItself bool `json:"returns_by_itself,omitempty"`
 	// UsedOutside is the process that uses the GPU without a lease. The state does not change, and the
@@ -595,6 +604,11 @@ type UsageRow struct {
 	Lost              int64 `json:"lost"`             // jobs that ended as lost
 	WaitMedianSeconds int64 `json:"wait_median_seconds"`
 	WaitP95Seconds    int64 `json:"wait_p95_seconds"` // 95 % of the jobs waited no longer; rounded up, like the median
+	// BackgroundSeconds and BackgroundJobs are the parts of DeviceSeconds and Jobs that preemptible jobs have. The
+	// waits do not include these jobs. Preemptions is how often one returned to the queue for another job.
+	BackgroundSeconds int64 `json:"background_seconds,omitempty"`
+	BackgroundJobs    int64 `json:"background_jobs,omitempty"`
+	Preemptions       int64 `json:"preemptions,omitempty"`
 	// DailySeconds is DeviceSeconds for each day in UTC, from that of From to that of To; only with daily=true.
 	DailySeconds []int64 `json:"daily_seconds,omitempty"`
 }
@@ -678,6 +692,8 @@ const (
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"
 	WaitAtOnce         = "at_once"
+	WaitClaimed        = "claimed"
+	WaitPreemptible    = "preemptible"
 	WaitClaim          = "claim"
 )
 

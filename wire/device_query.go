@@ -16,7 +16,7 @@ type DeviceQuery struct {
 	Limit  int       // 0: none
 }
 
-// DeviceUse selects devices that are ready, have no job and are not drained.
+// DeviceUse selects devices that are ready, have no job and are neither drained nor claimed.
 type DeviceUse string
 
 // The uses, as DeviceCounts counts them.
@@ -35,6 +35,6 @@ func (q *DeviceQuery) Selects(d *DeviceView) bool {
 	if q.Use == "" {
 		return q.SelectsID(d.Device.ID)
 	}
-	unleased := d.Device.State == model.DeviceReady.String() && d.JobID == "" && d.Drain == nil
+	unleased := d.Device.State == model.DeviceReady.String() && d.JobID == "" && d.Drain == nil && d.ClaimedFor == ""
 	return unleased && (d.UsedOutside != "") == (q.Use == UseOutside) && q.SelectsID(d.Device.ID)
 }

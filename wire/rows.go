@@ -42,6 +42,13 @@ type JobRow struct {
 	Gates     []string   `json:"gates,omitempty"`
 	After     []string   `json:"after,omitempty"` // After and AfterAny of a job at a gate
 
+	Preemptible bool        `json:"preemptible,omitempty"`
+	Preemption  *Preemption `json:"preemption,omitempty"`
+	Preemptions int         `json:"preemptions,omitempty"`
+	Requeue     bool        `json:"requeue,omitempty"`
+	Requeues    int         `json:"requeues,omitempty"`
+	Claim       []string    `json:"claim,omitempty"`
+
 	// Array is set if the row stands for an array. It has the place of the first member, the devices of all
 	// members and their earliest start.
 	Array *Array `json:"array,omitempty"`
@@ -100,6 +107,7 @@ func (j *Job) Row(detail RowDetail) JobRow {
 	row := JobRow{
 		ID: j.ID, Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Reason, Image: j.Image, DeviceID: j.DeviceID,
 		Hold: j.Hold, Count: j.Count, Hosts: j.Hosts, Rank: j.Rank, StartedAt: j.StartedAt, Idle: j.Idle, Gates: j.Gates,
+		Preemptible: j.Preemptible, Preemption: j.Preemption, Preemptions: j.Preemptions, Requeue: j.Requeue, Requeues: j.Requeues, Claim: j.Claim,
 	}
 	if j.State != model.JobQueued.String() {
 		row.State = j.State
@@ -125,6 +133,7 @@ func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	row := JobRow{
 		ID: a.ID, Submitter: a.Submitter, Command: a.Command, Name: a.Name, Array: a,
 		QueuePlace: first.QueuePlace, ExpectedStart: first.ExpectedStart, Gates: first.Gates, After: first.After,
+		Preemptible: first.Preemptible,
 	}
 	if a.State != ArrayQueued {
 		row.State = string(a.State)

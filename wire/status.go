@@ -100,6 +100,8 @@ type DeviceCounts struct {
 	OutOfService int `json:"out_of_service"` // in quarantine, or without contact
 	// UsedOutside would be free, but processes without a lease use them.
 	UsedOutside int `json:"used_outside,omitempty"`
+	Preemptible int `json:"preemptible,omitempty"` // busy, with a preemptible job
+	Claimed     int `json:"claimed,omitempty"`     // would be free, but are kept for a job that waits for others
 }
 
 // NextFree is the busy device that becomes free first.

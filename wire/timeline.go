@@ -32,9 +32,15 @@ type Period struct {
 	// Reason is why the device was out of the pool, or the reason of a hold.
 	Reason string `json:"reason,omitempty"`
 	// IdleSince is set while the GPUs of a running job are idle.
-	IdleSince *time.Time `json:"idle_since,omitempty"`
-	Name      string     `json:"name,omitempty"` // of the job
-	// State, Code and Message are as in Job, and only set after its end. Message is cut after 200 bytes.
+	IdleSince   *time.Time `json:"idle_since,omitempty"`
+	Name        string     `json:"name,omitempty"` // of the job
+	Preemptible bool       `json:"preemptible,omitempty"`
+	// PreemptedFor is the job for which this one is expected to be stopped by End.
+	PreemptedFor string `json:"preempted_for,omitempty"`
+	// Attempt is set, from 1, if the job returned to the queue after this period. The last five are known.
+	Attempt int `json:"attempt,omitempty"`
+	// State, Code and Message are as in Job, and only set after its end; an attempt has no State. Message is cut
+	// after 200 bytes.
 	State   string `json:"state,omitempty"`
 	Code    string `json:"code,omitempty"`
 	Message string `json:"message,omitempty"`

@@ -1,0 +1,102 @@
+package api
+
+import (
+	"time"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+// shownJob is wireJob with what only the other rows of the lease table show about a job.
+func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
+	out := wireJob(who, j)
+	out.Preemption = v.preemption(j)
+	return out
+}
+
+func (v *view) shownJobs(who Identity, rows []*model.Job) []wire.Job {
+	out := wireJobs(who, rows)
+	for i, j := range rows {
+		out[i].Preemption = v.preemption(j)
+	}
+	return out
+}
+
+// preemption returns for which job and when a job is stopped, or nil if it is no victim.
+func (v *view) preemption(j *model.Job) *wire.Preemption {
+	if !j.Preemptible || !j.State.Active() {
+		return nil
+	}
+	out, claimant := &wire.Preemption{}, v.PreemptedFor(j)
+	switch {
+	case j.KillRequested && j.KillCause != model.KillPreempted, !j.KillRequested && claimant == nil:
+		return nil
+	case !j.KillRequested:
+		out.SignalAt = v.signalTime(claimant)
+	}
+	if claimant != nil {
+		out.For = claimant.ID()
+	}
+	return out
+}
+
+// preemptionText continues the sentence about a job that has devices.
+func (v *view) preemptionText(j *model.Job) string {
+	switch p := v.preemption(j); {
+	case !j.Preemptible:
+		return ""
+	case p == nil:
+		return "; it is preemptible"
+	case p.SignalAt != nil:
+		return "; it will be preempted for " + p.For + " in " + v.timeUntil(*p.SignalAt)
+	case p.For != "":
+		return "; it is being preempted for " + p.For
+	}
+	return "; it is being preempted"
+}
+
+// endAtPreemption ends the period of a running or queued job when it is expected to leave for another one.
+func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
+	if !j.Preemptible {
+		return
+	}
+	if stop := v.forecasts.of(v).StopOf(v.Ranks(j)[0]); stop.For != 0 && stop.AtMS >= p.Start.UnixMilli() {
+		p.End, p.PreemptedFor = optionalTime(max(stop.AtMS, v.now.UnixMilli())), model.JobID(stop.For)
+	}
+}
+
+// addAttempts adds the runs since a time after which their jobs returned to the queue.
+func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Period)) {
+	for j := range v.ReturnedSince(from.UnixMilli()) {
+		for _, a := range j.Earlier {
+			if a.StartedAtMS == 0 || a.FinishedAtMS < from.UnixMilli() {
+				continue
+			}
+			p := periodOf(j, a.StartedAtMS)
+			p.End, p.Attempt, p.IdleSince = optionalTime(a.FinishedAtMS), int(a.Number), nil
+			p.State, p.Code, p.Message = "", a.End.String(), oneLine(a.EndText(), maxShownText)
+			add(a.Devices, p)
+		}
+	}
+}
+
+// claimText continues the sentence about a queued job that preempts others.
+func (v *view) claimText(j *model.Job) (text string) {
+	if j.Preempts == nil {
+		return ""
+	}
+	if v.PreemptionAtMS(j) != 0 {
+		text = "; the signal to stop is sent in " + v.timeUntil(*v.signalTime(j))
+	}
+	if start := v.expectedStart(j); start.Latest != nil {
+		text += "; it starts within " + v.timeUntil(*start.Latest)
+	}
+	return text
+}
+
+// signalTime returns when the victims of a job are signalled.
+func (v *view) signalTime(claimant *model.Job) *time.Time {
+	return latestTime(max(v.NowMS()+v.PreemptionAtMS(claimant)-v.UptimeMS(), v.now.UnixMilli()))
+}
+
+func (v *view) timeUntil(t time.Time) string { return model.Seconds(max(-v.seconds(t), 1)) }
