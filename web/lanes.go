@@ -283,6 +283,8 @@ func (d *drawing) parts(b bar) []part {
 		return []part{{"bar " + string(b.Kind), b.from, b.to}}
 	case b.Kind == wire.PeriodHold:
 		class = "bar hold"
+	case b.Preemptible:
+		class = "bar background"
 	case b.Submitter == d.me && d.me != "":
 		class = "bar mine"
 	}
@@ -343,6 +345,9 @@ func (d *drawing) bar(b bar, y, height int) {
 	parts := d.parts(b)
 	for _, p := range parts {
 		d.rect(p.class, p.from, p.to, y, height)
+	}
+	if b.Code == model.EndPreempted.String() {
+		fmt.Fprintf(d, `<line class="preempted" x1="%.2f%%" x2="%.2[1]f%%" y1="%d" y2="%d"/>`, b.to, y+1, y+height-1)
 	}
 	if b.Kind != wire.PeriodOut && height >= laneHeight {
 		d.labels(b.Period, parts, y, height)
@@ -430,11 +435,18 @@ func describe(p *wire.Period, now time.Time) string {
 	if what := purposeOf(p); what != "" {
 		text += " (" + what + ")"
 	}
+	if p.Preemptible && p.Code != model.EndPreempted.String() {
+		text += ", preemptible"
+	}
 	switch {
 	case p.Kind == wire.PeriodExpected:
 		return text + ", expected to start by " + p.Start.Format(clock)
 	case p.End == nil:
 		return text + ", for " + duration(now.Sub(p.Start)) + ", no time limit"
+	case p.PreemptedFor != "":
+		return text + ", for " + duration(now.Sub(p.Start)) + ", leaves for " + p.PreemptedFor + " by " + p.End.Format(clock)
+	case p.Attempt != 0:
+		text += fmt.Sprintf(", attempt %d: %s", p.Attempt, textfmt.Chars(p.Message, maxReason))
 	case p.End.After(now):
 		return text + ", for " + duration(now.Sub(p.Start)) + ", ends by " + p.End.Format(clock)
 	case p.State != "":

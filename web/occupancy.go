@@ -26,6 +26,7 @@ type deviceState string
 const (
 	deviceFree       deviceState = "free"
 	deviceBusy       deviceState = "busy"
+	deviceClaimed    deviceState = "claimed"
 	deviceHeld       deviceState = "held"
 	deviceOut        deviceState = "out of the pool"
 	deviceUndeclared deviceState = "not declared by its host"
@@ -48,6 +49,8 @@ func stateOfDevice(d *wire.DeviceView) deviceState {
 		return deviceBusy
 	case d.Drain != nil:
 		return deviceDrained
+	case d.ClaimedFor != "":
+		return deviceClaimed
 	case d.UsedOutside != "":
 		return deviceOutside
 	}
@@ -76,10 +79,11 @@ type occupancy struct {
 	Process     string // that uses the device outside rc
 	JobID       string
 	ReservedFor string
+	ClaimedFor  string
 }
 
 func occupancyOf(d *wire.DeviceView) occupancy {
-	o := occupancy{State: stateOfDevice(d), JobID: d.JobID, ReservedFor: d.ReservedFor}
+	o := occupancy{State: stateOfDevice(d), JobID: d.JobID, ReservedFor: d.ReservedFor, ClaimedFor: d.ClaimedFor}
 	switch {
 	case o.State == deviceOut && d.ReturnsByItself:
 		o.Cause = d.QuarantineReason + " (returns by itself)"
@@ -187,6 +191,7 @@ func (a activity) groupsOf(devices []wire.DeviceView, now time.Time) (groups []d
 					p.Start = now.Add(-time.Duration(d.ElapsedSeconds) * time.Second)
 				}
 				g.Job = &wire.Job{ID: d.JobID, Kind: d.Kind, Submitter: d.Holder, Reason: d.Reason, Command: d.Command, Name: p.Name, Array: p.Array, StartedAt: &p.Start}
+				g.Job.Preemptible, g.Job.Preemption = d.Preemptible, d.Preemption
 			}
 			groups = append(groups, g)
 		}

@@ -17,6 +17,8 @@ func resultWord(kind, state, code string) string {
 		return "released"
 	case model.EndCancelled.String(), model.EndQueueTimeout.String(), model.EndNoDevice.String(), model.EndDependency.String():
 		return "cancelled"
+	case model.EndPreempted.String(), model.EndRequeued.String():
+		return code
 	case model.EndTimedOut.String():
 		if kind == model.KindHold.String() {
 			return "expired"

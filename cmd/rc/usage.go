@@ -33,6 +33,10 @@ func (v *usageCmd) Run(a *app, c *client.Client) error {
 		}
 		report.Total.Name = "TOTAL"
 		items = append(items, report.Total)
+		if err := admin.UsageListing(v.By).Print(a.stdout, v.Output, items, report); err != nil {
+			return err
+		}
+		return admin.PrintBackground(a.stdout, v.By, items, v.Output == table.FormatWide)
 	}
 	return admin.UsageListing(v.By).Print(a.stdout, v.Output, items, report)
 }

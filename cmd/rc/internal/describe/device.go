@@ -20,7 +20,10 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		name := human.WithNote(JobName(&wire.Job{ID: d.JobID, Kind: d.Kind}), human.Clean(d.Reason))
 		holder = fmt.Sprintf("held by %s with %s for %s", human.Clean(d.Holder), name, human.Duration(time.Duration(d.ElapsedSeconds)*time.Second))
 	}
-	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), d.Device.State, holder, human.SecondsAgo(d.HeartbeatAgeSeconds))
+	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), deviceState(d.DeviceView), holder, human.SecondsAgo(d.HeartbeatAgeSeconds))
+	if text := claimText(&d.DeviceView, now); text != "" {
+		_, _ = fmt.Fprintln(w, text)
+	}
 	if d.Drain != nil {
 		_, _ = fmt.Fprintf(w, "%s\nno new jobs start on its host; resume with: rc undrain %s\n", human.Clean(DrainNote(d.Drain, human.Whole)), d.Device.Host)
 	}

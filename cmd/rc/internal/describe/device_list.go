@@ -7,6 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -16,19 +17,23 @@ const silentAfterSeconds = 30
 // DeviceListing is the table of rc devices.
 var DeviceListing = table.Listing[wire.DeviceView]{
 	Name:  func(d wire.DeviceView) string { return d.Device.ID },
-	State: func(d wire.DeviceView) string { return d.Device.State },
+	State: deviceState,
 	Short: func(d wire.DeviceView) (map[string]string, string) {
 		d.QuarantineReason = cause(d.QuarantineReason)
+		state := deviceState(d)
+		if d.Preemptible && d.ClaimedFor == "" && state == model.DeviceBusy.String() {
+			state, d.Preemptible = preemptible, false // see shortState
+		}
 		notes := []string{StateNote(d, human.Whole)}
 		if d.Reason != "" {
 			notes = append(notes, "hold: "+d.Reason)
 		}
-		return map[string]string{"STATE": d.Device.State, "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
+		return map[string]string{"STATE": state, "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
 	},
 	Columns: []table.Column[wire.DeviceView]{
 		{Heading: "DEVICE", In: table.AllTables, Cell: func(d wire.DeviceView) string { return d.Device.ID }},
-		{Heading: "STATE", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Device.State, StateNote(d, human.Brief)) }},
-		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Device.State, StateNote(d, human.Whole)) }},
+		{Heading: "STATE", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Brief)) }},
+		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Whole)) }},
 		{Heading: "HOLDER", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, human.Brief(d.Reason)) }},
 		{Heading: "HOLDER", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, d.Reason) }},
 		{Heading: "ELAPSED", In: table.AllTables, Cell: func(d wire.DeviceView) string { return elapsed(d) }},
@@ -37,6 +42,14 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		{Heading: "LABELS", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return labels(d.Device.Labels) }},
 		{Heading: "COMMAND", In: table.AllTables, Cell: func(d wire.DeviceView) string { return human.WholeCommand(d.Command) }},
 	},
+}
+
+// deviceState returns the state of a device for people, to whom "ready" means free.
+func deviceState(d wire.DeviceView) string {
+	if d.ClaimedFor != "" && d.Device.State == model.DeviceReady.String() {
+		return "claimed"
+	}
+	return d.Device.State
 }
 
 // elapsed returns how long a device has been held, "" if it is free.
@@ -83,6 +96,9 @@ func StateNote(d wire.DeviceView, show func(string) string) string {
 	}
 	if d.NotDeclared {
 		notes = append(notes, "no longer declared by its host")
+	}
+	if note := claimNote(&d); note != "" {
+		notes = append(notes, note)
 	}
 	if d.ReservedFor != "" {
 		notes = append(notes, "reserved for "+d.ReservedFor)

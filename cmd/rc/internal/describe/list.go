@@ -25,6 +25,9 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			case isArrayRow(&j):
 				cells["STATE"] = shortArrayState(&j)
 				return cells, ""
+			case len(jobNotes(&j, now)) > 0:
+				cells["STATE"], text = shortState(StateWord(&j), jobNotes(&j, now))
+				return cells, joinNotes(endBelow(&j), text)
 			case utf8.RuneCountInString(text) <= maxState:
 				return cells, holdBelow(&j, "")
 			case j.Code == model.EndExited.String() && j.KillReason == "":
@@ -41,8 +44,8 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			{Heading: "NAME", In: table.AllTables, Optional: true, Cell: func(j wire.Job) string { return j.Name }},
 			{Heading: "DEVICE", In: table.NarrowOnly, Cell: func(j wire.Job) string { return ShortDevices(&j) }},
 			{Heading: "DEVICE", In: table.WideOnly, Cell: func(j wire.Job) string { return Ranges(j.DeviceID) }},
-			{Heading: "STATE", In: table.NarrowOnly, Cell: func(j wire.Job) string { return briefState(&j) }},
-			{Heading: "STATE", In: table.WideOnly, Cell: func(j wire.Job) string { return stateText(&j) }},
+			{Heading: "STATE", In: table.NarrowOnly, Cell: func(j wire.Job) string { return withNotes(briefState(&j), jobNotes(&j, now)) }},
+			{Heading: "STATE", In: table.WideOnly, Cell: func(j wire.Job) string { return withNotes(stateText(&j), jobNotes(&j, now)) }},
 			{Heading: "SUBMITTER", In: table.AllTables, Cell: func(j wire.Job) string { return j.Submitter }},
 			{Heading: "STARTED", In: table.NarrowOnly, Spare: true, Cell: func(j wire.Job) string { return human.Ago(j.StartedAt, now) }},
 			{Heading: "SUBMITTED", In: table.WideOnly, Cell: func(j wire.Job) string { return human.FullTime(&j.SubmittedAt) }},
@@ -57,6 +60,23 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			{Heading: "COMMAND", In: table.AllTables, Cell: func(j wire.Job) string { return commandText(&j) }},
 		},
 	}
+}
+
+// jobNotes is returnNotes for a job. After its end, only how often it has returned matters.
+func jobNotes(j *wire.Job, now time.Time) []string {
+	row := j.Row(wire.RowsBrief)
+	if client.Terminal(j) {
+		row.Preemptible, row.Requeue = false, false
+	}
+	return returnNotes(&row, now)
+}
+
+// endBelow returns how a job has ended, if its state does not show that.
+func endBelow(j *wire.Job) string {
+	if text := stateText(j); client.Terminal(j) && text != StateWord(j) {
+		return text
+	}
+	return ""
 }
 
 // commandText returns the command of a job, the image whose command it runs, or the reason of a hold.

@@ -63,6 +63,7 @@ func ShownRows(rows []wire.JobRow, format string) []*wire.JobRow {
 		shown = append(shown, r)
 	}
 	slices.Reverse(shown)
+	claimantsFirst(shown)
 	return shown
 }
 
@@ -83,6 +84,10 @@ func rowStart(r *wire.JobRow, now time.Time) string {
 
 // RowState returns the cell STATE of rc ps.
 func RowState(r *wire.JobRow, now time.Time) string {
+	return withNotes(plainState(r, now), returnNotes(r, now))
+}
+
+func plainState(r *wire.JobRow, now time.Time) string {
 	switch {
 	case r.Array != nil:
 		return ArrayRow(r.Array, nil).Message
@@ -127,9 +132,11 @@ func PsListing(now time.Time) table.Listing[*wire.JobRow] {
 			cells := map[string]string{"START": start, "SUBMITTER": shortSubmitter(job)}
 			if r.Array != nil {
 				cells["STATE"] = shortArrayState(new(ArrayRow(r.Array, nil)))
-				return cells, ""
+				return cells, joinNotes(returnNotes(r, now)...)
 			}
-			return cells, holdBelow(job, after)
+			state, below := shortState(plainState(r, now), returnNotes(r, now))
+			cells["STATE"] = state
+			return cells, holdBelow(job, joinNotes(below, after))
 		},
 		Columns: []table.Column[row]{
 			{Heading: "JOB", In: table.AllTables, Cell: func(r row) string { return r.ID }},

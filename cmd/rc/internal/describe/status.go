@@ -30,10 +30,13 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 	if d.Idle > 0 {
 		inUse += fmt.Sprintf(" (%d idle)", d.Idle)
 	}
+	if d.Preemptible > 0 {
+		inUse = withNotes(inUse, []string{fmt.Sprintf("%d preemptible", d.Preemptible)})
+	}
 	for _, other := range []struct {
 		n    int
 		text string
-	}{{d.Busy, inUse}, {d.UsedOutside, "used outside rc"}, {d.Drained, "drained"}, {d.OutOfService, "out of service"}} {
+	}{{d.Busy, inUse}, {d.Claimed, "claimed"}, {d.UsedOutside, "used outside rc"}, {d.Drained, "drained"}, {d.OutOfService, "out of service"}} {
 		if other.n > 0 {
 			text += fmt.Sprintf(", %d %s", other.n, other.text)
 		}
