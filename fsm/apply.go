@@ -168,6 +168,7 @@ func (t *txn) schedule() {
 	t.endLate()
 	t.settleArrays()
 	t.settleAfter()
+	t.settleKept()
 	t.noteHosts()
 	t.placeQueued()
 	for _, number := range t.noWait {

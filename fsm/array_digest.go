@@ -65,5 +65,5 @@ func onlyQueued(j *model.Job) bool {
 		j.Output == 0 && j.OutputLength == 0 && len(j.OutputDigest) == 0 && !j.OutputKnown && j.OutputStart == 0 &&
 		j.Rank == 0 && j.MasterAddress == "" && j.MasterPort == 0 && j.Attempt == 0 && len(j.Earlier) == 0 && !j.Retrying &&
 		j.FilesHost == "" && !j.FilesReady && j.Directory == "" && j.Idle == nil && j.KeptUptimeMS == 0 && j.EndingNoticeS == 0 &&
-		j.Requeues == 0 && j.Preemptions == 0 && len(j.Claim) == 0 && j.Preempts == nil && j.KeptBy == 0 && j.HeldAfter == 0 && j.EndByMS == 0 && len(j.CredentialHash) == 0 && j.StartedBy == 0
+		j.Requeues == 0 && j.Preemptions == 0 && len(j.Claim) == 0 && j.Preempts == nil && j.KeptBy == 0 && j.NotKept == "" && j.Takeover == nil && j.HeldAfter == 0 && j.EndByMS == 0 && len(j.CredentialHash) == 0 && j.StartedBy == 0
 }

@@ -167,6 +167,7 @@ func (c *checker) job(j *model.Job) {
 		c.found("job %d has a wrong queue key", j.Number)
 	}
 	c.after(j)
+	c.kept(j)
 	c.claim(j)
 	if c.inside(j); live && len(l.Jobs) > 1 {
 		c.sharing(l)

@@ -70,6 +70,9 @@ func (t *txn) followClaim(old, now *model.Job) {
 
 // claimEndMS returns the uptime at which a job has left the devices of its claim at the latest, or 0.
 func (v *View) claimEndMS(j *model.Job) int64 {
+	if j.HasKeptClaim() {
+		return keptUntilMS(j)
+	}
 	placed := *j
 	if setCeiling(v, &placed, j.Claim); len(j.Claim) == 0 || placed.MaxRuntimeS == 0 {
 		return 0
@@ -78,11 +81,7 @@ func (v *View) claimEndMS(j *model.Job) int64 {
 	for _, victim := range v.Victims(j) {
 		graceMS = max(graceMS, victim.StopGrace().Milliseconds())
 	}
-	endMS := max(v.UptimeMS(), v.PreemptionAtMS(j)) + graceMS + scheduler.EndAllowanceMS + occupationMS(&placed)
-	if j.EndByMS != 0 {
-		return min(endMS, j.EndByMS+scheduler.EndAllowanceMS)
-	}
-	return endMS
+	return max(v.UptimeMS(), v.PreemptionAtMS(j)) + graceMS + scheduler.EndAllowanceMS + occupationMS(&placed)
 }
 
 // staysClaimed reports whether a job can still get a device that it has claimed.
@@ -103,7 +102,9 @@ func (t *txn) dropClaims() {
 	}
 	t.sched = newScheduler(t.View)
 	for _, j := range slices.Collect(t.claimants) {
-		t.dropClaim(j)
+		if t.dropTakeover(j); j.HeldAfter != 0 { // it must not wait in the queue
+			t.deleteJob(j.Number)
+		}
 	}
 }
 

@@ -85,6 +85,9 @@ func (t *txn) placeCopy(row model.Job) {
 	}
 	if of := t.jobs.get(row.Of); of != nil {
 		row.Pinned, row.Cwd, row.ClientCwd, row.Files = of.Device(), of.Cwd, of.ClientCwd, of.HasDirectory()
+		if of.HeldAfter != 0 { // the directory is that of the failed job
+			row.Of = of.HeldAfter
+		}
 		if startsInImage(of) {
 			row.Cwd = ""
 		}

@@ -16,6 +16,9 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 	if b.FromJob != nil {
 		return t.commandEnqueue(b)
 	}
+	if a := checkKeepInArray(b); a.Code != command.OK {
+		return a
+	}
 	if b.HasTemplate() {
 		return t.arrayEnqueue(b, identity)
 	}
@@ -52,7 +55,8 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 	if a := t.checkCopies(rows); a.Code != command.OK {
 		return a
 	}
-	if a := t.checkQueue(rows); a.Code != command.OK {
+	hold, kept := t.keptDevices(b, &rows[0])
+	if a := t.checkQueue(rows); a.Code != command.OK && hold == nil {
 		return a
 	}
 	var a outcome
@@ -71,6 +75,9 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 			continue
 		case row.Kind == model.KindCopy:
 			t.placeCopy(row)
+			continue
+		case hold != nil:
+			t.takeOver(row, hold, kept)
 			continue
 		}
 		t.putJob(row)
@@ -101,6 +108,9 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 	}
 	if n := model.EnvBytes(s.Env); n > t.settings.MaxEnvBytes {
 		return reject(command.EnvTooLarge, "the environment has %d bytes and the limit is %d; pass large values in a file", n, t.settings.MaxEnvBytes)
+	}
+	if a := t.checkKeep(s); a.Code != command.OK {
+		return a
 	}
 	if a := t.acceptAfter(s); a.Code != command.OK {
 		return a

@@ -18,6 +18,9 @@ func (t *txn) leaseRelease(b *command.LeaseRelease) outcome {
 	if j == nil {
 		return a
 	}
+	if hold := t.KeptHold(j); hold != nil {
+		j = hold
+	}
 	if j.State.Terminal() {
 		return t.releaseRest(j, b)
 	}
@@ -168,7 +171,7 @@ func (t *txn) leaseExtend(b *command.LeaseExtend) outcome {
 		row := *each
 		row.MaxRuntimeS, row.RuntimeRequested = b.MaxRuntimeS, true
 		t.putJob(row)
-		if l := t.leases.get(row.Lease); l != nil && row.Hold == 0 {
+		if l := t.leases.get(row.Lease); l != nil && row.Hold == 0 && row.HeldAfter == 0 {
 			t.delayEnd(l, byMS)
 		}
 		t.emit(command.Event{Kind: command.EventJobExtended, Job: row.Number, Lease: row.Lease, Host: row.Host})
@@ -183,6 +186,9 @@ func (t *txn) leaseExtend(b *command.LeaseExtend) outcome {
 // the reservation.
 func (t *txn) checkExtension(j *model.Job, b *command.LeaseExtend) outcome {
 	if a := t.tolerated(j, b.MaxRuntimeS); a.Code != command.OK {
+		return a
+	}
+	if a := t.checkKeptExtension(j, b.MaxRuntimeS); a.Code != command.OK || j.HeldAfter != 0 { // see freeBy
 		return a
 	}
 	r := t.reservation

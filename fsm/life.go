@@ -75,7 +75,7 @@ func (t *txn) begin(l *model.Lease) {
 	row := *l
 	row.Begun = true
 	t.leases.put(row)
-	t.delayEnd(&row, t.UptimeMS()-l.AcquiredUptimeMS-scheduler.StartAllowanceMS)
+	t.delayEnd(&row, t.UptimeMS()-l.AcquiredUptimeMS-scheduler.StartAllowanceMS-t.spareMS(l))
 }
 
 // maxOutputDigest leaves room for a longer digest than SHA-256.
@@ -124,6 +124,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		t.begin(l) // the host has reported the job, and the lease continues
 		l = t.mustLease(row.Lease)
 	}
+	endByMS := t.endBy(&row)
 	t.leaveLease(l, row.Number, func(t *txn, d *model.Device) {
 		updateState(t, d)
 		t.addFaults(d, faultsOf(d, b, &row)...)
@@ -132,6 +133,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 			t.updateSuspect(d, &row, ranMS)
 		}
 	})
+	t.keep(&row, b, endByMS)
 	return outcome{jobs: []uint64{j.Number}}
 }
 
@@ -156,6 +158,9 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 		quick = j.Origin != model.OriginJob
 	}
 	if !quick || j.State != model.JobFailed || j.Kind != model.KindJob || j.Hold != 0 || j.KillRequested {
+		return
+	}
+	if j.Takeover != nil { // its owner corrects a program whose first failure has counted
 		return
 	}
 	if d.Suspect != "" {

@@ -31,13 +31,14 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 	t.leases.put(lease)
 	t.use(&lease, 1)
 	setCeiling(t.View, &job, devices)
+	t.cutLimit(&job)
 	for _, id := range devices {
 		d := *t.mustDevice(id)
 		assert(d.Free() && d.Lease == 0 && d.Host == lease.Host, "only free devices of one host can be placed on")
 		d.State, d.Lease, d.HighestLease = model.DeviceBusy, lease.Number, lease.Number
 		d.Victim = newVictim(&job, t.UptimeMS())
-		if job.MaxRuntimeS != 0 {
-			d.FreeByMS = t.UptimeMS() + occupationMS(&job)
+		if byMS := t.freeBy(&job); byMS != 0 {
+			d.FreeByMS = byMS
 		}
 		t.putDevice(d)
 	}
@@ -90,8 +91,14 @@ func (t *txn) assign(job model.Job, l *model.Lease) {
 // number is not used again. A no-wait job ends unless this entry places it again.
 func (t *txn) requeue(j *model.Job) {
 	l := t.mustLease(j.Lease)
+	if j.HeldAfter != 0 { // it is only for these devices, at this time
+		t.endJob(j, ending{end: model.EndKilled, reason: "no contact with its host", origin: model.OriginHost})
+		t.leaveLease(l, j.Number, updateState)
+		return
+	}
 	row := *j
-	row.State = model.JobQueued
+	row.State, row.JobSpec, row.Takeover, row.EndByMS = model.JobQueued, j.UncutSpec(), nil, 0
+	row.NoWait = j.NoWait || j.Takeover != nil && j.Takeover.NoWait
 	row.Devices, row.Host, row.Lease, row.PlacedTerm = nil, "", 0, 0
 	if t.meta.Feature >= levelRetry { // its host may have been drained
 		row.KillRequested, row.KillBy, row.KillCause = false, "", 0

@@ -84,7 +84,7 @@ func (t *txn) retryAll() {
 		}
 		// What describes the attempt is reset. The deadline was for the first start.
 		row = model.Job{
-			Number: row.Number, JobSpec: row.JobSpec, State: model.JobQueued, Identity: row.Identity,
+			Number: row.Number, JobSpec: row.UncutSpec(), State: model.JobQueued, Identity: row.Identity,
 			SubmittedAtMS: row.SubmittedAtMS, QueuedAtMS: row.QueuedAtMS, QueuedUptimeMS: row.QueuedUptimeMS,
 			RuntimeRequested: row.RuntimeRequested, Array: row.Array, Template: row.Template, Combination: row.Combination, Rank: row.Rank,
 			Attempt: row.Attempt + 1, Earlier: earlier, OutputStart: row.OutputStart, FilesHost: row.FilesHost, FilesReady: row.FilesReady,

@@ -136,6 +136,12 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		var ms int64
 		ms, err = parseMS(value)
 		spec.MaxRuntimeS = ms / 1000
+	case "keep":
+		var ms int64
+		ms, err = parseMS(value)
+		spec.KeepS = ms / 1000
+	case "repeats":
+		s.body.Repeats, _ = model.ParseJobID(value)
 	case "session":
 		var ms int64
 		ms, err = parseMS(value)

@@ -341,6 +341,7 @@ func jobWords(j *model.Job) string {
 	if j.Hold != 0 {
 		words = append(words, "inside "+model.JobID(j.Hold))
 	}
+	words = append(words, keptWords(j)...)
 	if j.SessionS != 0 && !j.State.Terminal() {
 		words = append(words, "session "+span(j.SessionS*1000))
 	}

@@ -15,3 +15,26 @@ func (s *JobSpec) checkKeep() error {
 	}
 	return nil
 }
+
+// Takeover belongs to a job that gets the devices of the hold of a failed job without queueing. The job loses
+// it when it loses its claim, or returns to the queue.
+type Takeover struct {
+	Hold uint64 `cbor:"1,keyasint"`
+	// NoWait: the job ends if it loses its claim.
+	NoWait bool `cbor:"2,keyasint,omitempty"`
+	// Cut: the time limit was reduced to end at Job.EndByMS. It was UncutS seconds; 0: none.
+	Cut    bool  `cbor:"3,keyasint,omitempty"`
+	UncutS int64 `cbor:"4,keyasint,omitempty"`
+}
+
+// HasKeptClaim reports whether the job waits for the devices of a failed job, as its hold or to take them over.
+func (j *Job) HasKeptClaim() bool { return len(j.Claim) > 0 && (j.HeldAfter != 0 || j.Takeover != nil) }
+
+// UncutSpec returns the specification of the job with the time limit that it had before a takeover.
+func (j *Job) UncutSpec() JobSpec {
+	s := j.JobSpec
+	if j.Takeover != nil && j.Takeover.Cut {
+		s.MaxRuntimeS = j.Takeover.UncutS
+	}
+	return s
+}

@@ -116,6 +116,9 @@ type Job struct {
 	// EndByMS is the uptime at which the time limit of the failed job, whose devices this hold or job has got,
 	// would have ended; 0: there is no such limit.
 	EndByMS int64 `cbor:"189,keyasint,omitempty"`
+	// NotKept says why the devices of a failed job with KeepS have not become a hold.
+	NotKept  string    `cbor:"220,keyasint,omitempty"`
+	Takeover *Takeover `cbor:"221,keyasint,omitempty"`
 	// CredentialHash is the SHA-256 of the secret with which the running attempt calls the API, or empty.
 	CredentialHash []byte `cbor:"190,keyasint,omitempty"`
 	// StartedBy is the job that has started this command with its JobToken, by its FirstRank; 0: a user has.

@@ -57,6 +57,9 @@ type JobEnqueue struct {
 	// AtOnce and MaxFails are as in model.Array.
 	AtOnce   uint32 `cbor:"4,keyasint,omitempty"`
 	MaxFails uint32 `cbor:"5,keyasint,omitempty"`
+	// Repeats is the failed job that the only job repeats. If a hold keeps its devices and they fit, the job
+	// takes them over.
+	Repeats uint64 `cbor:"220,keyasint,omitempty"`
 	// FromJob is the attempt that has sent the request with its token; nil: a user has.
 	FromJob *model.JobRef `cbor:"225,keyasint,omitempty"`
 }

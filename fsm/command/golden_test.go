@@ -65,7 +65,7 @@ const lastLevel = levelHardware
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
-	"JobSpec.Requeue": 3, "JobSpec.Preemptible": 3, "JobSpec.KeepS": 3, "Outcome.Warned": 3,
+	"JobSpec.Requeue": 3, "JobSpec.Preemptible": 3, "JobSpec.KeepS": 3, "JobEnqueue.Repeats": 3, "Outcome.Warned": 3,
 	"JobSpec.Entrypoint": 3, "JobSpec.NoEntrypoint": 3, "JobSpec.Pull": 3, "JobStart.UsedImage": 3, "Outcome.UsedImage": 3, "UsedImage.Dir": 3,
 	"JobSpec.After": 3, "Dependency.Job": 3, "Dependency.Array": 3, "Dependency.Any": 3,
 	"JobEnqueue.Each": 3, "JobEnqueue.Only": 3, "JobEnqueue.AtOnce": 3, "JobEnqueue.MaxFails": 3, "JobKill.Array": 3,

@@ -54,7 +54,7 @@ func Level(body any) uint32 {
 			return LevelArrays
 		}
 	case *JobEnqueue:
-		if b.FromJob != nil || slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasEndOptions() }) {
+		if b.FromJob != nil || b.Repeats != 0 || slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasEndOptions() }) {
 			return LevelRequeue
 		}
 		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasImageOptions() }) {

@@ -1,0 +1,330 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// The devices of a failed job with KeepS go to a hold of its owner, and from there to the job that repeats it.
+// Each has a lease of its own, and gets the devices by a claim, because the earlier lease can outlast the entry.
+//
+// The hold has the Device.FreeByMS of the failed job, although it ends sooner: the next job may use all of
+// that time, and a reservation that relied on the end of the hold would be delayed.
+
+// minKeepS is the time that must be left of the limit of a failed job. In less, no person can use a hold.
+const minKeepS = 10
+
+// checkKeep rejects a time above the setting.
+func (t *txn) checkKeep(s *model.JobSpec) outcome {
+	switch mostS := t.settings.MaxKeep() / secondMS; {
+	case s.KeepS <= mostS:
+		return outcome{}
+	case mostS == 0:
+		return reject(command.BadRequest, "this cluster keeps no devices after a failure (max_keep_ms is 0); omit keep")
+	default:
+		return reject(command.BadRequest, "devices are kept for at most %s (max_keep_ms); request that or less", model.Seconds(mostS))
+	}
+}
+
+// checkKeepInArray rejects an array of which a job has KeepS.
+func checkKeepInArray(b *command.JobEnqueue) outcome {
+	if (b.HasTemplate() || len(b.Jobs) > 1) && slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.KeepS != 0 }) {
+		return reject(command.BadRequest, "the jobs of an array cannot keep their devices; omit keep, or submit a single job")
+	}
+	return outcome{}
+}
+
+// programFailed reports whether a job has ended by an error that its owner can correct.
+func programFailed(j *model.Job, b *command.JobFinish) bool {
+	return j.State == model.JobFailed && j.Origin == model.OriginJob && !j.KillRequested && !b.Warned
+}
+
+// endBy returns Job.EndByMS for the successors of a job with KeepS that still has its lease.
+func (t *txn) endBy(j *model.Job) int64 {
+	if j.KeepS == 0 {
+		return 0
+	}
+	freeByMS := t.mustDevice(j.Devices[0]).FreeByMS
+	if freeByMS == 0 {
+		return 0
+	}
+	endMS := freeByMS - scheduler.OccupationMS(0)
+	if j.StartedAtMS != 0 { // it has also run while the cluster had no leader, and uptime stood still
+		endMS = min(endMS, t.uptimeAt(j.StartedAtMS+j.MaxRuntimeS*secondMS))
+	}
+	if j.EndByMS != 0 {
+		endMS = min(endMS, j.EndByMS)
+	}
+	return max(endMS, 1)
+}
+
+// keptUntilMS returns the Device.FreeByMS of the failed job whose devices a hold or job gets.
+func keptUntilMS(j *model.Job) int64 {
+	if j.EndByMS == 0 {
+		return 0
+	}
+	return j.EndByMS + scheduler.OccupationMS(0)
+}
+
+// longestLimitS returns the longest time limit of a hold or job with EndByMS that is placed at an uptime. It
+// can be negative.
+func longestLimitS(j *model.Job, placedMS int64) int64 {
+	return (keptUntilMS(j) - placedMS - occupationMS(&model.Job{JobSpec: model.JobSpec{Kind: j.Kind}})) / secondMS
+}
+
+// keep creates the hold of a job that has just left its lease, if its program has failed. endByMS is the
+// result of endBy.
+func (t *txn) keep(j *model.Job, b *command.JobFinish, endByMS int64) {
+	if j.KeepS == 0 || !programFailed(j, b) || t.retried(j) {
+		return
+	}
+	failed := *t.mustJob(j.Number)
+	hold := t.holdAfter(&failed, endByMS)
+	if failed.NotKept = t.whyNotKept(&hold); failed.NotKept != "" {
+		t.putJob(failed)
+		return
+	}
+	t.meta.LastJob++
+	hold.Number, failed.KeptBy = t.meta.LastJob, t.meta.LastJob
+	t.putJob(failed)
+	t.emit(command.Event{Kind: command.EventJobQueued, Job: hold.Number})
+	t.claim(t.putJob(hold), failed.Devices)
+	if !t.meta.Webhooks {
+		return
+	}
+	if t.admitsWebhook(&failed, MaxNotices, model.WebhookKind.Notice) {
+		t.addWebhook(model.Webhook{Kind: model.WebhookJobKept, Device: failed.Device(), Job: j.Number,
+			Reason: "hold " + hold.ID() + " keeps its devices for " + model.Seconds(hold.MaxRuntimeS)})
+	} else {
+		t.dropWebhook()
+	}
+}
+
+// holdAfter returns the row of the hold for a failed job, without a number. The jobs inside start as those
+// inside the failed job would.
+func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
+	hold := t.newJob(&model.JobSpec{
+		Kind: model.KindHold, Pinned: strings.Join(j.Devices, ","), Submitter: j.Submitter, Name: j.Name, Note: "kept after " + j.ID(),
+		MaxRuntimeS: min(j.KeepS, t.settings.MaxKeep()/secondMS), NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs,
+		Env: j.Env, Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv, Files: j.Directory != "",
+		Image: j.Image, Mounts: j.Mounts, NoEntrypoint: j.Image != "",
+	}, j.Identity)
+	hold.HeldAfter, hold.EndByMS, hold.Directory, hold.UsedImage = j.Number, endByMS, j.Directory, j.UsedImage
+	if j.End == model.EndStartFailed && !j.ProgramMissing || j.HasDirectory() && !hold.Files {
+		hold.Cwd = "" // it may not exist, and then nothing could start in the hold
+	}
+	if endByMS != 0 {
+		hold.MaxRuntimeS = min(hold.MaxRuntimeS, longestLimitS(&hold, t.UptimeMS()))
+	}
+	return hold
+}
+
+// whyNotKept returns why a hold cannot be created, or "".
+func (t *txn) whyNotKept(hold *model.Job) string {
+	switch {
+	case t.settings.MaxKeep() < secondMS:
+		return "max_keep_ms is 0"
+	case hold.EndByMS != 0 && longestLimitS(hold, t.UptimeMS()) < minKeepS:
+		return "too little of its time limit was left"
+	}
+	return t.whyUnavailable(hold.PinnedDevices(), 0)
+}
+
+// whyUnavailable returns why one of the devices cannot go to the job with a number, or "".
+func (v *View) whyUnavailable(devices []string, claimant uint64) string {
+	for _, id := range devices {
+		switch d := v.devices.get(id); {
+		case d != nil && d.Drain != nil:
+			return "host " + d.Host + " is drained"
+		case d == nil || !d.InPool():
+			return id + " is out of service"
+		case d.ClaimedBy != 0 && d.ClaimedBy != claimant:
+			return id + " is promised to " + model.JobID(d.ClaimedBy)
+		}
+	}
+	return ""
+}
+
+// KeptHold returns the hold that keeps the devices of a failed job, or nil if there is none or it is ending.
+func (v *View) KeptHold(failed *model.Job) *model.Job {
+	hold := v.jobs.get(failed.KeptBy)
+	if hold == nil || hold.HeldAfter != failed.Number || hold.State.Terminal() || hold.KillRequested {
+		return nil
+	}
+	return hold
+}
+
+// keptDevices returns the hold of the failed job that a command repeats, and those of its devices that the new
+// job takes over; nil if it must queue.
+func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job, devices []string) {
+	failed := t.jobs.get(b.Repeats)
+	if failed == nil || len(b.Jobs) > 1 || j.Kind != model.KindJob || j.Hold != 0 || j.Hosts > 1 || j.Preemptible || j.Gates != 0 {
+		return nil, nil
+	}
+	if hold = t.KeptHold(failed); hold == nil || !hold.OwnedBy(j.Identity, j.Submitter) {
+		return nil, nil
+	}
+	// Labels such as vram_free may still show the failed job, so the same request is not matched again.
+	devices = failed.Devices
+	if j.Pinned != failed.Pinned || j.Selector != failed.Selector || j.PerHost() != len(devices) {
+		devices = t.sched.Among(j, devices)
+	}
+	if devices == nil || t.whyUnavailable(devices, hold.Number) != "" || t.checkRuntime(devices, scheduler.Runtime(j)).Code != command.OK {
+		return nil, nil
+	}
+	return hold, devices
+}
+
+// takeOver ends a hold, and lets a new job claim devices of it.
+func (t *txn) takeOver(row model.Job, hold *model.Job, devices []string) {
+	t.killJob(hold, "taken over by "+row.ID(), model.KillRelease, false)
+	row.Takeover, row.EndByMS, row.NoWait = &model.Takeover{Hold: hold.Number, NoWait: row.NoWait}, hold.EndByMS, false
+	t.claim(t.putJob(row), devices)
+}
+
+// settleKept ends the holds of failed jobs that have a device with a new fault, and settles the claims of
+// such holds and of takeovers.
+func (t *txn) settleKept() {
+	for i := range len(t.events) {
+		if t.events[i].Kind == command.EventDeviceState {
+			t.endKeptAtFault(t.events[i].Device)
+		}
+	}
+	for _, key := range t.claims.tree.Items() {
+		j := t.mustJob(key.Number)
+		if !j.HasKeptClaim() {
+			continue
+		}
+		switch why := t.whyClaimIsLost(j); {
+		case why != "":
+			t.loseKept(j, why)
+		case !slices.ContainsFunc(j.Claim, func(id string) bool { return t.mustDevice(id).Lease != 0 }):
+			t.dropClaim(j)
+			t.place(j.Number, j.Claim)
+		}
+	}
+}
+
+// endKeptAtFault kills the hold of a failed job if this device of it has a fault.
+func (t *txn) endKeptAtFault(id string) {
+	d := t.devices.get(id)
+	if d == nil || d.Reason != model.ReasonFault || d.Lease == 0 {
+		return
+	}
+	if hold := t.mustJob(t.mustLease(d.Lease).Jobs[0]); hold.HeldAfter != 0 && !hold.KillRequested {
+		t.flagKill(hold, clip(id+" is out of service: "+d.Detail), model.KillByAgent)
+	}
+}
+
+// whyClaimIsLost returns why a job with HasKeptClaim can no longer get its devices, or "".
+func (t *txn) whyClaimIsLost(j *model.Job) string {
+	if why := t.whyUnavailable(j.Claim, j.Number); why != "" {
+		return why
+	}
+	switch {
+	case j.EndByMS != 0 && longestLimitS(j, t.UptimeMS()) < 1:
+		return "the time limit of the failed job has passed"
+	case slices.ContainsFunc(j.Claim, func(id string) bool { return !t.staysClaimed(id, j) }):
+		return "its devices have changed"
+	}
+	return ""
+}
+
+// loseKept ends a hold that has not got its devices. A job goes to the queue.
+func (t *txn) loseKept(j *model.Job, why string) {
+	if j.HeldAfter != 0 || j.Takeover.NoWait {
+		t.endJob(j, ending{end: model.EndNoDevice, reason: why, origin: model.OriginDevice})
+		return
+	}
+	t.dropTakeover(j)
+}
+
+// dropTakeover is dropClaim for a job that may have been about to take over devices.
+func (t *txn) dropTakeover(j *model.Job) {
+	row := *j
+	row.Takeover, row.EndByMS = nil, 0
+	t.dropClaim(t.putJob(row))
+}
+
+// cutLimit reduces the time limit of a job that is being placed, so that it ends by EndByMS.
+func (t *txn) cutLimit(j *model.Job) {
+	if j.EndByMS == 0 {
+		return
+	}
+	mostS := max(longestLimitS(j, t.UptimeMS()), 1)
+	if j.MaxRuntimeS != 0 && j.MaxRuntimeS <= mostS {
+		return
+	}
+	if j.Takeover != nil {
+		cut := *j.Takeover
+		cut.Cut, cut.UncutS = true, j.MaxRuntimeS
+		j.Takeover = &cut
+	}
+	j.MaxRuntimeS = mostS
+}
+
+// freeBy returns Device.FreeByMS for the devices of a job that is being placed.
+func (t *txn) freeBy(j *model.Job) int64 {
+	switch {
+	case j.HeldAfter != 0:
+		return keptUntilMS(j)
+	case j.MaxRuntimeS == 0:
+		return 0
+	}
+	return t.UptimeMS() + occupationMS(j)
+}
+
+// spareMS returns by how much the end of a lease can be delayed without a change of Device.FreeByMS.
+func (t *txn) spareMS(l *model.Lease) int64 {
+	j := t.mustJob(l.Jobs[0])
+	if j.HeldAfter == 0 || j.EndByMS == 0 {
+		return 0
+	}
+	return (longestLimitS(j, l.AcquiredUptimeMS) - j.MaxRuntimeS) * secondMS
+}
+
+// checkKeptExtension rejects a longer time limit that the failed job, whose devices a hold or job has got, or
+// the setting does not allow.
+func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
+	if mostS := t.settings.MaxKeep() / secondMS; j.HeldAfter != 0 && limitS > mostS {
+		return reject(command.NotExtendable, "devices are kept for at most %s in total (max_keep_ms); %scontinue with rc again %s",
+			model.Seconds(mostS), lessOr(mostS-j.MaxRuntimeS), model.JobID(j.HeldAfter))
+	}
+	l := t.leases.get(j.Lease)
+	if j.EndByMS == 0 || l == nil { // cutLimit applies to a queued one
+		return outcome{}
+	}
+	if mostS := longestLimitS(j, l.AcquiredUptimeMS); limitS > mostS {
+		return reject(command.NotExtendable, "%s %s has the devices of a failed job, and must end within the time limit of that; %squeue a new job",
+			j.Kind, j.ID(), lessOr(mostS-j.MaxRuntimeS))
+	}
+	return outcome{}
+}
+
+// lessOr returns the first next step after a rejected extension, if some seconds are left.
+func lessOr(leftS int64) string {
+	if leftS < 1 {
+		return ""
+	}
+	return "request at most " + model.Seconds(leftS) + " more, or "
+}
+
+// kept verifies the fields of a hold of a failed job, and of a takeover.
+func (c *checker) kept(j *model.Job) {
+	switch {
+	case j.HeldAfter != 0 && (j.Kind != model.KindHold || j.HeldAfter >= j.Number):
+		c.found("job %d keeps the devices of %d, and is not a later hold", j.Number, j.HeldAfter)
+	case j.EndByMS != 0 && j.HeldAfter == 0 && j.Takeover == nil:
+		c.found("job %d has the end of a failed job, and not its devices", j.Number)
+	case j.State == model.JobQueued && (j.HeldAfter != 0 || j.Takeover != nil) && len(j.Claim) == 0:
+		c.found("job %d is queued for the devices of a failed job without a claim", j.Number)
+	case j.State.Active() && j.EndByMS != 0:
+		if l := c.v.leases.get(j.Lease); l != nil && (j.MaxRuntimeS == 0 || j.MaxRuntimeS > longestLimitS(j, l.AcquiredUptimeMS)) {
+			c.found("job %d can run beyond the time limit of the failed job whose devices it has", j.Number)
+		}
+	}
+}
