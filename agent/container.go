@@ -82,6 +82,7 @@ func (a *agent) container(j *job, start wire.StartJob, access gpu.Access) (c *co
 // has started in a directory of its image, only a container of the same image can follow it.
 func (a *agent) inheritedCwd(j *job, start *wire.StartJob, outer shim.Spec) string {
 	switch dir := shim.ImageOf(a.dirOf(key{j.hold, j.lease})).Used.Dir; {
+	case dir == "" && model.InImage(outer.Cwd) && start.Image != outer.Image: // the hold of a failed job has no container
 	case dir == "":
 		return outer.Cwd
 	case start.Image == outer.Image:

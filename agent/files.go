@@ -34,6 +34,8 @@ func filesJob(start *wire.StartJob) uint64 {
 		return 0
 	case start.Kind == model.KindCopy:
 		return start.Of
+	case start.HeldAfter != 0:
+		return start.HeldAfter
 	}
 	return start.Job
 }
@@ -71,6 +73,8 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 		start.Cwd = filepath.Join(a.files.Path(w), start.Cwd)
 	}
 	switch {
+	case start.HeldAfter != 0:
+		a.setDirectory(j, a.files.Path(w))
 	case start.Kind != model.KindCopy:
 		a.files.Started(j.job, start.Retries > start.Attempt)
 		a.setDirectory(j, a.files.Path(w))

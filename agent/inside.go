@@ -104,10 +104,10 @@ func (a *agent) killWithHold(j, hold *job) {
 
 // inherit makes a job that runs inside another one start like that: with its variables, in its
 // directory and with its virtual environment. The port of the other job and the variables of rc are
-// not inherited, except the values of an array. A hold has none of these.
+// not inherited, except the values of an array. A hold has none of these, unless it has those of a failed job.
 func (a *agent) inherit(j *job, start *wire.StartJob) error {
 	spec, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
-	if err != nil || spec.Kind == model.KindHold {
+	if err != nil || spec.Kind == model.KindHold && spec.HeldAfter == 0 {
 		return err
 	}
 	env := maps.Clone(spec.Env)

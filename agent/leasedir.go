@@ -111,7 +111,7 @@ func makeRunDir(dir string, u *proc.User) error {
 // informOwnProgram adds the variables that rcd forward and rcd sshd need about their lease.
 func (a *agent) informOwnProgram(j *job, spec *shim.Spec) {
 	outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
-	if err == nil && outer.Kind == model.KindHold && a.config.DeviceRunAs(j.devices[0]) == config.RunAsSubmitter {
+	if err == nil && outer.Kind == model.KindHold && outer.HeldAfter == 0 && a.config.DeviceRunAs(j.devices[0]) == config.RunAsSubmitter {
 		spec.Env[tunnel.ClientPlaceEnv] = "1"
 	}
 	a.listing.Lock()

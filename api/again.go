@@ -47,6 +47,7 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 	var in wire.SubmitRequest
 	job, err := v.exactJob(c.target)
 	if err == nil {
+		job = v.failedJobOf(job)
 		in, err = v.resubmit(c.who, job, &by, "job "+job.ID())
 	}
 	if err != nil {
@@ -64,6 +65,9 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 		}
 		expanded := member.Expanded()
 		in.Command, in.Env = expanded.Command, expanded.Env
+	}
+	if job.KeptBy != 0 {
+		c.repeats = job.Number
 	}
 	answer, err := s.submit(ctx, c, in)
 	return answer, explainGone(err, c.target, &by)
@@ -110,7 +114,11 @@ func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, wha
 	if err := v.checkRepeatable(job, by); err != nil {
 		return wire.SubmitRequest{}, err
 	}
-	return changed(requestOf(job), by)
+	in, err := changed(requestOf(job), by)
+	if by.KeepSeconds == nil {
+		in.KeepSeconds = v.inheritedKeep(&in)
+	}
+	return in, err
 }
 
 // checkRepeater refuses all but the owner of a job. Unlike checkOwner, it makes no exception for

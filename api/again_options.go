@@ -23,7 +23,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
 	}
 	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
-		in.MaxRuntimeSeconds = j.MaxRuntimeS
+		in.MaxRuntimeSeconds = j.UncutSpec().MaxRuntimeS
 	}
 	if j.Bundle != nil {
 		in.Bundle = new(wire.Bundle(*j.Bundle))

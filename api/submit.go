@@ -63,7 +63,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 			}
 		}
 	}
-	result, err := s.proposeBoth(ctx, c, request, also, &command.JobEnqueue{Jobs: []model.JobSpec{spec}, FromJob: auth.Job(c.who)})
+	result, err := s.proposeBoth(ctx, c, request, also, &command.JobEnqueue{Jobs: []model.JobSpec{spec}, FromJob: auth.Job(c.who), Repeats: c.repeats})
 	if err != nil {
 		return nil, err
 	}

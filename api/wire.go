@@ -89,6 +89,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	}
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
+	addKept(&out, j)
 	if j.KeptBy != 0 {
 		out.KeptBy = model.JobID(j.KeptBy)
 	}

@@ -59,7 +59,7 @@ func (s *JobSpec) checkBundle() error {
 func (s *JobSpec) checkCwd() error {
 	switch clean := path.Clean(s.Cwd); {
 	case s.Cwd == "" || path.IsAbs(s.Cwd) || InImage(s.Cwd):
-	case s.Bundle == nil && (s.Kind != KindCopy || !s.Files):
+	case s.Bundle == nil && (s.Kind == KindJob || !s.Files):
 		return fmt.Errorf("working directory %.100q is not absolute; use a path on the device host that begins with /", s.Cwd)
 	case clean == ".." || strings.HasPrefix(clean, "../"):
 		return fmt.Errorf("working directory %.100q is outside of the files of the job; name one of their directories, or a path that begins with /", s.Cwd)

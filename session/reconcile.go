@@ -69,6 +69,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 		if j.Retries > 0 { // hosts compare it with Attempt, which also counts the returns that use no retry
 			d.Start.Retries += j.Attempt - j.RetriesUsed()
 		}
+		d.Start.HeldAfter = j.HeldAfter
 		if j.Bundle != nil {
 			d.Start.Owner = j.OwnerKey()
 		}

@@ -211,6 +211,8 @@ type StartJob struct {
 	OutputStart uint64 `cbor:"10,keyasint,omitempty"`
 	// Owner is the model.OwnerKey of a job with a bundle. The cache of the host keeps owners apart by it.
 	Owner string `cbor:"11,keyasint,omitempty"`
+	// HeldAfter is as in model.Job. Such a hold has the directory and the environment of that job.
+	HeldAfter uint64 `cbor:"220,keyasint,omitempty"`
 }
 
 // OrderAck is the response to an order. Code is empty if the order was accepted.

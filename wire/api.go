@@ -131,6 +131,13 @@ type Job struct {
 	// the failed job.
 	KeptBy    string `json:"kept_by,omitempty"`
 	HeldAfter string `json:"held_after,omitempty"`
+	// NotKept says why the devices of a failed job with KeepSeconds have not become a hold.
+	NotKept string `json:"not_kept,omitempty"`
+	// TakesOver is the hold whose devices the job gets without queueing, because it repeats the failed job.
+	TakesOver string `json:"takes_over,omitempty"`
+	// EndBy is when the time limit of the failed job would have ended, in its hold and in a job with TakesOver.
+	// Their limits are cut to end by then.
+	EndBy *time.Time `json:"end_by,omitempty"`
 }
 
 // Attempt is a run of a job that a failure of its host or device has ended. Its fields are those of a job.

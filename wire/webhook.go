@@ -24,8 +24,8 @@ type Webhook struct {
 	Index string `json:"index"`
 	// Text is a message for people in the format of Slack, which escapes &, < and >.
 	Text string `json:"text"`
-	// Notify are the people to notify of the job, only with job_started, job_ended, hold_ending and
-	// job_idle.
+	// Notify are the people to notify of the job, only with job_started, job_ended, hold_ending,
+	// job_idle and job_kept.
 	Notify []string `json:"notify,omitempty"`
 }
 

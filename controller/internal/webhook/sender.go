@@ -268,7 +268,9 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 		body.Reason = fmt.Sprintf("%d webhooks up to %s were dropped; check the devices and jobs", w.Lost, body.Index)
 	}
 	if job != nil && w.Kind.Notice() {
-		body.Notify = job.Notify
+		if body.Notify = job.Notify; w.Kind == model.WebhookJobKept && len(job.Notify) == 0 {
+			body.Notify = []string{job.Submitter}
+		}
 	}
 	body.Text = textOf(w, &body, job)
 	return body

@@ -87,6 +87,8 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		return subject + " has started: " + w.Reason + ". Output: rc logs -f " + body.Job
 	case w.Kind == model.WebhookHoldEnding:
 		return subject + " ends" + when(body.At, job) + ": " + w.Reason + ". Keep it: rc extend " + body.Job + " 1h"
+	case w.Kind == model.WebhookJobKept && job != nil:
+		return subject + ": " + job.EndText() + "; " + w.Reason + ". Look: rc ssh " + body.Job + ". Repeat without queueing: rc again " + body.Job
 	case job == nil || !job.State.Terminal():
 		return subject + ": " + w.Reason + details
 	}
@@ -139,7 +141,7 @@ func subjectOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		if !slices.Contains(body.Notify, job.Submitter) {
 			text += " of " + job.Submitter
 		}
-		if w.Kind.Notice() {
+		if w.Kind.Notice() && (w.Kind != model.WebhookJobKept || len(job.Notify) > 0) {
 			what := strings.Join(job.Command, " ")
 			if job.Kind == model.KindHold {
 				what = job.Note

@@ -69,6 +69,8 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"requeue", requeueText(job)},
 		{"claim", Ranges(strings.Join(job.Claim, ","))},
 		{"hold", job.Hold},
+		{"keep", keepText(job)},
+		{"took over", takeoverText(job)},
 		{"after", strings.Join(job.After, ", ")},
 		{"after any", strings.Join(job.AfterAny, ", ")},
 		{"array", arrayText(job)},

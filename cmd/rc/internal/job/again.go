@@ -19,6 +19,8 @@ type Again struct {
 	ID      string
 	Changes client.AgainOptions
 	Members client.AgainArrayOptions // only for an array
+
+	keptBy string // the hold that has got the devices of the job, or ""
 }
 
 // Repeat makes Submit send a in place of a new job. It returns the earlier job, or one of the array, and the
@@ -28,6 +30,12 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	if err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
+	if earlier.HeldAfter != "" { // the controllers also repeat the failed job
+		if earlier, err = r.earlier(earlier.HeldAfter); err != nil {
+			return nil, client.SubmitOptions{}, err
+		}
+	}
+	a.keptBy = earlier.KeptBy
 	if r.again = a; describe.IsArrayID(a.ID) {
 		r.Members = &client.ArrayOptions{}
 	}
@@ -85,6 +93,7 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	}
 	switch {
 	case job != nil:
+		r.reportTakeover(ctx, job)
 		if r.Members = nil; r.hold == "" {
 			r.Target = describe.Requested(job)
 		}

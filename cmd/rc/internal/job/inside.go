@@ -55,7 +55,7 @@ func (r *Tracker) Enter(hold *wire.JobView, o *client.SubmitOptions) {
 }
 
 // FindHold returns the hold or job with this ID or on this device. It does not accept a
-// prefix of an ID, because rc starts a job in the hold.
+// prefix of an ID, because rc starts a job in the hold. A failed job stands for the hold that keeps its devices.
 func (r *Tracker) FindHold(name string) (*wire.JobView, error) {
 	id := name
 	if strings.Contains(name, ":") {
@@ -70,6 +70,8 @@ func (r *Tracker) FindHold(name string) (*wire.JobView, error) {
 		return nil, err
 	case view.Job.ID != id:
 		return nil, failure.NotFound(fmt.Sprintf("no such hold or job %q; use the complete ID that rc ps shows", id))
+	case view.Job.KeptBy != "":
+		return r.FindHold(view.Job.KeptBy)
 	}
 	return view, nil
 }

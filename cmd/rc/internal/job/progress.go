@@ -118,8 +118,12 @@ func (r *Tracker) WatchContact() (stop func()) {
 	})
 }
 
-// ReportAttempts reports the earlier attempts of the job that were not reported yet.
-func (r *Tracker) ReportAttempts() { r.attempts.update(r.emit, r.Job) }
+// ReportAttempts reports the earlier attempts of the job that were not reported yet, and what has become of
+// the devices of the last one.
+func (r *Tracker) ReportAttempts() {
+	r.attempts.update(r.emit, r.Job)
+	r.reportKept(r.ctx, r.Job)
+}
 
 // watchDelay returns how long rc follows a job before it monitors its state.
 func watchDelay(job *wire.Job) time.Duration {

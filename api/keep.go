@@ -1,0 +1,33 @@
+package api
+
+import (
+	"rcd/model"
+	"rcd/wire"
+)
+
+// addKept sets the fields about the devices of a failed job.
+func addKept(out *wire.Job, j *model.Job) {
+	if out.NotKept = j.NotKept; j.Takeover != nil {
+		out.TakesOver = model.JobID(j.Takeover.Hold)
+	}
+	if j.EndByMS != 0 { // such a row was queued only once, at its submit
+		out.EndBy = optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
+	}
+}
+
+// failedJobOf returns the failed job in place of the hold that keeps its devices, and any other job itself.
+func (v *view) failedJobOf(j *model.Job) *model.Job {
+	if failed := v.Job(j.HeldAfter); failed != nil && failed.KeptBy == j.Number {
+		return failed
+	}
+	return j
+}
+
+// inheritedKeep returns the KeepSeconds of a submit that repeats a job and does not set it: as much of the earlier
+// one as the new options and the present setting allow.
+func (v *view) inheritedKeep(in *wire.SubmitRequest) int64 {
+	if in.Preemptible || in.Hosts > 1 {
+		return 0
+	}
+	return min(in.KeepSeconds, v.Settings().MaxKeep()/1000)
+}

@@ -1,0 +1,106 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/human"
+	"rcd/wire"
+)
+
+// Kept means that a hold has the devices of a failed job.
+type Kept struct {
+	Hold *wire.Job
+	At   time.Time
+}
+
+func (e Kept) String() string {
+	left := time.Duration(e.Hold.MaxRuntimeSeconds) * time.Second
+	if end := describe.LatestEnd(e.Hold); !end.IsZero() {
+		left = min(left, max(end.Sub(e.At), 0))
+	}
+	text := fmt.Sprintf("job %s failed; hold %s keeps its devices for %s", e.Hold.HeldAfter, e.Hold.ID, human.Duration(left))
+	if e.Hold.EndBy != nil {
+		text += fmt.Sprintf(", and %s of its time limit is left", human.Duration(max(e.Hold.EndBy.Sub(e.At), 0)))
+	}
+	return text
+}
+
+// AfterKept are the next commands after Kept.
+type AfterKept struct {
+	Failed *wire.Job
+}
+
+func (e AfterKept) String() string {
+	sync := ""
+	if e.Failed.Bundle != nil || e.Failed.Files {
+		sync = " --sync ."
+	}
+	return fmt.Sprintf("Look: rc ssh %[1]s   Repeat: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, sync)
+}
+
+// NotKept means that the devices of a failed job with --keep have not become a hold.
+type NotKept struct{ Failed *wire.Job }
+
+func (e NotKept) String() string {
+	return fmt.Sprintf("the devices of job %s were not kept: %s", e.Failed.ID, e.Failed.NotKept)
+}
+
+// TakesOver means that a new job gets the devices of a hold without queueing.
+type TakesOver struct{ Job *wire.Job }
+
+func (e TakesOver) String() string {
+	text := fmt.Sprintf("job %s takes over the devices of hold %s", e.Job.ID, e.Job.TakesOver)
+	if e.Job.EndBy == nil {
+		return text
+	}
+	left := e.Job.EndBy.Sub(e.Job.SubmittedAt)
+	if limit := time.Duration(e.Job.MaxRuntimeSeconds) * time.Second; limit != 0 && limit < left-time.Second {
+		return fmt.Sprintf("%s; %s of the earlier time limit is left", text, human.Duration(left))
+	}
+	return fmt.Sprintf("%s; it can run for at most %s, the rest of the earlier time limit", text, human.Duration(left))
+}
+
+// keptTimeout limits the read of a hold for a message. The result of the job must not depend on it.
+const keptTimeout = 3 * time.Second
+
+// liveHold returns the hold with an ID, or nil if the ID is empty, or the hold has ended or cannot be read.
+func (c Cluster) liveHold(ctx context.Context, id string) *wire.Job {
+	if id == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+	defer cancel()
+	hold, err := c.Client.Job(ctx, id)
+	if err != nil || hold.ID != id || client.Terminal(hold) {
+		return nil
+	}
+	return hold
+}
+
+// reportKept reports what has become of the devices of an ended job with --keep.
+func (c Cluster) reportKept(ctx context.Context, job *wire.Job) {
+	if job.NotKept != "" {
+		c.emit(NotKept{Failed: job})
+	}
+	if hold := c.liveHold(ctx, job.KeptBy); hold != nil {
+		c.emit(Kept{Hold: hold, At: c.Now()})
+		c.emit(AfterKept{Failed: job})
+	}
+}
+
+// reportTakeover reports whether a job that repeats another has got the devices of its hold.
+func (r *Tracker) reportTakeover(ctx context.Context, job *wire.Job) {
+	switch id := r.again.keptBy; {
+	case job.TakesOver != "":
+		r.emit(TakesOver{Job: job})
+	case id == "" || job.Hold != "":
+	case r.liveHold(ctx, id) != nil:
+		r.emit(Warning{Text: fmt.Sprintf("job %s cannot take over the devices of hold %s, and is queued as usual; the hold continues. Release: rc release %[2]s", job.ID, id)})
+	case job.State == "queued":
+		r.emit(Warning{Text: fmt.Sprintf("hold %s has ended, so job %s is queued as usual", id, job.ID)})
+	}
+}
