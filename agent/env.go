@@ -13,6 +13,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/script"
+	"rcd/internal/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -33,12 +34,12 @@ const submitterEnv = "RC_SUBMITTER"
 // submitter and then those of rc. confine adds those for GPUs.
 func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) error {
 	maps.Copy(env, start.Env)
-	delete(env, model.JobTokenEnv) // an older controller has accepted it
+	delete(env, jobtoken.Env) // an older controller has accepted it
 	switch start.Kind {
 	case model.KindCopy:
 		env[model.DetachTimeoutEnv] = model.CopyDetachTimeout.String()
 	case model.KindJob:
-		env[model.JobTokenEnv] = a.newJobToken(j)
+		env[jobtoken.Env] = a.newJobToken(j)
 		if err := a.addMaster(j, start, env); err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"rcd/model"
+	"rcd/internal/jobtoken"
 )
 
 // maxTokenAddresses limits the controllers in the token of a job. Clients accept 32.
@@ -23,8 +23,8 @@ func (a *agent) newJobToken(j *job) string {
 			addresses = append(addresses, address)
 		}
 	}
-	token := model.JobToken{
-		JobRef: model.JobRef{Job: j.job, Lease: j.lease}, Secret: rand.Text(),
+	token := jobtoken.Token{
+		Job: j.job, Lease: j.lease, Secret: rand.Text(),
 		Pin: a.pin.Load().String(), Addresses: addresses[:min(len(addresses), maxTokenAddresses)],
 	}
 	return token.Text()
@@ -32,7 +32,7 @@ func (a *agent) newJobToken(j *job) string {
 
 // tokenHashIn returns wire.ReportedJob.TokenHash for the environment of a job.
 func tokenHashIn(env map[string]string) string {
-	token, ok := model.ParseJobToken(env[model.JobTokenEnv])
+	token, ok := jobtoken.Parse(env[jobtoken.Env])
 	if !ok {
 		return "" // a hold, a copy, or a job that an older agent has started
 	}

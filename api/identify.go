@@ -13,6 +13,7 @@ import (
 	"rcd/api/internal/peer"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/jobtoken"
 	"rcd/internal/textfile"
 	"rcd/model"
 	"rcd/wire"
@@ -53,8 +54,8 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 		secret = ""
 	}
 	secret = strings.TrimSpace(secret)
-	if token, ok := model.ParseJobToken(secret); ok && role != 0 {
-		return s.admitJob(r, auth.ClaimsJob(token.JobRef, token.Hash(), addressOf(r.RemoteAddr)))
+	if token, ok := jobtoken.Parse(secret); ok && role != 0 {
+		return s.admitJob(r, auth.ClaimsJob(model.JobRef{Job: token.Job, Lease: token.Lease}, token.Hash(), addressOf(r.RemoteAddr)))
 	}
 	find := s.Access.Identify
 	if role == 0 {

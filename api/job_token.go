@@ -8,6 +8,7 @@ import (
 	"rcd/api/internal/eventlog"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -66,7 +67,7 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 }
 
 var errJobToken = refuse(wire.CodeUnauthorized, "the token of the job is not valid: its attempt has ended, "+
-	"or it has started before all controllers were upgraded; use the %s of a running job, or a login", model.JobTokenEnv)
+	"or it has started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)
 
 // admitJobIn is admitJob for one state of the lease table.
 func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, error) {
@@ -113,8 +114,8 @@ func checkSubmitOfJob(who Identity, spec *model.JobSpec) error {
 // checkNoJobToken refuses an encoded command that would store the token of a job in the log. A backup is
 // restored as it is.
 func checkNoJobToken(cmd []byte) error {
-	if model.ContainsJobToken(cmd) && command.KindOf(cmd) != command.KindBackupPart {
-		return badRequest("the request contains the value of %s, which must not be stored; remove it, because each job gets a token of its own", model.JobTokenEnv)
+	if jobtoken.Contains(cmd) && command.KindOf(cmd) != command.KindBackupPart {
+		return badRequest("the request contains the value of %s, which must not be stored; remove it, because each job gets a token of its own", jobtoken.Env)
 	}
 	return nil
 }

@@ -14,21 +14,22 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	"rcd/internal/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )
 
 // tokenOf returns the token of the present attempt of a job.
-func (c *cluster) tokenOf(number uint64) model.JobToken {
+func (c *cluster) tokenOf(number uint64) jobtoken.Token {
 	ref := c.ref(number)
-	return model.JobToken{JobRef: ref, Secret: strings.Repeat(string(rune('A'+ref.Job)), 13) + strings.Repeat(string(rune('A'+ref.Lease)), 13), Addresses: []string{"c1:7400"}}
+	return jobtoken.Token{Job: ref.Job, Lease: ref.Lease, Secret: strings.Repeat(string(rune('A'+ref.Job)), 13) + strings.Repeat(string(rune('A'+ref.Lease)), 13), Addresses: []string{"c1:7400"}}
 }
 
 // startWithToken starts an assigned job as a current agent does, and returns its token.
 func (c *cluster) startWithToken(number uint64) string {
 	c.t.Helper()
 	token := c.tokenOf(number)
-	c.must(&command.JobStart{JobRef: token.JobRef, Host: "box", Instance: "agent-1", TokenHash: hex.EncodeToString(token.Hash())})
+	c.must(&command.JobStart{JobRef: c.ref(number), Host: "box", Instance: "agent-1", TokenHash: hex.EncodeToString(token.Hash())})
 	return token.Text()
 }
 
@@ -215,7 +216,7 @@ func TestNoRequestStoresTheTokenOfAJob(t *testing.T) {
 			{"/v1/arrays", fmt.Sprintf(`{"job":{"device_id":"box:gpu1","command":["echo","{x}"]},"each":[{"name":"x","values":[%q]}]}`, token)},
 		} {
 			resp, raw := n.do("POST", request[0], "rc_ann", request[1])
-			if wantError(t, resp, raw, 400, wire.CodeBadRequest); !strings.Contains(raw, model.JobTokenEnv) || c.machine.Index() != before {
+			if wantError(t, resp, raw, 400, wire.CodeBadRequest); !strings.Contains(raw, jobtoken.Env) || c.machine.Index() != before {
 				t.Errorf("%s: %s, index %d", request[1], raw, c.machine.Index())
 			}
 		}

@@ -4,9 +4,9 @@ import (
 	"os"
 
 	"rcd/internal/httpstream"
+	"rcd/internal/jobtoken"
 	"rcd/internal/login"
 	"rcd/internal/pki"
-	"rcd/model"
 )
 
 // Pin identifies the CA of a cluster. Its text is the value of RC_CA_PIN.
@@ -38,7 +38,7 @@ func Connect() (*Client, error) {
 // RC_CONTROLLER selects the cluster. If the cluster replaces its CA, PinChanged updates the stored login.
 func LoadOptions(context string) (Options, error) {
 	conf := login.Load(context, os.Getenv)
-	if conf.FileErr != nil && conf.From.Controllers != "RC_CONTROLLER" && conf.From.Controllers != model.JobTokenEnv {
+	if conf.FileErr != nil && conf.From.Controllers != "RC_CONTROLLER" && conf.From.Controllers != jobtoken.Env {
 		return Options{}, conf.FileErr
 	}
 	if conf.Err != nil {

@@ -15,7 +15,7 @@ const (
 	RoleViewer     Role = 3 // reads everything except secrets
 	RoleAdmin      Role = 4 // everything
 	RoleController Role = 5 // only joins the cluster
-	RoleJob        Role = 6 // of a JobToken; no other token can have it
+	RoleJob        Role = 6 // of the token of a job; no other token can have it
 )
 
 var roles = [...]string{"", "client", "agent", "viewer", "admin", "controller", "job"}

@@ -82,7 +82,7 @@ type ReportedJob struct {
 	Directory string `cbor:"7,keyasint,omitempty"`
 	// UsedImage is the image in which the job has started; nil: none, or not yet.
 	UsedImage *model.UsedImage `cbor:"163,keyasint,omitempty"`
-	// TokenHash is the hash of the job's model.JobToken in hexadecimal digits; "": it has none, or not yet.
+	// TokenHash is the hash of the job's jobtoken.Token in hexadecimal digits; "": it has none, or not yet.
 	TokenHash string `cbor:"225,keyasint,omitempty"`
 	// Yielding, with Killing: the kill is a stop (model.KillCause.Returns), which another kill overrides.
 	Yielding bool `cbor:"205,keyasint,omitempty"`

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/clock"
-	"rcd/model"
+	"rcd/internal/jobtoken"
 )
 
 // commandLimit limits the stored part of a command line, in bytes: enough for a user to recognize
@@ -142,7 +142,7 @@ func Describe(list []Process) []Process {
 		}
 		line := strings.ToValidUTF8(string(bytes.ReplaceAll(bytes.TrimRight(raw, "\x00"), []byte{0}, []byte{' '})), "?")
 		if line = strings.TrimSpace(line); line != "" {
-			list[i].Command = model.MaskJobTokens(line) // it appears in logs and in the lease table
+			list[i].Command = jobtoken.Masked(line) // it appears in logs and in the lease table
 		}
 	}
 	return list

@@ -12,7 +12,7 @@ import (
 
 	"rcd/agent/spool"
 	"rcd/internal/defect"
-	"rcd/model"
+	"rcd/internal/jobtoken"
 )
 
 // pumpChunk is the maximum size of one read: the default size of a pipe.
@@ -36,7 +36,7 @@ type pump struct {
 	pipes [2]int // stdout, stderr; -1 when closed
 	// masks remove the tokens of jobs from stored output, which other users can read. Many scripts print
 	// their environment.
-	masks [2]model.JobTokenMask
+	masks [2]jobtoken.Mask
 
 	mu   sync.Mutex
 	stop [2]int // a byte wakes the pump, closing it ends the pump; stop[1] is guarded by mu and -1 after close

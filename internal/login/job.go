@@ -5,18 +5,18 @@ import (
 	"errors"
 	"strings"
 
+	"rcd/internal/jobtoken"
 	"rcd/internal/pki"
-	"rcd/model"
 )
 
 // ErrNotInJob means that the environment has no valid token of a job.
-var ErrNotInJob = errors.New(model.JobTokenEnv + " is missing or invalid; run this inside a job, on a host with a current version of rcd")
+var ErrNotInJob = errors.New(jobtoken.Env + " is missing or invalid; run this inside a job, on a host with a current version of rcd")
 
 // OfJob returns the access of the job that the process belongs to, whatever logins there are. Its Err is nil or
 // ErrNotInJob.
 func OfJob(env func(string) string) Config {
 	c := Config{Submitter: cmp.Or(env("RC_SUBMITTER"), defaultSubmitter(env)), From: Origins{Submitter: "RC_SUBMITTER"}}
-	if !c.useJobToken(env(model.JobTokenEnv), model.JobTokenEnv) {
+	if !c.useJobToken(env(jobtoken.Env), jobtoken.Env) {
 		c.Err = ErrNotInJob
 	}
 	return c
@@ -24,7 +24,7 @@ func OfJob(env func(string) string) Config {
 
 // useJobToken sets the token, the addresses and the pin, and reports whether text is the token of a job.
 func (c *Config) useJobToken(text, from string) bool {
-	token, ok := model.ParseJobToken(text)
+	token, ok := jobtoken.Parse(text)
 	pin, err := pki.ParsePin(token.Pin)
 	if !ok || err != nil {
 		return false
@@ -44,6 +44,6 @@ func (c *Config) addJobToken(env func(string) string) {
 	case c.Token != "":
 		c.useJobToken(c.Token, c.From.Token)
 	case c.Context == "" && !socket:
-		c.useJobToken(env(model.JobTokenEnv), model.JobTokenEnv)
+		c.useJobToken(env(jobtoken.Env), jobtoken.Env)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/model"
+	"rcd/internal/jobtoken"
 )
 
 func TestTheTokenOfAJobNeverReplacesALogin(t *testing.T) {
@@ -15,7 +15,7 @@ func TestTheTokenOfAJobNeverReplacesALogin(t *testing.T) {
 		t.Skip("a controller runs on this host")
 	}
 	pin := strings.Repeat("ab", 32)
-	token := model.JobToken{JobRef: model.JobRef{Job: 1, Lease: 1}, Secret: strings.Repeat("A", 26), Pin: pin, Addresses: []string{"c1:7400"}}.Text()
+	token := jobtoken.Token{Job: 1, Lease: 1, Secret: strings.Repeat("A", 26), Pin: pin, Addresses: []string{"c1:7400"}}.Text()
 	const login = "{controller: 'mine:1', token: rc_ann}"
 	for _, c := range []struct{ name, file, variable, value, controller, token string }{
 		{name: "no login", controller: "c1:7400", token: token},
@@ -31,7 +31,7 @@ func TestTheTokenOfAJobNeverReplacesALogin(t *testing.T) {
 			t.Fatal(err)
 		}
 		env := func(name string) string {
-			return map[string]string{"RC_CONFIG": path, model.JobTokenEnv: token, c.variable: c.value}[name]
+			return map[string]string{"RC_CONFIG": path, jobtoken.Env: token, c.variable: c.value}[name]
 		}
 		got := Load("", env)
 		if got.Err != nil || got.FileErr != nil || strings.Join(got.Controllers, ",") != c.controller || got.Token != c.token || (got.Pin.String() == pin) != (c.token == token) {

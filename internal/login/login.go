@@ -1,5 +1,3 @@
-// Package login reads the user's access to a cluster from the environment, the configuration file of rc
-// and the logins that rc login has stored. rc and package client both use it. It never sends a request.
 package login
 
 import (

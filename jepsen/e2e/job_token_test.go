@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/model"
+	"rcd/internal/jobtoken"
 )
 
 // usesItsToken is a job on two hosts without a login. Its first attempt starts commands on both, and requeues
@@ -77,7 +77,7 @@ func TestAJobUsesItsTokenAcrossRestartsOfLeaderAndAgent(t *testing.T) {
 	if audit := c.MustRC("audit"); !strings.Contains(audit, "job j-1") {
 		t.Errorf("the audit does not name the job:\n%s", audit)
 	}
-	if text, err := os.ReadFile(filepath.Join(dir, "token2")); err != nil || !model.ContainsJobToken(text) {
+	if text, err := os.ReadFile(filepath.Join(dir, "token2")); err != nil || !jobtoken.Contains(text) {
 		t.Errorf("the second attempt has the token %q: %v", text, err)
 	}
 }

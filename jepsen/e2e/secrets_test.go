@@ -20,9 +20,9 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/jobtoken"
 	"rcd/internal/pki"
 	"rcd/jepsen/addr"
-	"rcd/model"
 )
 
 // planted are secrets and the files that may contain them. The keys of secrets and allowed describe
@@ -223,7 +223,7 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	c.MustRC("wait", id)
 	output.WriteString(c.MustRC("logs", id) + c.MustRC("describe", id, "-o", "json") + c.MustRC("audit", "-o", "json"))
 	text, err := os.ReadFile(tokenFile)
-	ofJob, ok := model.ParseJobToken(string(text))
+	ofJob, ok := jobtoken.Parse(string(text))
 	if err != nil || !ok {
 		t.Fatalf("the job has the token %q: %v", text, err)
 	}

@@ -1,4 +1,4 @@
-package model
+package jobtoken
 
 import (
 	"reflect"
@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-var sampleToken = JobToken{JobRef: JobRef{Job: 12, Lease: 7}, Secret: "ABCDEFGHIJKLMNOPQRSTUVW237", Pin: "0a1b", Addresses: []string{"[::1]:7400", "c_2???:7400"}}
+var sampleToken = Token{Job: 12, Lease: 7, Secret: "ABCDEFGHIJKLMNOPQRSTUVW237", Pin: "0a1b", Addresses: []string{"[::1]:7400", "c_2???:7400"}}
 
 func TestAJobTokenIsParsedOnlyIfComplete(t *testing.T) {
 	text := sampleToken.Text()
-	if got, ok := ParseJobToken(text); !ok || !reflect.DeepEqual(got, sampleToken) {
+	if got, ok := Parse(text); !ok || !reflect.DeepEqual(got, sampleToken) {
 		t.Errorf("%s is parsed as %+v", text, got)
 	}
 	for _, bad := range []string{"", "rc_" + text, text[:30], text + "!", strings.Replace(text, "_12_", "_0_", 1), strings.Replace(text, "_7_", "_x_", 1), strings.Replace(text, "ABC", "A", 1)} {
-		if _, ok := ParseJobToken(bad); ok {
+		if _, ok := Parse(bad); ok {
 			t.Errorf("%q is accepted", bad)
 		}
 	}
@@ -25,7 +25,7 @@ func TestTheSecretOfAJobIsMaskedWhereverTheStreamIsCut(t *testing.T) {
 	want := strings.ReplaceAll(text, sampleToken.Secret, strings.Repeat("*", len(sampleToken.Secret)))
 	for first := range len(text) {
 		for _, size := range []int{1, 7, 8, len(text)} {
-			var mask JobTokenMask
+			var mask Mask
 			stream := []byte(text)
 			mask.Apply(stream[:first])
 			for at := first; at < len(stream); at += size {
@@ -36,7 +36,7 @@ func TestTheSecretOfAJobIsMaskedWhereverTheStreamIsCut(t *testing.T) {
 			}
 		}
 	}
-	if !ContainsJobToken([]byte(text)) || ContainsJobToken([]byte(want)) {
+	if !Contains([]byte(text)) || Contains([]byte(want)) {
 		t.Error("the search does not distinguish a secret from a masked one")
 	}
 }
