@@ -81,6 +81,7 @@ func (x extremes) command(i int) any {
 		new(command.DeviceFault), new(command.DeviceRetire), new(command.Recover), new(command.FeatureRaise), new(command.MemberPut),
 		new(command.MemberRemove), new(command.Checkpoint), new(command.EpochBegin), new(command.HostDrain),
 		new(command.TokenCreate), new(command.TokenExchange), new(command.TokenRevoke), new(command.QuotaSet), new(command.CARotate),
+		new(command.JobRequeue), new(command.JobChange),
 	}
 	body := all[i%len(all)]
 	x.fill("", reflect.ValueOf(body).Elem())
@@ -104,6 +105,10 @@ func (x extremes) mend(body any) {
 		b.JobRef, b.Host, b.Instance = ref(row), row.Host, agent.Instance
 	case *command.JobFinish:
 		b.JobRef, b.Host, b.Instance, b.End = ref(row), row.Host, agent.Instance, b.End%4
+	case *command.JobRequeue:
+		b.Job, b.Admin = row.Number, true
+	case *command.JobChange:
+		b.Job, b.Admin, b.Array = row.Number, true, false
 	case *command.LeaseExtend:
 		b.Job, b.MaxRuntimeS = row.Number, row.MaxRuntimeS+1
 	case *command.JobEnqueue:
@@ -137,6 +142,9 @@ func TestNoExtremeBreaksALaw(t *testing.T) {
 	for round := range 60 {
 		l := busyBox(t)
 		l.check = round%10 == 0
+		if round%3 == 2 {
+			withStops(l)
+		}
 		if round%2 == 0 {
 			l.ok(&command.AgentRegister{Host: "held", MachineID: "m-held", Instance: "e1", Devices: []model.DeviceSpec{spec("g", 0)}})
 			l.ok(submit(inside(l.queued(holdOf("held:g", 3600)))))

@@ -63,7 +63,7 @@ func sumOfRecord(kind uint16, body []byte) Digest {
 // FuzzRestore: no input makes Restore panic. A rejected snapshot returns ErrSnapshot and changes
 // nothing, and an accepted one can be written again.
 func FuzzRestore(f *testing.F) {
-	for _, m := range []*Machine{New(Options{}), busyBox(f).m} {
+	for _, m := range []*Machine{New(Options{}), busyBox(f).m, withStops(busyBox(f)).m} {
 		whole := contents(f, m)
 		f.Add(whole, false)
 		f.Add(whole, true)
@@ -98,7 +98,15 @@ func FuzzRestore(f *testing.F) {
 // FuzzApply: no command makes a handler panic or breaks a law, starting from a state with a row in
 // every table. The next leader can continue afterwards.
 func FuzzApply(f *testing.F) {
-	l := busyBox(f)
+	fuzzApply(f, busyBox(f))
+}
+
+// FuzzApplyWithStops is FuzzApply at the highest feature level, with claims and kept devices.
+func FuzzApplyWithStops(f *testing.F) {
+	fuzzApply(f, withStops(busyBox(f)))
+}
+
+func fuzzApply(f *testing.F, l *log) {
 	l.advanceMS(hourMS)
 	l.ok(&command.Sweep{})
 	base, index, term, stamp := contents(f, l.m), l.index, l.term, l.stamp
@@ -113,6 +121,8 @@ func FuzzApply(f *testing.F) {
 	active := l.m.View().Active()
 	for _, j := range active {
 		add(started(j, "i1"), exited(j, "i1", 3))
+		add(&command.JobRequeue{Job: j.Number, By: "ann"}, exited(j, "i1", 0), &command.JobChange{Job: j.Number, By: "ann", MaxRuntimeS: new(int64(9))})
+		add(&command.JobEnqueue{Jobs: []model.JobSpec{pinned(j.Devices[0])}, Repeats: j.HeldAfter}, exited(j, "i1", 0))
 		add(&command.LeaseRelease{Job: j.Number, By: "ann", Admin: true, Force: true, Detached: true}, extend(j, 9))
 		add(&command.JobKill{Job: j.Number, By: "ann"}, &command.JobPrune{Limit: 5})
 		add(&command.Sweep{

@@ -67,12 +67,18 @@ func (s *stream) step() {
 		if h := s.holdOf(body); h != nil && h.Identity != request.Scope {
 			request = command.Request{Scope: h.Identity, ID: fmt.Sprint("inside", s.l.index, len(raw))} // from its owner
 		}
+		if b, ok := body.(*command.JobEnqueue); ok && s.l.m.View().Job(b.Repeats) != nil {
+			request = command.Request{Scope: s.l.m.View().Job(b.Repeats).Identity, ID: fmt.Sprint("again", s.l.index, len(raw))}
+		}
 		raw = append(raw, encode(s.l.tb, request, body))
 	}
 	s.l.applyAs(believed, raw...)
 }
 
 func (s *stream) body() any {
+	if s.canRequeue() && s.one(10) {
+		return s.returnsBody()
+	}
 	switch s.c.upTo(26) {
 	case 0:
 		return s.register()
@@ -144,6 +150,9 @@ func (s *stream) register() any {
 		if s.one(2) {
 			d.Declared = append(d.Declared, model.KV{Key: "fast", Value: "yes"})
 		}
+		if s.canRequeue() && s.instances[host]%8 != 7 { // otherwise the agent is of an older build
+			d.Declared = append(d.Declared, model.KV{Key: model.ProtocolLabel, Value: fmt.Sprint(model.ProtocolRequeue)})
+		}
 		d.Detected = append(d.Detected, model.KV{Key: "vram", Value: pick(s, "40G", "80G")}, model.KV{Key: "vram_free", Value: pick(s, "1G", "39G", "80G")})
 		if row := v.Device(host + ":" + d.Name); row != nil && !s.one(3) {
 			d.Begun = row.HighestLease
@@ -208,6 +217,9 @@ func (s *stream) enqueue() any {
 		if v.FeatureLevel() >= command.LevelAfter {
 			s.addParents(&spec)
 		}
+		if s.canRequeue() && (n == 1 || s.one(4)) {
+			s.addEndOptions(&spec)
+		}
 		b.Jobs = append(b.Jobs, spec)
 		if spec.Hold != 0 && s.one(30) {
 			b.Jobs = slices.Repeat([]model.JobSpec{spec}, maxInside+1)
@@ -247,6 +259,9 @@ func (s *stream) finish() any {
 	}
 	if s.one(8) {
 		b.Faults = []model.Fault{{Detail: "pid 77 will not end"}}
+	}
+	if s.canRequeue() {
+		s.addStop(b)
 	}
 	return b
 }
