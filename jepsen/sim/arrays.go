@@ -33,7 +33,7 @@ func (c *clients) submitArray() {
 	}
 	s, rng := c.someSpec(""), c.w.rng
 	s.Kind, s.Command = model.KindJob, []string{"work", "{x}/{y}"}
-	s.Hosts, s.NoWait, s.Files, s.SessionS = 0, false, false, 0
+	s.Hosts, s.NoWait, s.Files, s.SessionS, s.KeepS = 0, false, false, 0, 0
 	c.send(&command.JobEnqueue{
 		Jobs:   []model.JobSpec{s},
 		Each:   []model.Axis{{Name: "x", Values: []string{"0", "1"}[:1+rng.IntN(2)]}, {Name: "y", Values: []string{"0", "1", "2"}[:1+rng.IntN(3)]}},

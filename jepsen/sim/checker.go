@@ -38,6 +38,13 @@ type checker struct {
 	wroteOff   map[string]int64   // uptime at which a host was written off
 	registered map[string]int64   // uptime at which a host registered last
 	selectors  map[string]selector.Selector
+
+	preemptAfter time.Duration        // as set by entries
+	maxKeepS     int64                // as set by entries
+	placed       map[uint64]placement // by lease
+	stopped      map[uint64]bool      // leases whose job was stopped to return to the queue
+	retries      map[uint64]uint32    // that a job has used
+	endBy        map[uint64]int64     // for a job with kept devices, the uptime at which the limit of the failed job ends
 }
 
 func newChecker(w *World) *checker {
@@ -46,6 +53,8 @@ func newChecker(w *World) *checker {
 		rows: map[uint64]*model.Job{}, since: map[string]int64{}, effects: map[string]int64{}, pruned: map[uint64]bool{}, runs: map[uint64]model.JobRef{}, truth: map[model.JobRef]model.Outcome{},
 		granted: map[uint64]time.Duration{}, beats: map[uint64]beat{}, aging: model.DefaultSettings().AgingMS, gone: map[string]bool{},
 		returns: map[string][]int64{}, wroteOff: map[string]int64{}, registered: map[string]int64{}, selectors: map[string]selector.Selector{},
+		preemptAfter: 10 * time.Minute, maxKeepS: 30 * 60, placed: map[uint64]placement{}, stopped: map[uint64]bool{},
+		retries: map[uint64]uint32{}, endBy: map[uint64]int64{},
 	}
 }
 

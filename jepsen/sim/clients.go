@@ -243,6 +243,7 @@ func (c *clients) someSpec(device string) model.JobSpec {
 		s.Retries = 1 + rng.Uint32N(2)
 	}
 	c.addParents(&s)
+	c.addEndOptions(&s)
 	return s
 }
 
@@ -250,6 +251,7 @@ func (c *clients) submitSome() {
 	specs := []model.JobSpec{c.someSpec("")}
 	for c.w.rng.IntN(5) == 0 {
 		specs = append(specs, c.someSpec(""))
+		specs[0].KeepS, specs[len(specs)-1].KeepS = 0, 0 // a batch cannot have it
 	}
 	c.submit(specs...)
 }

@@ -17,7 +17,7 @@
 // same seed must give the same run. The checker must not rely on the state that the code under test
 // reports.
 //
-// Start with Run in sim.go, then checker.go and step.go for the laws, with arrays.go, after.go
-// and turns.go; node.go and leader.go replace raftnode and controller, session.go the connections, and
-// host.go the agent.
+// Start with Run in sim.go, then checker.go and step.go for the laws, with arrays.go, after.go,
+// turns.go, returns.go and keep.go; node.go and leader.go replace raftnode and controller, session.go the
+// connections, and host.go and stops.go the agent.
 package sim

@@ -22,6 +22,10 @@ func (w *World) injectFaults(steps int) {
 		{8, w.clients.inside},
 		{3, w.clients.copyFiles},
 		{16, w.clients.change},
+		{2, w.clients.submitBackground},
+		{6, w.clients.requeue},
+		{3, w.clients.changeQueued},
+		{1, w.clients.setStopTimes},
 		{9, w.newLeader},
 		{2, w.crash},
 		{2, w.lag},
@@ -48,6 +52,11 @@ func (w *World) injectFaults(steps int) {
 	var weighted []func()
 	for _, k := range kinds {
 		weighted = append(weighted, slices.Repeat([]func(){k.do}, k.weight)...)
+	}
+	w.clients.setStopTimes()
+	w.clients.repeatFailed()
+	if w.options.Seed%2 == 0 { // later, the queue leaves few devices idle
+		w.clients.submitBackground()
 	}
 	for range steps {
 		oneOf(w, weighted...)()

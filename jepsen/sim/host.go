@@ -69,6 +69,8 @@ type job struct {
 	outcome model.Outcome // when ended
 	sent    bool          // in this session
 	inside  bool          // of a hold or another job
+	grace   time.Duration // from its grace signal to its kill; 0: it gets no signal
+	warned  bool          // it has got that signal, or the SIGTERM of a stop
 	// used lists the periods in which it used its GPUs, the last of which may not have ended.
 	used []period
 }
@@ -274,7 +276,7 @@ func (h *host) reports() (all []wire.ReportedJob) {
 func (j *job) report() wire.ReportedJob {
 	r := wire.ReportedJob{Job: j.key.Job, Lease: j.key.Lease, Phase: j.phase}
 	if j.phase != wire.PhaseEnded {
-		r.Killing, r.MaxRuntimeS = j.killing.Reason != "", j.limit
+		r.Killing, r.Yielding, r.MaxRuntimeS = j.killing.Reason != "", j.killing.Cause.Returns(), j.limit
 	}
 	return r
 }
@@ -370,7 +372,7 @@ func (h *host) end(j *job, o model.Outcome) {
 	if !j.known || j.phase == wire.PhaseEnded {
 		return
 	}
-	o.JobRef, o.OutputKnown, o.OutputLength = j.key, true, j.key.Lease*10
+	o.JobRef, o.OutputKnown, o.OutputLength, o.Warned = j.key, true, j.key.Lease*10, j.warned
 	h.leaveMemory(j, &o)
 	j.phase, j.outcome = wire.PhaseEnded, o
 	h.w.checker.ended(j.key, o)
@@ -557,6 +559,7 @@ func (h *host) execute(o wire.Order) *job {
 	d := h.decide(o, j)
 	if j == nil && o.Start != nil {
 		j = &job{key: model.JobRef{Job: o.Job, Lease: o.Lease}, devices: orders.NamesOf(o.Start.Devices), known: true, limit: o.Start.MaxRuntimeS, inside: o.Start.Hold != 0}
+		j.grace = graceOf(&o.Start.JobSpec)
 	}
 	switch d.Action {
 	case orders.Reject:
@@ -573,7 +576,7 @@ func (h *host) execute(o wire.Order) *job {
 		if !h.begin(j, o) {
 			return nil
 		}
-		h.w.after(h.w.between(time.Millisecond, 200*time.Millisecond), func() { h.spawn(j, o.Start.Kind) })
+		h.w.after(h.w.between(time.Millisecond, 200*time.Millisecond), func() { h.spawn(j, &o.Start.JobSpec) })
 	case orders.RecordKilled:
 		if !h.begin(j, o) {
 			return nil
@@ -607,7 +610,7 @@ func (h *host) begin(j *job, o wire.Order) bool {
 	return true
 }
 
-func (h *host) spawn(j *job, kind model.JobKind) {
+func (h *host) spawn(j *job, spec *model.JobSpec) {
 	switch {
 	case !j.known || j.phase != wire.PhaseStarting:
 		return
@@ -625,7 +628,7 @@ func (h *host) spawn(j *job, kind model.JobKind) {
 		for _, other := range earlier {
 			h.kill(other, model.Kill{Reason: "superseded", Cause: model.KillByAgent})
 		}
-		h.w.after(100*time.Millisecond, func() { h.spawn(j, kind) })
+		h.w.after(100*time.Millisecond, func() { h.spawn(j, spec) })
 		return
 	}
 	j.phase, j.alive, j.started = wire.PhaseRunning, true, h.w.now
@@ -643,8 +646,10 @@ func (h *host) spawn(j *job, kind model.JobKind) {
 	}
 	runtime, code := h.w.between(50*time.Millisecond, 40*time.Second), oneOf[int32](h.w, 0, 0, 0, 77)
 	switch {
-	case kind == model.KindHold:
+	case spec.Kind == model.KindHold || slices.Contains(spec.Command, endless):
 		runtime = time.Hour
+	case spec.KeepS > 0 && h.w.rng.IntN(4) > 0:
+		runtime, code = runtime/4, 2
 	case h.w.options.Seed%4 == 0 && slices.Contains(j.devices, "gpu0"):
 		runtime, code = min(runtime, time.Second), 1 // a faulty device makes every job fail at once
 	case h.w.rng.IntN(8) == 0:
@@ -662,8 +667,14 @@ func (h *host) watch(j *job) {
 	limit := shim.Limit{Max: time.Duration(j.limit) * time.Second, Since: h.w.clock().Add(j.started - h.w.now)}
 	switch left, limited := limit.Left(h.w.clock()); {
 	case !limited || !j.alive:
+	case left > j.grace:
+		h.w.after(left-j.grace, func() { h.watch(j) })
 	case left > 0:
+		h.signal(j)
 		h.w.after(left, func() { h.watch(j) })
+	case j.killing.Cause.Returns(): // the limit cuts the grace time
+		j.warned = true
+		h.reap(j, j.killing.Outcome())
 	default:
 		h.w.checker.limited(h, j)
 		h.reap(j, limit.Kill().Outcome())
@@ -677,15 +688,26 @@ func (h *host) reap(j *job, o model.Outcome) {
 	}
 }
 
-// kill ends the processes of a job. This takes time and sometimes fails.
+// kill ends the processes of a job, after its grace time if the kill is a stop.
 func (h *host) kill(j *job, kill model.Kill) {
-	if j.killing.Reason != "" || j.phase == wire.PhaseEnded {
+	if !kill.Replaces(j.killing) || j.phase == wire.PhaseEnded {
 		return
 	}
-	j.killing = kill
-	if j.phase == wire.PhaseStarting {
-		return // spawn checks killing
+	if j.killing = kill; kill.Cause.Returns() {
+		h.w.checker.stopArrived(j)
 	}
+	switch {
+	case j.phase == wire.PhaseStarting: // spawn checks killing
+	case kill.Cause.Returns():
+		h.stop(j)
+	default:
+		h.terminate(j)
+	}
+}
+
+// terminate ends the processes of a job that is being killed. This takes time and sometimes fails.
+func (h *host) terminate(j *job) {
+	kill := j.killing
 	h.w.after(h.w.between(5*time.Millisecond, 3*time.Second), func() {
 		if !j.known || j.phase == wire.PhaseEnded {
 			return

@@ -38,6 +38,8 @@ const (
 	QuirkNoWatchdog       Quirk = "hosts let processes run past their limits"
 	QuirkIgnoreClients    Quirk = "leaders do not report silent clients of holds"
 	QuirkFalseIdle        Quirk = "hosts report GPUs as idle that are in use"
+	QuirkReportEarly      Quirk = "hosts report the end of a stopped job at its signal"
+	QuirkStopAnyAttempt   Quirk = "hosts apply a late stop to the next attempt"
 	// The checker does not compare the damaged copy, so only checkpoints can detect it.
 	QuirkDamagedCopy Quirk = "one controller applies a submission with another submitter"
 )
@@ -67,6 +69,12 @@ const (
 	QuirkMachineKillsFirst   Quirk = "the kill of an array ends only its first job"
 	QuirkMachineNoTurns      Quirk = "the last starts of users are forgotten"
 	QuirkMachineSwapsAxes    Quirk = "the first axis of an array varies fastest"
+	QuirkMachineHasty        Quirk = "jobs are preempted without a minimum runtime"
+	QuirkMachineAlwaysWarned Quirk = "every victim counts as signalled"
+	QuirkMachineNeverWarned  Quirk = "no job counts as signalled"
+	QuirkMachineInPlace      Quirk = "every requeued job keeps its place"
+	QuirkMachineKeepsLong    Quirk = "devices are kept regardless of the setting"
+	QuirkMachineNoTakeover   Quirk = "a repeated job queues although its devices are kept"
 )
 
 func (w *World) broken(q Quirk) bool { return w.options.Quirk == q }
@@ -225,10 +233,20 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			b.MaxFails = 0
 		case QuirkMachineSwapsAxes:
 			slices.Reverse(b.Each)
+		case QuirkMachineNoTakeover:
+			b.Repeats = 0
 		case QuirkMachineNoRequests:
 			c.Request = command.Request{}
 		}
+	case *command.JobRequeue:
+		if j := view.Job(b.Job); quirk == QuirkMachineInPlace && j != nil && b.By == j.Submitter {
+			b.By, b.Identity, b.Admin = "root", "root", true
+		}
 	case *command.JobFinish:
+		if j := view.Job(b.Job); quirk == QuirkMachineAlwaysWarned && j != nil && j.KillCause == model.KillPreempted {
+			b.Warned = true
+		}
+		b.Warned = b.Warned && quirk != QuirkMachineNeverWarned
 		if quirk == QuirkMachineNoTurns && now.FairTurns { // this deletes the last starts
 			off, on := during("fair_turns", 0, 1)
 			return append(off, on...), nil
@@ -248,8 +266,13 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 		}
 	case *command.ConfigSet:
 		for i := range b.Settings {
-			if quirk == QuirkMachineAging && b.Settings[i].Name == "aging_ms" {
-				b.Settings[i].Value = model.DefaultSettings().AgingMS
+			switch s := &b.Settings[i]; {
+			case quirk == QuirkMachineAging && s.Name == "aging_ms":
+				s.Value = model.DefaultSettings().AgingMS
+			case quirk == QuirkMachineHasty && s.Name == "preempt_after_ms":
+				s.Value = 0
+			case quirk == QuirkMachineKeepsLong && s.Name == "max_keep_ms":
+				s.Value = 600_000
 			}
 		}
 	}

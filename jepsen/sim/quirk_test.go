@@ -50,6 +50,14 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineKillsFirst, 1000, "was killed, and its job"},
 		{QuirkMachineNoTurns, 1000, "ahead of it"},
 		{QuirkMachineSwapsAxes, 1000, "is ordered as"},
+		{QuirkReportEarly, 1000, "still has processes"},
+		{QuirkStopAnyAttempt, 1000, "not meant for this attempt"},
+		{QuirkMachineHasty, 1000, "is preempted after"},
+		{QuirkMachineAlwaysWarned, 1000, "finished before the signal"},
+		{QuirkMachineNeverWarned, 1000, "instead of returning"},
+		{QuirkMachineInPlace, 1000, "without such a request"},
+		{QuirkMachineKeepsLong, 1000, "s are allowed"},
+		{QuirkMachineNoTakeover, 1000, "keeps devices for it"},
 	}
 	for _, q := range quirks {
 		t.Run(string(q.quirk), func(t *testing.T) {

@@ -239,6 +239,7 @@ func (s *session) order(a rc.Action) {
 	s.w.count("order to " + a.Kind.String())
 	s.w.note("%s orders %s of %d/%d to %s (term %d)", s.e.n.id, a.Kind, a.Job, a.Lease, s.h.name, o.Term)
 	s.toHost(func() { s.h.receiveOrder(s, o) })
+	s.repeatStop(o)
 	if s.w.chance(4) { // and again, when the job may have ended
 		s.w.after(s.w.between(3*time.Second, 10*time.Second), func() {
 			if s.open && s.e.n.m.View().Lease(o.Lease) != nil { // a leader never repeats an order of a lease that has ended

@@ -61,6 +61,17 @@ var expected = []string{
 	"job cancelled by its parent", "order changed by turns",
 }
 
+// quickSeeds is the number of seeds that the quick tier runs. They must reach each case of expectedEarly.
+const quickSeeds = 100
+
+var expectedEarly = []string{
+	"job requeued by its owner", "job requeued in its place", "job requeued at its time limit", "job.requeue not_requeueable", "job.change",
+	"stopped job exited in its grace time", "stopped job killed after its grace time", "stopped job returned without its host",
+	"stop overridden by a kill", "late stop beside the next attempt", "victim signalled", "job returned after a preemption",
+	"victim finished before the signal", "half-freed set kept", "claimant placed", "claimant placed elsewhere", "claim failed",
+	"devices kept", "devices not kept", "kept devices taken over", "time limit cut by a takeover", "kept device failed",
+}
+
 // TestMain lets the heap grow, because each world becomes garbage as a whole.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
@@ -90,6 +101,11 @@ func TestLawsHoldUnderRandomFaults(t *testing.T) {
 		return *failFast
 	})
 	t.Logf("%d seeds: %v", seeds, sum)
+	for _, name := range expectedEarly {
+		if sum[name] == 0 && (seeds >= minLoad || seeds >= quickSeeds && *firstFlag == 1) && !t.Failed() {
+			t.Errorf("too little coverage: %q never occurred", name)
+		}
+	}
 	for _, name := range expected {
 		if sum[name] < seeds/300 && seeds >= minLoad && !t.Failed() {
 			t.Errorf("too little coverage: %q occurred only %d times", name, sum[name])

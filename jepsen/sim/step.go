@@ -22,6 +22,8 @@ type step struct {
 	results  []command.Result
 	events   []command.Event
 	changed  int // number of changed jobs
+	// reordered: the entry changes a claim, or lets a job return or pass the queue.
+	reordered bool
 }
 
 func (s *step) fail(format string, args ...any) {
@@ -32,7 +34,11 @@ func (s *step) check() {
 	s.decode()
 	s.epoch()
 	s.recordArrays()
+	s.recordStops()
 	s.jobs()
+	s.claims()
+	s.changes()
+	s.keptFaults()
 	s.arrayLimits()
 	s.dependencies()
 	s.devices()
@@ -155,7 +161,7 @@ func (s *step) jobs() {
 func (s *step) shortLivedJob(n uint64) {
 	s.prunedJob(&model.Job{Number: n})
 	for _, e := range s.events {
-		if e.Kind != command.EventJobQueued || e.Job != n {
+		if e.Kind != command.EventJobQueued || e.Job != n || s.commands[e.Command].Kind != command.KindJobEnqueue { // or a kept hold
 			continue
 		}
 		specs, i := specsOf(s.commands[e.Command].Body), uint64(0)
@@ -180,6 +186,10 @@ func (s *step) prunedJob(was *model.Job) {
 
 // newJob checks that a job was created once and is what its client asked for.
 func (s *step) newJob(j *model.Job) {
+	if j.HeldAfter != 0 {
+		s.newKeptHold(j)
+		return
+	}
 	if j.Rank > 0 { // of a job on several hosts
 		if first := s.tags[j.Note]; first != j.Array || j.Number != first+uint64(j.Rank) {
 			s.fail("job %d of rank %d does not belong to job %d", j.Number, j.Rank, first)
@@ -195,7 +205,10 @@ func (s *step) newJob(j *model.Job) {
 	}
 	s.tags[j.Note] = number
 	spec := s.specs[j.Note]
-	spec.After = j.After // stored in another form; dependencies checks their effect
+	spec.After = j.After                     // stored in another form; dependencies checks their effect
+	if s.newTakeover(j); j.Takeover != nil { // keptLimit checks the time limit
+		spec.MaxRuntimeS, spec.NoWait = j.MaxRuntimeS, false
+	}
 	if j.Hold != 0 {
 		s.w.count("job started inside a hold")
 		spec.Pinned = j.Pinned // the device of the hold
@@ -203,6 +216,8 @@ func (s *step) newJob(j *model.Job) {
 	if j.Bundle != nil && spec.Bundle != nil && *j.Bundle == *spec.Bundle {
 		s.w.count("job with a bundle")
 		spec.Bundle = j.Bundle // printed as its address
+	}
+	if spec.Bundle != nil || spec.HasEndOptions() {
 		spec.SelectHosts()
 	}
 	if j.Kind == model.KindCopy {
@@ -225,6 +240,10 @@ func (s *step) newJob(j *model.Job) {
 func (s *step) changedJob(was, is *model.Job) {
 	s.clientOfHold(was, is)
 	s.idleJob(was, is)
+	s.stoppedJob(was, is)
+	s.keptLimit(is)
+	kept := was.State == model.JobQueued && (is.HeldAfter != 0 || is.Takeover != nil)
+	s.reordered = s.reordered || kept || was.Preempts != is.Preempts || is.Requeues != was.Requeues
 	if is.KillRequested && !was.KillRequested && is.KillBy == model.HostDrained {
 		s.w.count("job killed by a drain")
 		if a := s.now.Agent(is.Host); a == nil || a.Drain == nil || a.Drain.DeadlineMS == 0 || a.DrainEndUptimeMS != 0 {
@@ -237,9 +256,7 @@ func (s *step) changedJob(was, is *model.Job) {
 	case is.State.Terminal():
 		s.endingJob(was, is)
 	case is.Attempt != was.Attempt:
-		if s.w.count("job retried"); is.Attempt != was.Attempt+1 || is.Attempt > is.Retries || !was.State.Active() {
-			s.fail("job %d (%s) has attempt %d after %d of %d", is.Number, was.State, is.Attempt, was.Attempt, is.Retries)
-		}
+		s.nextAttempt(was, is)
 		delete(s.runs, was.Number)
 	case was.State.Active() && is.State == model.JobQueued:
 		s.requeuedJob(was)
@@ -278,7 +295,9 @@ func (s *step) endedJob(was, is *model.Job) {
 // endingJob compares the end of a job with what its host reported.
 func (s *step) endingJob(was, is *model.Job) {
 	s.w.count("job " + is.State.String())
-	if was.Number != 0 && was.State == model.JobQueued && is.State == model.JobKilled && is.Origin == model.OriginDevice {
+	s.finalEnd(was, is)
+	s.notKept(is)
+	if was.Number != 0 && was.State == model.JobQueued && is.State == model.JobKilled && is.Origin == model.OriginDevice && is.HeldAfter == 0 && is.Takeover == nil {
 		s.w.count("queued job ended with its device")
 		if !slices.ContainsFunc(was.PinnedDevices(), func(id string) bool { d := s.old.Device(id); return d != nil && s.retired(d) }) {
 			s.fail("queued job %d ends (%s), but no operator retired its device", is.Number, is.EndReason)
@@ -577,6 +596,10 @@ func (s *step) requests() {
 			job, by, admin = b.Job, b.By, b.Admin
 		case *command.LeaseExtend:
 			job, by, admin = b.Job, b.By, b.Admin
+		case *command.JobRequeue:
+			job, by, admin = b.Job, b.By, b.Admin
+		case *command.JobChange:
+			job, by, admin = b.Job, b.By, b.Admin
 		case *command.LeaseRelease:
 			job, by, admin = b.Job, b.By, b.Admin
 			if j := s.old.Job(job); b.Force && !admin && j != nil && j.State.Active() {
@@ -635,10 +658,14 @@ func (s *step) queue() {
 		}
 		turns.placed(got)
 	}
+	turns.end()
 }
 
 // placement checks that a job may have its device, and that no job ahead of it could use that.
 func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
+	if was := s.old.Job(got.Number); was != nil && was.Gates&model.GateClaim != 0 || got.HeldAfter != 0 || got.Takeover != nil {
+		return // its devices were chosen earlier; see claims
+	}
 	if !s.canHave(s.now, got, d) {
 		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
 	}
@@ -657,8 +684,11 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 
 // before reports whether a is ahead of b in the queue, without fair turns.
 func (s *step) before(a, b *model.Job) bool {
-	if s.aging == 0 {
-		return a.Priority > b.Priority || a.Priority == b.Priority && a.Number < b.Number
+	if s.aging == 0 && a.Priority != b.Priority {
+		return a.Priority > b.Priority
+	}
+	if s.aging == 0 && s.now.FeatureLevel() < command.LevelRequeue {
+		return a.Number < b.Number
 	}
 	ka, kb := a.QueuedUptimeMS-int64(a.Priority)*s.aging, b.QueuedUptimeMS-int64(b.Priority)*s.aging
 	return ka < kb || ka == kb && a.Number < b.Number

@@ -13,7 +13,7 @@ import (
 // docs/share/queue.md.
 type turns struct {
 	*step
-	held   map[string]int64 // devices by user, before the next placement
+	held   map[string]int64 // devices by party, before the next placement
 	queued []*model.Job     // before the next placement
 }
 
@@ -29,38 +29,71 @@ func (s *step) beginTurns() *turns {
 	t.queued = slices.Collect(s.now.Queued())
 	for _, l := range s.now.Leases() {
 		if s.old.Lease(l.Number) != nil {
-			t.held[l.Holder] += int64(len(l.Devices))
+			t.held[party(l.Holder, l.Preemptible)] += int64(len(l.Devices))
 		} else if j := s.now.Job(l.Jobs[0]); len(l.Devices) > 0 && j.Rank == 0 {
 			t.queued = append(t.queued, j)
 		}
 	}
+	for j := range s.now.AllQueued() {
+		if j.Preempts != nil {
+			t.held[j.Submitter] += int64(len(j.Claim))
+		}
+	}
 	for _, e := range s.events {
-		if j := s.now.Job(e.Job); e.Kind == command.EventJobQueued && j != nil && !present(s.old, j.Submitter) {
-			s.since[j.Submitter] = s.now.UptimeMS()
+		if j := s.now.Job(e.Job); e.Kind == command.EventJobQueued && j != nil && !present(s.old, partyOf(j)) {
+			s.since[partyOf(j)] = s.now.UptimeMS()
 		}
 	}
 	return t
 }
 
-// present reports whether a user has queued jobs or devices.
-func present(v *fsm.View, user string) bool {
-	return len(v.Jobs(fsm.JobFilter{Submitter: user, State: new(model.JobQueued)})) > 0 ||
-		slices.ContainsFunc(v.Leases(), func(l *model.Lease) bool { return l.Holder == user && len(l.Devices) > 0 })
+// end reads the waiting times from the table after an entry whose turns the checker cannot follow, because claims
+// have no events. The oracle of package scheduler checks their order.
+func (t *turns) end() {
+	if !t.reordered {
+		return
+	}
+	for _, j := range live(t.now) {
+		if standing, ok := t.now.Standing(j.Submitter); ok {
+			t.since[j.Submitter] = standing.SinceMS
+		}
+	}
+}
+
+// party returns who takes a turn: the preemptible jobs of a user take their own.
+func party(user string, preemptible bool) string {
+	if preemptible {
+		return user + ", preemptible"
+	}
+	return user
+}
+
+func partyOf(j *model.Job) string { return party(j.Submitter, j.Preemptible) }
+
+// present reports whether a party has queued jobs or devices.
+func present(v *fsm.View, name string) bool {
+	return slices.ContainsFunc(slices.Collect(v.AllQueued()), func(j *model.Job) bool { return partyOf(j) == name }) ||
+		slices.ContainsFunc(v.Leases(), func(l *model.Lease) bool { return party(l.Holder, l.Preemptible) == name && len(l.Devices) > 0 })
 }
 
 // placed records that a job has got its devices on one host.
 func (t *turns) placed(j *model.Job) {
 	if j.Hold == 0 && len(j.Devices) > 0 {
-		t.held[j.Submitter] += int64(len(j.Devices))
-		t.since[j.Submitter] = t.now.UptimeMS()
+		t.held[partyOf(j)] += int64(len(j.Devices))
+		t.since[partyOf(j)] = t.now.UptimeMS()
 		t.queued = slices.DeleteFunc(t.queued, func(other *model.Job) bool { return other == j })
 	}
 }
 
 // ahead reports whether a has its turn before b.
 func (t *turns) ahead(a, b *model.Job) bool {
-	if !t.now.Settings().FairTurns || a.Submitter == b.Submitter {
+	switch {
+	case a.Preemptible != b.Preemptible:
+		return b.Preemptible
+	case !t.now.Settings().FairTurns || a.Submitter == b.Submitter:
 		return t.before(a, b)
+	case t.reordered && !a.Preemptible: // see end
+		return false
 	}
 	levelsA, timeA := t.turn(a)
 	levelsB, timeB := t.turn(b)
@@ -75,11 +108,11 @@ func (t *turns) ahead(a, b *model.Job) bool {
 func (t *turns) turn(j *model.Job) (levels, timeMS int64) {
 	priority := j.Priority // a job does not pass an earlier one of its owner
 	for _, other := range t.queued {
-		if other.Submitter == j.Submitter && t.before(other, j) {
+		if partyOf(other) == partyOf(j) && t.before(other, j) {
 			priority = min(priority, other.Priority)
 		}
 	}
-	held, since := t.held[j.Submitter], t.since[j.Submitter]
+	held, since := t.held[partyOf(j)], t.since[partyOf(j)]
 	if t.aging == 0 {
 		return held - int64(priority), since
 	}

@@ -1,0 +1,324 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// mostRequeues is the documented limit.
+const mostRequeues = 100
+
+// placement is when a lease began.
+type placement struct {
+	at       time.Duration
+	uptimeMS int64
+}
+
+// proposedAt returns the true time at which the leader has stamped the entry.
+func (s *step) proposedAt() time.Duration {
+	e := s.entry.batch.epoch
+	return e.began + time.Duration(s.entry.stamp-e.wall.UnixNano())
+}
+
+// recordStops records the settings, leases and stops of the entry.
+func (s *step) recordStops() {
+	for _, c := range all[command.ConfigSet](s) {
+		for _, v := range c.Settings {
+			switch v.Name {
+			case "preempt_after_ms":
+				s.preemptAfter = time.Duration(v.Value) * time.Millisecond
+			case "max_keep_ms":
+				s.maxKeepS = v.Value / 1000
+			}
+		}
+	}
+	for _, e := range s.events {
+		if _, known := s.placed[e.Lease]; !known && e.Kind == command.EventJobPlaced {
+			s.placed[e.Lease] = placement{s.proposedAt(), s.now.UptimeMS()}
+		}
+	}
+}
+
+// stopOf returns the cause for which a job is, or was at its end, being stopped.
+func stopOf(j *model.Job) (cause model.KillCause, stopped bool) {
+	return j.KillCause, j.KillRequested && j.KillCause.Returns()
+}
+
+// sameSubmit reports whether a number is that of a job, on any of its hosts.
+func sameSubmit(j *model.Job, number uint64) bool {
+	first := j.Number - uint64(j.Rank)
+	return first <= number && number < first+uint64(max(j.Hosts, 1))
+}
+
+// requested reports whether the entry contains a request to requeue a job. byOther selects those of other
+// users, or those of its owner.
+func (s *step) requested(j *model.Job, byOther bool) bool {
+	return has(s, func(b *command.JobRequeue) bool { return sameSubmit(j, b.Job) && (b.By != j.Submitter) == byOther })
+}
+
+// stoppedJob checks that each stop of an attempt has its own reason, so that none is left from the one before.
+func (s *step) stoppedJob(was, is *model.Job) {
+	cause, stopped := stopOf(is)
+	if !stopped || s.stopped[is.Lease] || is.Hold != 0 {
+		if _, before := stopOf(was); before && !stopped && is.Lease == was.Lease && is.State.Active() {
+			if s.w.count("stop overridden by a kill"); !is.KillRequested {
+				s.fail("the stop of job %d was withdrawn", is.Number)
+			}
+		}
+		return
+	}
+	s.stopped[is.Lease] = true
+	atLimit := func(b *command.JobFinish) bool {
+		return b.Job != is.Number && sameSubmit(is, b.Job) && reachedLimit(s.truth[b.JobRef])
+	}
+	switch {
+	case cause == model.KillPreempted:
+		s.victim(is)
+	case cause == model.KillRequeue && s.specs[is.Note].Requeue && has(s, atLimit): // on another host
+	case !s.requested(is, cause == model.KillRequeueInPlace):
+		s.fail("job %d is stopped under lease %d (%s) without such a request", is.Number, is.Lease, is.KillBy)
+	}
+}
+
+// victim checks a job that the entry preempts.
+func (s *step) victim(j *model.Job) {
+	s.w.count("victim signalled")
+	if !s.specs[j.Note].Preemptible {
+		s.fail("job %d is preempted, and is not preemptible", j.Number)
+	}
+	if s.now.Agent(j.Host).Silent {
+		s.fail("job %d is preempted on the silent host %s", j.Number, j.Host)
+	}
+	since := s.placed[j.Lease].at // until its host has reported the start
+	if p := s.process(j); p != nil && j.State == model.JobRunning {
+		since = max(since, p.started)
+	}
+	if ran := s.proposedAt() - since; ran+2*time.Millisecond < s.preemptAfter { // uptime is rounded
+		s.fail("job %d is preempted after %v, and may run for %v", j.Number, ran, s.preemptAfter)
+	}
+	needed := false
+	for _, rank := range s.now.Ranks(j) {
+		for _, id := range rank.Devices {
+			if d := s.now.Device(id); rank.State.Active() && d.ClaimedBy != 0 {
+				claimant := s.now.Job(d.ClaimedBy)
+				needed = needed || !s.specs[claimant.Note].Preemptible && s.canUse(claimant, d)
+			}
+		}
+	}
+	if !needed {
+		s.fail("job %d is preempted, and no ordinary job waits for its devices", j.Number)
+	}
+}
+
+// process returns what the host of a job has of its present attempt, or nil.
+func (x *checker) process(j *model.Job) *job {
+	for _, h := range x.w.hosts {
+		for _, p := range h.jobs {
+			if p.key == (model.JobRef{Job: j.Number, Lease: j.Lease}) {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// stopArrived checks that a host stops only the attempt that the lease table has stopped.
+func (x *checker) stopArrived(p *job) {
+	if !x.stopped[p.key.Lease] {
+		x.w.fail("a stop hits %d/%d, and was not meant for this attempt", p.key.Job, p.key.Lease)
+	}
+}
+
+// reportedEnd returns how an attempt has truly ended, if the entry contains the report of its host.
+func (s *step) reportedEnd(j *model.Job) (o model.Outcome, reported bool) {
+	key := model.JobRef{Job: j.Number, Lease: j.Lease}
+	return s.truth[key], has(s, func(b *command.JobFinish) bool { return b.JobRef == key })
+}
+
+// finishedItself reports whether a program has ended before any signal, or has failed to start.
+func finishedItself(o model.Outcome) bool {
+	return o.End == model.EndExited && !o.Warned || o.End == model.EndStartFailed
+}
+
+// reachedLimit reports whether a program has ended because of its time limit, if it was not stopped.
+func reachedLimit(o model.Outcome) bool {
+	return o.End == model.EndTimedOut || o.End == model.EndExited && o.Warned
+}
+
+// nextAttempt checks a job that has returned to the queue after a run.
+func (s *step) nextAttempt(was, is *model.Job) {
+	if is.Attempt != was.Attempt+1 || !was.State.Active() || is.Requeues > mostRequeues {
+		s.fail("job %d (%s) has attempt %d after %d, and %d requeues", is.Number, was.State, is.Attempt, was.Attempt, is.Requeues)
+	}
+	for _, r := range s.results {
+		if slices.ContainsFunc(r.Jobs, func(j *model.Job) bool { return j.Number == is.Number && j.State.Terminal() }) {
+			s.fail("law 9: a command has returned a final state of job %d between two attempts", is.Number)
+		}
+	}
+	for _, other := range s.now.Ranks(is) {
+		if other.Number == is.Number || other.Attempt != is.Attempt {
+			continue
+		}
+		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions {
+			s.fail("job %d counts its attempts differently from its job %d on another host", is.Number, other.Number)
+		}
+		return // the first one has decided
+	}
+	o, reported := s.reportedEnd(was)
+	cause, stopped := stopOf(was)
+	if !stopped && (s.requested(was, false) || s.requested(was, true)) && is.Requeues > was.Requeues { // by this entry
+		cause, stopped = is.Earlier[len(is.Earlier)-1].Kill.Cause, true
+	}
+	requeues, preemptions, queuedMS := was.Requeues, was.Preemptions, was.QueuedUptimeMS
+	switch {
+	case stopped && cause == model.KillPreempted:
+		s.w.count("job returned after a preemption")
+		if preemptions++; reported && finishedItself(o) && o.Origin == model.OriginJob && (was.Hosts <= 1 || *o.ExitCode == 0) {
+			s.fail("job %d has finished before the signal, and runs again", is.Number)
+		}
+	case stopped && cause == model.KillRequeueInPlace:
+		s.w.count("job requeued in its place")
+		requeues++
+	case stopped:
+		s.w.count("job requeued by its owner")
+		requeues, queuedMS = requeues+1, s.now.UptimeMS()
+	case reported && s.specs[is.Note].Requeue && reachedLimit(o) && !was.KillRequested:
+		s.w.count("job requeued at its time limit")
+		requeues, queuedMS = requeues+1, s.now.UptimeMS()
+	default:
+		s.w.count("job retried")
+		if s.retries[is.Number]++; s.retries[is.Number] > s.specs[is.Note].Retries {
+			s.fail("job %d returns to the queue, and has none of its %d retries left", is.Number, s.specs[is.Note].Retries)
+		}
+	}
+	if is.Requeues != requeues || is.Preemptions != preemptions {
+		s.fail("job %d has %d requeues and %d preemptions, not %d and %d; the other attempts use retries", is.Number, is.Requeues, is.Preemptions, requeues, preemptions)
+	}
+	if is.QueuedUptimeMS != queuedMS {
+		s.fail("job %d has returned and waits since %d ms, not %d ms", is.Number, is.QueuedUptimeMS, queuedMS)
+	}
+	if stopped {
+		s.stoppedLease(was, o, reported)
+	}
+}
+
+// stoppedLease checks that the devices of a stopped job are not available while it has processes.
+func (s *step) stoppedLease(was *model.Job, o model.Outcome, reported bool) {
+	switch {
+	case !reported:
+		s.w.count("stopped job returned without its host")
+	case o.End == model.EndExited && o.Warned:
+		s.w.count("stopped job exited in its grace time")
+	case o.Warned:
+		s.w.count("stopped job killed after its grace time")
+	}
+	if p := s.process(was); p == nil || !p.alive {
+		return
+	}
+	for _, id := range was.Devices {
+		if d := s.now.Device(id); d != nil && d.Lease != was.Lease && d.State != model.DeviceUnhealthy {
+			s.fail("law 1: lease %d has ended, %s is %s, and job %d still has processes", was.Lease, id, d.State, was.Number)
+		}
+	}
+}
+
+// finalEnd checks that a job does not end if it should return to the queue.
+func (s *step) finalEnd(was, is *model.Job) {
+	if !was.State.Active() || is.Attempt != was.Attempt || is.Hold != 0 || is.Hosts > 1 && s.endedElsewhere(is) {
+		return
+	}
+	o, reported := s.reportedEnd(was)
+	switch cause, stopped := stopOf(is); {
+	case stopped && cause == model.KillPreempted && reported && finishedItself(o):
+		s.w.count("victim finished before the signal")
+	case stopped && is.State == model.JobLost && (is.FilesHost != "" || cause == model.KillPreempted && has(s, func(b *command.AgentRegister) bool { return b.Host == is.Host })):
+		// Its files are lost with the host, or the host has run later leases, and it may have succeeded.
+	case stopped:
+		s.fail("job %d was stopped (%s), and ends as %s instead of returning", is.Number, is.KillBy, is.End)
+	case !reported || is.KillRequested || !s.specs[is.Note].Requeue || !reachedLimit(o):
+	case is.Requeues < mostRequeues:
+		s.fail("job %d ends at its time limit after %d requeues instead of returning", is.Number, is.Requeues)
+	default:
+		s.w.count("job ended after its last requeue")
+	}
+}
+
+// endedElsewhere reports whether a job on several hosts has ended on another one.
+func (s *step) endedElsewhere(j *model.Job) bool {
+	ranks := s.now.Ranks(j)
+	return len(ranks) < int(j.Hosts) || slices.ContainsFunc(ranks, func(other *model.Job) bool { return other != j && other.State.Terminal() })
+}
+
+// claims checks that the devices of a claim go to no other job, unless the claim has failed for a reason.
+func (s *step) claims() {
+	for _, d := range s.old.Devices() {
+		was := s.old.Job(d.ClaimedBy)
+		if was == nil || d.ID != was.Claim[0] {
+			continue
+		}
+		switch is := s.now.Job(was.Number); {
+		case is == nil || is.State.Terminal():
+		case is.State.Active() && was.Preempts != nil:
+			if s.w.count("claimant placed"); !slices.Contains(was.Claim, is.Devices[0]) {
+				s.w.count("claimant placed elsewhere")
+			}
+		case is.State.Active():
+		case slices.Equal(is.Claim, was.Claim):
+			s.keptFree(is)
+		case len(s.commands) == 1 && !s.claimFails(was, is): // a later command may have removed the reason
+			s.fail("job %d has lost the half-freed set %v without a reason", was.Number, was.Claim)
+		default:
+			s.w.count("claim failed")
+		}
+	}
+}
+
+// keptFree checks that no lease has begun on the devices that a job still waits for.
+func (s *step) keptFree(j *model.Job) {
+	for _, id := range j.Claim {
+		was, is := s.old.Device(id), s.now.Device(id)
+		if is.Lease != 0 && is.Lease != was.Lease {
+			s.fail("lease %d begins on %s, of the half-freed set of job %d", is.Lease, id, j.Number)
+		}
+		if is.Lease == 0 && was.Lease != 0 {
+			s.w.count("half-freed set kept")
+		}
+	}
+}
+
+// claimFails reports whether a job cannot get the devices that it had claimed, or has changed.
+func (s *step) claimFails(was, is *model.Job) bool {
+	silent := func(j *model.Job) bool { return j.State.Active() && s.now.Agent(j.Host).Silent }
+	return is.MaxRuntimeS != was.MaxRuntimeS || was.EndByMS != 0 && was.EndByMS < s.now.UptimeMS()+1000 ||
+		slices.ContainsFunc(was.Claim, func(id string) bool {
+			d := s.now.Device(id)
+			if d == nil || !d.InPool() || !s.canUse(is, d) {
+				return true
+			}
+			l := s.now.Lease(d.Lease)
+			return l != nil && slices.ContainsFunc(s.now.Ranks(s.now.Job(l.Jobs[0])), silent)
+		})
+}
+
+// changes checks that a change of a job has its effect and keeps the time of waiting, and that no victim is extended.
+func (s *step) changes() {
+	if len(s.commands) > 1 {
+		return // other commands may change the same job
+	}
+	for _, b := range all[command.JobChange](s) {
+		was, is := s.old.Job(b.Job), s.now.Job(b.Job)
+		limited := b.MaxRuntimeS == nil || *b.MaxRuntimeS == 0 || is.MaxRuntimeS == *b.MaxRuntimeS
+		if was.State != model.JobQueued || is.QueuedUptimeMS != was.QueuedUptimeMS || !limited || b.Priority != nil && is.Priority != *b.Priority {
+			s.fail("a change has turned job %d from %+v into %+v", b.Job, was, is)
+		}
+	}
+	for _, b := range all[command.LeaseExtend](s) {
+		j := s.old.Job(b.Job)
+		if j.Preemptible && j.State.Active() && slices.ContainsFunc(j.Devices, func(id string) bool { return s.old.Device(id).ClaimedBy != 0 }) {
+			s.fail("job %d is a victim, and was extended", b.Job)
+		}
+	}
+}
