@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -59,6 +60,9 @@ var tasks = []task{
 	{"set", 1, (*load).set},
 	{"rc", 1, (*load).program},
 	{"sync", 1, (*load).sync},
+	{"background", 2, (*load).background},
+	{"requeue", 1, (*load).requeue},
+	{"keep", 1, (*load).keep},
 }
 
 // user is one client.
@@ -222,18 +226,30 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 	}
 	r.Return = l.now()
 	leases, counts := map[string]uint64{}, map[string]int{}
+	preemptible, claimed := map[string]bool{}, map[string]string{}
 	for _, j := range s.Jobs {
-		leases[j.ID], counts[j.ID] = leaseNumber(j.Lease), j.Count
+		leases[j.ID], counts[j.ID], preemptible[j.ID] = leaseNumber(j.Lease), j.Count, j.Preemptible
+	}
+	for _, j := range s.Queued {
+		for _, device := range j.Claim {
+			claimed[device] = l.intern(j.ID)
+		}
 	}
 	for _, d := range s.Devices {
+		open := d.Drain == nil && !d.NotDeclared && d.Suspect == "" && claimed[d.Device.ID] == ""
 		r.Devices = append(r.Devices, history.Device{
 			ID: l.intern(d.Device.ID), State: l.intern(d.Device.State), Quarantine: l.intern(d.QuarantineCategory), Job: l.intern(d.JobID), Lease: leases[d.JobID],
 			User: l.intern(d.Holder), Count: counts[d.JobID], Reserved: l.intern(d.ReservedFor), Suspect: l.intern(d.Suspect),
-			Usable: d.Device.State == "ready" && d.JobID == "" && d.Drain == nil && !d.NotDeclared && d.Suspect == "",
+			Usable:      d.Device.State == "ready" && d.JobID == "" && open,
+			Claimable:   d.Device.State == "busy" && preemptible[d.JobID] && open,
+			Preemptible: preemptible[d.JobID], Claimed: claimed[d.Device.ID],
 		})
 	}
 	for _, j := range s.Queued {
-		r.Waiting = append(r.Waiting, history.Waiting{Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts})
+		r.Waiting = append(r.Waiting, history.Waiting{
+			Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts,
+			Preemptible: j.Preemptible, Claims: len(j.Claim) > 0 || len(j.Gates) > 0, Kept: j.HeldAfter != "" || j.TakesOver != "",
+		})
 	}
 	return r, true
 }
@@ -269,6 +285,12 @@ func (l *load) hold(u *user) bool {
 		return false
 	}
 	l.pause(time.Duration(u.rand.IntN(50)) * time.Millisecond)
+	l.release(u, id, who)
+	return l.ended(u, id)
+}
+
+// release requests the end of a hold.
+func (l *load) release(u *user, id, who string) {
 	l.record(func(h *history.History) { h.Releases = append(h.Releases, history.Release{Job: id, Call: l.now()}) })
 	err := l.persist(func() error {
 		_, err := u.api.Release(l.ctx, id, who, false)
@@ -277,7 +299,6 @@ func (l *load) hold(u *user) bool {
 	if refusal, ok := errors.AsType[*client.APIError](err); err != nil && (!ok || refusal.Code != "not_releasable") { // a request without a response may have ended it
 		l.unlessEnded("release of "+id, err)
 	}
-	return l.ended(u, id)
 }
 
 // seenFree reports whether a device was free in the last read.
@@ -353,6 +374,7 @@ func (l *load) program(u *user) bool {
 func (l *load) submit(u *user, kind string, o client.SubmitOptions, exit int) (id string, ok bool) {
 	o.RequestID = client.NewRequestID()
 	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: kind, Exit: exit, Killed: kind == "hold", Call: l.now()}
+	s.Preemptible, s.Requeue, s.Keep = o.Preemptible, o.Requeue, o.Keep > 0
 	var again sync.WaitGroup
 	var repeated *wire.Job
 	if u.rand.IntN(4) == 0 {
@@ -434,11 +456,16 @@ func (l *load) devices() []string {
 
 // script locks its devices, writes to a file of each when it has it and when it ends, and prints numbers. The locks last until
 // the last process of the job has ended. With SUMS, it also records the checksums of the files in its directory.
-const script = `write() { IFS=,; for d in $RC_DEVICE; do echo "$1 $RC_JOB_ID $RC_LEASE_TOKEN" >>"$USES/$d"; done; IFS=' '; }
+// With STEPS, it works in steps that later attempts do not repeat, and exits with 0 at its grace signal.
+const script = `write() { IFS=,; for d in $RC_DEVICE; do echo "$1 $RC_JOB_ID $RC_LEASE_TOKEN $RC_ATTEMPT" >>"$USES/$d"; done; IFS=' '; }
 exec 8>"$USES/${RC_DEVICE%,*}.lock" 9>"$USES/${RC_DEVICE#*,}.lock"
 flock -n 8 && { [ "$RC_DEVICE" = "${RC_DEVICE#*,}" ] || flock -n 9; } || { write conflict; exit 99; }
 write begin
 [ -z "$SUMS" ] || find . -type f -exec sha256sum {} + >"$USES/$RC_JOB_ID.sums"
+if [ -n "$STEPS" ]; then
+	trap 'write signal; exit 0' USR1; done="$USES/$RC_JOB_ID.steps"; : >>"$done"
+	while [ "$(wc -l <"$done")" -lt $STEPS ]; do sleep 0.1; echo >>"$done"; done 2>/dev/null
+fi
 i=0; while [ $i -lt $2 ]; do i=$((i+1)); echo "$1 $i"; [ $((i % 100)) != 0 ] || sleep 0.1; done
 write finish; exit $3`
 
@@ -491,10 +518,11 @@ func (l *load) uses() (all []history.Use, err error) {
 		defer file.Close()
 		for lines := bufio.NewScanner(file); lines.Scan(); {
 			fields := strings.Fields(lines.Text())
-			if len(fields) != 3 {
+			if len(fields) != 4 {
 				return nil, fmt.Errorf("%s: invalid line %q", device, lines.Text())
 			}
-			all = append(all, history.Use{Device: device, What: fields[0], Job: fields[1], Lease: leaseNumber(fields[2])})
+			attempt, _ := strconv.Atoi(fields[3]) // history.Check reports a wrong one
+			all = append(all, history.Use{Device: device, What: fields[0], Job: fields[1], Lease: leaseNumber(fields[2]), Attempt: attempt})
 		}
 	}
 	return all, nil
@@ -508,6 +536,8 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" {
 			job.Devices = []string{j.DeviceID}
 		}
+		job.Requeues, job.Preemptions, job.Limit = j.Requeues, j.Preemptions, time.Duration(j.MaxRuntimeSeconds)*time.Second
+		job.KeptBy, job.NotKept, job.Inherits = j.KeptBy, j.NotKept, cmp.Or(j.HeldAfter, j.TakesOver)
 		job.Files = l.foundFiles(j.ID)
 		if j.FinishedAt != nil {
 			job.Finished = j.FinishedAt.Sub(l.start)

@@ -91,7 +91,8 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		c.AddHost(fmt.Sprintf("host%d", i+1), 2*(i+1))
 	}
 	settings := map[string]int64{
-		"holdoff_ms": 10_000, // the shortest one
+		"holdoff_ms":       10_000, // the shortest one
+		"preempt_after_ms": preemptAfter.Milliseconds(),
 		// The highest limits, because a deleted job would count as lost.
 		"max_finished": 10_000_000, "max_finished_bytes": 64 << 30,
 	}
@@ -116,7 +117,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if err != nil {
 		return nil, err
 	}
-	l.record(func(h *history.History) { h.Holdoff = time.Duration(settings["holdoff_ms"]) * time.Millisecond })
+	l.record(func(h *history.History) {
+		h.Holdoff, h.PreemptAfter = time.Duration(settings["holdoff_ms"])*time.Millisecond, preemptAfter
+	})
 	defer func() {
 		cancel()
 		l.wait.Wait()

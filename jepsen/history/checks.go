@@ -13,7 +13,7 @@ import (
 func checkUses(h *History) (found []Violation) {
 	last := map[string]Use{} // by device
 	for _, u := range h.Uses {
-		if u.What == Finish {
+		if u.What == Finish || u.What == Signal {
 			continue
 		}
 		before := last[u.Device]
@@ -40,18 +40,21 @@ func (h *History) begun() map[uint64]bool {
 	return leases
 }
 
-// checkRuns checks that no job ran twice, because no client requests retries, and that each job that has exited had a
-// process (laws 3 and 9).
+// checkRuns checks that a job ran again only after a requeue or a preemption, because no client requests retries, and
+// that each job that has exited had a process (laws 3 and 9).
 func checkRuns(h *History) (found []Violation) {
-	last := map[string]uint64{} // lease by job
-	for _, u := range h.Uses {
-		if before, ok := last[u.Job]; ok && before != u.Lease {
-			found = append(found, Violation{Law: 3, Text: fmt.Sprintf("%s ran twice, with the leases l-%d and l-%d", u.Job, before, u.Lease)})
+	last := map[string]Use{} // by job
+	for _, u := range slices.SortedStableFunc(slices.Values(h.Uses), func(a, b Use) int { return cmp.Compare(a.Lease, b.Lease) }) {
+		if before, ok := last[u.Job]; ok && before.Lease != u.Lease && before.Attempt >= u.Attempt {
+			found = append(found, Violation{Law: 3, Text: fmt.Sprintf("%s ran twice, with the leases l-%d and l-%d", u.Job, before.Lease, u.Lease)})
 		}
-		last[u.Job] = u.Lease
+		last[u.Job] = u
 	}
 	submitted, begun := h.submitted(), h.begun()
 	for _, j := range h.Jobs {
+		if attempt := last[j.ID].Attempt; j.Ended && attempt > 1+j.Requeues+j.Preemptions {
+			found = append(found, Violation{Law: 3, Text: fmt.Sprintf("%s had attempt %d after %d requeues and %d preemptions", j.ID, attempt, j.Requeues, j.Preemptions)})
+		}
 		if s := submitted[j.ID]; s != nil && !s.Killed && exited(&j) && !begun[j.Lease] {
 			found = append(found, Violation{Law: 9, Text: j.ID + " has exited, but no process has used its device"})
 		}

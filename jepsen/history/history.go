@@ -14,6 +14,8 @@ type History struct {
 	Rate    float64       `json:"rate"`    // operations per second before the first fault
 	Nodes   []string      `json:"nodes"`
 	Devices []string      `json:"devices"`
+	// PreemptAfter is how long a preemptible job runs at least.
+	PreemptAfter time.Duration `json:"preempt_after,omitempty"`
 	// Racks contains the rack of each controller and each device host.
 	Racks map[string]string `json:"racks,omitempty"`
 	// Quotas are numbers of devices by user. They do not change during the run.
@@ -25,6 +27,7 @@ type History struct {
 	Rejected []string `json:"rejected,omitempty"`
 	// Releases are the requests to end holds. Nothing else ends a hold.
 	Releases []Release `json:"releases"`
+	Requeues []Requeue `json:"requeues,omitempty"`
 	Ends     []End     `json:"ends"`
 	Reads    []Read    `json:"reads"`
 	Outputs  []Output  `json:"outputs"`
@@ -78,6 +81,10 @@ type Submit struct {
 	Message string `json:"message,omitempty"`
 	// Killed: the client has requested its end.
 	Killed bool `json:"killed,omitempty"`
+	// Preemptible, Requeue and Keep: the job has this option.
+	Preemptible bool `json:"preemptible,omitempty"`
+	Requeue     bool `json:"requeue,omitempty"`
+	Keep        bool `json:"keep,omitempty"`
 	// Files are the checksums of the files of --sync at the time of the request, by path; nil without it.
 	Files map[string]string `json:"files,omitempty"`
 }
@@ -86,6 +93,13 @@ type Submit struct {
 type Release struct {
 	Job  string        `json:"job"`
 	Call time.Duration `json:"call"`
+}
+
+// Requeue is a request to queue a job again, with any outcome.
+type Requeue struct {
+	Job string `json:"job"`
+	// Running: it was accepted, and the first attempt of the job was running.
+	Running bool `json:"running,omitempty"`
 }
 
 // End is the observation that a job has ended.
@@ -116,15 +130,24 @@ type Device struct {
 	Suspect    string `json:"suspect,omitempty"`  // why it is used last, or not for some time
 	// Usable: a job that waits for any device could start on it, unless it is reserved.
 	Usable bool `json:"usable,omitempty"`
+	// Claimable is Usable for an ordinary job that preempts the one on the device.
+	Claimable   bool   `json:"claimable,omitempty"`
+	Preemptible bool   `json:"preemptible,omitempty"` // of its job
+	Claimed     string `json:"claimed,omitempty"`     // the queued job that gets it next
 }
 
-// Waiting is a queued job in a Read. It has no time limit, and its selector matches all devices.
+// Waiting is a queued job in a Read. Its time limit is ignored, and its selector matches all devices.
 type Waiting struct {
 	Job    string `json:"job"`
 	Device string `json:"device,omitempty"` // the only one that it can use
 	User   string `json:"user,omitempty"`
 	Count  int    `json:"count,omitempty"` // devices on each host; 0 means 1
 	Hosts  int    `json:"hosts,omitempty"` // 0 means 1
+
+	Preemptible bool `json:"preemptible,omitempty"`
+	// Claims: it waits for the end of the leases on certain devices. Kept: they are those of a failed job.
+	Claims bool `json:"claims,omitempty"`
+	Kept   bool `json:"kept,omitempty"`
 }
 
 // Output is what a client has received of the output of a job, which prints the numbers from 1 to Want.
@@ -175,6 +198,15 @@ type Job struct {
 	Lease   uint64   `json:"lease,omitempty"`
 	Devices []string `json:"devices,omitempty"`
 	Ended   bool     `json:"ended"`
+	// Requeues and Preemptions count its returns to the queue.
+	Requeues    int           `json:"requeues,omitempty"`
+	Preemptions int           `json:"preemptions,omitempty"`
+	Limit       time.Duration `json:"limit,omitempty"` // 0: none
+	// KeptBy is the hold of its devices after its failure, and NotKept why there is none.
+	KeptBy  string `json:"kept_by,omitempty"`
+	NotKept string `json:"not_kept,omitempty"`
+	// Inherits is the failed job whose devices this hold keeps, or the hold that this job has taken over.
+	Inherits string `json:"inherits,omitempty"`
 	// Files are the checksums of the files that its process found in its directory, by path.
 	Files map[string]string `json:"files,omitempty"`
 	// Finished is the cluster time of its end since the start of the run, for the report only.
@@ -183,15 +215,17 @@ type Job struct {
 
 // Use is a line that the process of a job has written about its device.
 type Use struct {
-	Device string `json:"device"`
-	What   string `json:"what"` // Begin, Finish or Conflict
-	Job    string `json:"job"`
-	Lease  uint64 `json:"lease"`
+	Device  string `json:"device"`
+	What    string `json:"what"` // Begin, Signal, Finish or Conflict
+	Job     string `json:"job"`
+	Lease   uint64 `json:"lease"`
+	Attempt int    `json:"attempt,omitempty"` // RC_ATTEMPT
 }
 
 // The values of Use.What.
 const (
 	Begin    = "begin"    // the process has locked the device
+	Signal   = "signal"   // it has got its grace signal, and will end
 	Finish   = "finish"   // it will end
 	Conflict = "conflict" // a process of another job had the lock
 )
@@ -221,6 +255,8 @@ var Checkers = []struct {
 	{"submits", checkSubmits},
 	{"rejected submits", checkRejected},
 	{"processes of jobs", checkRuns},
+	{"returns to the queue", checkReturns},
+	{"kept devices", checkKept},
 	{"files of jobs", checkFiles},
 	{"output", checkOutput},
 	{"old output", checkOldOutput},

@@ -61,7 +61,7 @@ func valid() *History {
 			{ID: "j-6", Mark: "d", State: "killed", Code: "no_device", Ended: true},
 			{ID: "j-4", Mark: "b", Hosts: 2, State: "succeeded", Code: "exited", Exit: zero(), Lease: 4, Devices: []string{"far:gpu0"}, Ended: true, Rank: 1},
 		},
-		Uses:     []Use{{"box:gpu0", Begin, "j-2", 3}, {"box:gpu0", Finish, "j-2", 3}, {"far:gpu0", Begin, "j-9", 2}, {"far:gpu0", Begin, "j-4", 4}},
+		Uses:     []Use{{"box:gpu0", Begin, "j-2", 3, 1}, {"box:gpu0", Finish, "j-2", 3, 1}, {"far:gpu0", Begin, "j-9", 2, 1}, {"far:gpu0", Begin, "j-4", 4, 1}},
 		Rejected: []string{"d"},
 	}
 }
@@ -82,9 +82,9 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		"two leases at once":           {1, "box:gpu0", 4, func(h *History) { h.Reads[2].Call, h.Reads[2].Return = 50*ms, 55*ms }},
 		"stale read":                   {2, "c1 returned: no lease", 3, func(h *History) { h.Reads[0].Call, h.Reads[0].Return = 40*ms, 45*ms }},
 		"lease after the end":          {2, "c2 returned: lease l-1", 3, func(h *History) { h.Reads[1].Call, h.Reads[1].Return = 130*ms, 135*ms }},
-		"device used by two processes": {1, "while a process of another job", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Conflict, "j-2", 3}) }},
-		"lease started twice":          {1, "started twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-4", 4}) }},
-		"older lease started":          {1, "after lease", 0, func(h *History) { h.Uses = append(h.Uses, Use{"box:gpu0", Begin, "j-9", 2}) }},
+		"device used by two processes": {1, "while a process of another job", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Conflict, "j-2", 3, 1}) }},
+		"lease started twice":          {1, "started twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-4", 4, 1}) }},
+		"older lease started":          {1, "after lease", 0, func(h *History) { h.Uses = append(h.Uses, Use{"box:gpu0", Begin, "j-9", 2, 1}) }},
 		"acknowledged job missing":     {2, "j-2 does not exist", 1, func(h *History) { h.Jobs = slices.Delete(h.Jobs, 1, 2) }},
 		"two jobs of one request":      {3, "j-2, j-3", 1, func(h *History) { h.Jobs = append(h.Jobs, Job{ID: "j-3", Mark: "b"}) }},
 		"another job was acknowledged": {3, "different jobs", 1, func(h *History) { h.Submits[0].IDs[1] = "j-7" }},
@@ -104,7 +104,7 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		"lease on a silent host": {7, "got lease l-8", 3, func(h *History) {
 			h.Reads[7] = Read{Call: 35 * time.Second, Return: 36 * time.Second, Devices: []Device{{ID: "box:gpu0", State: "busy", Job: "j-8", Lease: 8}}}
 		}},
-		"job ran with two leases":       {3, "j-2 ran twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-2", 7}) }},
+		"job ran with two leases":       {3, "j-2 ran twice", 0, func(h *History) { h.Uses = append(h.Uses, Use{"far:gpu0", Begin, "j-2", 7, 1}) }},
 		"exit without a process":        {9, "j-4 has exited", 0, func(h *History) { h.Uses = h.Uses[:3] }},
 		"job of rc missing":             {2, "rc run", 1, func(h *History) { h.Submits[2].Result = zero() }},
 		"rejected job placed":           {10, "j-1", 0, func(h *History) { h.Rejected[0] = "a" }},
@@ -255,7 +255,7 @@ func TestOnlyALeaseWithoutAProcessCanEndOnASilentHost(t *testing.T) {
 	}
 	h := &History{Faults: []Fault{{Target: "box", End: time.Minute, Silent: true}}, Reads: []Read{busy(2*inFlight, 1), busy(3*inFlight, 2)}}
 	wantViolation(t, checkSilence(h), "")
-	h.Uses = []Use{{"box:gpu0", Begin, "j-1", 1}}
+	h.Uses = []Use{{"box:gpu0", Begin, "j-1", 1, 1}}
 	wantViolation(t, checkSilence(h), "got lease l-2")
 }
 

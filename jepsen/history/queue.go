@@ -11,7 +11,7 @@ import (
 // reports only the first violation, because many reads return the same state.
 func checkQueue(h *History) []Violation {
 	for _, r := range h.Reads {
-		if text := cmp.Or(h.wrongReservation(r), h.needlessWait(r), partialSet(r)); text != "" {
+		if text := cmp.Or(h.wrongReservation(r), h.needlessWait(r), partialSet(r), wrongClaim(r)); text != "" {
 			return []Violation{{Law: 6, Text: text, Steps: []Step{{r.Call, r.Return, r.Node + " returned this state"}}}}
 		}
 	}
@@ -26,7 +26,9 @@ func (h *History) wrongReservation(r Read) string {
 		return ""
 	}
 	job := reserved[0].Reserved
-	entitled := func(w Waiting) bool { return w.devices() > 1 && !h.aboveQuota(r, w) && w.fits(r.Devices) }
+	entitled := func(w Waiting) bool {
+		return w.devices() > 1 && !w.Claims && !w.Preemptible && !h.aboveQuota(r, w) && w.fits(r.Devices)
+	}
 	switch i := r.position(job); {
 	case slices.ContainsFunc(reserved, func(d Device) bool { return d.Reserved != job }):
 		return fmt.Sprintf("%s and another job had reservations at the same time", job)
@@ -41,13 +43,16 @@ func (h *History) wrongReservation(r Read) string {
 }
 
 // needlessWait describes a queued job that could start, or returns "". A quota is no reason to leave
-// a device idle. A reservation is one only for later jobs and for those above their quota.
+// a device idle. A reservation is one only for later jobs and for those above their quota. It is none for
+// a preemptible job, and such a job is none for an ordinary one.
 func (h *History) needlessWait(r Read) string {
 	for i, w := range r.Waiting {
 		free := r.where(func(d Device) bool {
-			return d.Usable && (w.Device == "" || w.Device == d.ID) && (d.Reserved == "" || r.notBehind(i, d.Reserved) && !h.aboveQuota(r, w))
+			open := d.Usable || d.Claimable && !w.Preemptible
+			allowed := d.Reserved == "" || w.Preemptible || r.notBehind(i, d.Reserved) && !h.aboveQuota(r, w)
+			return open && allowed && (w.Device == "" || w.Device == d.ID)
 		})
-		if w.fits(free) {
+		if !w.Claims && w.fits(free) {
 			return fmt.Sprintf("%s waited while enough devices were free: %s", w.Job, names(free))
 		}
 	}
@@ -116,13 +121,16 @@ func checkQuotas(h *History) []Violation {
 		return n > 0
 	}
 	for _, r := range h.Reads {
+		if len(r.where(func(d Device) bool { return d.Preemptible || d.Claimed != "" })) > 0 {
+			continue // a job that claims a device has its turn before it gets its lease
+		}
 		for _, first := range r.Waiting {
 			step, ok := above[lease[first.Job]]
 			if !ok || !first.anyDevice() {
 				continue
 			}
 			for _, w := range r.Waiting {
-				if _, limited := h.Quotas[w.User]; !limited && w.anyDevice() && lease[w.Job] > lease[first.Job] && !requeued(r, lease[first.Job]) {
+				if _, limited := h.Quotas[w.User]; !limited && !w.Preemptible && w.anyDevice() && lease[w.Job] > lease[first.Job] && !requeued(r, lease[first.Job]) {
 					return []Violation{{Law: 6, Text: fmt.Sprintf("%s started above the quota of %s while %s waited", first.Job, first.User, w.Job), Steps: []Step{
 						{r.Call, r.Return, r.Node + " returned that both were queued"}, step,
 					}}}
@@ -140,10 +148,10 @@ func (h *History) leasesAboveQuota() map[uint64]Step {
 	for _, r := range h.Reads {
 		for _, d := range r.Devices {
 			quota, limited := h.Quotas[d.User]
-			if _, known := above[d.Lease]; known || !limited || d.Lease == 0 {
+			if _, known := above[d.Lease]; known || !limited || d.Lease == 0 || d.Preemptible {
 				continue
 			}
-			if held := r.where(func(e Device) bool { return e.User == d.User && e.Lease <= d.Lease }); len(held) > quota {
+			if held := r.where(func(e Device) bool { return e.User == d.User && !e.Preemptible && e.Lease <= d.Lease }); len(held) > quota {
 				above[d.Lease] = Step{r.Call, r.Return, fmt.Sprintf("%s returned that %s had %s", r.Node, d.User, names(held))}
 			}
 		}
@@ -155,7 +163,10 @@ func (h *History) leasesAboveQuota() map[uint64]Step {
 // devices can start a job of any size.
 func (h *History) aboveQuota(r Read, w Waiting) bool {
 	quota, limited := h.Quotas[w.User]
-	held := len(r.where(func(d Device) bool { return d.User == w.User }))
+	held := len(r.where(func(d Device) bool {
+		claims := d.Claimed != "" && r.Waiting[r.position(d.Claimed)].User == w.User
+		return claims || d.User == w.User && !d.Preemptible
+	}))
 	return limited && held+w.devices() > quota && (held > 0 || quota == 0)
 }
 
