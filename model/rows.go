@@ -121,7 +121,7 @@ type Job struct {
 	Takeover *Takeover `cbor:"221,keyasint,omitempty"`
 	// CredentialHash is the SHA-256 of the secret with which the running attempt calls the API, or empty.
 	CredentialHash []byte `cbor:"190,keyasint,omitempty"`
-	// StartedBy is the job that has started this command with its JobToken, by its FirstRank; 0: a user has.
+	// StartedBy is the job that has started this command with its token, by its FirstRank; 0: a user has.
 	StartedBy uint64 `cbor:"225,keyasint,omitempty"`
 }
 

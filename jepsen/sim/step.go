@@ -353,7 +353,8 @@ func (s *step) lostJob(is *model.Job) {
 		if lease != nil {
 			first = s.old.Job(lease.Jobs[0])
 		}
-		if first.Hosts > 1 || first.Retries > 0 || first.FilesHost != "" && first.State == model.JobAssigned || is.Kind == model.KindCopy {
+		returns := first.Retries > 0 || first.KillRequested && first.KillCause.Returns()
+		if first.Hosts > 1 || returns || first.FilesHost != "" && first.State == model.JobAssigned || is.Kind == model.KindCopy {
 			settings.LostAfterMS = settings.WriteOffAfterMS
 		}
 		if settings.RetainDisconnected && silence < settings.LostAfterMS {
