@@ -218,9 +218,11 @@ func TestAStoppedJobIsNotLostWithItsHost(t *testing.T) {
 	l.ok(requeueOf(j))
 	deadlineMS := int64(0)
 	l.ok(&command.HostDrain{Host: "a", DeadlineMS: &deadlineMS})
-	l.advanceMS(10 * minuteMS)
+	l.advanceMS(secondMS)
+	l.ok(&command.Sweep{})
+	l.advanceMS(10*minuteMS - secondMS)
 	l.ok(silent("a", "i1", 10*minuteMS))
-	if j = l.wantReturns(j, 1, 0); j.Host != "b" {
+	if j = l.wantReturns(j, 1, 0); j.Host != "b" || j.Earlier[0].End != model.EndHostLost {
 		t.Errorf("%+v", j)
 	}
 	l.wantDevice("a:gpu0", model.DeviceUnhealthy, model.ReasonWorkerLost)
@@ -286,5 +288,37 @@ func TestJobsInsideEndWithTheirAttempt(t *testing.T) {
 	l.ok(afterSignal(left, 0))
 	if !l.job(left.Number).State.Terminal() || !l.device("a:gpu0").Free() {
 		t.Errorf("%+v", l.job(left.Number))
+	}
+}
+
+func TestAPreemptedJobReturnsToItsPlaceUnlessItEndedBeforeTheSignal(t *testing.T) {
+	for name, tt := range map[string]struct {
+		report func(j *model.Job) *command.JobFinish
+		want   model.JobState
+	}{
+		"success before the signal": {func(j *model.Job) *command.JobFinish { return exited(j, "i1", 0) }, model.JobSucceeded},
+		"failure before the signal": {func(j *model.Job) *command.JobFinish { return exited(j, "i1", 1) }, model.JobFailed},
+		"success after the signal":  {func(j *model.Job) *command.JobFinish { return afterSignal(j, 0) }, model.JobQueued},
+		"stopped by its host":       {func(j *model.Job) *command.JobFinish { return endedAs(j, model.EndPreempted) }, model.JobQueued},
+		"at its time limit":         {func(j *model.Job) *command.JobFinish { return endedAs(j, model.EndTimedOut) }, model.JobQueued},
+		"fault of its device":       {faulty, model.JobQueued},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := requeueHosts(t, "a")
+			s := selecting("vram")
+			s.Preemptible = true
+			j := l.running(l.queued(s))
+			l.advanceMS(hourMS)
+			l.queued(selecting("vram"))
+			l.ok(requeueOf(j)) // as a handler of the signal may do
+			if now := l.job(j.Number); now.KillCause != model.KillPreempted {
+				t.Fatalf("%+v", now)
+			}
+			l.ok(tt.report(j))
+			now := l.wantJob(j.Number, tt.want)
+			if tt.want == model.JobQueued && (l.wantReturns(j, 0, 0).Preemptions != 1 || now.QueueAtMS != j.QueueAtMS) {
+				t.Errorf("%+v", now)
+			}
+		})
 	}
 }

@@ -127,6 +127,8 @@ func JobName(job *wire.Job) string {
 // Stop describes a job after a request to stop it.
 func Stop(job *wire.Job) string {
 	switch {
+	case NeverPlaced(job) && len(job.EarlierAttempts) > 0:
+		return fmt.Sprintf("cancelled %s; it was waiting for its next attempt", JobName(job))
 	case NeverPlaced(job):
 		return fmt.Sprintf("cancelled %s; it had not started", JobName(job))
 	case !client.Terminal(job):
