@@ -106,6 +106,7 @@ var Flags = []Entry{
 	{"run", "--begin", "use sleep before rc run"},
 	{"kill", "--all -a -A --me", "use --mine for all your jobs, or --user NAME for those of a user"},
 	{"kill", "-u --submitter", "use --user"},
+	{"requeue", "--mine --all --name --user", "give the IDs, such as those from rc jobs --mine --state running -o name"},
 	{"kill", "--signal -s", "rc kill only stops a job; send a signal with rc exec JOB -- kill"},
 	{"kill", "--force -f -9 --grace-period --now --time", "leave it out, because the host kills what does not stop; if the host is down, use rc release --force"},
 	{"kill", "-n --jobname", "use --name"},
