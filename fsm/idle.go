@@ -71,7 +71,7 @@ func (v *View) idleChanges(reports []model.IdleJob, uptimeMS int64, mayEnd bool)
 	var due []idleJob
 	for _, r := range reports {
 		j := v.jobs.get(r.Job)
-		if j == nil || j.Rank != 0 || j.Kind == model.KindCopy || j.Hold != 0 || j.KillRequested {
+		if j == nil || j.Rank != 0 || j.Kind == model.KindCopy || j.Hold != 0 || j.KillRequested || j.Preemptible { // that yields anyway
 			continue
 		}
 		idleMS, known := v.idleFor(j, reports, uptimeMS)
