@@ -64,6 +64,8 @@ type forecasts struct {
 	value *fsm.Forecast
 	made  time.Time
 	cost  time.Duration
+
+	advice adviceBudget
 }
 
 // forecastShare is the part of one CPU core that forecasts may use.
@@ -150,14 +152,15 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	count, hosts := query.int("count", 0, wire.MaxAmount, 0), query.int("hosts", 0, wire.MaxAmount, 0)
 	memory, cpus := query.int("memory_bytes", 0, math.MaxInt64, 0), query.int("cpus", 0, wire.MaxAmount, 0)
 	priority := query.int("priority", model.MinPriority, model.MaxPriority, 0)
+	preemptible, advice := query.bool("preemptible", false), adviceOf(query)
 	if query.err != nil {
 		return nil, query.err
 	}
 	if id != "" {
-		if slices.ContainsFunc([]string{"max_runtime_seconds", "count", "hosts", "memory_bytes", "cpus"}, query.Has) {
-			return nil, badRequest("max_runtime_seconds, count, hosts, memory_bytes and cpus are not possible with job; omit them, or use selector")
+		if slices.ContainsFunc([]string{"max_runtime_seconds", "count", "hosts", "memory_bytes", "cpus", "preemptible"}, query.Has) {
+			return nil, badRequest("max_runtime_seconds, count, hosts, memory_bytes, cpus and preemptible are not possible with job; omit them, or use selector")
 		}
-		return v.explainJob(id)
+		return v.explainJob(id, advice)
 	}
 	after, err := v.dependencies(query)
 	if err != nil {
@@ -166,21 +169,23 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	if noGPU && max(count, hosts) > 1 {
 		return nil, badRequest("a job without a GPU runs in one slot of one host; omit count and hosts")
 	}
-	e, err := v.Explain(model.JobSpec{
-		NoGPU: noGPU, MemoryBytes: memory, CPUs: uint32(cpus),
+	spec := model.JobSpec{
+		Preemptible: preemptible, NoGPU: noGPU, MemoryBytes: memory, CPUs: uint32(cpus),
 		After:    after,
 		Selector: text, MaxRuntimeS: runtime, Count: uint32(count), Hosts: uint32(hosts),
 		Submitter: submitterOf(who, query.Get("submitter")), Priority: int8(priority),
-	}, v.now.UnixMilli())
+	}
+	e, err := v.Explain(spec, v.now.UnixMilli())
 	if err != nil { // an invalid selector is the only possible error
 		return nil, refuse(string(command.BadSelector), "%v", err)
 	}
 	out := v.wireExplain(e)
 	out.Selector, out.MaxRuntimeSeconds = text, runtime
+	v.addAdvice(&out, advice, func() []fsm.Advice { return v.Advise(spec, advice.limits, v.now.UnixMilli()) })
 	return out, nil
 }
 
-func (v *view) explainJob(id string) (any, error) {
+func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
 	job, err := v.job(id)
 	if err != nil {
 		return nil, err
@@ -198,6 +203,7 @@ func (v *view) explainJob(id string) (any, error) {
 	if job.RuntimeRequested {
 		out.MaxRuntimeSeconds = job.MaxRuntimeS
 	}
+	v.addAdvice(&out, advice, func() []fsm.Advice { return v.AdviseJob(job, advice.limits, v.now.UnixMilli()) })
 	return out, nil
 }
 

@@ -255,8 +255,9 @@ func (s *server) fleetRoutes() []route {
 				{"priority", "its priority, -10 to 10 (default 0)", 0},
 				{"after", "jobs and arrays that must succeed before it starts, separated by commas", ""},
 				{"after_any", "jobs and arrays that must end before it starts, separated by commas", ""},
+				{"preemptible", "it uses only idle devices", false},
 				{"job", "ID of a queued job, instead of a selector", ""},
-			}, staleParams...),
+			}, slices.Concat(adviceParams, staleParams)...),
 			response: wire.Explain{},
 			codes:    []command.Code{command.BadSelector, wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeNotQueued},
 		}, {

@@ -85,6 +85,11 @@ type ExplainOptions struct {
 	JobID     string
 	// After and AfterAny are as in SubmitOptions, with commas between the IDs.
 	After, AfterAny string
+	Preemptible     bool
+	// Advice requests wire.Explain.Advice. It has no time limit below MinRuntime, and with NeverPreemptible not
+	// that option.
+	Advice, NeverPreemptible bool
+	MinRuntime               time.Duration
 }
 
 // Explain returns which devices match a job and when it is expected to start.
@@ -107,8 +112,13 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 	if o.Submitter != "" {
 		q.Set("submitter", o.Submitter)
 	}
-	if o.NoGPU {
-		q.Set("no_gpu", "true")
+	for name, set := range map[string]bool{"no_gpu": o.NoGPU, "preemptible": o.Preemptible, "advice": o.Advice, "never_preemptible": o.NeverPreemptible} {
+		if set {
+			q.Set(name, "true")
+		}
+	}
+	if o.MinRuntime != 0 {
+		q.Set("min_runtime_seconds", strconv.FormatInt(seconds(o.MinRuntime), 10))
 	}
 	if o.MemoryBytes != 0 {
 		q.Set("memory_bytes", strconv.FormatInt(o.MemoryBytes, 10))

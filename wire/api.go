@@ -744,6 +744,8 @@ type Explain struct {
 	MoreDevices   int               `json:"more_devices,omitempty"`
 	Reasons       []WaitReason      `json:"reasons,omitempty"` // empty: the job would start at once
 	ExpectedStart ExpectedStart     `json:"expected_start"`
+	// Advice lists at most two other options with which the job would start much sooner, if it was requested.
+	Advice []Advice `json:"advice,omitempty"`
 }
 
 // ExplainedDevice is a matching device with its runtime limit.

@@ -42,6 +42,7 @@ type outcome struct {
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
 	result   failure.Result // the last message or error
 	warnings []string
+	advice   []wire.Advice
 }
 
 // newOutcome returns the outcome of a command line that requests a final object, else nil.
@@ -66,6 +67,13 @@ func (o *outcome) warn(text string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.warnings = append(o.warnings, text)
+}
+
+// advise stores the advice for the job, which the final object has unless the job has started.
+func (o *outcome) advise(advice []wire.Advice) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.advice = advice
 }
 
 // follow makes a job the subject of the final object.
@@ -99,7 +107,9 @@ func (a *app) finish(code int) error {
 		f.Code = exitNames[code]
 	}
 	if o.job != nil && o.job() != nil {
-		describeIn(&f, o.job())
+		if describeIn(&f, o.job()); o.job().StartedAt == nil {
+			f.Advice = o.advice
+		}
 	}
 	if o.copy != nil {
 		f.JobID, f.Copy, f.CopySummary = o.copySummary.JobID, o.copy, o.copySummary

@@ -122,6 +122,14 @@ func (v *placementFlags) complete(device, image string) error {
 	return err
 }
 
+// countFlag returns the flag with which the command line gives the number of devices.
+func (v *placementFlags) countFlag() string {
+	if v.GPUs > 0 {
+		return "--gpus"
+	}
+	return "--count"
+}
+
 // warnOfSelector prints a warning if the selector is probably not what the user means, also with -o json.
 func (v *placementFlags) warnOfSelector(a *app) {
 	if parsed, err := selector.Parse(v.Select); err == nil && parsed.Warning() != "" {

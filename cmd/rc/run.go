@@ -169,10 +169,10 @@ func (v *runCmd) Run(a *app) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return r.Job })
-	r.AnyGPU, r.Files = v.anyGPU, v.Sync
+	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	if v.Explain { // it only reads, also without a leader
 		a.outcome = nil // the explanation replaces the final object
-		return v.explain(r)
+		return v.explain(r, env)
 	}
 	switch {
 	case v.TTY:
@@ -256,9 +256,15 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		r.meter.close() // the output of the job is not a message
 	}
 	if detach {
-		return r.detach("Follow: rc logs -f %[1]s   Wait: rc wait %[1]s   Stop: rc kill %[1]s")
+		err := r.detach("Follow: rc logs -f %[1]s   Wait: rc wait %[1]s   Stop: rc kill %[1]s")
+		if err == nil && term.OnTerminal(os.Stdout) { // a script does not wait for advice
+			r.Advise()
+		}
+		return err
 	}
-	if err := r.WaitInQueue(); err != nil {
+	stopAdvice := r.AdviseLater()
+	err := r.WaitInQueue()
+	if stopAdvice(); err != nil {
 		return err
 	}
 	if r.Job.StartedAt == nil && client.Terminal(r.Job) {
@@ -372,6 +378,10 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 		}
 		if w, warns := e.(job.Warning); warns && a.outcome != nil {
 			a.outcome.warn(human.Clean(w.Text))
+			return
+		}
+		if advised, ok := e.(job.Advised); ok && a.outcome != nil {
+			a.outcome.advise(advised.All)
 			return
 		}
 		a.logf("%s", e)

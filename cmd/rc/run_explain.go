@@ -6,12 +6,13 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 )
 
 // explain prints the files of --sync, the devices that match the selector, and when a job would start.
-func (v *runCmd) explain(r *runner) (err error) {
+func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	var all describe.Explanation
 	if all.Sync, err = r.ListFiles(); err != nil {
 		return err
@@ -31,7 +32,8 @@ func (v *runCmd) explain(r *runner) (err error) {
 		}
 		if all.Explain, err = r.Explain(client.ExplainOptions{
 			Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority),
-			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
+			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs), Preemptible: v.Preemptible,
+			Advice: v.each == nil, MinRuntime: job.MinRuntime(env), NeverPreemptible: v.Keep != 0 || v.TTY || !v.NoStdin && !v.Detach && term.StdinIsData(),
 		}); err != nil {
 			return err
 		}
@@ -64,5 +66,8 @@ func (v *runCmd) explain(r *runner) (err error) {
 			fmt.Fprintf(r.app.stdout, "  %s  %s\n", id, state(i))
 		}
 	}
-	return describe.PrintExplanation(r.app.stdout, e)
+	if err := describe.PrintExplanation(r.app.stdout, e); err != nil {
+		return err
+	}
+	return describe.PrintAdvice(r.app.stdout, e, r.CountFlag)
 }

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"fmt"
+
 	"rcd/client"
 	"rcd/cmd/rc/internal/array"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
@@ -24,7 +27,17 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	if !why.Complete && len(why.Steps) == v.N {
 		defer a.logf("only the last %d entries are listed; use -n for up to 100, or rc raft log with --job or --device", v.N)
 	}
-	return v.show(a.stdout, why, why.ID, func() error { return describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide) })
+	e := &wire.Explain{}
+	if describe.JobID.MatchString(why.ID) && v.Node == "" && v.Output != table.FormatName {
+		e = job.AdviceFor(a.ctx, c, client.ExplainOptions{JobID: why.ID})
+	}
+	return v.show(a.stdout, describe.AdvisedWhy{Why: why, Advice: e.Advice}, why.ID, func() error {
+		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil || e.Advice == nil {
+			return err
+		}
+		_, _ = fmt.Fprintln(a.stdout)
+		return describe.PrintAdvice(a.stdout, e, "")
+	})
 }
 
 func (v *whyCmd) read(a *app, c *client.Client) (*wire.Why, error) {

@@ -92,6 +92,8 @@ type Result struct {
 	// RequestID is the ID of a request for a change, "" for reads.
 	RequestID string `json:"request_id"`
 
+	// Advice is how a job of rc run that has not started could start sooner.
+	Advice []wire.Advice `json:"advice,omitempty"`
 	// Warnings are those of rc run about its files.
 	Warnings []string `json:"warnings,omitempty"`
 

@@ -57,6 +57,7 @@ type Tracker struct {
 	Submitter string
 	Target    string        // device ID, selector or hold, for messages
 	AnyGPU    bool          // the user has named no device
+	CountFlag string        // with which the user has given the number of devices, for advice; "": unknown
 	Timeout   time.Duration // maximum time in the queue; 0: no limit
 	// After and AfterAny are the IDs of the jobs and arrays that the job waits for.
 	After, AfterAny []string

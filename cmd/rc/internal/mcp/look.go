@@ -256,12 +256,17 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		}
 		r := t.cluster(&n).Track(ctx, "")
 		r.AnyGPU = place.AnyGPU
-		e, err := r.Explain(client.ExplainOptions{Selector: place.Select, Count: place.Count, MaxRuntime: maxRuntime, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs})
+		e, err := r.Explain(client.ExplainOptions{
+			Selector: place.Select, Count: place.Count, MaxRuntime: maxRuntime, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs, Advice: true,
+		})
 		if err != nil {
 			return nil, err
 		}
 		if err := describe.PrintExplanation(&out, e); err != nil {
 			return nil, err
+		}
+		if lines := adviceLines(e); lines != "" {
+			out.WriteString(lines[1:] + "\n")
 		}
 		if len(e.Matching) > 0 {
 			fmt.Fprintf(&out, "Rules of the owner: %s\n", next("status", `"id":%q`, e.Matching[0]))

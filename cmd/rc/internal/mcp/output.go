@@ -87,6 +87,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	}
 	a.Message += warningsOf(job, t.Now())
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
+		a.Message += t.adviceFor(ctx, job)
 		if !a.Ended && job.State != "running" {
 			a.Message += fmt.Sprintf("\nWait: %s   Stop: %s", next("output", `"job":%q,"wait":30`, job.ID), next("stop", `"job":%q`, job.ID))
 		}

@@ -1,0 +1,70 @@
+package api
+
+import (
+	"sync"
+	"time"
+
+	"rcd/fsm"
+	"rcd/wire"
+)
+
+const (
+	// adviceShare is the part of one CPU core that advice may use, after adviceBurst of CPU time at once.
+	adviceShare = 10
+	adviceBurst = 2 * time.Second
+)
+
+// adviceParams are the parameters of GET /v1/explain for advice.
+var adviceParams = []parameter{
+	{"advice", "also list up to two other options with which the job would start much sooner; a busy controller omits them", false},
+	{"min_runtime_seconds", "with advice: the shortest time limit that the job can have", uint64(0)},
+	{"never_preemptible", "with advice: the job cannot be preemptible", false},
+}
+
+// adviceBudget limits the time for advice. On a large cluster, that for one job takes many forecasts, and a
+// script can start thousands of clients that wait.
+type adviceBudget struct {
+	mu    sync.Mutex // guards until, and is held while advice is computed
+	until time.Time  // when the time used so far is within the share
+}
+
+// spend returns the result of compute, or nil if the budget is used up.
+func (b *adviceBudget) spend(compute func() []fsm.Advice) []fsm.Advice {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	start := time.Now()
+	if b.until.Before(start) {
+		b.until = start
+	}
+	if b.until.Sub(start) >= adviceShare*adviceBurst {
+		return nil
+	}
+	advice := compute()
+	b.until = b.until.Add(adviceShare * time.Since(start))
+	return advice
+}
+
+// adviceRequest is what a query says about advice.
+type adviceRequest struct {
+	wanted bool
+	limits fsm.AdviceLimits
+}
+
+func adviceOf(q *query) adviceRequest {
+	return adviceRequest{q.bool("advice", false), fsm.AdviceLimits{
+		MinRuntimeS: q.int("min_runtime_seconds", 0, longestRuntime, 0), NeverPreemptible: q.bool("never_preemptible", false),
+	}}
+}
+
+// addAdvice adds the result of compute to the explanation of a job that waits, if it was requested.
+func (v *view) addAdvice(e *wire.Explain, r adviceRequest, compute func() []fsm.Advice) {
+	if !r.wanted || len(e.Reasons) == 0 {
+		return
+	}
+	for _, a := range v.forecasts.advice.spend(compute) {
+		e.Advice = append(e.Advice, wire.Advice{
+			MaxRuntimeSeconds: a.MaxRuntimeS, Count: int(a.Count), Hosts: int(a.Hosts), Preemptible: a.Preemptible,
+			WaitSeconds: (a.WaitMS + 999) / 1000, KeepsPlace: a.InPlace,
+		})
+	}
+}
