@@ -163,8 +163,8 @@ func (v *View) tables() []rows {
 // indexes lists every index.
 func (v *View) indexes() []keys {
 	return []keys{
-		&v.queue, &v.returned, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
-		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents,
+		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
+		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
 	}
 }
 
