@@ -163,6 +163,12 @@ func (w *World) cut() {
 
 // fault makes a device fail, as reported by its host or by an operator.
 func (w *World) fault() {
+	for _, hold := range live(w.checker.last) { // chance alone seldom hits one of these short holds
+		if hold.HeldAfter != 0 && hold.State.Active() && w.rng.IntN(2) == 0 {
+			w.clients.send(&command.DeviceFault{Device: hold.Devices[0], Detail: "overheated"})
+			return
+		}
+	}
 	h := w.anyHost()
 	if w.rng.IntN(2) == 0 {
 		h.faults = append(h.faults, oneOf(w, h.devices...).Name)
