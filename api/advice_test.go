@@ -9,6 +9,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/scheduler"
 	"rcd/wire"
 )
 
@@ -36,6 +37,19 @@ func TestExplainGivesAdviceOnRequest(t *testing.T) {
 		want("job=j-4&advice=true&never_preemptible=true&min_runtime_seconds=7201")
 		if e := fetchAs[wire.Explain](n, clientToken, "GET", "/v1/explain?selector=pool=advice&preemptible=true", ""); len(e.Reasons) > 0 {
 			t.Errorf("a preemptible job would wait: %+v", e.Reasons)
+		}
+	})
+}
+
+func TestAdviceHasTheWaitThatRemains(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		labels := []model.KV{{Key: "pool", Value: "pair"}}
+		c.must(&command.AgentRegister{Host: "pair", Instance: "i1", MachineID: "pair", Devices: []model.DeviceSpec{{Name: "gpu0", Declared: labels}, {Name: "gpu1", Declared: labels}}})
+		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"max_runtime_seconds":1200`))
+		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"max_runtime_seconds":36000`))
+		want := []wire.Advice{{Count: 1, WaitSeconds: scheduler.OccupationMS(1200) / 1000}}
+		if e := fetchAs[wire.Explain](n, clientToken, "GET", "/v1/explain?selector=pool=pair&count=2&advice=true", ""); !slices.Equal(e.Advice, want) {
+			t.Errorf("%+v, want %+v", e.Advice, want)
 		}
 	})
 }

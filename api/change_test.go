@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"rcd/fsm/command"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -54,5 +55,22 @@ func TestAQueuedJobOrArrayIsChanged(t *testing.T) {
 		}
 		n.ask("POST", "/v1/arrays/a-3/kill", `{"submitter":"ann@box"}`, 200)
 		refused("/v1/arrays/a-3", ofAnn(`"name":"x"`), 409, command.NotChangeable)
+	})
+}
+
+func TestAChangeIsRefusedIfTooFewDevicesAllowTheNewLimit(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		labels := []model.KV{{Key: "pool", Value: "pair"}}
+		c.must(&command.AgentRegister{Host: "pair", Instance: "i1", MachineID: "pair", Devices: []model.DeviceSpec{
+			{Name: "gpu0", Declared: labels, MaxRuntimeS: 3600}, {Name: "gpu1", Declared: labels},
+		}})
+		both := ofAnn(`"selector":"pool=pair","count":2,"command":["true"]`)
+		n.submit(both)
+		n.submit(both)
+		n.submitArray(arrayOf(both))
+		for _, path := range []string{"/v1/jobs/j-2", "/v1/arrays/a-3"} {
+			resp, raw := n.do("POST", path+"/change", clientToken, ofAnn(`"max_runtime_seconds":3601`))
+			wantError(t, resp, raw, 400, string(command.NoMatchingDevice))
+		}
 	})
 }

@@ -83,7 +83,7 @@ func TestEveryKindOfCommandHasWords(t *testing.T) {
 		&command.JobKill{}, &command.DeviceClear{}, &command.Sweep{}, &command.JobPrune{}, &command.ConfigSet{}, &command.LabelsReplace{},
 		&command.SheetPut{}, &command.LeaseRelease{}, &command.LeaseExtend{}, &command.DeviceFault{}, &command.DeviceRetire{}, &command.Recover{},
 		&command.FeatureRaise{}, &command.MemberPut{}, &command.MemberRemove{}, &command.Checkpoint{}, &command.HostDrain{}, &command.WebhooksSent{},
-		&command.QuotaSet{}, &command.FilesReady{}, &command.JobChange{}, &command.JobRequeue{}, &command.TokenCreate{}, &command.TokenExchange{}, &command.TokenRevoke{}, &command.CARotate{},
+		&command.QuotaSet{}, &command.FilesReady{}, &command.JobRequeue{}, &command.JobChange{}, &command.TokenCreate{}, &command.TokenExchange{}, &command.TokenRevoke{}, &command.CARotate{},
 		&command.BackupPart{}, &command.BackupRestore{},
 	} {
 		raw, err := command.Encode(command.Request{}, body)

@@ -49,6 +49,12 @@ func TestAPreemptionIsShownFromTheClaimToTheHistory(t *testing.T) {
 		if idle, busy := devices[0], devices[1]; idle.ClaimedFor != "j-2" || idle.Preemptible || !busy.Preemptible || busy.Preemption == nil {
 			t.Errorf("%+v", devices)
 		}
+		described := func(id string) wire.Describe {
+			return fetchAs[wire.Describe](n, clientToken, "GET", "/v1/devices/"+id+"/describe", "")
+		}
+		if idle, busy := described("box:gpu0"), described("box:gpu1"); idle.ClaimedFor != "j-2" || !busy.Preemptible || busy.Preemption == nil {
+			t.Errorf("%+v, %+v", idle, busy)
+		}
 		if free := get("/v1/devices?use=free"); strings.Contains(free, "box") {
 			t.Errorf("a claimed device is free: %s", free)
 		}

@@ -140,7 +140,7 @@ type Job struct {
 	EndBy *time.Time `json:"end_by,omitempty"`
 }
 
-// Attempt is a run of a job that a failure of its host or device has ended. Its fields are those of a job.
+// Attempt is a run of a job after which it has returned to the queue. Its fields are those of a job.
 type Attempt struct {
 	Number     int       `json:"number"` // from 1, as in RC_ATTEMPT
 	DeviceID   string    `json:"device_id"`
