@@ -254,7 +254,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		if err := cmp.Or(err, badMemory, place.Complete(), job.CheckLimit("max_runtime", maxRuntime)); err != nil {
 			return nil, err
 		}
-		r := t.cluster(&n).Track(ctx, "")
+		r := t.cluster(&n).Track(ctx, t.conf.Submitter)
 		r.AnyGPU = place.AnyGPU
 		e, err := r.Explain(client.ExplainOptions{
 			Selector: place.Select, Count: place.Count, MaxRuntime: maxRuntime, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs, Advice: true,
