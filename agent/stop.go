@@ -27,7 +27,9 @@ func (a *agent) prepareStop(j *job, spec *shim.Spec) {
 			expects = expects || outer.Stop.File != ""
 		}
 		if j.ownProgram { // rcd sshd and rcd forward have no work to save
-			spec.Env[model.GraceSignalEnv], expects = "", false
+			if expects = false; spec.Stop.OuterSignal != "" || spec.Env[model.GraceSignalEnv] != "" {
+				spec.Env[model.GraceSignalEnv] = ""
+			}
 		}
 	}
 	if !expects {

@@ -204,7 +204,7 @@ func variablesOf(text string) map[string]string {
 	all := map[string]string{}
 	for entry := range strings.SplitSeq(text, "\x00") {
 		name, value, _ := strings.Cut(entry, "=")
-		own := slices.Contains([]string{"", "_", "SHLVL", "MAIL", "RC_JOB_ID", "RC_JOB_MARK", "RC_ARRAY_ID", "SSH_CLIENT", "SSH_CONNECTION"}, name)
+		own := slices.Contains([]string{"", "_", "SHLVL", "MAIL", "RC_JOB_ID", "RC_JOB_MARK", "RC_JOB_TOKEN", "RC_ARRAY_ID", "SSH_CLIENT", "SSH_CONNECTION"}, name)
 		if !own && !strings.HasSuffix(name, "MASTER_PORT") {
 			all[name] = value
 		}
