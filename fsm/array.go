@@ -72,22 +72,31 @@ func (t *txn) checkTemplate(template *model.Template, only []uint32, identity st
 	return size, t.checkSpec(&template.Spec, identity)
 }
 
+// ownedArray is owned for an array. It also returns the members.
+func (t *txn) ownedArray(number uint64, by, identity string, admin bool) (*model.ArraySummary, []*model.Job, outcome) {
+	s := t.Array(number)
+	if s == nil {
+		return nil, nil, reject(command.NotFound, "no such array %s; see: rc jobs", model.ArrayID(number))
+	}
+	members := t.ArrayMembers(number)
+	for _, j := range members { // the jobs of a batch can have different submitters
+		if !admin && !j.OwnedBy(identity, by) {
+			return nil, nil, reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwner(j, identity))
+		}
+	}
+	if badName(by) {
+		return nil, nil, reject(command.BadRequest, submitterTooLong)
+	}
+	return s, members, outcome{}
+}
+
 // arrayKill cancels the queued members of an array and kills the others. The scheduler runs later, so no
 // member starts in between.
 func (t *txn) arrayKill(b *command.JobKill) outcome {
-	s := t.Array(b.Job)
-	if s == nil {
-		return reject(command.NotFound, "no such array %s; see: rc jobs", model.ArrayID(b.Job))
-	}
-	members := t.ArrayMembers(b.Job)
-	for _, j := range members { // the jobs of a batch can have different submitters
-		if !b.Admin && !j.OwnedBy(b.Identity, b.By) {
-			return reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwner(j, b.Identity))
-		}
-	}
+	s, members, a := t.ownedArray(b.Job, b.By, b.Identity, b.Admin)
 	switch {
-	case badName(b.By):
-		return reject(command.BadRequest, submitterTooLong)
+	case s == nil:
+		return a
 	case s.Ended():
 		return reject(command.NotCancellable, "array %s has already ended (%s)", s.ID(), resultText(s))
 	}
@@ -96,7 +105,7 @@ func (t *txn) arrayKill(b *command.JobKill) outcome {
 		s.Stopped = by
 		t.arrays.put(s.Array)
 	}
-	a := outcome{array: s.Number}
+	a = outcome{array: s.Number}
 	a.Kill = command.KillCancelled
 	t.events = slices.Grow(t.events, s.Queued+s.Running)
 	for _, j := range members {

@@ -43,19 +43,10 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 
 // arrayChange changes all queued members of an array, or none.
 func (t *txn) arrayChange(b *command.JobChange) outcome {
-	s := t.Array(b.Job)
-	if s == nil {
-		return reject(command.NotFound, "no such array %s; see: rc jobs", model.ArrayID(b.Job))
-	}
-	members := t.ArrayMembers(b.Job)
-	for _, j := range members { // the jobs of a batch can have different submitters
-		if !b.Admin && !j.OwnedBy(b.Identity, b.By) {
-			return reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwner(j, b.Identity))
-		}
-	}
+	s, members, a := t.ownedArray(b.Job, b.By, b.Identity, b.Admin)
 	switch {
-	case badName(b.By):
-		return reject(command.BadRequest, submitterTooLong)
+	case s == nil:
+		return a
 	case s.Ended():
 		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: rc again %[1]s", s.ID(), resultText(s))
 	case s.Queued == 0:
