@@ -42,7 +42,7 @@ func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	if r.Requeues > 0 {
 		notes = append(notes, fmt.Sprintf("requeued %dx", r.Requeues))
 	} else if r.Requeue {
-		notes = append(notes, "requeue")
+		notes = append(notes, "with --requeue")
 	}
 	return notes
 }
