@@ -120,7 +120,7 @@ func TestJobsOutliveTheAgentAndKeepTheirExitCode(t *testing.T) {
 
 func TestAnOutcomeWaitsOnDiskForItsAck(t *testing.T) {
 	c := newControl(t)
-	c.deaf = true
+	c.deafen(true)
 	config := testConfig(dataDir(t), c)
 	first := startAgent(t, config)
 	c.want(1, nil, sh("exit 5")...)
@@ -129,9 +129,7 @@ func TestAnOutcomeWaitsOnDiskForItsAck(t *testing.T) {
 		return err == nil
 	})
 	first.stop()
-	c.mu.Lock()
-	c.deaf = false
-	c.mu.Unlock()
+	c.deafen(false)
 	startAgent(t, config)
 	if o := c.outcome(t, 1); o.ExitCode == nil || *o.ExitCode != 5 {
 		t.Errorf("outcome %+v", o)
@@ -253,7 +251,7 @@ func TestACorruptRecordQuarantinesAndNamesTheFile(t *testing.T) {
 	first := startAgent(t, config)
 	c.want(1, nil, sh("exit 0")...)
 	c.outcome(t, 1)
-	c.deaf = true
+	c.deafen(true)
 	c.want(2, nil, sh("exit 0")...)
 	c.want(3, func(s *wire.StartJob) { s.Devices = []string{"box:gpu1"} }, "sleep", "60")
 	await.True(t, "job 2 over", func() bool {
@@ -266,7 +264,7 @@ func TestACorruptRecordQuarantinesAndNamesTheFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.deaf = false
+	c.deafen(false)
 	startAgent(t, config)
 	if o := c.outcome(t, 2); o.End != model.EndSupervisorDied || o.ExitCode != nil || !strings.Contains(model.Details(o.Faults), file) {
 		t.Errorf("outcome %+v", o)
