@@ -195,9 +195,7 @@ func replayOnTable(t *testing.T, jobs []*traceJob, with fill, figures *fillFigur
 			submitMS = queue[0].QueueAtMS
 		}
 		if due, ok := r.machine.View().SweepAtMS(); ok {
-			if sweepMS = due; due <= r.machine.View().UptimeMS() {
-				t.Fatalf("a sweep is due at %d, but the entry at %d has not made it needless", due, r.nowMS)
-			}
+			sweepMS = max(due, r.nowMS)
 		}
 		switch r.nowMS = min(first.endMS, submitMS, sweepMS); r.nowMS {
 		case first.endMS:
@@ -207,6 +205,9 @@ func replayOnTable(t *testing.T, jobs []*traceJob, with fill, figures *fillFigur
 			queue = queue[1:]
 		default:
 			r.apply(&command.Sweep{EpochMS: r.nowMS})
+			if due, ok := r.machine.View().SweepAtMS(); ok && due <= r.nowMS {
+				t.Fatalf("a sweep is due at %d, also after the one at %d", due, r.nowMS)
+			}
 		}
 	}
 	if left := r.machine.View().Counts().Queued; left > 0 {
