@@ -82,6 +82,7 @@ type job struct {
 	port      uint32           // MASTER_PORT; 0: none yet
 	limitS    int64            // time limit in seconds; 0: none
 	killing   model.Kill       // why it is being killed
+	innerStop model.Kill       // the stop that a job inside it has received
 	handle    *shim.Handle     // nil without a shim
 	outcome   *model.Outcome   // nil until the job has ended
 	directory string           // with its files; "": none. The goroutine of run may read it without the lock
@@ -177,6 +178,9 @@ func (a *agent) kill(j *job, kill model.Kill) {
 		a.notify()
 	}
 	if j.killing.Cause.Returns() {
+		if outer := a.jobs[key{j.hold, j.lease}]; outer != nil {
+			outer.innerStop = j.killing
+		}
 		a.stopInside(j, j.killing)
 	}
 	a.at(atKillOrdered)

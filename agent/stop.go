@@ -116,15 +116,28 @@ func (a *agent) warnedInside(j *job) bool {
 	return false
 }
 
+// stopOf returns the stop that has interrupted a job whose shim has ended, or zero. A script that waits for a
+// job inside can exit with it before its own shim has received the stop.
+func (a *agent) stopOf(j *job) model.Kill {
+	result, _ := j.handle.Result()
+	a.mu.Lock()
+	inner := j.innerStop
+	a.mu.Unlock()
+	if result.Stop.Reason == "" && inner.Reason != "" && a.warnedInside(j) {
+		return inner
+	}
+	return result.Stop
+}
+
 // finalOutcome returns the outcome of a job that its shim has ended. After a stop, it waits for the jobs
 // inside. The only error is errStopping.
 func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
 	o = a.outcomeOf(j, j.handle)
-	result, _ := j.handle.Result()
-	if result.Stop.Reason == "" {
+	stop := a.stopOf(j)
+	if stop.Reason == "" {
 		return o, true, nil
 	}
-	if err := a.awaitInside(j, result.Stop); err != nil {
+	if err := a.awaitInside(j, stop); err != nil {
 		return o, false, err
 	}
 	if !o.Warned && a.warnedInside(j) {

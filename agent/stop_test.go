@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/agent/internal/workdir"
+	"rcd/agent/shim"
 	"rcd/internal/await"
 	"rcd/model"
 	"rcd/relay"
@@ -52,6 +53,19 @@ func (s *stopTest) launch(job uint64, signal, script string, change func(*wire.O
 	s.awaitFile("ready" + model.JobID(job))
 }
 
+// restart replaces the agent by a new one, which adopts the jobs.
+func (s *stopTest) restart() {
+	s.t.Helper()
+	s.close(s.stop)
+	s.agent = newTestAgent(s.t, s.config)
+}
+
+func (s *stopTest) handleOf(job uint64) *shim.Handle {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.jobs[key{job, 1}].handle
+}
+
 func (s *stopTest) awaitFile(name string) {
 	s.t.Helper()
 	await.True(s.t, "the file "+name, func() bool { _, err := os.Stat(filepath.Join(s.dir, name)); return err == nil })
@@ -72,9 +86,7 @@ func (s *stopTest) send(job uint64, kill model.Kill) wire.OrderAck {
 // awaitStopped waits until the shim of a job has its stop.
 func (s *stopTest) awaitStopped(job uint64) {
 	s.t.Helper()
-	s.mu.Lock()
-	h := s.jobs[key{job, 1}].handle
-	s.mu.Unlock()
+	h := s.handleOf(job)
 	await.True(s.t, "the stop", func() bool { return h.Status().Killing.Cause.Returns() })
 }
 
@@ -97,7 +109,7 @@ func TestAStoppedJobGetsOneSignalAlsoAfterARestartOfItsAgent(t *testing.T) {
 		t.Errorf("reported as %+v", r)
 	}
 	s.awaitSignals("preempted\n")
-	s.agent = newTestAgent(t, s.config)
+	s.restart()
 	s.send(1, preemption)
 	s.awaitStopped(1)
 	s.touch("goj-1")
@@ -183,10 +195,7 @@ func TestJobsInsideAStoppedJobGetTheSignalAndTheTime(t *testing.T) {
 	s.awaitFile("own")
 	s.awaitStopped(1)
 	s.touch("goj-1")
-	s.mu.Lock()
-	outer := s.jobs[key{1, 1}].handle
-	s.mu.Unlock()
-	<-outer.Done()
+	<-s.handleOf(1).Done()
 	s.touch("goj-2")
 	s.wantEnd(key{2, 1}, model.EndExited, 0, true)
 	if _, o := s.phase(key{1, 1}); o != nil {
@@ -194,6 +203,37 @@ func TestJobsInsideAStoppedJobGetTheSignalAndTheTime(t *testing.T) {
 	}
 	s.touch("goj-3")
 	s.wantEnd(key{3, 1}, model.EndExited, 0, true)
+	s.wantEnd(key{1, 1}, model.EndExited, 0, true)
+}
+
+func TestJobsInsideKeepTheirTimeIfTheAgentRestartsAfterTheOuterJobHasExited(t *testing.T) {
+	s := newStopTest(t)
+	s.launch(1, "USR1@5m", untilGo, nil)
+	s.launch(2, "", noteSignal+untilGo, func(o *wire.Order) { o.Start.Hold = 1 })
+	s.send(1, preemption)
+	s.awaitSignals("preempted\n")
+	s.awaitStopped(1)
+	s.touch("goj-1")
+	<-s.handleOf(1).Done()
+	s.restart()
+	await.True(t, "the stop in the new agent", func() bool { return s.Jobs()[0].Yielding })
+	s.touch("goj-2")
+	s.wantEnd(key{2, 1}, model.EndExited, 0, true)
+	s.wantEnd(key{1, 1}, model.EndExited, 0, true)
+}
+
+// A script that waits for a command inside its job exits with it, which can be before its own shim has the stop.
+func TestAJobWhoseCommandWasStoppedFirstHasNotFinishedItsWork(t *testing.T) {
+	s := newStopTest(t)
+	s.launch(1, "USR1@5m", untilGo, nil)
+	s.launch(2, "", "trap 'exit 0' USR1; "+untilGo, func(o *wire.Order) { o.Start.Hold = 1 })
+	s.launch(3, "", noteSignal+untilGo, func(o *wire.Order) { o.Start.Hold = 1 })
+	s.send(2, preemption)
+	s.wantEnd(key{2, 1}, model.EndExited, 0, true)
+	s.Acked(wire.OutcomeAck{Job: 2, Lease: 1})
+	s.touch("goj-1")
+	s.awaitSignals("preempted\n") // the other command gets its time, too
+	s.touch("goj-3")
 	s.wantEnd(key{1, 1}, model.EndExited, 0, true)
 }
 
