@@ -18,6 +18,9 @@ const Env = "RC_JOB_TOKEN"
 const (
 	// prefix does not repeat its first letter, so a search for it never has to go back.
 	prefix = "rcjob1_"
+	// rare is the index of a letter of prefix that is rare in text. The speed of bytes.Index depends on how
+	// often its first letter occurs.
+	rare = 2
 	// secretLength is that of crypto/rand.Text: 128 bits in base32.
 	secretLength = 26
 )
@@ -85,7 +88,7 @@ func (m *Mask) Apply(part []byte) {
 	const head = len(prefix)
 	for i := 0; i < len(part); i++ {
 		if m.matched == 0 && len(part)-i >= head {
-			skip := bytes.Index(part[i:], []byte(prefix))
+			skip := bytes.Index(part[i+rare:], []byte(prefix[rare:]))
 			if skip < 0 {
 				skip = len(part) - i - head // the next part may complete a prefix
 			}

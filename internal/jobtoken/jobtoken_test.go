@@ -21,7 +21,7 @@ func TestAJobTokenIsParsedOnlyIfComplete(t *testing.T) {
 }
 
 func TestTheSecretOfAJobIsMaskedWhereverTheStreamIsCut(t *testing.T) {
-	text := "r rcj rcjob1_ rrcjob1_x A=rcjob" + sampleToken.Text() + "\nRCJOB1_ABC rcjob1_" + sampleToken.Secret + "MORE"
+	text := "r rcj job1_ABC xcjob1_ABC rxjob1_ABC rcjob1_ rrcjob1_x A=rcjob" + sampleToken.Text() + "\nRCJOB1_ABC rcjob1_" + sampleToken.Secret + "MORE"
 	want := strings.ReplaceAll(text, sampleToken.Secret, strings.Repeat("*", len(sampleToken.Secret)))
 	for first := range len(text) {
 		for _, size := range []int{1, 7, 8, len(text)} {
@@ -38,5 +38,26 @@ func TestTheSecretOfAJobIsMaskedWhereverTheStreamIsCut(t *testing.T) {
 	}
 	if !Contains([]byte(text)) || Contains([]byte(want)) {
 		t.Error("the search does not distinguish a secret from a masked one")
+	}
+}
+
+// BenchmarkMask uses parts of the size that a shim reads at most.
+func BenchmarkMask(b *testing.B) {
+	for name, line := range map[string]string{
+		"numbers":      "1234567\n",
+		"training log": "epoch 3, iteration 1200: error rate 0.231, learning rate 3e-4, gradient norm 1.7\n",
+		"near matches": "job1_",
+		"tokens":       "rcjob1_ABCDEFGHIJKLMNOPQRSTUVW237\n",
+	} {
+		b.Run(name, func(b *testing.B) {
+			text := strings.Repeat(line, 64<<10)[:64<<10]
+			part := make([]byte, len(text))
+			b.SetBytes(int64(len(part)))
+			var mask Mask
+			for b.Loop() {
+				copy(part, text)
+				mask.Apply(part)
+			}
+		})
 	}
 }
