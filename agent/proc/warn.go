@@ -71,6 +71,7 @@ var (
 		"torchrun", "torch.distributed.run", "torch.distributed.launch", "accelerate", "deepspeed", "deepspeed.launcher.launch",
 		"mpirun", "mpiexec", "mpiexec.hydra", "hydra_pmi_proxy", "orterun", "prterun",
 		"timeout", "sudo", "su", "runuser", "script", "uv", "pixi", "docker-init", "podman-init", "catatonit", "tini", "dumb-init",
+		"rc", // a command of rc exec gets a stop from its own shim, and a kill would take its grace time
 	}
 	// launcherVariables identify a launcher with another name: it sets one of them for its children.
 	launcherVariables = []string{"TORCHELASTIC_RUN_ID", "OMPI_COMM_WORLD_RANK", "PMI_RANK"}
