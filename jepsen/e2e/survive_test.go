@@ -22,6 +22,13 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, respondWithPID(os.Args[2]))
 		os.Exit(1)
 	}
+	if len(os.Args) > 1 && os.Args[1] == asJob {
+		if err := actAsJob(os.Args[2:]); err != nil {
+			fmt.Println("failed:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	// Under nohup, the processes of the tests would ignore SIGHUP.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	// A pause of a busy machine must not cause an election, which clients report.
