@@ -37,6 +37,9 @@ const (
 	// directInterval is how often an agent that is connected through a follower tries to connect to the
 	// leader directly.
 	directInterval = 30 * time.Second
+	// firstDirect is when it tries that for the first time with a leader. The direct way often fails only
+	// once, while the leader starts or is busy, and the cluster is degraded until the agent has returned to it.
+	firstDirect = 500 * time.Millisecond
 	// directHeadStart is how long an agent tries to connect to an announced leader that it has no watch
 	// to, before it uses the controller that announced it.
 	directHeadStart = 200 * time.Millisecond

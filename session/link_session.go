@@ -240,7 +240,11 @@ func (s *linkSession) handleWelcome(w wire.Welcome) error {
 	s.leaderWait.Stop()
 	if s.to.Through != "" {
 		s.to.Addr = addressOf(w, s.to.Addr) // the follower connects to the leader that it knows
-		s.direct.Reset(jitter(directInterval))
+		wait := firstDirect
+		if s.link.book.blocked[s.to.Addr] != nil {
+			wait = directInterval
+		}
+		s.direct.Reset(jitter(wait))
 	}
 	why := s.link.book.welcomed(s.to)
 	s.link.watches.welcomed(wire.Announcement{Generation: w.Generation, Term: w.Term, Leader: w.Leader, Addr: addressOf(w, s.to.Addr)})

@@ -240,3 +240,17 @@ func TestAControllerThatHasJustRestartedIsReachedDirectly(t *testing.T) {
 		}
 	})
 }
+
+// All processes of a cluster start together, and the agent dials the later leader before that listens.
+func TestAnAgentThatStartsBeforeTheLeaderSoonHasADirectSession(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		c1 := w.node("c1")
+		w.node("c2")
+		c1.refusing(true)
+		w.agent("i1", newHost(), "c1", "c2")
+		time.Sleep(300 * time.Millisecond)
+		c1.refusing(false)
+		w.lead(c1, 5)
+		within(t, 3*time.Second, "direct session", func() bool { c := c1.contact(); return c.Attached && c.Through == "" })
+	})
+}
