@@ -222,6 +222,12 @@ func (v *view) wireExplain(e fsm.Explanation) wire.Explain {
 		one := wire.ExplainedDevice{WaitDevice: wireWaitDevice(d.WaitDevice), CeilingSeconds: d.CeilingS, Tolerates: d.Tolerates}
 		if row := v.Device(d.Device); row != nil {
 			one.UsedOutside = usedOutside(row)
+			if l := v.Lease(row.Lease); l != nil {
+				one.Preemptible = l.Preemptible
+			}
+			if row.ClaimedBy != 0 {
+				one.ClaimedFor = model.JobID(row.ClaimedBy)
+			}
 		}
 		out.Devices = append(out.Devices, one)
 	}

@@ -55,6 +55,10 @@ func TestAPreemptionIsShownFromTheClaimToTheHistory(t *testing.T) {
 		if idle, busy := described("box:gpu0"), described("box:gpu1"); idle.ClaimedFor != "j-2" || !busy.Preemptible || busy.Preemption == nil {
 			t.Errorf("%+v, %+v", idle, busy)
 		}
+		explained := fetchAs[wire.Explain](n, clientToken, "GET", "/v1/explain?selector=!none", "").Devices
+		if idle, busy := explained[0], explained[1]; idle.ClaimedFor != "j-2" || busy.ClaimedFor != "j-2" || idle.Preemptible || !busy.Preemptible {
+			t.Errorf("%+v", explained)
+		}
 		if free := get("/v1/devices?use=free"); strings.Contains(free, "box") {
 			t.Errorf("a claimed device is free: %s", free)
 		}

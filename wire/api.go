@@ -753,6 +753,10 @@ type ExplainedDevice struct {
 	WaitDevice
 	CeilingSeconds int64 `json:"ceiling_seconds,omitempty"`
 	Tolerates      bool  `json:"tolerates"`
+	// Preemptible: its job is stopped when an ordinary job needs the device.
+	Preemptible bool `json:"preemptible,omitempty"`
+	// ClaimedFor is the queued job that gets the device next.
+	ClaimedFor string `json:"claimed_for,omitempty"`
 	// UsedOutside is the process that uses the GPU without a lease.
 	UsedOutside string `json:"used_outside,omitempty"`
 }
