@@ -45,11 +45,13 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 }
 
 // deviceState returns the state of a device for people, to whom "ready" means free.
-func deviceState(d wire.DeviceView) string {
-	if d.ClaimedFor != "" && d.Device.State == model.DeviceReady.String() {
+func deviceState(d wire.DeviceView) string { return claimedState(d.Device.State, d.ClaimedFor) }
+
+func claimedState(state, claimedFor string) string {
+	if claimedFor != "" && state == model.DeviceReady.String() {
 		return "claimed"
 	}
-	return d.Device.State
+	return state
 }
 
 // elapsed returns how long a device has been held, "" if it is free.

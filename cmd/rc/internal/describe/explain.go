@@ -56,7 +56,8 @@ func explainDevices(w io.Writer, e *wire.Explain) error {
 		ids[i] = d.DeviceID
 	}
 	for _, row := range ByText(ids, func(i int) string {
-		return e.Devices[i].State + "\t" + human.Clean(human.FirstOf(deviceNote(e.Devices[i]), "-"))
+		d := e.Devices[i]
+		return claimedState(d.State, d.ClaimedFor) + "\t" + human.Clean(human.FirstOf(deviceNote(d), "-"))
 	}) {
 		_, _ = fmt.Fprintf(t, "  %s\t%s\n", row[0], row[1])
 	}
@@ -74,6 +75,9 @@ func deviceNote(d wire.ExplainedDevice) string {
 	var notes []string
 	if d.JobID != "" {
 		note := fmt.Sprintf("held by %s with %s", human.WithNote(d.Holder, d.Reason), d.JobID)
+		if d.Preemptible {
+			note += " (" + preemptible + ")"
+		}
 		switch {
 		case d.PastLimit:
 			note += ", past its limit"
@@ -83,6 +87,9 @@ func deviceNote(d wire.ExplainedDevice) string {
 			note += ", without a limit"
 		}
 		notes = append(notes, note)
+	}
+	if d.ClaimedFor != "" {
+		notes = append(notes, "kept for "+d.ClaimedFor)
 	}
 	if d.QuarantineReason != "" {
 		notes = append(notes, human.WithNote(d.QuarantineReason, d.Detail))

@@ -3,6 +3,7 @@ package describe
 import (
 	"time"
 
+	"rcd/client"
 	"rcd/cmd/rc/internal/human"
 	"rcd/wire"
 )
@@ -10,8 +11,8 @@ import (
 // keepText returns the part that a job or a hold has in keeping the devices of a failed job, or "".
 func keepText(job *wire.Job) string {
 	switch {
-	case job.HeldAfter != "" && job.EndBy != nil:
-		return "the devices of " + job.HeldAfter + "; a job that takes them over must end by " + human.FullTime(job.EndBy)
+	case job.HeldAfter != "" && job.EndBy != nil && !client.Terminal(job):
+		return "for rc again " + job.HeldAfter + ", whose job must end by " + human.FullTime(job.EndBy)
 	case job.HeldAfter != "":
 		return "the devices of " + job.HeldAfter
 	case job.KeptBy != "":
@@ -26,7 +27,7 @@ func keepText(job *wire.Job) string {
 
 // takeoverText returns from which hold a job has its devices, or "".
 func takeoverText(job *wire.Job) string {
-	if job.TakesOver == "" || job.EndBy == nil {
+	if job.TakesOver == "" || job.EndBy == nil || client.Terminal(job) {
 		return job.TakesOver
 	}
 	return job.TakesOver + "; the job must end by " + human.FullTime(job.EndBy)

@@ -27,6 +27,19 @@ func victimText(p *wire.Preemption, now time.Time) string {
 	return "to be preempted for " + p.For + " in " + human.Duration(p.SignalAt.Sub(now))
 }
 
+// preemptionClause continues the sentence about a job that has devices.
+func preemptionClause(job *wire.Job) string {
+	switch p := job.Preemption; {
+	case p != nil && p.SignalAt != nil:
+		return "; it is to be preempted for " + p.For + " at " + human.LocalTime(*p.SignalAt) + ", and then returns to the queue"
+	case p != nil:
+		return "; it is " + victimText(p, time.Time{}) + ", and then returns to the queue"
+	case job.Preemptible:
+		return "; it is preemptible"
+	}
+	return ""
+}
+
 // returnNotes returns what a table adds to the state of a job that has not ended.
 func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	switch {
@@ -110,8 +123,10 @@ func timesText(verb string, n int) string {
 // claimNote describes the background work and the claim on a device, or returns "".
 func claimNote(d *wire.DeviceView) string {
 	switch {
-	case d.ClaimedFor != "" && d.Preemptible:
-		return "preempted for " + d.ClaimedFor
+	case d.ClaimedFor != "" && d.Preemption != nil && d.Preemption.SignalAt == nil:
+		return "being preempted for " + d.ClaimedFor
+	case d.ClaimedFor != "" && d.Preemption != nil:
+		return "to be preempted for " + d.ClaimedFor
 	case d.ClaimedFor != "":
 		return "kept for " + d.ClaimedFor
 	case d.Preemptible:

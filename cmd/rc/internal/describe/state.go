@@ -260,6 +260,9 @@ func OwnHolder(view *wire.JobView) string {
 // OwnJob returns the job or hold of the same submitter that uses a device for which a queued job waits, or
 // "".
 func OwnJob(view *wire.JobView) (id string, hold bool) {
+	if len(view.Job.Claim) > 0 {
+		return "", false // the jobs on its devices are stopped without the submitter
+	}
 	for _, reason := range view.Waiting.Reasons {
 		for _, d := range reason.Devices {
 			if d.JobID != "" && d.Holder == view.Job.Submitter {
@@ -311,10 +314,10 @@ func State(view *wire.JobView) (where, next string) {
 		if view.NoContactSince != nil {
 			text += " (no contact with its host)"
 		}
-		if end := LatestEnd(job); !end.IsZero() {
+		if end := LatestEnd(job); !end.IsZero() && job.Preemption == nil {
 			text += ", and ends by " + human.LocalTime(end)
 		}
-		return text, "Keep waiting: rc wait " + job.ID + "   Stop: rc kill " + job.ID
+		return text + preemptionClause(job), "Keep waiting: rc wait " + job.ID + "   Stop: rc kill " + job.ID
 	}
 	text := ""
 	if view.QueuePosition > 0 {

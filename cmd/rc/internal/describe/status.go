@@ -45,7 +45,15 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 		text += fmt.Sprintf("; %s in the queue", textfmt.Count(s.Queued, "job"))
 	}
 	if next := s.NextFree; next != nil && d.Free == 0 {
-		text += fmt.Sprintf("; %s is free %s at the latest", next.DeviceID, human.Ago(&next.By, now))
+		text += fmt.Sprintf("; %s is free %s at the latest", next.DeviceID, AtTheLatest(next.By, now))
 	}
 	return text
+}
+
+// AtTheLatest returns the time until a limit, such as "in 1h59m". Unlike human.Ago, it never omits almost an hour.
+func AtTheLatest(limit, now time.Time) string {
+	if left := limit.Sub(now); left >= time.Hour {
+		return "in " + human.Duration(left.Round(time.Minute))
+	}
+	return human.Ago(&limit, now)
 }
