@@ -54,8 +54,7 @@ func UsageListing(by string) table.Listing[wire.UsageRow] {
 // PrintBackground prints the part of preemptible jobs below the table of rc usage, which has no room for more
 // columns. It prints nothing if there were none.
 func PrintBackground(w io.Writer, by string, rows []wire.UsageRow, wide bool) error {
-	rows = slices.DeleteFunc(slices.Clone(rows), func(r wire.UsageRow) bool { return r.BackgroundSeconds+r.BackgroundJobs+r.Preemptions == 0 })
-	if len(rows) == 0 {
+	if !slices.ContainsFunc(rows, func(r wire.UsageRow) bool { return r.BackgroundSeconds+r.BackgroundJobs+r.Preemptions > 0 }) {
 		return nil
 	}
 	if _, err := fmt.Fprintln(w); err != nil {
