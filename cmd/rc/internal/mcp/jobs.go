@@ -185,7 +185,6 @@ type RunArgs struct {
 	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in."`
-	Keep       string            `json:"keep,omitempty" jsonschema:"If the command fails, hold its devices for this time, such as 15m."`
 	ContainerArgs
 	ArrayArgs
 	EndArgs
@@ -199,8 +198,7 @@ type RunArgs struct {
 func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*Answer, error) {
 	wait := in.WaitArgs
 	maxRuntime, err := timeArg("max_runtime", in.MaxRuntime)
-	keep, badKeep := timeArg("keep", in.Keep)
-	if err := cmp.Or(err, badKeep, job.CheckLimit("keep", keep)); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	switch {
@@ -231,7 +229,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hold: in.In,
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
-		After: in.After, AfterAny: in.AfterAny, Keep: keep,
+		After: in.After, AfterAny: in.AfterAny,
 	}))
 	if err := cmp.Or(err, job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err

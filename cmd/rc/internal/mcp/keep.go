@@ -16,7 +16,12 @@ func keptText(j *wire.Job) string {
 	case j.KeptBy == "":
 		return ""
 	}
-	return fmt.Sprintf(". Its devices went to hold %s, for up to %s after its end. Look: %s   Repeat without queueing, with sync for corrected files: %s   Release: %s",
-		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second),
-		next("run", `"in":%q,"command":"…"`, j.KeptBy), next("again", `"job":%q`, j.ID), next("stop", `"job":%q`, j.KeptBy))
+	return fmt.Sprintf(". Its devices went to hold %s, for up to %s after its end. %s",
+		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second), keptCalls(j.KeptBy, j.ID))
+}
+
+// keptCalls returns the next calls for a hold that keeps the devices of a failed job.
+func keptCalls(hold, failed string) string {
+	return fmt.Sprintf("Look: %s   Repeat without queueing, with sync for corrected files: %s   Release: %s",
+		next("run", `"in":%q,"command":"…"`, hold), next("again", `"job":%q`, failed), next("stop", `"job":%q`, hold))
 }

@@ -290,8 +290,15 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 		return err
 	}
 	free := "its job has no time limit"
-	if end := describe.LatestEnd(holder); !end.IsZero() {
-		free = "free " + human.Ago(&end, t.Now()) + " at the latest"
+	switch end := describe.LatestEnd(holder); {
+	case d.ClaimedFor != "":
+		free = d.ClaimedFor + " gets it next"
+	case d.Preemptible:
+		free = "its job is stopped for an ordinary job, after a minimum runtime"
+	case d.Kind == describe.KindHold && holder.EndBy != nil: // a job can take it over
+		free = "free " + describe.AtTheLatest(*holder.EndBy, t.Now()) + " at the latest"
+	case !end.IsZero():
+		free = "free " + describe.AtTheLatest(end, t.Now()) + " at the latest"
 	}
 	queue, err := t.client.Rows(ctx, wire.RowQuery{ForDevice: id, Limit: 1})
 	if err != nil {

@@ -128,6 +128,8 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 func nextSteps(view *wire.JobView) string {
 	job := &view.Job
 	switch {
+	case job.HeldAfter != "" && job.State == "running":
+		return keptCalls(job.ID, job.HeldAfter)
 	case job.Kind == describe.KindHold && job.State == "running":
 		return fmt.Sprintf("Use it: %s   Release it when you are done: %s   In a shell, rc extend %s 1h extends it",
 			next("run", `"in":%q,"command":"…"`, job.ID), next("stop", `"job":%q`, job.ID), job.ID)
