@@ -279,6 +279,8 @@ func (d *drawing) parts(b bar) []part {
 	switch {
 	case b.Kind == wire.PeriodOut:
 		return []part{{"out", b.from, b.to}}
+	case b.Kind == wire.PeriodExpected && b.Preemptible:
+		return []part{{"bar expected background", b.from, b.to}}
 	case b.Kind == wire.PeriodExpected, b.Kind == periodOutside:
 		return []part{{"bar " + string(b.Kind), b.from, b.to}}
 	case b.Kind == wire.PeriodHold:
@@ -346,7 +348,7 @@ func (d *drawing) bar(b bar, y, height int) {
 	for _, p := range parts {
 		d.rect(p.class, p.from, p.to, y, height)
 	}
-	if b.Code == model.EndPreempted.String() {
+	if b.Code == model.EndPreempted.String() || b.PreemptedFor != "" && b.to < 100 {
 		fmt.Fprintf(d, `<line class="preempted" x1="%.2f%%" x2="%.2[1]f%%" y1="%d" y2="%d"/>`, b.to, y+1, y+height-1)
 	}
 	if b.Kind != wire.PeriodOut && height >= laneHeight {
@@ -439,12 +441,14 @@ func describe(p *wire.Period, now time.Time) string {
 		text += ", preemptible"
 	}
 	switch {
+	case p.Kind == wire.PeriodExpected && p.PreemptedFor != "" && p.End != nil:
+		return text + ", expected to start by " + p.Start.Format(clock) + ", and to be preempted for " + p.PreemptedFor + " by " + p.End.Format(clock)
 	case p.Kind == wire.PeriodExpected:
 		return text + ", expected to start by " + p.Start.Format(clock)
 	case p.End == nil:
 		return text + ", for " + duration(now.Sub(p.Start)) + ", no time limit"
 	case p.PreemptedFor != "":
-		return text + ", for " + duration(now.Sub(p.Start)) + ", leaves for " + p.PreemptedFor + " by " + p.End.Format(clock)
+		return text + ", for " + duration(now.Sub(p.Start)) + ", preempted for " + p.PreemptedFor + " by " + p.End.Format(clock)
 	case p.Attempt != 0:
 		text += fmt.Sprintf(", attempt %d: %s", p.Attempt, textfmt.Chars(p.Message, maxReason))
 	case p.End.After(now):

@@ -33,7 +33,7 @@ type overviewPage struct {
 	Choices   []string
 	Queue     *wire.Queue
 	Events    []happening
-	Longest   *time.Time // when the job that waits longest was queued
+	Longest   *time.Time // when the ordinary job that waits longest was queued
 	MayHold   bool
 }
 
@@ -82,7 +82,7 @@ func (v *visit) overview() (any, error) {
 		}
 	}
 	for _, j := range next {
-		if at := j.Job.QueuedAt; at != nil && (p.Longest == nil || at.Before(*p.Longest)) {
+		if at := j.Job.QueuedAt; at != nil && !j.Job.Preemptible && (p.Longest == nil || at.Before(*p.Longest)) {
 			p.Longest = at
 		}
 	}
@@ -190,13 +190,17 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 	for _, c := range s.Changes {
 		add(happening{At: c.At, Text: c.Message})
 	}
-	seen := map[string]bool{}
+	type run struct {
+		job     string
+		attempt int
+	}
+	seen := map[run]bool{}
 	for _, d := range t.Devices {
 		for _, p := range d.Periods {
-			if p.JobID == "" || p.Kind == wire.PeriodExpected || seen[p.JobID] {
+			if p.JobID == "" || p.Kind == wire.PeriodExpected || seen[run{p.JobID, p.Attempt}] {
 				continue
 			}
-			seen[p.JobID] = true
+			seen[run{p.JobID, p.Attempt}] = true
 			h := happening{At: p.Start, Who: textfmt.Chars(p.Submitter, maxName), Text: "started", Job: p.JobID, Array: p.Array, Name: textfmt.Chars(cmp.Or(p.Reason, p.Name), maxReason)}
 			if p.Kind == wire.PeriodHold {
 				h.Text = "took hold"
