@@ -115,3 +115,41 @@ func TestMetricsShowStoredAndNeededBundlesAndThoseAtRisk(t *testing.T) {
 	}
 	want(c.nodes[1:], "at_risk 1", "bytes 0", "bytes 8192", "limit_bytes 0", "limit_bytes 900000", "needed 1")
 }
+
+func TestMetricsShowBackgroundWorkAndCountNoReturnAsAnEnd(t *testing.T) {
+	c := startWith(t, rig.Config{Controllers: 1})
+	submit := func(o client.SubmitOptions) {
+		t.Helper()
+		o.Command, o.Submitter = []string{"true"}, "ann"
+		if _, err := c.rc.Submit(t.Context(), o); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := func(lines ...string) {
+		t.Helper()
+		polling.NoError(t, "the metrics", func() error {
+			_, scrape, err := get(c.nodes[0], "/metrics")
+			for _, line := range lines {
+				if err == nil && !strings.Contains(scrape, "\n"+line+"\n") {
+					err = fmt.Errorf("no line %s in\n%s", line, scrape)
+				}
+			}
+			return err
+		})
+	}
+	submit(client.SubmitOptions{DeviceID: "box:gpu0", Preemptible: true})
+	c.waitRunning(1)
+	submit(client.SubmitOptions{DeviceID: "box:gpu0,box:gpu1"})
+	want("rc_devices_preemptible 1", `rc_devices{state="claimed"} 1`, `rc_devices{state="free"} 0`, "rc_queue_wait_seconds_count 0")
+
+	if _, err := c.rc.SetSettings(t.Context(), map[string]any{"preempt_after_ms": 0}); err != nil {
+		t.Fatal(err)
+	}
+	c.waitRunning(2)
+	want(`rc_jobs_returned_total{cause="preempted"} 1`, "rc_devices_preemptible 0", `rc_jobs{state="queued"} 1`, "rc_queue_first_wait_seconds 0")
+
+	if _, err := c.rc.Requeue(t.Context(), "j-2", "ann"); err != nil {
+		t.Fatal(err)
+	}
+	want(`rc_jobs_returned_total{cause="requeued"} 1`, `rc_jobs_ended_total{state="killed"} 0`, "rc_queue_wait_seconds_count 1")
+}
