@@ -116,7 +116,7 @@ func (t *txn) returnTurn(j *model.Job) {
 func (t *txn) signalVictims() {
 	for _, number := range takeAll(&t.waitingClaims) {
 		j := t.jobs.get(number)
-		if j.Preempts == nil || t.PreemptionAtMS(j) > max(t.UptimeMS(), 1) {
+		if j == nil || j.Preempts == nil || t.PreemptionAtMS(j) > max(t.UptimeMS(), 1) { // nil: pruned after a sweep
 			continue
 		}
 		for _, id := range j.Claim {

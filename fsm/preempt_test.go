@@ -207,6 +207,18 @@ func TestASweepIsDueWhenTheYoungestVictimIs(t *testing.T) {
 	}
 }
 
+func TestAClaimantCanBeDeletedInTheEntryOfASweep(t *testing.T) {
+	l := preemptHosts(t, "a")
+	l.ok(configured("max_finished", 0))
+	victim := l.occupy("a:g0")[0]
+	j := l.queued(pinned("a:g0"))
+	l.advanceMS(10 * minuteMS)
+	l.many(&command.Sweep{}, &command.JobKill{Job: j.Number}, &command.JobPrune{Limit: 1})
+	if l.job(j.Number) != nil || l.job(victim.Number).KillRequested {
+		t.Errorf("%+v\n%+v", l.job(j.Number), l.job(victim.Number))
+	}
+}
+
 func TestAClaimWaitsForTheJobsInsideAVictim(t *testing.T) {
 	l := preemptHosts(t, "a")
 	victim := l.occupy("a:g0")[0]
