@@ -141,7 +141,9 @@ func (v *View) newAdviser(j *model.Job, nowMS int64) *adviser {
 func (a *adviser) canSubmitAgain() bool {
 	// The devices that are reserved for the job could go to one that the forecast does not have.
 	unsure := a.limited && a.v.reservation != nil && a.v.reservation.Job == a.job.Number
-	return !unsure && !a.job.InArray() && a.job.FilesHost == ""
+	// A new job would not have its children, nor the output and the directory of its earlier attempts.
+	needed := a.job.Attempt > 0 || a.v.dependents.any(model.Dependency{Job: a.job.Number})
+	return !unsure && !needed && !a.job.InArray() && a.job.FilesHost == ""
 }
 
 // shorter returns the shorter time limits that the scheduler tells apart, the longest first.

@@ -97,6 +97,33 @@ func TestAdviceFitsTheOtherOptionsOfAQueuedJob(t *testing.T) {
 	}
 }
 
+func TestNoAdviceCancelsAJobThatHasRunOrThatOthersWaitFor(t *testing.T) {
+	for name, prepare := range map[string]func(l *log, first *model.Job) *model.Job{
+		"requeued": func(l *log, first *model.Job) *model.Job {
+			l.queued(jobOf("bob", 2, hourS))
+			l.advanceMS(secondMS)
+			l.ok(requeueOf(first))
+			l.ok(endedAs(first, model.EndRequeued))
+			return l.wantJob(first.Number, model.JobQueued)
+		},
+		"a parent": func(l *log, first *model.Job) *model.Job {
+			l.queued(jobOf("bob", 2, hourS))
+			l.ok(exited(first, "i1", 0))
+			parent, child := l.queued(jobOf("eve", 1, 4*hourS)), jobOf("eve", 1, 0)
+			child.After = []model.Dependency{{Job: parent.Number, Any: true}}
+			l.queued(child)
+			return parent
+		},
+	} {
+		l := adviceLog(t, 1, 2, noCeilings)
+		l.queued(jobOf("ann", 1, 20*60))
+		j := prepare(l, l.queued(jobOf("eve", 1, 4*hourS)))
+		if got := l.m.View().AdviseJob(j, AdviceLimits{}, l.nowMS()); !slices.Equal(got, []Advice{{MaxRuntimeS: 15 * 60, InPlace: true}}) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
 func TestAJobBehindALongQueueGetsAdviceToStartAtOnce(t *testing.T) {
 	l := adviceLog(t, 1, 2, noCeilings)
 	l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "fair_turns", Value: 0}}})
