@@ -231,6 +231,21 @@ func TestAStoppedJobIsNotLostWithItsHost(t *testing.T) {
 	l.wantUsage(model.UsageByUser, 0, "ann 15m0s 0s 0s 1 0 0s 0s") // both attempts, one job, none lost
 }
 
+func TestAStoppedJobIsLostWithItsCopiedFiles(t *testing.T) {
+	l := requeueHosts(t, "a", "b")
+	s := pinned("a:gpu0")
+	s.Files = true
+	j := l.queued(s)
+	files := l.queued(model.JobSpec{Kind: model.KindCopy, Stdio: model.StdioPipe, Of: j.Number, Submitter: "ann"})
+	l.ok(exited(files, "i1", 0))
+	l.ok(&command.FilesReady{Job: j.Number, By: "ann"})
+	l.ok(requeueOf(l.running(j)))
+	l.advanceMS(10 * minuteMS)
+	l.ok(silent("a", "i1", 10*minuteMS))
+	l.wantJob(j.Number, model.JobLost)
+	l.wantUsage(model.UsageByUser, 0, "ann 10m0s 0s 0s 1 1 0s 0s")
+}
+
 func TestARequeuedMemberIsNoFailureAndKeepsItsShareOfAtOnce(t *testing.T) {
 	l := requeueHosts(t, "a", "b", "c")
 	b := seeds(4)

@@ -30,8 +30,12 @@ func usageKey(day int64, by model.UsageBy, name string) string {
 func (t *txn) addUsage(l *model.Lease, job uint64) {
 	j := t.mustJob(job)
 	days := usageOf(j, l, t.NowMS())
-	if len(days) > 0 && j.Rank == 0 && j.KillCause == model.KillPreempted && slices.Contains(t.retries, job) {
-		days[len(days)-1].Preemptions = 1
+	if len(days) > 0 && stopping(j) && t.retried(j) {
+		last := &days[len(days)-1]
+		last.Lost = 0 // it needs no retry
+		if j.Rank == 0 && j.KillCause == model.KillPreempted {
+			last.Preemptions = 1
+		}
 	}
 	for _, u := range days {
 		t.countUsage(u, model.UsageByUser, l.Holder)
@@ -94,7 +98,7 @@ func usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
 		default:
 			u.CountWait(time.Duration(l.AcquiredAtMS-j.QueuedAtMS) * time.Millisecond)
 		}
-		if j.State == model.JobLost && j.RetriesUsed() >= j.Retries && !stopping(j) {
+		if j.State == model.JobLost && j.RetriesUsed() >= j.Retries {
 			u.Lost = 1
 		}
 		return append(days, u)
