@@ -110,6 +110,20 @@ func TestAChangeIsCheckedLikeASubmit(t *testing.T) {
 	}
 }
 
+func TestAJobWithAClaimGetsOnlyALimitThatKeepsIt(t *testing.T) {
+	l := preemptHosts(t)
+	l.ceilingHost("a", 2*hourS)
+	l.ceilingHost("b", 0)
+	l.queued(pinned("b:g0"))
+	l.occupy("a:g0")
+	j := l.queued(gpus(1, 0, 0))
+	l.refused(command.RuntimeAboveLimit, newLimit(j.Number, 3*hourS)) // only b allows it
+	l.ok(newLimit(j.Number, hourS))
+	l.refused(command.NotChangeable, newLimit(j.Number, hourS+1))
+	l.refused(command.NotChangeable, newLimit(j.Number, 0))
+	l.wantClaim(j, "a:g0")
+}
+
 func TestAChangeAppliesToAllHostsAndAtAGate(t *testing.T) {
 	l := arrayLog(t, 1)
 	l.ok(register("two", "i2", spec("gpu0", 0, "pool", "a")))
