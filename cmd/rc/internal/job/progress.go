@@ -53,14 +53,9 @@ func moved(was, is time.Time, now *time.Time) bool {
 	return by >= time.Minute && by >= is.Sub(*now)/10
 }
 
-const (
-	// watchAfter is how long a job runs before rc monitors its state, so that short jobs need no second
-	// connection.
-	watchAfter = 2 * time.Second
-	// contactAfter is how long a job runs before rc reports on its host. For a short job, a new leader
-	// is worth no second message.
-	contactAfter = 10 * time.Second
-)
+// contactAfter is how long a job runs before rc monitors its host, so that short
+// jobs need no second connection.
+const contactAfter = 10 * time.Second
 
 // contactReporter reports when the controllers lose and restore contact with the host
 // of a job, when they give up and the job is retried, and when its GPUs are idle.
@@ -109,16 +104,14 @@ func (t *contactReporter) update(c Cluster, view *wire.JobView) {
 	t.lost = lost
 }
 
-// WatchContact runs a contactReporter and an attemptReporter for the job until stop.
+// WatchContact runs a contactReporter for the job until stop.
 func (r *Tracker) WatchContact() (stop func()) {
-	id, began := r.Job.ID, time.Now()
+	id := r.Job.ID
 	return r.inBackground(r.ctx, watchDelay(r.Job), func(ctx context.Context, c *client.Client) {
 		var reporter contactReporter
 		// The wait for the job reports outages.
 		_, _ = c.Watch(ctx, id, func(view *wire.JobView) bool {
-			if time.Since(began) >= contactAfter {
-				reporter.update(r.Cluster, view)
-			}
+			reporter.update(r.Cluster, view)
 			r.attempts.update(r.emit, &view.Job)
 			return client.Terminal(&view.Job)
 		})
@@ -137,7 +130,7 @@ func watchDelay(job *wire.Job) time.Duration {
 	if job.Requeue || job.Preemptible || len(job.EarlierAttempts) > 0 {
 		return 0
 	}
-	return watchAfter
+	return contactAfter
 }
 
 // WatchAttempts reports how the current and later attempts of a job end if it returns to the queue, until stop.

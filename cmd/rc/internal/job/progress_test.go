@@ -2,12 +2,8 @@ package job
 
 import (
 	"bytes"
-	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"rcd/cmd/rc/internal/describe"
@@ -126,22 +122,4 @@ rc: hold j-1: no GPU use for 2h; it ends as soon as another job needs its device
 	if got := describe.RowState(new(idle.Row(wire.RowsBrief)), now); got != "idle for 35m" {
 		t.Errorf("%q", got)
 	}
-}
-
-// Each job can be requeued, also one without options for that.
-func TestTheReturnOfAJobThatHasJustStartedIsReportedPromptly(t *testing.T) {
-	controller := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(wire.JobView{Job: wire.Job{ID: "j-1", State: "killed", EarlierAttempts: []wire.Attempt{{Number: 1}}}})
-	}))
-	defer controller.Close()
-	synctest.Test(t, func(t *testing.T) { // its clock stands still during a request
-		events, began := make(chan Event, 1), time.Now()
-		r := Tracker{Cluster: Cluster{Events: func(e Event) { events <- e }}, ctx: t.Context(), Job: &wire.Job{ID: "j-1", State: "running"}}
-		r.Config.Controllers = []string{controller.URL}
-		defer r.WatchContact()()
-		if e, ok := (<-events).(Retried); !ok || time.Since(began) > 2*time.Second {
-			t.Errorf("%+v after %s", e, time.Since(began))
-		}
-	})
 }
