@@ -197,6 +197,17 @@ func TestAllHostsOfAJobReturnTogether(t *testing.T) {
 	}
 }
 
+func TestAnUnorderedJobStaysIfAnotherHostHasReportedItsEnd(t *testing.T) {
+	l := requeueHosts(t, "a", "b")
+	ranks := l.ok(submit(gpus(1, 2, 0))).Jobs
+	l.ok(exited(ranks[1], "i1", 0))
+	l.advanceMS(minuteMS)
+	sweep := silent(ranks[0].Host, "i1", minuteMS)
+	sweep.Unordered = []uint64{ranks[0].Number}
+	l.ok(sweep)
+	l.wantJob(ranks[0].Number, model.JobAssigned)
+}
+
 func TestAKillEndsAJobThatIsBeingStopped(t *testing.T) {
 	l := requeueHosts(t, "a", "b")
 	ranks := l.ok(submit(requeueing(2))).Jobs

@@ -289,6 +289,7 @@ func (t *txn) requeueUnordered(number uint64, unordered []uint64) {
 		t.leaveLease(l, number, updateState)
 	case j.FilesHost != "": // it cannot start elsewhere
 	case j.Rank > 0: // it is ordered only after rank 0 has started, and returns with that
+	case t.meta.Feature >= command.LevelRequeue && t.endedElsewhere(j): // that host has reported it without an order
 	case j.Hold == 0 && noneOrdered(l, unordered):
 		for _, each := range slices.Backward(t.Ranks(j)) {
 			t.endInside(each)
