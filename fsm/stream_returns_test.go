@@ -175,7 +175,17 @@ func TestLawsHoldWithStopsAndKeptDevices(t *testing.T) {
 func (s *stream) stepWithIdleDevices() {
 	v := s.l.m.View()
 	queued := slices.Collect(v.Queued())
-	switch n := s.c.upTo(12); {
+	// Otherwise many seeds have no takeover, or no victim that returns.
+	ending := slices.DeleteFunc(v.Active(), func(j *model.Job) bool { return j.KeepS == 0 && !j.KillRequested })
+	kept := slices.ContainsFunc(v.Active(), func(j *model.Job) bool { return j.HeldAfter != 0 && !j.KillRequested })
+	switch n := s.c.upTo(16); {
+	case n >= 14 && kept:
+		s.l.one(s.repeat())
+	case n >= 12 && len(ending) > 0:
+		j := pick(s, ending...)
+		b := exited(j, v.agents.get(j.Host).Instance, 1)
+		b.Warned = stopping(j)
+		s.l.one(b)
 	case n < 2 && len(queued) > 3:
 		s.l.one(&command.JobKill{Job: pick(s, queued...).Number, By: "root", Admin: true})
 	case n == 2:
