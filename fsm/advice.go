@@ -51,10 +51,7 @@ func (v *View) Advise(spec model.JobSpec, limits AdviceLimits, nowMS int64) []Ad
 	if v.afterGate(spec.After) != 0 {
 		return nil
 	}
-	spec.SelectHosts()
-	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
-	j.QueueAtMS = v.queueKey(v.uptimeAt(nowMS), spec.Priority)
-	return v.advise(j, limits, nowMS)
+	return v.advise(v.hypothetical(spec, nowMS), limits, nowMS)
 }
 
 // AdviseJob is Advise for a job of the lease table. There is none unless it competes for devices.

@@ -119,7 +119,7 @@ func claimKey(j *model.Job) scheduler.Order {
 // claimReason returns the reason of a job at GateClaim.
 func (v *View) claimReason(j *model.Job) WaitReason {
 	r := WaitReason{Code: WaitClaim, Message: "its devices are kept for it, and their jobs are ending"}
-	if victims := v.Victims(v.jobs.get(firstRank(j))); len(victims) > 0 {
+	if victims := v.Victims(v.jobs.get(j.FirstRank())); len(victims) > 0 {
 		r.Message = "its devices are kept for it, and it starts when these preemptible jobs have stopped: " + jobList(victims)
 	}
 	return r

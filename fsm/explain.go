@@ -31,13 +31,19 @@ type ExplainedDevice struct {
 	Tolerates bool  // allows the runtime
 }
 
-// Explain describes a hypothetical job, submitted at nowMS. The error is a *selector.Error.
-func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
+// hypothetical returns the row of a job that would be submitted at nowMS.
+func (v *View) hypothetical(spec model.JobSpec, nowMS int64) *model.Job {
 	spec.SelectHosts()
 	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
 	j.QueueAtMS = v.queueKey(v.uptimeAt(nowMS), spec.Priority)
-	if spec.Pinned == "" {
-		if _, err := v.parseNewSelector(spec.Selector); err != nil {
+	return j
+}
+
+// Explain describes a hypothetical job, submitted at nowMS. The error is a *selector.Error.
+func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
+	j := v.hypothetical(spec, nowMS)
+	if j.Pinned == "" {
+		if _, err := v.parseNewSelector(j.Selector); err != nil {
 			return Explanation{}, err
 		}
 	}

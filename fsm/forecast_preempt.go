@@ -83,7 +83,7 @@ func (v *View) victimNumber(l *model.Lease) uint64 {
 	if j.Hold != 0 { // only the jobs inside are left
 		return j.Hold
 	}
-	return firstRank(j)
+	return j.FirstRank()
 }
 
 // runsOn returns the runs on devices, and the uptime at which all of them can be signalled.

@@ -40,28 +40,25 @@ func (v *View) IdleReports(reports []model.IdleJob, uptimeMS int64, mayEnd bool)
 	changes := v.idleChanges(reports, uptimeMS, mayEnd)
 	var concerned []uint64 // the first job of each submit
 	for _, j := range changes.idle {
-		concerned = append(concerned, firstRank(j.Job))
+		concerned = append(concerned, j.FirstRank())
 	}
 	for _, j := range changes.inUse {
-		concerned = append(concerned, firstRank(j))
+		concerned = append(concerned, j.FirstRank())
 	}
 	for _, end := range changes.ends {
-		concerned = append(concerned, firstRank(end.Job))
+		concerned = append(concerned, end.FirstRank())
 	}
 	if len(concerned) == 0 {
 		return nil
 	}
 	var worth []model.IdleJob
 	for _, r := range reports {
-		if j := v.jobs.get(r.Job); j != nil && slices.Contains(concerned, firstRank(j)) {
+		if j := v.jobs.get(r.Job); j != nil && slices.Contains(concerned, j.FirstRank()) {
 			worth = append(worth, r)
 		}
 	}
 	return worth
 }
-
-// firstRank returns the number of the job of rank 0.
-func firstRank(j *model.Job) uint64 { return j.Number - uint64(j.Rank) }
 
 func (v *View) idleChanges(reports []model.IdleJob, uptimeMS int64, mayEnd bool) (changes idleChanges) {
 	limit := v.settings.IdleAfterMS

@@ -206,11 +206,7 @@ func (t *txn) checkExtension(j *model.Job, b *command.LeaseExtend) outcome {
 		untilMS = t.UptimeMS() + scheduler.OccupationMS(scheduler.FillS) // as when the job started
 	}
 	if leftMS := untilMS - t.mustDevice(j.Devices[0]).FreeByMS; (b.MaxRuntimeS-j.MaxRuntimeS)*secondMS > leftMS {
-		less := ""
-		if leftMS >= secondMS {
-			less = "request at most " + model.Seconds(leftMS/secondMS) + " more, or "
-		}
-		return reject(command.NotExtendable, "job %s, which needs several devices, would start later; %sask an administrator to extend", model.JobID(r.Job), less)
+		return reject(command.NotExtendable, "job %s, which needs several devices, would start later; %sask an administrator to extend", model.JobID(r.Job), lessOr(leftMS/secondMS))
 	}
 	return outcome{}
 }

@@ -207,7 +207,7 @@ func (v *View) victimOf(l *model.Lease) *model.Victim {
 	case j.Hold != 0: // only the jobs inside are left
 		return &model.Victim{Job: j.Hold, Stopping: true}
 	case j.KillRequested:
-		return &model.Victim{Job: firstRank(j), Stopping: true}
+		return &model.Victim{Job: j.FirstRank(), Stopping: true}
 	}
 	victim := newVictim(j, 0)
 	for _, each := range v.Ranks(j) {
@@ -227,7 +227,7 @@ func newVictim(j *model.Job, startMS int64) *model.Victim {
 	if !j.Preemptible {
 		return nil
 	}
-	return &model.Victim{Job: firstRank(j), Devices: j.PerHost() * int(max(j.Hosts, 1)), StartMS: startMS}
+	return &model.Victim{Job: j.FirstRank(), Devices: j.PerHost() * int(max(j.Hosts, 1)), StartMS: startMS}
 }
 
 // noteVictim is called for each change of a job. old is nil for a new one.
