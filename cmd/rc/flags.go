@@ -24,10 +24,12 @@ func valueMappers() []kong.Option { return typedflag.Options() }
 // used as the value.
 type graceSignal string
 
-// Decode reads the value that is attached to the flag.
+// Decode reads the value that is attached to the flag, or a next word such as USR1@2m, which is no program.
 func (g *graceSignal) Decode(ctx *kong.DecodeContext) error {
 	text := model.DefaultGraceSignal
-	if token := ctx.Scan.Peek(); token.Type == kong.FlagValueToken {
+	token := ctx.Scan.Peek()
+	next, _ := token.Value.(string)
+	if _, err := model.ParseGraceSignal(next); token.Type == kong.FlagValueToken || err == nil && strings.Contains(next, "@") {
 		word, _ := ctx.Scan.Pop().Value.(string)
 		text = strings.TrimPrefix(word, "=")
 	}
