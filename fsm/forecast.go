@@ -125,6 +125,8 @@ type forecaster struct {
 	stops    map[uint64]Stop
 	returned map[uint64]bool // victims, whose later starts are not reported
 	victims  []*model.Job    // those of forecastJob
+	// claimedAfter is after at the claim of a job. It waits for that job, and only briefly for its victims.
+	claimedAfter map[uint64]uint64
 }
 
 // newForecaster returns a forecaster at the time nowMS in cluster time. Of the queued jobs, it has only those
@@ -133,7 +135,7 @@ func (v *View) newForecaster(nowMS int64) *forecaster {
 	uptime := v.uptimeAt(nowMS)
 	t := &forecaster{
 		trial: newTrial(v), starts: map[uint64]Start{}, uptimeMS: uptime, offsetMS: nowMS - uptime,
-		runs: map[uint64]*backgroundRun{}, stops: map[uint64]Stop{}, returned: map[uint64]bool{},
+		runs: map[uint64]*backgroundRun{}, stops: map[uint64]Stop{}, returned: map[uint64]bool{}, claimedAfter: map[uint64]uint64{},
 	}
 	for _, l := range v.leases.scan {
 		if len(l.Devices) == 0 {
@@ -169,6 +171,9 @@ func (t *forecaster) pass() { t.place(t.uptimeMS, trialPass{placed: t.placed, cl
 // placed is trialPass.placed.
 func (t *forecaster) placed(j *model.Job, l *model.Lease, endMS int64) {
 	start := Start{AtMS: t.uptimeMS + t.offsetMS, After: t.after, Devices: l.Devices}
+	if blocker := t.claimedAfter[j.Number]; blocker != 0 && t.returned[t.after] {
+		start.After = blocker
+	}
 	if endMS != 0 {
 		start.EndMS = endMS + t.offsetMS
 		heap.Push(&t.ends, release{atMS: endMS, job: j.Number, lease: l})

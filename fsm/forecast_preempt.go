@@ -105,6 +105,7 @@ func (t *forecaster) runsOn(devices []string) (runs []*backgroundRun, dueMS int6
 // claimed is trialPass.claimed.
 func (t *forecaster) claimed(j *model.Job, devices []string) (startMS int64) {
 	runs, dueMS := t.runsOn(devices)
+	t.claimedAfter[j.Number] = t.after
 	heap.Push(&t.ends, release{atMS: dueMS, claimant: j.Number})
 	for _, run := range runs {
 		startMS = max(startMS, dueMS+stopMS(run.job))

@@ -176,3 +176,13 @@ func TestUsageSeparatesBackgroundWork(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 }
+
+func TestAStartIsExpectedAfterTheJobThatBlocksTheClaim(t *testing.T) {
+	l := preemptHosts(t, "a")
+	blocker := l.queued(forS(pinned("a:g0"), 2*hourS))
+	l.occupy("a:g1")
+	j := l.queued(gpus(2, 0, 0))
+	if start := l.m.View().Forecast(l.nowMS(), nil).StartOf(j); start.After != blocker.Number {
+		t.Errorf("%+v", start)
+	}
+}
