@@ -22,6 +22,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/help"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/slurm"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 )
@@ -112,6 +113,9 @@ func main() { os.Exit(run()) }
 
 // run executes the command line and returns the exit code.
 func run() int {
+	if call, ok := slurm.Find(os.Args); ok {
+		return call.Run(context.Background())
+	}
 	term.ShowEscapes()
 	stdout := &table.Output{File: os.Stdout}
 	clusterTime := &client.Clock{Local: clock}

@@ -1,0 +1,9 @@
+// Package slurm offers a subset of six commands of Slurm: sbatch, srun, squeue, sacct, scancel and scontrol.
+// They only translate to what rc has. Controllers and agents know nothing of them.
+//
+// sbatch submits an ordinary job whose command is rc slurm batch. That program runs the script on the first host,
+// and copies its output to the named files. srun starts rc slurm step inside the job on each of its hosts, with
+// the token of the job, and that program runs the tasks of the host.
+//
+// Start with command.go, sbatch.go and batch.go.
+package slurm

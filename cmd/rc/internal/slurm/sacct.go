@@ -1,0 +1,8 @@
+package slurm
+
+import (
+	"context"
+	"errors"
+)
+
+func (c *Call) sacct(context.Context) error { return errors.ErrUnsupported }
