@@ -1,0 +1,96 @@
+package slurm
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// maxListedHosts limits the names of a host list. Slurm has this limit for each range.
+const maxListedHosts = 65536
+
+// expandHosts returns the names in a host list such as "gpu[01-03,7],big", in its order and with its duplicates.
+func expandHosts(list string) (hosts []string, err error) {
+	for _, pattern := range splitOutsideBrackets(list) {
+		names, err := expandHostPattern(pattern, maxListedHosts-len(hosts))
+		if err != nil {
+			return nil, fmt.Errorf("invalid host list %q: %w", list, err)
+		}
+		hosts = append(hosts, names...)
+	}
+	return hosts, nil
+}
+
+// expandHostPattern returns the names of one element of a host list, or an error if there are more than limit.
+func expandHostPattern(pattern string, limit int) ([]string, error) {
+	names := []string{""}
+	for pattern != "" {
+		text, rest, hasRanges := strings.Cut(pattern, "[")
+		ranges, rest, closed := strings.Cut(rest, "]")
+		if hasRanges != closed || strings.Contains(text, "]") {
+			return nil, errors.New("its brackets do not match; write it like gpu[1-3,7],big")
+		}
+		endings := []string{text}
+		if hasRanges {
+			endings = nil
+			for part := range strings.SplitSeq(ranges, ",") {
+				s, ok := parseSpan(part)
+				if !ok {
+					return nil, fmt.Errorf("%q is not a number or an ascending range; write it like gpu[1-3,7]", part)
+				}
+				first, _, _ := strings.Cut(part, "-") // its zeros give the width
+				for n := s.first; n <= s.last && len(endings) <= limit; n++ {
+					endings = append(endings, fmt.Sprintf("%s%0*d", text, len(first), n))
+				}
+			}
+		}
+		if len(endings) > limit/len(names) {
+			return nil, fmt.Errorf("it has more than %d names; use smaller ranges", maxListedHosts)
+		}
+		longer := make([]string, 0, len(names)*len(endings))
+		for _, name := range names {
+			for _, ending := range endings {
+				longer = append(longer, name+ending)
+			}
+		}
+		names, pattern = longer, rest
+	}
+	return names, nil
+}
+
+// numberSpan is a range of numbers that includes both ends.
+type numberSpan struct{ first, last uint64 }
+
+// parseSpan reads "7" or "1-3".
+func parseSpan(text string) (s numberSpan, ok bool) {
+	first, last, isRange := strings.Cut(text, "-")
+	if !isRange {
+		last = first
+	}
+	var errFirst, errLast error
+	s.first, errFirst = strconv.ParseUint(first, 10, 63)
+	s.last, errLast = strconv.ParseUint(last, 10, 63)
+	return s, errFirst == nil && errLast == nil && s.first <= s.last
+}
+
+// splitOutsideBrackets splits a list at the commas and spaces that are not in brackets. It leaves out empty elements.
+func splitOutsideBrackets(list string) (elements []string) {
+	start, inside := 0, false
+	for i, r := range list {
+		switch {
+		case r == '[' || r == ']':
+			inside = r == '['
+		case !inside && (r == ',' || r <= unicode.MaxASCII && unicode.IsSpace(r)):
+			if i > start {
+				elements = append(elements, list[start:i])
+			}
+			start = i + 1
+		}
+	}
+	if start < len(list) {
+		elements = append(elements, list[start:])
+	}
+	return elements
+}
