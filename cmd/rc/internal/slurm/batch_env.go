@@ -1,0 +1,115 @@
+package slurm
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/model"
+)
+
+// variables is an environment by name.
+type variables map[string]string
+
+func variablesOf[T string | []byte](pairs []T) variables {
+	v := variables{}
+	for _, pair := range pairs {
+		if name, value, ok := strings.Cut(string(pair), "="); ok {
+			v[name] = value
+		}
+	}
+	return v
+}
+
+func (v variables) get(name string) string { return v[name] }
+
+// number returns 0 if a variable is no number.
+func (v variables) number(name string) int {
+	n, _ := strconv.Atoi(v[name])
+	return n
+}
+
+// pairs returns NAME=VALUE, sorted.
+func (v variables) pairs() (all []string) {
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		all = append(all, name+"="+v[name])
+	}
+	return all
+}
+
+// setOnHost reports whether rc sets a variable for each job and host, so that a value from elsewhere is wrong.
+func setOnHost(name string) bool {
+	switch strings.TrimPrefix(name, "PET_") {
+	case "MASTER_ADDR", model.MasterPortEnv, "NNODES", "NODE_RANK", "TMUX_TMPDIR", "SCREENDIR":
+		return true
+	}
+	return name == "PET_NPROC_PER_NODE" || name == "CUDA_DEVICE_ORDER" || strings.HasPrefix(name, "RC_") || strings.HasSuffix(name, "_VISIBLE_DEVICES")
+}
+
+// environment returns the variables of the script. host has those of its job, and hosts are in the order of ranks.
+func (b *batch) environment(host variables, hosts []string) variables {
+	env := maps.Clone(host)
+	for name, value := range variablesOf(b.Env) {
+		if !b.hostDecides(host, name, value) {
+			env[name] = value
+		}
+	}
+	delete(env, payloadEnv)
+	delete(env, model.GraceSignalEnv) // it is not the signal of --signal, and rc run would use it for other jobs
+	maps.Copy(env, b.slurmVariables(host, hosts))
+	return env
+}
+
+// hostDecides reports whether a variable of the submitter does not apply on the host.
+func (b *batch) hostDecides(host variables, name, value string) bool {
+	if _, set := host[name]; set && (b.Container || setOnHost(name)) {
+		return true
+	}
+	otherAccount := host["USER"] != "" && host["USER"] != b.User
+	switch name {
+	case "USER", "LOGNAME":
+		return otherAccount
+	case "HOME", "TMPDIR", "XDG_RUNTIME_DIR": // the submitter may use another machine
+		_, err := os.Stat(value)
+		return err != nil || otherAccount && name != "TMPDIR"
+	}
+	return false
+}
+
+// slurmVariables returns the variables that describe the job.
+func (b *batch) slurmVariables(host variables, hosts []string) variables {
+	id, list, count := strings.TrimPrefix(host["RC_JOB_ID"], "j-"), strings.Join(hosts, ","), strconv.Itoa(len(hosts))
+	v := variables{
+		"SLURM_JOB_ID": id, "SLURM_JOBID": id, "SLURM_JOB_NAME": b.Name, "SLURM_JOB_USER": b.User, "SLURM_SUBMIT_DIR": b.SubmitDir,
+		"SLURM_JOB_NODELIST": list, "SLURM_NODELIST": list, "SLURM_NNODES": count, "SLURM_JOB_NUM_NODES": count,
+		"SLURMD_NODENAME": hosts[0], "SLURM_NODEID": "0", "SLURM_PROCID": "0", "SLURM_LOCALID": "0",
+		"SLURM_GPUS_PER_NODE": b.GPUsPerNode,
+	}
+	gpus := slices.DeleteFunc(strings.Split(host["RC_DEVICE"], ","), model.IsSlot)
+	restarts := host.number("RC_ATTEMPT") - 1
+	tasksOnHost := cmp.Or(b.TasksPerNode, (b.Tasks+len(hosts)-1)/len(hosts), 1)
+	for name, n := range map[string]int{
+		"SLURM_CPUS_ON_NODE": max(host.number("RC_CPUS"), tasksOnHost*max(b.CPUsPerTask, 1)),
+		"SLURM_NTASKS":       b.Tasks, "SLURM_NTASKS_PER_NODE": b.TasksPerNode, "SLURM_CPUS_PER_TASK": b.CPUsPerTask,
+		"SLURM_GPUS_PER_TASK": b.GPUsPerTask, "SLURM_GPUS_ON_NODE": len(gpus), "SLURM_RESTART_COUNT": restarts,
+	} {
+		if n > 0 {
+			v[name] = strconv.Itoa(n)
+		}
+	}
+	if task := host[model.EachEnv(taskAxis)]; task != "" {
+		v["SLURM_ARRAY_JOB_ID"], v["SLURM_ARRAY_TASK_ID"] = strings.TrimPrefix(host[model.ArrayIDEnv], "a-"), task
+	}
+	// These are defaults of srun.
+	if b.ExportNone {
+		v["SLURM_EXPORT_ENV"] = "NONE"
+	}
+	if b.OpenMode != "" || restarts > 0 {
+		v["SLURM_OPEN_MODE"] = cmp.Or(b.OpenMode, "append")[:1]
+	}
+	maps.DeleteFunc(v, func(_, value string) bool { return value == "" })
+	return v
+}

@@ -1,0 +1,125 @@
+package slurm
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// scriptOutput copies the output of a script to its files and to the output of the job.
+type scriptOutput struct {
+	// stdout and stderr are the same if they have the same file, which keeps the order of their lines.
+	stdout, stderr *scriptStream
+	copied         chan struct{} // closed when no process has the pipes any more, or after finish
+}
+
+// scriptStream is one pipe of a script.
+type scriptStream struct {
+	read, write *os.File
+	log         io.Writer
+	file        *os.File // nil: none
+	report      func(format string, args ...any)
+	failed      bool // a write to file
+}
+
+// openScriptOutput opens the files and starts to copy. A file that cannot be opened is only reported.
+func (c *Call) openScriptOutput(b *batch, env variables) (*scriptOutput, error) {
+	pattern := "slurm-%j.out"
+	if env["SLURM_ARRAY_TASK_ID"] != "" {
+		pattern = "slurm-%A_%a.out"
+	}
+	open := func(pattern string, log io.Writer) *scriptStream {
+		file, err := openOutput(patternValuesOf(env.get).expand(pattern), env["SLURM_OPEN_MODE"] == "a")
+		if err != nil {
+			c.logf("error: %v; the output is only in rc logs %s", err, env["RC_JOB_ID"])
+		}
+		if own, ok := log.(*os.File); ok && sameFile(file, own) { // such as /dev/stdout
+			_ = file.Close()
+			file = nil
+		}
+		return &scriptStream{log: log, file: file, report: c.logf}
+	}
+	o := &scriptOutput{stdout: open(cmp.Or(b.Output, pattern), c.Stdout), copied: make(chan struct{})}
+	if o.stderr = o.stdout; b.Error != "" && b.Error != b.Output {
+		if own := open(b.Error, c.Stderr); sameFile(own.file, o.stdout.file) {
+			_ = own.file.Close()
+		} else {
+			o.stderr = own
+		}
+	}
+	var copying sync.WaitGroup
+	for _, s := range o.streams() {
+		var err error
+		if s.read, s.write, err = os.Pipe(); err != nil {
+			return nil, err
+		}
+		copying.Go(s.copy)
+	}
+	go func() { copying.Wait(); close(o.copied) }()
+	return o, nil
+}
+
+func sameFile(a, b *os.File) bool {
+	x, errX := a.Stat() // fails for nil
+	y, errY := b.Stat()
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}
+
+func (o *scriptOutput) streams() []*scriptStream {
+	if o.stdout == o.stderr {
+		return []*scriptStream{o.stdout}
+	}
+	return []*scriptStream{o.stdout, o.stderr}
+}
+
+// release closes the ends to which this process could write.
+func (o *scriptOutput) release() {
+	for _, s := range o.streams() {
+		_ = s.write.Close()
+	}
+}
+
+// finish copies what the pipes contain now, and closes the files.
+func (o *scriptOutput) finish() {
+	o.release()
+	for _, s := range o.streams() {
+		_ = s.read.SetReadDeadline(time.Now())
+	}
+	<-o.copied
+}
+
+func (s *scriptStream) copy() {
+	masked := &maskedWriter{to: s}
+	_, err := io.Copy(masked, s.read)
+	if errors.Is(err, os.ErrDeadlineExceeded) && s.read.SetReadDeadline(time.Time{}) == nil {
+		rest, _ := unix.IoctlGetInt(int(s.read.Fd()), unix.TIOCINQ)
+		_, _ = io.CopyN(masked, s.read, int64(rest))
+	}
+	_ = s.read.Close()
+	if s.file != nil {
+		s.check(s.file.Close()) // NFS reports a full disk only now
+	}
+}
+
+// Write never fails, so that the script continues, and the other copy stays complete.
+func (s *scriptStream) Write(p []byte) (int, error) {
+	if s.file != nil {
+		_, err := s.file.Write(p)
+		s.check(err)
+	}
+	_, _ = s.log.Write(p)
+	return len(p), nil
+}
+
+// check reports the first failure of the file.
+func (s *scriptStream) check(err error) {
+	if err != nil && !s.failed {
+		s.failed = true
+		s.report("error: %v; the file is incomplete, but rc logs has all output", err)
+	}
+}
