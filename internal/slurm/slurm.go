@@ -1,5 +1,5 @@
-// Package slurm starts a private Slurm cluster for tests and measurements: munged, one slurmctld and one slurmd with
-// simulated GPUs. It never uses the configuration or the services of the machine.
+// Package slurm starts a private Slurm cluster for tests and measurements: munged, one slurmctld, and for each node
+// a slurmd with simulated GPUs. It never uses the configuration or the services of the machine.
 //
 // The daemons and srun listen on all addresses, so the cluster starts only inside sandbox.Isolate, one at a time.
 //
@@ -7,6 +7,7 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -46,17 +47,33 @@ func Check() error {
 
 // Config describes a cluster.
 type Config struct {
-	// GPUs is the number of GPUs of the node, and of its CPUs, however many the machine has.
+	// GPUs is the number of GPUs of each node.
 	GPUs int
+	// CPUs is the number of CPUs of each node, however many the machine has; 0: one for each GPU.
+	CPUs int
+	// Nodes are the nodes; nil: one with the name localhost.
+	Nodes []Node
 	// Settings are further lines of slurm.conf.
 	Settings []string
 }
+
+// Node is one slurmd.
+type Node struct {
+	Name string
+	// GPUType is the TYPE of --gres=gpu:TYPE:N, or "".
+	GPUType string
+	// Settings are further words of its line in slurm.conf, such as Features=fast.
+	Settings string
+}
+
+// firstPort is Slurm's default port of slurmd. Further nodes have the next ones.
+const firstPort = 6818
 
 // Cluster is a running cluster. Commands such as sbatch reach it through Run. Without the environment of the site,
 // they would search for the machine's cluster, even for --version.
 type Cluster struct{ *sandbox.Site }
 
-// Start returns a cluster whose node is idle. The caller must close it.
+// Start returns a cluster whose nodes are idle. The caller must close it.
 func Start(ctx context.Context, config Config) (*Cluster, error) {
 	if err := Check(); err != nil {
 		return nil, err
@@ -65,12 +82,15 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if config.Nodes == nil {
+		config.Nodes = []Node{{Name: "localhost"}}
+	}
 	c := &Cluster{site}
 	c.Env = append(c.Env, "SLURM_CONF="+c.Path("slurm.conf"))
 	if err := c.configure(config); err != nil {
 		return nil, site.Abort(fmt.Errorf("configure Slurm: %w", err))
 	}
-	if err := c.startDaemons(ctx); err != nil {
+	if err := c.startDaemons(ctx, config.Nodes); err != nil {
 		return nil, site.Abort(fmt.Errorf("start Slurm: %w", err))
 	}
 	return c, nil
@@ -78,15 +98,16 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 
 // configure writes the files of the cluster. It needs no cgroups, and each GPU is another name of the null device.
 func (c *Cluster) configure(config Config) error {
-	lines := append([]string{
+	lines := []string{
 		"ClusterName=private",
 		"SlurmUser=root",
 		"SlurmctldHost=localhost(127.0.0.1)",
-		"AuthInfo=socket=" + c.Path("munge.socket"),
+		// A requeued job waits until its credential has expired, by default for two minutes.
+		"AuthInfo=cred_expire=20,socket=" + c.Path("munge.socket"),
 		"SlurmctldPidFile=" + c.Path("slurmctld.pid"),
-		"SlurmdPidFile=" + c.Path("slurmd.pid"),
+		"SlurmdPidFile=" + c.Path("slurmd-%n.pid"),
 		"StateSaveLocation=" + c.Path("state"),
-		"SlurmdSpoolDir=" + c.Path("spool"),
+		"SlurmdSpoolDir=" + c.Path("spool-%n"),
 		"MailProg=/bin/true",
 		"MpiDefault=none",
 		"ProctrackType=proctrack/linuxproc",
@@ -95,16 +116,24 @@ func (c *Cluster) configure(config Config) error {
 		"SelectTypeParameters=CR_CPU",
 		"SlurmdParameters=config_overrides",
 		"GresTypes=gpu",
-		fmt.Sprintf("NodeName=localhost NodeAddr=127.0.0.1 CPUs=%d Gres=gpu:%[1]d", config.GPUs),
-		"PartitionName=all Nodes=localhost Default=YES",
-	}, config.Settings...)
-	errs := []error{os.Mkdir(c.Path("state"), 0o700), os.Mkdir(c.Path("spool"), 0o700)}
-	var gres strings.Builder
-	for i := range config.GPUs {
-		device := c.Path(fmt.Sprint("gpu", i))
-		gres.WriteString("Name=gpu File=" + device + "\n")
-		errs = append(errs, unix.Mknod(device, unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))))
 	}
+	errs := []error{os.Mkdir(c.Path("state"), 0o700)}
+	var gres strings.Builder
+	for n, node := range config.Nodes {
+		resource, kind := "gpu", ""
+		if node.GPUType != "" {
+			resource, kind = "gpu:"+node.GPUType, " Type="+node.GPUType
+		}
+		lines = append(lines, fmt.Sprintf("NodeName=%s NodeAddr=127.0.0.1 Port=%d CPUs=%d Gres=%s:%d %s",
+			node.Name, firstPort+n, cmp.Or(config.CPUs, config.GPUs), resource, config.GPUs, node.Settings))
+		errs = append(errs, os.Mkdir(c.Path("spool-"+node.Name), 0o700))
+		for i := range config.GPUs {
+			device := c.Path(fmt.Sprint(node.Name, "-gpu", i))
+			fmt.Fprintf(&gres, "NodeName=%s Name=gpu%s File=%s\n", node.Name, kind, device)
+			errs = append(errs, unix.Mknod(device, unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))))
+		}
+	}
+	lines = append(append(lines, "PartitionName=all Nodes=ALL Default=YES"), config.Settings...)
 	for name, text := range map[string]string{
 		"slurm.conf": strings.Join(lines, "\n") + "\n",
 		"gres.conf":  gres.String(),
@@ -115,18 +144,23 @@ func (c *Cluster) configure(config Config) error {
 	return errors.Join(errs...)
 }
 
-func (c *Cluster) startDaemons(ctx context.Context) error {
-	for _, daemon := range []struct {
+func (c *Cluster) startDaemons(ctx context.Context, nodes []Node) error {
+	type daemon struct {
 		argv  []string
 		ready func(context.Context) error
-	}{
+	}
+	daemons := []daemon{
 		// Without --force, munged rejects a socket that only root can reach. Slurm recommends ten threads.
 		{[]string{"munged", "--foreground", "--force", "--num-threads=10", "--key-file=" + c.Path("munge.key"),
 			"--socket=" + c.Path("munge.socket"), "--pid-file=" + c.Path("munge.pid"), "--seed-file=" + c.Path("munge.seed")},
 			func(context.Context) error { _, err := os.Stat(c.Path("munge.socket")); return err }},
 		{[]string{"slurmctld", "-D"}, func(ctx context.Context) error { _, err := c.Run(ctx, "sinfo"); return err }},
-		{[]string{"slurmd", "-D", "-N", "localhost"}, c.prints("idle", "sinfo", "--noheader", "--format=%T")},
-	} {
+	}
+	for _, node := range nodes {
+		daemons = append(daemons, daemon{[]string{"slurmd", "-D", "-N", node.Name},
+			c.prints("idle", "sinfo", "--noheader", "--partition=all", "--nodes="+node.Name, "--format=%T")})
+	}
+	for _, daemon := range daemons {
 		if _, err := c.Start(c.Env, daemon.argv...); err != nil {
 			return err
 		}
