@@ -58,6 +58,8 @@ type Options struct {
 	Devices     int
 	// Slots is the number of slots of each host.
 	Slots int
+	// Labels are further labels of the devices of a host, by its name, such as "a: 1, b: 2".
+	Labels map[string]string
 	// Proxied puts a Proxy in front of each port, so that it can be cut.
 	Proxied bool
 	// Captured lets each Proxy keep the data for Proxy.Sent.
@@ -89,6 +91,8 @@ type Cluster struct {
 
 	procs *procs
 	racks int // see Options.Racks
+
+	labels map[string]string // see Options.Labels
 }
 
 // Node is one controller. Peers and agents dial Addr, clients URL.
@@ -125,7 +129,7 @@ func pinOf(key string) string {
 // Start starts a cluster and returns when every device is ready. All processes end with the test.
 func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks}
+	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, labels: o.Labels}
 	if o.Proxied {
 		if err := checkPeerSocket(); err != nil {
 			t.Fatal(err)
@@ -295,7 +299,7 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 	p := &Proc{ID: name, Rack: c.rack(len(c.Hosts)), DataDir: filepath.Join(c.Dir, name), logPath: filepath.Join(c.Dir, name+".log"), env: c.Agent.env}
 	path := filepath.Join(c.Dir, name+".yaml")
 	text := strings.NewReplacer("host: box", "host: "+name, "rack: "+c.Agent.Rack, "rack: "+p.Rack,
-		c.Agent.DataDir, p.DataDir, "vram: 80G", "vram: 80G, kind: board").Replace(string(config))
+		c.Agent.DataDir, p.DataDir, c.labelsOf("box"), c.labelsOf(name)+", kind: board").Replace(string(config))
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
@@ -306,6 +310,11 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 	c.Hosts = append(c.Hosts, p)
 	c.WaitReady(devices)
 	return p
+}
+
+// labelsOf returns the labels of the devices of a host.
+func (c *Cluster) labelsOf(host string) string {
+	return strings.TrimSuffix("vram: 80G, "+c.labels[host], ", ")
 }
 
 // stopAgent ends an agent and its jobs.
@@ -334,7 +343,7 @@ func (c *Cluster) agentConfig(devices, slots int) string {
 	}
 	fmt.Fprintf(&b, "host: box\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.Agent.DataDir, os.Getuid())
 	for i := range devices {
-		fmt.Fprintf(&b, "  - {name: gpu%d, kind: simulated, labels: {vram: 80G}}\n", i)
+		fmt.Fprintf(&b, "  - {name: gpu%d, kind: simulated, labels: {%s}}\n", i, c.labelsOf("box"))
 	}
 	path := filepath.Join(c.Dir, "agent.yaml")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
