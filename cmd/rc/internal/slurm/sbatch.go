@@ -3,6 +3,184 @@ package slurm
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
+	"rcd/model"
+	"rcd/wire"
 )
 
-func (c *Call) sbatch(context.Context) error { return errors.ErrUnsupported }
+// sbatch submits a script. It reads the options (sbatch_settings.go, sbatch_script.go), translates them
+// (sbatch_request.go), and chooses the hosts (sbatch_size.go, sbatch_labels.go).
+func (c *Call) sbatch(ctx context.Context) error {
+	s := &sbatchSettings{subset: sbatchSubset()}
+	options, words, err := getopt(s.subset.options(), c.Args, true)
+	if err != nil {
+		return err
+	}
+	for _, o := range options {
+		switch o.long {
+		case "help", "usage":
+			_, err := io.WriteString(c.Stdout, s.subset.help())
+			return err
+		case "version":
+			return c.printVersion()
+		}
+	}
+	r, err := c.readSubmission(s, options, words)
+	if err != nil {
+		return err
+	}
+	// Only labels and dependencies need the cluster, so --test-only mostly works without one.
+	connect := sync.OnceValues(c.connect)
+	if len(s.problems) == 0 {
+		if err := r.resolve(ctx, s, connect); err != nil {
+			return err
+		}
+	}
+	for _, problem := range s.problems {
+		c.logf("error: %s", problem)
+	}
+	if len(s.problems) > 0 {
+		return failure.Exit(failure.ExitNoCode)
+	}
+	if len(s.ignored) > 0 {
+		c.logf("ignored: %s", strings.Join(s.ignored, ", "))
+	}
+	for _, note := range r.notes {
+		c.logf("%s", note)
+	}
+	o, err := r.submitOptions(c.getenv("PATH"))
+	if err != nil {
+		return err
+	}
+	if s.has("test-only") {
+		c.logf("nothing was submitted; unlike sbatch, this command sets no SLURM_* variables, passes on none of yours, and writes only to rc logs")
+		_, err := fmt.Fprintln(c.Stdout, r.runLine())
+		return err
+	}
+	cluster, err := connect()
+	if err != nil {
+		return err
+	}
+	t, err := c.submitBatch(ctx, cluster, r, o)
+	if err != nil {
+		return err
+	}
+	return c.followBatch(ctx, t, s.has("parsable"), s.has("wait"))
+}
+
+// submitBatch returns the tracker of the job or the array that it has submitted.
+func (c *Call) submitBatch(ctx context.Context, cluster job.Cluster, r *submission, o client.SubmitOptions) (*job.Tracker, error) {
+	t := cluster.Track(ctx, cluster.Config.Submitter)
+	t.Files, t.Members = r.sync, r.members()
+	t.Target = describe.Requested(&wire.Job{Selector: o.Selector, NoGPU: o.NoGPU, Count: o.Count, Hosts: o.Hosts})
+	if r.notifySelf {
+		name, err := cluster.Config.Owner(ctx, cluster.Client, t.Submitter)
+		if err != nil {
+			return nil, err
+		}
+		o.Notify = []string{name}
+	}
+	err := t.Submit(t.Complete(o))
+	switch {
+	case failure.HasCode(err, "env_too_large"):
+		return nil, r.tooLarge(len(o.Env[payloadEnv]), "the setting max_env_bytes allows")
+	case failure.HasCode(err, "runtime_above_ceiling"):
+		return nil, aboveCeiling(t, o, err)
+	case err == nil && t.Copies:
+		defer t.KeepQueued()()
+		err = t.SendFiles()
+	}
+	return t, err
+}
+
+// aboveCeiling returns the error for a time limit that no matching device allows, with the highest one that does.
+func aboveCeiling(t *job.Tracker, o client.SubmitOptions, rejection error) error {
+	e, err := t.Explain(client.ExplainOptions{Selector: o.Selector, NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs})
+	if err != nil {
+		return rejection
+	}
+	var highest time.Duration
+	for _, d := range e.Devices {
+		highest = max(highest, time.Duration(d.CeilingSeconds)*time.Second)
+	}
+	if highest == 0 || highest >= o.MaxRuntime {
+		return rejection
+	}
+	return fmt.Errorf("--time is %s, but the matching devices allow at most %s; request less, or use --time=0 for their limit",
+		model.FormatDuration(o.MaxRuntime), model.FormatDuration(highest))
+}
+
+// followBatch prints the number of what was submitted. With wait, it then returns the exit code.
+func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait bool) error {
+	var id string
+	if t.Array != nil {
+		id = t.Array.ID
+	} else {
+		id = t.Job.ID
+	}
+	_, number, _ := strings.Cut(id, "-")
+	line := "Submitted batch job " + number
+	if parsable {
+		line = number
+	}
+	if _, err := fmt.Fprintln(c.Stdout, line); err != nil {
+		return fmt.Errorf("job %s was submitted, but its number could not be printed: %w; stop it with scancel %[1]s", number, err)
+	}
+	if !wait {
+		if t.Job != nil && t.Job.Code == model.EndDependency.String() {
+			c.logf("job %s: %s", number, describe.EndText(t.Job))
+		}
+		return nil
+	}
+	ended, err := awaitBatch(ctx, t)
+	if err != nil {
+		return fmt.Errorf("job %s continues, but its result could not be read: %s. Wait for it: rc wait %s", number, failure.Text(err), id)
+	}
+	code := failure.ExitOK
+	for _, view := range ended {
+		code = max(code, waitCode(&view.Job))
+	}
+	switch {
+	case t.Array != nil && t.Array.State != wire.ArraySucceeded:
+		code = max(code, failure.ExitNoCode) // also if the failed member has left the history
+		c.logf("%s", describe.ArrayText(t.Array))
+	case t.Array == nil && t.Job.Code != "" && t.Job.Code != model.EndExited.String():
+		c.logf("job %s: %s", number, describe.EndText(t.Job))
+	}
+	return failure.Exit(code)
+}
+
+// awaitBatch waits for the end of a job, or of all members of an array, and returns them.
+func awaitBatch(ctx context.Context, t *job.Tracker) (_ []*wire.JobView, err error) {
+	if t.Array == nil {
+		if t.Job, err = t.Client.WaitTerminal(ctx, t.Job.ID, 0); err != nil {
+			return nil, err
+		}
+		return []*wire.JobView{{Job: *t.Job}}, nil
+	}
+	if t.Array, err = t.Client.WaitArray(ctx, t.Array.ID, func(*wire.Array) {}); err != nil {
+		return nil, err
+	}
+	views, err := job.ViewsOfArray(ctx, t.Client, t.Array.ID)
+	if errors.Is(err, client.ErrNotFound) {
+		return nil, nil
+	}
+	return views, err
+}
+
+// waitCode returns the exit code of --wait for a job that has ended. As in Slurm, that for a signal is 1.
+func waitCode(j *wire.Job) int {
+	if code := failure.JobCode(j); code == failure.ExitOK || j.Signal == "" {
+		return code
+	}
+	return failure.ExitNoCode
+}

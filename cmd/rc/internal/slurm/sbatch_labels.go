@@ -1,0 +1,409 @@
+package slurm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/textfmt"
+	"rcd/internal/typed"
+	"rcd/model"
+	"rcd/model/selector"
+	"rcd/wire"
+)
+
+// deviceLabels are the labels of a GPU or a slot, including host.
+type deviceLabels map[string]string
+
+func (d deviceLabels) isGPU() bool { return d[describe.GPULabel] != "" && d[model.SlotLabel] == "" }
+
+// inventory is a list of devices.
+type inventory []deviceLabels
+
+// readInventory returns the GPUs and the slots of the cluster.
+func readInventory(ctx context.Context, api *client.Client) (all inventory, err error) {
+	for _, slots := range []bool{false, true} {
+		views, _, err := api.SelectDevices(ctx, wire.DeviceQuery{Slots: slots}, client.Since{})
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range views {
+			d := deviceLabels{}
+			for _, l := range v.Device.Labels {
+				if _, known := d[l.Key]; !known || l.Source == "detected" {
+					d[l.Key] = l.Value
+				}
+			}
+			if d["host"] = v.Device.Host; slots {
+				d[model.SlotLabel] = "true"
+			}
+			if !v.NotDeclared {
+				all = append(all, d)
+			}
+		}
+	}
+	return all, nil
+}
+
+func (all inventory) where(wanted func(deviceLabels) bool) inventory {
+	return slices.DeleteFunc(slices.Clone(all), func(d deviceLabels) bool { return !wanted(d) })
+}
+
+// values returns the sorted values that a label has.
+func (all inventory) values(key string) []string {
+	seen := map[string]bool{}
+	for _, d := range all {
+		if value := d[key]; value != "" {
+			seen[value] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(seen))
+}
+
+// gpusOfHosts counts the whole GPUs of each host. A job with several GPUs gets no slices.
+func (all inventory) gpusOfHosts() map[string]int {
+	count := map[string]int{}
+	for _, d := range all {
+		if d.isGPU() && d[model.MIGLabel] != "on" {
+			count[d["host"]]++
+		}
+	}
+	return count
+}
+
+// selectorMatch returns whether a device matches a selector, whether it is a slot or not. It is nil for an invalid one.
+func selectorMatch(text string) func(deviceLabels) bool {
+	parsed, err := selector.Parse(text)
+	if err != nil {
+		return nil
+	}
+	return func(d deviceLabels) bool {
+		return parsed.Match(func(key string) (string, bool) {
+			value, ok := d[key]
+			return value, ok && key != model.SlotLabel
+		})
+	}
+}
+
+// oneOfTerm returns the term of a selector for a label with one of some values.
+func oneOfTerm(key string, values []string) string {
+	if len(values) == 1 {
+		return key + "=" + values[0]
+	}
+	return key + " in (" + strings.Join(values, ",") + ")"
+}
+
+// shortList returns the first of some values, for a message.
+func shortList(values []string) string {
+	const most = 12
+	switch {
+	case len(values) == 0:
+		return "none"
+	case len(values) > most:
+		return fmt.Sprintf("%s and %d more", strings.Join(values[:most], ", "), len(values)-most)
+	}
+	return strings.Join(values, ", ")
+}
+
+// deviceChoice builds the selector of a job.
+type deviceChoice struct {
+	s      *sbatchSettings
+	all    inventory
+	gpus   bool      // the job uses GPUs, not a slot
+	pool   inventory // all of that kind
+	left   inventory // those that match terms
+	terms  []string
+	listed []string // the hosts of --nodelist
+}
+
+// chooseDevices translates the options that select by labels. --exclusive alone takes the GPUs of a host, as in
+// Slurm, unless the other options allow only hosts without any.
+func chooseDevices(s *sbatchSettings, all inventory, z *sizeRequest) *deviceChoice {
+	choose := func(s *sbatchSettings, gpus bool) *deviceChoice {
+		c := &deviceChoice{s: s, all: all, gpus: gpus}
+		c.pool = all.where(func(d deviceLabels) bool { return gpus && d.isGPU() || !gpus && d[model.SlotLabel] != "" })
+		c.left = c.pool
+		c.partition()
+		for _, long := range slices.Sorted(maps.Keys(z.kinds)) {
+			c.gpuType(long, z.kinds[long])
+		}
+		c.constraint()
+		c.hosts()
+		return c
+	}
+	gpus := z.wantsGPUs()
+	if !gpus && z.exclusive && !z.noGPU {
+		trial := &sbatchSettings{subset: s.subset, list: s.list}
+		gpus = len(choose(trial, true).left.gpusOfHosts()) > 0 && trial.problems == nil
+	}
+	return choose(s, gpus)
+}
+
+// add adds the terms for an option.
+func (c *deviceChoice) add(long, terms string) {
+	match := selectorMatch(terms)
+	if match == nil {
+		c.s.reject(long, fmt.Errorf("%.100q is not a valid selector; choose hosts with --nodelist, or fewer of them", terms))
+		return
+	}
+	before := len(c.left)
+	if c.left = c.left.where(match); before > 0 && len(c.left) == 0 {
+		what, others := "slot for jobs without a GPU", ""
+		if c.gpus {
+			what = "GPU"
+		}
+		if c.terms != nil {
+			others = " together with " + strings.Join(c.terms, ",")
+		}
+		c.s.reject(long, fmt.Errorf("no %s matches %s%s; see the labels with rc devices -o wide", what, terms, others))
+	}
+	if !slices.Contains(c.terms, terms) {
+		c.terms = append(c.terms, terms)
+	}
+}
+
+// require adds the simplest terms that select the devices for which matches returns labels. It reports whether there
+// is such a device. A slot also matches by the GPUs of its host. literal is tried as a selector first.
+func (c *deviceChoice) require(long, literal string, matches func(deviceLabels) (keys []string)) bool {
+	used, hosts := map[string]bool{}, map[string]bool{}
+	for _, d := range c.all {
+		for _, key := range matches(d) {
+			used[key], hosts[d["host"]] = true, true
+		}
+	}
+	wanted := func(d deviceLabels) bool { return matches(d) != nil || !c.gpus && hosts[d["host"]] }
+	chosen := c.pool.where(wanted)
+	switch {
+	case len(hosts) == 0:
+		return false
+	case len(chosen) == 0:
+		c.add(long, oneOfTerm("host", slices.Sorted(maps.Keys(hosts)))) // which reports that none is left, or the controllers do
+		return true
+	}
+	var each []string
+	for _, key := range slices.Sorted(maps.Keys(used)) {
+		each = append(each, oneOfTerm(key, chosen.values(key)))
+	}
+	byHost := oneOfTerm("host", chosen.values("host"))
+	for _, terms := range slices.Concat([]string{literal}, each, []string{strings.Join(each, ","), byHost, byHost + "," + strings.Join(each, ",")}) {
+		if match := selectorMatch(terms); match != nil && !slices.ContainsFunc(c.pool, func(d deviceLabels) bool { return match(d) != wanted(d) }) {
+			c.add(long, terms)
+			return true
+		}
+	}
+	c.s.reject(long, errors.New("no selector has exactly these devices; use alternatives of one label, such as two models"))
+	return true
+}
+
+func (c *deviceChoice) partition() {
+	const key = "partition"
+	text, known := c.s.text(key), c.all.values(key)
+	if text == "" {
+		return
+	}
+	names := strings.Split(text, ",")
+	if len(known) == 0 {
+		c.s.ignore("--partition")
+	} else if !c.require(key, "", func(d deviceLabels) []string {
+		if d[key] != "" && slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, d[key]) }) {
+			return []string{key}
+		}
+		return nil
+	}) {
+		c.s.reject(key, fmt.Errorf("no device is in this partition; use one of: %s", shortList(known)))
+	}
+}
+
+// simulated reports whether the cluster is one for trying rc, whose GPUs have no model.
+func (c *deviceChoice) simulated() bool {
+	gpus := c.all.where(deviceLabels.isGPU)
+	return len(gpus) > 0 && !slices.ContainsFunc(gpus, func(d deviceLabels) bool { return d["simulated"] != "true" || d["model"] != "" })
+}
+
+// models lists the GPUs that exist, for a message.
+func (c *deviceChoice) models() string {
+	gpus := c.all.where(deviceLabels.isGPU)
+	return shortList(slices.Concat(gpus.values("model"), gpus.values("profile")))
+}
+
+func (c *deviceChoice) gpuType(long, kind string) {
+	switch {
+	case c.require(long, "", func(d deviceLabels) []string { return featureLabels(d, kind, "gpu", "gpu_type", "type") }):
+	case c.simulated():
+		c.s.ignore("the GPU type %s (the GPUs are simulated)", kind)
+	default:
+		c.s.reject(long, fmt.Errorf("no GPU has the type %.40q; omit it, or use a part of one of these models: %s", kind, c.models()))
+	}
+}
+
+// constraint translates features with & or commas between them, each of which can have alternatives.
+func (c *deviceChoice) constraint() {
+	const long = "constraint"
+	text := c.s.text(long)
+	for group := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '&' || r == ',' }) {
+		group = strings.TrimSpace(group)
+		inner := strings.Trim(group, "[]()")
+		if strings.ContainsAny(inner, "*[]()") || inner == group && group != text && strings.Contains(group, "|") || strings.Contains(group, "|") && len(group)-len(inner) == 1 {
+			c.s.reject(long, errors.New("counts and nested features are not supported; write a&b, a|b or (a|b)&c"))
+			return
+		}
+		features := strings.Split(inner, "|")
+		terms := make([]func(deviceLabels) bool, len(features))
+		for i, feature := range features {
+			if strings.ContainsAny(feature, "=!") {
+				terms[i] = selectorMatch(feature)
+			}
+		}
+		switch {
+		case c.require(long, inner, func(d deviceLabels) (keys []string) {
+			for i, feature := range features {
+				if terms[i] == nil {
+					keys = append(keys, featureLabels(d, strings.TrimSpace(feature), slices.Collect(maps.Keys(d))...)...)
+				} else if terms[i](d) && (!c.gpus || d.isGPU()) {
+					keys = append(keys, "host")
+				}
+			}
+			return keys
+		}):
+		case c.simulated() && !strings.ContainsAny(inner, "=!"):
+			c.s.ignore("the feature %s (the GPUs are simulated)", inner)
+		default:
+			c.s.reject(long, fmt.Errorf("no device has the feature %.60q; use a label that rc devices -o wide shows, or a part of one of these models: %s", inner, c.models()))
+		}
+	}
+}
+
+// featureLabels returns the labels by which a device has a feature, or nil. The feature can describe its model, or be
+// the name or the value of one of the labels in keys.
+func featureLabels(d deviceLabels, feature string, keys ...string) (found []string) {
+	if found = modelLabels(d, feature); found != nil {
+		return found
+	}
+	for _, key := range keys {
+		on, err := typed.Bool(d[key])
+		named := d[key] != "" && strings.EqualFold(key, feature) && (on || err != nil || d[key] == "0") // 0 can be a group of nvlink
+		if named || strings.ContainsFunc(feature, unicode.IsLetter) && strings.EqualFold(d[key], feature) {
+			found = append(found, key)
+		}
+	}
+	return found
+}
+
+// modelLabels is featureLabels for a name such as a100, rtx3090 or a100_80gb. Each of its parts must be whole words of
+// the model, so that a10 is not an A100, or the size of the memory.
+func modelLabels(d deviceLabels, name string) (found []string) {
+	for _, part := range modelWords(name) {
+		switch {
+		case hasWords(d["model"], part):
+			found = append(found, "model")
+		case hasWords(d["profile"], part):
+			found = append(found, "profile")
+		case hasWords(d["vendor"], part) || part == "tesla" && d["vendor"] == "nvidia" && len(name) > len(part): // no longer in new models
+		case hasMemory(d[describe.GPULabel], part):
+			found = append(found, describe.GPULabel)
+		default:
+			return nil
+		}
+	}
+	return found
+}
+
+// modelWords splits a name into words in lower case. 80GB becomes 80g.
+func modelWords(name string) []string {
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	for i, word := range words {
+		if strings.HasSuffix(word, "gb") {
+			words[i] = word[:len(word)-1]
+		}
+	}
+	return words
+}
+
+// hasWords reports whether part is one or more consecutive words of a name, without what is between them.
+func hasWords(name, part string) bool {
+	words := modelWords(name)
+	for i := range words {
+		for j := i + 1; j <= len(words); j++ {
+			if strings.Join(words[i:j], "") == part {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// hasMemory reports whether a GPU is sold with the memory in part, such as 80g. The driver reports up to 7% less.
+func hasMemory(vram, part string) bool {
+	gib, err := strconv.Atoi(strings.TrimSuffix(part, "g"))
+	bytes, errSize := typed.Size(vram)
+	share := float64(bytes) / (1 << 30) / float64(gib)
+	return err == nil && errSize == nil && share > 0.92 && share < 1.02
+}
+
+// hosts translates --nodelist and --exclude.
+func (c *deviceChoice) hosts() {
+	const mostExcluded = 16 // each is a term, and a selector has at most 64
+	known := c.all.values("host")
+	unknown := func(host string) bool { return !slices.Contains(known, host) }
+	c.listed = parsedSetting(c.s, "nodelist", readHostList)
+	if i := slices.IndexFunc(c.listed, unknown); i >= 0 {
+		c.s.reject("nodelist", fmt.Errorf("there is no host %.60q; use some of: %s", c.listed[i], shortList(known)))
+	} else if c.listed != nil {
+		c.add("nodelist", oneOfTerm("host", c.listed))
+	}
+	given := parsedSetting(c.s, "exclude", readHostList)
+	excluded := slices.DeleteFunc(slices.Clone(given), unknown)
+	if len(excluded) < len(given) {
+		c.s.ignore("%s of --exclude that the cluster does not have", textfmt.Count(len(given)-len(excluded), "host"))
+	}
+	switch others := slices.DeleteFunc(slices.Clone(known), func(host string) bool { return slices.Contains(excluded, host) }); {
+	case len(excluded) > mostExcluded && len(others) > 0:
+		c.add("exclude", oneOfTerm("host", others))
+	case len(excluded) > 0:
+		c.add("exclude", "host!="+strings.Join(excluded, ",host!="))
+	}
+}
+
+// readHostList returns the sorted hosts of a list, each once. As in Slurm, a text with a slash names a file with the list.
+func readHostList(text string) ([]string, error) {
+	if strings.Contains(text, "/") {
+		list, err := os.ReadFile(text)
+		if err != nil {
+			return nil, fmt.Errorf("%w; name hosts, or a file that lists them", err)
+		}
+		text = strings.Join(strings.Fields(string(list)), ",")
+	}
+	if text == "" {
+		return nil, nil
+	}
+	hosts, err := expandHosts(text)
+	slices.Sort(hosts)
+	return slices.Compact(hosts), err
+}
+
+// wholeHosts returns the number of GPUs for --exclusive, and keeps the job from hosts that have more. All hosts of a job
+// have the same number, so it takes the lowest one that enough hosts have.
+func (c *deviceChoice) wholeHosts(shape jobShape) (gpus int, err error) {
+	total, matching := c.all.gpusOfHosts(), c.left.gpusOfHosts()
+	whole := maps.Clone(matching)
+	maps.DeleteFunc(whole, func(host string, n int) bool { return n < total[host] })
+	for _, n := range slices.Compact(slices.Sorted(maps.Values(whole))) {
+		hosts := hostsWith(whole, func(has int) bool { return has == n })
+		if n < shape.gpus || len(hosts) < shape.hosts {
+			continue
+		}
+		if len(hosts) < len(hostsWith(matching, func(has int) bool { return has >= n })) {
+			c.add("exclusive", oneOfTerm("host", hosts))
+		}
+		return n, nil
+	}
+	return 0, fmt.Errorf("--exclusive needs %s whose GPUs all match, with the same number of at least %d; remove it, or see rc hosts", textfmt.Count(shape.hosts, "host"), max(shape.gpus, 1))
+}

@@ -1,0 +1,173 @@
+package slurm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode"
+
+	"rcd/internal/textfile"
+	"rcd/internal/textfmt"
+)
+
+// maxScriptBytes limits what is read of a script. It is the default of Slurm; less fits into a job.
+const maxScriptBytes = 4 << 20
+
+// readScript returns the script in a file, or that on stdin if file is "".
+func (c *Call) readScript(file string) ([]byte, error) {
+	from, name := c.Stdin, "the script on stdin"
+	if file != "" {
+		f, err := c.openScript(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("no such file: %s; name a script, or submit a command with --wrap", file)
+		} else if err != nil {
+			return nil, fmt.Errorf("%w; name a script that you can read", err)
+		}
+		defer func() { _ = f.Close() }()
+		from, name = f, file
+	}
+	text, err := io.ReadAll(io.LimitReader(from, maxScriptBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("%w; name a script that you can read", err)
+	}
+	if problem := scriptProblem(text, textfmt.ShellWord(file), file != ""); problem != "" {
+		return nil, fmt.Errorf("%s %s", name, problem)
+	}
+	return text, nil
+}
+
+// openScript opens a file. As Slurm does, it also looks for a bare name in PATH.
+func (c *Call) openScript(file string) (*os.File, error) {
+	f, err := os.Open(file)
+	if errors.Is(err, fs.ErrNotExist) && filepath.Base(file) == file {
+		for _, dir := range filepath.SplitList(c.getenv("PATH")) {
+			if f, err := os.Open(filepath.Join(dir, file)); err == nil {
+				return f, nil
+			}
+		}
+	}
+	return f, err
+}
+
+// scriptProblem returns why a host cannot run a script and what to do, to follow its name; or "".
+func scriptProblem(text []byte, file string, isFile bool) string {
+	if !isFile {
+		file = "FILE"
+	}
+	decoded, _ := textfile.UTF8(text)
+	first, _, _ := bytes.Cut(text, []byte("\n"))
+	switch {
+	case len(bytes.TrimSpace(text)) == 0:
+		return "is empty; write #!/bin/bash and the commands into it, or use --wrap"
+	case bytes.HasPrefix(text, []byte("\xef\xbb\xbf")):
+		return "begins with a byte order mark, which hides its #! line; save it as UTF-8 without BOM, or run: dos2unix " + file
+	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")),
+		bytes.IndexByte(text, 0) >= 0 && !bytes.HasPrefix(text, []byte("#!")) && bytes.HasPrefix(decoded, []byte("#!")):
+		return "is in UTF-16 or UTF-32, which no shell reads; save it as UTF-8 with Unix line ends (LF)"
+	case bytes.IndexByte(text, 0) >= 0:
+		return "contains a NUL byte, so it is not a script; to run a program, use --wrap"
+	case len(text) > maxScriptBytes:
+		return "is larger than 4 MiB; move its data into a file that it reads"
+	case bytes.Contains(text, []byte("\r\n")):
+		return "has Windows line ends (CRLF); save it with Unix line ends (LF), or run: dos2unix " + file
+	case bytes.IndexByte(first, '\r') >= 0:
+		return "has the line ends of old Macs (CR); save it with Unix line ends (LF), or run: mac2unix " + file
+	case bytes.HasPrefix(bytes.TrimLeftFunc(text, textfile.Blank), []byte("#!")) && text[0] != '#':
+		return "has empty lines or spaces before its #! line; remove them"
+	case !bytes.HasPrefix(text, []byte("#!")):
+		return "does not begin with #! and an interpreter; add a first line such as #!/bin/bash"
+	case len(bytes.TrimSpace(first[2:])) == 0:
+		return "has no interpreter after #!; write a first line such as #!/bin/bash"
+	}
+	return ""
+}
+
+// readDirectives adds the options in the #SBATCH lines of a script.
+func (s *sbatchSettings) readDirectives(script string) {
+	number, commands := 0, false
+	var late, foreign bool // each is named once
+	for line := range strings.Lines(script) {
+		number++
+		where, trimmed := fmt.Sprintf("line %d", number), strings.TrimSpace(line)
+		rest, directive := strings.CutPrefix(line, "#SBATCH")
+		switch first, _, _ := strings.Cut(trimmed, " "); {
+		case directive && !commands:
+			s.readDirective(where, rest)
+		case directive && !late:
+			late = true
+			s.ignore("#SBATCH after the first command (%s)", where)
+		case commands:
+		case !directive && strings.HasPrefix(strings.TrimLeftFunc(line, textfile.Blank), "#SBATCH"):
+			s.ignore("#SBATCH that is indented (%s)", where)
+		case (first == "#PBS" || first == "#BSUB" || first == "#SLURM") && !foreign: // Slurm reads these too
+			foreign = true
+			s.ignore("%s lines (from %s)", first, where)
+		case trimmed != "" && trimmed[0] != '#':
+			commands = true
+		}
+	}
+}
+
+// readDirective adds the options in the text after #SBATCH.
+func (s *sbatchSettings) readDirective(where, text string) {
+	words, err := directiveWords(text)
+	var options []given
+	if err == nil {
+		options, words, err = getopt(s.subset.options(), words, true)
+	}
+	s.add(fromScript, where, options)
+	if i := strings.IndexFunc(text, misleading); i >= 0 && (err != nil || len(words) > 0) {
+		err = fmt.Errorf("%+q only looks like a space, a hyphen or a quote; type the line again", []rune(text[i:])[0])
+	}
+	switch {
+	case err != nil:
+	case len(words) == 0:
+		return
+	case strings.EqualFold(words[0], "hetjob") || strings.EqualFold(words[0], "packjob"):
+		err = errors.New("heterogeneous jobs are not supported; submit each part as a job of its own")
+	default:
+		err = fmt.Errorf("%.40q is not an option; write --option=VALUE without spaces, put a value with spaces in quotes, and begin a comment with #", words[0])
+	}
+	s.problems = append(s.problems, fmt.Errorf("%s: %w", where, err))
+}
+
+// misleading reports whether a word processor or a web page puts a character in the place of one of ASCII.
+func misleading(r rune) bool {
+	return r > unicode.MaxASCII && (textfile.Blank(r) || unicode.In(r, unicode.Dash, unicode.Quotation_Mark))
+}
+
+// directiveWords splits a directive as Slurm does. Quotes and backslashes protect characters, a # elsewhere begins a
+// comment, and nothing is expanded.
+func directiveWords(text string) (words []string, err error) {
+	var word []byte
+	var quote byte
+	inWord := false
+	text = strings.TrimRight(text, "\n")
+	for i := 0; i < len(text) && (quote != 0 || text[i] != '#'); i++ {
+		switch c := text[i]; {
+		case c == '\\' && i+1 < len(text):
+			i++
+			word, inWord = append(word, text[i]), true
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote == 0 && (c == '"' || c == '\''):
+			quote, inWord = c, true
+		case quote != 0 || c != ' ' && c != '\t':
+			word, inWord = append(word, c), true
+		case inWord:
+			words, word, inWord = append(words, string(word)), nil, false
+		}
+	}
+	if quote != 0 {
+		return nil, fmt.Errorf("the quote %c is not closed; close it, or begin a comment with #", quote)
+	}
+	if inWord {
+		words = append(words, string(word))
+	}
+	return words, nil
+}
