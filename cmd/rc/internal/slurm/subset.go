@@ -127,3 +127,10 @@ func wrapHelp(start, text string) string {
 }
 
 func withoutTicks(text string) string { return strings.ReplaceAll(text, "`", "") }
+
+// printVersion prints the text of --version. Programs read the second word, so that is the version of Slurm whose
+// behaviour the commands follow.
+func (c *Call) printVersion() error {
+	_, err := fmt.Fprintln(c.Stdout, "slurm 22.05.0 (a subset, offered by rc; see rc version)")
+	return err
+}
