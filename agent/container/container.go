@@ -48,7 +48,12 @@ type Program struct {
 	LockedMemory Limit
 	// Resources are options of the engine that place the container in the share of its lease.
 	Resources []string
+	// RC is a file of the host that the container gets as RCPath; "": none. No job may be able to choose it.
+	RC string
 }
+
+// RCPath is where a container has Program.RC.
+const RCPath = "/.rc/rc"
 
 // Limit is a resource limit; -1: none.
 type Limit struct{ Soft, Hard int64 }
@@ -107,6 +112,9 @@ func (c Container) createArgs(p Program, envFile string, sources []string) []str
 			mount = append(mount, "readonly")
 		}
 		args = append(args, "--mount", fields(mount...))
+	}
+	if p.RC != "" {
+		args = append(args, "--mount", fields("type=bind", "source="+p.RC, "target="+RCPath, "readonly"))
 	}
 	if p.Input {
 		args = append(args, "--interactive")

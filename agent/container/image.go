@@ -22,6 +22,7 @@ type Image struct {
 	Digest          string
 	Entrypoint, Cmd []string
 	Dir             string // its WORKDIR; "" if that is /
+	Path            string // its variable PATH, or ""
 }
 
 // Command returns what the image runs for arguments; without any, for its default ones.
@@ -65,17 +66,22 @@ func (e Engine) inspect(ctx context.Context, name string) (Image, error) {
 		ID          string
 		RepoDigests []string
 		Config      struct {
-			Entrypoint, Cmd []string
-			WorkingDir      string
+			Entrypoint, Cmd, Env []string
+			WorkingDir           string
 		}
 	}
 	if json.Unmarshal([]byte(out), &all) != nil || len(all) == 0 || all[0].ID == "" {
 		return Image{}, cmp.Or(err, fmt.Errorf("%s does not describe image %s", e.Name(), name))
 	}
-	found := all[0]
+	found, search := all[0], ""
+	for _, entry := range found.Config.Env {
+		if value, ok := strings.CutPrefix(entry, "PATH="); ok {
+			search = value
+		}
+	}
 	return Image{
 		ID: found.ID, Digest: digestOf(name, found.ID, found.RepoDigests), Entrypoint: found.Config.Entrypoint, Cmd: found.Config.Cmd,
-		Dir: strings.TrimSuffix(path.Clean("/"+found.Config.WorkingDir), "/"),
+		Dir: strings.TrimSuffix(path.Clean("/"+found.Config.WorkingDir), "/"), Path: search,
 	}, nil
 }
 

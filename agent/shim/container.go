@@ -2,6 +2,7 @@ package shim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,6 +123,7 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	}
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
+	f.offerRC(&p, image)
 	delete(p.Env, proc.JobIDName) // of the job that has submitted this one
 	for _, mark := range s.order.marks() {
 		name, value, _ := strings.Cut(mark, "=")
@@ -319,6 +321,9 @@ func programError(spec Spec, state container.State) error {
 		reason += "; the host needs the NVIDIA Container Toolkit"
 	}
 	err := fmt.Errorf("image %s: %s", spec.Image, reason)
+	if state.ExitCode == notFound && spec.RC != "" {
+		return cmp.Or[error](spec.checkRC(), programMissing{err})
+	}
 	if state.ExitCode == notFound {
 		return programMissing{err}
 	}

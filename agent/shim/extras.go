@@ -16,6 +16,7 @@ type extras struct {
 	Directory string      `cbor:"4,keyasint,omitempty"`
 	Outer     *Image      `cbor:"160,keyasint,omitempty"`
 	Stop      Stop        `cbor:"205,keyasint,omitzero"`
+	RC        string      `cbor:"206,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -23,10 +24,10 @@ func writeExtras(dir string, s Spec) error {
 	if err := writeLimits(dir, s); err != nil {
 		return err
 	}
-	if s.Share == nil && s.Outer == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory) == 0 {
+	if s.Share == nil && s.Outer == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -35,7 +36,7 @@ func readExtras(dir string, s *Spec) {
 	var e extras
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
 		s.Share, s.Warnings, s.Derived, s.Directory, s.Outer = e.Share, e.Warnings, e.Derived, e.Directory, e.Outer
-		s.Stop = e.Stop
+		s.Stop, s.RC = e.Stop, e.RC
 	}
 	readLimits(dir, s)
 }

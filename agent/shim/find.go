@@ -125,5 +125,9 @@ func (f *finder) lookUp() (string, error) {
 			return file, nil
 		}
 	}
+	if f.RC != "" {
+		f.waitFor("program " + f.RC)
+		return f.RC, f.checkRC()
+	}
 	return "", programMissing{fmt.Errorf("%s: command not found in PATH %s; install it on the host, or give its path", name, f.path())}
 }

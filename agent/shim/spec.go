@@ -73,6 +73,9 @@ type Spec struct {
 	Outer *Image `cbor:"-"`
 
 	Stop Stop `cbor:"-"`
+
+	// RC is where the host would have the program rc, if that is the one of the job; else "".
+	RC string `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }
