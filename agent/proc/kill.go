@@ -1,12 +1,17 @@
 package proc
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,7 +32,8 @@ const (
 	lastPause  = 50 * time.Millisecond
 )
 
-// KillTree kills all processes of the tree. It sends SIGTERM once to each, including later ones, waits
+// KillTree kills all processes of the tree. It sends SIGTERM once to each, including later ones, except
+// those that a process starts after its own SIGTERM, while that process lives. It waits
 // up to grace, and then sends SIGKILL to the cgroup, to the group of Root and to each process,
 // repeatedly until two scans in a row find no process. It returns the processes that it could not end,
 // with their command lines; no processes and no error mean that the tree is empty. Processes that may
@@ -35,7 +41,7 @@ const (
 // until ctx ends; then it returns the error of ctx and the remaining processes. The parent of the
 // processes must reap them. A grace of zero skips SIGTERM.
 func KillTree(ctx context.Context, t Target, grace time.Duration) ([]Process, error) {
-	h := killRun{target: t, group: openGroup(t.Root), seen: make(map[ID]Process), terminated: make(map[ID]bool)}
+	h := killRun{target: t, group: openGroup(t.Root), seen: make(map[ID]Process), terminated: make(map[ID]int)}
 	defer func() { _ = unix.Close(h.group) }()
 	var killAt, killed time.Time // planned, and done for the first time
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
@@ -73,8 +79,9 @@ type killRun struct {
 	// seen contains the processes found so far that still exist. An ending process loses its
 	// environment and its parent before it releases its devices, so a process that was found once
 	// is observed until it has ended.
-	seen       map[ID]Process
-	terminated map[ID]bool // processes that received SIGTERM
+	seen map[ID]Process
+	// terminated has the processes that received SIGTERM, each with the last PID of the host before that.
+	terminated map[ID]int
 	// doubtful are the processes of the last scan that may not belong to the job.
 	doubtful []Process
 }
@@ -124,17 +131,49 @@ func (h *killRun) terminate() {
 		}
 		return n
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(h.seen), func(a, b ID) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(depth(a), depth(b))) }) {
-		if h.terminated[id] {
-			continue
-		}
-		h.terminated[id] = true
+	for _, id := range slices.SortedFunc(slices.Values(h.awaitingTerm()), func(a, b ID) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(depth(a), depth(b))) }) {
+		h.terminated[id] = newestPID()
 		// After a failure, SIGKILL follows later. A stopped process handles SIGTERM only after
 		// SIGCONT.
 		if Signal(id, unix.SIGTERM) == nil {
 			_ = Signal(id, unix.SIGCONT)
 		}
 	}
+}
+
+// awaitingTerm returns the processes that are due for SIGTERM. It omits the work of a handler, such as the cp in a
+// trap of a shell. Their PIDs identify these, because start times are too coarse.
+func (h *killRun) awaitingTerm() (due []ID) {
+	byPID := make(map[int]Process, len(h.seen))
+	for id, p := range h.seen {
+		byPID[id.PID] = p
+	}
+	ofHandler := func(p Process) bool {
+		for range byPID { // a bound, because the scan is not atomic
+			parent, known := byPID[p.Parent]
+			if last, terminated := h.terminated[parent.ID]; terminated || !known {
+				return terminated && p.PID > last
+			}
+			p = parent
+		}
+		return false
+	}
+	for id, p := range h.seen {
+		if _, terminated := h.terminated[id]; !terminated && !ofHandler(p) {
+			due = append(due, id)
+		}
+	}
+	return due
+}
+
+// newestPID returns the PID that the kernel has assigned last. If that is unknown, no PID is higher.
+func newestPID() int {
+	text, _ := os.ReadFile("/proc/loadavg")
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text[bytes.LastIndexByte(text, ' ')+1:])))
+	if err != nil || pid == 0 {
+		return math.MaxInt
+	}
+	return pid
 }
 
 // kill sends SIGKILL to the processes and returns the last error.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -36,5 +38,34 @@ func TestKilledShellDoesNotRunNextCommand(t *testing.T) {
 	}
 	if _, err := os.Stat(file); err == nil {
 		t.Error("the next command ran")
+	}
+}
+
+func TestTheCommandsOfATrapGetNoSIGTERMWhileItRuns(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "saved")
+	// The first sleep lasts for several scans. The second one outlives the shell, and would use up the grace time.
+	cmd := exec.Command("sh", "-c", `trap '(sleep 0.3 && echo >"$0"); sleep 600 & sleep 0.1; exit' TERM; sleep 600 & wait`, file)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	root, err := Identify(cmd.Process.Pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	await.True(t, "the command of the shell", func() bool {
+		found, _ := Find(Target{Root: root})
+		return slices.ContainsFunc(found, func(p Process) bool { return p.Command == "sleep" })
+	})
+	done := make(chan struct{})
+	go func() { defer close(done); _ = cmd.Wait() }()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if left, err := KillTree(ctx, Target{Root: root}, time.Hour); err != nil || len(left) > 0 {
+		t.Fatal(left, err)
+	}
+	<-done
+	if _, err := os.Stat(file); err != nil {
+		t.Errorf("the trap was interrupted: %v", err)
 	}
 }
