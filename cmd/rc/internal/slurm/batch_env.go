@@ -68,7 +68,7 @@ func (b *batch) hostDecides(host variables, name, value string) bool {
 	if _, set := host[name]; set && (b.Container || setOnHost(name)) {
 		return true
 	}
-	otherAccount := host["USER"] != "" && host["USER"] != b.User
+	otherAccount := host["USER"] != b.User
 	switch name {
 	case "USER", "LOGNAME":
 		return otherAccount
