@@ -3,6 +3,208 @@ package slurm
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/jobtoken"
+	"rcd/internal/textfmt"
 )
 
-func (c *Call) srun(context.Context) error { return errors.ErrUnsupported }
+// stepRequest is a command line of srun, with the defaults from the variables of the script.
+type stepRequest struct {
+	command []string
+	shape   stepShape
+	jobID   string
+
+	input   string
+	outputs [2]string // the patterns of stdout and stderr
+	append  bool
+	export  string
+	dir     string
+
+	label, unbuffered, killOnBadExit, quiet bool
+	wait, limit                             time.Duration // 0: none
+
+	ignored []string // options
+}
+
+func (c *Call) srun(ctx context.Context) error {
+	table := srunSubset()
+	options, command, err := getopt(table.options(), c.Args, true)
+	has := func(long string) bool {
+		return slices.ContainsFunc(options, func(o given) bool { return o.long == long })
+	}
+	switch {
+	case err != nil:
+		return err
+	case has("help") || has("usage"):
+		_, err := io.WriteString(c.Stdout, table.help())
+		return err
+	case has("version"):
+		return c.printVersion()
+	case len(command) == 0:
+		return errors.New("no command was given; write it after the options")
+	case c.getenv(jobtoken.Env) == "":
+		return c.srunOutside(ctx, options, command)
+	}
+	r, err := readStepRequest(table, options, c.getenv)
+	if err != nil {
+		return err
+	}
+	if r.command = command; r.ignored != nil && !r.quiet {
+		c.logf("ignored: %s", strings.Join(r.ignored, ", "))
+	}
+	return c.runStep(ctx, r)
+}
+
+// readStepRequest applies the variables that Slurm's srun reads, and then the options.
+func readStepRequest(table subset, options []given, getenv func(string) string) (*stepRequest, error) {
+	r := &stepRequest{}
+	for _, v := range [][2]string{
+		{"SLURM_NNODES", "nodes"}, {"SLURM_JOB_NUM_NODES", "nodes"}, {"SLURM_NPROCS", "ntasks"}, {"SLURM_NTASKS", "ntasks"},
+		{"SLURM_NTASKS_PER_NODE", "ntasks-per-node"}, {"SRUN_CPUS_PER_TASK", "cpus-per-task"}, {"SLURM_GPUS_PER_TASK", "gpus-per-task"},
+		{"SLURM_GPU_BIND", "gpu-bind"}, {"SLURM_DISTRIBUTION", "distribution"}, {"SLURM_OVERLAP", "overlap"}, {"SLURM_OVERCOMMIT", "overcommit"},
+		{"SLURM_EXPORT_ENV", "export"}, {"SRUN_EXPORT_ENV", "export"}, {"SLURM_OPEN_MODE", "open-mode"}, {"SLURM_STDINMODE", "input"},
+		{"SLURM_STDOUTMODE", "output"}, {"SLURM_STDERRMODE", "error"}, {"SLURM_LABELIO", "label"}, {"SLURM_UNBUFFEREDIO", "unbuffered"},
+		{"SLURM_KILL_BAD_EXIT", "kill-on-bad-exit"}, {"SLURM_WAIT", "wait"}, {"SLURM_WORKING_DIR", "chdir"},
+	} {
+		if value := getenv(v[0]); value != "" {
+			if err := r.set(v[1], value); err != nil {
+				return nil, fmt.Errorf("invalid variable %s=%q: %w", v[0], value, err)
+			}
+		}
+	}
+	r.shape.inherit()
+	r.shape.usualCPUs, _ = strconv.Atoi(getenv("SLURM_CPUS_PER_TASK")) // 0 if it is not set
+	for _, o := range options {
+		switch rule := table.rule(o.long); rule.treatment {
+		case refused:
+			return nil, rule.refusal()
+		case ignored:
+			if !slices.Contains(r.ignored, "--"+o.long) {
+				r.ignored = append(r.ignored, "--"+o.long)
+			}
+		case translated:
+			if err := r.set(o.long, o.value); err != nil {
+				return nil, fmt.Errorf("invalid --%s=%s: %w", o.long, o.value, err)
+			}
+		}
+	}
+	return r, nil
+}
+
+// set applies a translated option.
+func (r *stepRequest) set(long, value string) (err error) {
+	number, _ := strconv.Atoi(value)
+	on := value == "" || value == "yes" || number != 0
+	switch long {
+	case "input":
+		r.input = value
+	case "output":
+		r.outputs[0] = value
+	case "error":
+		r.outputs[1] = value
+	case "open-mode":
+		value, err = parseOpenMode(value)
+		r.append = value == "append"
+	case "export":
+		r.export = value
+	case "chdir":
+		r.dir = value
+	case "jobid":
+		r.jobID = value
+	case "label":
+		r.label = on
+	case "unbuffered":
+		r.unbuffered = on
+	case "quiet":
+		r.quiet = on
+	case "kill-on-bad-exit":
+		r.killOnBadExit = on
+	case "overlap":
+		r.shape.overlap = on
+	case "overcommit":
+		r.shape.overcommit = on
+	case "wait":
+		number, err = stepCount(value)
+		r.wait = time.Duration(number) * time.Second
+	case "time":
+		r.limit, err = parseTimeLimit(value)
+	case "mpi":
+		if value != "none" {
+			return errors.New("MPI is not supported; omit the option if the program reads SLURM_PROCID and MASTER_ADDR, or use torchrun")
+		}
+	case "exact", "exclusive":
+	default:
+		return r.shape.set(long, value)
+	}
+	return err
+}
+
+// stepCount reads a number that can be 0.
+func stepCount(text string) (int, error) {
+	if n, ok := wholeNumber(text, math.MaxInt32); ok {
+		return n, nil
+	}
+	return 0, errors.New("write a whole number")
+}
+
+// srunOutside prints the command of rc that does what srun would do outside of a job, and fails.
+func (c *Call) srunOutside(ctx context.Context, options []given, command []string) error {
+	s := &sbatchSettings{subset: sbatchSubset()}
+	ofJob := []given{{long: "wrap", hasValue: true}, {long: "no-requeue"}}
+	var terminal, inside string
+	for _, o := range options {
+		known := slices.ContainsFunc(s.subset.rules, func(r rule) bool { return r.long == o.long })
+		switch {
+		case o.long == "pty":
+			terminal = " --tty"
+		case o.long == "jobid":
+			inside = o.value
+		case known && !slices.Contains([]string{"input", "output", "error", "open-mode", "export", "wait"}, o.long):
+			ofJob = append(ofJob, o)
+		default:
+			s.ignore("--%s", o.long)
+		}
+	}
+	if inside != "" {
+		for i, word := range command {
+			command[i] = textfmt.ShellWord(word)
+		}
+		return c.suggest(fmt.Sprintf("rc exec%s %s -- %s", terminal, textfmt.ShellWord("j-"+inside), strings.Join(command, " ")))
+	}
+	plain := Call{Name: c.Name} // SBATCH_* variables do not apply
+	r, err := plain.readSubmission(s, ofJob, nil)
+	if err == nil && len(s.problems) == 0 {
+		err = r.resolve(ctx, s, sync.OnceValues(c.connect))
+	}
+	if len(s.problems) > 0 {
+		err = s.problems[0]
+	}
+	if err != nil {
+		return fmt.Errorf("srun works only inside a job, so use rc run; its options are unknown, because: %w", err)
+	}
+	if r.Name, r.command = s.text("job-name"), command; !s.has("chdir") {
+		r.Dir = "."
+	}
+	if r.Tasks > r.shape.hosts {
+		c.logf("rc run starts the command once on each host; for %d tasks, use sbatch --wrap='srun COMMAND'", r.Tasks)
+	}
+	if len(s.ignored) > 0 {
+		c.logf("ignored: %s", strings.Join(s.ignored, ", "))
+	}
+	return c.suggest(strings.Replace(r.runLine(), " --detach", terminal, 1))
+}
+
+func (c *Call) suggest(line string) error {
+	c.logf("error: srun works only inside a job; to run the command from here, use:")
+	_, _ = fmt.Fprintln(c.Stderr, " ", line)
+	return failure.Exit(failure.ExitNoCode)
+}

@@ -1,8 +1,0 @@
-package slurm
-
-import (
-	"context"
-	"errors"
-)
-
-func (c *Call) step(context.Context) error { return errors.ErrUnsupported }
