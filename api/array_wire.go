@@ -86,6 +86,9 @@ func (v *view) wireMember(j *model.Job) wire.ArrayMember {
 	end := v.now.UnixMilli()
 	if j.State.Terminal() {
 		out.Code, out.Message, end = j.EndCode().String(), j.EndText(), j.FinishedAtMS
+		if j.State != model.JobSucceeded {
+			out.Origin = j.Origin.String()
+		}
 	}
 	if j.StartedAtMS != 0 {
 		out.DurationMS = max(end-j.StartedAtMS, 0)

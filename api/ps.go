@@ -2,11 +2,13 @@ package api
 
 import (
 	"encoding/json"
+	"iter"
 	"math"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"rcd/fsm"
 	"rcd/model"
@@ -15,6 +17,7 @@ import (
 
 // psParams are the parameters of GET /v1/ps, in the order in which they apply.
 var psParams = []parameter{
+	{"ended_within", "after the queue, also the jobs that have ended within this time, such as 5m; at most 7d", ""},
 	{"submitter", "only jobs of this submitter", ""},
 	{"name", "only jobs with exactly this name", ""},
 	{"ids", "only these jobs: up to 200 complete IDs, separated by commas", ""},
@@ -30,7 +33,7 @@ var psParams = []parameter{
 func parsePs(r *http.Request) (q wire.RowQuery, f fsm.UnfinishedFilter, err error) {
 	query := queryOf(r)
 	q = wire.RowQuery{
-		Except: query.Get("except"), ForDevice: query.Get("for_device"),
+		EndedWithin: query.duration("ended_within", longestBack, 0), Except: query.Get("except"), ForDevice: query.Get("for_device"),
 		ByArray: query.bool("by_array", false), InQueue: query.bool("in_queue", false), BySubmitter: query.bool("by_submitter", false),
 		Limit: int(query.int("limit", 1, math.MaxInt32, math.MaxInt32)), Detail: wire.RowDetail(strings.ToLower(query.Get("detail"))),
 	}
@@ -60,7 +63,7 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 	}
 	body := &psBody{v: v, query: q, queue: abridger{who: who}, started: map[uint64][]*model.Job{}}
 	joined, submitters := map[uint64]bool{}, map[string]bool{}
-	for at := range v.Unfinished(filter) {
+	for at := range v.listed(filter, q.EndedWithin) {
 		j, queued := at.Job, at.Position > 0
 		if q.Except != "" && j.Submitter == q.Except {
 			continue
@@ -69,7 +72,7 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 			continue
 		}
 		if q.ByArray && j.InArray() {
-			if !queued {
+			if j.State.Active() {
 				body.started[j.Array] = append(body.started[j.Array], j)
 			}
 			if joined[j.Array] {
@@ -90,6 +93,27 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 		}
 	}
 	return body, nil
+}
+
+// listed yields the matching jobs that have not ended, and then those that have ended within a time.
+func (v *view) listed(f fsm.UnfinishedFilter, within time.Duration) iter.Seq[fsm.Listed] {
+	return func(yield func(fsm.Listed) bool) {
+		for at := range v.Unfinished(f) {
+			if !yield(at) {
+				return
+			}
+		}
+		if within == 0 {
+			return
+		}
+		// Uptime does not include the time without a leader, so this includes all jobs since then.
+		for j := range v.EndedAfter(v.UptimeMS() - within.Milliseconds()) {
+			recent := j.FinishedAtMS >= v.now.Add(-within).UnixMilli()
+			if recent && f.Selects(j) && !yield(fsm.Listed{Job: j}) {
+				return
+			}
+		}
+	}
 }
 
 // psBody is a wire.JobRows that is converted and encoded in parts, for the same reason as stateBody.

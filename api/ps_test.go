@@ -84,6 +84,44 @@ func TestRowsAreThoseOfTheWholeState(t *testing.T) {
 	})
 }
 
+func TestRowsIncludeRecentlyEndedJobsOnRequest(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		job := func(submitter string) string {
+			return `{"submitter":"` + submitter + `","device_id":"box:gpu1","command":["true"]}`
+		}
+		n.submit(job("ann"))
+		n.submit(job("bob"))
+		n.submitArray(rangeOf(job("ann"), 2))
+		n.submit(job("ann"))
+		for number := range uint64(4) {
+			c.start(number + 1)
+			c.finish(number+1, model.EndExited, int32(number), "")
+			c.advance(time.Minute)
+		}
+		for query, want := range map[string]string{
+			"":                               "j-5",
+			"ended_within=210s":              "j-5 j-4:3:job j-3:2:job j-2:1:job",
+			"ended_within=1h&submitter=ann":  "j-5 j-4:3:job j-3:2:job j-1:0:",
+			"ended_within=1h&ids=j-2":        "j-2:1:job",
+			"ended_within=90s&by_array=true": "j-5 a-3",
+		} {
+			var got []string
+			for _, r := range fetchAs[wire.JobRows](n, viewerToken, "GET", "/v1/ps?"+query, "").Rows {
+				if r.FinishedAt != nil {
+					r.ID += fmt.Sprintf(":%d:%s", *r.ExitCode, r.Origin)
+				}
+				got = append(got, r.ID)
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("%s: %q, want %s", query, got, want)
+			}
+		}
+		if m := fetchAs[wire.ArrayMembers](n, viewerToken, "GET", "/v1/arrays/a-3/members", "").Members[0]; m.Origin != "job" {
+			t.Errorf("a failed member has the origin %q", m.Origin)
+		}
+	})
+}
+
 func TestRowsHaveHoldsRanksAndImages(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		registerFar(c)

@@ -57,6 +57,9 @@ func rowParams(q wire.RowQuery) url.Values {
 			params.Set(name, "true")
 		}
 	}
+	if q.EndedWithin > 0 {
+		params.Set("ended_within", strconv.FormatInt(seconds(q.EndedWithin), 10)+"s")
+	}
 	if q.Limit != 0 {
 		params.Set("limit", strconv.Itoa(q.Limit))
 	}

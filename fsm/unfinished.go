@@ -25,6 +25,11 @@ func (f *UnfinishedFilter) matches(j *model.Job) bool {
 	return (f.Submitter == "" || j.Submitter == f.Submitter) && (f.Name == "" || j.Name == f.Name)
 }
 
+// Selects reports whether a job passes the filter, in whatever state it is.
+func (f *UnfinishedFilter) Selects(j *model.Job) bool {
+	return f.matches(j) && (len(f.Numbers) == 0 || slices.Contains(f.Numbers, j.Number))
+}
+
 // Listed is a job that has not ended, with its position among all jobs.
 type Listed struct {
 	Job *model.Job

@@ -94,12 +94,13 @@ type ArrayMember struct {
 	JobID  string   `json:"job_id"`
 	Index  int      `json:"index"`            // of its combination, from 0, as in RC_ARRAY_INDEX
 	Values []string `json:"values,omitempty"` // in the order of Array.Axes
-	// Result is how the array counts the member. State, ExitCode, Code and Message are those of its Job.
+	// Result is how the array counts the member. State, ExitCode, Code, Message and Origin are those of its Job.
 	Result   ArrayState `json:"result"`
 	State    string     `json:"state"`
 	ExitCode *int       `json:"exit_code,omitempty"`
 	Code     string     `json:"code,omitempty"`
 	Message  string     `json:"message,omitempty"`
+	Origin   string     `json:"origin,omitempty"`
 
 	DeviceID   string     `json:"device_id,omitempty"`
 	StartedAt  *time.Time `json:"started_at,omitempty"`

@@ -15,7 +15,7 @@ type JobRows struct {
 	More int      `json:"more,omitempty"` // number of rows after the limit
 }
 
-// JobRow is what a table shows of a job that has not ended. Fields without a comment are those of Job.
+// JobRow is what a table shows of a job. Fields without a comment are those of Job.
 type JobRow struct {
 	ID        string   `json:"id"`
 	Submitter string   `json:"submitter"`
@@ -53,6 +53,12 @@ type JobRow struct {
 	// members and their earliest start.
 	Array *Array `json:"array,omitempty"`
 
+	// Only for a job that has ended, see RowQuery.EndedWithin.
+	FinishedAt *time.Time `json:"finished_at,omitempty"`
+	ExitCode   *int       `json:"exit_code,omitempty"`
+	Code       string     `json:"code,omitempty"`
+	Origin     string     `json:"origin,omitempty"`
+
 	// Only with RowsWide.
 	Selector    string     `json:"selector,omitempty"`
 	Priority    int        `json:"priority,omitempty"`
@@ -77,6 +83,10 @@ const MaxRowIDs = 200
 // RowQuery contains the parameters of GET /v1/ps. They apply in the order of the fields, and change no place
 // in the queue. The zero value selects all jobs that have not ended.
 type RowQuery struct {
+	// EndedWithin adds the jobs that have ended within this time, after the queue and the latest first. An older
+	// controller ignores it.
+	EndedWithin time.Duration
+
 	Submitter string
 	Name      string
 	IDs       []string // complete IDs of jobs
@@ -118,6 +128,7 @@ func (j *Job) Row(detail RowDetail) JobRow {
 	if len(j.Gates) > 0 {
 		row.After = slices.Concat(j.After, j.AfterAny)
 	}
+	row.FinishedAt, row.ExitCode, row.Code, row.Origin = j.FinishedAt, j.ExitCode, j.Code, j.Origin
 	switch detail {
 	case RowsWide:
 		row.Selector, row.Priority, row.SubmittedAt = j.Selector, j.Priority, &j.SubmittedAt
