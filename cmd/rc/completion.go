@@ -20,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/slurm"
 	"rcd/internal/login"
 	"rcd/internal/textfmt"
 	"rcd/wire"
@@ -66,6 +67,9 @@ func (a *app) complete(rc *kong.Kong, words []string) int {
 	}
 	if _, command := splitCommand(words); command != nil {
 		return failure.ExitOK // arguments of the job
+	}
+	if call, ok := slurm.Find(append([]string{"rc"}, words...)); ok {
+		return a.completeSlurm(call, current)
 	}
 	line, err := kong.Trace(rc, words)
 	if err != nil {
@@ -195,6 +199,8 @@ func words(all ...string) (list []candidate) {
 // cluster, the list is empty or incomplete. current is the start of the value.
 func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []candidate) {
 	switch {
+	case v.Name == "directory": // the shell completes it
+		return nil
 	case v.Target.Type() == bareType:
 		return words(formats...)
 	case v.Enum != "":

@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/slurm"
 	"rcd/docs"
 )
 
@@ -98,6 +99,9 @@ func TestCommandsInTheDocumentationParse(t *testing.T) {
 					break
 				}
 				node = node.Children[i]
+			}
+			if _, ofSlurm := slurm.Find(words); ofSlurm { // these have a parser of their own
+				continue
 			}
 			if named || slices.Contains(words, "--help") || slices.Contains(words, "[FLAGS]") {
 				continue

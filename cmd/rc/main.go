@@ -36,6 +36,7 @@ type cli struct {
 	Extend  extendCmd  `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
 	Requeue requeueCmd `cmd:"" group:"Run" help:"Stop a job and queue it again, with the same ID and output."`
 	Kill    killCmd    `cmd:"" group:"Run" help:"Stop a running job, or cancel a queued one."`
+	Sbatch  sbatchCmd  `cmd:"" group:"Run" passthrough:"" help:"Submit a Slurm script with its #SBATCH lines."`
 
 	Status   statusCmd   `cmd:"" group:"Look" help:"Show whether the cluster is healthy and devices are free."`
 	Ps       psCmd       `cmd:"" group:"Look" help:"List running and queued jobs."`
@@ -72,6 +73,7 @@ type cli struct {
 	Context    contextCmd    `cmd:"" group:"Set up" help:"List the configured clusters, and select one."`
 	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show the role of your token and your submitter name."`
 	Mcp        mcpCmd        `cmd:"" group:"Set up" help:"Give a coding agent tools to use the devices (MCP)."`
+	Slurm      slurmCmd      `cmd:"" group:"Set up" help:"Offer sbatch, srun, squeue, sacct, scancel and scontrol."`
 	Completion completionCmd `cmd:"" group:"Set up" help:"Print the completion script for a shell."`
 	Version    versionCmd    `cmd:"" group:"Set up" help:"Print the versions of rc and of the controllers."`
 	Help       helpCmd       `cmd:"" group:"Set up" help:"Show the help of a command, or a guide for AI agents."`

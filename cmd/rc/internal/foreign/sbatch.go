@@ -143,5 +143,5 @@ func warning(name, script string) string {
 	if flags != nil {
 		use = strings.Join(flags, ", ")
 	}
-	return fmt.Sprintf("the #SBATCH lines of %s are ignored; use %s instead, see docs/coming-from-slurm.md", name, use)
+	return fmt.Sprintf("the #SBATCH lines of %s are ignored; use %s instead, or submit it with rc sbatch; see docs/coming-from-slurm.md", name, use)
 }

@@ -14,6 +14,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 )
@@ -23,7 +24,7 @@ var Names = []string{"sbatch", "srun", "squeue", "sacct", "scancel", "scontrol"}
 
 // Call is one run of a command.
 type Call struct {
-	Name    string   // one of Names, or batch or step
+	Name    string   // one of Names or absentNames, or batch, step or address
 	Args    []string // after the name
 	Context string   // the cluster to use; "": the selected one
 	Environ []string
@@ -32,20 +33,51 @@ type Call struct {
 	Stdout, Stderr io.Writer
 }
 
+// absentNames are other programs of Slurm. Through a link with such a name, rc prints what to use instead.
+var absentNames = []string{"sacctmgr", "salloc", "sattach", "sbcast", "sdiag", "seff", "sinfo", "sprio", "sreport", "sshare", "sstat", "sview"}
+
+// exitError is the exit code of an error, as in Slurm.
+const exitError = 1
+
 // Find returns the call in a command line of rc, which begins with the name of the program.
 func Find(argv []string) (c *Call, ok bool) {
-	c = &Call{Environ: os.Environ(), Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	switch program := strings.TrimSuffix(filepath.Base(argv[0]), ".exe"); {
-	case slices.Contains(Names, program):
-		c.Name, c.Args = program, argv[1:]
-	case len(argv) > 1 && slices.Contains(Names, argv[1]):
-		c.Name, c.Args = argv[1], argv[2:]
-	case len(argv) > 2 && argv[1] == "slurm" && (argv[2] == "batch" || argv[2] == "step"):
-		c.Name, c.Args = argv[2], argv[3:]
+	c = &Call{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	program, words := strings.TrimSuffix(filepath.Base(argv[0]), ".exe"), argv[1:]
+	if len(words) > 1 && words[0] == "--context" {
+		c.Context, words = words[1], words[2:]
+	} else if len(words) > 0 && strings.HasPrefix(words[0], "--context=") {
+		c.Context, words = strings.TrimPrefix(words[0], "--context="), words[1:]
+	}
+	switch {
+	case slices.Contains(Names, program), slices.Contains(absentNames, program):
+		c.Name, c.Args, c.Context = program, argv[1:], ""
+	case len(words) > 0 && slices.Contains(Names, words[0]):
+		c.Name, c.Args = words[0], words[1:]
+	case len(words) == 2 && words[0] == "help" && slices.Contains(Names, words[1]):
+		c.Name, c.Args = words[1], []string{"--help"}
+	case len(words) > 1 && words[0] == "slurm" && slices.Contains([]string{"batch", "step", "address"}, words[1]):
+		c.Name, c.Args = words[1], words[2:]
 	default:
 		return nil, false
 	}
+	c.Environ = os.Environ()
 	return c, true
+}
+
+// subsets returns the tables of the commands, in the order of Names.
+func subsets() []subset {
+	return []subset{sbatchSubset(), srunSubset(), squeueSubset(), sacctSubset(), scancelSubset(), scontrolSubset()}
+}
+
+// Options yields the options of the command that have an effect, such as "--time", with their descriptions.
+func (c *Call) Options(yield func(option, text string) bool) {
+	if i := slices.Index(Names, c.Name); i >= 0 {
+		for _, r := range subsets()[i].with(translated) {
+			if !yield("--"+r.long, withoutTicks(r.text)) {
+				return
+			}
+		}
+	}
 }
 
 // Run runs the command and returns its exit code. As in Slurm, that of an error is 1.
@@ -53,14 +85,14 @@ func (c *Call) Run(ctx context.Context) int {
 	err := c.run(ctx)
 	if aborted, ok := errors.AsType[*job.Aborted](err); ok {
 		c.logf("error: %s", aborted)
-		return failure.ExitFailed
+		return exitError
 	}
 	if code, ok := errors.AsType[failure.Exit](err); ok {
 		return int(code)
 	}
 	if err != nil {
 		c.logf("error: %s", failure.Text(err))
-		return failure.ExitFailed
+		return exitError
 	}
 	return failure.ExitOK
 }
@@ -84,8 +116,10 @@ func (c *Call) run(ctx context.Context) error {
 		return c.batch(ctx)
 	case "step":
 		return c.step(ctx)
+	case "address":
+		return c.address(ctx)
 	}
-	panic("slurm: unknown command " + c.Name)
+	return fmt.Errorf("rc does not offer this command of Slurm; %s", foreign.Command("", c.Name))
 }
 
 // logf prints one message to stderr. Control characters are escaped.

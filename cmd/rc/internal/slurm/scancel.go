@@ -3,6 +3,120 @@ package slurm
 import (
 	"context"
 	"errors"
+	"slices"
+	"strconv"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/jobtoken"
+	"rcd/model"
+	"rcd/wire"
 )
 
-func (c *Call) scancel(context.Context) error { return errors.ErrUnsupported }
+func scancelSubset() subset {
+	const (
+		byID     = "select jobs by their IDs, `--user` or `--name`"
+		noSignal = "`scancel` only cancels; send a signal with `rc exec JOB -- kill`, or use `scontrol requeue`"
+	)
+	return subset{
+		name: "scancel", usage: []string{"[OPTIONS] [ID ...]"},
+		summary: "Cancel jobs. An ID is a job or a whole array (`12`), or members of one (`12_3`, `12_[1-3,7]`).",
+		rules: []rule{
+			{option{"user", 'u', needsValue}, "USER", translated, "only jobs of this user; your login name means your submitter name in rc"},
+			{option{"me", 0, noValue}, "", translated, "only your jobs"},
+			{option{"name", 'n', needsValue}, "NAME", translated, "only jobs with this name"},
+			{option{"jobname", 0, needsValue}, "NAME", translated, "the same as `--name`"},
+			{option{"state", 't', needsValue}, "STATE", translated, "only jobs that are PENDING, or RUNNING"},
+			{option{"quiet", 'Q', noValue}, "", translated, "the default: a job that has ended or is unknown is no error"},
+			{option{"help", 'h', noValue}, "", translated, "print this help"},
+			{option{"usage", 0, noValue}, "", translated, "the same as `--help`"},
+			{option{"version", 'V', noValue}, "", translated, "print the version"},
+			{option{"ctld", 0, noValue}, "", ignored, ""},
+			{option{"hurry", 'H', noValue}, "", ignored, ""},
+			{option{"verbose", 'v', noValue}, "", ignored, ""},
+			{option{"account", 'A', needsValue}, "", refused, byID},
+			{option{"batch", 'b', noValue}, "", refused, noSignal},
+			{option{"clusters", 'M', needsValue}, "", refused, "choose the cluster with `rc --context NAME scancel`"},
+			{option{"full", 'f', noValue}, "", refused, noSignal},
+			{option{"interactive", 'i', noValue}, "", refused, "list the jobs first, with the same options of `squeue`"},
+			{option{"nodelist", 'w', needsValue}, "", refused, byID + "; `rc drain` empties a host"},
+			{option{"partition", 'p', needsValue}, "", refused, byID},
+			{option{"qos", 'q', needsValue}, "", refused, byID},
+			{option{"reservation", 'R', needsValue}, "", refused, byID},
+			{option{"sibling", 0, needsValue}, "", refused, "choose the cluster with `rc --context NAME scancel`"},
+			{option{"signal", 's', needsValue}, "", refused, noSignal},
+			{option{"wckey", 0, needsValue}, "", refused, byID},
+		},
+	}
+}
+
+func (c *Call) scancel(ctx context.Context) error {
+	options, words, err := c.readQuery(scancelSubset())
+	if err != nil {
+		return err
+	}
+	options = slices.DeleteFunc(options, func(o given) bool { return o.long == "quiet" })
+	if len(options)+len(words) == 0 {
+		return errors.New("no job given; name its ID, or use --me for all your jobs")
+	}
+	var selection jobSelection
+	if selection.refs, err = parseJobRefs(words...); err != nil {
+		return err
+	}
+	for _, o := range options {
+		if err := selection.add(c, o); err != nil {
+			return err
+		}
+	}
+	cluster, err := c.connect()
+	if err != nil {
+		return err
+	}
+	defer cluster.Client.Close()
+	if _, inJob := jobtoken.Parse(cluster.Config.Token); inJob {
+		return errors.New("a job cannot cancel jobs without a login; to end this one, exit its script, or run rc login in its account")
+	}
+	records, err := selection.records(ctx, cluster)
+	if err != nil && !errors.Is(err, errUnknownJob) {
+		return err
+	}
+	ids, shown := cancelTargets(records, selection.states == nil)
+	if len(ids) == 0 {
+		return nil
+	}
+	rows, err := cluster.RowsOf(ctx, ids)
+	if err != nil {
+		return err
+	}
+	results := cluster.KillAll(ctx, rows, ids, cluster.Config.Submitter)
+	for _, id := range ids {
+		result := results[id]
+		if result == nil || errors.Is(result, client.ErrNotCancellable) || failure.HasCode(result, wire.CodeNotFound) {
+			continue
+		}
+		cause := failure.Text(result)
+		if errors.Is(result, client.ErrForbidden) {
+			cause = "Access/permission denied: " + cause
+		}
+		c.logf("error: Kill job error on job id %s: %s", shown[id], cause)
+		err = failure.Exit(exitError)
+	}
+	return err
+}
+
+// cancelTargets returns the IDs in rc of the jobs that have not ended, and the ID of Slurm for each. With
+// wholeArrays, an array is cancelled in one step, unless only some of its members were named.
+func cancelTargets(records []jobRecord, wholeArrays bool) (ids []string, shown map[string]string) {
+	shown = map[string]string{}
+	for i := range records {
+		r := &records[i]
+		id, text := model.JobID(r.number), r.id()
+		if wholeArrays && r.array != 0 && !r.picked {
+			id, text = model.ArrayID(r.array), strconv.FormatUint(r.array, 10)
+		}
+		if !r.state.final() && shown[id] == "" {
+			ids, shown[id] = append(ids, id), text
+		}
+	}
+	return ids, shown
+}

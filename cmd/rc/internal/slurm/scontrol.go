@@ -1,8 +1,191 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/model"
+	"rcd/wire"
 )
 
-func (c *Call) scontrol(context.Context) error { return errors.ErrUnsupported }
+func scontrolSubset() subset {
+	const oneCluster = "choose the cluster with `rc --context NAME scontrol`"
+	return subset{
+		name: "scontrol", usage: []string{"show hostnames [HOSTLIST]", "requeue ID ..."},
+		summary: "Print the hosts of a list, or stop jobs and queue them again.",
+		rules: []rule{
+			{option{"help", 'h', noValue}, "", translated, "print this help"},
+			{option{"usage", 0, noValue}, "", translated, "the same as `--help`"},
+			{option{"version", 'V', noValue}, "", translated, "print the version"},
+			{option{"all", 'a', noValue}, "", ignored, ""},
+			{option{"details", 'd', noValue}, "", ignored, ""},
+			{option{"future", 'F', noValue}, "", ignored, ""},
+			{option{"hide", 0, noValue}, "", ignored, ""},
+			{option{"local", 0, noValue}, "", ignored, ""},
+			{option{"oneliner", 'o', noValue}, "", ignored, ""},
+			{option{"quiet", 'Q', noValue}, "", ignored, ""},
+			{option{"verbose", 'v', noValue}, "", ignored, ""},
+			{option{"clusters", 'M', needsValue}, "", refused, oneCluster},
+			{option{"federation", 0, noValue}, "", refused, oneCluster},
+			{option{"sibling", 0, noValue}, "", refused, oneCluster},
+			{option{"uid", 'u', needsValue}, "", refused, "leave it out, because an administrator can requeue any job"},
+		},
+		notes: []string{
+			"`show hostnames` prints one host on each line, by default those of the job. Inside a job, it prints the address of a host whose name does not resolve.",
+			"`requeue` also works inside the job, without a login. For a job that has ended, use `rc again`.",
+		},
+	}
+}
+
+// scontrolAdvice has the words of scontrol that are refused, and what to use instead.
+var scontrolAdvice = [][2]string{
+	{"job jobs jobid step steps listpids pidinfo", "use squeue -j, sacct -j or rc describe"},
+	{"node nodes partition partitions topology slurmd", "use rc hosts or rc devices"},
+	{"hostlist hostlistsorted", "join the names with commas"},
+	{"config reconfigure", "use rc settings"},
+	{"assoc_mgr", "use rc quota"},
+	{"reservation reservations create delete", "reserve devices with rc hold"},
+	{"update top", "use rc change for a queued job, rc extend for a running one, or rc drain and rc undrain for a host"},
+	{"hold uhold release requeuehold suspend resume", "a job cannot be held or paused; use scancel, and later rc again"},
+	{"reboot cancel_reboot", "use rc drain and rc undrain"},
+	{"ping daemons completing", "use rc status"},
+	{"wait_job", "use rc wait"},
+	{"token", "use rc token"},
+}
+
+func (c *Call) scontrol(ctx context.Context) error {
+	_, words, err := c.readQuery(scontrolSubset())
+	if err != nil {
+		return err
+	}
+	// Slurm ignores the case of these words, and accepts their beginnings.
+	is := func(i int, word string, least int) bool {
+		return i < len(words) && len(words[i]) >= least && strings.HasPrefix(word, strings.ToLower(words[i]))
+	}
+	switch {
+	case len(words) == 0:
+		return errors.New("no command given; use scontrol show hostnames, or scontrol requeue ID")
+	case is(0, "show", 3) && is(1, "hostnames", 5):
+		return c.showHostnames(ctx, words[2:])
+	case is(0, "requeue", 3):
+		return c.requeue(ctx, words[1:])
+	case is(0, "help", 2):
+		return c.printHelp(scontrolSubset())
+	case is(0, "version", 4):
+		return c.printVersion()
+	}
+	if words = words[:min(len(words), 2)]; !is(0, "show", 3) {
+		words = words[:1]
+	}
+	word, _, _ := strings.Cut(strings.ToLower(words[len(words)-1]), "=")
+	advice := "scontrol has only show hostnames and requeue; see rc --help for the rest"
+	if i := slices.IndexFunc(scontrolAdvice, func(a [2]string) bool { return slices.Contains(strings.Fields(a[0]), word) }); i >= 0 {
+		advice = scontrolAdvice[i][1]
+	}
+	return fmt.Errorf("%q is not supported; %s", strings.Join(words, " "), advice)
+}
+
+func (c *Call) showHostnames(ctx context.Context, lists []string) error {
+	list := cmp.Or(strings.Join(lists, ","), c.getenv("SLURM_JOB_NODELIST"), c.getenv("SLURM_NODELIST"))
+	hosts, err := expandHosts(list)
+	if err != nil {
+		return err
+	}
+	if len(hosts) == 0 {
+		return errors.New("the host list is empty; give one, or run this in a job of sbatch")
+	}
+	// Scripts use the output without a check, and a name is more useful to them than nothing.
+	if err := c.replaceUnresolved(ctx, hosts); err != nil {
+		c.logf("warning: some of these names may not resolve, and their addresses are unknown: %s", failure.Text(err))
+	}
+	_, err = fmt.Fprintln(c.Stdout, strings.Join(hosts, "\n"))
+	return err
+}
+
+// requeue continues after a job that cannot be requeued.
+func (c *Call) requeue(ctx context.Context, words []string) (err error) {
+	refs, err := parseJobRefs(words...)
+	if err != nil {
+		return err
+	}
+	if len(refs) == 0 {
+		return errors.New("no job given; use scontrol requeue ID")
+	}
+	for _, ref := range refs {
+		if failed := c.requeueRef(ctx, ref); failed != nil {
+			c.logf("error: %s", failure.Text(failed))
+			err = failure.Exit(exitError)
+		}
+	}
+	return err
+}
+
+func (c *Call) requeueRef(ctx context.Context, ref jobRef) error {
+	if done, err := c.requeueOwnJob(ctx, ref); done {
+		return err
+	}
+	cluster, err := c.connect()
+	if err != nil {
+		return err
+	}
+	defer cluster.Client.Close()
+	records, err := jobSelection{refs: []jobRef{ref}}.records(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(records, func(r jobRecord) bool { return !r.state.final() }) {
+		id := model.JobID(records[0].number)
+		if r := records[0]; r.array != 0 && !r.picked {
+			id = model.ArrayID(r.array)
+		}
+		return fmt.Errorf("job %s has ended; to run it as a new job, use: rc again %s", ref.text, id)
+	}
+	for _, r := range records {
+		if r.state != stateRunning { // a pending job keeps its place
+			continue
+		}
+		j, err := cluster.Client.Job(ctx, model.JobID(r.number))
+		if err == nil && !client.Terminal(j) {
+			err = requeueJob(ctx, cluster.Client, j, cluster.Config.Submitter)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// requeueOwnJob requeues the job in which the command runs, if the ID names it. It uses the token of the job,
+// because a login of the account can be that of another user. The number of the first member of an array is
+// also that of the array, but here it means only the member.
+func (c *Call) requeueOwnJob(ctx context.Context, ref jobRef) (done bool, err error) {
+	api, err := c.ownJobClient()
+	if api == nil {
+		return err != nil, err
+	}
+	defer api.Close()
+	view, err := ownJobView(ctx, api)
+	if failure.HasCode(err, wire.CodeUnauthorized) { // the token is left over from a job that has ended
+		return false, nil
+	} else if err != nil {
+		return true, err
+	}
+	if own := recordOfView(view); !ref.namesOnly(&own) {
+		return false, nil
+	}
+	return true, requeueJob(ctx, api, &view.Job, view.Job.Submitter)
+}
+
+func requeueJob(ctx context.Context, api *client.Client, j *wire.Job, submitter string) error {
+	if fromSbatch := len(j.Command) > 2 && j.Command[1] == "slurm" && j.Command[2] == "batch"; fromSbatch && j.Retries == 0 {
+		return fmt.Errorf("job %s was submitted with --no-requeue; to requeue it anyway, use: rc requeue %s", strings.TrimPrefix(j.ID, "j-"), j.ID)
+	}
+	_, err := api.Requeue(ctx, j.ID, submitter)
+	return err
+}

@@ -1,0 +1,136 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/wire"
+)
+
+const (
+	// resolveTimeout limits the lookup of a name. A name that takes longer counts as unresolved.
+	resolveTimeout = 2 * time.Second
+	// addressTimeout limits the wait for a host to report its address.
+	addressTimeout = 30 * time.Second
+)
+
+// lookUpHost is replaced in tests.
+var lookUpHost = func(ctx context.Context, name string) ([]netip.Addr, error) {
+	return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+}
+
+// replaceUnresolved replaces the names of the job's hosts by their addresses, unless they resolve. The names of
+// hosts in rc need not be known to DNS. Other names stay, and so do all outside of a job.
+func (c *Call) replaceUnresolved(ctx context.Context, hosts []string) error {
+	own, err := expandHosts(c.getenv("SLURM_JOB_NODELIST"))
+	if err != nil || c.masterAddress() == "" {
+		return nil
+	}
+	unresolved := make([]bool, len(own))
+	_ = forEachAtOnce(ctx, len(own), func(ctx context.Context, rank int) error {
+		unresolved[rank] = slices.Contains(hosts, own[rank]) && !resolvesForJob(ctx, own[rank], c.masterAddress())
+		return nil
+	})
+	var ranks []int
+	for rank := range own {
+		if unresolved[rank] {
+			ranks = append(ranks, rank)
+		}
+	}
+	addresses, err := c.hostAddresses(ctx, ranks)
+	for i, host := range hosts {
+		if at := slices.Index(ranks, slices.Index(own, host)); at >= 0 {
+			hosts[i] = cmp.Or(addresses[at], host)
+		}
+	}
+	return err
+}
+
+// masterAddress returns the address of the job's first host, or "" outside of a job. Scripts often set MASTER_ADDR
+// themselves, but not its twin.
+func (c *Call) masterAddress() string {
+	if c.getenv("RC_JOB_ID") == "" {
+		return ""
+	}
+	return cmp.Or(c.getenv("PET_MASTER_ADDR"), c.getenv("MASTER_ADDR"))
+}
+
+// resolvesForJob reports whether the hosts of a job can reach each other by a name. Many systems resolve their own
+// name to a loopback address, which works only if the whole job is on this machine.
+func resolvesForJob(ctx context.Context, name, master string) bool {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	found, _ := lookUpHost(ctx, name)
+	first, _ := netip.ParseAddr(master)
+	return slices.ContainsFunc(found, func(a netip.Addr) bool { return !a.IsLoopback() || first.IsLoopback() })
+}
+
+// hostAddresses returns the addresses of some hosts of the job in which the command runs. After an error, some are "".
+// The cluster stores only that of rank 0, so each other host runs rc slurm address.
+func (c *Call) hostAddresses(ctx context.Context, ranks []int) ([]string, error) {
+	addresses := make([]string, len(ranks))
+	for i, rank := range ranks {
+		if rank == 0 {
+			addresses[i] = c.masterAddress()
+		}
+	}
+	if !slices.ContainsFunc(ranks, func(rank int) bool { return rank > 0 }) {
+		return addresses, nil
+	}
+	api, err := c.ownJobClient()
+	if api == nil {
+		return addresses, cmp.Or(err, client.ErrNotInJob)
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	view, err := ownJobView(ctx, api)
+	if err != nil {
+		return addresses, err
+	}
+	return addresses, forEachAtOnce(ctx, len(ranks), func(ctx context.Context, i int) (err error) {
+		if rank := ranks[i]; rank > 0 && rank < len(view.Ranks) {
+			addresses[i], err = requestAddress(ctx, api, &view.Ranks[rank], c.masterAddress())
+		}
+		return err
+	})
+}
+
+// requestAddress runs rc slurm address on the host of a rank.
+func requestAddress(ctx context.Context, api *client.Client, rank *wire.Job, master string) (string, error) {
+	started, err := api.Submit(ctx, client.SubmitOptions{Job: rank.ID, Submitter: rank.Submitter, Command: []string{"rc", "slurm", "address", master}})
+	if err != nil {
+		return "", err
+	}
+	var out strings.Builder
+	if err := api.Logs(ctx, started.ID, &out, true); err != nil {
+		return "", err
+	}
+	address, err := netip.ParseAddr(strings.TrimSpace(out.String()))
+	if err != nil {
+		return "", fmt.Errorf("host %s has not reported its address; see rc describe %s", rank.Host(), started.ID)
+	}
+	return address.String(), nil
+}
+
+// address prints the address from which this host reaches the one in its argument.
+func (c *Call) address(ctx context.Context) error {
+	if len(c.Args) != 1 {
+		return errors.New("one address is needed; only scontrol and srun run this command")
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "udp", net.JoinHostPort(c.Args[0], "9")) // chooses a route, and sends nothing
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	_, err = fmt.Fprintln(c.Stdout, conn.LocalAddr().(*net.UDPAddr).IP)
+	return err
+}
