@@ -14,13 +14,9 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
-	"time"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/clock"
 	"rcd/model"
-	"rcd/wire"
 )
 
 // batch is the program of a job of sbatch. On the first host, it runs the script.
@@ -40,11 +36,14 @@ func (c *Call) batch(ctx context.Context) error {
 		}
 	}
 	if host.number("NODE_RANK") > 0 {
-		return c.awaitFirstRank(ctx, host)
+		return keepLease(ctx, host, b.Container)
 	}
 	hosts, err := hostsOfJob(ctx, host)
 	if err != nil {
 		return err
+	}
+	if copied, err := os.Getwd(); b.Synced && err == nil {
+		b.SubmitDir = copied // scripts change to it
 	}
 	env := b.environment(host, hosts)
 	if env["PWD"], err = b.enterDir(hosts[0]); err != nil {
@@ -55,49 +54,6 @@ func (c *Call) batch(ctx context.Context) error {
 		return err
 	}
 	return exitLike(status)
-}
-
-// hostsOfJob returns the hosts in the order of their ranks. A job on one host needs no controller for that.
-func hostsOfJob(ctx context.Context, host variables) (hosts []string, err error) {
-	if host.number("NNODES") <= 1 {
-		return []string{(&wire.Job{DeviceID: host["RC_DEVICE"]}).Host()}, nil
-	}
-	api, err := client.ConnectAsJob()
-	if err != nil {
-		return nil, err
-	}
-	for {
-		view, err := api.JobView(ctx, host["RC_JOB_ID"])
-		if err == nil {
-			for _, rank := range view.Ranks {
-				hosts = append(hosts, rank.Host())
-			}
-			return hosts, nil
-		}
-		if failure.CodeOf(err) != failure.ExitUnreachable || clock.Sleep(ctx, time.Second) != nil {
-			return nil, fmt.Errorf("read the hosts of the job: %w", err)
-		}
-	}
-}
-
-// awaitFirstRank keeps the lease of another host for srun, until the script has ended. It outlasts each failure
-// of the controllers, as the script does.
-func (c *Call) awaitFirstRank(ctx context.Context, host variables) error {
-	api, err := client.ConnectAsJob()
-	if err != nil {
-		return err
-	}
-	// The tasks in a container would end with this process, without their grace time.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM)
-	for since := (client.Since{}); ; {
-		view, index, err := api.JobViewSince(ctx, host["RC_JOB_ID"], since)
-		if err == nil && view.Ranks[0].FinishedAt != nil {
-			return nil
-		}
-		if since.Index = index; err != nil && clock.Sleep(ctx, time.Second) != nil {
-			return ctx.Err()
-		}
-	}
 }
 
 // enterDir changes to the directory of the script, and returns its absolute path.

@@ -103,17 +103,25 @@ func (r *scriptRun) supervise() syscall.WaitStatus {
 }
 
 func (r *scriptRun) readStopFile() string {
-	text, _ := os.ReadFile(r.stopFile) // without a file, there is no cause
-	r.text = strings.TrimSpace(string(text))
+	r.text = readCause(r.stopFile)
 	return r.text
 }
+
+// readCause returns why the job gets its grace signal, or "".
+func readCause(stopFile string) string {
+	text, _ := os.ReadFile(stopFile) // without a file, there is no cause
+	return strings.TrimSpace(string(text))
+}
+
+// isStop reports whether a cause returns the job to the queue.
+func isStop(cause string) bool { return cause != "" && cause != model.EndTimedOut.String() }
 
 // translateCause sends what Slurm sends for the cause of the grace signal.
 func (r *scriptRun) translateCause() {
 	if r.cause == "" || r.terminated {
 		return
 	}
-	if r.cause != model.EndTimedOut.String() {
+	if isStop(r.cause) {
 		r.terminate(true)
 		return
 	}
