@@ -5,5 +5,7 @@
 // and copies its output to the named files. srun starts rc slurm step inside the job on each of its hosts, with
 // the token of the job, and that program runs the tasks of the host.
 //
-// Start with command.go, sbatch.go and batch.go.
+// squeue, sacct and scancel select jobs in one way (selection.go), and see each as a jobRecord.
+//
+// Start with command.go, sbatch.go and batch_linux.go.
 package slurm
