@@ -51,17 +51,12 @@ func (c *Call) sbatch(ctx context.Context) error {
 	if len(s.problems) > 0 {
 		return failure.Exit(failure.ExitNoCode)
 	}
-	if len(s.ignored) > 0 {
-		c.logf("ignored: %s", strings.Join(s.ignored, ", "))
-	}
-	for _, note := range r.notes {
-		c.logf("%s", note)
-	}
 	o, err := r.submitOptions(c.getenv("PATH"))
 	if err != nil {
 		return err
 	}
 	if s.has("test-only") {
+		c.reportChanges(s, r)
 		c.logf("nothing was submitted; unlike sbatch, this command sets no SLURM_* variables, passes on none of yours, and writes only to rc logs")
 		_, err := fmt.Fprintln(c.Stdout, r.runLine())
 		return err
@@ -70,15 +65,26 @@ func (c *Call) sbatch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t, err := c.submitBatch(ctx, cluster, r, o)
+	t, err := r.submit(ctx, s, cluster, o)
 	if err != nil {
 		return err
 	}
+	c.reportChanges(s, r)
 	return c.followBatch(ctx, t, s.has("parsable"), s.has("wait"))
 }
 
-// submitBatch returns the tracker of the job or the array that it has submitted.
-func (c *Call) submitBatch(ctx context.Context, cluster job.Cluster, r *submission, o client.SubmitOptions) (*job.Tracker, error) {
+// reportChanges prints how the job differs from the request.
+func (c *Call) reportChanges(s *sbatchSettings, r *submission) {
+	if len(s.ignored) > 0 {
+		c.logf("ignored: %s", strings.Join(s.ignored, ", "))
+	}
+	for _, note := range r.notes {
+		c.logf("%s", note)
+	}
+}
+
+// submit returns the tracker of the job or the array that it has submitted.
+func (r *submission) submit(ctx context.Context, s *sbatchSettings, cluster job.Cluster, o client.SubmitOptions) (*job.Tracker, error) {
 	t := cluster.Track(ctx, cluster.Config.Submitter)
 	t.Files, t.Members = r.sync, r.members()
 	t.Target = describe.Requested(&wire.Job{Selector: o.Selector, NoGPU: o.NoGPU, Count: o.Count, Hosts: o.Hosts})
@@ -90,6 +96,12 @@ func (c *Call) submitBatch(ctx context.Context, cluster job.Cluster, r *submissi
 		o.Notify = []string{name}
 	}
 	err := t.Submit(t.Complete(o))
+	if o.Notify != nil && failure.HasCode(err, wire.CodeBadRequest) {
+		// That is how a cluster without a chat refuses. Any other cause remains in the second try.
+		o.Notify = nil
+		err = t.Submit(t.Complete(o))
+		s.ignore("--mail-type (the cluster sends no notifications)")
+	}
 	switch {
 	case failure.HasCode(err, "env_too_large"):
 		return nil, r.tooLarge(len(o.Env[payloadEnv]), "the setting max_env_bytes allows")

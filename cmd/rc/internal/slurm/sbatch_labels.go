@@ -251,7 +251,8 @@ func (c *deviceChoice) constraint() {
 	for group := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '&' || r == ',' }) {
 		group = strings.TrimSpace(group)
 		inner := strings.Trim(group, "[]()")
-		if strings.ContainsAny(inner, "*[]()") || inner == group && group != text && strings.Contains(group, "|") || strings.Contains(group, "|") && len(group)-len(inner) == 1 {
+		enclosed := len(group)-len(inner) >= 2 || group == text
+		if strings.ContainsAny(inner, "*[]()") || strings.Contains(inner, "|") && !enclosed {
 			c.s.reject(long, errors.New("counts and nested features are not supported; write a&b, a|b or (a|b)&c"))
 			return
 		}

@@ -152,7 +152,9 @@ func (r *submission) setNotify(s *sbatchSettings, own string) {
 			r.notify = append(r.notify, name)
 		}
 	}
-	r.notifySelf = r.notify == nil
+	if r.notifySelf = r.notify == nil; len(r.notify) > model.MaxNotify || model.CheckSubmitter(strings.Join(r.notify, "")) != nil {
+		s.reject("mail-user", fmt.Errorf("the names are too many, too long or not printable; give at most %d", model.MaxNotify))
+	}
 }
 
 // setEnvironment stores the variables that --export selects.

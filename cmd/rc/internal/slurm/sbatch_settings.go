@@ -82,7 +82,10 @@ func (s *sbatchSettings) readVariables(environ []string) {
 			switch on, err := typed.Bool(value); {
 			case on || value == "" || value == long:
 				s.add(fromVariable, name, []given{{long: long}})
-			case err != nil:
+			case err == nil: // off
+			case s.subset.rule(long).argument == noValue:
+				s.ignore("%s (it is neither 1 nor 0)", name)
+			default:
 				s.add(fromVariable, name, []given{{long, value, true}})
 			}
 		}

@@ -76,12 +76,11 @@ func parseTimeLimit(text string) (time.Duration, error) {
 
 // parseMemorySize parses a size in bytes. Without a unit, it is in MiB.
 func parseMemorySize(text string) (int64, error) {
-	const most = 1 << 46 // 64 TiB, so that the product with a number of CPUs cannot overflow unnoticed
 	if strings.Trim(text, "0123456789") == "" {
 		text += "M"
 	}
 	bytes, err := typed.Size(text)
-	if err != nil || bytes < 0 || bytes > most || !strings.ContainsAny(text, "KMGTkmgt") {
+	if err != nil || bytes < 0 || !strings.ContainsAny(text, "KMGTPkmgtp") {
 		return 0, errors.New("invalid size; write one such as 500M or 64G")
 	}
 	return bytes, nil
