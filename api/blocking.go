@@ -220,9 +220,11 @@ func jobInterest(v *view, r *http.Request) (interest, error) {
 	if job.State == model.JobQueued {
 		about.settle = queueSettle
 		about.related = func(r *eventlog.Record) bool { return r.OfJobs() || r.OfDevices() }
-	} else if !job.State.Terminal() {
+	} else if !job.State.Terminal() || job.Hosts > 1 {
+		first := job.Number - uint64(job.Rank) // the response has all ranks, whose numbers are consecutive
 		about.related = func(r *eventlog.Record) bool {
-			return r.Kind == command.EventDeviceState && slices.Contains(job.Devices, r.Device)
+			ofRank := r.Job >= first && r.Job < first+uint64(job.Hosts)
+			return ofRank || r.Kind == command.EventDeviceState && slices.Contains(job.Devices, r.Device)
 		}
 	}
 	return about, nil

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -290,6 +291,24 @@ func TestBlockingReadsAreLimited(t *testing.T) {
 		cancel()
 		for range maxWaiters {
 			<-ended
+		}
+	})
+}
+
+func TestAWaitForAJobOnSeveralHostsRespondsToEachRank(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		labels := []model.KV{{Key: "pool", Value: "ranks"}, {Key: model.ProtocolLabel, Value: "5"}}
+		for _, host := range []string{"one", "two"} {
+			c.must(&command.AgentRegister{Host: host, Instance: "i1", MachineID: host, Devices: []model.DeviceSpec{{Name: "gpu0", Declared: labels}}})
+		}
+		c.nodes["c1"].submit(`{"selector":"pool=ranks","hosts":2,"command":["true"],"submitter":"ann@box"}`)
+		answer := c.nodes["c2"].waits("/v1/jobs/j-1?wait=2m&index=" + c.at())
+		synctest.Wait()
+		second := c.machine.View().Job(2)
+		host, _, _ := strings.Cut(second.Devices[0], ":")
+		c.must(&command.JobStart{JobRef: c.ref(2), Host: host, Instance: "i1"})
+		if got := <-answer; got.status != 200 || got.took > checkPause {
+			t.Errorf("%+v", got)
 		}
 	})
 }
