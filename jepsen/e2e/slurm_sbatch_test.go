@@ -1,13 +1,16 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -22,6 +25,14 @@ func TestSbatchTranslatesToOrdinaryJobs(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2, Slots: 2, Labels: map[string]string{
 		"box": "model: NVIDIA A100-SXM4-80GB, partition: train", "far": "model: Tesla T4, partition: small",
 	}})
+	config := filepath.Join(c.Dir, "agent.yaml") // from which AddHost copies
+	text, err := os.ReadFile(config)
+	if err == nil {
+		err = os.WriteFile(config, bytes.ReplaceAll(text, []byte("kind: simulated"), []byte("kind: simulated, max_runtime: 30h")), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	c.AddHost("far", 4)
 	sbatch := func(args ...string) (stdout, stderr string, code int) {
 		t.Helper()
@@ -47,6 +58,10 @@ func TestSbatchTranslatesToOrdinaryJobs(t *testing.T) {
 		if _, stderr, code := sbatch(append([]string{"--wait"}, args...)...); code != 1 || stderr == "" {
 			t.Errorf("%q: exit code %d, want 1 and a message\n%s", args, code, stderr)
 		}
+	}
+
+	if _, stderr, _ := sbatch("--gres=gpu:t4", "-t", "2-0", "--wrap", "true"); !strings.Contains(stderr, "at most "+model.FormatDuration(30*time.Hour)) {
+		t.Errorf("a time above the limit of the devices: %s", stderr)
 	}
 
 	// The line of --test-only submits what sbatch submits.

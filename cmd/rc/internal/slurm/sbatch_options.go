@@ -24,7 +24,7 @@ func sbatchSubset() subset {
 	add('J', "job-name", "NAME", "name of the job; the default is that of the file")
 	add('o', "output", "FILE", "file for stdout; the default is `slurm-%j.out`, in an array `slurm-%A_%a.out`")
 	add('e', "error", "FILE", "file for stderr; the default is that for stdout")
-	add(0, "open-mode", "MODE", "`append` to these files, or `truncate` them")
+	add(0, "open-mode", "MODE", "`append` to the output files, or `truncate` them")
 	add('D', "chdir", "DIR", "directory on the host; the default is your current one")
 	add(0, "sync", "DIR", "only in rc: send a directory, and start in a copy of it")
 	add(0, "export", "LIST", "variables for the job: `ALL` (the default), `NONE`, `NAME` or `NAME=VALUE`")
@@ -36,13 +36,13 @@ func sbatchSubset() subset {
 	add('N', "nodes", "N[-MAX]", "number of hosts; of a range, the lowest that fits")
 	add('n', "ntasks", "N", "number of tasks that `srun` starts")
 	add(0, "ntasks-per-node", "N", "tasks on each host")
-	add(0, "tasks-per-node", "N", "the same")
+	add(0, "tasks-per-node", "N", "the same as `--ntasks-per-node`")
 	add(0, "ntasks-per-gpu", "N", "tasks for each GPU")
 	add('c', "cpus-per-task", "N", "use hosts with this many CPUs for each task")
 	add(0, "cpus-per-gpu", "N", "use hosts with this many CPUs for each GPU")
 	add(0, "mem", "SIZE", "memory limit on each host, in MiB without a unit; `0` is no limit")
-	add(0, "mem-per-cpu", "SIZE", "the same for each CPU")
-	add(0, "mem-per-gpu", "SIZE", "the same for each GPU")
+	add(0, "mem-per-cpu", "SIZE", "memory limit, for each CPU")
+	add(0, "mem-per-gpu", "SIZE", "memory limit, for each GPU")
 	s.rules = append(s.rules, rule{option{"exclusive", 0, mayHaveValue}, "", translated, "use all GPUs of each host"})
 	add('p', "partition", "NAMES", "select by the label `partition`; ignored if no device has it")
 	add('C', "constraint", "FEATURES", "select by models, or by names or values of labels, with `&` and `|`")
@@ -51,18 +51,18 @@ func sbatchSubset() subset {
 	add('a', "array", "LIST[%K]", "one job for each index, such as `1,4-20:2`; at most K run at once")
 	add('d', "dependency", "LIST", "wait for `afterok:ID[:ID]` and `afterany:ID[:ID]`")
 	add(0, "requeue", "", "queue the job again if its host or device fails, up to 5 times; this is the default")
-	add(0, "no-requeue", "", "never queue it again")
+	add(0, "no-requeue", "", "never queue the job again")
 	add(0, "signal", "[B:]SIG[@S]", "signal the tasks S seconds (60) before the time limit; with `B:`, the script")
 	add(0, "mail-type", "TYPES", "except with `NONE`, report the start and the end in the chat of the cluster")
-	add(0, "mail-user", "NAMES", "whom these messages mention, without the part from `@`")
+	add(0, "mail-user", "NAMES", "whom the messages mention, without the part from `@`")
 	add(0, "container-image", "IMAGE", "run the script and its tasks in this image")
-	add(0, "container-mounts", "DIR:DIR[:ro]", "directories of the host for it, at the same path")
+	add(0, "container-mounts", "DIR:DIR[:ro]", "directories of the host in the container, at the same path")
 	add(0, "wrap", "COMMAND", "submit a line for `sh` instead of a file")
 	add(0, "parsable", "", "print only the number")
 	add('W', "wait", "", "wait for the end, and exit like the job; for an array, with the highest code")
 	add(0, "test-only", "", "print the `rc run` line, and submit nothing")
-	add('h', "help", "", "print the options")
-	add(0, "usage", "", "the same")
+	add('h', "help", "", "print this help")
+	add(0, "usage", "", "the same as `--help`")
 	add('V', "version", "", "print the version")
 
 	value := func(short byte, long string) option { return option{long, short, needsValue} }
@@ -128,9 +128,8 @@ func sbatchSubset() subset {
 	return s
 }
 
-// sbatchVariable returns the option that a variable such as SBATCH_TIMELIMIT stands for, or "" unless it is a
-// translated one that Slurm reads from a variable.
-func sbatchVariable(name string) string {
+// sbatchVariables returns the translated options that Slurm also reads from variables, by variable.
+func sbatchVariables() map[string]string {
 	return map[string]string{
 		"SBATCH_ARRAY_INX": "array", "SBATCH_CONSTRAINT": "constraint", "SBATCH_CPUS_PER_GPU": "cpus-per-gpu",
 		"SBATCH_ERROR": "error", "SBATCH_EXCLUSIVE": "exclusive", "SBATCH_EXPORT": "export", "SBATCH_GPUS": "gpus",
@@ -139,5 +138,5 @@ func sbatchVariable(name string) string {
 		"SBATCH_MEM_PER_NODE": "mem", "SBATCH_NO_REQUEUE": "no-requeue", "SBATCH_OPEN_MODE": "open-mode",
 		"SBATCH_OUTPUT": "output", "SBATCH_PARTITION": "partition", "SBATCH_REQUEUE": "requeue", "SBATCH_SIGNAL": "signal",
 		"SBATCH_TIMELIMIT": "time", "SBATCH_WAIT": "wait",
-	}[name]
+	}
 }

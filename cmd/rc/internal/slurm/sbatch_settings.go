@@ -69,9 +69,10 @@ func (s *sbatchSettings) add(source settingSource, where string, options []given
 
 // readVariables adds the options in SBATCH_* variables.
 func (s *sbatchSettings) readVariables(environ []string) {
+	options := sbatchVariables()
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
-		switch long := sbatchVariable(name); {
+		switch long := options[name]; {
 		case long == "":
 			if strings.HasPrefix(name, "SBATCH_") || name == "SLURM_CLUSTERS" || name == "SLURM_HINT" {
 				s.ignore("%s", name)
