@@ -1,17 +1,18 @@
 package shim
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"rcd/jepsen/exe"
 )
 
 func TestAProgramNamedRCIsTheOneBesideRCDUnlessPATHHasOne(t *testing.T) {
 	t.Parallel()
 	dirWith := func(name string) string {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o700); err != nil {
+		if err := exe.Write(filepath.Join(dir, name), ""); err != nil {
 			t.Fatal(err)
 		}
 		return dir

@@ -123,7 +123,9 @@ func (c *Call) reportInterpreter(err error, interpreter, host string, container 
 // because dir may be mounted with noexec.
 func (b *batch) command(dir *privateDir, env variables) (*exec.Cmd, error) {
 	path := filepath.Join(dir.path, "slurm_script")
-	err := os.WriteFile(path, b.Script, 0o700)
+	// Scripts start themselves as tasks. The file cannot be busy then, because this process has not forked yet.
+	const executable = 0o700
+	err := os.WriteFile(path, b.Script, executable)
 	line, _, _ := bytes.Cut(bytes.TrimPrefix(b.Script, []byte("#!")), []byte("\n"))
 	args := []string{strings.Trim(string(line), " \t")}
 	if i := strings.IndexAny(args[0], " \t"); i >= 0 {
