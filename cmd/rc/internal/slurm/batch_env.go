@@ -40,20 +40,32 @@ func (v variables) pairs() (all []string) {
 	return all
 }
 
+// twinPrefix begins a second name of some variables, from which torchrun reads its options.
+const twinPrefix = "PET_"
+
+// isMasterVariable reports whether rc sets a variable and its twin for distributed programs.
+func isMasterVariable(name string) bool {
+	return name == "MASTER_ADDR" || name == model.MasterPortEnv || name == "NNODES" || name == "NODE_RANK"
+}
+
 // setOnHost reports whether rc sets a variable for each job and host, so that a value from elsewhere is wrong.
 func setOnHost(name string) bool {
-	switch strings.TrimPrefix(name, "PET_") {
-	case "MASTER_ADDR", model.MasterPortEnv, "NNODES", "NODE_RANK", "TMUX_TMPDIR", "SCREENDIR":
+	switch name {
+	case "TMUX_TMPDIR", "SCREENDIR", "PET_NPROC_PER_NODE", "CUDA_DEVICE_ORDER":
 		return true
 	}
-	return name == "PET_NPROC_PER_NODE" || name == "CUDA_DEVICE_ORDER" || strings.HasPrefix(name, "RC_") || strings.HasSuffix(name, "_VISIBLE_DEVICES")
+	return isMasterVariable(strings.TrimPrefix(name, twinPrefix)) || strings.HasPrefix(name, "RC_") || strings.HasSuffix(name, "_VISIBLE_DEVICES")
 }
 
 // environment returns the variables of the script. host has those of its job, and hosts are in the order of ranks.
 func (b *batch) environment(host variables, hosts []string) variables {
 	env := maps.Clone(host)
-	for name, value := range variablesOf(b.Env) {
-		if !b.hostDecides(host, name, value) {
+	// Slurm sets neither, and submitit fails if they are set. torchrun reads their twins.
+	delete(env, "MASTER_ADDR")
+	delete(env, model.MasterPortEnv)
+	own := variablesOf(b.Env)
+	for name, value := range own {
+		if !b.hostDecides(host, own, name) {
 			env[name] = value
 		}
 	}
@@ -64,7 +76,10 @@ func (b *batch) environment(host variables, hosts []string) variables {
 }
 
 // hostDecides reports whether a variable of the submitter does not apply on the host.
-func (b *batch) hostDecides(host variables, name, value string) bool {
+func (b *batch) hostDecides(host, own variables, name string) bool {
+	if isMasterVariable(name) { // with the value of its twin, it is that of a job that has called sbatch
+		return own[name] == own[twinPrefix+name]
+	}
 	if _, set := host[name]; set && (b.Container || setOnHost(name)) {
 		return true
 	}
@@ -73,7 +88,7 @@ func (b *batch) hostDecides(host variables, name, value string) bool {
 	case "USER", "LOGNAME":
 		return otherAccount
 	case "HOME", "TMPDIR", "XDG_RUNTIME_DIR": // the submitter may use another machine
-		_, err := os.Stat(value)
+		_, err := os.Stat(own[name])
 		return err != nil || otherAccount && name != "TMPDIR"
 	}
 	return false
@@ -93,7 +108,7 @@ func (b *batch) slurmVariables(host variables, hosts []string) variables {
 	tasksOnHost := cmp.Or(b.TasksPerNode, (b.Tasks+len(hosts)-1)/len(hosts), 1)
 	for name, n := range map[string]int{
 		"SLURM_CPUS_ON_NODE": max(host.number("RC_CPUS"), tasksOnHost*max(b.CPUsPerTask, 1)),
-		"SLURM_NTASKS":       b.Tasks, "SLURM_NTASKS_PER_NODE": b.TasksPerNode, "SLURM_CPUS_PER_TASK": b.CPUsPerTask,
+		"SLURM_NTASKS":       b.Tasks, "SLURM_NPROCS": b.Tasks, "SLURM_NTASKS_PER_NODE": b.TasksPerNode, "SLURM_CPUS_PER_TASK": b.CPUsPerTask,
 		"SLURM_GPUS_PER_TASK": b.GPUsPerTask, "SLURM_GPUS_ON_NODE": len(gpus), "SLURM_RESTART_COUNT": restarts,
 	} {
 		if n > 0 {
@@ -102,6 +117,8 @@ func (b *batch) slurmVariables(host variables, hosts []string) variables {
 	}
 	if task := host[model.EachEnv(taskAxis)]; task != "" {
 		v["SLURM_ARRAY_JOB_ID"], v["SLURM_ARRAY_TASK_ID"] = strings.TrimPrefix(host[model.ArrayIDEnv], "a-"), task
+		v["SLURM_ARRAY_TASK_COUNT"] = strconv.Itoa(b.ArrayCount)
+		v["SLURM_ARRAY_TASK_MIN"], v["SLURM_ARRAY_TASK_MAX"] = strconv.Itoa(b.ArrayMin), strconv.Itoa(b.ArrayMax)
 	}
 	// These are defaults of srun.
 	if b.ExportNone {

@@ -47,6 +47,11 @@ type batch struct {
 	GPUsPerTask  int    `json:"gpus_per_task,omitempty"`
 	GPUsPerNode  string `json:"gpus_per_node,omitempty"`
 
+	// These describe the task IDs of an array.
+	ArrayCount int `json:"array_count,omitempty"`
+	ArrayMin   int `json:"array_min,omitempty"`
+	ArrayMax   int `json:"array_max,omitempty"`
+
 	// Signal is the name of the signal of --signal, such as USR2. The grace signal of the job is then USR1, whatever
 	// this is. SignalBatch: the script gets it instead of the tasks.
 	Signal      string `json:"signal,omitempty"`

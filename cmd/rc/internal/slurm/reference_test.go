@@ -70,6 +70,8 @@ func TestReferenceOfTheSubset(t *testing.T) {
 		}
 	}
 	page += "\n## Variables\n\nA script and its tasks get these, where they apply: " + ticked(variableNames()) + ".\n\n" +
+		"As in Slurm, `MASTER_ADDR` and `MASTER_PORT` are set only if you export them. `PET_MASTER_ADDR` and `PET_MASTER_PORT` have the " +
+		"address of the first host and a free port. If the host runs jobs as another account, `HOME` and `USER` are those of that account.\n\n" +
 		"`sbatch` reads options from " + ticked(slices.Sorted(maps.Keys(sbatchVariables()))) + ". It names other `SBATCH_*` variables as ignored.\n"
 	docs.Check(t, projectRoot, "slurm.md", page, *update)
 }

@@ -82,6 +82,9 @@ func (c *Call) readSubmission(s *sbatchSettings, options []given, words []string
 	r.OpenMode = parsedSetting(s, "open-mode", parseOpenMode)
 	r.limit = parsedSetting(s, "time", parseTimeLimit)
 	r.array = parsedSetting(s, "array", parseArray)
+	if r.ArrayCount = len(r.array.indexes); r.ArrayCount > 0 {
+		r.ArrayMin, r.ArrayMax = slices.Min(r.array.indexes), slices.Max(r.array.indexes)
+	}
 	r.dependency = parsedSetting(s, "dependency", parseDependency)
 	r.signal = parsedSetting(s, "signal", parseSignalRequest)
 	r.Signal, r.SignalBatch = r.signal.name, r.signal.batch

@@ -139,7 +139,7 @@ func (r *stepRequest) set(long, value string) (err error) {
 		r.limit, err = parseTimeLimit(value)
 	case "mpi":
 		if value != "none" {
-			return errors.New("MPI is not supported; omit the option if the program reads SLURM_PROCID and MASTER_ADDR, or use torchrun")
+			return errors.New("MPI is not supported; omit the option if the program reads SLURM_PROCID, or use torchrun")
 		}
 	case "exact", "exclusive":
 	default:

@@ -6,7 +6,7 @@ func srunSubset() subset {
 		ofJob     = "give it to `sbatch`"
 		inScript  = "run the program in the script, or in the command of `srun`"
 		container = "give `--container-image` and `--container-mounts` to `sbatch`, and all tasks run in that image"
-		mpi       = "start distributed programs with torchrun, or let them read SLURM_PROCID and MASTER_ADDR"
+		mpi       = "start distributed programs with torchrun, or let them read SLURM_PROCID"
 		account   = "tasks run in the account of the job; omit it"
 	)
 	rules := []rule{
