@@ -18,7 +18,7 @@ type stepLedger struct{ file *os.File }
 
 // The lock on byte 0 guards the content and the choice of other bytes. Each kind on each host has ledgerSpan bytes.
 const (
-	ledgerSpan = 1 << 24
+	ledgerSpan = 1 << 16
 	ledgerCPU  = 1
 	ledgerGPU  = 2
 )

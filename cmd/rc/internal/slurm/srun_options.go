@@ -89,7 +89,7 @@ func srunSubset() subset {
 	add(refused, "list the hosts with `--nodelist`", option{"nodefile", 'F', needsValue})
 	add(refused, "a job ends when one of its hosts fails; use `sbatch --requeue`", option{"no-kill", 'k', mayHaveValue})
 	add(refused, "copy the values that the tasks need into other variables", option{"preserve-env", 'E', noValue})
-	add(refused, "use ulimit in the command", option{"propagate", 0, mayHaveValue})
+	add(refused, "tasks get ulimit -c, -l, -n and -s of the script; set others in the command", option{"propagate", 0, mayHaveValue})
 	add(refused, "for a terminal in a job, use `rc exec --tty JOB`", option{"pty", 0, noValue})
 	add(refused, "use `rc ssh`", option{"x11", 0, mayHaveValue})
 	return subset{

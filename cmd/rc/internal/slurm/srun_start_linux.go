@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -146,18 +147,8 @@ func (r *stepRun) readJob(ctx context.Context) error {
 	if r.api, err = client.New(o); err != nil {
 		return err
 	}
-	who, err := r.api.Whoami(ctx)
-	if err != nil {
+	if r.view, err = ownJobView(ctx, r.api); err != nil {
 		return err
-	}
-	if r.view, err = r.api.JobView(ctx, who.Job); err != nil {
-		return err
-	}
-	if r.own = r.view.Job.Rank; r.own > 0 {
-		number, _ := model.ParseJobID(who.Job)
-		if r.view, err = r.api.JobView(ctx, model.JobID(number-uint64(r.own))); err != nil {
-			return err
-		}
 	}
 	if r.ranks = r.view.Ranks; len(r.ranks) == 0 {
 		r.ranks = []wire.Job{r.view.Job}
@@ -165,6 +156,7 @@ func (r *stepRun) readJob(ctx context.Context) error {
 	for _, rank := range r.ranks {
 		r.job.hosts = append(r.job.hosts, rank.Host())
 	}
+	r.own = max(slices.Index(r.job.hosts, (&wire.Job{DeviceID: r.getenv("RC_DEVICE")}).Host()), 0)
 	if !r.view.Job.NoGPU {
 		r.job.gpus = max(len(r.view.Job.Devices), 1)
 	}
@@ -181,6 +173,23 @@ func (r *stepRun) number() string { return strings.TrimPrefix(r.view.Job.ID, "j-
 
 // resolveHosts replaces the addresses that scontrol show hostnames prints by the names of their hosts.
 func (r *stepRun) resolveHosts(ctx context.Context) error {
+	var addresses []string
+	for _, list := range [][]string{r.shape.nodelist, r.shape.exclude} {
+		for i, word := range list {
+			if _, err := netip.ParseAddr(word); err != nil || slices.Contains(r.job.hosts, word) {
+				continue
+			}
+			if addresses == nil {
+				var err error
+				if addresses, err = r.hostAddresses(ctx, firstPositions(len(r.ranks))); err != nil {
+					return fmt.Errorf("find the host with the address %s: %w", word, err)
+				}
+			}
+			if rank := slices.Index(addresses, word); rank >= 0 {
+				list[i] = r.job.hosts[rank]
+			}
+		}
+	}
 	return nil
 }
 
@@ -252,7 +261,7 @@ func (r *stepRun) describe(env variables) (starts []*stepStart, err error) {
 	for node, rank := range r.place.ranks {
 		s := &stepStart{
 			Dir: []byte(r.dirOn(rank, dir)), Alone: len(r.place.ranks) < len(r.ranks), Container: r.view.Job.Image != "",
-			Unbuffered: r.unbuffered, Append: r.append,
+			Unbuffered: r.unbuffered, Append: r.append, Limits: readLimits(),
 		}
 		for _, word := range r.command {
 			s.Command = append(s.Command, []byte(word))

@@ -64,6 +64,7 @@ func (c *Call) step(ctx context.Context) error {
 		return err
 	}
 	defer dir.remove()
+	h.Limits.apply()
 	if err := h.prepare(); err != nil {
 		return err
 	}

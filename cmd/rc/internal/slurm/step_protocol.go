@@ -18,10 +18,11 @@ type stepOrder struct {
 
 // stepStart describes the tasks of one host.
 type stepStart struct {
-	Command [][]byte   `json:"command"`
-	Env     [][]byte   `json:"env"` // NAME=VALUE; the last one of a name counts
-	Dir     []byte     `json:"dir"`
-	Tasks   []stepTask `json:"tasks"`
+	Command [][]byte    `json:"command"`
+	Env     [][]byte    `json:"env"` // NAME=VALUE; the last one of a name counts
+	Dir     []byte      `json:"dir"`
+	Tasks   []stepTask  `json:"tasks"`
+	Limits  *stepLimits `json:"limits,omitempty"`
 	// Alone: the variables of torchrun describe only this host, because the step has fewer hosts than its job.
 	Alone bool `json:"alone,omitempty"`
 	// Container: the host sends SIGTERM only to the first process of a container, which must pass it on.
@@ -29,6 +30,12 @@ type stepStart struct {
 	// Unbuffered passes on the start of a line without waiting for its end.
 	Unbuffered bool `json:"unbuffered,omitempty"`
 	Append     bool `json:"append,omitempty"` // to the files
+}
+
+// stepLimits are what ulimit and umask have set.
+type stepLimits struct {
+	Umask int               `json:"umask"`
+	Soft  map[string]uint64 `json:"soft"`
 }
 
 // stepTask is one process of a step.

@@ -1,0 +1,142 @@
+package slurm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// planOf plans a step in a job with three hosts, each with 4 CPUs and 2 GPUs. Words with NAME=VALUE are variables.
+func planOf(line string) (stepPlan, error) {
+	table := srunSubset()
+	options, words, err := getopt(table.options(), strings.Fields(line), false)
+	if err != nil {
+		return stepPlan{}, err
+	}
+	r, err := readStepRequest(table, options, variablesOf(words).get)
+	if err != nil {
+		return stepPlan{}, err
+	}
+	return r.shape.plan(jobRoom{hosts: []string{"a", "b", "c"}, gpus: 2, cpus: 4})
+}
+
+func TestTasksAreDistributedAsBySlurm(t *testing.T) {
+	for line, want := range map[string]string{
+		"":                        "a[0] b[1] c[2]",
+		"-n 7":                    "a[0 1 2] b[3 4] c[5 6]",
+		"-n 5 -m cyclic:block":    "a[0 3] b[1 4] c[2]",
+		"-n 2":                    "a[0] b[1]",
+		"-N 2-9":                  "a[0] b[1] c[2]",
+		"-N 2 --tasks-per-node 2": "a[0 1] b[2 3]",
+		"-n1 -w c":                "c[0]",
+		"-N2 -w c":                "a[0] c[1]",
+		"-N1 -w c,b":              "b[0]",
+		"-x a":                    "b[0] c[1]",
+		"-N1 -r1":                 "b[0]",
+		"-N1 -n5 -O":              "a[0 1 2 3 4]",
+
+		"-N1 SLURM_NTASKS=3 SLURM_NTASKS_PER_NODE=1":    "a[0 1 2]",
+		"SLURM_JOB_NUM_NODES=2 SLURM_NTASKS_PER_NODE=2": "a[0 1] b[2 3]",
+		"-N1 --ntasks-per-node=1 SLURM_NTASKS=2":        "a[0 1] and a warning",
+		"-N1 -n4 SLURM_CPUS_PER_TASK=4":                 "a[0 1 2 3]",
+		"-N1 -n2 SLURM_GPUS_PER_TASK=1":                 "a[0 1]+2",
+		"-N1 -n2 --gres=gpu SLURM_GPUS_PER_TASK=1":      "a[0 1]+1",
+		"-N2 --gpus=a100:3":                             "a[0]+2 b[1]+1",
+
+		"-n 13":                     "need 5 CPUs",
+		"-N1 -n2 -c3":               "need 6 CPUs",
+		"-N1 -n513 -O":              "512 tasks",
+		"-N1 -n3 --gpus-per-task=1": "need 3 GPUs",
+		"-N4":                       "needs 4 hosts",
+		"-x a,b,c":                  "can use 0",
+		"-r 3":                      "can use 0",
+		"-w d":                      `"d" is not a host of the job`,
+		"-w a -x a":                 "remove it from one",
+		"SLURM_NTASKS=many":         "invalid variable SLURM_NTASKS",
+		"--mpi=pmix":                "MPI is not supported",
+		"--pty":                     "rc exec --tty",
+	} {
+		p, err := planOf(line)
+		if err != nil {
+			if strings.Contains(want, "[") || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %s", line, err, want)
+			}
+			continue
+		}
+		var parts []string
+		for i, rank := range p.choose(func(int) hostRoom { return hostRoom{firstPositions(4), firstPositions(2)} }) {
+			parts = append(parts, strings.TrimSuffix(fmt.Sprintf("%c%v+%d", 'a'+rank, p.parts[i].tasks, p.parts[i].gpus), "+0"))
+		}
+		if p.warning != "" {
+			parts = append(parts, "and a warning")
+		}
+		if got := strings.Join(parts, " "); got != want {
+			t.Errorf("%s: got %s, want %s", line, got, want)
+		}
+	}
+}
+
+func TestAStepPrefersIdleHostsAndWaitsForFullOnes(t *testing.T) {
+	freeCPUs := []int{1, 0, 4}
+	for line, want := range map[string]string{"-n1": "[2]", "-n2": "[0 2]", "-n3": "[]", "-n1 -w b": "[]", "-n1 -w a": "[0]", "-n2 -c2": "[]"} {
+		p, err := planOf(line)
+		got := fmt.Sprint(p.choose(func(rank int) hostRoom { return hostRoom{cpus: firstPositions(freeCPUs[rank])} }))
+		if err != nil || got != want {
+			t.Errorf("%s: got %s, %v, want %s", line, got, err, want)
+		}
+	}
+}
+
+func TestEachOptionOfSrunIsTranslatedNamedOrRefused(t *testing.T) {
+	table, seen := srunSubset(), map[string]bool{}
+	for _, rule := range table.rules {
+		short := "-" + string(rule.short)
+		if seen[rule.long] || rule.short != 0 && seen[short] {
+			t.Errorf("--%s or its letter is listed twice", rule.long)
+		}
+		if seen[rule.long], seen[short] = true, true; rule.long == "help" || rule.long == "usage" || rule.long == "version" {
+			continue
+		}
+		r, err := readStepRequest(table, []given{{rule.long, "1", true}}, variables{}.get) // panics without a translation
+		if rule.treatment == refused && (err == nil || rule.text == "") || rule.treatment == ignored && len(r.ignored) != 1 {
+			t.Errorf("--%s is dropped", rule.long)
+		}
+	}
+}
+
+func TestOutsideOfAJobSrunPrintsTheCommandOfRC(t *testing.T) {
+	for line, want := range map[string]string{
+		"--gres=gpu:2 -t 10 --mem 8G python a&b": "rc run --gpus 2 --mem 8G --max-runtime 10m -- python 'a&b'\n",
+		"-G1 --pty bash":                         "rc run --tty --gpus 1 -- bash\n",
+		"--jobid 7 --pty bash -l":                "rc exec --tty j-7 -- bash -l\n",
+		"-l true":                                "ignored: --label\n",
+	} {
+		var out strings.Builder
+		c := &Call{Name: "srun", Args: strings.Fields(line), Stdout: &out, Stderr: &out}
+		if code := c.Run(t.Context()); code != 1 || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: exit code %d:\n%swant %s", line, code, &out, want)
+		}
+	}
+}
+
+func TestOutputIsPassedOnInLines(t *testing.T) {
+	long := strings.Repeat("x", maxLineWait)
+	for _, c := range []struct {
+		lineBuffer
+		reads, want string // the parts, divided by |; the last of want is that of flush
+	}{
+		{lineBuffer{}, "a|b\nc|d", "|ab\n||cd"},
+		{lineBuffer{label: "0: "}, "a\n\nb|c\nd", "0: a\n0: \n|0: bc\n|0: d\n"},
+		{lineBuffer{label: "0: ", unbuffered: true}, "a|b\nc", "0: a|b\n0: c|\n"},
+		{lineBuffer{}, "\r1%|\r2%|\r|\n", "|\r1%||\r2%\r\n|"},
+		{lineBuffer{label: "0: "}, long + "|y\n", "0: " + long + "|y\n|"},
+	} {
+		var got string
+		for read := range strings.SplitSeq(c.reads, "|") {
+			got += string(c.add([]byte(read))) + "|"
+		}
+		if got += string(c.flush()); got != c.want {
+			t.Errorf("%.40q: got %.40q, want %.40q", c.reads, got, c.want)
+		}
+	}
+}
