@@ -64,6 +64,10 @@ func TestSbatchTranslatesToOrdinaryJobs(t *testing.T) {
 		t.Errorf("a time above the limit of the devices: %s", stderr)
 	}
 
+	if _, stderr, _ := sbatch("--test-only", "-N", "3", "--gres=gpu", "--wrap", "true"); !strings.Contains(stderr, "needs 3 hosts") {
+		t.Errorf("--test-only does not report that the cluster is too small: %s", stderr)
+	}
+
 	// The line of --test-only submits what sbatch submits.
 	for _, options := range [][]string{
 		{"-J", "-it's a name", "-c", "1", "--mem=300", "-t", "1-2:30", "--signal=B:USR2@30", "-w", "far", "--no-requeue"},

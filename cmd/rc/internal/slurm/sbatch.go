@@ -38,7 +38,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Only labels and dependencies need the cluster, so --test-only mostly works without one.
+	// Only labels and dependencies need a cluster for the translation, so --test-only also works without a login.
 	connect := sync.OnceValues(c.connect)
 	if len(s.problems) == 0 {
 		if err := r.resolve(ctx, s, connect); err != nil {
@@ -57,6 +57,9 @@ func (c *Call) sbatch(ctx context.Context) error {
 	}
 	if s.has("test-only") {
 		c.reportChanges(s, r)
+		if cluster, err := connect(); err == nil {
+			c.reportObstacles(ctx, cluster, o)
+		}
 		c.logf("nothing was submitted; unlike sbatch, this command sets no SLURM_* variables, passes on none of yours, and writes only to rc logs")
 		_, err := fmt.Fprintln(c.Stdout, r.runLine())
 		return err
@@ -80,6 +83,22 @@ func (c *Call) reportChanges(s *sbatchSettings, r *submission) {
 	}
 	for _, note := range r.notes {
 		c.logf("%s", note)
+	}
+}
+
+// reportObstacles prints why a job would not start at once, such as too few hosts.
+func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o client.SubmitOptions) {
+	ctx, cancel := context.WithTimeout(ctx, job.CleanupTimeout)
+	defer cancel()
+	e, err := cluster.Track(ctx, cluster.Config.Submitter).Explain(client.ExplainOptions{
+		Selector: o.Selector, Count: o.Count, Hosts: o.Hosts, NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, MaxRuntime: o.MaxRuntime,
+	})
+	if err != nil {
+		c.logf("could not check the request with the cluster: %s", failure.Text(err))
+		return
+	}
+	for _, reason := range e.Reasons {
+		c.logf("the job could not start now: %s", reason.Message)
 	}
 }
 

@@ -394,6 +394,10 @@ func readHostList(text string) ([]string, error) {
 // have the same number, so it takes the lowest one that enough hosts have.
 func (c *deviceChoice) wholeHosts(shape jobShape) (gpus int, err error) {
 	total, matching := c.all.gpusOfHosts(), c.left.gpusOfHosts()
+	if enough := len(hostsWith(matching, func(n int) bool { return n >= shape.gpus })); enough < shape.hosts {
+		return 0, fmt.Errorf("the job needs %s with at least %s, and the cluster has %d; request less, see rc hosts",
+			textfmt.Count(shape.hosts, "host"), textfmt.Count(max(shape.gpus, 1), "matching GPU"), enough)
+	}
 	whole := maps.Clone(matching)
 	maps.DeleteFunc(whole, func(host string, n int) bool { return n < total[host] })
 	for _, n := range slices.Compact(slices.Sorted(maps.Values(whole))) {

@@ -33,6 +33,7 @@ func sbatchSubset() subset {
 	add('G', "gpus", "[TYPE:]N", "GPUs on all hosts together")
 	add(0, "gpus-per-node", "[TYPE:]N", "GPUs on each host")
 	add(0, "gpus-per-task", "[TYPE:]N", "GPUs for each task")
+	add(0, "gpu-bind", "none", "show each task all GPUs of the job on its host, also with `--gpus-per-task`")
 	add('N', "nodes", "N[-MAX]", "number of hosts; of a range, the lowest that fits")
 	add('n', "ntasks", "N", "number of tasks that `srun` starts")
 	add(0, "ntasks-per-node", "N", "tasks on each host")
@@ -85,8 +86,7 @@ func sbatchSubset() subset {
 	refuse("use `--ntasks-per-node`", value(0, "ntasks-per-core"), value(0, "ntasks-per-socket"), value(0, "ntasks-per-tres"))
 	refuse("use `--gpus-per-node`", value(0, "gpus-per-socket"))
 	refuse("use `--gpus-per-task` and `--cpus-per-task`", value(0, "tres-per-task"))
-	refuse("remove it; tasks see all GPUs of the job on their host, and `SLURM_LOCALID` can choose one",
-		value(0, "gpu-bind"), value(0, "tres-bind"))
+	refuse("use `--gpus-per-task`, or choose a GPU with `SLURM_LOCALID`", value(0, "tres-bind"))
 	refuse("remove it, and bind with `numactl` in the script", value(0, "mem-bind"))
 	refuse("remove it; hosts get their tasks in blocks, whose size is `--ntasks-per-node`", value('m', "distribution"))
 	refuse("remove it; CPUs are shared anyway, and GPUs never are", flag('O', "overcommit"), flag('s', "oversubscribe"))
@@ -117,7 +117,7 @@ func sbatchSubset() subset {
 		value(0, "mcs-label"), optional(0, "oom-kill-step"), flag(0, "stepmgr"), optional(0, "x11"))
 	refuse("remove it; only `#SBATCH` lines are read", flag(0, "ignore-pbs"))
 	refuse("remove it; `--parsable` prints less, and `--test-only` more", flag('Q', "quiet"), flag('v', "verbose"))
-	refuse("use `--container-image`", value(0, "container"), value(0, "container-id"), value(0, "container-type"))
+	refuse("use `--container-image`", value(0, "container"), value(0, "container-id"), value(0, "container-type"), value(0, "image"))
 	refuse("use `cd` in the script", value(0, "container-workdir"))
 	refuse("remove it; each container is new, has your home directory, and runs without its entrypoint or root rights",
 		value(0, "container-name"), value(0, "container-save"), flag(0, "container-mount-home"), flag(0, "no-container-mount-home"),
@@ -134,6 +134,7 @@ func sbatchVariables() map[string]string {
 		"SBATCH_ARRAY_INX": "array", "SBATCH_CONSTRAINT": "constraint", "SBATCH_CPUS_PER_GPU": "cpus-per-gpu",
 		"SBATCH_ERROR": "error", "SBATCH_EXCLUSIVE": "exclusive", "SBATCH_EXPORT": "export", "SBATCH_GPUS": "gpus",
 		"SBATCH_GPUS_PER_NODE": "gpus-per-node", "SBATCH_GPUS_PER_TASK": "gpus-per-task", "SBATCH_GRES": "gres",
+		"SBATCH_GPU_BIND": "gpu-bind",
 		"SBATCH_JOB_NAME": "job-name", "SBATCH_MEM_PER_CPU": "mem-per-cpu", "SBATCH_MEM_PER_GPU": "mem-per-gpu",
 		"SBATCH_MEM_PER_NODE": "mem", "SBATCH_NO_REQUEUE": "no-requeue", "SBATCH_OPEN_MODE": "open-mode",
 		"SBATCH_OUTPUT": "output", "SBATCH_PARTITION": "partition", "SBATCH_REQUEUE": "requeue", "SBATCH_SIGNAL": "signal",

@@ -63,6 +63,9 @@ func readSizeRequest(s *sbatchSettings) sizeRequest {
 	if z.exclusive && s.text("exclusive") != "" {
 		s.reject("exclusive", errors.New("a host cannot be reserved for a user or a group; remove it, or write --exclusive for all its GPUs"))
 	}
+	if s.has("gpu-bind") && !strings.EqualFold(s.text("gpu-bind"), "none") {
+		s.reject("gpu-bind", errors.New("the only type is none; use --gpus-per-task, or choose a GPU with SLURM_LOCALID"))
+	}
 	z.derive()
 	return z
 }
@@ -122,7 +125,7 @@ func (z *sizeRequest) on(hosts int) (jobShape, error) {
 	case z.tasksPerNode > 0 && z.tasks > z.tasksPerNode*hosts:
 		return shape, fmt.Errorf("%d tasks do not fit on %s with --ntasks-per-node=%d; remove --ntasks or --nodes", z.tasks, textfmt.Count(hosts, "host"), z.tasksPerNode)
 	case z.gpus > 0 && z.gpusPerNode > 0 && z.gpus != z.gpusPerNode*hosts:
-		return shape, fmt.Errorf("%s with %d each do not have the %s of --gpus, which is the total; remove it", textfmt.Count(hosts, "host"), z.gpusPerNode, textfmt.Count(z.gpus, "GPU"))
+		return shape, fmt.Errorf("--gpus=%d is the total, but the other options give %d on %s; remove it", z.gpus, z.gpusPerNode*hosts, textfmt.Count(hosts, "host"))
 	case z.gpus%hosts != 0:
 		return shape, fmt.Errorf("a total of %s cannot be divided evenly among %d hosts; use --gpus-per-node", textfmt.Count(z.gpus, "GPU"), hosts)
 	case z.gpus > 0:
@@ -191,5 +194,8 @@ func (r *submission) place(s *sbatchSettings, all inventory) {
 	}
 	r.shape, r.terms = shape, choice.terms
 	r.Tasks, r.TasksPerNode, r.CPUsPerTask, r.GPUsPerTask = shape.tasks, z.tasksPerNode, z.cpusPerTask, z.gpusPerTask
-	r.GPUsPerNode = strings.TrimSpace(s.text("gpus-per-node"))
+	r.GPUsPerNode = s.text("gpus-per-node")
+	if s.has("gpu-bind") { // srun would bind by it
+		r.GPUsPerTask = 0
+	}
 }

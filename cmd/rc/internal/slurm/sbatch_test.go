@@ -15,6 +15,9 @@ import (
 // testOnly runs sbatch --test-only on a script, without a cluster. flags are those of the rc run line before --cwd.
 func testOnly(t *testing.T, script string, environ []string, args ...string) (flags, stderr string, ok bool) {
 	t.Helper()
+	for _, name := range []string{"HOME", "XDG_CONFIG_HOME"} { // where a login would be
+		t.Setenv(name, t.TempDir())
+	}
 	var out, messages bytes.Buffer
 	c := &Call{Name: "sbatch", Args: append([]string{"--test-only"}, args...), Environ: environ, Stdin: strings.NewReader(script), Stdout: &out, Stderr: &messages}
 	ok = c.Run(t.Context()) == 0
@@ -169,6 +172,9 @@ func TestTasksAndGPUsDecideTheSizeOfAJob(t *testing.T) {
 		{"--exclusive -N 2", "--hosts 2 --gpus 8"},
 		{"--exclusive -p cpu", "--gpus 0 --select partition=cpu; --exclusive (no GPU is requested)"},
 		{"--exclusive -N 3", "error: --exclusive needs 3 hosts"},
+		{"--exclusive -N 30", "error: the cluster has 5"},
+		{"-n 2 --gpus-per-task=1 --gpu-bind=none", "--gpus 2; tasks: 2"},
+		{"--gpu-bind=closest", "error: the only type is none"},
 		{"--exclusive=user", "error: write --exclusive"},
 	})
 }
