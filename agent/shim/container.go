@@ -68,13 +68,14 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 	return launched{}, failed
 }
 
-// adviseOnContainer adds a line to the output of a job that would not have failed in the directory of its image.
+// adviseOnContainer adds a line to the output of a job that would not have failed in the directory of its image,
+// or with an rc on the host.
 func (s *supervisor) adviseOnContainer(writer *spool.Writer, r Result) {
 	failed := r.End == model.EndExited && r.ExitCode != nil && *r.ExitCode != 0 || r.ProgramMissing
 	if !failed || len(r.Faults) > 0 {
 		return
 	}
-	if advice := s.directoryAdvice(); advice != "" {
+	if advice := cmp.Or(s.order.Spec.rcAdvice(r), s.directoryAdvice()); advice != "" {
 		output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
 		_, _ = io.WriteString(output, "rc: "+textfmt.Line(advice)+"\n")
 	}
@@ -321,9 +322,6 @@ func programError(spec Spec, state container.State) error {
 		reason += "; the host needs the NVIDIA Container Toolkit"
 	}
 	err := fmt.Errorf("image %s: %s", spec.Image, reason)
-	if state.ExitCode == notFound && spec.RC != "" {
-		return cmp.Or[error](spec.checkRC(), programMissing{err})
-	}
 	if state.ExitCode == notFound {
 		return programMissing{err}
 	}

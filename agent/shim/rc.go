@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -43,4 +44,17 @@ func (s Spec) offerRC(p *container.Program, image container.Image) {
 		p.RC = s.RC
 		p.Env["PATH"] = cmp.Or(p.Env["PATH"], image.Path, defaultPath) + ":" + path.Dir(container.RCPath)
 	}
+}
+
+// rcAdvice returns what to do if a container has not found rc, or "". The init process of the container reports
+// that only by its exit code.
+func (s Spec) rcAdvice(r Result) string {
+	missing := r.ProgramMissing || r.ExitCode != nil && *r.ExitCode == notFound
+	if s.RC == "" || s.Container == nil || !missing {
+		return ""
+	}
+	if err := s.User.Do(s.checkRC); err != nil {
+		return strings.TrimPrefix(err.Error(), rcProgram+": ")
+	}
+	return ""
 }
