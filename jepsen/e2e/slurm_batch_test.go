@@ -1,0 +1,231 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// batchJob is a job of sbatch with a directory of its own.
+type batchJob struct {
+	*Cluster
+	t               *testing.T
+	dir, number, id string
+}
+
+// submitBatch submits a script from a new directory. The script is for bash unless it names its interpreter.
+func submitBatch(t *testing.T, c *Cluster, script string, options ...string) *batchJob {
+	t.Helper()
+	own := *c
+	own.t = t
+	j := &batchJob{Cluster: &own, t: t, dir: t.TempDir()}
+	for dir, mode := range map[string]os.FileMode{j.dir: 0o777, filepath.Dir(j.dir): 0o755} { // for another account
+		if err := os.Chmod(dir, mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !strings.HasPrefix(script, "#!") {
+		script = "#!/bin/bash\n" + script
+	}
+	cmd, stdout, stderr := c.RC(t.Context(), append([]string{"sbatch", "--parsable"}, options...)...)
+	cmd.Dir, cmd.Stdin = j.dir, strings.NewReader(script+"\n")
+	cmd.Env = append(cmd.Env, "BASH_FUNC_module%%=() {  echo \"module $*\"\n}")
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("sbatch: %v\n%s", err, stderr)
+	}
+	j.number = strings.TrimSpace(stdout.String())
+	j.id = "j-" + j.number
+	return j
+}
+
+// ends waits for the end of the job, checks its state, and returns its rc logs.
+func (j *batchJob) ends(state string) string {
+	j.t.Helper()
+	j.exitOf("", "wait", j.id, "--timeout", "50s")
+	logs, _, _ := j.exitOf("", "logs", j.id)
+	if j.job(j.id).State != state {
+		j.t.Fatalf("want a job that is %s:\n%s%s", state, j.MustRC("why", j.id), logs)
+	}
+	return logs
+}
+
+// file returns a file in the directory of the job; "" is the default one for output.
+func (j *batchJob) file(name string) string {
+	j.t.Helper()
+	if name == "" {
+		name = "slurm-" + j.number + ".out"
+	}
+	text, err := os.ReadFile(filepath.Join(j.dir, name))
+	if err != nil {
+		j.t.Error(err)
+	}
+	return string(text)
+}
+
+// ready waits for a line in the file ready, and returns it.
+func (j *batchJob) ready() string { return j.line(filepath.Join(j.dir, "ready")) }
+
+func (j *batchJob) want(what, got, want string) {
+	j.t.Helper()
+	if got != want {
+		j.t.Errorf("%s:\n%s\nwant:\n%s", what, got, want)
+	}
+}
+
+// batchCancelled is a script that counts SIGTERM, and has a program that saves its work after the script's exit.
+const batchCancelled = `#!/usr/bin/bash
+PATH=$PATH:/usr/bin
+trap 'echo term; sleep 0.3 && echo saved; touch saved; exit' TERM
+(trap 'until [ -e saved ]; do sleep 0.05; done; sleep 1.5; echo last; exit' TERM; echo "${0%/*}" >ready; while :; do sleep 0.05; done) 2>/dev/null &
+wait`
+
+// batchWarned is a script whose signal is due at once. Only the runner may get the USR1 of the host.
+const batchWarned = `#!/usr/bin/bash
+#SBATCH -t 10 --signal=B:USR2@600 --requeue
+PATH=$PATH:/usr/bin
+[ "$SLURM_RESTART_COUNT" ] && exec echo "restart $SLURM_RESTART_COUNT on $SLURMD_NODENAME of $SLURM_JOB_NODELIST"
+trap 'echo usr1' USR1
+trap 'echo term; exit 0' TERM
+trap 'echo usr2; echo >ready' USR2
+exec 2>/dev/null
+while :; do sleep 0.05; done`
+
+// endsOnTwoHosts requeues and cancels a script on two hosts, and lets one fail.
+func endsOnTwoHosts(t *testing.T, c *Cluster, options ...string) {
+	options = append(options, "-N", "2", "--gpus-per-node", "1")
+	j := submitBatch(t, c, batchWarned, options...)
+	j.ready()
+	j.MustRC("requeue", j.id)
+	j.ends("succeeded")
+	j.want("after a requeue", j.file(""), "usr2\nterm\nrestart 1 on box of box,far\n")
+	j = submitBatch(t, c, batchCancelled, options...)
+	j.ready()
+	j.MustRC("kill", j.id)
+	j.ends("killed")
+	j.want("after a cancel", j.file(""), "term\nsaved\nlast\n")
+	j = submitBatch(t, c, "#!/usr/bin/bash\nexit 3", options...)
+	_, _, code := j.exitOf("", "wait", j.id)
+	j.want("exit code", fmt.Sprint(code), "3")
+}
+
+func TestAScriptOfSbatchRunsOnItsHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Slots: 4})
+	c.AddHost("far", 2)
+	for name, test := range map[string]func(t *testing.T){
+		"one file keeps the order": func(t *testing.T) {
+			j := submitBatch(t, c, `for i in {1..500}; do echo out; echo err >&2; done; module load cuda; exit 3`, "-o", "logs/%x-%4j", "-e", "./logs/%x-%4j", "-J", "a")
+			logs := j.ends("failed")
+			want := strings.Repeat("out\nerr\n", 500) + "module load cuda\n"
+			j.want("the file", j.file(fmt.Sprintf("logs/a-%04s", j.number)), want)
+			j.want("rc logs", logs, want)
+			j.want("exit code", fmt.Sprint(*j.job(j.id).ExitCode), "3")
+		},
+		"two files": func(t *testing.T) {
+			j := submitBatch(t, c, `echo out; echo err >&2; kill -USR2 $$`, "-o", "/dev/null", "-e", "err")
+			logs := strings.Fields(j.ends("failed"))
+			j.want("output", j.file("err")+strings.Join(slices.Sorted(slices.Values(logs)), " "), "err\nerr out")
+			j.want("signal", j.job(j.id).Signal, "SIGUSR2")
+		},
+		"array": func(t *testing.T) {
+			j := submitBatch(t, c, `echo $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_{ID,COUNT,MIN,MAX}`, "-a", "1,7")
+			j.MustRC("wait", "a-"+j.number)
+			j.want("the file", j.file("slurm-"+j.number+"_7.out"), j.number+" 7 2 1 7\n")
+		},
+		"files that fail": func(t *testing.T) {
+			logs := submitBatch(t, c, `yes @ | head -100000; echo last >&2`, "-o", "/dev/full", "-e", "/dev/null/err").ends("succeeded")
+			for text, want := range map[string]int{"@": 100000, "/dev/full: no space left": 1, "/dev/null/err": 1, "last\n": 1} {
+				if got := strings.Count(logs, text); got != want {
+					t.Errorf("rc logs has %q %d times, want %d", text, got, want)
+				}
+			}
+		},
+		"secrets": func(t *testing.T) {
+			j := submitBatch(t, c, "env # private words\necho $RC_JOB_TOKEN >token; cat /proc/{$$,$PPID}/cmdline >ps; stat -c %a ${0%/*} >mode")
+			j.ends("succeeded")
+			if out := j.file(""); !strings.Contains(out, "RC_JOB_TOKEN=") || strings.Contains(out, j.file("token")) || strings.Contains(out, "RC_BATCH=") {
+				t.Errorf("the file:\n%s", out)
+			}
+			j.want("mode", j.file("mode"), "700\n")
+			cmd, described, _ := c.RC(t.Context(), "describe", j.id, "-o", "json")
+			cmd.Env = append(c.Env(ClientToken), "USER=bob")
+			if err := cmd.Run(); err != nil {
+				t.Fatal(err)
+			}
+			payload := j.job(j.id).Env["RC_BATCH"]
+			if seen := described.String() + j.file("ps"); len(payload) < 100 || strings.Contains(seen, payload) || strings.Contains(seen, "private words") {
+				t.Errorf("another user sees %s of %s", seen, payload)
+			}
+		},
+		"background process": func(t *testing.T) {
+			j := submitBatch(t, c, `sleep 600 & echo last`)
+			j.ends("succeeded")
+			j.want("the file", j.file(""), "last\n")
+		},
+		"login shell": func(t *testing.T) {
+			j := submitBatch(t, c, "#!/bin/bash -l\n[ $(command -v srun) -ef /proc/$PPID/exe ]")
+			j.ends("succeeded")
+		},
+		"missing directory": func(t *testing.T) {
+			logs := submitBatch(t, c, "true", "-D", "/no/such/directory").ends("failed")
+			wantLines(t, logs, "sbatch: error: .*/no/such/directory.*--sync")
+		},
+		"sent files": func(t *testing.T) {
+			j := submitBatch(t, c, `cd $SLURM_SUBMIT_DIR && touch new && echo $PWD`, "--sync", ".")
+			j.want("the directory", j.ends("succeeded"), j.job(j.id).Directory+"\n")
+		},
+		"missing interpreter": func(t *testing.T) {
+			j := submitBatch(t, c, "#!/no/such/shell -e\ntrue")
+			logs := j.ends("failed")
+			wantLines(t, j.file("")+logs, `sbatch: error: .*interpreter "/no/such/shell"`, `sbatch: error: .*interpreter`)
+		},
+		"cancel": func(t *testing.T) {
+			j := submitBatch(t, c, batchCancelled)
+			private := j.ready()
+			j.MustRC("kill", j.id)
+			j.ends("killed")
+			j.want("the file", j.file(""), "term\nsaved\nlast\n")
+			if _, err := os.Stat(private); err == nil {
+				t.Errorf("%s is left", private)
+			}
+		},
+		"signal and requeue": func(t *testing.T) {
+			j := submitBatch(t, c, batchWarned, "-w", "box")
+			j.ready()
+			j.MustRC("requeue", j.id)
+			j.ends("succeeded")
+			j.want("the file", j.file(""), "usr2\nterm\nrestart 1 on box of box\n")
+		},
+		"two hosts": func(t *testing.T) { endsOnTwoHosts(t, c) },
+	} {
+		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
+	}
+}
+
+func TestAScriptOfSbatchRunsAsAnotherAccountWithoutProgramsInTmp(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("only root can run jobs as other users: run the tests as root")
+	}
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	config := filepath.Join(c.Dir, "account.yaml")
+	text, err := os.ReadFile(filepath.Join(c.Dir, "agent.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeText(t, config, strings.Replace(string(text), "run_as: 0", "run_as: nobody", 1))
+	if err := os.Chmod(filepath.Dir(bin.RCD), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	c.Agent.End(syscall.SIGTERM)
+	const enter = `mount --rbind /tmp /tmp && mount --bind "$0" "$0" && mount -o remount,bind,noexec /tmp && exec "$@"`
+	c.Agent.argv = []string{"unshare", "--mount", "sh", "-c", enter, filepath.Dir(bin.RCD), bin.RCD, "agent", "--config", config}
+	c.Agent.Start(t)
+	j := submitBatch(t, c, `[ -x $0 ] || echo noexec; echo $USER $(stat -c %U $0); rc whoami >/dev/null`, "--gpus", "1")
+	j.ends("succeeded")
+	j.want("the file", j.file(""), "noexec\nnobody nobody\n")
+}
