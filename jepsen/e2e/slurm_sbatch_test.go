@@ -64,6 +64,9 @@ func TestSbatchTranslatesToOrdinaryJobs(t *testing.T) {
 		t.Errorf("a time above the limit of the devices: %s", stderr)
 	}
 
+	if _, stderr, _ := sbatch("-c", "9999", "--wrap", "true"); !strings.Contains(stderr, "9999 CPUs") || !strings.Contains(stderr, "-c 1") {
+		t.Errorf("too many CPUs: %s", stderr)
+	}
 	if _, stderr, _ := sbatch("--test-only", "-N", "3", "--gres=gpu", "--wrap", "true"); !strings.Contains(stderr, "needs 3 hosts") {
 		t.Errorf("--test-only does not report that the cluster is too small: %s", stderr)
 	}

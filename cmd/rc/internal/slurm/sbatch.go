@@ -126,6 +126,8 @@ func (r *submission) submit(ctx context.Context, s *sbatchSettings, cluster job.
 		return nil, r.tooLarge(len(o.Env[payloadEnv]), "the setting max_env_bytes allows")
 	case failure.HasCode(err, "runtime_above_ceiling"):
 		return nil, aboveCeiling(t, o, err)
+	case failure.HasCode(err, failure.CodeNoMatch) && (o.CPUs > 0 || o.MemoryBytes > 0):
+		return nil, fmt.Errorf("%s. Options before the file override the script, such as: sbatch -c 1 --mem=0 FILE", failure.Text(err))
 	case err == nil && t.Copies:
 		defer t.KeepQueued()()
 		err = t.SendFiles()
