@@ -260,6 +260,9 @@ func (p *stepProgress) noteEnd(ctx context.Context, e hostEvent) {
 		if job.ExitCode != nil {
 			code = max(code, *job.ExitCode)
 		}
+		if p.stopping && job.Signal == "SIGKILL" {
+			cause = "killed the tasks, which had not exited after SIGTERM"
+		}
 	}
 	p.code = max(p.code, code)
 	p.logf("error: %s: %s", h.name, cmp.Or(cause, "the tasks have ended; see rc describe "+h.job))
