@@ -94,7 +94,7 @@ type Cluster struct {
 	procs *procs
 	racks int // see Options.Racks
 
-	host   string            // see Options.Host
+	first  string            // see Options.Host
 	labels map[string]string // see Options.Labels
 }
 
@@ -132,7 +132,7 @@ func pinOf(key string) string {
 // Start starts a cluster and returns when every device is ready. All processes end with the test.
 func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, host: cmp.Or(o.Host, "box"), labels: o.Labels}
+	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, first: cmp.Or(o.Host, "box"), labels: o.Labels}
 	if o.Proxied {
 		if err := checkPeerSocket(); err != nil {
 			t.Fatal(err)
@@ -301,8 +301,8 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 	}
 	p := &Proc{ID: name, Rack: c.rack(len(c.Hosts)), DataDir: filepath.Join(c.Dir, name), logPath: filepath.Join(c.Dir, name+".log"), env: c.Agent.env}
 	path := filepath.Join(c.Dir, name+".yaml")
-	text := strings.NewReplacer("host: "+c.host, "host: "+name, "rack: "+c.Agent.Rack, "rack: "+p.Rack,
-		c.Agent.DataDir, p.DataDir, c.labelsOf(c.host), c.labelsOf(name)+", kind: board").Replace(string(config))
+	text := strings.NewReplacer("host: "+c.first, "host: "+name, "rack: "+c.Agent.Rack, "rack: "+p.Rack,
+		c.Agent.DataDir, p.DataDir, c.labelsOf(c.first), c.labelsOf(name)+", kind: board").Replace(string(config))
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
@@ -344,9 +344,9 @@ func (c *Cluster) agentConfig(devices, slots int) string {
 	if slots > 0 { // older agents do not know the key
 		fmt.Fprintf(&b, "cpu_slots: %d\n", slots)
 	}
-	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.host, c.Agent.DataDir, os.Getuid())
+	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.first, c.Agent.DataDir, os.Getuid())
 	for i := range devices {
-		fmt.Fprintf(&b, "  - {name: gpu%d, kind: simulated, labels: {%s}}\n", i, c.labelsOf(c.host))
+		fmt.Fprintf(&b, "  - {name: gpu%d, kind: simulated, labels: {%s}}\n", i, c.labelsOf(c.first))
 	}
 	path := filepath.Join(c.Dir, "agent.yaml")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
