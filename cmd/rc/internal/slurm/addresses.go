@@ -18,6 +18,8 @@ import (
 const (
 	// resolveTimeout limits the lookup of a name. A name that takes longer counts as unresolved.
 	resolveTimeout = 2 * time.Second
+	// startResolveTimeout replaces it where the lookup delays a step, and the address is correct in either case.
+	startResolveTimeout = 200 * time.Millisecond
 	// addressTimeout limits the wait for a host to report its address.
 	addressTimeout = 30 * time.Second
 )
@@ -61,6 +63,20 @@ func (c *Call) masterAddress() string {
 		return ""
 	}
 	return cmp.Or(c.getenv("PET_MASTER_ADDR"), c.getenv("MASTER_ADDR"))
+}
+
+// addMasterAddress sets MASTER_ADDR for tasks that could not reach the first host by its name. Without it, Lightning
+// connects to the first name in SLURM_NODELIST. submitit always does, and fails if the variable is set.
+func (c *Call) addMasterAddress(ctx context.Context, env variables, firstHost string) {
+	master := c.masterAddress()
+	if env["MASTER_ADDR"] != "" || env["SUBMITIT_EXECUTOR"] != "" || master == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, startResolveTimeout)
+	defer cancel()
+	if !resolvesForJob(ctx, firstHost, master) {
+		env["MASTER_ADDR"] = master
+	}
 }
 
 // resolvesForJob reports whether the hosts of a job can reach each other by a name. Many systems resolve their own

@@ -134,7 +134,11 @@ func (r *stepRun) start(ctx context.Context) (starts []*stepStart, err error) {
 	if r.ledger == nil { // unique in the job
 		r.place.number, _ = strconv.Atoi(strings.TrimPrefix(r.hosts[0].job, "j-"))
 	}
-	return r.describe(variablesOf(env))
+	shared := variablesOf(env)
+	if r.plan.tasks > 1 && r.place.ranks[0] == 0 {
+		r.addMasterAddress(ctx, shared, r.job.hosts[0])
+	}
+	return r.describe(shared)
 }
 
 // readJob finds the job whose token srun has.

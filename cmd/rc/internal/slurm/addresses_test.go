@@ -1,0 +1,33 @@
+package slurm
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+func TestTasksGetTheAddressOfAFirstHostWhoseNameDoesNotResolve(t *testing.T) {
+	original := lookUpHost
+	t.Cleanup(func() { lookUpHost = original })
+	lookUpHost = func(_ context.Context, name string) ([]netip.Addr, error) {
+		if name == "known" {
+			return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil
+		}
+		return nil, errors.New("no such host")
+	}
+	call := Call{Environ: []string{"RC_JOB_ID=j-1", "PET_MASTER_ADDR=192.0.2.1"}}
+	for _, c := range []struct{ host, env, want string }{
+		{"known", "", ""},
+		{"unknown", "", "192.0.2.1"},
+		{"unknown", "MASTER_ADDR=chosen", "chosen"},
+		{"unknown", "SUBMITIT_EXECUTOR=slurm", ""},
+	} {
+		env := variablesOf(strings.Fields(c.env))
+		call.addMasterAddress(t.Context(), env, c.host)
+		if got := env["MASTER_ADDR"]; got != c.want {
+			t.Errorf("%+v: MASTER_ADDR is %q", c, got)
+		}
+	}
+}
