@@ -101,7 +101,11 @@ func (b *batch) slurmVariables(host variables, hosts []string) variables {
 		"SLURM_JOB_ID": id, "SLURM_JOBID": id, "SLURM_JOB_NAME": b.Name, "SLURM_JOB_USER": b.User, "SLURM_SUBMIT_DIR": b.SubmitDir,
 		"SLURM_JOB_NODELIST": list, "SLURM_NODELIST": list, "SLURM_NNODES": count, "SLURM_JOB_NUM_NODES": count,
 		"SLURMD_NODENAME": hosts[0], "SLURM_NODEID": "0", "SLURM_PROCID": "0", "SLURM_LOCALID": "0",
-		"SLURM_GPUS_PER_NODE": b.GPUsPerNode,
+		"SLURM_GPUS_PER_NODE": b.GPUsPerNode, "SLURM_GPUS": b.GPUs, "SLURM_SUBMIT_HOST": b.SubmitHost,
+		"SLURM_JOB_GPUS": cmp.Or(host["CUDA_VISIBLE_DEVICES"], host["ROCR_VISIBLE_DEVICES"]),
+	}
+	if !strings.Contains(b.Partition, ",") { // the host does not know which one of a list it is in
+		v["SLURM_JOB_PARTITION"] = cmp.Or(b.Partition, noPartition)
 	}
 	gpus := slices.DeleteFunc(strings.Split(host["RC_DEVICE"], ","), model.IsSlot)
 	restarts := host.number("RC_ATTEMPT") - 1
@@ -110,10 +114,16 @@ func (b *batch) slurmVariables(host variables, hosts []string) variables {
 		"SLURM_CPUS_ON_NODE": max(host.number("RC_CPUS"), tasksOnHost*max(b.CPUsPerTask, 1)),
 		"SLURM_NTASKS":       b.Tasks, "SLURM_NPROCS": b.Tasks, "SLURM_NTASKS_PER_NODE": b.TasksPerNode, "SLURM_CPUS_PER_TASK": b.CPUsPerTask,
 		"SLURM_GPUS_PER_TASK": b.GPUsPerTask, "SLURM_GPUS_ON_NODE": len(gpus), "SLURM_RESTART_COUNT": restarts,
+		"SLURM_MEM_PER_NODE": b.MiBPerNode,
 	} {
 		if n > 0 {
 			v[name] = strconv.Itoa(n)
 		}
+	}
+	onEachHost := strings.TrimSuffix("(x"+count+")", "(x1)")
+	v["SLURM_JOB_CPUS_PER_NODE"] = v["SLURM_CPUS_ON_NODE"] + onEachHost
+	if b.Tasks == 0 || b.Tasks == tasksOnHost*len(hosts) { // otherwise srun decides
+		v["SLURM_TASKS_PER_NODE"] = strconv.Itoa(tasksOnHost) + onEachHost
 	}
 	if task := host[model.EachEnv(taskAxis)]; task != "" {
 		v["SLURM_ARRAY_JOB_ID"], v["SLURM_ARRAY_TASK_ID"] = strings.TrimPrefix(host[model.ArrayIDEnv], "a-"), task

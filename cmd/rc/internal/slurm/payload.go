@@ -29,6 +29,8 @@ type batch struct {
 	Name      string `json:"name"` // as given, also if rc has shortened it
 	User      string `json:"user"` // the login name of the submitter, for %u
 	SubmitDir string `json:"submit_dir"`
+	// SubmitHost is the name of the submitter's machine.
+	SubmitHost string `json:"submit_host,omitempty"`
 	// Dir is where the script starts. With Synced, it is relative to the directory in which the job starts.
 	Dir       string `json:"dir"`
 	Synced    bool   `json:"synced,omitempty"`
@@ -46,6 +48,9 @@ type batch struct {
 	CPUsPerTask  int    `json:"cpus_per_task,omitempty"`
 	GPUsPerTask  int    `json:"gpus_per_task,omitempty"`
 	GPUsPerNode  string `json:"gpus_per_node,omitempty"`
+	GPUs         string `json:"gpus,omitempty"`
+	Partition    string `json:"partition,omitempty"`
+	MiBPerNode   int    `json:"mib_per_node,omitempty"`
 
 	// These describe the task IDs of an array.
 	ArrayCount int `json:"array_count,omitempty"`

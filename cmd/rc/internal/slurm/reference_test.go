@@ -32,8 +32,9 @@ func tableCell(text string) string { return strings.ReplaceAll(text, "|", `\|`) 
 
 // variableNames returns the variables of a script for which all are set.
 func variableNames() []string {
-	b := &batch{Name: "a", User: "a", SubmitDir: "/", Tasks: 1, TasksPerNode: 1, CPUsPerTask: 1, GPUsPerTask: 1, GPUsPerNode: "1", ExportNone: true}
-	host := variables{"RC_JOB_ID": "j-1", "RC_DEVICE": "a:gpu0", "RC_ATTEMPT": "2", model.ArrayIDEnv: "a-1", model.EachEnv(taskAxis): "1"}
+	b := &batch{Name: "a", User: "a", SubmitDir: "/", Tasks: 1, TasksPerNode: 1, CPUsPerTask: 1, GPUsPerTask: 1, GPUsPerNode: "1", ExportNone: true,
+		SubmitHost: "a", GPUs: "1", MiBPerNode: 1}
+	host := variables{"RC_JOB_ID": "j-1", "RC_DEVICE": "a:gpu0", "RC_ATTEMPT": "2", "CUDA_VISIBLE_DEVICES": "0", model.ArrayIDEnv: "a-1", model.EachEnv(taskAxis): "1"}
 	return slices.Sorted(maps.Keys(b.slurmVariables(host, []string{"a"})))
 }
 
@@ -72,6 +73,8 @@ func TestReferenceOfTheSubset(t *testing.T) {
 	page += "\n## Variables\n\nA script and its tasks get these, where they apply: " + ticked(variableNames()) + ".\n\n" +
 		"As in Slurm, `MASTER_ADDR` and `MASTER_PORT` are set only if you export them. `PET_MASTER_ADDR` and `PET_MASTER_PORT` have the " +
 		"address of the first host and a free port. If the host runs jobs as another account, `HOME` and `USER` are those of that account.\n\n" +
+		"If the name of the first host does not resolve, `srun` gives several tasks its address in `MASTER_ADDR`, for Lightning. " +
+		"`TorchDistributedEnvironment` of submitit needs a name that resolves.\n\n" +
 		"`sbatch` reads options from " + ticked(slices.Sorted(maps.Keys(sbatchVariables()))) + ". It names other `SBATCH_*` variables as ignored.\n"
 	docs.Check(t, projectRoot, "slurm.md", page, *update)
 }

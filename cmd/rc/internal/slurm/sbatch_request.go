@@ -202,6 +202,7 @@ func (r *submission) setDirectory(s *sbatchSettings) error {
 		return fmt.Errorf("read the current directory: %w; change to one that exists", err)
 	}
 	r.SubmitDir = filepath.ToSlash(here)
+	r.SubmitHost, _ = os.Hostname() // otherwise the variable is not set
 	r.sync = parsedSetting(s, "sync", func(dir string) (string, error) {
 		if dir == "" {
 			return "", errors.New("the directory is missing; write --sync=. for the current one")

@@ -194,7 +194,8 @@ func (r *submission) place(s *sbatchSettings, all inventory) {
 	}
 	r.shape, r.terms = shape, choice.terms
 	r.Tasks, r.TasksPerNode, r.CPUsPerTask, r.GPUsPerTask = shape.tasks, z.tasksPerNode, z.cpusPerTask, z.gpusPerTask
-	r.GPUsPerNode = s.text("gpus-per-node")
+	r.GPUsPerNode, r.GPUs, r.Partition = s.text("gpus-per-node"), s.text("gpus"), s.text("partition")
+	r.MiBPerNode = int(z.memory >> 20)
 	if s.has("gpu-bind") { // srun would bind by it
 		r.GPUsPerTask = 0
 	}
