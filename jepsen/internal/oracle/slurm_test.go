@@ -12,6 +12,7 @@ import (
 
 	"rcd/internal/sandbox"
 	"rcd/internal/slurm"
+	"rcd/jepsen/exe"
 )
 
 var record = flag.Bool("oracle.record", false, "write the output on real Slurm into the cases")
@@ -38,10 +39,8 @@ func TestSlurmPrintsWhatIsRecorded(t *testing.T) {
 	t.Cleanup(func() { must(t, cluster.Close()) })
 
 	// Slurm's own sacct needs a database.
-	standIn, err := os.ReadFile("testdata/sacct.sh")
-	must(t, err)
 	programs := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(programs, "sacct"), standIn, 0o700))
+	must(t, exe.Copy("testdata/sacct.sh", filepath.Join(programs, "sacct")))
 	cluster.Env = append(cluster.Env, "PATH="+programs+":"+os.Getenv("PATH"))
 
 	test := func(t *testing.T, c testCase) {
