@@ -38,7 +38,9 @@ func TestProgramsOfTestsCanBeRun(t *testing.T) {
 		if pkg != "os" || name != "WriteFile" {
 			return ""
 		}
-		seen++
+		if seen++; filepath.ToSlash(path) == "cmd/rc/internal/slurm/batch_linux.go" { // writes a script before its first fork
+			return ""
+		}
 		if mode, ok := call.Args[2].(*ast.BasicLit); ok {
 			if bits, err := strconv.ParseUint(mode.Value, 0, 32); err != nil || bits&0o111 != 0 {
 				return "writes a program; use exe.Write"

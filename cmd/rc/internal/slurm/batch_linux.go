@@ -124,8 +124,7 @@ func (c *Call) reportInterpreter(err error, interpreter, host string, container 
 func (b *batch) command(dir *privateDir, env variables) (*exec.Cmd, error) {
 	path := filepath.Join(dir.path, "slurm_script")
 	// Scripts start themselves as tasks. The file cannot be busy then, because this process has not forked yet.
-	const executable = 0o700
-	err := os.WriteFile(path, b.Script, executable)
+	err := os.WriteFile(path, b.Script, 0o700)
 	line, _, _ := bytes.Cut(bytes.TrimPrefix(b.Script, []byte("#!")), []byte("\n"))
 	args := []string{strings.Trim(string(line), " \t")}
 	if i := strings.IndexAny(args[0], " \t"); i >= 0 {
