@@ -259,7 +259,7 @@ func (r *stepRun) describe(env variables) (starts []*stepStart, err error) {
 	r.addStepVariables(env)
 	names := patternValuesOf(func(name string) string { return cmp.Or(env[name], r.getenv(name)) })
 	names.step = strconv.Itoa(r.place.number)
-	if err := r.routes.open(r.Call, r.stepRequest, r.plan.tasks, names, dir); err != nil {
+	if err := r.open(r.Call, r.stepRequest, r.plan.tasks, names, dir); err != nil {
 		return nil, err
 	}
 	for node, rank := range r.place.ranks {
