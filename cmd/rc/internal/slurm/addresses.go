@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -24,9 +25,13 @@ const (
 	addressTimeout = 30 * time.Second
 )
 
-// lookUpHost is replaced in tests.
-var lookUpHost = func(ctx context.Context, name string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+// lookUpHost resolves a name; without dns, only by /etc/hosts. It is replaced in tests.
+var lookUpHost = func(ctx context.Context, name string, dns bool) ([]netip.Addr, error) {
+	resolver := net.DefaultResolver
+	if !dns {
+		resolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }}
+	}
+	return resolver.LookupNetIP(ctx, "ip", name)
 }
 
 // replaceUnresolved replaces the names of the job's hosts by their addresses, unless they resolve. The names of
@@ -84,8 +89,11 @@ func (c *Call) addMasterAddress(ctx context.Context, env variables, firstHost st
 func resolvesForJob(ctx context.Context, name, master string) bool {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	found, _ := lookUpHost(ctx, name)
 	first, _ := netip.ParseAddr(master)
+	machine, _ := os.Hostname()
+	short := func(name string) string { return strings.ToLower(name[:strings.IndexByte(name+".", '.')]) }
+	// If the job is on this machine, DNS would know any other name as that of another machine.
+	found, _ := lookUpHost(ctx, name, !first.IsLoopback() || short(name) == short(machine))
 	return slices.ContainsFunc(found, func(a netip.Addr) bool { return !a.IsLoopback() || first.IsLoopback() })
 }
 

@@ -247,7 +247,7 @@ func TestNoOptionOfAQueryIsDroppedSilently(t *testing.T) {
 func TestHostnamesHasAnAddressForAHostOfTheJobThatDoesNotResolve(t *testing.T) {
 	before := lookUpHost
 	t.Cleanup(func() { lookUpHost = before })
-	lookUpHost = func(_ context.Context, name string) ([]netip.Addr, error) {
+	lookUpHost = func(_ context.Context, name string, _ bool) ([]netip.Addr, error) {
 		if address, known := map[string]string{"known": "192.0.2.7", "self": "127.0.1.1"}[name]; known {
 			return []netip.Addr{netip.MustParseAddr(address)}, nil
 		}
