@@ -193,6 +193,31 @@ func TestAScriptOfSbatchRunsOnItsHost(t *testing.T) {
 				t.Errorf("%s is left", private)
 			}
 		},
+		"scancel without a login": func(t *testing.T) {
+			for _, start := range []string{"", "srun -r1"} {
+				j := submitBatch(t, c, `exec 2>/dev/null; scancel 999999 || echo refused
+					trap 'echo term; exit 0' TERM
+					`+start+` sh -c 'scancel $SLURM_JOB_ID && exec sleep 600' & wait; echo continued`, "-N", "2", "--gpus-per-node", "1")
+				j.ends("failed")
+				j.want("the file and the signal", j.file("")+j.job(j.id).Signal, "refused\nterm\nSIGTERM")
+			}
+		},
+		"the first member cancels only itself": func(t *testing.T) {
+			j := submitBatch(t, c, fmt.Sprintf(`[ $SLURM_ARRAY_TASK_ID = 2 ] && exit
+				RC_CONTROLLER=%s RC_TOKEN=%s scancel $SLURM_JOB_ID && exec sleep 600`, c.Nodes[0].URL, AdminToken), "-a", "1-2%1")
+			j.exitOf("", "wait", "a-"+j.number)
+			j.want("the members", j.MustRC("sacct", "-nP", "-o", "State", "-j", j.number), "CANCELLED\nCOMPLETED\n")
+		},
+		"sbatch without a login": func(t *testing.T) {
+			logs := submitBatch(t, c, `sbatch --wrap true || sbatch -d $SLURM_JOB_ID --wrap true`).ends("failed")
+			wantLines(t, logs, "sbatch: error: .*rc login.*--dependency", "sbatch: error: .*rc login.*--dependency")
+		},
+		"umask": func(t *testing.T) {
+			j := submitBatch(t, c, fmt.Sprintf(`umask 027; RC_CONTROLLER=%s RC_TOKEN=%s sbatch -W -o inner --wrap umask >/dev/null
+				stat -c %%a inner`, c.Nodes[0].URL, ClientToken), "--gpus", "1")
+			j.ends("succeeded")
+			j.want("the mask and the mode", j.file("inner")+j.file(""), "0027\n640\n")
+		},
 		"signal and requeue": func(t *testing.T) {
 			j := submitBatch(t, c, batchWarned, "-w", "box")
 			j.ready()

@@ -77,6 +77,13 @@ func TestSrunStartsTasksInsideItsJob(t *testing.T) {
 			c.prints(t, `srun -N1 -n1 -w $(scontrol show hostnames | head -1) printenv NODE_RANK; srun -N1 -n1 -w $PET_MASTER_ADDR printenv NODE_RANK`,
 				"0\n0\n", "-N", "2", "--gpus-per-node", "1")
 		},
+		"variables that sbatch has selected": func(t *testing.T) {
+			c.prints(t, `export LATER=2; srun bash -c 'echo "$GIVEN,$LATER"'`, "1,\n", "--export", "GIVEN=1")
+		},
+		"output to its own streams": func(t *testing.T) {
+			j := c.prints(t, `srun -o /dev/stdout sh -c 'echo out; echo err >&2'; srun -o /dev/stderr echo other`, "out\nerr\n")
+			j.want("lines in rc logs", fmt.Sprint(strings.Count(j.ends("succeeded"), "\n")), "3")
+		},
 		"limits": func(t *testing.T) {
 			c.prints(t, `umask 027; ulimit -S -n 2000 -s 5000; srun bash -c "umask; ulimit -n; ulimit -s"; true`, "0027\n2000\n5000\n")
 		},

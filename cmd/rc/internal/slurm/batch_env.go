@@ -132,7 +132,7 @@ func (b *batch) slurmVariables(host variables, hosts []string) variables {
 	}
 	// These are defaults of srun.
 	if b.ExportNone {
-		v["SLURM_EXPORT_ENV"] = "NONE"
+		v["SLURM_EXPORT_ENV"] = cmp.Or(strings.Join(slices.Sorted(maps.Keys(variablesOf(b.Env))), ","), "NONE")
 	}
 	if b.OpenMode != "" || restarts > 0 {
 		v["SLURM_OPEN_MODE"] = cmp.Or(b.OpenMode, "append")[:1]

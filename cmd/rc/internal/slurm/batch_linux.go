@@ -49,7 +49,10 @@ func (c *Call) batch(ctx context.Context) error {
 	if env["PWD"], err = b.enterDir(hosts[0]); err != nil {
 		return err
 	}
-	status, err := c.runScript(b, env)
+	if b.Umask != nil && host["USER"] == b.User { // with the mask 077, another account would hide the output
+		syscall.Umask(*b.Umask)
+	}
+	status, err := c.runScript(ctx, b, env)
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,7 @@ func (b *batch) enterDir(host string) (string, error) {
 }
 
 // runScript returns when the script has ended, its output is written, and its temporary files are removed.
-func (c *Call) runScript(b *batch, env variables) (syscall.WaitStatus, error) {
+func (c *Call) runScript(ctx context.Context, b *batch, env variables) (syscall.WaitStatus, error) {
 	output, err := c.openScriptOutput(b, env)
 	if err != nil {
 		return 0, err
@@ -89,12 +92,16 @@ func (c *Call) runScript(b *batch, env variables) (syscall.WaitStatus, error) {
 		return 0, err
 	}
 	defer dir.remove()
-	env["PATH"] = dir.bin() + ":" + cmp.Or(env["PATH"], "/usr/local/bin:/usr/bin:/bin")
+	env["PATH"] = dir.bin() + ":" + cmp.Or(env["PATH"], defaultPath)
 	env[batchSocketEnv] = filepath.Join(dir.path, "socket")
 	if r.steps, err = listenBatch(env[batchSocketEnv], c.Stdout, c.Stderr); err != nil {
 		return 0, err
 	}
 	defer r.steps.close()
+	env[cancelSocketEnv] = filepath.Join(dir.path, "cancel")
+	if r.cancels, err = listenCancel(ctx, env[cancelSocketEnv]); err != nil {
+		return 0, err
+	}
 	if r.script, err = b.command(dir, env); err != nil {
 		return 0, err
 	}

@@ -38,7 +38,7 @@ func (c *Call) openScriptOutput(b *batch, env variables) (*scriptOutput, error) 
 		if err != nil {
 			c.logf("error: %v; the output is only in rc logs %s", err, env["RC_JOB_ID"])
 		}
-		if own, ok := log.(*os.File); ok && sameFile(file, own) { // such as /dev/stdout
+		if sameFile(file, log) { // such as /dev/stdout
 			_ = file.Close()
 			file = nil
 		}
@@ -64,12 +64,6 @@ func (c *Call) openScriptOutput(b *batch, env variables) (*scriptOutput, error) 
 	return o, nil
 }
 
-func sameFile(a, b *os.File) bool {
-	x, errX := a.Stat() // fails for nil
-	y, errY := b.Stat()
-	return errX == nil && errY == nil && os.SameFile(x, y)
-}
-
 func (o *scriptOutput) streams() []*scriptStream {
 	if o.stdout == o.stderr {
 		return []*scriptStream{o.stdout}
@@ -93,14 +87,18 @@ func (o *scriptOutput) finish() {
 	<-o.copied
 }
 
-func (s *scriptStream) copy() {
-	masked := &maskedWriter{to: s}
-	_, err := io.Copy(masked, s.read)
-	if errors.Is(err, os.ErrDeadlineExceeded) && s.read.SetReadDeadline(time.Time{}) == nil {
-		rest, _ := unix.IoctlGetInt(int(s.read.Fd()), unix.TIOCINQ)
-		_, _ = io.CopyN(masked, s.read, int64(rest))
+// copyPipe copies a pipe and closes it. After its deadline, it copies only what the pipe contains then.
+func copyPipe(to io.Writer, pipe *os.File) {
+	_, err := io.Copy(to, pipe)
+	if errors.Is(err, os.ErrDeadlineExceeded) && pipe.SetReadDeadline(time.Time{}) == nil {
+		rest, _ := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ)
+		_, _ = io.CopyN(to, pipe, int64(rest))
 	}
-	_ = s.read.Close()
+	_ = pipe.Close()
+}
+
+func (s *scriptStream) copy() {
+	copyPipe(&maskedWriter{to: s}, s.read)
 	if s.file != nil {
 		s.check(s.file.Close()) // NFS reports a full disk only now
 	}

@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -27,6 +28,8 @@ const (
 	setupTime = 15 * time.Second
 	// lingerTime is how long output is still copied after the exit of the script, such as that of a tee.
 	lingerTime = time.Second
+	// cancelGrace is how long a script may run after its own scancel. It is the default of hosts for a kill.
+	cancelGrace = 10 * time.Second
 )
 
 // becomeRecipient replaces this process by one that gets the grace signal of the job, unless it is that one.
@@ -52,6 +55,7 @@ type scriptRun struct {
 	output   *scriptOutput
 	steps    *batchSocket
 	signals  chan os.Signal
+	cancels  <-chan net.Conn
 	stopFile string
 
 	started time.Time
@@ -61,6 +65,7 @@ type scriptRun struct {
 	text, cause string
 	warned      bool // the signal of --signal was sent
 	terminated  bool // the script has received SIGTERM
+	cancelled   bool // by its own scancel
 }
 
 // supervise delivers signals until the script has exited and its output has ended.
@@ -68,7 +73,7 @@ func (r *scriptRun) supervise() syscall.WaitStatus {
 	r.started, r.dueAtStart = time.Now(), r.readStopFile() != ""
 	exited := make(chan struct{})
 	go func() { _ = r.script.Wait(); close(exited) }()
-	var poll, linger <-chan time.Time
+	var poll, linger, graceEnd <-chan time.Time
 	if r.Signal != "" {
 		poll = time.Tick(stopFilePause)
 	}
@@ -81,6 +86,16 @@ func (r *scriptRun) supervise() syscall.WaitStatus {
 			} else {
 				r.terminate(r.Container) // on a host, each process gets its own
 			}
+		case request := <-r.cancels:
+			if !r.cancelled {
+				r.output.stderr.report("the job has cancelled itself with scancel")
+				r.cancelled, graceEnd = true, time.After(cancelGrace)
+				r.terminate(true)
+			}
+			_ = request.Close()
+		case <-graceEnd:
+			_ = syscall.Kill(-r.script.Process.Pid, syscall.SIGKILL) // the host stops the other processes
+			return r.result()
 		case <-poll:
 			// The text changes without a second signal. A new one waits for the next read, because the job counts as
 			// interrupted only if it still runs when the host sends its signal.
@@ -90,16 +105,24 @@ func (r *scriptRun) supervise() syscall.WaitStatus {
 		case <-exited:
 			exited, copied, linger = nil, r.output.copied, time.After(lingerTime)
 		case <-copied:
-			return r.script.ProcessState.Sys().(syscall.WaitStatus)
+			return r.result()
 		case <-linger:
 			if !r.terminated { // otherwise its programs may still save their work, until the host kills them
-				return r.script.ProcessState.Sys().(syscall.WaitStatus)
+				return r.result()
 			}
 		}
 		if exited != nil {
 			r.translateCause()
 		}
 	}
+}
+
+// result returns how the job ends. A cancelled one must not succeed, whatever its script does.
+func (r *scriptRun) result() syscall.WaitStatus {
+	if r.cancelled {
+		return syscall.WaitStatus(syscall.SIGTERM)
+	}
+	return r.script.ProcessState.Sys().(syscall.WaitStatus)
 }
 
 func (r *scriptRun) readStopFile() string {

@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -102,4 +103,12 @@ func openOutput(path string, keep bool) (*os.File, error) {
 		return nil, fmt.Errorf("create the directory of %s: %w", path, err)
 	}
 	return os.OpenFile(path, flags, 0o666)
+}
+
+// sameFile reports whether a writer writes to a file, which can be nil.
+func sameFile(file *os.File, w io.Writer) bool {
+	other, _ := w.(*os.File)
+	x, errX := file.Stat() // fails for nil
+	y, errY := other.Stat()
+	return errX == nil && errY == nil && os.SameFile(x, y)
 }

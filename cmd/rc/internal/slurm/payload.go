@@ -23,8 +23,10 @@ type batch struct {
 	Script []byte   `json:"script"`
 	Args   [][]byte `json:"args,omitempty"`
 	Env    [][]byte `json:"env,omitempty"` // NAME=VALUE, after --export
-	// ExportNone: --export has not included ALL, which srun then inherits as its default.
+	// ExportNone: --export has not included ALL, so by default srun passes on only the variables of Env.
 	ExportNone bool `json:"export_none,omitempty"`
+	// Umask is that of the submitter; nil: the system has none.
+	Umask *int `json:"umask,omitempty"`
 
 	Name      string `json:"name"` // as given, also if rc has shortened it
 	User      string `json:"user"` // the login name of the submitter, for %u

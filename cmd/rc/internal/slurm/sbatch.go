@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -21,25 +21,16 @@ import (
 // (sbatch_request.go), and chooses the hosts (sbatch_size.go, sbatch_labels.go).
 func (c *Call) sbatch(ctx context.Context) error {
 	s := &sbatchSettings{subset: sbatchSubset()}
-	options, words, err := getopt(s.subset.options(), c.Args, true)
+	options, words, err := c.parse(s.subset, true)
 	if err != nil {
 		return err
-	}
-	for _, o := range options {
-		switch o.long {
-		case "help", "usage":
-			_, err := io.WriteString(c.Stdout, s.subset.help())
-			return err
-		case "version":
-			return c.printVersion()
-		}
 	}
 	r, err := c.readSubmission(s, options, words)
 	if err != nil {
 		return err
 	}
 	// Only labels and dependencies need a cluster for the translation, so --test-only also works without a login.
-	connect := sync.OnceValues(c.connect)
+	connect := sync.OnceValues(c.connectToSubmit)
 	if len(s.problems) == 0 {
 		if err := r.resolve(ctx, s, connect); err != nil {
 			return err
@@ -49,7 +40,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 		c.logf("error: %s", problem)
 	}
 	if len(s.problems) > 0 {
-		return failure.Exit(failure.ExitNoCode)
+		return failure.Exit(exitError)
 	}
 	o, err := r.submitOptions(c.getenv("PATH"))
 	if err != nil {
@@ -76,11 +67,19 @@ func (c *Call) sbatch(ctx context.Context) error {
 	return c.followBatch(ctx, t, s.has("parsable"), s.has("wait"))
 }
 
+// connectToSubmit is connect, but refuses the token of a job.
+func (c *Call) connectToSubmit() (job.Cluster, error) {
+	cluster, err := c.connect()
+	if _, inJob := jobtoken.Parse(cluster.Config.Token); inJob {
+		err = errors.New("a job cannot submit jobs without a login; run rc login in its account on this host, " +
+			"submit the next job in advance with --dependency, or start this one again with scontrol requeue $SLURM_JOB_ID")
+	}
+	return cluster, err
+}
+
 // reportChanges prints how the job differs from the request.
 func (c *Call) reportChanges(s *sbatchSettings, r *submission) {
-	if len(s.ignored) > 0 {
-		c.logf("ignored: %s", strings.Join(s.ignored, ", "))
-	}
+	c.reportIgnored(s.ignored)
 	for _, note := range r.notes {
 		c.logf("%s", note)
 	}

@@ -29,7 +29,7 @@ const (
 	batchRetries = 5
 	// maxPayloadBytes is what Linux allows for one variable, whatever the cluster allows.
 	maxPayloadBytes = 128<<10 - len(payloadEnv) - 2
-	// defaultPath ends the PATH in which a host searches for rc.
+	// defaultPath ends the PATH in which a host searches for rc, and is that of a script without one.
 	defaultPath = "/usr/local/bin:/usr/bin:/bin"
 )
 
@@ -98,6 +98,7 @@ func (c *Call) readSubmission(s *sbatchSettings, options []given, words []string
 	r.size = readSizeRequest(s)
 	r.setNotify(s, c.getenv("RC_NOTIFY"))
 	r.setEnvironment(s, c.Environ)
+	r.Umask = readUmask()
 	r.User = cmp.Or(c.getenv("USER"), c.getenv("USERNAME"))
 	if u, err := user.Current(); err == nil {
 		r.User = u.Username[strings.LastIndexByte(u.Username, '\\')+1:] // without the domain of Windows

@@ -47,6 +47,10 @@ func scancelSubset() subset {
 			{option{"signal", 's', needsValue}, "", refused, noSignal},
 			{option{"wckey", 0, needsValue}, "", refused, byID},
 		},
+		notes: []string{
+			"Without a login, a script and its tasks can cancel only their own job, which is then FAILED with the signal 15.",
+			"The first member of an array has the number of the array. In that member, `12` is only itself, and `12_*` is the array.",
+		},
 	}
 }
 
@@ -58,6 +62,11 @@ func (c *Call) scancel(ctx context.Context) error {
 	options = slices.DeleteFunc(options, func(o given) bool { return o.long == "quiet" })
 	if len(options)+len(words) == 0 {
 		return errors.New("no job given; name its ID, or use --me for all your jobs")
+	}
+	if task := c.getenv("SLURM_ARRAY_TASK_ID"); task != "" { // the number of the first member is also that of its array
+		if i := slices.Index(words, c.getenv("SLURM_JOB_ID")); i >= 0 {
+			words[i] = c.getenv("SLURM_ARRAY_JOB_ID") + "_" + task
+		}
 	}
 	var selection jobSelection
 	if selection.refs, err = parseJobRefs(words...); err != nil {
@@ -73,12 +82,12 @@ func (c *Call) scancel(ctx context.Context) error {
 		return err
 	}
 	defer cluster.Client.Close()
-	if _, inJob := jobtoken.Parse(cluster.Config.Token); inJob {
-		return errors.New("a job cannot cancel jobs without a login; to end this one, exit its script, or run rc login in its account")
-	}
 	records, err := selection.records(ctx, cluster)
 	if err != nil && !errors.Is(err, errUnknownJob) {
 		return err
+	}
+	if _, inJob := jobtoken.Parse(cluster.Config.Token); inJob && len(records) > 0 { // it is the own job
+		return c.requestCancel(ctx)
 	}
 	ids, shown := cancelTargets(records, selection.states == nil)
 	if len(ids) == 0 {

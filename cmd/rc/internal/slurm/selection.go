@@ -1,7 +1,6 @@
 package slurm
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -22,40 +21,6 @@ import (
 
 // noPartition is shown for a job without a partition, because programs split the columns at spaces.
 const noPartition = "default"
-
-// readQuery returns the translated options and the other words of squeue, sacct, scancel or scontrol. After
-// --help or --version, its error is the exit code 0.
-func (c *Call) readQuery(s subset) (options []given, words []string, err error) {
-	all, words, err := getopt(s.options(), c.Args, false)
-	if err != nil {
-		return nil, nil, err
-	}
-	var unused []string
-	var done error = failure.Exit(failure.ExitOK)
-	for _, o := range all {
-		switch r := s.rule(o.long); {
-		case o.long == "help" || o.long == "usage":
-			return nil, nil, cmp.Or(c.printHelp(s), done)
-		case o.long == "version":
-			return nil, nil, cmp.Or(c.printVersion(), done)
-		case r.treatment == refused:
-			return nil, nil, r.refusal()
-		case r.treatment == translated:
-			options = append(options, o)
-		case !slices.Contains(unused, "--"+o.long):
-			unused = append(unused, "--"+o.long)
-		}
-	}
-	if unused != nil {
-		c.logf("ignored: %s", strings.Join(unused, ", "))
-	}
-	return options, words, nil
-}
-
-func (c *Call) printHelp(s subset) error {
-	_, err := fmt.Fprint(c.Stdout, s.help())
-	return err
-}
 
 // jobSelection is the filters of squeue, sacct and scancel. A job must pass each one that is not empty.
 type jobSelection struct {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -37,20 +36,14 @@ type stepRequest struct {
 
 func (c *Call) srun(ctx context.Context) error {
 	table := srunSubset()
-	options, command, err := getopt(table.options(), c.Args, true)
-	has := func(long string) bool {
-		return slices.ContainsFunc(options, func(o given) bool { return o.long == long })
-	}
+	options, command, err := c.parse(table, true)
 	switch {
 	case err != nil:
 		return err
-	case has("help") || has("usage"):
-		_, err := io.WriteString(c.Stdout, table.help())
-		return err
-	case has("version"):
-		return c.printVersion()
 	case len(command) == 0:
 		return errors.New("no command was given; write it after the options")
+	case slices.Contains(command, ":"):
+		return errors.New("heterogeneous steps are not supported; start one srun for each part, or pass the colon with sh -c")
 	case c.getenv(jobtoken.Env) == "":
 		return c.srunOutside(ctx, options, command)
 	}
@@ -58,15 +51,18 @@ func (c *Call) srun(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.command = command; r.ignored != nil && !r.quiet {
-		c.logf("ignored: %s", strings.Join(r.ignored, ", "))
+	if r.command = command; !r.quiet {
+		c.reportIgnored(r.ignored)
 	}
 	return c.runStep(ctx, r)
 }
 
 // readStepRequest applies the variables that Slurm's srun reads, and then the options.
-func readStepRequest(table subset, options []given, getenv func(string) string) (*stepRequest, error) {
-	r := &stepRequest{}
+func readStepRequest(table subset, options []given, getenv func(string) string) (r *stepRequest, err error) {
+	r = &stepRequest{}
+	if options, r.ignored, err = table.treat(options); err != nil {
+		return nil, err
+	}
 	for _, v := range [][2]string{
 		{"SLURM_NNODES", "nodes"}, {"SLURM_JOB_NUM_NODES", "nodes"}, {"SLURM_NPROCS", "ntasks"}, {"SLURM_NTASKS", "ntasks"},
 		{"SLURM_NTASKS_PER_NODE", "ntasks-per-node"}, {"SRUN_CPUS_PER_TASK", "cpus-per-task"}, {"SLURM_GPUS_PER_TASK", "gpus-per-task"},
@@ -84,17 +80,8 @@ func readStepRequest(table subset, options []given, getenv func(string) string) 
 	r.shape.inherit()
 	r.shape.usualCPUs, _ = strconv.Atoi(getenv("SLURM_CPUS_PER_TASK")) // 0 if it is not set
 	for _, o := range options {
-		switch rule := table.rule(o.long); rule.treatment {
-		case refused:
-			return nil, rule.refusal()
-		case ignored:
-			if !slices.Contains(r.ignored, "--"+o.long) {
-				r.ignored = append(r.ignored, "--"+o.long)
-			}
-		case translated:
-			if err := r.set(o.long, o.value); err != nil {
-				return nil, fmt.Errorf("invalid --%s=%s: %w", o.long, o.value, err)
-			}
+		if err := r.set(o.long, o.value); err != nil {
+			return nil, fmt.Errorf("invalid --%s=%s: %w", o.long, o.value, err)
 		}
 	}
 	return r, nil
@@ -197,14 +184,12 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 	if r.Tasks > r.shape.hosts {
 		c.logf("rc run starts the command once on each host; for %d tasks, use sbatch --wrap='srun COMMAND'", r.Tasks)
 	}
-	if len(s.ignored) > 0 {
-		c.logf("ignored: %s", strings.Join(s.ignored, ", "))
-	}
+	c.reportIgnored(s.ignored)
 	return c.suggest(strings.Replace(r.runLine(), " --detach", terminal, 1))
 }
 
 func (c *Call) suggest(line string) error {
 	c.logf("error: srun works only inside a job; to run the command from here, use:")
 	_, _ = fmt.Fprintln(c.Stderr, " ", line)
-	return failure.Exit(failure.ExitNoCode)
+	return failure.Exit(exitError)
 }

@@ -68,7 +68,7 @@ func (r *stepRun) follow(ctx context.Context, starts []*stepStart, signals <-cha
 		h.orders, h.taken, h.ended = make(chan stepOrder, 64), make(chan struct{}, 1), make(chan struct{})
 		h.orders <- stepOrder{Start: starts[i]}
 		p.work.Go(h.sendOrders)
-		p.work.Go(func() { p.readReports(h, events) })
+		p.work.Go(func() { p.readReports(ctx, h, events) })
 	}
 	go p.sendInput() // a read of stdin cannot be interrupted
 	var limit <-chan time.Time
@@ -120,7 +120,7 @@ func (h *remoteHost) sendOrders() {
 	}
 }
 
-func (p *stepProgress) readReports(h *remoteHost, events chan<- hostEvent) {
+func (p *stepProgress) readReports(ctx context.Context, h *remoteHost, events chan<- hostEvent) {
 	for in := json.NewDecoder(h.pipe); ; {
 		e := hostEvent{host: h}
 		switch e.err = in.Decode(&e.stepReport); {
@@ -133,6 +133,10 @@ func (p *stepProgress) readReports(h *remoteHost, events chan<- hostEvent) {
 			events <- e
 		case e.InputTaken:
 			h.taken <- struct{}{}
+		case e.Cancel:
+			if err := p.requestCancel(ctx); err != nil {
+				p.logf("error: scancel of a task has failed: %v", err)
+			}
 		case e.Problem != "":
 			p.logf("error: %s", e.Problem)
 		default:
@@ -154,6 +158,9 @@ func (p *stepProgress) write(task, stream int, output []byte) {
 			p.fileFailed = true
 			p.logf("error: %v; the file is incomplete, but rc logs has all output", err)
 		}
+	}
+	if out.own {
+		return
 	}
 	if out.kind != toSrun && p.link != nil {
 		p.link.log(stream == 1, output)

@@ -26,6 +26,7 @@ type route struct {
 	pattern string
 	only    int // with toSrun, the only task that is connected; -1: all
 	file    *os.File
+	own     bool // the file is stdout or stderr of srun, such as /dev/stdout
 }
 
 // routeOf reads a value for a step with some tasks.
@@ -78,6 +79,7 @@ func (r *routes) open(c *Call, request *stepRequest, tasks int, names patternVal
 		if r.out[stream].file, err = r.files.open(path(value), request.append); err != nil {
 			return fmt.Errorf("%w; choose another file with --output or --error", err)
 		}
+		r.out[stream].own = sameFile(r.out[stream].file, c.Stdout) || sameFile(r.out[stream].file, c.Stderr)
 	}
 	return nil
 }

@@ -140,3 +140,9 @@ func TestOutputIsPassedOnInLines(t *testing.T) {
 		}
 	}
 }
+
+func TestSrunDoesNotPassASecondPartToTheFirstProgram(t *testing.T) {
+	if _, stderr, code := runQuery(t, "srun -n1 learner : -n4 actor"); code != 1 || !strings.Contains(stderr, "heterogeneous") {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+}

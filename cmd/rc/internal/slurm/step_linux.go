@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -20,7 +21,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/jobtoken"
 )
 
 // exitDelay is how long the report of an exit waits for the last output of its task.
@@ -64,6 +64,13 @@ func (c *Call) step(ctx context.Context) error {
 		return err
 	}
 	defer dir.remove()
+	if variablesOf(h.Env)[cancelSocketEnv] != "" {
+		path := filepath.Join(dir.path, "cancel")
+		if h.cancels, err = listenCancel(ctx, path); err != nil {
+			return err
+		}
+		h.Env = append(h.Env, []byte(cancelSocketEnv+"="+path))
+	}
 	h.Limits.apply()
 	if err := h.prepare(); err != nil {
 		return err
@@ -88,7 +95,8 @@ type stepHost struct {
 	name    string
 	tasks   []*hostTask
 	files   stepFiles
-	copying sync.WaitGroup // of the output
+	cancels <-chan net.Conn // nil outside of a script
+	copying sync.WaitGroup  // of the output
 
 	mu  sync.Mutex // guards out
 	out *json.Encoder
@@ -237,10 +245,8 @@ func explainStart(err error, cmd *exec.Cmd) string {
 	return cause
 }
 
-// copyOutput passes one stream of a task to its file and to srun. After a deadline of the pipe, it copies only what
-// that contains.
+// copyOutput passes one stream of a task to its file and to srun.
 func (h *stepHost) copyOutput(t *hostTask, stream int, pipe *os.File) {
-	defer func() { _ = pipe.Close() }()
 	lines := lineBuffer{label: t.Label, unbuffered: h.Unbuffered}
 	file, failed := t.files[stream], false
 	pass := func(output []byte) {
@@ -255,23 +261,18 @@ func (h *stepHost) copyOutput(t *hostTask, stream int, pipe *os.File) {
 		}
 		h.report(stepReport{Task: t.ID, Stream: stream, Output: output})
 	}
-	var mask jobtoken.Mask
-	var from io.Reader = pipe
-	for buffer := make([]byte, 32<<10); ; {
-		n, err := from.Read(buffer)
-		if t.Masked[stream] {
-			mask.Apply(buffer[:n])
-		}
-		pass(lines.add(buffer[:n]))
-		if errors.Is(err, os.ErrDeadlineExceeded) && pipe.SetReadDeadline(time.Time{}) == nil {
-			rest, _ := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ)
-			from = io.LimitReader(pipe, int64(rest))
-		} else if err != nil {
-			pass(lines.flush())
-			return
-		}
+	var to io.Writer = writerFunc(func(output []byte) { pass(lines.add(output)) })
+	if t.Masked[stream] {
+		to = &maskedWriter{to: to}
 	}
+	copyPipe(to, pipe)
+	pass(lines.flush())
 }
+
+// writerFunc is a writer that never fails.
+type writerFunc func(p []byte)
+
+func (f writerFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
 
 // supervise follows the orders of srun until the tasks have exited and their output has ended. It returns the
 // highest exit code.
@@ -302,6 +303,9 @@ func (h *stepHost) supervise(orders <-chan stepOrder, stops <-chan os.Signal, ex
 				h.signal(syscall.SIGTERM, true)
 			}
 			terminated = true
+		case request := <-h.cancels:
+			h.report(stepReport{Cancel: true})
+			_ = request.Close()
 		case t := <-exits:
 			h.report(stepReport{Task: t.ID, Exit: &t.exit})
 			code = max(code, t.exit.status())

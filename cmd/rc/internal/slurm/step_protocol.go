@@ -63,6 +63,8 @@ type stepReport struct {
 	// Problem is an error for the user.
 	Problem    string `json:"problem,omitempty"`
 	InputTaken bool   `json:"input_taken,omitempty"`
+	// Cancel: a task has called scancel for its job.
+	Cancel bool `json:"cancel,omitempty"`
 }
 
 // taskExit is how a task has ended.

@@ -1,9 +1,12 @@
 package slurm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"rcd/cmd/rc/internal/failure"
 )
 
 // treatment is what a command does with an option of Slurm.
@@ -46,6 +49,61 @@ func (s subset) options() []option {
 // rule returns the rule of an option that getopt has returned.
 func (s subset) rule(long string) rule {
 	return s.rules[slices.IndexFunc(s.rules, func(r rule) bool { return r.long == long })]
+}
+
+// parse returns the options and the other words of a command, as getopt does. After --help or --version, its
+// error is the exit code 0.
+func (c *Call) parse(s subset, stopAtWord bool) (options []given, words []string, err error) {
+	if options, words, err = getopt(s.options(), c.Args, stopAtWord); err != nil {
+		return nil, nil, err
+	}
+	var done error = failure.Exit(failure.ExitOK)
+	for _, o := range options {
+		switch o.long {
+		case "help", "usage":
+			return nil, nil, cmp.Or(c.printHelp(s), done)
+		case "version":
+			return nil, nil, cmp.Or(c.printVersion(), done)
+		}
+	}
+	return options, words, nil
+}
+
+// treat returns the translated options and the names of the ignored ones, or the first refusal.
+func (s subset) treat(all []given) (options []given, unused []string, err error) {
+	for _, o := range all {
+		switch r := s.rule(o.long); {
+		case r.treatment == refused:
+			return nil, nil, r.refusal()
+		case r.treatment == translated:
+			options = append(options, o)
+		case !slices.Contains(unused, "--"+o.long):
+			unused = append(unused, "--"+o.long)
+		}
+	}
+	return options, unused, nil
+}
+
+// readQuery returns the translated options and the other words of squeue, sacct, scancel or scontrol.
+func (c *Call) readQuery(s subset) (options []given, words []string, err error) {
+	all, words, err := c.parse(s, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	options, unused, err := s.treat(all)
+	c.reportIgnored(unused)
+	return options, words, err
+}
+
+func (c *Call) reportIgnored(names []string) {
+	if len(names) > 0 {
+		c.logf("ignored: %s", strings.Join(names, ", "))
+	}
+}
+
+func (c *Call) printHelp(s subset) error {
+	_, err := fmt.Fprint(c.Stdout, s.help())
+	return err
 }
 
 // refusal returns the error of a refused option.

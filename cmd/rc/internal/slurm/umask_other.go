@@ -1,0 +1,5 @@
+//go:build !unix
+
+package slurm
+
+func readUmask() *int { return nil }
