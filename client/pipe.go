@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -19,6 +20,7 @@ type Pipe struct {
 	jobOut, input  *io.PipeWriter
 	cancel         context.CancelFunc
 	ended          chan struct{} // closed at the end of the job or of the connection
+	keepReading    atomic.Bool
 
 	mu     sync.Mutex
 	closed bool
@@ -43,6 +45,9 @@ func (c *Client) OpenPipe(ctx context.Context, id, submitter string) *Pipe {
 			},
 			Gap: func(g Gap) error { return fmt.Errorf("%d bytes are missing: %s", g.To-g.From, g.Cause) },
 			TakenOver: func() {
+				if p.keepReading.Load() {
+					return
+				}
 				p.jobOut.CloseWithError(errors.New("another client has attached to the job"))
 				p.cancel()
 			},
@@ -55,6 +60,10 @@ func (c *Client) OpenPipe(ctx context.Context, id, submitter string) *Pipe {
 	}()
 	return p
 }
+
+// KeepReading lets Read continue after the pipe has lost the stdin of the job: to another client, or
+// because it was disconnected for longer than wire.StdinTimeout. Write then discards its bytes.
+func (p *Pipe) KeepReading() { p.keepReading.Store(true) }
 
 type writerFunc func(b []byte) (int, error)
 

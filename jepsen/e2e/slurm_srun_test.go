@@ -1,13 +1,17 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
+	"rcd/client"
 	"rcd/jepsen/image"
 )
 
@@ -81,8 +85,29 @@ func TestSrunStartsTasksInsideItsJob(t *testing.T) {
 			c.prints(t, `export LATER=2; srun bash -c 'echo "$GIVEN,$LATER"'`, "1,\n", "--export", "GIVEN=1")
 		},
 		"output to its own streams": func(t *testing.T) {
-			j := c.prints(t, `srun -o /dev/stdout sh -c 'echo out; echo err >&2'; srun -o /dev/stderr echo other`, "out\nerr\n")
+			j := c.prints(t, `srun -o /dev/stdout echo out; srun -e /dev/stdout sh -c 'echo err >&2'; srun -o /dev/stderr echo other`, "out\nerr\n")
 			j.want("lines in rc logs", fmt.Sprint(strings.Count(j.ends("succeeded"), "\n")), "3")
+		},
+		"a step that has lost its stdin": func(t *testing.T) { // as after a long disconnection
+			j := submitBatch(t, c, stepScript+`try srun bash -c 'cat; echo $RC_JOB_ID >ready; await go; echo last' 2>err`)
+			api, err := client.New(client.Options{Controllers: []string{c.Nodes[0].URL}, Token: AdminToken})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer api.Close()
+			step := j.job(j.ready())
+			ctx, cancel := context.WithCancel(t.Context())
+			var closing sync.WaitGroup
+			defer closing.Wait()
+			defer cancel()
+			closing.Go(func() {
+				_, _, _ = api.Attach(ctx, step.ID, client.AttachOptions{Stdout: io.Discard, Stderr: io.Discard, Submitter: step.Submitter,
+					In: func(context.Context, []byte) (int, error) { return 0, io.EOF }})
+			})
+			j.line(filepath.Join(j.dir, "err"))
+			writeText(t, filepath.Join(j.dir, "go"), "")
+			j.ends("succeeded")
+			j.wantFile("", "last\nexit 0\n")
 		},
 		"limits": func(t *testing.T) {
 			c.prints(t, `umask 027; ulimit -S -n 2000 -s 5000; srun bash -c "umask; ulimit -n; ulimit -s"; true`, "0027\n2000\n5000\n")

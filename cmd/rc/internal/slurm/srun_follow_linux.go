@@ -261,7 +261,9 @@ func (p *stepProgress) noteEnd(ctx context.Context, e hostEvent) {
 	code, cause := 1, strings.TrimPrefix(strings.TrimSpace(h.pipe.Stderr()), "srun: error: ")
 	if !errors.Is(e.err, io.EOF) && !errors.Is(e.err, io.ErrUnexpectedEOF) {
 		cause = "lost the connection to the tasks: " + failure.Text(e.err)
-		p.work.Go(func() { _ = p.api.Kill(ctx, h.job, "") }) // otherwise the end of its stdin kills them
+		ctx, cancel := context.WithTimeout(ctx, killWait)
+		defer cancel()
+		_ = p.api.Kill(ctx, h.job, "") // otherwise they end with the job
 	} else if job, err := p.api.WaitTerminal(ctx, h.job, endWait); err == nil && cause == "" {
 		cause = fmt.Sprintf("the tasks have ended: %s; see rc describe %s", cmp.Or(job.Message, job.KillReason, job.State), h.job)
 		if job.ExitCode != nil {

@@ -21,8 +21,8 @@ const (
 	guardWait = time.Minute
 )
 
-// stepGuard is a process that stops the tasks of an srun that was killed. Their hosts would notice that only
-// after wire.StdinTimeout.
+// stepGuard is a process that stops the tasks of an srun that was killed. Their hosts cannot tell that from a
+// failure of the network.
 type stepGuard struct {
 	cmd  *exec.Cmd
 	jobs io.Writer
@@ -45,7 +45,7 @@ func (c *Call) startGuard(ledger *stepLedger) (g *stepGuard, err error) {
 	return g, nil
 }
 
-// add names a job to stop. If the guard has ended, the host still notices.
+// add names a job to stop. If the guard has ended, that job still ends with the outer one.
 func (g *stepGuard) add(job string) { _, _ = fmt.Fprintln(g.jobs, job) }
 
 func (g *stepGuard) dismiss() {

@@ -224,7 +224,9 @@ func (r *stepRun) submit(ctx context.Context, rank int, tasks []int) error {
 			return ok && rejection.Code == codeHoldFull, err
 		}
 		r.guard.add(job.ID)
-		r.hosts = append(r.hosts, &remoteHost{name: r.job.hosts[rank], job: job.ID, running: slices.Clone(tasks), pipe: r.api.OpenPipe(ctx, job.ID, "")})
+		pipe := r.api.OpenPipe(ctx, job.ID, "")
+		pipe.KeepReading()
+		r.hosts = append(r.hosts, &remoteHost{name: r.job.hosts[rank], job: job.ID, running: slices.Clone(tasks), pipe: pipe})
 		return false, nil
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -112,7 +113,7 @@ type hostTask struct {
 	exit    taskExit
 }
 
-// report sends a message to srun. If that has ended, so does stdin.
+// report sends a message to srun, unless that has ended.
 func (h *stepHost) report(r stepReport) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -286,16 +287,21 @@ func (h *stepHost) supervise(orders <-chan stepOrder, stops <-chan os.Signal, ex
 	var ended <-chan struct{}
 	var linger <-chan time.Time
 	terminated := false
+	reading := slices.ContainsFunc(h.Tasks, func(t stepTask) bool { return t.Stdin })
 	for running := len(h.tasks); ; {
 		select {
 		case o, open := <-orders:
 			switch {
-			case !open:
+			case !open && reading: // they would take the start of their input for all of it
 				orders = nil
 				h.signal(syscall.SIGKILL, true)
+			case !open: // the job outlasts a failure of the network, and if srun has ended, its guard stops the tasks
+				orders = nil
+				h.report(stepReport{Problem: h.name + ": srun was disconnected for too long; the tasks continue, but it cannot forward signals to them"})
 			case o.Signal != 0:
 				h.signal(o.Signal, o.Signal == syscall.SIGKILL)
 			default:
+				reading = reading && !o.InputEnd
 				inputs <- o
 			}
 		case <-stops:

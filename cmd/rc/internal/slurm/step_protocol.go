@@ -5,7 +5,7 @@ import "syscall"
 // srun and rc slurm step exchange lines of JSON over the stdin and stdout of a job inside. The hosts of a job can
 // have different versions of rc, so fields can only be added. Fields with bytes need not be UTF-8.
 
-// stepOrder is a message of srun. The first one has Start. The end of stdin kills the tasks.
+// stepOrder is a message of srun. The first one has Start.
 type stepOrder struct {
 	Start *stepStart `json:"start,omitempty"`
 	// Signal is for each task, but not for its children. SIGKILL is also for these.
