@@ -2,6 +2,7 @@ package shim
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -105,14 +106,21 @@ func TestShimThatRunsOutOfMemoryIsADeadShim(t *testing.T) {
 // a test cannot lower everywhere.
 func TestKernelOutOfMemoryEndsAHungryJobAndItsShimReports(t *testing.T) {
 	group := memoryCgroup(t)
-	cfg := acting(t, "hungry")
-	h := start(t, cfg)
-	status := awaitOutput(t, h, 6)
-	group.take(t, shimOf(h), status.Job)
-	if err := proc.Signal(status.Job, unix.SIGWINCH); err != nil {
-		t.Fatal(err)
+	for range 5 {
+		before := group.kills()
+		h := start(t, acting(t, "hungry"))
+		status := awaitOutput(t, h, 6)
+		group.take(t, shimOf(h), status.Job)
+		if err := proc.Signal(status.Job, unix.SIGWINCH); err != nil {
+			t.Fatal(err)
+		}
+		// If the shim needs a page before the memory of the job is free, the kernel may kill it, too.
+		if r := await(t, h); r.End != model.EndSupervisorDied || group.kills() < before+2 {
+			wantEnd(t, r, model.EndSignaled, 137, "")
+			return
+		}
 	}
-	wantEnd(t, await(t, h), model.EndSignaled, 137, "")
+	t.Error("the kernel has killed the shim each time")
 }
 
 func TestKernelOutOfMemoryThatTakesTheShimEndsTheJob(t *testing.T) {
@@ -184,6 +192,17 @@ func memoryCgroup(t *testing.T) memory {
 	}
 	t.Skipf("no memory cgroup can be made here: %v", errors.Join(problems...))
 	return ""
+}
+
+// kills returns how many processes of the cgroup the OOM killer has ended.
+func (m memory) kills() (n int) {
+	for _, name := range []string{"memory.events", "memory.oom_control"} { // of cgroup v2 and v1
+		text, _ := os.ReadFile(filepath.Join(string(m), name))
+		if _, rest, ok := strings.Cut(string(text), "oom_kill "); ok {
+			_, _ = fmt.Sscan(rest, &n)
+		}
+	}
+	return n
 }
 
 func (m memory) take(t *testing.T, processes ...proc.ID) {
