@@ -83,8 +83,23 @@ func readStepRequest(table subset, options []given, getenv func(string) string) 
 		if err := r.set(o.long, o.value); err != nil {
 			return nil, fmt.Errorf("invalid --%s=%s: %w", o.long, o.value, err)
 		}
+		if kind := gpuTypeIn(o); kind != "" {
+			r.ignored = append(r.ignored, "the GPU type "+kind+" (the job has its GPUs)")
+		}
 	}
 	return r, nil
+}
+
+// gpuTypeIn returns the type of GPU that a valid option requests, or "".
+func gpuTypeIn(o given) string {
+	var g gpuRequest
+	switch o.long {
+	case "gres":
+		g, _ = parseGres(o.value)
+	case "gpus", "gpus-per-node", "gpus-per-task":
+		g, _ = parseGPUs(o.value)
+	}
+	return g.kind
 }
 
 // set applies a translated option.

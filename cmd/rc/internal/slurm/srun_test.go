@@ -104,6 +104,15 @@ func TestEachOptionOfSrunIsTranslatedNamedOrRefused(t *testing.T) {
 	}
 }
 
+func TestSrunNamesATypeOfGPUAsIgnored(t *testing.T) {
+	for o, want := range map[given]int{{"gres", "gpu:a100:1", true}: 1, {"gpus-per-task", "a100:1", true}: 1, {"gres", "gpu:1", true}: 0} {
+		r, err := readStepRequest(srunSubset(), []given{o}, variables{}.get)
+		if err != nil || strings.Count(strings.Join(r.ignored, " "), "a100") != want || len(r.ignored) != want {
+			t.Errorf("--%s=%s: got %+v, %v", o.long, o.value, r, err)
+		}
+	}
+}
+
 func TestOutsideOfAJobSrunPrintsTheCommandOfRC(t *testing.T) {
 	for line, want := range map[string]string{
 		"--gres=gpu:2 -t 10 --mem 8G python a&b": "rc run --gpus 2 --mem 8G --max-runtime 10m -- python 'a&b'\n",
