@@ -118,7 +118,7 @@ func (s *testClient) types(text string) {
 	await.True(s.t, "an ack", func() bool { _, _, acked := s.state(); return acked == at+int64(len(text)) })
 }
 
-// presses sends a key that ends the job, so that there may be no ack.
+// presses sends a key without waiting for an ack, for example because it ends the job.
 func (s *testClient) presses(key string) {
 	s.t.Helper()
 	_, _, at := s.state()
@@ -275,7 +275,8 @@ func TestOnlyTheWriterPausesTheJob(t *testing.T) {
 	writer := c.attach(t, wire.StreamOpen{Job: "j-1", TakeOver: true}, slow)
 	stuck := c.attach(t, wire.StreamOpen{Job: "j-1"}, make(chan struct{})) // never reads, and does not pause the job
 	watcher := c.attach(t, wire.StreamOpen{Job: "j-1"}, nil)
-	writer.types("go\n")
+	await.True(t, "a number", func() bool { _, number, _ := writer.state(); return number > 0 })
+	writer.presses("go\n") // the ack can follow output, at which the writer stops reading
 	await.True(t, "a window full", func() bool { got, _, _ := watcher.state(); return len(got) >= 1<<20 })
 	// The test needs this time: the watcher acks the output, which must not count. Output beyond
 	// the window was in the kernel's buffers.
