@@ -35,6 +35,9 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 			return nil, client.SubmitOptions{}, err
 		}
 	}
+	if err := a.checkBatch(earlier, r.Files); err != nil {
+		return nil, client.SubmitOptions{}, err
+	}
 	a.keptBy = earlier.KeptBy
 	if r.again = a; describe.IsArrayID(a.ID) {
 		r.Members = &client.ArrayOptions{}

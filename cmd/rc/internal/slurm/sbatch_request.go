@@ -278,7 +278,7 @@ func (r *submission) submitOptions(userPath string) (client.SubmitOptions, error
 		return client.SubmitOptions{}, err
 	}
 	o := client.SubmitOptions{
-		Name: rcJobName(r.Name), Command: []string{"rc", "slurm", "batch", r.label}, Env: map[string]string{payloadEnv: r.encode()},
+		Name: rcJobName(r.Name), Command: job.BatchCommand(r.label), Env: map[string]string{payloadEnv: r.encode()},
 		Selector: where.Select, Count: where.Count, NoGPU: where.NoGPU, CPUs: r.shape.cpus, MemoryBytes: r.shape.memory,
 		MaxRuntime: r.limit, Retries: r.retries, After: r.after, AfterAny: r.afterAny, Notify: r.notify, Image: r.image, Mounts: r.mounts,
 	}

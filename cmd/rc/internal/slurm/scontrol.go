@@ -10,6 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -183,7 +184,7 @@ func (c *Call) requeueOwnJob(ctx context.Context, ref jobRef) (done bool, err er
 }
 
 func requeueJob(ctx context.Context, api *client.Client, j *wire.Job, submitter string) error {
-	if fromSbatch := len(j.Command) > 2 && j.Command[1] == "slurm" && j.Command[2] == "batch"; fromSbatch && j.Retries == 0 {
+	if job.IsBatch(j) && j.Retries == 0 {
 		return fmt.Errorf("job %s was submitted with --no-requeue; to requeue it anyway, use: rc requeue %s", strings.TrimPrefix(j.ID, "j-"), j.ID)
 	}
 	_, err := api.Requeue(ctx, j.ID, submitter)
