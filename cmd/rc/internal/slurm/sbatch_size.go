@@ -64,7 +64,7 @@ func readSizeRequest(s *sbatchSettings) sizeRequest {
 		s.reject("exclusive", errors.New("a host cannot be reserved for a user or a group; remove it, or write --exclusive for all its GPUs"))
 	}
 	if s.has("gpu-bind") && !strings.EqualFold(s.text("gpu-bind"), "none") {
-		s.reject("gpu-bind", errors.New("the only type is none; use --gpus-per-task, or choose a GPU with SLURM_LOCALID"))
+		s.reject("gpu-bind", errors.New("only --gpu-bind=none is supported; use --gpus-per-task, or choose a GPU with SLURM_LOCALID"))
 	}
 	z.derive()
 	return z

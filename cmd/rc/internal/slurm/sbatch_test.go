@@ -174,7 +174,7 @@ func TestTasksAndGPUsDecideTheSizeOfAJob(t *testing.T) {
 		{"--exclusive -N 3", "error: --exclusive needs 3 hosts"},
 		{"--exclusive -N 30", "error: the cluster has 5"},
 		{"-n 2 --gpus-per-task=1 --gpu-bind=none", "--gpus 2; tasks: 2"},
-		{"--gpu-bind=closest", "error: the only type is none"},
+		{"--gpu-bind=closest", "error: only --gpu-bind=none is supported"},
 		{"--exclusive=user", "error: write --exclusive"},
 	})
 }

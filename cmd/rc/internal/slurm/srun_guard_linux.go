@@ -21,7 +21,7 @@ const (
 	guardWait = time.Minute
 )
 
-// stepGuard is a process that stops the tasks of an srun that was killed. Their hosts cannot tell that from a
+// stepGuard is a process that stops the tasks of an srun that was killed. For their hosts, that looks like a
 // failure of the network.
 type stepGuard struct {
 	cmd  *exec.Cmd
