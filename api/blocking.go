@@ -221,7 +221,7 @@ func jobInterest(v *view, r *http.Request) (interest, error) {
 		about.settle = queueSettle
 		about.related = func(r *eventlog.Record) bool { return r.OfJobs() || r.OfDevices() }
 	} else if !job.State.Terminal() || job.Hosts > 1 {
-		first := job.Number - uint64(job.Rank) // the response has all ranks, whose numbers are consecutive
+		first := job.FirstRank() // the response has all ranks, whose numbers are consecutive
 		about.related = func(r *eventlog.Record) bool {
 			ofRank := r.Job >= first && r.Job < first+uint64(job.Hosts)
 			return ofRank || r.Kind == command.EventDeviceState && slices.Contains(job.Devices, r.Device)
