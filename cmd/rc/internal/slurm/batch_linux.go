@@ -106,11 +106,11 @@ func (c *Call) runScript(ctx context.Context, b *batch, env variables) (syscall.
 		return 0, err
 	}
 	r.script.Stdout, r.script.Stderr = output.stdout.write, output.stderr.write
+	shieldChildren()
 	if err := r.script.Start(); err != nil {
 		inFile := Call{Name: c.Name, Stderr: output.stderr.write}
 		return 0, inFile.reportInterpreter(err, r.script.Path, env["SLURMD_NODENAME"], b.Container)
 	}
-	shieldChildren()
 	output.release()
 	return r.supervise(), nil
 }

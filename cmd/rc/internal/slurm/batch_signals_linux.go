@@ -39,14 +39,24 @@ func (c *Call) becomeRecipient() error {
 	}
 	program, err := os.Executable()
 	if err == nil {
+		// A host can see the handlers of this program together with the next name, and exec removes handlers.
+		signal.Ignore(syscall.SIGUSR1)
 		err = syscall.Exec(program, append([]string{recipientName, "slurm", "batch"}, c.Args...), c.Environ)
 	}
 	return fmt.Errorf("restart rc to receive the signal of --signal: %w", err)
 }
 
 // shieldChildren keeps the grace signal away from the script. A host looks below a process that catches all
-// signals, as Go does, but not below one that catches only some. The script must not inherit this.
-func shieldChildren() { signal.Ignore(syscall.SIGVTALRM) }
+// signals, as Go does, but not below one that catches only some. It must precede the first fork.
+func shieldChildren() { restoreDefault(syscall.SIGVTALRM) } // the script would inherit an ignored signal
+
+// restoreDefault gives a signal its default action. Go has no way to that: it ignores some signals, and prints its
+// stacks for others.
+func restoreDefault(sig syscall.Signal) {
+	var defaultAction [4]uint64 // struct sigaction of the kernel
+	const setSize = 8
+	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&defaultAction)), 0, setSize, 0, 0)
+}
 
 // scriptRun is a script that runs.
 type scriptRun struct {
@@ -187,10 +197,7 @@ func exitLike(status syscall.WaitStatus) error {
 	if !status.Signaled() {
 		return failure.Exit(status.ExitStatus())
 	}
-	// Go has no way to the default action: it ignores some signals, and prints its stacks for others.
-	var defaultAction [4]uint64 // struct sigaction of the kernel
-	const setSize = 8
-	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(status.Signal()), uintptr(unsafe.Pointer(&defaultAction)), 0, setSize, 0, 0)
+	restoreDefault(status.Signal())
 	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // a core file would contain the token of the job
 	if syscall.Kill(os.Getpid(), status.Signal()) == nil {
 		time.Sleep(time.Second) // until the signal arrives
