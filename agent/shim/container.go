@@ -275,7 +275,7 @@ func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, jo
 		state, err := c.State(ctx)
 		switch {
 		case err == nil && !state.StartedAt.IsZero():
-			first, s.containerPID = state.Pid, state.Pid
+			first, s.containerPID, s.containerStarted = state.Pid, state.Pid, time.Now()
 			return nil
 		case ctx.Err() != nil:
 			return fail(hostError{fmt.Errorf("%s has not started the container within %v", c.Engine.Name(), c.ImageTimeout)})

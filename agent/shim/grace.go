@@ -80,6 +80,10 @@ func (w *warning) explain(kill model.Kill) model.Kill {
 
 // signal sends a signal to the processes of the job that handle it, see proc.Warn.
 func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
+	// An engine reports the start before its runtime has become the program. That would lose the signal, or end by it.
+	if time.Since(s.containerStarted) < handlerPause {
+		return proc.ErrNoHandler
+	}
 	members, err := proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
 	c := s.order.Spec.Container
 	if c != nil {

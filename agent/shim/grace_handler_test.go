@@ -11,10 +11,13 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/container"
 	"rcd/agent/proc"
+	"rcd/jepsen/exe"
 	"rcd/model"
 )
 
@@ -47,6 +50,25 @@ func TestOnlyAMissingHandlerRepeatsAWarning(t *testing.T) {
 				t.Errorf("after %v: repeated: %v, reason %q", err, ok, w.explain(model.Kill{}).Reason)
 			}
 		})
+	}
+}
+
+func TestAContainerIsNotWarnedWhileItsRuntimeStartsTheProgram(t *testing.T) {
+	engine := filepath.Join(t.TempDir(), "docker")
+	if err := exe.Write(engine, "#!/bin/sh\necho \"$@\" >>\"$0.calls\"\n"); err != nil {
+		t.Fatal(err)
+	}
+	s := &supervisor{containerStarted: time.Now().Add(time.Minute)} // also if this test is slow
+	s.order.Spec.Container = &container.Container{Engine: container.Engine{Program: engine, Timeout: time.Minute}, Name: "box"}
+	if err := s.signal(proc.ID{}, unix.SIGUSR1); !errors.Is(err, proc.ErrNoHandler) {
+		t.Errorf("at the start: %v", err)
+	}
+	s.containerStarted = time.Now().Add(-handlerPause)
+	if err := s.signal(proc.ID{}, unix.SIGUSR1); err != nil {
+		t.Errorf("at the next attempt: %v", err)
+	}
+	if calls, _ := os.ReadFile(engine + ".calls"); string(calls) != "kill --signal 10 box\n" {
+		t.Errorf("the engine has received %q", calls)
 	}
 }
 

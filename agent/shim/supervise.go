@@ -56,8 +56,10 @@ type supervisor struct {
 	recordedCgroup string
 	// containerPID is the first process of the container, as the engine reports it; 0 without one.
 	containerPID int
-	setting      *setting  // of its container; nil until that exists
-	stopFile     *stopFile // nil if the job has none
+	// containerStarted is when the engine has reported that process.
+	containerStarted time.Time
+	setting          *setting  // of its container; nil until that exists
+	stopFile         *stopFile // nil if the job has none
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.
 	terminated atomic.Bool
 }
