@@ -67,7 +67,20 @@ func (j *batchJob) file(name string) string {
 }
 
 // ready waits for a line in the file ready, and returns it.
-func (j *batchJob) ready() string { return j.line(filepath.Join(j.dir, "ready")) }
+func (j *batchJob) ready() string {
+	j.t.Helper()
+	ready := false
+	defer func() {
+		if !ready {
+			why, _, _ := j.exitOf("", "why", j.id)
+			logs, _, _ := j.exitOf("", "logs", j.id)
+			j.t.Log(why, logs)
+		}
+	}()
+	line := j.line(filepath.Join(j.dir, "ready"))
+	ready = true
+	return line
+}
 
 func (j *batchJob) want(what, got, want string) {
 	j.t.Helper()
