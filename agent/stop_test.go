@@ -24,7 +24,7 @@ var (
 // Parts of scripts, which run in a directory of the test.
 const (
 	noteSignal = `trap 'cat $RC_STOP_FILE >> signals' USR1; `
-	untilGo    = `touch ready$RC_JOB_ID; until [ -e go$RC_JOB_ID ]; do sleep 0.01; done`
+	untilGo    = `: >ready$RC_JOB_ID; until [ -e go$RC_JOB_ID ]; do sleep 0.01; done`
 )
 
 // stopTest has an agent and a directory for its jobs.

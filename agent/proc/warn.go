@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,12 +18,24 @@ import (
 // ErrNoHandler means that no process of a job handles a signal.
 var ErrNoHandler = errors.New("no process handles the signal")
 
+// A forked process that still handles a signal after these checks counts as one with its own handler. A fork and
+// an exec take about a millisecond.
+const (
+	forkChecks = 40
+	forkPause  = 5 * time.Millisecond
+)
+
 // Warn sends sig to the topmost processes that handle it, and to no process that it would end. It
 // considers root, the other members of its session, and their descendants, as far as they are in
 // members. So it omits daemons. It returns the processes that have received the signal. If there is
 // none, the error is ErrNoHandler or that of the attempts.
 func Warn(root ID, members []Process, sig unix.Signal) (warned []Process, err error) {
 	chosen := recipients(readFamily(root, members), sig)
+	// A child has the handlers of its parent until it resets them or runs its program. The signal would then end it.
+	for i := 0; i < forkChecks && slices.ContainsFunc(chosen, (*node).wasForked); i++ {
+		time.Sleep(forkPause)
+		chosen = recipients(readFamily(root, members), sig)
+	}
 	for _, n := range chosen {
 		if failure := Signal(n.ID, sig); failure == nil {
 			warned = append(warned, n.Process)
@@ -232,12 +245,15 @@ func (n *node) isPeerOf(parent *node) bool {
 // flagForked is PF_FORKNOEXEC of the kernel.
 const flagForked = 0x40
 
+// wasForked reports whether the process still had the program of its parent when it was listed.
+func (n *node) wasForked() bool { return n.flags&flagForked != 0 }
+
 // isDataLoaderWorker reports whether the process has the handlers that PyTorch installs in the workers
 // of a DataLoader. That for SIGTERM exits. Other handlers of crashes also catch SIGILL or SIGABRT, and
 // a forked worker inherits them.
 func (n *node) isDataLoaderWorker() bool {
 	onlyThese := !n.caught.has(unix.SIGILL) && !n.caught.has(unix.SIGABRT)
-	return n.caught.has(unix.SIGBUS, unix.SIGSEGV, unix.SIGFPE, unix.SIGTERM) && (onlyThese || n.flags&flagForked != 0 || n.Command == "pt_data_worker")
+	return n.caught.has(unix.SIGBUS, unix.SIGSEGV, unix.SIGFPE, unix.SIGTERM) && (onlyThese || n.wasForked() || n.Command == "pt_data_worker")
 }
 
 func (n *node) path(name string) string { return "/proc/" + strconv.Itoa(n.PID) + "/" + name }

@@ -93,6 +93,24 @@ while read -r x <&3 || [ $? -gt 128 ]; do :; done`
 	}
 }
 
+// A child has the handlers of its shell until it resets them, and a signal that follows would end it.
+func TestAWarningSparesACommandThatAShellIsStarting(t *testing.T) {
+	dir := t.TempDir()
+	root, _ := startScript(t, dir, `exec sh -c 'trap : USR1; echo ready; while :; do /bin/true || echo $? >>ended; done'`)
+	for range 500 {
+		members, err := Find(Target{Root: root})
+		if err == nil {
+			_, err = Warn(root, members, unix.SIGUSR1)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if codes, _ := os.ReadFile(filepath.Join(dir, "ended")); len(codes) > 0 {
+		t.Errorf("commands have exited with %v", strings.Fields(string(codes)))
+	}
+}
+
 // startScript runs a script of bash in a new session, and returns its processes after the first line
 // of its output.
 func startScript(t *testing.T, dir, script string) (ID, []Process) {
