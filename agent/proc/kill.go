@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -41,7 +40,7 @@ const (
 // until ctx ends; then it returns the error of ctx and the remaining processes. The parent of the
 // processes must reap them. A grace of zero skips SIGTERM.
 func KillTree(ctx context.Context, t Target, grace time.Duration) ([]Process, error) {
-	h := killRun{target: t, group: openGroup(t.Root), seen: make(map[ID]Process), terminated: make(map[ID]int)}
+	h := killRun{target: t, group: openGroup(t.Root), seen: make(map[ID]Process), terminated: make(map[ID]uint64)}
 	defer func() { _ = unix.Close(h.group) }()
 	var killAt, killed time.Time // planned, and done for the first time
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
@@ -81,7 +80,7 @@ type killRun struct {
 	// is observed until it has ended.
 	seen map[ID]Process
 	// terminated has the processes that received SIGTERM, each with the last PID of the host before that.
-	terminated map[ID]int
+	terminated map[ID]uint64
 	// doubtful are the processes of the last scan that may not belong to the job.
 	doubtful []Process
 }
@@ -148,11 +147,12 @@ func (h *killRun) awaitingTerm() (due []ID) {
 	for id, p := range h.seen {
 		byPID[id.PID] = p
 	}
+	limit := limitIn("/proc/sys/kernel/pid_max")
 	ofHandler := func(p Process) bool {
 		for range byPID { // a bound, because the scan is not atomic
 			parent, known := byPID[p.Parent]
 			if last, terminated := h.terminated[parent.ID]; terminated || !known {
-				return terminated && p.PID > last
+				return terminated && assignedAfter(uint64(p.PID), last, limit)
 			}
 			p = parent
 		}
@@ -166,14 +166,21 @@ func (h *killRun) awaitingTerm() (due []ID) {
 	return due
 }
 
-// newestPID returns the PID that the kernel has assigned last. If that is unknown, no PID is higher.
-func newestPID() int {
+// newestPID returns the PID that the kernel has assigned last, or 0 if that is unknown.
+func newestPID() uint64 {
 	text, _ := os.ReadFile("/proc/loadavg")
-	pid, err := strconv.Atoi(strings.TrimSpace(string(text[bytes.LastIndexByte(text, ' ')+1:])))
-	if err != nil || pid == 0 {
-		return math.MaxInt
-	}
+	pid, _ := strconv.ParseUint(strings.TrimSpace(string(text[bytes.LastIndexByte(text, ' ')+1:])), 10, 32)
 	return pid
+}
+
+// assignedAfter reports whether the kernel has assigned pid after last, if they are less than half a round apart.
+// It begins again at limit.
+func assignedAfter(pid, last, limit uint64) bool {
+	distance := pid - last
+	if pid < last {
+		distance += limit
+	}
+	return last != 0 && distance > 0 && distance < limit/2
 }
 
 // kill sends SIGKILL to the processes and returns the last error.
