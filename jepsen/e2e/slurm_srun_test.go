@@ -203,7 +203,7 @@ func TestSrunStartsTasksInsideItsJob(t *testing.T) {
 		"own files": func(t *testing.T) {
 			dir := t.TempDir()
 			writeText(t, filepath.Join(dir, "sent"), "sent\n")
-			j := submitBatch(t, c, `srun cat sent; srun pwd | sort -u | wc -l`, "-N", "2", "--gpus-per-node", "1", "--sync", dir)
+			j := submitBatch(t, c, `srun --quiet cat sent; srun pwd | sort -u | wc -l`, "-N", "2", "--gpus-per-node", "1", "--sync", dir)
 			logs := j.ends("succeeded")
 			j.want("rc logs", logs, "0: sent\n0: sent\n0: 2\n")
 		},
@@ -234,9 +234,25 @@ func TestAStepLosesNothingWithTheLeader(t *testing.T) {
 		for task in 0 1; do sed -n "s/^$task: //p" got | cmp - sent; done`, "-N", "2", "--gpus-per-node", "1")
 	j.await("up0", "up1")
 	c.Leader().End(syscall.SIGKILL)
-	c.UntilRC("exec", j.id, "--", "touch", filepath.Join(j.dir, "go"))
+	c.UntilRC("exec", j.id, "--", "true") // through the next leader
+	writeText(t, filepath.Join(j.dir, "go"), "")
 	j.ends("succeeded")
 	j.wantFile("", "exit 3\n")
+}
+
+func TestAStepWaitsForTheFilesOfALateHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	far := c.AddHost("far", 2)
+	if err := far.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	j := submitBatch(t, c, `srun --quiet pwd | sort -u | wc -l`, "-N", "2", "--gpus-per-node", "1", "--sync", ".")
+	c.state("j-3", "running") // the part of the step on the first host
+	if err := far.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	j.want("the number of directories", j.ends("succeeded"), "0: 2\n")
 }
 
 func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {

@@ -131,6 +131,9 @@ func (r *stepRun) start(ctx context.Context) (starts []*stepStart, err error) {
 			return nil, fmt.Errorf("start the step on host %s: %w", r.job.hosts[rank], err)
 		}
 	}
+	if err := r.awaitDirectories(ctx); err != nil {
+		return nil, err
+	}
 	if r.ledger == nil { // unique in the job
 		r.place.number, _ = strconv.Atoi(strings.TrimPrefix(r.hosts[0].job, "j-"))
 	}
@@ -228,6 +231,23 @@ func (r *stepRun) submit(ctx context.Context, rank int, tasks []int) error {
 		pipe.KeepReading()
 		r.hosts = append(r.hosts, &remoteHost{name: r.job.hosts[rank], job: job.ID, running: slices.Clone(tasks), pipe: pipe})
 		return false, nil
+	})
+}
+
+// awaitDirectories waits until the hosts of the step have the files of --sync. A host reports their path with its
+// start, which follows that of the first host.
+func (r *stepRun) awaitDirectories(ctx context.Context) error {
+	starting := func(rank int) bool { return r.ranks[rank].State == model.JobAssigned.String() }
+	if r.ranks[r.own].Directory == "" || !slices.ContainsFunc(r.place.ranks, starting) {
+		return nil
+	}
+	return r.retry(ctx, "another host is still receiving the files of --sync", func() (again bool, err error) {
+		view, err := r.api.JobView(ctx, r.view.Job.ID)
+		if err != nil {
+			return false, err
+		}
+		r.ranks = view.Ranks
+		return slices.ContainsFunc(r.place.ranks, starting), nil
 	})
 }
 
