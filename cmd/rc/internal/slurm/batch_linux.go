@@ -83,10 +83,10 @@ func (c *Call) runScript(ctx context.Context, b *batch, env variables) (syscall.
 		return 0, err
 	}
 	defer output.finish()
-	r := &scriptRun{batch: b, output: output, stopFile: env[model.StopFileEnv], signals: make(chan os.Signal, 8)}
-	// An image can choose another signal for its stop.
-	signal.Notify(r.signals, syscall.SIGUSR1, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT)
-	defer signal.Stop(r.signals)
+	r := &scriptRun{batch: b, output: output, stopFile: env[model.StopFileEnv], warnings: make(chan os.Signal, 1), stops: make(chan os.Signal, 1)}
+	// These last until the exit, so that a late signal does not replace the result of the script.
+	signal.Notify(r.warnings, syscall.SIGUSR1)
+	signal.Notify(r.stops, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT) // an image can choose the signal for its stop
 	dir, err := newPrivateDir()
 	if err != nil {
 		return 0, err

@@ -64,13 +64,12 @@ type scriptRun struct {
 	script   *exec.Cmd
 	output   *scriptOutput
 	steps    *batchSocket
-	signals  chan os.Signal
+	warnings chan os.Signal
+	stops    chan os.Signal
 	cancels  <-chan net.Conn
 	stopFile string
 
 	started time.Time
-	// dueAtStart: the limit of the job is shorter than the time of --signal.
-	dueAtStart bool
 	// text is that of the stop file at the last read, and cause the one to act on.
 	text, cause string
 	warned      bool // the signal of --signal was sent
@@ -80,7 +79,10 @@ type scriptRun struct {
 
 // supervise delivers signals until the script has exited and its output has ended.
 func (r *scriptRun) supervise() syscall.WaitStatus {
-	r.started, r.dueAtStart = time.Now(), r.readStopFile() != ""
+	r.started = time.Now()
+	if len(r.stops) > 0 { // the host sends no SIGTERM to processes that start after that of their parent
+		r.terminate(true)
+	}
 	exited := make(chan struct{})
 	go func() { _ = r.script.Wait(); close(exited) }()
 	var poll, linger, graceEnd <-chan time.Time
@@ -90,12 +92,10 @@ func (r *scriptRun) supervise() syscall.WaitStatus {
 	var copied <-chan struct{}
 	for {
 		select {
-		case sig := <-r.signals:
-			if sig == syscall.SIGUSR1 {
-				r.cause = r.readStopFile()
-			} else {
-				r.terminate(r.Container) // on a host, each process gets its own
-			}
+		case <-r.warnings:
+			r.cause = r.readStopFile()
+		case <-r.stops:
+			r.terminate(r.Container) // on a host, each process gets its own
 		case request := <-r.cancels:
 			if !r.cancelled {
 				r.output.stderr.report("the job has cancelled itself with scancel")
@@ -175,13 +175,14 @@ func (r *scriptRun) expects(sig syscall.Signal) bool {
 	case time.Since(r.started) >= setupTime:
 		return true
 	case !r.SignalBatch:
-		return !r.dueAtStart
+		return false
 	}
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.script.Process.Pid))
 	_, rest, _ := strings.Cut(string(status), "SigCgt:")
 	var caught uint64
 	_, _ = fmt.Sscanf(rest, "%x", &caught)
-	return sig > 0 && caught&(1<<(sig-1)) != 0
+	catches := func(sig syscall.Signal) bool { return sig > 0 && caught&(1<<(sig-1)) != 0 }
+	return catches(sig) && !catches(syscall.SIGVTALRM) // with a trap for EXIT, bash catches all signals only to exit
 }
 
 // terminate notes that the job is to end. With send, the script and its programs get SIGTERM, unless they have.

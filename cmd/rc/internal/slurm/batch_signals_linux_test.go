@@ -1,12 +1,15 @@
 package slurm
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"rcd/agent/proc"
 	"rcd/model"
@@ -47,6 +50,50 @@ func TestTheGraceSignalHarmsNoScriptThatIsStarting(t *testing.T) {
 		}
 		if err := cmd.Wait(); err != nil || out.String() != "ran\n" {
 			t.Errorf("%v, output %q", err, &out)
+		}
+	}
+}
+
+// startScript returns a script of bash that has run its commands, and is killed after a minute.
+func startScript(t *testing.T, commands string) *scriptRun {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	cmd := exec.CommandContext(ctx, "bash", "-c", commands+"; echo; while :; do sleep 0.05; done")
+	t.Cleanup(cancel)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	out, err := cmd.StdoutPipe()
+	if err = errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // its context has ended
+	if _, err := bufio.NewReader(out).ReadByte(); err != nil {
+		t.Fatal(err)
+	}
+	output := &scriptOutput{copied: make(chan struct{})}
+	close(output.copied)
+	return &scriptRun{batch: &batch{}, script: cmd, output: output, stops: make(chan os.Signal, 1)}
+}
+
+func TestAScriptGetsTheSIGTERMThatHasPrecededItsStart(t *testing.T) {
+	r := startScript(t, "trap 'exit 7' TERM")
+	r.stops <- syscall.SIGTERM
+	if status := r.supervise(); status.ExitStatus() != 7 {
+		t.Errorf("exit code %d", status.ExitStatus())
+	}
+}
+
+func TestAnEarlySignalWaitsForTheTrapOfTheScript(t *testing.T) {
+	for commands, want := range map[string]bool{"true": false, "trap : USR2": true, "trap : EXIT": false} {
+		r := startScript(t, commands)
+		r.started, r.SignalBatch = time.Now().Add(time.Hour), true // also if this test is slow
+		if got := r.expects(syscall.SIGUSR2); got != want {
+			t.Errorf("after %q: %v", commands, got)
+		}
+		if r.SignalBatch = false; r.expects(syscall.SIGUSR2) {
+			t.Errorf("after %q, the tasks had no time", commands)
+		}
+		if r.started = time.Now().Add(-setupTime); !r.expects(syscall.SIGUSR2) {
+			t.Errorf("after %q, the signal is never sent", commands)
 		}
 	}
 }
