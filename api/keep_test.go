@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 
 	"rcd/model"
@@ -16,6 +17,9 @@ func TestKeptDevicesAreShownFromTheFailureToTheTakeover(t *testing.T) {
 		failed, hold := job("j-1"), job("j-2")
 		if failed.KeepSeconds != 900 || failed.KeptBy != "j-2" || hold.HeldAfter != "j-1" || hold.EndBy == nil {
 			t.Fatalf("%+v, %+v", failed, hold)
+		}
+		if why := n.ask("GET", "/v1/why/j-2", "", 200); strings.Contains(why, "submitted j-2") || !strings.Contains(why, "keeps the devices of j-1") {
+			t.Errorf("the origin of the hold: %s", why)
 		}
 
 		fetchAs[wire.Job](n, clientToken, "POST", "/v1/jobs/j-1/again", `{"submitter":"ann@box"}`)

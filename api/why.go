@@ -165,7 +165,7 @@ func (s *server) requesters(index uint64, about LogFilter, positions map[int]boo
 
 // rowSteps returns the steps before the given ones that the row of a job contains.
 func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
-	all := []eventlog.Record{{AtMS: job.SubmittedAtMS, Kind: command.EventJobQueued}}
+	all := []eventlog.Record{{AtMS: job.SubmittedAtMS, Kind: command.EventJobQueued, HeldAfter: job.HeldAfter}}
 	for _, a := range job.Earlier {
 		all = append(all, eventlog.Record{AtMS: a.FinishedAtMS, Kind: command.EventJobEnded, Words: a.EndText() + "; it returned to the queue"})
 	}

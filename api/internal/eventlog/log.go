@@ -58,16 +58,17 @@ type Record struct {
 	Term    uint64
 	bytes   int
 
-	Job    uint64
-	State  string // of the job; "" when it is not known
-	Owner  string // submitter of the job, "" when it is not known
-	Hold   uint64 // that the job runs inside
-	Device string // the device of the event; for a job, its device or the one it is pinned to
-	Host   string
-	Reason string
-	End    string           // code of the end of the job
-	Words  string           // the same in words, why the job is killed, or its new time limit
-	Shown  *wire.DeviceView // the device after the entry, for events about one
+	Job       uint64
+	State     string // of the job; "" when it is not known
+	Owner     string // submitter of the job, "" when it is not known
+	Hold      uint64 // that the job runs inside
+	HeldAfter uint64 // the failed job whose devices this hold keeps
+	Device    string // the device of the event; for a job, its device or the one it is pinned to
+	Host      string
+	Reason    string
+	End       string           // code of the end of the job
+	Words     string           // the same in words, why the job is killed, or its new time limit
+	Shown     *wire.DeviceView // the device after the entry, for events about one
 
 	before model.DeviceState // of the device before the entry; ready if it is new, or has recovered
 }
@@ -280,7 +281,7 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		Job: e.Job, Device: e.Device, Host: e.Host, Reason: e.Reason,
 	}
 	if job := table.Job(e.Job); job != nil {
-		r.State, r.Owner, r.Hold = job.State.String(), job.Submitter, job.Hold
+		r.State, r.Owner, r.Hold, r.HeldAfter = job.State.String(), job.Submitter, job.Hold, job.HeldAfter
 		if r.Device == "" {
 			r.Device = job.Device()
 		}

@@ -19,7 +19,7 @@ func (r *Record) Effect() string {
 
 func (r *Record) sentence(list func(ids []string) string) string {
 	job := model.JobID(r.Job)
-	if r.Kind == command.EventJobQueued && r.Owner != "" {
+	if r.Kind == command.EventJobQueued && r.Owner != "" && r.HeldAfter == 0 {
 		return r.Owner + " submitted " + job
 	}
 	if r.Owner != "" {
@@ -27,6 +27,9 @@ func (r *Record) sentence(list func(ids []string) string) string {
 	}
 	switch r.Kind {
 	case command.EventJobQueued:
+		if r.HeldAfter != 0 {
+			return "hold " + job + " keeps the devices of " + model.JobID(r.HeldAfter)
+		}
 		return job + " was submitted"
 	case command.EventJobPlaced:
 		if r.Device == "" { // a copy
