@@ -173,8 +173,8 @@ func newestPID() uint64 {
 	return pid
 }
 
-// assignedAfter reports whether the kernel has assigned pid after last, if they are less than half a round apart.
-// It begins again at limit.
+// assignedAfter reports whether the kernel has assigned pid after last. PIDs wrap around at limit, so the
+// two must be less than limit/2 apart.
 func assignedAfter(pid, last, limit uint64) bool {
 	distance := pid - last
 	if pid < last {

@@ -18,11 +18,11 @@ import (
 // ErrNoHandler means that no process of a job handles a signal.
 var ErrNoHandler = errors.New("no process handles the signal")
 
-// A forked process that still handles a signal after these checks counts as one with its own handler. A fork and
+// A forked process that still handles a signal after forkTime counts as one with its own handler. A fork and
 // an exec take about a millisecond.
 const (
-	forkChecks = 40
-	forkPause  = 5 * time.Millisecond
+	forkTime  = 200 * time.Millisecond
+	forkPause = 5 * time.Millisecond
 )
 
 // Warn sends sig to the topmost processes that handle it, and to no process that it would end. It
@@ -30,12 +30,7 @@ const (
 // members. So it omits daemons. It returns the processes that have received the signal. If there is
 // none, the error is ErrNoHandler or that of the attempts.
 func Warn(root ID, members []Process, sig unix.Signal) (warned []Process, err error) {
-	chosen := recipients(readFamily(root, members), sig)
-	// A child has the handlers of its parent until it resets them or runs its program. The signal would then end it.
-	for i := 0; i < forkChecks && slices.ContainsFunc(chosen, (*node).wasForked); i++ {
-		time.Sleep(forkPause)
-		chosen = recipients(readFamily(root, members), sig)
-	}
+	chosen := settledRecipients(root, members, sig)
 	for _, n := range chosen {
 		if failure := Signal(n.ID, sig); failure == nil {
 			warned = append(warned, n.Process)
@@ -50,6 +45,17 @@ func Warn(root ID, members []Process, sig unix.Signal) (warned []Process, err er
 		return nil, err
 	}
 	return nil, ErrNoHandler
+}
+
+// settledRecipients waits while a recipient may have only inherited its handler. The signal would end that process
+// after its exec.
+func settledRecipients(root ID, members []Process, sig unix.Signal) []*node {
+	for began := time.Now(); ; time.Sleep(forkPause) {
+		last := time.Since(began) > forkTime
+		if chosen := recipients(readFamily(root, members), sig); last || !slices.ContainsFunc(chosen, (*node).wasForked) {
+			return chosen
+		}
+	}
 }
 
 // signalSet is a set of signals as in /proc/PID/status.

@@ -97,7 +97,7 @@ while read -r x <&3 || [ $? -gt 128 ]; do :; done`
 func TestAWarningSparesACommandThatAShellIsStarting(t *testing.T) {
 	dir := t.TempDir()
 	root, _ := startScript(t, dir, `exec sh -c 'trap : USR1; echo ready; while :; do /bin/true || echo $? >>ended; done'`)
-	for range 500 {
+	for range 1500 {
 		members, err := Find(Target{Root: root})
 		if err == nil {
 			_, err = Warn(root, members, unix.SIGUSR1)
