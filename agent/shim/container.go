@@ -290,7 +290,6 @@ func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, jo
 		select {
 		case kill := <-s.kills: // the job is killed like any other
 			go func() { s.kills <- kill }()
-			s.containerStarted = time.Now() // at the earliest
 			return nil
 		case longer := <-s.limits:
 			s.lengthen(longer)

@@ -80,6 +80,13 @@ func (w *warning) explain(kill model.Kill) model.Kill {
 
 // signal sends a signal to the processes of the job that handle it, see proc.Warn.
 func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
+	if s.containerStarted.IsZero() && s.order.Spec.Container != nil { // a stop has ended the wait for the start
+		state, err := s.order.Spec.Container.State(context.Background())
+		if err != nil || state.StartedAt.IsZero() {
+			return proc.ErrNoHandler
+		}
+		s.containerPID, s.containerStarted = state.Pid, time.Now()
+	}
 	// An engine reports the start before its runtime has become the program. That would lose the signal, or end by it.
 	if time.Since(s.containerStarted) < handlerPause {
 		return proc.ErrNoHandler

@@ -53,22 +53,32 @@ func TestOnlyAMissingHandlerRepeatsAWarning(t *testing.T) {
 	}
 }
 
-func TestAContainerIsNotWarnedWhileItsRuntimeStartsTheProgram(t *testing.T) {
+func TestAContainerIsNotWarnedBeforeItsProgramHasStarted(t *testing.T) {
 	engine := filepath.Join(t.TempDir(), "docker")
-	if err := exe.Write(engine, "#!/bin/sh\necho \"$@\" >>\"$0.calls\"\n"); err != nil {
+	if err := exe.Write(engine, "#!/bin/sh\n[ $1 = kill ] && echo \"$@\" >>\"$0.kills\" || cat \"$0.state\"\n"); err != nil {
 		t.Fatal(err)
 	}
-	s := &supervisor{containerStarted: time.Now().Add(time.Minute)} // also if this test is slow
+	s := &supervisor{}
 	s.order.Spec.Container = &container.Container{Engine: container.Engine{Program: engine, Timeout: time.Minute}, Name: "box"}
-	if err := s.signal(proc.ID{}, unix.SIGUSR1); !errors.Is(err, proc.ErrNoHandler) {
+	attempt := func(state string) error {
+		if err := os.WriteFile(engine+".state", []byte(state), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return s.signal(proc.ID{}, unix.SIGUSR1)
+	}
+	const started = `{"StartedAt":"2026-03-01T12:00:00Z"}`
+	if err := attempt("{}"); !errors.Is(err, proc.ErrNoHandler) || !s.containerStarted.IsZero() {
+		t.Errorf("before the start: %v", err)
+	}
+	if err := attempt(started); !errors.Is(err, proc.ErrNoHandler) || s.containerStarted.IsZero() {
 		t.Errorf("at the start: %v", err)
 	}
-	s.containerStarted = time.Now().Add(-handlerPause)
-	if err := s.signal(proc.ID{}, unix.SIGUSR1); err != nil {
+	s.containerStarted = s.containerStarted.Add(-handlerPause)
+	if err := attempt(started); err != nil {
 		t.Errorf("at the next attempt: %v", err)
 	}
-	if calls, _ := os.ReadFile(engine + ".calls"); string(calls) != "kill --signal 10 box\n" {
-		t.Errorf("the engine has received %q", calls)
+	if kills, _ := os.ReadFile(engine + ".kills"); string(kills) != "kill --signal 10 box\n" {
+		t.Errorf("the engine has received %q", kills)
 	}
 }
 

@@ -56,7 +56,7 @@ type supervisor struct {
 	recordedCgroup string
 	// containerPID is the first process of the container, as the engine reports it; 0 without one.
 	containerPID int
-	// containerStarted is when the wait for that process has ended.
+	// containerStarted is when the engine has reported that process.
 	containerStarted time.Time
 	setting          *setting  // of its container; nil until that exists
 	stopFile         *stopFile // nil if the job has none
