@@ -80,7 +80,7 @@ type scriptRun struct {
 // supervise delivers signals until the script has exited and its output has ended.
 func (r *scriptRun) supervise() syscall.WaitStatus {
 	r.started = time.Now()
-	if len(r.stops) > 0 { // the host sends no SIGTERM to processes that start after that of their parent
+	if len(r.stops) > 0 { // the host spares processes that start after their parent's SIGTERM
 		r.terminate(true)
 	}
 	exited := make(chan struct{})

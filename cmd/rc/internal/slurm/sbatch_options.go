@@ -53,7 +53,7 @@ func sbatchSubset() subset {
 	add('d', "dependency", "LIST", "wait for `afterok:ID[:ID]` and `afterany:ID[:ID]`")
 	add(0, "requeue", "", "queue the job again if its host or device fails, up to 5 times; this is the default")
 	add(0, "no-requeue", "", "never queue the job again")
-	add(0, "signal", "[B:]SIG[@S]", "signal the tasks S seconds (60) before the time limit; with `B:`, the script. It can wait until the job is 15 seconds old")
+	add(0, "signal", "[B:]SIG[@S]", "signal the tasks S seconds (60) before the time limit; with `B:`, the script. A signal that is due in the first 15 seconds can be delayed until then")
 	add(0, "mail-type", "TYPES", "except with `NONE`, report the start and the end in the chat of the cluster")
 	add(0, "mail-user", "NAMES", "whom the messages mention, without the part from `@`")
 	add(0, "container-image", "IMAGE", "run the script and its tasks in this image")
