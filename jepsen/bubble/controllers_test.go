@@ -358,7 +358,7 @@ func TestSilentHostLosesJobsAndReportsLateExitCode(t *testing.T) {
 			t.Errorf("the device of a lost job is %s", v.Device.State)
 		}
 		f.box.Exit(job, 5)
-		f.net.Heal("box")
+		f.onlyReaches(f.leader().ID) // a session through a follower would be followed by a direct one
 		polling.True(f.t, "late exit code", func() bool { return f.job(job).LateExitCode != nil })
 		if row := f.job(job); row.State != "lost" || *row.LateExitCode != 5 {
 			t.Errorf("%s with late code %d, want lost with 5", row.State, *row.LateExitCode)
