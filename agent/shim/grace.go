@@ -87,7 +87,7 @@ func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
 		}
 		s.containerPID, s.containerStarted = state.Pid, time.Now()
 	}
-	// An engine reports the start before its runtime has become the program. That would lose the signal, or end by it.
+	// An engine can report the start before the exec of the program. A signal would then be lost, or end the job.
 	if time.Since(s.containerStarted) < handlerPause {
 		return proc.ErrNoHandler
 	}
