@@ -110,7 +110,7 @@ func decodesWhatALeaderMayPropose(t *testing.T, file func(path string) string) {
 		}
 		paths(body, c.Kind.String(), known)
 	}
-	level, err := strconv.Atoi(regexp.MustCompile(`\tfeatureLevel = (\d+)`).FindStringSubmatch(file("fsm/view.go"))[1])
+	level, err := strconv.Atoi(regexp.MustCompile(`\tfeatureLevel += (\d+)`).FindStringSubmatch(file("fsm/view.go"))[1])
 	if err != nil {
 		t.Fatal(err)
 	}

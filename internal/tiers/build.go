@@ -157,16 +157,17 @@ func (w workspace) buildRelease(ctx context.Context) error {
 
 // buildOldCommits fills the cache of package base.
 func buildOldCommits(t tier) error {
-	commits, err := base.Released()
+	latest, err := base.Latest()
 	if err != nil {
 		return err
 	}
+	commits := []string{latest}
 	if t == long {
-		oldest, err := base.Oldest()
+		earlier, err := base.Earlier()
 		if err != nil {
 			return err
 		}
-		commits = append(commits, oldest)
+		commits = append(commits, earlier...)
 	}
 	for _, commit := range commits {
 		if _, err := base.Programs(commit); err != nil {

@@ -32,6 +32,28 @@ func Released() ([]string, error) {
 	return commits, err
 }
 
+// Latest returns the last commit of Released.
+func Latest() (string, error) {
+	commits, err := Released()
+	if err != nil {
+		return "", err
+	}
+	return commits[len(commits)-1], nil
+}
+
+// Earlier returns the base and each commit of Released but the last, oldest first.
+func Earlier() ([]string, error) {
+	oldest, err := Oldest()
+	if err != nil {
+		return nil, err
+	}
+	commits, err := Released()
+	if err != nil {
+		return nil, err
+	}
+	return append([]string{oldest}, commits[:len(commits)-1]...), nil
+}
+
 // InterfacesOnly returns the commits in scripts/released of which only the commands, the API and package
 // client are promised. Their data need not open, and their programs cannot join a current cluster.
 func InterfacesOnly() ([]string, error) { return marked(interfacesMark) }

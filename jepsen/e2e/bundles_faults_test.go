@@ -235,9 +235,12 @@ func TestAfterARestoreAJobWithoutItsFilesFailsWithThatReason(t *testing.T) {
 	c.wantRun(p, true, "-d", "box:gpu0")
 }
 
-// A released client, agent or controller each leads to a copy to the host. With all upgraded, jobs have bundles.
+// lastWithoutBundles is the last released commit whose --sync copies the files to the host.
+const lastWithoutBundles = "c91ab6102e0704200f27b5d5f288c2a0e051864f"
+
+// A client, agent or controller without bundles each leads to a copy to the host. With all upgraded, jobs have bundles.
 func TestSyncWorksWithReleasedPrograms(t *testing.T) {
-	withReleased(t, func(t *testing.T, old Binaries) {
+	withCommits(t, func(t *testing.T, old Binaries) {
 		c := Start(t, old, Options{Controllers: 1, Devices: 1})
 		c.bin = bin
 		upgrade := func(b Binaries, p *Proc) {
@@ -272,5 +275,5 @@ func TestSyncWorksWithReleasedPrograms(t *testing.T) {
 			t.Errorf("the released rc copied data with the sum %s from %s", sum, job)
 		}
 		c.wantOutput(p.prints(0), p.run("-d", "box:gpu0")...)
-	})
+	}, lastWithoutBundles)
 }

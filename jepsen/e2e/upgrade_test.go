@@ -35,31 +35,31 @@ func withCommits(t *testing.T, test func(t *testing.T, old Binaries), commits ..
 	}
 }
 
-// withReleased runs a test with the programs of each commit in scripts/released.
-func withReleased(t *testing.T, test func(t *testing.T, old Binaries)) {
-	commits, err := base.Released()
-	if err != nil {
-		t.Fatal(err)
-	}
-	withCommits(t, test, commits...)
-}
-
-// withOldest runs a test with the programs of the commit in scripts/compat-base.
-func withOldest(t *testing.T, test func(t *testing.T, old Binaries)) {
-	commit, err := base.Oldest()
+// withLatest runs a test with the programs of the last commit in scripts/released.
+func withLatest(t *testing.T, test func(t *testing.T, old Binaries)) {
+	commit, err := base.Latest()
 	if err != nil {
 		t.Fatal(err)
 	}
 	withCommits(t, test, commit)
 }
 
-func TestVersionsWorkTogether(t *testing.T) { withReleased(t, mixVersions) }
+// withEarlier runs a test with the programs of scripts/compat-base, and of each released commit before the last.
+func withEarlier(t *testing.T, test func(t *testing.T, old Binaries)) {
+	commits, err := base.Earlier()
+	if err != nil {
+		t.Fatal(err)
+	}
+	withCommits(t, test, commits...)
+}
 
-func TestAnAgentStartsJobsWithTheInstalledProgram(t *testing.T) { withReleased(t, mixAgentAndShims) }
+func TestVersionsWorkTogether(t *testing.T) { withLatest(t, mixVersions) }
 
-func TestTheOldestBuildWorksWithThisOne(t *testing.T) { withOldest(t, mixVersions) }
+func TestAnAgentStartsJobsWithTheInstalledProgram(t *testing.T) { withLatest(t, mixAgentAndShims) }
 
-func TestAgentsAndShimsOfTheOldestBuildWorkWithThisOne(t *testing.T) { withOldest(t, mixAgentAndShims) }
+func TestEarlierBuildsWorkWithThisOne(t *testing.T) { withEarlier(t, mixVersions) }
+
+func TestAgentsAndShimsOfEarlierBuildsWorkWithThisOne(t *testing.T) { withEarlier(t, mixAgentAndShims) }
 
 // versions is a cluster whose processes are of two builds.
 type versions struct {

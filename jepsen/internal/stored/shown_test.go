@@ -39,6 +39,8 @@ type shown struct {
 	Login      map[string]string `json:"login"`    // output of rc with the login, by its arguments
 	Batch      exchange          `json:"batch"`    // a submit with a request ID
 	Backup     string            `json:"backup"`   // output of rc raft snapshot inspect
+
+	Unfinished []unfinished `json:"unfinished,omitempty"` // from feature level 3 on
 }
 
 type exchange struct {
@@ -59,8 +61,8 @@ type jobs struct {
 // notStored are the ends of the paths of JSON fields whose values depend on the present time or process.
 var notStored = []string{
 	// Ages, and times that follow from the uptime of the cluster.
-	"elapsed_seconds", "label_age_seconds", "oldest_label_age_seconds", "sheet_age_seconds", "queued_waiting_seconds",
-	"expires_at", "earliest", "latest", "latest_end",
+	"elapsed_seconds", "label_age_seconds", "oldest_label_age_seconds", "sheet_age_seconds", "host_sheet_age_seconds",
+	"queued_waiting_seconds", "expires_at", "earliest", "latest", "latest_end",
 	// Heartbeats are only in the memory of the leader.
 	"last_heartbeat_at", "heartbeat_age_seconds", "last_contact_at",
 	// Usage until now. Only the first user and the first host have running jobs.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"rcd/internal/await"
+	"rcd/internal/login"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"
 	"rcd/wire"
@@ -125,6 +126,14 @@ func (s *site) ann(args ...string) string {
 func (s *site) annExits(code int, args ...string) string {
 	s.t.Helper()
 	return s.run(code, []string{"HOME=" + s.path(loginDir)}, s.bin.RC, args...)
+}
+
+// annsToken returns the token of the login. Only it can read the output of her jobs inside a hold.
+func (s *site) annsToken() string {
+	s.t.Helper()
+	logins, err := login.ReadFile(s.path(loginDir, ".config", "rc", "logins.yaml"))
+	must(s.t, err)
+	return logins.Contexts[logins.CurrentContext].Token
 }
 
 // start starts rcd for a data directory.

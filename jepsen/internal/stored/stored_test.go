@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"rcd/agent/state"
-	"rcd/internal/login"
 	"rcd/jepsen/base"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/exe"
@@ -129,6 +128,7 @@ func (o *opened) testControllers() {
 			}
 		}
 		o.compareOutput()
+		o.expectUnfinished()
 	}
 	for id, old := range o.old.Webhooks {
 		poll.True(o.t, "the webhook "+id, func() bool { return o.webhooks.received()[id] != "" })
@@ -157,10 +157,7 @@ func (o *opened) undoDeletion() {
 func (o *opened) compareOutput() {
 	o.t.Helper()
 	defer func(admin string) { o.token = admin }(o.token)
-	// Only ann can read the output of her jobs inside a hold.
-	logins, err := login.ReadFile(o.path(loginDir, ".config", "rc", "logins.yaml"))
-	must(o.t, err)
-	o.token = logins.Contexts[logins.CurrentContext].Token
+	o.token = o.annsToken()
 	for path, old := range o.old.Output {
 		if current := o.get(path); current != old {
 			o.t.Errorf("%s: %s is %q, was %q", o.asked, path, current, old)
@@ -220,6 +217,7 @@ func (o *opened) testAgent() {
 	// A host with leases is admitted from another boot only after both times.
 	o.admin("settings", "unknown_silence_ms", "5s")
 	o.admin("settings", "holdoff_ms", "10s")
+	repeated := o.takeOverKept()
 	o.startAgent(agentDir, o.old.Devices)
 
 	jobs := o.old.Jobs
@@ -229,6 +227,12 @@ func (o *opened) testAgent() {
 	o.expectEnd(jobs.Interrupted, "lost", "step 1\n")
 	o.waitJob(jobs.Hold, "lost")
 	o.expectEnd(jobs.Queued, "succeeded", "fold 7\n")
+	for _, u := range o.old.Unfinished {
+		o.expectContinued(u)
+	}
+	for _, id := range repeated {
+		o.expectEnd(id, "succeeded", "corrected\n")
+	}
 	for _, job := range o.oldJobs() {
 		if job.Host() != agentDir {
 			delete(o.old.Output, outputPath(job.ID))

@@ -21,9 +21,9 @@ import (
 	"rcd/wire"
 )
 
-const boxDevices = `[{name: gpu0, kind: simulated, max_runtime: 48h, labels: {vram: 80G, rack: r7}},
+const boxDevices = `{name: gpu0, kind: simulated, max_runtime: 48h, labels: {vram: 80G, rack: r7}},
   {name: gpu1, kind: simulated, labels: {vram: 80G}}, {name: gpu2, kind: simulated, labels: {vram: 40G}},
-  {name: gpu3, kind: simulated}, {name: gpu4, kind: simulated}]`
+  {name: gpu3, kind: simulated}, {name: gpu4, kind: simulated}`
 
 // writer lets the programs of a commit store some of everything.
 type writer struct {
@@ -36,7 +36,7 @@ type writer struct {
 func writeArchive(t *testing.T, commit, programs string) {
 	repository, err := os.OpenRoot(".") // the only way out of the new root directory
 	must(t, err)
-	w := &writer{site: newSite(t, enterMachine(t, programs), "/srv"), shown: shown{Written: time.Now().UTC(), Devices: boxDevices}}
+	w := &writer{site: newSite(t, enterMachine(t, programs), "/srv"), shown: shown{Written: time.Now().UTC()}}
 	w.listen = storedAddresses
 
 	w.found()
@@ -44,6 +44,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.endJobs()
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	w.startJobs()
+	w.leaveUnfinished("snapshot", "box:gpu5", "box:gpu6")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
 	w.fillLog("a snapshot", 8200, func() bool { return w.status().LastSnapshot > 0 })
 	w.addControllers()
@@ -51,6 +52,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.configure("2h")
 	w.endJobs()
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
+	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
 	w.leaveWork()
 	// The next checkpoint has the digest of all this, which rcd log verify compares with its replay.
 	checkpoint := (w.status().FSMIndex/1000 + 1) * 1000
@@ -104,7 +106,11 @@ func (w *writer) found() {
 		must(w.t, os.Mkdir(w.path("etc", host, "probe.d"), 0o700))
 		must(w.t, exe.Write(w.path("etc", host, "probe.d", "site"), "#!/bin/sh\necho '{\"kernel\": \"6.1.0\", \"gpu0.slot\": 3}'\n"))
 	}
-	w.addHost(agentDir, boxDevices)
+	w.Devices = "[" + boxDevices + "]"
+	if w.supportsUnfinished() {
+		w.Devices = "[" + boxDevices + moreDevices + "]"
+	}
+	w.addHost(agentDir, w.Devices)
 	w.addHost("spare", "[{name: gpu0, kind: simulated, labels: {vram: 80G}}, {name: gpu1, kind: simulated}]")
 	must(w.t, os.Mkdir(w.path(loginDir), 0o700))
 	w.ann("login", w.createToken("client", "ann").JoinCode, "--name", "lab")
@@ -196,7 +202,8 @@ func (w *writer) leaveWork() {
 	w.write("end", "")
 	poll.True(w.t, "the end of a job without an agent", func() bool {
 		sockets, err := filepath.Glob(w.path(agentDir, "jobs", "*", "sock"))
-		return err == nil && len(sockets) == 2 // of the shims of the hold and the interrupted job
+		// The shims of the hold and the interrupted job remain, and those of each claimant and kept hold.
+		return err == nil && len(sockets) == 2+2*len(w.Unfinished)
 	})
 }
 
@@ -220,11 +227,13 @@ func (w *writer) fillLog(what string, index uint64, done func() bool) {
 // showOutput records the output of ended jobs, and waits until each controller has a copy.
 func (w *writer) showOutput() {
 	w.Output = map[string]string{}
+	w.token = w.annsToken()
 	for _, job := range read[wire.JobList](w.site, allJobs).Jobs {
 		if job.Output == "stored" && job.Stdio == "" && *job.OutputBytes > 0 {
 			w.Output[outputPath(job.ID)] = w.get(outputPath(job.ID))
 		}
 	}
+	w.token = w.AdminToken
 	for _, w.asked = range slices.Backward(controllers) {
 		poll.NoError(w.t, "the copies of output on "+w.asked, func() error {
 			if copies := w.status().OutputCopies; copies.Complete < len(w.Output) {
