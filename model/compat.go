@@ -5,26 +5,32 @@ import (
 	"strings"
 )
 
+// protocolImages is the agent protocol from which on a host runs a job in its image.
+const protocolImages = 3
+
 // HostProtocol returns the version of the agent protocol (wire.AgentProtocol) from which on a host supports
 // all options of the job; 0: any. An older agent would ignore an option and run the job without it, so the
-// lease table uses only hosts with this version. Each new option that a host must not ignore belongs here.
+// lease table uses only hosts with this version. Each new option that a host must not ignore gets a row
+// here, in any order.
 func (s *JobSpec) HostProtocol() int {
-	if s.HasEndOptions() {
-		return ProtocolRequeue
+	// The rows hold values. With functions, every caller's JobSpec would escape to the heap.
+	options := [...]struct {
+		protocol int
+		isSet    bool
+	}{
+		{protocolImages, s.Image != ""},
+		{protocolBundles, s.Bundle != nil},
+		{protocolMemory, s.MemoryBytes != 0},
+		{protocolImageOptions, s.HasImageOptions()},
+		{ProtocolRequeue, s.HasEndOptions()},
 	}
-	if s.HasImageOptions() {
-		return protocolImageOptions
+	highest := 0
+	for _, o := range options {
+		if o.isSet {
+			highest = max(highest, o.protocol)
+		}
 	}
-	if s.MemoryBytes != 0 {
-		return protocolMemory
-	}
-	if s.Bundle != nil {
-		return protocolBundles
-	}
-	if s.Image != "" {
-		return 3
-	}
-	return 0
+	return highest
 }
 
 // protocolTerm is the beginning of the term that SelectHosts appends.

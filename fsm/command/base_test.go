@@ -76,7 +76,7 @@ func paths(v any, path string, into map[string]bool) {
 }
 
 // TestTheBaseBuildDecodesWhatALeaderMayPropose: a controller halts at a command that it cannot decode. If the
-// test fails, add the field or the kind to Level.
+// test fails, add a row for the field or the kind to additions.
 func TestTheBaseBuildDecodesWhatALeaderMayPropose(t *testing.T) {
 	base.Each(t, decodesWhatALeaderMayPropose)
 }

@@ -36,109 +36,125 @@ const LevelArrays = 3
 // credential.
 const LevelRequeue = 3
 
-// Level returns the feature level that a cluster needs for a command with this body.
+// additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
+// order. A new row gets a level above that of every released commit.
+var additions = levelTable{
+	kindAt[JobRequeue](LevelRequeue),
+	kindAt[JobChange](LevelRequeue),
+
+	fieldAt(LevelArrays, func(b *JobKill) bool { return b.Array }),
+	fieldAt(LevelArrays, (*JobEnqueue).HasTemplate),
+	fieldAt(LevelRequeue, func(b *JobEnqueue) bool { return b.FromJob != nil }),
+	fieldAt(LevelRequeue, func(b *JobEnqueue) bool { return b.Repeats != 0 }),
+	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
+	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
+
+	optionAt(LevelRequeue, (*model.JobSpec).HasEndOptions),
+	optionAt(LevelImageOptions, (*model.JobSpec).HasImageOptions),
+	optionAt(LevelSlots, (*model.JobSpec).HasRequirements),
+	optionAt(LevelAfter, func(s *model.JobSpec) bool { return len(s.After) > 0 }),
+	optionAt(levelNames, func(s *model.JobSpec) bool { return s.Name != "" }),
+	optionAt(LevelBundles, func(s *model.JobSpec) bool { return s.Bundle != nil }),
+
+	// The leader adds the slots when the level has risen, and the host sends its faults again.
+	reportAt(LevelSlots, func(b *AgentRegister) bool { return len(b.Slots) > 0 }, func(b *AgentRegister) { b.Slots = nil }),
+	reportAt(LevelSlots, func(b *AgentRegister) bool { return b.OnlySlots }, func(b *AgentRegister) { b.OnlySlots = false }),
+	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Faults) > 0 }, func(b *AgentRegister) { b.Faults = nil }),
+	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Replaced) > 0 }, func(b *AgentRegister) { b.Replaced = nil }),
+
+	reportAt(LevelRequeue, func(b *JobStart) bool { return b.TokenHash != "" }, func(b *JobStart) { b.TokenHash = "" }),
+	reportAt(LevelBundles, func(b *JobStart) bool { return b.Directory != "" }, func(b *JobStart) { b.Directory = "" }),
+	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
+
+	reportAt(LevelRequeue, func(b *JobFinish) bool { return b.Warned }, func(b *JobFinish) { b.Warned = false }),
+	reportAt(LevelBundles, func(b *JobFinish) bool { return b.Directory != "" }, func(b *JobFinish) { b.Directory = "" }),
+	reportAt(LevelImageOptions, func(b *JobFinish) bool { return b.UsedImage != nil }, func(b *JobFinish) { b.UsedImage = nil }),
+	reportAt(levelHardware, func(b *JobFinish) bool { return b.Used != nil }, func(b *JobFinish) { b.Used = nil }),
+	reportAt(levelHardware, hasChecks, removeChecks),
+
+	reportAt(levelHardware, func(b *DeviceFault) bool { return b.Check != model.CheckNone }, func(b *DeviceFault) { b.Check = model.CheckNone }),
+	reportAt(levelHardware, func(b *Recover) bool { return len(b.Passed) > 0 }, func(b *Recover) { b.Passed = nil }),
+}
+
+// Level returns the feature level that a cluster needs for a command with this body: the highest one of its kind
+// and of the fields that are set.
 //
 // Builds of different versions apply the same log while a cluster is upgraded, and an older one halts at a
-// command that it cannot decode. So each kind and each field that the build in scripts/compat-base does not
-// have belongs here, with the next feature level. Until the cluster has that level, the leader rejects them,
-// except in epoch.begin, which it must not leave out.
-func Level(body any) uint32 {
-	hardware := false
-	switch b := body.(type) {
-	case *JobRequeue:
-		return LevelRequeue
-	case *JobChange:
-		return LevelRequeue
-	case *JobKill:
-		if b.Array {
-			return LevelArrays
-		}
-	case *JobEnqueue:
-		if b.FromJob != nil || b.Repeats != 0 || slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasEndOptions() }) {
-			return LevelRequeue
-		}
-		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasImageOptions() }) {
-			return LevelImageOptions
-		}
-		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return len(s.After) > 0 }) {
-			return LevelAfter
-		}
-		if b.HasTemplate() {
-			return LevelArrays
-		}
-		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.Name != "" }) {
-			return levelNames
-		}
-		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.HasRequirements() }) {
-			return LevelSlots
-		}
-		if slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.Bundle != nil }) {
-			return LevelBundles
-		}
-	case *JobStart:
-		if b.TokenHash != "" {
-			return LevelRequeue
-		}
-		if b.Directory != "" {
-			return LevelBundles
-		}
-		if b.UsedImage != nil {
-			return LevelImageOptions
-		}
-	case *AgentRegister:
-		if len(b.Slots) > 0 || b.OnlySlots {
-			return LevelSlots
-		}
-		hardware = len(b.Faults) > 0 || len(b.Replaced) > 0
-	case *JobFinish:
-		if b.Directory != "" {
-			return LevelBundles
-		}
-		if b.UsedImage != nil {
-			return LevelImageOptions
-		}
-		if b.Warned {
-			return LevelRequeue
-		}
-		hardware = b.Used != nil || slices.ContainsFunc(b.Faults, func(f model.Fault) bool { return f.Check != model.CheckNone })
-	case *DeviceFault:
-		hardware = b.Check != model.CheckNone
-	case *HostDrain:
-		if b.Rack != "" {
-			return levelRacks
-		}
-		hardware = b.Shutdown
-	case *Recover:
-		hardware = len(b.Passed) > 0
-	}
-	if hardware {
-		return levelHardware
-	}
-	return 1
-}
+// command that it cannot decode. So until the cluster has that level, the leader rejects the command, except
+// epoch.begin, which it must not leave out.
+func Level(body any) uint32 { return additions.highest(body) }
 
 // Lower removes from the report of a host what a cluster with a feature level cannot store. A host does
 // not know the level, and its report must not be rejected. Its faults then wait for an operator. Lower
 // changes only the body, not the slices in it.
-func Lower(body any, level uint32) {
-	if level >= levelHardware {
-		return
-	}
-	switch b := body.(type) {
-	case *AgentRegister:
-		b.Faults, b.Replaced = nil, nil   // the host sends its faults again
-		b.Slots, b.OnlySlots = nil, false // the leader adds them when the level has risen
-	case *JobStart:
-		b.Directory, b.UsedImage, b.TokenHash = "", nil, ""
-	case *JobFinish:
-		b.UsedImage, b.Warned = nil, false
-		b.Used, b.Directory, b.Faults = nil, "", slices.Clone(b.Faults)
-		for i := range b.Faults {
-			b.Faults[i].Check = model.CheckNone
+func Lower(body any, level uint32) { additions.removeAbove(body, level) }
+
+// addition is a kind or a field of a command, with the feature level that it needs.
+type addition struct {
+	level  uint32
+	isIn   func(body any) bool
+	remove func(body any) // from a body that has it; nil unless it is part of the report of a host
+}
+
+type levelTable []addition
+
+func (rows levelTable) highest(body any) uint32 {
+	level := uint32(1)
+	for _, row := range rows {
+		if row.isIn(body) {
+			level = max(level, row.level)
 		}
-	case *DeviceFault:
-		b.Check = model.CheckNone
-	case *Recover:
-		b.Passed = nil
+	}
+	return level
+}
+
+func (rows levelTable) removeAbove(body any, level uint32) {
+	for _, row := range rows {
+		if row.level > level && row.remove != nil && row.isIn(body) {
+			row.remove(body)
+		}
+	}
+}
+
+// kindAt returns the row for the kind of command with the body B.
+func kindAt[B any](level uint32) addition {
+	return fieldAt(level, func(*B) bool { return true })
+}
+
+// fieldAt returns the row for a field of a request, which a cluster below the level rejects.
+func fieldAt[B any](level uint32, isSet func(*B) bool) addition {
+	return addition{level: level, isIn: func(body any) bool {
+		b, ok := body.(*B)
+		return ok && isSet(b)
+	}}
+}
+
+// optionAt returns the row for an option of a job.
+func optionAt(level uint32, isSet func(*model.JobSpec) bool) addition {
+	return fieldAt(level, func(b *JobEnqueue) bool {
+		for i := range b.Jobs {
+			if isSet(&b.Jobs[i]) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// reportAt returns the row for a field of the report of a host, which Lower removes below the level.
+func reportAt[B any](level uint32, isSet func(*B) bool, remove func(*B)) addition {
+	row := fieldAt(level, isSet)
+	row.remove = func(body any) { remove(body.(*B)) }
+	return row
+}
+
+func hasChecks(b *JobFinish) bool {
+	return slices.ContainsFunc(b.Faults, func(f model.Fault) bool { return f.Check != model.CheckNone })
+}
+
+func removeChecks(b *JobFinish) {
+	b.Faults = slices.Clone(b.Faults)
+	for i := range b.Faults {
+		b.Faults[i].Check = model.CheckNone
 	}
 }

@@ -1,22 +1,135 @@
 package command
 
 import (
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 
+	"rcd/internal/codec"
 	"rcd/model"
 )
 
+// reports are the kinds that a host causes, and that Lower must fit to any cluster.
+var reports = []Kind{KindAgentRegister, KindJobStart, KindJobFinish, KindDeviceFault, KindRecover, KindLabelsReplace}
+
+// kindLevels are the kinds that the base build does not have.
+var kindLevels = map[Kind]uint32{KindJobRequeue: 3, KindJobChange: 3}
+
+// decodedByAll is the last level of levelOf whose fields the base build decodes, so that they need no row.
+const decodedByAll = 2
+
+// filled returns a body in which all fields up to a level are set.
+func filled(k Kind, level uint32) any {
+	body := newBody(k)
+	fill(reflect.ValueOf(body).Elem(), new(int), level)
+	return body
+}
+
+// encodedFields returns the numbers of the fields in the encoding of a body.
+func encodedFields(t *testing.T, body any) []string {
+	t.Helper()
+	var decoded any
+	if err := codec.Unmarshal(codec.MustMarshal(body), &decoded); err != nil {
+		t.Fatal(err)
+	}
+	found := map[string]bool{}
+	paths(decoded, "", found)
+	return slices.Sorted(maps.Keys(found))
+}
+
+// wantedLevel returns the highest of kindLevels and fieldLevels for what is set in a body.
+func wantedLevel(k Kind, body any) uint32 {
+	if level := max(kindLevels[k], highestSet(reflect.ValueOf(body))); level > decodedByAll {
+		return level
+	}
+	return 1
+}
+
+func highestSet(v reflect.Value) (level uint32) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return highestSet(v.Elem())
+	case reflect.Slice:
+		for i := range v.Len() {
+			level = max(level, highestSet(v.Index(i)))
+		}
+	case reflect.Struct:
+		for f, value := range v.Fields() {
+			if !value.IsZero() {
+				level = max(level, levelOf(v.Type(), f), highestSet(value))
+			}
+		}
+	}
+	return level
+}
+
+// A new field changes the golden file unless fieldLevels has it, and then needs a row with that level.
+func TestEachFieldHasItsLevelAloneAndWithAllOthers(t *testing.T) {
+	for _, k := range kinds() {
+		for _, f := range fieldsOf(reflect.TypeOf(newBody(k)), field{path: k.String()}) {
+			body := newBody(k)
+			f.set(body)
+			if b, ok := body.(*JobEnqueue); ok && len(b.Jobs) > 0 {
+				b.Jobs[0].Command = []string{"true"} // an image without a command is an option of its own
+			}
+			if got, want := Level(body), wantedLevel(k, body); got != want {
+				t.Errorf("the field %s of %T needs level %d, want %d; see additions", f.path, body, got, want)
+			}
+		}
+		for level := range uint32(lastLevel + 1) {
+			body := filled(k, level)
+			if got, want := Level(body), wantedLevel(k, body); got != want {
+				t.Errorf("%T with all fields up to level %d needs level %d, want %d", body, level, got, want)
+			}
+		}
+	}
+}
+
+func TestAnOptionOfAnyJobOfABatchCounts(t *testing.T) {
+	if got := Level(&JobEnqueue{Jobs: []model.JobSpec{{}, {Name: "train"}, {}}}); got != levelNames {
+		t.Errorf("the batch needs level %d, want %d", got, levelNames)
+	}
+}
+
+// Each row in turn stands for an addition of the next level, in a body that also has all the others.
+func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
+	for i := range additions {
+		rows := slices.Clone(additions)
+		rows[i].level = lastLevel + 1
+		at := slices.IndexFunc(kinds(), func(k Kind) bool { return rows[i].isIn(filled(k, lastLevel)) })
+		if at < 0 {
+			t.Errorf("row %d matches no body", i)
+			continue
+		}
+		k := kinds()[at]
+		body := filled(k, lastLevel)
+		if got := rows.highest(body); got != lastLevel+1 {
+			t.Errorf("row %d: %T needs level %d, want %d", i, body, got, lastLevel+1)
+		}
+		rows.removeAbove(body, lastLevel)
+		for j, row := range rows {
+			removed := j == i && slices.Contains(reports, k)
+			if want := row.isIn(filled(k, lastLevel)) && !removed; row.isIn(body) != want {
+				t.Errorf("row %d is above the level of the cluster: %T has row %d: %t, want %t", i, body, j, !want, want)
+			}
+		}
+	}
+}
+
 // A rejected result would keep its device busy until all controllers are upgraded.
 func TestEachReportOfAHostFitsAnOlderCluster(t *testing.T) {
-	for _, body := range []any{&AgentRegister{}, &JobStart{}, &JobFinish{}, &DeviceFault{}, &Recover{}, &LabelsReplace{}} {
-		fill(reflect.ValueOf(body).Elem(), new(int), lastLevel)
-		whole := Level(body)
-		if Lower(body, lastLevel); Level(body) != whole {
-			t.Errorf("%T has lost fields in a cluster that can store them", body)
-		}
-		if Lower(body, 2); Level(body) > 2 {
-			t.Errorf("%T needs level %d", body, Level(body))
+	for _, k := range reports {
+		for level := uint32(1); level <= lastLevel; level++ {
+			body := filled(k, lastLevel)
+			Lower(body, level)
+			if Level(body) > level {
+				t.Errorf("%T needs level %d in a cluster with level %d", body, Level(body), level)
+			}
+			got, want := encodedFields(t, body), encodedFields(t, filled(k, max(level, decodedByAll)))
+			if !slices.Equal(got, want) {
+				t.Errorf("%T has the fields %v at level %d, want %v", body, got, level, want)
+			}
 		}
 	}
 }

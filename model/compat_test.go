@@ -1,0 +1,49 @@
+package model
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+)
+
+// fieldProtocols has the agent protocol that each field of JobSpec needs. With 0, every agent supports the field,
+// or only controllers use it.
+var fieldProtocols = map[int][]string{
+	0: {"Kind", "Pinned", "Selector", "Command", "Cwd", "Env", "Submitter", "ClientKey", "Priority", "MaxRuntimeS",
+		"IdleTimeoutS", "Stdio", "Note", "NoWait", "Hold", "SessionS", "StartWithinMS", "SessionQueue", "ClientCwd",
+		"ClientVenv", "Count", "Hosts", "Retries", "Of", "Files", "Mounts", "Notify", "After", "Name", "NoGPU", "CPUs"},
+	3: {"Image"},
+	4: {"Bundle"},
+	5: {"Entrypoint", "NoEntrypoint", "Pull", "MemoryBytes", "Requeue", "Preemptible", "KeepS"},
+}
+
+func TestAJobNeedsTheHighestProtocolOfItsFields(t *testing.T) {
+	protocolOf := func(name string) int {
+		for protocol, names := range fieldProtocols {
+			if slices.Contains(names, name) {
+				return protocol
+			}
+		}
+		t.Fatalf("JobSpec.%s is not in fieldProtocols; if a host must not ignore it, also add a row to HostProtocol", name)
+		return 0
+	}
+	check := func(names ...string) {
+		s, want := JobSpec{Command: []string{"true"}}, 0 // an image without a command is an option of its own
+		for _, name := range names {
+			setField(t, reflect.ValueOf(&s).Elem().FieldByName(name))
+			want = max(want, protocolOf(name))
+		}
+		if got := s.HostProtocol(); got != want {
+			t.Errorf("a job with %v needs protocol %d, want %d", names, got, want)
+		}
+	}
+	var all []string
+	for field := range reflect.TypeFor[JobSpec]().Fields() {
+		check(field.Name)
+		for _, earlier := range all {
+			check(earlier, field.Name)
+		}
+		all = append(all, field.Name)
+	}
+	check(all...)
+}
