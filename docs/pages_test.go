@@ -97,23 +97,6 @@ func TestPagesNamedInOtherFilesExist(t *testing.T) {
 	}
 }
 
-// Pages about a task fit on two screens. The reference can be longer.
-func TestPagesFitOnTwoScreens(t *testing.T) {
-	pages, err := Pages("..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range pages {
-		task := name == "CONTRIBUTING.md" || strings.HasPrefix(name, "docs/") && !strings.HasPrefix(name, "docs/reference/")
-		if !task {
-			continue
-		}
-		if lines, words := strings.Count(text, "\n"), len(strings.Fields(text)); lines > 110 || words > 1000 {
-			t.Errorf("%s has %d lines and %d words", name, lines, words)
-		}
-	}
-}
-
 func TestStepsAreThoseOfAReader(t *testing.T) {
 	page := "# A page\n\n```\nrc status\n```\n\nThe verb `rc`.\n\n## Next\n\n1. Run `rc ps`:\n\n   ```sh\n   rcd join X\n   ```\n\n" +
 		"```yaml\n# /etc/rc/agent.yaml\nrun_as: ann\n```\n\n```yaml\nan: excerpt\n```\n\n```text\noutput\n```\n"

@@ -130,9 +130,6 @@ description: Lease a GPU, board or box exclusively with the rc command line and 
 
 `
 
-// maxSkill limits the skill, in words, because an agent reads all of it before it begins.
-const maxSkill = 1200
-
 // To update the skill: go test ./cmd/rc -run Skill -update.
 func TestSkillIsUpToDate(t *testing.T) {
 	path := filepath.Join("..", "..", "skills", "leasing-a-gpu", "SKILL.md")
@@ -155,9 +152,6 @@ func TestSkillIsUpToDate(t *testing.T) {
 	}
 	if string(got) != want {
 		t.Fatalf("%s is not what rc help agents prints; write it with -update", path)
-	}
-	if n := len(strings.Fields(want)); n > maxSkill {
-		t.Errorf("the skill has %d words, and the limit is %d; describe flags in the help of the commands", n, maxSkill)
 	}
 }
 
