@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -64,6 +65,31 @@ func TestLinksLeadToExistingHeadings(t *testing.T) {
 	for name := range pages {
 		if !linked[name] {
 			t.Errorf("no page links to %s", name)
+		}
+	}
+}
+
+// A page is listed in the index of its directory or, if that has none, in docs/README.md. The index
+// of a directory is listed in docs/README.md.
+func TestIndexesListEveryPage(t *testing.T) {
+	const mainIndex = "docs/README.md"
+	pages, err := Pages("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name := range pages {
+		if !strings.HasPrefix(name, "docs/") || name == mainIndex {
+			continue
+		}
+		index := path.Join(path.Dir(name), "README.md")
+		if _, exists := pages[index]; !exists || index == name {
+			index = mainIndex
+		}
+		listed := slices.ContainsFunc(link.FindAllStringSubmatch(pages[index], -1), func(m []string) bool {
+			return path.Join(path.Dir(index), m[1]) == name
+		})
+		if !listed {
+			t.Errorf("%s does not list %s", index, name)
 		}
 	}
 }
