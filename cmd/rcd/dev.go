@@ -10,7 +10,8 @@ import (
 
 type devCmd struct {
 	Controllers int    `default:"3" placeholder:"N" help:"Number of controllers: 1, 3 or 5."`
-	Devices     int    `default:"2" placeholder:"N" help:"Number of simulated devices: dev:gpu0, dev:gpu1, …"`
+	Hosts       int    `default:"1" placeholder:"N" help:"Number of hosts, at most 16: dev, dev2, dev3, …"`
+	Devices     int    `default:"2" placeholder:"N" help:"Number of simulated devices of each host: dev:gpu0, dev:gpu1, …"`
 	Gpus        bool   `help:"Use the GPUs of this machine instead of simulated devices."`
 	Data        string `type:"path" placeholder:"DIR" help:"Store the data of the cluster in DIR, and reuse it at the next start."`
 	Output      string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print one line when the cluster is ready."`
@@ -18,10 +19,13 @@ type devCmd struct {
 
 // Help is shown by rcd dev --help.
 func (devCmd) Help() string {
-	return `Starts controllers and an agent as separate processes on the loopback interface,
+	return `Starts controllers and agents as separate processes on the loopback interface,
 prints the environment variables for rc, and stays in the foreground. Ctrl-C or
 closing the terminal stops all jobs and processes. If you kill a process, it is not
 restarted.
+
+Each host has its own agent and data directory, which has the files of --sync. All
+hosts see the other files of this machine. --gpus needs a single host.
 
 RC_WEBHOOK_URL, RC_WEBHOOK_SECRET and RCD_WEBHOOK_FORMAT have the same effect as
 with rcd serve.
@@ -30,6 +34,7 @@ Examples:
   rcd dev
   rcd dev --gpus
   rcd dev --controllers 1 --devices 8
+  rcd dev --hosts 2
   rcd dev --data ./cluster
   rcd dev -o json`
 }
@@ -48,6 +53,7 @@ func (c *devCmd) Run(s *session) error {
 	return dev.Run(s.ctx, dev.Config{
 		Binary:      self,
 		Controllers: c.Controllers,
+		Hosts:       c.Hosts,
 		Devices:     c.Devices,
 		GPUs:        c.Gpus,
 		DataDir:     c.Data,

@@ -197,8 +197,13 @@ func fileNames(dir string, pid int) bool {
 // startSleeper runs a job that sleeps for 10 minutes and returns its PID.
 func startSleeper(t *testing.T, d *devCluster) int {
 	t.Helper()
+	return startSleeperOn(t, d, "dev:gpu0")
+}
+
+func startSleeperOn(t *testing.T, d *devCluster, device string) int {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "pid")
-	cmd := exec.Command(bin.RC, "run", "-d", "dev:gpu0", "--", "sh", "-c", "echo $$ >"+path+"; exec sleep 600")
+	cmd := exec.Command(bin.RC, "run", "-d", device, "--", "sh", "-c", "echo $$ >"+path+"; exec sleep 600")
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "USER=ann"}
 	for k, v := range d.line.Env {
 		cmd.Env = append(cmd.Env, k+"="+v)

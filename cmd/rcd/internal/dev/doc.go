@@ -1,5 +1,5 @@
 // Package dev runs a small cluster on one machine, for `rcd dev` and the end-to-end tests:
-// controllers and an agent with simulated devices, each in its own process.
+// controllers and agents with simulated devices, each in its own process.
 //
 // It must never restart a process that has died, because tests kill processes to observe the
 // others. It ends only processes that it has started, that have a pid file in a data directory of

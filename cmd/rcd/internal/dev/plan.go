@@ -28,7 +28,8 @@ type plan struct {
 	AdminToken  string    `json:"admin_token"`
 	WorkerToken string    `json:"worker_token"`
 
-	gpus bool // use the GPUs of this machine instead of simulated devices
+	hosts []host
+	gpus  bool // use the GPUs of this machine instead of simulated devices
 }
 
 type planned struct {
@@ -38,7 +39,6 @@ type planned struct {
 
 const (
 	planFile = "dev.json"
-	devHost  = "dev"
 	// firstPort is the port of the first controller, if it is free, so that firewalls and forwarded
 	// ports work with the next cluster, too. rcd serve uses 7400.
 	firstPort = 7401
@@ -188,7 +188,7 @@ func (p plan) environment() map[string]string {
 	}
 }
 
-// simulated returns the number of simulated devices.
+// simulated returns the number of simulated devices of each host.
 func (p plan) simulated() int {
 	if p.gpus {
 		return 0
@@ -199,8 +199,8 @@ func (p plan) simulated() int {
 // devSlots is the number of jobs without a GPU that run at the same time.
 const devSlots = 2
 
-// agentConfig writes the configuration of the agent and returns its path.
-func (p plan) agentConfig(dir, dataDir string) (string, error) {
+// agentConfig writes the configuration of an agent beside its data directory, and returns its path.
+func (p plan) agentConfig(name, dataDir string) (string, error) {
 	var b strings.Builder
 	b.WriteString("controllers:\n")
 	for _, c := range p.Controllers {
@@ -211,7 +211,7 @@ func (p plan) agentConfig(dir, dataDir string) (string, error) {
 	if u, err := user.LookupId(runAs); err == nil {
 		runAs = u.Username
 	}
-	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %q\ncpu_slots: %d\ndevices:\n", devHost, dataDir, runAs, devSlots)
+	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %q\ncpu_slots: %d\ndevices:\n", name, dataDir, runAs, devSlots)
 	if p.gpus {
 		b.WriteString("  - auto\n")
 	}
@@ -221,7 +221,7 @@ func (p plan) agentConfig(dir, dataDir string) (string, error) {
 	if err := p.simulateUse(dataDir); err != nil {
 		return "", fmt.Errorf("simulate the use of the devices: %w", err)
 	}
-	path := filepath.Join(dir, "agent.yaml")
+	path := dataDir + ".yaml"
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		return "", fmt.Errorf("write the configuration of the agent: %w", err)
 	}

@@ -67,7 +67,7 @@ func TestASecondDevInOneDirectoryFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Run(t.Context(), Config{DataDir: dir, Controllers: 1, Devices: 1, Stderr: io.Discard}); !errors.Is(err, errRunning) {
+	if err := Run(t.Context(), Config{DataDir: dir, Controllers: 1, Hosts: 1, Devices: 1, Stderr: io.Discard}); !errors.Is(err, errRunning) {
 		t.Errorf("the second one: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, planFile)); !errors.Is(err, os.ErrNotExist) {

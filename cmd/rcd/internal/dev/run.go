@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -28,7 +29,8 @@ import (
 type Config struct {
 	Binary      string // path of rcd
 	Controllers int
-	Devices     int
+	Hosts       int
+	Devices     int    // of each host
 	GPUs        bool   // use the GPUs of this machine instead of simulated devices
 	DataDir     string // "" creates a temporary directory
 	JSON        bool   // print one line when ready, and never delete the data
@@ -44,6 +46,10 @@ var errRunning = errors.New("this data directory is in use")
 // Run starts the cluster and prints how to use it. When ctx has ended, it ends all processes that
 // use the data directory, and returns nil.
 func Run(ctx context.Context, config Config) (err error) {
+	hosts, err := planHosts(config.Hosts, config.GPUs)
+	if err != nil {
+		return err
+	}
 	dir, temporary := config.DataDir, false
 	if dir == "" {
 		dir, err = os.MkdirTemp("", "rcd-dev-")
@@ -67,6 +73,7 @@ func Run(ctx context.Context, config Config) (err error) {
 	if err != nil {
 		return err
 	}
+	p.hosts = hosts
 	p.gpus = config.GPUs
 	processes, err := p.processes(config.Binary, dir)
 	if err != nil {
@@ -97,12 +104,20 @@ func Run(ctx context.Context, config Config) (err error) {
 	if config.GPUs {
 		devices = "the GPUs of this machine"
 	}
-	fmt.Fprintf(config.Stderr, "rcd dev: starting %s and an agent with %s\n  data in %s\n", controllers, devices, dir)
-	if err := waitReady(ctx, p, processes); err != nil {
+	agents := "an agent with " + devices
+	if config.Hosts != 1 {
+		agents = fmt.Sprintf("%d agents with %s each", config.Hosts, devices)
+	}
+	fmt.Fprintf(config.Stderr, "rcd dev: starting %s and %s\n  data in %s\n", controllers, agents, dir)
+	all, err := waitReady(ctx, p, processes)
+	if err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return fmt.Errorf("%w; the logs are in %s", err, dir)
+	}
+	for _, name := range p.leftOut(all) {
+		fmt.Fprintf(config.Stderr, "rcd dev: host %s of an earlier start does not run; raise --hosts, or remove it: rc retire --host %[1]s --yes\n", name)
 	}
 	if err := announce(config, p, processes); err != nil {
 		return err
@@ -137,7 +152,7 @@ func inherited(names ...string) map[string]string {
 	return env
 }
 
-// processes returns the controllers and then the agent, without starting them.
+// processes returns the controllers and then the agents, without starting them.
 func (p plan) processes(binary, dir string) ([]*Process, error) {
 	base := inherited("PATH", "HOME", "TMPDIR", "GOCOVERDIR", "RCD_LOG_LEVEL")
 	var all []*Process
@@ -154,18 +169,20 @@ func (p plan) processes(binary, dir string) ([]*Process, error) {
 				"--bootstrap-expect", fmt.Sprint(len(p.Controllers)), "--join", p.join()},
 		})
 	}
-	data := filepath.Join(dir, "agent")
-	path, err := p.agentConfig(dir, data)
-	if err != nil {
-		return nil, err
-	}
 	env := maps.Clone(base)
 	maps.Copy(env, inherited("LD_LIBRARY_PATH")) // it may locate the driver, as in containers and on NixOS
 	env["RC_TOKEN"], env["RC_CA_PIN"] = p.WorkerToken, p.CAPin.String()
-	all = append(all, &Process{
-		Role: "agent", ID: devHost, DataDir: data, Env: env, Cwd: dir,
-		Argv: []string{binary, "agent", "--config", path},
-	})
+	for _, h := range p.hosts {
+		data := filepath.Join(dir, h.dir)
+		path, err := p.agentConfig(h.name, data)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, &Process{
+			Role: "agent", ID: h.name, DataDir: data, Env: env, Cwd: dir,
+			Argv: []string{binary, "agent", "--config", path},
+		})
+	}
 	for _, process := range all {
 		if err := os.MkdirAll(process.DataDir, 0o700); err != nil {
 			return nil, fmt.Errorf("create a data directory: %w", err)
@@ -174,33 +191,31 @@ func (p plan) processes(binary, dir string) ([]*Process, error) {
 	return all, nil
 }
 
-// waitReady returns when every device is ready. It returns an error if a process has ended in the
-// meantime.
-func waitReady(ctx context.Context, p plan, processes []*Process) error {
+// waitReady returns the devices of the cluster when those of all agents are ready. It returns an error
+// if a process has ended in the meantime.
+func waitReady(ctx context.Context, p plan, processes []*Process) ([]wire.DeviceView, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyLimit)
 	defer cancel()
 	c, err := client.New(client.Options{Controllers: []string{p.Controllers[0].Listen}, Token: p.AdminToken, Pin: p.CAPin, RetryTimeout: time.Second})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer c.Close()
 	for {
 		for _, process := range processes {
 			select {
 			case <-process.exited:
-				return fmt.Errorf("%s ended before the cluster was ready: %s", process.ID, process.lastLine())
+				return nil, fmt.Errorf("%s ended before the cluster was ready: %s", process.ID, process.lastLine())
 			default:
 			}
 		}
 		devices, err := c.Devices(ctx)
-		// After a restart, a device can be busy or in quarantine. It is enough that its agent is in
-		// contact.
-		devices = slices.DeleteFunc(devices, func(d wire.DeviceView) bool { return d.Device.State == "unknown" })
-		if len(devices) >= max(1, p.simulated()) {
-			return nil
+		waiting := p.notReady(devices)
+		if len(waiting) == 0 {
+			return devices, nil
 		}
 		if clock.Sleep(ctx, 50*time.Millisecond) != nil {
-			return errors.Join(fmt.Errorf("the cluster was not ready in time: %d devices are ready", len(devices)), err)
+			return nil, errors.Join(fmt.Errorf("the cluster was not ready in time: devices of %s are missing", strings.Join(waiting, ", ")), err)
 		}
 	}
 }
@@ -219,7 +234,7 @@ func announce(config Config, p plan, processes []*Process) error {
 		return err
 	}
 	for _, process := range processes {
-		fmt.Fprintf(config.Stderr, "  %-10s %-4s pid %-8d %s\n", process.Role, process.ID, process.PID, process.Listen)
+		fmt.Fprintf(config.Stderr, "  %-10s %-5s pid %-8d %s\n", process.Role, process.ID, process.PID, process.Listen)
 	}
 	fmt.Fprintln(config.Stderr, "rcd dev: ready; press Ctrl-C to stop. In another terminal, run:")
 	bin := filepath.Dir(config.Binary)

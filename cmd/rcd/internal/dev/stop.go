@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -30,7 +31,7 @@ const (
 
 var errStarted = errors.New("another program keeps restarting processes of the cluster")
 
-// stopAll stops the agent first, so that no queued job starts on a free device, then all jobs and
+// stopAll stops the agents first, so that no queued job starts on a free device, then all jobs and
 // shims, then the controllers. It repeats this until two searches in a row find nothing, because a
 // test may have restarted a process.
 func stopAll(processes []*Process) error {
@@ -39,8 +40,13 @@ func stopAll(processes []*Process) error {
 	quiet := 0 // number of searches in a row that have found nothing
 	for look := range maxLooks {
 		var errs []error
+		var hosts []string // data directories in which jobs may run
 		quiet++
 		for _, process := range slices.Backward(processes) {
+			if process.Role != "agent" { // all agents have ended
+				errs = append(errs, drain(ctx, hosts))
+				hosts = nil
+			}
 			running := process.running()
 			if len(running) > 0 {
 				quiet = 0
@@ -49,7 +55,7 @@ func stopAll(processes []*Process) error {
 				errs = append(errs, end(id))
 			}
 			if process.Role == "agent" && (look == 0 || len(running) > 0) {
-				errs = append(errs, agent.Drain(ctx, process.DataDir, slog.New(slog.DiscardHandler)))
+				hosts = append(hosts, process.DataDir)
 			}
 		}
 		if err := errors.Join(errs...); err != nil || quiet == 2 {
@@ -58,6 +64,18 @@ func stopAll(processes []*Process) error {
 		time.Sleep(settle)
 	}
 	return errStarted
+}
+
+// drain ends the jobs in the data directories of agents, all at once, so that their grace times do not
+// add up.
+func drain(ctx context.Context, dirs []string) error {
+	errs := make([]error, len(dirs))
+	var all sync.WaitGroup
+	for i, dir := range dirs {
+		all.Go(func() { errs[i] = agent.Drain(ctx, dir, slog.New(slog.DiscardHandler)) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
 }
 
 // running returns the processes that have the pid file of p or exactly its command line, whether
