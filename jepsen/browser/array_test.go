@@ -21,13 +21,12 @@ esac`
 func TestAPersonWatchesAndStopsAnArrayOfTenThousand(t *testing.T) {
 	findBrowser(t)
 	t.Parallel()
-	dir := t.TempDir()
-	programs, err := e2e.Build(dir)
+	programs, err := e2e.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := e2e.Start(t, programs, e2e.Options{Controllers: 1, Devices: 3})
-	origin, proceed := c.Leader().URL, filepath.Join(dir, "proceed")
+	origin, proceed := c.Leader().URL, filepath.Join(c.SharedDir(), "proceed")
 	b := open(t, origin)
 	b.do(chromedp.Navigate(origin), chromedp.SendKeys(`input[name="token"]`, e2e.AdminToken), chromedp.Click(`main button`))
 	b.waits("the overview", "#summary", "3 of 3 devices free")

@@ -186,8 +186,7 @@ const lines = 300
 func TestAPersonWatchesAndStopsAJobWhileTheLeaderDies(t *testing.T) {
 	findBrowser(t)
 	t.Parallel()
-	dir := t.TempDir()
-	programs, err := e2e.Build(dir)
+	programs, err := e2e.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +204,7 @@ func TestAPersonWatchesAndStopsAJobWhileTheLeaderDies(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(use), 0o700), os.WriteFile(use, []byte("87"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	begin := filepath.Join(dir, "begin")
+	begin := filepath.Join(c.SharedDir(), "begin")
 	job := strings.TrimSpace(c.MustRC("run", "--detach", "--max-runtime", "1h", "-d", "box:gpu0", "--", "sh", "-c",
 		fmt.Sprintf(`i=0; while [ $i -lt %d ]; do i=$((i+1)); echo "line $i."; [ $i != 50 ] || until [ -e %s ]; do sleep 0.1; done; sleep 0.01; done; sleep 600`, lines, begin)))
 	b.waits("the new job", "#recent", "j-")

@@ -39,8 +39,7 @@ func (b *tab) throughRcUI(c *e2e.Cluster) *tab {
 func TestUpdatesOutputAndButtonsWorkThroughRcUI(t *testing.T) {
 	findBrowser(t)
 	t.Parallel()
-	dir := t.TempDir()
-	programs, err := e2e.Build(dir)
+	programs, err := e2e.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +49,7 @@ func TestUpdatesOutputAndButtonsWorkThroughRcUI(t *testing.T) {
 	b := direct.throughRcUI(c)
 	b.readable("empty-overview")
 
-	proceed := filepath.Join(dir, "proceed")
+	proceed := filepath.Join(c.SharedDir(), "proceed")
 	job := strings.TrimSpace(c.MustRC("run", "--detach", "--max-runtime", "1h", "-d", "box:gpu0", "--", "sh", "-c",
 		`echo first; until [ -e "$0" ]; do sleep 0.1; done; echo second; sleep 600`, proceed))
 	b.click(`#recent a[href="/jobs/` + job + `"]`)

@@ -92,11 +92,8 @@ const limited = "eve"
 func (u *user) mark() string { return fmt.Sprintf("m-%d-%d", u.number, u.round) }
 
 func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (*load, error) {
-	l := &load{c: c, rc: bin.RC, env: c.Env(e2e.AdminToken), locks: filepath.Join(c.Dir, "uses"), start: time.Now(), ctx: ctx, stop: make(chan struct{}), done: make([]atomic.Int64, len(tasks)), name: map[string]string{}}
+	l := &load{c: c, rc: bin.RC, env: c.Env(e2e.AdminToken), locks: c.SharedDir(), start: time.Now(), ctx: ctx, stop: make(chan struct{}), done: make([]atomic.Int64, len(tasks)), name: map[string]string{}}
 	l.h.Seed, l.h.Quotas, l.log = o.Seed, map[string]int{limited: 1}, o.Log
-	if err := os.Mkdir(l.locks, 0o700); err != nil {
-		return nil, err
-	}
 	first, ok := l.readOnce(c.Nodes[0])
 	if !ok {
 		return nil, errors.New("the state of the cluster could not be read")

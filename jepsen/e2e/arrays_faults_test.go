@@ -21,7 +21,7 @@ func TestEachJobOfAnArrayRunsOnceThroughAKilledLeaderAndAgent(t *testing.T) {
 	t.Parallel()
 	const size, devices, heldFrom = 200, 4, 120
 	c := Start(t, bin, Options{Controllers: 3, Devices: devices})
-	dir := t.TempDir()
+	dir := c.SharedDir()
 	runs, gate, fixed := filepath.Join(dir, "runs"), filepath.Join(dir, "gate"), filepath.Join(dir, "fixed")
 	touch(t, runs)
 	started := func() []string {

@@ -93,7 +93,7 @@ func TestTheIDOfAnArrayWorksInEachCommand(t *testing.T) {
 	}
 
 	// The first job ends, the second one runs until it is killed, and the others wait for it.
-	gate := filepath.Join(t.TempDir(), "gate")
+	gate := filepath.Join(c.SharedDir(), "gate")
 	id := strings.TrimSpace(c.MustRC("run", "--each", "i=1-300", "--at-once", "1", "--detach", "--", "sh", "-c", "echo is {i}; "+waitForFile(gate+"{i}")))
 	logs := c.follower(t.Context(), t, "logs", "-f", id)
 	printed := func(text string) {

@@ -23,7 +23,7 @@ const untilFile = `echo begun; while [ ! -e "%s" ]; do sleep 0.1; done; echo "th
 func TestABackupIsRestoredWhileTheClusterRuns(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
-	backup, stop := filepath.Join(c.Dir, "rc.backup"), filepath.Join(c.Dir, "stop")
+	backup, stop := filepath.Join(c.Dir, "rc.backup"), filepath.Join(c.SharedDir(), "stop")
 	c.MustRC("quota", "set", "ann", "--devices", "3")
 	secret := strings.TrimSpace(c.MustRC("token", "create", "--role", "client", "--name", "eve", "--secret"))
 	c.MustRC("raft", "snapshot", "save", backup)

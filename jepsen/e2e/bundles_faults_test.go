@@ -172,19 +172,14 @@ func (c *Cluster) waitNoAlarm() {
 
 func TestAHostWithASmallDiskRemovesOldCopiesOrRefusesQuickly(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
-	disk := filepath.Join(c.Dir, "small")
-	if err := os.Mkdir(disk, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	loopfs.Mount(t, disk, 48)
-	c.AddHost("small", 4)
-	stop := filepath.Join(t.TempDir(), "stop")
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, Disks: map[string]int64{"small": 48}})
+	small := c.AddHost("small", 4)
+	stop := filepath.Join(c.SharedDir(), "stop")
 	neighbour := c.submit("run", "--detach", "-d", "small:gpu1", "--", "sh", "-c", fmt.Sprintf(untilFile, stop))
 	for range 5 {
 		c.wantRun(newProject(t, 10<<20), true, "-d", "small:gpu0")
 	}
-	c.wantRefusal(disk, newProject(t, 48<<20).run("-d", "small:gpu0")...) // within the minute of exitOf
+	c.wantRefusal(small.HostDataDir, newProject(t, 48<<20).run("-d", "small:gpu0")...) // within the minute of exitOf
 	if err := os.WriteFile(stop, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -76,6 +76,12 @@ type Options struct {
 	Racks int
 	// Data, unless nil, prepares the data directory of each controller, which exists.
 	Data func(id, dir string)
+	// Disks are the sizes in MiB of the disks of hosts, by their names. Other hosts use the disk of this
+	// machine. Without root, Start then skips the test.
+	Disks map[string]int64
+	// OneFileSystem lets the hosts use the file systems of the test, as they do without root. Jobs in
+	// containers need it, because the engine must see what the agent mounts.
+	OneFileSystem bool
 }
 
 // Cluster is a set of real processes.
@@ -96,6 +102,8 @@ type Cluster struct {
 
 	first  string            // see Options.Host
 	labels map[string]string // see Options.Labels
+	disks  map[string]int64  // see Options.Disks
+	layout *layout           // nil unless Separate
 }
 
 // Node is one controller. Peers and agents dial Addr, clients URL.
@@ -108,12 +116,18 @@ type Node struct {
 // Proc is a process that can be killed and restarted with the same arguments.
 type Proc struct {
 	ID      string
-	DataDir string
+	DataDir string // the path by which the test reaches it
 	Rack    string // "" without Options.Racks
 	argv    []string
 	env     []string
 	logPath string
 	session bool // see Options.Sessions
+
+	// HostDataDir is the data_dir of an agent. With Cluster.Separate, it is the same on all hosts.
+	HostDataDir  string
+	config, home string     // of an agent, as paths on its host
+	mounts       *namespace // of an agent with Cluster.Separate
+	smallDisk    bool
 
 	mu   sync.Mutex
 	cmd  *exec.Cmd
@@ -132,7 +146,14 @@ func pinOf(key string) string {
 // Start starts a cluster and returns when every device is ready. All processes end with the test.
 func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, first: cmp.Or(o.Host, "box"), labels: o.Labels}
+	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, first: cmp.Or(o.Host, "box"), labels: o.Labels, disks: o.Disks}
+	if !o.OneFileSystem && canSeparate() {
+		c.layout = newLayout(t)
+		bin = Binaries{RC: absolute(t, bin.RC), RCD: absolute(t, bin.RCD)} // hosts and the client have other working directories
+		c.bin = bin
+	} else if len(o.Disks) > 0 {
+		t.Skip("hosts have disks only with their own file systems: run the tests as root")
+	}
 	if o.Proxied {
 		if err := checkPeerSocket(); err != nil {
 			t.Fatal(err)
@@ -171,13 +192,15 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 			o.Data(n.ID, n.DataDir)
 		}
 	}
+	agent := c.newHost("agent", c.first)
 	t.Cleanup(c.stop)
 	for _, n := range c.Nodes {
 		n.Start(t)
 	}
-	c.Agent = &Proc{ID: "agent", Rack: c.rack(0), DataDir: filepath.Join(c.Dir, "agent"), logPath: filepath.Join(c.Dir, "agent.log")}
-	c.Agent.argv = []string{bin.RCD, "agent", "--config", c.agentConfig(o.Devices, o.Slots)}
-	c.Agent.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.Dir, "RC_TOKEN=" + WorkerToken, "RC_CA_PIN=" + c.Pin(), "RCD_LOG_LEVEL=debug"}
+	c.Agent = agent
+	c.agentConfig(o.Devices, o.Slots)
+	c.Agent.argv = []string{bin.RCD, "agent", "--config", agent.config}
+	c.Agent.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + agent.home, "RC_TOKEN=" + WorkerToken, "RC_CA_PIN=" + c.Pin(), "RCD_LOG_LEVEL=debug"}
 	c.procs.add(c.Agent)
 	c.Agent.Start(t)
 	c.Hosts = append(c.Hosts, c.Agent)
@@ -299,15 +322,16 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	p := &Proc{ID: name, Rack: c.rack(len(c.Hosts)), DataDir: filepath.Join(c.Dir, name), logPath: filepath.Join(c.Dir, name+".log"), env: c.Agent.env}
+	p := c.newHost(name, name)
+	p.env = c.Agent.env
 	path := filepath.Join(c.Dir, name+".yaml")
 	text := strings.NewReplacer("host: "+c.first, "host: "+name, "rack: "+c.Agent.Rack, "rack: "+p.Rack,
-		c.Agent.DataDir, p.DataDir, c.labelsOf(c.first), c.labelsOf(name)+", kind: board").Replace(string(config))
+		c.Agent.HostDataDir, p.HostDataDir, c.labelsOf(c.first), c.labelsOf(name)+", kind: board").Replace(string(config))
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	p.argv = []string{c.bin.RCD, "agent", "--config", path}
-	c.t.Cleanup(func() { c.stopAgent(p, path) })
+	p.argv = []string{c.bin.RCD, "agent", "--config", p.config}
+	c.t.Cleanup(func() { c.stopAgent(p) })
 	c.procs.add(p)
 	p.Start(c.t)
 	c.Hosts = append(c.Hosts, p)
@@ -321,18 +345,19 @@ func (c *Cluster) labelsOf(host string) string {
 }
 
 // stopAgent ends an agent and its jobs.
-func (c *Cluster) stopAgent(p *Proc, config string) {
+func (c *Cluster) stopAgent(p *Proc) {
 	p.Signal(syscall.SIGCONT)
 	p.End(syscall.SIGTERM)
-	drain := exec.Command(c.bin.RCD, "agent", "drain", "--kill", "--config", config)
+	drain := exec.Command(c.bin.RCD, "agent", "drain", "--kill", "--config", p.config)
 	drain.Env = p.env
-	if text, err := drain.CombinedOutput(); err != nil {
+	if text, err := p.output(drain); err != nil {
 		c.t.Errorf("drain the agent: %v\n%s", err, text)
 	}
 	c.checkDevicesLocked(p)
 }
 
-func (c *Cluster) agentConfig(devices, slots int) string {
+// agentConfig writes the configuration of the first host.
+func (c *Cluster) agentConfig(devices, slots int) {
 	var b strings.Builder
 	b.WriteString("controllers:\n")
 	for _, n := range c.Nodes {
@@ -344,7 +369,7 @@ func (c *Cluster) agentConfig(devices, slots int) string {
 	if slots > 0 { // older agents do not know the key
 		fmt.Fprintf(&b, "cpu_slots: %d\n", slots)
 	}
-	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.first, c.Agent.DataDir, os.Getuid())
+	fmt.Fprintf(&b, "host: %s\ndata_dir: %q\nrun_as: %d\ndevices:\n", c.first, c.Agent.HostDataDir, os.Getuid())
 	for i := range devices {
 		fmt.Fprintf(&b, "  - {name: gpu%d, kind: simulated, labels: {%s}}\n", i, c.labelsOf(c.first))
 	}
@@ -352,13 +377,12 @@ func (c *Cluster) agentConfig(devices, slots int) string {
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	return path
 }
 
 // stop ends the agent, its jobs, then the controllers. It prints the logs if the test failed.
 func (c *Cluster) stop() {
 	if c.Agent != nil {
-		c.stopAgent(c.Agent, filepath.Join(c.Dir, "agent.yaml"))
+		c.stopAgent(c.Agent)
 	}
 	for _, n := range c.Nodes {
 		n.Signal(syscall.SIGCONT)
@@ -402,7 +426,7 @@ func (p *Proc) Start(t testing.TB) {
 	cmd := exec.Command(p.argv[0], p.argv[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = p.env, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !p.session, Setsid: p.session}
-	if err := cmd.Start(); err != nil {
+	if err := p.start(cmd); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan struct{})
@@ -468,6 +492,9 @@ func (c *Cluster) RC(ctx context.Context, args ...string) (cmd *exec.Cmd, stdout
 	cmd = exec.CommandContext(ctx, c.bin.RC, args...)
 	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
 	cmd.Env, cmd.Stdout, cmd.Stderr = c.Env(AdminToken), stdout, stderr
+	if c.Separate() {
+		cmd.Dir = c.layout.work
+	}
 	return cmd, stdout, stderr
 }
 

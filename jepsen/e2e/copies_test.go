@@ -51,7 +51,7 @@ func TestOutputSurvivesHostAndAnyKilledController(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
 	const openStream, all = 1_350_000, 2_700_000
 	want := numbers(1, all)
-	proceed := filepath.Join(t.TempDir(), "proceed")
+	proceed := filepath.Join(c.SharedDir(), "proceed")
 	script := fmt.Sprintf(`seq 1 %d; until [ -e %s ]; do sleep 0.05; done; seq %d %d; exit 3`, openStream, proceed, openStream+1, all)
 	job := strings.TrimSpace(c.MustRC("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", script))
 	c.Eventually("output of the job", func() error {

@@ -152,11 +152,11 @@ func TestCopySurvivesTwoLeaderKills(t *testing.T) {
 	c := startSlow(t, Options{Controllers: 3, Devices: 1})
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	here, there, back := t.TempDir(), t.TempDir(), t.TempDir()
+	here, there, back := t.TempDir(), c.Agent.TempDir(t), t.TempDir()
 	size := copySize()
 	want := bulk(t, filepath.Join(here, "data"), size)
 	for _, way := range []struct{ into, from, to string }{
-		{there, filepath.Join(here, "data"), "box:gpu0:" + there + "/"},
+		{c.Agent.Path(there), filepath.Join(here, "data"), "box:gpu0:" + there + "/"},
 		{back, "box:gpu0:" + there + "/data", back},
 	} {
 		p := c.copying(ctx, t, way.into, way.from, way.to)
@@ -192,7 +192,7 @@ func TestKilledCopyResumes(t *testing.T) {
 	c := startSlow(t, Options{Controllers: 1, Devices: 1})
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	here, there, back := t.TempDir(), t.TempDir(), t.TempDir()
+	here, there, back := t.TempDir(), c.Agent.TempDir(t), t.TempDir()
 	size := copySize()
 	tree := filepath.Join(here, "tree")
 	if err := os.MkdirAll(filepath.Join(tree, "sub"), 0o755); err != nil {
@@ -203,9 +203,9 @@ func TestKilledCopyResumes(t *testing.T) {
 		bulk(t, filepath.Join(tree, "sub", fmt.Sprint(i)), size/20)
 	}
 	for _, way := range []struct{ into, from, to string }{
-		{there, filepath.Join(here, "data"), "box:gpu0:" + there + "/"},
+		{c.Agent.Path(there), filepath.Join(here, "data"), "box:gpu0:" + there + "/"},
 		{back, "box:gpu0:" + there + "/data", back},
-		{there, tree, "box:gpu0:" + there + "/tree"},
+		{c.Agent.Path(there), tree, "box:gpu0:" + there + "/tree"},
 		{back, "box:gpu0:" + there + "/tree", back},
 	} {
 		p := c.copying(ctx, t, way.into, way.from, way.to)
@@ -234,11 +234,11 @@ func TestCtrlCStopsCopyAndKeepsPartialFile(t *testing.T) {
 	c := startSlow(t, Options{Controllers: 1, Devices: 1})
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
 	defer cancel()
-	here, there, back := t.TempDir(), t.TempDir(), t.TempDir()
+	here, there, back := t.TempDir(), c.Agent.TempDir(t), t.TempDir()
 	size := copySize()
 	want := bulk(t, filepath.Join(here, "data"), size)
 	for _, way := range []struct{ into, from, to string }{
-		{there, filepath.Join(here, "data"), "box:gpu0:" + there + "/data"},
+		{c.Agent.Path(there), filepath.Join(here, "data"), "box:gpu0:" + there + "/data"},
 		{back, "box:gpu0:" + there + "/data", back + "/data"},
 	} {
 		if err := os.WriteFile(filepath.Join(way.into, "data"), []byte("old"), 0o600); err != nil {
@@ -271,7 +271,7 @@ func TestCtrlCStopsCopyAndKeepsPartialFile(t *testing.T) {
 func TestCopyWorksWhileAnotherUserHasTheDevice(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
-	dir := t.TempDir()
+	dir := c.Agent.TempDir(t)
 	job := strings.TrimSpace(c.MustRC("run", "-d", "box:gpu0", "--detach", "--cwd", dir, "--", "sh", "-c", "echo result > out"))
 	c.MustRC("wait", job, "--timeout", "1m")
 	hold := strings.TrimSpace(c.MustRC("hold", "box:gpu0", "--ttl", "10m", "--reason", "look", "--as", "bob", "--detach"))
@@ -280,7 +280,7 @@ func TestCopyWorksWhileAnotherUserHasTheDevice(t *testing.T) {
 	c.MustRC("cp", "-q", job+":out", back)
 	c.MustRC("cp", "-q", "box:gpu0:"+dir+"/out", back+"/again")
 	c.MustRC("cp", "-q", back+"/again", job+":")
-	for _, name := range []string{back + "/out", back + "/again", dir + "/again"} {
+	for _, name := range []string{back + "/out", back + "/again", c.Agent.Path(dir + "/again")} {
 		if text, err := os.ReadFile(name); string(text) != "result\n" {
 			t.Errorf("%s: %q, %v", name, text, err)
 		}

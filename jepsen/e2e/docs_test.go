@@ -55,8 +55,12 @@ func TestDocumentedScriptsRun(t *testing.T) {
 	// A cluster without a receiver of webhooks rejects the examples with --notify.
 	chat := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer chat.Close()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 8, Slots: 1, Env: []string{"RC_WEBHOOK_URL=" + chat.URL}})
-	c.AddHost("far", 16)
+	start := func(t *testing.T, containers bool) *Cluster {
+		c := Start(t, bin, Options{Controllers: 1, Devices: 8, Slots: 1, Env: []string{"RC_WEBHOOK_URL=" + chat.URL}, OneFileSystem: containers})
+		c.AddHost("far", 16)
+		return c
+	}
+	c := start(t, false)
 	pages, err := docs.Pages(root)
 	if err != nil {
 		t.Fatal(err)
@@ -74,8 +78,10 @@ func TestDocumentedScriptsRun(t *testing.T) {
 			if strings.Contains(script, "scripts/test") {
 				t.Fatal("scripts/test would run this test again; show it in a block without a language")
 			}
+			c := c
 			if strings.Contains(script, documentedImage) { // it is not on this host
 				own, _ := image.Make(t)
+				c = start(t, true)
 				script = strings.NewReplacer(documentedImage, own, "cat /etc/os-release", "try print text").Replace(script)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -214,7 +220,7 @@ func TestSecurityGuideReplacesALeakedSecret(t *testing.T) {
 	}
 
 	c.Agent.End(syscall.SIGTERM)
-	if out, err := exec.Command(bin.RCD, "join", code("agent", "box"), "--data", c.Agent.DataDir).CombinedOutput(); err != nil {
+	if out, err := c.Agent.output(exec.Command(bin.RCD, "join", code("agent", "box"), "--data", c.Agent.HostDataDir)); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c.Agent.env = slices.DeleteFunc(c.Agent.env, func(v string) bool { return strings.HasPrefix(v, "RC_") })

@@ -19,11 +19,11 @@ import (
 func (c *Cluster) host(args ...string) (stdout, stderr string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, c.bin.RCD, append(args, "--config", filepath.Join(c.Dir, "agent.yaml"))...)
+	cmd := exec.CommandContext(ctx, c.bin.RCD, append(args, "--config", c.Agent.config)...)
 	cmd.Env = c.Agent.env
 	var out, text strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &text
-	err = cmd.Run()
+	err = c.Agent.Run(cmd)
 	return out.String(), text.String(), err
 }
 
@@ -43,7 +43,7 @@ func (c *Cluster) background(device, marker string) *exec.Cmd {
 func TestDrainedHostFinishesJobAcrossUpgrade(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
-	marker := filepath.Join(c.Dir, "go")
+	marker := filepath.Join(c.SharedDir(), "go")
 	job := c.background("box:gpu0", marker)
 	polling.True(t, "a running job", func() bool {
 		out, _, err := c.host("agent", "status", "-o", "json")
@@ -191,9 +191,9 @@ func TestDocumentedDrainsRun(t *testing.T) {
 		}
 		n++
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		cmd := exec.CommandContext(ctx, bin.RCD, append(words[1:], "--config", filepath.Join(c.Dir, "agent.yaml"))...)
+		cmd := exec.CommandContext(ctx, bin.RCD, append(words[1:], "--config", c.Agent.config)...)
 		cmd.Env = c.Agent.env
-		if out, err := cmd.CombinedOutput(); err != nil {
+		if out, err := c.Agent.output(cmd); err != nil {
 			t.Errorf("%q: %v\n%s", words, err, out)
 		}
 		cancel()

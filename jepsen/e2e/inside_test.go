@@ -42,7 +42,7 @@ func TestConcurrentCommandsInHoldEndWithIt(t *testing.T) {
 		out, stderr string
 		code        int
 	}
-	dir := t.TempDir()
+	dir := c.SharedDir()
 	ends := make(chan end, 3)
 	for n := range 3 {
 		go func() {

@@ -99,9 +99,9 @@ func startCommands(ctx context.Context, c *client.Client, id, url, rc string) er
 // startsCommands runs actAsJob on two hosts, with a login that it must not use.
 func startsCommands(t *testing.T, self, fromImage string, flags ...string) {
 	t.Helper()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: fromImage != ""})
 	c.AddHost("far", 2)
-	dir := t.TempDir()
+	dir := c.SharedDir()
 	config := filepath.Join(dir, "config.yaml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, "{controller: %q, token: %s}", c.Nodes[0].URL, AdminToken), 0o600); err != nil {
 		t.Fatal(err)

@@ -44,7 +44,7 @@ func TestAJobUsesItsTokenAcrossRestartsOfLeaderAndAgent(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
 	c.AddHost("far", 2)
-	dir := t.TempDir()
+	dir := c.SharedDir()
 	c.MustRC("run", "--detach", "--hosts", "2", "--gpus", "1", "--env", "DIR="+dir, "--env", "RC_CONFIG="+filepath.Join(dir, "none"),
 		"--env", "PATH="+filepath.Dir(bin.RC)+":"+os.Getenv("PATH"), "--", "sh", "-c", usesItsToken)
 	t.Cleanup(func() {

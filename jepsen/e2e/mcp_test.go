@@ -86,7 +86,7 @@ func TestCodingAgentFollowsItsJobThroughKilledLeader(t *testing.T) {
 	a.must("free: 2/2", "preview", `{"max_runtime":"1h"}`)
 
 	// The deadline of the call passes, and the job continues.
-	end := filepath.Join(t.TempDir(), "end")
+	end := filepath.Join(c.SharedDir(), "end")
 	const run = `{"command":"echo begun; until [ -e %s ]; do sleep 0.1; done; echo done; exec sleep 1000","max_runtime":"1h","wait":%d,"request_id":"one"}`
 	var begun toolResult
 	c.Eventually("output of the running job", func() error {

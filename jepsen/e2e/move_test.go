@@ -37,7 +37,7 @@ func (c *Cluster) agentKnows(address string) error {
 func TestControllersMoveWhileAJobRuns(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
-	stop := filepath.Join(c.Dir, "stop")
+	stop := filepath.Join(c.SharedDir(), "stop")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	run, stdout, stderr := c.RC(ctx, "run", "-d", "box:gpu0", "--", "sh", "-c",

@@ -16,7 +16,7 @@ import (
 
 // lockDevices is the beginning of a script that needs two devices. It locks a file for each until all
 // processes of the job have ended, and reports a device that another job still uses.
-const lockDevices = `exec 8>"$LOCKS/${RC_DEVICE%,*}" 9>"$LOCKS/${RC_DEVICE#*,}"; flock -n 8 && flock -n 9 || echo "$RC_DEVICE is in use"; `
+const lockDevices = `exec 8>"$HOME/${RC_DEVICE%,*}" 9>"$HOME/${RC_DEVICE#*,}"; flock -n 8 && flock -n 9 || echo "$RC_DEVICE is in use"; `
 
 // processes are those of a job on one host.
 type processes struct{ shim, job int }
@@ -35,9 +35,9 @@ func startPair(t *testing.T, c *Cluster) *pair {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	t.Cleanup(cancel)
-	p := &pair{gate: filepath.Join(t.TempDir(), "gate")}
+	p := &pair{gate: filepath.Join(c.SharedDir(), "gate")}
 	run := func(script string) *follower {
-		return c.follower(ctx, t, "run", "--hosts", "2", "--gpus", "2", "--env", "LOCKS="+c.Dir, "--env", "GATE="+p.gate, "--", "sh", "-c", lockDevices+script)
+		return c.follower(ctx, t, "run", "--hosts", "2", "--gpus", "2", "--env", "GATE="+p.gate, "--", "sh", "-c", lockDevices+script)
 	}
 	p.follower = run(`echo "master $MASTER_ADDR:$MASTER_PORT"; echo "rank $NODE_RANK/$NNODES shim $PPID job $$"; until [ -e $GATE ]; do sleep 0.05; done; echo last`)
 	c.Eventually("output of both ranks", func() error {

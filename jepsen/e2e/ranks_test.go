@@ -13,7 +13,7 @@ func TestJobsOnSeveralHostsLookLikeOne(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 8})
 	c.AddHost("far", 16)
 	c.MustRC("run", "--", "true")
-	stdout, stderr, code := c.exitOf("one\ntwo\n", "run", "--hosts", "2", "--gpus", "8", "--env", "GATE="+filepath.Join(t.TempDir(), "gate"), "--", "sh", "-c",
+	stdout, stderr, code := c.exitOf("one\ntwo\n", "run", "--hosts", "2", "--gpus", "8", "--env", "GATE="+filepath.Join(c.SharedDir(), "gate"), "--", "sh", "-c",
 		`echo "$NNODES hosts, $(wc -l) lines"; [ $NODE_RANK = 0 ] && touch $GATE && sleep 60; until [ -e $GATE ]; do sleep 0.1; done; exit 7`)
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	slices.Sort(lines)

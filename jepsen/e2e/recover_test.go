@@ -212,7 +212,8 @@ func TestJobThatTheSurvivorDoesNotKnowContinues(t *testing.T) {
 	survivor := c.Nodes[at]
 	lost := slices.Delete(slices.Clone(c.Nodes), at, at+1)
 	survivor.End(syscall.SIGTERM)
-	marker, ended := filepath.Join(c.Dir, "go"), filepath.Join(c.Dir, "ended")
+	dir := c.SharedDir()
+	marker, ended := filepath.Join(dir, "go"), filepath.Join(dir, "ended")
 	job := strings.TrimSpace(c.MustRC("run", "-d", "box:gpu0", "--detach", "--", "sh", "-c",
 		"echo up; until [ -e "+marker+" ]; do sleep 0.02; done; touch "+ended))
 	c.Eventually("output of the job", func() error {

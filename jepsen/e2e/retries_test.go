@@ -28,7 +28,7 @@ func TestAJobIsRetriedOnAnotherHost(t *testing.T) {
 	for _, killLeader := range []bool{false, true} {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 		defer cancel()
-		gate, leader := filepath.Join(t.TempDir(), "gate"), c.Leader()
+		gate, leader := filepath.Join(c.SharedDir(), "gate"), c.Leader()
 		cmd, _, stderr := c.RC(ctx, "run", "--gpus", "1", "--retries", "1", "--", "sh", "-c",
 			`echo "attempt $RC_ATTEMPT on $RC_DEVICE shim $PPID job $$"; seq 1000; until [ -e `+gate+` ]; do sleep 0.05; done; exit 7`)
 		f := &follower{name: "rc run", cmd: cmd, stderr: stderr, out: newFile(t, "out"), done: make(chan error, 1)}

@@ -23,7 +23,7 @@ import (
 type users struct {
 	c      *Cluster
 	t      *testing.T
-	dir    string
+	dir    string // exists for the client, and on the first host
 	stop   chan struct{}
 	once   sync.Once // closes stop
 	active sync.WaitGroup
@@ -65,7 +65,7 @@ func paced(do task) task {
 }
 
 func startUsers(t *testing.T, c *Cluster) *users {
-	u := &users{c: c, t: t, dir: t.TempDir(), stop: make(chan struct{}), rounds: map[string]int{}, pauses: map[string]time.Duration{}}
+	u := &users{c: c, t: t, dir: c.Agent.TempDir(t), stop: make(chan struct{}), rounds: map[string]int{}, pauses: map[string]time.Duration{}}
 	t.Cleanup(u.end)
 	for name, task := range tasks {
 		for i := range task.clients {
@@ -232,7 +232,7 @@ func copyTask(ctx context.Context, u *users, mark string) error {
 	if err := os.WriteFile(from, data, 0o600); err != nil {
 		return err
 	}
-	defer func() { _, _, _ = os.Remove(from), os.Remove(there), os.Remove(back) }()
+	defer func() { _, _, _ = os.Remove(from), os.Remove(u.c.Agent.Path(there)), os.Remove(back) }()
 	if _, err := u.rc(ctx, "cp", "-q", from, "box:gpu0:"+there); err != nil {
 		return err
 	}

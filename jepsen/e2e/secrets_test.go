@@ -123,12 +123,13 @@ func arguments() (stop func() []byte) {
 func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	t.Parallel()
 	p := &planted{t: t, secrets: map[string]string{}, allowed: map[string]*regexp.Regexp{}, found: map[string]bool{}}
-	const controllerFile, agentFile = `c\d/credentials\.json`, `agent/credentials\.json`
+	const agentData = `agent(/tmp/[^/]+/data)?` // on the disk of its host, or without one
+	const controllerFile, agentFile = `c\d/credentials\.json`, agentData + `/credentials\.json`
 	p.plant("token of RC_TOKENS", AdminToken, "")
 	p.plant("agent token of RC_TOKENS", WorkerToken, "")
 	hook := p.plant("webhook secret", "hook-secret-"+rand.Text(), "")
 	hookPath := p.plant("path of the webhook URL", "hook-path-"+rand.Text(), "")
-	value := p.plant("environment", "env-"+rand.Text(), `c\d/raft/raft\.db|c\d/raft/snapshots/[^/]+/state\.bin|agent/jobs/[^/]+/spec\.cbor`)
+	value := p.plant("environment", "env-"+rand.Text(), `c\d/raft/raft\.db|c\d/raft/snapshots/[^/]+/state\.bin|`+agentData+`/jobs/[^/]+/spec\.cbor`)
 	argv := arguments()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 2, Env: []string{
 		"RC_WEBHOOK_SECRET=" + hook, "RC_WEBHOOK_URL=http://" + addr.Free(t, 1)[0] + "/" + hookPath, // nothing listens there
@@ -160,7 +161,7 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	}
 	stored := func(what, file, key, files string) {
 		t.Helper()
-		text, err := os.ReadFile(filepath.Join(c.Dir, file))
+		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -178,7 +179,7 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	run(bin.RC, nil, "login", ann) // used
 	run(bin.RCD, nil, "join", join("client", "bob"), "--data", filepath.Join(c.Dir, "bob"))
 	run(bin.RC, nil, "devices")
-	stored("token of a person", ".config/rc/logins.yaml", "token", `\.config/rc/logins\.yaml`)
+	stored("token of a person", filepath.Join(c.Dir, ".config/rc/logins.yaml"), "token", `\.config/rc/logins\.yaml`)
 	program := p.plant("token of a program", create("--role", "client", "--name", "ci", "--secret"), "")
 	run(bin.RC, c.Env(program), "whoami")
 	run(bin.RC, c.Env(program), "context", "show", "-o", "json")
@@ -214,7 +215,7 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	run(bin.RC, append(c.Env(ClientToken), "KEY="+value), "run", "-d", "box:gpu0", "--env", "KEY", "--", "true")
 
 	// A job prints its token, passes it on, and leaves a process that has it as an argument.
-	tokenFile := filepath.Join(t.TempDir(), "token")
+	tokenFile := filepath.Join(c.SharedDir(), "token")
 	const careless = `printf %s $RC_JOB_TOKEN > $OUT; env; env >&2; sh -c 'sleep 1000; :' $RC_JOB_TOKEN &
 		$RC exec $RC_JOB_ID --env RC_JOB_TOKEN -- true; export COPY=$RC_JOB_TOKEN; $RC exec $RC_JOB_ID --env COPY -- true
 		$RC ps; $RC context show -o json; $RC exec $RC_JOB_ID -- env`
@@ -227,7 +228,7 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	if err != nil || !ok {
 		t.Fatalf("the job has the token %q: %v", text, err)
 	}
-	p.plant("token of a job", ofJob.Secret, `agent/jobs/[^/]+/spec\.cbor`)
+	p.plant("token of a job", ofJob.Secret, agentData+`/jobs/[^/]+/spec\.cbor`)
 	_, backup, err := c.Do(c.Leader(), http.MethodGet, "/v1/backup", "", nil)
 	if err != nil || !bytes.Contains(backup, []byte(tokenFile)) || bytes.Contains(backup, []byte(ofJob.Secret)) {
 		t.Errorf("the backup must have the job without its token: %v", err)
@@ -246,9 +247,9 @@ func TestSecretsAppearOnlyInTheirFiles(t *testing.T) {
 	c.Eventually("new CA", func() error { // every controller must respond, otherwise they keep both secrets
 		return run(bin.RC, c.Env(AdminToken), "ca", "rotate")
 	})
-	stored("new secret of the cluster", "c1/credentials.json", "secret", controllerFile)
+	stored("new secret of the cluster", filepath.Join(c.Nodes[0].DataDir, credentials), "secret", controllerFile)
 	run(bin.RCD, nil, "join", join("agent", "box"), "--data", c.Agent.DataDir)
-	stored("token of the agent", "agent/credentials.json", "token", agentFile)
+	stored("token of the agent", filepath.Join(c.Agent.DataDir, credentials), "token", agentFile)
 	c.Agent.End(syscall.SIGKILL)
 	c.Agent.env = slices.DeleteFunc(c.Agent.env, func(v string) bool { return strings.HasPrefix(v, "RC_") })
 	c.Agent.Start(t)

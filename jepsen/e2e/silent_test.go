@@ -45,7 +45,7 @@ func TestSilentJobEndsForRunAttachAndLogs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), quiet+3*time.Minute)
 	defer cancel()
 	term := c.Term()
-	gate := filepath.Join(t.TempDir(), "gate")
+	gate := filepath.Join(c.SharedDir(), "gate")
 	script := func(code int) []string {
 		return []string{"--", "sh", "-c", fmt.Sprintf("echo first; while [ ! -e %s ]; do sleep 0.2; done; echo last; exit %d", gate, code)}
 	}

@@ -13,7 +13,7 @@ import (
 
 func TestAScriptOfSbatchRunsInAnImageWithoutRC(t *testing.T) {
 	name, _ := image.Make(t)
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true})
 	c.AddHost("far", 2)
 	var mounts []string // the image has no shell
 	for _, dir := range []string{"/usr", "/lib", "/lib64"} {

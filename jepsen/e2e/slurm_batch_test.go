@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -17,12 +16,12 @@ type batchJob struct {
 	dir, number, id string
 }
 
-// submitBatch submits a script from a new directory. The script is for bash unless it names its interpreter.
+// submitBatch submits a script from a new directory that all hosts share. The script is for bash unless it names its interpreter.
 func submitBatch(t *testing.T, c *Cluster, script string, options ...string) *batchJob {
 	t.Helper()
 	own := *c
 	own.t = t
-	j := &batchJob{Cluster: &own, t: t, dir: t.TempDir()}
+	j := &batchJob{Cluster: &own, t: t, dir: own.SharedDir()}
 	for dir, mode := range map[string]os.FileMode{j.dir: 0o777, filepath.Dir(j.dir): 0o755} { // for another account
 		if err := os.Chmod(dir, mode); err != nil {
 			t.Fatal(err)
@@ -202,8 +201,10 @@ func TestAScriptOfSbatchRunsOnItsHost(t *testing.T) {
 			j.MustRC("kill", j.id)
 			j.ends("killed")
 			j.want("the file", j.file(""), "term\nsaved\nlast\n")
-			if _, err := os.Stat(private); err == nil {
-				t.Errorf("%s is left", private)
+			for _, host := range c.Hosts {
+				if _, err := os.Stat(host.Path(private)); err == nil {
+					t.Errorf("%s is left", private)
+				}
 			}
 		},
 		"scancel without a login": func(t *testing.T) {
@@ -246,23 +247,7 @@ func TestAScriptOfSbatchRunsOnItsHost(t *testing.T) {
 
 func TestAScriptOfSbatchRunsAsAnotherAccountWithoutProgramsInTmp(t *testing.T) {
 	t.Parallel()
-	if os.Getuid() != 0 {
-		t.Skip("only root can run jobs as other users: run the tests as root")
-	}
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
-	config := filepath.Join(c.Dir, "account.yaml")
-	text, err := os.ReadFile(filepath.Join(c.Dir, "agent.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	writeText(t, config, strings.Replace(string(text), "run_as: 0", "run_as: nobody", 1))
-	if err := os.Chmod(filepath.Dir(bin.RCD), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	c.Agent.End(syscall.SIGTERM)
-	const enter = `mount --rbind /tmp /tmp && mount --bind "$0" "$0" && mount -o remount,bind,noexec /tmp && exec "$@"`
-	c.Agent.argv = []string{"unshare", "--mount", "sh", "-c", enter, filepath.Dir(bin.RCD), bin.RCD, "agent", "--config", config}
-	c.Agent.Start(t)
+	c := startAs(t, "nobody", 1, "mount -o remount,bind,noexec /tmp")
 	j := submitBatch(t, c, `[ -x $0 ] || echo noexec; echo $USER $(stat -c %U $0); rc whoami >/dev/null`, "--gpus", "1")
 	j.ends("succeeded")
 	j.want("the file", j.file(""), "noexec\nnobody nobody\n")

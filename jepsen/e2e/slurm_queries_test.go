@@ -76,7 +76,7 @@ func TestSlurmQueriesShowAndChangeJobs(t *testing.T) {
 	}
 	mine, theirs := token("a.smith"), token("bob")
 	users := func(t *testing.T) (me, bob slurmUser) {
-		return slurmUser{c, t, t.TempDir(), mine}, slurmUser{c, t, t.TempDir(), theirs}
+		return slurmUser{c, t, c.SharedDir(), mine}, slurmUser{c, t, c.SharedDir(), theirs}
 	}
 	const (
 		sleeps  = ` --wrap 'touch "started$SLURM_ARRAY_TASK_ID"; exec sleep 300'`

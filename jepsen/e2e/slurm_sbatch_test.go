@@ -34,9 +34,10 @@ func TestSbatchTranslatesToOrdinaryJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.AddHost("far", 4)
+	dir := c.SharedDir()
 	sbatch := func(args ...string) (stdout, stderr string, code int) {
 		t.Helper()
-		stdout, stderr, code = c.exitOf("", append([]string{"sbatch", "--parsable", "-D", c.Dir, "-o", "/dev/null"}, args...)...)
+		stdout, stderr, code = c.exitOf("", append([]string{"sbatch", "--parsable", "-D", dir, "-o", "/dev/null"}, args...)...)
 		return strings.TrimSpace(stdout), stderr, code
 	}
 

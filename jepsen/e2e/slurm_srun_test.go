@@ -257,7 +257,7 @@ func TestAStepWaitsForTheFilesOfALateHost(t *testing.T) {
 
 func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {
 	name, _ := image.Make(t)
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, OneFileSystem: true})
 	c.AddHost("far", 4)
 	var mounts []string // the image has no shell
 	for _, dir := range []string{"/usr", "/lib", "/lib64"} {

@@ -128,9 +128,15 @@ func (p *Proc) Shims() []*os.Process {
 	})
 }
 
-// dataOpenIn reports whether a process has opened a file in the data directory.
+// dataOpenIn reports whether a process has opened a file in the data directory of an agent.
 func (p *Proc) dataOpenIn(pid int) bool {
-	return slices.ContainsFunc(openFiles(pid), func(name string) bool { return strings.HasPrefix(name, p.DataDir+"/") })
+	if !slices.ContainsFunc(openFiles(pid), func(name string) bool { return strings.HasPrefix(name, p.HostDataDir+"/") }) {
+		return false
+	}
+	// Other hosts have the same path.
+	own, errOwn := os.Stat(p.DataDir)
+	its, errIts := os.Stat(fmt.Sprintf("/proc/%d/root%s", pid, p.HostDataDir))
+	return errOwn == nil && errIts == nil && os.SameFile(own, its)
 }
 
 // findProcesses returns the processes that match.

@@ -25,7 +25,7 @@ func TestForwardAndSSHReachAContainer(t *testing.T) {
 		t.Skipf("the image has no libraries (%v): run this test with CGO_ENABLED=0", err)
 	}
 	name, _ := image.Make(t)
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true})
 
 	// Both servers erase their environment. The second one has its own container, and no parent in the job.
 	job := c.submit(append([]string{"run", "--detach", "-d", "box:gpu0", "--image", name, "--cwd", filepath.Dir(first[0]), "--env", setsTitle + "=1", "--"}, first...)...)

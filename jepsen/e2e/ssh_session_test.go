@@ -52,37 +52,46 @@ func writeText(t *testing.T, path, text string) {
 	}
 }
 
-// startWithAccount starts a cluster with two devices, and configures ssh. Its jobs run as an account with a
-// new home, which exists only in the mount namespace of the agent.
+// startAs starts a cluster whose jobs run as an account, after a script has changed the mounts of its host.
+func startAs(t *testing.T, account string, devices int, script string) *Cluster {
+	t.Helper()
+	if !canSeparate() {
+		t.Skip("only root can run jobs as other users: run the tests as root")
+	}
+	c := Start(t, bin, Options{Controllers: 1, Devices: devices})
+	c.Agent.End(syscall.SIGTERM)
+	config := filepath.Join(c.Dir, "agent.yaml")
+	text, err := os.ReadFile(config)
+	if err = errors.Join(err, os.Chmod(filepath.Dir(bin.RCD), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	writeText(t, config, strings.Replace(string(text), "run_as: 0", "run_as: "+account, 1))
+	if out, err := c.Agent.output(exec.Command("sh", "-c", script)); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	c.Agent.Start(t)
+	return c
+}
+
+// startWithAccount starts a cluster with two devices, and configures ssh. Its jobs run as an account that
+// exists only on its host, with a new home that the test shares.
 func startWithAccount(t *testing.T, shell string, programs ...string) (s sshClient, home string) {
 	t.Helper()
 	needSSH(t)
-	if os.Getuid() != 0 {
-		t.Skip("only root can run jobs as other users: run the tests as root")
-	}
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("%v: install it to run this test", err)
 		}
 	}
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
-	home, passwd, config := filepath.Join(c.Dir, "home"), filepath.Join(c.Dir, "passwd"), filepath.Join(c.Dir, "account.yaml")
-	writeText(t, passwd, fmt.Sprintf("root:x:0:0::/root:/bin/sh\nrc-test:*:%d:%[1]d::%s:%s\n", sessionUID, home, shell))
-	text, err := os.ReadFile(filepath.Join(c.Dir, "agent.yaml"))
-	if err = errors.Join(err, os.Mkdir(home, 0o700), os.Chown(home, sessionUID, sessionUID)); err != nil {
+	home = t.TempDir()
+	// Without root, sshd needs terminals that belong to the group tty, as on each host that systemd has started.
+	const terminals = "mount -t devpts -o newinstance,gid=tty,mode=620,ptmxmode=666 devpts /dev/pts"
+	account := fmt.Sprintf(`printf 'root:x:0:0::/root:/bin/sh\nrc-test:*:%d:%[1]d::%s:%s\n' >/tmp/passwd && mount --bind /tmp/passwd /etc/passwd`, sessionUID, home, shell)
+	c := startAs(t, "rc-test", 2, account+" && "+terminals)
+	if err := os.Chown(home, sessionUID, sessionUID); err != nil {
 		t.Fatal(err)
 	}
-	writeText(t, config, strings.Replace(string(text), "run_as: 0", "run_as: rc-test", 1))
-	for _, dir := range []string{filepath.Dir(bin.RCD), filepath.Dir(c.Dir), c.Dir} {
-		if err := os.Chmod(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c.Agent.End(syscall.SIGTERM)
-	// Without root, sshd needs terminals that belong to the group tty, as on each host that systemd has started.
-	const enter = `mount --bind "$0" /etc/passwd && mount -t devpts -o newinstance,gid=tty,mode=620,ptmxmode=666 devpts /dev/pts && exec "$@"`
-	c.Agent.argv = []string{"unshare", "--mount", "sh", "-c", enter, passwd, bin.RCD, "agent", "--config", config}
-	c.Agent.Start(t)
+	c.Share(home)
 	c.MustRC("ssh", "--config")
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
@@ -149,7 +158,7 @@ func TestEachLeaseHasItsOwnTmuxAndScreen(t *testing.T) {
 	}
 	finds(first)
 	dir := strings.TrimSpace(s.must("ssh", "rc-"+first, "echo $TMUX_TMPDIR"))
-	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 || info.Sys().(*syscall.Stat_t).Uid != sessionUID {
+	if info, err := os.Stat(s.Agent.Path(dir)); err != nil || info.Mode().Perm() != 0o700 || info.Sys().(*syscall.Stat_t).Uid != sessionUID {
 		t.Errorf("the directory of the sockets: %+v, %v", info, err)
 	}
 
@@ -157,7 +166,7 @@ func TestEachLeaseHasItsOwnTmuxAndScreen(t *testing.T) {
 	s.MustRC("release", first)
 	s.gone(pids[0])
 	s.Eventually("removal of "+dir, func() error {
-		if _, err := os.Stat(filepath.Dir(dir)); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(s.Agent.Path(filepath.Dir(dir))); !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("it exists (%v)", err)
 		}
 		return nil
@@ -263,7 +272,7 @@ func TestASessionHasTheEnvironmentAndDirectoryOfExec(t *testing.T) {
 			t.Errorf("rsync: %v\n%s", err, out)
 		}
 		for _, name := range []string{home + "/by-scp-" + job, home + "/by-sftp-" + job, dir + "/by-old-scp", dir + "/by-rsync"} {
-			if text, err := os.ReadFile(name); string(text) != "code" {
+			if text, err := os.ReadFile(s.Agent.Path(name)); string(text) != "code" {
 				t.Errorf("%s: %q, %v", name, text, err)
 			}
 		}
@@ -285,7 +294,7 @@ func TestASessionHasTheEnvironmentAndDirectoryOfExec(t *testing.T) {
 func TestASessionInAHoldStartsWhereExecDoes(t *testing.T) {
 	t.Parallel()
 	s, home := startWithAccount(t, "/bin/sh")
-	config := filepath.Join(s.Dir, "account.yaml")
+	config := filepath.Join(s.Dir, "agent.yaml")
 	text, err := os.ReadFile(config)
 	if err != nil {
 		t.Fatal(err)

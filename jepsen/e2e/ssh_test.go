@@ -200,14 +200,14 @@ func TestSSHSurvivesTheLeaderAndEndsWithTheHold(t *testing.T) {
 	}
 
 	// The leader is killed while a file is copied.
-	data, there, back := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	data, there, back := filepath.Join(t.TempDir(), "data"), filepath.Join(c.Agent.TempDir(t), "data"), filepath.Join(t.TempDir(), "data")
 	want := bulk(t, data, copySize())
 	scp := s.command("scp", "-q", data, host+":"+there)
 	if err := scp.Start(); err != nil {
 		t.Fatal(err)
 	}
 	c.Eventually("a part of the file", func() error {
-		info, err := os.Stat(there)
+		info, err := os.Stat(c.Agent.Path(there))
 		if err == nil && info.Size() == 0 {
 			err = errors.New("it is empty")
 		}
@@ -216,7 +216,7 @@ func TestSSHSurvivesTheLeaderAndEndsWithTheHold(t *testing.T) {
 	dead := c.Leader()
 	dead.End(syscall.SIGKILL)
 	echo("two")
-	if err := scp.Wait(); err != nil || sumOf(t, there) != want {
+	if err := scp.Wait(); err != nil || sumOf(t, c.Agent.Path(there)) != want {
 		t.Errorf("scp to the host: %v", err)
 	}
 	if s.must("scp", "-q", host+":"+there, back); sumOf(t, back) != want {

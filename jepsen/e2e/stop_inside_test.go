@@ -14,7 +14,8 @@ func TestACommandThatAJobWaitsForKeepsItsGraceTime(t *testing.T) {
 		command = `trap 'echo saving; until [ -e go ]; do sleep 0.02; done; cp $RC_STOP_FILE saved; exit 0' TERM
 			echo ready; while :; do sleep 0.02; done`
 	)
-	c, dir := Start(t, bin, Options{Controllers: 1, Devices: 1}), t.TempDir()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	dir := c.SharedDir()
 	run := c.start("run", "-n", "--gpus", "1", "--max-runtime", "1h", "--grace-signal=TERM@5m", "--cwd", dir,
 		"--env", "RC_CONFIG="+filepath.Join(dir, "none"), "--env", "PATH="+filepath.Dir(bin.RC)+":"+os.Getenv("PATH"), "--", "sh", "-c", script, command)
 	run.prints("ready\n")

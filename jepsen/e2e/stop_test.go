@@ -43,7 +43,7 @@ func (c *Cluster) train(t *testing.T, attempts int, flags ...string) *training {
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("this machine has no python3")
 	}
-	dir, r := t.TempDir(), &training{c: c, maySave: filepath.Join(t.TempDir(), "save")}
+	dir, r := t.TempDir(), &training{c: c, maySave: filepath.Join(c.SharedDir(), "save")}
 	if err := os.WriteFile(filepath.Join(dir, "train.py"), []byte(trainer), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestFollowersHaveTheWholeOutputOfAJobThatReturnsOnAnotherHost(t *testing.T)
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	c.AddHost("far", 2)
 	far := c.submit("hold", "far:gpu0", "--detach", "--ttl", "1h", "--reason", "first")
-	gate := filepath.Join(t.TempDir(), "gate")
+	gate := filepath.Join(c.SharedDir(), "gate")
 	script := `trap 'echo saved; exit 0' USR1; echo on $RC_DEVICE; until [ -e ` + gate + ` ]; do sleep 0.02; done`
 	id := c.submit("run", "--detach", "--gpus", "1", "--requeue", "--max-runtime", "1h", "--grace-signal=USR1@5m", "--", "sh", "-c", script)
 	logs, wait := c.start("logs", "-f", id), c.start("wait", id)

@@ -94,7 +94,7 @@ func (f *countingFile) size() int64 {
 // startPrinter returns once rc run has printed the first lines and rc logs -f is running.
 func startPrinter(t *testing.T, c *Cluster) *printer {
 	t.Helper()
-	p := &printer{c: c, stop: filepath.Join(t.TempDir(), "stop"), done: make(chan error, 1), followDone: make(chan error, 1)}
+	p := &printer{c: c, stop: filepath.Join(c.SharedDir(), "stop"), done: make(chan error, 1), followDone: make(chan error, 1)}
 	script := fmt.Sprintf(`i=0; while [ $i -lt %d ] || [ ! -e %s ]; do i=$((i+1)); echo "line $i"; `+
 		`if [ $((i > %[1]d && i %% 200 == 0)) = 1 ] && [ -e %[2]s.slow ]; then sleep 0.02; fi; done; echo "last $i"; exit 7`, leastLines, p.stop)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)

@@ -100,10 +100,10 @@ func TestAgentThatReachesOneFollowerRunsJobs(t *testing.T) {
 	leader.Start(t)
 	c.WaitVoters()
 
-	here, there := t.TempDir(), t.TempDir()
+	here, there := t.TempDir(), c.Agent.TempDir(t)
 	want := bulk(t, filepath.Join(here, "data"), 4<<20)
 	c.MustRC("cp", filepath.Join(here, "data"), "box:gpu0:"+there+"/")
-	if sumOf(t, filepath.Join(there, "data")) != want {
+	if sumOf(t, c.Agent.Path(there+"/data")) != want {
 		t.Error("the copied file is damaged")
 	}
 

@@ -111,7 +111,7 @@ func (v *versions) exercise(step string) {
 			fail("rc exec", out, stderr, code)
 		}
 		c.MustRC("release", hold)
-		dir := v.t.TempDir()
+		dir := v.Agent.TempDir(v.t) // the client has it, too
 		data := strings.Repeat(step+"\n", 10_000)
 		if err := os.WriteFile(filepath.Join(dir, "data"), []byte(data), 0o600); err != nil {
 			v.t.Fatal(err)
@@ -163,7 +163,7 @@ func (v *versions) sameTables(step string) {
 // started at each step continue to the end, with complete output.
 func mixVersions(t *testing.T, old Binaries) {
 	c := Start(t, old, Options{Controllers: 3, Devices: 16})
-	v := &versions{Cluster: c, t: t, old: old, stop: filepath.Join(t.TempDir(), "stop")}
+	v := &versions{Cluster: c, t: t, old: old, stop: filepath.Join(c.SharedDir(), "stop")}
 	v.exercise("all of the old build")
 	c1, c2, c3 := c.Nodes[0].Proc, c.Nodes[1].Proc, c.Nodes[2].Proc
 
@@ -210,7 +210,7 @@ func mixAgentAndShims(t *testing.T, old Binaries) {
 		c.Agent.argv[0] = installed
 		c.Agent.Start(t)
 	}
-	stop, device := filepath.Join(t.TempDir(), "stop"), 0
+	stop, device := filepath.Join(c.SharedDir(), "stop"), 0
 	var jobs []*follower
 	start := func() {
 		t.Helper()

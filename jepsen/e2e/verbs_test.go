@@ -153,7 +153,7 @@ func TestCtrlCReportsJobState(t *testing.T) {
 func TestWaitsAndHoldsSurviveLeader(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 2})
-	stop := filepath.Join(t.TempDir(), "stop")
+	stop := filepath.Join(c.SharedDir(), "stop")
 	job := c.submit("run", "-d", "box:gpu0", "--max-runtime", "1h", "--detach", "--", "sh", "-c", "while [ ! -e "+stop+" ]; do sleep 0.1; done; exit 5")
 	wait, attach := c.start("wait", job), c.start("attach", job)
 	attach.prints("job j-1 assigned to box:gpu0")

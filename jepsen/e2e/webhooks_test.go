@@ -149,7 +149,7 @@ func TestNotificationsArriveAcrossKilledLeaders(t *testing.T) {
 		c.WaitVoters()
 	}
 	hold := c.submit("hold", "box:gpu0", "--ttl", "1h", "--reason", "test", "--detach")
-	dir := t.TempDir()
+	dir := c.SharedDir()
 	var jobs, want []string
 	for i := range 4 {
 		// A job that ends before its start was reported would have only one notification.

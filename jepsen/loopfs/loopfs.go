@@ -29,25 +29,7 @@ type FS struct {
 // then. It skips the test where that is not possible; it needs root and loop devices.
 func Mount(t testing.TB, dir string, size int64) *FS {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("only root can mount file systems")
-	}
-	for _, program := range []string{"mkfs.ext4", "e2fsck", "fsfreeze", "mount", "umount"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("file systems cannot be created here: %v", err)
-		}
-	}
-	f := &FS{t: t, dir: dir, image: filepath.Join(t.TempDir(), "image")}
-	file, err := os.Create(f.image)
-	if err == nil {
-		err = errors.Join(file.Truncate(size<<20), file.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("mkfs.ext4", "-q", "-m", "0", f.image).CombinedOutput(); err != nil {
-		t.Skipf("file systems cannot be created here: %v\n%s", err, out)
-	}
+	f := &FS{t: t, dir: dir, image: NewImage(t, size)}
 	f.watch()
 	if out, err := f.mount(); err != nil {
 		t.Skipf("file systems cannot be mounted here: %v\n%s", err, out)
@@ -57,6 +39,32 @@ func Mount(t testing.TB, dir string, size int64) *FS {
 		f.run("umount", dir)
 	})
 	return f
+}
+
+// NewImage returns a file with a new file system of a size in MiB. It skips the test without root or
+// the programs for file systems.
+func NewImage(t testing.TB, size int64) string {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("only root can mount file systems")
+	}
+	for _, program := range []string{"mkfs.ext4", "e2fsck", "fsfreeze", "mount", "umount"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skipf("file systems cannot be created here: %v", err)
+		}
+	}
+	image := filepath.Join(t.TempDir(), "image")
+	file, err := os.Create(image)
+	if err == nil {
+		err = errors.Join(file.Truncate(size<<20), file.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("mkfs.ext4", "-q", "-m", "0", image).CombinedOutput(); err != nil {
+		t.Skipf("file systems cannot be created here: %v\n%s", err, out)
+	}
+	return image
 }
 
 // watch starts a process that thaws and unmounts the file system when this one has ended, however it ends. Otherwise
@@ -103,9 +111,15 @@ func (f *FS) filler() string { return filepath.Join(f.dir, "filler") }
 // Fill uses all free space until Empty.
 func (f *FS) Fill() {
 	f.t.Helper()
-	file, err := os.Create(f.filler())
+	Fill(f.t, f.filler())
+}
+
+// Fill creates a file that uses all free space of its file system.
+func Fill(t testing.TB, path string) {
+	t.Helper()
+	file, err := os.Create(path)
 	if err != nil {
-		f.t.Fatal(err)
+		t.Fatal(err)
 	}
 	defer file.Close()
 	// Allocating is much faster than writing. The writes use the rest.
@@ -114,14 +128,14 @@ func (f *FS) Fill() {
 		at += step
 	}
 	if _, err := file.Seek(0, io.SeekEnd); err != nil {
-		f.t.Fatal(err)
+		t.Fatal(err)
 	}
 	for _, size := range []int{1 << 20, 4 << 10, 1 << 10} {
 		for block := make([]byte, size); err == nil; {
 			_, err = file.Write(block)
 		}
 		if !errors.Is(err, unix.ENOSPC) {
-			f.t.Fatal(err)
+			t.Fatal(err)
 		}
 		err = nil
 	}

@@ -75,9 +75,9 @@ func (c testCase) file(name string) string {
 	return ""
 }
 
-// run runs the script in a new directory, and returns its stdout. env selects the cluster.
-func (c testCase) run(t *testing.T, env []string) string {
-	dir, err := filepath.EvalSymlinks(t.TempDir())
+// run runs the script in an empty directory, and returns its stdout. env selects the cluster.
+func (c testCase) run(t *testing.T, dir string, env []string) string {
+	dir, err := filepath.EvalSymlinks(dir)
 	must(t, err)
 	for _, f := range c.Files {
 		if f.Name != recorded && f.Name != differences {

@@ -3,6 +3,7 @@ package oracle
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"rcd/jepsen/e2e"
@@ -29,7 +30,11 @@ func testOnRc(t *testing.T, groups ...string) {
 		secondHost: "model: NVIDIA H100 80GB HBM3, partition: big, nvlink: true",
 	}})
 	cluster.AddHost(secondHost, 2*gpus)
-	links := t.TempDir()
+	// The hosts of Slurm have all files of the client.
+	cases, err := filepath.Abs("testdata")
+	must(t, err)
+	cluster.Share(cases)
+	links := cluster.SharedDir()
 	cluster.MustRC("slurm", "install", links)
 	env := append(cluster.Env(e2e.ClientToken), "PATH="+links+":"+os.Getenv("PATH"))
 
@@ -37,7 +42,7 @@ func testOnRc(t *testing.T, groups ...string) {
 		eachCase(t, group, func(t *testing.T, c testCase) {
 			want, err := withDifferences(c.file(recorded), c.file(differences))
 			must(t, err)
-			compare(t, want, c.run(t, env))
+			compare(t, want, c.run(t, cluster.SharedDir(), env))
 		})
 	}
 }

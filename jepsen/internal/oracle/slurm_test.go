@@ -44,7 +44,7 @@ func TestSlurmPrintsWhatIsRecorded(t *testing.T) {
 	cluster.Env = append(cluster.Env, "PATH="+programs+":"+os.Getenv("PATH"))
 
 	test := func(t *testing.T, c testCase) {
-		if output := c.run(t, cluster.Env); *record {
+		if output := c.run(t, t.TempDir(), cluster.Env); *record {
 			c.record(t, output)
 		} else {
 			compare(t, c.file(recorded), output)
