@@ -9,41 +9,15 @@ import (
 	"testing"
 
 	"rcd/fsm/command"
+	"rcd/internal/nonzero"
 	"rcd/model"
 	"rcd/wire"
 )
 
-// nonZero sets a value other than zero.
-func nonZero(t *testing.T, v reflect.Value) {
-	switch {
-	case v.CanInt():
-		v.SetInt(1)
-	case v.CanUint():
-		v.SetUint(1)
-	case v.Kind() == reflect.Bool:
-		v.SetBool(true)
-	case v.Kind() == reflect.String:
-		v.SetString("x")
-	case v.Kind() == reflect.Slice:
-		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		nonZero(t, v.Index(0))
-	case v.Kind() == reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		nonZero(t, v.Elem())
-	case v.Kind() == reflect.Struct:
-		nonZero(t, v.Field(0))
-	case v.Kind() == reflect.Map:
-		v.Set(reflect.ValueOf(map[string]string{"x": "x"}))
-	default:
-		t.Fatalf("nonZero has no case for %s", v.Type())
-	}
-}
-
 func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
-		job := model.Job{RuntimeRequested: true}
-		nonZero(t, reflect.ValueOf(&job.JobSpec).Elem().FieldByIndex(field.Index))
+		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
 		want := job.JobSpec
 		if slices.Contains(dropped, field.Name) {
 			want = model.JobSpec{}
@@ -66,9 +40,7 @@ func TestAgainCanChangeEachOption(t *testing.T) {
 			t.Errorf("add %s to wire.AgainRequest, client.AgainOptions and rc again", field.Name)
 			continue
 		}
-		if nonZero(t, change); field.Name == "Hosts" {
-			by.Hosts = 2
-		}
+		nonzero.Set(change)
 		if in, err := changed(wire.SubmitRequest{}, &by); err != nil || reflect.ValueOf(in).FieldByName(field.Name).IsZero() {
 			t.Errorf("%s has no effect: %+v, %v", field.Name, in, err)
 		}

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"rcd/internal/nonzero"
 )
 
 // fieldProtocols has the agent protocol that each field of JobSpec needs. With 0, every agent supports the field,
@@ -30,7 +32,7 @@ func TestAJobNeedsTheHighestProtocolOfItsFields(t *testing.T) {
 	check := func(names ...string) {
 		s, want := JobSpec{Command: []string{"true"}}, 0 // an image without a command is an option of its own
 		for _, name := range names {
-			setField(t, reflect.ValueOf(&s).Elem().FieldByName(name))
+			nonzero.Set(reflect.ValueOf(&s).Elem().FieldByName(name))
 			want = max(want, protocolOf(name))
 		}
 		if got := s.HostProtocol(); got != want {

@@ -6,14 +6,15 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"rcd/internal/nonzero"
 )
 
 func TestEachKindAllowsOrRefusesEachField(t *testing.T) {
 	kinds := map[string]kindOptions{"job": jobOptions, "inside": insideOptions, "hold": holdOptions, "copy": copyOptions}
 	var seen option
 	for field := range reflect.TypeFor[JobSpec]().Fields() {
-		var s JobSpec
-		setField(t, reflect.ValueOf(&s).Elem().FieldByIndex(field.Index))
+		s := nonzero.Only[JobSpec](field.Name)
 		o := s.options()
 		if bits.OnesCount64(uint64(o)) != 1 || seen&o != 0 {
 			t.Errorf("JobSpec.%s has no option of its own; add one to options.go", field.Name)
@@ -29,29 +30,6 @@ func TestEachKindAllowsOrRefusesEachField(t *testing.T) {
 				t.Errorf("JobSpec.%s is in %d lists of %sOptions; allow it, or refuse it once", field.Name, lists, name)
 			}
 		}
-	}
-}
-
-// setField sets a value other than zero.
-func setField(t *testing.T, v reflect.Value) {
-	switch {
-	case v.CanInt():
-		v.SetInt(1)
-	case v.CanUint():
-		v.SetUint(1)
-	case v.Kind() == reflect.Bool:
-		v.SetBool(true)
-	case v.Kind() == reflect.String:
-		v.SetString("x")
-	case v.Kind() == reflect.Slice:
-		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-	case v.Kind() == reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-	case v.Kind() == reflect.Map:
-		v.Set(reflect.MakeMap(v.Type()))
-		v.SetMapIndex(reflect.Zero(v.Type().Key()), reflect.Zero(v.Type().Elem()))
-	default:
-		t.Fatalf("setField has no case for %s", v.Type())
 	}
 }
 

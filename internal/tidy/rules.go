@@ -29,7 +29,7 @@ var layers = map[string]int{
 // beside contains packages outside the layers, including their subpackages. They can import
 // anything, and only tests can import them.
 var beside = []string{"docs", "deploy", "jepsen", "bench", "internal/tidy", "scripts",
-	"internal/amdtree", "internal/released", "internal/sandbox", "internal/seed", "internal/slurm", "internal/testbuild", "internal/tiers"}
+	"internal/amdtree", "internal/nonzero", "internal/released", "internal/sandbox", "internal/seed", "internal/slurm", "internal/testbuild", "internal/tiers"}
 
 // anyone and testsOnly are values of owners that stand for all packages.
 const (
