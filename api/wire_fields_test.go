@@ -1,0 +1,79 @@
+package api
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"rcd/internal/nonzero"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// requestWith returns a submit in which one field has a value that Spec accepts.
+func requestWith(field string) wire.SubmitRequest {
+	parsed := map[string]wire.SubmitRequest{
+		"Kind":     {Kind: "hold"},
+		"Stdio":    {Stdio: "tty"},
+		"Hold":     {Hold: "j-2"},
+		"Job":      {Job: "j-2"},
+		"After":    {After: []string{"j-2"}},
+		"AfterAny": {AfterAny: []string{"j-2"}},
+	}
+	if in, ok := parsed[field]; ok {
+		return in
+	}
+	return nonzero.Only[wire.SubmitRequest](field)
+}
+
+func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
+	notShown := []string{"NoWait", "ClientCwd", "ClientVenv"} // they matter only until the job starts
+	for field := range reflect.TypeFor[wire.SubmitRequest]().Fields() {
+		in := requestWith(field.Name)
+		spec, err := in.Spec()
+		if err != nil || reflect.ValueOf(spec).IsZero() {
+			t.Errorf("SubmitRequest.%s does not reach model.JobSpec (error: %v); copy it in Spec", field.Name, err)
+			continue
+		}
+		if field.Name == "Job" { // the lease table turns that of other kinds into Hold
+			spec.Kind = model.KindCopy
+		}
+		shown := reflect.ValueOf(wireJob(Identity{}, &model.Job{JobSpec: spec})).FieldByName(field.Name)
+		if shown.IsValid() == slices.Contains(notShown, field.Name) {
+			t.Errorf("SubmitRequest.%s must be either in wire.Job or in notShown", field.Name)
+			continue
+		}
+		if !shown.IsValid() {
+			continue
+		}
+		if want := reflect.ValueOf(in).FieldByName(field.Name); !reflect.DeepEqual(shown.Interface(), want.Interface()) {
+			t.Errorf("wire.Job.%s is %v, want %v; copy it in Spec and in wireJob", field.Name, shown, want)
+		}
+	}
+}
+
+func TestEachFieldOfAShownJobComesFromItsRow(t *testing.T) {
+	elsewhere := []string{"Preemption", "Abridged"} // see shownJob and abridger
+
+	// Some fields exclude each other, so one row is not enough.
+	failed := nonzero.All[model.Job]()
+	failed.State = model.JobFailed
+	failed.KillCause = model.KillWithRank
+	failed.Devices = []string{"box:gpu0", "box:gpu1"}
+	member := nonzero.All[model.Job]()
+	member.State = model.JobQueued
+	member.Hosts = 0
+	member.Kind = model.KindCopy
+	var err error
+	if member.After, err = model.ParseDependencies([]string{"j-1"}, []string{"j-2"}); err != nil {
+		t.Fatal(err)
+	}
+	shown := []wire.Job{wireJob(Identity{Scope: failed.Identity}, &failed), wireJob(Identity{Scope: "another"}, &member)}
+
+	for field := range reflect.TypeFor[wire.Job]().Fields() {
+		set := slices.ContainsFunc(shown, func(j wire.Job) bool { return !reflect.ValueOf(j).FieldByName(field.Name).IsZero() })
+		if set == slices.Contains(elsewhere, field.Name) {
+			t.Errorf("wire.Job.%s must be either set by wireJob or listed in elsewhere", field.Name)
+		}
+	}
+}
