@@ -60,14 +60,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 		d := Desired{
 			Job: j.Number, Lease: j.Lease, State: j.State, KillRequested: j.KillRequested, Kill: killOf(view, j),
 			TooLate: j.State == model.JobAssigned && j.StartByMS > 0 && max(uptimeMS, 1) >= j.StartByMS,
-			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: j.Expanded(), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
-		}
-		d.Start.After = nil    // hosts store the order, and older builds could not read it
-		if j.Template != nil { // Expanded has made a new map
-			d.Start.Env[model.ArrayIDEnv] = model.ArrayID(j.Array)
-		}
-		if j.Retries > 0 { // hosts compare it with Attempt, which also counts the returns that use no retry
-			d.Start.Retries += j.Attempt - j.RetriesUsed()
+			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: specForHost(j), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
 		d.Start.HeldAfter = j.HeldAfter
 		if j.Bundle != nil {

@@ -1,0 +1,17 @@
+package session
+
+import "rcd/model"
+
+// specForHost returns the specification that the host of a job receives. It shares slices and maps with the
+// row, which it does not change.
+func specForHost(j *model.Job) model.JobSpec {
+	spec := j.Expanded()
+	spec.After = nil       // hosts store the order, and older builds could not read it
+	if j.Template != nil { // Expanded has made a new map
+		spec.Env[model.ArrayIDEnv] = model.ArrayID(j.Array)
+	}
+	if j.Retries > 0 { // hosts compare it with Attempt, which also counts the returns that use no retry
+		spec.Retries += j.Attempt - j.RetriesUsed()
+	}
+	return spec
+}
