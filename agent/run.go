@@ -313,10 +313,8 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	a.mu.Lock()
 	start.MaxRuntimeS = j.limitS // the limit may have been extended in the meantime
 	a.mu.Unlock()
-	start.Bundle, start.Owner = nil, "" // an earlier build, which may adopt the job, rejects these fields
-	start.Name, start.NoGPU, start.MemoryBytes, start.CPUs = "", false, 0, 0
 	spec := shim.Spec{
-		StartJob: start, Grace: a.settings().KillGrace, OutputBound: a.settings().SpoolBound,
+		StartJob: orderForShim(start), Grace: a.settings().KillGrace, OutputBound: a.settings().SpoolBound,
 		Simulated: a.simulated(j), User: as.User, Home: cmp.Or(as.Home, "/"),
 		Share: a.shareOf(j), Warnings: a.health.Warnings(j.hardware()), Directory: j.directory, Limits: j.limits,
 		RC: shim.RCFor(start.Command, a.deps.Exec),

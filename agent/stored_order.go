@@ -1,0 +1,15 @@
+package agent
+
+import "rcd/wire"
+
+// orderForShim returns an order without the fields that only the agent uses. The shim stores the result, and
+// an earlier build, which may run or adopt the job, rejects fields that it does not know.
+func orderForShim(start wire.StartJob) wire.StartJob {
+	start.Bundle = nil
+	start.Owner = ""
+	start.Name = ""
+	start.NoGPU = false
+	start.MemoryBytes = 0
+	start.CPUs = 0
+	return start
+}
