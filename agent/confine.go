@@ -42,7 +42,9 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 		derive(processesEnv, strconv.Itoa(access.GPUs))
 	}
 	slices.Sort(spec.Derived)
-	spec.Env[gpuUUIDsEnv] = strings.Join(access.UUIDs, ",")
+	if _, own := spec.Env[gpuUUIDsEnv]; !own {
+		spec.Env[gpuUUIDsEnv] = strings.Join(access.UUIDs, ",")
+	}
 	spec.Closed = access.Closed
 	spec.Container, spec.Outer, err = a.container(j, spec.StartJob, access)
 	return err

@@ -26,7 +26,7 @@ func TestAJobInsideAnotherDerivesItsOwnVariablesForGPUs(t *testing.T) {
 	}
 	start(order(wire.OrderStart, 1, 1, "sleep", "600"), both, nil, "1,2 GPU-b,GPU-c 2")
 	start(insideOrder(wire.OrderStart, 2, "sleep", "600"), both[1:], nil, "2 GPU-c ")
-	start(insideOrder(wire.OrderStart, 3, "sleep", "600"), both, map[string]string{processesEnv: "5", gpuUUIDsEnv: "mine"}, "1,2 GPU-b,GPU-c 5")
+	start(insideOrder(wire.OrderStart, 3, "sleep", "600"), both, map[string]string{processesEnv: "5", gpuUUIDsEnv: "mine"}, "1,2 mine 5")
 	lib.show(rack("bc"), nil) // the numbers of the outer job now name other GPUs
 	start(insideOrder(wire.OrderStart, 4, "sleep", "600"), both, nil, "0,1 GPU-b,GPU-c 2")
 }

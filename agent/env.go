@@ -33,6 +33,7 @@ const submitterEnv = "RC_SUBMITTER"
 // environment completes env, which is the result of baseEnvironment, with the variables of the
 // submitter and then those of rc. confine adds those for GPUs.
 func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) error {
+	maps.Copy(env, a.shareEnvironment(j)) // first, because the submitter can replace these
 	maps.Copy(env, start.Env)
 	delete(env, jobtoken.Env) // an older controller has accepted it
 	switch start.Kind {
@@ -58,7 +59,6 @@ func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) 
 	}
 	env["RC_ATTEMPT"] = strconv.Itoa(int(start.Attempt) + 1)
 	env[submitterEnv] = start.Submitter
-	maps.Copy(env, a.shareEnvironment(j))
 	return nil
 }
 

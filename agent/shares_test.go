@@ -21,7 +21,7 @@ func TestAJobSeesTheShareOfItsLease(t *testing.T) {
 			t.Errorf("job %d printed %q, want %+v", job, got, share)
 		}
 	}
-	c.want(1, func(s *wire.StartJob) { s.Env = map[string]string{"RC_MEMORY": "1"} }, show...)
+	c.want(1, func(*wire.StartJob) {}, show...)
 	check(1, 1)
 	c.want(2, func(s *wire.StartJob) { s.Devices = []string{"box:gpu0", "box:gpu1"} }, "sleep", "600")
 	c.want(3, inside(2), show...) // on one of the two devices

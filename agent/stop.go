@@ -44,7 +44,9 @@ func (a *agent) prepareStop(j *job, spec *shim.Spec) {
 		return
 	}
 	spec.Stop.File = filepath.Join(dir, model.JobID(j.job), "stop")
-	spec.Env[model.StopFileEnv] = spec.Stop.File
+	if _, own := spec.Env[model.StopFileEnv]; !own {
+		spec.Env[model.StopFileEnv] = spec.Stop.File
+	}
 }
 
 // inside returns the jobs inside a job that have no outcome. The caller holds mu.
