@@ -77,6 +77,15 @@ func TestSrunStartsTasksInsideItsJob(t *testing.T) {
 				srun -n1 -r1 srun -N2 -n2 printenv SLURM_NODEID | sort`,
 				"0/3 0 0/2 0/2 1234 0 1\n1/3 1 0/2 0/2 1234 0 1\n2/3 0 1/2 1/2 1234 0 1\n0/1 0 0/1 0/1 1234 1 1\nnew 1234\n0\n1\n", "-N", "2", "--gpus-per-node", "1", "-n", "3")
 		},
+		"TMPDIR": func(t *testing.T) {
+			const script = `usable='[ -d "$TMPDIR" -a -w "$TMPDIR" ] && echo usable'
+				bash -c "$usable"
+				srun bash -c "$usable"
+				srun --export=NONE /usr/bin/bash -c "$usable"
+				TMPDIR=/only/on/the/first/host srun bash -c "$usable"
+				TMPDIR=$PWD/new srun bash -c '[ -d "$TMPDIR" ] && echo ${TMPDIR##*/}'`
+			c.prints(t, script, strings.Repeat("usable\n", 7)+"new\nnew\n", "-N", "2", "--gpus-per-node", "1", "--export", "ALL,TMPDIR=/only/on/a/laptop")
+		},
 		"a host by its address": func(t *testing.T) {
 			c.prints(t, `srun -N1 -n1 -w $(scontrol show hostnames | head -1) printenv NODE_RANK; srun -N1 -n1 -w $PET_MASTER_ADDR printenv NODE_RANK`,
 				"0\n0\n", "-N", "2", "--gpus-per-node", "1")
@@ -269,6 +278,9 @@ func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {
 	cancelled := submitBatch(t, c, stepStopped, options...)
 	c.prints(t, `mkdir sub; cd sub; srun -l bash -c 'echo $FROM_IMAGE ${PWD##*/}; squeue -h -j $SLURM_JOB_ID -o %t' | sort`,
 		"0: R\n0: yes sub\n1: R\n1: yes sub\n", options...)
+	// A clean-up of TMPDIR must not match the directory with srun.
+	c.prints(t, `echo $TMPDIR; ls "$TMPDIR" | grep rc-slurm; srun printenv TMPDIR`,
+		"/tmp\n/tmp\n/tmp\n", append(options, "--export", "ALL,TMPDIR=/only/on/a/laptop")...)
 	cancelled.ready()
 	c.MustRC("kill", cancelled.id)
 	cancelled.stoppedOnce("killed", "TERM\n")

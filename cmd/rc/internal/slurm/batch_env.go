@@ -87,9 +87,9 @@ func (b *batch) hostDecides(host, own variables, name string) bool {
 	switch name {
 	case "USER", "LOGNAME":
 		return otherAccount
-	case "HOME", "TMPDIR", "XDG_RUNTIME_DIR": // the submitter may use another machine
+	case "HOME", "XDG_RUNTIME_DIR": // the submitter may use another machine; see also setTempDir
 		_, err := os.Stat(own[name])
-		return err != nil || otherAccount && name != "TMPDIR"
+		return err != nil || otherAccount
 	}
 	return false
 }

@@ -10,12 +10,12 @@ import (
 func TestTheVariablesOfAScriptComeFromTheSubmitterTheHostAndTheOptions(t *testing.T) {
 	home := t.TempDir()
 	const host = "USER=ann HOME=/host PATH=/host MASTER_ADDR=box MASTER_PORT=20001 PET_MASTER_PORT=20001 NNODES=2 RC_JOB_ID=j-12 RC_ARRAY_ID=j-12 RC_ATTEMPT=1 RC_DEVICE=box:gpu0,box:gpu1 RC_BATCH=1: RC_GRACE_SIGNAL=USR1 "
-	submitter := "USER=ann HOME=" + home + " PATH=/own TMPDIR=/only/on/a/laptop OWN=1 "
+	submitter := "USER=ann HOME=" + home + " PATH=/own XDG_RUNTIME_DIR=/only/on/a/laptop OWN=1 "
 	for name, c := range map[string]struct {
 		batch                 batch
 		host, submitter, want string // in want, a name alone is not set
 	}{
-		"plain": {want: "HOME=" + home + " PATH=/own OWN=1 MASTER_ADDR MASTER_PORT PET_MASTER_PORT=20001 TMPDIR RC_BATCH RC_GRACE_SIGNAL SLURM_JOB_ID=12 SLURM_GPUS_ON_NODE=2 " +
+		"plain": {want: "HOME=" + home + " PATH=/own OWN=1 MASTER_ADDR MASTER_PORT PET_MASTER_PORT=20001 XDG_RUNTIME_DIR RC_BATCH RC_GRACE_SIGNAL SLURM_JOB_ID=12 SLURM_GPUS_ON_NODE=2 " +
 			"SLURM_NODELIST=box,far SLURM_NNODES=2 SLURMD_NODENAME=box SLURM_NTASKS SLURM_CPUS_PER_TASK SLURM_RESTART_COUNT SLURM_ARRAY_JOB_ID SLURM_OPEN_MODE"},
 		"own rendezvous":    {submitter: "MASTER_PORT=1 NNODES=7", want: "MASTER_PORT=1 NNODES=7"},
 		"from a job":        {submitter: "MASTER_PORT=1 PET_MASTER_PORT=1 NNODES=7 PET_NNODES=7", want: "MASTER_PORT PET_MASTER_PORT=20001 NNODES=2"},

@@ -92,6 +92,9 @@ func (c *Call) runScript(ctx context.Context, b *batch, env variables) (syscall.
 		return 0, err
 	}
 	defer dir.remove()
+	if err := setTempDir(env, dir, c.getenv("TMPDIR"), systemTempDir); err != nil {
+		return 0, err
+	}
 	env["PATH"] = dir.bin() + ":" + cmp.Or(env["PATH"], defaultPath)
 	env[batchSocketEnv] = filepath.Join(dir.path, "socket")
 	if r.steps, err = listenBatch(env[batchSocketEnv], c.Stdout, c.Stderr); err != nil {

@@ -26,7 +26,8 @@ func newPrivateDir() (*privateDir, error) {
 	var first error
 	for _, parent := range parents {
 		d := &privateDir{}
-		if d.path, err = os.MkdirTemp(parent, "rc-slurm-"); err == nil {
+		// The dot hides it from the rm -rf $TMPDIR/* of a script.
+		if d.path, err = os.MkdirTemp(parent, ".rc-slurm-"); err == nil {
 			if err = d.fill(program); err == nil {
 				return d, nil
 			}

@@ -76,6 +76,11 @@ func (c *Call) step(ctx context.Context) error {
 	if err := h.prepare(); err != nil {
 		return err
 	}
+	shared := variablesOf(h.Env)
+	if err := setTempDir(shared, dir, c.getenv("TMPDIR"), systemTempDir); err != nil {
+		return err
+	}
+	h.Env = append(h.Env, []byte("TMPDIR="+shared["TMPDIR"]))
 	exits := make(chan *hostTask)
 	for i, t := range h.tasks {
 		h.startTask(t, h.environment(variablesOf(c.Environ), dir.bin(), i), exits)
