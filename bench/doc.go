@@ -8,7 +8,7 @@
 //	go run ./bench peers
 //	go run ./bench growth
 //
-// No figure has a bound, because they depend on the machine. docs/performance.md and the pages it links explain
+// No figure has a bound, because they depend on the machine. docs/performance.md explains
 // them. Start with main.go, and for the two commands with commands.go.
 // The times of failovers with many hosts are measured by jepsen/chaos.
 //
