@@ -12,7 +12,7 @@ import (
 
 type changeCmd struct {
 	Jobs       []string      `arg:"" name:"job" help:"Complete IDs of queued jobs, holds or arrays."`
-	MaxRuntime time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means that of the device."`
+	MaxRuntime time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means the limit of the device."`
 	Priority   priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
 	Name       string        `placeholder:"NAME" help:"New name; '' removes it."`
 	As         string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`

@@ -33,7 +33,7 @@ type configCheckCmd struct {
 func (configCheckCmd) Help() string {
 	return `Checks whether rcd serve or rcd agent would accept each file on this host, and prints
 the values that they would use, without secrets. Starts and changes nothing. Like rcd serve,
-it uses the variables of this shell, which can differ from those of the service.
+it uses the variables of this shell, which can differ from the service's variables.
 
 Some obstacles may not exist for the service, or not at its start: missing credentials,
 a missing GPU driver, permissions, and a port that another controller uses. The check names

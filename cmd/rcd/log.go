@@ -36,7 +36,7 @@ type logFilter struct {
 	Job    string `placeholder:"ID" help:"List only commands about this job."`
 	Device string `placeholder:"ID" help:"List only commands about this device."`
 	Host   string `placeholder:"HOST" help:"List only commands about this host, its devices and their jobs."`
-	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover."`
+	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill or job, or the commands of an operation: enqueue, schedule, allocate, sweep, auto-recover."`
 	Since  string `placeholder:"INDEX|TIME" help:"Start at this index or time, or this long ago, such as 2h."`
 }
 

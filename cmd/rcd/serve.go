@@ -41,7 +41,7 @@ type serveCmd struct {
 	BootstrapExpect   int      `default:"0" placeholder:"N" help:"Form a new cluster of N controllers if none exists (1, 3 or 5)."`
 	Join              []string `placeholder:"ID=HOST:PORT,…" help:"For a new cluster: all controllers, including this one; the same list on each. Otherwise: other controllers whose addresses have changed."`
 	EventsTokenURL    bool     `name:"events-token-in-url" reload:"" help:"Accept a token in the URL of /v1/events, for browsers. URLs can appear in logs and browser histories."`
-	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"Send the events of devices and jobs to this URL, also that of a webhook in Slack or Mattermost; the same on each controller."`
+	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"Send the events of devices and jobs to this URL, which can be a webhook in Slack or Mattermost; the same on each controller."`
 	WebhookFormat     string   `name:"webhook-format" default:"json" reload:"" placeholder:"json|text" help:"With text, a webhook has only the field text, for a chat that refuses other fields, such as Google Chat."`
 	WebhookSecretFile string   `name:"webhook-secret-file" type:"path" reload:"" placeholder:"FILE" help:"File with the secret for signing webhooks, at least 16 bytes."`
 	OutputCopies      string   `name:"output-copies" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for copies of job output in the data directory: a share (20%), a size (500G) or 0. The oldest copies are deleted first. Copying stops below 2 GiB or 10% of free space."`

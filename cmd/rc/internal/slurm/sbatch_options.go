@@ -21,14 +21,14 @@ func sbatchSubset() subset {
 		}
 		s.rules = append(s.rules, r)
 	}
-	add('J', "job-name", "NAME", "name of the job; the default is that of the file")
+	add('J', "job-name", "NAME", "name of the job; the default is the name of the file")
 	add('o', "output", "FILE", "file for stdout; the default is `slurm-%j.out`, in an array `slurm-%A_%a.out`")
 	add('e', "error", "FILE", "file for stderr; the default is that for stdout")
 	add(0, "open-mode", "MODE", "`append` to the output files, or `truncate` them")
 	add('D', "chdir", "DIR", "directory on the host; the default is your current one")
 	add(0, "sync", "DIR", "only in rc: send a directory, and start in a copy of it")
 	add(0, "export", "LIST", "variables for the job: `ALL` (the default), `NONE`, `NAME` or `NAME=VALUE`")
-	add('t', "time", "TIME", "time limit as `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`, rounded up to minutes; `0` is that of the device")
+	add('t', "time", "TIME", "time limit as `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`, rounded up to minutes; `0` means the limit of the device")
 	add(0, "gres", "gpu[:TYPE][:N]", "GPUs on each host; a type is a part of the label `model`")
 	add('G', "gpus", "[TYPE:]N", "GPUs on all hosts together")
 	add(0, "gpus-per-node", "[TYPE:]N", "GPUs on each host")

@@ -38,7 +38,7 @@ func scontrolSubset() subset {
 			{option{"uid", 'u', needsValue}, "", refused, "leave it out, because an administrator can requeue any job"},
 		},
 		notes: []string{
-			"`show hostnames` prints one host on each line, by default those of the job. Inside a job, it prints the address of a host whose name does not resolve.",
+			"`show hostnames` prints one host on each line, by default the hosts of the job. Inside a job, it prints the address of a host whose name does not resolve.",
 			"`requeue` also works inside the job, without a login. For a job that has ended, use `rc again`.",
 		},
 	}

@@ -11,7 +11,7 @@ func srunSubset() subset {
 	)
 	rules := []rule{
 		{option{"nodes", 'N', needsValue}, "N", translated, "use this many hosts of the job"},
-		{option{"ntasks", 'n', needsValue}, "N", translated, "start this many tasks; the default is that of the job, or one on each host"},
+		{option{"ntasks", 'n', needsValue}, "N", translated, "start this many tasks; the default is the job's number of tasks, or one on each host"},
 		{option{"ntasks-per-node", 0, needsValue}, "N", translated, "start this many tasks on each host"},
 		{option{"tasks-per-node", 0, needsValue}, "N", translated, "the same as `--ntasks-per-node`"},
 		{option{"nodelist", 'w', needsValue}, "HOSTS", translated, "use these hosts of the job"},
