@@ -21,7 +21,6 @@ func (c *Controller) proposeSupported(ctx context.Context, cmd []byte) (command.
 	if err != nil || result.Code != command.OK {
 		return result, 0, err
 	}
-	c.machine.Prepare(cmd)
 	result, index, err := c.node.Propose(ctx, cmd)
 	if has := c.machine.View().FeatureLevel(); result.Code == command.UnknownSetting && has < c.machine.Knows() {
 		result.Message += fmt.Sprintf("; newer settings need a feature level above %d%s", has, c.levelRemedy(ctx))

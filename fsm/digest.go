@@ -80,29 +80,16 @@ func rowSum(id tableID, key, row []byte) Digest {
 }
 
 // hasher computes rowSum for many rows with one buffer.
-type hasher struct {
-	buf  bytes.Buffer
-	jobs jobEncoder
-}
+type hasher struct{ buf bytes.Buffer }
 
 func hashRow[K cmp.Ordered](h *hasher, id tableID, key K, row any) Digest {
-	beginRow(h, id, key)
-	codec.MustMarshalTo(&h.buf, row)
-	return h.sum()
-}
-
-// beginRow fills the buffer with what precedes the encoding of a row.
-func beginRow[K cmp.Ordered](h *hasher, id tableID, key K) {
 	const headSize = 5
 	h.buf.Reset()
 	head := append(h.buf.AvailableBuffer(), byte(id), 0, 0, 0, 0)
 	head = appendKey(head, key)
 	binary.BigEndian.PutUint32(head[1:], uint32(len(head)-headSize))
 	h.buf.Write(head)
-}
-
-// sum returns the share of the row in the buffer.
-func (h *hasher) sum() Digest {
+	codec.MustMarshalTo(&h.buf, row)
 	sum := sha256.Sum256(h.buf.Bytes())
 	return Digest{binary.BigEndian.Uint64(sum[:8]), binary.BigEndian.Uint64(sum[8:16])}
 }

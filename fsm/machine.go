@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"rcd/fsm/command"
-	"rcd/model"
 	"rcd/scheduler"
 )
 
@@ -39,8 +38,7 @@ type Machine struct {
 	// lastSelector only saves time: it has no effect on the state.
 	lastSelector lastSelector
 
-	view     atomic.Pointer[View]
-	prepared atomic.Pointer[[]*cell[model.Job]] // by Prepare, until the next entry
+	view atomic.Pointer[View]
 
 	// afterCommands runs between the commands of an entry and the scheduler. Tests use it to break
 	// an invariant.
@@ -145,9 +143,6 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]command.Result, []co
 	for _, table := range m.work.tables() {
 		table.clean()
 	}
-	if cells := m.prepared.Swap(nil); cells != nil {
-		m.work.jobs.spare = *cells
-	}
 	name := m.attempt(t, commands)
 	if t.unknownLevel != 0 {
 		// Halt even if the entry also broke an invariant: that may not happen in builds that
@@ -237,3 +232,8 @@ func assert(ok bool, name string) {
 		broken(name)
 	}
 }
+
+// Prepare does nothing.
+//
+// Deprecated: Apply needs no preparation.
+func (m *Machine) Prepare(cmd []byte) {}

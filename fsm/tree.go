@@ -37,9 +37,6 @@ type table[K cmp.Ordered, V any] struct {
 	dirty []K    // keys that the current or last entry changed, with duplicates
 	// stored returns a row as digests and snapshots contain it, possibly in scratch; nil: the whole row.
 	stored func(row, scratch *V) *V
-	// encode appends the encoding of that form to the buffer of the hasher.
-	encode func(h *hasher, row *V)
-	spare  []*cell[V] // unused cells for put; see Machine.Prepare
 }
 
 // cell is a row and its share of the digest, which is computed once at the end of the entry that
@@ -51,13 +48,12 @@ type cell[V any] struct {
 }
 
 func newTable[K cmp.Ordered, V any](id tableID, key func(*V) K) table[K, V] {
-	encode := func(h *hasher, row *V) { codec.MustMarshalTo(&h.buf, row) }
-	return table[K, V]{id: id, key: key, encode: encode, tree: btree.NewMap[K, *cell[V]](treeDegree)}
+	return table[K, V]{id: id, key: key, tree: btree.NewMap[K, *cell[V]](treeDegree)}
 }
 
 // fork replaces the tree of a copied table, so that the original and the copy can change
 // independently. They share the nodes that neither has changed.
-func (t *table[K, V]) fork() { t.tree, t.dirty, t.spare = t.tree.IsoCopy(), nil, nil }
+func (t *table[K, V]) fork() { t.tree, t.dirty = t.tree.IsoCopy(), nil }
 
 // get returns a row or nil. The caller must not modify it.
 func (t *table[K, V]) get(key K) *V {
@@ -94,8 +90,7 @@ func (t *table[K, V]) all() []*V {
 
 // put stores a copy of row. It returns the copy and the row that it replaced, or nil.
 func (t *table[K, V]) put(row V) (now, old *V) {
-	c := t.newCell()
-	c.row = row
+	c := &cell[V]{row: row}
 	key := t.key(&c.row)
 	was, replaced := t.tree.Set(key, c)
 	t.touch(key, was)
@@ -103,14 +98,6 @@ func (t *table[K, V]) put(row V) (now, old *V) {
 		old = &was.row
 	}
 	return &c.row, old
-}
-
-func (t *table[K, V]) newCell() (c *cell[V]) {
-	if len(t.spare) == 0 {
-		return new(cell[V])
-	}
-	c, t.spare[0], t.spare = t.spare[0], nil, t.spare[1:]
-	return c
 }
 
 // remove deletes a row and returns it, or nil.
@@ -142,14 +129,16 @@ func (t *table[K, V]) storedForm() func(*V) *V {
 
 // seal adds the shares of the rows that this entry wrote.
 func (t *table[K, V]) seal(h *hasher) {
+	if len(t.dirty) == 0 {
+		return
+	}
+	stored := t.storedForm()
 	for _, key := range t.dirty {
 		c, ok := t.tree.Get(key)
 		if !ok || c.sealed {
 			continue
 		}
-		beginRow(h, t.id, key)
-		t.encode(h, &c.row)
-		c.sum, c.sealed = h.sum(), true
+		c.sum, c.sealed = hashRow(h, t.id, key, stored(&c.row)), true
 		t.sum.add(c.sum)
 	}
 }

@@ -144,7 +144,7 @@ func emptyView() *View {
 		parts:    newTable(tableParts, func(p *model.BackupPart) uint64 { return p.Number }),
 		arrays:   newTable(tableArrays, func(a *model.Array) uint64 { return a.Number }),
 	}
-	v.jobs.stored, v.jobs.encode = storedJob, encodeJob
+	v.jobs.stored = storedJob
 	for _, x := range v.indexes() {
 		x.clear()
 	}
