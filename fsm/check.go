@@ -138,8 +138,8 @@ func (c *checker) job(j *model.Job) {
 	}
 	l := c.v.leases.get(j.Lease)
 	live := l != nil && slices.Contains(l.Jobs, j.Number)
-	switch {
-	case j.State == model.JobQueued && (j.Lease != 0 || len(j.Devices) > 0 || j.Host != "" || j.FinishedAtMS != 0 || j.NoWait):
+	switch phase := j.Phase(); {
+	case phase.Queued() && (j.Lease != 0 || len(j.Devices) > 0 || j.Host != "" || j.FinishedAtMS != 0 || j.NoWait):
 		c.found("queued job %d has a lease, a device or an end, or is a no-wait job", j.Number)
 	case j.State.Active() && (!live || !slices.Equal(l.Devices, j.Devices) && j.Hold == 0 || l.Host != j.Host):
 		c.found("active job %d does not hold lease %d", j.Number, j.Lease)
@@ -155,15 +155,15 @@ func (c *checker) job(j *model.Job) {
 		c.found("job %d has an exit code and a late one", j.Number)
 	case j.Idle != nil && (j.State != model.JobRunning || j.Hold != 0 || j.Kind == model.KindCopy):
 		c.found("job %d (%s) is idle", j.Number, j.State)
-	case j.Gates != 0 && (j.State != model.JobQueued || j.Retrying):
+	case j.Gates != phase.Gates || j.Gates != 0 && j.Retrying:
 		c.found("job %d (%s) is at a gate", j.Number, j.State)
 	case j.Requeues > model.MaxRequeues || j.Requeues+j.Preemptions > j.Attempt:
 		c.found("job %d has %d requeues and %d preemptions after %d attempts", j.Number, j.Requeues, j.Preemptions, j.Attempt)
 	case j.KillCause == model.KillPreempted && !j.Preemptible && j.Hold == 0:
 		c.found("job %d is preempted and not preemptible", j.Number)
-	case j.State == model.JobQueued && j.Kind == model.KindCopy:
+	case phase.Queued() && j.Kind == model.KindCopy:
 		c.found("copy %d is queued", j.Number)
-	case j.State == model.JobQueued && j.QueueAtMS != c.v.queueKey(j.QueuedUptimeMS, j.Priority):
+	case phase.Queued() && j.QueueAtMS != c.v.queueKey(j.QueuedUptimeMS, j.Priority):
 		c.found("job %d has a wrong queue key", j.Number)
 	}
 	c.after(j)

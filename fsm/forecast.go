@@ -40,12 +40,12 @@ type Start struct {
 // StartOf returns the expected start of a queued job.
 func (f *Forecast) StartOf(j *model.Job) Start {
 	start, ok := f.starts[j.Number]
-	switch {
+	switch phase := j.Phase(); {
 	case ok:
 		return start
-	case j.Gates != 0:
-		return Start{Note: gateNote(j.Gates)}
-	case j.Retrying:
+	case phase.Gates != 0:
+		return Start{Note: gateNote(phase.Gates)}
+	case phase.Step == model.StepAwaitingRanks:
 		return Start{Note: "it starts " + afterRanks}
 	case j.Number > f.last:
 		return Start{Note: "the job was submitted after the latest estimate"}

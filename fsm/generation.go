@@ -151,6 +151,9 @@ func (t *txn) adoptInside(l *model.Lease, refs []model.JobRef) {
 // lostSubmission is the note of a job that only its host knows.
 const lostSubmission = "its submission was lost with the lease table"
 
+// submissionLost reports whether a job was adopted without its specification, so that it cannot start again.
+func submissionLost(j *model.Job) bool { return j.Note == lostSubmission }
+
 // UnknownSubmitter is the submitter of a job whose submission was lost.
 const UnknownSubmitter = "unknown"
 

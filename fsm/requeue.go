@@ -29,7 +29,7 @@ func (t *txn) jobRequeue(b *command.JobRequeue) outcome {
 	if a := t.checkRequeueKind(j); a.Code != command.OK {
 		return a
 	}
-	if j.State == model.JobQueued || stopping(j) {
+	if phase := j.Phase(); phase.Queued() || phase.Yielding() {
 		return accepted
 	}
 	if a := t.checkRequeue(j); a.Code != command.OK {
@@ -64,7 +64,7 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 	switch {
 	case j.KillRequested:
 		return reject(command.NotRequeueable, "job %s is ending (%s); when it has ended, use: rc again %[1]s", j.ID(), j.KillBy)
-	case j.Note == lostSubmission:
+	case submissionLost(j):
 		return reject(command.NotRequeueable, "job %s cannot start again, because %s; let it finish, or kill it and submit it again", j.ID(), lostSubmission)
 	case j.Stdio != model.StdioLogs:
 		return reject(command.NotRequeueable, "job %s has a terminal or reads stdin, and its input cannot be repeated; "+instead, j.ID())

@@ -102,11 +102,11 @@ type WaitDevice struct {
 // examines every registered device. The caller owns the slices.
 func (v *View) WaitingAt(number uint64, nowMS int64) []WaitReason {
 	j := v.jobs.get(number)
-	if j == nil || j.State != model.JobQueued {
+	if j == nil || !j.Phase().Queued() {
 		return nil
 	}
-	if j.Gates != 0 { // without the cost of a survey
-		return v.gateReasons(j)
+	if reasons := v.beforeCompeting(j); reasons != nil { // without the cost of a survey
+		return reasons
 	}
 	s, err := v.survey(j, nowMS)
 	if err != nil {
@@ -115,13 +115,21 @@ func (v *View) WaitingAt(number uint64, nowMS int64) []WaitReason {
 	return v.reasons(&s, nowMS)
 }
 
+// beforeCompeting returns why a queued job does not compete for devices, or nil if it does.
+func (v *View) beforeCompeting(j *model.Job) []WaitReason {
+	switch j.Phase().Step {
+	case model.StepAtGate, model.StepClaiming:
+		return v.gateReasons(j)
+	case model.StepAwaitingRanks:
+		return []WaitReason{{Code: WaitRetrying, Message: "it starts again " + afterRanks}}
+	}
+	return nil
+}
+
 // reasons returns why a job does not start now, the most important reason first.
 func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
-	if s.job.Gates != 0 {
-		return v.gateReasons(s.job)
-	}
-	if s.job.Retrying {
-		return []WaitReason{{Code: WaitRetrying, Message: "it starts again " + afterRanks}}
+	if reasons := v.beforeCompeting(s.job); reasons != nil {
+		return reasons
 	}
 	if len(s.free)+len(s.busy)+len(s.out) == 0 {
 		if len(s.outdated) > 0 {
