@@ -216,7 +216,7 @@ func (t *txn) notifyArrayEnd(j *model.Job) {
 	if own, _ := t.tallies.all.Get(j.Array); !own.Ended() {
 		return
 	}
-	if slices.ContainsFunc(t.retries, func(number uint64) bool { return t.mustJob(number).Array == j.Array }) {
+	if slices.ContainsFunc(t.retries, func(r returning) bool { return t.mustJob(r.job).Array == j.Array }) {
 		return
 	}
 	s := t.Array(j.Array)

@@ -5,6 +5,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/model/selector"
 )
 
 // A copy transfers files between its client and a host. It has a lease like every other job, so that
@@ -150,6 +151,23 @@ func (t *txn) endWithFiles(host string, e ending) {
 			t.endJob(j, e)
 		}
 	}
+}
+
+// stayOnHost lets a job return only to devices of the host that has its files.
+func (t *txn) stayOnHost(row *model.Job) {
+	limit := onlyHost(row.FilesHost)
+	if row.Pinned != "" || strings.HasPrefix(row.Selector, limit) {
+		return
+	}
+	here := limit + row.Selector
+	d := t.devices.get(row.Devices[0])
+	if _, err := selector.Parse(here); err == nil && d != nil {
+		if label, _ := d.Label(model.HostLabel); label == row.FilesHost {
+			row.Selector = here
+			return
+		}
+	}
+	row.Pinned, row.Selector = strings.Join(row.Devices, ","), "" // the agent is of an older build
 }
 
 // onlyHost returns the start of a selector that matches only devices of a host.

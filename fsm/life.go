@@ -100,7 +100,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	t.recordContact(b.Host)
 	l := t.mustLease(j.Lease)
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
-	e := t.interrupted(j, endingOf(b, j), b.Warned)
+	e := endingOf(b, j)
 	if b.End == model.EndSupervisorDied && t.meta.Feature >= levelRetry {
 		e.inputRead = j.Stdio != model.StdioLogs // the host has no record of it
 	}
@@ -222,6 +222,7 @@ func (t *txn) endPauses() {
 // endingOf translates the report of a host.
 func endingOf(b *command.JobFinish, j *model.Job) ending {
 	e := ending{end: b.End, reason: clip(b.Reason), origin: originOf(b.Origin), code: b.ExitCode, signal: b.Signal, inputRead: b.InputRead}
+	e.reported, e.warned = true, b.Warned
 	switch b.End {
 	case model.EndKilled: // the host receives only some of the causes
 		if j.KillRequested {

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -76,7 +75,7 @@ func (t *txn) notifyEnd(was, j *model.Job) {
 	}
 	ranks := t.Ranks(j)
 	for _, each := range ranks {
-		if !each.State.Terminal() || slices.Contains(t.retries, each.Number) {
+		if !each.State.Terminal() || t.retried(each) {
 			return
 		}
 	}

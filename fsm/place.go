@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -111,61 +110,6 @@ func (t *txn) requeue(j *model.Job) {
 	}
 	t.emit(command.Event{Kind: command.EventJobRequeued, Job: j.Number, Lease: l.Number, Host: l.Host})
 	t.leaveLease(l, j.Number, updateState)
-}
-
-// ending is the end of a job.
-type ending struct {
-	end     model.EndKind
-	reason  string
-	origin  model.Origin
-	code    *int32
-	signal  uint8
-	webhook model.WebhookKind // the webhook to send, if any
-	// inputRead: the job has read input of its client.
-	inputRead bool
-	// over: the host has ended the job, and its result is unknown. It may have succeeded.
-	over bool
-	// ranksDone: the caller ends the jobs on the other hosts.
-	ranksDone bool
-}
-
-func (e *ending) state() model.JobState { return e.end.State(e.code) }
-
-// endJob makes a job terminal, until the end of the command if it is retried. The caller releases the
-// lease.
-func (t *txn) endJob(j *model.Job, e ending) *model.Job {
-	assert(!j.State.Terminal(), "a terminal state is final")
-	retry, why := t.mayRetry(j, e)
-	if retry {
-		t.retries = append(t.retries, j.Number)
-		e.webhook = model.WebhookNone
-	} else if why != "" {
-		e.reason = strings.TrimPrefix(e.reason+"; "+why, "; ")
-	}
-	row := *j
-	row.State, row.End, row.EndReason, row.Origin, row.ExitCode, row.Signal, row.Retrying = e.state(), e.end, e.reason, e.origin, e.code, e.signal, false
-	row.FinishedAtMS, row.EndUptimeMS, row.Idle = t.NowMS(), t.UptimeMS(), nil
-	if row.Lease != 0 {
-		row.Output = model.OutputPartial // until the host reports the length
-	}
-	now := t.putJob(row)
-	t.emit(command.Event{Kind: command.EventJobEnded, Job: j.Number, Host: j.Host, Reason: e.reason})
-	if e.webhook != model.WebhookNone {
-		t.addWebhook(model.Webhook{Kind: e.webhook, Device: j.Device(), Job: j.Number, Reason: e.reason})
-	}
-	if !retry {
-		t.notifyEnd(j, now)
-		t.noteEnd(now)
-	}
-	// The other hosts start after rank 0, at the address that it reports. Without that report, they never
-	// would.
-	unreported := row.Rank == 0 && row.Hosts > 1 && row.StartUptimeMS == 0
-	// A job that waits for this one, to be retried with it, would wait forever.
-	awaited := t.meta.Feature >= levelRetry && !retry && slices.ContainsFunc(t.Ranks(now), func(other *model.Job) bool { return other.Retrying })
-	if (e.state() != model.JobSucceeded || unreported || awaited) && !e.ranksDone {
-		t.endRanks(now, retry)
-	}
-	return now
 }
 
 // leaveLease removes an ended or requeued job from its lease. The lease ends with its last job;

@@ -1,16 +1,13 @@
 package fsm
 
 import (
-	"fmt"
-	"slices"
-
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
 )
 
 // A job returns to the queue without using a retry after a stop, which is a kill whose cause Returns, and
-// with JobSpec.Requeue at its time limit. It takes the path of a retry (retry.go), so no other command sees
+// with JobSpec.Requeue at its time limit. It takes the path of a retry (end.go), so no other command sees
 // it as ended.
 
 // jobRequeue stops a placed job on all its hosts, so that it returns to the queue. It changes nothing for a
@@ -90,128 +87,6 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 // startsNoMore reports whether settleArrays would cancel a member that returns to the queue.
 func startsNoMore(s *model.ArraySummary) bool {
 	return s.Stopped != "" || s.MaxFails > 0 && s.Failed >= s.MaxFails
-}
-
-// stopping reports whether a job is, or was at its end, being stopped to return to the queue.
-func stopping(j *model.Job) bool { return j.KillRequested && j.KillCause.Returns() }
-
-// requeuesAtLimit reports whether a job with this end returns to the queue because of JobSpec.Requeue.
-func requeuesAtLimit(j *model.Job, end model.EndKind) bool {
-	return j.Requeue && !j.KillRequested && end == model.EndTimedOut
-}
-
-// exitedItself reports whether rc has not ended the main process.
-func exitedItself(end model.EndKind) bool {
-	return end == model.EndExited || end == model.EndSignaled || end == model.EndOutOfMemory
-}
-
-// interrupted returns the end of a job whose program has exited because of a stop or of its time limit: that
-// of the stop or of the limit, with the program's exit code. Programs exit with any code after they have saved
-// their state, so the code does not show whether the work is complete. warned is Outcome.Warned.
-func (t *txn) interrupted(j *model.Job, e ending, warned bool) ending {
-	stopped := e.end == model.EndRequeued || e.end == model.EndPreempted
-	if j.Hold == 0 && j.KillRequested && !stopping(j) && (stopped || warned && exitedItself(e.end) && j.KillCause.ByUser()) {
-		e.end, e.reason = j.KillCause.End(), j.KillBy // the host had not received the kill that has replaced the stop
-	}
-	if !exitedItself(e.end) {
-		return e
-	}
-	succeeded, last := e.state() == model.JobSucceeded, j.Requeues >= model.MaxRequeues
-	switch {
-	case stopping(j) && !t.endedElsewhere(j):
-		// The signal may have reached another host first, and programs that lose a peer fail.
-		if j.KillCause != model.KillPreempted || warned || j.Hosts > 1 && !succeeded || t.returnedRank(j) != nil {
-			e.end = j.KillCause.End()
-		}
-	case warned && requeuesAtLimit(j, model.EndTimedOut) && (last || !t.endedElsewhere(j)):
-		e.end, e.webhook = model.EndTimedOut, model.WebhookWatchdogTrip
-		e.ranksDone = last && succeeded // the other hosts may still save their state, and have their own limits
-	}
-	return e
-}
-
-// returnsFree reports whether a stop or JobSpec.Requeue applies to the end of a placed job.
-func (t *txn) returnsFree(j *model.Job, e ending) bool {
-	switch {
-	case !stopping(j):
-		return requeuesAtLimit(j, e.end)
-	case e.end == model.EndQueueTimeout: // its client has reported a timeout
-		return false
-	case j.KillCause != model.KillPreempted || t.returnedRank(j) != nil:
-		return true
-	case e.over || e.state() == model.JobSucceeded:
-		return false
-	case e.origin == model.OriginHost || e.origin == model.OriginDevice:
-		return true
-	}
-	return !exitedItself(e.end) && e.end != model.EndStartFailed && e.end != model.EndIdle
-}
-
-// mayReturn is mayRetry for an end to which returnsFree applies.
-func (t *txn) mayReturn(j *model.Job, e ending) (returns bool, reason string) {
-	switch {
-	case j.FilesHost != "" && e.webhook == model.WebhookJobLost: // see filesLost
-		return false, ""
-	case !stopping(j) && j.Requeues >= model.MaxRequeues:
-		return false, fmt.Sprintf("not requeued, because the limit is %d times", model.MaxRequeues)
-	case t.endedElsewhere(j):
-		return false, "not requeued, because it has already ended on another host"
-	}
-	return true, ""
-}
-
-// retried reports whether a job has ended its attempt and returns to the queue.
-func (t *txn) retried(j *model.Job) bool { return j.Retrying || slices.Contains(t.retries, j.Number) }
-
-// endedElsewhere reports whether a job on several hosts has ended finally on another one.
-func (t *txn) endedElsewhere(j *model.Job) bool {
-	ranks := t.Ranks(j)
-	return len(ranks) < int(j.Hosts) || slices.ContainsFunc(ranks, func(other *model.Job) bool { // one that has ended may have been pruned
-		return other.Number != j.Number && other.State.Terminal() && !t.retried(other)
-	})
-}
-
-// returnedRank returns a job on another host that is already queued for the next attempt, or nil.
-func (v *View) returnedRank(j *model.Job) *model.Job {
-	for _, other := range v.Ranks(j) {
-		if other.Attempt > j.Attempt {
-			return other
-		}
-	}
-	return nil
-}
-
-// countReturn sets the counters and the place in the queue of next, the next attempt of a job that has ended.
-// The first host that reports the end decides for all.
-func (t *txn) countReturn(ended, next *model.Job) {
-	next.Requeues, next.Preemptions = ended.Requeues, ended.Preemptions
-	switch first := t.returnedRank(ended); {
-	case first != nil && t.meta.Feature >= command.LevelRequeue:
-		next.Requeues, next.Preemptions = first.Requeues, first.Preemptions
-		next.QueuedAtMS, next.QueuedUptimeMS = first.QueuedAtMS, first.QueuedUptimeMS
-	case stopping(ended) && ended.KillCause == model.KillPreempted:
-		next.Preemptions++
-	case stopping(ended) && ended.KillCause == model.KillRequeueInPlace:
-		next.Requeues++
-	case stopping(ended) || requeuesAtLimit(ended, ended.End):
-		next.Requeues++
-		next.QueuedAtMS, next.QueuedUptimeMS = t.NowMS(), t.UptimeMS()
-		t.yieldTurn(next)
-	}
-}
-
-// yieldTurn makes the owner of a job that goes behind the others wait from now on, unless it has other
-// queued jobs. Without aging, turns ignore how long a job has waited, so the job would be first again.
-func (t *txn) yieldTurn(j *model.Job) {
-	party := scheduler.PartyOf(j)
-	was := t.turns.get(party)
-	if was == nil || t.settings.AgingMS != 0 || j.Preemptible || t.queuedOf(party) > 0 {
-		return
-	}
-	row := *was
-	row.SinceMS = t.UptimeMS()
-	t.turns.put(row)
-	t.sched.SetSince(party, row.SinceMS)
 }
 
 // strictLevelMS is what a level of priority is worth without aging: more than any uptime.

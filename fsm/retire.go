@@ -86,7 +86,7 @@ func (t *txn) retireHost(host string) outcome {
 // loseAll ends the leases of a host that is being retired.
 func (t *txn) loseAll(leases []*model.Lease) {
 	for _, l := range leases {
-		t.loseLease(l, ending{end: model.EndHostLost, reason: "its host was retired", origin: model.OriginHost, webhook: model.WebhookJobLost}, updateState)
+		t.loseLease(l, hostGone("its host was retired"), updateState)
 	}
 }
 
@@ -119,7 +119,7 @@ func (t *txn) retire(d *model.Device) {
 
 // dropHost removes a host that is retired or was replaced, after its devices.
 func (t *txn) dropHost(host string) {
-	t.endWithFiles(host, ending{end: model.EndHostLost, reason: "its host was retired", origin: model.OriginHost, webhook: model.WebhookJobLost})
+	t.endWithFiles(host, hostGone("its host was retired"))
 	t.agents.remove(host)
 	t.sheets.remove(model.DeviceID(host, ""))
 	t.reviewWithholding()

@@ -179,7 +179,7 @@ func (v *View) lostEarly(l *model.Lease) bool {
 	j := v.Job(l.Jobs[0])
 	again := j.Retries > 0
 	if v.meta.Feature >= levelRetry {
-		again = j.RetriesUsed() < j.Retries && j.Stdio == model.StdioLogs || stopping(j) // see mayRetry
+		again = j.RetriesUsed() < j.Retries && j.Stdio == model.StdioLogs || stopping(j) // see decideEnd
 	}
 	return j.Hosts > 1 || again || j.Kind == model.KindCopy || j.FilesHost != "" && j.State == model.JobAssigned
 }
@@ -204,7 +204,7 @@ func (t *txn) writeOff(host string) {
 	retained := t.retainsJobs(a, t.epochAgeMS())
 	for _, l := range t.LeasesOn(host) {
 		if !retained || t.lostEarly(l) {
-			t.loseLease(l, ending{end: model.EndHostLost, reason: detail, origin: model.OriginHost, webhook: model.WebhookJobLost}, quarantine(model.ReasonWorkerLost, detail))
+			t.loseLease(l, hostGone(detail), quarantine(model.ReasonWorkerLost, detail))
 			continue
 		}
 		for _, number := range l.Jobs {
@@ -220,7 +220,7 @@ func (t *txn) writeOff(host string) {
 	row := *a
 	row.WrittenOff = true
 	t.agents.put(row)
-	t.endWithFiles(host, ending{end: model.EndHostLost, reason: detail, origin: model.OriginHost, webhook: model.WebhookJobLost})
+	t.endWithFiles(host, hostGone(detail))
 	for _, d := range t.DevicesOn(host) {
 		if idleSlot := d.IsSlot() && d.Lease == 0; d.State != model.DeviceUnhealthy && !idleSlot {
 			row := *d
@@ -236,7 +236,7 @@ func (t *txn) loseLease(l *model.Lease, e ending, after func(*txn, *model.Device
 		j := t.mustJob(number)
 		e.inputRead = j.Stdio != model.StdioLogs // the host has not reported it
 		end := e
-		if j.FilesHost != "" && e.webhook == model.WebhookJobLost {
+		if j.FilesHost != "" && e.hostGone {
 			end.reason += filesLost
 		}
 		t.endJob(j, end)

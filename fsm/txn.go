@@ -25,8 +25,8 @@ type txn struct {
 	noWait   []uint64 // no-wait jobs of this entry
 	// notPlaced are the jobs of noWait that found no free device.
 	notPlaced []uint64
-	retries   []uint64 // jobs that have ended and return to the queue at the end of the command
-	unsettled []uint64 // arrays for settleArrays
+	retries   []returning // jobs that have ended and return to the queue at the end of the command
+	unsettled []uint64    // arrays for settleArrays
 	// endedParents are the jobs and arrays for settleAfter.
 	endedParents []model.Dependency
 	leaving      []string // parties whose row in View.turns may no longer be needed

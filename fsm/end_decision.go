@@ -1,0 +1,254 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+
+	"rcd/model"
+)
+
+// ending is what has happened to an attempt.
+type ending struct {
+	end     model.EndKind
+	reason  string
+	origin  model.Origin
+	code    *int32
+	signal  uint8
+	webhook model.WebhookKind // to send if the end is final; no decision depends on it
+
+	reported  bool // its host has reported the end
+	warned    bool // see model.Outcome.Warned
+	inputRead bool // the job has read input of its client
+	over      bool // its host has ended the job, and the result is unknown
+	hostGone  bool // its host is written off or retired
+	ranksDone bool // the caller ends the jobs on the other hosts
+}
+
+// hostGone returns the ending of a job whose host is written off or retired.
+func hostGone(reason string) ending {
+	return ending{end: model.EndHostLost, reason: reason, origin: model.OriginHost, webhook: model.WebhookJobLost, hostGone: true}
+}
+
+func (e *ending) state() model.JobState { return e.end.State(e.code) }
+
+func (e *ending) succeeded() bool { return e.state() == model.JobSucceeded }
+
+// byMachine reports whether the host or a device has caused the end.
+func (e *ending) byMachine() bool {
+	return e.origin == model.OriginHost || e.origin == model.OriginDevice
+}
+
+// exitedItself reports whether rc has not ended the main process.
+func (e *ending) exitedItself() bool {
+	return e.end == model.EndExited || e.end == model.EndSignaled || e.end == model.EndOutOfMemory
+}
+
+// attempt is a job that has not ended, with what decideEnd must know of the rest of the table.
+type attempt struct {
+	*model.Job
+	level uint32 // the feature level
+
+	endedElsewhere  bool // another rank has ended finally
+	rankReturned    bool // another rank is queued for the next attempt
+	rankRetried     bool // a rank has ended its attempt and returns to the queue
+	rankUnreachable bool // another rank is active on a host that is silent or going down
+}
+
+// fate is what follows an attempt. It names the counter that increases.
+type fate uint8
+
+const (
+	fateFinal     fate = iota
+	fateRetried        // uses one of JobSpec.Retries
+	fateRequeued       // counts in Job.Requeues
+	fatePreempted      // counts in Job.Preemptions, which has no limit
+)
+
+// decision is the end that the row of a job gets, and what follows.
+type decision struct {
+	ending
+	fate fate
+	// goesBehind: the job waits from now on. Otherwise it keeps its place in the queue.
+	goesBehind bool
+}
+
+func (d *decision) returns() bool { return d.fate != fateFinal }
+
+// decideEnd decides the end of an attempt. It reads nothing but its arguments. DESIGN.md has the
+// rules as a table.
+func decideEnd(a attempt, e ending) decision {
+	if a.State == model.JobQueued {
+		return e.final()
+	}
+	if e.reported {
+		e = a.attribute(e)
+	}
+	if e.hostGone && a.FilesHost != "" { // see filesLost
+		return e.final()
+	}
+	if a.yields(e) {
+		return a.decideYield(e)
+	}
+	if a.deservesRetry(e) {
+		return a.decideRetry(e)
+	}
+	return e.final()
+}
+
+func (e ending) final() decision { return decision{ending: e} }
+
+// finalBecause returns the end of a job that was meant to return.
+func (e ending) finalBecause(why string) decision {
+	e.reason = strings.TrimPrefix(e.reason+"; "+why, "; ")
+	return e.final()
+}
+
+func (e ending) inPlace(f fate) decision {
+	e.webhook = model.WebhookNone
+	return decision{ending: e, fate: f}
+}
+
+func (e ending) behind(f fate) decision {
+	d := e.inPlace(f)
+	d.goesBehind = true
+	return d
+}
+
+// stopping reports whether a job is, or was at its end, being stopped to return to the queue.
+func stopping(j *model.Job) bool { return j.KillRequested && j.KillCause.Returns() }
+
+// requeuesAtLimit reports whether a job with this end returns to the queue because of JobSpec.Requeue.
+func requeuesAtLimit(j *model.Job, end model.EndKind) bool {
+	return j.Requeue && !j.KillRequested && end == model.EndTimedOut
+}
+
+// attribute gives a program that has exited because of a stop or of its time limit the end of that
+// cause. It keeps its exit code. Programs exit with any code after they have saved their state, so
+// the code does not show whether the work is complete.
+func (a attempt) attribute(e ending) ending {
+	if a.missedKill(e) {
+		e.end, e.reason = a.KillCause.End(), a.KillBy
+	}
+	if !e.exitedItself() {
+		return e
+	}
+	if a.exitedForStop(e) {
+		e.end = a.KillCause.End()
+		return e
+	}
+	if a.exitedForLimit(e) {
+		// The other hosts may still save their state, and have their own limits.
+		e.ranksDone = a.noRequeuesLeft() && e.succeeded()
+		e.end, e.webhook = model.EndTimedOut, model.WebhookWatchdogTrip
+	}
+	return e
+}
+
+// missedKill reports whether the host has carried out a stop that a kill had replaced.
+func (a attempt) missedKill(e ending) bool {
+	if a.Hold != 0 || !a.KillRequested || stopping(a.Job) {
+		return false
+	}
+	if e.end == model.EndRequeued || e.end == model.EndPreempted {
+		return true
+	}
+	return e.warned && e.exitedItself() && a.KillCause.ByUser()
+}
+
+func (a attempt) exitedForStop(e ending) bool {
+	if !stopping(a.Job) || a.endedElsewhere {
+		return false
+	}
+	if a.KillCause != model.KillPreempted || e.warned || a.rankReturned {
+		return true
+	}
+	// The signal may have reached another host first, and programs that lose a peer fail.
+	return a.Hosts > 1 && !e.succeeded()
+}
+
+func (a attempt) exitedForLimit(e ending) bool {
+	if !e.warned || !requeuesAtLimit(a.Job, model.EndTimedOut) {
+		return false
+	}
+	return a.noRequeuesLeft() || !a.endedElsewhere
+}
+
+func (a attempt) noRequeuesLeft() bool { return a.Requeues >= model.MaxRequeues }
+
+// yields reports whether a stop or JobSpec.Requeue applies to the end, so that the job needs no retry.
+func (a attempt) yields(e ending) bool {
+	if !stopping(a.Job) {
+		return requeuesAtLimit(a.Job, e.end)
+	}
+	if e.end == model.EndQueueTimeout { // its client has reported a timeout
+		return false
+	}
+	if a.KillCause != model.KillPreempted || a.rankReturned {
+		return true
+	}
+	// A preemption does not repeat a job that has come to an end of its own.
+	if e.over || e.succeeded() {
+		return false
+	}
+	if e.byMachine() {
+		return true
+	}
+	return !e.exitedItself() && e.end != model.EndStartFailed && e.end != model.EndIdle
+}
+
+func (a attempt) decideYield(e ending) decision {
+	atLimit := !stopping(a.Job)
+	if atLimit && a.noRequeuesLeft() {
+		return e.finalBecause(fmt.Sprintf("not requeued, because the limit is %d times", model.MaxRequeues))
+	}
+	if a.endedElsewhere {
+		return e.finalBecause("not requeued, because it has already ended on another host")
+	}
+	if atLimit || a.KillCause == model.KillRequeue {
+		return e.behind(fateRequeued)
+	}
+	if a.KillCause == model.KillRequeueInPlace {
+		return e.inPlace(fateRequeued)
+	}
+	return e.inPlace(fatePreempted)
+}
+
+// deservesRetry reports whether the end is one for which JobSpec.Retries exists.
+func (a attempt) deservesRetry(e ending) bool {
+	if a.Retries == 0 || a.Hold != 0 || a.Kind != model.KindJob {
+		return false
+	}
+	if a.KillCause == model.KillWithRank && a.rankRetried {
+		return true
+	}
+	if a.KillRequested {
+		return a.KillCause == model.KillByHost
+	}
+	if e.state() == model.JobLost {
+		return true
+	}
+	if e.end == model.EndKilled {
+		return e.byMachine() && a.level >= levelBlame
+	}
+	if e.state() != model.JobFailed {
+		return false
+	}
+	// Programs that have lost contact with each other end with an error.
+	return e.byMachine() || a.rankUnreachable && a.level >= levelRetry
+}
+
+func (a attempt) decideRetry(e ending) decision {
+	if e.over {
+		return e.finalBecause("not retried, because it may have succeeded")
+	}
+	if a.RetriesUsed() >= a.Retries {
+		return e.finalBecause("no retries are left")
+	}
+	if e.inputRead {
+		return e.finalBecause("not retried, because the job has read input")
+	}
+	if a.endedElsewhere {
+		return e.finalBecause("not retried, because it has already ended on another host")
+	}
+	return e.inPlace(fateRetried)
+}
