@@ -51,6 +51,7 @@ func TestSilentJobsDelayNoCopyOfAnEndedJob(t *testing.T) {
 		farm := f.addHost(rig.HostConfig{Name: "farm", Devices: jobs})
 		defer farm.Stop()
 		polling.True(f.t, "ready devices", func() bool { return f.state(fmt.Sprintf("farm:gpu%d", jobs-1)) == "ready" })
+		dials.Store(0)
 		for i := range jobs {
 			if _, err := f.rc.Submit(t.Context(), client.SubmitOptions{DeviceID: fmt.Sprintf("farm:gpu%d", i), Command: []string{"train"}, Submitter: "ann"}); err != nil {
 				t.Fatal(err)
@@ -58,7 +59,10 @@ func TestSilentJobsDelayNoCopyOfAnEndedJob(t *testing.T) {
 		}
 		polling.True(f.t, "running jobs", func() bool { return len(farm.Running()) == jobs })
 		time.Sleep(6 * time.Second)
-		dials.Store(0)
+		// Each of the two followers needs a connection for each of its concurrent copies.
+		if n := dials.Swap(0); n > jobs {
+			t.Errorf("the controllers have opened %d connections at the start of %d jobs", n, jobs)
+		}
 		time.Sleep(15 * time.Second)
 		if n := dials.Load(); n > jobs/2 {
 			t.Errorf("the controllers have opened %d connections while %d jobs printed nothing", n, jobs)

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"rcd/model"
@@ -143,8 +144,14 @@ func (c *Client) dialCopy(ctx context.Context, nodeID string, want CopyRequest) 
 // openCopy sends the request for a stream that lasts until ctx ends; cancel ends ctx.
 func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, want CopyRequest) (relay.Conn, error) {
 	var conn net.Conn
-	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
-	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodGet, want.url(), nil)
+	var waits atomic.Bool
+	defer waits.Store(false)
+	trace := &httptrace.ClientTrace{
+		GetConn: func(string) { waits.Store(true) }, // again if an idle connection was dead
+		GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn; waits.Store(false) },
+	}
+	ctx = httptrace.WithClientTrace(context.WithValue(ctx, waitsKey{}, &waits), trace)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, want.url(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +176,15 @@ func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, wan
 	return nil, fmt.Errorf("%w: %s", ErrPeerFailed, resp.Status)
 }
 
-// limitDials returns dial with at most maxCopyDials calls at a time.
+// waitsKey is the key of an *atomic.Bool in the context of a request: whether it waits for a connection.
+type waitsKey struct{}
+
+// errNotNeeded ends a dial for which no request waits.
+var errNotNeeded = errors.New("the connection is no longer needed")
+
+// limitDials returns dial with at most maxCopyDials calls at a time. It omits the call if the request has
+// got another connection meanwhile. net/http would make it, so a burst of short requests would cost a
+// handshake each, for connections that the server closes unused.
 func limitDials(dial dialFunc) dialFunc {
 	running := make(chan struct{}, maxCopyDials)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -178,6 +193,9 @@ func limitDials(dial dialFunc) dialFunc {
 		select {
 		case running <- struct{}{}:
 			defer func() { <-running }()
+			if waits, ok := ctx.Value(waitsKey{}).(*atomic.Bool); ok && !waits.Load() {
+				return nil, errNotNeeded
+			}
 			return dial(ctx, network, address)
 		case <-ctx.Done():
 			return nil, ctx.Err()
