@@ -87,6 +87,13 @@ func (s *step) available(devices []string) bool {
 	return !slices.ContainsFunc(devices, func(id string) bool { d := s.now.Device(id); return d == nil || !d.InPool() })
 }
 
+// wantsKept reports whether the devices of a failed job suit the job that repeats it. A client sends the first
+// request again. The failed job may have another one by now, and its devices other labels.
+func (s *step) wantsKept(j, failed *model.Job) bool {
+	same := j.Pinned == failed.Pinned && j.Selector == failed.Selector
+	return same || !slices.ContainsFunc(failed.Devices, func(id string) bool { d := s.now.Device(id); return d == nil || !s.canUse(j, d) })
+}
+
 // newTakeover checks a job that its client has submitted for kept devices.
 func (s *step) newTakeover(j *model.Job) {
 	var repeats uint64
@@ -102,7 +109,7 @@ func (s *step) newTakeover(j *model.Job) {
 	lasts := hold != nil && !hold.State.Terminal() && !hold.KillRequested
 	if j.Takeover == nil {
 		tooLong := func(id string) bool { return exceeds(s.now.Device(id), j.MaxRuntimeS) }
-		if lasts && len(s.commands) == 1 && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
+		if lasts && len(s.commands) == 1 && s.wantsKept(j, s.now.Job(repeats)) && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
 			s.fail("job %d queues, although hold %d keeps devices for it", j.Number, hold.Number)
 		}
 		return

@@ -222,6 +222,9 @@ func (s *step) newJob(j *model.Job) {
 	}
 	if j.Kind == model.KindCopy {
 		spec.Files = j.Files // of the job
+		if of := s.now.Job(spec.Of); of != nil && of.HeldAfter != 0 {
+			spec.Of = of.HeldAfter // a hold of kept devices has the files of the failed job
+		}
 	}
 	if j.Of != 0 {
 		spec.Pinned = j.Pinned // the device of the job
