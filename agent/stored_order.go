@@ -11,5 +11,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.NoGPU = false
 	start.MemoryBytes = 0
 	start.CPUs = 0
+	start.NoResults = false
+	start.Workdir = nil
 	return start
 }

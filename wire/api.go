@@ -702,6 +702,8 @@ const (
 	WaitClaimed        = "claimed"
 	WaitPreemptible    = "preemptible"
 	WaitClaim          = "claim"
+	WaitResults        = "results"
+	WaitBound          = "bound"
 )
 
 // WaitDevice is a device that a job could use, and why it is not available.
