@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -122,6 +123,30 @@ type Entry struct {
 	Size     int64  `cbor:"4,keyasint,omitempty"` // of a file
 	Modified int64  `cbor:"5,keyasint,omitempty"` // in Unix nanoseconds; 0: unknown
 	Target   []byte `cbor:"6,keyasint,omitempty"` // of a link
+	// Received, in the results of a job: the job has started with this entry, and has not changed it.
+	Received bool `cbor:"7,keyasint,omitempty"`
+}
+
+// ComparePaths is the order of the entries in results: by name, with the contents of a directory directly after it.
+func ComparePaths(a, b []byte) int {
+	for i := range min(len(a), len(b)) {
+		switch {
+		case a[i] == b[i]:
+		case a[i] == '/':
+			return -1
+		case b[i] == '/':
+			return 1
+		default:
+			return cmp.Compare(a[i], b[i])
+		}
+	}
+	return cmp.Compare(len(a), len(b))
+}
+
+// Within reports whether path is dir or below it.
+func Within(path, dir string) bool {
+	rest, ok := strings.CutPrefix(path, dir)
+	return ok && (rest == "" || rest[0] == '/')
 }
 
 // EncodeList returns entries as an object. The caller keeps it within MaxObject.
