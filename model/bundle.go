@@ -39,6 +39,9 @@ func (s *JobSpec) HasDirectory() bool { return s.Files || s.Bundle != nil || s.U
 
 func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == "" }
 
+// Check returns an error if a bundle cannot be stored in a row. A nil bundle is valid.
+func (b *Bundle) Check() error { return (&JobSpec{Bundle: b}).checkBundle() }
+
 func (s *JobSpec) checkBundle() error {
 	switch b := s.Bundle; {
 	case b == nil:

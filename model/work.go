@@ -24,8 +24,10 @@ type Work struct {
 	Released bool `cbor:"9,keyasint,omitempty"`
 	// Restored: the job was queued in a lease table that has replaced a lost one, and may have run since.
 	Restored bool `cbor:"10,keyasint,omitempty"`
-	// Read: the job has ended, and is a source of a job that has not.
+	// Read: the job is a source of a job that has not ended.
 	Read bool `cbor:"11,keyasint,omitempty"`
+	// Reuses: the present attempt is ordered to start in the directory that its host has.
+	Reuses bool `cbor:"13,keyasint,omitempty"`
 	// Notes are about the last starts, oldest first, at most MaxWorkNotes.
 	Notes []WorkNote `cbor:"12,keyasint,omitempty"`
 }
@@ -60,11 +62,11 @@ func (w *Work) Current() bool {
 
 // WorkState returns a copy of Work. For a job that has run below feature level 4, it derives Work.Run from the row.
 func (j *Job) WorkState() Work {
-	var w Work
 	if j.Work != nil {
-		w = *j.Work
+		return *j.Work
 	}
-	if !w.Run.IsZero() || j.Kind != KindJob || !j.HasDirectory() {
+	var w Work
+	if j.Kind != KindJob || !j.HasDirectory() {
 		return w
 	}
 	if j.StartedAtMS != 0 {
@@ -120,6 +122,17 @@ func (j *Job) Uploading() bool { return j.WantsUpload() && j.Work.Unsaved == 0 }
 // WantsSave reports whether a request of rc save has no answer yet.
 func (j *Job) WantsSave() bool {
 	return j.State == JobRunning && j.Work != nil && j.Work.Requested > j.Work.Answered
+}
+
+// DirectoryJob returns the job whose directory a job, a kept hold or a copy with HasDirectory uses.
+func (j *Job) DirectoryJob() uint64 {
+	switch {
+	case j.Kind == KindCopy:
+		return j.Of
+	case j.HeldAfter != 0:
+		return j.HeldAfter
+	}
+	return j.Number
 }
 
 // DirectoryNumber returns the number in the name of the directory of the job on a host. All ranks have that of

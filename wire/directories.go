@@ -38,6 +38,6 @@ type DirectoryOrder struct {
 	// Reuse: the last attempt has run on this host, and the job starts in its directory if that is intact.
 	// Otherwise the host makes a new one, also if it has one of an older attempt.
 	Reuse bool `cbor:"2,keyasint,omitempty"`
-	// Layers: a new directory has more than the files of the submit. The host requests the Layers of the job.
+	// Layers: a new directory can have more than the files of the submit. The host requests the Layers of the job.
 	Layers bool `cbor:"3,keyasint,omitempty"`
 }
