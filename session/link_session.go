@@ -214,6 +214,8 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 	case msg.OutcomeAck != nil:
 		delete(s.outcomes, jobKey{msg.OutcomeAck.Job, msg.OutcomeAck.Lease})
 		s.link.handler.Acked(*msg.OutcomeAck)
+	case msg.Directories != nil:
+		return nil, s.handleDirectories(*msg.Directories)
 	case msg.FaultAck != nil:
 		if key := faultKey(msg.FaultAck.Fault); msg.FaultAck.Code != "" {
 			s.faults[key] = faultState{acked: true}
