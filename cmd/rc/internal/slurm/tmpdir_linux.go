@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,21 +20,35 @@ func setTempDir(env variables, dir *privateDir, others ...string) error {
 		_ = os.Mkdir(own, 0o700) // it usually exists
 	}
 	for _, path := range append([]string{env["TMPDIR"]}, others...) {
-		if !isWritableDir(path) {
-			continue
+		if path, ok := asTempDir(path); ok {
+			env["TMPDIR"] = path
+			return nil
 		}
-		var err error
-		if !filepath.IsAbs(path) { // the script may change its directory
-			path, err = filepath.Abs(path)
-		}
-		env["TMPDIR"] = path
-		return err
 	}
 	env["TMPDIR"] = filepath.Join(dir.path, "tmp") // an image may have no /tmp
 	if err := os.MkdirAll(env["TMPDIR"], 0o700); err != nil {
 		return fmt.Errorf("create a directory for TMPDIR: %w; ask an operator to check /tmp of the host", err)
 	}
 	return nil
+}
+
+// asTempDir returns the value of TMPDIR for a directory, and whether it is usable.
+func asTempDir(path string) (string, bool) {
+	if !isWritableDir(path) || isRoot(path) {
+		return "", false
+	}
+	if filepath.IsAbs(path) {
+		return path, true
+	}
+	// The script may change its directory. Without quotes, it would split or expand the added names.
+	path, err := filepath.Abs(path)
+	return path, err == nil && !strings.ContainsAny(path, " \t\n*?[")
+}
+
+func isRoot(path string) bool {
+	info, err := os.Stat(path)
+	root, rootErr := os.Stat("/")
+	return err == nil && rootErr == nil && os.SameFile(info, root)
 }
 
 func isWritableDir(path string) bool {

@@ -21,6 +21,9 @@ func TestTMPDIRIsAlwaysAWritableDirectory(t *testing.T) {
 	if err := os.Mkdir("closed", 0o500); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Symlink("/", "top"); err != nil {
+		t.Fatal(err)
+	}
 	type choice struct{ own, host, system, want string }
 	cases := map[string]choice{
 		"its own":             {in("own"), in("host"), in("system"), "own"},
@@ -28,6 +31,8 @@ func TestTMPDIRIsAlwaysAWritableDirectory(t *testing.T) {
 		"missing":             {in("new"), in("host"), in("system"), "new"},
 		"its parent missing":  {in("laptop/tmp"), in("host"), in("system"), "host"},
 		"a file":              {in("file"), in("host"), in("system"), "host"},
+		"the root":            {"/", in("host"), in("system"), "host"},
+		"a link to the root":  {in("top"), in("host"), in("system"), "host"},
 		"not set":             {"", in("host"), in("system"), "host"},
 		"not set on the host": {"", "", in("system"), "system"},
 		"image without /tmp":  {"", "", in("missing"), "private/tmp"},
@@ -43,5 +48,18 @@ func TestTMPDIRIsAlwaysAWritableDirectory(t *testing.T) {
 		if info, err := os.Stat(env["TMPDIR"]); env["TMPDIR"] != in(c.want) || err != nil || !info.IsDir() {
 			t.Errorf("%s: TMPDIR is %q (%v), want the directory %q", name, env["TMPDIR"], err, in(c.want))
 		}
+	}
+}
+
+// The shell would split the absolute path, and rm -rf $TMPDIR/* would remove the directory "my".
+func TestARelativeTMPDIRGetsNoSpaceFromTheWorkingDirectory(t *testing.T) {
+	host, work := t.TempDir(), filepath.Join(t.TempDir(), "my project")
+	if err := os.Mkdir(work, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(work)
+	env := variables{"TMPDIR": "tmp"}
+	if err := setTempDir(env, &privateDir{path: t.TempDir()}, host); err != nil || env["TMPDIR"] != host {
+		t.Errorf("TMPDIR is %q (%v), want %q", env["TMPDIR"], err, host)
 	}
 }
