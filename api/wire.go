@@ -90,6 +90,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
 	addKept(&out, j)
+	addResults(&out, who, j)
 	if j.KeptBy != 0 {
 		out.KeptBy = model.JobID(j.KeptBy)
 	}

@@ -28,6 +28,7 @@ type DirectoryHandler interface {
 // DirectoryTable is the view of the lease table that DirectoriesOf reads.
 type DirectoryTable interface {
 	Index() uint64
+	Settings() model.Settings
 	KeptDirectories(host string) []uint64
 	UploadsOn(host string) []*model.Job
 }
@@ -35,6 +36,7 @@ type DirectoryTable interface {
 // DirectoriesOf returns the message for a host, without its generation.
 func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 	list := wire.Directories{Index: view.Index(), Keep: view.KeptDirectories(host)}
+	list.MaxBytes, _ = view.Settings().BundleLimits()
 	jobs, bytes := view.UploadsOn(host), 0
 	add := func(j *model.Job) {
 		u := uploadOf(j)
@@ -102,7 +104,8 @@ func (s *controlSession) sendDirectories(role Role) error {
 	if !known {
 		return nil
 	}
-	if last := s.lastList; last != nil && !due && reflect.DeepEqual(last.Keep, list.Keep) && reflect.DeepEqual(last.Uploads, list.Uploads) {
+	if last := s.lastList; last != nil && !due && last.MaxBytes == list.MaxBytes &&
+		reflect.DeepEqual(last.Keep, list.Keep) && reflect.DeepEqual(last.Uploads, list.Uploads) {
 		return nil
 	}
 	list.Generation = role.Generation

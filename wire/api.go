@@ -38,7 +38,7 @@ type Job struct {
 
 	After    []string `json:"after,omitempty"`     // see SubmitRequest
 	AfterAny []string `json:"after_any,omitempty"` // see SubmitRequest
-	// Gates are the codes of the reasons, after, at_once and claim, for which a queued job does not compete for
+	// Gates are the codes of the reasons, after, at_once, results and claim, for which a queued job does not compete for
 	// devices now.
 	Gates []string `json:"gates,omitempty"`
 
@@ -78,6 +78,15 @@ type Job struct {
 	// start on.
 	Bundle    *Bundle `json:"bundle,omitempty"`
 	Directory string  `json:"directory,omitempty"`
+
+	// Results, NoResults, From and Resume are as in SubmitRequest. Callers whose token is not that of the submitter
+	// get "." for the paths of Results.
+	Results   []string `json:"results,omitempty"`
+	NoResults bool     `json:"no_results,omitempty"`
+	From      []string `json:"from,omitempty"`
+	Resume    string   `json:"resume,omitempty"`
+	// Work is the state of the results. Only GET /v1/jobs/{id} has it for all hosts of a job; lists have that of the rank.
+	Work *Work `json:"work,omitempty"`
 
 	Files          bool   `json:"files,omitempty"`           // it starts with copied files
 	Hold           string `json:"hold,omitempty"`            // the hold or job that contains the job, "j-…"

@@ -13,6 +13,8 @@ type Directories struct {
 	// Uploads are the first of those that the host must make: requests of rc save, then those that have not
 	// failed yet. The host stops one that is no longer listed.
 	Uploads []Upload `cbor:"4,keyasint,omitempty"`
+	// MaxBytes is the setting max_bundle_bytes. The host need not read larger results.
+	MaxBytes int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // Upload is an order to store the results of an attempt.

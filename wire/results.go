@@ -31,7 +31,7 @@ type StoredResults struct {
 	At      time.Time `json:"at"`
 	// Complete: the job has written nothing since.
 	Complete bool `json:"complete"`
-	// Until is when the controllers delete them at the latest; omitted while a job needs them.
+	// Until is how long the controllers keep them if they have room; omitted while a job needs them.
 	Until *time.Time `json:"until,omitempty"`
 }
 
@@ -61,9 +61,18 @@ type ResultsReport struct {
 	Unsaved string  `json:"unsaved,omitempty"`
 }
 
+// Save is the state of a request to store the results of a running job.
+type Save struct {
+	Request uint32 `json:"request"`
+	// Stored is set when a majority of the controllers has them. Until then, repeat the GET.
+	Stored *StoredResults `json:"stored,omitempty"`
+}
+
 // Codes of errors about results.
 const (
 	CodeNoResults       = "no_results"        // 409: the job has no directory, or was submitted with no_results
 	CodeSourceGone      = "source_gone"       // 409: the results of a source no longer exist, or cannot be used
 	CodeUploadNotWanted = "upload_not_wanted" // 409: the attempt is not the last one, or its results are not needed
+	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; read its parts again
+	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
 )

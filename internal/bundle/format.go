@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/internal/codec"
 )
@@ -19,6 +20,9 @@ const (
 	MaxObjects = 25_000
 	// MaxPath limits a path and the target of a link, as Linux does.
 	MaxPath = 4096
+
+	// Kept is how long the controllers keep a bundle after its last job, if they have room.
+	Kept = 7 * 24 * time.Hour
 
 	version = 1
 )

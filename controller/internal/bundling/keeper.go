@@ -26,8 +26,7 @@ const (
 	// bundlesDir is the directory for bundles, inside the data directory.
 	bundlesDir = "bundles"
 
-	// keepFor is how long a bundle stays after its last job, if there is room.
-	keepFor = 7 * 24 * time.Hour
+	keepFor = bundle.Kept
 	// leaseTime is how long a bundle that no job needs is protected after a step of an upload or a submit.
 	leaseTime = 5 * time.Minute
 	// readWithin limits the wait for a current lease table.
