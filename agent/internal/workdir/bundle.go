@@ -2,6 +2,7 @@ package workdir
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -60,6 +61,11 @@ func (d *Dirs) Unpack(ctx context.Context, b Bundle) error {
 	if err := unpack.Tree(ctx, s.manifest, s.open, temp, unpack.Options{Owner: b.User, Progress: s.room.use}); err != nil {
 		return err
 	}
+	baseline, releaseBaseline := d.temporary(dir)
+	defer releaseBaseline()
+	if err := writeBaseline(ctx, temp, baseline, pathSet{}); err != nil {
+		return err
+	}
 	if err := chown(temp, b.User); err != nil { // last, so that the user cannot interfere
 		return err
 	}
@@ -68,7 +74,8 @@ func (d *Dirs) Unpack(ctx context.Context, b Bundle) error {
 	if err := d.setAside(dir); err != nil {
 		return err
 	}
-	if err := writeOrigin(dir, o, false); err != nil {
+	removeRecords(dir)
+	if err := cmp.Or(os.Rename(baseline, originFile(dir)+baselineSuffix), writeOrigin(dir, o, false)); err != nil {
 		return err
 	}
 	defer d.unsynced.Store(true)
@@ -132,8 +139,8 @@ func (d *Dirs) prepare(ctx context.Context, s *source, root string) error {
 	if err != nil {
 		return err
 	}
-	// Two more for the directory and its origin.
-	if s.room, err = d.promise(ctx, root, room.Space{Bytes: size + 2*room.Block, Files: entries + 2}); err != nil {
+	// Three more for the directory, its origin and its baseline.
+	if s.room, err = d.promise(ctx, root, room.Space{Bytes: size + 3*room.Block, Files: entries + 3}); err != nil {
 		return err
 	}
 	s.release = s.cache.Hold(s.key)

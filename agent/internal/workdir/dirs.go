@@ -218,6 +218,7 @@ func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {
 	case err == nil:
+		removeRecords(dir)
 		d.Log.Warn("renamed a directory that a job cannot use, because it is of another job or may be damaged", "dir", dir, "to", old)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err

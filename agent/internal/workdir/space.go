@@ -210,6 +210,7 @@ func (d *Dirs) remove(e entry) bool {
 			err = removeAll(e.path)
 		}
 		_ = os.Remove(originFile(e.path)) // it may have none
+		removeRecords(e.path)
 	}
 	d.names.Unlock()
 	if !idle {

@@ -69,6 +69,8 @@ func (h *host) stat(dir string) (room.Disk, error) {
 	})
 }
 
+var submittedAt = time.Unix(1e9, 0)
+
 // bundle returns a job with the file "data", which has that many different objects.
 func (h *host) bundle(job uint64, name string, units int) Bundle {
 	objects := map[bundle.Sum][]byte{}
@@ -76,7 +78,7 @@ func (h *host) bundle(job uint64, name string, units int) Bundle {
 		objects[bundle.SumOf(object)] = object
 		return bundle.Ref{Sum: bundle.SumOf(object), Size: int64(len(object))}
 	}
-	m := bundle.Manifest{Lists: []bundle.Ref{add(bundle.EncodeList([]bundle.Entry{{Path: []byte("data"), Type: bundle.File, Mode: 0o644, Size: int64(units) * unit}}))}}
+	m := bundle.Manifest{Lists: []bundle.Ref{add(bundle.EncodeList([]bundle.Entry{{Path: []byte("data"), Type: bundle.File, Mode: 0o644, Size: int64(units) * unit, Modified: submittedAt.UnixNano()}}))}}
 	for object := range slices.Chunk(contents(name, units), unit) {
 		m.Data = append(m.Data, add(object))
 	}
