@@ -197,6 +197,7 @@ func (a *agent) serve(accounts map[string]config.Account) error {
 	a.wait.Go(script.ReleaseIdle(a.hooks))
 	a.wait.Go(a.janitor.run)
 	a.wait.Go(a.sweepFiles)
+	a.wait.Go(a.guardFiles)
 	a.wait.Go(a.reloads)
 	a.wait.Go(a.guardShares)
 	a.wait.Go(func() { proc.ReapOrphans(a.ctx) })

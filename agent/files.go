@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,9 +12,11 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/internal/workdir"
+	"rcd/agent/shim"
 	"rcd/internal/bundle/unpack"
 	"rcd/internal/room"
 	"rcd/model"
+	"rcd/session"
 	"rcd/wire"
 )
 
@@ -23,21 +26,65 @@ import (
 func (a *agent) openFiles() (err error) {
 	a.filesChanged, a.objects = make(chan struct{}, 1), a.dialControllers
 	// The cache is read even if the agent is stopping, because that is no error.
-	a.files, err = workdir.Open(context.WithoutCancel(a.ctx), workdir.Config{DataDir: a.config.DataDir, BootID: a.bootID, InUse: a.usesFiles, Log: a.log})
+	a.files, err = workdir.Open(context.WithoutCancel(a.ctx), workdir.Config{
+		DataDir: a.config.DataDir, BootID: a.bootID, InUse: a.usesFiles, Unacked: a.endedInFiles, Table: a.table, Log: a.log,
+	})
 	return err
 }
 
-// filesJob returns the job whose directory a job or a copy uses; 0: none.
+func (a *agent) table() workdir.Table {
+	c := a.state.Cluster()
+	return workdir.Table{Cluster: c.ClusterID, Generation: c.Generation}
+}
+
+var _ session.DirectoryHandler = (*agent)(nil)
+
+// Directories implements session.DirectoryHandler.
+func (a *agent) Directories(list wire.Directories) {
+	a.files.Keep(list)
+}
+
+// filesJob returns the number in the name of the directory that a job or a copy uses; 0: none.
 func filesJob(start *wire.StartJob) uint64 {
 	switch {
 	case !start.HasDirectory():
 		return 0
+	case start.Workdir != nil:
+		return start.Workdir.Number
 	case start.Kind == model.KindCopy:
 		return start.Of
 	case start.HeldAfter != 0:
 		return start.HeldAfter
 	}
 	return start.Job
+}
+
+// storedFilesJob is filesJob for a job that has a shim, which does not store wire.StartJob.Workdir.
+func storedFilesJob(spec *shim.Spec) uint64 {
+	if number, ok := model.ParseJobID(filepath.Base(spec.Directory)); ok {
+		return number
+	}
+	return filesJob(&spec.StartJob)
+}
+
+// endedInFiles reports whether a job that used a directory has ended, and is not acked yet.
+func (a *agent) endedInFiles(number uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.outcome != nil && j.filesOf == number {
+			return true
+		}
+	}
+	return false
+}
+
+// ownFiles returns the number of the directory for which the end of a job counts.
+func (j *job) ownFiles() uint64 {
+	if j.kind == model.KindJob && j.filesOf != 0 {
+		return j.filesOf
+	}
+	return j.job
 }
 
 // usesFiles reports whether a job, or a copy for it, has not ended.
@@ -76,7 +123,7 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 	case start.HeldAfter != 0:
 		a.setDirectory(j, a.files.Path(w))
 	case start.Kind != model.KindCopy:
-		a.files.Started(j.job, start.Retries > start.Attempt)
+		a.files.Started(w.Number, start.Retries > start.Attempt)
 		a.setDirectory(j, a.files.Path(w))
 	case !elsewhere:
 		return a.prepareCopy(j, start, w)
@@ -117,7 +164,7 @@ func (a *agent) awaitUnpacked(j *job, number uint64) error {
 		a.mu.Lock()
 		wake, unpacking := a.wake, false
 		for _, other := range a.jobs {
-			unpacking = unpacking || other.job == number && other.unpacking && other.outcome == nil
+			unpacking = unpacking || other.filesOf == number && other.unpacking && other.outcome == nil
 		}
 		a.mu.Unlock()
 		if !unpacking {
@@ -186,9 +233,9 @@ func (a *agent) markFinished(j *job, o model.Outcome) {
 	switch {
 	case a.keepFiles(j, o), spec.Retries == 0 && spec.Attempt == 0:
 	case spec.Attempt >= spec.Retries, o.End.State(o.ExitCode) == model.JobSucceeded:
-		a.files.Finished(j.job)
+		a.files.Finished(j.ownFiles())
 	case o.Origin == model.OriginJob && spec.Hosts <= 1: // on several hosts, the failure of another can cause an error
-		a.files.Finished(j.job)
+		a.files.Finished(j.ownFiles())
 	}
 }
 
@@ -210,13 +257,33 @@ func (a *agent) wakeFiles() {
 // sweepFiles removes old files until the agent stops. No job waits for it, unless it needs the room.
 func (a *agent) sweepFiles() {
 	for {
-		a.removeFiles(time.Now().Add(-workdir.Kept))
+		a.removeFiles(time.Now().Add(-cmp.Or(a.settings().KeepDirectories, config.DefaultKeepDirectories)))
 		select {
 		case <-a.filesChanged:
 		case <-time.After(time.Hour):
 		case <-a.ctx.Done():
 			return
 		}
+	}
+}
+
+// guardEvery is how often the list of the leader is stored, if it has changed.
+const guardEvery = time.Second
+
+// guardFiles stores the list of the leader until the agent stops.
+func (a *agent) guardFiles() {
+	tick := time.NewTicker(guardEvery)
+	defer tick.Stop()
+	for failing := false; a.ctx.Err() == nil; {
+		select {
+		case <-tick.C:
+		case <-a.ctx.Done():
+		}
+		err := a.files.SaveList()
+		if err != nil && !failing {
+			a.log.Warn("failed to store the list of the directories that jobs need; trying again", "err", err)
+		}
+		failing = err != nil
 	}
 }
 

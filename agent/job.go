@@ -60,7 +60,7 @@ type job struct {
 	devices []string // names on this host
 	dir     string
 	mark    string // value of RC_JOB_MARK for its processes
-	filesOf uint64 // the job whose directory it uses; 0: none
+	filesOf uint64 // the number of the directory that it uses; 0: none
 	// onlyThisJob: the reason why it cannot start does not affect other jobs. Only for the goroutine of run.
 	onlyThisJob bool
 	// ownProgram: it runs rcd forward or rcd sshd. Only for the goroutine of run.
@@ -101,7 +101,7 @@ func (a *agent) dirOf(k key) string { return filepath.Join(a.config.DataDir, job
 // setSpec sets kind, devices, hold, port and files from a job's specification.
 func (j *job) setSpec(spec shim.Spec) {
 	j.kind, j.devices, j.hold, j.port = spec.Kind, orders.NamesOf(spec.Devices), spec.Hold, model.MasterPortIn(spec.Env)
-	j.filesOf, j.directory, j.limits = filesJob(&spec.StartJob), spec.Directory, spec.Limits
+	j.filesOf, j.directory, j.limits = storedFilesJob(&spec), spec.Directory, spec.Limits
 	if spec.Container != nil {
 		j.usedImage = shim.ImageOf(j.dir).Report()
 	}
@@ -247,6 +247,9 @@ func (a *agent) Acked(ack wire.OutcomeAck) {
 		return
 	}
 	j.state = jobReported
+	if j.filesOf != 0 {
+		a.files.Acked(j.filesOf, ack.Index)
+	}
 	a.janitor.index(j.key) // first, so that a stream always finds the job
 	delete(a.jobs, j.key)
 	a.notify()

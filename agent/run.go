@@ -417,7 +417,7 @@ func (a *agent) record(j *job, o model.Outcome, stored bool) {
 	a.starts.add(j, &o, j.handle != nil)
 	a.leaveLeaseDir(j)
 	if j.handle != nil { // else the disk may hang
-		a.markFiles(j.job, time.Now()) // before the job counts as ended, see usesFiles
+		a.markFiles(j.ownFiles(), time.Now()) // before the job counts as ended, see usesFiles
 		a.markFinished(j, o)
 		a.markCopied(j, o)
 	}

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// Kept is how long a directory stays after the end of its job, and a bundle after its last use.
-	Kept = 7 * 24 * time.Hour
-	// retryKept is how long the directory of a job that may be retried stays even if room is needed. A host
-	// does not learn that the retry has run on another one.
+	// cacheKept is how long a bundle stays after its last use.
+	cacheKept = 7 * 24 * time.Hour
+	// retryKept is how long the directory of a job that may be retried stays even if room is needed,
+	// unless the leader lists the directories to keep.
 	retryKept = 24 * time.Hour
 	// maxCache limits the cache, and cacheShare its part of the disk.
 	maxCache   = 100 << 30
@@ -44,6 +44,10 @@ type Config struct {
 	// InUse reports whether a job or a copy that has not ended uses the directory of this job. It must
 	// report true before the job is passed to a method of Dirs, and must not call one.
 	InUse func(job uint64) bool
+	// Unacked reports whether a job that used the directory has ended, and the leader has not acked that; nil: never.
+	Unacked func(job uint64) bool
+	// Table returns the lease table that the host follows; nil: the zero value. It must not block.
+	Table func() Table
 	Log   *slog.Logger
 	// Stat replaces room.Stat.
 	Stat func(dir string) (room.Disk, error)
@@ -55,6 +59,7 @@ type Dirs struct {
 	cache    *store.Store
 	removing chan struct{} // has an element while space is freed or directories are removed
 	unsynced atomic.Bool   // a directory may wait for sync
+	keeper   keeper
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed
 
@@ -69,13 +74,20 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	if config.Stat == nil {
 		config.Stat = room.Stat
 	}
+	if config.Unacked == nil {
+		config.Unacked = func(uint64) bool { return false }
+	}
+	if config.Table == nil {
+		config.Table = func() Table { return Table{} }
+	}
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1),
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 	}
 	d.unsynced.Store(true) // by an earlier agent
+	d.loadList()
 	options := store.Options{
-		Dir: d.cacheDir(), Keep: Kept, Logger: config.Log,
+		Dir: d.cacheDir(), Keep: cacheKept, Logger: config.Log,
 		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
 		Disk: func(dir string) (size, free int64, err error) {
 			disk, err := d.disk(dir)

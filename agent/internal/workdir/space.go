@@ -186,18 +186,6 @@ func (d *Dirs) list(root string) (all []entry) {
 	return all
 }
 
-// needed reports whether a job uses a directory, is about to start in it, or may be queued for a retry.
-func (d *Dirs) needed(e entry) bool {
-	if e.job == 0 {
-		return false
-	}
-	if d.InUse(e.job) {
-		return true
-	}
-	o := readOrigin(e.path)
-	return time.Now().Before(o.Awaited) || o.Retries && time.Since(e.ended) < retryKept
-}
-
 // remove removes a directory, unless it is needed or a job has ended in it since it was listed.
 func (d *Dirs) remove(e entry) bool {
 	temp, release := d.temporary(e.path)

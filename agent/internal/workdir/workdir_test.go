@@ -34,6 +34,9 @@ type host struct {
 	units   int64 // the size of the disk
 	running sync.Map
 	fetched atomic.Int64
+
+	unacked    sync.Map
+	generation atomic.Uint64
 }
 
 func newHost(t *testing.T, units int64) *host {
@@ -46,7 +49,9 @@ func (h *host) restart(boot string) {
 	var err error
 	h.Dirs, err = Open(h.t.Context(), Config{
 		DataDir: filepath.Join(h.base, "data"), BootID: boot, Log: slog.New(slog.DiscardHandler), Stat: h.stat,
-		InUse: func(job uint64) bool { _, ok := h.running.Load(job); return ok },
+		InUse:   func(job uint64) bool { _, ok := h.running.Load(job); return ok },
+		Unacked: func(job uint64) bool { _, ok := h.unacked.Load(job); return ok },
+		Table:   func() Table { return Table{"c", h.generation.Load()} },
 	})
 	h.must(err)
 }
