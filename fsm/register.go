@@ -53,6 +53,7 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 	if b.Protocol < model.ProtocolResults {
 		t.abandonUploads(b.Host, model.UnsavedOldHost)
 	}
+	t.confirmAttempts(b)
 	t.addReportedFaults(b)
 	t.adopt(b)
 	t.retireReplaced(b)

@@ -162,3 +162,30 @@ func TestAResumedJobTakesOverTheKeptHoldAndItsDirectory(t *testing.T) {
 	}
 	l.wantStart(j, "a", ":dir1")
 }
+
+func TestASourceThatIsStoredAfterThePlacementIsInTheNote(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	source := l.finished("a", 0)
+	j := l.queued(reading(source))
+	l.ok(&command.HostDrain{Host: "a"})
+	l.ok(&command.JobChange{Job: j.Number, By: "ann", NoResults: true})
+	l.ok(stored(source, "1")) // while host b writes the directory
+	l.wantStart(j, "b", ":1", "did not wait for their upload")
+}
+
+func TestAReaderThatTheHostOfItsSourceDoesNotSuitIsReleasedAfterADay(t *testing.T) {
+	l := workHosts(t, "a")
+	l.ok(&command.AgentRegister{
+		Host: "b", MachineID: "b", BootID: "b", Instance: "i1", Protocol: model.ProtocolResults,
+		Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "gpu", Value: "h100"}}}},
+	})
+	source := l.finished("a", 0)
+	spec := reading(source)
+	spec.Selector = "gpu=h100"
+	j := l.queued(spec)
+	l.ok(unsaved(source, model.UnsavedTooLarge))
+	l.wantBound(j, "a", "max_bundle_bytes")
+	l.advanceMS(releaseAfterMS)
+	l.ok(&command.Sweep{})
+	l.wantStart(j, "b", "", "max_bundle_bytes")
+}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"rcd/fsm/command"
@@ -45,6 +46,11 @@ func (t *txn) chooseDirectory(row *model.Job) {
 		w.Reuses = slices.ContainsFunc(t.Ranks(row), lacksResults)
 	default:
 		w.Reuses = true
+	}
+	// The host fetches the layers now. An upload that ends before the program starts comes too late.
+	w.Lacks = nil
+	if row.Rank == 0 {
+		w.Lacks = t.missingOfSources(row)
 	}
 	row.Work = &w
 }
@@ -231,12 +237,23 @@ func reportText(b *command.ResultsReport) string {
 	return "its results are stored"
 }
 
-// markRestored notes for the queued jobs of a table that replaces a lost one that they may have run since.
+// markRestored notes for the jobs of a table that replaces a lost one that they may have run since.
 func (t *txn) markRestored() {
-	for _, j := range t.jobsAt(&t.byState, int64(model.JobQueued)) {
+	for _, j := range slices.Concat(t.jobsAt(&t.byState, int64(model.JobQueued)), t.Active()) {
 		if t.followsWork(j) && j.Rank == 0 {
 			w := j.WorkState()
 			w.Restored = true
+			t.putWork(j, w)
+		}
+	}
+}
+
+// confirmAttempts removes that mark from the jobs whose host still has the attempt of the backup.
+func (t *txn) confirmAttempts(b *command.AgentRegister) {
+	for _, ref := range b.Jobs {
+		if j := t.jobs.get(ref.Job); j != nil && j.Work != nil && j.Work.Restored && j.State.Active() && j.Lease == ref.Lease {
+			w := *j.Work
+			w.Restored = false
 			t.putWork(j, w)
 		}
 	}
@@ -267,6 +284,8 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if prepared != nil {
 		reused = prepared.Reused
 	}
+	// Any other directory is that of an older attempt, or of one without a report and so without notes.
+	reused = reused && w.Run.Host == j.Host
 	if w.Restored && !j.NoResults {
 		add(model.WorkNote{Kind: model.NoteRestored, WrittenAtMS: max(j.QueuedAtMS, w.Run.EndedAtMS)})
 	}
@@ -284,10 +303,10 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if j.Rank != 0 {
 		return notes
 	}
-	if note, ok := t.missingOfSources(j); ok {
-		add(note)
+	if note := cmp.Or(t.missingOfSources(j), w.Lacks); note != nil {
+		add(*note)
 	}
-	if prepared != nil && prepared.Replaced > 0 && j.Attempt == 0 {
+	if prepared != nil && prepared.Replaced > 0 && w.Run.IsZero() {
 		add(model.WorkNote{Kind: model.NoteReplaced, Count: prepared.Replaced})
 	}
 	return notes
@@ -317,21 +336,21 @@ func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
 	return note, true
 }
 
-// missingOfSources returns the note about the sources of a job that it does not get completely.
-func (v *View) missingOfSources(j *model.Job) (note model.WorkNote, ok bool) {
+// missingOfSources returns the note about the sources of a job that it does not get completely, or nil.
+func (v *View) missingOfSources(j *model.Job) (note *model.WorkNote) {
 	for _, d := range v.sourcesAtStart(j) {
 		for _, source := range v.sourceRows(d) {
 			if !lacksResults(source) || readsLocally(j, source) {
 				continue
 			}
-			if note.Count == 0 {
-				note = unsavedNote(source)
+			if note == nil {
+				note = new(unsavedNote(source))
 				note.Source = source.Number
 			}
 			note.Count++
 		}
 	}
-	return note, note.Count > 0
+	return note
 }
 
 func unsavedNote(j *model.Job) model.WorkNote {

@@ -300,3 +300,41 @@ func TestAQueuedJobOfARestoredTableGetsANote(t *testing.T) {
 	l.ok(&command.HostDrain{Host: "a", Off: true})
 	l.wantStart(j, "a", "", "after a restore")
 }
+
+func TestAJobThatRanAtTheBackupGetsANoteUnlessItsHostStillHasThatAttempt(t *testing.T) {
+	for name, continues := range map[string]bool{"it continues": true, "it is gone": false} {
+		t.Run(name, func(t *testing.T) {
+			l := workHosts(t, "a")
+			j := l.run(l.queued(retried(synced(), 1)))
+			l = l.elsewhere(contents(t, l.m), true)
+			b := &command.AgentRegister{
+				Host: "a", MachineID: l.m.View().Agent("a").MachineID, BootID: "next", Instance: "i1", Protocol: model.ProtocolResults,
+				Proof:   model.Proof{SurvivorsChecked: true},
+				Devices: []model.DeviceSpec{{Name: "gpu0", Begun: j.Lease, Declared: []model.KV{{Key: "vram", Value: "80G"}}}},
+			}
+			notes := []string{"after a restore"}
+			if continues {
+				b.BootID, b.Jobs, notes = l.m.View().Agent("a").BootID, []model.JobRef{ref(j)}, nil
+			}
+			if l.ok(b); continues {
+				l.ok(requeueOf(j))
+				l.ok(afterSignal(j, 0))
+			} else {
+				l.ok(hostFails(j))
+			}
+			l.wantStart(j, "a", "reuse", notes...)
+		})
+	}
+}
+
+func TestTheDirectoryOfAnOlderAttemptDoesNotPreventTheNote(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	j := l.run(l.queued(synced()))
+	l.displace(j)
+	l.ok(unsaved(j, model.UnsavedDeleted))
+	b := started(l.wantJob(j.Number, model.JobAssigned), "i1")
+	b.Prepared = &model.Prepared{Reused: true}
+	if notes := l.ok(b).Jobs[0].Work.Notes; len(notes) != 1 || notes[0].Host != "a" {
+		t.Errorf("notes %+v, want one about host a", notes)
+	}
+}

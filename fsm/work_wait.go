@@ -6,6 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // A queued job waits for results in one of two ways: at GateResults, or bound to the host that has them.
@@ -232,20 +233,19 @@ func (t *txn) releaseOverdue() {
 
 // releasesDue yields the bound jobs whose host cannot take them, with the cluster time of their release.
 func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
-	type request struct {
-		host    string
-		devices int
-		slot    bool
+	type request struct { // all that unableSince reads of a job, so that the members of an array share its result
+		host, pinned, selector string
+		devices                int
+		slot                   bool
+		runtimeS               int64
 	}
 	var last request
 	var sinceMS int64
 	var unable bool
 	for _, j := range v.BoundJobs() {
-		if r := (request{j.BoundTo(), j.PerHost(), j.NoGPU}); r != last || j.Pinned != "" {
+		if r := (request{j.BoundTo(), j.Pinned, j.Selector, j.PerHost(), j.NoGPU, scheduler.Runtime(j)}); r != last {
+			last = r
 			sinceMS, unable = v.unableSince(j)
-			if last = r; j.Pinned != "" {
-				last = request{}
-			}
 		}
 		if unable && !yield(j, max(sinceMS, j.Work.BoundAtMS)+releaseAfterMS) {
 			return
@@ -256,10 +256,10 @@ func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 // unableSince returns since when the host of a bound job has too few devices in the pool for it.
 func (v *View) unableSince(j *model.Job) (sinceMS int64, unable bool) {
 	var outages []int64
-	missing := j.PerHost()
+	missing, suits := j.PerHost(), v.suitable(j)
 	for _, d := range v.DevicesOn(j.BoundTo()) {
 		switch {
-		case d.IsSlot() != j.NoGPU, j.Pinned != "" && !slices.Contains(j.PinnedDevices(), d.ID):
+		case d.IsSlot() != j.NoGPU, !suits(d), !scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)):
 		case d.InPool():
 			missing--
 		case len(d.Outages) > 0:
@@ -271,6 +271,15 @@ func (v *View) unableSince(j *model.Job) (sinceMS int64, unable bool) {
 	}
 	slices.Sort(outages)
 	return outages[len(outages)-missing], true // the device whose loss has left too few
+}
+
+// suitable returns a test for the devices that a job names or selects. It ignores labels that change with the load.
+func (v *View) suitable(j *model.Job) func(*model.Device) bool {
+	if pinned := j.PinnedDevices(); pinned != nil {
+		return func(d *model.Device) bool { return slices.Contains(pinned, d.ID) }
+	}
+	parsed, err := v.parseSelector(j.Selector)
+	return func(d *model.Device) bool { return err == nil && parsed.MatchStable(d.Label) }
 }
 
 // resultsReason returns the reason of a job at GateResults.

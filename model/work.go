@@ -22,12 +22,14 @@ type Work struct {
 	BoundAtMS int64  `cbor:"8,keyasint,omitempty"`
 	// Released: the job no longer waits for results, until its next start.
 	Released bool `cbor:"9,keyasint,omitempty"`
-	// Restored: the job was queued in a lease table that has replaced a lost one, and may have run since.
+	// Restored: the job had not ended in a lease table that has replaced a lost one, and may have run since.
 	Restored bool `cbor:"10,keyasint,omitempty"`
 	// Read: the job is a source of a job that has not ended.
 	Read bool `cbor:"11,keyasint,omitempty"`
 	// Reuses: the present attempt is ordered to start in the directory that its host has.
 	Reuses bool `cbor:"13,keyasint,omitempty"`
+	// Lacks is the note about the sources that were not stored when the present attempt got its host.
+	Lacks *WorkNote `cbor:"14,keyasint,omitempty"`
 	// Notes are about the last starts, oldest first, at most MaxWorkNotes.
 	Notes []WorkNote `cbor:"12,keyasint,omitempty"`
 }
