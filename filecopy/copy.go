@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"rcd/internal/room"
 )
 
 // Options are the options of Push and Pull.
@@ -202,6 +204,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	o := Options{Note: func(line string) { _ = l.send(kindNote, []byte(line[:min(len(line), maxNote)])) }}
 	o.normalize()
 	var r request
+	deleted := deletion(room.DeletedFromEnv())
 	err := l.expect(kindRequest, &r, o.Note)
 	switch {
 	case err != nil:
@@ -209,6 +212,8 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		err = fmt.Errorf("rc and rcd have different versions (protocol %d and %d); install the same version", r.Version, version)
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
+	case deleted.refuses(&r):
+		err = deleted.refusal()
 	case r.Operation == opPull:
 		names := []string{string(r.Path)}
 		for _, more := range r.More {
@@ -216,7 +221,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		}
 		o.FollowLinks = r.FollowLinks
 		source, openErr := openSources(names, r.Patterns, o)
-		if err = openErr; err == nil {
+		if err = deleted.explain(&r, source, openErr); err == nil {
 			defer source.close()
 			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))
 		}

@@ -176,6 +176,7 @@ type failure struct {
 	Code     code   `cbor:"1,keyasint,omitempty"`
 	Text     []byte `cbor:"2,keyasint"`
 	Revision uint   `cbor:"3,keyasint,omitempty"`
+	Deleted  bool   `cbor:"4,keyasint,omitempty"` // ErrDeleted
 }
 
 var errMessage = errors.New("invalid message from the other side")
