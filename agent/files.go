@@ -44,6 +44,11 @@ func (a *agent) Directories(list wire.Directories) {
 	a.files.Keep(list)
 }
 
+var _ session.DiskHandler = (*agent)(nil)
+
+// LowDisk implements session.DiskHandler.
+func (a *agent) LowDisk() *wire.LowDisk { return a.files.LowDisk() }
+
 // filesJob returns the number in the name of the directory that a job or a copy uses; 0: none.
 func filesJob(start *wire.StartJob) uint64 {
 	switch {
@@ -122,6 +127,9 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 	switch {
 	case start.HeldAfter != 0:
 		a.setDirectory(j, a.files.Path(w))
+	case start.Kind == model.KindJob && start.Files && start.Bundle == nil && a.files.Stripped(w):
+		gone, _ := a.files.Deleted(w, a.config.Host, true)
+		return cannotStart(errors.New(gone.Message+"; submit the job again"), model.OriginJob)
 	case start.Kind != model.KindCopy:
 		a.files.Started(w.Number, start.Retries > start.Attempt)
 		a.setDirectory(j, a.files.Path(w))
@@ -131,30 +139,50 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 	return nil
 }
 
+// describeFiles records the job that is about to start in its directory, which is complete.
+func (a *agent) describeFiles(start *wire.StartJob, as config.Account) {
+	if start.Kind == model.KindJob && start.HasDirectory() {
+		a.files.Describe(a.workdirOf(start, as), start.Owner, start.Results, start.Cwd)
+	}
+}
+
 func (a *agent) setDirectory(j *job, dir string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	j.directory = dir
 }
 
-// prepareCopy creates the directory for a copy, and the file with which the copy requests room.
+// prepareCopy creates the directory for a copy, and the file with which the copy requests room. If files of the
+// job were deleted, it passes that on to the copy instead.
 func (a *agent) prepareCopy(j *job, start *wire.StartJob, w workdir.Job) error {
 	if err := a.awaitUnpacked(j, w.Number); err != nil {
 		return err
 	}
-	ctx, cancel := a.contextOf(j)
-	defer cancel()
-	if err := a.files.Create(ctx, w); err != nil {
-		return a.filesFailed(j, err)
+	start.Env = maps.Collect(maps.All(start.Env))
+	if gone, deleted := a.files.Deleted(w, a.config.Host, start.Workdir != nil && start.Workdir.Reuse); deleted {
+		start.Env[room.DeletedEnv] = gone.Encode()
+		if gone.All { // the copy may have absolute paths
+			start.Cwd = "/"
+			return nil
+		}
+	} else if err := a.createFiles(j, w); err != nil {
+		return err
 	}
 	file, err := a.files.RequestFile(w, j.job)
 	if err != nil {
 		a.log.Warn("a copy cannot request room on the disk", "job", j.job, "err", err) // it may only read
 		return nil
 	}
-	env := map[string]string{room.RequestEnv: file}
-	maps.Copy(env, start.Env)
-	start.Env = env
+	start.Env[room.RequestEnv] = file
+	return nil
+}
+
+func (a *agent) createFiles(j *job, w workdir.Job) error {
+	ctx, cancel := a.contextOf(j)
+	defer cancel()
+	if err := a.files.Create(ctx, w); err != nil {
+		return a.filesFailed(j, err)
+	}
 	return nil
 }
 
@@ -267,10 +295,10 @@ func (a *agent) sweepFiles() {
 	}
 }
 
-// guardEvery is how often the list of the leader is stored, if it has changed.
+// guardEvery is how often the free space is checked, and the list of the leader is stored if it has changed.
 const guardEvery = time.Second
 
-// guardFiles stores the list of the leader until the agent stops.
+// guardFiles frees space and stores the list of the leader, until the agent stops.
 func (a *agent) guardFiles() {
 	tick := time.NewTicker(guardEvery)
 	defer tick.Stop()
@@ -284,6 +312,7 @@ func (a *agent) guardFiles() {
 			a.log.Warn("failed to store the list of the directories that jobs need; trying again", "err", err)
 		}
 		failing = err != nil
+		a.files.Relieve(a.ctx)
 	}
 }
 

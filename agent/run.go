@@ -89,6 +89,7 @@ func (a *agent) start(j *job, start wire.StartJob) error {
 	if err := a.unpackBundle(j, &start, as); err != nil {
 		return err
 	}
+	a.describeFiles(&start, as)
 	j.acquired = true
 	if j.hold == 0 {
 		if err := a.runOnAcquire(j, holderIn(start)); err != nil {

@@ -89,6 +89,8 @@ func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	order := &wire.DirectoryOrder{Number: of.DirectoryNumber(j.Host)}
 	if of == j {
 		order.Reuse, order.Layers = j.Work.Reuses, j.HasSources() || j.Attempt > 0
+	} else if j.Kind == model.KindCopy {
+		order.Reuse = of.Work.Run.Host == j.Host && of.Phase().Step != model.StepAwaitingFiles
 	}
 	return order
 }

@@ -154,6 +154,8 @@ type Heartbeat struct {
 	WallMS int64         `cbor:"3,keyasint"` // clock of the host
 	// Idle contains the jobs whose use of their GPUs the host has measured, sorted by job.
 	Idle []model.IdleJob `cbor:"4,keyasint,omitempty"`
+	// LowDisk is nil while the host has room.
+	LowDisk *LowDisk `cbor:"5,keyasint,omitempty"`
 }
 
 // HeartbeatAck is the response to a heartbeat.

@@ -38,7 +38,8 @@ type Upload struct {
 type DirectoryOrder struct {
 	Number uint64 `cbor:"1,keyasint"` // in its name
 	// Reuse: the last attempt has run on this host, and the job starts in its directory if that is intact.
-	// Otherwise the host makes a new one, also if it has one of an older attempt.
+	// Otherwise the host makes a new one, also if it has one of an older attempt. For a copy: the program
+	// of its job has run on this host, so a directory that is missing was deleted.
 	Reuse bool `cbor:"2,keyasint,omitempty"`
 	// Layers: a new directory can have more than the files of the submit. The host requests the Layers of the job.
 	Layers bool `cbor:"3,keyasint,omitempty"`

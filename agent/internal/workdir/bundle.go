@@ -92,7 +92,7 @@ func (d *Dirs) reusable(dir string, now origin) bool {
 		return false
 	case old.Generation != now.Generation && old.Attempt >= now.Attempt: // a lost lease table has run it
 		return false
-	case old.Boot != "" && old.Boot != now.Boot:
+	case old.Boot != "" && old.Boot != now.Boot, !old.Stripped.IsZero():
 		return false
 	}
 	return isDir(dir)

@@ -21,6 +21,7 @@ import (
 	"rcd/internal/durable"
 	"rcd/internal/room"
 	"rcd/model"
+	"rcd/wire"
 )
 
 const (
@@ -61,12 +62,17 @@ type Dirs struct {
 	unsynced atomic.Bool   // a directory may wait for sync
 	keeper   keeper
 
+	watches  map[uint64]watch // by device; only for Relieve
+	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
+	low      atomic.Pointer[wire.LowDisk]
+
 	names sync.Mutex // held while a directory or its origin is checked and then changed
 
 	mu       sync.Mutex                  // guards the fields below
 	promised map[uint64]room.Space       // what Unpack will still write, by device
 	busy     map[string]bool             // the temporary files that are in use
 	fetching map[store.Key]chan struct{} // closed when the fetch has ended
+	measured map[string]usage            // by directory
 }
 
 // Open reads the cache. It creates nothing.
@@ -83,6 +89,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1),
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
+		measured: map[string]usage{}, watches: map[uint64]watch{},
 	}
 	d.unsynced.Store(true) // by an earlier agent
 	d.loadList()
@@ -151,6 +158,13 @@ type origin struct {
 	Cluster string `json:"cluster"`
 	// Retries: a later attempt may need the files, so they stay for retryKept. Those of a bundle are synced.
 	Retries bool `json:"retries,omitempty"`
+
+	// Results is model.JobSpec.Results, separated by zeros, and Cwd the working directory of the job, if it is below.
+	Results string `json:"results,omitempty"`
+	Cwd     string `json:"cwd,omitempty"`
+	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
+	Stripped   time.Time `json:"stripped,omitzero"`
+	StrippedIn uint64    `json:"stripped_in,omitempty"`
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`

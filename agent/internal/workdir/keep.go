@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/internal/durable"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -42,8 +43,9 @@ type keeper struct {
 	list  keepList
 	index uint64 // of list; 0: an earlier agent has received it
 	// ended has the directories of acked attempts that list does not know as ended, with the index of the ack.
-	ended   map[uint64]uint64
-	unsaved bool
+	ended     map[uint64]uint64
+	uploading []uint64 // the directories of the uploads that have not failed
+	unsaved   bool
 }
 
 func (d *Dirs) loadList() {
@@ -63,11 +65,13 @@ func (d *Dirs) loadList() {
 // Keep replaces the list of the leader. It does not wait for the disk; call SaveList afterwards.
 func (d *Dirs) Keep(list wire.Directories) {
 	next := keepList{Table: Table{d.Table().Cluster, list.Generation}, Keep: slices.Clone(list.Keep), At: time.Now()}
+	var uploading []uint64
 	for _, u := range list.Uploads {
 		if !u.Failed {
-			next.Keep = append(next.Keep, u.Directory)
+			uploading = append(uploading, u.Directory)
 		}
 	}
+	next.Keep = append(next.Keep, uploading...)
 	slices.Sort(next.Keep)
 	k := &d.keeper
 	k.mu.Lock()
@@ -81,12 +85,17 @@ func (d *Dirs) Keep(list wire.Directories) {
 	if !sameTable || k.index == 0 || len(k.ended) != waiting || !slices.Equal(next.Keep, k.list.Keep) {
 		k.unsaved = true
 	}
-	k.list, k.index = next, list.Index
+	k.list, k.index, k.uploading = next, list.Index, uploading
+	d.released.Store(time.Now().UnixNano())
 }
 
 // Acked records that the lease table has the end of a job that used a directory, from an index on. Call it
 // before Config.Unacked changes. It does not wait for the disk.
 func (d *Dirs) Acked(number, index uint64) {
+	for _, root := range d.Roots() {
+		d.forget(filepath.Join(root, model.JobID(number))) // a copy or a hold may have changed it
+	}
+	d.released.Store(time.Now().UnixNano())
 	table, k := d.Table(), &d.keeper
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -158,4 +167,15 @@ func (d *Dirs) needed(e entry) bool {
 	// Without a list, the host can only guess whether the job is about to start, or is queued for a retry.
 	o := readOrigin(e.path)
 	return time.Now().Before(o.Awaited) || o.Retries && time.Since(e.ended) < retryKept
+}
+
+// isSettling reports whether a job has just ended in a directory, and only its upload or the next list is missing.
+func (d *Dirs) isSettling(e entry) bool {
+	if time.Since(e.ended) > settleTime || e.job == 0 || d.InUse(e.job) {
+		return false
+	}
+	unacked, table, k := d.Unacked(e.job), d.Table(), &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.list.follows(table) && (unacked || k.ended[e.job] != 0 || slices.Contains(k.uploading, e.job))
 }

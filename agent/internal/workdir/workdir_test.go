@@ -251,15 +251,15 @@ func TestTheOldestFinishedJobsMakeRoom(t *testing.T) {
 			t.Errorf("job %d has used the reserve", job+1)
 		}
 	}
-	h.want("j-1 j-4 j-5 j-6")
+	h.wantFiles("j-1/data j-4/data j-5/data j-6/data")
 
 	err := h.Unpack(t.Context(), h.bundle(7, "large", 34))
 	if !errors.As(err, new(*room.FullError)) || !strings.Contains(err.Error(), h.Roots()[0]) {
 		t.Errorf("files that cannot fit: %v", err)
 	}
-	h.want("j-1 j-4 j-5 j-6")
+	h.wantFiles("j-1/data j-4/data j-5/data j-6/data")
 	h.run(h.bundle(8, "large", 32), "large", 32)
-	h.want("j-1 j-8")
+	h.wantFiles("j-1/data j-8/data")
 }
 
 func TestADirectoryWaitsADayForARetry(t *testing.T) {
@@ -287,10 +287,10 @@ func TestADirectoryWaitsADayForARetry(t *testing.T) {
 				if err := h.Unpack(t.Context(), h.bundle(2, "b", 30)); !errors.As(err, new(*room.FullError)) {
 					t.Errorf("while the job may be queued: %v", err)
 				}
-				h.want("j-1")
+				h.wantFiles("j-1/data")
 				release(h)
 				h.run(h.bundle(2, "b", 30), "b", 30)
-				h.want("j-2")
+				h.wantFiles("j-2/data")
 			})
 		}
 	}
@@ -355,7 +355,8 @@ func TestACopyGetsRoomAndItsFilesWaitForTheJob(t *testing.T) {
 	await.True(t, "the response", func() bool { info, err := os.Stat(file); return err == nil && info.Size() == 0 })
 	stop()
 	serving.Wait()
-	h.want("j-2 j-3 room-j-4")
+	h.want("j-1 j-2 j-3 room-j-4")
+	h.wantFiles("j-2/data")
 
 	h.must(os.WriteFile(filepath.Join(h.Path(job), "data"), contents("", 20), 0o600))
 	h.Copied(job.Number)
@@ -366,7 +367,7 @@ func TestACopyGetsRoomAndItsFilesWaitForTheJob(t *testing.T) {
 	}
 	h.Started(job.Number, false)
 	h.run(h.bundle(5, "c", 30), "c", 30)
-	h.want("j-5")
+	h.wantFiles("j-5/data")
 }
 
 func TestACopyDoesNotUseTheDirectoryOfAnotherCluster(t *testing.T) {
