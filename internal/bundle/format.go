@@ -18,6 +18,8 @@ const (
 	MaxObject = 1 << 20
 	// MaxObjects limits the objects of a bundle, so that its manifest fits into one.
 	MaxObjects = 25_000
+	// MaxFile limits a file. It exceeds what a manifest can name, because hosts also copy results without one.
+	MaxFile = 1 << 40
 	// MaxPath limits a path and the target of a link, as Linux does.
 	MaxPath = 4096
 
@@ -185,7 +187,7 @@ func (e *Entry) valid() bool {
 	}
 	switch e.Type {
 	case File:
-		return e.Size >= 0 && e.Size <= MaxObjects*MaxObject
+		return e.Size >= 0 && e.Size <= MaxFile
 	case Dir, Link:
 		return e.Size == 0
 	}
