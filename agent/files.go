@@ -42,6 +42,7 @@ var _ session.DirectoryHandler = (*agent)(nil)
 // Directories implements session.DirectoryHandler.
 func (a *agent) Directories(list wire.Directories) {
 	a.files.Keep(list)
+	a.setUploads(list)
 }
 
 var _ session.DiskHandler = (*agent)(nil)

@@ -87,6 +87,7 @@ type job struct {
 	outcome   *model.Outcome   // nil until the job has ended
 	directory string           // with its files; "": none. The goroutine of run may read it without the lock
 	unpacking bool             // its bundle is not yet in that directory
+	prepared  *model.Prepared  // how the agent has found or made that directory; nil: not reported. Read like directory
 	usedImage *model.UsedImage // from its start on; nil: none
 	// holdOutcome is the outcome of its hold, if the hold ended first.
 	holdOutcome *model.Outcome
@@ -102,6 +103,7 @@ func (a *agent) dirOf(k key) string { return filepath.Join(a.config.DataDir, job
 func (j *job) setSpec(spec shim.Spec) {
 	j.kind, j.devices, j.hold, j.port = spec.Kind, orders.NamesOf(spec.Devices), spec.Hold, model.MasterPortIn(spec.Env)
 	j.filesOf, j.directory, j.limits = storedFilesJob(&spec), spec.Directory, spec.Limits
+	j.prepared = spec.Prepared
 	if spec.Container != nil {
 		j.usedImage = shim.ImageOf(j.dir).Report()
 	}
@@ -134,7 +136,7 @@ func (j *job) phase() wire.JobPhase {
 
 // report returns what the leader receives about a job. The caller holds mu.
 func (j *job) report() wire.ReportedJob {
-	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory, UsedImage: j.usedImage}
+	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory, Prepared: j.reportPrepared(), UsedImage: j.usedImage}
 	if j.outcome == nil {
 		r.Killing, r.Yielding, r.MaxRuntimeS = j.killing.Reason != "", j.killing.Cause.Returns(), j.limitS
 		if j.handle != nil {

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/bundle"
-	"rcd/internal/bundle/store"
 	"rcd/internal/bundle/unpack"
 )
 
@@ -26,15 +25,14 @@ import (
 const (
 	baselineSuffix = ".baseline"
 	storedSuffix   = ".stored" // see markStored
-	indexSuffix    = ".index"  // see Snapshot
 	// maxTick is the longest step of the times of a file system that a start waits for: that of FAT.
 	maxTick = 2 * time.Second
 )
 
 // recordFiles returns the files about the results of a directory, which must be removed with it.
-func recordFiles(dir string) [3]string {
+func recordFiles(dir string) [2]string {
 	name := originFile(dir)
-	return [3]string{name + baselineSuffix, name + storedSuffix, name + indexSuffix}
+	return [2]string{name + baselineSuffix, name + storedSuffix}
 }
 
 // removeRecords removes the recordFiles of a directory.
@@ -221,7 +219,7 @@ func (d *Dirs) submitted(ctx context.Context, dir string) baseline {
 	if err != nil {
 		return files
 	}
-	key := store.Key{Owner: store.OwnerOf(o.Cluster + "/" + o.Owner), ID: id}
+	key := cacheKey(o.Cluster, o.Owner, id)
 	object, _ := d.cache.Get(key, id) // what is missing cannot be decoded
 	manifest, err := bundle.DecodeManifest(object)
 	if err != nil {

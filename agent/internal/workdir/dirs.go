@@ -168,10 +168,12 @@ type origin struct {
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`
+	Lease      uint64 `json:"lease,omitempty"`
 	Attempt    uint32 `json:"attempt,omitempty"`
 	Owner      string `json:"owner,omitempty"`
 	Bundle     string `json:"bundle,omitempty"`
 	UID        int    `json:"uid,omitempty"`
+	Unused     bool   `json:"unused,omitempty"` // see Dirs.Unused
 	// Boot is the boot ID of the host until the files are synced. After a power cut, they may be damaged.
 	Boot string `json:"boot,omitempty"`
 

@@ -13,5 +13,5 @@
 // the directories of finished jobs, the oldest first. A directory is never removed in vain, while a
 // job uses it, or in the first day in which a job may wait for its retry.
 //
-// Start with Dirs.Unpack in bundle.go. copy.go has the directories that copies fill, and space.go removes.
+// Start with Dirs.Prepare in bundle.go. copy.go has the directories that copies fill, and space.go removes.
 package workdir

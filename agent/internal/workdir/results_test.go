@@ -1,6 +1,7 @@
 package workdir
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -135,4 +136,10 @@ func TestResultsAreReadAsTheUserOfTheJob(t *testing.T) {
 	if !errors.Is(last, fs.ErrPermission) {
 		t.Errorf("the last error is %v", last)
 	}
+}
+
+// Unpack is Prepare without its report.
+func (h *host) Unpack(ctx context.Context, b Bundle) error {
+	_, err := h.Prepare(ctx, b)
+	return err
 }

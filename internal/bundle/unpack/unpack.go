@@ -70,21 +70,18 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	return nil
 }
 
-// Size estimates the bytes that Tree needs on a disk with blocks of that size, and returns the number
-// of entries. It reads only the lists.
-func Size(ctx context.Context, manifest bundle.Manifest, source Source, block int64) (bytes, entries int64, err error) {
-	for _, ref := range manifest.Lists {
-		list, err := readList(ctx, source, ref)
+// Size estimates the bytes that the entries of parts need on a disk with blocks of that size, and returns their
+// number. It reads only the lists.
+func Size(ctx context.Context, parts []Part, block int64) (bytes, entries int64, err error) {
+	for e, err := range Entries(ctx, parts) {
 		if err != nil {
 			return 0, 0, err
 		}
-		for _, e := range list {
-			bytes += (e.Size + block - 1) / block * block
-			if e.Type != bundle.File {
-				bytes += block
-			}
+		bytes += (e.Size + block - 1) / block * block
+		if e.Type != bundle.File {
+			bytes += block
 		}
-		entries += int64(len(list))
+		entries++
 	}
 	return bytes, entries, nil
 }
