@@ -235,7 +235,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		HeartbeatAgeSeconds: v.seconds(contact),
 		NotDeclared:         d.Absent,
 		Suspect:             d.Suspect,
-		Drain:               wireDrain(d.Drain),
+		Drain:               v.drainOf(d.Host, d.Drain),
 	}
 	if r := v.Reservation(); r != nil && slices.Contains(r.Devices, d.ID) {
 		out.ReservedFor = model.JobID(r.Job)

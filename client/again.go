@@ -90,7 +90,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 
 // check is SubmitOptions.check.
 func (o AgainOptions) check() error {
-	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
+	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
 	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Entrypoint: o.Entrypoint, Command: texts}.check()
 }
 

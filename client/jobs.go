@@ -177,7 +177,7 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // check returns an error for text that is not UTF-8. JSON would silently change it, for example to
 // the name of another file.
 func (o SubmitOptions) check() error {
-	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results)...)
+	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From)...)
 	for key, value := range o.Env {
 		all = append(all, key, value)
 	}

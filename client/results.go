@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"rcd/internal/bundle"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -69,8 +70,15 @@ func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.
 	return c.object(ctx, jobPath(readerID, "/results/"+url.PathEscape(part.Bundle)+"/"+sum+"?"+query.Encode()), sum)
 }
 
-// UploadResults is StoreBundle for the host of an upload. Call ReportResults afterwards.
+// UploadResults is StoreBundle for the host of an upload. It marks the manifest as results, so pass the ID that it
+// returns to ReportResults.
 func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source BundleSource) (StoredBundle, error) {
+	manifest, err := bundle.DecodeManifest(source.Manifest)
+	if err != nil {
+		return StoredBundle{}, err
+	}
+	manifest.Results = true
+	source.Manifest = manifest.Encode()
 	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
 	return c.storeBundle(ctx, jobPath(model.JobID(u.Job), "/uploads"), query, source, nil)
 }

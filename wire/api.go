@@ -234,6 +234,9 @@ type Drain struct {
 	By       string     `json:"by,omitempty"` // the operator
 	Reason   string     `json:"reason,omitempty"`
 	Deadline *time.Time `json:"deadline,omitempty"` // when the remaining jobs are killed
+	// Uploading are the first jobs whose results the host is storing, and Unsaved those for which that has failed.
+	Uploading []string `json:"uploading,omitempty"`
+	Unsaved   []string `json:"unsaved,omitempty"` // see Uploading
 }
 
 // Host is a device host, an element of the response to GET /v1/hosts.
@@ -271,7 +274,7 @@ type HostState string
 // The states of hosts.
 const (
 	HostReady       HostState = "ready"
-	HostDraining    HostState = "draining"    // it gets no new jobs, and some still run
+	HostDraining    HostState = "draining"    // it gets no new jobs, and some still run or store their results
 	HostDrained     HostState = "drained"     // it gets no new jobs, and none runs
 	HostUnreachable HostState = "unreachable" // no contact with any controller
 	// HostUnknown: there is no leader, and the controller that responds has no contact with the host.

@@ -62,6 +62,8 @@ type Manifest struct {
 	Version uint  `cbor:"1,keyasint"` // set by Encode
 	Lists   []Ref `cbor:"2,keyasint,omitempty"`
 	Data    []Ref `cbor:"3,keyasint,omitempty"`
+	// Results: a job has written the files. The controllers have less room for such bundles.
+	Results bool `cbor:"4,keyasint,omitempty"`
 }
 
 // Encode returns the manifest as an object. The same manifest always gives the same bytes.
