@@ -60,9 +60,9 @@ type Progress struct {
 // Result is a successful copy.
 type Result struct {
 	Path  string // the final destination
-	Files int
-	Bytes int64 // size of all files
-	Sent  int64 // the part of it that was transferred
+	Files int    // those that the destination has now
+	Bytes int64  // their size
+	Sent  int64  // the part of it that was transferred
 	// Unread is the number of files and directories that are missing, because they could not be
 	// read. There was a note for each.
 	Unread int
@@ -150,7 +150,7 @@ func (s *sender) result(d done) Result {
 }
 
 func resultOf(list []entry, d done) Result {
-	r := Result{Path: printable(string(d.Path)), Unread: d.Unread}
+	r := Result{Path: printable(string(d.Path)), Files: -d.Absent, Bytes: d.Growth, Unread: d.Unread}
 	for i := range list {
 		if list[i].Type == typeFile {
 			r.Files++
