@@ -90,7 +90,6 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
 	addKept(&out, j)
-	addResults(&out, who, j)
 	if j.KeptBy != 0 {
 		out.KeptBy = model.JobID(j.KeptBy)
 	}
@@ -235,7 +234,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		HeartbeatAgeSeconds: v.seconds(contact),
 		NotDeclared:         d.Absent,
 		Suspect:             d.Suspect,
-		Drain:               v.drainOf(d.Host, d.Drain),
+		Drain:               wireDrain(d.Drain),
 	}
 	if r := v.Reservation(); r != nil && slices.Contains(r.Devices, d.ID) {
 		out.ReservedFor = model.JobID(r.Job)

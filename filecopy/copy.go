@@ -11,8 +11,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"rcd/internal/room"
 )
 
 // Options are the options of Push and Pull.
@@ -60,9 +58,9 @@ type Progress struct {
 // Result is a successful copy.
 type Result struct {
 	Path  string // the final destination
-	Files int    // those that the destination has now
-	Bytes int64  // their size
-	Sent  int64  // the part of it that was transferred
+	Files int
+	Bytes int64 // size of all files
+	Sent  int64 // the part of it that was transferred
 	// Unread is the number of files and directories that are missing, because they could not be
 	// read. There was a note for each.
 	Unread int
@@ -150,7 +148,7 @@ func (s *sender) result(d done) Result {
 }
 
 func resultOf(list []entry, d done) Result {
-	r := Result{Path: printable(string(d.Path)), Files: -d.Absent, Bytes: d.Growth, Unread: d.Unread}
+	r := Result{Path: printable(string(d.Path)), Unread: d.Unread}
 	for i := range list {
 		if list[i].Type == typeFile {
 			r.Files++
@@ -204,7 +202,6 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	o := Options{Note: func(line string) { _ = l.send(kindNote, []byte(line[:min(len(line), maxNote)])) }}
 	o.normalize()
 	var r request
-	deleted := deletion(room.DeletedFromEnv())
 	err := l.expect(kindRequest, &r, o.Note)
 	switch {
 	case err != nil:
@@ -212,8 +209,6 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		err = fmt.Errorf("rc and rcd have different versions (protocol %d and %d); install the same version", r.Version, version)
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
-	case deleted.refuses(&r):
-		err = deleted.refusal()
 	case r.Operation == opPull:
 		names := []string{string(r.Path)}
 		for _, more := range r.More {
@@ -221,7 +216,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		}
 		o.FollowLinks = r.FollowLinks
 		source, openErr := openSources(names, r.Patterns, o)
-		if err = deleted.explain(&r, source, openErr); err == nil {
+		if err = openErr; err == nil {
 			defer source.close()
 			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))
 		}

@@ -3,7 +3,6 @@ package fsm
 import (
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/scheduler"
 )
 
 // deviceClear returns a device from quarantine, or ends that it is suspect, because an operator has
@@ -37,14 +36,12 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 	}
 	limit := min(int(b.Limit), maxPruneRows)
 	exceeded, largest := t.largestHistories()
-	oldest := firstOrder
 	for range limit {
-		var ok bool
-		oldest, ok = t.prunableJob(oldest)
+		oldest, ok := t.prunableJob()
 		if !ok {
 			break
 		}
-		t.deleteJob(t.jobToPrune(oldest.Number, exceeded, largest))
+		t.deleteJob(t.jobToPrune(oldest, exceeded, largest))
 	}
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {
@@ -54,18 +51,16 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 	return outcome{}
 }
 
-// prunableJob returns the oldest finished job from a key of byEnd on that is not spared, if a limit is exceeded.
-func (v *View) prunableJob(from scheduler.Order) (oldest scheduler.Order, ok bool) {
-	tooMany := int64(v.byEnd.len()-v.spared.len()) > v.settings.MaxFinished
+// prunableJob returns the oldest finished job if a limit is exceeded.
+func (v *View) prunableJob() (uint64, bool) {
+	oldest, ok := v.byEnd.tree.Min()
+	if !ok {
+		return 0, false
+	}
+	tooMany := int64(v.byEnd.len()) > v.settings.MaxFinished
+	tooOld := v.UptimeMS()-oldest.At > v.settings.FinishedAgeMS
 	tooLarge := v.finishedBytes > v.settings.MaxFinishedBytes
-	v.byEnd.tree.Ascend(from, func(k scheduler.Order) bool {
-		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !tooMany && !tooOld && !tooLarge {
-			return false
-		}
-		oldest, ok = k, !isSpared(v.jobs.get(k.Number))
-		return !ok
-	})
-	return oldest, ok
+	return oldest.Number, tooMany || tooOld || tooLarge
 }
 
 // requestsNearlyFull reports whether more than seven eighths of the table are in use. Pruning

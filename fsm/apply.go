@@ -19,7 +19,8 @@ func (t *txn) runAll(commands []command.Command) {
 		t.position = i
 		t.outcomes = append(t.outcomes, t.run(c))
 		t.retryAll()
-		t.settleAll()
+		t.settleArrays()
+		t.settleAfter()
 		if t.unknownLevel != 0 {
 			return // the machine halts
 		}
@@ -77,10 +78,6 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.jobKill(b)
 	case *command.JobRequeue:
 		return t.jobRequeue(b)
-	case *command.ResultsSave:
-		return t.resultsSave(b)
-	case *command.ResultsReport:
-		return t.resultsReport(b)
 	case *command.DeviceClear:
 		return t.deviceClear(b)
 	case *command.Sweep:
@@ -169,9 +166,9 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 func (t *txn) schedule() {
 	t.removeAbsentSlots()
 	t.endLate()
-	t.settleAll()
+	t.settleArrays()
+	t.settleAfter()
 	t.settleKept()
-	t.settleLateWork()
 	t.noteHosts()
 	t.placeQueued()
 	for _, number := range t.noWait {
@@ -184,7 +181,6 @@ func (t *txn) schedule() {
 		}
 	}
 	t.settleAfter()
-	t.settleLateWork()
 	t.placeQueued() // one of them may have had the reservation
 }
 

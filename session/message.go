@@ -93,8 +93,6 @@ func describe(msg wire.AgentMessage) string {
 		return "bytes hello"
 	case msg.Announcement != nil:
 		return "announcement"
-	case msg.Directories != nil:
-		return "directories"
 	}
 	return "message"
 }

@@ -1,9 +1,6 @@
 package shim
 
-import (
-	"rcd/agent/proc"
-	"rcd/model"
-)
+import "rcd/agent/proc"
 
 const (
 	extrasName = "extras.cbor"
@@ -13,14 +10,13 @@ const (
 // extras are the fields of a Spec without which a job may still run. They have their own file, because
 // a shim of an earlier build rejects a spec with a field that it does not know.
 type extras struct {
-	Share     *proc.Share     `cbor:"1,keyasint,omitempty"`
-	Warnings  []string        `cbor:"2,keyasint,omitempty"`
-	Derived   []string        `cbor:"3,keyasint,omitempty"`
-	Directory string          `cbor:"4,keyasint,omitempty"`
-	Outer     *Image          `cbor:"160,keyasint,omitempty"`
-	Stop      Stop            `cbor:"205,keyasint,omitzero"`
-	RC        string          `cbor:"206,keyasint,omitempty"`
-	Prepared  *model.Prepared `cbor:"234,keyasint,omitempty"`
+	Share     *proc.Share `cbor:"1,keyasint,omitempty"`
+	Warnings  []string    `cbor:"2,keyasint,omitempty"`
+	Derived   []string    `cbor:"3,keyasint,omitempty"`
+	Directory string      `cbor:"4,keyasint,omitempty"`
+	Outer     *Image      `cbor:"160,keyasint,omitempty"`
+	Stop      Stop        `cbor:"205,keyasint,omitzero"`
+	RC        string      `cbor:"206,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -31,7 +27,7 @@ func writeExtras(dir string, s Spec) error {
 	if s.Share == nil && s.Outer == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -40,7 +36,7 @@ func readExtras(dir string, s *Spec) {
 	var e extras
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
 		s.Share, s.Warnings, s.Derived, s.Directory, s.Outer = e.Share, e.Warnings, e.Derived, e.Directory, e.Outer
-		s.Stop, s.RC, s.Prepared = e.Stop, e.RC, e.Prepared
+		s.Stop, s.RC = e.Stop, e.RC
 	}
 	readLimits(dir, s)
 }

@@ -10,15 +10,12 @@ import (
 	"rcd/wire"
 )
 
-// action is a kind of load or fault, with its share of the steps.
-type action struct {
-	weight int
-	do     func()
-}
-
 // injectFaults runs steps of load and faults, some virtual minutes in total.
 func (w *World) injectFaults(steps int) {
-	kinds := []action{
+	kinds := []struct {
+		weight int
+		do     func()
+	}{
 		{34, w.clients.submitSome},
 		{6, w.clients.submitArray},
 		{1, w.clients.killArray},
@@ -53,7 +50,7 @@ func (w *World) injectFaults(steps int) {
 		{3, func() { w.Run(w.between(20*time.Second, 120*time.Second)) }},
 	}
 	var weighted []func()
-	for _, k := range append(kinds, w.resultFaults()...) {
+	for _, k := range kinds {
 		weighted = append(weighted, slices.Repeat([]func(){k.do}, k.weight)...)
 	}
 	w.clients.setStopTimes()

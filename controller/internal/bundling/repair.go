@@ -80,11 +80,7 @@ func (t *tracker) step(ctx context.Context) {
 		}
 	}
 	for _, n := range before {
-		switch {
-		case still[n.key]:
-		case k.replaced(n):
-			s.Demote(n.key)
-		default:
+		if !still[n.key] {
 			s.Touch(n.key)
 		}
 	}

@@ -2,6 +2,7 @@ package unpack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -36,22 +37,20 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	if err != nil {
 		return err
 	}
-	w := &writer{Options: options, parents: parents{open: []*os.Root{root}}}
-	defer w.parents.closeFrom(0)
-	data := &contents{source: source, objects: manifest.Data}
-	defer data.close()
+	w := &writer{Options: options, source: source, parents: parents{open: []*os.Root{root}}, data: manifest.Data}
+	defer w.close()
 	for _, ref := range manifest.Lists {
 		entries, err := readList(ctx, source, ref)
 		if err != nil {
 			return err
 		}
 		for _, e := range entries {
-			if err := w.create(ctx, e, data); err != nil {
+			if err := w.create(ctx, e); err != nil {
 				return entryError(e, err)
 			}
 		}
 	}
-	if data.left > 0 || len(data.objects) > 0 {
+	if w.left > 0 || len(w.data) > 0 {
 		return fmt.Errorf("%w: it has more data than its files", bundle.ErrInvalid)
 	}
 	// Directories are finished last and children first: a new entry changes the time of its parent,
@@ -70,18 +69,21 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	return nil
 }
 
-// Size estimates the bytes that the entries of parts need on a disk with blocks of that size, and returns their
-// number. It reads only the lists.
-func Size(ctx context.Context, parts []Part, block int64) (bytes, entries int64, err error) {
-	for e, err := range Entries(ctx, parts) {
+// Size estimates the bytes that Tree needs on a disk with blocks of that size, and returns the number
+// of entries. It reads only the lists.
+func Size(ctx context.Context, manifest bundle.Manifest, source Source, block int64) (bytes, entries int64, err error) {
+	for _, ref := range manifest.Lists {
+		list, err := readList(ctx, source, ref)
 		if err != nil {
 			return 0, 0, err
 		}
-		bytes += (e.Size + block - 1) / block * block
-		if e.Type != bundle.File {
-			bytes += block
+		for _, e := range list {
+			bytes += (e.Size + block - 1) / block * block
+			if e.Type != bundle.File {
+				bytes += block
+			}
 		}
-		entries++
+		entries += int64(len(list))
 	}
 	return bytes, entries, nil
 }
@@ -110,13 +112,29 @@ func entryError(e bundle.Entry, err error) error {
 	return fmt.Errorf("create %.200q: %w", e.Path, err)
 }
 
-// writer creates entries in a directory.
+// writer is the state of Tree.
 type writer struct {
 	Options
+	source  Source
 	parents parents
+	data    []bundle.Ref  // the objects that have not been opened
+	object  io.ReadCloser // nil before the first one
+	left    int64         // the unread bytes of object
 }
 
-func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) error {
+func (w *writer) close() {
+	w.parents.closeFrom(0)
+	w.closeObject()
+}
+
+func (w *writer) closeObject() {
+	if w.object != nil {
+		_ = w.object.Close() // it was only read
+		w.object = nil
+	}
+}
+
+func (w *writer) create(ctx context.Context, e bundle.Entry) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -143,7 +161,7 @@ func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) err
 	if err != nil {
 		return err
 	}
-	if err = data.copyTo(ctx, f, e.Size, w.Progress); err == nil {
+	if err = w.fill(ctx, f, e.Size); err == nil {
 		err = w.setAccess(f, e)
 	}
 	if closeErr := f.Close(); err == nil {
@@ -153,6 +171,45 @@ func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) err
 		return err
 	}
 	return setTime(parent, name, e.Modified)
+}
+
+// fill appends the next size bytes of the data to f.
+func (w *writer) fill(ctx context.Context, f *os.File, size int64) error {
+	for size > 0 {
+		if w.left == 0 {
+			if err := w.nextObject(ctx); err != nil {
+				return err
+			}
+		}
+		n, err := io.CopyN(f, w.object, min(size, w.left))
+		if errors.Is(err, io.EOF) {
+			return fmt.Errorf("read an object: %w", io.ErrUnexpectedEOF)
+		}
+		if err == nil && w.Progress != nil {
+			err = w.Progress(n)
+		}
+		if err != nil {
+			return err
+		}
+		size, w.left = size-n, w.left-n
+	}
+	return nil
+}
+
+func (w *writer) nextObject(ctx context.Context) error {
+	w.closeObject()
+	if len(w.data) == 0 {
+		return fmt.Errorf("%w: it has less data than its files", bundle.ErrInvalid)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	object, err := w.source(ctx, w.data[0])
+	if err != nil {
+		return err
+	}
+	w.object, w.left, w.data = object, w.data[0].Size, w.data[1:]
+	return nil
 }
 
 func (w *writer) finishDir(e bundle.Entry) error {

@@ -224,12 +224,5 @@ func Describe(w io.Writer, format string, list *wire.ArrayMembers, now time.Time
 		{"ended", human.Ago(a.FinishedAt, now)},
 	})
 	_, _ = fmt.Fprintln(w)
-	err = cmp.Or(err, Print(w, format, list))
-	for i, line := range describe.ArrayNotes(list) {
-		if i == 0 {
-			_, _ = fmt.Fprintln(w, "\nNOTES")
-		}
-		table.PrintWrapped(w, "-  ", human.Clean(strings.TrimPrefix(line, "note for ")))
-	}
-	return err
+	return cmp.Or(err, Print(w, format, list))
 }
