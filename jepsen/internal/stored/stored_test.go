@@ -321,7 +321,7 @@ func (o *opened) testBackup() {
 		case path == "/v1/hosts": // they have not registered with the new cluster
 			compare(o.t, path, old, o.get(path), "state")
 		default:
-			compare(o.t, path, old, o.get(path), "device.state", "waiting", "expected_starts")
+			compare(o.t, path, queueByUser(o.t, path, old), queueByUser(o.t, path, o.get(path)), "device.state", "waiting", "expected_starts", "queue_position")
 		}
 	}
 	o.runOnNewHost()
