@@ -85,6 +85,7 @@ type agent struct {
 	files        *workdir.Dirs
 	filesChanged chan struct{}                // capacity 1; see wakeFiles
 	objects      func() (objectSource, error) // dialControllers, except in tests
+	uploader     *uploader
 
 	leaderContact atomic.Int64 // time of the last message of a leader in Unix nanoseconds; 0: none
 
@@ -197,6 +198,8 @@ func (a *agent) serve(accounts map[string]config.Account) error {
 	a.wait.Go(script.ReleaseIdle(a.hooks))
 	a.wait.Go(a.janitor.run)
 	a.wait.Go(a.sweepFiles)
+	a.wait.Go(a.runUploads)
+	a.wait.Go(a.guardFiles)
 	a.wait.Go(a.reloads)
 	a.wait.Go(a.guardShares)
 	a.wait.Go(func() { proc.ReapOrphans(a.ctx) })
@@ -273,6 +276,7 @@ func newAgent(ctx context.Context, config config.Config, deps Deps) (_ *agent, e
 	a.checks = append(a.checks, a.verifyScripts())
 	a.checks = append(a.checks, a.gpuChecks()...) // last: a script may leave a process on a GPU
 	a.janitor = newJanitor(a)
+	a.uploader = a.newUploader()
 	if err := a.openFiles(); err != nil {
 		return nil, err
 	}

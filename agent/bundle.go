@@ -37,11 +37,15 @@ const (
 // objectSource is the part of client.Client that fetches bundles.
 type objectSource interface {
 	BundleObject(ctx context.Context, jobID, sum string) ([]byte, error)
+	JobLayers(ctx context.Context, jobID string) (wire.Layers, error)
+	ResultsObject(ctx context.Context, readerID string, part model.LayerPart, sum string) ([]byte, error)
 	Close()
 }
 
-// dialControllers returns a client for the controllers that are known now.
-func (a *agent) dialControllers() (objectSource, error) {
+func (a *agent) dialControllers() (objectSource, error) { return a.newClient() }
+
+// newClient returns a client for the controllers that are known now.
+func (a *agent) newClient() (*client.Client, error) {
 	addresses := slices.Clone(a.config.Controllers)
 	for _, c := range a.state.Cluster().Controllers {
 		if !slices.Contains(addresses, c.Addr) {
@@ -65,11 +69,63 @@ type fetchError struct{ error }
 
 func (e fetchError) Unwrap() error { return e.error }
 
-// unpackBundle makes the directory of a job with a bundle.
-func (a *agent) unpackBundle(j *job, start *wire.StartJob, as config.Account) error {
-	if start.Bundle == nil {
+// makesDirectory reports whether the agent makes the directory of a job, and no copy does.
+func makesDirectory(start *wire.StartJob) bool {
+	return start.Bundle != nil || start.Kind == model.KindJob && start.UsesResults() && !start.Files
+}
+
+// prepareDirectory gives a job with a directory of its own the files with which it starts.
+func (a *agent) prepareDirectory(j *job, start *wire.StartJob, as config.Account) error {
+	if start.Kind != model.KindJob || !start.HasDirectory() {
 		return nil
 	}
+	if err := a.stopUploads(j); err != nil {
+		return err
+	}
+	prepared := model.Prepared{Reused: true} // copied files stay on their host
+	var err error
+	switch {
+	case makesDirectory(start):
+		prepared, err = a.makeDirectory(j, start, as)
+	case start.Attempt == 0:
+		if err := a.files.RecordCopied(a.ctx, a.workdirOf(start, as)); err != nil {
+			a.log.Warn("files that were copied for a job count as its results", "job", j.job, "err", err)
+		}
+	}
+	if err == nil && start.Workdir != nil { // an older leader does not know the report
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		j.prepared = &prepared
+	}
+	return err
+}
+
+// hasStarted reports whether the program of a job has started. The caller holds mu.
+func (j *job) hasStarted() bool { return j.handle != nil && !j.handle.Status().StartedAt.IsZero() }
+
+// reportPrepared returns model.Outcome.Prepared. The caller holds mu.
+func (j *job) reportPrepared() *model.Prepared {
+	if j.prepared == nil || !j.hasStarted() {
+		return nil
+	}
+	return j.prepared
+}
+
+// markUnused records for the new directory of a job that has ended that its program has not started.
+func (a *agent) markUnused(j *job, o model.Outcome) {
+	if o.End == model.EndSupervisorDied { // the record of the start may be lost
+		return
+	}
+	a.mu.Lock()
+	unused := j.prepared != nil && !j.prepared.Reused && !j.hasStarted()
+	a.mu.Unlock()
+	if unused {
+		a.files.Unused(j.filesOf)
+	}
+}
+
+// makeDirectory makes the directory of a job from its bundle and its layers, or reuses that of its last attempt.
+func (a *agent) makeDirectory(j *job, start *wire.StartJob, as config.Account) (model.Prepared, error) {
 	defer func() {
 		if start.Retries > start.Attempt {
 			a.wakeFiles() // syncs the files for the next attempt
@@ -81,16 +137,38 @@ func (a *agent) unpackBundle(j *job, start *wire.StartJob, as config.Account) er
 		j.unpacking = false
 		a.notify()
 	}()
-	id, err := bundle.ParseSum(start.Bundle.ID)
-	if err != nil {
-		return cannotStart(err, model.OriginJob)
+	order := directoryOrder{job: start.Job, Bundle: workdir.Bundle{
+		Job: a.workdirOf(start, as), Generation: a.state.Cluster().Generation, Lease: start.Lease,
+		Attempt: start.Attempt, Retries: start.Retries > start.Attempt, Owner: start.Owner,
+	}}
+	if start.Workdir != nil {
+		order.Replace, order.layers = !start.Workdir.Reuse, start.Workdir.Layers
+	}
+	if start.Bundle != nil {
+		var err error
+		if order.ID, err = bundle.ParseSum(start.Bundle.ID); err != nil {
+			return model.Prepared{}, cannotStart(err, model.OriginJob)
+		}
 	}
 	ctx, cancel := a.contextOf(j)
 	defer cancel()
-	err = a.unpackWithRetries(ctx, workdir.Bundle{
-		Job: a.workdirOf(start, as), Generation: a.state.Cluster().Generation,
-		Attempt: start.Attempt, Retries: start.Retries > start.Attempt, Owner: start.Owner, ID: id,
-	})
+	prepared, err := a.unpackWithRetries(ctx, order)
+	if order.lost = lostOwnResults(start, err); order.lost != "" {
+		a.log.Warn("a job starts without its results, which no controller has", "job", j.job)
+		prepared, err = a.unpackWithRetries(ctx, order)
+	}
+	if err != nil && ctx.Err() == nil && order.layers {
+		a.log.Warn("cannot make the directory of a job", "job", j.job, "err", err)
+		if why := sourceFailed(err); why != nil {
+			return prepared, cannotStart(why, model.OriginJob)
+		}
+		err = withoutNames(err)
+	}
+	return prepared, a.unpackFailed(ctx, j, err)
+}
+
+// unpackFailed returns the error of a job for that of unpackWithRetries.
+func (a *agent) unpackFailed(ctx context.Context, j *job, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -106,48 +184,66 @@ func (a *agent) unpackBundle(j *job, start *wire.StartJob, as config.Account) er
 	return a.filesFailed(j, err)
 }
 
-// unpackWithRetries repeats workdir.Dirs.Unpack while the controllers may still deliver the bundle.
-func (a *agent) unpackWithRetries(ctx context.Context, b workdir.Bundle) error {
+// directoryOrder is a workdir.Bundle without its functions, which belong to one client.
+type directoryOrder struct {
+	workdir.Bundle
+	job    uint64
+	layers bool   // as in wire.DirectoryOrder
+	lost   string // as in fetchLayers
+}
+
+// unpackWithRetries repeats workdir.Dirs.Prepare while the controllers may still deliver the files.
+func (a *agent) unpackWithRetries(ctx context.Context, order directoryOrder) (model.Prepared, error) {
 	deadline, most := time.Now().Add(fetchTimeout), int64(0)
 	for logged := false; ; logged = true {
-		fetched, err := a.unpackOnce(ctx, b)
+		prepared, fetched, err := a.unpackOnce(ctx, order)
 		if !errors.As(err, new(fetchError)) || errors.Is(err, client.ErrBundleLost) || ctx.Err() != nil {
-			return err
+			return prepared, err
 		}
 		if !logged {
-			a.log.Warn("cannot fetch the files of a job; trying again", "job", b.Number, "err", err)
+			a.log.Warn("cannot fetch the files of a job; trying again", "job", order.job, "err", err)
 		}
 		// A bundle that is not cached is fetched from its start each time, which is no progress.
 		if fetched > most || time.Since(time.Unix(0, a.leaderContact.Load())) > leaderGone {
 			deadline, most = time.Now().Add(fetchTimeout), max(most, fetched)
 		}
 		if time.Now().After(deadline) {
-			return err
+			return prepared, err
 		}
 		select {
 		case <-time.After(fetchPause):
 		case <-ctx.Done():
-			return ctx.Err()
+			return prepared, ctx.Err()
 		}
 	}
 }
 
-// unpackOnce returns the number of objects that it has fetched.
-func (a *agent) unpackOnce(ctx context.Context, b workdir.Bundle) (int64, error) {
+// unpackOnce also returns the number of objects that it has fetched.
+func (a *agent) unpackOnce(ctx context.Context, order directoryOrder) (model.Prepared, int64, error) {
 	controllers, err := a.objects()
 	if err != nil {
-		return 0, fetchError{err}
+		return model.Prepared{}, 0, fetchError{err}
 	}
 	defer controllers.Close()
 	var fetched atomic.Int64
-	b.Fetch = func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
-		object, err := controllers.BundleObject(ctx, model.JobID(b.Number), sum.String())
+	count := func(object []byte, err error) ([]byte, error) {
 		if err != nil {
 			return nil, fetchError{err}
 		}
 		fetched.Add(1)
 		return object, nil
 	}
-	err = a.files.Unpack(ctx, b)
-	return fetched.Load(), err
+	b, id := order.Bundle, model.JobID(order.job)
+	b.Lost = order.lost != ""
+	b.Fetch = func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
+		return count(controllers.BundleObject(ctx, id, sum.String()))
+	}
+	b.FetchResults = func(ctx context.Context, part model.LayerPart, sum bundle.Sum) ([]byte, error) {
+		return count(controllers.ResultsObject(ctx, id, part, sum.String()))
+	}
+	if order.layers {
+		b.Layers = func(ctx context.Context) (wire.Layers, error) { return fetchLayers(ctx, controllers, id, order.lost) }
+	}
+	prepared, err := a.files.Prepare(ctx, b)
+	return prepared, fetched.Load(), err
 }

@@ -20,6 +20,8 @@ import (
 
 // bundleServer stands for the controllers. It has one bundle.
 type bundleServer struct {
+	objectSource // no job has layers
+
 	objects map[string][]byte
 	id      bundle.Sum
 	before  func(context.Context) error // of each request; may be nil
@@ -168,7 +170,7 @@ func TestAFetchWaitsForALeaderButNotForeverWithOne(t *testing.T) {
 				}
 				return client.ErrUnreachable
 			})
-			if err := a.unpackWithRetries(t.Context(), workdir.Bundle{Job: workdir.Job{Number: 1}, ID: s.id}); (err != nil) != leader || time.Since(begun) < fetchTimeout {
+			if _, err := a.unpackWithRetries(t.Context(), directoryOrder{job: 1, Bundle: workdir.Bundle{Job: workdir.Job{Number: 1}, ID: s.id}}); (err != nil) != leader || time.Since(begun) < fetchTimeout {
 				t.Errorf("with a leader %v: %v after %v", leader, err, time.Since(begun))
 			}
 		})

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,9 +12,11 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/internal/workdir"
+	"rcd/agent/shim"
 	"rcd/internal/bundle/unpack"
 	"rcd/internal/room"
 	"rcd/model"
+	"rcd/session"
 	"rcd/wire"
 )
 
@@ -23,21 +26,71 @@ import (
 func (a *agent) openFiles() (err error) {
 	a.filesChanged, a.objects = make(chan struct{}, 1), a.dialControllers
 	// The cache is read even if the agent is stopping, because that is no error.
-	a.files, err = workdir.Open(context.WithoutCancel(a.ctx), workdir.Config{DataDir: a.config.DataDir, BootID: a.bootID, InUse: a.usesFiles, Log: a.log})
+	a.files, err = workdir.Open(context.WithoutCancel(a.ctx), workdir.Config{
+		DataDir: a.config.DataDir, BootID: a.bootID, InUse: a.usesFiles, Unacked: a.endedInFiles, Table: a.table, Log: a.log,
+	})
 	return err
 }
 
-// filesJob returns the job whose directory a job or a copy uses; 0: none.
+func (a *agent) table() workdir.Table {
+	c := a.state.Cluster()
+	return workdir.Table{Cluster: c.ClusterID, Generation: c.Generation}
+}
+
+var _ session.DirectoryHandler = (*agent)(nil)
+
+// Directories implements session.DirectoryHandler.
+func (a *agent) Directories(list wire.Directories) {
+	a.files.Keep(list)
+	a.setUploads(list)
+}
+
+var _ session.DiskHandler = (*agent)(nil)
+
+// LowDisk implements session.DiskHandler.
+func (a *agent) LowDisk() *wire.LowDisk { return a.files.LowDisk() }
+
+// filesJob returns the number in the name of the directory that a job or a copy uses; 0: none.
 func filesJob(start *wire.StartJob) uint64 {
 	switch {
 	case !start.HasDirectory():
 		return 0
+	case start.Workdir != nil:
+		return start.Workdir.Number
 	case start.Kind == model.KindCopy:
 		return start.Of
 	case start.HeldAfter != 0:
 		return start.HeldAfter
 	}
 	return start.Job
+}
+
+// storedFilesJob is filesJob for a job that has a shim, which does not store wire.StartJob.Workdir.
+func storedFilesJob(spec *shim.Spec) uint64 {
+	if number, ok := model.ParseJobID(filepath.Base(spec.Directory)); ok {
+		return number
+	}
+	return filesJob(&spec.StartJob)
+}
+
+// endedInFiles reports whether a job that used a directory has ended, and is not acked yet.
+func (a *agent) endedInFiles(number uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.outcome != nil && j.filesOf == number {
+			return true
+		}
+	}
+	return false
+}
+
+// ownFiles returns the number of the directory for which the end of a job counts.
+func (j *job) ownFiles() uint64 {
+	if j.kind == model.KindJob && j.filesOf != 0 {
+		return j.filesOf
+	}
+	return j.job
 }
 
 // usesFiles reports whether a job, or a copy for it, has not ended.
@@ -75,13 +128,23 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 	switch {
 	case start.HeldAfter != 0:
 		a.setDirectory(j, a.files.Path(w))
+	case start.Kind == model.KindJob && start.Files && start.Bundle == nil && a.files.Stripped(w):
+		gone, _ := a.files.Deleted(w, a.config.Host, true)
+		return cannotStart(errors.New(gone.Message+"; submit the job again"), model.OriginJob)
 	case start.Kind != model.KindCopy:
-		a.files.Started(j.job, start.Retries > start.Attempt)
+		a.files.Started(w.Number, start.Retries > start.Attempt)
 		a.setDirectory(j, a.files.Path(w))
 	case !elsewhere:
 		return a.prepareCopy(j, start, w)
 	}
 	return nil
+}
+
+// describeFiles records the job that is about to start in its directory, which is complete.
+func (a *agent) describeFiles(start *wire.StartJob, as config.Account) {
+	if start.Kind == model.KindJob && start.HasDirectory() {
+		a.files.Describe(a.workdirOf(start, as), start.Owner, start.Results, start.Cwd)
+	}
 }
 
 func (a *agent) setDirectory(j *job, dir string) {
@@ -90,24 +153,37 @@ func (a *agent) setDirectory(j *job, dir string) {
 	j.directory = dir
 }
 
-// prepareCopy creates the directory for a copy, and the file with which the copy requests room.
+// prepareCopy creates the directory for a copy, and the file with which the copy requests room. If files of the
+// job were deleted, it passes that on to the copy instead.
 func (a *agent) prepareCopy(j *job, start *wire.StartJob, w workdir.Job) error {
 	if err := a.awaitUnpacked(j, w.Number); err != nil {
 		return err
 	}
-	ctx, cancel := a.contextOf(j)
-	defer cancel()
-	if err := a.files.Create(ctx, w); err != nil {
-		return a.filesFailed(j, err)
+	start.Env = maps.Collect(maps.All(start.Env))
+	if gone, deleted := a.files.Deleted(w, a.config.Host, start.Workdir != nil && start.Workdir.Reuse); deleted {
+		start.Env[room.DeletedEnv] = gone.Encode()
+		if gone.All { // the copy may have absolute paths
+			start.Cwd = "/"
+			return nil
+		}
+	} else if err := a.createFiles(j, w); err != nil {
+		return err
 	}
 	file, err := a.files.RequestFile(w, j.job)
 	if err != nil {
 		a.log.Warn("a copy cannot request room on the disk", "job", j.job, "err", err) // it may only read
 		return nil
 	}
-	env := map[string]string{room.RequestEnv: file}
-	maps.Copy(env, start.Env)
-	start.Env = env
+	start.Env[room.RequestEnv] = file
+	return nil
+}
+
+func (a *agent) createFiles(j *job, w workdir.Job) error {
+	ctx, cancel := a.contextOf(j)
+	defer cancel()
+	if err := a.files.Create(ctx, w); err != nil {
+		return a.filesFailed(j, err)
+	}
 	return nil
 }
 
@@ -117,7 +193,7 @@ func (a *agent) awaitUnpacked(j *job, number uint64) error {
 		a.mu.Lock()
 		wake, unpacking := a.wake, false
 		for _, other := range a.jobs {
-			unpacking = unpacking || other.job == number && other.unpacking && other.outcome == nil
+			unpacking = unpacking || other.filesOf == number && other.unpacking && other.outcome == nil
 		}
 		a.mu.Unlock()
 		if !unpacking {
@@ -186,9 +262,9 @@ func (a *agent) markFinished(j *job, o model.Outcome) {
 	switch {
 	case a.keepFiles(j, o), spec.Retries == 0 && spec.Attempt == 0:
 	case spec.Attempt >= spec.Retries, o.End.State(o.ExitCode) == model.JobSucceeded:
-		a.files.Finished(j.job)
+		a.files.Finished(j.ownFiles())
 	case o.Origin == model.OriginJob && spec.Hosts <= 1: // on several hosts, the failure of another can cause an error
-		a.files.Finished(j.job)
+		a.files.Finished(j.ownFiles())
 	}
 }
 
@@ -210,13 +286,34 @@ func (a *agent) wakeFiles() {
 // sweepFiles removes old files until the agent stops. No job waits for it, unless it needs the room.
 func (a *agent) sweepFiles() {
 	for {
-		a.removeFiles(time.Now().Add(-workdir.Kept))
+		a.removeFiles(time.Now().Add(-cmp.Or(a.settings().KeepDirectories, config.DefaultKeepDirectories)))
 		select {
 		case <-a.filesChanged:
 		case <-time.After(time.Hour):
 		case <-a.ctx.Done():
 			return
 		}
+	}
+}
+
+// guardEvery is how often the free space is checked, and the list of the leader is stored if it has changed.
+const guardEvery = time.Second
+
+// guardFiles frees space and stores the list of the leader, until the agent stops.
+func (a *agent) guardFiles() {
+	tick := time.NewTicker(guardEvery)
+	defer tick.Stop()
+	for failing := false; a.ctx.Err() == nil; {
+		select {
+		case <-tick.C:
+		case <-a.ctx.Done():
+		}
+		err := a.files.SaveList()
+		if err != nil && !failing {
+			a.log.Warn("failed to store the list of the directories that jobs need; trying again", "err", err)
+		}
+		failing = err != nil
+		a.files.Relieve(a.ctx)
 	}
 }
 

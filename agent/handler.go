@@ -100,7 +100,7 @@ func (a *agent) accept(j *job, start wire.StartJob) bool {
 	if a.ctx.Err() != nil {
 		return false
 	}
-	j.ordered, j.filesOf, j.unpacking = time.Now(), filesJob(&start), start.Bundle != nil
+	j.ordered, j.filesOf, j.unpacking = time.Now(), filesJob(&start), makesDirectory(&start)
 	a.jobs[j.key] = j
 	a.notify()
 	a.wait.Go(func() { a.run(j, &start) })

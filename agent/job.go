@@ -60,7 +60,7 @@ type job struct {
 	devices []string // names on this host
 	dir     string
 	mark    string // value of RC_JOB_MARK for its processes
-	filesOf uint64 // the job whose directory it uses; 0: none
+	filesOf uint64 // the number of the directory that it uses; 0: none
 	// onlyThisJob: the reason why it cannot start does not affect other jobs. Only for the goroutine of run.
 	onlyThisJob bool
 	// ownProgram: it runs rcd forward or rcd sshd. Only for the goroutine of run.
@@ -87,6 +87,7 @@ type job struct {
 	outcome   *model.Outcome   // nil until the job has ended
 	directory string           // with its files; "": none. The goroutine of run may read it without the lock
 	unpacking bool             // its bundle is not yet in that directory
+	prepared  *model.Prepared  // how the agent has found or made that directory; nil: not reported. Read like directory
 	usedImage *model.UsedImage // from its start on; nil: none
 	// holdOutcome is the outcome of its hold, if the hold ended first.
 	holdOutcome *model.Outcome
@@ -101,7 +102,8 @@ func (a *agent) dirOf(k key) string { return filepath.Join(a.config.DataDir, job
 // setSpec sets kind, devices, hold, port and files from a job's specification.
 func (j *job) setSpec(spec shim.Spec) {
 	j.kind, j.devices, j.hold, j.port = spec.Kind, orders.NamesOf(spec.Devices), spec.Hold, model.MasterPortIn(spec.Env)
-	j.filesOf, j.directory, j.limits = filesJob(&spec.StartJob), spec.Directory, spec.Limits
+	j.filesOf, j.directory, j.limits = storedFilesJob(&spec), spec.Directory, spec.Limits
+	j.prepared = spec.Prepared
 	if spec.Container != nil {
 		j.usedImage = shim.ImageOf(j.dir).Report()
 	}
@@ -134,7 +136,7 @@ func (j *job) phase() wire.JobPhase {
 
 // report returns what the leader receives about a job. The caller holds mu.
 func (j *job) report() wire.ReportedJob {
-	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory, UsedImage: j.usedImage}
+	r := wire.ReportedJob{Job: j.job, Lease: j.lease, Phase: j.phase(), MasterPort: j.port, Directory: j.directory, Prepared: j.reportPrepared(), UsedImage: j.usedImage}
 	if j.outcome == nil {
 		r.Killing, r.Yielding, r.MaxRuntimeS = j.killing.Reason != "", j.killing.Cause.Returns(), j.limitS
 		if j.handle != nil {
@@ -247,6 +249,9 @@ func (a *agent) Acked(ack wire.OutcomeAck) {
 		return
 	}
 	j.state = jobReported
+	if j.filesOf != 0 {
+		a.files.Acked(j.filesOf, ack.Index)
+	}
 	a.janitor.index(j.key) // first, so that a stream always finds the job
 	delete(a.jobs, j.key)
 	a.notify()

@@ -86,9 +86,10 @@ func (a *agent) start(j *job, start wire.StartJob) error {
 		return err
 	}
 	// After the environment: the other hosts of the job wait for its port, and then fetch at the same time.
-	if err := a.unpackBundle(j, &start, as); err != nil {
+	if err := a.prepareDirectory(j, &start, as); err != nil {
 		return err
 	}
+	a.describeFiles(&start, as)
 	j.acquired = true
 	if j.hold == 0 {
 		if err := a.runOnAcquire(j, holderIn(start)); err != nil {
@@ -316,7 +317,7 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	spec := shim.Spec{
 		StartJob: orderForShim(start), Grace: a.settings().KillGrace, OutputBound: a.settings().SpoolBound,
 		Simulated: a.simulated(j), User: as.User, Home: cmp.Or(as.Home, "/"),
-		Share: a.shareOf(j), Warnings: a.health.Warnings(j.hardware()), Directory: j.directory, Limits: j.limits,
+		Share: a.shareOf(j), Warnings: a.health.Warnings(j.hardware()), Directory: j.directory, Prepared: j.prepared, Limits: j.limits,
 		RC: shim.RCFor(start.Command, a.deps.Exec),
 	}
 	if start.Hold == 0 && j.limits.Memory != 0 {
@@ -416,8 +417,11 @@ func (a *agent) record(j *job, o model.Outcome, stored bool) {
 	o.Job, o.Lease = j.job, j.lease
 	a.starts.add(j, &o, j.handle != nil)
 	a.leaveLeaseDir(j)
+	if j.handle != nil || !stored { // else the disk may hang
+		a.markUnused(j, o)
+	}
 	if j.handle != nil { // else the disk may hang
-		a.markFiles(j.job, time.Now()) // before the job counts as ended, see usesFiles
+		a.markFiles(j.ownFiles(), time.Now()) // before the job counts as ended, see usesFiles
 		a.markFinished(j, o)
 		a.markCopied(j, o)
 	}
@@ -453,7 +457,7 @@ func (a *agent) record(j *job, o model.Outcome, stored bool) {
 func (j *job) setOutcome(o model.Outcome) {
 	o.Job, o.Lease = j.job, j.lease
 	if j.handle != nil { // else the directory may not exist
-		o.Directory = j.directory
+		o.Directory, o.Prepared = j.directory, j.reportPrepared()
 	}
 	j.outcome, j.state = &o, jobEnded
 	close(j.done)

@@ -164,7 +164,7 @@ func (a *agent) keepFiles(j *job, o model.Outcome) bool {
 	returns := j.mayReturn(o)
 	a.mu.Unlock()
 	if returns {
-		a.files.Returns(j.job)
+		a.files.Returns(j.ownFiles())
 		a.wakeFiles() // syncs the files for the next attempt
 	}
 	return returns

@@ -11,5 +11,8 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.NoGPU = false
 	start.MemoryBytes = 0
 	start.CPUs = 0
+	start.NoResults = false
+	start.Results, start.From, start.Resume = nil, nil, 0
+	start.Workdir = nil
 	return start
 }

@@ -38,5 +38,8 @@ func wireGates(gates model.Gates) (codes []string) {
 	if gates&model.GateClaim != 0 {
 		codes = append(codes, wire.WaitClaim)
 	}
+	if gates&model.GateResults != 0 {
+		codes = append(codes, wire.WaitResults)
+	}
 	return codes
 }

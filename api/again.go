@@ -23,7 +23,7 @@ func (s *server) againRoutes() []route {
 	codes := func(more command.Code) []command.Code {
 		return ownedCodes(more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
 			command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors, command.FeatureRefused,
-			command.HoldEnded, command.HoldWaiting, command.HoldFull, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady)
+			command.HoldEnded, command.HoldWaiting, command.HoldFull, command.NoResults, command.SourceGone, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady)
 	}
 	return []route{
 		{
@@ -115,6 +115,9 @@ func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, wha
 		return wire.SubmitRequest{}, err
 	}
 	in, err := changed(requestOf(job), by)
+	if by.Resume {
+		in.Resume = job.ID()
+	}
 	if by.KeepSeconds == nil {
 		in.KeepSeconds = v.inheritedKeep(&in)
 	}
@@ -240,6 +243,9 @@ func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) e
 
 // againTemplate is againArray for an array with axes.
 func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.ArraySummary, in *wire.ArrayAgainRequest) (any, error) {
+	if in.Job.Resume {
+		return nil, badRequest("the members of a new array start with the same files; resume single members (rc jobs %s lists them), or read all with --from %[1]s", a.ID())
+	}
 	original := &model.Job{Number: a.First.Number, JobSpec: a.Template.Spec, Identity: a.First.Identity, RuntimeRequested: a.Template.Spec.MaxRuntimeS > 0}
 	job, err := v.resubmit(c.who, original, &in.Job, "array "+a.ID())
 	if err != nil {

@@ -21,7 +21,9 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
 		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
+		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: sourceIDs(j.From),
 	}
+	_, in.AfterAny = model.DependencyIDs(j.From)
 	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
 		in.MaxRuntimeSeconds = j.UncutSpec().MaxRuntimeS
 	}
@@ -87,11 +89,28 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	if by.Bundle != nil || by.Files {
 		in.Bundle, in.Files, in.ClientCwd = by.Bundle, by.Files, ""
 	}
-	in.After, in.AfterAny, in.NoWait, in.SessionSeconds = by.After, by.AfterAny, by.NoWait, by.SessionSeconds
+	changeResults(&in, by)
+	in.After, in.AfterAny, in.NoWait, in.SessionSeconds = by.After, slices.Concat(by.AfterAny, in.AfterAny), by.NoWait, by.SessionSeconds
 	if in.DeviceID == "" && in.Hold+in.Job == "" && (by.Image != nil || moves(by)) {
 		in.Selector = forImage(in.Selector, in.Image, by)
 	}
 	return in, nil
+}
+
+// changeResults applies the changes of the options about results. AfterAny keeps the sources that may have failed.
+func changeResults(in *wire.SubmitRequest, by *wire.AgainRequest) {
+	if by.Results != nil && len(*by.Results) > 0 {
+		in.NoResults = false
+	}
+	if by.NoResults != nil && *by.NoResults {
+		in.Results = nil
+	}
+	override(&in.Results, by.Results)
+	override(&in.NoResults, by.NoResults)
+	override(&in.From, by.From)
+	in.AfterAny = slices.DeleteFunc(in.AfterAny, func(id string) bool {
+		return !slices.Contains(in.From, id) || slices.Contains(by.After, id) || slices.Contains(by.AfterAny, id)
+	})
 }
 
 // moves reports whether a request chooses other devices.

@@ -15,7 +15,7 @@ import (
 )
 
 func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
-	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After"}
+	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
 		want := job.JobSpec

@@ -68,6 +68,9 @@ func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayR
 	if err := s.confirmBundles(ctx, c, body.Jobs, c.request()); err != nil {
 		return nil, err
 	}
+	if err := s.findEvicted(ctx, c.who, body); err != nil {
+		return nil, err
+	}
 	if !c.startBy.IsZero() {
 		if body.Jobs[0].StartWithinMS = time.Until(c.startBy).Milliseconds(); body.Jobs[0].StartWithinMS <= 0 {
 			body.Jobs[0].StartWithinMS = model.StartNever

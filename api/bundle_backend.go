@@ -49,6 +49,14 @@ type BundleBackend interface {
 	BundleObject(ctx context.Context, owner string, id, sum bundle.Sum) ([]byte, error)
 }
 
+// ResultsBackend is a BundleBackend that stores the results of jobs, too.
+type ResultsBackend interface {
+	BundleBackend
+
+	// MissingBundles returns those of the bundles that no controller has completely. Only the leader calls it.
+	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
+}
+
 // BundleProgress is the result of BundleBackend.StoreBundle.
 type BundleProgress struct {
 	Stored bool

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -36,17 +36,17 @@ func (s *server) bundleRoutes() []route {
 	object := contentType(wire.ObjectMediaType)
 	return []route{
 		{
-			pattern: "POST /v1/bundles", role: model.RoleClient, read: s.upload(beginBundle),
+			pattern: "POST /v1/bundles", role: model.RoleClient, read: s.upload(ownUpload, beginBundle),
 			summary: "Begin to store the files of a job. The body is the manifest. The response lists the objects to send; if there are none, " +
 				"it is that of POST /v1/bundles/{id}/store. Every step can be repeated. After " + wire.CodeBundleMissing + ", begin again.",
 			query: submitter, request: object, response: wire.BundleState{},
 			codes: codes(wire.CodeBundleTooLarge, wire.CodeBundleShareUsed, wire.CodeBundleMissing),
 		}, {
-			pattern: "PUT /v1/bundles/{id}/objects/{sum}", role: model.RoleClient, read: s.upload(putObject),
+			pattern: "PUT /v1/bundles/{id}/objects/{sum}", role: model.RoleClient, read: s.upload(ownUpload, putObject),
 			summary: "Send an object of a bundle, named by its SHA-256.",
 			query:   submitter, request: object, codes: codes(wire.CodeBundleMissing),
 		}, {
-			pattern: "POST /v1/bundles/{id}/store", role: model.RoleClient, read: s.upload(storeBundle),
+			pattern: "POST /v1/bundles/{id}/store", role: model.RoleClient, read: s.upload(ownUpload, storeBundle),
 			summary: "Wait for a few seconds until a majority of the controllers has a bundle on disk. Repeat it until stored is true.",
 			query:   submitter, response: wire.BundleState{}, codes: codes(wire.CodeBundleMissing),
 		}, {
@@ -67,26 +67,37 @@ type uploadStep struct {
 	body    []byte
 }
 
+// uploadOwner returns the owner of the bundle of a request, if its caller may store it. It runs on the leader.
+type uploadOwner func(context.Context, *http.Request, Identity) (string, error)
+
+// ownUpload is the uploadOwner for the files of a submit.
+func ownUpload(_ context.Context, r *http.Request, who Identity) (string, error) {
+	submitter := submitterOf(who, r.URL.Query().Get("submitter"))
+	if submitter == "" || !utf8.ValidString(submitter) || model.CheckSubmitter(submitter) != nil {
+		return "", badRequest("the submitter is missing or invalid; add ?submitter= with the name under which you submit jobs")
+	}
+	return model.OwnerKey(who.Scope, submitter), nil
+}
+
 // upload returns the handler of a step, which the leader executes. Steps can be repeated, so they need no
 // request ID.
-func (s *server) upload(execute func(context.Context, BundleBackend, uploadStep) (any, error)) handler {
+func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, BundleBackend, uploadStep) (any, error)) handler {
 	return within(s.uploads, func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		body, err := readObject(w, r)
 		if err != nil {
 			return err
 		}
-		submitter := submitterOf(who, r.URL.Query().Get("submitter"))
-		if submitter == "" || !utf8.ValidString(submitter) || model.CheckSubmitter(submitter) != nil {
-			return badRequest("the submitter is missing or invalid; add ?submitter= with the name under which you submit jobs")
-		}
-		step := uploadStep{owner: model.OwnerKey(who.Scope, submitter), body: body}
-		if err := cmp.Or(sumIn(r, "id", &step.id), sumIn(r, "sum", &step.sum)); err != nil {
+		step := uploadStep{body: body}
+		if err := cmp.Or(sumIn(r, bundleInPath(r), &step.id), sumIn(r, "sum", &step.sum)); err != nil {
 			return err
 		}
-		c := &call{who: who, method: r.Method, path: r.URL.EscapedPath() + "?submitter=" + url.QueryEscape(submitter), body: body}
+		c := &call{who: who, method: r.Method, path: r.URL.EscapedPath() + "?" + r.URL.Query().Encode(), body: body}
 		try := func(ctx context.Context, _ *call) (reply, error) {
 			bundles, err := s.usableBundles(ctx)
 			if err != nil {
+				return reply{}, err
+			}
+			if step.owner, err = ownerOf(ctx, r, who); err != nil {
 				return reply{}, err
 			}
 			state, err := execute(ctx, bundles, step)
@@ -104,6 +115,14 @@ func (s *server) upload(execute func(context.Context, BundleBackend, uploadStep)
 		}
 		return s.send(w, rep)
 	})
+}
+
+// bundleInPath returns the name of the bundle in the path of an upload. Below a job, id is that of the job.
+func bundleInPath(r *http.Request) string {
+	if strings.HasPrefix(r.URL.Path, "/v1/jobs/") {
+		return "bundle"
+	}
+	return "id"
 }
 
 // readObject is readBody for an object.
@@ -275,25 +294,35 @@ func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identi
 	if err := cmp.Or(s.ifHalted(), sumIn(r, "sum", &sum)); err != nil {
 		return err
 	}
-	// The state of this controller is enough to allow a read, so that hosts also fetch without a leader.
-	var job *model.Job
-	v, err := s.viewOnce(r.Context(), ReadOptions{Stale: true})
-	if err == nil {
-		job, err = v.jobWithBundle(r, who)
-	}
-	if err != nil {
-		if v, err = s.viewFor(r, false); err == nil {
-			job, err = v.jobWithBundle(r, who)
-		}
-	}
+	job, err := s.allowedRead(r, func(v *view) (*model.Job, error) { return v.jobWithBundle(r, who) })
 	if err != nil {
 		return err
 	}
+	return s.sendObject(w, r, job, job.Bundle.ID, sum)
+}
+
+// allowedRead returns the job that allow finds. The state of this controller is enough to allow a read, so that
+// hosts also fetch without a leader.
+func (s *server) allowedRead(r *http.Request, allow func(*view) (*model.Job, error)) (*model.Job, error) {
+	if v, err := s.viewOnce(r.Context(), ReadOptions{Stale: true}); err == nil {
+		if job, err := allow(v); err == nil {
+			return job, nil
+		}
+	}
+	v, err := s.viewFor(r, false)
+	if err != nil {
+		return nil, err
+	}
+	return allow(v)
+}
+
+// sendObject responds with an object of a bundle of a job.
+func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.Job, bundleID string, sum bundle.Sum) error {
 	bundles, ok := s.backend.(BundleBackend)
 	if !ok {
 		return refuse(wire.CodeNotReady, "controller %s stores no bundles; use another controller", s.NodeID)
 	}
-	id, err := bundle.ParseSum(job.Bundle.ID)
+	id, err := bundle.ParseSum(bundleID)
 	if err != nil {
 		return err
 	}
@@ -310,9 +339,18 @@ func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identi
 	return s.send(w, reply{status: http.StatusOK, raw: object, contentType: wire.ObjectMediaType, deadline: objectDeadline})
 }
 
-// jobWithBundle returns the job in the path of a request if the caller may read its bundle. Administrators
-// are not exempt.
+// jobWithBundle returns the job in the path of a request if the caller may read its bundle.
 func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) {
+	job, err := v.jobWithFiles(r, who)
+	if err == nil && job.Bundle == nil {
+		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync DIR", job.ID())
+	}
+	return job, err
+}
+
+// jobWithFiles returns the job in the path of a request if the caller may read its files. Administrators
+// are not exempt.
+func (v *view) jobWithFiles(r *http.Request, who Identity) (*model.Job, error) {
 	job, err := v.exactJob(r.PathValue("id"))
 	switch host := who.Role == model.RoleAgent; {
 	case err != nil:
@@ -321,8 +359,6 @@ func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) 
 		return nil, refuse(wire.CodeForbidden, "job %s does not run on this host, so it cannot read its files; use the token of its owner", job.ID())
 	case !host && !job.OwnedBy(who.Scope, submitterOf(who, r.URL.Query().Get("submitter"))):
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files, with the same token", job.ID(), job.Submitter)
-	case job.Bundle == nil:
-		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync DIR", job.ID())
 	}
 	return job, nil
 }

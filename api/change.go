@@ -14,7 +14,7 @@ func (s *server) changeRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/change", role: model.RoleClient, write: change(s.changeQueued),
-			summary: "Change the time limit, the priority or the name of a queued job. It keeps its time of submit.",
+			summary: "Change the time limit, the priority or the name of a queued job, or let it start without results. It keeps its time of submit.",
 			request: wire.ChangeRequest{}, response: wire.Job{}, codes: codes,
 		}, {
 			pattern: "POST /v1/arrays/{id}/change", role: model.RoleClient, write: change(s.changeArray),
@@ -62,7 +62,7 @@ func (s *server) changeArray(ctx context.Context, c *call, in wire.ChangeRequest
 func jobChange(c *call, in wire.ChangeRequest) (*command.JobChange, error) {
 	body := &command.JobChange{
 		By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
-		MaxRuntimeS: in.MaxRuntimeSeconds, Name: in.Name,
+		MaxRuntimeS: in.MaxRuntimeSeconds, Name: in.Name, NoResults: in.NoResults,
 	}
 	if in.Priority != nil {
 		if err := model.CheckPriority(*in.Priority); err != nil { // before the conversion can overflow

@@ -28,6 +28,8 @@ var jobTokenRoutes = map[string]jobAccess{
 	"GET /v1/jobs/{id}":          ownJob | ownCommands,
 	"GET /v1/jobs/{id}/gpus":     ownJob | ownCommands,
 	"POST /v1/jobs/{id}/requeue": ownJob,
+	"POST /v1/jobs/{id}/save":    ownJob,
+	"GET /v1/jobs/{id}/save":     ownJob,
 	"POST /v1/jobs":              noJob, // the lease table accepts only a command inside the job
 	"POST /v1/jobs/{id}/kill":    ownCommands,
 	"GET /v1/jobs/{id}/logs":     ownCommands,
@@ -84,7 +86,7 @@ func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, e
 	case j != nil && access&ownCommands != 0 && c.Started(j):
 	default:
 		return Identity{}, refuse(wire.CodeForbidden,
-			"the token of job %s can only describe and requeue that job, and start and control commands inside it; for anything else, use a login", c.For.ID())
+			"the token of job %s can only describe, save and requeue that job, and start and control commands inside it; for anything else, use a login", c.For.ID())
 	}
 	return who, nil
 }

@@ -133,6 +133,8 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return "requested to stop " + model.JobID(b.Job), b.By
 	case *command.JobRequeue:
 		return "requested to requeue " + model.JobID(b.Job), b.By
+	case *command.ResultsSave:
+		return "requested to save the results of " + model.JobID(b.Job), ""
 	case *command.LeaseRelease:
 		return "requested to release " + model.JobID(b.Job), b.By
 	case *command.LeaseExtend:
@@ -232,6 +234,8 @@ func reportWords(body any) string {
 		return eventlog.WithReason(text, b.Reason)
 	case *command.FilesReady:
 		return "the files of " + model.JobID(b.Job) + " are complete"
+	case *command.ResultsReport:
+		return b.Host + " reported the upload of the results of " + model.JobID(b.Job)
 	case *command.DeviceFault:
 		return eventlog.WithReason("a fault of "+b.Device+" was reported", b.Detail)
 	case *command.Recover:

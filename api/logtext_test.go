@@ -84,7 +84,7 @@ func TestEveryKindOfCommandHasWords(t *testing.T) {
 		&command.SheetPut{}, &command.LeaseRelease{}, &command.LeaseExtend{}, &command.DeviceFault{}, &command.DeviceRetire{}, &command.Recover{},
 		&command.FeatureRaise{}, &command.MemberPut{}, &command.MemberRemove{}, &command.Checkpoint{}, &command.HostDrain{}, &command.WebhooksSent{},
 		&command.QuotaSet{}, &command.FilesReady{}, &command.JobRequeue{}, &command.JobChange{}, &command.TokenCreate{}, &command.TokenExchange{}, &command.TokenRevoke{}, &command.CARotate{},
-		&command.BackupPart{}, &command.BackupRestore{},
+		&command.BackupPart{}, &command.BackupRestore{}, &command.ResultsSave{}, &command.ResultsReport{},
 	} {
 		raw, err := command.Encode(command.Request{}, body)
 		if text, _ := requestedBy(body, nil); err != nil || text+reportWords(body) == "" {

@@ -261,7 +261,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waiting(job), NoContactSince: v.noContactSince(job),
 	}
 	if job.Hosts > 1 {
-		out.Ranks = v.shownJobs(who, v.Ranks(job))
+		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), wireWork(v.Ranks(job))
 	}
 	return out, nil
 }

@@ -245,7 +245,13 @@ var statuses = map[command.Code]int{
 	command.HostSilent:       http.StatusConflict,
 	command.NoHost:           http.StatusConflict,
 	command.NoFiles:          http.StatusConflict,
-	command.RestoreRefused:   http.StatusConflict,
+
+	command.NoResults:       http.StatusConflict,
+	command.SourceGone:      http.StatusConflict,
+	command.UploadNotWanted: http.StatusConflict,
+	wire.CodeResultsChanged: http.StatusConflict,
+	wire.CodeSaveFailed:     http.StatusConflict,
+	command.RestoreRefused:  http.StatusConflict,
 
 	wire.CodeBundleUnsupported: http.StatusConflict,
 	wire.CodeBundleShareUsed:   http.StatusConflict,

@@ -77,7 +77,8 @@ var (
 
 // routes lists all routes.
 func (s *server) routes() []route {
-	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
+	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.resultsRoutes(), s.uploadRoutes(),
+		s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {
@@ -450,7 +451,7 @@ func enqueueCodes(more command.Code) []command.Code {
 	return []command.Code{more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
 		command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
 		command.NotFound, command.NotJobOwner, command.HoldEnded, command.HoldWaiting, command.HoldFull,
-		command.HostSilent, command.NoHost, command.CopiesFull,
+		command.HostSilent, command.NoHost, command.CopiesFull, command.NoResults, command.SourceGone,
 		wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady}
 }
 

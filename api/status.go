@@ -68,6 +68,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.detourProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)
+	out.Problems = append(out.Problems, v.boundProblems()...)
 	racks, placement := survival(peers, hostRacks(v.View))
 	out.Racks, out.Problems = racks, append(out.Problems, placement...)
 	out.Problems = append(out.Problems, redundancyProblem(peers)...)

@@ -63,7 +63,11 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 			}
 		}
 	}
-	result, err := s.proposeBoth(ctx, c, request, also, &command.JobEnqueue{Jobs: []model.JobSpec{spec}, FromJob: auth.Job(c.who), Repeats: c.repeats})
+	body := &command.JobEnqueue{Jobs: []model.JobSpec{spec}, FromJob: auth.Job(c.who), Repeats: c.repeats}
+	if err := s.findEvicted(ctx, c.who, body); err != nil {
+		return nil, err
+	}
+	result, err := s.proposeBoth(ctx, c, request, also, body)
 	if err != nil {
 		return nil, err
 	}
@@ -223,6 +227,9 @@ func (s *server) submitBatch(ctx context.Context, c *call, in wire.BatchRequest)
 	request, also, err := submitRequests(c, "a:", in.IdempotencyKey)
 	if err == nil {
 		err = s.confirmBundles(ctx, c, body.Jobs, request, also)
+	}
+	if err == nil {
+		err = s.findEvicted(ctx, c.who, body)
 	}
 	if err != nil {
 		return nil, err

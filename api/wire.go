@@ -90,6 +90,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
 	addKept(&out, j)
+	addResults(&out, who, j)
 	if j.KeptBy != 0 {
 		out.KeptBy = model.JobID(j.KeptBy)
 	}
@@ -234,7 +235,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		HeartbeatAgeSeconds: v.seconds(contact),
 		NotDeclared:         d.Absent,
 		Suspect:             d.Suspect,
-		Drain:               wireDrain(d.Drain),
+		Drain:               v.drainOf(d.Host, d.Drain),
 	}
 	if r := v.Reservation(); r != nil && slices.Contains(r.Devices, d.ID) {
 		out.ReservedFor = model.JobID(r.Job)

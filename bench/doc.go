@@ -16,6 +16,7 @@
 //
 //	go test ./bench -run BusyHost -bench.host 60s -v
 //	go test ./bench -run StartOfRc -bench.rc 50 -v
+//	go test ./bench -run Results -bench.results 3 -v -timeout 0
 //	go test ./bench -run SharedQueue -bench.queue 10 -v
 //	go test ./bench -run FairTurns -bench.queue 10 -v
 //

@@ -32,6 +32,9 @@ type AgainOptions struct {
 	// Bundle or Files replace the files. Without them, ErrBundleMissing means that the earlier ones are gone.
 	Bundle *wire.Bundle
 	Files  bool
+	// Results and NoResults replace each other.
+	Results, From *[]string
+	NoResults     *bool
 
 	// These choose other devices, if one is set. GPUs is their number on each host; 0: the job runs in a slot.
 	DeviceID, Selector string
@@ -45,6 +48,8 @@ type AgainOptions struct {
 	Session, QueueSession time.Duration
 	StartBy               time.Time
 	RequestID             string
+	// Resume starts the new job with the results of the earlier one.
+	Resume bool
 }
 
 // AgainArrayOptions select the members of an array that is submitted again, and change its limits.
@@ -85,7 +90,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 
 // check is SubmitOptions.check.
 func (o AgainOptions) check() error {
-	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
+	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
 	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Entrypoint: o.Entrypoint, Command: texts}.check()
 }
 
@@ -117,5 +122,6 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Bundle: o.Bundle, Files: o.Files, DeviceID: o.DeviceID, Selector: o.Selector, GPUs: o.GPUs, Count: o.Count, Hosts: o.Hosts,
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: inSeconds(o.Keep),
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
+		Results: list(o.Results), NoResults: o.NoResults, From: list(o.From), Resume: o.Resume,
 	}
 }

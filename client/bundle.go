@@ -74,13 +74,18 @@ const (
 // LongRetryTimeout, and continues with a new leader. An error creates no job, and the next call sends only
 // what is still missing.
 func (c *Client) StoreBundle(ctx context.Context, source BundleSource, o BundleOptions) (StoredBundle, error) {
+	return c.storeBundle(ctx, "/v1/bundles", "?submitter="+url.QueryEscape(cmp.Or(o.Submitter, c.submitter)), source, o.Progress)
+}
+
+// storeBundle is StoreBundle for the routes below a path.
+func (c *Client) storeBundle(ctx context.Context, path, query string, source BundleSource, report func(BundleProgress)) (StoredBundle, error) {
 	manifest, err := bundle.DecodeManifest(source.Manifest)
 	if err != nil {
 		return StoredBundle{}, err
 	}
 	u := &bundleUpload{
-		c: c, source: source, report: o.Progress, id: bundle.SumOf(source.Manifest).String(), objects: map[string]bundle.Ref{},
-		query: "?submitter=" + url.QueryEscape(cmp.Or(o.Submitter, c.submitter)),
+		c: c, source: source, report: report, id: bundle.SumOf(source.Manifest).String(), objects: map[string]bundle.Ref{},
+		path: path, query: query,
 	}
 	for _, ref := range manifest.Objects() {
 		u.objects[ref.Sum.String()] = ref
@@ -108,10 +113,10 @@ func (p *pace) allowance() time.Duration { return min(2*time.Duration(p.took.Loa
 
 // bundleUpload is one call of StoreBundle.
 type bundleUpload struct {
-	c         *Client
-	source    BundleSource
-	id, query string
-	objects   map[string]bundle.Ref // by sum
+	c               *Client
+	source          BundleSource
+	id, path, query string
+	objects         map[string]bundle.Ref // by sum
 
 	mu       sync.Mutex // guards the fields below, and calls of report
 	report   func(BundleProgress)
@@ -151,7 +156,7 @@ func (u *bundleUpload) round(ctx context.Context) error {
 
 // call returns a step of the upload. The request ID only makes it a change for the retries.
 func (u *bundleUpload) call(method, path string, object []byte, waits time.Duration) *call {
-	r := &call{method: method, path: "/v1/bundles" + path + u.query, requestID: NewRequestID(), retryTimeout: u.c.longRetryTimeout, waits: waits}
+	r := &call{method: method, path: u.path + path + u.query, requestID: NewRequestID(), retryTimeout: u.c.longRetryTimeout, waits: waits}
 	if object != nil {
 		r.body, r.transfer = object, objectTimeout
 		r.headers = func(h http.Header) { h.Set("Content-Type", wire.ObjectMediaType) }
@@ -227,14 +232,18 @@ func (u *bundleUpload) send(ctx context.Context, ref bundle.Ref) error {
 // The manifest is the object with the ID of the bundle. jobID must be complete. Only the owner of the job may
 // call it, and the host of the job until it ends. It retries up to RetryTimeout.
 func (c *Client) BundleObject(ctx context.Context, jobID, sum string) ([]byte, error) {
+	return c.object(ctx, jobPath(jobID, "/bundle/"+sum+"?submitter="+url.QueryEscape(c.submitter)), sum)
+}
+
+// object reads the object with a SHA-256 at a path.
+func (c *Client) object(ctx context.Context, path, sum string) ([]byte, error) {
 	want, err := bundle.ParseSum(sum)
 	if err != nil {
 		return nil, err
 	}
 	begun := time.Now()
 	a, err := c.answer(ctx, &call{
-		method: http.MethodGet, path: jobPath(jobID, "/bundle/"+sum+"?submitter="+url.QueryEscape(c.submitter)),
-		retryTimeout: c.retryTimeout, waits: c.objectPace.allowance(),
+		method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, waits: c.objectPace.allowance(),
 		check: func(object []byte) error {
 			if bundle.SumOf(object) != want {
 				return &invalidResponseError{http.StatusOK, "the object does not match its hash"}

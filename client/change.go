@@ -15,10 +15,12 @@ type ChangeOptions struct {
 	MaxRuntime *time.Duration // rounded up to seconds; 0: the job gets the limit of its devices
 	Priority   *int
 	Name       *string // "" removes it
+	// NoResults lets the job start without the results for which it waits, and stores no further ones.
+	NoResults bool
 }
 
 func (c *Client) changeRequest(o ChangeOptions) wire.ChangeRequest {
-	body := wire.ChangeRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Priority: o.Priority, Name: o.Name}
+	body := wire.ChangeRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Priority: o.Priority, Name: o.Name, NoResults: o.NoResults}
 	if o.MaxRuntime != nil {
 		body.MaxRuntimeSeconds = new(seconds(*o.MaxRuntime))
 	}

@@ -95,6 +95,10 @@ func (e *APIError) Is(target error) bool {
 		return e.Code == wire.CodeBundleMissing
 	case ErrBundleLost:
 		return e.Code == wire.CodeBundleLost
+	case ErrUploadNotWanted:
+		return e.Code == wire.CodeUploadNotWanted
+	case ErrResultsChanged:
+		return e.Code == wire.CodeResultsChanged
 	}
 	return false
 }

@@ -11,7 +11,7 @@ import (
 var ErrNotInJob = login.ErrNotInJob
 
 // ConnectAsJob returns a client with the token of the job that the program runs in, also if there is a login.
-// It can read and requeue that job, start commands inside it with SubmitOptions.Job, on each of its hosts, and
+// It can read, save and requeue that job, start commands inside it with SubmitOptions.Job, on each of its hosts, and
 // control these. All other calls fail with ErrForbidden. Like New, it sends no request.
 func ConnectAsJob() (*Client, error) {
 	o, err := JobOptions()

@@ -71,6 +71,13 @@ type SubmitOptions struct {
 	Files bool
 	// Bundle names the files with which the job starts, after StoreBundle. Cwd can then be one of their directories.
 	Bundle *wire.Bundle
+	// Results narrows the results to these paths, and stores them also at the final end. NoResults never stores them.
+	Results   []string
+	NoResults bool
+	// From are the IDs of jobs and arrays with whose results the job starts, and Resume that of a job whose results
+	// it continues; see wire.SubmitRequest.
+	From   []string
+	Resume string
 	// Image is the container image in which the command runs, and Mounts are directories of the device host
 	// for it; see wire.SubmitRequest.
 	Image  string
@@ -170,7 +177,7 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // check returns an error for text that is not UTF-8. JSON would silently change it, for example to
 // the name of another file.
 func (o SubmitOptions) check() error {
-	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name}, slices.Concat(o.Command, o.Mounts, o.Notify)...)
+	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From)...)
 	for key, value := range o.Env {
 		all = append(all, key, value)
 	}
@@ -188,6 +195,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 	return wire.SubmitRequest{
 		DeviceID: o.DeviceID, Selector: o.Selector, Command: o.Command, Cwd: o.Cwd, Env: o.Env,
 		Submitter: o.Submitter, IdempotencyKey: o.IdempotencyKey, Priority: o.Priority,
+		Results: o.Results, NoResults: o.NoResults, From: o.From, Resume: o.Resume,
 		MaxRuntimeSeconds: seconds(o.MaxRuntime), IdleTimeoutSeconds: seconds(o.IdleTimeout),
 		Name: o.Name, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,

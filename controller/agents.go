@@ -134,6 +134,15 @@ func (a agents) Desired(host string, term uint64) ([]session.Desired, bool) {
 	return jobs, known
 }
 
+// Directories implements session.DirectoryBackend.
+func (a agents) Directories(host string, term uint64) (wire.Directories, bool) {
+	view := a.c.machine.View()
+	if view.Term() != term {
+		return wire.Directories{}, false
+	}
+	return session.DirectoriesOf(view, host), true
+}
+
 // Started implements session.Backend.
 func (a agents) Started(ctx context.Context, start *command.JobStart) error {
 	result, _, err := a.c.propose(ctx, start)

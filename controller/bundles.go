@@ -24,7 +24,7 @@ func (c Config) bundleSpace() copies.Limit {
 // for bundles are not exported by Controller.
 type backend struct {
 	*Controller
-	api.BundleBackend
+	api.ResultsBackend
 }
 
 func (c *Controller) backend() api.Backend { return backend{c, c.bundles} }

@@ -398,7 +398,7 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 	for _, e := range events {
 		switch e.Kind {
 		case command.EventJobPlaced, command.EventKillRequested, command.EventJobEnded, command.EventJobRequeued, command.EventLeaseEnded,
-			command.EventJobExtended, command.EventFilesReady:
+			command.EventJobExtended, command.EventFilesReady, command.EventResults:
 			if e.Host != "" {
 				c.hub.Nudge(e.Host)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"rcd/fsm"
 	"rcd/fsm/command"
@@ -92,6 +93,11 @@ func (a agents) Drain(ctx context.Context, host string, d wire.HostDrain) (jobs 
 	}
 	for _, j := range a.c.machine.View().LiveJobsOn(host) {
 		jobs = append(jobs, j.Number)
+	}
+	for _, j := range a.c.machine.View().UploadsOn(host) {
+		if j.Uploading() && !slices.Contains(jobs, j.Number) {
+			jobs = append(jobs, j.Number)
+		}
 	}
 	return jobs, nil
 }

@@ -65,6 +65,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 	var wrongClocks map[string]bool
 	defer c.alarms.clear(wire.AlarmHostClocks)
 	defer c.alarms.clear(wire.AlarmDuplicateHost)
+	defer c.alarms.clear(wire.AlarmHostDisk)
 	for clock.Tick(ctx, sweepEvery) == nil {
 		now := time.Now()
 		if late := now.Sub(last); late > maxTickDelay {
@@ -118,6 +119,7 @@ func (c *Controller) sweep(ctx context.Context, now time.Time, term uint64) {
 	memory.live.RecordSessions(contacts)
 	view := c.machine.View()
 	c.dropUnregistered(view, contacts)
+	c.reportLowDisks(view, contacts)
 	body, worth := memory.live.Evidence(now, view, contacts, term, c.hub.Ordered)
 	if !worth {
 		return

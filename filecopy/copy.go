@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"rcd/internal/room"
 )
 
 // Options are the options of Push and Pull.
@@ -58,9 +60,9 @@ type Progress struct {
 // Result is a successful copy.
 type Result struct {
 	Path  string // the final destination
-	Files int
-	Bytes int64 // size of all files
-	Sent  int64 // the part of it that was transferred
+	Files int    // those that the destination has now
+	Bytes int64  // their size
+	Sent  int64  // the part of it that was transferred
 	// Unread is the number of files and directories that are missing, because they could not be
 	// read. There was a note for each.
 	Unread int
@@ -148,7 +150,7 @@ func (s *sender) result(d done) Result {
 }
 
 func resultOf(list []entry, d done) Result {
-	r := Result{Path: printable(string(d.Path)), Unread: d.Unread}
+	r := Result{Path: printable(string(d.Path)), Files: -d.Absent, Bytes: d.Growth, Unread: d.Unread}
 	for i := range list {
 		if list[i].Type == typeFile {
 			r.Files++
@@ -202,6 +204,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	o := Options{Note: func(line string) { _ = l.send(kindNote, []byte(line[:min(len(line), maxNote)])) }}
 	o.normalize()
 	var r request
+	deleted := deletion(room.DeletedFromEnv())
 	err := l.expect(kindRequest, &r, o.Note)
 	switch {
 	case err != nil:
@@ -209,6 +212,8 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		err = fmt.Errorf("rc and rcd have different versions (protocol %d and %d); install the same version", r.Version, version)
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
+	case deleted.refuses(&r):
+		err = deleted.refusal()
 	case r.Operation == opPull:
 		names := []string{string(r.Path)}
 		for _, more := range r.More {
@@ -216,7 +221,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		}
 		o.FollowLinks = r.FollowLinks
 		source, openErr := openSources(names, r.Patterns, o)
-		if err = openErr; err == nil {
+		if err = deleted.explain(&r, source, openErr); err == nil {
 			defer source.close()
 			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))
 		}

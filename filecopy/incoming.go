@@ -162,6 +162,9 @@ func (r *receiver) end(body []byte) error {
 		if err := r.commit(in, e.Sum); err != nil {
 			return err
 		}
+		r.mu.Lock()
+		r.growth += in.at - in.entry.Size
+		r.mu.Unlock()
 		r.release(in)
 		return nil
 	}
@@ -169,6 +172,9 @@ func (r *receiver) end(body []byte) error {
 		r.settle(-in.at, 0)
 		in.want.From, in.want.Sum, in.at = 0, nil, 0
 		return r.link.sendValue(kindWant, in.want)
+	}
+	if e.Index == 0 && e.Problem == problemVanished { // it is the only source
+		return &userError{"the file was deleted before it could be copied", ErrNotFound}
 	}
 	name := string(in.entry.Path)
 	switch e.Problem {
@@ -188,8 +194,20 @@ func (r *receiver) end(body []byte) error {
 			return err
 		}
 	}
+	r.leaveOut(in.entry)
 	r.release(in)
 	return nil
+}
+
+// leaveOut records that an entry of the list does not arrive.
+func (r *receiver) leaveOut(e *entry) {
+	if e.Type != typeFile {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.absent++
+	r.growth -= e.Size
 }
 
 // missing reports a file that could not be copied.

@@ -30,11 +30,12 @@ var (
 	ErrOutsideLink = errors.New("a link leads out of the destination")
 )
 
-// RemoteError is a failure on the other side. It matches ErrNotFound and ErrTarget.
+// RemoteError is a failure on the other side. It matches ErrNotFound, ErrDeleted and ErrTarget.
 type RemoteError struct {
 	Text     string
 	code     code
 	revision uint
+	deleted  bool
 }
 
 // Error returns the text of the other side, without control characters.
@@ -42,6 +43,9 @@ func (e *RemoteError) Error() string { return e.Text }
 
 // Is reports whether the error matches a sentinel error.
 func (e *RemoteError) Is(target error) bool {
+	if target == ErrDeleted {
+		return e.deleted
+	}
 	return e.code == codeNotFound && target == ErrNotFound || e.code == codeTarget && target == ErrTarget
 }
 
@@ -194,7 +198,7 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 		if err == nil && k == kindFail {
 			var f failure
 			if err = decode(body, &f); err == nil {
-				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision}
+				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision, deleted: f.Deleted}
 			}
 		}
 		switch {
@@ -262,7 +266,7 @@ func (l *link) close(err error) {
 		f := failure{Text: []byte(err.Error()), Revision: revision}
 		switch {
 		case errors.Is(err, ErrNotFound):
-			f.Code = codeNotFound
+			f.Code, f.Deleted = codeNotFound, errors.Is(err, ErrDeleted)
 		case errors.Is(err, ErrTarget):
 			f.Code = codeTarget
 		}

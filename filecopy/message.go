@@ -161,6 +161,10 @@ type done struct {
 	Broken   int  `cbor:"3,keyasint,omitempty"`
 	Example  int  `cbor:"4,keyasint,omitempty"`
 	Revision uint `cbor:"5,keyasint,omitempty"`
+	// Absent is the number of listed files that have not arrived. Growth is the size of the others at the
+	// destination, minus the listed size of all.
+	Absent int   `cbor:"6,keyasint,omitempty"`
+	Growth int64 `cbor:"7,keyasint,omitempty"`
 }
 
 // code is the cause of a failure.
@@ -176,6 +180,7 @@ type failure struct {
 	Code     code   `cbor:"1,keyasint,omitempty"`
 	Text     []byte `cbor:"2,keyasint"`
 	Revision uint   `cbor:"3,keyasint,omitempty"`
+	Deleted  bool   `cbor:"4,keyasint,omitempty"` // ErrDeleted
 }
 
 var errMessage = errors.New("invalid message from the other side")

@@ -61,6 +61,8 @@ type receiver struct {
 	awaited int // length of wanted at which awaitFiles returns
 	now     Progress
 	unread  int
+	absent  int   // see done
+	growth  int64 // see done
 
 	// The fields below belong to the goroutine that receives.
 	current *incoming
@@ -106,7 +108,7 @@ func (r *receiver) run(ctx context.Context) error {
 		err = r.finish(ctx)
 	}
 	if err == nil {
-		r.done = done{Path: []byte(r.target.path), Unread: r.unread, Revision: revision}
+		r.done = done{Path: []byte(r.target.path), Unread: r.unread, Revision: revision, Absent: r.absent, Growth: r.growth}
 		public := r.done // the host must not learn which files of a client exist
 		if r.checkLinks(&r.done); r.onHost {
 			public = r.done
@@ -222,6 +224,7 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	}
 	if !possible(string(e.Path)) {
 		r.missing("left out " + string(e.Path) + ": this system does not support the name")
+		r.leaveOut(e)
 		return nil
 	}
 	if e.Type == typeFile && r.cache == nil && e.Size <= maxSmall && r.made[path.Dir(string(e.Path))] {

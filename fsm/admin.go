@@ -3,6 +3,7 @@ package fsm
 import (
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // deviceClear returns a device from quarantine, or ends that it is suspect, because an operator has
@@ -36,12 +37,14 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 	}
 	limit := min(int(b.Limit), maxPruneRows)
 	exceeded, largest := t.largestHistories()
+	oldest := firstOrder
 	for range limit {
-		oldest, ok := t.prunableJob()
+		var ok bool
+		oldest, ok = t.prunableJob(oldest)
 		if !ok {
 			break
 		}
-		t.deleteJob(t.jobToPrune(oldest, exceeded, largest))
+		t.deleteJob(t.jobToPrune(oldest.Number, exceeded, largest))
 	}
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {
@@ -51,16 +54,18 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 	return outcome{}
 }
 
-// prunableJob returns the oldest finished job if a limit is exceeded.
-func (v *View) prunableJob() (uint64, bool) {
-	oldest, ok := v.byEnd.tree.Min()
-	if !ok {
-		return 0, false
-	}
-	tooMany := int64(v.byEnd.len()) > v.settings.MaxFinished
-	tooOld := v.UptimeMS()-oldest.At > v.settings.FinishedAgeMS
+// prunableJob returns the oldest finished job from a key of byEnd on that is not spared, if a limit is exceeded.
+func (v *View) prunableJob(from scheduler.Order) (oldest scheduler.Order, ok bool) {
+	tooMany := int64(v.byEnd.len()-v.spared.len()) > v.settings.MaxFinished
 	tooLarge := v.finishedBytes > v.settings.MaxFinishedBytes
-	return oldest.Number, tooMany || tooOld || tooLarge
+	v.byEnd.tree.Ascend(from, func(k scheduler.Order) bool {
+		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !tooMany && !tooOld && !tooLarge {
+			return false
+		}
+		oldest, ok = k, !isSpared(v.jobs.get(k.Number))
+		return !ok
+	})
+	return oldest, ok
 }
 
 // requestsNearlyFull reports whether more than seven eighths of the table are in use. Pruning

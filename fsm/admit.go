@@ -152,7 +152,9 @@ func (v *View) jobToPrune(oldest uint64, r resource, largest []holder) uint64 {
 		if own := v.held.of(h.user)[r]; own > most {
 			most = own
 			v.byUserEnd.tree.Ascend(namedKey{h.user, firstOrder}, func(k namedKey) bool {
-				oldest = k.Number
+				if k.name == h.user { // all of its jobs may be spared
+					oldest = k.Number
+				}
 				return false
 			})
 		}

@@ -110,11 +110,13 @@ func (v *View) ResolveAfter(after []model.Dependency) ([]model.Dependency, comma
 			after[i].Job = v.Ranks(v.jobs.get(d.Job))[0].Number
 		}
 	}
-	slices.SortFunc(after, func(a, b model.Dependency) int {
-		return cmp.Or(cmp.Compare(a.Job, b.Job), compareBool(a.Array, b.Array), compareBool(a.Any, b.Any))
-	})
+	slices.SortFunc(after, compareParents)
 	// Of two for the same parent, the first is the stricter one.
 	return slices.CompactFunc(after, func(a, b model.Dependency) bool { return parentKey(a) == parentKey(b) }), command.Result{}
+}
+
+func compareParents(a, b model.Dependency) int {
+	return cmp.Or(cmp.Compare(a.Job, b.Job), compareBool(a.Array, b.Array), compareBool(a.Any, b.Any))
 }
 
 func compareBool(a, b bool) int {
@@ -189,15 +191,20 @@ func (v *View) afterGate(after []model.Dependency) model.Gates {
 	return 0
 }
 
-// noteEnd records the parents that may have ended with a job, for settleAfter.
-func (t *txn) noteEnd(j *model.Job) {
+// asParents returns the dependencies that name a row: its job, and for a member also its array.
+func asParents(j *model.Job) []model.Dependency {
 	parents := []model.Dependency{{Job: j.Number}}
 	if j.Hosts > 1 {
 		parents[0].Job = j.Array
 	} else if j.InArray() {
 		parents = append(parents, model.Dependency{Job: j.Array, Array: true})
 	}
-	for _, d := range parents {
+	return parents
+}
+
+// noteEnd records the parents that may have ended with a job, for settleAfter.
+func (t *txn) noteEnd(j *model.Job) {
+	for _, d := range asParents(j) {
 		repeated := len(t.endedParents) > 0 && t.endedParents[len(t.endedParents)-1] == d // the members of one array
 		if !repeated && t.dependents.any(d) {
 			t.endedParents = append(t.endedParents, d)
@@ -275,7 +282,7 @@ func (v *View) afterReason(j *model.Job) WaitReason {
 	return WaitReason{Code: WaitAfter, Message: "waiting for " + strings.Join(pending, " and ") + " to " + verb}
 }
 
-// dependents is the index of the jobs at GateAfter by their parents. The members of an array with one
+// dependents is an index of jobs by their parents or sources. The members of an array with one
 // specification have one entry together, with the number of the array.
 type dependents struct {
 	byParent index[scheduler.Order]    // parentKey, and the number of the entry
@@ -305,29 +312,34 @@ func parentKey(d model.Dependency) int64 {
 	return int64(d.Job & math.MaxInt64)
 }
 
-func awaitsParents(j *model.Job) bool {
-	return j != nil && j.Gated() && j.Gates&model.GateAfter != 0
+// awaitedParents returns the parents of a job at GateAfter.
+func awaitedParents(j *model.Job) []model.Dependency {
+	if j == nil || !j.Gated() || j.Gates&model.GateAfter == 0 {
+		return nil
+	}
+	return j.After
 }
 
-// move updates the index for a job. old is nil for a new row, now for a deleted one.
-func (x *dependents) move(old, now *model.Job) {
-	switch was, is := awaitsParents(old), awaitsParents(now); {
-	case was && !is:
-		x.count(old, -1, x.byParent.drop)
-	case is && !was:
-		x.count(now, 1, x.byParent.add)
+// move updates the index for a job. old is nil for a new row, now for a deleted one. parentsOf returns nil
+// for a job that is not in the index, and otherwise always the same for one job.
+func (x *dependents) move(old, now *model.Job, parentsOf func(*model.Job) []model.Dependency) {
+	switch was, is := parentsOf(old), parentsOf(now); {
+	case was != nil && is == nil:
+		x.count(old, was, -1, x.byParent.drop)
+	case is != nil && was == nil:
+		x.count(now, is, 1, x.byParent.add)
 	}
 }
 
 // count adds sign to the entry of a job. If that creates or deletes the entry, it calls change for
 // each parent.
-func (x *dependents) count(j *model.Job, sign int64, change func(scheduler.Order)) {
+func (x *dependents) count(j *model.Job, parents []model.Dependency, sign int64, change func(scheduler.Order)) {
 	number := j.Number
 	if j.Template != nil {
 		number = j.Array
 	}
 	if countKey(x.jobs, number, sign) {
-		for _, d := range j.After {
+		for _, d := range parents {
 			change(scheduler.Order{At: parentKey(d), Number: number})
 		}
 	}

@@ -19,8 +19,7 @@ func (t *txn) runAll(commands []command.Command) {
 		t.position = i
 		t.outcomes = append(t.outcomes, t.run(c))
 		t.retryAll()
-		t.settleArrays()
-		t.settleAfter()
+		t.settleAll()
 		if t.unknownLevel != 0 {
 			return // the machine halts
 		}
@@ -78,6 +77,10 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.jobKill(b)
 	case *command.JobRequeue:
 		return t.jobRequeue(b)
+	case *command.ResultsSave:
+		return t.resultsSave(b)
+	case *command.ResultsReport:
+		return t.resultsReport(b)
 	case *command.DeviceClear:
 		return t.deviceClear(b)
 	case *command.Sweep:
@@ -166,9 +169,9 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 func (t *txn) schedule() {
 	t.removeAbsentSlots()
 	t.endLate()
-	t.settleArrays()
-	t.settleAfter()
+	t.settleAll()
 	t.settleKept()
+	t.settleLateWork()
 	t.noteHosts()
 	t.placeQueued()
 	for _, number := range t.noWait {
@@ -181,6 +184,7 @@ func (t *txn) schedule() {
 		}
 	}
 	t.settleAfter()
+	t.settleLateWork()
 	t.placeQueued() // one of them may have had the reservation
 }
 

@@ -32,6 +32,7 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 	if a := t.admitToQueue([]model.Job{row}, int64(size), int64(size)*jobBytes(&row)+templateBytes(template)); a.Code != command.OK {
 		return a
 	}
+	t.readSources(&template.Spec)
 	t.arrays.put(array)
 	t.events = slices.Grow(t.events, size)
 	for i := range size {

@@ -78,13 +78,14 @@ func (v *View) membersOf(array uint64) list {
 // tally counts the rows of an array.
 type tally struct {
 	model.ArrayCounts
-	gated   int // at any gate
-	limited int // at GateAtOnce
+	gated     int // at any gate
+	limited   int // at GateAtOnce
+	uploading int // have ended, and their results are being stored
 }
 
 // plus returns the tally with another added, or subtracted if sign is -1.
 func (t tally) plus(o tally, sign int) tally {
-	return tally{t.Plus(o.ArrayCounts, sign), t.gated + sign*o.gated, t.limited + sign*o.limited}
+	return tally{t.Plus(o.ArrayCounts, sign), t.gated + sign*o.gated, t.limited + sign*o.limited, t.uploading + sign*o.uploading}
 }
 
 func tallyOf(j *model.Job) (t tally) {
@@ -96,6 +97,9 @@ func tallyOf(j *model.Job) (t tally) {
 	}
 	if j.Gates&model.GateAtOnce != 0 {
 		t.limited = 1
+	}
+	if j.State.Terminal() && j.Uploading() {
+		t.uploading = 1
 	}
 	return t
 }
@@ -237,7 +241,7 @@ func templateBytes(template *model.Template) int64 {
 // withOwn returns a specification with those fields of a member's that the lease table changes.
 func withOwn(s model.JobSpec, member *model.JobSpec) model.JobSpec {
 	s.MaxRuntimeS, s.IdleTimeoutS, s.StartWithinMS = member.MaxRuntimeS, member.IdleTimeoutS, member.StartWithinMS
-	s.Count, s.Hold = member.Count, member.Hold
+	s.Count, s.Hold, s.NoResults = member.Count, member.Hold, member.NoResults
 	return s
 }
 
@@ -288,6 +292,7 @@ func (t *txn) deleteJob(number uint64) {
 		}
 	}
 	t.indexJob(t.jobs.remove(number), nil)
+	t.noteWork(j, nil)
 }
 
 // hidesSuccess reports whether a deleted member must not return from a backup. A job waits that has seen its

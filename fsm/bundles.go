@@ -9,11 +9,13 @@ import (
 
 // The lease table only names bundles. Which controller has one is not in the log.
 
-// NeededBundle is a bundle that a job names which has not ended.
+// NeededBundle is a bundle that a job names which has not ended, or that has results which such a job needs.
 type NeededBundle struct {
 	Owner string // see model.OwnerKey
 	ID    string
 	Job   *model.Job // the first of these jobs
+	// Results: it has the results of Job, and no job has it as the files of its submit.
+	Results bool
 }
 
 // NeededBundles returns each needed bundle once for each owner. Its cost depends on their number, not on
@@ -23,8 +25,16 @@ func (v *View) NeededBundles() []NeededBundle {
 	for at := 0; at < v.bundles.len(); {
 		key, _ := v.bundles.tree.GetAt(at)
 		owner, id, _ := strings.Cut(key.name, "/")
-		all = append(all, NeededBundle{owner, id, v.firstUnended(key.Number)})
+		all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.firstUnended(key.Number)})
 		at = v.bundles.rank(namedKey{key.name, lastOrder})
+	}
+	last := ""
+	for key := range v.results.tree.Scan {
+		if key.name != last && v.bundles.rank(namedKey{key.name, firstOrder}) == v.bundles.rank(namedKey{key.name, lastOrder}) {
+			owner, id, _ := strings.Cut(key.name, "/")
+			all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.jobs.get(key.Number), Results: true})
+		}
+		last = key.name
 	}
 	return all
 }
@@ -33,9 +43,9 @@ func (v *View) NeededBundles() []NeededBundle {
 func bundleName(j *model.Job) string { return j.OwnerKey() + "/" + j.Bundle.ID }
 
 // checkBundleHosts rejects a job with a bundle and a valid selector if it would wait for an upgrade of hosts.
-// Its client can copy the files instead.
+// Its client can copy the files instead, unless another option needs the upgrade anyway.
 func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
-	if s.Bundle == nil || t.sched.EnoughHostsSupport(s) {
+	if s.Bundle == nil || s.UsesResults() || t.sched.EnoughHostsSupport(s) {
 		return outcome{}
 	}
 	return reject(command.BundleUnsupported, "hosts that the job needs have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")

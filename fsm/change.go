@@ -31,6 +31,9 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 	if j.Template != nil && (b.Priority != nil || b.Name != nil) {
 		return reject(command.NotChangeable, "job %s has the priority and the name of its array; change them for all of its jobs with: rc change %s", j.ID(), model.ArrayID(j.Array))
 	}
+	if b.NoResults && !j.HasDirectory() {
+		return refuseNoResults(j.ID())
+	}
 	if a := t.checkNewLimit(ranks[0], b.MaxRuntimeS); a.Code != command.OK {
 		return a
 	}
@@ -49,6 +52,8 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		return a
 	case s.Ended():
 		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: rc again %[1]s", s.ID(), resultText(s))
+	case b.NoResults && !s.First.HasDirectory():
+		return refuseNoResults(s.ID())
 	case s.Queued == 0:
 		return reject(command.NotChangeable, "no job of array %s is queued; to give a running one more time, use rc extend", s.ID())
 	}
@@ -73,6 +78,10 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		}
 	}
 	return outcome{array: s.Number}
+}
+
+func refuseNoResults(id string) outcome {
+	return reject(command.NotChangeable, "%s has no directory of its own, so it has no results; omit no_results", id)
 }
 
 // changeTemplate replaces the template of an array and returns its row, to which the caller links all
@@ -105,7 +114,7 @@ func checkChange(b *command.JobChange) outcome {
 		return reject(command.BadRequest, "%s", err)
 	case s.MaxRuntimeS < 0 || s.MaxRuntimeS > maxRuntimeS:
 		return reject(command.BadRequest, "the maximum runtime must be from 0s to 3650d")
-	case b.MaxRuntimeS == nil && b.Priority == nil && b.Name == nil:
+	case b.MaxRuntimeS == nil && b.Priority == nil && b.Name == nil && !b.NoResults:
 		return reject(command.BadRequest, "the request changes nothing; give a time limit, a priority or a name")
 	}
 	return outcome{}
@@ -151,6 +160,9 @@ func applyChange(s *model.JobSpec, b *command.JobChange) {
 	if b.Name != nil {
 		s.Name = *b.Name
 	}
+	if b.NoResults {
+		s.NoResults = true
+	}
 }
 
 // putChanged stores a queued job with its new options. what describes them.
@@ -159,6 +171,9 @@ func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 	if b.MaxRuntimeS != nil {
 		row.RuntimeRequested = row.MaxRuntimeS > 0
 		setCeiling(t.View, &row, row.PinnedDevices())
+	}
+	if b.NoResults {
+		t.releaseWork(&row)
 	}
 	row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
 	t.putJob(row)
@@ -184,6 +199,9 @@ func changeText(b *command.JobChange) string {
 		parts = append(parts, "no name")
 	default:
 		parts = append(parts, `name "`+*b.Name+`"`) // %q depends on the version of Unicode
+	}
+	if b.NoResults {
+		parts = append(parts, "no results")
 	}
 	return strings.Join(parts, ", ")
 }

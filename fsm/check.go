@@ -54,6 +54,7 @@ func (m *Machine) Check() error {
 		c.token(t)
 	}
 	c.preemption()
+	c.waits()
 	c.indexes()
 	sched := newScheduler(v) // its results do not depend on earlier entries
 	c.placements(sched)
@@ -168,6 +169,7 @@ func (c *checker) job(j *model.Job) {
 	}
 	c.after(j)
 	c.kept(j)
+	c.work(j)
 	c.claim(j)
 	if c.inside(j); live && len(l.Jobs) > 1 {
 		c.sharing(l)

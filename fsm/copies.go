@@ -29,9 +29,10 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 			return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can copy its files, with the same token", j.ID(), j.Submitter)
 		case j.Kind == model.KindCopy:
 			return reject(command.BadRequest, "%s is a copy itself; name a job or a device", j.ID())
-		case j.Host == "" && j.State.Terminal():
+		case t.filesOf(j).Host != "":
+		case j.State.Terminal():
 			return reject(command.NoHost, "job %s never had a host (%s), so it has no files", j.ID(), j.State)
-		case j.Host == "":
+		default:
 			return reject(command.NoHost, "job %s is still queued and has no host; try again when it has a device", j.ID())
 		}
 	}
@@ -45,10 +46,27 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 // hostOfCopy returns the host of a copy whose job has been checked, if it names one.
 func (v *View) hostOfCopy(s *model.JobSpec) string {
 	if j := v.jobs.get(s.Of); j != nil {
-		return j.Host
+		return v.filesOf(j).Host
 	}
 	host, _ := model.SplitDeviceID(s.PinnedDevices()[0])
 	return host
+}
+
+// filesOf returns the attempt whose files a copy of a job transfers: the last one whose program has started,
+// or else the present one. Its host is "" if there is none.
+func (v *View) filesOf(j *model.Job) model.Run {
+	if v.meta.Feature < command.LevelResults || j.State == model.JobRunning || j.Phase().Step == model.StepAwaitingFiles {
+		return j.AsRun()
+	}
+	if run := j.WorkState().Run; !run.IsZero() {
+		return run
+	}
+	if j.Host != "" || len(j.Earlier) == 0 {
+		return j.AsRun()
+	}
+	devices := j.Earlier[len(j.Earlier)-1].Devices // it has no directory of its own, or has never started
+	host, _ := model.SplitDeviceID(firstOf(devices))
+	return model.Run{Host: host, Devices: devices}
 }
 
 // checkCopies rejects copies above the limit of their hosts.
@@ -85,7 +103,8 @@ func (t *txn) placeCopy(row model.Job) {
 		Host: t.hostOfCopy(&row.JobSpec), AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term,
 	}
 	if of := t.jobs.get(row.Of); of != nil {
-		row.Pinned, row.Cwd, row.ClientCwd, row.Files = of.Device(), of.Cwd, of.ClientCwd, of.HasDirectory()
+		row.Pinned = strings.Join(t.filesOf(of).Devices, ",")
+		row.Cwd, row.ClientCwd, row.Files = of.Cwd, of.ClientCwd, of.HasDirectory()
 		if of.HeldAfter != 0 { // the directory is that of the failed job
 			row.Of = of.HeldAfter
 		}
@@ -174,13 +193,4 @@ func (t *txn) stayOnHost(row *model.Job) {
 func onlyHost(host string) string { return model.HostLabel + "=" + host + "," }
 
 // copiesOn returns the active copies on a host, by number.
-func (v *View) copiesOn(host string) []*model.Job {
-	var rows []*model.Job
-	v.copies.tree.Ascend(namedKey{host, firstOrder}, func(k namedKey) bool {
-		if k.name == host {
-			rows = append(rows, v.jobs.get(k.Number))
-		}
-		return k.name == host
-	})
-	return rows
-}
+func (v *View) copiesOn(host string) []*model.Job { return v.jobsNamed(&v.copies, host) }

@@ -31,6 +31,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	row.Retrying, row.Idle = false, nil
 	if row.Lease != 0 {
 		row.Output = model.OutputPartial // until the host reports the length
+		t.endRun(&row)
 	}
 	now := t.putJob(row)
 	t.emit(command.Event{Kind: command.EventJobEnded, Job: j.Number, Host: j.Host, Reason: d.reason})
@@ -144,7 +145,7 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 		Number: was.Number, JobSpec: was.UncutSpec(), State: model.JobQueued, Identity: was.Identity,
 		SubmittedAtMS: was.SubmittedAtMS, QueuedAtMS: was.QueuedAtMS, QueuedUptimeMS: was.QueuedUptimeMS,
 		RuntimeRequested: was.RuntimeRequested, Array: was.Array, Template: was.Template, Combination: was.Combination, Rank: was.Rank,
-		Attempt: was.Attempt + 1, OutputStart: was.OutputStart, FilesHost: was.FilesHost, FilesReady: was.FilesReady,
+		Attempt: was.Attempt + 1, OutputStart: was.OutputStart, FilesHost: was.FilesHost, FilesReady: was.FilesReady, Work: was.Work,
 	}
 	next.NoWait = false
 	if was.OutputKnown {

@@ -13,6 +13,7 @@ import (
 
 // jobEnqueue queues all jobs of the command, or none.
 func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
+	t.evicted = slices.Sorted(slices.Values(b.Evicted))
 	if b.FromJob != nil {
 		return t.commandEnqueue(b)
 	}
@@ -58,6 +59,9 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 	hold, kept := t.keptDevices(b, &rows[0])
 	if a := t.checkQueue(rows); a.Code != command.OK && hold == nil {
 		return a
+	}
+	for i := range b.Jobs {
+		t.readSources(&b.Jobs[i])
 	}
 	var a outcome
 	first := t.meta.LastJob + 1
@@ -110,6 +114,9 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 		return reject(command.EnvTooLarge, "the environment has %d bytes and the limit is %d; pass large values in a file", n, t.settings.MaxEnvBytes)
 	}
 	if a := t.checkKeep(s); a.Code != command.OK {
+		return a
+	}
+	if a := t.acceptSources(s, identity); a.Code != command.OK {
 		return a
 	}
 	if a := t.acceptAfter(s); a.Code != command.OK {
@@ -176,7 +183,7 @@ func (t *txn) checkProtocol(devices []string, s *model.JobSpec) outcome {
 	switch {
 	case d == nil || s.HostProtocol() == 0 || scheduler.Supports(d, s):
 		return outcome{}
-	case s.Bundle != nil:
+	case s.Bundle != nil && !s.UsesResults():
 		return reject(command.BundleUnsupported, "host %s has an older version of rcd, which cannot fetch the files of this job; upgrade it, or use another host", d.Host)
 	}
 	return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not support an option of this job; upgrade it, or use another host", d.Host)

@@ -47,9 +47,10 @@ func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
 			return Explanation{}, err
 		}
 	}
-	if j.Gates = v.afterGate(spec.After); j.Gates != 0 {
+	j.After = withSources(spec.After, spec.From)
+	if j.Gates = v.afterGate(j.After); j.Gates != 0 {
 		e := v.explain(j, &Forecast{}, nowMS)
-		if verdict, _ := v.verdictOfAll(spec.After); verdict == VerdictUnmet {
+		if verdict, _ := v.verdictOfAll(j.After); verdict == VerdictUnmet {
 			e.Start.Note = "it would never start"
 		}
 		return e, nil

@@ -46,7 +46,7 @@ func (v *View) AllQueued() iter.Seq[*model.Job] {
 
 // indexGates updates the indexes of the jobs at gates. old is nil for a new row, now for a deleted one.
 func (v *View) indexGates(old, now *model.Job) {
-	v.dependents.move(old, now)
+	v.dependents.move(old, now, awaitedParents)
 	v.claims.move(claimKey(old), claimKey(now))
 	was, is := gateKey(old), gateKey(now)
 	if was == is {
@@ -81,6 +81,9 @@ func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 	if j.Gates&model.GateAtOnce != 0 {
 		reasons = append(reasons, WaitReason{Code: WaitAtOnce, Message: v.atOnceText(j)})
 	}
+	if j.Gates&model.GateResults != 0 {
+		reasons = append(reasons, v.resultsReason(j))
+	}
 	if j.Gates&model.GateClaim != 0 {
 		reasons = append(reasons, v.claimReason(j))
 	}
@@ -91,6 +94,9 @@ func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 func gateNote(gates model.Gates) string {
 	if gates&model.GateAfter != 0 {
 		return "it waits for other jobs to end"
+	}
+	if gates&model.GateResults != 0 {
+		return "it waits for results to be stored"
 	}
 	if gates&model.GateClaim != 0 {
 		return "it waits for the jobs on its devices to stop"

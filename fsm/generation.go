@@ -48,6 +48,7 @@ func (t *txn) replaceLost(least uint64, reason string) {
 			t.putDevice(row)
 		}
 	}
+	t.markRestored()
 	t.emit(command.Event{Kind: command.EventGeneration, Reason: reason})
 }
 
@@ -182,6 +183,7 @@ func (t *txn) adoptLease(host string, refs []model.JobRef, devices []string) {
 		if row.Files {
 			row.FilesHost, row.FilesReady = host, true
 		}
+		t.adoptRun(&row)
 		jobs, lease.Jobs = append(jobs, row), append(lease.Jobs, ref.Job)
 	}
 	lease.Kind, lease.Note, lease.Preemptible = jobs[0].Kind, jobs[0].Note, jobs[0].Preemptible

@@ -67,6 +67,8 @@ func keysOf(j *model.Job) (k jobKeys) {
 	}
 	if j.State.Terminal() {
 		k.end = at(j.EndUptimeMS)
+	}
+	if j.State.Terminal() && !isSpared(j) {
 		k.userEnd = namedKey{j.Submitter, k.end}
 	}
 	if j.InQueue() {
@@ -88,6 +90,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.indexQueue(old, now)
 	v.indexGates(old, now)
 	v.indexMember(old, now)
+	v.indexWork(old, now)
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
 	v.byUserEnd.move(was.userEnd, is.userEnd)
@@ -220,7 +223,7 @@ func jobBytes(j *model.Job) int64 {
 	}
 	n := rowBytes + len(j.Pinned) + len(j.Selector) + len(j.Cwd) + len(j.ClientCwd) + len(j.ClientVenv) + len(j.Submitter) +
 		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image) + len(j.Name) + len(j.Entrypoint)
-	for _, args := range [][]string{j.Command, j.Mounts} {
+	for _, args := range [][]string{j.Command, j.Mounts, j.Results} {
 		for _, arg := range args {
 			n += argBytes + len(arg)
 		}
@@ -228,7 +231,7 @@ func jobBytes(j *model.Job) int64 {
 	for _, name := range j.Notify {
 		n += argBytes + len(name)
 	}
-	n += len(j.After) * parentBytes
+	n += (len(j.After) + len(j.From)) * parentBytes
 	if j.Bundle != nil {
 		n += bundleBytes + len(j.Bundle.ID) + len(j.Bundle.Commit)
 	}

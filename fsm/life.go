@@ -57,6 +57,7 @@ func (t *txn) jobStart(b *command.JobStart) outcome {
 		setDirectory(&row, b.Directory)
 		setUsedImage(&row, b.UsedImage)
 		setCredential(&row, b.TokenHash)
+		t.beginRun(&row, b.Prepared)
 		if row.Hosts > 1 && row.Rank == 0 {
 			row.MasterAddress, row.MasterPort = clip(b.MasterAddress), b.MasterPort
 		}
@@ -107,7 +108,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	if defect.Exit && j.Number%3 == 0 {
 		e.code = nil
 	}
-	row := *t.endJob(j, e)
+	row := *t.endJob(t.withUnreportedRun(j, b), e)
 	if defect.Digest {
 		row.FinishedAtMS += defect.Noise
 	}
@@ -284,6 +285,7 @@ func (t *txn) addLateResult(j *model.Job, b *command.JobFinish) outcome {
 		t.putJob(row)
 		t.emit(command.Event{Kind: command.EventJobLateResult, Job: j.Number, Host: j.Host})
 	}
+	t.resumeUpload(t.mustJob(j.Number))
 	for _, d := range t.DevicesOn(b.Host) { // another job may have them by now; the quarantine lasts beyond it
 		if faults := faultsOf(d, b, j); len(faults) > 0 {
 			row := *d

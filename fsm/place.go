@@ -82,6 +82,7 @@ func (t *txn) delayEnd(l *model.Lease, byMS int64) {
 func (t *txn) assign(job model.Job, l *model.Lease) {
 	job.State = model.JobAssigned
 	job.Devices, job.Host, job.Lease, job.PlacedTerm = l.Devices, l.Host, l.Number, l.Term
+	t.chooseDirectory(&job)
 	t.putJob(job)
 	t.emit(command.Event{Kind: command.EventJobPlaced, Job: job.Number, Lease: l.Number, Host: l.Host, Device: job.Device()})
 }

@@ -238,7 +238,7 @@ func (v *View) Counts() Counts {
 
 // PruneNeeded reports whether a job.prune would delete anything except tokens; see TokensExpired.
 func (v *View) PruneNeeded() bool {
-	if _, ok := v.prunableJob(); ok || v.uploadStale() {
+	if _, ok := v.prunableJob(firstOrder); ok || v.uploadStale() {
 		return true
 	}
 	oldest, ok := v.requestAge.tree.Min()

@@ -50,6 +50,10 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 		t.reconcileLeases(b, rebooted, old != nil && old.Instance == "")
 	}
 	t.declareDevices(b)
+	if b.Protocol < model.ProtocolResults {
+		t.abandonUploads(b.Host, model.UnsavedOldHost)
+	}
+	t.confirmAttempts(b)
 	t.addReportedFaults(b)
 	t.adopt(b)
 	t.retireReplaced(b)

@@ -94,6 +94,7 @@ func (t *txn) restoreDeleted(backup *View) {
 			row := *j
 			row.EndUptimeMS = min(row.EndUptimeMS, t.UptimeMS())
 			t.restoreMember(backup, &row)
+			t.restoreWork(&row)
 			t.putJob(row)
 		}
 	}

@@ -120,6 +120,7 @@ func (t *txn) retire(d *model.Device) {
 // dropHost removes a host that is retired or was replaced, after its devices.
 func (t *txn) dropHost(host string) {
 	t.endWithFiles(host, hostGone("its host was retired"))
+	t.abandonUploads(host, model.UnsavedHostLost)
 	t.agents.remove(host)
 	t.sheets.remove(model.DeviceID(host, ""))
 	t.reviewWithholding()

@@ -44,8 +44,13 @@ func (s *survey) matches(d *model.Device) bool {
 	return s.selector.Match(d.Label) && !s.excludes(d)
 }
 
-// excludes reports whether a device is a slice that the job cannot get.
-func (s *survey) excludes(d *model.Device) bool { return s.whole && scheduler.IsSlice(d) }
+// excludes reports whether a device is a slice that the job cannot get, or is not on the host to which it is bound.
+func (s *survey) excludes(d *model.Device) bool {
+	if host := s.job.BoundTo(); host != "" && host != d.Host {
+		return true
+	}
+	return s.whole && scheduler.IsSlice(d)
+}
 
 // survey examines every device. The error is a *selector.Error.
 func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {

@@ -48,12 +48,13 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 	t.endLateRanks()
 	t.notifyEndings()
 	t.reviewClaims()
+	t.releaseOverdue()
 	return outcome{}
 }
 
 // SweepAtMS returns the uptime in milliseconds from which a sweep has an effect even without
 // silence: it ends the pause of a suspect device, the jobs on a drained host, or a job that one of
-// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, or reports a silent rack. It
+// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, releases a bound job, or reports a silent rack. It
 // returns false if there is none.
 // Uptime does not advance without entries, so the leader must add the time since the last entry.
 func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
@@ -78,6 +79,9 @@ func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	}
 	for j := range v.claimants {
 		due(v.PreemptionAtMS(j))
+	}
+	for _, atMS := range v.releasesDue {
+		due(max(v.uptimeAt(atMS), 1))
 	}
 	for _, r := range v.racksToReport() {
 		due(v.rackReportDue(r))
@@ -221,6 +225,7 @@ func (t *txn) writeOff(host string) {
 	row.WrittenOff = true
 	t.agents.put(row)
 	t.endWithFiles(host, hostGone(detail))
+	t.abandonUploads(host, model.UnsavedHostLost)
 	for _, d := range t.DevicesOn(host) {
 		if idleSlot := d.IsSlot() && d.Lease == 0; d.State != model.DeviceUnhealthy && !idleSlot {
 			row := *d

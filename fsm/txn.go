@@ -29,6 +29,8 @@ type txn struct {
 	unsettled []uint64    // arrays for settleArrays
 	// endedParents are the jobs and arrays for settleAfter.
 	endedParents []model.Dependency
+	work         deferredWork
+	evicted      []string // JobEnqueue.Evicted of the command that runs, sorted
 	leaving      []string // parties whose row in View.turns may no longer be needed
 	// changedClaims are the jobs for settleClaims, waitingClaims those for signalVictims, and changedVictims the
 	// leases for updateVictims.
@@ -84,6 +86,11 @@ func (t *txn) abandon(name string, commands int) {
 func (t *txn) putJob(row model.Job) *model.Job {
 	if row.State != model.JobQueued {
 		row.Gates, row.Claim, row.Preempts = 0, nil, nil
+		if row.BoundTo() != "" {
+			w := *row.Work
+			w.BoundTo, w.BoundAtMS = "", 0
+			row.Work = &w
+		}
 	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
@@ -91,9 +98,10 @@ func (t *txn) putJob(row model.Job) *model.Job {
 	t.noteMember(old, now)
 	t.followClaim(old, now)
 	t.noteVictim(old)
+	t.noteWork(old, now)
 	was, is := old != nil && scheduler.Considers(old), scheduler.Considers(now)
-	if was && is && old.Preempts == now.Preempts && old.QueueAtMS == now.QueueAtMS && scheduler.Runtime(old) == scheduler.Runtime(now) {
-		return now // a queued job keeps its target
+	if was && is && samePlace(old, now) {
+		return now
 	}
 	if was {
 		t.sched.Remove(old)
@@ -102,6 +110,11 @@ func (t *txn) putJob(row model.Job) *model.Job {
 		t.sched.Add(now)
 	}
 	return now
+}
+
+// samePlace reports whether the scheduler treats two rows of a queued job alike. Its selector does not change.
+func samePlace(a, b *model.Job) bool {
+	return a.Preempts == b.Preempts && a.QueueAtMS == b.QueueAtMS && scheduler.Runtime(a) == scheduler.Runtime(b) && a.BoundTo() == b.BoundTo()
 }
 
 // putDevice stores a device, updates the scheduler and emits events for visible changes.

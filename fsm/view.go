@@ -34,7 +34,12 @@ type View struct {
 	claims      index[scheduler.Order] // jobs with a Claim, by number
 	returned    index[scheduler.Order] // jobs with earlier attempts, by the end of the last one
 	gatedPins   index[namedKey]        // those of them that are pinned, by device
-	dependents  dependents
+	dependents  dependents             // jobs at GateAfter, by their parents
+	readers     dependents             // jobs that have not ended, by their sources
+	directories index[namedKey]        // jobs by the host whose directory they need
+	bound       index[namedKey]        // jobs by the host to which they are bound
+	results     index[namedKey]        // jobs whose stored results are needed, by their owner and bundle
+	spared      index[namedKey]        // finished jobs that must not be pruned, by submitter
 	byState     index[scheduler.Order] // jobs by state, then by number
 	byEnd       index[scheduler.Order] // terminal jobs by the uptime of their end
 	byStart     index[scheduler.Order] // queued jobs by their deadline to start
@@ -47,7 +52,7 @@ type View struct {
 	byDevice    index[namedKey]        // jobs by the devices that they were placed on, or are pinned to
 	bySubmitter index[namedKey]
 	byName      index[namedKey] // jobs that have a name
-	byUserEnd   index[namedKey] // terminal jobs by submitter, then like byEnd
+	byUserEnd   index[namedKey] // terminal jobs that are not spared, by submitter, then like byEnd
 	lines       index[lineKey]  // queued jobs by submitter, only with fair_turns
 	held        holdings
 	tallies     tallies
@@ -106,7 +111,7 @@ type metaRow struct {
 // featureLevel is the highest feature level that this build supports. A new cluster starts at
 // firstLevel in every build, so that all builds compute the same digests from its log.
 const (
-	featureLevel  = 3
+	featureLevel  = 4
 	firstLevel    = 1
 	levelFill     = 2 // scheduler.Scheduler.FillUnknown
 	levelRetry    = 2 // which jobs are retried after the failure of a host
@@ -165,6 +170,7 @@ func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
+		&v.readers, &v.directories, &v.bound, &v.results, &v.spared,
 	}
 }
 

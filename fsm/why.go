@@ -13,7 +13,7 @@ import (
 // WaitCode identifies the reason why a job waits.
 type WaitCode string
 
-// A job has at most one of the first three codes, and then no other.
+// A job has at most one of the first three codes, and then no other except WaitBound.
 const (
 	// WaitNoDevice: no registered device matches, ignoring volatile labels, or the pinned device no
 	// longer exists.
@@ -45,6 +45,10 @@ const (
 	WaitAtOnce WaitCode = "at_once"
 	// WaitClaim: devices are kept for the job, and their jobs have not stopped yet.
 	WaitClaim WaitCode = "claim"
+	// WaitResults: a host stores results that the job needs.
+	WaitResults WaitCode = "results"
+	// WaitBound: the job can start only on the host that has results that it needs.
+	WaitBound WaitCode = "bound"
 	// WaitClaimed: matching devices are kept for other jobs.
 	WaitClaimed WaitCode = "claimed"
 	// WaitPreemptible: the job is preemptible, so it starts only on devices that no ordinary job can use.
@@ -131,6 +135,14 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 	if reasons := v.beforeCompeting(s.job); reasons != nil {
 		return reasons
 	}
+	if s.job.BoundTo() != "" {
+		return append([]WaitReason{v.boundReason(s.job)}, v.deviceReasons(s, nowMS)...)
+	}
+	return v.deviceReasons(s, nowMS)
+}
+
+// deviceReasons returns why a job that competes for devices gets none now.
+func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	if len(s.free)+len(s.busy)+len(s.out) == 0 {
 		if len(s.outdated) > 0 {
 			return []WaitReason{outdated(s.outdated)}

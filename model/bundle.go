@@ -34,10 +34,13 @@ func OwnerKey(identity, submitter string) string {
 // OwnerKey returns the key of the owner of the job.
 func (j *Job) OwnerKey() string { return OwnerKey(j.Identity, j.Submitter) }
 
-// HasDirectory reports whether the job has a directory of its own on its host, with the files of its submitter.
-func (s *JobSpec) HasDirectory() bool { return s.Files || s.Bundle != nil }
+// HasDirectory reports whether the job has a directory of its own on its host.
+func (s *JobSpec) HasDirectory() bool { return s.Files || s.Bundle != nil || s.UsesResults() }
 
 func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == "" }
+
+// Check returns an error if a bundle cannot be stored in a row. A nil bundle is valid.
+func (b *Bundle) Check() error { return (&JobSpec{Bundle: b}).checkBundle() }
 
 func (s *JobSpec) checkBundle() error {
 	switch b := s.Bundle; {
@@ -54,12 +57,12 @@ func (s *JobSpec) checkBundle() error {
 	return nil
 }
 
-// checkCwd accepts a relative directory only inside the files of a bundle. A copy of such a job has its Cwd, and
+// checkCwd accepts a relative directory only inside the files of a bundle or of sources. A copy of such a job has its Cwd, and
 // Files.
 func (s *JobSpec) checkCwd() error {
 	switch clean := path.Clean(s.Cwd); {
 	case s.Cwd == "" || path.IsAbs(s.Cwd) || InImage(s.Cwd):
-	case s.Bundle == nil && (s.Kind == KindJob || !s.Files):
+	case s.Bundle == nil && !s.HasSources() && (s.Kind == KindJob || !s.Files):
 		return fmt.Errorf("working directory %.100q is not absolute; use a path on the device host that begins with /", s.Cwd)
 	case clean == ".." || strings.HasPrefix(clean, "../"):
 		return fmt.Errorf("working directory %.100q is outside of the files of the job; name one of their directories, or a path that begins with /", s.Cwd)

@@ -23,6 +23,7 @@ func (s *JobSpec) HostProtocol() int {
 		{protocolMemory, s.MemoryBytes != 0},
 		{protocolImageOptions, s.HasImageOptions()},
 		{ProtocolRequeue, s.HasEndOptions()},
+		{ProtocolResults, s.UsesResults()},
 	}
 	highest := 0
 	for _, o := range options {

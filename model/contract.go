@@ -102,6 +102,14 @@ type JobSpec struct {
 	// KeepS is for how many seconds the devices become a hold of the owner if the program fails; 0: they
 	// do not.
 	KeepS int64 `cbor:"182,keyasint,omitempty"`
+	// Results are the paths to which the results are narrowed, see CleanResultPath. With them, the results are
+	// also stored at the final end. NoResults: they are never stored.
+	Results   []string `cbor:"230,keyasint,omitempty"`
+	NoResults bool     `cbor:"231,keyasint,omitempty"`
+	// From are the jobs and arrays with whose results the job starts. The lease table adds them to After.
+	From []Dependency `cbor:"232,keyasint,omitempty"`
+	// Resume is a job that has ended, and whose results this one continues; 0: none.
+	Resume uint64 `cbor:"233,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.
@@ -164,6 +172,8 @@ type Outcome struct {
 	// Warned: the job had received its grace signal before it ended, so its exit code does not show whether
 	// its work is complete.
 	Warned bool `cbor:"183,keyasint,omitempty"`
+	// Prepared is set with Directory if the program has started, from ProtocolResults on.
+	Prepared *Prepared `cbor:"234,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -5,9 +5,10 @@ type Gates uint8
 
 // The gates.
 const (
-	GateAfter  Gates = 1 << iota // a job or array in After has not ended
-	GateAtOnce                   // its array runs as many jobs as it may
-	GateClaim                    // it has a Claim, and the leases of these devices have not ended
+	GateAfter   Gates = 1 << iota // a job or array in After has not ended
+	GateAtOnce                    // its array runs as many jobs as it may
+	GateClaim                     // it has a Claim, and the leases of these devices have not ended
+	GateResults                   // a host stores results that it needs
 )
 
 // Gated reports whether the job is queued and waits at a gate. Like InQueue, it is true only for rank 0

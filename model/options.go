@@ -44,6 +44,10 @@ const (
 	optRequeue
 	optPreemptible
 	optKeep
+	optResults
+	optNoResults
+	optFrom
+	optResume
 )
 
 func (o option) when(set bool) option {
@@ -94,6 +98,10 @@ func (s *JobSpec) options() option {
 		optRequeue.when(s.Requeue) |
 		optPreemptible.when(s.Preemptible) |
 		optKeep.when(s.KeepS != 0) |
+		optResults.when(len(s.Results) > 0) |
+		optNoResults.when(s.NoResults) |
+		optFrom.when(len(s.From) > 0) |
+		optResume.when(s.Resume != 0) |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -121,6 +129,8 @@ const (
 	optsOfQueue     = optPriority | optNoWait | optAfter
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
 	optsOfEnd       = optRequeue | optPreemptible | optKeep
+	optsOfResults   = optResults | optNoResults
+	optsOfSources   = optFrom | optResume
 )
 
 const filesNeedOneHost = "only a job on one host and outside of holds can start with copied files"
@@ -130,11 +140,12 @@ var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
-			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf,
+			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf | optsOfResults | optsOfSources,
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf,
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf | optsOfResults,
 		refuses: []refusal{
+			{optsOfSources, "a job inside a hold starts at once, and cannot wait for results; omit from and resume, and copy the files with rc cp"},
 			{optFiles, filesNeedOneHost},
 			{optSelector, "a job inside a hold runs on the devices of the hold; name some of them or none, and omit the selector"},
 			{optCount | optHosts | optRetries, "a job inside a hold runs once, on the devices of the hold; omit count, hosts and retries, and name devices to use only some"},
@@ -148,6 +159,7 @@ var (
 		allows: optsOfAll | optName | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfPlacement | optsOfQueue | optsOfSession,
 		refuses: []refusal{
 			{optFiles, filesNeedOneHost},
+			{optsOfResults | optsOfSources, "a hold runs no command and has no results; omit results, no_results, from and resume"},
 			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
 			{optsOfProcess | optStdio, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
@@ -160,7 +172,7 @@ var (
 		refuses: []refusal{
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfImage | optNotify | optName,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

@@ -123,6 +123,8 @@ type Job struct {
 	CredentialHash []byte `cbor:"190,keyasint,omitempty"`
 	// StartedBy is the job that has started this command with its token, by its FirstRank; 0: a user has.
 	StartedBy uint64 `cbor:"225,keyasint,omitempty"`
+	// Work is set from feature level 4 on, when a job with a directory gets a host, is bound or is read. See WorkState.
+	Work *Work `cbor:"235,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.

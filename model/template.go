@@ -168,6 +168,8 @@ func (s *JobSpec) checkMember() error {
 		return errors.New("the jobs of an array wait in the queue; omit no_wait, or set a time limit for the start")
 	case s.Files:
 		return errors.New("files cannot be copied to each job of an array; use a bundle, as --sync does")
+	case s.Resume != 0:
+		return errors.New("the jobs of an array cannot resume one job; resume each separately, or use from")
 	case s.SessionS != 0 || s.SessionQueue:
 		return errors.New("an array continues without its client; omit the session")
 	}

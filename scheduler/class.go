@@ -15,6 +15,7 @@ type target struct {
 	text     string // the key in Scheduler.targets
 	pinned   []string
 	selector selector.Selector // if pinned is nil
+	host     string            // only its devices match, see boundTo; "": any
 	whole    bool              // slices of GPUs do not match, see NeedsWhole
 	matched  bitset            // slots of matching devices; unused for one named device
 	stable   bitset            // like matched, without the terms on volatile labels

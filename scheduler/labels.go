@@ -146,6 +146,9 @@ func (f *fleet) matches(slot int, t *target) (matched, stable bool) {
 		is := slices.Contains(t.pinned, f.slots[slot].device.ID)
 		return is, is
 	}
+	if t.host != "" && t.host != f.slots[slot].device.Host {
+		return false, false
+	}
 	if t.whole && IsSlice(f.slots[slot].device) {
 		return false, false
 	}

@@ -84,6 +84,7 @@ type Scheduler struct {
 	fleet   fleet
 	targets btree.Map[string, *target] // of selectors and sets of named devices, by targetText
 	pinned  btree.Map[string, *target] // by device ID; none without jobs
+	bound   int                        // targets with a host
 	queued  int
 	edges   []int64 // of bands, ascending: the steps of limits and the different ceilings
 	users   users
@@ -108,7 +109,7 @@ func (s *Scheduler) Queued() int { return s.queued }
 
 // Selectors returns the number of different selectors of queued jobs, and of lists of several named
 // devices.
-func (s *Scheduler) Selectors() int { return s.targets.Len() - len(s.idle) }
+func (s *Scheduler) Selectors() int { return s.targets.Len() - len(s.idle) - s.bound }
 
 // Uses reports whether a queued job has this list of several named devices or, if that is "", this selector.
 func (s *Scheduler) Uses(pinned, selector string) bool {
@@ -301,13 +302,17 @@ func (s *Scheduler) RemoveDevice(id string) {
 // targetText returns the key of the target of a job in Scheduler.targets. No selector begins with =.
 // Two spellings of a selector have two targets, which costs little and has no other effect.
 func (s *Scheduler) targetText(j *model.Job) string {
-	switch {
-	case j.Pinned != "":
+	if j.Pinned != "" {
 		return "=" + j.Pinned
-	case s.Hardware && isSet(&j.JobSpec):
-		return setPrefix + j.Selector
 	}
-	return j.Selector
+	text := j.Selector
+	if s.Hardware && isSet(&j.JobSpec) {
+		text = setPrefix + text
+	}
+	if host := boundTo(j); host != "" {
+		return boundPrefix + host + boundPrefix + text
+	}
+	return text
 }
 
 // targetOf returns the target of a job.
@@ -345,6 +350,9 @@ func (s *Scheduler) classFor(j *model.Job) *class {
 		} else {
 			s.targets.Set(t.text, t)
 		}
+		if t.host != "" {
+			s.bound++
+		}
 	}
 	return t.classFor(needsOf(j), s.users.of(j.Submitter))
 }
@@ -355,6 +363,9 @@ func (s *Scheduler) newTarget(j *model.Job) *target {
 		t := s.selectorTarget(s.targetText(j), mustParse(j.Selector))
 		if s.Hardware && NeedsWhole(&j.JobSpec, t.selector) {
 			s.fleet.keepWhole(t)
+		}
+		if host := boundTo(j); host != "" {
+			s.fleet.keepHost(t, host)
 		}
 		return t
 	}
@@ -396,6 +407,10 @@ func (s *Scheduler) retire(t *target) {
 		return
 	case t.pinned != nil:
 		s.targets.Delete(t.text)
+		return
+	case t.host != "":
+		s.targets.Delete(t.text)
+		s.bound--
 		return
 	}
 	s.idle = append(s.idle, t)

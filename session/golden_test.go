@@ -73,7 +73,9 @@ func samples() map[string]wire.AgentMessage {
 		"facts_ack":    {FactsAck: &wire.FactsAck{Seq: 4, Index: 905, Code: "sheet_too_large", Message: "shorten it"}},
 		"refused":      {Refused: &wire.Refused{Code: "wrong_machine", Message: "retire the host first"}},
 		"announcement": {Announcement: &wire.Announcement{Generation: 1, Term: 6, Leader: "c2", Addr: "127.0.0.1:7002"}},
-		"bytes_hello":  {BytesHello: &wire.BytesHello{Host: "box", Instance: "i", Term: 5}},
+		"directories": {Directories: &wire.Directories{Generation: 1, Index: 905, Keep: []uint64{7}, Uploads: []wire.Upload{{JobRef: model.JobRef{Job: 7, Lease: 41},
+			Directory: 6, Request: 2, Results: []string{"out"}, Owner: "ab", Account: "ann", Device: "box:gpu0", Failed: true, Bundle: "cd"}}}},
+		"bytes_hello": {BytesHello: &wire.BytesHello{Host: "box", Instance: "i", Term: 5}},
 	}
 }
 

@@ -59,7 +59,8 @@ type hostEntry struct {
 	detachedSince time.Time
 	lastContact   time.Time
 	reported      []wire.ReportedJob
-	idle          []model.IdleJob  // nil before the first heartbeat of a session
+	idle          []model.IdleJob // nil before the first heartbeat of a session
+	lowDisk       *wire.LowDisk
 	clock         [3]time.Duration // see Contact.Clock: as measured by the last heartbeats, newest last
 }
 
@@ -75,6 +76,7 @@ type Contact struct {
 	LastContact   time.Time // of this process, in any epoch; zero: never
 	Reported      []wire.ReportedJob
 	Idle          []model.IdleJob // as in the last heartbeat of the session
+	LowDisk       *wire.LowDisk   // as in the last heartbeat
 	// Clock is the clock of the host minus that of this machine, or 0 if it is not known yet. The time that a
 	// heartbeat needs makes it smaller, so it is the highest of three.
 	Clock time.Duration
@@ -104,7 +106,7 @@ func (h *Hub) Contacts() []Contact {
 	defer h.mu.Unlock()
 	contacts := make([]Contact, 0, len(h.hosts))
 	for _, e := range h.hosts {
-		c := Contact{Host: e.host, Instance: e.instance, Reported: e.reported, Idle: e.idle, Clock: slices.Max(e.clock[:]), LastContact: e.lastContact}
+		c := Contact{Host: e.host, Instance: e.instance, Reported: e.reported, Idle: e.idle, LowDisk: e.lowDisk, Clock: slices.Max(e.clock[:]), LastContact: e.lastContact}
 		if e.control != nil {
 			c.Attached, c.AttachedSince, c.Through = true, e.attachedSince, e.control.through
 		} else {
@@ -202,7 +204,7 @@ func (h *Hub) recordContact(s *controlSession, hb *wire.Heartbeat) {
 	e.instance = s.hello.Instance
 	e.lastContact = time.Now()
 	if hb != nil {
-		e.reported, e.idle = hb.Jobs, hb.Idle
+		e.reported, e.idle, e.lowDisk = hb.Jobs, hb.Idle, hb.LowDisk
 		e.clock = [3]time.Duration{e.clock[1], e.clock[2], time.UnixMilli(hb.WallMS).Sub(e.lastContact)}
 	} else {
 		e.reported, e.idle = s.hello.Jobs, nil

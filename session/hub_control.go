@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rcd/internal/mux"
@@ -46,6 +47,9 @@ type controlSession struct {
 	address string
 	remote  string // address from which the agent connects, or ""
 	through string // follower that forwards the connection, or ""
+
+	lastList *wire.Directories // used only by lead
+	listDue  atomic.Bool       // an outcome was acknowledged since lastList
 
 	mu             sync.Mutex // guards the fields below
 	leading        bool
@@ -227,6 +231,9 @@ func (s *controlSession) lead(role Role) error {
 			return s.endEpoch(true)
 		}
 		if err := s.reconcile(role); err != nil {
+			return err
+		}
+		if err := s.sendDirectories(role); err != nil {
 			return err
 		}
 		select {

@@ -22,7 +22,7 @@ func (s *controlSession) reconcile(role Role) error {
 	for _, a := range s.jobs.Due(supported(desired, s.hello.Protocol), time.Now()) {
 		if a.Kind == ActAdopt {
 			if a.MarkStarted {
-				s.started(wire.ReportedJob{Job: a.Job, Lease: a.Lease, MasterPort: a.MasterPort, Directory: a.Directory, UsedImage: a.UsedImage, TokenHash: a.TokenHash})
+				s.started(wire.ReportedJob{Job: a.Job, Lease: a.Lease, MasterPort: a.MasterPort, Directory: a.Directory, UsedImage: a.UsedImage, TokenHash: a.TokenHash, Prepared: a.Prepared})
 			}
 			continue
 		}
@@ -115,7 +115,7 @@ func (s *controlSession) started(j wire.ReportedJob) {
 func (s *controlSession) proposeStart(ctx context.Context, j wire.ReportedJob) error {
 	start := &command.JobStart{
 		JobRef: model.JobRef{Job: j.Job, Lease: j.Lease}, Host: s.hello.Host, Instance: s.hello.Instance, Directory: j.Directory,
-		UsedImage: j.UsedImage, TokenHash: j.TokenHash,
+		UsedImage: j.UsedImage, TokenHash: j.TokenHash, Prepared: j.Prepared,
 	}
 	if j.MasterPort != 0 {
 		start.MasterAddress, start.MasterPort = s.address, j.MasterPort
@@ -168,7 +168,7 @@ func (s *controlSession) finish(o model.Outcome, masterPort uint32) {
 	s.jobs.Ended(o.Job, o.Lease, time.Now())
 	s.work(workKey{kind: ActReport, jobKey: jobKey{o.Job, o.Lease}}, "result of "+model.JobID(o.Job), func(ctx context.Context) (response wire.AgentMessage, err error) {
 		if masterPort != 0 && s.startAwaited(o) {
-			if err := s.proposeStart(ctx, wire.ReportedJob{Job: o.Job, Lease: o.Lease, MasterPort: masterPort}); err != nil {
+			if err := s.proposeStart(ctx, wire.ReportedJob{Job: o.Job, Lease: o.Lease, MasterPort: masterPort, Directory: o.Directory, Prepared: o.Prepared}); err != nil {
 				return response, err
 			}
 		}
@@ -176,6 +176,8 @@ func (s *controlSession) finish(o model.Outcome, masterPort uint32) {
 		if err == nil && acked {
 			s.jobs.Acked(o.Job, o.Lease)
 			s.hub.forgetOrdered(o.Job, o.Lease)
+			s.listDue.Store(true)
+			s.wake()
 			response.OutcomeAck = &wire.OutcomeAck{Job: o.Job, Lease: o.Lease, Index: index}
 		}
 		return response, err

@@ -214,6 +214,8 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 	case msg.OutcomeAck != nil:
 		delete(s.outcomes, jobKey{msg.OutcomeAck.Job, msg.OutcomeAck.Lease})
 		s.link.handler.Acked(*msg.OutcomeAck)
+	case msg.Directories != nil:
+		return nil, s.handleDirectories(*msg.Directories)
 	case msg.FaultAck != nil:
 		if key := faultKey(msg.FaultAck.Fault); msg.FaultAck.Code != "" {
 			s.faults[key] = faultState{acked: true}
@@ -331,10 +333,18 @@ func (s *linkSession) controllers(list []wire.Controller) {
 	}
 }
 
+// DiskHandler is a Handler that warns with each heartbeat while the disk of its host is nearly full. It must not block.
+type DiskHandler interface {
+	LowDisk() *wire.LowDisk
+}
+
 func (s *linkSession) heartbeat() error {
 	s.beat++
-	return s.out.send(wire.AgentMessage{Heartbeat: &wire.Heartbeat{
-		Seq: s.beat, Jobs: s.link.handler.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: s.link.handler.Idle()}})
+	beat := wire.Heartbeat{Seq: s.beat, Jobs: s.link.handler.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: s.link.handler.Idle()}
+	if handler, ok := s.link.handler.(DiskHandler); ok {
+		beat.LowDisk = handler.LowDisk()
+	}
+	return s.out.send(wire.AgentMessage{Heartbeat: &beat})
 }
 
 // report sends started jobs, outcomes, faults and facts that were not sent in this session; with

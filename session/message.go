@@ -93,6 +93,8 @@ func describe(msg wire.AgentMessage) string {
 		return "bytes hello"
 	case msg.Announcement != nil:
 		return "announcement"
+	case msg.Directories != nil:
+		return "directories"
 	}
 	return "message"
 }

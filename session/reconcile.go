@@ -63,7 +63,8 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: specForHost(j), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
 		d.Start.HeldAfter = j.HeldAfter
-		if j.Bundle != nil {
+		d.Start.Workdir = workdirOf(view, j)
+		if j.Bundle != nil || d.Start.Workdir != nil {
 			d.Start.Owner = j.OwnerKey()
 		}
 		first, waits := waitsForRank0(view, j)
@@ -132,12 +133,13 @@ type Action struct {
 	Lease uint64
 	Kill  model.Kill // why the job is killed
 	// MarkStarted, for an adopt: the job is still assigned in the lease table. MasterPort, Directory,
-	// UsedImage and TokenHash are as reported.
+	// UsedImage, TokenHash and Prepared are as reported.
 	MarkStarted bool
 	MasterPort  uint32
 	Directory   string
 	UsedImage   *model.UsedImage
 	TokenHash   string
+	Prepared    *model.Prepared
 	// Start contains the job for a start. It is also set for the kill of a job that the host does
 	// not report, so that the host can reject a later start.
 	Start *wire.StartJob
@@ -205,7 +207,7 @@ func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 			actions = appendKill(actions, r, d.kill())
 		default:
 			actions = append(actions, Action{Kind: ActAdopt, Job: r.Job, Lease: r.Lease,
-				MarkStarted: d.State == model.JobAssigned && r.Phase == wire.PhaseRunning, MasterPort: r.MasterPort, Directory: r.Directory, UsedImage: r.UsedImage, TokenHash: r.TokenHash})
+				MarkStarted: d.State == model.JobAssigned && r.Phase == wire.PhaseRunning, MasterPort: r.MasterPort, Directory: r.Directory, UsedImage: r.UsedImage, TokenHash: r.TokenHash, Prepared: r.Prepared})
 			if r.MaxRuntimeS > 0 && !r.Killing && d.Start.MaxRuntimeS > r.MaxRuntimeS {
 				actions = append(actions, Action{Kind: ActExtend, Job: r.Job, Lease: r.Lease, MaxRuntimeS: d.Start.MaxRuntimeS})
 			}

@@ -31,6 +31,10 @@ type AgainRequest struct {
 	// Bundle or Files replace the files. One is needed if the earlier job had Files, or if its bundle is gone.
 	Bundle *Bundle `json:"bundle,omitempty"`
 	Files  bool    `json:"files,omitempty"`
+	// Results and NoResults replace each other.
+	Results   *[]string `json:"results,omitempty"`
+	NoResults *bool     `json:"no_results,omitempty"`
+	From      *[]string `json:"from,omitempty"`
 
 	// DeviceID replaces the selector and the numbers of devices and hosts. Selector, GPUs and several Hosts
 	// replace named devices, and keep the rest. Each of them takes a job out of its hold, unless Hold is given.
@@ -50,6 +54,8 @@ type AgainRequest struct {
 	AfterAny       []string `json:"after_any,omitempty"`
 	NoWait         bool     `json:"no_wait,omitempty"`
 	SessionSeconds int64    `json:"session_seconds,omitempty"`
+	// Resume starts the new job with the results of the earlier one, which must have ended.
+	Resume bool `json:"resume,omitempty"`
 }
 
 // ArrayAgainRequest is the body of POST /v1/arrays/{id}/again.

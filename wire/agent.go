@@ -6,7 +6,7 @@ import "rcd/model"
 // an agent contains. Unknown fields are ignored, so a new field needs a new version only if an older agent
 // must not ignore it; see model.JobSpec.HostProtocol. Controllers accept agents from MinAgentProtocol on.
 const (
-	AgentProtocol    = 5 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image
+	AgentProtocol    = 6 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image; since 6, results
 	MinAgentProtocol = 1
 )
 
@@ -39,6 +39,8 @@ type AgentMessage struct {
 	MasterPort uint32 `cbor:"19,keyasint,omitempty"`
 
 	Announcement *Announcement `cbor:"20,keyasint,omitempty"` // controller → agent, on a watch
+
+	Directories *Directories `cbor:"21,keyasint,omitempty"` // leader → agent, from model.ProtocolResults on
 }
 
 // Announcement is the leader that a controller knows. Leader and Addr are empty without a leader.
@@ -86,6 +88,8 @@ type ReportedJob struct {
 	TokenHash string `cbor:"225,keyasint,omitempty"`
 	// Yielding, with Killing: the kill is a stop (model.KillCause.Returns), which another kill overrides.
 	Yielding bool `cbor:"205,keyasint,omitempty"`
+	// Prepared is as in model.Outcome.
+	Prepared *model.Prepared `cbor:"234,keyasint,omitempty"`
 }
 
 // Hello is the first message of every control stream.
@@ -150,6 +154,8 @@ type Heartbeat struct {
 	WallMS int64         `cbor:"3,keyasint"` // clock of the host
 	// Idle contains the jobs whose use of their GPUs the host has measured, sorted by job.
 	Idle []model.IdleJob `cbor:"4,keyasint,omitempty"`
+	// LowDisk is nil while the host has room.
+	LowDisk *LowDisk `cbor:"5,keyasint,omitempty"`
 }
 
 // HeartbeatAck is the response to a heartbeat.
@@ -209,10 +215,12 @@ type StartJob struct {
 	// the output of earlier attempts.
 	Attempt     uint32 `cbor:"9,keyasint,omitempty"`
 	OutputStart uint64 `cbor:"10,keyasint,omitempty"`
-	// Owner is the model.OwnerKey of a job with a bundle. The cache of the host keeps owners apart by it.
+	// Owner is the model.OwnerKey of a job with a bundle or with Workdir. The cache of the host keeps owners apart by it.
 	Owner string `cbor:"11,keyasint,omitempty"`
 	// HeldAfter is as in model.Job. Such a hold has the directory and the environment of that job.
 	HeldAfter uint64 `cbor:"220,keyasint,omitempty"`
+	// Workdir is set with HasDirectory, from feature level 4 on.
+	Workdir *DirectoryOrder `cbor:"237,keyasint,omitempty"`
 }
 
 // OrderAck is the response to an order. Code is empty if the order was accepted.

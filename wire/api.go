@@ -38,7 +38,7 @@ type Job struct {
 
 	After    []string `json:"after,omitempty"`     // see SubmitRequest
 	AfterAny []string `json:"after_any,omitempty"` // see SubmitRequest
-	// Gates are the codes of the reasons, after, at_once and claim, for which a queued job does not compete for
+	// Gates are the codes of the reasons, after, at_once, results and claim, for which a queued job does not compete for
 	// devices now.
 	Gates []string `json:"gates,omitempty"`
 
@@ -78,6 +78,15 @@ type Job struct {
 	// start on.
 	Bundle    *Bundle `json:"bundle,omitempty"`
 	Directory string  `json:"directory,omitempty"`
+
+	// Results, NoResults, From and Resume are as in SubmitRequest. Callers whose token is not that of the submitter
+	// get "." for the paths of Results.
+	Results   []string `json:"results,omitempty"`
+	NoResults bool     `json:"no_results,omitempty"`
+	From      []string `json:"from,omitempty"`
+	Resume    string   `json:"resume,omitempty"`
+	// Work is the state of the results. Only GET /v1/jobs/{id} has it for all hosts of a job; lists have that of the rank.
+	Work *Work `json:"work,omitempty"`
 
 	Files          bool   `json:"files,omitempty"`           // it starts with copied files
 	Hold           string `json:"hold,omitempty"`            // the hold or job that contains the job, "j-…"
@@ -225,6 +234,9 @@ type Drain struct {
 	By       string     `json:"by,omitempty"` // the operator
 	Reason   string     `json:"reason,omitempty"`
 	Deadline *time.Time `json:"deadline,omitempty"` // when the remaining jobs are killed
+	// Uploading are the first jobs whose results the host is storing, and Unsaved those for which that has failed.
+	Uploading []string `json:"uploading,omitempty"`
+	Unsaved   []string `json:"unsaved,omitempty"` // see Uploading
 }
 
 // Host is a device host, an element of the response to GET /v1/hosts.
@@ -262,7 +274,7 @@ type HostState string
 // The states of hosts.
 const (
 	HostReady       HostState = "ready"
-	HostDraining    HostState = "draining"    // it gets no new jobs, and some still run
+	HostDraining    HostState = "draining"    // it gets no new jobs, and some still run or store their results
 	HostDrained     HostState = "drained"     // it gets no new jobs, and none runs
 	HostUnreachable HostState = "unreachable" // no contact with any controller
 	// HostUnknown: there is no leader, and the controller that responds has no contact with the host.
@@ -702,6 +714,8 @@ const (
 	WaitClaimed        = "claimed"
 	WaitPreemptible    = "preemptible"
 	WaitClaim          = "claim"
+	WaitResults        = "results"
+	WaitBound          = "bound"
 )
 
 // WaitDevice is a device that a job could use, and why it is not available.

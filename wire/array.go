@@ -107,6 +107,7 @@ type ArrayMember struct {
 	FinishedAt *time.Time `json:"finished_at,omitempty"`
 	// DurationMS is how long it ran, or has run so far, in milliseconds.
 	DurationMS int64 `json:"duration_ms,omitempty"`
+	Work       *Work `json:"work,omitempty"` // as in Job
 
 	// LastLine is the last line of its output that is not blank, on request. It has at most MaxLastLine
 	// bytes and no control characters. Of a line that was redrawn, it is the last state.

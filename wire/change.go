@@ -8,4 +8,6 @@ type ChangeRequest struct {
 	MaxRuntimeSeconds *int64  `json:"max_runtime_seconds,omitempty"`
 	Priority          *int    `json:"priority,omitempty"`
 	Name              *string `json:"name,omitempty"` // "" removes it
+	// NoResults lets the job start on any host without the results for which it waits, and stores no further ones.
+	NoResults bool `json:"no_results,omitempty"`
 }

@@ -51,7 +51,7 @@ type HostDrain struct {
 // HostDrainAck reports that the request was stored or, with a Code, why not.
 type HostDrainAck struct {
 	HostDrain
-	Jobs    []uint64 `cbor:"4,keyasint"` // remaining jobs on the host
+	Jobs    []uint64 `cbor:"4,keyasint"` // remaining jobs on the host, and those whose results it stores
 	Code    string   `cbor:"5,keyasint"`
 	Message string   `cbor:"6,keyasint"`
 }

@@ -71,6 +71,7 @@ const (
 	AlarmWebhookDropped   = "webhook_dropped"     // the webhook receiver has rejected some webhooks for good
 	AlarmClocks           = "clocks_differ"       // the clocks of the controllers differ by more than 2 s
 	AlarmHostClocks       = "host_clocks_differ"  // the clock of a host differs from those of the controllers by more than 2 s
+	AlarmHostDisk         = "host_disk_low"       // the disk of a host is so full that it may delete results
 	AlarmDuplicateHost    = "duplicate_host"      // two running agents use the same host name
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk

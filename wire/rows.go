@@ -48,6 +48,7 @@ type JobRow struct {
 	Requeue     bool        `json:"requeue,omitempty"`
 	Requeues    int         `json:"requeues,omitempty"`
 	Claim       []string    `json:"claim,omitempty"`
+	BoundTo     string      `json:"bound_to,omitempty"` // as in Work
 
 	// Array is set if the row stands for an array. It has the place of the first member, the devices of all
 	// members and their earliest start.
@@ -124,6 +125,9 @@ func (j *Job) Row(detail RowDetail) JobRow {
 	}
 	if j.Kind != model.KindJob.String() {
 		row.Kind = j.Kind
+	}
+	if j.Work != nil {
+		row.BoundTo = j.Work.BoundTo
 	}
 	if len(j.Gates) > 0 {
 		row.After = slices.Concat(j.After, j.AfterAny)

@@ -77,6 +77,8 @@ const (
 	ProblemLevelHeld = "feature_level_held"
 	// ProblemUsedOutside: a process without a lease uses a GPU.
 	ProblemUsedOutside = "device_used_outside"
+	// ProblemBound: queued jobs can start only on one host, because results that they need are only there.
+	ProblemBound = "job_bound"
 	// ProblemNoRedundancy: there are two voters, and both are needed.
 	ProblemNoRedundancy = "no_redundancy"
 )
@@ -84,7 +86,7 @@ const (
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
 	switch p.Code {
-	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemNoRedundancy:
+	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemNoRedundancy:
 		return true
 	}
 	return false

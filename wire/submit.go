@@ -60,11 +60,20 @@ type SubmitRequest struct {
 	// Files: the job gets a directory of its own, in which it starts unless Cwd is set. When it is
 	// assigned, copy files there with a copy of this job, then send POST /v1/jobs/{id}/files. It starts
 	// after that. Until then, send heartbeats; without one for 10 minutes, the job is cancelled. It stays on
-	// the host; if the host is lost, the job ends. The directory is removed 7 days after the end of the job.
+	// the host; if the host is lost, the job ends. Its host removes the directory some days after the end of the job.
 	Files bool `json:"files,omitempty"`
 	// Bundle names files that the submitter has stored with POST /v1/bundles. The job starts in a directory of
 	// its own with these files, on each of its hosts, and Cwd can be relative to it. It excludes Files.
 	Bundle *Bundle `json:"bundle,omitempty"`
+	// Results narrows the results of the job to these paths of its directory, and stores them also at its final
+	// end. NoResults never stores them, not even when the job returns to the queue.
+	Results   []string `json:"results,omitempty"`
+	NoResults bool     `json:"no_results,omitempty"` // see Results
+	// From are the complete IDs of jobs and arrays of the same owner with whose results the job starts. Each is
+	// also in After, unless AfterAny has it. Results and From give a job without files an empty directory.
+	From []string `json:"from,omitempty"`
+	// Resume is the complete ID of a job that has ended. Its results become those of this job.
+	Resume string `json:"resume,omitempty"`
 	// SessionSeconds ends the job after this time without a heartbeat.
 	SessionSeconds int64 `json:"session_seconds,omitempty"`
 	// Notify are up to 10 people to notify when the job has started after a time in the queue, when it has
@@ -132,6 +141,14 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 	if err != nil {
 		return model.JobSpec{}, err
 	}
+	from, err := model.ParseSources(in.From)
+	if err != nil {
+		return model.JobSpec{}, err
+	}
+	resume, ok := model.ParseJobID(in.Resume)
+	if !ok && in.Resume != "" {
+		return model.JobSpec{}, fmt.Errorf("cannot resume %.40q; use the complete ID of a job, as printed by rc jobs", in.Resume)
+	}
 	entrypoint := ""
 	if in.Entrypoint != nil {
 		entrypoint = *in.Entrypoint
@@ -175,6 +192,10 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Requeue:      in.Requeue,
 		Preemptible:  in.Preemptible,
 		KeepS:        in.KeepSeconds,
+		Results:      in.Results,
+		NoResults:    in.NoResults,
+		From:         from,
+		Resume:       resume,
 	}, nil
 }
 

@@ -29,6 +29,8 @@ const (
 	defaultImageTimeout = 30 * time.Minute
 	defaultKeepJobs     = 1000
 	defaultKeepBytes    = 10 << 30
+	// DefaultKeepDirectories is the default of keep_directories.
+	DefaultKeepDirectories = 7 * 24 * time.Hour
 	// The following values are those of the ancestor, so that existing scripts continue to work.
 	defaultProbeDir      = "/etc/rc/probe.d"
 	defaultVerifyDir     = "/etc/rc/verify.d"
@@ -93,6 +95,8 @@ type Config struct {
 	// KeepJobs and KeepBytes limit the stored data of jobs whose outcome is acked.
 	KeepJobs  int   `yaml:"keep_jobs"`
 	KeepBytes int64 `yaml:"keep_bytes" unit:"bytes"`
+	// KeepDirectories is how long the directory of a finished job stays if the disk has room.
+	KeepDirectories time.Duration `yaml:"keep_directories"`
 	// Notices are problems that an operator should correct. The agent logs them and starts.
 	Notices []string `yaml:"-"`
 }

@@ -106,6 +106,7 @@ func (f *fileConfig) interpretNumbers(d *yamlconf.Document) {
 	limitNotice(d, "image_timeout", f.ImageTimeout, defaultImageTimeout)
 	unsetNotice(d, "keep_jobs", f.KeepJobs, defaultKeepJobs)
 	unsetNotice(d, "keep_bytes", f.KeepBytes, defaultKeepBytes)
+	unsetNotice(d, "keep_directories", f.KeepDirectories, DefaultKeepDirectories)
 	unsetNotice(d, "probe_interval", f.Probes.Interval, defaultProbeInterval)
 	limitNotice(d, "probe_timeout", f.Probes.Timeout, defaultProbeTimeout)
 	limitNotice(d, "verify_timeout", f.Verify.Timeout, defaultVerifyTimeout)

@@ -1,6 +1,9 @@
 package shim
 
-import "rcd/agent/proc"
+import (
+	"rcd/agent/proc"
+	"rcd/model"
+)
 
 const (
 	extrasName = "extras.cbor"
@@ -10,13 +13,14 @@ const (
 // extras are the fields of a Spec without which a job may still run. They have their own file, because
 // a shim of an earlier build rejects a spec with a field that it does not know.
 type extras struct {
-	Share     *proc.Share `cbor:"1,keyasint,omitempty"`
-	Warnings  []string    `cbor:"2,keyasint,omitempty"`
-	Derived   []string    `cbor:"3,keyasint,omitempty"`
-	Directory string      `cbor:"4,keyasint,omitempty"`
-	Outer     *Image      `cbor:"160,keyasint,omitempty"`
-	Stop      Stop        `cbor:"205,keyasint,omitzero"`
-	RC        string      `cbor:"206,keyasint,omitempty"`
+	Share     *proc.Share     `cbor:"1,keyasint,omitempty"`
+	Warnings  []string        `cbor:"2,keyasint,omitempty"`
+	Derived   []string        `cbor:"3,keyasint,omitempty"`
+	Directory string          `cbor:"4,keyasint,omitempty"`
+	Outer     *Image          `cbor:"160,keyasint,omitempty"`
+	Stop      Stop            `cbor:"205,keyasint,omitzero"`
+	RC        string          `cbor:"206,keyasint,omitempty"`
+	Prepared  *model.Prepared `cbor:"234,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -27,7 +31,7 @@ func writeExtras(dir string, s Spec) error {
 	if s.Share == nil && s.Outer == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -36,7 +40,7 @@ func readExtras(dir string, s *Spec) {
 	var e extras
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
 		s.Share, s.Warnings, s.Derived, s.Directory, s.Outer = e.Share, e.Warnings, e.Derived, e.Directory, e.Outer
-		s.Stop, s.RC = e.Stop, e.RC
+		s.Stop, s.RC, s.Prepared = e.Stop, e.RC, e.Prepared
 	}
 	readLimits(dir, s)
 }

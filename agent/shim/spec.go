@@ -66,6 +66,9 @@ type Spec struct {
 	// Directory has the files of the job, or those of the job that it runs inside; "": none.
 	Directory string `cbor:"-"`
 
+	// Prepared is what the agent reports about Directory when the program has started; nil: nothing.
+	Prepared *model.Prepared `cbor:"-"`
+
 	Limits Limits `cbor:"-"`
 
 	// Outer is the image of the job that this one runs inside, if both name the same; else nil. This job then

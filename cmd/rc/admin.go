@@ -89,6 +89,11 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	devices, err := v.wait(a, c)
+	for _, d := range drainedHosts(devices) {
+		if unsaved := d.Drain.Unsaved; len(unsaved) > 0 {
+			a.logf("warning: the results of %s are only on host %s; keep its disk, and see: rc describe %s", strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
+		}
+	}
 	switch {
 	case a.interrupted():
 		return a.endInterrupted("interrupted; "+name+" remains drained", "To resume: rc undrain "+args)
@@ -158,7 +163,7 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 	}
 }
 
-// jobsOn lists the jobs that use the devices, "" for none.
+// jobsOn lists the jobs that use the devices and the uploads of their hosts, "" for none.
 func (v *drainCmd) jobsOn(devices []wire.DeviceView) string {
 	var jobs []string
 	for _, d := range devices {
@@ -169,7 +174,22 @@ func (v *drainCmd) jobsOn(devices []wire.DeviceView) string {
 			jobs = append(jobs, fmt.Sprintf("%s of %s on %s", d.JobID, d.Holder, d.Device.Name))
 		}
 	}
+	for _, d := range drainedHosts(devices) {
+		for _, id := range d.Drain.Uploading {
+			jobs = append(jobs, "the upload of the results of "+id)
+		}
+	}
 	return strings.Join(jobs, ", ")
+}
+
+// drainedHosts returns one device of each drained host.
+func drainedHosts(devices []wire.DeviceView) (first []wire.DeviceView) {
+	for _, d := range devices {
+		if d.Drain != nil && !slices.ContainsFunc(first, func(other wire.DeviceView) bool { return other.Device.Host == d.Device.Host }) {
+			first = append(first, d)
+		}
+	}
+	return first
 }
 
 type undrainCmd struct {

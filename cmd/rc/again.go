@@ -23,6 +23,8 @@ type againCmd struct {
 	Job    string `arg:"" help:"Complete ID of a job or an array of yours."`
 	Failed bool   `help:"Of an array: only the jobs that did not succeed."`
 	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, in place of the earlier files."`
+	Resume bool   `help:"Start with the results of the earlier job, such as its checkpoints."`
+	resultsFlags
 
 	Device string `short:"d" placeholder:"DEV" help:"Use this device instead, or several separated by commas."`
 	Select string `placeholder:"SEL" help:"Select the devices by these labels instead."`
@@ -114,6 +116,9 @@ func (v *againCmd) changes(a *app) (*job.Again, error) {
 		MemoryBytes: ifGiven(a, "mem", memory), CPUs: ifGiven(a, "cpus", v.CPUs),
 		NoWait: v.NoWait && v.In == "", RequestID: v.RequestID,
 	}, Members: client.AgainArrayOptions{Failed: v.Failed, AtOnce: ifGiven(a, "at-once", v.AtOnce), MaxFails: ifGiven(a, "max-fails", v.MaxFails)}}
+	if err := v.changeResults(a, &again.Changes); err != nil {
+		return nil, err
+	}
 	if v.Each != nil {
 		each, err := array.ParseEach(v.Each, os.Stdin)
 		if err != nil {

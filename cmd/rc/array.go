@@ -76,7 +76,7 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	if v.each, err = array.ParseEach(v.Each, os.Stdin); err != nil {
 		return err
 	}
-	fixed := map[string][]string{"--cwd": {v.Cwd}, "--name": {v.Name}, "--device": {v.Device}, "--select": {v.Select}, "--image": {v.Image}, "--mount": v.Mount, "--entrypoint": v.withEntrypoint(nil)}
+	fixed := map[string][]string{"--cwd": {v.Cwd}, "--name": {v.Name}, "--device": {v.Device}, "--select": {v.Select}, "--image": {v.Image}, "--mount": v.Mount, "--results": v.Results, "--entrypoint": v.withEntrypoint(nil)}
 	for _, flag := range slices.Sorted(maps.Keys(fixed)) {
 		if err := v.each.CheckUnreplaced(flag, fixed[flag]...); err != nil {
 			return err
@@ -164,6 +164,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	if err := array.Print(a.stdout, output, list); err != nil {
 		return err
 	}
+	a.cluster(r.Client).ReportMembers(a.ctx, list)
 	a.reportEnd(list)
 	switch {
 	case a.stopped.Load():
@@ -308,6 +309,7 @@ func (v *waitCmd) waitForArrays(ctx context.Context, a *app, c *client.Client, a
 			continue
 		}
 		a.logf("%s", describe.ArrayText(now))
+		a.cluster(c).ReportArray(a.ctx, now)
 		of, err := f.ExitCode(a.ctx, now)
 		if err != nil {
 			return 0, nil, err

@@ -44,6 +44,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 	case r.Stdio != "tty" && v.TakeOver:
 		return &failure.Usage{Text: "job " + r.Job.ID + " has no terminal; remove --take-over to follow its output"}
 	case r.Attached():
+		r.ReportNotes(r.Job)
 		return v.join(r)
 	}
 	if err := r.WaitInQueue(); err != nil {
@@ -66,7 +67,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 	case err != nil:
 		a.logf("could not read the result of job %s: %s", r.Job.ID, failure.Text(err))
 	default:
-		r.Job = end
+		r.Job = r.ReportResults(a.ctx, end)
 		a.logf("job %s: %s", end.ID, describe.EndText(end))
 	}
 	return r.checkComplete()
@@ -257,6 +258,8 @@ func (v *logsCmd) Run(a *app, c *client.Client) error {
 	}
 	if v.Follow && !client.Terminal(&view.Job) {
 		defer a.cluster(c).WatchAttempts(a.ctx, &view.Job)()
+	} else {
+		a.cluster(c).ReportNotes(&view.Job)
 	}
 	ids := client.Ranks(&view.Job)
 	switch {

@@ -15,6 +15,7 @@ type changeCmd struct {
 	MaxRuntime time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means the limit of the device."`
 	Priority   priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
 	Name       string        `placeholder:"NAME" help:"New name; '' removes it."`
+	NoResults  bool          `help:"Start on any host, without the results that the job waits for, and store no more."`
 	As         string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	resultFlag
 }
@@ -22,9 +23,10 @@ type changeCmd struct {
 func (v *changeCmd) Run(a *app, c *client.Client) error {
 	o := client.ChangeOptions{
 		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), Priority: ifGiven(a, "priority", int(v.Priority)), Name: ifGiven(a, "name", v.Name),
+		NoResults: v.NoResults,
 	}
 	if o == (client.ChangeOptions{}) {
-		return &failure.Usage{Text: "nothing to change; add --max-runtime, --priority or --name"}
+		return &failure.Usage{Text: "nothing to change; add --max-runtime, --priority, --name or --no-results"}
 	}
 	if err := job.CheckLimit("--max-runtime", v.MaxRuntime); err != nil {
 		return err

@@ -56,6 +56,7 @@ type cli struct {
 	Attach  attachCmd  `cmd:"" group:"Work inside" help:"Follow a job from the start, or control its terminal."`
 	Forward forwardCmd `cmd:"" group:"Work inside" help:"Use a port of your hold or job here, for example for Jupyter."`
 	Cp      cpCmd      `cmd:"" group:"Work inside" help:"Copy files to or from the host of a device."`
+	Save    saveCmd    `cmd:"" group:"Work inside" help:"Inside a job: store its results in the cluster now."`
 	Release releaseCmd `cmd:"" group:"Work inside" help:"End a hold or a job early and free its device."`
 
 	Drain    drainCmd    `cmd:"" group:"Administer" help:"Drain a host or a rack, and wait for its jobs (admin)."`

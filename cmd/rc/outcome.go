@@ -131,7 +131,7 @@ var exitNames = map[int]string{
 // there was an error.
 func describeIn(f *failure.Result, job *wire.Job) {
 	f.JobID, f.State, f.ExitCode, f.Signal, f.Origin = job.ID, job.State, job.ExitCode, job.Signal, job.Origin
-	f.EarlierAttempts = job.EarlierAttempts
+	f.EarlierAttempts, f.Work = job.EarlierAttempts, job.Work
 	if !client.Terminal(job) {
 		return
 	}

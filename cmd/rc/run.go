@@ -52,6 +52,7 @@ type runCmd struct {
 	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
 	Stale   bool   `help:"With --explain: use the last known state and print its age, also without a leader."`
 	jobFlags
+	resultsFlags
 	Name        string      `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
 	Priority    priority    `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
 	GraceSignal graceSignal `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
@@ -156,7 +157,7 @@ func (v *runCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	if err := job.CheckSync(v.Sync); err != nil {
+	if err := cmp.Or(job.CheckSync(v.Sync), v.parseResults()); err != nil {
 		return err
 	}
 	if err := v.readEach(a, env); err != nil {
@@ -200,6 +201,7 @@ func (v *runCmd) Run(a *app) error {
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
+		Results: v.Results, NoResults: v.NoResults, From: v.From,
 	})
 	if !v.Detach && r.Session == 0 {
 		o.QueueSession = job.QueueSession
@@ -306,8 +308,8 @@ func (r *runner) follow() error {
 // changes the exit code only if the job succeeded, because scripts need the
 // exit code of the job.
 func (r *runner) exit() error {
-	job := r.Job
 	r.ReportAttempts()
+	job := r.Job
 	if r.app.outcome != nil {
 		r.app.outcome.set(failure.Result{}) // the end of the job replaces earlier messages
 	}
@@ -379,6 +381,12 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 		if w, warns := e.(job.Warning); warns && a.outcome != nil {
 			a.outcome.warn(human.Clean(w.Text))
 			return
+		}
+		switch e.(type) {
+		case job.Noted, job.ResultsKept, job.ArrayNote:
+			if a.outcome != nil {
+				return // the final object, or the table of an array, has the state of the results
+			}
 		}
 		if advised, ok := e.(job.Advised); ok && a.outcome != nil {
 			a.outcome.advise(advised.All)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -29,6 +30,11 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	if v.Select != "" || v.GPUs == noGPUs && v.Device == "" {
 		if r.Client, err = r.app.client(); err != nil {
 			return err
+		}
+		for _, id := range v.From {
+			if !slices.Contains(r.After, id) && !slices.Contains(r.AfterAny, id) {
+				r.After = append(r.After, id)
+			}
 		}
 		if all.Explain, err = r.Explain(client.ExplainOptions{
 			Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority),

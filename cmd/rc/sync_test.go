@@ -236,6 +236,11 @@ func TestOlderClustersAndHostsGetTheFilesDirectly(t *testing.T) {
 			if failure.CodeOf(err) != failure.ExitUsage || failure.Of(err).Code != wire.CodeBundleUnsupported || r.Job != nil {
 				t.Errorf("on two hosts: %+v, %v", r.Job, err)
 			}
+			for _, o := range []client.SubmitOptions{{DeviceID: "box:gpu0", From: []string{"j-1"}}, {DeviceID: "box:gpu0", Results: []string{"out"}}} {
+				if r, _, err = s.submit(t.Context(), o); failure.Of(err).Code != wire.CodeBundleUnsupported || r.Job != nil {
+					t.Errorf("with %q%q: %+v, %v; want a refusal", o.From, o.Results, r.Job, err)
+				}
+			}
 		})
 	}
 }

@@ -62,6 +62,8 @@ type JobEnqueue struct {
 	Repeats uint64 `cbor:"220,keyasint,omitempty"`
 	// FromJob is the attempt that has sent the request with its token; nil: a user has.
 	FromJob *model.JobRef `cbor:"225,keyasint,omitempty"`
+	// Evicted are the IDs of the bundles with results of sources that the controllers no longer have.
+	Evicted []string `cbor:"236,keyasint,omitempty"`
 }
 
 // HasTemplate reports whether the command has a field of an array with a template.
@@ -84,6 +86,8 @@ type JobStart struct {
 	UsedImage *model.UsedImage `cbor:"163,keyasint,omitempty"`
 	// TokenHash is model.Job.CredentialHash in hexadecimal digits.
 	TokenHash string `cbor:"225,keyasint,omitempty"`
+	// Prepared is as in model.Outcome.
+	Prepared *model.Prepared `cbor:"234,keyasint,omitempty"`
 }
 
 // JobFinish reports the result of a job.

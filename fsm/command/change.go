@@ -1,7 +1,7 @@
 package command
 
 // JobChange changes options of a queued job, or of the queued members of an array. A nil field keeps its
-// value. None has omitempty, which would also omit a pointer to zero.
+// value. No pointer has omitempty, which would also omit a pointer to zero.
 type JobChange struct {
 	Job      uint64 `cbor:"1,keyasint"`
 	Array    bool   `cbor:"2,keyasint"` // Job is the number of an array
@@ -12,4 +12,6 @@ type JobChange struct {
 	MaxRuntimeS *int64  `cbor:"6,keyasint"` // 0: the job gets the ceiling of its devices
 	Priority    *int8   `cbor:"7,keyasint"`
 	Name        *string `cbor:"8,keyasint"` // "": none
+	// NoResults sets model.JobSpec.NoResults, and releases a job that waits for results.
+	NoResults bool `cbor:"231,keyasint,omitempty"`
 }

@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = levelHardware
+const lastLevel = LevelResults
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -73,6 +73,8 @@ var fieldLevels = map[string]uint32{
 	"AgentRegister.Slots": 3, "AgentRegister.OnlySlots": 3, "JobSpec.NoGPU": 3, "JobSpec.MemoryBytes": 3, "JobSpec.CPUs": 3,
 	"AgentRegister.Faults": 3, "AgentRegister.Replaced": 3, "Outcome.Used": 3, "Fault.Check": 3, "DeviceFault.Check": 3, "Recover.Passed": 3,
 	"HostDrain.Shutdown": 3, "HostDrain.Rack": 3, "JobSpec.Bundle": 3, "JobStart.Directory": 3, "Outcome.Directory": 3,
+	"JobSpec.Results": 4, "JobSpec.NoResults": 4, "JobSpec.From": 4, "JobSpec.Resume": 4, "JobEnqueue.Evicted": 4, "JobChange.NoResults": 4,
+	"JobStart.Prepared": 4, "Outcome.Prepared": 4, "ResultsReport.Request": 4, "ResultsReport.Bundle": 4, "ResultsReport.Unsaved": 4,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.
@@ -132,7 +134,9 @@ func golden(t *testing.T) string {
 		}
 		row(k.String()+" empty", empty)
 		row(k.String()+" full", full)
-		all = append(all, empty, full)
+		if kindLevels[k] <= LevelRequeue { // so that later kinds do not change the line of the entry
+			all = append(all, empty, full)
+		}
 	}
 	caused, err := Command{Request: request, Caller: Caller{"ann", model.RoleClient, "10.0.0.7"}, Body: &DeviceClear{Device: "box:gpu0"}}.Encode()
 	if err != nil {

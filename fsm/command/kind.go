@@ -45,6 +45,8 @@ const (
 	KindCARotate      Kind = 43
 	KindBackupPart    Kind = 44
 	KindBackupRestore Kind = 45
+	KindResultsSave   Kind = 46
+	KindResultsReport Kind = 47
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -118,6 +120,10 @@ func (k Kind) String() string {
 		return "backup.part"
 	case KindBackupRestore:
 		return "backup.restore"
+	case KindResultsSave:
+		return "results.save"
+	case KindResultsReport:
+		return "results.report"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
@@ -190,6 +196,10 @@ func newBody(k Kind) any {
 		return new(BackupPart)
 	case KindBackupRestore:
 		return new(BackupRestore)
+	case KindResultsSave:
+		return new(ResultsSave)
+	case KindResultsReport:
+		return new(ResultsReport)
 	}
 	return nil
 }
@@ -262,6 +272,10 @@ func kindOf(body any) (Kind, bool) {
 		return KindBackupPart, true
 	case *BackupRestore:
 		return KindBackupRestore, true
+	case *ResultsSave:
+		return KindResultsSave, true
+	case *ResultsReport:
+		return KindResultsReport, true
 	}
 	return 0, false
 }

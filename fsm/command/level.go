@@ -41,7 +41,11 @@ const LevelRequeue = 3
 var additions = levelTable{
 	kindAt[JobRequeue](LevelRequeue),
 	kindAt[JobChange](LevelRequeue),
+	kindAt[ResultsSave](LevelResults),
+	kindAt[ResultsReport](LevelResults),
 
+	fieldAt(LevelResults, func(b *JobChange) bool { return b.NoResults }),
+	fieldAt(LevelResults, func(b *JobEnqueue) bool { return len(b.Evicted) > 0 }),
 	fieldAt(LevelArrays, func(b *JobKill) bool { return b.Array }),
 	fieldAt(LevelArrays, (*JobEnqueue).HasTemplate),
 	fieldAt(LevelRequeue, func(b *JobEnqueue) bool { return b.FromJob != nil }),
@@ -49,6 +53,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelResults, func(s *model.JobSpec) bool { return s.UsesResults() || s.NoResults }),
 	optionAt(LevelRequeue, (*model.JobSpec).HasEndOptions),
 	optionAt(LevelImageOptions, (*model.JobSpec).HasImageOptions),
 	optionAt(LevelSlots, (*model.JobSpec).HasRequirements),
@@ -62,10 +67,12 @@ var additions = levelTable{
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Faults) > 0 }, func(b *AgentRegister) { b.Faults = nil }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Replaced) > 0 }, func(b *AgentRegister) { b.Replaced = nil }),
 
+	reportAt(LevelResults, func(b *JobStart) bool { return b.Prepared != nil }, func(b *JobStart) { b.Prepared = nil }),
 	reportAt(LevelRequeue, func(b *JobStart) bool { return b.TokenHash != "" }, func(b *JobStart) { b.TokenHash = "" }),
 	reportAt(LevelBundles, func(b *JobStart) bool { return b.Directory != "" }, func(b *JobStart) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
+	reportAt(LevelResults, func(b *JobFinish) bool { return b.Prepared != nil }, func(b *JobFinish) { b.Prepared = nil }),
 	reportAt(LevelRequeue, func(b *JobFinish) bool { return b.Warned }, func(b *JobFinish) { b.Warned = false }),
 	reportAt(LevelBundles, func(b *JobFinish) bool { return b.Directory != "" }, func(b *JobFinish) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobFinish) bool { return b.UsedImage != nil }, func(b *JobFinish) { b.UsedImage = nil }),

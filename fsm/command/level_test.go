@@ -14,7 +14,7 @@ import (
 var reports = []Kind{KindAgentRegister, KindJobStart, KindJobFinish, KindDeviceFault, KindRecover, KindLabelsReplace}
 
 // kindLevels are the kinds that the base build does not have.
-var kindLevels = map[Kind]uint32{KindJobRequeue: 3, KindJobChange: 3}
+var kindLevels = map[Kind]uint32{KindJobRequeue: 3, KindJobChange: 3, KindResultsSave: 4, KindResultsReport: 4}
 
 // decodedByAll is the last level of levelOf whose fields the base build decodes, so that they need no row.
 const decodedByAll = 2

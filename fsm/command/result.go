@@ -55,6 +55,9 @@ const (
 	NoFiles           Code = "no_files"              // the job does not wait for files, or none were copied
 	RestoreRefused    Code = "restore_refused"       // the backup cannot be restored into this cluster
 	BundleUnsupported Code = "bundle_unsupported"    // only hosts with an older agent could run the job
+	NoResults         Code = "no_results"            // the job has no directory, or model.JobSpec.NoResults
+	SourceGone        Code = "source_gone"           // the results of a source no longer exist, or cannot be used
+	UploadNotWanted   Code = "upload_not_wanted"     // the attempt is not the last one, or its results are not needed
 )
 
 // Result is the result of one command, the same on every replica. It reflects the state after the
@@ -131,6 +134,7 @@ const (
 	EventRackSilent                            // Reason: the rack
 	EventRackContact                           // Reason: the rack, which is no longer silent
 	EventJobChanged                            // Job, Reason: its new options
+	EventResults                               // Job, Host, Reason: what has happened to its results; "": only what the host must keep or store has changed
 )
 
 // Event is a change that an entry made. Index is that of the entry. Fields that the kind does not

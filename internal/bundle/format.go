@@ -1,12 +1,14 @@
 package bundle
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/internal/codec"
 )
@@ -16,8 +18,13 @@ const (
 	MaxObject = 1 << 20
 	// MaxObjects limits the objects of a bundle, so that its manifest fits into one.
 	MaxObjects = 25_000
+	// MaxFile limits a file. It exceeds what a manifest can name, because hosts also copy results without one.
+	MaxFile = 1 << 40
 	// MaxPath limits a path and the target of a link, as Linux does.
 	MaxPath = 4096
+
+	// Kept is how long the controllers keep a bundle after its last job, if they have room.
+	Kept = 7 * 24 * time.Hour
 
 	version = 1
 )
@@ -55,6 +62,8 @@ type Manifest struct {
 	Version uint  `cbor:"1,keyasint"` // set by Encode
 	Lists   []Ref `cbor:"2,keyasint,omitempty"`
 	Data    []Ref `cbor:"3,keyasint,omitempty"`
+	// Results: a job has written the files. The controllers have less room for such bundles.
+	Results bool `cbor:"4,keyasint,omitempty"`
 }
 
 // Encode returns the manifest as an object. The same manifest always gives the same bytes.
@@ -122,6 +131,30 @@ type Entry struct {
 	Size     int64  `cbor:"4,keyasint,omitempty"` // of a file
 	Modified int64  `cbor:"5,keyasint,omitempty"` // in Unix nanoseconds; 0: unknown
 	Target   []byte `cbor:"6,keyasint,omitempty"` // of a link
+	// Received, in the results of a job: the job has started with this entry, and has not changed it.
+	Received bool `cbor:"7,keyasint,omitempty"`
+}
+
+// ComparePaths is the order of the entries in results: by name, with the contents of a directory directly after it.
+func ComparePaths(a, b []byte) int {
+	for i := range min(len(a), len(b)) {
+		switch {
+		case a[i] == b[i]:
+		case a[i] == '/':
+			return -1
+		case b[i] == '/':
+			return 1
+		default:
+			return cmp.Compare(a[i], b[i])
+		}
+	}
+	return cmp.Compare(len(a), len(b))
+}
+
+// Within reports whether path is dir or below it.
+func Within(path, dir string) bool {
+	rest, ok := strings.CutPrefix(path, dir)
+	return ok && (rest == "" || rest[0] == '/')
 }
 
 // EncodeList returns entries as an object. The caller keeps it within MaxObject.
@@ -156,7 +189,7 @@ func (e *Entry) valid() bool {
 	}
 	switch e.Type {
 	case File:
-		return e.Size >= 0 && e.Size <= MaxObjects*MaxObject
+		return e.Size >= 0 && e.Size <= MaxFile
 	case Dir, Link:
 		return e.Size == 0
 	}

@@ -63,6 +63,7 @@ var tasks = []task{
 	{"background", 2, (*load).background},
 	{"requeue", 1, (*load).requeue},
 	{"keep", 1, (*load).keep},
+	{"pipeline", 2, (*load).pipeline},
 }
 
 // user is one client.
@@ -245,7 +246,7 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 	for _, j := range s.Queued {
 		r.Waiting = append(r.Waiting, history.Waiting{
 			Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts,
-			Preemptible: j.Preemptible, Claims: len(j.Claim) > 0 || len(j.Gates) > 0, Kept: j.HeldAfter != "" || j.TakesOver != "",
+			Preemptible: j.Preemptible, Claims: len(j.Claim) > 0 || len(j.Gates) > 0 || j.Work != nil && j.Work.BoundTo != "", Kept: j.HeldAfter != "" || j.TakesOver != "",
 		})
 	}
 	return r, true
@@ -372,6 +373,9 @@ func (l *load) submit(u *user, kind string, o client.SubmitOptions, exit int) (i
 	o.RequestID = client.NewRequestID()
 	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: kind, Exit: exit, Killed: kind == "hold", Call: l.now()}
 	s.Preemptible, s.Requeue, s.Keep = o.Preemptible, o.Requeue, o.Keep > 0
+	if len(o.From) > 0 {
+		s.From = o.From[0]
+	}
 	var again sync.WaitGroup
 	var repeated *wire.Job
 	if u.rand.IntN(4) == 0 {
@@ -400,7 +404,7 @@ func (l *load) submit(u *user, kind string, o client.SubmitOptions, exit int) (i
 		return "", false
 	}
 	l.record(func(h *history.History) { h.Submits = append(h.Submits, s) })
-	if id == "" {
+	if refusal, ok := errors.AsType[*client.APIError](err); id == "" && (!ok || refusal.Code != wire.CodeSourceGone) { // with its host
 		l.unlessEnded("submit of "+s.Mark, err)
 	}
 	return id, id != ""
@@ -454,6 +458,7 @@ func (l *load) devices() []string {
 // script locks its devices, writes to a file of each when it has it and when it ends, and prints numbers. The locks last until
 // the last process of the job has ended. With SUMS, it also records the checksums of the files in its directory.
 // With STEPS, it works in steps that later attempts do not repeat, and exits with 0 at its grace signal.
+// With COUNT, its steps increase a counter in its directory, and it calls the rc in SAVE after the second.
 const script = `write() { IFS=,; for d in $RC_DEVICE; do echo "$1 $RC_JOB_ID $RC_LEASE_TOKEN $RC_ATTEMPT" >>"$USES/$d"; done; IFS=' '; }
 exec 8>"$USES/${RC_DEVICE%,*}.lock" 9>"$USES/${RC_DEVICE#*,}.lock"
 flock -n 8 && { [ "$RC_DEVICE" = "${RC_DEVICE#*,}" ] || flock -n 9; } || { write conflict; exit 99; }
@@ -462,6 +467,14 @@ write begin
 if [ -n "$STEPS" ]; then
 	trap 'write signal; exit 0' USR1; done="$USES/$RC_JOB_ID.steps"; : >>"$done"
 	while [ "$(wc -l <"$done")" -lt $STEPS ]; do sleep 0.1; echo >>"$done"; done 2>/dev/null
+fi
+if [ -n "$COUNT" ]; then
+	count() { echo "$1 $RC_ATTEMPT $n" >>"$USES/$RC_JOB_ID.counter"; }
+	n=$(cat out/counter 2>/dev/null || echo 0); count found; mkdir -p out; trap 'write signal; exit 0' USR1
+	for _ in $(seq $((COUNT - n))); do
+		sleep 0.1; n=$((n+1)); echo $n >next && mv next out/counter && count wrote
+		[ -z "$SAVE" ] || [ $n != 2 ] || ! "$SAVE" save >/dev/null || count saved
+	done 2>/dev/null
 fi
 i=0; while [ $i -lt $2 ]; do i=$((i+1)); echo "$1 $i"; [ $((i % 100)) != 0 ] || sleep 0.1; done
 write finish; exit $3`
@@ -535,7 +548,7 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 		}
 		job.Requeues, job.Preemptions, job.Limit = j.Requeues, j.Preemptions, time.Duration(j.MaxRuntimeSeconds)*time.Second
 		job.KeptBy, job.NotKept, job.Inherits = j.KeptBy, j.NotKept, cmp.Or(j.HeldAfter, j.TakesOver)
-		job.Files = l.foundFiles(j.ID)
+		job.Files, job.Noted = l.foundFiles(j.ID), notedAttempts(j)
 		if j.FinishedAt != nil {
 			job.Finished = j.FinishedAt.Sub(l.start)
 		}

@@ -45,12 +45,18 @@ func (l *load) requeue(u *user) bool {
 	if !ok || o.Requeue {
 		return ok && l.ended(u, id)
 	}
+	l.requeueSoon(u, id, o.Submitter)
+	return l.ended(u, id)
+}
+
+// requeueSoon requeues a job shortly after it has got its device.
+func (l *load) requeueSoon(u *user, id, who string) {
 	err := l.persist(func() error {
 		if _, err := u.api.WaitScheduled(l.ctx, id, nil); err != nil {
 			return err
 		}
 		l.pause(time.Duration(u.rand.IntN(400)) * time.Millisecond)
-		j, err := u.api.Requeue(l.ctx, id, o.Submitter)
+		j, err := u.api.Requeue(l.ctx, id, who)
 		r := history.Requeue{Job: id, Running: err == nil && j.State == "running" && j.Requeues == 0}
 		l.record(func(h *history.History) { h.Requeues = append(h.Requeues, r) })
 		return err
@@ -58,7 +64,6 @@ func (l *load) requeue(u *user) bool {
 	if refusal, ok := errors.AsType[*client.APIError](err); ok && refusal.Code != "not_requeueable" { // it may have ended
 		l.unlessEnded("requeue of "+id, err)
 	}
-	return l.ended(u, id)
 }
 
 // keep runs a job that fails and keeps its device, and then usually a corrected one with a longer time limit.

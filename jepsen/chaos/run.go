@@ -281,7 +281,8 @@ func (l *load) progress(o options) error {
 func (l *load) final() (err error) {
 	defer func() { // after the jobs, so that each one that has exited has its use
 		uses, usesErr := l.uses()
-		l.h.Uses, err = uses, errors.Join(err, usesErr)
+		counters, countersErr := l.counters()
+		l.h.Uses, l.h.Counters, err = uses, counters, errors.Join(err, usesErr, countersErr)
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), progressLimit)
 	defer cancel()

@@ -224,7 +224,7 @@ func checkLosses(h *History) (found []Violation) {
 	}
 	for _, j := range h.Jobs {
 		s := submitted[j.ID]
-		if s == nil || s.Killed || !j.Ended || exited(&j) {
+		if s == nil || s.Killed || !j.Ended || exited(&j) || h.lostItsSource(s, &j) {
 			continue
 		}
 		until, seen := ended[j.ID]

@@ -38,6 +38,8 @@ type History struct {
 	Jobs []Job `json:"jobs"`
 	// Uses contains the uses of each device, in the order in which the processes of the jobs have written them.
 	Uses []Use `json:"uses"`
+	// Counters contains what the jobs have written about the counter in their directory, in order for each job.
+	Counters []Counter `json:"counters,omitempty"`
 	// Other contains problems that were found during the run.
 	Other []Violation `json:"other,omitempty"`
 }
@@ -85,6 +87,8 @@ type Submit struct {
 	Preemptible bool `json:"preemptible,omitempty"`
 	Requeue     bool `json:"requeue,omitempty"`
 	Keep        bool `json:"keep,omitempty"`
+	// From is the job with whose results it starts, after any end of that job.
+	From string `json:"from,omitempty"`
 	// Files are the checksums of the files of --sync at the time of the request, by path; nil without it.
 	Files map[string]string `json:"files,omitempty"`
 }
@@ -209,6 +213,8 @@ type Job struct {
 	Inherits string `json:"inherits,omitempty"`
 	// Files are the checksums of the files that its process found in its directory, by path.
 	Files map[string]string `json:"files,omitempty"`
+	// Noted are the attempts, from 1, that have a note about their files.
+	Noted []int `json:"noted,omitempty"`
 	// Finished is the cluster time of its end since the start of the run, for the report only.
 	Finished time.Duration `json:"finished,omitempty"`
 }
@@ -258,6 +264,7 @@ var Checkers = []struct {
 	{"returns to the queue", checkReturns},
 	{"kept devices", checkKept},
 	{"files of jobs", checkFiles},
+	{"results", checkResults},
 	{"output", checkOutput},
 	{"old output", checkOldOutput},
 	{"exit codes", checkExits},

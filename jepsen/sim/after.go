@@ -86,6 +86,10 @@ func (s *step) placedChild(j *model.Job) {
 }
 
 func (s *step) cancelledChild(j *model.Job) {
+	if j.Origin == model.OriginHost && s.lacksSource(j) {
+		s.w.count("job cancelled without its source")
+		return
+	}
 	s.w.count("job cancelled by its parent")
 	if !slices.ContainsFunc(s.specs[j.Note].After, func(d model.Dependency) bool {
 		p, known := s.parentOf(d)

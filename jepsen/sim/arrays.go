@@ -16,12 +16,12 @@ func (w *World) newCluster() bool { return w.options.Script == nil && w.options.
 
 // raiseLevel lets the first leader raise the feature level, once it has recorded the controllers.
 func (w *World) raiseLevel() {
-	for deadline := w.now + time.Minute; w.checker.last.FeatureLevel() < command.LevelArrays; w.Run(maintainEvery) {
+	for deadline := w.now + time.Minute; w.checker.last.FeatureLevel() < w.topLevel(); w.Run(maintainEvery) {
 		if w.now > deadline {
 			w.fail("progress: a new cluster has the feature level %d", w.checker.last.FeatureLevel())
 		}
 		if e := w.clients.leader(); e != nil {
-			e.propose(&command.FeatureRaise{Level: command.LevelArrays, Members: []string{"c1", "c2", "c3"}}, nil)
+			e.propose(&command.FeatureRaise{Level: w.topLevel(), Members: []string{"c1", "c2", "c3"}}, nil)
 		}
 	}
 }

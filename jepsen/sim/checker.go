@@ -45,6 +45,13 @@ type checker struct {
 	stopped      map[uint64]bool      // leases whose job was stopped to return to the queue
 	retries      map[uint64]uint32    // that a job has used
 	endBy        map[uint64]int64     // for a job with kept devices, the uptime at which the limit of the failed job ends
+
+	programs   map[model.JobRef]*run // that have started in a directory
+	counted    []*run                // those whose start an entry has recorded
+	histories  map[uint64]*history   // by job
+	oldAgents  map[string]bool       // hosts whose registered agent does not know results
+	listedAt   map[string]uint64     // the index of the last keep list of a host that was checked
+	lastOldJob uint64                // the last one submitted below the level of results
 }
 
 func newChecker(w *World) *checker {
@@ -55,6 +62,7 @@ func newChecker(w *World) *checker {
 		returns: map[string][]int64{}, wroteOff: map[string]int64{}, registered: map[string]int64{}, selectors: map[string]selector.Selector{},
 		preemptAfter: 10 * time.Minute, maxKeepS: 30 * 60, placed: map[uint64]placement{}, stopped: map[uint64]bool{},
 		retries: map[uint64]uint32{}, endBy: map[uint64]int64{},
+		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, oldAgents: map[string]bool{}, listedAt: map[string]uint64{},
 	}
 }
 
@@ -264,7 +272,7 @@ func (x *checker) evidence(e *epoch, sweep *command.Sweep) {
 		// A leader checks every second what the last heartbeat reported, or later if a sweep is in
 		// progress, and an outcome that was acked since is no longer included.
 		at, known := e.reported[u.Lease]
-		compare("a lease", u.MissingMS, at-5*time.Second-tickEvery, known)
+		compare("a lease", u.MissingMS, at-max(5*time.Second, e.longestPause)-tickEvery, known)
 	}
 }
 
@@ -415,7 +423,7 @@ func (w *World) unfinished() string {
 		}
 	}
 	if len(left) == 0 {
-		return ""
+		return w.checker.unstored()
 	}
 	return fmt.Sprintf("job %s is still %s %s%s on %s", left[0].ID(), left[0].State, left[0].Pinned, left[0].Selector, left[0].Host)
 }

@@ -134,7 +134,7 @@ func (c *clients) request(body any) *request {
 	r.Request = command.Request{Scope: oneOf(c.w, "user-0", "user-1"), ID: id, Digest: digest[:], Strict: c.w.rng.IntN(2) == 0}
 	for i, spec := range specs {
 		spec.Note = fmt.Sprintf("%s.%d", id, i)
-		c.w.checker.specs[spec.Note] = *spec
+		c.w.checker.specs[spec.Note] = withImplied(*spec)
 		if h := c.w.checker.last.Job(max(spec.Hold, spec.Of)); h != nil {
 			r.Scope = h.Identity
 		}
@@ -244,6 +244,7 @@ func (c *clients) someSpec(device string) model.JobSpec {
 	}
 	c.addParents(&s)
 	c.addEndOptions(&s)
+	c.addResults(&s)
 	return s
 }
 

@@ -10,12 +10,15 @@ import (
 	"rcd/wire"
 )
 
+// action is a kind of load or fault, with its share of the steps.
+type action struct {
+	weight int
+	do     func()
+}
+
 // injectFaults runs steps of load and faults, some virtual minutes in total.
 func (w *World) injectFaults(steps int) {
-	kinds := []struct {
-		weight int
-		do     func()
-	}{
+	kinds := []action{
 		{34, w.clients.submitSome},
 		{6, w.clients.submitArray},
 		{1, w.clients.killArray},
@@ -50,7 +53,7 @@ func (w *World) injectFaults(steps int) {
 		{3, func() { w.Run(w.between(20*time.Second, 120*time.Second)) }},
 	}
 	var weighted []func()
-	for _, k := range kinds {
+	for _, k := range append(kinds, w.resultFaults()...) {
 		weighted = append(weighted, slices.Repeat([]func(){k.do}, k.weight)...)
 	}
 	w.clients.setStopTimes()

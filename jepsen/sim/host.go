@@ -27,6 +27,7 @@ type host struct {
 	manual bool
 	// container: the agent is the first process of its PID namespace, so its jobs end with it.
 	container bool
+	old       bool // its agent has the protocol before results
 
 	devices []model.DeviceSpec
 	leftOut string        // a device that the current configuration omits, or ""
@@ -44,6 +45,7 @@ type host struct {
 	fence state.Fence
 	seen  rc.Position
 	jobs  []*job
+	disk
 
 	// The agent.
 	up        bool
@@ -73,6 +75,7 @@ type job struct {
 	warned  bool          // it has got that signal, or the SIGTERM of a stop
 	// used lists the periods in which it used its GPUs, the last of which may not have ended.
 	used []period
+	work *run // nil: it has no directory
 }
 
 func newHost(w *World, i int) *host {
@@ -84,6 +87,7 @@ func newHost(w *World, i int) *host {
 	for range 1 + w.rng.IntN(3) {
 		h.addDevice()
 	}
+	h.old = w.followsResults() && w.rng.IntN(6) == 0
 	return h
 }
 
@@ -123,6 +127,7 @@ func (h *host) startAgent() {
 	}
 	h.up, h.since = true, h.w.now
 	h.instances++
+	h.nextTry = map[upload]time.Duration{}
 	h.w.note("agent %s starts", h.instance())
 	firstProbeFails := h.w.chance(10)
 	for i := range h.devices {
@@ -196,6 +201,7 @@ func (h *host) replace() {
 	h.machine++
 	h.boots, h.seen = 0, rc.Position{}
 	h.fence, h.jobs, h.gone = state.Fence{}, nil, false
+	h.disk = disk{}
 	h.relabel()
 	h.boot()
 }
@@ -240,6 +246,9 @@ func (h *host) hello() wire.Hello {
 		Protocol: wire.AgentProtocol, Host: h.name, MachineID: fmt.Sprintf("m-%s-%d", h.name, h.machine), BootID: fmt.Sprintf("boot-%d", h.boots),
 		Instance: h.instance(), Term: h.seen.Term, Index: h.seen.Index, Jobs: h.reports(), RequireManualClear: h.manual,
 	}
+	if h.old {
+		hello.Protocol = model.ProtocolResults - 1
+	}
 	for _, d := range h.devices {
 		d.Begun = h.fence.Begun[d.Name]
 		if d.KeepDetected {
@@ -275,6 +284,9 @@ func (h *host) reports() (all []wire.ReportedJob) {
 
 func (j *job) report() wire.ReportedJob {
 	r := wire.ReportedJob{Job: j.key.Job, Lease: j.key.Lease, Phase: j.phase}
+	if r.Directory, r.Prepared = j.work.started(); r.Prepared != nil {
+		r.TokenHash = fmt.Sprintf("%064x", j.key.Lease)
+	}
 	if j.phase != wire.PhaseEnded {
 		r.Killing, r.Yielding, r.MaxRuntimeS = j.killing.Reason != "", j.killing.Cause.Returns(), j.limit
 	}
@@ -373,6 +385,7 @@ func (h *host) end(j *job, o model.Outcome) {
 		return
 	}
 	o.JobRef, o.OutputKnown, o.OutputLength, o.Warned = j.key, true, j.key.Lease*10, j.warned
+	o.Directory, o.Prepared = j.work.started()
 	h.leaveMemory(j, &o)
 	j.phase, j.outcome = wire.PhaseEnded, o
 	h.w.checker.ended(j.key, o)
@@ -415,6 +428,9 @@ func (h *host) reconfigure() {
 		h.addDevice()
 	}
 	h.manual = h.manual != (rng.IntN(10) == 0)
+	if h.w.followsResults() && rng.IntN(2) == 0 { // mostly an upgrade
+		h.old = rng.IntN(8) == 0
+	}
 	h.leftOut = ""
 	if rng.IntN(5) == 0 && len(h.devices) > 1 {
 		h.leftOut = oneOf(h.w, h.devices...).Name
@@ -576,7 +592,12 @@ func (h *host) execute(o wire.Order) *job {
 		if !h.begin(j, o) {
 			return nil
 		}
-		h.w.after(h.w.between(time.Millisecond, 200*time.Millisecond), func() { h.spawn(j, &o.Start.JobSpec) })
+		took, ok := h.prepare(j, o)
+		if !ok {
+			h.end(j, model.Outcome{End: model.EndStartFailed, Origin: model.OriginHost, ExitCode: new(int32(-1)), Reason: "cannot get its files"})
+			break
+		}
+		h.w.after(took+h.w.between(time.Millisecond, 200*time.Millisecond), func() { h.spawn(j, &o.Start.JobSpec) })
 	case orders.RecordKilled:
 		if !h.begin(j, o) {
 			return nil
@@ -634,11 +655,12 @@ func (h *host) spawn(j *job, spec *model.JobSpec) {
 	j.phase, j.alive, j.started = wire.PhaseRunning, true, h.w.now
 	h.w.note("%s: %d/%d runs on %s", h.name, j.key.Job, j.key.Lease, strings.Join(j.devices, ","))
 	h.w.checker.spawned(h, j)
+	h.startWork(j)
 	if s := h.session; s != nil {
 		report := j.report()
 		s.toLeader(func() {
 			s.jobs.AddReported(report)
-			s.started(j.key)
+			s.started(report)
 		})
 	}
 	if len(j.devices) > 0 && !h.w.unused && h.w.rng.IntN(2) == 0 {

@@ -27,9 +27,10 @@ func (c *clients) repeatFailed() {
 		}
 		s := c.w.checker.specs[c.w.checker.rows[hold.HeldAfter].Note]
 		s.After, s.MaxRuntimeS = nil, oneOf(c.w, s.MaxRuntimeS, s.MaxRuntimeS, 0, 10)
-		r := c.request(&command.JobEnqueue{Jobs: []model.JobSpec{s}, Repeats: hold.HeldAfter})
-		r.Scope = hold.Identity
-		c.try(r)
+		if c.hasResults() && s.HasDirectory() && !s.Files && !s.NoResults && c.w.rng.IntN(3) > 0 {
+			s.Resume, s.NoWait = hold.HeldAfter, false
+		}
+		c.submitAs(hold.Identity, &command.JobEnqueue{Jobs: []model.JobSpec{s}, Repeats: hold.HeldAfter})
 	}
 }
 
@@ -109,7 +110,7 @@ func (s *step) newTakeover(j *model.Job) {
 	lasts := hold != nil && !hold.State.Terminal() && !hold.KillRequested
 	if j.Takeover == nil {
 		tooLong := func(id string) bool { return exceeds(s.now.Device(id), j.MaxRuntimeS) }
-		if lasts && len(s.commands) == 1 && s.wantsKept(j, s.now.Job(repeats)) && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
+		if lasts && !j.State.Terminal() && len(s.commands) == 1 && s.wantsKept(j, s.now.Job(repeats)) && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
 			s.fail("job %d queues, although hold %d keeps devices for it", j.Number, hold.Number)
 		}
 		return

@@ -48,6 +48,8 @@ type epoch struct {
 	// For the checker.
 	reported map[uint64]time.Duration // lease: the last heartbeat that contained it
 	ticks    map[any]int              // see lasts
+	// collected is when it has last collected evidence, and longestPause the longest time without that.
+	collected, longestPause time.Duration
 }
 
 func (n *node) begin(term uint64) {
@@ -183,6 +185,8 @@ func (e *epoch) sweep() {
 			s.closeLeaderSide(true)
 		}
 	}
+	e.longestPause = max(e.longestPause, e.w.now-max(e.collected, e.began))
+	e.collected = e.w.now
 	if body, worth := e.evidence(); worth {
 		e.w.checker.evidence(e, body)
 		e.proposeVerdict(body)

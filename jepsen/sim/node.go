@@ -38,8 +38,11 @@ type snapshot struct {
 
 func newNode(w *World, i int) *node {
 	n := &node{w: w, id: "c" + string(rune('1'+i)), knows: oneOf[uint32](w, 1, 2, 3, 3, 3, 3), wall: w.between(-time.Second, time.Second)}
+	if w.followsResults() { // one in six is not upgraded yet
+		n.knows = min(n.knows+2, w.topLevel())
+	}
 	if w.newCluster() {
-		n.knows = 3
+		n.knows = w.topLevel()
 	}
 	n.start()
 	return n
@@ -124,7 +127,7 @@ func (n *node) start() {
 	}
 	n.up, n.applying, n.applied = true, false, 0
 	n.life++
-	if n.life > 1 && n.knows < 3 && n.w.rng.IntN(3) == 0 {
+	if n.life > 1 && n.knows < n.w.topLevel() && n.w.rng.IntN(3) == 0 {
 		n.knows++
 	}
 	n.contacts, n.quarantined = map[string]rc.Contact{}, map[string]uint64{}

@@ -40,6 +40,9 @@ const (
 	QuirkFalseIdle        Quirk = "hosts report GPUs as idle that are in use"
 	QuirkReportEarly      Quirk = "hosts report the end of a stopped job at its signal"
 	QuirkStopAnyAttempt   Quirk = "hosts apply a late stop to the next attempt"
+	QuirkReuseOlder       Quirk = "hosts start a job in the directory of any earlier attempt"
+	QuirkUploadOnce       Quirk = "hosts do not try a failed upload again"
+	QuirkKeepOnlyActive   Quirk = "leaders list only the directories of jobs that have devices"
 	// The checker does not compare the damaged copy, so only checkpoints can detect it.
 	QuirkDamagedCopy Quirk = "one controller applies a submission with another submitter"
 )
@@ -75,6 +78,11 @@ const (
 	QuirkMachineInPlace      Quirk = "every requeued job keeps its place"
 	QuirkMachineKeepsLong    Quirk = "devices are kept regardless of the setting"
 	QuirkMachineNoTakeover   Quirk = "a repeated job queues although its devices are kept"
+	QuirkMachineNoSources    Quirk = "jobs wait for their sources, and do not get their results"
+	QuirkMachineNoNotes      Quirk = "every attempt counts as started in the directory of the last one"
+	QuirkMachineNoBinding    Quirk = "a failed upload releases its job"
+	QuirkMachineAnyVersion   Quirk = "the results of any attempt count as those of the last one"
+	QuirkMachineDropsSaves   Quirk = "the version of rc save is not recorded"
 )
 
 func (w *World) broken(q Quirk) bool { return w.options.Quirk == q }
@@ -227,6 +235,10 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			for i := range b.Jobs[0].After {
 				b.Jobs[0].After[i].Any = quirk == QuirkMachineAnyResult
 			}
+		case QuirkMachineNoSources:
+			if spec := &b.Jobs[0]; len(spec.From) > 0 && !spec.NoResults {
+				spec.After, spec.From, spec.Results = withImplied(*spec).After, nil, []string{"."}
+			}
 		case QuirkMachineAllAtOnce:
 			b.AtOnce = 0
 		case QuirkMachineNoMaxFails:
@@ -242,6 +254,12 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 		if j := view.Job(b.Job); quirk == QuirkMachineInPlace && j != nil && b.By == j.Submitter {
 			b.By, b.Identity, b.Admin = "root", "root", true
 		}
+	case *command.JobStart:
+		if quirk == QuirkMachineNoNotes && b.Prepared != nil {
+			b.Prepared.Reused = true
+		}
+	case *command.ResultsReport:
+		mutateReport(b, view.Job(b.Job), quirk)
 	case *command.JobFinish:
 		if j := view.Job(b.Job); quirk == QuirkMachineAlwaysWarned && j != nil && j.KillCause == model.KillPreempted {
 			b.Warned = true
@@ -277,4 +295,16 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 		}
 	}
 	return before, after
+}
+
+// mutateReport changes the report about the results of a job, which is nil if it was pruned.
+func mutateReport(b *command.ResultsReport, j *model.Job, quirk Quirk) {
+	switch {
+	case quirk == QuirkMachineNoBinding && b.Unsaved != 0:
+		b.Unsaved = model.UnsavedDeleted
+	case quirk == QuirkMachineAnyVersion && j != nil:
+		b.Lease, b.Host = j.Work.Run.Lease, j.Work.Run.Host
+	case quirk == QuirkMachineDropsSaves && b.Request != 0:
+		b.Bundle, b.Unsaved = nil, model.UnsavedFailed
+	}
 }

@@ -58,6 +58,14 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineInPlace, 1000, "without such a request"},
 		{QuirkMachineKeepsLong, 1000, "s are allowed"},
 		{QuirkMachineNoTakeover, 1000, "keeps devices for it"},
+		{QuirkReuseOlder, 1000, "wrote under lease"},
+		{QuirkUploadOnce, 1000, "still waits for results"},
+		{QuirkKeepOnlyActive, 1000, "the keep list"},
+		{QuirkMachineNoSources, 1000, "lacks the results of its source"},
+		{QuirkMachineNoNotes, 1000, "wrote under lease"},
+		{QuirkMachineNoBinding, 1000, "its results are only on"},
+		{QuirkMachineAnyVersion, 1000, "version of an earlier attempt"},
+		{QuirkMachineDropsSaves, 1000, "that the cluster has stored"},
 	}
 	for _, q := range quirks {
 		t.Run(string(q.quirk), func(t *testing.T) {

@@ -205,6 +205,7 @@ func (s *session) heartbeat(jobs []wire.ReportedJob, idle []model.IdleJob) {
 	}
 	s.toHost(func() { s.h.heartbeatAcked(s, index, prove) })
 	s.reconcile()
+	s.sendDirectories()
 }
 
 // reconcile compares the jobs and sends the orders that are due.
@@ -222,7 +223,7 @@ func (s *session) reconcile() {
 		if a.Kind != rc.ActAdopt {
 			s.order(a)
 		} else if a.MarkStarted {
-			s.started(model.JobRef{Job: a.Job, Lease: a.Lease})
+			s.started(wire.ReportedJob{Job: a.Job, Lease: a.Lease, Directory: a.Directory, TokenHash: a.TokenHash, Prepared: a.Prepared})
 		}
 	}
 }
@@ -249,8 +250,12 @@ func (s *session) order(a rc.Action) {
 	}
 }
 
-func (s *session) started(k model.JobRef) {
-	s.work(k, &command.JobStart{JobRef: k, Host: s.h.name, Instance: s.hello.Instance, MasterAddress: s.h.name, MasterPort: 20000}, nil)
+func (s *session) started(r wire.ReportedJob) {
+	k := model.JobRef{Job: r.Job, Lease: r.Lease}
+	s.work(k, &command.JobStart{
+		JobRef: k, Host: s.h.name, Instance: s.hello.Instance, MasterAddress: s.h.name, MasterPort: 20000,
+		Directory: r.Directory, TokenHash: r.TokenHash, Prepared: r.Prepared,
+	}, nil)
 }
 
 func (s *session) finish(j *job) {
@@ -260,7 +265,12 @@ func (s *session) finish(j *job) {
 	s.work(j, &command.JobFinish{Outcome: j.outcome, Host: s.h.name, Instance: s.hello.Instance}, func(a response) {
 		if a.known && rc.Settled(a.result.Code) {
 			s.jobs.Acked(k.Job, k.Lease)
-			s.toHost(func() { j.known = false })
+			index := s.e.n.m.Index()
+			s.toHost(func() {
+				if j.known = false; j.work != nil {
+					j.work.dir.protectedTo = max(j.work.dir.protectedTo, index)
+				}
+			})
 		}
 	})
 }

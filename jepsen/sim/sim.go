@@ -45,6 +45,7 @@ type World struct {
 	operator *operator
 	checker  *checker
 	counts   Counts
+	bundles  map[string]*bundle // with results, by ID
 
 	slowAttach time.Duration // delay after the admission, for scripts
 	unused     bool          // for scripts: no job uses its GPUs
@@ -96,7 +97,7 @@ func Run(o Options) (counts Counts, err error) {
 }
 
 func newWorld(o Options) *World {
-	w := &World{options: o, rng: rand.New(rand.NewPCG(o.Seed, 0x5eed)), counts: Counts{}}
+	w := &World{options: o, rng: rand.New(rand.NewPCG(o.Seed, 0x5eed)), counts: Counts{}, bundles: map[string]*bundle{}}
 	w.log = &raftLog{w: w}
 	w.checker = newChecker(w)
 	for i := range 3 {

@@ -58,7 +58,7 @@ var expected = []string{
 	"device returned by its check", "process survived a kill", "queued job ended with its device", "recover", "session of an unregistered agent ended", "sheet.put", "snapshot restored",
 	"sweep stale_epoch", "write-off withheld", "job in one rack", "job across racks", "silent rack reported",
 	"array at its limit", "array killed", "member of an array ordered", "job cancelled after failures in its array", "job placed after its parent",
-	"job cancelled by its parent", "order changed by turns",
+	"job cancelled by its parent", "order changed by turns", "job started with a note about a source", "job.enqueue source_gone",
 }
 
 // quickSeeds is the number of seeds that the quick tier runs. They must reach each case of expectedEarly.
@@ -70,6 +70,9 @@ var expectedEarly = []string{
 	"stop overridden by a kill", "late stop beside the next attempt", "victim signalled", "job returned after a preemption",
 	"victim finished before the signal", "half-freed set kept", "claimant placed", "claimant placed elsewhere", "claim failed",
 	"devices kept", "devices not kept", "kept devices taken over", "time limit cut by a takeover", "kept device failed",
+	"results stored", "results saved", "upload failed", "results.report upload_not_wanted", "job moved with its results", "job continued in its directory",
+	"job started with a note", "job started with a source", "job resumed", "source read from its directory", "job cancelled without its source",
+	"directory deleted", "results evicted",
 }
 
 // TestMain lets the heap grow, because each world becomes garbage as a whole.

@@ -36,6 +36,7 @@ func (s *step) check() {
 	s.recordArrays()
 	s.recordStops()
 	s.jobs()
+	s.work()
 	s.claims()
 	s.changes()
 	s.keptFaults()
@@ -217,7 +218,8 @@ func (s *step) newJob(j *model.Job) {
 		s.w.count("job with a bundle")
 		spec.Bundle = j.Bundle // printed as its address
 	}
-	if spec.Bundle != nil || spec.HasEndOptions() {
+	spec.From, spec.Resume = j.From, j.Resume // stored in another form; startedWithSources checks their effect
+	if spec.Bundle != nil || spec.HasEndOptions() || spec.UsesResults() {
 		spec.SelectHosts()
 	}
 	if j.Kind == model.KindCopy {
@@ -282,6 +284,7 @@ func (s *step) requeuedJob(was *model.Job) {
 // endedJob checks that a final state does not change. A late exit code or output is added once.
 func (s *step) endedJob(was, is *model.Job) {
 	expect := *was
+	expect.Work = is.Work // its results are stored later
 	if was.ExitCode == nil && was.LateExitCode == nil && is.LateExitCode != nil {
 		s.w.count("late exit code")
 		s.exitCode(is, is.LateExitCode)
@@ -357,7 +360,7 @@ func (s *step) lostJob(is *model.Job) {
 			first = s.old.Job(lease.Jobs[0])
 		}
 		returns := first.Retries > 0 || first.KillRequested && first.KillCause.Returns()
-		if first.Hosts > 1 || returns || first.FilesHost != "" && first.State == model.JobAssigned || is.Kind == model.KindCopy {
+		if first.Hosts > 1 || returns || first.FilesHost != "" && first.State != model.JobRunning || is.Kind == model.KindCopy {
 			settings.LostAfterMS = settings.WriteOffAfterMS
 		}
 		if settings.RetainDisconnected && silence < settings.LostAfterMS {
@@ -670,7 +673,7 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 	if was := s.old.Job(got.Number); was != nil && was.Gates&model.GateClaim != 0 || got.HeldAfter != 0 || got.Takeover != nil {
 		return // its devices were chosen earlier; see claims
 	}
-	if !s.canHave(s.now, got, d) {
+	if !s.canHave(s.now, got, d) && !(s.mayBeBound(got) && d.Drain == nil && s.canUse(got, d)) {
 		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
 	}
 	if s.old.Reservation() != nil || s.now.Reservation() != nil {
@@ -724,7 +727,7 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 
 // canUse reports whether a job could run on a device if it were free.
 func (x *checker) canUse(j *model.Job, d *model.Device) bool {
-	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) {
+	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) || j.BoundTo() != "" && j.BoundTo() != d.Host {
 		return false
 	}
 	if j.Pinned != "" {

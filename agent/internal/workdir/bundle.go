@@ -2,53 +2,90 @@ package workdir
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
-	"rcd/internal/bundle/unpack"
-	"rcd/internal/room"
+	"rcd/model"
+	"rcd/wire"
 )
 
-// fetchers is the number of objects that one job fetches at once.
+// fetchers is the number of bundles, and of objects of each, that one job fetches at once.
 const fetchers = 4
 
-// Bundle is the bundle of one attempt of a job.
+// fetchFunc returns an object from the cluster, after it has checked its hash. It is called concurrently.
+type fetchFunc = func(ctx context.Context, sum bundle.Sum) ([]byte, error)
+
+// Bundle is what the directory of one attempt of a job is made of.
 type Bundle struct {
 	Job
 	Generation uint64 // of the lease table
+	Lease      uint64
 	Attempt    uint32 // from 0
 	Retries    bool   // another attempt may follow
 	Owner      string // the key of the job's owner
-	ID         bundle.Sum
-	// Fetch returns an object from the cluster, after it has checked its hash. It is called concurrently.
-	Fetch func(ctx context.Context, sum bundle.Sum) ([]byte, error)
+	// Replace: the directory of an earlier attempt is outdated.
+	Replace bool
+	// Lost: the cluster has lost results of the job, so such a directory may have their only copy.
+	Lost bool
+
+	// ID names the files of the submit, and Fetch gets them; zero: there are none.
+	ID    bundle.Sum
+	Fetch fetchFunc
+	// Layers returns what a new directory gets over these, and FetchResults gets that; nil: nothing.
+	Layers       func(ctx context.Context) (wire.Layers, error)
+	FetchResults func(ctx context.Context, part model.LayerPart, sum bundle.Sum) ([]byte, error)
 }
 
-// Unpack makes the directory of a job, unless an earlier attempt has left it. The directory appears
-// complete or not at all. Call Sweep afterwards. The error wraps that of Fetch or of ctx,
-// bundle.ErrInvalid, ENOSPC if the files do not fit, or another error of the disk.
-func (d *Dirs) Unpack(ctx context.Context, b Bundle) error {
+// Prepare makes the directory of a job, unless an earlier attempt has left it. The directory appears
+// complete or not at all. Call Sweep afterwards. The error wraps that of a function in b or of ctx,
+// bundle.ErrInvalid, ENOSPC if the files do not fit, or another error of the disk. It wraps a *SourceError
+// if the results of a job cannot be read.
+func (d *Dirs) Prepare(ctx context.Context, b Bundle) (model.Prepared, error) {
 	dir := d.Path(b.Job)
-	o := origin{Cluster: b.Cluster, Generation: b.Generation, Attempt: b.Attempt, Owner: b.Owner, Bundle: b.ID.String(), Boot: d.BootID, Retries: b.Retries}
+	o := origin{Cluster: b.Cluster, Generation: b.Generation, Lease: b.Lease, Attempt: b.Attempt, Owner: b.Owner, Boot: d.BootID, Retries: b.Retries}
+	if b.ID != (bundle.Sum{}) {
+		o.Bundle = b.ID.String()
+	}
 	if b.User != nil {
 		o.UID = b.User.UID
 	}
-	if d.reusable(dir, o) {
-		return nil
+	if !b.Replace && d.reusable(dir, o) {
+		return model.Prepared{Reused: true}, nil
 	}
-	s := &source{Bundle: b, cache: d.cache, key: store.Key{Owner: store.OwnerOf(b.Cluster + "/" + b.Owner), ID: b.ID}}
-	defer s.close()
-	if err := d.prepare(ctx, s, filepath.Dir(dir)); err != nil {
-		return err
+	var layers wire.Layers
+	if b.Layers != nil {
+		var err error
+		if layers, err = b.Layers(ctx); err != nil {
+			return model.Prepared{}, err
+		}
 	}
+	p := &plan{dirs: d, job: b}
+	defer p.close()
+	if err := p.load(ctx, layers); err != nil {
+		return model.Prepared{}, err
+	}
+	if b.Replace && !b.Lost {
+		d.removeOutdated(ctx, dir, o)
+	}
+	if err := p.reserve(ctx, filepath.Dir(dir)); err != nil {
+		return model.Prepared{}, err
+	}
+	err := d.install(ctx, p, dir, o)
+	return model.Prepared{Lost: b.Lost, Replaced: p.replaced}, err
+}
+
+// install writes a directory under a temporary name, and then gives it its own.
+func (d *Dirs) install(ctx context.Context, p *plan, dir string, o origin) error {
 	if err := makeRoot(dir); err != nil {
 		return err
 	}
@@ -57,18 +94,26 @@ func (d *Dirs) Unpack(ctx context.Context, b Bundle) error {
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return err
 	}
-	if err := unpack.Tree(ctx, s.manifest, s.open, temp, unpack.Options{Owner: b.User, Progress: s.room.use}); err != nil {
+	if err := p.write(ctx, temp); err != nil {
 		return err
 	}
-	if err := chown(temp, b.User); err != nil { // last, so that the user cannot interfere
+	baseline, releaseBaseline := d.temporary(dir)
+	defer releaseBaseline()
+	if err := writeBaseline(ctx, temp, baseline, p.own); err != nil {
+		return err
+	}
+	if err := chown(temp, p.job.User); err != nil { // last, so that the user cannot interfere
 		return err
 	}
 	d.names.Lock()
 	defer d.names.Unlock()
-	if err := d.setAside(dir); err != nil {
-		return err
+	for _, root := range d.Roots() { // an earlier attempt may have had another user
+		if err := d.setAside(filepath.Join(root, filepath.Base(dir))); err != nil {
+			return err
+		}
 	}
-	if err := writeOrigin(dir, o, false); err != nil {
+	removeRecords(dir)
+	if err := cmp.Or(os.Rename(baseline, originFile(dir)+baselineSuffix), writeOrigin(dir, o, false)); err != nil {
 		return err
 	}
 	defer d.unsynced.Store(true)
@@ -81,68 +126,109 @@ func (d *Dirs) reusable(dir string, now origin) bool {
 	defer d.names.Unlock()
 	old := readOrigin(dir)
 	switch {
-	case old.Cluster != now.Cluster, old.Owner != now.Owner, old.Bundle != now.Bundle, old.UID != now.UID:
+	case !old.sameJob(now), old.Unused:
 		return false
-	case old.Generation != now.Generation && old.Attempt >= now.Attempt: // a lost lease table has run it
-		return false
-	case old.Boot != "" && old.Boot != now.Boot:
+	case old.Boot != "" && old.Boot != now.Boot, !old.Stripped.IsZero():
 		return false
 	}
 	return isDir(dir)
 }
 
+// sameJob reports whether a directory was made for the job that now needs one.
+func (o *origin) sameJob(now origin) bool {
+	if o.Generation != now.Generation && o.Attempt >= now.Attempt { // a lost lease table has run it
+		return false
+	}
+	return o.Cluster == now.Cluster && o.Owner == now.Owner && o.Bundle == now.Bundle && o.UID == now.UID
+}
+
+// Unused records that the program of a job has not started in the directory that was made for it. A later
+// attempt makes a new one, so that it does not take this for the directory in which the job last ran.
+func (d *Dirs) Unused(number uint64) {
+	d.updateOrigin(number, func(o *origin) { o.Unused = o.Lease != 0 })
+}
+
+// removeOutdated removes the directory of an earlier attempt, unless it has work that is nowhere else.
+func (d *Dirs) removeOutdated(ctx context.Context, dir string, now origin) {
+	if old := readOrigin(dir); !old.sameJob(now) || !d.isStored(ctx, dir) && d.hasWritten(ctx, dir) {
+		return
+	}
+	temp, release := d.temporary(dir)
+	defer release()
+	d.names.Lock()
+	err := os.Rename(dir, temp)
+	d.names.Unlock()
+	if err == nil { // else it is set aside
+		_ = removeAll(temp) // or Sweep does
+	}
+}
+
+// hasWritten reports whether a job may have created or changed a result in a directory.
+func (d *Dirs) hasWritten(ctx context.Context, dir string) bool {
+	for f, err := range d.results(ctx, dir, nil) {
+		if err != nil || !f.Received {
+			return true
+		}
+	}
+	return false
+}
+
+func cacheKey(cluster, owner string, id bundle.Sum) store.Key {
+	return store.Key{Owner: store.OwnerOf(cluster + "/" + owner), ID: id}
+}
+
 // source reads the objects of a bundle from the cache, and fetches what is not there. So the cache
 // never causes a failure, and a bundle for which it has no room goes directly into the directory.
 type source struct {
-	Bundle
-	cache    *store.Store
-	key      store.Key
-	manifest bundle.Manifest
-	room     *promise // for the directory
-	release  func()   // of the bundle in the cache
+	dirs        *Dirs
+	key         store.Key
+	fetchObject fetchFunc
+	manifest    []byte
+	release     func() // of the bundle in the cache
 }
 
 func (s *source) close() {
-	if s.room != nil {
-		s.room.release()
-	}
 	if s.release != nil {
 		s.release()
 	}
 }
 
-// prepare reserves space for the directory below root, and then fills the cache if that has room too.
-func (d *Dirs) prepare(ctx context.Context, s *source, root string) error {
-	unlock, err := d.lockFetch(ctx, s.key)
+// load returns the manifest, and adds it and the lists to the cache if that has room.
+func (s *source) load(ctx context.Context) (bundle.Manifest, error) {
+	unlock, err := s.dirs.lockFetch(ctx, s.key)
+	if err != nil {
+		return bundle.Manifest{}, err
+	}
+	defer unlock()
+	if s.manifest, err = s.dirs.cache.Get(s.key, s.key.ID); err != nil {
+		if s.manifest, err = s.fetchObject(ctx, s.key.ID); err != nil {
+			return bundle.Manifest{}, err
+		}
+	}
+	manifest, err := bundle.DecodeManifest(s.manifest)
+	if err != nil {
+		return bundle.Manifest{}, err
+	}
+	if _, err := s.dirs.cache.Begin(ctx, s.key.Owner, s.manifest, 0); err != nil { // fill repeats it
+		return manifest, nil
+	}
+	return manifest, s.cacheAll(ctx, slices.DeleteFunc(slices.Clone(manifest.Lists), func(ref bundle.Ref) bool { return s.dirs.cache.Has(s.key, ref.Sum) }))
+}
+
+// fill fetches the bundle into the cache, if that has room, and holds it there.
+func (s *source) fill(ctx context.Context) error {
+	unlock, err := s.dirs.lockFetch(ctx, s.key)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	manifest, err := s.cache.Get(s.key, s.ID)
+	s.release = s.dirs.cache.Hold(s.key)
+	missing, err := s.dirs.cache.Begin(ctx, s.key.Owner, s.manifest, 0)
 	if err != nil {
-		if manifest, err = s.Fetch(ctx, s.ID); err != nil {
-			return err
-		}
-	}
-	if s.manifest, err = bundle.DecodeManifest(manifest); err != nil {
-		return err
-	}
-	_, _ = s.cache.Begin(ctx, s.key.Owner, manifest, 0) // to keep the lists; it is repeated below
-	size, entries, err := unpack.Size(ctx, s.manifest, s.open, room.Block)
-	if err != nil {
-		return err
-	}
-	// Two more for the directory and its origin.
-	if s.room, err = d.promise(ctx, root, room.Space{Bytes: size + 2*room.Block, Files: entries + 2}); err != nil {
-		return err
-	}
-	s.release = s.cache.Hold(s.key)
-	missing, err := s.cache.Begin(ctx, s.key.Owner, manifest, 0)
-	if err != nil {
-		d.Log.Info("a bundle is not cached", "job", s.Number, "err", err)
+		s.dirs.Log.Info("a bundle is not cached", "bundle", s.key.ID, "err", err)
 		return nil
 	}
-	return s.fill(ctx, missing)
+	return s.cacheAll(ctx, missing)
 }
 
 // lockFetch waits until no other job fetches a bundle.
@@ -171,8 +257,8 @@ func (d *Dirs) lockFetch(ctx context.Context, key store.Key) (unlock func(), err
 	}
 }
 
-// fill fetches objects into the cache, until that refuses one.
-func (s *source) fill(ctx context.Context, missing []bundle.Ref) error {
+// cacheAll fetches objects into the cache, until that refuses one.
+func (s *source) cacheAll(ctx context.Context, missing []bundle.Ref) error {
 	group, fetching := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)
 	storing, refuse := context.WithCancel(fetching)
@@ -183,7 +269,7 @@ func (s *source) fill(ctx context.Context, missing []bundle.Ref) error {
 		}
 		group.Go(func() error {
 			object, err := s.fetch(fetching, ref)
-			if err == nil && s.cache.Put(fetching, s.key, ref.Sum, object) != nil {
+			if err == nil && s.dirs.cache.Put(fetching, s.key, ref.Sum, object) != nil {
 				refuse()
 			}
 			return err
@@ -193,7 +279,7 @@ func (s *source) fill(ctx context.Context, missing []bundle.Ref) error {
 }
 
 func (s *source) fetch(ctx context.Context, ref bundle.Ref) ([]byte, error) {
-	object, err := s.Fetch(ctx, ref.Sum)
+	object, err := s.fetchObject(ctx, ref.Sum)
 	if err == nil && int64(len(object)) != ref.Size {
 		return nil, fmt.Errorf("%w: object %s has %d bytes, not %d", bundle.ErrInvalid, ref.Sum, len(object), ref.Size)
 	}
@@ -202,7 +288,7 @@ func (s *source) fetch(ctx context.Context, ref bundle.Ref) ([]byte, error) {
 
 // open implements unpack.Source.
 func (s *source) open(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {
-	if path, err := s.cache.Path(s.key, ref.Sum); err == nil {
+	if path, err := s.dirs.cache.Path(s.key, ref.Sum); err == nil {
 		if f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0); err == nil {
 			return f, nil
 		}
@@ -211,6 +297,6 @@ func (s *source) open(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error
 	if err != nil {
 		return nil, err
 	}
-	_ = s.cache.Put(ctx, s.key, ref.Sum, object) // if the cache has room for the bundle
+	_ = s.dirs.cache.Put(ctx, s.key, ref.Sum, object) // if the cache has room for the bundle
 	return io.NopCloser(bytes.NewReader(object)), nil
 }

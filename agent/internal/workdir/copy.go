@@ -18,7 +18,7 @@ import (
 // lease table waits that long for the client.
 const awaitedFor = 10 * time.Minute
 
-// Create makes the directory of a job for a copy, unless it exists.
+// Create makes the directory of a job for a copy, unless it exists. Call it only if nothing is Deleted.
 func (d *Dirs) Create(ctx context.Context, j Job) error {
 	dir := d.Path(j)
 	if !isDir(dir) { // else the copy may be there to save results
@@ -31,7 +31,7 @@ func (d *Dirs) Create(ctx context.Context, j Job) error {
 	}
 	d.names.Lock()
 	defer d.names.Unlock()
-	if o := readOrigin(dir); o.Cluster != "" && o.Cluster != j.Cluster {
+	if o := readOrigin(dir); o.Cluster != "" && o.Cluster != j.Cluster || !o.Stripped.IsZero() {
 		if err := d.setAside(dir); err != nil {
 			return err
 		}

@@ -21,13 +21,14 @@ import (
 	"rcd/internal/durable"
 	"rcd/internal/room"
 	"rcd/model"
+	"rcd/wire"
 )
 
 const (
-	// Kept is how long a directory stays after the end of its job, and a bundle after its last use.
-	Kept = 7 * 24 * time.Hour
-	// retryKept is how long the directory of a job that may be retried stays even if room is needed. A host
-	// does not learn that the retry has run on another one.
+	// cacheKept is how long a bundle stays after its last use.
+	cacheKept = 7 * 24 * time.Hour
+	// retryKept is how long the directory of a job that may be retried stays even if room is needed,
+	// unless the leader lists the directories to keep.
 	retryKept = 24 * time.Hour
 	// maxCache limits the cache, and cacheShare its part of the disk.
 	maxCache   = 100 << 30
@@ -44,6 +45,10 @@ type Config struct {
 	// InUse reports whether a job or a copy that has not ended uses the directory of this job. It must
 	// report true before the job is passed to a method of Dirs, and must not call one.
 	InUse func(job uint64) bool
+	// Unacked reports whether a job that used the directory has ended, and the leader has not acked that; nil: never.
+	Unacked func(job uint64) bool
+	// Table returns the lease table that the host follows; nil: the zero value. It must not block.
+	Table func() Table
 	Log   *slog.Logger
 	// Stat replaces room.Stat.
 	Stat func(dir string) (room.Disk, error)
@@ -55,6 +60,11 @@ type Dirs struct {
 	cache    *store.Store
 	removing chan struct{} // has an element while space is freed or directories are removed
 	unsynced atomic.Bool   // a directory may wait for sync
+	keeper   keeper
+
+	watches  map[uint64]watch // by device; only for Relieve
+	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
+	low      atomic.Pointer[wire.LowDisk]
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed
 
@@ -62,6 +72,7 @@ type Dirs struct {
 	promised map[uint64]room.Space       // what Unpack will still write, by device
 	busy     map[string]bool             // the temporary files that are in use
 	fetching map[store.Key]chan struct{} // closed when the fetch has ended
+	measured map[string]usage            // by directory
 }
 
 // Open reads the cache. It creates nothing.
@@ -69,13 +80,21 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	if config.Stat == nil {
 		config.Stat = room.Stat
 	}
+	if config.Unacked == nil {
+		config.Unacked = func(uint64) bool { return false }
+	}
+	if config.Table == nil {
+		config.Table = func() Table { return Table{} }
+	}
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1),
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
+		measured: map[string]usage{}, watches: map[uint64]watch{},
 	}
 	d.unsynced.Store(true) // by an earlier agent
+	d.loadList()
 	options := store.Options{
-		Dir: d.cacheDir(), Keep: Kept, Logger: config.Log,
+		Dir: d.cacheDir(), Keep: cacheKept, Logger: config.Log,
 		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
 		Disk: func(dir string) (size, free int64, err error) {
 			disk, err := d.disk(dir)
@@ -140,12 +159,21 @@ type origin struct {
 	// Retries: a later attempt may need the files, so they stay for retryKept. Those of a bundle are synced.
 	Retries bool `json:"retries,omitempty"`
 
+	// Results is model.JobSpec.Results, separated by zeros, and Cwd the working directory of the job, if it is below.
+	Results string `json:"results,omitempty"`
+	Cwd     string `json:"cwd,omitempty"`
+	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
+	Stripped   time.Time `json:"stripped,omitzero"`
+	StrippedIn uint64    `json:"stripped_in,omitempty"`
+
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`
+	Lease      uint64 `json:"lease,omitempty"`
 	Attempt    uint32 `json:"attempt,omitempty"`
 	Owner      string `json:"owner,omitempty"`
 	Bundle     string `json:"bundle,omitempty"`
 	UID        int    `json:"uid,omitempty"`
+	Unused     bool   `json:"unused,omitempty"` // see Dirs.Unused
 	// Boot is the boot ID of the host until the files are synced. After a power cut, they may be damaged.
 	Boot string `json:"boot,omitempty"`
 
@@ -218,6 +246,7 @@ func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {
 	case err == nil:
+		removeRecords(dir)
 		d.Log.Warn("renamed a directory that a job cannot use, because it is of another job or may be damaged", "dir", dir, "to", old)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err

@@ -7,9 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"rcd/internal/room"
@@ -96,74 +94,6 @@ func (d *Dirs) lockRemoval(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-// free removes files until need fits on the disk of root. The error is a *room.FullError if it cannot.
-func (d *Dirs) free(ctx context.Context, root string, need room.Space) error {
-	disk, err := d.disk(root)
-	if err != nil || disk.Check(need) == nil {
-		return err
-	}
-	unlock, err := d.lockRemoval(ctx)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	lacking := func() (s room.Space, short bool) {
-		if now, err := d.disk(root); err == nil {
-			disk = now
-		}
-		return need.Minus(disk.Spare()), disk.Check(need) != nil
-	}
-	onDisk := func(dir string) bool {
-		other, err := d.Stat(dir)
-		return err == nil && other.Device == disk.Device
-	}
-	var finished []entry
-	for _, root := range d.Roots() {
-		if onDisk(root) {
-			d.removeLeftovers(ctx, root)
-			finished = append(finished, slices.DeleteFunc(d.list(root), d.needed)...)
-		}
-	}
-	// The cache may free less than it counts, because directories share its blocks.
-	for lack, short := lacking(); short && onDisk(d.cacheDir()); lack, short = lacking() {
-		if freed, _ := d.cache.Free(ctx, max(lack.Bytes, 1)); freed == 0 { // it has no error without Options.Needed
-			break
-		}
-	}
-	slices.SortFunc(finished, func(a, b entry) int { return cmp.Or(a.ended.Compare(b.ended), cmp.Compare(a.job, b.job)) })
-	if lack, short := lacking(); short && contain(ctx, finished, lack) {
-		for _, e := range finished {
-			if _, short := lacking(); short && ctx.Err() == nil && d.remove(e) {
-				d.Log.Info("removed the files of a finished job to free space", "dir", e.path)
-			}
-		}
-	}
-	lacking()
-	return cmp.Or(ctx.Err(), disk.Check(need))
-}
-
-// contain reports whether the removal of directories would free that much.
-func contain(ctx context.Context, dirs []entry, lack room.Space) bool {
-	var sum room.Space
-	for _, e := range dirs {
-		_ = filepath.WalkDir(e.path, func(_ string, file fs.DirEntry, err error) error { // it returns no error
-			if ctx.Err() != nil || sum.Covers(lack) {
-				return fs.SkipAll
-			}
-			if err != nil {
-				return nil
-			}
-			if info, err := file.Info(); err == nil {
-				if stat := info.Sys().(*syscall.Stat_t); info.IsDir() || stat.Nlink == 1 {
-					sum = sum.Plus(room.Space{Bytes: stat.Blocks * 512, Files: 1})
-				}
-			}
-			return nil
-		})
-	}
-	return sum.Covers(lack)
-}
-
 // entry is the directory of a job.
 type entry struct {
 	path  string
@@ -186,37 +116,51 @@ func (d *Dirs) list(root string) (all []entry) {
 	return all
 }
 
-// needed reports whether a job uses a directory, is about to start in it, or may be queued for a retry.
-func (d *Dirs) needed(e entry) bool {
-	if e.job == 0 {
+// idle reports whether a directory is not needed, and no job has ended in it since it was listed. The caller holds names.
+func (d *Dirs) idle(e entry) bool {
+	if d.needed(e) {
 		return false
 	}
-	if d.InUse(e.job) {
-		return true
-	}
-	o := readOrigin(e.path)
-	return time.Now().Before(o.Awaited) || o.Retries && time.Since(e.ended) < retryKept
+	info, err := os.Lstat(e.path) // after that, because the end of a job changes the time
+	return err == nil && info.ModTime().Equal(e.ended)
 }
 
-// remove removes a directory, unless it is needed or a job has ended in it since it was listed.
-func (d *Dirs) remove(e entry) bool {
+// remove removes a directory if it is idle, and leaves a tombstone. The caller holds removing.
+func (d *Dirs) remove(e entry, why cause) bool {
 	temp, release := d.temporary(e.path)
 	defer release()
+	var err error
 	d.names.Lock()
-	idle := !d.needed(e)
-	info, err := os.Lstat(e.path) // after that, because the end of a job changes the time
-	if idle = idle && err == nil && info.ModTime().Equal(e.ended); idle {
+	idle, o := d.idle(e), readOrigin(e.path)
+	if idle {
 		if err = os.Rename(e.path, temp); err != nil { // a full disk may have no room for a name
 			err = removeAll(e.path)
 		}
 		_ = os.Remove(originFile(e.path)) // it may have none
+		removeRecords(e.path)
 	}
 	d.names.Unlock()
 	if !idle {
 		return false
 	}
+	d.forget(e.path)
+	t := tombstone{Table: d.Table(), Job: e.job, At: time.Now().UTC().Truncate(time.Second), Cause: why}
+	if t.Cluster = cmp.Or(o.Cluster, t.Cluster); o.Unstarted {
+		t.Cause = causeUnstarted
+	}
+	recorded := e.job == 0 || d.addTombstone(t) == nil // first, because the removal can take long
 	if err = errors.Join(err, removeAll(temp)); err != nil {
 		d.Log.Warn("failed to remove the files of a job", "dir", e.path, "err", err)
+	}
+	if !recorded { // now there may be room
+		if err := d.addTombstone(t); err != nil {
+			d.Log.Warn("failed to record the removal of the files of a job", "dir", e.path, "err", err)
+		}
+	}
+	if why == causeFull {
+		d.Log.Warn("removed results that only this host had, because its disk is full", "dir", e.path)
+	} else if why != causeExpired {
+		d.Log.Info("removed the files of a finished job to free space", "dir", e.path)
 	}
 	return err == nil
 }
@@ -285,7 +229,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 		d.removeLeftovers(ctx, root)
 		for _, e := range d.list(root) {
 			if ctx.Err() == nil && e.ended.Before(before) {
-				d.remove(e)
+				d.remove(e, causeExpired)
 			}
 		}
 	}

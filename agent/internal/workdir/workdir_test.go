@@ -34,6 +34,9 @@ type host struct {
 	units   int64 // the size of the disk
 	running sync.Map
 	fetched atomic.Int64
+
+	unacked    sync.Map
+	generation atomic.Uint64
 }
 
 func newHost(t *testing.T, units int64) *host {
@@ -46,7 +49,9 @@ func (h *host) restart(boot string) {
 	var err error
 	h.Dirs, err = Open(h.t.Context(), Config{
 		DataDir: filepath.Join(h.base, "data"), BootID: boot, Log: slog.New(slog.DiscardHandler), Stat: h.stat,
-		InUse: func(job uint64) bool { _, ok := h.running.Load(job); return ok },
+		InUse:   func(job uint64) bool { _, ok := h.running.Load(job); return ok },
+		Unacked: func(job uint64) bool { _, ok := h.unacked.Load(job); return ok },
+		Table:   func() Table { return Table{"c", h.generation.Load()} },
 	})
 	h.must(err)
 }
@@ -69,6 +74,8 @@ func (h *host) stat(dir string) (room.Disk, error) {
 	})
 }
 
+var submittedAt = time.Unix(1e9, 0)
+
 // bundle returns a job with the file "data", which has that many different objects.
 func (h *host) bundle(job uint64, name string, units int) Bundle {
 	objects := map[bundle.Sum][]byte{}
@@ -76,7 +83,7 @@ func (h *host) bundle(job uint64, name string, units int) Bundle {
 		objects[bundle.SumOf(object)] = object
 		return bundle.Ref{Sum: bundle.SumOf(object), Size: int64(len(object))}
 	}
-	m := bundle.Manifest{Lists: []bundle.Ref{add(bundle.EncodeList([]bundle.Entry{{Path: []byte("data"), Type: bundle.File, Mode: 0o644, Size: int64(units) * unit}}))}}
+	m := bundle.Manifest{Lists: []bundle.Ref{add(bundle.EncodeList([]bundle.Entry{{Path: []byte("data"), Type: bundle.File, Mode: 0o644, Size: int64(units) * unit, Modified: submittedAt.UnixNano()}}))}}
 	for object := range slices.Chunk(contents(name, units), unit) {
 		m.Data = append(m.Data, add(object))
 	}
@@ -244,15 +251,15 @@ func TestTheOldestFinishedJobsMakeRoom(t *testing.T) {
 			t.Errorf("job %d has used the reserve", job+1)
 		}
 	}
-	h.want("j-1 j-4 j-5 j-6")
+	h.wantFiles("j-1/data j-4/data j-5/data j-6/data")
 
 	err := h.Unpack(t.Context(), h.bundle(7, "large", 34))
 	if !errors.As(err, new(*room.FullError)) || !strings.Contains(err.Error(), h.Roots()[0]) {
 		t.Errorf("files that cannot fit: %v", err)
 	}
-	h.want("j-1 j-4 j-5 j-6")
+	h.wantFiles("j-1/data j-4/data j-5/data j-6/data")
 	h.run(h.bundle(8, "large", 32), "large", 32)
-	h.want("j-1 j-8")
+	h.wantFiles("j-1/data j-8/data")
 }
 
 func TestADirectoryWaitsADayForARetry(t *testing.T) {
@@ -280,10 +287,10 @@ func TestADirectoryWaitsADayForARetry(t *testing.T) {
 				if err := h.Unpack(t.Context(), h.bundle(2, "b", 30)); !errors.As(err, new(*room.FullError)) {
 					t.Errorf("while the job may be queued: %v", err)
 				}
-				h.want("j-1")
+				h.wantFiles("j-1/data")
 				release(h)
 				h.run(h.bundle(2, "b", 30), "b", 30)
-				h.want("j-2")
+				h.wantFiles("j-2/data")
 			})
 		}
 	}
@@ -348,7 +355,8 @@ func TestACopyGetsRoomAndItsFilesWaitForTheJob(t *testing.T) {
 	await.True(t, "the response", func() bool { info, err := os.Stat(file); return err == nil && info.Size() == 0 })
 	stop()
 	serving.Wait()
-	h.want("j-2 j-3 room-j-4")
+	h.want("j-1 j-2 j-3 room-j-4")
+	h.wantFiles("j-2/data")
 
 	h.must(os.WriteFile(filepath.Join(h.Path(job), "data"), contents("", 20), 0o600))
 	h.Copied(job.Number)
@@ -359,7 +367,7 @@ func TestACopyGetsRoomAndItsFilesWaitForTheJob(t *testing.T) {
 	}
 	h.Started(job.Number, false)
 	h.run(h.bundle(5, "c", 30), "c", 30)
-	h.want("j-5")
+	h.wantFiles("j-5/data")
 }
 
 func TestACopyDoesNotUseTheDirectoryOfAnotherCluster(t *testing.T) {

@@ -392,6 +392,7 @@ var eventKinds = map[command.EventKind]struct{ name, topic string }{
 	command.EventJobExtended:   {"job.extended", wire.EventJobs},
 	command.EventJobChanged:    {"job.changed", wire.EventJobs},
 	command.EventFilesReady:    {"job.files_ready", wire.EventJobs},
+	command.EventResults:       {"job.results", wire.EventJobs},
 	command.EventHoldSilent:    {"hold.session_silent", wire.EventJobs},
 	command.EventHoldContact:   {"hold.session_heard", wire.EventJobs},
 	command.EventJobIdle:       {"job.idle", wire.EventJobs},
@@ -436,7 +437,7 @@ func (r *Record) WireEvent(generation uint64) (wire.Event, error) {
 	switch kind.topic {
 	case wire.EventJobs:
 		about := wire.JobEvent{JobID: model.JobID(r.Job), State: r.State}
-		if r.Kind == command.EventJobEnded || r.Kind == command.EventJobIdle {
+		if r.Kind == command.EventJobEnded || r.Kind == command.EventJobIdle || r.Kind == command.EventResults {
 			about.Reason, about.Code, about.Message = r.Reason, r.End, r.Words
 		}
 		out.DeviceID, payload = r.Device, about
@@ -504,7 +505,7 @@ func (r *Record) OfJobs() bool { return eventKinds[r.Kind].topic == wire.EventJo
 // OfDevices reports whether the event may change a list of devices.
 func (r *Record) OfDevices() bool {
 	switch r.Kind {
-	case command.EventJobPlaced, command.EventLeaseEnded, command.EventAgentRegistered:
+	case command.EventJobPlaced, command.EventLeaseEnded, command.EventAgentRegistered, command.EventResults: // a drain shows uploads
 		return true
 	}
 	return eventKinds[r.Kind].topic == wire.EventDevices

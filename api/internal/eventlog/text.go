@@ -52,6 +52,8 @@ func (r *Record) sentence(list func(ids []string) string) string {
 		return job + " now has " + r.Reason
 	case command.EventFilesReady:
 		return "the files of " + job + " are complete on " + r.Host
+	case command.EventResults:
+		return job + ": " + cmp.Or(r.Reason, r.Host+" is to store its results")
 	case command.EventHoldSilent:
 		return "no contact with the client of " + job
 	case command.EventHoldContact:

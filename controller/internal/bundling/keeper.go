@@ -26,8 +26,6 @@ const (
 	// bundlesDir is the directory for bundles, inside the data directory.
 	bundlesDir = "bundles"
 
-	// keepFor is how long a bundle stays after its last job, if there is room.
-	keepFor = 7 * 24 * time.Hour
 	// leaseTime is how long a bundle that no job needs is protected after a step of an upload or a submit.
 	leaseTime = 5 * time.Minute
 	// readWithin limits the wait for a current lease table.
@@ -107,8 +105,9 @@ type lease struct {
 
 // need is a bundle that is needed, and the first job that names it.
 type need struct {
-	key store.Key
-	job uint64
+	key     store.Key
+	job     uint64
+	results bool // it has the results of that job
 }
 
 // New returns a Keeper. It serves requests at once, and repairs and evicts only while Run runs.
@@ -145,7 +144,7 @@ func (k *Keeper) open(ctx context.Context) (*store.Store, error) {
 		return s, nil
 	}
 	s, err := store.Open(ctx, store.Options{
-		Dir: filepath.Join(k.config.DataDir, bundlesDir), Limit: k.limitOn, Keep: keepFor, Durable: true,
+		Dir: filepath.Join(k.config.DataDir, bundlesDir), Limit: k.limitOn, Keep: bundle.Kept, Durable: true, HalfForResults: true,
 		Needed: k.protected, Disk: k.config.Disk, Logger: k.config.Logger,
 	})
 	if ctx.Err() == nil && err != nil {
@@ -197,14 +196,19 @@ func (k *Keeper) endLeases(over func(store.Key, lease) bool) {
 func (k *Keeper) Applied(events []command.Event) {
 	var done *model.Job
 	for _, e := range slices.Backward(events) {
+		if e.Kind == command.EventResults {
+			k.recorded(k.c.Table().Job(e.Job))
+		}
 		if e.Kind != command.EventJobQueued && e.Kind != command.EventJobPlaced && e.Kind != command.EventJobEnded {
 			continue
 		}
 		j := k.c.Table().Job(e.Job)
-		if j == nil || j.Bundle == nil {
+		if j == nil || !j.HasDirectory() {
 			continue
 		}
-		k.changed.Store(true)
+		if k.changed.Store(true); j.Bundle == nil {
+			continue
+		}
 		// Of the members of an array, which share their bundle, the last one decides.
 		if !j.State.Terminal() || done != nil && done.Bundle == j.Bundle && done.Number > j.Number {
 			continue
@@ -243,7 +247,7 @@ func keyOf(owner string, id bundle.Sum) store.Key {
 func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
 		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
-			list = append(list, need{keyOf(b.Owner, id), b.Job.Number})
+			list = append(list, need{keyOf(b.Owner, id), b.Job.Number, b.Results})
 		}
 	}
 	return list

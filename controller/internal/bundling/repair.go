@@ -80,7 +80,11 @@ func (t *tracker) step(ctx context.Context) {
 		}
 	}
 	for _, n := range before {
-		if !still[n.key] {
+		switch {
+		case still[n.key]:
+		case k.replaced(n):
+			s.Demote(n.key)
+		default:
 			s.Touch(n.key)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"rcd/internal/bundle/store"
 )
 
-var _ api.BundleBackend = (*Keeper)(nil)
+var _ api.ResultsBackend = (*Keeper)(nil)
 
 const (
 	// askWithin limits the wait for the response of a controller to a step of an upload.

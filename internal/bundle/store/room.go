@@ -135,7 +135,7 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 		share = min(share, d.limit-d.limit/4)
 	}
 	a := s.owners[key.Owner]
-	if s.fits(d) && a.bytes <= share {
+	if s.fits(d) && a.bytes <= share && (!e.results || s.resultsFit(a, d, share)) {
 		return nil
 	}
 	if inUse == nil {
@@ -150,6 +150,11 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 		return fmt.Errorf("%w: files that are in use would take %s in %s, whose limit is %s", ErrNoRoom, Size(s.bytes-all), s.options.Dir, Size(d.limit))
 	case a.bytes-own > share:
 		return fmt.Errorf("%w: %s of %s", ErrShare, Size(a.bytes-own), Size(share))
+	}
+	if e.results {
+		if idle, err = s.evictResults(key.Owner, &d, share, idle); err != nil {
+			return err
+		}
 	}
 	for _, old := range idle {
 		if old.key.Owner == key.Owner && a.bytes > share {

@@ -65,6 +65,8 @@ type Options struct {
 	Reserve func(disk int64) int64
 	// Keep is how long Sweep leaves a complete bundle after its last use. 0: until its room is needed.
 	Keep time.Duration
+	// HalfForResults limits the bundles with bundle.Manifest.Results to half of the limit and of each share.
+	HalfForResults bool
 	// Durable syncs each object to the disk before it counts as stored. A cache does not need it.
 	Durable bool
 	// Needed returns the bundles that must not be evicted, in addition to those that are held. It is
@@ -86,6 +88,7 @@ type Store struct {
 	holds    map[Key]int
 	bytes    int64  // the cost of all bundles and objects, also of missing ones
 	promised int64  // the cost of the missing objects
+	results  int64  // the part of bytes that bundles with results list
 	uses     uint64 // counts the uses of bundles
 	failure  error  // of the last write, at failedAt
 	failedAt time.Time
@@ -96,6 +99,7 @@ type account struct {
 	objects map[bundle.Sum]*object
 	bundles int
 	bytes   int64 // the weight of the objects and manifests
+	results int64 // the part of bytes that bundles with results list
 	// written counts the new names in the directory. The first synced of them are on the disk.
 	written, synced uint64
 }
@@ -106,6 +110,7 @@ type entry struct {
 	manifest *object   // not in account.objects
 	objects  []*object // each once, ordered by sum
 	bytes    int64     // of the files
+	results  bool      // it counts towards the half for results
 	used     time.Time
 	use      uint64 // Store.uses at that time
 }
@@ -116,6 +121,7 @@ type object struct {
 	size     int64
 	name     string // of a manifest; "" for other objects
 	refs     int    // the bundles that list it
+	results  int    // those of them with results
 	present  bool
 	modified int64     // the time of the file when it was stored or found, in Unix nanoseconds
 	checked  time.Time // when this process last compared it with its sum
@@ -249,7 +255,7 @@ func (s *Store) add(key Key, size int64, m bundle.Manifest) (*entry, error) {
 			return nil, fmt.Errorf("%w: object %s has %d bytes in another bundle, not %d", bundle.ErrInvalid, ref.Sum, o.size, ref.Size)
 		}
 	}
-	e := &entry{key: key, bytes: m.Bytes(), objects: make([]*object, len(refs))}
+	e := &entry{key: key, bytes: m.Bytes(), results: m.Results && s.options.HalfForResults, objects: make([]*object, len(refs))}
 	e.manifest = &object{sum: key.ID, size: size, name: key.ID.String() + manifestSuffix}
 	for i, ref := range refs {
 		if a.objects[ref.Sum] == nil {
@@ -263,6 +269,7 @@ func (s *Store) add(key Key, size int64, m bundle.Manifest) (*entry, error) {
 			a.bytes, s.bytes, s.promised = a.bytes+o.weight(), s.bytes+o.cost(), s.promised+o.cost()
 		}
 	}
+	s.countResults(e, 1)
 	a.bundles++
 	s.bundles[key] = e
 	return e, nil
@@ -272,6 +279,7 @@ func (s *Store) add(key Key, size int64, m bundle.Manifest) (*entry, error) {
 // the disk; mu is held.
 func (s *Store) remove(e *entry) (freed int64) {
 	a := s.owners[e.key.Owner]
+	s.countResults(e, -1)
 	for o := range e.all {
 		if o.refs--; o.refs > 0 {
 			continue

@@ -10,6 +10,9 @@ import (
 	"rcd/internal/bundle"
 )
 
+// errNoParent is wrapped by the error about an entry below a file, a link or nothing.
+var errNoParent = errors.New("is not a directory")
+
 // parents keeps the directories above the latest entry open, because the next one has mostly the same.
 type parents struct {
 	open  []*os.Root // the root of the tree first
@@ -34,7 +37,7 @@ func (p *parents) of(path string) (*os.Root, string, error) {
 		p.closeFrom(depth + 1)
 		info, err := p.open[depth].Lstat(name)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().Type() != fs.ModeDir {
-			return nil, "", fmt.Errorf("%w: %.200q is not a directory", bundle.ErrInvalid, name)
+			return nil, "", fmt.Errorf("%w: %.200q %w", bundle.ErrInvalid, name, errNoParent)
 		}
 		if err != nil {
 			return nil, "", err

@@ -2,7 +2,6 @@ package unpack
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -37,20 +36,22 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	if err != nil {
 		return err
 	}
-	w := &writer{Options: options, source: source, parents: parents{open: []*os.Root{root}}, data: manifest.Data}
-	defer w.close()
+	w := &writer{Options: options, parents: parents{open: []*os.Root{root}}}
+	defer w.parents.closeFrom(0)
+	data := &contents{source: source, objects: manifest.Data}
+	defer data.close()
 	for _, ref := range manifest.Lists {
 		entries, err := readList(ctx, source, ref)
 		if err != nil {
 			return err
 		}
 		for _, e := range entries {
-			if err := w.create(ctx, e); err != nil {
+			if err := w.create(ctx, e, data); err != nil {
 				return entryError(e, err)
 			}
 		}
 	}
-	if w.left > 0 || len(w.data) > 0 {
+	if data.left > 0 || len(data.objects) > 0 {
 		return fmt.Errorf("%w: it has more data than its files", bundle.ErrInvalid)
 	}
 	// Directories are finished last and children first: a new entry changes the time of its parent,
@@ -69,21 +70,18 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	return nil
 }
 
-// Size estimates the bytes that Tree needs on a disk with blocks of that size, and returns the number
-// of entries. It reads only the lists.
-func Size(ctx context.Context, manifest bundle.Manifest, source Source, block int64) (bytes, entries int64, err error) {
-	for _, ref := range manifest.Lists {
-		list, err := readList(ctx, source, ref)
+// Size estimates the bytes that the entries of parts need on a disk with blocks of that size, and returns their
+// number. It reads only the lists.
+func Size(ctx context.Context, parts []Part, block int64) (bytes, entries int64, err error) {
+	for e, err := range Entries(ctx, parts) {
 		if err != nil {
 			return 0, 0, err
 		}
-		for _, e := range list {
-			bytes += (e.Size + block - 1) / block * block
-			if e.Type != bundle.File {
-				bytes += block
-			}
+		bytes += (e.Size + block - 1) / block * block
+		if e.Type != bundle.File {
+			bytes += block
 		}
-		entries += int64(len(list))
+		entries++
 	}
 	return bytes, entries, nil
 }
@@ -112,29 +110,13 @@ func entryError(e bundle.Entry, err error) error {
 	return fmt.Errorf("create %.200q: %w", e.Path, err)
 }
 
-// writer is the state of Tree.
+// writer creates entries in a directory.
 type writer struct {
 	Options
-	source  Source
 	parents parents
-	data    []bundle.Ref  // the objects that have not been opened
-	object  io.ReadCloser // nil before the first one
-	left    int64         // the unread bytes of object
 }
 
-func (w *writer) close() {
-	w.parents.closeFrom(0)
-	w.closeObject()
-}
-
-func (w *writer) closeObject() {
-	if w.object != nil {
-		_ = w.object.Close() // it was only read
-		w.object = nil
-	}
-}
-
-func (w *writer) create(ctx context.Context, e bundle.Entry) error {
+func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -161,7 +143,7 @@ func (w *writer) create(ctx context.Context, e bundle.Entry) error {
 	if err != nil {
 		return err
 	}
-	if err = w.fill(ctx, f, e.Size); err == nil {
+	if err = data.copyTo(ctx, f, e.Size, w.Progress); err == nil {
 		err = w.setAccess(f, e)
 	}
 	if closeErr := f.Close(); err == nil {
@@ -171,45 +153,6 @@ func (w *writer) create(ctx context.Context, e bundle.Entry) error {
 		return err
 	}
 	return setTime(parent, name, e.Modified)
-}
-
-// fill appends the next size bytes of the data to f.
-func (w *writer) fill(ctx context.Context, f *os.File, size int64) error {
-	for size > 0 {
-		if w.left == 0 {
-			if err := w.nextObject(ctx); err != nil {
-				return err
-			}
-		}
-		n, err := io.CopyN(f, w.object, min(size, w.left))
-		if errors.Is(err, io.EOF) {
-			return fmt.Errorf("read an object: %w", io.ErrUnexpectedEOF)
-		}
-		if err == nil && w.Progress != nil {
-			err = w.Progress(n)
-		}
-		if err != nil {
-			return err
-		}
-		size, w.left = size-n, w.left-n
-	}
-	return nil
-}
-
-func (w *writer) nextObject(ctx context.Context) error {
-	w.closeObject()
-	if len(w.data) == 0 {
-		return fmt.Errorf("%w: it has less data than its files", bundle.ErrInvalid)
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	object, err := w.source(ctx, w.data[0])
-	if err != nil {
-		return err
-	}
-	w.object, w.left, w.data = object, w.data[0].Size, w.data[1:]
-	return nil
 }
 
 func (w *writer) finishDir(e bundle.Entry) error {

@@ -18,7 +18,7 @@ var changeWords = map[string]string{
 	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
 	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
 	"config.set": "set", "member.remove": "remove controller", "ca.rotate": "replace CA",
-	"quota.set": "set quota", "backup.restore": "restore backup", "files.ready": "finish files of",
+	"quota.set": "set quota", "backup.restore": "restore backup", "files.ready": "finish files of", "results.save": "save results of",
 }
 
 // submitWords describes the submits that users do not know as such, by the kind of their job.

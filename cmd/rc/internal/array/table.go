@@ -224,5 +224,12 @@ func Describe(w io.Writer, format string, list *wire.ArrayMembers, now time.Time
 		{"ended", human.Ago(a.FinishedAt, now)},
 	})
 	_, _ = fmt.Fprintln(w)
-	return cmp.Or(err, Print(w, format, list))
+	err = cmp.Or(err, Print(w, format, list))
+	for i, line := range describe.ArrayNotes(list) {
+		if i == 0 {
+			_, _ = fmt.Fprintln(w, "\nNOTES")
+		}
+		table.PrintWrapped(w, "-  ", human.Clean(strings.TrimPrefix(line, "note for ")))
+	}
+	return err
 }

@@ -73,6 +73,8 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"took over", takeoverText(job)},
 		{"after", strings.Join(job.After, ", ")},
 		{"after any", strings.Join(job.AfterAny, ", ")},
+		{"from", strings.Join(job.From, ", ")},
+		{"resumes", job.Resume},
 		{"array", arrayText(job)},
 		{"command", command},
 		{"image", human.WithNote(job.Image, strings.Join(job.Mounts, ", "))},
@@ -82,6 +84,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"files", filesText(job)},
 		{"commit", commitText(job.Bundle)},
 		{"directory", directoryText(job)},
+		{"stores", resultPathsText(job)},
 		{"submitted", human.Ago(&job.SubmittedAt, now)},
 		{"waiting", waiting},
 		{"no contact", human.Ago(d.NoContactSince, now)},
@@ -100,6 +103,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 			table.PrintWrapped(w, fmt.Sprintf("%d  ", a.Number), human.Clean(fmt.Sprintf("%s on %s: %s", human.Ago(&a.FinishedAt, now), attemptDevices(a), a.Message)))
 		}
 	}
+	printNotes(w, job)
 	if err == nil && len(d.Ranks) > 0 {
 		_, _ = fmt.Fprintln(w, "\nHOSTS")
 		err = rankListing(now).Table(w, d.Ranks, wide)

@@ -52,6 +52,9 @@ func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	case r.Preemptible:
 		notes = append(notes, preemptible)
 	}
+	if r.BoundTo != "" {
+		notes = append(notes, "bound to "+r.BoundTo)
+	}
 	if r.Requeues > 0 {
 		notes = append(notes, fmt.Sprintf("requeued %dx", r.Requeues))
 	} else if r.Requeue {

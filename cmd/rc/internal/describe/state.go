@@ -234,7 +234,7 @@ func WhyItWaits(reasons []wire.WaitReason) string {
 		} else if r.Code == wire.WaitBehind {
 			text += fmt.Sprintf(", and %d jobs are ahead", r.JobsAhead)
 		}
-		if r.Code == wire.WaitHostOutdated {
+		if r.Code == wire.WaitHostOutdated || r.Code == wire.WaitBound {
 			text += ", and " + strings.TrimSuffix(human.Clean(r.Message), ".")
 		}
 		if len(r.Devices) > 0 && r.Devices[0].Suspect != "" {

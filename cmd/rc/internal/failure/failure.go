@@ -80,6 +80,8 @@ type Result struct {
 	Origin   string `json:"origin,omitempty"`
 	// EarlierAttempts are those of a job that was retried.
 	EarlierAttempts []wire.Attempt `json:"earlier_attempts,omitempty"`
+	// Work has the state of the results of a job with a directory, and its notes.
+	Work *wire.Work `json:"work,omitempty"`
 
 	// Code is how the job ended, or that of an error: from the controllers, or usage, interrupted,
 	// deadline or failed. "" means success.
@@ -94,7 +96,7 @@ type Result struct {
 
 	// Advice is how a job of rc run that has not started could start sooner.
 	Advice []wire.Advice `json:"advice,omitempty"`
-	// Warnings are those of rc run about its files.
+	// Warnings are those of rc run about its files and its results.
 	Warnings []string `json:"warnings,omitempty"`
 
 	Copy *Copied `json:"copy,omitempty"` // of rc cp

@@ -18,13 +18,18 @@ func (r *Tracker) SetAfter(after, afterAny []string) (err error) {
 }
 
 func parentIDs(flag string, values []string) (ids []string, err error) {
+	ids = splitIDs(values)
+	if _, err := model.ParseDependencies(ids, nil); err != nil {
+		return nil, &failure.Usage{Text: flag + ": " + err.Error()}
+	}
+	return ids, nil
+}
+
+func splitIDs(values []string) (ids []string) {
 	for _, value := range values {
 		for id := range strings.SplitSeq(value, ",") {
 			ids = append(ids, strings.TrimSpace(id))
 		}
 	}
-	if _, err := model.ParseDependencies(ids, nil); err != nil {
-		return nil, &failure.Usage{Text: flag + ": " + err.Error()}
-	}
-	return ids, nil
+	return ids
 }

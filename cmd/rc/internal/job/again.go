@@ -42,17 +42,40 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	if r.again = a; describe.IsArrayID(a.ID) {
 		r.Members = &client.ArrayOptions{}
 	}
-	if parents := slices.Concat(earlier.After, earlier.AfterAny); len(parents) > 0 && len(r.After)+len(r.AfterAny) == 0 {
+	o := a.resultOptions(earlier)
+	parents := slices.DeleteFunc(slices.Concat(earlier.After, earlier.AfterAny), func(id string) bool { return slices.Contains(o.From, id) })
+	if len(parents) > 0 && len(r.After)+len(r.AfterAny) == 0 {
 		r.emit(Warning{Text: fmt.Sprintf("%s waited for %s; without --after, it now waits for no other job", a.ID, strings.Join(parents, ", "))})
 	}
-	o := client.SubmitOptions{Command: earlier.Command, NoWait: a.Changes.NoWait, RequestID: a.Changes.RequestID}
+	if !a.Changes.Resume && earlier.Resume != "" {
+		r.emit(Warning{Text: fmt.Sprintf("%s continued the work of %s; without --resume, the new job starts without those files", a.ID, earlier.Resume)})
+	}
+	o.Command, o.NoWait, o.RequestID = earlier.Command, a.Changes.NoWait, a.Changes.RequestID
 	o.Image, o.Entrypoint = earlier.Image, earlier.Entrypoint // they may stand for the command
-	if r.Files != "" {
+	if len(o.From) > 0 && a.Changes.From == nil && a.Changes.NoWait {
+		return nil, o, &failure.Usage{Text: fmt.Sprintf("%s starts with the results of %s, and must be able to wait for them; replace --no-wait by --timeout, or add --from ''", a.ID, o.From[0])}
+	}
+	if r.Files != "" || usesResults(o) {
 		if o.Cwd = earlier.Cwd; a.Changes.Cwd != nil {
 			o.Cwd = *a.Changes.Cwd
 		}
 	}
 	return earlier, o, nil
+}
+
+// resultOptions returns the options about results that the new job will have.
+func (a *Again) resultOptions(earlier *wire.Job) client.SubmitOptions {
+	o := client.SubmitOptions{From: earlier.From}
+	if a.Changes.From != nil {
+		o.From = *a.Changes.From
+	}
+	if a.Changes.Results != nil { // the earlier ones were checked at their submit
+		o.Results = *a.Changes.Results
+	}
+	if a.Changes.Resume {
+		o.Resume = earlier.ID
+	}
+	return o
 }
 
 // earlier returns the job with exactly this ID, or a member of the array.
@@ -83,7 +106,7 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	c.Submitter, c.RequestID, c.StartBy, c.NoWait = o.Submitter, o.RequestID, o.StartBy, o.NoWait
 	c.Session, c.QueueSession, c.Hold, c.Job, c.Bundle, c.Files = o.Session, o.QueueSession, o.Hold, o.Job, o.Bundle, o.Files
 	c.After, c.AfterAny = o.After, o.AfterAny
-	if c.Cwd != nil && r.Files != "" {
+	if c.Cwd != nil && (r.Files != "" || usesResults(o)) {
 		c.Cwd = &o.Cwd // as WithSync has cleaned it
 	}
 	if describe.IsArrayID(r.again.ID) {

@@ -153,6 +153,7 @@ type arrayLogs struct {
 
 	seen    map[string]bool // members that are or were printed, or ended without a start
 	next    string          // the first member that is not in seen; "": start at the beginning
+	notes   noteReporter
 	running sync.WaitGroup
 }
 
@@ -166,13 +167,19 @@ func (c Cluster) LogsOfArray(ctx context.Context, id string, out io.Writer, o cl
 	err := l.printNew(ctx, id)
 	if err == nil && o.Follow {
 		l.options.Tail = nil // all output of the other members is new
-		_, err = c.Client.WaitArray(ctx, id, func(a *wire.Array) {
+		var ended *wire.Array
+		ended, err = c.Client.WaitArray(ctx, id, func(a *wire.Array) {
 			if a.Size-a.Queued != len(l.seen) {
 				if err := l.printNew(ctx, id); err != nil && (a.Ended() || !errors.Is(err, client.ErrUnreachable)) {
 					cancel(err)
 				}
 			}
 		})
+		if err == nil {
+			for _, m := range c.membersWithFiles(ctx, ended).Members { // a start adds notes after printNew has seen the member
+				l.notes.update(l.emit, &wire.Job{ID: m.JobID, Work: m.Work})
+			}
+		}
 	}
 	if err != nil {
 		cancel(err)
@@ -204,6 +211,7 @@ func (l *arrayLogs) printNew(ctx context.Context, id string) error {
 				continue
 			}
 			l.seen[m.JobID] = true
+			l.notes.update(l.emit, &wire.Job{ID: m.JobID, Work: m.Work})
 			label, o := m.JobID, l.options
 			if values := describe.MemberValues(&page.Array, &m); values != "" {
 				label += " " + textfmt.Chars(values, maxLabel)

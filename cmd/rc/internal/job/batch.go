@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/wire"
 )
@@ -20,7 +21,13 @@ func IsBatch(j *wire.Job) bool {
 // directory and the variables. files is the directory of --sync, or "".
 func (a *Again) checkBatch(earlier *wire.Job, files string) error {
 	c := &a.Changes
-	if !IsBatch(earlier) || len(c.Command) > 0 || files == "" && c.Cwd == nil && c.Image == nil && len(c.Env)+len(c.UnsetEnv) == 0 {
+	if !IsBatch(earlier) || len(c.Command) > 0 {
+		return nil
+	}
+	if !describe.HasDirectory(earlier) && usesResults(a.resultOptions(earlier)) && !c.Resume {
+		return &failure.Usage{Verb: "sbatch", Text: a.ID + " runs its script in a directory of the host, where it has no results; use rc sbatch with --results or --from"}
+	}
+	if files == "" && c.Cwd == nil && c.Image == nil && len(c.Env)+len(c.UnsetEnv) == 0 {
 		return nil
 	}
 	return &failure.Usage{Verb: "sbatch", Text: fmt.Sprintf(

@@ -37,13 +37,16 @@ const (
 	stepReplicating filecopy.Step = "replicating"
 )
 
-// WithSync returns o for a job that starts in a copy of dir, or unchanged if dir is "". Its bundle is a
-// placeholder for Validate, which Submit replaces.
+// WithSync returns o for a job that starts in a copy of dir, or unchanged if dir is "" and the job has
+// no directory for results. Its bundle is a placeholder for Validate, which Submit replaces.
 func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
-	if dir == "" {
+	if dir == "" && !usesResults(o) {
 		return o
 	}
-	o.Bundle, o.ClientCwd = &wire.Bundle{ID: bundle.Sum{}.String()}, ""
+	if dir != "" {
+		o.Bundle = &wire.Bundle{ID: bundle.Sum{}.String()}
+	}
+	o.ClientCwd = ""
 	if !outsideFiles(o.Cwd) {
 		if o.Cwd = path.Clean(filepath.ToSlash(o.Cwd)); o.Cwd == "." {
 			o.Cwd = ""
@@ -202,7 +205,7 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions) error {
 		if err != nil {
 			return err
 		}
-		if err := r.checkCwd(tree, o.Cwd); err != nil {
+		if err := r.checkCwd(tree, o.Cwd); err != nil && !hasSources(o) { // they may have the directory
 			return err
 		}
 		switch err := r.store(tree, begun); {
@@ -277,6 +280,10 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	switch {
 	case r.Members != nil:
 		needs = "of an array"
+	case hasSources(o):
+		needs = "that starts with the results of another"
+	case len(o.Results) > 0 && errors.Is(reason, client.ErrBundleUnsupported):
+		needs = "with results"
 	case o.Hosts > 1:
 		needs = "on several hosts"
 	case r.hold != "":

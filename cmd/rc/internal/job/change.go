@@ -54,5 +54,8 @@ func newOptions(o client.ChangeOptions) string {
 	default:
 		parts = append(parts, fmt.Sprintf("the name %q", *o.Name))
 	}
+	if o.NoResults {
+		parts = append(parts, "--no-results")
+	}
 	return strings.Join(parts, ", ")
 }

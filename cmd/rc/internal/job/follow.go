@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/term"
 	"rcd/model"
@@ -22,8 +23,8 @@ func (r *Tracker) Stream(stdout, stderr io.Writer, merge bool) error {
 		Stdout: stdout, Stderr: stderr,
 		Gap: r.Gap,
 	})
-	if err == nil && end.Complete && end.State == model.JobSucceeded.String() && r.Job.Retries == 0 {
-		// Only other results and retries have more details, for which rc must request the job.
+	if err == nil && end.Complete && end.State == model.JobSucceeded.String() && r.Job.Retries == 0 && !describe.HasDirectory(r.Job) {
+		// Only other results, retries and jobs with files have more details, for which rc must request the job.
 		r.Job.State, r.Job.ExitCode, r.Job.Code = end.State, new(int), model.EndExited.String()
 	}
 	return r.OutputEnded(end, err)

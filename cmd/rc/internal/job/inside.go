@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -18,7 +19,7 @@ import (
 func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, run func(client.SubmitOptions) error) error {
 	unresolved := o
 	unresolved.Hold = name
-	if err := unresolved.Validate(); err != nil { // before the wait for the hold
+	if err := cmp.Or(r.checkResultsCwd(o), unresolved.Validate()); err != nil { // before the wait for the hold
 		return err
 	}
 	hold, err := r.FindHold(name)

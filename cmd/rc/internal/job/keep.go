@@ -35,11 +35,14 @@ type AfterKept struct {
 }
 
 func (e AfterKept) String() string {
-	sync := ""
-	if e.Failed.Bundle != nil || e.Failed.Files {
-		sync = " --sync ."
+	flags := ""
+	if describe.CanResume(e.Failed) {
+		flags = " --resume"
 	}
-	return fmt.Sprintf("Look: rc ssh %[1]s   Repeat: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, sync)
+	if (e.Failed.Bundle != nil || e.Failed.Files) && !IsBatch(e.Failed) {
+		flags += " --sync ."
+	}
+	return fmt.Sprintf("Look: rc ssh %[1]s   Repeat: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, flags)
 }
 
 // NotKept means that the devices of a failed job with --keep have not become a hold.

@@ -64,9 +64,10 @@ type contactReporter struct {
 	idle bool
 }
 
-// attemptReporter reports once how each earlier attempt of a job ended. It is safe for concurrent use.
+// attemptReporter reports once how each earlier attempt of a job ended, and each of its notes. It is safe for concurrent use.
 type attemptReporter struct {
-	last atomic.Int32 // number of the last reported attempt
+	last  atomic.Int32 // number of the last reported attempt
+	notes noteReporter
 }
 
 func (t *attemptReporter) update(emit func(Event), job *wire.Job) {
@@ -76,6 +77,7 @@ func (t *attemptReporter) update(emit func(Event), job *wire.Job) {
 			emit(Retried{JobID: job.ID, Attempt: attempt})
 		}
 	}
+	t.notes.update(emit, job)
 }
 
 func (t *contactReporter) update(c Cluster, view *wire.JobView) {
@@ -119,29 +121,43 @@ func (r *Tracker) WatchContact() (stop func()) {
 }
 
 // ReportAttempts reports the earlier attempts of the job that were not reported yet, and what has become of
-// the devices of the last one.
+// the results and the devices of the last one. It can update r.Job.
 func (r *Tracker) ReportAttempts() {
 	r.attempts.update(r.emit, r.Job)
+	r.Job = r.ReportResults(r.ctx, r.Job)
 	r.reportKept(r.ctx, r.Job)
 }
 
 // watchDelay returns how long rc follows a job before it monitors its state.
 func watchDelay(job *wire.Job) time.Duration {
-	if job.Requeue || job.Preemptible || len(job.EarlierAttempts) > 0 {
+	if job.Requeue || job.Preemptible || len(job.EarlierAttempts) > 0 || describe.HasSources(job) {
 		return 0
 	}
 	return contactAfter
 }
 
-// WatchAttempts reports how the current and later attempts of a job end if it returns to the queue, until stop.
+// WatchAttempts reports how the current and later attempts of a job end if it returns to the queue, and all
+// its notes, until stop.
 func (c Cluster) WatchAttempts(ctx context.Context, job *wire.Job) (stop func()) {
 	var attempts attemptReporter
+	attempts.notes.update(c.emit, job)
 	attempts.update(func(Event) {}, job)
-	return c.inBackground(ctx, watchDelay(job), func(ctx context.Context, own *client.Client) {
+	stopWatch := c.inBackground(ctx, watchDelay(job), func(ctx context.Context, own *client.Client) {
 		// The reading of the output reports outages.
 		_, _ = own.Watch(ctx, job.ID, func(view *wire.JobView) bool {
 			attempts.update(c.emit, &view.Job)
 			return client.Terminal(&view.Job)
 		})
 	})
+	return func() {
+		if stopWatch(); !describe.HasDirectory(job) {
+			return
+		}
+		// The output of a short attempt can end before the watch has seen its note.
+		ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+		defer cancel()
+		if last, err := c.Client.Job(ctx, job.ID); err == nil {
+			attempts.notes.update(c.emit, last)
+		}
+	}
 }

@@ -79,6 +79,9 @@ func (r *Tracker) queueContext() (context.Context, context.CancelFunc) {
 // Submit validates the job, stores its files, submits it and sets r.Job. If r.Copies is set afterwards,
 // the caller must call SendFiles.
 func (r *Tracker) Submit(o client.SubmitOptions) error {
+	if err := r.checkResultsCwd(o); err != nil {
+		return err
+	}
 	if err := o.Validate(); err != nil && r.again == nil { // only the controllers know the whole earlier job
 		return err
 	}

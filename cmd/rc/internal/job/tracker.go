@@ -77,9 +77,10 @@ type Tracker struct {
 	Missing bool      // part of the output was not received
 	Copies  bool      // the cluster cannot store Files, so the job waits for SendFiles
 
-	bundle      *wire.Bundle // Files, after they have been stored
-	warnedOfCwd bool
-	again       *Again // see Repeat
+	bundle          *wire.Bundle // Files, after they have been stored
+	warnedOfCwd     bool
+	warnedOfResults bool
+	again           *Again // see Repeat
 
 	ctx      context.Context
 	begun    time.Time

@@ -116,6 +116,7 @@ func (w *Waiter) Wait(ctx context.Context) error {
 			return err
 		}
 		w.emit(arrival(&w.Seen[i].Job))
+		w.Seen[i].Job = *w.ReportResults(ctx, &w.Seen[i].Job)
 		w.reportKept(ctx, &w.Seen[i].Job)
 	}
 	return nil

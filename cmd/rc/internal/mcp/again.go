@@ -19,6 +19,7 @@ type AgainArgs struct {
 	Job        string            `json:"job" jsonschema:"Complete ID of a job or an array of yours."`
 	Failed     bool              `json:"failed,omitempty" jsonschema:"Of an array: only the jobs that did not succeed."`
 	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory, to send its present files in place of the earlier ones."`
+	Resume     bool              `json:"resume,omitempty" jsonschema:"Start with the files that the earlier job wrote, such as checkpoints."`
 	Command    string            `json:"command,omitempty" jsonschema:"Another command line for bash."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Variables to add or replace."`
 	Name       *string           `json:"name,omitempty" jsonschema:"Another name."`
@@ -35,6 +36,7 @@ type AgainArgs struct {
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
 	ContainerArgs
 	EndArgs
+	ResultOptions
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
 }
@@ -50,7 +52,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	if err := checkSync(in.Sync); err != nil {
 		return nil, err
 	}
-	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs}
+	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs, Resume: in.Resume}
 	if strings.TrimSpace(in.Command) != "" {
 		c.Command = []string{"bash", "-c", in.Command}
 	}
@@ -62,6 +64,9 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		c.MaxRuntime = &limit
 	}
 	if c, err = in.changeEnd(c); err != nil {
+		return nil, err
+	}
+	if c, err = in.changeResults(c); err != nil {
 		return nil, err
 	}
 	if in.Mem != "" {
@@ -113,7 +118,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 		if hold != nil {
 			r.Enter(hold, &request)
 		}
-		return o.start(r, request, earlier.Bundle != nil || len(in.After)+len(in.AfterAny) > 0, placed)
+		return o.start(r, request, earlier.Bundle != nil || len(in.After)+len(in.AfterAny)+len(in.From) > 0, placed)
 	})
 	if err != nil {
 		return nil, err

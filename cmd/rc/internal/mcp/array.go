@@ -125,6 +125,9 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 		out.WriteString(line)
 	}
 	a.Output = out.String()
+	for _, line := range describe.ArrayNotes(list) {
+		a.Message += "\n" + textfmt.Line(line)
+	}
 	if !a.Ended {
 		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nIt continues. Wait: %s   Stop: %s",
 			next("output", `"job":%q,"wait":30`, a.Job), next("stop", `"job":%q`, a.Job))

@@ -188,6 +188,7 @@ type RunArgs struct {
 	ContainerArgs
 	ArrayArgs
 	EndArgs
+	ResultOptions
 	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
 	AfterAny []string `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
 	WaitArgs
@@ -231,7 +232,8 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: in.Env, MaxRuntime: maxRuntime,
 		After: in.After, AfterAny: in.AfterAny,
 	}))
-	if err := cmp.Or(err, job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
+	request, badResults := in.withResults(request)
+	if err := cmp.Or(err, badResults, job.CheckLimit("max_runtime", maxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
 	}
 	var hold *wire.JobView
@@ -248,7 +250,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		if r.Members = members; hold != nil {
 			r.Enter(hold, &request)
 		}
-		return o.start(r, request, in.Sync != "" || len(in.After)+len(in.AfterAny) > 0, placed)
+		return o.start(r, request, in.Sync != "" || len(in.After)+len(in.AfterAny)+len(in.From) > 0, placed)
 	})
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/wire"
 )
@@ -17,11 +18,15 @@ func keptText(j *wire.Job) string {
 		return ""
 	}
 	return fmt.Sprintf(". Its devices went to hold %s, for up to %s after its end. %s",
-		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second), keptCalls(j.KeptBy, j.ID))
+		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second), keptCalls(j.KeptBy, j.ID, describe.CanResume(j)))
 }
 
 // keptCalls returns the next calls for a hold that keeps the devices of a failed job.
-func keptCalls(hold, failed string) string {
+func keptCalls(hold, failed string, resume bool) string {
+	again := next("again", `"job":%q`, failed)
+	if resume {
+		again = next("again", `"job":%q,"resume":true`, failed)
+	}
 	return fmt.Sprintf("Look: %s   Repeat without queueing, with sync for corrected files: %s   Release: %s",
-		next("run", `"in":%q,"command":"…"`, hold), next("again", `"job":%q`, failed), next("stop", `"job":%q`, hold))
+		next("run", `"in":%q,"command":"…"`, hold), again, next("stop", `"job":%q`, hold))
 }

@@ -121,7 +121,7 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 	if j.Idle != nil {
 		text += ". Warning: " + job.Idle{Job: j, At: now}.String()
 	}
-	return text
+	return text + resultsText(j)
 }
 
 // nextSteps returns what an agent should know about a job or a hold in its state.
@@ -129,7 +129,7 @@ func nextSteps(view *wire.JobView) string {
 	job := &view.Job
 	switch {
 	case job.HeldAfter != "" && job.State == "running":
-		return keptCalls(job.ID, job.HeldAfter)
+		return keptCalls(job.ID, job.HeldAfter, job.Files)
 	case job.Kind == describe.KindHold && job.State == "running":
 		return fmt.Sprintf("Use it: %s   Release it when you are done: %s   In a shell, rc extend %s 1h extends it",
 			next("run", `"in":%q,"command":"…"`, job.ID), next("stop", `"job":%q`, job.ID), job.ID)

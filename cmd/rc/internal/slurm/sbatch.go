@@ -177,6 +177,12 @@ func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait b
 	if err != nil {
 		return fmt.Errorf("job %s continues, but its result could not be read: %s. Wait for it: rc wait %s", number, failure.Text(err), id)
 	}
+	if t.Array != nil {
+		t.ReportArray(ctx, t.Array)
+	} else {
+		t.ReportNotes(t.Job)
+		t.ReportResults(ctx, t.Job)
+	}
 	code := failure.ExitOK
 	for _, view := range ended {
 		code = max(code, waitCode(&view.Job))

@@ -52,6 +52,7 @@ type submission struct {
 
 	retries    int
 	sync       string
+	results    resultsRequest
 	image      string
 	mounts     []string
 	notify     []string
@@ -96,6 +97,7 @@ func (c *Call) readSubmission(s *sbatchSettings, options []given, words []string
 		r.retries = batchRetries
 	}
 	r.size = readSizeRequest(s)
+	r.results = readResultsRequest(s)
 	r.setNotify(s, c.getenv("RC_NOTIFY"))
 	r.setEnvironment(s, c.Environ)
 	r.Umask = readUmask()
@@ -212,7 +214,15 @@ func (r *submission) setDirectory(s *sbatchSettings) error {
 	})
 	switch r.Dir = path.Clean(filepath.ToSlash(s.text("chdir"))); {
 	case path.IsAbs(r.Dir):
-	case s.has("sync"):
+		if r.results.needsDirectory() {
+			s.reject("chdir", errors.New("results are only in the job's own directory; remove --chdir, or give a relative path"))
+		}
+	case !s.has("sync") && r.results.sources == nil && r.results.paths != nil:
+		if r.Synced = true; r.Dir != "." {
+			s.reject("chdir", errors.New("the job starts in an empty directory; send your files with --sync"))
+		}
+		r.notes = append(r.notes, "with --results, the job starts in an empty directory; add --sync=. to send your files")
+	case s.has("sync") || r.results.needsDirectory():
 		if r.Synced = true; !filepath.IsLocal(r.Dir) {
 			s.reject("chdir", errors.New("this is outside of the files of --sync; name one of their directories, or a path that begins with /"))
 		}
@@ -235,6 +245,11 @@ func (r *submission) resolve(ctx context.Context, s *sbatchSettings, connect fun
 		if err != nil {
 			return err
 		}
+	}
+	if err := r.results.resolveSources(ctx, connect); errors.Is(err, client.ErrUnreachable) {
+		return err
+	} else if err != nil {
+		s.reject("from", err)
 	}
 	if r.place(s, all); len(r.dependency.ok)+len(r.dependency.any) == 0 {
 		return nil
@@ -281,6 +296,7 @@ func (r *submission) submitOptions(userPath string) (client.SubmitOptions, error
 		Name: rcJobName(r.Name), Command: job.BatchCommand(r.label), Env: map[string]string{payloadEnv: r.encode()},
 		Selector: where.Select, Count: where.Count, NoGPU: where.NoGPU, CPUs: r.shape.cpus, MemoryBytes: r.shape.memory,
 		MaxRuntime: r.limit, Retries: r.retries, After: r.after, AfterAny: r.afterAny, Notify: r.notify, Image: r.image, Mounts: r.mounts,
+		Results: r.results.paths, NoResults: r.results.none, From: r.results.sources,
 	}
 	if size := len(o.Env[payloadEnv]); size > maxPayloadBytes {
 		return o, r.tooLarge(size, "fit into a job")
@@ -384,6 +400,12 @@ func (r *submission) runLine() string {
 	}
 	for _, mount := range r.mounts {
 		flag("--mount", mount)
+	}
+	for _, p := range r.results.paths {
+		flag("--results", p)
+	}
+	if flag("--from", strings.Join(r.results.sources, ",")); r.results.none {
+		words = append(words, "--no-results")
 	}
 	if flag("--sync", r.sync); r.Dir != "." {
 		flag("--cwd", r.Dir)

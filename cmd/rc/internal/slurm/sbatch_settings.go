@@ -40,7 +40,7 @@ func (o sbatchSetting) String() string {
 // so that one run reports all that must change in a script.
 type sbatchSettings struct {
 	subset   subset
-	list     []sbatchSetting // each option once, the last one given at the end
+	list     []sbatchSetting // each option once unless it is repeatable, the last one given at the end
 	ignored  []string
 	problems []error
 }
@@ -61,7 +61,7 @@ func (s *sbatchSettings) add(source settingSource, where string, options []given
 			if g.long == "tasks-per-node" {
 				g.long = "ntasks-per-node"
 			}
-			s.list = slices.DeleteFunc(s.list, func(o sbatchSetting) bool { return o.long == g.long })
+			s.list = slices.DeleteFunc(s.list, func(o sbatchSetting) bool { return o.long == g.long && (o.source != source || !repeatable(o.long)) })
 			s.list = append(s.list, sbatchSetting{g, source, where})
 		}
 	}

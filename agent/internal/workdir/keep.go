@@ -1,0 +1,181 @@
+package workdir
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/internal/durable"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// The leader lists the directories that must stay. A list that is older than the end of an attempt cannot
+// say whether its directory is needed, so that stays until a newer list arrives.
+
+// keepFile is the name of the stored list in the data directory.
+const keepFile = "keep.json"
+
+// Table identifies a lease table. Indexes and lists are valid only for one.
+type Table struct {
+	Cluster    string `json:"cluster"`
+	Generation uint64 `json:"generation"`
+}
+
+// keepList is the last list of the leader.
+type keepList struct {
+	Table
+	Keep []uint64  `json:"keep"` // sorted
+	At   time.Time `json:"at"`   // when it arrived; zero: none ever has
+}
+
+// keeper has the state of the list.
+type keeper struct {
+	saving sync.Mutex // held while the file is written
+
+	mu    sync.Mutex // guards the fields below
+	list  keepList
+	index uint64 // of list; 0: an earlier agent has received it
+	// ended has the directories of acked attempts that list does not know as ended, with the index of the ack.
+	ended     map[uint64]uint64
+	uploading []uint64 // the directories of the uploads that have not failed
+	unsaved   bool
+}
+
+func (d *Dirs) loadList() {
+	d.keeper.ended = map[uint64]uint64{}
+	data, err := os.ReadFile(filepath.Join(d.DataDir, keepFile))
+	var list keepList
+	if err == nil {
+		err = json.Unmarshal(data, &list)
+	}
+	if err == nil {
+		d.keeper.list = list
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		d.Log.Warn("cannot read the list of the directories that jobs need; the leader sends it again", "err", err)
+	}
+}
+
+// Keep replaces the list of the leader. It does not wait for the disk; call SaveList afterwards.
+func (d *Dirs) Keep(list wire.Directories) {
+	next := keepList{Table: Table{d.Table().Cluster, list.Generation}, Keep: slices.Clone(list.Keep), At: time.Now()}
+	var uploading []uint64
+	for _, u := range list.Uploads {
+		if !u.Failed {
+			uploading = append(uploading, u.Directory)
+		}
+	}
+	next.Keep = append(next.Keep, uploading...)
+	slices.Sort(next.Keep)
+	k := &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	sameTable := next.Table == k.list.Table
+	if sameTable && list.Index < k.index {
+		return
+	}
+	waiting := len(k.ended)
+	maps.DeleteFunc(k.ended, func(_, acked uint64) bool { return !sameTable || acked <= list.Index })
+	if !sameTable || k.index == 0 || len(k.ended) != waiting || !slices.Equal(next.Keep, k.list.Keep) {
+		k.unsaved = true
+	}
+	k.list, k.index, k.uploading = next, list.Index, uploading
+	d.released.Store(time.Now().UnixNano())
+}
+
+// Acked records that the lease table has the end of a job that used a directory, from an index on. Call it
+// before Config.Unacked changes. It does not wait for the disk.
+func (d *Dirs) Acked(number, index uint64) {
+	for _, root := range d.Roots() {
+		d.forget(filepath.Join(root, model.JobID(number))) // a copy or a hold may have changed it
+	}
+	d.released.Store(time.Now().UnixNano())
+	table, k := d.Table(), &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.list.follows(table) && index > k.index {
+		k.ended[number] = max(k.ended[number], index)
+	}
+}
+
+// follows reports whether the list is of a lease table. Otherwise its leader may be too old to send one.
+func (l *keepList) follows(t Table) bool { return !l.At.IsZero() && l.Table == t }
+
+// SaveList stores the list for the next agent, if it has changed. That agent also keeps the directories of
+// the jobs that have ended since, so this need not be called at once.
+func (d *Dirs) SaveList() error {
+	k := &d.keeper
+	k.saving.Lock()
+	defer k.saving.Unlock()
+	k.mu.Lock()
+	list, unsaved := k.list, k.unsaved
+	if unsaved {
+		list.Keep = slices.AppendSeq(slices.Clone(list.Keep), maps.Keys(k.ended))
+	}
+	k.unsaved = false
+	k.mu.Unlock()
+	if !unsaved {
+		return nil
+	}
+	slices.Sort(list.Keep)
+	data, err := json.Marshal(list)
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(d.DataDir, keepFile), data, 0o600)
+	}
+	if err != nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.unsaved = true
+	}
+	return err
+}
+
+// listed reports whether the list protects a directory, and whether it is that of the present lease table.
+func (d *Dirs) listed(e entry) (protected, current bool) {
+	table, k := d.Table(), &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	current = k.list.follows(table)
+	if !current && time.Since(k.list.At) > retryKept {
+		return false, false
+	}
+	if _, kept := slices.BinarySearch(k.list.Keep, e.job); kept || k.ended[e.job] != 0 {
+		return true, current
+	}
+	return current && k.index == 0 && !e.ended.Before(k.list.At), current
+}
+
+// needed reports whether a job, a hold, a copy or an upload uses a directory, or may do so later.
+func (d *Dirs) needed(e entry) bool {
+	if e.job == 0 {
+		return false
+	}
+	if d.InUse(e.job) {
+		return true
+	}
+	unacked := d.Unacked(e.job) // before the list, which takes over from it
+	protected, current := d.listed(e)
+	if protected || current {
+		return protected || unacked
+	}
+	// Without a list, the host can only guess whether the job is about to start, or is queued for a retry.
+	o := readOrigin(e.path)
+	return time.Now().Before(o.Awaited) || o.Retries && time.Since(e.ended) < retryKept
+}
+
+// isSettling reports whether a job has just ended in a directory, and only its upload or the next list is missing.
+func (d *Dirs) isSettling(e entry) bool {
+	if time.Since(e.ended) > settleTime || e.job == 0 || d.InUse(e.job) {
+		return false
+	}
+	unacked, table, k := d.Unacked(e.job), d.Table(), &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.list.follows(table) && (unacked || k.ended[e.job] != 0 || slices.Contains(k.uploading, e.job))
+}

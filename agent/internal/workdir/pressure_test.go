@@ -1,0 +1,248 @@
+package workdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/internal/room"
+	"rcd/wire"
+)
+
+func (h *host) dir(job uint64) string { return h.Path(Job{Number: job}) }
+
+// finish runs a job with that many units of input, which writes that many to the file "result".
+func (h *host) finish(job uint64, owner string, input, result int) {
+	h.t.Helper()
+	b := h.bundle(job, "input", input)
+	b.Owner = owner
+	h.must(h.Unpack(h.t.Context(), b))
+	h.write(job, "result", result)
+}
+
+// write adds a file to the directory of a finished job, which has ended after those with lower numbers.
+func (h *host) write(job uint64, name string, units int) {
+	h.t.Helper()
+	path := filepath.Join(h.dir(job), name)
+	h.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, append(contents(name, units), '.'), 0o644)))
+	h.Ended(job, time.Now().Add(time.Duration(job)*time.Minute-time.Hour))
+}
+
+func (h *host) store(job uint64) {
+	v, err := h.versionOf(h.t.Context(), h.dir(job), nil)
+	h.must(errors.Join(err, markStored(h.dir(job), v)))
+}
+
+// squeeze lets another program fill the disk until that many units are free, and lets the host react.
+func (h *host) squeeze(free float64) {
+	h.t.Helper()
+	path := filepath.Join(h.base, "other")
+	h.must(os.WriteFile(path, nil, 0o600))
+	d, _ := h.stat("")
+	h.must(os.Truncate(path, d.Free.Bytes-int64(free*unit)))
+	clear(h.watches) // as if time had passed
+	h.Relieve(h.t.Context())
+}
+
+// wantFiles checks the entries in the directories of all jobs.
+func (h *host) wantFiles(want string) {
+	h.t.Helper()
+	var all []string
+	for _, e := range h.list(h.Roots()[0]) {
+		h.must(filepath.WalkDir(e.path, func(path string, file fs.DirEntry, err error) error {
+			if err == nil && !file.IsDir() {
+				all = append(all, strings.TrimPrefix(path, h.Roots()[0]+"/"))
+			}
+			return err
+		}))
+	}
+	if got := strings.Join(all, " "); got != want {
+		h.t.Errorf("the files are %q, want %q", got, want)
+	}
+}
+
+func TestWhatCostsNoWorkGoesFirst(t *testing.T) {
+	h := newHost(t, 100)
+	for job := range uint64(4) {
+		h.finish(job+1, "ann", 3, 3)
+	}
+	h.store(2)
+	h.running.Store(uint64(4), true)
+	const running = " j-4/data j-4/result"
+	if h.squeeze(11); h.cache.Usage().Bundles != 1 {
+		t.Error("the cache was deleted although a tenth was free")
+	}
+	if h.squeeze(9); h.cache.Usage().Bundles != 0 {
+		t.Error("the cache stays")
+	}
+	h.wantFiles("j-1/data j-1/result j-2/data j-2/result j-3/data j-3/result" + running)
+	h.squeeze(9)
+	h.wantFiles("j-1/result j-2/data j-2/result j-3/data j-3/result" + running)
+	h.squeeze(5)
+	h.wantFiles("j-1/result j-2/result j-3/result" + running)
+	h.squeeze(9)
+	h.wantFiles("j-1/result j-3/result" + running)
+	h.squeeze(1) // all results would not help
+	h.wantFiles("j-1/result j-3/result" + running)
+	h.squeeze(9)
+	h.wantFiles("j-3/result" + running)
+}
+
+func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
+	const gib = 1 << 30 / unit
+	h := newHost(t, 100*gib)
+	h.finish(1, "ann", 1, 3)
+	if h.squeeze(11 * gib); h.LowDisk() != nil {
+		t.Errorf("with more than a tenth: %+v", h.LowDisk())
+	}
+	h.squeeze(2*gib + 1)
+	h.wantFiles("j-1/result")
+	if low := h.LowDisk(); low == nil || low.Reserve != 2<<30 || low.Jobs != 1 || low.AtRisk/unit != 3 {
+		t.Errorf("the warning is %+v", low)
+	}
+	h.squeeze(2*gib - 1)
+	h.want("")
+}
+
+func TestASmallDiskWarnsBeforeItsReserveUnlessInputsCanGo(t *testing.T) {
+	h := newHost(t, 100)
+	h.finish(1, "ann", 12, 1)
+	if h.squeeze(15); h.LowDisk() != nil {
+		t.Errorf("with inputs that make room: %+v", h.LowDisk())
+	}
+	if h.squeeze(3); h.LowDisk() == nil {
+		t.Error("no warning")
+	}
+	h.wantFiles("j-1/result")
+	if h.squeeze(21); h.LowDisk() != nil {
+		t.Errorf("with room: %+v", h.LowDisk())
+	}
+}
+
+func TestResultsGoFromTheUserWhoHasTheMost(t *testing.T) {
+	for _, c := range []struct {
+		dirs string // the oldest first
+		lack int64
+		want string
+	}{
+		{"b5 a3 a3 a3", 3, "2"},
+		{"b5 a3 a3 a3", 6, "2 3"},
+		{"b5 a3 a3 a3", 11, "2 3 1"},
+		{"b5 a3 a3 a3", 15, ""},
+		{"a1 a1 a9 b2", 5, "3"}, // the small ones would not help
+	} {
+		var all []victim
+		for i, dir := range strings.Fields(c.dirs) {
+			all = append(all, victim{entry{job: uint64(i + 1)}, dir[:1], room.Space{Bytes: int64(dir[1] - '0'), Files: 1}})
+		}
+		var got []string
+		for _, v := range chooseVictims(all, room.Space{Bytes: c.lack}) {
+			got = append(got, fmt.Sprint(v.job))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+	h := newHost(t, 100)
+	h.finish(1, "bob", 1, 5)
+	h.finish(2, "ann", 1, 4)
+	h.finish(3, "ann", 1, 4)
+	h.squeeze(3)
+	h.wantFiles("j-1/result j-3/result")
+}
+
+func TestResultsThatHaveChangedSinceTheUploadCountAsUnstored(t *testing.T) {
+	h := newHost(t, 100)
+	h.finish(1, "ann", 1, 3)
+	h.store(1)
+	h.write(1, "later", 0)
+	h.squeeze(0)
+	h.wantFiles("j-1/later j-1/result")
+}
+
+func TestAStrippedDirectoryHasItsResultsAndIsNotReused(t *testing.T) {
+	h := newHost(t, 100)
+	h.finish(1, "ann", 1, 0)
+	job, dir, outside := Job{Cluster: "c", Number: 1}, h.dir(1), filepath.Join(h.base, "outside")
+	h.must(errors.Join(os.Mkdir(outside, 0o755), os.WriteFile(outside+"/precious", nil, 0o644), os.Mkdir(dir+"/out", 0o755)))
+	h.must(errors.Join(os.Symlink(outside, dir+"/link"), os.Symlink(outside, dir+"/out/link")))
+	for _, name := range []string{"out/model", "out/__pycache__/a.pyc", "out/venv/pyvenv.cfg", "src/tool/scratch", "locked/scratch"} {
+		h.write(1, name, 0)
+	}
+	h.must(errors.Join(os.Symlink(outside, dir+"/out/venv/link"), os.Chmod(dir+"/locked", 0o500)))
+	h.Describe(job, "ann", []string{"out"}, dir+"/src/tool")
+	before, err := h.versionOf(t.Context(), dir, []string{"out"})
+	h.must(err)
+	ended := h.list(h.Roots()[0])[0].ended
+
+	h.squeeze(0)
+	h.wantFiles("j-1/out/link j-1/out/model")
+	if _, err := os.Stat(outside + "/precious"); err != nil || !isDir(dir+"/src/tool") {
+		t.Errorf("the target of the links, or the working directory, is gone: %v", err)
+	}
+	if after, err := h.versionOf(t.Context(), dir, []string{"out"}); err != nil || after.Stamps != before.Stamps {
+		t.Errorf("the results have changed: %v", err)
+	}
+	if now := h.list(h.Roots()[0])[0].ended; !now.Equal(ended) {
+		t.Errorf("the end of the job has moved from %v to %v", ended, now)
+	}
+	h.restart("boot 1")
+	if gone, ok := h.Deleted(job, "box", true); !ok || gone.All || !strings.Contains(gone.Message, time.Now().UTC().Format("on 2006")) {
+		t.Errorf("a copy is told %+v, %v", gone, ok)
+	}
+	h.squeeze(50)
+	b := h.bundle(1, "input", 1)
+	b.Attempt = 1
+	h.run(b, "input", 1)
+	if _, ok := h.Deleted(job, "box", true); ok {
+		t.Error("the new directory counts as stripped")
+	}
+}
+
+func TestATombstoneSaysWhyADirectoryIsGone(t *testing.T) {
+	h := newHost(t, 100)
+	for job := range uint64(3) {
+		h.finish(job+1, "ann", 1, 3)
+	}
+	h.must(h.Create(t.Context(), Job{Cluster: "c", Number: 4}))
+	h.write(4, "copied", 1)
+	h.store(3)
+	h.Sweep(t.Context(), time.Now().Add(90*time.Second-time.Hour))
+	h.squeeze(1)
+	h.want("")
+	h.restart("boot 2")
+	for job, want := range map[uint64]string{1: causeExpired.text(), 2: causeFull.text(), 3: causeStored.text(), 4: causeUnstarted.text(), 5: "no record"} {
+		j := Job{Cluster: "c", Number: job}
+		if gone, ok := h.Deleted(j, "box", true); !ok || !gone.All || !strings.Contains(gone.Message, want) {
+			t.Errorf("job %d: %+v, want %q", job, gone, want)
+		}
+		if _, ok := h.Deleted(j, "box", false); ok != (job <= 3) {
+			t.Errorf("job %d, which may wait for its files, counts as deleted: %v", job, ok)
+		}
+	}
+	h.generation.Store(1)
+	if _, ok := h.Deleted(Job{Cluster: "c", Number: 1}, "box", false); ok {
+		t.Error("a job of a later lease table counts as deleted")
+	}
+}
+
+func TestAStartWaitsForTheListBeforeItCostsResults(t *testing.T) {
+	h := newHost(t, 100)
+	h.finish(1, "bob", 1, 30)
+	h.finish(2, "ann", 40, 0)
+	h.Keep(wire.Directories{Index: 5, Keep: []uint64{2}})
+	h.Ended(2, time.Now())
+	h.Acked(2, 6)
+	need := room.Space{Bytes: 40 * unit}
+	if wait, err := h.freeOnce(t.Context(), h.Roots()[0], need); !wait || err != nil {
+		t.Errorf("before the list: %v, %v", wait, err)
+	}
+	h.Keep(wire.Directories{Index: 6})
+	h.must(h.free(t.Context(), h.Roots()[0], need))
+	h.wantFiles("j-1/result j-2/result")
+}

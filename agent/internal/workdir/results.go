@@ -1,0 +1,211 @@
+package workdir
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"hash"
+	"iter"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/bundle"
+)
+
+// The results of a job are the files, links and directories that differ from the baseline of its directory, and
+// the own results with which that was made. paths, as in model.JobSpec.Results, narrow them; none: all.
+// Caches are left out, unless a path names them or something in them.
+
+// cacheMarks are the files that mark their directory as a cache or a virtual environment.
+var cacheMarks = [...]string{"CACHEDIR.TAG", "pyvenv.cfg"}
+
+// Results yields the results of a job in the order of bundle.ComparePaths, each after the directories that lead
+// to it. It reads as the user of the job, and follows no link. An error is last. It wraps fs.ErrNotExist
+// if there is no directory, or fs.ErrPermission if the user cannot read a part of it.
+func (d *Dirs) Results(ctx context.Context, j Job, paths []string) iter.Seq2[bundle.Entry, error] {
+	return func(yield func(bundle.Entry, error) bool) {
+		for f, err := range d.results(ctx, d.Path(j), paths) {
+			if !yield(f.Entry, err) {
+				return
+			}
+		}
+	}
+}
+
+// file is an entry of a directory.
+type file struct {
+	bundle.Entry // only Path, unless it is a result
+	stamp        stamp
+	result       bool
+}
+
+// results is Results for the path of a directory.
+func (d *Dirs) results(ctx context.Context, dir string, paths []string) iter.Seq2[file, error] {
+	return d.classify(ctx, dir, paths, true)
+}
+
+// nonResults yields the paths, relative to dir, of the entries that are no results and contain none. It does not
+// list what is in a cache or outside of paths. Other directories follow their contents. Errors are as in Results.
+func (d *Dirs) nonResults(ctx context.Context, dir string, paths []string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for f, err := range d.classify(ctx, dir, paths, false) {
+			if !yield(string(f.Path), err) {
+				return
+			}
+		}
+	}
+}
+
+// classify yields either the results of a directory or its other entries.
+func (d *Dirs) classify(ctx context.Context, dir string, paths []string, results bool) iter.Seq2[file, error] {
+	return func(yield func(file, error) bool) {
+		base, closeBase, err := d.openBaseline(ctx, dir)
+		if err != nil {
+			yield(file{}, err)
+			return
+		}
+		defer closeBase()
+		asUser(ctx, dir, func(ctx context.Context, emit func(file)) error {
+			return walk(ctx, dir, &classifier{base: base, paths: paths, emit: func(f file) {
+				if f.result == results {
+					emit(f)
+				}
+			}})
+		})(yield)
+	}
+}
+
+// classifier is the visitor of classify.
+type classifier struct {
+	base  baseline
+	paths []string
+	emit  func(file)
+	// pending are the innermost directories above the current entry, which are emitted if they contain a result.
+	pending []file
+}
+
+func (c *classifier) enter(n *node) (bool, error) {
+	f := file{Entry: bundle.Entry{Path: []byte(n.path)}, stamp: stampOf(&n.stat)}
+	selected := len(c.paths) == 0 || slices.ContainsFunc(c.paths, func(p string) bool { return p == "." || bundle.Within(n.path, p) })
+	named := slices.ContainsFunc(c.paths, func(p string) bool { return bundle.Within(p, n.path) })
+	if n.isDir() && !named && (!selected || isCache(n)) {
+		c.emit(f)
+		return false, nil
+	}
+	from := c.base.provenanceOf(n.path, f.stamp)
+	if !n.isDir() && (!selected || from == input) {
+		c.emit(f)
+		return false, nil
+	}
+	if err := describe(n, &f.Entry); err != nil {
+		return false, err
+	}
+	f.Received = from != written
+	switch {
+	case f.Type == 0:
+		c.emit(f)
+	case selected && from != input:
+		for _, each := range append(c.pending, f) {
+			each.result = true
+			c.emit(each)
+		}
+		c.pending = c.pending[:0]
+	default:
+		c.pending = append(c.pending, f)
+	}
+	return n.isDir(), nil
+}
+
+func (c *classifier) leave(*node) error {
+	if last := len(c.pending) - 1; last >= 0 {
+		c.emit(c.pending[last])
+		c.pending = c.pending[:last]
+	}
+	return nil
+}
+
+func isCache(dir *node) bool {
+	return dir.name == "__pycache__" || slices.ContainsFunc(cacheMarks[:], func(mark string) bool {
+		var stat unix.Stat_t
+		return unix.Fstatat(dir.parent, dir.name+"/"+mark, &stat, unix.AT_SYMLINK_NOFOLLOW) == nil
+	})
+}
+
+// describe completes the entry of a node. A socket, a pipe, a device or a link that has vanished gets no type.
+func describe(n *node, e *bundle.Entry) error {
+	e.Mode = n.stat.Mode & 0o777
+	switch n.stat.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
+		e.Type = bundle.Dir
+	case unix.S_IFREG:
+		e.Type, e.Size, e.Modified = bundle.File, n.stat.Size, n.stat.Mtim.Nano()
+	case unix.S_IFLNK:
+		var target [bundle.MaxPath]byte
+		length, err := unix.Readlinkat(n.parent, n.name, target[:])
+		if errors.Is(err, unix.EINVAL) { // it is no link any more
+			return nil
+		}
+		if err != nil {
+			return n.failure("read the link", err)
+		}
+		e.Type, e.Target, e.Modified = bundle.Link, slices.Clone(target[:length]), n.stat.Mtim.Nano()
+	}
+	return nil
+}
+
+// Version identifies the results of a directory at one time, without reading their contents.
+type Version struct {
+	Paths  []string `json:"paths,omitempty"` // as in Results
+	Stamps string   `json:"stamps"`          // the SHA-256 of the paths and stamps of the results
+}
+
+// versionHash computes Version.Stamps.
+type versionHash struct {
+	hash   hash.Hash
+	record []byte
+}
+
+func newVersionHash() *versionHash { return &versionHash{hash: sha256.New()} }
+
+func (h *versionHash) add(f file) {
+	h.record = f.stamp.appendTo(append(append(h.record[:0], f.Path...), 0))
+	h.hash.Write(h.record)
+}
+
+func (h *versionHash) String() string { return bundle.Sum(h.hash.Sum(nil)).String() }
+
+// versionOf returns the version that a directory has now.
+func (d *Dirs) versionOf(ctx context.Context, dir string, paths []string) (Version, error) {
+	h := newVersionHash()
+	for f, err := range d.results(ctx, dir, paths) {
+		if err != nil {
+			return Version{}, err
+		}
+		h.add(f)
+	}
+	return Version{Paths: paths, Stamps: h.String()}, nil
+}
+
+// markStored records that the cluster has a version of the results of a directory. A mark that is lost only
+// keeps the results on this host for longer.
+func markStored(dir string, v Version) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(originFile(dir)+storedSuffix, data, 0o600)
+}
+
+// isStored reports whether the cluster has received the results that a directory has now, after the end of
+// its job. It lists them, because a later attempt, a hold or a copy may have changed them.
+func (d *Dirs) isStored(ctx context.Context, dir string) bool {
+	var stored Version
+	if data, err := os.ReadFile(originFile(dir) + storedSuffix); err != nil || json.Unmarshal(data, &stored) != nil {
+		return false
+	}
+	now, err := d.versionOf(ctx, dir, stored.Paths)
+	return err == nil && now.Stamps == stored.Stamps
+}

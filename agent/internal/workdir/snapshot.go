@@ -1,0 +1,174 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/pack"
+	"rcd/model"
+)
+
+// ErrDeleted means that the host does not have the directory of an attempt.
+var ErrDeleted = errors.New("the host no longer has the directory")
+
+// Attempt identifies the directory in which the program of a job has run.
+type Attempt struct {
+	Cluster    string
+	Number     uint64
+	Owner      string // as in Bundle
+	Generation uint64
+	Lease      uint64 // 0: the last one on this host
+}
+
+// find returns the directory of an attempt, of whichever user.
+func (d *Dirs) find(a Attempt) (string, error) {
+	d.names.Lock()
+	defer d.names.Unlock()
+	for _, root := range d.Roots() {
+		dir := filepath.Join(root, model.JobID(a.Number))
+		o := readOrigin(dir)
+		switch {
+		case !isDir(dir):
+		case cmp.Or(o.Cluster, a.Cluster) != a.Cluster, cmp.Or(o.Owner, a.Owner) != a.Owner:
+		case a.Lease != 0 && o.Generation == a.Generation && o.Lease > a.Lease: // a later attempt has replaced it
+		default:
+			return dir, nil
+		}
+	}
+	return "", ErrDeleted
+}
+
+// Snapshot is the results of a directory as a bundle. It reads the files again for each object.
+type Snapshot struct {
+	*pack.Hashed
+	dirs    *Dirs
+	dir     string
+	version Version
+}
+
+// Snapshot lists and reads the results of an attempt. paths are as in Results, and maxBytes is as in pack.List. The
+// error wraps ErrDeleted, fs.ErrPermission, pack.ErrTooLarge, pack.ErrChanged, or that of ctx or of the disk.
+func (d *Dirs) Snapshot(ctx context.Context, a Attempt, paths []string, maxBytes int64) (*Snapshot, error) {
+	dir, err := d.find(a)
+	if err != nil {
+		return nil, err
+	}
+	listing, version, err := d.listResults(ctx, dir, paths, maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	hashed, err := listing.Hash(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &Snapshot{Hashed: hashed, dirs: d, dir: dir, version: version}, nil
+}
+
+// Verify returns an error that wraps pack.ErrChanged if a result has changed, appeared or vanished since it was listed.
+func (s *Snapshot) Verify(ctx context.Context) error {
+	now, err := s.dirs.versionOf(ctx, s.dir, s.version.Paths)
+	if err == nil && now.Stamps != s.version.Stamps {
+		return fmt.Errorf("a file of %s %w", s.dir, pack.ErrChanged)
+	}
+	return err
+}
+
+// MarkStored records that the cluster has the snapshot as the results of an attempt that has ended.
+func (s *Snapshot) MarkStored() error { return markStored(s.dir, s.version) }
+
+func (d *Dirs) listResults(ctx context.Context, dir string, paths []string, maxBytes int64) (*pack.Listing, Version, error) {
+	user, err := userOf(dir)
+	if err != nil {
+		return nil, Version{}, err
+	}
+	read := func(files []bundle.Entry, offset int64, buf []byte) error {
+		return user.Do(func() error { return readFiles(dir, files, offset, buf) })
+	}
+	stamps := newVersionHash()
+	listing, err := pack.List(hashed(d.results(ctx, dir, paths), stamps), read, maxBytes)
+	return listing, Version{Paths: paths, Stamps: stamps.String()}, err
+}
+
+// hashed yields the entries of files, and adds these to a hash.
+func hashed(files iter.Seq2[file, error], h *versionHash) iter.Seq2[bundle.Entry, error] {
+	return func(yield func(bundle.Entry, error) bool) {
+		for f, err := range files {
+			if h.add(f); !yield(f.Entry, err) {
+				return
+			}
+		}
+	}
+}
+
+// readFiles implements pack.ReadFunc for the entries of a directory.
+func readFiles(dir string, files []bundle.Entry, offset int64, buf []byte) error {
+	parent, parentPath := -1, ""
+	defer func() { _ = unix.Close(parent) }()
+	for _, e := range files {
+		above, name := path.Split(string(e.Path))
+		var err error
+		if parent < 0 || above != parentPath {
+			_ = unix.Close(parent)
+			parent, err = openBelow(dir, above)
+			parentPath = above
+		}
+		part := buf[:min(e.Size-offset, int64(len(buf)))]
+		if err == nil {
+			err = readAt(parent, name, part, offset)
+		}
+		if isGone(err) || errors.Is(err, io.EOF) {
+			return fmt.Errorf("%q %w", e.Path, pack.ErrChanged)
+		}
+		if err != nil {
+			return &fs.PathError{Op: "read", Path: string(e.Path), Err: err}
+		}
+		buf, offset = buf[len(part):], 0
+	}
+	return nil
+}
+
+// openBelow opens a directory without following a link. below is "", or ends with a slash.
+func openBelow(dir, below string) (int, error) {
+	fd, err := openAt(unix.AT_FDCWD, dir, dirFlags)
+	for name := range strings.SplitSeq(below, "/") {
+		if err == nil && name != "" {
+			parent := fd
+			fd, err = openAt(parent, name, dirFlags)
+			_ = unix.Close(parent)
+		}
+	}
+	return fd, err
+}
+
+// readAt returns io.EOF if the entry is too short, or no longer a file.
+func readAt(parent int, name string, buf []byte, offset int64) error {
+	fd, err := openAt(parent, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(fd) }()
+	for len(buf) > 0 {
+		n, err := unix.Pread(fd, buf, offset)
+		switch {
+		case errors.Is(err, unix.EINTR):
+		case n == 0, errors.Is(err, unix.ESPIPE), errors.Is(err, unix.EISDIR):
+			return io.EOF
+		case err != nil:
+			return err
+		default:
+			buf, offset = buf[n:], offset+int64(n)
+		}
+	}
+	return nil
+}

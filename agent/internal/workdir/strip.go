@@ -1,0 +1,229 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/room"
+)
+
+// To strip a directory is to delete all but its results. It can still be copied and uploaded, but no job starts in it.
+
+// Describe records what strip and the choice of a user need to know about the job that starts in a directory.
+// results are as in model.JobSpec, and cwd is absolute.
+func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
+	below, inside := strings.CutPrefix(cwd, d.Path(j)+"/")
+	if !inside {
+		below = ""
+	}
+	d.updateOrigin(j.Number, func(o *origin) {
+		if o.Cluster == j.Cluster && *o != (origin{}) { // it has no origin in the other root
+			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
+		}
+	})
+}
+
+func (o *origin) resultPaths() []string {
+	if o.Results == "" {
+		return nil
+	}
+	return strings.Split(o.Results, "\x00")
+}
+
+// usage is the space that a directory takes.
+type usage struct {
+	total room.Space
+	// spare is the part of total that can be deleted without a loss of work: what is no result, or all if stored.
+	spare  room.Space
+	inputs bool // strip would delete something
+	stored bool // the cluster has the results
+
+	// The measurement is valid while these times of the directory and of its mark are the same.
+	ended, marked time.Time
+}
+
+// measure returns the usage of a directory that no job uses.
+func (d *Dirs) measure(ctx context.Context, e entry) usage {
+	now := usage{ended: e.ended}
+	if info, err := os.Lstat(originFile(e.path) + storedSuffix); err == nil {
+		now.marked = info.ModTime()
+	}
+	d.mu.Lock()
+	last, known := d.measured[e.path]
+	d.mu.Unlock()
+	if known && last.ended.Equal(now.ended) && last.marked.Equal(now.marked) {
+		return last
+	}
+	o := readOrigin(e.path)
+	now.total, now.stored = sizeBelow(ctx, e.path), d.isStored(ctx, e.path)
+	results, err := d.sizeOfResults(ctx, e.path, o.resultPaths())
+	if err == nil { // what cannot be read may be a result
+		now.spare = now.total.Minus(results)
+		now.inputs = now.spare.Files > 0
+	}
+	if now.stored || o.Unstarted {
+		now.spare = now.total
+	}
+	if ctx.Err() == nil {
+		d.remember(e.path, now)
+	}
+	return now
+}
+
+func (d *Dirs) remember(dir string, c usage) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.measured[dir] = c
+}
+
+// forget drops the measurement of a directory that may have changed.
+func (d *Dirs) forget(dir string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.measured, dir)
+}
+
+// sizeOf returns what the removal of one entry frees.
+func sizeOf(info fs.FileInfo) room.Space {
+	if stat := info.Sys().(*syscall.Stat_t); info.IsDir() || stat.Nlink == 1 {
+		return room.Space{Bytes: stat.Blocks * 512, Files: 1}
+	}
+	return room.Space{}
+}
+
+// sizeBelow returns the space that the entries of a directory take, as far as they can be read.
+func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
+	_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error { // it returns only the error of ctx
+		if err == nil && path != dir {
+			if info, err := file.Info(); err == nil {
+				sum = sum.Plus(sizeOf(info))
+			}
+		}
+		return ctx.Err()
+	})
+	return sum
+}
+
+func (d *Dirs) sizeOfResults(ctx context.Context, dir string, paths []string) (sum room.Space, _ error) {
+	for f, err := range d.results(ctx, dir, paths) {
+		if err != nil {
+			return sum, err
+		}
+		if info, err := os.Lstat(filepath.Join(dir, string(f.Path))); err == nil {
+			sum = sum.Plus(sizeOf(info))
+		}
+	}
+	return sum, nil
+}
+
+// strip deletes all but the results in a directory, unless it is needed. The caller holds removing.
+func (d *Dirs) strip(ctx context.Context, e entry) {
+	o, root, err := d.beginStrip(e)
+	if root != nil {
+		err = d.removeInputs(ctx, e, root, o)
+		_ = root.Close() // nothing was written through it
+		if !d.InUse(e.job) {
+			_ = os.Chtimes(e.path, time.Time{}, e.ended) // it is the end of the job; otherwise the directory stays longer
+		}
+		d.Log.Info("removed all but the results of a finished job to free space", "dir", e.path)
+	}
+	if err != nil && ctx.Err() == nil {
+		d.Log.Warn("failed to remove files of a finished job", "dir", e.path, "err", err)
+	}
+	d.forget(e.path)
+	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil { // do not try again in vain
+		if left.inputs = false; !left.stored {
+			left.spare = room.Space{}
+		}
+		d.remember(e.path, left)
+	}
+}
+
+// beginStrip marks a directory as stripped, and opens it. The root is nil if the directory is needed.
+func (d *Dirs) beginStrip(e entry) (origin, *os.Root, error) {
+	d.names.Lock()
+	defer d.names.Unlock()
+	o := readOrigin(e.path)
+	if !d.idle(e) {
+		return o, nil, nil
+	}
+	if table := d.Table(); o.Stripped.IsZero() {
+		o.Cluster, o.Stripped, o.StrippedIn = cmp.Or(o.Cluster, table.Cluster), time.Now().UTC(), table.Generation
+		if err := overwriteOrigin(e.path, o); err != nil {
+			return o, nil, err
+		}
+	}
+	root, err := os.OpenRoot(e.path)
+	return o, root, err
+}
+
+// overwriteOrigin is writeOrigin for an origin that has grown. It also works on a full disk, because the file has its block.
+func overwriteOrigin(dir string, o origin) error {
+	if err := writeOrigin(dir, o, true); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+		return err
+	}
+	data, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(originFile(dir), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return cmp.Or(err, f.Sync(), f.Close())
+}
+
+// removeInputs removes what is no result, until a copy or a job uses the directory. No link leads out of root.
+func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, o origin) (first error) {
+	for path, err := range d.nonResults(ctx, e.path, o.resultPaths()) {
+		if err != nil || d.InUse(e.job) {
+			return err
+		}
+		// An entry in a directory without permissions is removed with that, unless it has results.
+		if err := removeExcept(root, path, o.Cwd); !errors.Is(err, fs.ErrPermission) {
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
+// removeExcept removes a path with its contents, except for the directories that lead to cwd, where copies start.
+func removeExcept(root *os.Root, path, cwd string) error {
+	if !bundle.Within(cwd, path) {
+		return removeBelow(root, path)
+	}
+	if info, err := root.Lstat(path); err != nil || !info.IsDir() {
+		return err
+	}
+	files, err := fs.ReadDir(root.FS(), path)
+	for _, file := range files {
+		err = cmp.Or(removeExcept(root, path+"/"+file.Name(), cwd), err)
+	}
+	return err
+}
+
+// removeBelow is removeAll for a path in a root.
+func removeBelow(root *os.Root, path string) error {
+	err := root.RemoveAll(path)
+	if !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if info, statErr := root.Lstat(path); statErr != nil || !info.IsDir() || root.Chmod(path, 0o700) != nil {
+		return err
+	}
+	if below, err := root.OpenRoot(path); err == nil {
+		permit(below)
+		_ = below.Close()
+	}
+	return root.RemoveAll(path)
+}

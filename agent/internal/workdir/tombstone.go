@@ -1,0 +1,114 @@
+package workdir
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"rcd/internal/durable"
+	"rcd/internal/room"
+)
+
+// A tombstone records when and why the directory of a job was deleted, so that a copy can report that. They
+// are lines of one file, because a file for each would take a block of a disk that is nearly full.
+
+const (
+	tombstoneFile = "deleted.jsonl"
+	// maxTombstones is the size in bytes at which the older half of the file is dropped: 20,000 tombstones.
+	maxTombstones = 2 << 20
+)
+
+// cause is why a directory is deleted. The values are stored.
+type cause string
+
+const (
+	causeExpired   cause = "expired"   // its time is over
+	causeUnstarted cause = "unstarted" // room was needed, and no program has run in it
+	causeStored    cause = "stored"    // room was needed, and the cluster has received the results
+	causeFull      cause = "full"      // the disk was below the reserve
+)
+
+type tombstone struct {
+	Table
+	Job   uint64    `json:"job"`
+	At    time.Time `json:"at"`
+	Cause cause     `json:"cause"`
+}
+
+// addTombstone records a deletion. The caller holds removing.
+func (d *Dirs) addTombstone(t tombstone) error {
+	line, err := json.Marshal(t)
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(d.DataDir, tombstoneFile)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	// The newline is first, so that a line that was cut short damages no other.
+	_, err = f.Write(append([]byte("\n"), line...))
+	info, statErr := f.Stat()
+	if err := cmp.Or(err, statErr, f.Close()); err != nil || info.Size() < maxTombstones {
+		return err
+	}
+	all, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(path, all[len(all)/2:], 0o600)
+}
+
+// lastTombstone returns the newest tombstone of a job.
+func (d *Dirs) lastTombstone(j Job) (tombstone, bool) {
+	all, _ := os.ReadFile(filepath.Join(d.DataDir, tombstoneFile)) // it exists after the first deletion
+	mark := fmt.Appendf(nil, `"job":%d,`, j.Number)
+	for _, line := range slices.Backward(bytes.Split(all, []byte("\n"))) {
+		var t tombstone
+		if bytes.Contains(line, mark) && json.Unmarshal(line, &t) == nil && t.Cluster == j.Cluster {
+			return t, true
+		}
+	}
+	return tombstone{}, false
+}
+
+// Deleted reports whether files of a job were deleted, with a message that names the host. ran: the program of
+// the job is known to have started here. Otherwise the directory may be yet to come, and what a lost
+// lease table had under its number does not count.
+func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
+	dir, generation := d.Path(j), d.Table().Generation
+	if isDir(dir) {
+		o := readOrigin(dir)
+		message := fmt.Sprintf("host %s deleted all but the results of the job on %s, because its disk was nearly full", host, dateOf(o.Stripped))
+		return room.Deleted{Dir: dir, Message: message}, !o.Stripped.IsZero() && o.Cluster == j.Cluster && (ran || o.StrippedIn == generation)
+	}
+	gone := room.Deleted{Dir: dir, All: true, Message: fmt.Sprintf("host %s no longer has the directory of the job, and no record of deleting it", host)}
+	t, found := d.lastTombstone(j)
+	if !found {
+		return gone, ran
+	}
+	gone.Message = fmt.Sprintf("host %s deleted the directory of the job on %s, because %s", host, dateOf(t.At), t.Cause.text())
+	return gone, ran || t.Generation == generation && t.Cause != causeUnstarted
+}
+
+// Stripped reports whether a directory has lost the files with which it was made, so that no job can start in it.
+func (d *Dirs) Stripped(j Job) bool { return !readOrigin(d.Path(j)).Stripped.IsZero() }
+
+func dateOf(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 UTC") }
+
+func (c cause) text() string {
+	switch c {
+	case causeExpired:
+		return "the time for which it keeps those of finished jobs was over (keep_directories)"
+	case causeStored:
+		return "its disk was nearly full and the controllers had stored the results"
+	case causeFull:
+		return "its disk was full; to keep results, submit jobs with --results"
+	}
+	return "its disk was nearly full"
+}

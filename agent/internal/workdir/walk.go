@@ -1,0 +1,173 @@
+package workdir
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"iter"
+	"os"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/proc"
+	"rcd/internal/bundle"
+)
+
+// A job can change its directory at any time, also into a trap for the agent. So the agent reads it with the
+// permissions of the job, and opens one name at a time without following a link.
+
+const (
+	dirFlags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	// batch is the number of entries that the thread of a user passes on at once.
+	batch = 256
+)
+
+// node is an entry that walk has found. It is valid during the call that receives it.
+type node struct {
+	path   string // below the root, with slashes
+	parent int    // a file descriptor
+	name   string
+	stat   unix.Stat_t
+}
+
+func (n *node) isDir() bool { return n.stat.Mode&unix.S_IFMT == unix.S_IFDIR }
+
+// visitor receives the entries of walk.
+type visitor interface {
+	// enter reports whether to visit the contents of a directory. leave follows them.
+	enter(n *node) (descend bool, err error)
+	leave(n *node) error
+}
+
+// walk visits the entries below dir in the order of bundle.ComparePaths. It skips those that vanish meanwhile.
+func walk(ctx context.Context, dir string, v visitor) error {
+	fd, err := openAt(unix.AT_FDCWD, dir, dirFlags)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: dir, Err: err}
+	}
+	return walkOpen(ctx, fd, "", v)
+}
+
+// walkOpen closes fd.
+func walkOpen(ctx context.Context, fd int, prefix string, v visitor) error {
+	f := os.NewFile(uintptr(fd), prefix)
+	defer func() { _ = f.Close() }()
+	names, err := f.Readdirnames(-1)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	slices.Sort(names)
+	n := &node{parent: fd}
+	for _, name := range names {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		n.path, n.name = prefix+name, name
+		if err := visit(ctx, n, v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func visit(ctx context.Context, n *node, v visitor) error {
+	if err := unix.Fstatat(n.parent, n.name, &n.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return n.failure("stat", err)
+	}
+	if len(n.path) > bundle.MaxPath {
+		return n.failure("stat", unix.ENAMETOOLONG)
+	}
+	descend, err := v.enter(n)
+	if err != nil || !descend {
+		return err
+	}
+	fd, err := openAt(n.parent, n.name, dirFlags)
+	if err == nil {
+		err = walkOpen(ctx, fd, n.path+"/", v)
+	} else {
+		err = n.failure("open", err)
+	}
+	if err != nil {
+		return err
+	}
+	return v.leave(n)
+}
+
+// failure returns the error of a system call, or nil if the entry has vanished.
+func (n *node) failure(op string, err error) error {
+	if isGone(err) {
+		return nil
+	}
+	return &fs.PathError{Op: op, Path: n.path, Err: err}
+}
+
+// isGone reports whether an entry no longer exists, or has become a link or a file.
+func isGone(err error) bool {
+	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
+}
+
+func openAt(parent int, name string, flags int) (int, error) {
+	for {
+		if fd, err := unix.Openat(parent, name, flags, 0); !errors.Is(err, unix.EINTR) {
+			return fd, err
+		}
+	}
+}
+
+// userOf returns the user of the job of a directory, who owns it and cannot give it away; nil: that of the agent.
+func userOf(dir string) (*proc.User, error) {
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return nil, err
+	}
+	stat := info.Sys().(*syscall.Stat_t)
+	if int(stat.Uid) == os.Geteuid() {
+		return nil, nil
+	}
+	return &proc.User{UID: stat.Uid, GID: stat.Gid}, nil
+}
+
+// asUser yields what produce emits, and last its error. produce has the permissions of the user of dir, and
+// the body of the loop keeps those of the agent.
+func asUser[T any](ctx context.Context, dir string, produce func(ctx context.Context, emit func(T)) error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		var none T
+		user, err := userOf(dir)
+		if err != nil {
+			yield(none, err)
+			return
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		batches := make(chan []T, 1)
+		defer func() {
+			cancel()
+			for range batches { // until the goroutine has ended
+			}
+		}()
+		go func() {
+			defer close(batches)
+			var next []T
+			err = user.Do(func() error {
+				return produce(ctx, func(item T) {
+					if next = append(next, item); len(next) == batch {
+						batches <- next
+						next = nil
+					}
+				})
+			})
+			batches <- next
+		}()
+		for items := range batches {
+			for _, item := range items {
+				if !yield(item, nil) {
+					return
+				}
+			}
+		}
+		if err != nil {
+			yield(none, err)
+		}
+	}
+}

@@ -1,0 +1,223 @@
+package api
+
+import (
+	"context"
+	"math"
+	"net/http"
+	"time"
+
+	"rcd/api/internal/auth"
+	"rcd/api/internal/eventlog"
+	"rcd/fsm/command"
+	"rcd/internal/bundle"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// saveWait is how long a read of a save waits for the report of the host.
+const saveWait = 4 * time.Second
+
+// uploadRoutes are the routes with which a job requests that its results are stored, and its host stores them.
+func (s *server) uploadRoutes() []route {
+	attempt := []parameter{
+		{"lease", "the number of the lease of the attempt", uint64(0)},
+		{"request", "the request of a save; 0: the attempt has ended", uint64(0)},
+	}
+	codes := func(more ...command.Code) []command.Code {
+		return append(more, wire.CodeNotFound, command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
+	}
+	object := contentType(wire.ObjectMediaType)
+	return []route{
+		{
+			pattern: "POST /v1/jobs/{id}/save", role: model.RoleClient, write: s.save,
+			summary:  "Request that the host of a running job stores its results. Only with the token of that job.",
+			response: wire.Save{}, codes: []command.Code{wire.CodeNotFound, command.NoResults, command.FeatureRefused},
+		}, {
+			pattern: "GET /v1/jobs/{id}/save", role: model.RoleClient, read: within(s.waiters, s.awaitSave), edge: true,
+			summary: "Wait for a few seconds until a majority of the controllers has the results of a save. Repeat it until stored is set.",
+			query:   []parameter{{"request", "the number in the response to the POST", uint64(0)}}, response: wire.Save{},
+			codes: []command.Code{wire.CodeSaveFailed},
+		}, {
+			pattern: "POST /v1/jobs/{id}/uploads", role: model.RoleAgent, read: s.upload(s.ownerOfResults, beginResults),
+			summary: "POST /v1/bundles for the results of a job. Only for its host, while the lease table wants them.",
+			query:   attempt, request: object, response: wire.BundleState{}, codes: codes(wire.CodeBundleTooLarge, wire.CodeBundleShareUsed),
+		}, {
+			pattern: "PUT /v1/jobs/{id}/uploads/{bundle}/objects/{sum}", role: model.RoleAgent, read: s.upload(s.ownerOfResults, putObject),
+			summary: "Send an object of the results of a job.", query: attempt, request: object, codes: codes(),
+		}, {
+			pattern: "POST /v1/jobs/{id}/uploads/{bundle}/store", role: model.RoleAgent, read: s.upload(s.ownerOfResults, storeBundle),
+			summary: "Wait for a few seconds until a majority of the controllers has the results of a job.",
+			query:   attempt, response: wire.BundleState{}, codes: codes(),
+		}, {
+			pattern: "POST /v1/jobs/{id}/results", role: model.RoleAgent, write: change(s.reportResults), unlogged: true,
+			summary: "End the upload of the results of a job: they are stored, empty, or cannot be stored.",
+			request: wire.ResultsReport{}, codes: codes(),
+		},
+	}
+}
+
+var errSaveOutside = refuse(wire.CodeForbidden, "only a job can save its results, because only it knows when they are complete; run rc save inside the job")
+
+func (s *server) save(ctx context.Context, c *call) (any, error) {
+	ref := auth.Job(c.who)
+	if ref == nil {
+		return nil, errSaveOutside
+	}
+	result, err := s.propose(ctx, c, &command.ResultsSave{JobRef: *ref})
+	if err != nil {
+		return nil, err
+	}
+	if len(result.Jobs) == 0 {
+		return nil, errJobToken
+	}
+	return wire.Save{Request: result.Jobs[0].WorkState().Requested}, nil
+}
+
+// awaitSave responds with the state of a save, when it has ended or after saveWait.
+func (s *server) awaitSave(w http.ResponseWriter, r *http.Request, who Identity) error {
+	ref, q := auth.Job(who), queryOf(r)
+	out := wire.Save{Request: uint32(q.int("request", 1, math.MaxUint32, 1))}
+	switch {
+	case ref == nil:
+		return errSaveOutside
+	case q.err != nil:
+		return q.err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), saveWait)
+	defer cancel()
+	for {
+		v, err := s.viewFor(r, false)
+		if err != nil {
+			return err
+		}
+		caller, runs := v.JobCaller(*ref)
+		if !runs {
+			return errJobToken
+		}
+		if out.Stored, err = saved(caller.For, out.Request); err != nil {
+			return err
+		}
+		if out.Stored != nil || ctx.Err() != nil {
+			return s.send(w, v.reply(w, out))
+		}
+		s.await(ctx, interest{job: caller.For.Number}, eventlog.After(v.Index()))
+	}
+}
+
+// saved returns what a request of a save has stored, or nil if the host has not answered it.
+func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error) {
+	switch w := j.WorkState(); {
+	case request > w.Requested:
+		err = badRequest("job %s has no request %d to save its results; use the number in the response to the POST", j.ID(), request)
+	case request > w.Answered:
+	case w.SaveFailed != 0:
+		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), saveAdvice(w.SaveFailed))
+	default:
+		stored = wireStored([]*model.Job{j})
+	}
+	return stored, err
+}
+
+func saveAdvice(cause model.Unsaved) string {
+	switch cause {
+	case model.UnsavedChanged:
+		return "save when the job writes nothing, or leave that file out with --results"
+	case model.UnsavedTooLarge, model.UnsavedShareUsed:
+		return "delete old files, or narrow the results with --results"
+	case model.UnsavedUnreadable:
+		return "change its mode, or delete it"
+	}
+	return "try again, and if this continues, see: rc status"
+}
+
+// wantedUpload returns the job of an upload and sets the host of its report, if the caller is that host and the lease
+// table wants it. Administrators are not exempt.
+func (s *server) wantedUpload(ctx context.Context, who Identity, id string, report *command.ResultsReport) (job *model.Job, err error) {
+	// An upload has a request for each object, and these do not wait for a read.
+	for _, stale := range []bool{true, false} {
+		var v *view
+		if v, err = s.viewOnce(ctx, ReadOptions{Stale: stale}); err != nil {
+			return nil, err
+		}
+		report.Job, _ = model.ParseJobID(id)
+		if job = v.Job(report.Job); job != nil {
+			report.Host = job.WorkState().Run.Host
+		}
+		if who.Role == model.RoleAgent && who.ActsFor(report.Host) && v.WantsReport(report) {
+			return job, nil
+		}
+	}
+	return nil, refuse(string(command.UploadNotWanted), "the results of job %.40s under lease %s are not wanted from this host; stop the upload", id, model.LeaseID(report.Lease))
+}
+
+// ownerOfResults is the uploadOwner for a host.
+func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identity) (string, error) {
+	q := queryOf(r)
+	report := &command.ResultsReport{Request: uint32(q.int("request", 0, math.MaxUint32, 0))}
+	if report.Lease = uint64(q.int("lease", 0, math.MaxInt64, 0)); q.err != nil {
+		return "", q.err
+	}
+	job, err := s.wantedUpload(ctx, who, r.PathValue("id"), report)
+	if err != nil {
+		return "", err
+	}
+	return job.OwnerKey(), nil
+}
+
+func beginResults(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
+	if err := checkResults(step.body); err != nil {
+		return nil, err
+	}
+	return beginBundle(ctx, bundles, step)
+}
+
+// checkResults rejects the manifest of a submit. A host could otherwise name any bundle of the owner as results, and
+// then read it.
+func checkResults(manifest []byte) error {
+	m, err := bundle.DecodeManifest(manifest)
+	if err == nil && !m.Results {
+		err = bundle.ErrInvalid
+	}
+	return err
+}
+
+// reportResults records the end of an upload. It has no request ID, because the lease table wants only one report.
+func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsReport) (any, error) {
+	report := &command.ResultsReport{Request: in.Request, Bundle: (*model.Bundle)(in.Bundle)}
+	report.Lease, report.Unsaved = in.Lease, model.ParseUnsaved(in.Unsaved)
+	job, err := s.wantedUpload(ctx, c.who, c.target, report)
+	if err != nil {
+		return nil, err
+	}
+	if report.Request == 0 && report.Unsaved != 0 && report.Unsaved == job.Work.Unsaved {
+		return nil, nil //nolint:nilnil // a failure that repeats adds no entry, and the response has no body
+	}
+	if report.Bundle != nil {
+		if report.Bundle.Bytes, err = s.confirmResults(ctx, job.OwnerKey(), report.Bundle.ID); err != nil {
+			return nil, err
+		}
+	}
+	_, err = s.proposeBoth(ctx, &call{}, command.Request{}, command.Request{}, report)
+	return nil, err
+}
+
+// confirmResults returns the size of results that a majority has on disk.
+func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (int64, error) {
+	bundles, err := s.usableBundles(ctx)
+	if err != nil {
+		return 0, err
+	}
+	id, err := bundle.ParseSum(bundleID)
+	if err != nil {
+		return 0, badRequest("%v; name bundles by their hash", err)
+	}
+	size, err := bundles.ConfirmBundle(ctx, owner, id)
+	if err != nil {
+		return 0, bundleError(err)
+	}
+	manifest, err := bundles.BundleObject(ctx, owner, id, id)
+	if err == nil {
+		err = checkResults(manifest)
+	}
+	return size, bundleError(err)
+}

@@ -1,0 +1,112 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Errors about results, for use with errors.Is.
+var (
+	// ErrUploadNotWanted means that the attempt is not the last one, or that its results are no longer needed.
+	ErrUploadNotWanted = errors.New("the results are not wanted")
+	// ErrResultsChanged means that a job has stored a newer version. Request its parts again.
+	ErrResultsChanged = errors.New("the job has stored newer results")
+)
+
+// saveWait is how long a controller may wait for the host before it reports that a save is not done.
+const saveWait = 5 * time.Second
+
+// SaveResults stores the results of a running job, and returns when a majority of the controllers has them. The
+// client must have the token of that job, see ConnectAsJob. After an error, the previous version stays.
+func (c *Client) SaveResults(ctx context.Context, jobID string) (wire.StoredResults, error) {
+	save, _, err := fetch[wire.Save](ctx, c, &call{
+		method: http.MethodPost, path: jobPath(jobID, "/save"), requestID: NewRequestID(), retryTimeout: c.longRetryTimeout,
+	})
+	for err == nil && save.Stored == nil {
+		save, _, err = fetch[wire.Save](ctx, c, &call{
+			method: http.MethodGet, path: jobPath(jobID, fmt.Sprint("/save?request=", save.Request)), retryTimeout: c.longRetryTimeout, waits: saveWait,
+		})
+	}
+	if err != nil {
+		return wire.StoredResults{}, err
+	}
+	return *save.Stored, nil
+}
+
+// StoredResults returns the parts of the results that the controllers have of a job, on all its hosts. Only the owner
+// may call it. ResultsObject reads them.
+func (c *Client) StoredResults(ctx context.Context, jobID string) (model.Layer, error) {
+	layer, _, err := fetch[model.Layer](ctx, c, c.readResults(jobID, "/results?submitter="+url.QueryEscape(c.submitter)))
+	if err != nil {
+		return model.Layer{}, err
+	}
+	return *layer, nil
+}
+
+// JobLayers returns what the host of a job writes over the files of its submit. Only that host may call it.
+func (c *Client) JobLayers(ctx context.Context, jobID string) (wire.Layers, error) {
+	layers, _, err := fetch[wire.Layers](ctx, c, c.readResults(jobID, "/layers"))
+	if err != nil {
+		return wire.Layers{}, err
+	}
+	return *layers, nil
+}
+
+func (c *Client) readResults(jobID, rest string) *call {
+	return &call{method: http.MethodGet, path: jobPath(jobID, rest), retryTimeout: c.retryTimeout}
+}
+
+// ResultsObject is BundleObject for a part of StoredResults or JobLayers. readerID is the job that was passed to these.
+func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.LayerPart, sum string) ([]byte, error) {
+	query := url.Values{"of": {part.Job}, "submitter": {c.submitter}}
+	return c.object(ctx, jobPath(readerID, "/results/"+url.PathEscape(part.Bundle)+"/"+sum+"?"+query.Encode()), sum)
+}
+
+// UploadResults is StoreBundle for the host of an upload. It marks the manifest as results, so pass the ID that it
+// returns to ReportResults.
+func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source BundleSource) (StoredBundle, error) {
+	manifest, err := bundle.DecodeManifest(source.Manifest)
+	if err != nil {
+		return StoredBundle{}, err
+	}
+	manifest.Results = true
+	source.Manifest = manifest.Encode()
+	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
+	return c.storeBundle(ctx, jobPath(model.JobID(u.Job), "/uploads"), query, source, nil)
+}
+
+// ReportResults ends an upload. After ErrBundleMissing, upload the bundle again.
+func (c *Client) ReportResults(ctx context.Context, jobID string, report wire.ResultsReport) error {
+	_, err := c.answer(ctx, &call{
+		method: http.MethodPost, path: jobPath(jobID, "/results"), in: report, requestID: NewRequestID(), retryTimeout: c.longRetryTimeout,
+	})
+	return err
+}
+
+// UnsavedOf returns the cause that a host reports for an error of UploadResults. It returns 0 if the controllers have
+// not refused the results, so that the next try can succeed.
+func UnsavedOf(err error) model.Unsaved {
+	refusal, ok := errors.AsType[*APIError](err)
+	if !ok {
+		return 0
+	}
+	switch refusal.Code {
+	case wire.CodeBundleTooLarge:
+		return model.UnsavedTooLarge
+	case wire.CodeBundleShareUsed:
+		return model.UnsavedShareUsed
+	case wire.CodeDiskFull:
+		return model.UnsavedNoRoom
+	case wire.CodeBadRequest, wire.CodeBodyTooLarge:
+		return model.UnsavedFailed
+	}
+	return 0
+}

@@ -1,0 +1,186 @@
+package describe
+
+import (
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// HasDirectory reports whether a job has a directory of its own, and so can have results.
+func HasDirectory(job *wire.Job) bool {
+	return job.Bundle != nil || job.Files || len(job.Results) > 0 || HasSources(job)
+}
+
+// HasSources reports whether a job starts with the results of others.
+func HasSources(job *wire.Job) bool { return len(job.From) > 0 || job.Resume != "" }
+
+// CanResume reports whether rc again --resume finds results of a job.
+func CanResume(job *wire.Job) bool {
+	return job.Work != nil && !job.NoResults && !job.Files // new files of that size cannot be stored either
+}
+
+// Notes returns the notes about the files with which the attempts of a job have started.
+func Notes(job *wire.Job) []wire.WorkNote {
+	if job.Work == nil {
+		return nil
+	}
+	return job.Work.Notes
+}
+
+// printNotes prints the notes of a job below its details.
+func printNotes(w io.Writer, job *wire.Job) {
+	for i, note := range Notes(job) {
+		if i == 0 {
+			_, _ = fmt.Fprintln(w, "\nNOTES")
+		}
+		table.PrintWrapped(w, "-  ", human.Clean(note.Message))
+	}
+}
+
+// resultPathsText returns the options of a job about its own results, or "".
+func resultPathsText(job *wire.Job) string {
+	if job.NoResults {
+		return "nothing (--no-results)"
+	}
+	if slices.Contains(job.Results, ".") {
+		return "its results, also at its end"
+	}
+	if len(job.Results) == 0 {
+		return ""
+	}
+	return human.WholeCommand(job.Results) + ", also at its end"
+}
+
+// StoredSize returns a text such as "3 files, 1.2 MB".
+func StoredSize(s *wire.StoredResults) string {
+	return textfmt.Count(int(s.Files), "file") + ", " + human.BytesText(s.Bytes)
+}
+
+// StoresAtEnd reports whether a job with --results has run and ended.
+func StoresAtEnd(job *wire.Job) bool {
+	return client.Terminal(job) && len(job.Results) > 0 && !job.NoResults && job.Work != nil && len(job.Work.Hosts) > 0
+}
+
+// NothingToFetch reports whether neither the cluster nor a host has results of a job with StoresAtEnd.
+func NothingToFetch(job *wire.Job) bool {
+	w := job.Work
+	if w.Uploading || w.Stored != nil && w.Stored.Files > 0 {
+		return false
+	}
+	if w.Unsaved == "" {
+		return w.Stored != nil
+	}
+	cause := model.ParseUnsaved(w.Unsaved)
+	return cause == model.UnsavedDeleted || cause == model.UnsavedHostLost
+}
+
+// ResultsAtEnd describes what has become of the results of a job with StoresAtEnd.
+func ResultsAtEnd(job *wire.Job) string {
+	switch w := job.Work; {
+	case w.Unsaved != "" && w.Stored != nil:
+		return "its last results are not stored, because " + w.UnsavedText + "; the cluster has an older version"
+	case w.Unsaved != "":
+		return "its results are not stored, because " + w.UnsavedText
+	case w.Uploading:
+		return "its results are being stored"
+	case w.Stored == nil:
+		return "the cluster no longer has its results, but its host may"
+	case w.Stored.Files > 0:
+		return "its results are stored (" + StoredSize(w.Stored) + ")"
+	case slices.Contains(job.Results, "."):
+		return "it has no results, because it wrote no file in its directory"
+	}
+	return "it has no results, because it wrote no file in " + human.WholeCommand(job.Results)
+}
+
+// maxFetched is the number of paths that FetchCommand names.
+const maxFetched = 3
+
+// FetchCommand returns the command that copies the results of a job with --results.
+func FetchCommand(job *wire.Job) string { return fetchCommand(job, job.ID, ".") }
+
+// fetchCommand returns the command that copies the results of a job, or of its array, into a directory.
+func fetchCommand(job *wire.Job, id, to string) string {
+	words := []string{"rc", "cp"}
+	for _, p := range job.Results {
+		below, ok := strings.CutPrefix(p, job.Cwd+"/") // rc cp begins at the working directory
+		if job.Cwd == "" {
+			below, ok = p, true
+		}
+		if !ok || p == "." || len(job.Results) > maxFetched {
+			return "rc cp " + id + ":PATH " + to
+		}
+		words = append(words, textfmt.ShellWord(id+":"+path.Clean(below)))
+	}
+	return strings.Join(append(words, to), " ")
+}
+
+// FetchArrayCommand is FetchCommand for the array of a member.
+func FetchArrayCommand(member *wire.Job) string {
+	return fetchCommand(member, member.Array, member.Array)
+}
+
+// maxArrayNotes limits the lines of ArrayNotes.
+const maxArrayNotes = 5
+
+// ArrayNotes returns lines with the notes of the members of an array.
+// Members with the same text share a line.
+func ArrayNotes(list *wire.ArrayMembers) (lines []string) {
+	var texts []string
+	members := map[string][]string{}
+	add := func(id, text string) {
+		if members[text] == nil {
+			texts = append(texts, text)
+		}
+		members[text] = append(members[text], id)
+	}
+	for _, m := range list.Members {
+		if m.Work == nil {
+			continue
+		}
+		for _, note := range m.Work.Notes {
+			add(m.JobID, note.Message)
+		}
+	}
+	for _, text := range texts[:min(len(texts), maxArrayNotes)] {
+		lines = append(lines, fmt.Sprintf("note for %s: %s", someJobs(members[text]), text))
+	}
+	if more := len(texts) - maxArrayNotes; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %s. List: rc describe %s -o json", textfmt.Count(more, "other note"), list.Array.ID))
+	}
+	return lines
+}
+
+// UnsavedMembers returns a text about the ended members of an array whose results are not stored, or "".
+func UnsavedMembers(list *wire.ArrayMembers) string {
+	var ids []string
+	cause := ""
+	for _, m := range list.Members {
+		if m.Work != nil && m.Work.Unsaved != "" && m.FinishedAt != nil {
+			if ids = append(ids, m.JobID); cause == "" {
+				cause = m.Work.UnsavedText
+			}
+		}
+	}
+	if ids == nil {
+		return ""
+	}
+	return fmt.Sprintf("the results of %s are not stored; for %s, that is because %s", someJobs(ids), ids[0], cause)
+}
+
+// someJobs returns a text such as "job j-3 and 2 others".
+func someJobs(ids []string) string {
+	if len(ids) == 1 {
+		return "job " + ids[0]
+	}
+	return fmt.Sprintf("job %s and %s", ids[0], textfmt.Count(len(ids)-1, "other"))
+}

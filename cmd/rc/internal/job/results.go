@@ -1,0 +1,262 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// ResultPaths returns the values of a flag or an argument as SubmitOptions.Results.
+func ResultPaths(flag string, values []string) (paths []string, err error) {
+	for _, value := range values {
+		clean, err := model.CleanResultPath(filepath.ToSlash(value))
+		if err != nil {
+			return nil, &failure.Usage{Text: flag + ": " + err.Error()}
+		}
+		if strings.ContainsAny(clean, "*?") { // it would match nothing, and the job would store nothing
+			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is a pattern; name a file, or the directory of the files", flag, value)}
+		}
+		if !slices.Contains(paths, clean) {
+			paths = append(paths, clean)
+		}
+	}
+	return paths, nil
+}
+
+// SourceIDs returns the values of a flag or an argument, which can have several IDs with commas, as
+// SubmitOptions.From. An empty value is an error: it is the ID of a submit that has failed.
+func SourceIDs(flag string, values []string) ([]string, error) {
+	ids := splitIDs(values)
+	if _, err := model.ParseSources(ids); err != nil {
+		return nil, &failure.Usage{Text: flag + ": " + err.Error()}
+	}
+	return ids, nil
+}
+
+// Replacement returns the values of a flag for AgainOptions: nil without any, and an empty list for "".
+func Replacement(flag string, values []string, parse func(string, []string) ([]string, error)) (*[]string, error) {
+	if values == nil {
+		return nil, nil
+	}
+	if slices.Equal(values, []string{""}) {
+		return new([]string), nil
+	}
+	parsed, err := parse(flag, values)
+	return &parsed, err
+}
+
+// hasSources reports whether a job starts with the results of others.
+func hasSources(o client.SubmitOptions) bool { return len(o.From) > 0 || o.Resume != "" }
+
+// usesResults reports whether a job has a directory, also without files of its own.
+func usesResults(o client.SubmitOptions) bool { return len(o.Results) > 0 || hasSources(o) }
+
+// checkResultsCwd returns an error if a job cannot start in its working directory, and warns if what it writes
+// there would not be among its results.
+func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
+	if o.Cwd == "" || !usesResults(o) || r.warnedOfResults {
+		return nil
+	}
+	r.warnedOfResults = true
+	if outsideFiles(o.Cwd) {
+		r.warnedOfCwd = true
+		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s, but results are only in the job's own directory; to start there, remove the working directory or give a relative one", o.Cwd)})
+		return nil
+	}
+	if r.Files == "" && r.again == nil && !hasSources(o) {
+		return &failure.Usage{Text: fmt.Sprintf("the job starts in an empty directory, which has no %q; send it with --sync, or remove --cwd", o.Cwd)}
+	}
+	overlaps := func(p string) bool { return within(p, o.Cwd) || within(o.Cwd, p) }
+	if len(o.Results) > 0 && !slices.ContainsFunc(o.Results, overlaps) {
+		r.emit(Warning{Text: fmt.Sprintf("the job starts in %q, but paths of results begin at the top of its directory; for %q in the working directory, write %q",
+			o.Cwd, o.Results[0], path.Join(o.Cwd, o.Results[0]))})
+	}
+	return nil
+}
+
+// within reports whether a clean relative path is dir, or below it.
+func within(name, dir string) bool {
+	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
+}
+
+// Noted is a note about the files with which a job has started.
+type Noted struct{ JobID, Text string }
+
+func (e Noted) String() string { return fmt.Sprintf("note for job %s: %s", e.JobID, e.Text) }
+
+// noteReporter reports each note once. It is safe for concurrent use.
+type noteReporter struct {
+	seen sync.Map // by the job and the message, which has the attempt
+}
+
+func (t *noteReporter) update(emit func(Event), job *wire.Job) {
+	for _, note := range describe.Notes(job) {
+		if _, seen := t.seen.LoadOrStore([2]string{job.ID, note.Message}, true); !seen {
+			emit(Noted{JobID: job.ID, Text: note.Message})
+		}
+	}
+}
+
+// ReportNotes reports the notes that a job has now.
+func (c Cluster) ReportNotes(job *wire.Job) { new(noteReporter).update(c.emit, job) }
+
+// ResultsKept is where the results of a job are after its end, and how to fetch them.
+type ResultsKept struct{ Job *wire.Job }
+
+func (e ResultsKept) String() string {
+	return fmt.Sprintf("job %s: %s. Fetch: %s   List: rc files %[1]s", e.Job.ID, describe.ResultsAtEnd(e.Job), describe.FetchCommand(e.Job))
+}
+
+// uploadWait is for how long after the end of a job rc waits for the upload of its results. That is enough for
+// small ones, and for most failures. The upload does not depend on rc.
+const uploadWait = 2 * time.Second
+
+// awaitUpload waits a short time for the results of a job that has ended, and returns its last known state.
+func (c Cluster) awaitUpload(ctx context.Context, job *wire.Job) *wire.Job {
+	if !describe.StoresAtEnd(job) || !job.Work.Uploading || job.FinishedAt == nil {
+		return job
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(job.FinishedAt.Add(uploadWait).Sub(c.Now()), uploadWait))
+	defer cancel()
+	// After an error, the message says that the upload continues.
+	_, _ = c.Client.Watch(ctx, job.ID, func(view *wire.JobView) bool {
+		job = &view.Job
+		return job.Work == nil || !job.Work.Uploading
+	})
+	return job
+}
+
+// ReportResults reports what has become of the results of an ended job with --results, after waiting a short
+// time for their upload. It returns the last known state of the job.
+func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
+	switch job = c.awaitUpload(ctx, job); {
+	case !describe.StoresAtEnd(job):
+	case describe.NothingToFetch(job):
+		c.emit(Warning{Text: fmt.Sprintf("job %s: %s", job.ID, describe.ResultsAtEnd(job))})
+	case job.Work.Unsaved != "":
+		c.emit(Warning{Text: ResultsKept{Job: job}.String()})
+	default:
+		c.emit(ResultsKept{Job: job})
+	}
+	return job
+}
+
+// ArrayNote is a line about the notes or the results of the members of an array.
+type ArrayNote struct{ Text string }
+
+func (e ArrayNote) String() string { return e.Text }
+
+// ReportArray is ReportMembers for an array whose members were not read.
+func (c Cluster) ReportArray(ctx context.Context, a *wire.Array) {
+	c.ReportMembers(ctx, c.membersWithFiles(ctx, a))
+}
+
+// membersWithFiles returns the members of an array. The list is empty if they have no directories, or cannot be read.
+func (c Cluster) membersWithFiles(ctx context.Context, a *wire.Array) *wire.ArrayMembers {
+	if member := c.firstMember(ctx, a); member != nil && describe.HasDirectory(member) {
+		if list, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{}); err == nil {
+			return list
+		}
+	}
+	return &wire.ArrayMembers{Array: *a}
+}
+
+// ReportMembers reports the notes of the members of an array and, after its end, how to fetch their results.
+func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
+	for _, line := range describe.ArrayNotes(list) {
+		c.emit(ArrayNote{Text: line})
+	}
+	ran := func(m wire.ArrayMember) bool { return m.Work != nil && len(m.Work.Hosts) > 0 }
+	if !list.Array.Ended() || !slices.ContainsFunc(list.Members, ran) {
+		return
+	}
+	member := c.firstMember(ctx, &list.Array)
+	if member == nil || len(member.Results) == 0 {
+		return
+	}
+	if text := describe.UnsavedMembers(list); text != "" {
+		c.emit(Warning{Text: text})
+	}
+	c.emit(ArrayNote{Text: fmt.Sprintf("the jobs of array %s have results. Fetch: %s", list.Array.ID, describe.FetchArrayCommand(member))})
+}
+
+// firstMember returns a member of an array, or nil if none can be read at once. The exit code must not depend on it.
+func (c Cluster) firstMember(ctx context.Context, a *wire.Array) *wire.Job {
+	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+	defer cancel()
+	members, err := c.Client.Jobs(ctx, client.JobsOptions{Array: a.ID, Limit: 1})
+	if err != nil || len(members) == 0 {
+		return nil
+	}
+	return &members[0]
+}
+
+// Saving means that the host has been storing the results of a running job for some time.
+type Saving struct {
+	JobID string
+	For   time.Duration
+}
+
+func (e Saving) String() string {
+	return fmt.Sprintf("still storing the results of job %s, after %s", e.JobID, human.Duration(e.For))
+}
+
+// Saved means that the cluster has the results of a running job.
+type Saved struct {
+	JobID  string
+	Stored wire.StoredResults
+}
+
+func (e Saved) String() string {
+	if e.Stored.Files == 0 {
+		return fmt.Sprintf("job %s has no results yet, so nothing was stored", e.JobID)
+	}
+	return fmt.Sprintf("stored the results of job %s: %s", e.JobID, describe.StoredSize(&e.Stored))
+}
+
+// Save stores the results of the job whose token the client has, and reports Saving at an interval. It returns
+// the ID of that job.
+func (c Cluster) Save(ctx context.Context, every time.Duration) (string, wire.StoredResults, error) {
+	who, err := c.Client.Whoami(ctx)
+	if err != nil {
+		return "", wire.StoredResults{}, err
+	}
+	stop := c.reportSaving(who.Job, every)
+	stored, err := c.Client.SaveResults(ctx, who.Job)
+	stop()
+	if err == nil {
+		c.emit(Saved{JobID: who.Job, Stored: stored})
+	}
+	return who.Job, stored, err
+}
+
+func (c Cluster) reportSaving(id string, every time.Duration) (stop func()) {
+	begun, done := time.Now(), make(chan struct{})
+	var work sync.WaitGroup
+	work.Go(func() {
+		for ticks := time.Tick(every); ; {
+			select {
+			case now := <-ticks:
+				c.emit(Saving{JobID: id, For: now.Sub(begun)})
+			case <-done:
+				return
+			}
+		}
+	})
+	return func() {
+		close(done)
+		work.Wait()
+	}
+}

@@ -1,0 +1,49 @@
+package mcp
+
+import (
+	"cmp"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// ResultOptions are the arguments of run and again for the files that a job writes, and for those of other jobs.
+type ResultOptions struct {
+	Results   []string `json:"results,omitempty" jsonschema:"Relative paths that the job writes, such as out. The cluster stores them at its end."`
+	NoResults *bool    `json:"no_results,omitempty" jsonschema:"Do not carry written files to the next attempt."`
+	From      []string `json:"from,omitempty" jsonschema:"IDs of your jobs or arrays. It starts after them, with the files that they wrote."`
+}
+
+// withResults returns a request with the arguments.
+func (in ResultOptions) withResults(o client.SubmitOptions) (client.SubmitOptions, error) {
+	paths, badPath := job.ResultPaths("results", in.Results)
+	from, badID := job.SourceIDs("from", in.From)
+	o.Results, o.From, o.NoResults = paths, from, in.NoResults != nil && *in.NoResults
+	return o, cmp.Or(badPath, badID)
+}
+
+// changeResults returns changes of a job with the arguments that are given. An empty list removes an option.
+func (in ResultOptions) changeResults(o client.AgainOptions) (client.AgainOptions, error) {
+	paths, badPath := job.Replacement("results", in.Results, job.ResultPaths)
+	from, badID := job.Replacement("from", in.From, job.SourceIDs)
+	o.Results, o.From, o.NoResults = paths, from, in.NoResults
+	return o, cmp.Or(badPath, badID)
+}
+
+// resultsText returns sentences with the notes of a job, and with the state of its results after its end.
+func resultsText(j *wire.Job) (text string) {
+	for _, note := range describe.Notes(j) {
+		text += ". Note: " + textfmt.Line(note.Message)
+	}
+	if !describe.StoresAtEnd(j) {
+		return text
+	}
+	text += ". Results: " + textfmt.Line(describe.ResultsAtEnd(j))
+	if !describe.NothingToFetch(j) {
+		text += ". In a shell, fetch them with: " + textfmt.Line(describe.FetchCommand(j))
+	}
+	return text
+}

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
+)
+
+// resultsFlags are the flags of rc run and rc again for the files that a job writes, and for those of other jobs.
+type resultsFlags struct {
+	Results   []string `placeholder:"PATH" sep:"none" help:"Keep only this path of what the job writes, and store it in the cluster at its end. Can be repeated."`
+	NoResults bool     `help:"Never store what the job writes, not even when it returns to the queue."`
+	From      []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results. Can be repeated."`
+}
+
+const (
+	resultsAndNone = "--results cannot be combined with --no-results"
+	noWaitResults  = "--no-wait cannot be combined with --from or --resume, because the job must wait for the results; to limit the wait, use --timeout"
+)
+
+// parseResults checks the flags about results of rc run, and replaces their values by those for the API.
+func (v *runCmd) parseResults() (err error) {
+	refuse := func(text string) error { return &failure.Usage{Text: text} }
+	switch {
+	case v.Results != nil && v.NoResults:
+		return refuse(resultsAndNone)
+	case v.From != nil && v.In != "":
+		return refuse("--in cannot be combined with --from; jobs in a hold start at once, so copy the files with rc cp")
+	case v.From != nil && v.NoWait:
+		return refuse(noWaitResults)
+	}
+	if v.Results, err = job.ResultPaths("--results", v.Results); err != nil {
+		return err
+	}
+	v.From, err = job.SourceIDs("--from", v.From)
+	return err
+}
+
+// changeResults adds the flags about results to the changes of rc again. An empty value removes an option.
+func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
+	if c.Results, err = job.Replacement("--results", v.Results, job.ResultPaths); err != nil {
+		return err
+	}
+	if c.From, err = job.Replacement("--from", v.From, job.SourceIDs); err != nil {
+		return err
+	}
+	c.NoResults, c.Resume = ifGiven(a, "no-results", v.NoResults), v.Resume
+	refuse := func(text string) error { return &failure.Usage{Text: text} }
+	waits := v.Resume || c.From != nil && len(*c.From) > 0
+	switch {
+	case v.NoResults && c.Results != nil && len(*c.Results) > 0:
+		return refuse(resultsAndNone)
+	case waits && v.In != "":
+		return refuse("--in cannot be combined with --from or --resume; without --in, the job takes over the hold that --keep has made")
+	case waits && v.NoWait:
+		return refuse(noWaitResults)
+	}
+	return nil
+}

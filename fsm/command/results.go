@@ -1,0 +1,25 @@
+package command
+
+import "rcd/model"
+
+// LevelResults is the feature level at which the lease table follows the results of jobs.
+const LevelResults = 4
+
+// ResultsSave requests that the host of a running job stores its results now. The row in the result has the
+// number of the request in model.Work.Requested.
+type ResultsSave struct {
+	// JobRef is the attempt that has sent the request with its token.
+	model.JobRef
+}
+
+// ResultsReport ends an upload of results. The leader proposes it when a majority has the bundle.
+type ResultsReport struct {
+	model.JobRef        // the attempt that has written them
+	Host         string `cbor:"3,keyasint"`
+	// Request is the last request of ResultsSave that the host had received when it began to read; 0: the
+	// attempt has ended.
+	Request uint32 `cbor:"4,keyasint,omitempty"`
+	// Bundle has the results, or Unsaved is why there is none. Without both, the job has no results.
+	Bundle  *model.Bundle `cbor:"5,keyasint,omitempty"`
+	Unsaved model.Unsaved `cbor:"6,keyasint,omitempty"`
+}

@@ -1,0 +1,386 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// The sources of a job are the jobs and arrays in From, and the job of Resume. The job is their reader until
+// it ends. Meanwhile their rows have Work.Read, so that their results are stored and they are not pruned.
+
+// maxSpared limits the finished jobs of a user that prunes must skip: five of the largest arrays.
+const maxSpared = 5 * model.MaxMembers
+
+// sourceRows returns the ranks or members of a source that exist.
+func (v *View) sourceRows(d model.Dependency) []*model.Job {
+	if d.Array {
+		return v.ArrayMembers(d.Job)
+	}
+	return v.parentRanks(d.Job)
+}
+
+// SourceJobs returns the rows of all sources of a job. The caller owns the slice.
+func (v *View) SourceJobs(s *model.JobSpec) (rows []*model.Job) {
+	for _, d := range s.From {
+		if j := v.jobs.get(d.Job); j != nil && !d.Array {
+			d.Job = j.FirstRank()
+		}
+		rows = append(rows, v.sourceRows(d)...)
+	}
+	if j := v.resumed(s.Resume); j != nil {
+		rows = append(rows, v.Ranks(j)...)
+	}
+	return rows
+}
+
+// resumed returns the job whose results a job with this Resume gets, or nil if it does not exist. One that has
+// ended before its start has the results that it would have got.
+func (v *View) resumed(number uint64) *model.Job {
+	j := v.jobs.get(number)
+	if j != nil && j.Resume != 0 && j.State.Terminal() && !v.hasRun(j) {
+		return v.jobs.get(j.Resume)
+	}
+	return j
+}
+
+// hasRun reports whether the program of a job has started on one of its hosts.
+func (v *View) hasRun(j *model.Job) bool {
+	return slices.ContainsFunc(v.Ranks(j), func(each *model.Job) bool { return !each.WorkState().Run.IsZero() })
+}
+
+// acceptSources replaces the sources of a submitted job by their stored form and adds From to After, or
+// rejects them.
+func (t *txn) acceptSources(s *model.JobSpec, identity string) outcome {
+	if !s.HasSources() {
+		return outcome{}
+	}
+	if a := t.resolveFrom(s); a.Code != command.OK {
+		return a
+	}
+	if s.Resume != 0 {
+		j := t.resumed(s.Resume)
+		if j == nil {
+			return reject(command.SourceGone, "cannot resume %s: its results are not in the history; run it without --resume", model.JobID(s.Resume))
+		}
+		if slices.ContainsFunc(t.Ranks(j), func(each *model.Job) bool { return !each.State.Terminal() }) {
+			return reject(command.BadRequest, "job %s has not ended; wait for it, or let it start again with its results: rc requeue %[1]s", j.ID())
+		}
+		s.Resume = j.FirstRank()
+	}
+	rows := t.SourceJobs(s)
+	spared := t.spared.rank(namedKey{s.Submitter, lastOrder}) - t.spared.rank(namedKey{s.Submitter, firstOrder})
+	for _, j := range rows {
+		if a := checkSource(j, identity, s.Submitter); a.Code != command.OK {
+			return a
+		}
+		if !isSpared(j) {
+			spared++
+		}
+	}
+	if spared > maxSpared {
+		return reject(command.LimitExceeded, "your jobs would need the results of %d others, and the limit is %d; try again when some have ended", spared, maxSpared)
+	}
+	if gone := t.needOfSources(s, s.Sources(), t.reopened).gone; gone != "" {
+		return reject(command.SourceGone, "%s; run that job again, or submit this one without it", gone)
+	}
+	return outcome{}
+}
+
+// resolveFrom keeps the order of From, because later sources replace the files of earlier ones.
+func (t *txn) resolveFrom(s *model.JobSpec) outcome {
+	after, rejection := t.ResolveAfter(s.After)
+	if rejection.Code != command.OK {
+		return outcome{Result: rejection}
+	}
+	var from []model.Dependency
+	for _, named := range s.From {
+		resolved, rejection := t.ResolveAfter([]model.Dependency{{Job: named.Job, Array: named.Array, Any: true}})
+		if rejection.Code != command.OK {
+			return outcome{Result: rejection}
+		}
+		d := resolved[0]
+		same := func(other model.Dependency) bool { return parentKey(other) == parentKey(d) }
+		if i := slices.IndexFunc(after, same); i >= 0 {
+			d.Any = after[i].Any
+		} else {
+			d.Any = named.Any
+			after = append(after, d)
+		}
+		if !slices.ContainsFunc(from, same) {
+			from = append(from, d)
+		}
+	}
+	s.From, s.After = from, after
+	return outcome{}
+}
+
+// withSources returns the dependencies of a job that is not submitted, with those that its sources imply.
+func withSources(after, from []model.Dependency) []model.Dependency {
+	for _, d := range from {
+		if !slices.ContainsFunc(after, func(other model.Dependency) bool { return parentKey(other) == parentKey(d) }) {
+			after = append(slices.Clip(after), d)
+		}
+	}
+	return after
+}
+
+func checkSource(j *model.Job, identity, submitter string) outcome {
+	switch {
+	case !j.OwnedBy(identity, submitter):
+		return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can use its results, with the same token", j.ID(), j.Submitter)
+	case j.Kind != model.KindJob || !j.HasDirectory():
+		return reject(command.NoResults, "%s %s has no directory of its own, so it has no results; submit it with --sync or --results, or wait for it with --after", j.Kind, j.ID())
+	case j.NoResults:
+		return reject(command.NoResults, "job %s has --no-results; copy its files with rc cp, or wait for it with --after", j.ID())
+	}
+	return outcome{}
+}
+
+// reopened returns the Work of a source for a new reader. Its host may have returned or left since its end,
+// and the controllers may have evicted its bundle.
+func (t *txn) reopened(j *model.Job) model.Work {
+	w := j.WorkState()
+	w.Read = true
+	if !j.State.Terminal() || w.Run.Lease == 0 {
+		return w
+	}
+	if b := storedBundle(j); b != nil {
+		if _, evicted := slices.BinarySearch(t.evicted, b.ID); evicted {
+			w.Stored = nil
+		}
+	}
+	if w.Current() || w.Unsaved == model.UnsavedDeleted {
+		return w
+	}
+	if a := t.agents.get(w.Run.Host); a != nil && a.Silent && w.Unsaved.Final() {
+		return w
+	}
+	if obstacle := t.uploadObstacle(w.Run.Host); obstacle != 0 || w.Unsaved.Final() {
+		w.Unsaved = obstacle
+	}
+	return w
+}
+
+// readSources marks the sources of a job that was accepted.
+func (t *txn) readSources(s *model.JobSpec) {
+	for _, j := range t.SourceJobs(s) {
+		w := t.reopened(j)
+		if was := j.Work; was != nil && was.Read && was.Stored == w.Stored && was.Unsaved == w.Unsaved {
+			continue
+		}
+		if now := t.putWork(j, w); now.Uploading() {
+			t.emitResults(now, "")
+		}
+	}
+}
+
+// unread removes the mark from the rows of a source that no job reads any more.
+func (t *txn) unread(d model.Dependency) {
+	if t.readers.any(d) {
+		return
+	}
+	for _, j := range t.sourceRows(d) {
+		if j.Work != nil && j.Work.Read && !slices.ContainsFunc(asParents(j), t.readers.any) {
+			w := *j.Work
+			w.Read = false
+			t.putWork(j, w)
+		}
+	}
+}
+
+// sourcesOfReader returns the sources of a job that has not ended, each once.
+func sourcesOfReader(j *model.Job) []model.Dependency {
+	if j == nil || j.State.Terminal() || !j.HasSources() {
+		return nil
+	}
+	if slices.ContainsFunc(j.From, func(d model.Dependency) bool { return !d.Array && d.Job == j.Resume }) {
+		return j.From
+	}
+	return j.Sources()
+}
+
+// sourcesAtStart returns the sources that a new directory of a job gets. Its own results contain those of Resume.
+func (v *View) sourcesAtStart(j *model.Job) []model.Dependency {
+	if j.Resume == 0 || v.hasStored(j) {
+		return j.From
+	}
+	return j.Sources()
+}
+
+func (v *View) hasStored(j *model.Job) bool {
+	return slices.ContainsFunc(v.Ranks(j), func(each *model.Job) bool { return each.Work != nil && each.Work.Stored != nil })
+}
+
+// takesOver reports whether a job has got the devices that were kept after the failure of another.
+func takesOver(j, failed *model.Job) bool {
+	return j.Takeover != nil && j.Takeover.Hold == failed.KeptBy
+}
+
+// readsLocally reports whether the host of a job reads a source from its directory. After a takeover, that also
+// has what the owner has changed in the hold.
+func readsLocally(j, source *model.Job) bool {
+	w := source.WorkState()
+	if w.Run.IsZero() || w.Run.Host != j.Host {
+		return false
+	}
+	return takesOver(j, source) || !w.Current() && !w.Unsaved.Final()
+}
+
+// Layers returns what a new directory of a job with a host gets over the files of its submit. The caller owns
+// the slices.
+func (v *View) Layers(j *model.Job) (layers []model.Layer) {
+	add := func(l model.Layer) {
+		if len(l.Parts) > 0 {
+			layers = append(layers, l)
+		}
+	}
+	local := func(source *model.Job) bool { return readsLocally(j, source) }
+	for i, d := range v.sourcesAtStart(j) {
+		if !d.Array {
+			l := layerOf(d.Job, v.sourceRows(d), local)
+			l.Own = i == len(j.From)
+			add(l)
+			continue
+		}
+		for _, member := range v.sourceRows(d) {
+			l := layerOf(member.Number, []*model.Job{member}, local)
+			l.Path = path.Join("from", member.ID())
+			add(l)
+		}
+	}
+	add(v.ResultsOf(j))
+	return layers
+}
+
+// ResultsOf returns the stored results of a job on all its hosts. It has no parts if there are none.
+func (v *View) ResultsOf(j *model.Job) model.Layer {
+	l := layerOf(j.FirstRank(), v.Ranks(j), func(*model.Job) bool { return false })
+	l.Own = true
+	return l
+}
+
+// layerOf returns the results of the ranks of a job. A rank whose last upload has failed comes after the others,
+// because its version is older. It changes the order of ranks.
+func layerOf(source uint64, ranks []*model.Job, local func(*model.Job) bool) model.Layer {
+	attempt := func(j *model.Job) uint32 {
+		switch {
+		case local(j):
+			return j.WorkState().Run.Attempt
+		case storedBundle(j) != nil:
+			return j.Work.Stored.Attempt
+		}
+		return 0
+	}
+	slices.SortStableFunc(ranks, func(a, b *model.Job) int { return cmp.Compare(attempt(b), attempt(a)) })
+	l := model.Layer{Source: model.JobID(source)}
+	for _, j := range ranks {
+		part := model.LayerPart{Job: j.ID()}
+		if b := storedBundle(j); b != nil {
+			part.Bundle = b.ID
+		}
+		if local(j) {
+			part.Directory, part.Results = j.DirectoryNumber(j.WorkState().Run.Host), j.Results
+		}
+		if part.Bundle != "" || part.Directory != 0 {
+			l.Parts = append(l.Parts, part)
+		}
+	}
+	return l
+}
+
+// MayRead reports whether the host of a job may fetch the results of another: one of its ranks or sources.
+func (v *View) MayRead(reader, source *model.Job) bool {
+	if reader.FirstRank() == source.FirstRank() {
+		return true
+	}
+	parents := asParents(source)
+	return slices.ContainsFunc(reader.Sources(), func(d model.Dependency) bool {
+		return slices.ContainsFunc(parents, func(p model.Dependency) bool { return parentKey(p) == parentKey(d) })
+	})
+}
+
+// need is what a queued job must wait for because of results. If gone is set, it can never start.
+type need struct {
+	upload *model.Job // a job whose upload is in progress
+	bound  *model.Job // a job whose results are only on its host, to which the queued job is bound
+	host   string     // that host
+	gone   string     // the reason
+}
+
+// needOfSources returns how a job with a specification waits for those of its sources that have ended.
+func (v *View) needOfSources(s *model.JobSpec, sources []model.Dependency, workOf func(*model.Job) model.Work) (n need) {
+	for _, d := range sources {
+		rows := v.sourceRows(d)
+		if !v.isComplete(d, rows) {
+			return need{gone: fmt.Sprintf("%s is no longer completely in the history", d.ID())}
+		}
+		for _, j := range rows {
+			if n.add(j, workOf(j), d.Array, d.Job == s.Resume); n.gone != "" {
+				return n
+			}
+		}
+	}
+	if n.upload != nil || n.bound == nil {
+		return need{upload: n.upload}
+	}
+	if pinned, _ := model.SplitDeviceID(firstOf(s.PinnedDevices())); s.Hosts > 1 || s.Pinned != "" && pinned != n.host {
+		return need{gone: fmt.Sprintf("the results of %s are only on host %s, because %s, and this job needs another host", n.bound.ID(), n.host, workOf(n.bound).Unsaved.Text())}
+	}
+	return n
+}
+
+func firstOf(ids []string) string {
+	if len(ids) == 0 {
+		return ""
+	}
+	return ids[0]
+}
+
+// isComplete reports whether none of the rows of a source was pruned.
+func (v *View) isComplete(d model.Dependency, rows []*model.Job) bool {
+	if len(rows) == 0 {
+		return false
+	}
+	if d.Array {
+		return len(rows) == v.Array(d.Job).Size
+	}
+	return len(rows) >= int(rows[0].Hosts)
+}
+
+// add adds the row of a source, which has the Work w.
+func (n *need) add(j *model.Job, w model.Work, member, resumed bool) {
+	if !j.State.Terminal() || w.Run.IsZero() || w.Current() {
+		return
+	}
+	if j.NoResults || w.Unsaved.Final() {
+		n.gone = whyUnusable(j, w, member, resumed)
+		return
+	}
+	switch {
+	case w.Unsaved == 0:
+		n.upload = cmp.Or(n.upload, j)
+	case n.bound == nil:
+		n.bound, n.host = j, w.Run.Host
+	case n.host != w.Run.Host:
+		n.gone = fmt.Sprintf("the results of %s and %s are only on the hosts %s and %s, because %s", n.bound.ID(), j.ID(), n.host, w.Run.Host, w.Unsaved.Text())
+	}
+}
+
+// whyUnusable returns why a job cannot start with a source whose last results will never be stored. It returns
+// "" if the job starts with a note: one that expects a failed source is served by what that has saved, and a
+// report on an array by the other members.
+func whyUnusable(j *model.Job, w model.Work, member, resumed bool) string {
+	failed := j.State != model.JobSucceeded
+	if w.Stored != nil && (failed || resumed) || member && failed {
+		return ""
+	}
+	if j.NoResults {
+		return fmt.Sprintf("the results of %s are not stored, because it has --no-results", j.ID())
+	}
+	return fmt.Sprintf("the results of %s from host %s are gone, because %s", j.ID(), w.Run.Host, w.Unsaved.Text())
+}

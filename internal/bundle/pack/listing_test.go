@@ -1,0 +1,112 @@
+package pack
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/unpack"
+)
+
+// memoryTree maps the names of files to their contents.
+type memoryTree map[string]string
+
+func (m memoryTree) list(t *testing.T, maxBytes int64) (*Listing, error) {
+	t.Helper()
+	return List(func(yield func(bundle.Entry, error) bool) {
+		for _, name := range slices.Sorted(maps.Keys(m)) {
+			if !yield(bundle.Entry{Path: []byte(name), Type: bundle.File, Mode: 0o644, Size: int64(len(m[name]))}, nil) {
+				return
+			}
+		}
+	}, func(files []bundle.Entry, offset int64, buf []byte) error {
+		for _, e := range files {
+			buf, offset = buf[copy(buf, m[string(e.Path)][offset:]):], 0
+		}
+		return nil
+	}, maxBytes)
+}
+
+func (m memoryTree) hash(t *testing.T) (*Hashed, bundle.Manifest) {
+	t.Helper()
+	l, err := m.list(t, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, err := l.Hash(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	manifest, err := bundle.DecodeManifest(h.Manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h, manifest
+}
+
+// mixedTree has n small files, of which some are empty, and a large one among them.
+func mixedTree(n int) memoryTree {
+	m := memoryTree{}
+	for i := range n {
+		m[fmt.Sprintf("%0200d", i)] = strings.Repeat(fmt.Sprintln(i), i%1000)
+	}
+	var large strings.Builder
+	for i := range 500_000 {
+		fmt.Fprintln(&large, i)
+	}
+	m[fmt.Sprintf("%0200d-large", n/2)] = large.String()
+	return m
+}
+
+func TestAListingHasTheFilesWithAndWithoutHashes(t *testing.T) {
+	m := mixedTree(1100)
+	h, manifest := m.hash(t)
+	unhashed, open := h.Unhashed()
+	for _, part := range []unpack.Part{{Manifest: unhashed, Source: open}, {Manifest: manifest, Source: func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
+		object, err := h.Object(ref.Sum)
+		return io.NopCloser(bytes.NewReader(object)), err
+	}}} {
+		dir := t.TempDir()
+		if err := unpack.Tree(t.Context(), part.Manifest, part.Source, dir, unpack.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range m {
+			if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {
+				t.Fatalf("%s has other contents: %v", name, err)
+			}
+		}
+	}
+	if len(manifest.Lists) < 2 || h.Files != int64(len(m)) || h.Bytes != manifest.Bytes() {
+		t.Errorf("%d lists, %d files, %d bytes", len(manifest.Lists), h.Files, h.Bytes)
+	}
+	if _, err := m.list(t, h.Bytes-1); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("above the limit: %v", err)
+	}
+	second := fmt.Sprintf("%0200d", 1)
+	m[second] = "2\n"
+	if _, err := h.Object(manifest.Data[0].Sum); !errors.Is(err, ErrChanged) {
+		t.Errorf("after a change: %v", err)
+	}
+}
+
+func TestAnEditChangesFewObjectsOfAListing(t *testing.T) {
+	m := mixedTree(10_000)
+	_, before := m.hash(t)
+	m["0"] = strings.Repeat("new", 50_000)
+	large := fmt.Sprintf("%0200d-large", 5000)
+	m[large] = "x" + m[large][1:]
+	_, after := m.hash(t)
+	added := slices.DeleteFunc(after.Objects(), func(ref bundle.Ref) bool { return slices.Contains(before.Objects(), ref) })
+	if len(added) > 5 || len(after.Objects()) < 80 {
+		t.Errorf("%d of %d objects are new", len(added), len(after.Objects()))
+	}
+}

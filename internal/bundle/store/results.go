@@ -1,0 +1,62 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+)
+
+// With Options.HalfForResults, the results of jobs leave half of the room to the files of submits.
+
+// countResults counts a bundle that is added (1) or removed (-1); mu is held.
+func (s *Store) countResults(e *entry, change int) {
+	if !e.results {
+		return
+	}
+	a := s.owners[e.key.Owner]
+	for o := range e.all {
+		listed := o.results > 0
+		if o.results += change; listed != (o.results > 0) {
+			a.results, s.results = a.results+int64(change)*o.weight(), s.results+int64(change)*o.cost()
+		}
+	}
+}
+
+// resultsFit reports whether all results, and those of an owner, are within their halves; mu is held.
+func (s *Store) resultsFit(a *account, d disk, share int64) bool {
+	return s.results <= d.limit/2 && a.results <= share/2
+}
+
+// evictResults removes idle results until resultsFit, unless that cannot be enough. It returns the idle bundles that
+// remain; mu is held.
+func (s *Store) evictResults(owner Owner, d *disk, share int64, idle []*entry) ([]*entry, error) {
+	results := slices.DeleteFunc(slices.Clone(idle), func(e *entry) bool { return !e.results })
+	a := s.owners[owner]
+	for _, e := range results {
+		s.countResults(e, -1)
+	}
+	all, own := s.results, a.results
+	for _, e := range results {
+		s.countResults(e, 1)
+	}
+	switch {
+	case own > share/2:
+		return nil, fmt.Errorf("%w: %s of the %s for results", ErrShare, Size(own), Size(share/2))
+	case all > d.limit/2:
+		return nil, fmt.Errorf("%w: results that are in use would take %s in %s, which has %s for them", ErrNoRoom, Size(all), s.options.Dir, Size(d.limit/2))
+	}
+	for _, e := range results {
+		if s.results > d.limit/2 || e.key.Owner == owner && a.results > share/2 {
+			d.free += s.remove(e)
+		}
+	}
+	return slices.DeleteFunc(idle, func(e *entry) bool { return s.bundles[e.key] != e }), nil
+}
+
+// Demote makes a bundle the first to be evicted, until its next use.
+func (s *Store) Demote(key Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.bundles[key]; e != nil {
+		e.use = 0
+	}
+}

@@ -1,0 +1,87 @@
+package unpack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"rcd/internal/bundle"
+)
+
+// contents reads the data of a bundle from its start to its end. It opens no object that is skipped as a whole.
+type contents struct {
+	source  Source
+	objects []bundle.Ref  // those after object
+	object  io.ReadCloser // nil: none is open
+	left    int64         // the unread bytes of object
+	offset  int64         // of the next byte of object, or else of objects, in all data
+	wanted  int64         // the offset at which copyTo continues; never below offset
+}
+
+func (c *contents) close() {
+	if c.object != nil {
+		_ = c.object.Close() // it was only read
+	}
+	c.offset += c.left
+	c.object, c.left = nil, 0
+}
+
+// copyTo writes the next size bytes to w. progress may be nil.
+func (c *contents) copyTo(ctx context.Context, w io.Writer, size int64, progress func(int64) error) error {
+	for size > 0 {
+		if err := c.seek(ctx); err != nil {
+			return err
+		}
+		n := min(size, c.left)
+		if err := c.read(w, n); err != nil {
+			return err
+		}
+		c.wanted += n
+		size -= n
+		if progress != nil {
+			if err := progress(n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// seek opens the object with the wanted byte, and discards the bytes before that.
+func (c *contents) seek(ctx context.Context) error {
+	if c.wanted >= c.offset+c.left {
+		c.close()
+		for len(c.objects) > 0 && c.wanted >= c.offset+c.objects[0].Size {
+			c.offset += c.objects[0].Size
+			c.objects = c.objects[1:]
+		}
+		if len(c.objects) == 0 {
+			return fmt.Errorf("%w: it has less data than its files", bundle.ErrInvalid)
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		object, err := c.source(ctx, c.objects[0])
+		if err != nil {
+			return err
+		}
+		c.object, c.left = object, c.objects[0].Size
+		c.objects = c.objects[1:]
+	}
+	if c.wanted == c.offset {
+		return nil
+	}
+	return c.read(io.Discard, c.wanted-c.offset)
+}
+
+// read copies n bytes of the open object.
+func (c *contents) read(w io.Writer, n int64) error {
+	_, err := io.CopyN(w, c.object, n)
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("read an object: %w", io.ErrUnexpectedEOF)
+	}
+	c.offset += n
+	c.left -= n
+	return err
+}

@@ -1,0 +1,168 @@
+package unpack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"slices"
+
+	"rcd/internal/bundle"
+)
+
+// Layer is the entries of its parts, as Entries yields them.
+type Layer struct {
+	Parts []Part
+	// Only, if set, is the path of the only entry that is written, with all below it.
+	Only string
+	// Path is where the root of the layer goes, or the entry of Only. It is clean and relative, with slashes.
+	// "" is the directory itself, or with Only the last element of that.
+	Path string
+	// Written and Hidden, if set, receive each entry with its path in the directory: when it has been created, or
+	// when a later layer has taken its place. Directories of several layers are combined, and count as written.
+	Written, Hidden func(bundle.Entry)
+}
+
+// Layers is Tree for layers, of which each replaces the entries of those before it. It writes the last layer
+// first, so it too never replaces a file. What dir already has hides the entries of all layers.
+func Layers(ctx context.Context, layers []Layer, dir string, options Options) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	w := &writer{Options: options, parents: parents{open: []*os.Root{root}}}
+	defer w.parents.closeFrom(0)
+	for _, l := range slices.Backward(layers) {
+		if err := w.createLayer(ctx, l); err != nil {
+			return err
+		}
+	}
+	for _, l := range layers {
+		if err := w.finishLayer(ctx, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Data returns for each part the objects with data that Layers opens if no entry is hidden, in that order.
+func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
+	needed := make([][]bundle.Ref, len(l.Parts))
+	next, starts := make([]int, len(l.Parts)), make([]int64, len(l.Parts)) // the first undecided object, and its offset
+	for e, err := range l.entries(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if e.Size == 0 {
+			continue
+		}
+		p := e.part
+		for data := l.Parts[p].Manifest.Data; next[p] < len(data) && starts[p] < e.offset+e.Size; next[p]++ {
+			starts[p] += data[next[p]].Size
+			if starts[p] > e.offset {
+				needed[p] = append(needed[p], data[next[p]])
+			}
+		}
+	}
+	return needed, nil
+}
+
+// entries yields the entries with their paths in the directory, after the directories that lead to Path.
+func (l Layer) entries(ctx context.Context) iter.Seq2[located, error] {
+	return func(yield func(located, error) bool) {
+		to, above := l.Path, l.Path
+		if l.Only != "" {
+			to = cmp.Or(l.Path, path.Base(l.Only))
+			above = path.Dir(to)
+		}
+		if to != "" && (to == "." || !fs.ValidPath(to)) && to != path.Base(l.Only) {
+			yield(located{}, fmt.Errorf("%w: path %.200q of a layer", bundle.ErrInvalid, to))
+			return
+		}
+		for i, c := range []byte(above + "/") {
+			if c != '/' || above == "" || above == "." {
+				continue
+			}
+			if !yield(located{Entry: bundle.Entry{Path: []byte(above[:i]), Type: bundle.Dir, Mode: 0o755}}, nil) {
+				return
+			}
+		}
+		for e, err := range merge(ctx, l.Parts) {
+			switch {
+			case err != nil, to == "":
+			case l.Only == "":
+				e.Path = slices.Concat([]byte(to+"/"), e.Path)
+			case bundle.Within(string(e.Path), l.Only):
+				e.Path = slices.Concat([]byte(to), e.Path[len(l.Only):])
+			default:
+				continue
+			}
+			if !yield(e, err) {
+				return
+			}
+		}
+	}
+}
+
+func (w *writer) createLayer(ctx context.Context, l Layer) error {
+	data := make([]contents, len(l.Parts))
+	for i, p := range l.Parts {
+		data[i] = contents{source: p.Source, objects: p.Manifest.Data}
+		defer data[i].close()
+	}
+	for e, err := range l.entries(ctx) {
+		if err != nil {
+			return err
+		}
+		var from *contents
+		if e.Size > 0 {
+			from = &data[e.part]
+			from.wanted = e.offset
+		}
+		report := l.Written
+		switch err := w.create(ctx, e.Entry, from); {
+		case err == nil:
+		case !errors.Is(err, fs.ErrExist) && !errors.Is(err, errNoParent):
+			return entryError(e.Entry, err)
+		case !w.hasDir(e.Entry):
+			report = l.Hidden
+		}
+		if report != nil {
+			report(e.Entry)
+		}
+	}
+	return nil
+}
+
+// hasDir reports whether an entry is a directory, also on the disk.
+func (w *writer) hasDir(e bundle.Entry) bool {
+	if e.Type != bundle.Dir {
+		return false
+	}
+	parent, name, err := w.parents.of(string(e.Path))
+	if err != nil {
+		return false
+	}
+	info, err := parent.Lstat(name)
+	return err == nil && info.IsDir()
+}
+
+// finishLayer finishes parents first. Their modes allow that, because a bundle is made by reading them.
+func (w *writer) finishLayer(ctx context.Context, l Layer) error {
+	for e, err := range l.entries(ctx) {
+		if err != nil {
+			return err
+		}
+		if !w.hasDir(e.Entry) {
+			continue
+		}
+		if err := w.finishDir(e.Entry); err != nil {
+			return entryError(e.Entry, err)
+		}
+	}
+	return nil
+}

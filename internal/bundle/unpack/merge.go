@@ -1,0 +1,104 @@
+package unpack
+
+import (
+	"context"
+	"iter"
+
+	"rcd/internal/bundle"
+)
+
+// Part is a bundle. If a layer has several, the entries of each must be in the order of bundle.ComparePaths,
+// as they are in results.
+type Part struct {
+	Manifest bundle.Manifest
+	Source   Source
+}
+
+// Entries yields the entries of all parts, parents first. Of several with one path, the first that is not
+// Received wins, or else the first. It reads only the lists, one of each part at a time. An error is last.
+func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
+	return func(yield func(bundle.Entry, error) bool) {
+		for e, err := range merge(ctx, parts) {
+			if !yield(e.Entry, err) {
+				return
+			}
+		}
+	}
+}
+
+// located is an entry with the place of its contents.
+type located struct {
+	bundle.Entry
+	part   int
+	offset int64 // in the data of the part
+}
+
+// cursor is a position in the lists of a part.
+type cursor struct {
+	lists   []bundle.Ref   // not yet read
+	entries []bundle.Entry // the rest of the last list
+	offset  int64          // of the contents of entries[0]
+}
+
+// load leaves entries empty only at the end of the part.
+func (c *cursor) load(ctx context.Context, source Source) (err error) {
+	for len(c.entries) == 0 && len(c.lists) > 0 && err == nil {
+		c.entries, err = readList(ctx, source, c.lists[0])
+		c.lists = c.lists[1:]
+	}
+	return err
+}
+
+func merge(ctx context.Context, parts []Part) iter.Seq2[located, error] {
+	return func(yield func(located, error) bool) {
+		cursors := make([]cursor, len(parts))
+		for i, p := range parts {
+			cursors[i].lists = p.Manifest.Lists
+		}
+		leaf := "" // the last file or link, which hides a directory of another part
+		for {
+			for i := range cursors {
+				if err := cursors[i].load(ctx, parts[i].Source); err != nil {
+					yield(located{}, err)
+					return
+				}
+			}
+			e, ok := popFirst(cursors)
+			if !ok {
+				return
+			}
+			if leaf != "" && bundle.Within(string(e.Path), leaf) {
+				continue
+			}
+			if e.Type != bundle.Dir {
+				leaf = string(e.Path)
+			}
+			if !yield(e, nil) {
+				return
+			}
+		}
+	}
+}
+
+// popFirst removes the first path from all cursors, and returns the entry that wins.
+func popFirst(cursors []cursor) (first located, ok bool) {
+	for i, c := range cursors {
+		if len(c.entries) == 0 {
+			continue
+		}
+		order := -1
+		if ok {
+			order = bundle.ComparePaths(c.entries[0].Path, first.Path)
+		}
+		if order < 0 || order == 0 && first.Received && !c.entries[0].Received {
+			first, ok = located{c.entries[0], i, c.offset}, true
+		}
+	}
+	for i := range cursors {
+		if c := &cursors[i]; len(c.entries) > 0 && string(c.entries[0].Path) == string(first.Path) {
+			c.offset += c.entries[0].Size
+			c.entries = c.entries[1:]
+		}
+	}
+	return first, ok
+}

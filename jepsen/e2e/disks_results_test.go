@@ -1,0 +1,117 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"rcd/internal/room"
+)
+
+// startSmall returns a cluster with the host "small", whose disk has that many MiB.
+func startSmall(t *testing.T, size int64) (*Cluster, *Proc) {
+	t.Helper()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, Disks: map[string]int64{"small": size}})
+	return c, c.AddHost("small", 4)
+}
+
+// onSmall returns the arguments of rc that run a script with the files of p on a device of the host "small".
+func (p *project) onSmall(device, script string, flags ...string) []string {
+	return append(append([]string{"run", "-n", "--detach", "--sync", p.dir, "-d", "small:" + device}, flags...), "--", "sh", "-c", script)
+}
+
+// wantResult fetches a file of a job.
+func (c *Cluster) wantResult(path, want string, flags ...string) {
+	c.t.Helper()
+	to := filepath.Join(c.t.TempDir(), "fetched")
+	c.MustRC(append([]string{"cp", path, to}, flags...)...)
+	if got, err := os.ReadFile(to); err != nil || string(got) != want {
+		c.t.Errorf("%s has %q, want %q: %v", path, got, want, err)
+	}
+}
+
+// statusHas waits until rc status has a text, or no longer has it.
+func (c *Cluster) statusHas(text string, want bool) {
+	c.t.Helper()
+	c.Eventually(fmt.Sprintf("%q in rc status: %v", text, want), func() error {
+		out, _, _ := c.exitOf("", "status")
+		if strings.Contains(strings.Join(strings.Fields(out), " "), text) != want {
+			return fmt.Errorf("the status is:\n%s", out)
+		}
+		c.t.Log(out)
+		return nil
+	})
+}
+
+func TestASweepOnASmallDiskCostsNoResults(t *testing.T) {
+	t.Parallel()
+	c, small := startSmall(t, 200)
+	p := newProject(t, 10<<20)
+	model := c.submit(newProject(t, 1000).onSmall("gpu1", "echo weights > model", "--as", "bob")...)
+	c.MustRC("wait", model)
+	array := c.submit(p.onSmall("gpu0", "echo {seed} > out", "--each", "seed=1-25")...)
+	c.MustRC("wait", array)
+
+	c.Eventually("a free tenth of the disk", func() error {
+		disk, err := room.Stat(small.DataDir)
+		if err == nil && disk.Free.Bytes < disk.Size.Bytes/10 {
+			err = fmt.Errorf("%+v", disk)
+		}
+		return err
+	})
+	c.wantResult(model+":model", "weights\n", "--as", "bob")
+	first := strings.Replace(array, "a-", "j-", 1)
+	c.wantResult(first+":out", "1\n")
+	if kept, _ := filepath.Glob(small.DataDir + "*/*/j-*/out"); len(kept) != 25 {
+		t.Errorf("%d of 25 results are left", len(kept))
+	}
+	c.wantRefusal("deleted all but the results", "cp", first+":data", t.TempDir())
+
+	// A running job gets the room of the copies that are left, although it writes much more than is free.
+	const write = `for i in $(seq 12); do
+		until [ $(df -m --output=avail . | tail -1) -ge 15 ]; do sleep 0.1; done
+		head -c 5M /dev/zero >> big || exit 1
+	done`
+	c.MustRC("wait", c.submit(newProject(t, 1000).onSmall("gpu1", write, "--as", "bob")...))
+	c.statusHas("nearly full", false)
+	c.WaitReady(4)
+}
+
+func TestAFullHostWarnsAndThenDeletesFromTheUserWhoHasTheMost(t *testing.T) {
+	t.Parallel()
+	c, small := startSmall(t, 200)
+	p := newProject(t, 1000)
+	model := c.submit(p.onSmall("gpu0", "echo weights > model; head -c 20M /dev/zero > more", "--as", "bob")...)
+	large := c.submit(p.onSmall("gpu0", "head -c 50M /dev/zero > out")...)
+	c.MustRC("wait", model, large)
+	leave := func(percent int64) {
+		disk, err := room.Stat(small.DataDir)
+		if err == nil {
+			err = os.WriteFile(small.Path(fmt.Sprint("/tmp/other", percent)), make([]byte, disk.Free.Bytes-disk.Size.Bytes*percent/100), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	leave(15)
+	c.statusHas("of 2 finished jobs", true)
+	leave(5)
+	c.statusHas("nearly full", false)
+	c.wantResult(model+":model", "weights\n", "--as", "bob")
+	c.wantRefusal("because its disk was full", "cp", large+":out", t.TempDir())
+	c.MustRC("cp", large+":/tmp/other5", t.TempDir())
+}
+
+func TestKilledJobsWithRetriesDoNotBlockTheDisk(t *testing.T) {
+	t.Parallel()
+	c, _ := startSmall(t, 100)
+	p := newProject(t, 10<<20)
+	for range 17 {
+		job := c.submit(p.onSmall("gpu0", "exec sleep 600", "--retries", "1")...)
+		c.waitJob(job, "running")
+		c.MustRC("kill", job)
+	}
+	c.wantRun(newProject(t, 40<<20), true, "-d", "small:gpu0")
+}

@@ -1,0 +1,290 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	rc "rcd/session"
+	"rcd/wire"
+)
+
+// This file has what hosts do with the directories of jobs. results_check.go checks it.
+
+// retryUploadAfter is shorter than on a real host, so that a run has several tries.
+const retryUploadAfter = time.Minute
+
+// file is the one file that a program writes, at a path in a directory.
+type file struct {
+	path  string
+	lease uint64
+}
+
+// files has how often each file was written.
+type files map[file]int
+
+// add writes other files below a path.
+func (f files) add(path string, other files) {
+	for name, writes := range other {
+		f[file{path, name.lease}] = writes
+	}
+}
+
+// has reports whether all other files are below a path, and none is older.
+func (f files) has(path string, other files) bool {
+	for name, writes := range other {
+		if f[file{path, name.lease}] < writes {
+			return false
+		}
+	}
+	return true
+}
+
+// directory is that of a job, on the disk of one host.
+type directory struct {
+	number  uint64
+	results files
+	inputs  files    // brought by From
+	lease   uint64   // of the last order that has used it
+	runs    []uint64 // the leases whose programs have started in it
+	// protectedTo is the index from which on a list can release it.
+	protectedTo uint64
+}
+
+// disk is what a host has for the results of jobs.
+type disk struct {
+	directories []*directory
+	list        wire.Directories
+	// nextTry has the time before which the agent does not begin an upload. It is not on disk.
+	nextTry map[upload]time.Duration
+}
+
+// upload identifies a wire.Upload.
+type upload struct {
+	lease   uint64
+	request uint32
+}
+
+func uploadOf(u wire.Upload) upload { return upload{u.Lease, u.Request} }
+
+func (h *host) directory(number uint64) *directory {
+	if i := slices.IndexFunc(h.directories, func(d *directory) bool { return d.number == number }); i >= 0 {
+		return h.directories[i]
+	}
+	return nil
+}
+
+func (h *host) deleteDirectory(d *directory) {
+	h.directories = slices.DeleteFunc(h.directories, func(other *directory) bool { return other == d })
+}
+
+// prepare gives a job its directory, and returns how long that takes. It fails if it cannot get the files.
+func (h *host) prepare(j *job, o wire.Order) (took time.Duration, ok bool) {
+	if !h.w.followsResults() || o.Start.Kind != model.KindJob || !o.Start.HasDirectory() {
+		return 0, true
+	}
+	order, follows := wire.DirectoryOrder{Number: j.key.Job, Reuse: true}, o.Start.Workdir != nil && !h.old
+	if follows {
+		order = *o.Start.Workdir
+	}
+	d, prepared := h.directory(order.Number), model.Prepared{}
+	switch {
+	case d != nil && d.lease > j.key.Lease:
+		return 0, false
+	case d != nil && len(d.runs) > 0 && (order.Reuse || h.w.broken(QuirkReuseOlder)):
+		prepared.Reused = true
+	default:
+		h.deleteDirectory(d)
+		d = &directory{number: order.Number, results: files{}, inputs: files{}}
+		if order.Layers && !h.writeLayers(j, d, &prepared) {
+			return 0, false
+		}
+		h.directories = append(h.directories, d)
+		if h.w.chance(20) {
+			took = h.w.between(0, 4*time.Second)
+		}
+	}
+	d.lease, d.protectedTo = j.key.Lease, max(d.protectedTo, o.Index)
+	j.work = &run{JobRef: j.key, host: h, dir: d, prepared: prepared, old: h.old, follows: follows}
+	return took, true
+}
+
+// writeLayers fetches the layers of a job from the controllers and from other directories.
+func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool {
+	view := h.w.checker.last
+	row := view.Job(j.key.Job)
+	if row == nil || row.Lease != j.key.Lease || row.State.Terminal() {
+		return false
+	}
+	for _, layer := range view.Layers(row) {
+		to := d.inputs
+		if layer.Own {
+			to = d.results
+		}
+		for _, part := range slices.Backward(layer.Parts) {
+			number, _ := model.ParseJobID(part.Job)
+			if !view.MayRead(row, view.Job(number)) {
+				h.w.fail("job %d has a layer of job %d, and its host may not fetch that", row.Number, number)
+			}
+			local, stored := h.directory(part.Directory), h.w.bundles[part.Bundle]
+			switch {
+			case local != nil:
+				h.w.count("source read from its directory")
+				to.add(layer.Path, local.results)
+			case part.Directory == 0 && !stored.gone:
+				to.add(layer.Path, stored.files)
+			case layer.Source == model.JobID(row.FirstRank()):
+				prepared.Lost = true
+			default:
+				h.w.count("start failed without a source")
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// startWork lets the program of a job write to its directory. Some programs write nothing.
+func (h *host) startWork(j *job) {
+	r := j.work
+	if r == nil {
+		return
+	}
+	r.got, r.gotInputs, r.left = maps.Clone(r.dir.results), maps.Clone(r.dir.inputs), maps.Clone(r.dir.results)
+	r.before, r.tooLarge = slices.Clone(r.dir.runs), h.w.chance(20)
+	r.dir.runs = append(r.dir.runs, r.Lease)
+	h.w.checker.programs[r.JobRef] = r
+	if h.w.rng.IntN(8) > 0 {
+		h.write(j)
+	}
+}
+
+// write changes the file of a program every few seconds, and sometimes calls rc save.
+func (h *host) write(j *job) {
+	r := j.work
+	if !j.alive || !j.known || j.phase != wire.PhaseRunning {
+		return
+	}
+	r.dir.results[file{lease: r.Lease}]++
+	r.left = maps.Clone(r.dir.results)
+	if h.w.chance(25) && h.w.checker.last.FeatureLevel() >= command.LevelResults {
+		h.w.clients.propose(command.Request{}, &command.ResultsSave{JobRef: r.JobRef}, func(response) {})
+	}
+	h.w.after(h.w.between(time.Second, 10*time.Second), func() { h.write(j) })
+}
+
+// started returns what a host reports about the directory of a job whose program has started.
+func (r *run) started() (directory string, prepared *model.Prepared) {
+	if r == nil || r.got == nil {
+		return "", nil
+	}
+	if !r.old {
+		prepared = new(r.prepared)
+	}
+	return "/files/" + model.JobID(r.dir.number), prepared
+}
+
+// sendDirectories sends the list with each heartbeat, because the simulated network loses messages.
+func (s *session) sendDirectories() {
+	view := s.e.n.m.View()
+	if view.FeatureLevel() < command.LevelResults || s.hello.Protocol < model.ProtocolResults || view.Term() != s.e.term {
+		return
+	}
+	list := rc.DirectoriesOf(view, s.h.name)
+	if s.w.broken(QuirkKeepOnlyActive) {
+		list.Keep = slices.DeleteFunc(list.Keep, func(n uint64) bool { j := view.Job(n); return j == nil || !j.State.Active() })
+	}
+	s.w.checker.listed(s.h, list)
+	s.toHost(func() {
+		if s.h.session == s && s.h.observe(s.e.term, list.Index) {
+			s.h.receiveDirectories(list)
+		}
+	})
+}
+
+func (h *host) receiveDirectories(list wire.Directories) {
+	h.list = list
+	for _, u := range list.Uploads {
+		if h.w.now >= h.nextTry[uploadOf(u)] && !(u.Failed && h.w.broken(QuirkUploadOnce)) {
+			h.beginUpload(u)
+		}
+	}
+}
+
+// inUse reports whether the agent supervises a job in a directory.
+func (h *host) inUse(d *directory) bool {
+	return slices.ContainsFunc(h.jobs, func(j *job) bool {
+		return j.known && j.phase != wire.PhaseEnded && j.work != nil && j.work.dir == d
+	})
+}
+
+// beginUpload reads a directory, and reports the result after a while, unless the list no longer has the upload.
+func (h *host) beginUpload(u wire.Upload) {
+	d, key := h.directory(u.Directory), uploadOf(u)
+	if d != nil && u.Request == 0 && h.inUse(d) {
+		return
+	}
+	b := command.ResultsReport{JobRef: u.JobRef, Host: h.name, Request: u.Request}
+	switch r := h.w.checker.programs[u.JobRef]; {
+	case d == nil || !slices.Contains(d.runs, u.Lease):
+		b.Unsaved = model.UnsavedDeleted
+	case r.tooLarge && !h.w.faultFree:
+		b.Unsaved = model.UnsavedTooLarge
+	case h.w.chance(10):
+		b.Unsaved = oneOf(h.w, model.UnsavedFailed, model.UnsavedShareUsed, model.UnsavedNoRoom, model.UnsavedUnreadable, model.UnsavedChanged)
+	case len(d.results) > 0:
+		b.Bundle = &model.Bundle{ID: fmt.Sprintf("f%063x", len(h.w.bundles))}
+		h.w.bundles[b.Bundle.ID] = &bundle{of: r, files: maps.Clone(d.results)}
+	}
+	took := oneOf(h.w, h.w.between(0, time.Second), h.w.between(0, 15*time.Second))
+	h.nextTry[key] = h.w.now + took + responseTimeout
+	h.after(took, func() {
+		if slices.ContainsFunc(h.list.Uploads, func(other wire.Upload) bool { return uploadOf(other) == key }) {
+			h.reportUpload(b)
+		}
+	})
+}
+
+func (h *host) reportUpload(b command.ResultsReport) {
+	s := h.session
+	if s == nil {
+		return
+	}
+	h.w.note("%s: reports the results of %d/%d (request %d): %q", h.name, b.Job, b.Lease, b.Request, b.Unsaved)
+	s.toLeader(func() {
+		s.e.propose(&b, func(a response) {
+			if a.is(command.OK) && b.Unsaved != 0 {
+				h.nextTry[upload{b.Lease, b.Request}] = h.w.now + retryUploadAfter
+			}
+		})
+	})
+	if h.w.chance(30) { // and again, when another attempt may have run
+		h.w.after(h.w.between(5*time.Second, 60*time.Second), func() { h.w.clients.propose(command.Request{}, &b, func(response) {}) })
+	}
+}
+
+// freeDisk deletes each directory that the host may delete, as on a full disk.
+func (h *host) freeDisk() {
+	if !h.up || h.old {
+		return
+	}
+	for _, d := range slices.Clone(h.directories) {
+		recorded := slices.ContainsFunc(h.jobs, func(j *job) bool { return j.known && j.work != nil && j.work.dir == d })
+		if !recorded && h.list.Index >= d.protectedTo && !slices.Contains(h.list.Keep, d.number) {
+			h.w.checker.deleted(h, d)
+			h.deleteDirectory(d)
+		}
+	}
+}
+
+// loseDirectory deletes a directory that may be needed, as a careless operator does.
+func (h *host) loseDirectory() {
+	if idle := filter(h.directories, func(d *directory) bool { return !h.inUse(d) }); len(idle) > 0 {
+		d := idle[len(idle)-1]
+		h.w.note("%s: an operator deletes directory %d", h.name, d.number)
+		h.deleteDirectory(d)
+	}
+}

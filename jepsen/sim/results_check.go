@@ -1,0 +1,446 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// The checks of results compare the files on the simulated disks with the reports that the lease table has
+// accepted. Of model.Work they read only what a user sees: the notes, the stored bundle and the binding.
+
+// run is an attempt of a job with a directory.
+type run struct {
+	model.JobRef
+	host     *host
+	dir      *directory
+	prepared model.Prepared
+	old      bool // its agent does not know results
+	follows  bool // its host has followed a wire.DirectoryOrder
+	tooLarge bool // its uploads fail until the faults end
+
+	// From the start of its program on.
+	got, gotInputs files    // at the start
+	left           files    // its results after its last write
+	before         []uint64 // the leases that have run in its directory
+
+	// From the entry on that records its start. An attempt that is lost before that does not count, because
+	// no controller can know whether it has run.
+	attempt uint32 // from 1
+	ended   bool
+	stored  bool // its final upload is recorded
+	failed  bool // a failure of that is recorded
+	// abandoned: the cluster need not wait for its upload, because its host was lost, was old or has deleted it.
+	abandoned bool
+}
+
+// history is what the checker knows of the results of one job, or of one rank.
+type history struct {
+	runs    []*run  // that count, oldest first
+	newest  *bundle // the last one whose report was accepted; nil: none, or it was empty
+	noted   bool    // an attempt had a note about a source
+	dropped bool    // its owner has set NoResults
+}
+
+func (x *checker) historyOf(job uint64) *history {
+	if x.histories[job] == nil {
+		x.histories[job] = &history{}
+	}
+	return x.histories[job]
+}
+
+// lastRun returns the last attempt of a job that counts, or nil.
+func (x *checker) lastRun(job uint64) *run {
+	if h := x.histories[job]; h != nil && len(h.runs) > 0 {
+		return h.runs[len(h.runs)-1]
+	}
+	return nil
+}
+
+// ranksOf returns the numbers of a job on all its hosts.
+func (x *checker) ranksOf(job uint64) (numbers []uint64) {
+	j := x.rows[job]
+	if j == nil { // one entry has created and pruned it
+		return nil
+	}
+	for rank := range uint64(max(j.Hosts, 1)) {
+		numbers = append(numbers, j.Number-uint64(j.Rank)+rank)
+	}
+	return numbers
+}
+
+func (x *checker) hasRun(job uint64) bool {
+	return slices.ContainsFunc(x.ranksOf(job), func(n uint64) bool { return x.lastRun(n) != nil })
+}
+
+// source is a rank or member whose results a job must find at a path.
+type source struct {
+	job     uint64
+	path    string
+	resumed bool
+}
+
+// sourcesOf returns the sources of a job, from its submit.
+func (x *checker) sourcesOf(j *model.Job) (all []source) {
+	spec := x.specs[j.Note]
+	for _, d := range spec.From {
+		if !d.Array {
+			for _, n := range x.ranksOf(d.Job) {
+				all = append(all, source{job: n})
+			}
+			continue
+		}
+		for a, i := x.arrayOf(d.Job), uint64(0); i < a.size; i++ {
+			all = append(all, source{job: a.first + i, path: "from/" + model.JobID(a.first+i)})
+		}
+	}
+	resumed := spec.Resume
+	for x.rows[resumed] != nil && !x.hasRun(resumed) { // it has the results that it would have got
+		resumed = x.specs[x.rows[resumed].Note].Resume
+	}
+	for _, n := range x.ranksOf(resumed) {
+		all = append(all, source{job: n, resumed: true})
+	}
+	return all
+}
+
+// work records the starts, ends and uploads of the entry, and checks them and its placements.
+func (s *step) work() {
+	if !s.w.followsResults() {
+		return
+	}
+	if s.old.FeatureLevel() < command.LevelResults {
+		s.lastOldJob = s.now.LastJob()
+	}
+	for i, c := range s.commands {
+		if !s.accepted(i) || s.results[i].Code != command.OK {
+			continue
+		}
+		switch b := c.Body.(type) {
+		case *command.JobStart:
+			s.recordRun(b.JobRef)
+		case *command.JobFinish:
+			s.recordRun(b.JobRef)
+		case *command.ResultsReport:
+			s.recordReport(b)
+		case *command.JobChange:
+			for _, n := range s.ranksOf(b.Job) {
+				s.historyOf(n).dropped = s.historyOf(n).dropped || b.NoResults
+			}
+		}
+	}
+	s.recordEnds()
+	for _, e := range s.events {
+		if j := s.now.Job(e.Job); j != nil && e.Kind == command.EventJobPlaced && j.Kind == model.KindJob && j.Lease == e.Lease {
+			s.placedWithResults(j)
+		}
+	}
+}
+
+// recordRun lets an attempt count whose program has started, and checks with which files.
+func (s *step) recordRun(ref model.JobRef) {
+	r := s.programs[ref]
+	if r == nil || r.attempt != 0 {
+		return
+	}
+	r.attempt = s.old.Job(ref.Job).Attempt + 1
+	if j := s.now.Job(ref.Job); j != nil && s.old.FeatureLevel() >= command.LevelResults {
+		s.startedWithOwn(j, r)
+		s.startedWithSources(j, r)
+	}
+	h := s.historyOf(ref.Job)
+	h.runs = append(h.runs, r)
+	s.counted = append(s.counted, r)
+}
+
+// recordEnds records which attempts have ended, and which uploads the cluster may give up.
+func (s *step) recordEnds() {
+	for _, r := range s.counted {
+		if r.stored && r.ended {
+			continue
+		}
+		name := r.host.name
+		a, j := s.now.Agent(name), s.now.Job(r.Job)
+		if !r.ended && (j == nil || j.Lease != r.Lease || j.State.Terminal()) {
+			was := s.old.Agent(name)
+			r.ended = true
+			r.abandoned = a == nil || a.Silent || was.Silent || s.old.FeatureLevel() < command.LevelResults
+		}
+		if r.ended {
+			// The rows of devices have the protocol of a host. Unlike a real one, this one has no slots that would remain.
+			retired := !slices.ContainsFunc(s.now.DevicesOn(name), func(d *model.Device) bool { return !d.Absent })
+			r.abandoned = r.abandoned || retired || a.WrittenOff || s.oldAgents[name]
+		}
+	}
+	for _, b := range all[command.AgentRegister](s) {
+		s.oldAgents[b.Host] = b.Protocol < model.ProtocolResults
+		for _, r := range s.counted {
+			r.abandoned = r.abandoned || r.ended && r.host.name == b.Host && s.oldAgents[b.Host]
+		}
+	}
+}
+
+// recordReport checks that only the last attempt replaces the version of a job, and that a failure does not.
+func (s *step) recordReport(b *command.ResultsReport) {
+	r, h := s.lastRun(b.Job), s.historyOf(b.Job)
+	if r == nil || s.programs[b.JobRef] == nil { // below the level of results, an attempt counts that was killed before its start
+		return
+	}
+	if r.JobRef != b.JobRef {
+		s.fail("the version of an earlier attempt of job %d, under lease %d, is accepted after lease %d has run", b.Job, b.Lease, r.Lease)
+	}
+	final := b.Request == 0
+	switch {
+	case b.Unsaved != 0:
+		s.w.count("upload failed")
+		r.failed = r.failed || final
+		r.abandoned = r.abandoned || final && b.Unsaved == model.UnsavedDeleted
+		return
+	case final:
+		s.w.count("results stored")
+		r.stored = true
+	default:
+		s.w.count("results saved")
+	}
+	if h.newest = nil; b.Bundle != nil {
+		h.newest = s.w.bundles[b.Bundle.ID]
+		h.newest.recorded = true
+	}
+}
+
+// noteOf returns whether an attempt has a note, on any rank, that the test selects.
+func (s *step) noteOf(j *model.Job, r *run, test func(model.WorkNote) bool) bool {
+	return slices.ContainsFunc(s.ranksOf(j.Number), func(n uint64) bool {
+		w := s.rows[n].Work
+		return w != nil && slices.ContainsFunc(w.Notes, func(note model.WorkNote) bool { return note.Attempt == r.attempt && test(note) })
+	})
+}
+
+// runBefore returns the last attempt of a rank before another attempt of its job, or nil.
+func (x *checker) runBefore(job uint64, r *run) *run {
+	for _, earlier := range slices.Backward(x.historyOf(job).runs) {
+		if earlier.attempt < r.attempt {
+			return earlier
+		}
+	}
+	return nil
+}
+
+// startedWithOwn checks that an attempt has the last files of all ranks or a note, that it has at least what the
+// cluster has stored, and that it has no note without a cause.
+func (s *step) startedWithOwn(j *model.Job, r *run) {
+	noted := s.noteOf(j, r, func(n model.WorkNote) bool { return n.Source == 0 && n.Kind != model.NoteReplaced })
+	allStored := true
+	for _, n := range s.ranksOf(j.Number) {
+		last, newest := s.runBefore(n, r), s.historyOf(n).newest
+		if last == nil {
+			continue
+		}
+		allStored = allStored && last.stored && (newest == nil || !newest.gone)
+		switch {
+		case r.got.has("", last.left) && last.host != r.host:
+			s.w.count("job moved with its results")
+		case r.got.has("", last.left):
+			s.w.count("job continued in its directory")
+		case noted:
+			s.w.count("job started with a note")
+		case j.NoResults || s.cannotBeKnown(r, last):
+		default:
+			s.fail("attempt %d of job %d lacks files that job %d wrote under lease %d, and has no note", r.attempt, j.Number, n, last.Lease)
+		}
+		fetched := r.follows && !r.prepared.Reused && !s.noteOf(j, r, func(n model.WorkNote) bool { return n.Kind == model.NoteLost })
+		if fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone && !r.got.has("", newest.files) && !s.lostBefore(j) {
+			s.fail("attempt %d of job %d lacks files that the cluster has stored for lease %d", r.attempt, j.Number, newest.of.Lease)
+		}
+	}
+	if noted && allStored && r.follows && j.Rank == 0 && !s.mayHaveRun(j) {
+		s.fail("attempt %d of job %d has a note, although the cluster has all its results: %+v", r.attempt, j.Number, j.Work.Notes)
+	}
+}
+
+// cannotBeKnown reports whether no report can show that an attempt lacks the files of the last one: an old agent
+// does not report a deleted directory, and an attempt that does not count may have made a new one.
+func (s *step) cannotBeKnown(r, last *run) bool {
+	if r.host != last.host {
+		return false
+	}
+	return r.old || len(r.before) > 0 && !slices.Contains(r.before, last.Lease) && s.attemptAt(r.before[0]) == 0
+}
+
+// attemptAt returns the attempt that has run under a lease, or 0 if none counts.
+func (x *checker) attemptAt(lease uint64) uint32 {
+	if i := slices.IndexFunc(x.counted, func(r *run) bool { return r.Lease == lease }); i >= 0 {
+		return x.counted[i].attempt
+	}
+	return 0
+}
+
+// lostBefore reports whether a rank has started after the controllers had lost results of its job.
+func (x *checker) lostBefore(j *model.Job) bool {
+	return slices.ContainsFunc(x.ranksOf(j.Number), func(n uint64) bool {
+		return slices.ContainsFunc(x.historyOf(n).runs, func(r *run) bool { return r.prepared.Lost })
+	})
+}
+
+// mayHaveRun reports whether a job was submitted below the level of results. Its rows then do not tell an attempt
+// that was killed before its start from one that has run.
+func (x *checker) mayHaveRun(j *model.Job) bool { return j.Number <= x.lastOldJob }
+
+// startedWithSources checks that a job has the results of all its sources, or a note.
+func (s *step) startedWithSources(j *model.Job, r *run) {
+	first := s.historyOf(j.FirstRank())
+	noted := s.noteOf(j, r, func(n model.WorkNote) bool { return n.Source != 0 || n.Kind == model.NoteOldHost })
+	first.noted = first.noted || noted
+	continues := slices.ContainsFunc(s.ranksOf(j.Number), func(n uint64) bool { return s.runBefore(n, r) != nil })
+	for _, from := range s.sourcesOf(j) {
+		last, got := s.lastRun(from.job), r.gotInputs
+		if from.resumed {
+			got = r.got
+		}
+		switch {
+		case last == nil, from.resumed && continues: // startedWithOwn has checked these
+		case got.has(from.path, last.left) && from.resumed:
+			s.w.count("job resumed")
+		case got.has(from.path, last.left):
+			s.w.count("job started with a source")
+		case noted, first.noted && r.prepared.Reused:
+			s.w.count("job started with a note about a source")
+		default:
+			s.fail("attempt %d of job %d lacks the results of its source %d, and has no note", r.attempt, j.Number, from.job)
+		}
+	}
+}
+
+// placedWithResults checks that a job gets no host without results that another host can still provide.
+func (s *step) placedWithResults(j *model.Job) {
+	if j.NoResults || s.historyOf(j.Number).dropped {
+		return
+	}
+	pending := func(r *run) bool { return r != nil && !r.stored && !r.abandoned }
+	own := s.lastRun(j.Number)
+	switch {
+	case !pending(own), j.Hosts > 1 && own.failed:
+	case j.Hosts > 1 || own.host.name != j.Host:
+		s.fail("job %d gets host %s while its results are only on %s", j.Number, j.Host, own.host.name)
+	default:
+		s.w.count("job placed on the host of its results")
+		return // its directory has the sources
+	}
+	for _, from := range s.sourcesOf(j) {
+		r := s.lastRun(from.job)
+		if !pending(r) || from.resumed && s.hasRun(j.Number) || s.rows[from.job].NoResults {
+			continue
+		}
+		if r.host.name != j.Host || !r.failed && j.Takeover == nil {
+			s.fail("job %d gets host %s before %s has stored its source %d", j.Number, j.Host, r.host.name, from.job)
+		}
+	}
+}
+
+// mayBeBound reports whether the scheduler may have had only one host for a job that it has placed.
+func (x *checker) mayBeBound(j *model.Job) bool { return j.HasSources() || x.lastRun(j.Number) != nil }
+
+// lacksSource reports whether the results of a source are a reason to cancel a job.
+func (s *step) lacksSource(j *model.Job) bool {
+	return slices.ContainsFunc(s.sourcesOf(j), func(from source) bool {
+		r, newest := s.lastRun(from.job), s.historyOf(from.job).newest
+		if row := s.rows[from.job]; row == nil || s.mayHaveRun(row) {
+			return true
+		}
+		return r != nil && (newest != nil && newest.gone || !r.stored && (r.failed || r.abandoned || s.rows[from.job].NoResults))
+	})
+}
+
+// readerOf returns a job that has not ended and has another as a source, or 0.
+func (x *checker) readerOf(job uint64) uint64 {
+	for _, j := range live(x.last) {
+		if j.HasSources() && slices.ContainsFunc(x.sourcesOf(j), func(from source) bool { return from.job == job }) {
+			return j.Number
+		}
+	}
+	return 0
+}
+
+// whyNeeded returns why the directory of an attempt must stay, or "".
+func (x *checker) whyNeeded(r *run) string {
+	j := x.last.Job(r.Job)
+	switch {
+	case x.lastRun(r.Job) != r:
+	case j != nil && !j.State.Terminal() && (r.ended && x.mayHaveRun(j)):
+	case j != nil && !j.State.Terminal():
+		return "the job has not ended"
+	case j != nil && j.KeptBy != 0 && x.last.Job(j.KeptBy) != nil && x.last.Job(j.KeptBy).State.Active():
+		return "a hold keeps its devices"
+	case r.stored || r.abandoned || x.rows[r.Job].NoResults:
+	case len(x.rows[r.Job].Results) > 0 && !r.failed:
+		return "its results are not stored yet"
+	case x.readerOf(r.Job) != 0:
+		return fmt.Sprintf("job %d needs its results", x.readerOf(r.Job))
+	}
+	return ""
+}
+
+// listed checks that the list for a host has each directory that is needed.
+func (x *checker) listed(h *host, list wire.Directories) {
+	if list.Index != x.last.Index() || x.listedAt[h.name] == list.Index {
+		return
+	}
+	x.listedAt[h.name] = list.Index
+	for _, r := range x.counted {
+		if r.host != h || slices.Contains(list.Keep, r.dir.number) {
+			continue
+		}
+		if why := x.whyNeeded(r); why != "" {
+			x.w.fail("the keep list of %s at index %d lacks directory %d of job %d, although %s", h.name, list.Index, r.dir.number, r.Job, why)
+		}
+	}
+}
+
+// deleted checks a directory that a host deletes by its list. A reader can be newer than the list, but a job
+// that has not ended has needed its directory since its start.
+func (x *checker) deleted(h *host, d *directory) {
+	x.w.count("directory deleted")
+	for _, j := range live(x.last) {
+		if r := x.lastRun(j.Number); r != nil && r.dir == d && x.whyNeeded(r) != "" {
+			x.w.fail("%s deletes the directory of job %d, which has not ended", h.name, j.Number)
+		}
+	}
+}
+
+// evicted checks that no job needs a bundle that the controllers delete.
+func (x *checker) evicted(b *bundle) {
+	x.w.count("results evicted")
+	job := b.of.Job
+	if j := x.last.Job(job); x.historyOf(job).newest != b || x.lostBefore(x.rows[job]) {
+		return
+	} else if j != nil && !j.State.Terminal() || x.readerOf(job) != 0 {
+		x.w.fail("the results of job %d are not among the needed bundles", job)
+	}
+}
+
+// unstored returns a job that waits for results, or whose results are still to be stored, or "".
+func (x *checker) unstored() string {
+	for j := range x.last.AllQueued() {
+		if waitsForResults(j) {
+			return fmt.Sprintf("job %d still waits for results, bound to %q", j.Number, j.BoundTo())
+		}
+	}
+	for _, r := range x.counted {
+		j := x.last.Job(r.Job)
+		if j == nil || x.lastRun(r.Job) != r || r.stored || r.abandoned || j.NoResults {
+			continue
+		}
+		if j.State.Terminal() && len(j.Results) > 0 {
+			return fmt.Sprintf("the results of job %d are still not stored", j.Number)
+		}
+	}
+	for _, h := range x.w.hosts {
+		if uploads := x.last.UploadsOn(h.name); len(uploads) > 0 {
+			return fmt.Sprintf("the lease table still wants the results of job %d from %s", uploads[0].Number, h.name)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,149 @@
+package model
+
+import "path"
+
+// Work is the state of the results of a job with a directory. On several hosts, each rank has its own. It
+// contains no name of a file, because all users can read the lease table. Like a row, it is immutable.
+type Work struct {
+	Run Run `cbor:"1,keyasint,omitzero"`
+	// Stored is the newest version that the cluster has; nil: none.
+	Stored *Version `cbor:"2,keyasint,omitempty"`
+	// Unsaved is why the cluster does not have the results at the end of Run; 0: it has them, or nothing has failed.
+	Unsaved Unsaved `cbor:"3,keyasint,omitempty"`
+
+	// Requested is the number of requests of rc save, and Answered the last one that the host has answered.
+	// SaveFailed is why that one has failed; 0: it has not.
+	Requested  uint32  `cbor:"4,keyasint,omitempty"`
+	Answered   uint32  `cbor:"5,keyasint,omitempty"`
+	SaveFailed Unsaved `cbor:"6,keyasint,omitempty"`
+
+	// BoundTo is the only host on which the queued job can start, because results that it needs are only there.
+	BoundTo   string `cbor:"7,keyasint,omitempty"`
+	BoundAtMS int64  `cbor:"8,keyasint,omitempty"`
+	// Released: the job no longer waits for results, until its next start.
+	Released bool `cbor:"9,keyasint,omitempty"`
+	// Restored: the job had not ended in a lease table that has replaced a lost one, and may have run since.
+	Restored bool `cbor:"10,keyasint,omitempty"`
+	// Read: the job is a source of a job that has not ended.
+	Read bool `cbor:"11,keyasint,omitempty"`
+	// Reuses: the present attempt is ordered to start in the directory that its host has.
+	Reuses bool `cbor:"13,keyasint,omitempty"`
+	// Lacks is the note about the sources that were not stored when the present attempt got its host.
+	Lacks *WorkNote `cbor:"14,keyasint,omitempty"`
+	// Notes are about the last starts, oldest first, at most MaxWorkNotes.
+	Notes []WorkNote `cbor:"12,keyasint,omitempty"`
+}
+
+// Run is the last attempt of a job whose program has started. It is zero if there is none.
+type Run struct {
+	Host      string   `cbor:"1,keyasint,omitempty"`
+	Devices   []string `cbor:"2,keyasint,omitempty"`
+	Lease     uint64   `cbor:"3,keyasint,omitempty"` // 0: not known
+	Attempt   uint32   `cbor:"4,keyasint,omitempty"` // from 1
+	Directory string   `cbor:"5,keyasint,omitempty"` // as in Job
+	EndedAtMS int64    `cbor:"6,keyasint,omitempty"` // 0: it runs
+}
+
+// IsZero reports whether no program of the job has started.
+func (r Run) IsZero() bool { return r.Host == "" }
+
+// Version is the results of a job at one time.
+type Version struct {
+	Bundle  *Bundle `cbor:"1,keyasint,omitempty"` // nil: the job had none
+	Lease   uint64  `cbor:"2,keyasint"`
+	Attempt uint32  `cbor:"3,keyasint"` // from 1
+	AtMS    int64   `cbor:"4,keyasint"` // when it was stored
+	// Final: it was made after the end of the attempt, and not by rc save.
+	Final bool `cbor:"5,keyasint,omitempty"`
+}
+
+// Current reports whether the cluster has all that the job has written.
+func (w *Work) Current() bool {
+	return w.Stored != nil && w.Stored.Final && w.Stored.Lease == w.Run.Lease
+}
+
+// WorkState returns a copy of Work. For a job that has run below feature level 4, it derives Work.Run from the row.
+func (j *Job) WorkState() Work {
+	if j.Work != nil {
+		return *j.Work
+	}
+	var w Work
+	if j.Kind != KindJob || !j.HasDirectory() {
+		return w
+	}
+	if j.StartedAtMS != 0 {
+		w.Run = j.AsRun()
+		return w
+	}
+	for _, a := range j.Earlier {
+		if a.StartedAtMS != 0 && len(a.Devices) > 0 {
+			host, _ := SplitDeviceID(a.Devices[0])
+			w.Run = Run{Host: host, Devices: a.Devices, Attempt: a.Number, EndedAtMS: a.FinishedAtMS}
+			w.Unsaved = UnsavedOldHost
+		}
+	}
+	return w
+}
+
+// AsRun returns the present attempt of a job that has a host.
+func (j *Job) AsRun() Run {
+	return Run{Host: j.Host, Devices: j.Devices, Lease: j.Lease, Attempt: j.Attempt + 1, Directory: j.Directory, EndedAtMS: j.FinishedAtMS}
+}
+
+// BoundTo returns Work.BoundTo.
+func (j *Job) BoundTo() string {
+	if j.Work == nil {
+		return ""
+	}
+	return j.Work.BoundTo
+}
+
+// WantsUpload reports whether the host of Work.Run must store the results that this attempt has left. If
+// Work.Unsaved is set, it has failed to, and tries again.
+func (j *Job) WantsUpload() bool {
+	w := j.Work
+	if w == nil || w.Run.EndedAtMS == 0 {
+		return false
+	}
+	if j.NoResults || w.Current() || w.Unsaved.Final() {
+		return false
+	}
+	if j.State.Terminal() {
+		return len(j.Results) > 0 || w.Read
+	}
+	if j.Files { // it stays on its host
+		return false
+	}
+	// Until its program starts there again, the attempt can still fail.
+	return j.State == JobQueued || j.Host == w.Run.Host && j.Hosts <= 1
+}
+
+// Uploading reports whether an upload is wanted and has not failed.
+func (j *Job) Uploading() bool { return j.WantsUpload() && j.Work.Unsaved == 0 }
+
+// WantsSave reports whether a request of rc save has no answer yet.
+func (j *Job) WantsSave() bool {
+	return j.State == JobRunning && j.Work != nil && j.Work.Requested > j.Work.Answered
+}
+
+// DirectoryJob returns the job whose directory a job, a kept hold or a copy with HasDirectory uses.
+func (j *Job) DirectoryJob() uint64 {
+	switch {
+	case j.Kind == KindCopy:
+		return j.Of
+	case j.HeldAfter != 0:
+		return j.HeldAfter
+	}
+	return j.Number
+}
+
+// DirectoryNumber returns the number in the name of the directory of the job on a host. All ranks have that of
+// the first one, unless an older agent has made the directory.
+func (j *Job) DirectoryNumber(host string) uint64 {
+	if run := j.WorkState().Run; run.Host == host {
+		if number, ok := ParseJobID(path.Base(run.Directory)); ok && number == j.Number {
+			return number
+		}
+	}
+	return j.FirstRank()
+}

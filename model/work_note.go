@@ -1,0 +1,143 @@
+package model
+
+import (
+	"fmt"
+	"time"
+
+	"rcd/internal/textfmt"
+)
+
+// Unsaved is why results are not stored.
+type Unsaved uint8
+
+// The causes are persisted: append only. Hosts report those up to UnsavedDeleted.
+const (
+	UnsavedFailed     Unsaved = 1 // another error, which the log of the agent has
+	UnsavedTooLarge   Unsaved = 2
+	UnsavedShareUsed  Unsaved = 3
+	UnsavedNoRoom     Unsaved = 4 // on the controllers
+	UnsavedUnreadable Unsaved = 5
+	UnsavedChanged    Unsaved = 6 // a file has changed while it was read
+	UnsavedDeleted    Unsaved = 7 // the host no longer has the directory
+	UnsavedHostLost   Unsaved = 8
+	UnsavedOldHost    Unsaved = 9
+)
+
+var unsavedCauses = [...]struct{ code, text string }{
+	UnsavedFailed:     {"failed", "the upload has failed, see the log of the agent"},
+	UnsavedTooLarge:   {"too_large", "they are larger than max_bundle_bytes"},
+	UnsavedShareUsed:  {"share_used", "the results of the owner use their half of max_bundle_share_bytes"},
+	UnsavedNoRoom:     {"no_room", "the controllers have no room for them"},
+	UnsavedUnreadable: {"unreadable", "the user of the job cannot read one of the files"},
+	UnsavedChanged:    {"changed", "a file has changed while it was read"},
+	UnsavedDeleted:    {"deleted", "the host no longer has them"},
+	UnsavedHostLost:   {"host_lost", "the host was lost"},
+	UnsavedOldHost:    {"old_host", "the host or the cluster had an older version of rcd"},
+}
+
+func (u Unsaved) known() bool { return u != 0 && int(u) < len(unsavedCauses) }
+
+// String returns the code in the API, or "" for 0.
+func (u Unsaved) String() string {
+	if !u.known() {
+		return ""
+	}
+	return unsavedCauses[u].code
+}
+
+// Text returns the cause in words that can follow "because", or "" for 0.
+func (u Unsaved) Text() string {
+	if !u.known() {
+		return ""
+	}
+	return unsavedCauses[u].text
+}
+
+// ParseUnsaved is the reverse of String. An unknown code is UnsavedFailed.
+func ParseUnsaved(code string) Unsaved {
+	for u := range unsavedCauses {
+		if unsavedCauses[u].code == code {
+			return Unsaved(u)
+		}
+	}
+	return UnsavedFailed
+}
+
+// Final reports whether no further upload is tried.
+func (u Unsaved) Final() bool { return u >= UnsavedDeleted }
+
+// MaxWorkNotes limits Work.Notes.
+const MaxWorkNotes = 8
+
+// NoteKind is what a WorkNote reports.
+type NoteKind uint8
+
+// The kinds are persisted: append only.
+const (
+	NoteUnsaved  NoteKind = 1 // the attempt has started without the last results of the job, or of Source
+	NoteLost     NoteKind = 2 // no controller had the stored results
+	NoteOldHost  NoteKind = 3 // Host has started the attempt, and cannot fetch results
+	NoteRestored NoteKind = 4 // see Work.Restored
+	NoteReplaced NoteKind = 5 // Count is Prepared.Replaced
+)
+
+// WorkNote tells the owner that an attempt has started with other files than expected. It contains no text
+// for display, so that a new wording changes no digest.
+type WorkNote struct {
+	Kind    NoteKind `cbor:"1,keyasint"`
+	Attempt uint32   `cbor:"2,keyasint"` // from 1
+	AtMS    int64    `cbor:"3,keyasint"`
+	// Source is the job whose results are missing; 0: this one. Count is the number of such jobs.
+	Source uint64 `cbor:"4,keyasint,omitempty"`
+	Count  uint32 `cbor:"5,keyasint,omitempty"`
+	// Host is where they were written until WrittenAtMS, and Cause why they are not stored; 0: the job has not
+	// waited for that.
+	Host        string  `cbor:"6,keyasint,omitempty"`
+	WrittenAtMS int64   `cbor:"7,keyasint,omitempty"`
+	Cause       Unsaved `cbor:"8,keyasint,omitempty"`
+	// VersionAtMS is when the older version was stored with which the attempt has started; 0: there is none.
+	VersionAtMS int64 `cbor:"9,keyasint,omitempty"`
+}
+
+// Text returns the note as a sentence without a period.
+func (n *WorkNote) Text() string {
+	attempt := fmt.Sprint("attempt ", n.Attempt)
+	switch n.Kind {
+	case NoteUnsaved:
+		return attempt + " " + n.unsavedText()
+	case NoteLost:
+		return fmt.Sprintf("%s started without the results of %s, because no controller has them any more", attempt, n.age(n.WrittenAtMS))
+	case NoteOldHost:
+		return fmt.Sprintf("%s started without the results of %s, because host %s has an older version of rcd", attempt, n.age(n.WrittenAtMS), n.Host)
+	case NoteRestored:
+		return fmt.Sprintf("%s started after a restore of the cluster; it lacks what the job may have written since the backup, which has its state of %s", attempt, n.age(n.WrittenAtMS))
+	case NoteReplaced:
+		return fmt.Sprintf("in %s, the results of other jobs replaced %s of --sync", attempt, textfmt.Count(int(n.Count), "file"))
+	}
+	return attempt + " has a note that this version of rc does not know"
+}
+
+func (n *WorkNote) unsavedText() string {
+	writer := "it"
+	if n.Source != 0 {
+		writer = JobID(n.Source)
+	}
+	text := fmt.Sprintf("started without the files that %s wrote on host %s until %s", writer, n.Host, n.age(n.WrittenAtMS))
+	if n.VersionAtMS != 0 {
+		text = fmt.Sprintf("started with the results of %s, and without what %s wrote on host %s after that", n.age(n.VersionAtMS), writer, n.Host)
+	}
+	if n.Cause == 0 {
+		text += ", because it did not wait for their upload"
+	} else {
+		text += ", because " + n.Cause.Text()
+	}
+	if n.Count > 1 {
+		text += fmt.Sprintf("; the results of %s are incomplete, too", textfmt.Count(int(n.Count-1), "other job"))
+	}
+	return text
+}
+
+// age returns a time relative to the start, such as "5m earlier".
+func (n *WorkNote) age(atMS int64) string {
+	return FormatDuration((time.Duration(max(n.AtMS-atMS, 1000)) * time.Millisecond).Round(time.Second)) + " earlier"
+}

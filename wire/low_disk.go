@@ -1,0 +1,13 @@
+package wire
+
+// LowDisk is the warning of a host whose disk is nearly full, although it deletes what costs no work. Sizes are in bytes.
+type LowDisk struct {
+	Free int64 `cbor:"1,keyasint"`
+	// Reserve is the free space below which the host deletes results that the cluster does not have.
+	Reserve int64 `cbor:"2,keyasint"`
+	// AtRisk is the size of these results, and Jobs the number of their jobs.
+	AtRisk int64 `cbor:"3,keyasint,omitempty"`
+	Jobs   int   `cbor:"4,keyasint,omitempty"`
+	// Inodes: the disk lacks inodes, and not bytes.
+	Inodes bool `cbor:"5,keyasint,omitempty"`
+}

@@ -1,0 +1,78 @@
+package wire
+
+import (
+	"time"
+
+	"rcd/model"
+)
+
+// Work is the state of the results of a job, on all its hosts. It has no name of a file.
+type Work struct {
+	// Hosts are those on which the program has last started, by rank.
+	Hosts []string `json:"hosts,omitempty"`
+	// Stored is the newest version that the cluster has; omitted if there is none.
+	Stored *StoredResults `json:"stored,omitempty"`
+	// Uploading: a host stores the results of an attempt that has ended.
+	Uploading bool `json:"uploading,omitempty"`
+	// Unsaved is the code of the cause for which these are not stored, and UnsavedText the cause in words.
+	Unsaved     string `json:"unsaved,omitempty"`
+	UnsavedText string `json:"unsaved_text,omitempty"`
+	// BoundTo is the only host on which the queued job can start.
+	BoundTo    string     `json:"bound_to,omitempty"`
+	BoundSince *time.Time `json:"bound_since,omitempty"`
+	Notes      []WorkNote `json:"notes,omitempty"`
+}
+
+// StoredResults describes results on the controllers. On several hosts, Files and Bytes are sums over the ranks.
+type StoredResults struct {
+	Files   int64     `json:"files"`
+	Bytes   int64     `json:"bytes"`
+	Attempt uint32    `json:"attempt"` // from 1
+	At      time.Time `json:"at"`
+	// Complete: the job has written nothing since.
+	Complete bool `json:"complete"`
+	// Until is how long the controllers keep them if they have room; omitted while a job needs them.
+	Until *time.Time `json:"until,omitempty"`
+}
+
+// WorkNote reports that an attempt has started with other files than expected.
+type WorkNote struct {
+	Attempt uint32    `json:"attempt"` // from 1
+	At      time.Time `json:"at"`
+	Message string    `json:"message"`
+}
+
+// Layers are the files that a job gets in addition to those of its submit, in the order in which they are written.
+type Layers struct {
+	Layers []model.Layer `json:"layers"`
+	// Members is the content of MembersFile; "": the job has none.
+	Members string `json:"members,omitempty"`
+}
+
+// MembersFile has the values and states of the members of the arrays whose results a job starts with.
+const MembersFile = "from/members.csv"
+
+// ResultsReport is how a host ends an Upload.
+type ResultsReport struct {
+	Lease   uint64 `json:"lease"`
+	Request uint32 `json:"request,omitempty"`
+	// Bundle has the results, or Unsaved is the code of a model.Unsaved. Without both, the job has no results.
+	Bundle  *Bundle `json:"bundle,omitempty"`
+	Unsaved string  `json:"unsaved,omitempty"`
+}
+
+// Save is the state of a request to store the results of a running job.
+type Save struct {
+	Request uint32 `json:"request"`
+	// Stored is set when a majority of the controllers has them. Until then, repeat the GET.
+	Stored *StoredResults `json:"stored,omitempty"`
+}
+
+// Codes of errors about results.
+const (
+	CodeNoResults       = "no_results"        // 409: the job has no directory, or was submitted with no_results
+	CodeSourceGone      = "source_gone"       // 409: the results of a source no longer exist, or cannot be used
+	CodeUploadNotWanted = "upload_not_wanted" // 409: the attempt is not the last one, or its results are not needed
+	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; read its parts again
+	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
+)
