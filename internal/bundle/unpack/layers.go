@@ -60,10 +60,10 @@ func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 		if e.Size == 0 {
 			continue
 		}
-		p := e.part
-		for data := l.Parts[p].Manifest.Data; next[p] < len(data) && starts[p] < e.offset+e.Size; next[p]++ {
+		p := e.Part
+		for data := l.Parts[p].Manifest.Data; next[p] < len(data) && starts[p] < e.Offset+e.Size; next[p]++ {
 			starts[p] += data[next[p]].Size
-			if starts[p] > e.offset {
+			if starts[p] > e.Offset {
 				needed[p] = append(needed[p], data[next[p]])
 			}
 		}
@@ -72,26 +72,26 @@ func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 }
 
 // entries yields the entries with their paths in the directory, after the directories that lead to Path.
-func (l Layer) entries(ctx context.Context) iter.Seq2[located, error] {
-	return func(yield func(located, error) bool) {
+func (l Layer) entries(ctx context.Context) iter.Seq2[Located, error] {
+	return func(yield func(Located, error) bool) {
 		to, above := l.Path, l.Path
 		if l.Only != "" {
 			to = cmp.Or(l.Path, path.Base(l.Only))
 			above = path.Dir(to)
 		}
 		if to != "" && (to == "." || !fs.ValidPath(to)) && to != path.Base(l.Only) {
-			yield(located{}, fmt.Errorf("%w: path %.200q of a layer", bundle.ErrInvalid, to))
+			yield(Located{}, fmt.Errorf("%w: path %.200q of a layer", bundle.ErrInvalid, to))
 			return
 		}
 		for i, c := range []byte(above + "/") {
 			if c != '/' || above == "" || above == "." {
 				continue
 			}
-			if !yield(located{Entry: bundle.Entry{Path: []byte(above[:i]), Type: bundle.Dir, Mode: 0o755}}, nil) {
+			if !yield(Located{Entry: bundle.Entry{Path: []byte(above[:i]), Type: bundle.Dir, Mode: 0o755}}, nil) {
 				return
 			}
 		}
-		for e, err := range merge(ctx, l.Parts) {
+		for e, err := range Locate(ctx, l.Parts) {
 			switch {
 			case err != nil, to == "":
 			case l.Only == "":
@@ -120,8 +120,8 @@ func (w *writer) createLayer(ctx context.Context, l Layer) error {
 		}
 		var from *contents
 		if e.Size > 0 {
-			from = &data[e.part]
-			from.wanted = e.offset
+			from = &data[e.Part]
+			from.wanted = e.Offset
 		}
 		report := l.Written
 		switch err := w.create(ctx, e.Entry, from); {

@@ -18,7 +18,7 @@ type Part struct {
 // Received wins, or else the first. It reads only the lists, one of each part at a time. An error is last.
 func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
-		for e, err := range merge(ctx, parts) {
+		for e, err := range Locate(ctx, parts) {
 			if !yield(e.Entry, err) {
 				return
 			}
@@ -26,11 +26,11 @@ func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
 	}
 }
 
-// located is an entry with the place of its contents.
-type located struct {
+// Located is an entry with the place of its contents.
+type Located struct {
 	bundle.Entry
-	part   int
-	offset int64 // in the data of the part
+	Part   int   // its index
+	Offset int64 // in the data of the part
 }
 
 // cursor is a position in the lists of a part.
@@ -49,8 +49,9 @@ func (c *cursor) load(ctx context.Context, source Source) (err error) {
 	return err
 }
 
-func merge(ctx context.Context, parts []Part) iter.Seq2[located, error] {
-	return func(yield func(located, error) bool) {
+// Locate is Entries with the places of the contents.
+func Locate(ctx context.Context, parts []Part) iter.Seq2[Located, error] {
+	return func(yield func(Located, error) bool) {
 		cursors := make([]cursor, len(parts))
 		for i, p := range parts {
 			cursors[i].lists = p.Manifest.Lists
@@ -59,7 +60,7 @@ func merge(ctx context.Context, parts []Part) iter.Seq2[located, error] {
 		for {
 			for i := range cursors {
 				if err := cursors[i].load(ctx, parts[i].Source); err != nil {
-					yield(located{}, err)
+					yield(Located{}, err)
 					return
 				}
 			}
@@ -81,7 +82,7 @@ func merge(ctx context.Context, parts []Part) iter.Seq2[located, error] {
 }
 
 // popFirst removes the first path from all cursors, and returns the entry that wins.
-func popFirst(cursors []cursor) (first located, ok bool) {
+func popFirst(cursors []cursor) (first Located, ok bool) {
 	for i, c := range cursors {
 		if len(c.entries) == 0 {
 			continue
@@ -91,7 +92,7 @@ func popFirst(cursors []cursor) (first located, ok bool) {
 			order = bundle.ComparePaths(c.entries[0].Path, first.Path)
 		}
 		if order < 0 || order == 0 && first.Received && !c.entries[0].Received {
-			first, ok = located{c.entries[0], i, c.offset}, true
+			first, ok = Located{c.entries[0], i, c.offset}, true
 		}
 	}
 	for i := range cursors {
