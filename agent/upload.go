@@ -291,7 +291,7 @@ func (t *uploadTry) store(ctx context.Context) (snapshot *workdir.Snapshot, sent
 			if err := snapshot.Verify(ctx); err != nil {
 				return readError{err}
 			}
-			report.Bundle = &wire.Bundle{ID: snapshot.ID.String(), Files: snapshot.Files, Bytes: snapshot.Bytes}
+			report.Bundle = &wire.Bundle{ID: stored.ID, Files: snapshot.Files, Bytes: snapshot.Bytes}
 		}
 		return sink.ReportResults(ctx, model.JobID(t.order.Job), report)
 	})

@@ -74,8 +74,10 @@ func (s *resultsServer) UploadResults(ctx context.Context, u wire.Upload, source
 			return client.StoredBundle{}, fmt.Errorf("read the files: %w", err)
 		}
 	}
-	s.objects[bundle.SumOf(source.Manifest).String()] = source.Manifest
-	return client.StoredBundle{}, nil
+	manifest.Results = true // as the client does, which changes the ID
+	id := bundle.SumOf(manifest.Encode()).String()
+	s.objects[id] = manifest.Encode()
+	return client.StoredBundle{ID: id}, nil
 }
 
 func (s *resultsServer) ReportResults(_ context.Context, _ string, report wire.ResultsReport) error {
