@@ -39,8 +39,10 @@ func contents(letter rune) []byte { return bytes.Repeat([]byte{byte(letter)}, un
 
 func sumOf(letter rune) bundle.Sum { return bundle.SumOf(contents(letter)) }
 
-func treeOf(user, letters string) tree {
-	b, m := tree{user: user, owner: model.OwnerKey(user, user), objects: map[bundle.Sum][]byte{}}, bundle.Manifest{}
+func treeOf(user, letters string) tree { return treeWith(bundle.Manifest{}, user, letters) }
+
+func treeWith(m bundle.Manifest, user, letters string) tree {
+	b := tree{user: user, owner: model.OwnerKey(user, user), objects: map[bundle.Sum][]byte{}}
 	for _, letter := range letters {
 		b.objects[sumOf(letter)], m.Data = contents(letter), append(m.Data, bundle.Ref{Sum: sumOf(letter), Size: unit})
 	}
@@ -57,8 +59,13 @@ type table struct {
 
 func (t table) NeededBundles() (list []fsm.NeededBundle) {
 	for i := range t.jobs {
-		if j := &t.jobs[i]; !j.State.Terminal() {
-			list = append(list, fsm.NeededBundle{Owner: j.OwnerKey(), ID: j.Bundle.ID, Job: j})
+		j := &t.jobs[i]
+		if j.State.Terminal() {
+			continue
+		}
+		list = append(list, fsm.NeededBundle{Owner: j.OwnerKey(), ID: j.Bundle.ID, Job: j})
+		if j.Work != nil {
+			list = append(list, fsm.NeededBundle{Owner: j.OwnerKey(), ID: j.Work.Stored.Bundle.ID, Job: j, Results: true})
 		}
 	}
 	return list

@@ -45,8 +45,19 @@ func (s *Store) evictResults(owner Owner, d *disk, share int64, idle []*entry) (
 		return nil, fmt.Errorf("%w: results that are in use would take %s in %s, which has %s for them", ErrNoRoom, Size(all), s.options.Dir, Size(d.limit/2))
 	}
 	for _, e := range results {
-		if s.results > d.limit/2 || e.key.Owner == owner && a.results > share/2 {
+		if e.key.Owner == owner && a.results > share/2 {
 			d.free += s.remove(e)
+		}
+	}
+	// As in evict, owners with more than a quarter of the room come first.
+	for _, above := range []int64{d.limit / 2 / 4, 0} {
+		for _, e := range results {
+			if s.results <= d.limit/2 || s.bundles[e.key] != e {
+				continue
+			}
+			if e.demoted || s.owners[e.key.Owner].results > above {
+				d.free += s.remove(e)
+			}
 		}
 	}
 	return slices.DeleteFunc(idle, func(e *entry) bool { return s.bundles[e.key] != e }), nil
@@ -57,6 +68,14 @@ func (s *Store) Demote(key Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.bundles[key]; e != nil {
-		e.use = 0
+		e.demoted = true
 	}
+}
+
+// worth orders bundles for eviction, the lowest first.
+func (e *entry) worth() int {
+	if e.demoted {
+		return 0
+	}
+	return 1
 }

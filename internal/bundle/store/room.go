@@ -186,14 +186,16 @@ func (s *Store) inUse(ctx context.Context) (protection, error) {
 	return func(e *entry) bool { return needed[e.key] || s.holds[e.key] > 0 || e.use > before }, nil
 }
 
-// idle returns the bundles that may be evicted, the least recently used first; mu is held.
+// idle returns the bundles that may be evicted, the demoted and then the least recently used first; mu is held.
 func (s *Store) idle(inUse protection) (list []*entry) {
 	for _, e := range s.bundles {
 		if !inUse(e) {
 			list = append(list, e)
 		}
 	}
-	slices.SortFunc(list, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.use, b.use), a.used.Compare(b.used)) })
+	slices.SortFunc(list, func(a, b *entry) int {
+		return cmp.Or(cmp.Compare(a.worth(), b.worth()), cmp.Compare(a.use, b.use), a.used.Compare(b.used))
+	})
 	return list
 }
 
@@ -218,7 +220,10 @@ func (s *Store) yield(bundles []*entry, owner Owner) (all, own int64) {
 func (s *Store) evict(d disk, idle []*entry) {
 	for _, above := range []int64{d.limit / 4, 0} {
 		for _, e := range idle {
-			if !s.fits(d) && s.bundles[e.key] == e && s.owners[e.key.Owner].bytes > above {
+			if s.fits(d) || s.bundles[e.key] != e {
+				continue
+			}
+			if e.demoted || s.owners[e.key.Owner].bytes > above {
 				d.free += s.remove(e)
 			}
 		}

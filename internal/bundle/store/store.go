@@ -111,6 +111,7 @@ type entry struct {
 	objects  []*object // each once, ordered by sum
 	bytes    int64     // of the files
 	results  bool      // it counts towards the half for results
+	demoted  bool      // see Demote
 	used     time.Time
 	use      uint64 // Store.uses at that time
 }
@@ -170,6 +171,7 @@ func (s *Store) Touch(key Key) {
 func (s *Store) use(e *entry) {
 	s.uses++
 	e.used, e.use = time.Now(), s.uses
+	e.demoted = false
 }
 
 // State describes a bundle in a store.

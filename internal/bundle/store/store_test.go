@@ -29,8 +29,10 @@ type tree struct {
 
 func contents(letter rune) []byte { return bytes.Repeat([]byte{byte(letter)}, unit) }
 
-func treeOf(owner Owner, letters string) tree {
-	b, m := tree{objects: map[bundle.Sum][]byte{}}, bundle.Manifest{}
+func treeOf(owner Owner, letters string) tree { return treeWith(bundle.Manifest{}, owner, letters) }
+
+func treeWith(m bundle.Manifest, owner Owner, letters string) tree {
+	b := tree{objects: map[bundle.Sum][]byte{}}
 	for _, letter := range letters {
 		sum := bundle.SumOf(contents(letter))
 		b.objects[sum], m.Data = contents(letter), append(m.Data, bundle.Ref{Sum: sum, Size: unit})
