@@ -23,7 +23,8 @@ func (s *server) againRoutes() []route {
 	codes := func(more command.Code) []command.Code {
 		return ownedCodes(more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
 			command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors, command.FeatureRefused,
-			command.HoldEnded, command.HoldWaiting, command.HoldFull, command.NoResults, command.SourceGone, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady)
+			command.HoldEnded, command.HoldWaiting, command.HoldFull, command.NoResults, command.SourceGone, command.LimitExceeded,
+			wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady)
 	}
 	return []route{
 		{

@@ -18,6 +18,9 @@ func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
+		if field.Name == "From" { // with Any, it would also be in After
+			job.From = []model.Dependency{{Job: 2}}
+		}
 		want := job.JobSpec
 		if slices.Contains(dropped, field.Name) {
 			want = model.JobSpec{}
@@ -31,7 +34,7 @@ func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 func TestAgainCanChangeEachOption(t *testing.T) {
 	fixed := []string{"Submitter", "IdempotencyKey", "Kind", "Reason", "ClientCwd", "ClientVenv", "NoGPU"} // NoGPU by GPUs
 	for field := range reflect.TypeFor[wire.SubmitRequest]().Fields() {
-		if slices.Contains(fixed, field.Name) {
+		if slices.Contains(fixed, field.Name) || field.Name == "Resume" { // it needs the job; see TestAJobIsResumedWithItsResults
 			continue
 		}
 		var by wire.AgainRequest

@@ -22,7 +22,8 @@ func (s *server) arrayRoutes() []route {
 			request: wire.ArrayRequest{}, status: http.StatusCreated, response: wire.Array{},
 			codes: []command.Code{command.ArrayTooLarge, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice,
 				command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
-				command.NotFound, command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady},
+				command.NotFound, command.NotJobOwner, command.NoResults, command.SourceGone, command.LimitExceeded,
+				command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady},
 		}, {
 			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest,
 			summary: "Show how many members of an array wait, run and have ended.",

@@ -93,11 +93,11 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 		}
 		c := &call{who: who, method: r.Method, path: r.URL.EscapedPath() + "?" + r.URL.Query().Encode(), body: body}
 		try := func(ctx context.Context, _ *call) (reply, error) {
-			bundles, err := s.usableBundles(ctx)
-			if err != nil {
+			if step.owner, err = ownerOf(ctx, r, who); err != nil {
 				return reply{}, err
 			}
-			if step.owner, err = ownerOf(ctx, r, who); err != nil {
+			bundles, err := s.usableBundles(ctx)
+			if err != nil {
 				return reply{}, err
 			}
 			state, err := execute(ctx, bundles, step)

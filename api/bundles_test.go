@@ -95,13 +95,17 @@ func (n *node) StoreBundle(_ context.Context, owner string, _ bundle.Sum) (p Bun
 
 func (n *node) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum) (int64, error) {
 	p, err := n.StoreBundle(ctx, owner, id)
-	if err == nil && (!p.Stored || id.String() != sampleID) {
+	if err == nil && (!p.Stored || manifests[id.String()] == "") {
 		err = ErrBundleMissing
 	}
 	return p.Total, err
 }
 
-func (n *node) BundleObject(_ context.Context, owner string, _, sum bundle.Sum) ([]byte, error) {
+func (n *node) BundleObject(_ context.Context, owner string, id, sum bundle.Sum) ([]byte, error) {
+	if sum == id {
+		_, err := n.use(owner, sampleSum, nil, ErrBundleLost)
+		return []byte(manifests[id.String()]), err
+	}
 	if sum != sampleSum {
 		return nil, ErrNotInBundle
 	}

@@ -38,7 +38,8 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 			out.Jobs = append(out.Jobs, j.ID())
 		}
 	}
-	if out.State = v.hostState(a, contact, len(out.Jobs)); out.State == wire.HostDrained && len(out.Drain.Uploading) > 0 {
+	out.State = v.hostState(a, contact, len(out.Jobs))
+	if out.State == wire.HostDrained && len(out.Drain.Uploading) > 0 {
 		out.State = wire.HostDraining
 	}
 	return out

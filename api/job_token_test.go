@@ -54,6 +54,8 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 		"GET /v1/jobs/{id}":          {self, started, piped},
 		"GET /v1/jobs/{id}/gpus":     {self, started, piped},
 		"POST /v1/jobs/{id}/requeue": {self},
+		saveRoute:                    {self},
+		awaitSaveRoute:               {self},
 		"POST /v1/jobs":              {self},
 		"POST /v1/jobs/{id}/kill":    {started, piped},
 		"GET /v1/jobs/{id}/logs":     {started, piped},
@@ -71,7 +73,9 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 	}
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		c.placeJobOfAnn()
+		c.allowResults()
+		c.token("rc_ann", "ann", model.RoleClient, 0)
+		n.submitAs("rc_ann", `{"device_id":"box:gpu0","command":["train"],"results":["out"]}`)
 		token := c.startWithToken(1)
 		n.submitAs("rc_ann", `{"device_id":"box:gpu1","command":["other"]}`)
 		n.submitAs(otherToken, submitTrue)
@@ -90,7 +94,7 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 			defer cancel()
-			resp, err := n.try(ctx, method, strings.NewReplacer("j-1", id, "j-2", id).Replace(path), token, body, headers...)
+			resp, err := n.try(ctx, method, strings.NewReplacer("j-1", id, "j-2", id, "j-3", id).Replace(path), token, body, headers...)
 			if err != nil {
 				t.Fatalf("%s for %s: %v", r.pattern, id, err)
 			}

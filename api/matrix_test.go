@@ -23,7 +23,7 @@ import (
 //     c4 is a controller, and root an administrator.
 //
 // The other cells are: ok; role (the role cannot use the route); owner (only the owner can); host
-// (only the agent of the host can); none (reported as not found).
+// (only the agent of the host can); upload (not wanted from this caller); none (reported as not found).
 //
 // A further line for a route names a special request after the path. The routes for input and output
 // use a job of the kind in streamJobs, with write as its writer, and with ended after its end.
@@ -85,6 +85,15 @@ POST   /v1/bundles                     ok     ok     role   role   role   role  
 PUT    /v1/bundles/{id}/objects/{sum}  ok     ok     role   role   role   role   ok
 POST   /v1/bundles/{id}/store          ok     ok     role   role   role   role   ok
 GET    /v1/jobs/{id}/bundle/{sum}      ok     owner  role   ok     host   role   owner
+GET    /v1/jobs/{id}/results           ok     owner  role   role   role   role   owner
+GET    /v1/jobs/{id}/layers            role   role   role   ok     host   role   owner
+GET    /v1/jobs/{id}/results/{bundle}/{sum} ok owner  role   ok     host   role   owner
+POST   /v1/jobs/{id}/save              role   role   role   role   role   role   role
+GET    /v1/jobs/{id}/save              role   role   role   role   role   role   role
+POST   /v1/jobs/{id}/uploads           role   role   role   ok     upload role   upload
+PUT    /v1/jobs/{id}/uploads/{bundle}/objects/{sum} role role role ok upload role upload
+POST   /v1/jobs/{id}/uploads/{bundle}/store role role role   ok     upload role   upload
+POST   /v1/jobs/{id}/results           role   role   role   ok     upload role   upload
 POST   /v1/streams/{id}                ok     none   none   role   role   role   none
 GET    /v1/devices                     ok     ok     ok     role   role   role   ok
 GET    /v1/devices/{id}/describe       ok     ok     ok     role   role   role   ok
@@ -151,6 +160,7 @@ var refusedAs = map[string]struct {
 	code   string
 }{
 	"role": {403, wire.CodeForbidden}, "owner": {403, string(command.NotJobOwner)}, "host": {403, wire.CodeForbidden}, "none": {404, wire.CodeNotFound},
+	"upload": {409, wire.CodeUploadNotWanted},
 }
 
 // TestEveryRouteAndCredential sends every route with every credential of accessTable, and with those
@@ -291,6 +301,16 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		n.step("PUT", objectPath, "rc_ann", "", sampleObject)
 		n.submitAs("rc_ann", strings.Replace(submitBundle, `"device_id":"box:gpu1"`, `"hold":"j-1"`, 1))
 		a.path = strings.Replace(a.path, "j-1", "j-3", 1)
+	case beginResultsRoute, putResultsRoute, storeResultsRoute, reportRoute:
+		c.wantUpload("rc_ann")
+	case listResultsRoute, layersRoute, readResultsRoute:
+		c.wantUpload("rc_ann")
+		n.storeResults(3, 0, firstResults)
+		n.submitAs("rc_ann", submitAfter(`"from":["j-3"]`))
+		a.path = strings.Replace(a.path, "j-1", "j-4", 1)
+		if r.pattern == readResultsRoute {
+			a.path += "?of=j-3"
+		}
 	case "DELETE /v1/tokens/{id}":
 		a.path = "/v1/tokens/bob"
 	case "POST /v1/streams/{id}":

@@ -186,6 +186,10 @@ func shownFields(v reflect.Value) string {
 		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
 		case field.Name == "TokenHash": // of no use to a reader
 		case empty && field.Name != "Value": // a setting can be 0
+		case field.Name == "Results", field.Name == "Evicted": // paths and hashes of results are only for their owner
+			fields = append(fields, fmt.Sprintf("%s=(%d values)", name, value.Len()))
+		case field.Name == "Bundle" && v.Type() == reflect.TypeFor[command.ResultsReport]():
+			fields = append(fields, name)
 		case field.Name == "Array" && namesArray(v):
 		case field.Name == "Job" && namesArray(v):
 			fields = append(fields, "job="+model.ArrayID(value.Uint()))

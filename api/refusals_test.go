@@ -16,7 +16,7 @@ import (
 	"rcd/wire"
 )
 
-// sample returns a valid request for a route. j-1 is a plain job, j-2 has a terminal.
+// sample returns a valid request for a route. j-1 is a plain job, j-2 has a terminal. For j-3, see wantUpload.
 func sample(r route) (method, path, body string, headers []string) {
 	method, path, _ = strings.Cut(r.pattern, " ")
 	id := "j-1"
@@ -36,8 +36,13 @@ func sample(r route) (method, path, body string, headers []string) {
 	case strings.HasPrefix(path, "/v1/bundles"):
 		id, path = sampleID, path+"?submitter=ann@box"
 		body = map[string]string{beginRoute: sampleManifest, putRoute: sampleObject}[r.pattern]
+	case strings.Contains(path, "/uploads"):
+		id, path = "j-3", path+"?lease=3"
+		body = map[string]string{beginResultsRoute: firstResults, putResultsRoute: sampleObject}[r.pattern]
+	case r.pattern == reportRoute:
+		id = "j-3"
 	}
-	path = strings.NewReplacer("{id}", id, "{sum}", sampleSum.String(), "{$}", "").Replace(path)
+	path = strings.NewReplacer("{id}", id, "{bundle}", idOf(firstResults), "{sum}", sampleSum.String(), "{$}", "").Replace(path)
 	if r.write != nil {
 		body = cmp.Or(map[string]string{
 			"POST /v1/jobs":               submitTrue,
@@ -48,6 +53,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/jobs/{id}/change":   `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/arrays/{id}/change": `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
+			reportRoute:                   `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,
 			"POST /v1/quotas":             `{"user":"ann","devices":4}`,
 			"POST /v1/tokens":             `{"hash":"` + hashOf("new") + `","name":"ann","role":"client"}`,
@@ -101,7 +107,7 @@ var plights = map[string]plight{
 		switch {
 		case r.write != nil:
 			return path, body, []string{"Idempotency-Key", "\xff"}
-		case strings.HasPrefix(path, "/v1/bundles"):
+		case strings.HasPrefix(path, "/v1/bundles"), strings.Contains(path, "/uploads"):
 			return path + "%0a", body, nil
 		case path == pathEvents:
 			return path, body, []string{"Last-Event-ID", "yesterday"}
@@ -135,6 +141,9 @@ func TestEveryRouteReturnsItsDeclaredErrors(t *testing.T) {
 			for _, r := range s.routes() {
 				if r.role == 0 && code == string(command.KeyReused) {
 					continue // see TestAJoinCodeYieldsATokenOnce; no other route has the scope of a join code
+				}
+				if r.pattern == reportRoute && code == wire.CodeOutcomeUnknown {
+					continue // see TestAReportCanBeRepeated; the second try finds the effect of the first
 				}
 				if r.plain != nil || !slices.Contains(r.allCodes(), command.Code(code)) || unseen[fmt.Sprintf("%s %d %s", r.pattern, p.status, code)] != "" {
 					continue
@@ -182,6 +191,16 @@ func (c *cluster) credential(r route) string {
 	}
 	if strings.HasSuffix(r.pattern, "/again") {
 		return clientToken // only for the owner
+	}
+	switch r.pattern {
+	case saveRoute, awaitSaveRoute:
+		c.allowResults()
+		token := c.startWithToken(1)
+		c.nodes["c1"].submitAs(token, `{"job":"j-1","command":["env"]}`, "Idempotency-Key", "mine") // it has a scope of its own
+		return token
+	case reportRoute:
+		c.wantUpload(clientToken)
+		return workerToken
 	}
 	if r.role != 0 {
 		return adminToken

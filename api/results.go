@@ -26,7 +26,7 @@ func (s *server) resultsRoutes() []route {
 		}, {
 			pattern: "GET /v1/jobs/{id}/layers", role: model.RoleAgent, show: (*view).layers, edge: true,
 			summary:  "List the results with which a job starts. Only for its host.",
-			response: wire.Layers{}, codes: []command.Code{wire.CodeNotFound},
+			response: wire.Layers{}, codes: ownedCodes(),
 		}, {
 			pattern: "GET /v1/jobs/{id}/results/{bundle}/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.resultsObject), edge: true,
 			summary: "Read an object of the stored results of a job, or of one of its sources. The manifest is the object with the ID of the " +
@@ -43,7 +43,9 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.ResultsOf(job), nil
+	layer := v.ResultsOf(job)
+	layer.Parts = append([]model.LayerPart{}, layer.Parts...) // never null
+	return layer, nil
 }
 
 func (v *view) layers(r *http.Request, who Identity) (any, error) {
@@ -51,48 +53,77 @@ func (v *view) layers(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.Layers{Layers: v.Layers(job), Members: v.membersTable(job.From)}, nil
+	return wire.Layers{Layers: append([]model.Layer{}, v.Layers(job)...), Members: v.membersTable(job.From)}, nil
 }
+
+// maxMembersTable limits wire.MembersFile with values, in bytes. A value is repeated in each row, so a small array
+// could otherwise fill the memory of a controller.
+const maxMembersTable = 16 << 20
+
+// memberColumns are the first columns of wire.MembersFile.
+var memberColumns = []string{"job", "array", "state", "exit_code"}
 
 // membersTable returns the content of wire.MembersFile for the sources of a job, or "" if none is an array.
 func (v *view) membersTable(sources []model.Dependency) string {
-	fixed := []string{"job", "array", "state", "exit_code"}
-	rows := [][]string{slices.Clone(fixed)}
-	for _, d := range sources {
-		if !d.Array {
-			continue
-		}
-		for _, j := range v.ArrayMembers(d.Job) {
-			row := []string{j.ID(), d.ID(), j.State.String(), ""}
-			if j.ExitCode != nil {
-				row[len(row)-1] = strconv.Itoa(int(*j.ExitCode))
-			}
-			for _, value := range j.Values() {
-				if slices.Contains(fixed, value.Key) {
-					value.Key = "each." + value.Key
-				}
-				if !slices.Contains(rows[0], value.Key) {
-					rows[0] = append(rows[0], value.Key)
-				}
-				row = padded(row, len(rows[0]))
-				row[slices.Index(rows[0], value.Key)] = value.Value
-			}
-			rows = append(rows, row)
-		}
-	}
-	if len(rows) == 1 {
+	arrays := slices.DeleteFunc(slices.Clone(sources), func(d model.Dependency) bool { return !d.Array })
+	if len(arrays) == 0 {
 		return ""
 	}
-	for i := range rows {
-		rows[i] = padded(rows[i], len(rows[0]))
+	text := v.membersCSV(arrays, v.axisNames(arrays))
+	if len(text) > maxMembersTable {
+		return v.membersCSV(arrays, nil)
 	}
-	var text strings.Builder
-	_ = csv.NewWriter(&text).WriteAll(rows) // a Builder does not fail
-	return text.String()
+	return text
 }
 
-func padded(row []string, length int) []string {
-	return append(row, make([]string, length-len(row))...)
+// axisNames returns the names of the values of arrays, each once.
+func (v *view) axisNames(arrays []model.Dependency) (names []string) {
+	for _, d := range arrays {
+		a := v.Array(d.Job)
+		if a == nil || a.Template == nil {
+			continue
+		}
+		for _, axis := range a.Template.Each {
+			if !slices.Contains(names, axis.Name) {
+				names = append(names, axis.Name)
+			}
+		}
+	}
+	return names
+}
+
+// membersCSV returns a row for each member, with the values that have these names. It stops soon after maxMembersTable.
+func (v *view) membersCSV(arrays []model.Dependency, names []string) string {
+	var text strings.Builder
+	w, row := csv.NewWriter(&text), slices.Clone(memberColumns)
+	for _, name := range names {
+		if slices.Contains(memberColumns, name) {
+			name = "each." + name
+		}
+		row = append(row, name)
+	}
+	_ = w.Write(row) // a Builder does not fail
+	for _, d := range arrays {
+		for _, j := range v.ArrayMembers(d.Job) {
+			if text.Len() > maxMembersTable {
+				return text.String()
+			}
+			code := ""
+			if j.ExitCode != nil {
+				code = strconv.Itoa(int(*j.ExitCode))
+			}
+			clear(row)
+			copy(row, []string{j.ID(), d.ID(), j.State.String(), code})
+			for _, value := range j.Values() {
+				if i := slices.Index(names, value.Key); i >= 0 {
+					row[len(memberColumns)+i] = value.Value
+				}
+			}
+			_ = w.Write(row)
+		}
+	}
+	w.Flush()
+	return text.String()
 }
 
 // resultsObject responds with an object of the results of a job.

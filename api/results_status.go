@@ -32,7 +32,8 @@ func (v *view) boundProblems() (out []wire.Problem) {
 		host, oldest := rest[0].BoundTo(), rest[0]
 		var ids []string
 		for ; len(rest) > 0 && rest[0].BoundTo() == host; rest = rest[1:] {
-			if ids = append(ids, rest[0].ID()); rest[0].Work.BoundAtMS < oldest.Work.BoundAtMS {
+			ids = append(ids, rest[0].ID())
+			if rest[0].Work.BoundAtMS < oldest.Work.BoundAtMS {
 				oldest = rest[0]
 			}
 		}

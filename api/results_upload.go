@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"net/http"
 	"time"
@@ -24,14 +25,14 @@ func (s *server) uploadRoutes() []route {
 		{"request", "the request of a save; 0: the attempt has ended", uint64(0)},
 	}
 	codes := func(more ...command.Code) []command.Code {
-		return append(more, wire.CodeNotFound, command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
+		return append(more, command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
 	}
 	object := contentType(wire.ObjectMediaType)
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/save", role: model.RoleClient, write: s.save,
 			summary:  "Request that the host of a running job stores its results. Only with the token of that job.",
-			response: wire.Save{}, codes: []command.Code{wire.CodeNotFound, command.NoResults, command.FeatureRefused},
+			response: wire.Save{}, codes: []command.Code{command.NoResults, command.FeatureRefused},
 		}, {
 			pattern: "GET /v1/jobs/{id}/save", role: model.RoleClient, read: within(s.waiters, s.awaitSave), edge: true,
 			summary: "Wait for a few seconds until a majority of the controllers has the results of a save. Repeat it until stored is set.",
@@ -51,7 +52,7 @@ func (s *server) uploadRoutes() []route {
 		}, {
 			pattern: "POST /v1/jobs/{id}/results", role: model.RoleAgent, write: change(s.reportResults), unlogged: true,
 			summary: "End the upload of the results of a job: they are stored, empty, or cannot be stored.",
-			request: wire.ResultsReport{}, codes: codes(),
+			request: wire.ResultsReport{}, codes: []command.Code{command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeNotReady},
 		},
 	}
 }
@@ -131,7 +132,7 @@ func saveAdvice(cause model.Unsaved) string {
 }
 
 // wantedUpload returns the job of an upload and sets the host of its report, if the caller is that host and the lease
-// table wants it. Administrators are not exempt.
+// table wants or has that report. Administrators are not exempt.
 func (s *server) wantedUpload(ctx context.Context, who Identity, id string, report *command.ResultsReport) (job *model.Job, err error) {
 	// An upload has a request for each object, and these do not wait for a read.
 	for _, stale := range []bool{true, false} {
@@ -143,18 +144,29 @@ func (s *server) wantedUpload(ctx context.Context, who Identity, id string, repo
 		if job = v.Job(report.Job); job != nil {
 			report.Host = job.WorkState().Run.Host
 		}
-		if who.Role == model.RoleAgent && who.ActsFor(report.Host) && v.WantsReport(report) {
+		isHost := who.Role == model.RoleAgent && who.ActsFor(report.Host)
+		if isHost && (v.WantsReport(report) || hasBundleOf(job, report)) {
 			return job, nil
 		}
 	}
 	return nil, refuse(string(command.UploadNotWanted), "the results of job %.40s under lease %s are not wanted from this host; stop the upload", id, model.LeaseID(report.Lease))
 }
 
+// hasBundleOf reports whether the last results of a job, which can be nil, are the bundle in the report after an attempt.
+// A host whose first report got no response must learn that they are stored, because only then may it delete them.
+func hasBundleOf(job *model.Job, report *command.ResultsReport) bool {
+	if job == nil || job.Work == nil || report.Bundle == nil || report.Request != 0 {
+		return false
+	}
+	return job.Work.Current() && job.Work.Run.Lease == report.Lease && storedID(job) == report.Bundle.ID
+}
+
 // ownerOfResults is the uploadOwner for a host.
 func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identity) (string, error) {
 	q := queryOf(r)
 	report := &command.ResultsReport{Request: uint32(q.int("request", 0, math.MaxUint32, 0))}
-	if report.Lease = uint64(q.int("lease", 0, math.MaxInt64, 0)); q.err != nil {
+	report.Lease = uint64(q.int("lease", 0, math.MaxInt64, 0))
+	if q.err != nil {
 		return "", q.err
 	}
 	job, err := s.wantedUpload(ctx, who, r.PathValue("id"), report)
@@ -176,7 +188,7 @@ func beginResults(ctx context.Context, bundles BundleBackend, step uploadStep) (
 func checkResults(manifest []byte) error {
 	m, err := bundle.DecodeManifest(manifest)
 	if err == nil && !m.Results {
-		err = bundle.ErrInvalid
+		err = fmt.Errorf("%w: it is not marked as results", bundle.ErrInvalid)
 	}
 	return err
 }
@@ -189,8 +201,9 @@ func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsRepo
 	if err != nil {
 		return nil, err
 	}
-	if report.Request == 0 && report.Unsaved != 0 && report.Unsaved == job.Work.Unsaved {
-		return nil, nil //nolint:nilnil // a failure that repeats adds no entry, and the response has no body
+	sameFailure := report.Request == 0 && report.Unsaved != 0 && report.Unsaved == job.Work.Unsaved
+	if sameFailure || hasBundleOf(job, report) {
+		return nil, nil //nolint:nilnil // a report that repeats adds no entry, and the response has no body
 	}
 	if report.Bundle != nil {
 		if report.Bundle.Bytes, err = s.confirmResults(ctx, job.OwnerKey(), report.Bundle.ID); err != nil {

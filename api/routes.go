@@ -451,7 +451,7 @@ func enqueueCodes(more command.Code) []command.Code {
 	return []command.Code{more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
 		command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
 		command.NotFound, command.NotJobOwner, command.HoldEnded, command.HoldWaiting, command.HoldFull,
-		command.HostSilent, command.NoHost, command.CopiesFull, command.NoResults, command.SourceGone,
+		command.HostSilent, command.NoHost, command.CopiesFull, command.NoResults, command.SourceGone, command.LimitExceeded, command.FeatureRefused,
 		wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady}
 }
 

@@ -19,6 +19,8 @@ func requestWith(field string) wire.SubmitRequest {
 		"Job":      {Job: "j-2"},
 		"After":    {After: []string{"j-2"}},
 		"AfterAny": {AfterAny: []string{"j-2"}},
+		"From":     {From: []string{"j-2"}},
+		"Resume":   {Resume: "j-2"},
 	}
 	if in, ok := parsed[field]; ok {
 		return in

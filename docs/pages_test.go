@@ -57,7 +57,9 @@ func TestLinksLeadToExistingHeadings(t *testing.T) {
 			linked[target] = true
 			if _, err := os.Stat(filepath.Join("..", target)); err != nil {
 				t.Errorf("%s links to %s: %v", name, m[1], err)
-			} else if anchor != "" && !anchors(pages[target])[anchor] {
+			} else if anchor == "" {
+				continue
+			} else if page, _ := os.ReadFile(filepath.Join("..", target)); !anchors(string(page))[anchor] { // not only pages have headings
 				t.Errorf("%s links to %s, which has no such heading", name, m[1])
 			}
 		}
