@@ -7,14 +7,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"rcd/internal/bundle"
-	"rcd/internal/bundle/unpack"
 )
 
 // memoryTree maps the names of files to their contents.
@@ -67,23 +64,47 @@ func mixedTree(n int) memoryTree {
 	return m
 }
 
+// readTree returns the files of a bundle. Its data objects have their contents, in the order of the lists.
+func readTree(t *testing.T, m bundle.Manifest, open func(context.Context, bundle.Ref) (io.ReadCloser, error)) memoryTree {
+	t.Helper()
+	read := func(ref bundle.Ref) []byte {
+		r, err := open(t.Context(), ref)
+		if err != nil {
+			t.Fatal(err)
+		}
+		object, err := io.ReadAll(r)
+		if err = errors.Join(err, r.Close()); err != nil || int64(len(object)) != ref.Size {
+			t.Fatalf("%d bytes, want %d: %v", len(object), ref.Size, err)
+		}
+		return object
+	}
+	var data bytes.Buffer
+	for _, ref := range m.Data {
+		data.Write(read(ref))
+	}
+	tree := memoryTree{}
+	for _, ref := range m.Lists {
+		entries, err := bundle.DecodeList(read(ref))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range entries {
+			tree[string(e.Path)] = string(data.Next(int(e.Size)))
+		}
+	}
+	return tree
+}
+
 func TestAListingHasTheFilesWithAndWithoutHashes(t *testing.T) {
 	m := mixedTree(1100)
 	h, manifest := m.hash(t)
 	unhashed, open := h.Unhashed()
-	for _, part := range []unpack.Part{{Manifest: unhashed, Source: open}, {Manifest: manifest, Source: func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
+	hashed := func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
 		object, err := h.Object(ref.Sum)
 		return io.NopCloser(bytes.NewReader(object)), err
-	}}} {
-		dir := t.TempDir()
-		if err := unpack.Tree(t.Context(), part.Manifest, part.Source, dir, unpack.Options{}); err != nil {
-			t.Fatal(err)
-		}
-		for name, want := range m {
-			if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {
-				t.Fatalf("%s has other contents: %v", name, err)
-			}
-		}
+	}
+	if !maps.Equal(readTree(t, unhashed, open), m) || !maps.Equal(readTree(t, manifest, hashed), m) {
+		t.Fatal("the objects have other files")
 	}
 	if len(manifest.Lists) < 2 || h.Files != int64(len(m)) || h.Bytes != manifest.Bytes() {
 		t.Errorf("%d lists, %d files, %d bytes", len(manifest.Lists), h.Files, h.Bytes)
