@@ -134,7 +134,10 @@ func (a *agent) enterFiles(j *job, start *wire.StartJob, as config.Account) erro
 	case start.Kind != model.KindCopy:
 		a.files.Started(w.Number, start.Retries > start.Attempt)
 		a.setDirectory(j, a.files.Path(w))
-	case !elsewhere:
+	case elsewhere:
+		a.offerResults(j, start, w)
+	default:
+		defer a.offerResults(j, start, w) // when the parent of the directory exists
 		return a.prepareCopy(j, start, w)
 	}
 	return nil

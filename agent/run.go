@@ -385,6 +385,7 @@ func (a *agent) supervise(j *job) {
 	a.wait.Go(func() { a.endStdin(j.key.job, h) })
 	defer a.pruneAttachments(j.key.job)
 	a.serveCopy(j)
+	a.serveResults(j)
 	a.killUnattended(j, h)
 	select {
 	case <-h.Done():

@@ -196,7 +196,7 @@ func nameOf(from string) string {
 	return name
 }
 
-// Serve handles one Push or Pull of the other side, with all permissions of this process. Relative
+// Serve handles one Push, Pull or ListResults of the other side, with all permissions of this process. Relative
 // paths start in the working directory. It closes conn.
 func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	l := newLink(conn)
@@ -214,6 +214,8 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		err = errMessage
 	case deleted.refuses(&r):
 		err = deleted.refusal()
+	case r.Operation == opResults:
+		err = sendResults(l)
 	case r.Operation == opPull:
 		names := []string{string(r.Path)}
 		for _, more := range r.More {

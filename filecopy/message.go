@@ -12,7 +12,7 @@ import (
 const version = 1
 
 // revision counts the additions to the protocol that the other side may have to know about.
-const revision = 1
+const revision = 2
 
 // kind is the type of a message.
 type kind byte
@@ -56,8 +56,9 @@ const (
 type operation uint8
 
 const (
-	opPush operation = iota + 1 // the client is the sender
-	opPull                      // the client is the receiver
+	opPush    operation = iota + 1 // the client is the sender
+	opPull                         // the client is the receiver
+	opResults                      // the client receives the list of the results of the job, as data and then done
 )
 
 type request struct {

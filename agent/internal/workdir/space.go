@@ -205,9 +205,11 @@ func (d *Dirs) removeLeftovers(ctx context.Context, root string) {
 }
 
 func (d *Dirs) isLeftover(path string) bool {
-	if id, ok := strings.CutPrefix(filepath.Base(path), requestPrefix); ok {
-		job, _ := model.ParseJobID(id)
-		return !d.InUse(job)
+	for _, prefix := range [...]string{requestPrefix, pipePrefix} {
+		if id, ok := strings.CutPrefix(filepath.Base(path), prefix); ok {
+			job, _ := model.ParseJobID(id)
+			return !d.InUse(job)
+		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,0 +1,87 @@
+package workdir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/resultlist"
+	"rcd/internal/clock"
+	"rcd/model"
+)
+
+// A copy gets the list of the results through a named pipe beside the directory. Unlike a file, that needs no
+// room on the disk, and most copies, which never open it, cause no walk.
+
+const (
+	// pipePrefix and the ID of a copy name its pipe.
+	pipePrefix = "list-"
+	// pipePoll is how often the agent checks for a reader. An open that waits for one cannot be cancelled.
+	pipePoll = 20 * time.Millisecond
+)
+
+// ResultsPipe creates the pipe from which a copy can read the list of the results of a job.
+func (d *Dirs) ResultsPipe(j Job, copy uint64) (string, error) {
+	pipe := filepath.Join(filepath.Dir(d.Path(j)), pipePrefix+model.JobID(copy))
+	if err := unix.Mkfifo(pipe, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", &fs.PathError{Op: "create the pipe", Path: pipe, Err: err}
+	}
+	return pipe, chown(pipe, j.User)
+}
+
+// ServeResults writes the results in the directory with a number to the first reader of the pipe of a copy, and
+// removes the pipe. It returns early if ctx ends, or there is no pipe. kept is as in resultlist.Write.
+func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, kept time.Duration) {
+	for _, root := range d.Roots() {
+		pipe := filepath.Join(root, pipePrefix+model.JobID(copy))
+		out, err := awaitReader(ctx, pipe)
+		if err != nil {
+			continue
+		}
+		stop := context.AfterFunc(ctx, func() { _ = out.Close() })
+		dir := filepath.Join(root, model.JobID(number))
+		o := readOrigin(dir)
+		// After an error, the reader has left, or finds the list cut.
+		_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
+			for f, err := range d.results(ctx, dir, o.resultPaths()) {
+				if !yield(f.Entry, explainListing(err)) {
+					return
+				}
+			}
+		}, kept)
+		stop()
+		_ = out.Close()
+		_ = os.Remove(pipe) // or else Sweep does
+	}
+}
+
+// awaitReader opens a pipe for writing, when it has a reader.
+func awaitReader(ctx context.Context, pipe string) (*os.File, error) {
+	for {
+		out, err := os.OpenFile(pipe, os.O_WRONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
+		if !errors.Is(err, unix.ENXIO) {
+			return out, err
+		}
+		if err := clock.Sleep(ctx, pipePoll); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// explainListing returns an error of Results for the owner of the job.
+func explainListing(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return errors.New("the host no longer has the directory of the job")
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("the user of the job cannot read all of its directory: %w", err)
+	}
+	return err
+}

@@ -1,0 +1,37 @@
+package agent
+
+import (
+	"cmp"
+	"maps"
+
+	"rcd/agent/config"
+	"rcd/agent/internal/workdir"
+	"rcd/internal/room"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// rc files lists results that are not stored through a copy, which checks the owner and has a connection to it.
+
+// offerResults lets a copy request the list of the results of its job.
+func (a *agent) offerResults(j *job, start *wire.StartJob, w workdir.Job) {
+	pipe, err := a.files.ResultsPipe(w, j.job)
+	if err != nil {
+		a.log.Warn("a copy cannot list the results of its job", "job", j.job, "err", err) // it may only transfer files
+		return
+	}
+	start.Env = maps.Collect(maps.All(start.Env))
+	start.Env[room.ResultsEnv] = pipe
+}
+
+// serveResults responds to that request of a running copy, until it ends.
+func (a *agent) serveResults(j *job) {
+	if j.kind != model.KindCopy || j.filesOf == 0 {
+		return
+	}
+	a.wait.Go(func() {
+		ctx, cancel := a.contextOf(j)
+		defer cancel()
+		a.files.ServeResults(ctx, j.filesOf, j.job, cmp.Or(a.settings().KeepDirectories, config.DefaultKeepDirectories))
+	})
+}

@@ -1,0 +1,73 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"rcd/internal/room"
+)
+
+// revisionResults is the first revision with opResults.
+const revisionResults = 2
+
+// ListResults writes to list what the agent on the other side of conn reports about the results of the job. Serve
+// must run there. It uses only Silence of the options, and closes conn. The error can be a *RemoteError, and match
+// ErrDeleted, ErrOldHost and ErrSilent.
+func ListResults(ctx context.Context, conn io.ReadWriteCloser, list io.Writer, o Options) error {
+	l := newLink(conn)
+	_, stop := l.guard(ctx, o.Silence)
+	err := l.sendValue(kindRequest, request{Version: version, Operation: opResults})
+	if err == nil {
+		err = receiveResults(l, list)
+	}
+	l.close(nil)
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < revisionResults {
+		err = ErrOldHost
+	}
+	return stop(err)
+}
+
+func receiveResults(l *link, list io.Writer) error {
+	for {
+		k, body, err := l.receive(func(string) {})
+		switch {
+		case err != nil:
+			return err
+		case k == kindDone:
+			return nil
+		case k != kindData:
+			return fmt.Errorf("%w: type %d in a list of results", errMessage, k)
+		}
+		if _, err := list.Write(body); err != nil {
+			return err
+		}
+	}
+}
+
+// sendResults passes on what the agent writes to its pipe.
+func sendResults(l *link) error {
+	name := os.Getenv(room.ResultsEnv)
+	if name == "" {
+		return errors.New("the agent of the host offers no list of results; restart it if rcd was upgraded, or see its log")
+	}
+	pipe, err := os.Open(name) // waits for the agent
+	if err != nil {
+		return err
+	}
+	defer func() { _ = pipe.Close() }()
+	for buffer := make([]byte, batchSize); ; {
+		n, err := pipe.Read(buffer)
+		if errors.Is(err, io.EOF) {
+			return l.sendValue(kindDone, done{Revision: revision})
+		}
+		if err == nil {
+			err = l.send(kindData, buffer[:n])
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

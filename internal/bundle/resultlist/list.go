@@ -1,0 +1,71 @@
+package resultlist
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/codec"
+	"rcd/internal/textfmt"
+)
+
+// maxRecord fits an entry with the longest path and target, and maxFailure a message with the longest path.
+const (
+	maxRecord  = 4 * bundle.MaxPath
+	maxFailure = 2 * bundle.MaxPath
+)
+
+// record has an entry, or else it is the last one.
+type record struct {
+	Entry   *bundle.Entry `cbor:"1,keyasint,omitempty"`
+	Failure []byte        `cbor:"2,keyasint,omitempty"` // why the list is not complete
+	KeptS   int64         `cbor:"3,keyasint,omitempty"`
+}
+
+// Write writes entries up to their first error, which becomes a part of the list. kept is how long the host keeps
+// a directory after the end of its job. The error is that of w.
+func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], kept time.Duration) error {
+	out := bufio.NewWriterSize(w, 64<<10)
+	last := record{KeptS: int64(kept / time.Second)}
+	for e, err := range entries {
+		if err != nil {
+			last.Failure = []byte(textfmt.Marked(err.Error(), maxFailure))
+			break
+		}
+		if err := codec.WriteMessage(out, record{Entry: &e}, maxRecord); err != nil {
+			return err
+		}
+	}
+	if err := codec.WriteMessage(out, last, maxRecord); err != nil {
+		return err
+	}
+	return out.Flush()
+}
+
+// ErrCut means that a list ends before its last record.
+var ErrCut = errors.New("the agent of the host has stopped before the end of the list; try again")
+
+// Read calls each for the entries of a list, and returns the time that was passed to Write. If the list is not
+// complete, it returns an error.
+func Read(r io.Reader, each func(bundle.Entry)) (kept time.Duration, err error) {
+	in := bufio.NewReader(r)
+	for {
+		var next record
+		switch err := codec.ReadMessage(in, &next, maxRecord); {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return 0, ErrCut
+		case err != nil:
+			return 0, fmt.Errorf("read the list of results: %w", err)
+		case next.Entry != nil:
+			each(*next.Entry)
+		case len(next.Failure) > 0:
+			return 0, errors.New(textfmt.Line(string(next.Failure)))
+		default:
+			return time.Duration(next.KeptS) * time.Second, nil
+		}
+	}
+}
