@@ -85,6 +85,9 @@ func shortOption(known []option, letters string) (option, error) {
 	return known[i], nil
 }
 
+// keptAbbreviations have one meaning in Slurm, and keep it although an option of rc begins in the same way.
+var keptAbbreviations = map[string]string{"no-r": "no-requeue", "no-re": "no-requeue"}
+
 // longOption returns the option with a name, or the only one that begins with it.
 func longOption(known []option, name string) (found option, err error) {
 	var all, begin []string
@@ -95,6 +98,9 @@ func longOption(known []option, name string) (found option, err error) {
 		if all = append(all, "--"+o.long); name != "" && strings.HasPrefix(o.long, name) {
 			found, begin = o, append(begin, "--"+o.long)
 		}
+	}
+	if kept, ok := keptAbbreviations[name]; ok && slices.Contains(begin, "--"+kept) {
+		return longOption(known, kept)
 	}
 	switch meant := nearest.Word("--"+name, all); {
 	case len(begin) == 1:
