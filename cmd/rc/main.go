@@ -42,6 +42,7 @@ type cli struct {
 	Ps       psCmd       `cmd:"" group:"Look" help:"List running and queued jobs."`
 	Jobs     jobsCmd     `cmd:"" group:"Look" help:"List jobs, including finished ones, newest first."`
 	Logs     logsCmd     `cmd:"" group:"Look" help:"Print the output of a job."`
+	Files    filesCmd    `cmd:"" group:"Look" help:"List the results of a job: the files that it has written."`
 	Devices  devicesCmd  `cmd:"" group:"Look" help:"List the devices and their holders."`
 	Hosts    hostsCmd    `cmd:"" group:"Look" help:"List the device hosts, their state and version."`
 	Describe describeCmd `cmd:"" group:"Look" help:"Show the details of a device or a job."`
@@ -271,8 +272,11 @@ func newParser(c *cli, word string, stdout, stderr io.Writer) (*kong.Kong, error
 
 // client returns a client that prints its notices. The Run methods of commands
 // receive it as a parameter.
-func (a *app) client() (*client.Client, error) {
-	c, err := a.conf.NewClient(client.Options{Stale: a.stale, Notify: func(n client.Notice) {
+func (a *app) client() (*client.Client, error) { return a.clientAs("") }
+
+// clientAs is client for requests that name no submitter themselves.
+func (a *app) clientAs(submitter string) (*client.Client, error) {
+	c, err := a.conf.NewClient(client.Options{Submitter: submitter, Stale: a.stale, Notify: func(n client.Notice) {
 		text := n.String()
 		if step := a.staleStep(); step != "" && n.StaleHelps {
 			text += ". " + step

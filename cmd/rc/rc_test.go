@@ -60,6 +60,7 @@ func TestMain(m *testing.M) {
 //	host                  starts a real controller, and a host that runs jobs and copies in the
 //	                      directory home
 //	bundlehost            the same, with a host that also runs jobs with a bundle
+//	storedjobs            starts a controller with the stored results of finished jobs
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:           "testdata",
@@ -86,6 +87,7 @@ func TestScripts(t *testing.T) {
 			"host":   host,
 
 			"bundlehost": bundleHost,
+			"storedjobs": storedJobs,
 			"leaderless": func(ts *testscript.TestScript, neg bool, args []string) {
 				if neg || len(args) > 0 {
 					ts.Fatalf("usage: leaderless")

@@ -32,9 +32,14 @@ type toolResult struct {
 
 func startAgent(t *testing.T, c *Cluster) *agent {
 	t.Helper()
+	return startAgentAs(t, c, ClientToken)
+}
+
+func startAgentAs(t *testing.T, c *Cluster, token string) *agent {
+	t.Helper()
 	a := &agent{t: t, progress: make(chan string, 1000)}
 	cmd := exec.Command(bin.RC, "mcp")
-	cmd.Env, cmd.Stderr = c.Env(ClientToken), os.Stderr
+	cmd.Env, cmd.Stderr = c.Env(token), os.Stderr
 	client := mcp.NewClient(&mcp.Implementation{Name: "test"}, &mcp.ClientOptions{
 		ProgressNotificationHandler: func(_ context.Context, r *mcp.ProgressNotificationClientRequest) { a.progress <- r.Params.Message },
 	})

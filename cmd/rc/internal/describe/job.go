@@ -58,7 +58,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		endsBy = human.FullTime(&end)
 	}
 	table.PrintWrapped(w, job.ID+"  ", EndText(job))
-	err := table.PrintDetails(w, append([][2]string{
+	err := table.PrintDetails(w, slices.Concat([][2]string{
 		{"name", job.Name},
 		{"kind", human.WithNote(job.Kind, job.Reason)},
 		{"submitter", job.Submitter},
@@ -85,6 +85,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"commit", commitText(job.Bundle)},
 		{"directory", directoryText(job)},
 		{"stores", resultPathsText(job)},
+	}, resultRows(job, now), [][2]string{
 		{"submitted", human.Ago(&job.SubmittedAt, now)},
 		{"waiting", waiting},
 		{"no contact", human.Ago(d.NoContactSince, now)},
@@ -96,7 +97,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"exit code", exitText(job)},
 		{"origin", job.Origin},
 		{"ended", job.Background},
-	}, usedRows(job)...))
+	}, usedRows(job)))
 	if len(job.EarlierAttempts) > 0 {
 		_, _ = fmt.Fprintln(w, "\nEARLIER ATTEMPTS")
 		for _, a := range job.EarlierAttempts {
@@ -148,10 +149,14 @@ func commitText(b *wire.Bundle) string {
 
 // directoryText returns where the files of a job are on its host, and where it starts if that differs.
 func directoryText(job *wire.Job) string {
-	if job.Directory == "" || job.Cwd == "" {
-		return job.Directory
+	text := job.Directory
+	if hosts := LastHosts(job); text != "" && hosts != nil && job.StartedAt == nil && len(job.Devices) == 0 {
+		text += " on " + hostsText(hosts) // no other row names it
 	}
-	return job.Directory + "; the job starts in " + job.Cwd
+	if text == "" || job.Cwd == "" {
+		return text
+	}
+	return text + "; the job starts in " + job.Cwd
 }
 
 // FilesSummary returns the commit and the directory of the files of a job in a sentence, or "".
@@ -161,7 +166,11 @@ func FilesSummary(job *wire.Job) string {
 		parts = append(parts, "from commit "+commit)
 	}
 	if job.Directory != "" {
-		parts = append(parts, "in "+job.Directory+" on "+job.Host())
+		host := job.Host()
+		if hosts := LastHosts(job); hosts != nil && len(job.Devices) == 0 {
+			host = hosts[0]
+		}
+		parts = append(parts, "in "+job.Directory+" on "+host)
 	}
 	if parts == nil {
 		return ""

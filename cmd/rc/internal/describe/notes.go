@@ -11,7 +11,6 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -79,8 +78,7 @@ func NothingToFetch(job *wire.Job) bool {
 	if w.Unsaved == "" {
 		return w.Stored != nil
 	}
-	cause := model.ParseUnsaved(w.Unsaved)
-	return cause == model.UnsavedDeleted || cause == model.UnsavedHostLost
+	return w.Gone()
 }
 
 // ResultsAtEnd describes what has become of the results of a job with StoresAtEnd.

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -21,7 +22,16 @@ func keptText(j *wire.Job) string {
 		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second), keptCalls(j.KeptBy, j.ID, describe.CanResume(j)))
 }
 
-// keptCalls returns the next calls for a hold that keeps the devices of a failed job.
+// canResumeAfter reports whether j is a hold that keeps the devices of a job that can be resumed.
+func (t *Tools) canResumeAfter(ctx context.Context, j *wire.Job) bool {
+	if j.HeldAfter == "" || j.State != "running" {
+		return false
+	}
+	failed, err := t.client.Job(ctx, j.HeldAfter)
+	return err == nil && describe.CanResume(failed) // the advice is also right without it
+}
+
+// keptCalls returns the next calls for a hold that keeps the devices of a failed job. resume: see describe.CanResume.
 func keptCalls(hold, failed string, resume bool) string {
 	again := next("again", `"job":%q`, failed)
 	if resume {

@@ -82,7 +82,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	if job.Array != "" {
 		a.Message += ". It is a member of array " + job.Array
 	}
-	if hint := nextSteps(view); hint != "" {
+	if hint := nextSteps(view, t.canResumeAfter(ctx, job)); hint != "" {
 		a.Message += ". " + hint
 	}
 	a.Message += warningsOf(job, t.Now())
@@ -124,12 +124,12 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 	return text + resultsText(j)
 }
 
-// nextSteps returns what an agent should know about a job or a hold in its state.
-func nextSteps(view *wire.JobView) string {
+// nextSteps returns what an agent should know about a job or a hold in its state. resume is as in keptCalls.
+func nextSteps(view *wire.JobView, resume bool) string {
 	job := &view.Job
 	switch {
 	case job.HeldAfter != "" && job.State == "running":
-		return keptCalls(job.ID, job.HeldAfter, job.Files)
+		return keptCalls(job.ID, job.HeldAfter, resume)
 	case job.Kind == describe.KindHold && job.State == "running":
 		return fmt.Sprintf("Use it: %s   Release it when you are done: %s   In a shell, rc extend %s 1h extends it",
 			next("run", `"in":%q,"command":"…"`, job.ID), next("stop", `"job":%q`, job.ID), job.ID)

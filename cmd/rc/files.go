@@ -1,0 +1,69 @@
+package main
+
+import (
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+)
+
+type filesCmd struct {
+	Job  string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job."`
+	Path string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
+	As   string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	format
+}
+
+func (v *filesCmd) Run(a *app) error {
+	if id, path, ok := strings.Cut(v.Job, ":"); ok && v.Path == "" { // as for rc cp
+		v.Job, v.Path = id, path
+	}
+	path, err := files.CleanPath(v.Path)
+	if err != nil {
+		return err
+	}
+	c, err := a.clientAs(human.FirstOf(v.As, a.conf.Submitter))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	list, err := v.list(a, c, path)
+	if err != nil && a.interrupted() {
+		return a.endInterrupted("interrupted", "")
+	} else if err != nil {
+		return err
+	}
+	if err := list.Print(a.stdout, v.Output, a.now()); err != nil {
+		return err
+	}
+	if v.Output != table.FormatJSON && v.Output != table.FormatYAML { // these have them
+		for _, warning := range list.ShortWarnings() {
+			a.logf("warning: %s", warning)
+		}
+	}
+	if !table.IsData(v.Output) && v.Output != table.FormatName {
+		a.logf("%s", list.Summary())
+		if hint := list.CopyHint(); hint != "" {
+			a.logf("%s", hint)
+		}
+	}
+	if list.Incomplete {
+		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "the list is incomplete"}
+	}
+	return nil
+}
+
+func (v *filesCmd) list(a *app, c *client.Client, path string) (*files.List, error) {
+	if describe.IsArrayID(v.Job) {
+		return files.OfArray(a.ctx, c, v.Job, path)
+	}
+	view, err := a.cluster(c).ResolveJob(a.ctx, v.Job)
+	if err != nil {
+		return nil, err
+	}
+	return files.OfJob(a.ctx, c, view, path)
+}

@@ -1,0 +1,75 @@
+package describe
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
+	"rcd/wire"
+)
+
+// LastHosts returns the hosts on which the program of a job with a directory has last started, by rank.
+func LastHosts(job *wire.Job) []string {
+	if job.Work == nil {
+		return nil
+	}
+	return job.Work.Hosts
+}
+
+// hostsText returns a text such as "host box".
+func hostsText(hosts []string) string {
+	if len(hosts) == 1 {
+		return "host " + hosts[0]
+	}
+	return "hosts " + strings.Join(hosts, ", ")
+}
+
+// resultRows returns the details about the results of a job: their size, where they are, and until when.
+func resultRows(job *wire.Job, now time.Time) [][2]string {
+	w := job.Work
+	if w == nil {
+		return nil
+	}
+	var rows [][2]string
+	add := func(name, format string, args ...any) {
+		rows = append(rows, [2]string{name, fmt.Sprintf(format, args...)})
+	}
+	switch s := w.Stored; {
+	case s == nil:
+	case s.Complete && s.Files == 0 && s.Until == nil:
+		add("results", "no files")
+	case s.Complete:
+		add("results", "%s, on the controllers; list: rc files %s", StoredSize(s), job.ID)
+	default:
+		add("results", "%s, on the controllers since %s (attempt %d)", StoredSize(s), human.Ago(&s.At, now), s.Attempt)
+	}
+	if s := w.Stored; s != nil && s.Until != nil {
+		add("kept until", "%s, if the controllers have room", human.FullTime(s.Until))
+	}
+	if len(w.Hosts) > 0 && (w.Stored == nil || !w.Stored.Complete) {
+		name := "results"
+		if w.Stored != nil {
+			name = "newer ones"
+		}
+		switch {
+		case w.Gone():
+			add(name, "were on %s", hostsText(w.Hosts))
+		case w.Uploading:
+			add(name, "on %s, and being stored; list: rc files %s", hostsText(w.Hosts), job.ID)
+		default:
+			add(name, "only on %s; list with sizes: rc files %s", hostsText(w.Hosts), job.ID)
+			if client.Terminal(job) && w.Stored == nil {
+				add("kept until", "keep_directories of the host is over (default: 7 days)")
+			}
+		}
+	}
+	if w.Unsaved != "" {
+		add("not stored", "because %s", w.UnsavedText)
+	}
+	if w.BoundTo != "" {
+		add("bound to", "host %s, since %s; see: rc why %s", w.BoundTo, human.Ago(w.BoundSince, now), job.ID)
+	}
+	return rows
+}

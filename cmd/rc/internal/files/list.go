@@ -1,0 +1,236 @@
+package files
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/internal/bundle"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// List is the results of a job or an array, at or below a path.
+type List struct {
+	ID    string `json:"id"`
+	Files []File `json:"files"` // by job, and then by path
+	Bytes int64  `json:"bytes"`
+	// Incomplete: the results of a host or of a member could not be listed. Warnings has the cause.
+	Incomplete bool     `json:"incomplete,omitempty"`
+	Warnings   []string `json:"warnings,omitempty"`
+
+	path string    // as requested
+	job  *wire.Job // nil for an array
+}
+
+// File is a file or a link. Directories are not listed.
+type File struct {
+	JobID string `json:"job_id"`
+	Path  string `json:"path"` // from the top of the directory of the job, with slashes
+	// RawPath has the bytes of a path that is not UTF-8, which a string in JSON cannot have.
+	RawPath  []byte    `json:"raw_path,omitempty"`
+	Bytes    int64     `json:"bytes"`
+	Modified time.Time `json:"modified"`
+	Target   string    `json:"target,omitempty"` // of a link
+	Place
+
+	received bool // as in bundle.Entry
+}
+
+// Place is where a file was found.
+type Place struct {
+	Host string `json:"host,omitempty"` // "": on the controllers
+	// Until is how long it stays there if there is room; omitted while a job needs it.
+	Until time.Time `json:"until,omitzero"`
+
+	stored *stored.Results // without Host
+	rank   *wire.Job       // with Host
+}
+
+// add adds an entry, unless it is a directory or outside of the path.
+func (l *List) add(e bundle.Entry, at Place) {
+	name := string(e.Path)
+	if e.Type == bundle.Dir || l.path != "." && !bundle.Within(name, l.path) {
+		return
+	}
+	f := File{JobID: l.ID, Path: name, Bytes: e.Size, Modified: time.Unix(0, e.Modified).UTC(), Target: string(e.Target), Place: at, received: e.Received}
+	if !utf8.ValidString(name) {
+		f.RawPath = e.Path
+	}
+	l.Files = append(l.Files, f)
+}
+
+// CleanPath returns a path as OfJob and OfArray need it; for "" that is ".".
+func CleanPath(typed string) (string, error) {
+	clean := path.Clean(filepath.ToSlash(typed))
+	if path.IsAbs(clean) || bundle.Within(clean, "..") {
+		return "", &failure.Usage{Text: fmt.Sprintf("%.100q is outside of the directory of the job; use a relative path such as out", typed)}
+	}
+	return clean, nil
+}
+
+// OfJob lists the results of a job on all its hosts. It is an error if a path other than "." has none.
+func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, path string) (*List, error) {
+	l, err := ofJob(ctx, c, view, path)
+	if err != nil {
+		return nil, err
+	}
+	return l.finish()
+}
+
+func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, path string) (*List, error) {
+	job := &view.Job
+	if err := checkJob(job); err != nil {
+		return nil, err
+	}
+	l := &List{ID: job.ID, path: path, job: job}
+	err := l.addJob(ctx, c, view)
+	if failure.HasCode(err, codeNotOwner) {
+		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results, with the same token", job.ID, job.Submitter))
+	}
+	return l, err
+}
+
+// checkJob returns an error for a job that cannot have results.
+func checkJob(job *wire.Job) error {
+	switch {
+	case job.HeldAfter != "":
+		return failure.NotFound(fmt.Sprintf("hold %s has no results of its own; list those of the failed job: rc files %s", job.ID, job.HeldAfter))
+	case job.Kind != "job":
+		return failure.NotFound(fmt.Sprintf("%s is a %s, which has no results; name a job", job.ID, job.Kind))
+	case !describe.HasDirectory(job):
+		return failure.NotFound(fmt.Sprintf("job %s has no directory of its own, so it has no results; submit jobs with --sync or --results, or copy what this one wrote with: rc cp %[1]s:PATH .", job.ID))
+	case hasRun(job):
+		return nil
+	case client.Terminal(job):
+		return failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID))
+	}
+	return failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results; see: rc why %[1]s", job.ID))
+}
+
+// hasRun reports whether the program of a job has started in any attempt. Older controllers report no Work.
+func hasRun(job *wire.Job) bool { return describe.LastHosts(job) != nil || job.StartedAt != nil }
+
+// finish completes a list, or returns the error for a path without results.
+func (l *List) finish() (*List, error) {
+	if len(l.Files) == 0 && l.path != "." && !l.Incomplete {
+		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; paths begin at the top of the job's directory, and are not patterns; list all: rc files %[1]s", l.ID, l.path))
+	}
+	if l.Files == nil {
+		l.Files = []File{} // not null in JSON
+	}
+	for _, f := range l.Files {
+		l.Bytes += f.Bytes
+	}
+	return l, nil
+}
+
+// merge sorts the files of the ranks, and keeps one for each path: the first that a rank has changed, or else the first.
+func (l *List) merge() {
+	order := func(f File) int {
+		if f.received {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(l.Files, func(a, b File) int {
+		return cmp.Or(bundle.ComparePaths([]byte(a.Path), []byte(b.Path)), order(a)-order(b))
+	})
+	l.Files = slices.CompactFunc(l.Files, func(a, b File) bool { return a.Path == b.Path })
+}
+
+// OfArray is OfJob for the members of an array that have started.
+func OfArray(ctx context.Context, c *client.Client, id, path string) (*List, error) {
+	array, err := c.ArrayMembers(ctx, id, client.MembersOptions{})
+	if err != nil {
+		return nil, err
+	}
+	members := slices.DeleteFunc(array.Members, func(m wire.ArrayMember) bool {
+		return m.StartedAt == nil && (m.Work == nil || len(m.Work.Hosts) == 0)
+	})
+	if len(members) == 0 {
+		return nil, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id))
+	}
+	l := &List{ID: id, path: path}
+	if left := array.Array.Size - len(members); left > 0 {
+		l.Warnings = append(l.Warnings, fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
+	}
+	err = l.addEach(ctx, len(members), func(ctx context.Context, i int) (*List, error) {
+		view, err := c.JobView(ctx, members[i].JobID)
+		if err != nil {
+			return nil, err
+		}
+		return ofJob(ctx, c, view, path)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return l.finish()
+}
+
+// parallel is how many jobs are listed at once: a small part of the 32 copies that a host allows for all users.
+const parallel = 4
+
+// addEach adds the lists of n jobs, in their order. Those that fail make l incomplete, unless all do.
+func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context, i int) (*List, error)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	lists, failed := make([]*List, n), make([]error, n)
+	var work sync.WaitGroup
+	slots := make(chan struct{}, parallel)
+	for i := range n {
+		if slots <- struct{}{}; ctx.Err() != nil {
+			break
+		}
+		work.Go(func() {
+			defer func() { <-slots }()
+			if lists[i], failed[i] = list(ctx, i); affectsAll(failed[i]) {
+				cancel(failed[i])
+			}
+		})
+	}
+	work.Wait()
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if !slices.Contains(failed, nil) {
+		return failed[0]
+	}
+	for i, err := range failed {
+		if err != nil {
+			l.Incomplete, l.Warnings = true, append(l.Warnings, failure.Of(err).Message)
+			continue
+		}
+		l.Files, l.Warnings = append(l.Files, lists[i].Files...), append(l.Warnings, lists[i].Warnings...)
+		l.Incomplete = l.Incomplete || lists[i].Incomplete
+	}
+	return nil
+}
+
+// codeNotOwner is a code of package fsm, which rc does not import.
+const codeNotOwner = "not_job_owner"
+
+// affectsAll reports whether every other job or place would fail in the same way.
+func affectsAll(err error) bool {
+	if err == nil {
+		return false
+	}
+	return errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrForbidden) || failure.Of(err).Code == codeNotOwner
+}
+
+// hostOf returns the host on which the program of a rank has last started.
+func hostOf(rank *wire.Job) string {
+	return cmp.Or(strings.Join(describe.LastHosts(rank), ", "), rank.Host())
+}

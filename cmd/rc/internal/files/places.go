@@ -1,0 +1,184 @@
+package files
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/resultlist"
+	"rcd/wire"
+)
+
+// addJob adds the results of a job that has run.
+func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView) error {
+	if s := storedOf(&view.Job); s != nil && s.Complete {
+		// If the controllers have evicted them, or the job has started again, its hosts have them.
+		if err := l.addStored(ctx, c, s); err == nil || affectsAll(err) {
+			return err
+		}
+	}
+	ranks := slices.DeleteFunc(slices.Clone(view.Ranks), func(rank wire.Job) bool { return !hasRun(&rank) })
+	if len(ranks) == 0 {
+		ranks = []wire.Job{view.Job}
+	}
+	err := l.addEach(ctx, len(ranks), func(ctx context.Context, i int) (*List, error) {
+		part := &List{ID: l.ID, path: l.path}
+		return part, part.addRank(ctx, c, &ranks[i])
+	})
+	if len(ranks) > 1 {
+		l.merge()
+	}
+	return err
+}
+
+func storedOf(job *wire.Job) *wire.StoredResults {
+	if job.Work == nil {
+		return nil
+	}
+	return job.Work.Stored
+}
+
+// addRank adds what the host of a rank has, or else the last version that it has stored.
+func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) error {
+	err := l.addHost(ctx, c, rank)
+	if err == nil || affectsAll(err) || ctx.Err() != nil {
+		return err
+	}
+	l.Files = nil
+	why, elsewhere := whyNotOnHost(rank, err), "the controllers do not have them"
+	if s := storedOf(rank); s != nil {
+		switch err := l.addStored(ctx, c, s, rank.ID); {
+		case errors.Is(err, client.ErrBundleLost):
+			elsewhere = "the controllers no longer have them"
+		case err != nil:
+			return err
+		case s.Complete:
+			return nil
+		default:
+			l.Warnings = append(l.Warnings, fmt.Sprintf("job %s may have written more since it stored these results at %s: %s", rank.ID, human.FullTime(&s.At), why))
+			return nil
+		}
+	}
+	if errors.Is(err, filecopy.ErrDeleted) {
+		return failure.NotFound(fmt.Sprintf("the results of job %s are deleted: %s; %s", rank.ID, why, elsewhere))
+	}
+	return &failure.State{Exit: failure.CodeOf(err), Code: failure.Of(err).Code, Text: fmt.Sprintf("cannot list the results of job %s: %s, and %s", rank.ID, elsewhere, why)}
+}
+
+// whyNotOnHost explains an error of addHost.
+func whyNotOnHost(rank *wire.Job, err error) string {
+	switch {
+	case errors.Is(err, filecopy.ErrOldHost):
+		return fmt.Sprintf("rcd on host %s is too old to list results; upgrade it, or copy the files with: rc cp %s:. DIR", hostOf(rank), rank.ID)
+	case failure.HasCode(err, codeHostSilent):
+		return fmt.Sprintf("host %s is not in contact; try again when it is back, see: rc hosts", hostOf(rank))
+	case errors.Is(err, filecopy.ErrDeleted):
+		return err.Error()
+	}
+	return fmt.Sprintf("the request to host %s has failed: %s", hostOf(rank), failure.Of(err).Message)
+}
+
+// codeHostSilent is a code of package fsm, which rc does not import.
+const codeHostSilent = "host_silent"
+
+// addStored adds the version that the controllers have of all ranks, or of the named ones.
+func (l *List) addStored(ctx context.Context, c *client.Client, version *wire.StoredResults, ranks ...string) error {
+	results, err := stored.Open(ctx, c, l.ID, ranks...)
+	if err != nil {
+		return err
+	}
+	at := Place{stored: results}
+	if version.Until != nil {
+		at.Until = *version.Until
+	}
+	for e := range results.List(l.path) {
+		l.add(e, at)
+	}
+	return nil
+}
+
+// addHost adds what the directory of a rank has now.
+func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) error {
+	var list bytes.Buffer
+	if err := c.HostResults(ctx, rank.ID, &list); err != nil {
+		return err
+	}
+	at := Place{Host: hostOf(rank), rank: rank}
+	kept, err := resultlist.Read(&list, func(e bundle.Entry) { l.add(e, at) })
+	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
+		for i := range l.Files {
+			l.Files[i].Until = end.Add(kept)
+		}
+	}
+	return err
+}
+
+// lastEnd returns when the last attempt of a finished job that had a host has ended. The host counts from then.
+func lastEnd(job *wire.Job) time.Time {
+	if n := len(job.EarlierAttempts); job.StartedAt == nil && n > 0 {
+		return job.EarlierAttempts[n-1].FinishedAt
+	}
+	if job.FinishedAt == nil {
+		return time.Time{}
+	}
+	return *job.FinishedAt
+}
+
+// ErrTooLarge means that a file is larger than the limit of Read.
+var ErrTooLarge = errors.New("the file is too large")
+
+// Read returns the contents of a file that is no link, if it has at most limit bytes. The context of its list must
+// not have ended.
+func (f *File) Read(ctx context.Context, c *client.Client, limit int64) ([]byte, error) {
+	if f.Bytes > limit {
+		return nil, ErrTooLarge
+	}
+	if f.stored == nil {
+		return f.readOnHost(ctx, c, limit)
+	}
+	file, err := f.stored.Open(f.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }()
+	return io.ReadAll(file)
+}
+
+func (f *File) readOnHost(ctx context.Context, c *client.Client, limit int64) ([]byte, error) {
+	dir, err := os.MkdirTemp("", "rc-files-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	o := client.CopyOptions{JobID: f.rank.ID, From: "./" + f.Path, To: filepath.Join(dir, "file")}
+	if f.rank.Cwd != "" { // the copy starts there
+		o.From = f.rank.Directory + "/" + f.Path
+	}
+	o.Progress = func(p filecopy.Progress) {
+		if max(p.Total, p.Done) > limit { // it has grown since the list
+			cancel(ErrTooLarge)
+		}
+	}
+	_, result, err := c.Copy(ctx, o)
+	if result.Bytes > limit || errors.Is(context.Cause(ctx), ErrTooLarge) {
+		return nil, ErrTooLarge
+	}
+	if err != nil {
+		return nil, err
+	}
+	return os.ReadFile(o.To)
+}

@@ -1,0 +1,162 @@
+package files
+
+import (
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
+)
+
+// Quoted returns a path for a terminal. If it has anything that could be misread, it is a string of Go, in quotes.
+func Quoted(name string) string {
+	quoted := strconv.Quote(name)
+	if quoted[1:len(quoted)-1] != name || strings.TrimSpace(name) != name || strings.Contains(name, " -> ") {
+		return quoted
+	}
+	return name
+}
+
+// Print prints the files in a format of -o. On a terminal, long paths lose their beginning.
+func (l *List) Print(w io.Writer, output string, now time.Time) error {
+	if len(l.Files) == 0 && !table.IsData(output) {
+		return nil
+	}
+	room := table.PageOf(w).Cols - len("999.9 MB  MODIFIED  ")
+	listing := table.Listing[File]{Name: func(f File) string { return Quoted(f.Path) }}
+	if l.job == nil {
+		listing.Name = func(f File) string { return f.JobID + ":" + Quoted(f.Path) }
+		listing.Columns = []table.Column[File]{{Heading: "JOB", Cell: func(f File) string { return f.JobID }}}
+		if n := len(l.Files); n > 0 {
+			room -= len(l.Files[n-1].JobID + "  ")
+		}
+	}
+	listing.Columns = append(listing.Columns, []table.Column[File]{
+		{Heading: "SIZE", In: table.NarrowOnly, Cell: func(f File) string { return human.BytesText(f.Bytes) }},
+		{Heading: "MODIFIED", In: table.NarrowOnly, Cell: func(f File) string { return human.Ago(&f.Modified, now) }},
+		{Heading: "PATH", In: table.NarrowOnly, Cell: func(f File) string { return f.shown(max(room, table.MinLast)) }},
+		{Heading: "BYTES", In: table.WideOnly, Cell: func(f File) string { return strconv.FormatInt(f.Bytes, 10) }},
+		{Heading: "MODIFIED", In: table.WideOnly, Cell: func(f File) string { return human.FullTime(&f.Modified) }},
+		{Heading: "WHERE", In: table.WideOnly, Cell: func(f File) string { return human.FirstOf(f.Host, "controllers") }},
+		{Heading: "PATH", In: table.WideOnly, Cell: func(f File) string { return Quoted(f.Path) + f.arrow() }},
+	}...)
+	return listing.Print(w, output, l.Files, l)
+}
+
+// shown returns the end of the path in at most n characters, and the target of a link.
+func (f *File) shown(n int) string {
+	name := Quoted(f.Path)
+	if count := utf8.RuneCountInString(name); count > n {
+		name = "…" + string([]rune(name)[count-n+1:])
+	}
+	return name + f.arrow()
+}
+
+func (f *File) arrow() string {
+	if f.Target == "" {
+		return ""
+	}
+	return " -> " + Quoted(f.Target)
+}
+
+// Summary returns the size of the results, where they are, and until when; or why there are none.
+func (l *List) Summary() string {
+	subject := "array " + l.ID
+	if l.job != nil {
+		subject = "job " + l.ID
+	}
+	if len(l.Files) == 0 {
+		return subject + " has no results" + l.whyNone()
+	}
+	links := 0
+	var hosts []string
+	var until time.Time // the earliest
+	onControllers := false
+	for _, f := range l.Files {
+		if f.Target != "" {
+			links++
+		}
+		if onControllers = onControllers || f.Host == ""; f.Host != "" && !slices.Contains(hosts, f.Host) {
+			hosts = append(hosts, f.Host)
+		}
+		if until.IsZero() || !f.Until.IsZero() && f.Until.Before(until) {
+			until = f.Until
+		}
+	}
+	text := subject + ": " + textfmt.Count(len(l.Files)-links, "file")
+	if links > 0 {
+		text += " and " + textfmt.Count(links, "link")
+	}
+	text += fmt.Sprintf(", %s, on %s", human.BytesText(l.Bytes), placesText(onControllers, hosts))
+	if !until.IsZero() {
+		text += " until " + until.UTC().Format(time.DateOnly)
+	}
+	return text
+}
+
+func placesText(onControllers bool, hosts []string) string {
+	var places []string
+	if onControllers {
+		places = append(places, "the controllers")
+	}
+	if len(hosts) == 1 {
+		places = append(places, "host "+hosts[0])
+	} else if len(hosts) > 1 {
+		places = append(places, textfmt.Count(len(hosts), "host"))
+	}
+	return strings.Join(places, " and ")
+}
+
+func (l *List) whyNone() string {
+	switch job := l.job; {
+	case l.Incomplete:
+		return " that could be listed"
+	case job == nil:
+		return ""
+	case !client.Terminal(job):
+		return " so far"
+	case len(job.Results) > 0 && !slices.Contains(job.Results, "."):
+		return ", because it wrote no file in " + human.WholeCommand(job.Results)
+	}
+	return ", because it wrote no file in its directory"
+}
+
+// CopyHint returns a sentence if the paths of rc cp begin elsewhere than those of the list, or "".
+func (l *List) CopyHint() string {
+	if l.job == nil || len(l.Files) == 0 || path.Clean(l.job.Cwd) == "." {
+		return ""
+	}
+	return fmt.Sprintf("these paths begin at the top of the job's directory, those of rc cp in %s", Quoted(l.job.Cwd))
+}
+
+// maxWarnings limits ShortWarnings. A host that is away causes one for each member of an array.
+const maxWarnings = 3
+
+// ShortWarnings returns the first warnings, and the number of the others.
+func (l *List) ShortWarnings() []string {
+	more := len(l.Warnings) - maxWarnings
+	if more <= 1 {
+		return l.Warnings
+	}
+	return append(l.Warnings[:maxWarnings:maxWarnings], fmt.Sprintf("and %d more; list them with: rc files %s -o json", more, l.ID))
+}
+
+// CopyCommand returns the command that fetches a file of a job.
+func (l *List) CopyCommand(f *File) string {
+	name := f.Path
+	if cwd := path.Clean(l.job.Cwd); cwd != "." {
+		var below bool
+		if name, below = strings.CutPrefix(f.Path, cwd+"/"); !below {
+			name = strings.Repeat("../", strings.Count(cwd, "/")+1) + f.Path
+		}
+	}
+	return "rc cp " + textfmt.ShellWord(l.ID+":"+name) + " ."
+}

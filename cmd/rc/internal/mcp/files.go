@@ -1,0 +1,112 @@
+package mcp
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
+)
+
+// FilesArgs are the arguments of the tool files.
+type FilesArgs struct {
+	Job  string `json:"job" jsonschema:"ID of a job or an array of yours."`
+	Path string `json:"path,omitempty" jsonschema:"Only this file or directory, such as out."`
+	Read bool   `json:"read,omitempty" jsonschema:"Return the text of the file at path, up to 50000 bytes."`
+}
+
+// Files lists the results of a job or an array, or returns the text of one.
+func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answer, error) {
+	path, err := files.CleanPath(in.Path)
+	switch {
+	case err != nil:
+		return nil, err
+	case in.Read && describe.IsArrayID(in.Job):
+		return nil, &failure.Usage{Text: "read needs a job; list the jobs of the array with their files: " + next("files", `"job":%q`, in.Job)}
+	case in.Read && path == ".":
+		return nil, &failure.Usage{Text: "read needs the path of a file; list them: " + next("files", `"job":%q`, in.Job)}
+	}
+	owner, err := t.conf.NewClient(client.Options{Submitter: t.conf.Submitter})
+	if err != nil {
+		return nil, err
+	}
+	defer owner.Close()
+	list, err := t.listFiles(ctx, owner, in.Job, path)
+	if err != nil {
+		return nil, err
+	}
+	a := &Answer{Job: list.ID}
+	if in.Read {
+		err = readFile(ctx, owner, a, list, path)
+	} else {
+		err = t.showFiles(a, list)
+	}
+	for _, warning := range list.ShortWarnings() {
+		a.Message += "\nWarning: " + human.Clean(warning)
+	}
+	return a, err
+}
+
+func (t *Tools) listFiles(ctx context.Context, owner *client.Client, id, path string) (*files.List, error) {
+	if describe.IsArrayID(id) {
+		return files.OfArray(ctx, owner, id, path)
+	}
+	view, err := t.cluster(nil).ResolveJob(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return files.OfJob(ctx, owner, view, path)
+}
+
+// showFiles puts as many lines of a list into an answer as fit.
+func (t *Tools) showFiles(a *Answer, list *files.List) error {
+	var text strings.Builder
+	if err := list.Print(&text, table.FormatTable, t.Now()); err != nil {
+		return err
+	}
+	a.Message, a.Output = human.Clean(list.Summary()), text.String()
+	if len(a.Output) > DefaultOutput {
+		a.Output = a.Output[:strings.LastIndex(a.Output[:DefaultOutput], "\n")+1]
+		a.Message += fmt.Sprintf(". Only the first %d are listed; narrow the list with path", strings.Count(a.Output, "\n")-1)
+	}
+	if len(list.Files) > 0 {
+		a.Message += ". Read a small text: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID)
+	}
+	return nil
+}
+
+// readFile puts the text of the file at path into an answer. list has what is at or below it.
+func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.List, path string) error {
+	if len(list.Files) == 0 { // so it is incomplete
+		return errors.New(strings.Join(list.ShortWarnings(), "; "))
+	}
+	f := &list.Files[0]
+	if f.Path != path {
+		return fmt.Errorf("%q is a directory; list it: %s", path, next("files", `"job":%q,"path":%q`, list.ID, path))
+	}
+	if f.Target != "" {
+		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
+	}
+	fetch := "in a shell, fetch it with: " + list.CopyCommand(f)
+	data, err := f.Read(ctx, owner, maxOutput)
+	switch {
+	case errors.Is(err, files.ErrTooLarge):
+		return fmt.Errorf("%q has more than %d bytes; %s", path, maxOutput, fetch)
+	case err != nil:
+		return err
+	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):
+		return fmt.Errorf("%q is not text in UTF-8; %s", path, fetch)
+	}
+	a.Message = fmt.Sprintf("%s of job %s has %s", files.Quoted(path), list.ID, textfmt.Count(len(data), "byte"))
+	a.Output = textfmt.Lines(string(data))
+	return nil
+}
