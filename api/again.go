@@ -244,14 +244,16 @@ func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) e
 
 // againTemplate is againArray for an array with axes.
 func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.ArraySummary, in *wire.ArrayAgainRequest) (any, error) {
-	if in.Job.Resume {
-		return nil, badRequest("the members of a new array start with the same files; resume single members (rc jobs %s lists them), or read all with --from %[1]s", a.ID())
+	resumes, err := v.resumedMembers(a, in)
+	if err != nil {
+		return nil, err
 	}
 	original := &model.Job{Number: a.First.Number, JobSpec: a.Template.Spec, Identity: a.First.Identity, RuntimeRequested: a.Template.Spec.MaxRuntimeS > 0}
 	job, err := v.resubmit(c.who, original, &in.Job, "array "+a.ID())
 	if err != nil {
 		return nil, err
 	}
+	job.Resume = "" // each member has its own
 	request := wire.ArrayRequest{Job: job, Each: changedAxes(a.Template.Each, in.Each), AtOnce: a.AtOnce, MaxFails: a.MaxFails}
 	override(&request.AtOnce, in.AtOnce)
 	override(&request.MaxFails, in.MaxFails)
@@ -261,11 +263,29 @@ func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.A
 			return nil, err
 		}
 	}
-	answer, err := s.submitCombinations(ctx, c, request, only)
+	answer, err := s.submitCombinations(ctx, c, request, only, resumes)
 	if array, ok := answer.(wire.Array); ok && err == nil {
 		return wire.Resubmitted{Array: &array}, nil
 	}
 	return nil, err
+}
+
+// resumedMembers returns the members of an array that those of the new one resume, in their order; nil: none does.
+func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest) (numbers []uint64, err error) {
+	if !in.Job.Resume {
+		return nil, nil
+	}
+	if len(in.Each) > 0 {
+		return nil, badRequest("members that resume keep their values; omit --each or --resume, or read all results with --from %s", a.ID())
+	}
+	members, deleted := v.selected(a, in.Failed)
+	if deleted > 0 {
+		return nil, errDeleted(a, deleted, in.Failed, false)
+	}
+	for _, j := range members {
+		numbers = append(numbers, j.Number)
+	}
+	return numbers, nil
 }
 
 // changedAxes returns the axes of an array, with new values and further axes.

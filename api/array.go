@@ -48,16 +48,17 @@ func (s *server) arrayRoutes() []route {
 
 // submitArray queues the members of an array. A known request ID returns the current state of the earlier array.
 func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest) (any, error) {
-	return s.submitCombinations(ctx, c, in, nil)
+	return s.submitCombinations(ctx, c, in, nil, nil)
 }
 
-// submitCombinations is submitArray for the combinations with these indexes, ascending; nil: all.
-func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32) (any, error) {
+// submitCombinations is submitArray for the combinations with these indexes, ascending; nil: all. resumes
+// is as in command.JobEnqueue.
+func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32, resumes []uint64) (any, error) {
 	body, err := c.arraySpec(in)
 	if err != nil {
 		return nil, err
 	}
-	body.Only = only
+	body.Only, body.Resumes = only, resumes
 	in.Job, _ = withoutBundle(in.Job)
 	in.Job.ClientCwd, in.Job.ClientVenv = "", ""
 	if c.compared, err = json.Marshal(in); err != nil {

@@ -168,14 +168,18 @@ func storedID(j *model.Job) string {
 // findEvicted sets Evicted in a submit, so that the hosts store these results again.
 func (s *server) findEvicted(ctx context.Context, who Identity, body *command.JobEnqueue) error {
 	bundles, ok := s.backend.(ResultsBackend)
-	if !ok || !slices.ContainsFunc(body.Jobs, func(spec model.JobSpec) bool { return spec.HasSources() }) {
+	specs := slices.Clip(body.Jobs)
+	for _, number := range body.Resumes {
+		specs = append(specs, model.JobSpec{Submitter: specs[0].Submitter, Resume: number})
+	}
+	if !ok || !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.HasSources() }) {
 		return nil
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
 		return err
 	}
-	for owner, ids := range v.storedSources(who, body.Jobs) {
+	for owner, ids := range v.storedSources(who, specs) {
 		missing, err := bundles.MissingBundles(ctx, owner, ids)
 		if err != nil {
 			return bundleError(err)

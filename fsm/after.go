@@ -320,22 +320,25 @@ func awaitedParents(j *model.Job) []model.Dependency {
 	return j.After
 }
 
+func sharesParents(j *model.Job) bool { return j.Template != nil }
+
 // move updates the index for a job. old is nil for a new row, now for a deleted one. parentsOf returns nil
-// for a job that is not in the index, and otherwise always the same for one job.
-func (x *dependents) move(old, now *model.Job, parentsOf func(*model.Job) []model.Dependency) {
+// for a job that is not in the index, and otherwise always the same for one job. shared reports whether it is
+// the same for all members of the job's array.
+func (x *dependents) move(old, now *model.Job, parentsOf func(*model.Job) []model.Dependency, shared func(*model.Job) bool) {
 	switch was, is := parentsOf(old), parentsOf(now); {
 	case was != nil && is == nil:
-		x.count(old, was, -1, x.byParent.drop)
+		x.count(old, shared(old), was, -1, x.byParent.drop)
 	case is != nil && was == nil:
-		x.count(now, is, 1, x.byParent.add)
+		x.count(now, shared(now), is, 1, x.byParent.add)
 	}
 }
 
 // count adds sign to the entry of a job. If that creates or deletes the entry, it calls change for
 // each parent.
-func (x *dependents) count(j *model.Job, parents []model.Dependency, sign int64, change func(scheduler.Order)) {
+func (x *dependents) count(j *model.Job, shared bool, parents []model.Dependency, sign int64, change func(scheduler.Order)) {
 	number := j.Number
-	if j.Template != nil {
+	if shared {
 		number = j.Array
 	}
 	if countKey(x.jobs, number, sign) {

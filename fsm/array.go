@@ -18,9 +18,12 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 		return reject(command.BadRequest, "an array with values has one job, and this request has %d; submit them separately", len(b.Jobs))
 	}
 	template := &model.Template{Spec: b.Jobs[0], Each: b.Each}
-	template.Spec.SelectHosts()
+	selectMemberHosts(&template.Spec, b.Resumes)
 	size, a := t.checkTemplate(template, b.Only, identity)
 	if a.Code != command.OK {
+		return a
+	}
+	if a := t.acceptResumes(&template.Spec, b.Resumes, size, identity); a.Code != command.OK {
 		return a
 	}
 	row := t.newJob(&template.Spec, identity)
@@ -41,6 +44,10 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 		if len(b.Only) > 0 {
 			row.Combination = b.Only[i]
 		}
+		if len(b.Resumes) > 0 {
+			row.Resume = b.Resumes[i]
+			t.readSources(&model.JobSpec{Resume: row.Resume})
+		}
 		if array.AtOnce > 0 && i == array.AtOnce {
 			row.Gates |= model.GateAtOnce
 		}
@@ -48,6 +55,15 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 		t.putJob(row)
 	}
 	return outcome{array: array.Number}
+}
+
+// selectMemberHosts is model.JobSpec.SelectHosts for a template, whose members can also resume jobs.
+func selectMemberHosts(s *model.JobSpec, resumes []uint64) {
+	if len(resumes) > 0 && s.Resume == 0 {
+		s.Resume = resumes[0]
+		defer func() { s.Resume = 0 }()
+	}
+	s.SelectHosts()
 }
 
 // checkTemplate returns the number of members of an array, or a rejection.

@@ -238,10 +238,11 @@ func templateBytes(template *model.Template) int64 {
 	return n
 }
 
-// withOwn returns a specification with those fields of a member's that the lease table changes.
+// withOwn returns a specification with those fields of a member's that can differ from its template.
 func withOwn(s model.JobSpec, member *model.JobSpec) model.JobSpec {
 	s.MaxRuntimeS, s.IdleTimeoutS, s.StartWithinMS = member.MaxRuntimeS, member.IdleTimeoutS, member.StartWithinMS
 	s.Count, s.Hold, s.NoResults = member.Count, member.Hold, member.NoResults
+	s.Resume = member.Resume
 	return s
 }
 

@@ -46,7 +46,7 @@ func (v *View) AllQueued() iter.Seq[*model.Job] {
 
 // indexGates updates the indexes of the jobs at gates. old is nil for a new row, now for a deleted one.
 func (v *View) indexGates(old, now *model.Job) {
-	v.dependents.move(old, now, awaitedParents)
+	v.dependents.move(old, now, awaitedParents, sharesParents)
 	v.claims.move(claimKey(old), claimKey(now))
 	was, is := gateKey(old), gateKey(now)
 	if was == is {

@@ -63,19 +63,55 @@ func (t *txn) acceptSources(s *model.JobSpec, identity string) outcome {
 		return a
 	}
 	if s.Resume != 0 {
-		j := t.resumed(s.Resume)
-		if j == nil {
-			return reject(command.SourceGone, "cannot resume %s: its results are not in the history; run it without --resume", model.JobID(s.Resume))
+		if a := t.resolveResume(&s.Resume); a.Code != command.OK {
+			return a
 		}
-		if slices.ContainsFunc(t.Ranks(j), func(each *model.Job) bool { return !each.State.Terminal() }) {
-			return reject(command.BadRequest, "job %s has not ended; wait for it, or let it start again with its results: rc requeue %[1]s", j.ID())
-		}
-		s.Resume = j.FirstRank()
+	}
+	if a := t.checkSources(t.SourceJobs(s), identity, s.Submitter); a.Code != command.OK {
+		return a
+	}
+	return t.checkAvailable(s, false)
+}
+
+// acceptResumes is acceptSources for the jobs that the members of an array resume. s is its template.
+func (t *txn) acceptResumes(s *model.JobSpec, resumes []uint64, members int, identity string) outcome {
+	if len(resumes) == 0 {
+		return outcome{}
+	}
+	if len(resumes) != members {
+		return reject(command.BadRequest, "the array has %d jobs, and names %d to resume; name one for each", members, len(resumes))
 	}
 	rows := t.SourceJobs(s)
-	spared := t.spared.rank(namedKey{s.Submitter, lastOrder}) - t.spared.rank(namedKey{s.Submitter, firstOrder})
+	for i := range resumes {
+		if a := t.resolveResume(&resumes[i]); a.Code != command.OK {
+			return a
+		}
+		if a := t.checkAvailable(&model.JobSpec{Resume: resumes[i], Pinned: s.Pinned}, true); a.Code != command.OK {
+			return a
+		}
+		rows = append(rows, t.Ranks(t.mustJob(resumes[i]))...)
+	}
+	return t.checkSources(rows, identity, s.Submitter)
+}
+
+// resolveResume replaces the number of a job to resume by that of the job with its results.
+func (t *txn) resolveResume(number *uint64) outcome {
+	j := t.resumed(*number)
+	if j == nil {
+		return reject(command.SourceGone, "cannot resume %s: its results are not in the history; run it without --resume", model.JobID(*number))
+	}
+	if slices.ContainsFunc(t.Ranks(j), func(each *model.Job) bool { return !each.State.Terminal() }) {
+		return reject(command.BadRequest, "job %s has not ended; wait for it, or let it start again with its results: rc requeue %[1]s", j.ID())
+	}
+	*number = j.FirstRank()
+	return outcome{}
+}
+
+// checkSources rejects sources that a user may not read, or too many.
+func (t *txn) checkSources(rows []*model.Job, identity, submitter string) outcome {
+	spared := t.spared.rank(namedKey{submitter, lastOrder}) - t.spared.rank(namedKey{submitter, firstOrder})
 	for _, j := range rows {
-		if a := checkSource(j, identity, s.Submitter); a.Code != command.OK {
+		if a := checkSource(j, identity, submitter); a.Code != command.OK {
 			return a
 		}
 		if !isSpared(j) {
@@ -85,7 +121,12 @@ func (t *txn) acceptSources(s *model.JobSpec, identity string) outcome {
 	if spared > maxSpared {
 		return reject(command.LimitExceeded, "your jobs would need the results of %d others, and the limit is %d; try again when some have ended", spared, maxSpared)
 	}
-	if gone := t.needOfSources(s, s.Sources(), t.reopened).gone; gone != "" {
+	return outcome{}
+}
+
+// checkAvailable rejects a job that can never get the results of its sources. member is as in needOfSources.
+func (t *txn) checkAvailable(s *model.JobSpec, member bool) outcome {
+	if gone := t.needOfSources(s, member, s.Sources(), t.reopened).gone; gone != "" {
 		return reject(command.SourceGone, "%s; run that job again, or submit this one without it", gone)
 	}
 	return outcome{}
@@ -312,15 +353,17 @@ type need struct {
 	gone   string     // the reason
 }
 
-// needOfSources returns how a job with a specification waits for those of its sources that have ended.
-func (v *View) needOfSources(s *model.JobSpec, sources []model.Dependency, workOf func(*model.Job) model.Work) (n need) {
+// needOfSources returns how a job with a specification waits for those of its sources that have ended. member:
+// the job is in an array with a template, which one lost member of the array that it resumes must not stop.
+func (v *View) needOfSources(s *model.JobSpec, member bool, sources []model.Dependency, workOf func(*model.Job) model.Work) (n need) {
 	for _, d := range sources {
 		rows := v.sourceRows(d)
 		if !v.isComplete(d, rows) {
 			return need{gone: fmt.Sprintf("%s is no longer completely in the history", d.ID())}
 		}
 		for _, j := range rows {
-			if n.add(j, workOf(j), d.Array, d.Job == s.Resume); n.gone != "" {
+			resumed := d.Job == s.Resume
+			if n.add(j, workOf(j), d.Array || member && resumed, resumed); n.gone != "" {
 				return n
 			}
 		}

@@ -189,3 +189,34 @@ func TestAReaderThatTheHostOfItsSourceDoesNotSuitIsReleasedAfterADay(t *testing.
 	l.ok(&command.Sweep{})
 	l.wantStart(j, "b", "", "max_bundle_bytes")
 }
+
+func TestEachMemberOfAnArrayResumesItsOwnJob(t *testing.T) {
+	l := workHosts(t, "a", "b", "c")
+	l.ok(configured("max_finished", 0))
+	sweep := func(resumes ...uint64) *command.JobEnqueue {
+		array := seeds(3)
+		array.Jobs[0].Selector, array.Jobs[0].Results, array.Resumes = "vram", []string{"."}, resumes
+		return array
+	}
+	l.ok(sweep())
+	first, second, third := l.run(l.job(1)), l.run(l.job(2)), l.run(l.job(3))
+	l.refused(command.BadRequest, sweep(1, 2, 3)) // they run
+	l.many(exited(first, "i1", 1), exited(second, "i1", 1), exited(third, "i1", 1), unsaved(third, model.UnsavedDeleted))
+	l.refused(command.BadRequest, sweep(1, 2))
+	l.refused(command.SourceGone, sweep(1, 2, 99))
+	stranger := sweep(1, 2, 3)
+	stranger.Jobs[0].Submitter = "bob"
+	l.refused(command.NotJobOwner, stranger)
+
+	l.many(sweep(1, 2, 3), &command.JobPrune{Limit: 10})
+	l.wantStart(l.job(6), "a", "", "that j-3 wrote on host c")
+	l.ok(stored(second, "2"))
+	resumed := l.wantStart(l.job(5), "b", ":2")
+	l.wantJob(4, model.JobQueued)
+	l.ok(stored(first, "1"))
+	l.wantStart(l.job(4), "c", ":1")
+	l.ok(exited(resumed, "i1", 0))
+	if !l.job(1).Work.Read || l.job(2).Work.Read {
+		t.Error("a job must be a source until the member that resumes it has ended")
+	}
+}

@@ -37,7 +37,7 @@ func (v *View) indexWork(old, now *model.Job) {
 	v.bound.move(was.bound, is.bound)
 	v.results.move(was.results, is.results)
 	v.spared.move(was.spared, is.spared)
-	v.readers.move(old, now, sourcesOfReader)
+	v.readers.move(old, now, sourcesOfReader, sharesSources)
 }
 
 // isSpared reports whether a job has ended, and must not be pruned yet.

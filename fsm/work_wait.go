@@ -99,7 +99,7 @@ func (t *txn) queuedReaders(d model.Dependency) (numbers []uint64) {
 	}
 	for _, entry := range t.readers.of(d) {
 		rows := []*model.Job{t.jobs.get(entry)}
-		if rows[0] == nil || rows[0].Template != nil {
+		if rows[0] == nil || sharesSources(rows[0]) {
 			rows = t.ArrayMembers(entry)
 		}
 		for _, j := range rows {
@@ -116,6 +116,9 @@ func awaitsResults(j *model.Job) bool {
 	phase := j.Phase()
 	return phase.Queued() && phase.Step != model.StepAwaitingRanks && phase.Gates&model.GateAfter == 0 && j.Rank == 0
 }
+
+// sharesSources reports whether a job has the same sources as the other members of its array.
+func sharesSources(j *model.Job) bool { return j.Template != nil && j.Resume == 0 }
 
 // needCache has the need of the last array with sources, which its members share.
 type needCache struct {
@@ -139,8 +142,11 @@ func (v *View) needOf(j *model.Job, cache *needCache) need {
 	if !j.HasSources() {
 		return need{}
 	}
-	if j.Template == nil || j.Template != cache.template {
-		*cache = needCache{j.Template, v.needOfSources(&j.JobSpec, v.requiredSources(j), (*model.Job).WorkState)}
+	if !sharesSources(j) {
+		return v.needOfSources(&j.JobSpec, j.Template != nil, v.requiredSources(j), (*model.Job).WorkState)
+	}
+	if j.Template != cache.template {
+		*cache = needCache{j.Template, v.needOfSources(&j.JobSpec, true, j.From, (*model.Job).WorkState)}
 	}
 	return cache.need
 }

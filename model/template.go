@@ -169,7 +169,7 @@ func (s *JobSpec) checkMember() error {
 	case s.Files:
 		return errors.New("files cannot be copied to each job of an array; use a bundle, as --sync does")
 	case s.Resume != 0:
-		return errors.New("the jobs of an array cannot resume one job; resume each separately, or use from")
+		return errors.New("the jobs of an array cannot resume one job; submit an array again with resume, or use from")
 	case s.SessionS != 0 || s.SessionQueue:
 		return errors.New("an array continues without its client; omit the session")
 	}

@@ -64,11 +64,13 @@ type JobEnqueue struct {
 	FromJob *model.JobRef `cbor:"225,keyasint,omitempty"`
 	// Evicted are the IDs of the bundles with results of sources that the controllers no longer have.
 	Evicted []string `cbor:"236,keyasint,omitempty"`
+	// Resumes has model.JobSpec.Resume for each member of the array of Each; empty: none resumes a job.
+	Resumes []uint64 `cbor:"237,keyasint,omitempty"`
 }
 
 // HasTemplate reports whether the command has a field of an array with a template.
 func (b *JobEnqueue) HasTemplate() bool {
-	return len(b.Each) > 0 || len(b.Only) > 0 || b.AtOnce > 0 || b.MaxFails > 0
+	return len(b.Each) > 0 || len(b.Only) > 0 || b.AtOnce > 0 || b.MaxFails > 0 || len(b.Resumes) > 0
 }
 
 // JobStart reports that the host has started the process of a job.

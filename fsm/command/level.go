@@ -46,6 +46,7 @@ var additions = levelTable{
 
 	fieldAt(LevelResults, func(b *JobChange) bool { return b.NoResults }),
 	fieldAt(LevelResults, func(b *JobEnqueue) bool { return len(b.Evicted) > 0 }),
+	fieldAt(LevelResults, func(b *JobEnqueue) bool { return len(b.Resumes) > 0 }),
 	fieldAt(LevelArrays, func(b *JobKill) bool { return b.Array }),
 	fieldAt(LevelArrays, (*JobEnqueue).HasTemplate),
 	fieldAt(LevelRequeue, func(b *JobEnqueue) bool { return b.FromJob != nil }),
