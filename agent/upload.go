@@ -27,6 +27,9 @@ const (
 	// relistPause is the least time after which an upload that has ended is repeated. The leader takes it off the
 	// list before, unless it wants it again.
 	relistPause = 5 * time.Second
+	// reportGrace is how long a report waits for its response after its upload is stopped. The leader takes the
+	// upload off the list because of the report, and that list can arrive first.
+	reportGrace = 2 * time.Second
 	// finalTries is how often the results of an attempt that has ended are read if they change. A hold or a
 	// copy can still write there.
 	finalTries = 3
@@ -293,9 +296,20 @@ func (t *uploadTry) store(ctx context.Context) (snapshot *workdir.Snapshot, sent
 			}
 			report.Bundle = &wire.Bundle{ID: stored.ID, Files: snapshot.Files, Bytes: snapshot.Bytes}
 		}
-		return sink.ReportResults(ctx, model.JobID(t.order.Job), report)
+		return t.reportStored(ctx, sink, report)
 	})
 	return snapshot, sent, err
+}
+
+// reportStored sends a report. Without the response, the host would not know that the cluster has the results.
+func (t *uploadTry) reportStored(ctx context.Context, sink resultsSink, report wire.ResultsReport) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	reporting, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(reportGrace, cancel) })()
+	return sink.ReportResults(reporting, model.JobID(t.order.Job), report)
 }
 
 // readError is an error of the directory during a request.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"rcd/client"
 	"rcd/internal/await"
 	"rcd/internal/bundle"
+	"rcd/internal/clock"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -298,4 +300,31 @@ func TestNoFinalUploadRunsBesideAnAttemptInItsDirectory(t *testing.T) {
 		s.await(t, "1")
 	}
 	idle()
+}
+
+// slowResponses is a resultsServer whose list without the upload arrives before the response to the report.
+type slowResponses struct {
+	*resultsServer
+	agent *agent
+}
+
+func (s slowResponses) ReportResults(ctx context.Context, id string, report wire.ResultsReport) error {
+	err := s.resultsServer.ReportResults(ctx, id, report)
+	s.agent.setUploads(wire.Directories{})
+	return cmp.Or(err, clock.Sleep(ctx, 10*time.Millisecond))
+}
+
+func TestResultsCountAsStoredIfTheNextListOvertakesTheResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, s, dir := idleUploader(t, "a")
+		a.uploader.dial = func() (resultsSink, error) { return slowResponses{s, a}, nil }
+		a.setUploads(uploadsOf(uploadOf(1, 5)))
+		s.after(t, time.Minute, "1 ok")
+		if _, err := a.files.Prepare(t.Context(), workdir.Bundle{Job: workdir.Job{Number: 1}, Owner: "ann", Lease: 6, Replace: true}); err != nil {
+			t.Fatal(err)
+		}
+		if old, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), "old-*")); len(old) != 0 {
+			t.Errorf("a directory whose results are stored remains: %q", old)
+		}
+	})
 }
