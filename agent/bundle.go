@@ -153,6 +153,9 @@ func (a *agent) makeDirectory(j *job, start *wire.StartJob, as config.Account) (
 	ctx, cancel := a.contextOf(j)
 	defer cancel()
 	prepared, err := a.unpackWithRetries(ctx, order)
+	if failedLocally(err) { // the host may have stored that source meanwhile, and then deleted it for room
+		prepared, err = a.unpackWithRetries(ctx, order)
+	}
 	if order.lost = lostOwnResults(start, err); order.lost != "" {
 		a.log.Warn("a job starts without its results, which no controller has", "job", j.job)
 		prepared, err = a.unpackWithRetries(ctx, order)

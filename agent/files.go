@@ -110,6 +110,7 @@ func (a *agent) workdirOf(start *wire.StartJob, as config.Account) workdir.Job {
 	w := workdir.Job{Cluster: a.state.Cluster().ClusterID, Number: filesJob(start)}
 	if as.User != nil {
 		w.User = &unpack.Owner{UID: int(as.User.UID), GID: int(as.User.GID)}
+		w.Groups = as.User.Groups
 	}
 	return w
 }

@@ -40,6 +40,11 @@ func lostOwnResults(start *wire.StartJob, err error) string {
 	return ""
 }
 
+// failedLocally reports whether err is about a source that was read from its directory on this host.
+func failedLocally(err error) bool {
+	return errors.As(err, new(*workdir.SourceError)) && !errors.As(err, new(fetchError))
+}
+
 // sourceFailed returns why a job cannot start with the results of another, or nil if err is not about those.
 func sourceFailed(err error) error {
 	failed, ok := errors.AsType[*workdir.SourceError](err)

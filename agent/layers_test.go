@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"rcd/agent/internal/workdir"
@@ -144,4 +146,29 @@ func TestADirectoryInWhichNoProgramHasStartedIsNotReused(t *testing.T) {
 	o = withResults(1, 2, "true")
 	o.Start.Workdir.Reuse = true
 	a.succeed(t, o, model.Prepared{})
+}
+
+// storedMeanwhile is a resultsServer whose first layers name the directory j-9, which the host has deleted.
+type storedMeanwhile struct {
+	*resultsServer
+	asked *atomic.Bool
+}
+
+func (s storedMeanwhile) JobLayers(ctx context.Context, id string) (wire.Layers, error) {
+	if s.asked.Swap(true) {
+		return s.resultsServer.JobLayers(ctx, id)
+	}
+	return wire.Layers{Layers: []model.Layer{{Source: "j-9", Parts: []model.LayerPart{{Job: "j-9", Directory: 9}}}}}, nil
+}
+
+func TestASourceThatIsStoredAndDeletedDuringTheStartComesFromTheCluster(t *testing.T) {
+	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
+	serveBundle(a, "true", nil)
+	s := serveResults(a, &resultsServer{})
+	a.succeed(t, withResults(1, 1, "echo x >model"), model.Prepared{})
+	stored := s.store(t, a, 1, 1)
+	s.with(func() { s.layers.Layers = []model.Layer{{Source: "j-9", Parts: []model.LayerPart{stored}}} })
+	controllers := storedMeanwhile{s, new(atomic.Bool)}
+	a.objects = func() (objectSource, error) { return controllers, nil }
+	a.succeed(t, withResults(2, 2, "test -s model"), model.Prepared{})
 }

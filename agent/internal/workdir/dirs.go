@@ -126,6 +126,7 @@ type Job struct {
 	Cluster string
 	Number  uint64
 	User    *unpack.Owner // nil: that of the agent
+	Groups  []uint32      // the supplementary groups of User
 }
 
 // Path returns the directory of a job, which need not exist.
@@ -162,6 +163,8 @@ type origin struct {
 	// Results is model.JobSpec.Results, separated by zeros, and Cwd the working directory of the job, if it is below.
 	Results string `json:"results,omitempty"`
 	Cwd     string `json:"cwd,omitempty"`
+	// Groups are the supplementary groups of the job's user, separated by spaces.
+	Groups string `json:"groups,omitempty"`
 	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
 	Stripped   time.Time `json:"stripped,omitzero"`
 	StrippedIn uint64    `json:"stripped_in,omitempty"`
@@ -246,6 +249,9 @@ func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {
 	case err == nil:
+		// These tell its results from what costs no work. Without them, all its files count as results.
+		_ = os.Rename(originFile(dir), originFile(old))
+		_ = os.Rename(originFile(dir)+baselineSuffix, originFile(old)+baselineSuffix)
 		removeRecords(dir)
 		d.Log.Warn("renamed a directory that a job cannot use, because it is of another job or may be damaged", "dir", dir, "to", old)
 	case !errors.Is(err, fs.ErrNotExist):

@@ -125,6 +125,9 @@ func (p *plan) loadDirectory(ctx context.Context, into *unpack.Part, part model.
 	if err != nil {
 		return err
 	}
+	if !isDir(dir) { // a removal renames it first, and the listing has skipped what has vanished
+		return ErrDeleted
+	}
 	manifest, open := listing.Unhashed()
 	into.Manifest = manifest
 	into.Source = func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {

@@ -246,3 +246,13 @@ func TestAStartWaitsForTheListBeforeItCostsResults(t *testing.T) {
 	h.must(h.free(t.Context(), h.Roots()[0], need))
 	h.wantFiles("j-1/result j-2/result")
 }
+
+func TestADirectoryThatWasSetAsideLosesItsInputsFirst(t *testing.T) {
+	h := newHost(t, 100)
+	h.finish(1, "ann", 10, 1)
+	h.must(h.setAside(h.dir(1)))
+	old := filepath.Base(h.list(h.Roots()[0])[0].path)
+	h.must(os.RemoveAll(h.cacheDir()))
+	h.squeeze(5)
+	h.wantFiles(old + "/result")
+}

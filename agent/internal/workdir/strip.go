@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -18,8 +20,8 @@ import (
 
 // To strip a directory is to delete all but its results. It can still be copied and uploaded, but no job starts in it.
 
-// Describe records what strip and the choice of a user need to know about the job that starts in a directory.
-// results are as in model.JobSpec, and cwd is absolute.
+// Describe records what strip, the choice of a user and the reading of results need to know about the job that
+// starts in a directory. results are as in model.JobSpec, and cwd is absolute.
 func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	below, inside := strings.CutPrefix(cwd, d.Path(j)+"/")
 	if !inside {
@@ -28,6 +30,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	d.updateOrigin(j.Number, func(o *origin) {
 		if o.Cluster == j.Cluster && *o != (origin{}) { // it has no origin in the other root
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
+			o.Groups = strings.Trim(fmt.Sprint(j.Groups), "[]")
 		}
 	})
 }
@@ -37,6 +40,15 @@ func (o *origin) resultPaths() []string {
 		return nil
 	}
 	return strings.Split(o.Results, "\x00")
+}
+
+func (o *origin) groups() (ids []uint32) {
+	for text := range strings.FieldsSeq(o.Groups) {
+		if id, err := strconv.ParseUint(text, 10, 32); err == nil {
+			ids = append(ids, uint32(id))
+		}
+	}
+	return ids
 }
 
 // usage is the space that a directory takes.

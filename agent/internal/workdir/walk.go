@@ -126,7 +126,8 @@ func userOf(dir string) (*proc.User, error) {
 	if int(stat.Uid) == os.Geteuid() {
 		return nil, nil
 	}
-	return &proc.User{UID: stat.Uid, GID: stat.Gid}, nil
+	o := readOrigin(dir)
+	return &proc.User{UID: stat.Uid, GID: stat.Gid, Groups: o.groups()}, nil
 }
 
 // asUser yields what produce emits, and last its error. produce has the permissions of the user of dir, and
