@@ -68,6 +68,17 @@ func TestCommandsReportReplacedFilesOutsideOfTheOutput(t *testing.T) {
 		t.Errorf("the final object is %s, error %v; want one note", stderr, err)
 	}
 	c.says(t, 0, []string{"and 2 others", "Fetch: rc cp a-"}, append(from, "--results", "out", "--each", "n=1-3", "--", "touch", "g")...)
+
+	// rc mcp has the token of a client, and can repeat only the jobs of that token.
+	asClient := func(args ...string) string {
+		cmd, _, stderr := c.RC(t.Context(), append([]string{"run", "-n", "--gpus", "1"}, args...)...)
+		if cmd.Env = c.Env(ClientToken); cmd.Run() != nil {
+			t.Fatalf("rc run %q: %s", args, stderr)
+		}
+		return c.lastJob().ID
+	}
+	source := asClient("--results", "out", "--", "sh", "-c", "mkdir out; echo new > out/f")
+	id = asClient("--sync", dir, "--from", source, "--", "true")
 	startAgent(t, c).must(note[0], "again", `{"job":%q,"max_runtime":"1m","wait":120}`, id)
 }
 
@@ -88,7 +99,11 @@ func TestSaveStoresTheResultsOfTheJobThatItRunsIn(t *testing.T) {
 	}
 	c.MustRC("kill", id)
 
-	c.says(t, 0, []string{"stored the results"}, "sbatch", "--wait", "--gpus=1", "--results=f", "--wrap", "true; srun sh -c 'echo 1 > f; "+bin.RC+" save'")
+	log := filepath.Join(c.SharedDir(), "log")
+	c.says(t, 0, []string{"its results are stored"}, "sbatch", "--wait", "--gpus=1", "--results=f", "--output="+log, "--wrap", "true; srun sh -c 'echo 1 > f; "+bin.RC+" save'")
+	if line := c.line(log); !strings.Contains(line, "stored the results") {
+		t.Errorf("rc save in a step printed %q", line)
+	}
 	c.says(t, 125, []string{"--sync or --results"}, "run", "-n", "--", bin.RC, "save")
 }
 
