@@ -164,6 +164,7 @@ func (a *agent) prepareCopy(j *job, start *wire.StartJob, w workdir.Job) error {
 		return err
 	}
 	start.Env = maps.Collect(maps.All(start.Env))
+	start.Env[room.PreparedEnv] = fmt.Sprint(a.files.PreparedAt(w))
 	if gone, deleted := a.files.Deleted(w, a.config.Host, start.Workdir != nil && start.Workdir.Reuse); deleted {
 		start.Env[room.DeletedEnv] = gone.Encode()
 		if gone.All { // the copy may have absolute paths

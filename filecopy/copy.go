@@ -117,7 +117,7 @@ func (o *Options) normalize() {
 // The error can be a *RemoteError, and match ErrNotFound, ErrTarget and ErrSilent.
 func Push(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
 	o.normalize()
-	source, err := openSources(append([]string{from}, o.More...), false, o)
+	source, err := openSources(&localFiles{}, append([]string{from}, o.More...), false, o)
 	if err != nil {
 		conn.Close()
 		return Result{}, err
@@ -168,23 +168,36 @@ func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 	ctx, stop := l.guard(ctx, o.Silence)
 	r := &receiver{link: l, to: to, name: nameOf(from), confine: o.ConfineLinks, note: o.Note, report: o.Progress}
 	r.sources = append([]string{from}, o.More...)
-	ask := request{Version: version, Operation: opPull, Path: []byte(from), FollowLinks: o.FollowLinks}
-	ask.Patterns = o.Patterns && slices.ContainsFunc(r.sources, isPattern)
-	for _, more := range o.More {
-		ask.More = append(ask.More, []byte(more))
-	}
-	r.selects = ask.Patterns || len(ask.More) > 0
+	ask := pullRequest(from, o)
+	r.selects = ask.selects()
 	if err := l.sendValue(kindRequest, ask); err != nil {
 		l.close(nil)
 		return Result{}, stop(err)
 	}
-	err := stop(r.run(ctx))
-	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision == 0 && (r.selects || ask.FollowLinks) {
-		err = ErrOldHost
-	}
+	err := ask.explain(stop(r.run(ctx)))
 	result := resultOf(r.list, r.done)
 	result.Sent = r.now.Sent
 	return result, err
+}
+
+func pullRequest(from string, o Options) *request {
+	r := &request{Version: version, Operation: opPull, Path: []byte(from), FollowLinks: o.FollowLinks}
+	r.Patterns = o.Patterns && (isPattern(from) || slices.ContainsFunc(o.More, isPattern))
+	for _, more := range o.More {
+		r.More = append(r.More, []byte(more))
+	}
+	return r
+}
+
+// selects reports whether the other side finds the names of the sources of a pull.
+func (r *request) selects() bool { return r.Patterns || len(r.More) > 0 }
+
+// explain returns ErrOldHost for the error of a side that does not know the options of a pull, or else err.
+func (r *request) explain(err error) error {
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision == 0 && (r.selects() || r.FollowLinks) {
+		return ErrOldHost
+	}
+	return err
 }
 
 // nameOf returns the name of a source with slashes in its path, or "" if its contents are copied.
@@ -199,12 +212,16 @@ func nameOf(from string) string {
 // Serve handles one Push, Pull or ListResults of the other side, with all permissions of this process. Relative
 // paths start in the working directory. It closes conn.
 func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
+	return serve(ctx, conn, hostFiles(), deletion(room.DeletedFromEnv()))
+}
+
+// serve is Serve with the files for a pull.
+func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, deleted deletion) error {
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, 0)
 	o := Options{Note: func(line string) { _ = l.send(kindNote, []byte(line[:min(len(line), maxNote)])) }}
 	o.normalize()
 	var r request
-	deleted := deletion(room.DeletedFromEnv())
 	err := l.expect(kindRequest, &r, o.Note)
 	switch {
 	case err != nil:
@@ -222,7 +239,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 			names = append(names, string(more))
 		}
 		o.FollowLinks = r.FollowLinks
-		source, openErr := openSources(names, r.Patterns, o)
+		source, openErr := openSources(files, names, r.Patterns, o)
 		if err = deleted.explain(&r, source, openErr); err == nil {
 			defer source.close()
 			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))

@@ -15,5 +15,7 @@
 // Each side can send fail, note and alive at any time. The receiver limits the number of files
 // that it has requested, so that the sender never waits to write while it has to read.
 //
+// To pull from several sides into one destination, or from an fs.FS, see offer.go.
+//
 // Read send.go and receive.go first.
 package filecopy

@@ -85,6 +85,8 @@ type link struct {
 	conn io.ReadWriteCloser
 	in   *bufio.Reader
 	last int // length of the last message, which is still in the buffer of in
+	// alive, if set, is called by receive when the other side reports that it is busy.
+	alive func()
 
 	active atomic.Int64 // time of the last progress, in Unix nanoseconds
 	sent   atomic.Int64 // time of the last message to the other side
@@ -206,6 +208,9 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 			l.abort(err)
 			return 0, nil, err
 		case k == kindAlive:
+			if l.alive != nil {
+				l.alive()
+			}
 		case k == kindNote:
 			note(printable(string(body[:min(len(body), maxNote)])))
 		default:

@@ -110,6 +110,8 @@ type entry struct {
 	// the directory exists only in the list, and contains the sources.
 	Name    []byte `cbor:"9,keyasint,omitempty"`
 	Several bool   `cbor:"10,keyasint,omitempty"`
+	// Unchanged: the job has started with this entry, and has not changed it. Older hosts never set it.
+	Unchanged bool `cbor:"11,keyasint,omitempty"`
 
 	origin *origin // only in the sender
 }

@@ -3,7 +3,6 @@ package filecopy
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -16,13 +15,13 @@ const maxAlternatives = 1024
 func isPattern(name string) bool { return strings.ContainsAny(name, `*?[{\`) }
 
 // matches returns the existing paths that match a pattern, as a shell finds them.
-func matches(pattern string) ([]string, error) {
+func matches(files fileSystem, pattern string) ([]string, error) {
 	patterns, err := alternatives(pattern)
 	var all []string
 	for _, p := range patterns {
 		found := []string{""}
 		for part := range strings.SplitAfterSeq(p, "/") {
-			found = extend(found, part)
+			found = extend(files, found, part)
 		}
 		all = append(all, found...)
 	}
@@ -31,14 +30,14 @@ func matches(pattern string) ([]string, error) {
 
 // extend returns the existing paths that consist of one of dirs and a match of part. All of these
 // directories are empty or end with a slash, and part can end with one.
-func extend(dirs []string, part string) []string {
+func extend(files fileSystem, dirs []string, part string) []string {
 	pattern := strings.TrimSuffix(part, "/")
 	var found []string
 	for _, dir := range dirs {
 		names := []string{pattern}
 		if isPattern(pattern) {
 			names = nil
-			entries, _ := os.ReadDir(cmp.Or(dir, ".")) // a shell also skips what it cannot read
+			entries, _ := files.readDir(cmp.Or(dir, ".")) // a shell also skips what it cannot read
 			for _, e := range entries {
 				if matchName(pattern, e.Name()) {
 					names = append(names, e.Name())
@@ -47,7 +46,7 @@ func extend(dirs []string, part string) []string {
 		}
 		for _, name := range names {
 			name = dir + name + part[len(pattern):]
-			if _, err := os.Lstat(name); err == nil {
+			if _, err := files.lstat(name); err == nil {
 				found = append(found, name)
 			}
 		}

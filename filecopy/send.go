@@ -8,7 +8,6 @@ import (
 	"hash"
 	"io"
 	"io/fs"
-	"os"
 )
 
 // maxBatch is the approximate size of a message with entries.
@@ -218,7 +217,7 @@ func (s *sender) sendContents(ctx context.Context, e *entry, w want) ([]byte, pr
 
 // changed reports whether the first bytes of a file, whose checksum is in h, were modified after info.
 // A file that has grown is read again: a log still has these bytes, and one that was written again does not.
-func (s *sender) changed(ctx context.Context, f *os.File, info fs.FileInfo, size int64, h hash.Hash) bool {
+func (s *sender) changed(ctx context.Context, f openFile, info fs.FileInfo, size int64, h hash.Hash) bool {
 	now, err := f.Stat()
 	if err != nil || now.ModTime().Equal(info.ModTime()) {
 		return false

@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -29,7 +28,8 @@ const (
 
 // source is what a copy sends.
 type source struct {
-	list []entry
+	files fileSystem
+	list  []entry
 	// total is the size of all files.
 	total int64
 	// unread is the number of files and directories that cannot be read.
@@ -43,8 +43,6 @@ type source struct {
 	named   map[string]bool // their paths
 	parents []fs.FileInfo   // the directories that are being listed
 	names   map[string]int  // the indexes in list by path, if there are several origins
-	current *origin         // the directory that is open in dirs, or nil
-	dirs    dirs
 }
 
 // origin is a file or directory that the user has named, or the target of a link that is followed.
@@ -57,8 +55,8 @@ type origin struct {
 
 // openSources finds the files and directories with these names, which are patterns if expand is set.
 // A link to one is followed, as by scp.
-func openSources(names []string, expand bool, o Options) (*source, error) {
-	s := &source{note: o.Note, follow: o.FollowLinks, named: map[string]bool{}}
+func openSources(files fileSystem, names []string, expand bool, o Options) (*source, error) {
+	s := &source{files: files, note: o.Note, follow: o.FollowLinks, named: map[string]bool{}}
 	var failed []error
 	for _, name := range names {
 		if err := s.find(name, expand); err != nil {
@@ -78,14 +76,14 @@ func openSources(names []string, expand bool, o Options) (*source, error) {
 		return s, nil
 	}
 	only := s.origins[0]
-	first := entryOf(".", only.info)
+	first := s.entryOf(".", only.info)
 	if expand && only.name != "." {
 		first.Name = []byte(only.name)
 	}
 	first.origin, only.name = only, "."
 	s.add(first)
 	if only.info.IsDir() {
-		return s, s.enter(only)
+		return s, files.enter(only)
 	}
 	return s, nil
 }
@@ -93,14 +91,14 @@ func openSources(names []string, expand bool, o Options) (*source, error) {
 // find adds the origins for one name.
 func (s *source) find(name string, expand bool) error {
 	contents := nameOf(filepath.ToSlash(name)) == ""
-	name, err := expandHome(name)
+	name, err := s.files.expandHome(name)
 	if err != nil {
 		return err
 	}
-	if _, err := os.Lstat(name); err == nil || !expand || !isPattern(name) {
+	if _, err := s.files.lstat(name); err == nil || !expand || !isPattern(name) {
 		return s.addOrigin(cmp.Or(name, "."), contents)
 	}
-	found, err := matches(name)
+	found, err := matches(s.files, name)
 	if err != nil {
 		return err
 	}
@@ -119,10 +117,10 @@ func (s *source) find(name string, expand bool) error {
 }
 
 func (s *source) addOrigin(name string, contents bool) error {
-	info, err := os.Stat(name)
+	info, err := s.files.stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if to, err := os.Readlink(name); err == nil {
+		if to, err := s.files.readLink(name); err == nil {
 			return &userError{fmt.Sprintf("%s is a link to %s, which does not exist", name, to), ErrNotFound}
 		}
 		return &userError{"no such file or directory: " + name, ErrNotFound}
@@ -142,30 +140,12 @@ func (s *source) addOrigin(name string, contents bool) error {
 	return nil
 }
 
-// enter opens the directory of an origin in dirs. Only one is open, because there can be thousands.
-func (s *source) enter(o *origin) error {
-	if s.current == o {
-		return nil
-	}
-	s.close()
-	root, err := os.OpenRoot(o.path)
-	if err != nil {
-		return err
-	}
-	if now, err := root.Stat("."); err != nil || !os.SameFile(now, o.info) {
-		_ = root.Close() // it was only read
-		return cmp.Or(err, fs.ErrNotExist)
-	}
-	s.current, s.dirs = o, dirs{root: root}
-	return nil
-}
+func (s *source) close() { s.files.close() }
 
-func (s *source) close() {
-	if s.current != nil {
-		s.dirs.close()
-		s.dirs.root.Close()
-		s.current = nil
-	}
+func (s *source) entryOf(name string, info fs.FileInfo) entry {
+	e := entryOf(name, info)
+	e.Unchanged = s.files.unchanged(info)
+	return e
 }
 
 func entryOf(name string, info fs.FileInfo) entry {
@@ -198,7 +178,7 @@ func (s *source) walkAll(ctx context.Context, working func() error) error {
 
 func (s *source) walkOrigin(o *origin, working func() error) error {
 	if o.name != "." {
-		if err := s.addFrom(o, entryOf(o.name, o.info)); err != nil {
+		if err := s.addFrom(o, s.entryOf(o.name, o.info)); err != nil {
 			return err
 		}
 	}
@@ -226,7 +206,7 @@ func (s *source) addFrom(o *origin, e entry) error {
 
 // walk lists a directory of an origin and everything below it, sorted by name.
 func (s *source) walk(o *origin, dir string, info fs.FileInfo, working func() error) error {
-	found, err := s.readDir(o, dir)
+	found, err := s.files.readDirIn(o, dir)
 	if err != nil {
 		return s.skip(path.Join(o.name, dir), err)
 	}
@@ -249,18 +229,6 @@ func (s *source) walk(o *origin, dir string, info fs.FileInfo, working func() er
 	return nil
 }
 
-func (s *source) readDir(o *origin, dir string) ([]fs.DirEntry, error) {
-	if err := s.enter(o); err != nil {
-		return nil, err
-	}
-	d, err := s.dirs.root.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer d.Close()
-	return d.ReadDir(-1)
-}
-
 // walkEntry lists what has the path below in an origin.
 func (s *source) walkEntry(o *origin, below string, f fs.DirEntry, working func() error) error {
 	name := path.Join(o.name, below)
@@ -270,35 +238,32 @@ func (s *source) walkEntry(o *origin, below string, f fs.DirEntry, working func(
 	}
 	switch info.Mode().Type() {
 	case 0:
-		return s.addFrom(o, entryOf(name, info))
+		return s.addFrom(o, s.entryOf(name, info))
 	case fs.ModeDir:
-		if err := s.addFrom(o, entryOf(name, info)); err != nil {
+		if err := s.addFrom(o, s.entryOf(name, info)); err != nil {
 			return err
 		}
 		return s.walk(o, below, info, working)
 	case fs.ModeSymlink:
-		return s.walkLink(o, below, working)
+		return s.walkLink(o, below, info, working)
 	}
 	s.note(fmt.Sprintf("left out %s: a device, a pipe or a socket", name))
 	return nil
 }
 
 // walkLink lists a link, or what it points to.
-func (s *source) walkLink(o *origin, below string, working func() error) error {
+func (s *source) walkLink(o *origin, below string, link fs.FileInfo, working func() error) error {
 	name := path.Join(o.name, below)
-	if err := s.enter(o); err != nil {
-		return s.skip(name, err)
-	}
-	to, err := s.dirs.root.Readlink(below)
+	to, err := s.files.readLinkIn(o, below)
 	if err != nil {
 		return s.skip(name, err)
 	}
 	to = filepath.ToSlash(to)
 	local := o.path + string(filepath.Separator) + filepath.FromSlash(below) // Join would resolve .. before links
-	info, err := os.Stat(local)
+	info, err := s.files.stat(local)
 	switch {
 	case !s.follow:
-		e := entry{Path: []byte(name), Type: typeLink, Target: []byte(to), Link: linkWorks}
+		e := entry{Path: []byte(name), Type: typeLink, Target: []byte(to), Link: linkWorks, Unchanged: s.files.unchanged(link)}
 		if err != nil {
 			e.Link = linkBroken
 		}
@@ -306,7 +271,7 @@ func (s *source) walkLink(o *origin, below string, working func() error) error {
 	case err != nil:
 		s.unread++
 		s.note(fmt.Sprintf("cannot follow the link %s to %s: %v", name, to, reason(err)))
-	case slices.ContainsFunc(s.parents, func(parent fs.FileInfo) bool { return os.SameFile(parent, info) }):
+	case slices.ContainsFunc(s.parents, func(parent fs.FileInfo) bool { return s.files.same(parent, info) }):
 		s.unread++
 		s.note(fmt.Sprintf("cannot follow the link %s to %s: that directory contains it", name, to))
 	case !info.IsDir() && !info.Mode().IsRegular():
@@ -334,15 +299,9 @@ func reason(err error) error {
 	return err
 }
 
-// open opens a listed file. It never waits for the other end of a pipe that has replaced it.
-func (s *source) open(e *entry) (*os.File, fs.FileInfo, error) {
-	var f *os.File
-	var err error
-	if o := e.origin; !o.info.IsDir() {
-		f, err = os.OpenFile(o.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	} else if err = s.enter(o); err == nil {
-		f, err = s.dirs.open(strings.TrimPrefix(string(e.Path), o.name+"/"))
-	}
+// open opens a listed file.
+func (s *source) open(e *entry) (openFile, fs.FileInfo, error) {
+	f, err := s.files.openIn(e.origin, strings.TrimPrefix(string(e.Path), e.origin.name+"/"))
 	if err != nil {
 		return nil, nil, err
 	}

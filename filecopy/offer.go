@@ -1,0 +1,282 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"path"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A pull from several sides has two steps. Request gets the list of each, so that the caller can replace a side that
+// fails. PullOffers then plays one sender with the merged list to an ordinary Pull, and forwards its requests.
+
+// Offer is the list of files that one side has sent for a pull. It must be passed to PullOffers, or closed.
+type Offer struct {
+	link   *link
+	note   func(string)
+	list   []entry
+	listed listed
+	failed bool
+}
+
+// Request starts a Pull, and returns when the other side has listed its files. After an error, which is as
+// for Pull, conn is closed.
+func Request(ctx context.Context, conn io.ReadWriteCloser, from string, o Options) (*Offer, error) {
+	o.normalize()
+	offer := &Offer{link: newLink(conn), note: o.Note}
+	_, stop := offer.link.guard(ctx, o.Silence)
+	ask := pullRequest(from, o)
+	err := offer.link.sendValue(kindRequest, ask)
+	if err == nil {
+		err = offer.receiveList()
+	}
+	if err = stop(err); err != nil {
+		offer.link.close(err)
+		return nil, ask.explain(err)
+	}
+	return offer, nil
+}
+
+func (o *Offer) receiveList() error {
+	r := &receiver{} // it checks the entries
+	r.changed.L = &r.mu
+	for {
+		k, body, err := o.link.receive(o.note)
+		switch {
+		case err != nil:
+			return err
+		case k == kindEntries:
+			if err := r.takeEntries(body); err != nil {
+				return err
+			}
+		case k == kindListed && len(r.list) > 0:
+			o.list = r.list
+			return decode(body, &o.listed)
+		default:
+			return fmt.Errorf("%w: type %d", errMessage, k)
+		}
+	}
+}
+
+// Close ends the pull of an offer that is not used.
+func (o *Offer) Close() { o.link.close(errors.New("the client has cancelled the copy")) }
+
+// Failed reports whether the error of PullOffers came from this side or its connection.
+func (o *Offer) Failed() bool { return o.failed }
+
+// offered is an entry of the merged list.
+type offered struct {
+	entry
+	by    int // the offer
+	index int // in its list
+}
+
+// mergeLists returns one list for those of the offers, parents first. Of the entries with one path, the first that is
+// not Unchanged wins, or else the first. A file or link that wins hides the contents of a directory.
+func mergeLists(offers []*Offer) []offered {
+	first := offers[0].list[0]
+	several := slices.ContainsFunc(offers, func(o *Offer) bool { return o.list[0].Several || string(o.list[0].Name) != string(first.Name) })
+	var all []offered
+	if several { // a pattern has other matches on each side
+		all = append(all, offered{entry: entry{Path: []byte("."), Type: typeDir, Mode: 0o755, Modified: time.Now().UnixNano(), Several: true}})
+	}
+	places := map[string]int{}
+	for by, o := range offers {
+		name := string(o.list[0].Name)
+		for index, e := range o.list {
+			switch {
+			case several && name != "":
+				e.Path, e.Name = []byte(path.Join(name, string(e.Path))), nil
+			case several && index == 0:
+				continue
+			}
+			if at, taken := places[string(e.Path)]; !taken {
+				places[string(e.Path)] = len(all)
+				all = append(all, offered{e, by, index})
+			} else if all[at].Unchanged && !e.Unchanged {
+				all[at] = offered{e, by, index}
+			}
+		}
+	}
+	hidden := map[string]bool{} // paths that are no directories of the result
+	return slices.DeleteFunc(all, func(e offered) bool {
+		name := string(e.Path)
+		below := hidden[path.Dir(name)]
+		if below || e.Type != typeDir {
+			hidden[name] = true
+		}
+		return below
+	})
+}
+
+// PullOffers is Pull from several sides, at least one. Of the files with one path, the first that its job has changed
+// is copied, or else the first. from and o are as for Request, except that a name can have another directory in
+// front of it there. It closes the offers.
+func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options) (Result, error) {
+	here, there := net.Pipe()
+	m := &merger{link: newLink(there), offers: offers, list: mergeLists(offers)}
+	var work sync.WaitGroup
+	work.Go(m.run)
+	result, err := Pull(ctx, here, from, to, o)
+	work.Wait()
+	if err != nil && m.culprit != nil && ctx.Err() == nil {
+		m.culprit.failed, err = true, m.cause
+	}
+	return result, err
+}
+
+// merger is the sender of PullOffers.
+type merger struct {
+	link   *link
+	offers []*Offer
+	list   []offered
+
+	sending sync.Mutex // held from the begin of a file to its end
+
+	mu      sync.Mutex     // guards the fields below
+	wanted  map[[2]int]int // the indexes in list of the requested files, by offer and index
+	ended   bool           // the receiver has, so that errors of the offers are consequences
+	culprit *Offer         // the first that has failed before that, with cause
+	cause   error
+}
+
+func (m *merger) run() {
+	m.wanted = map[[2]int]int{}
+	var work sync.WaitGroup
+	for by, o := range m.offers {
+		o.link.alive = func() { _ = m.link.working() } // the next message gets the same error
+		work.Go(func() { m.forwardFiles(by) })
+	}
+	work.Go(func() { _ = m.sendList() }) // it fails only if the receiver has ended
+	finished, err := m.forwardWants()
+	m.mu.Lock()
+	m.ended = true
+	m.mu.Unlock()
+	for _, o := range m.offers {
+		work.Go(func() {
+			if err == nil {
+				_ = o.link.sendValue(kindDone, done{Path: finished.Path, Revision: revision}) // the files have arrived
+			}
+			o.link.close(err)
+		})
+	}
+	m.link.close(nil)
+	work.Wait()
+}
+
+// fail ends the copy after an error of an offer.
+func (m *merger) fail(o *Offer, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.ended && m.culprit == nil {
+		m.culprit, m.cause = o, err
+		_ = m.link.conn.Close() // that of a net.Pipe cannot fail
+	}
+}
+
+func (m *merger) sendList() error {
+	var batch []entry
+	size := 0
+	for i, e := range m.list {
+		batch = append(batch, e.entry)
+		if size += entryCost + len(e.Path) + len(e.Target); size < maxBatch && i < len(m.list)-1 {
+			continue
+		}
+		if err := m.link.sendValue(kindEntries, batch); err != nil {
+			return err
+		}
+		batch, size = batch[:0], 0
+	}
+	all := listed{Wanted: maxWanted}
+	for _, o := range m.offers {
+		all.Unread += o.listed.Unread
+		all.Wanted = min(all.Wanted, o.listed.Wanted)
+	}
+	return m.link.sendValue(kindListed, all)
+}
+
+// forwardWants passes each request of the receiver to the offer with the file, until the receiver has ended.
+func (m *merger) forwardWants() (finished done, err error) {
+	for {
+		k, body, err := m.link.receive(func(string) {}) // the receiver of a Pull sends no notes
+		switch {
+		case err != nil:
+			return finished, err
+		case k == kindDone:
+			return finished, decode(body, &finished)
+		case k != kindWant: // the request, which the offers have had
+			continue
+		}
+		var w want
+		if err := decode(body, &w); err != nil {
+			return finished, err
+		}
+		e := &m.list[w.Index]
+		m.mu.Lock()
+		m.wanted[[2]int{e.by, e.index}] = w.Index
+		m.mu.Unlock()
+		w.Index = e.index
+		_ = m.offers[e.by].link.sendValue(kindWant, w) // forwardFiles reports the end of the connection
+	}
+}
+
+// forwardFiles passes the files of an offer to the receiver, each as a whole, until its connection ends.
+func (m *merger) forwardFiles(by int) {
+	o, inFile := m.offers[by], false
+	for {
+		k, body, err := o.link.receive(o.note)
+		if err == nil && !inFile {
+			m.sending.Lock()
+			inFile = true
+		}
+		if err == nil {
+			err = m.forward(by, k, body)
+		}
+		if err != nil {
+			m.fail(o, err) // before another file can follow a part of this one
+		}
+		if inFile && (err != nil || k == kindEnd) {
+			m.sending.Unlock()
+			inFile = false
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// forward passes on a message of an offer, with the index of the merged list. An error of the receiver is left to it.
+func (m *merger) forward(by int, k kind, body []byte) error {
+	var message any
+	var index *int
+	switch k {
+	case kindData:
+		_ = m.link.send(k, body)
+		return nil
+	case kindBegin:
+		b := &begin{}
+		message, index = b, &b.Index
+	case kindEnd:
+		e := &end{}
+		message, index = e, &e.Index
+	default:
+		return fmt.Errorf("%w: type %d", errMessage, k)
+	}
+	if err := decode(body, message); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	merged, requested := m.wanted[[2]int{by, *index}]
+	m.mu.Unlock()
+	if !requested {
+		return fmt.Errorf("%w: data for entry %d", errMessage, *index)
+	}
+	*index = merged
+	_ = m.link.sendValue(k, message)
+	return nil
+}
