@@ -23,7 +23,7 @@ import (
 )
 
 type cpCmd struct {
-	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH or HOST:NAME:PATH on a device host."`
+	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH, HOST:PATH or HOST:NAME:PATH on a device host."`
 	Dereference  bool          `short:"L" help:"Copy what links point to, instead of the links."`
 	As           string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	Timeout      time.Duration `placeholder:"D" help:"Fail if no data is transferred for this time (5m); the total time has no limit."`
@@ -40,16 +40,22 @@ func (v *cpCmd) Run(a *app) error {
 	show := newMeter(a, v.Quiet || a.outcome != nil)
 	defer show.close()
 	connect := sync.OnceValues(a.client)
-	devices := sync.OnceValue(func() (all []wire.DeviceView) {
-		if c, err := connect(); err == nil {
-			all, _ = c.Devices(a.ctx) // the copy reports the same error
+	devices := sync.OnceValues(func() ([]wire.DeviceView, error) {
+		c, err := connect()
+		if err != nil {
+			return nil, err
 		}
-		return all
+		return c.Devices(a.ctx)
 	})
+	paths, err := job.NameDevices(v.Paths, devices)
+	if err != nil {
+		return err
+	}
 	base := client.CopyOptions{Silence: v.Timeout, Note: func(line string) { a.logf("%s", line) }}
 	base.Progress, base.FollowLinks = show.update, v.Dereference
-	copies, err := job.PlanCopies(v.Paths, base, func(id string) bool {
-		return slices.ContainsFunc(devices(), func(d wire.DeviceView) bool { return d.Device.ID == id })
+	copies, err := job.PlanCopies(paths, base, func(id string) bool {
+		all, _ := devices() // the copy reports the same error
+		return slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == id })
 	})
 	if err != nil {
 		return err

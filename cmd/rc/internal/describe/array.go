@@ -148,6 +148,9 @@ func MemberValues(a *wire.Array, m *wire.ArrayMember) string {
 
 // HasStarted reports whether a member has or had a device, so that it may have output and files.
 func HasStarted(m *wire.ArrayMember) bool {
+	if m.Work != nil && len(m.Work.Hosts) > 0 { // in an earlier attempt, if it waits again
+		return true
+	}
 	return m.StartedAt != nil || m.Result != wire.ArrayQueued && m.Result != wire.ArrayCancelled
 }
 

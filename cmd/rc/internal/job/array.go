@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/term"
-	"rcd/filecopy"
 	"rcd/internal/clock"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -246,77 +244,6 @@ func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOp
 	if l.missing = true; !errors.Is(err, client.ErrOutputMissing) { // the output has a line for that
 		l.emit(Warning{Text: fmt.Sprintf("could not read the output of job %s: %s", id, failure.Text(err))})
 	}
-}
-
-// parallelCopies is how many members are copied at once: enough to hide the start of each copy, and a small
-// part of the 32 that a host allows for all users.
-const parallelCopies = 4
-
-// copyArray is Copy for an array. It copies from each member that has started, into a directory with the ID
-// of that job. A member whose copy fails counts as unread, unless all fail.
-func (c Cluster) copyArray(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
-	id := o.JobID
-	if o.Push {
-		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}
-	}
-	list, err := c.Client.ArrayMembers(ctx, id, client.MembersOptions{})
-	if err != nil {
-		return "", filecopy.Result{}, err
-	}
-	if IsSyncPath(o.From) && len(list.Members) > 0 { // the members share these files
-		o.JobID = list.Members[0].JobID
-		return c.Copy(ctx, o)
-	}
-	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
-	if len(members) == 0 {
-		return "", filecopy.Result{}, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id))
-	}
-	if left := list.Array.Size - len(members); left > 0 {
-		o.Note(fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var mu sync.Mutex // guards sum and failed
-	sum, failed := filecopy.Result{Path: filepath.Clean(o.To)}, make([]error, len(members))
-	var work sync.WaitGroup
-	slots := make(chan struct{}, parallelCopies)
-	for i, m := range members {
-		if slots <- struct{}{}; ctx.Err() != nil {
-			break
-		}
-		one := o
-		one.JobID, one.To, one.Progress = m.JobID, asDirectory(filepath.Join(o.To, m.JobID)), nil
-		one.Note = func(line string) { o.Note(m.JobID + ": " + line) }
-		work.Go(func() {
-			defer func() { <-slots }()
-			_, r, err := RunCopies(ctx, c.Copy, []client.CopyOptions{one})
-			if errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrForbidden) {
-				cancel(err) // every member would get it
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if failed[i] = err; err == nil {
-				addResult(&sum, r)
-			}
-			if o.Progress != nil {
-				o.Progress(filecopy.Progress{Step: filecopy.StepCopying, Done: sum.Bytes})
-			}
-		})
-	}
-	work.Wait()
-	if err := context.Cause(ctx); err != nil {
-		return id, sum, err
-	}
-	if !slices.Contains(failed, nil) {
-		return id, sum, failed[0]
-	}
-	for i, err := range failed {
-		if err != nil {
-			sum.Unread++
-			o.Note(members[i].JobID + ": " + failure.Text(err))
-		}
-	}
-	return id, sum, nil
 }
 
 // SplitArrays separates the IDs of arrays from the others.

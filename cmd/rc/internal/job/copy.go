@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // Remote is a path on a device host. Exactly one of Device and Job is set.
@@ -56,6 +58,37 @@ func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 	return readings[0], true
 }
 
+// NameDevices returns the paths of rc cp with each HOST:PATH replaced by that path on the first device of the host.
+// A source that exists on this machine stays local, and so does the destination of a source on a host.
+func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]string, error) {
+	paths = slices.Clone(paths)
+	isRemote := func(arg string) bool {
+		_, ok := ParseRemote(arg, func(string) bool { return false })
+		return ok
+	}
+	pull := false
+	for i, arg := range paths {
+		source := i < len(paths)-1
+		if source && exists(arg) || !source && pull {
+			continue
+		}
+		host, path, ok := strings.Cut(arg, ":")
+		if ok && !isRemote(arg) && !strings.Contains(host, "/") && filepath.VolumeName(arg) == "" {
+			all, err := devices()
+			if err != nil {
+				return nil, err
+			}
+			first := slices.IndexFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == host })
+			// The ID of a device lacks the colon at its end, and is not meant as the name of a file.
+			if first >= 0 && !slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == arg }) {
+				paths[i] = all[first].Device.ID + ":" + path
+			}
+		}
+		pull = pull || isRemote(paths[i])
+	}
+	return paths, nil
+}
+
 // PlanCopies returns the copies for the paths of rc cp, of which the last is the destination: one to
 // a host, or one for each job or device with sources. base has their other options. The error is a
 // *failure.Usage, or that no local source exists.
@@ -78,7 +111,7 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 		o := base
 		switch {
 		case pull == push:
-			return nil, refuse("exactly one path must be on a device host: JOB:PATH or HOST:NAME:PATH (write ./ before a local path with colons); several sources must all be local, or all on hosts")
+			return nil, refuse("exactly one path must be on a device host: JOB:PATH, HOST:PATH or HOST:NAME:PATH (see rc hosts; write ./ before a local path with colons); several sources must all be local, or all on hosts")
 		case pull && from.Job != "" && IsSyncPath(from.Path) && len(sources) > 1:
 			return nil, refuse(fmt.Sprintf("%s must be the only source; for a file with this name, write %s:./%s", source, from.Job, SyncPath))
 		case pull && from.Job != "" && !IsSyncPath(from.Path) && strings.HasPrefix(from.Path, SyncPath+"/"):
@@ -163,22 +196,27 @@ func copyFromOldHost(ctx context.Context, run CopyFunc, o client.CopyOptions) (s
 	if o.FollowLinks {
 		return "", filecopy.Result{}, fmt.Errorf("%w for -L; upgrade it, or run cp -rL in a job and copy the result", filecopy.ErrOldHost)
 	}
-	sources := append([]string{o.From}, o.More...)
-	if len(o.More) > 0 {
-		o.To = asDirectory(o.To)
-	}
-	o.More, o.Patterns = nil, false
-	var copies []client.CopyOptions
-	for _, o.From = range sources {
-		copies = append(copies, o)
-	}
+	o.Patterns = false
 	return RunCopies(ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		id, r, err := run(ctx, o)
 		if errors.Is(err, filecopy.ErrNotFound) && strings.ContainsAny(o.From, "*?[{") {
 			err = fmt.Errorf("%w; rcd on the host is too old for patterns: upgrade it, or name the files", err)
 		}
 		return id, r, err
-	}, copies)
+	}, eachSource(o))
+}
+
+// eachSource returns a copy for each source of one.
+func eachSource(o client.CopyOptions) (copies []client.CopyOptions) {
+	sources := append([]string{o.From}, o.More...)
+	if len(o.More) > 0 {
+		o.To = asDirectory(o.To)
+	}
+	o.More = nil
+	for _, o.From = range sources {
+		copies = append(copies, o)
+	}
+	return copies
 }
 
 // CheckCopy returns a warning, or "", and an error for a copy that has ended but is not usable.

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"sync"
 
@@ -28,37 +27,37 @@ func IsSyncPath(path string) bool {
 	return path == SyncPath || path == SyncPath+"/" || path == SyncPath+"/."
 }
 
-// Copy is Client.Copy, except that it fetches SyncPath of a job from the controllers.
+// Copy is Client.Copy, except that it reads all ranks of a job and all members of an array, and gets from the
+// controllers SyncPath and the results that no host provides. o.Note must be set.
 func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	switch {
-	case describe.IsArrayID(o.JobID):
-		return c.copyArray(ctx, o)
-	case o.JobID != "" && o.Push && IsSyncPath(o.To):
+	case o.Push && describe.IsArrayID(o.JobID):
+		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", o.JobID), Verb: "cp"}
+	case o.Push && o.JobID != "" && IsSyncPath(o.To):
 		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", o.JobID, SyncPath), Verb: "cp"}
-	case o.JobID == "" || o.Push || !IsSyncPath(o.From):
-		id, result, err := c.Client.Copy(ctx, o)
-		if err == nil && result.Files == 0 && o.JobID != "" && !o.Push && path.Clean(o.From) == "." {
-			err = c.checkRemoved(ctx, o.JobID)
-		}
-		return id, result, err
+	case o.Push || o.JobID == "":
+		return c.Client.Copy(ctx, o)
 	}
-	var err error
-	if c.Client, err = c.Config.NewClient(client.Options{Submitter: o.Submitter}); err != nil { // the owner includes the submitter
+	f, err := c.newFetcher(ctx, o.Submitter)
+	if err != nil {
 		return "", filecopy.Result{}, err
 	}
-	defer c.Client.Close()
-	result, err := c.FetchSynced(ctx, o.JobID, o.To, o.Progress)
-	return o.JobID, result, err
+	defer f.owner.Close()
+	switch {
+	case describe.IsArrayID(o.JobID):
+		return f.fetchArray(ctx, o)
+	case IsSyncPath(o.From):
+		return f.fetchSync(ctx, o)
+	}
+	return f.fetch(ctx, o, o.Note)
 }
 
-// checkRemoved returns an error if the directory of a job, which has no files, had some at its start. A host
-// that has removed the directory creates an empty one for a copy.
-func (c Cluster) checkRemoved(ctx context.Context, id string) error {
-	job, err := c.Client.Job(ctx, id)
-	if err != nil || !client.Terminal(job) || job.Bundle == nil || job.Bundle.Files == 0 || job.Cwd != "" {
-		return err
-	}
-	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; a host removes them after 7 days, or earlier if its disk fills up; for those of the submit, copy %[1]s:%s", job.ID, SyncPath))
+// fetchSync is fetch for SyncPath.
+func (f *fetcher) fetchSync(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+	c := f.Cluster
+	c.Client = f.owner
+	result, err := c.FetchSynced(ctx, o.JobID, o.To, o.Progress)
+	return o.JobID, result, err
 }
 
 // FetchSynced writes the files with which a job started to dir, which must be new or empty, so that it

@@ -28,6 +28,7 @@ type Cluster interface {
 // bundle.Entry. It is not safe for concurrent use.
 type Results struct {
 	ctx     context.Context
+	opened  time.Time
 	entries []unpack.Located // in the order of bundle.ComparePaths
 	parts   []*part
 }
@@ -46,7 +47,7 @@ func Open(ctx context.Context, c Cluster, jobID string, ranks ...string) (*Resul
 	if err != nil {
 		return nil, err
 	}
-	r := &Results{ctx: ctx}
+	r := &Results{ctx: ctx, opened: time.Now()}
 	var lists []unpack.Part
 	for _, stored := range layer.Parts {
 		if stored.Bundle == "" || len(ranks) > 0 && !slices.Contains(ranks, stored.Job) {
@@ -156,7 +157,7 @@ func (r *Results) Open(name string) (fs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	about := info{path.Base(name), e.Entry}
+	about := r.infoOf(name, e)
 	if e.Type == bundle.Dir {
 		return &directory{info: about, rest: r.children(e)}, nil
 	}
@@ -174,7 +175,7 @@ func (r *Results) stat(name string, follow bool) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return info{path.Base(name), e.Entry}, nil
+	return r.infoOf(name, e), nil
 }
 
 // ReadLink returns the target of a link.
@@ -201,7 +202,7 @@ func (r *Results) ReadDir(name string) ([]fs.DirEntry, error) {
 func (r *Results) children(dir unpack.Located) (all []fs.DirEntry) {
 	for _, e := range r.within(string(dir.Path)) {
 		if name := string(e.Path); path.Dir(name) == string(dir.Path) {
-			all = append(all, fs.FileInfoToDirEntry(info{path.Base(name), e.Entry}))
+			all = append(all, fs.FileInfoToDirEntry(r.infoOf(name, e)))
 		}
 	}
 	return all
@@ -209,13 +210,25 @@ func (r *Results) children(dir unpack.Located) (all []fs.DirEntry) {
 
 // info is the fs.FileInfo of an entry. Behind a link, name is that of the link.
 type info struct {
-	name  string
-	entry bundle.Entry
+	name     string
+	entry    bundle.Entry
+	modified time.Time
 }
+
+// infoOf gives an entry without a time, such as a directory, that of Open.
+func (r *Results) infoOf(name string, e unpack.Located) info {
+	if e.Modified == 0 {
+		return info{path.Base(name), e.Entry, r.opened}
+	}
+	return info{path.Base(name), e.Entry, time.Unix(0, e.Modified)}
+}
+
+// Received is for filecopy.RequestFS.
+func (i info) Received() bool { return i.entry.Received }
 
 func (i info) Name() string       { return i.name }
 func (i info) Size() int64        { return i.entry.Size }
-func (i info) ModTime() time.Time { return time.Unix(0, i.entry.Modified) }
+func (i info) ModTime() time.Time { return i.modified }
 func (i info) IsDir() bool        { return i.entry.Type == bundle.Dir }
 func (i info) Sys() any           { return i.entry }
 

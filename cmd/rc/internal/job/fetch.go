@@ -1,0 +1,418 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/clock"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A copy from a job reads each rank from its host, or else from the results that the controllers have stored.
+
+// The controllers need longer to notice that a host is gone than a user wants to wait. These are the times in which a
+// host must start a copy, if the stored results have all that the job has written, and if they are older.
+const (
+	finalPatience = 5 * time.Second
+	olderPatience = 10 * time.Second
+)
+
+// startPoll is how often rc checks whether a host has started a copy.
+const startPoll = time.Second
+
+// codeHostSilent is that of package fsm for a copy whose host is not in contact, or is retired.
+const codeHostSilent = "host_silent"
+
+// fetcher copies from jobs. It is safe for concurrent use, so that the members of an array share what it
+// knows about their hosts.
+type fetcher struct {
+	Cluster
+	// owner sends the submitter of the copy, which is a part of the owner of stored files.
+	owner *client.Client
+	hosts func() ([]wire.Host, error)
+	away  sync.Map // by host, the error that says why it starts no copy
+}
+
+// newFetcher returns a fetcher for a submitter. The caller closes its owner.
+func (c Cluster) newFetcher(ctx context.Context, submitter string) (*fetcher, error) {
+	owner, err := c.Config.NewClient(client.Options{Submitter: submitter})
+	return &fetcher{Cluster: c, owner: owner, hosts: sync.OnceValues(func() ([]wire.Host, error) { return c.Client.Hosts(ctx) })}, err
+}
+
+// fetch is Client.Copy from a job. fromStored receives a line for each rank that was not read from its host.
+func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored func(line string)) (string, filecopy.Result, error) {
+	view, err := f.Client.JobView(ctx, o.JobID)
+	if err != nil {
+		return "", filecopy.Result{}, err
+	}
+	ranks := []wire.Job{view.Job}
+	switch {
+	case len(view.Ranks) == 0:
+	case view.Job.Rank == 0:
+		ranks = view.Ranks
+	default: // the ID of a later rank names only its own files
+		ranks = slices.DeleteFunc(view.Ranks, func(j wire.Job) bool { return j.ID != view.Job.ID })
+	}
+	if len(ranks) == 1 && !hasStored(&ranks[0], o) {
+		return f.fromHostOnly(ctx, &ranks[0], o)
+	}
+	said := map[string]bool{}
+	pull := func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+		return f.pullRanks(ctx, ranks, o, func(line string) {
+			if !said[line] {
+				said[line] = true
+				fromStored(line)
+			}
+		})
+	}
+	if len(ranks) == 1 || len(o.More) == 0 {
+		return pull(ctx, o)
+	}
+	// A source is missing only if each rank lacks it, which one list for all sources would not show.
+	return RunCopies(ctx, pull, eachSource(o))
+}
+
+// fromHostOnly copies from a job for which the controllers have no files.
+func (f *fetcher) fromHostOnly(ctx context.Context, job *wire.Job, o client.CopyOptions) (string, filecopy.Result, error) {
+	run := f.Client.Copy
+	if job.Array != "" { // it notices a host that is away, which would otherwise hold up each of its members
+		run = func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+			return f.pullRanks(ctx, []wire.Job{*job}, o, o.Note)
+		}
+	}
+	id, result, err := run(ctx, o)
+	if err == nil && result.Files == 0 && path.Clean(o.From) == "." {
+		err = removedError(job)
+	}
+	if failure.HasCode(err, codeHostSilent) {
+		err = unreadable(job, f.awayError(hostOfFiles(job)))
+	}
+	return id, result, err
+}
+
+// removedError returns an error if the directory of a job, which has no files, had some at its start. An older host
+// that has removed the directory creates an empty one for a copy.
+func removedError(job *wire.Job) error {
+	if !client.Terminal(job) || job.Bundle == nil || job.Bundle.Files == 0 || job.Cwd != "" {
+		return nil
+	}
+	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; a host removes them after 7 days, or earlier if its disk fills up; for those of the submit, copy %[1]s:%s", job.ID, SyncPath))
+}
+
+// side is where the files of one rank come from.
+type side struct {
+	offer   *filecopy.Offer    // nil: see err
+	copy    *client.OpenedCopy // nil: the files come from the controllers
+	attempt int                // that has left the files
+	note    string             // why they come from the controllers
+	err     error
+	// absent: err only says that the rank has no such file.
+	absent bool
+}
+
+// pullRanks copies the files of all ranks. One that cannot be read counts as unread, unless no other has files.
+func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.CopyOptions, fromStored func(string)) (string, filecopy.Result, error) {
+	o.Options.Silence, o.Options.Note = cmp.Or(o.Silence, client.DefaultCopySilence), o.Note
+	sides := make([]side, len(ranks))
+	var work sync.WaitGroup
+	for i := range ranks {
+		work.Go(func() { sides[i] = f.openRank(ctx, &ranks[i], o) })
+	}
+	work.Wait()
+	var open []side
+	var absent, fatal error
+	var failed []error
+	for _, s := range sides {
+		switch {
+		case s.offer != nil:
+			open = append(open, s)
+		case s.absent:
+			absent = cmp.Or(absent, s.err)
+		case ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost):
+			fatal = cmp.Or(fatal, s.err)
+		default:
+			failed = append(failed, s.err)
+		}
+	}
+	if fatal != nil || len(open) == 0 {
+		for _, s := range open {
+			s.offer.Close()
+		}
+		return "", filecopy.Result{}, cmp.Or(slices.Concat([]error{fatal}, failed, []error{absent})...)
+	}
+	// As at the start of a job, a version of an earlier attempt comes last.
+	slices.SortStableFunc(open, func(a, b side) int { return b.attempt - a.attempt })
+	id := ranks[0].ID
+	var offers []*filecopy.Offer
+	for _, s := range open {
+		offers = append(offers, s.offer)
+		if s.copy == nil {
+			fromStored(s.note)
+		} else if id == ranks[0].ID {
+			id = s.copy.JobID
+		}
+	}
+	result, err := filecopy.PullOffers(ctx, offers, o.From, o.To, o.Options)
+	if err != nil {
+		return id, result, explainPull(ctx, open, err)
+	}
+	for _, err := range failed {
+		result.Unread++
+		o.Note("the files of one rank are missing: " + failure.Text(err))
+	}
+	return id, result, nil
+}
+
+// explainPull ends the copies on the hosts after an error, and returns the best explanation.
+func explainPull(ctx context.Context, sides []side, err error) error {
+	explained := make([]error, len(sides))
+	var work sync.WaitGroup
+	for i, s := range sides {
+		if s.copy != nil {
+			work.Go(func() { explained[i] = s.copy.Explain(ctx, err) })
+		}
+	}
+	work.Wait()
+	if i := slices.IndexFunc(sides, func(s side) bool { return s.offer.Failed() }); i >= 0 {
+		explained = explained[i : i+1]
+	}
+	if errors.Is(err, client.ErrBundleLost) {
+		err = failure.NotFound("the controllers no longer have all of the stored results")
+	}
+	return cmp.Or(cmp.Or(explained...), error(&client.CopyError{Err: err}))
+}
+
+// openRank gets the list of the files of a rank.
+func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOptions) side {
+	o.JobID = rank.ID
+	var patience time.Duration
+	switch {
+	case !hasStored(rank, o):
+	case rank.Work.Stored.Complete:
+		patience = finalPatience
+	default:
+		patience = olderPatience
+	}
+	s := f.openHost(ctx, rank, o, patience)
+	_, fromHost := errors.AsType[*filecopy.RemoteError](s.err)
+	_, begun := errors.AsType[*client.CopyError](s.err)
+	_, away := errors.AsType[*hostAway](s.err)
+	switch {
+	case s.err == nil, ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost):
+	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || begun && !fromHost):
+		return f.openStored(ctx, rank, o, s.err)
+	case away:
+		s.err = unreadable(rank, s.err)
+	default:
+		s.absent = errors.Is(s.err, filecopy.ErrNotFound) && !errors.Is(s.err, filecopy.ErrDeleted)
+	}
+	return s
+}
+
+// openHost gets the list from the host of a rank. See awaitAway for patience.
+func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOptions, patience time.Duration) side {
+	host := hostOfFiles(rank)
+	if err, known := f.away.Load(host); known && patience > 0 {
+		return side{err: err.(error)}
+	}
+	opened, err := f.Client.OpenCopy(ctx, o)
+	if failure.HasCode(err, codeHostSilent) {
+		err = f.markAway(host, f.awayError(host))
+	}
+	if err != nil {
+		return side{err: err}
+	}
+	waiting, stop := context.WithCancel(ctx)
+	var watch sync.WaitGroup
+	var away error
+	watch.Go(func() {
+		if away = f.awaitAway(waiting, host, opened.JobID, patience); away != nil {
+			_ = opened.Abandon(ctx) // otherwise the copy ends because it has no client
+		}
+	})
+	offer, err := filecopy.Request(ctx, opened, o.From, o.Options)
+	stop()
+	watch.Wait()
+	switch {
+	case away != nil:
+		if err == nil {
+			offer.Close()
+		}
+		return side{err: f.markAway(host, away)}
+	case err != nil:
+		return side{err: opened.Explain(ctx, err)}
+	}
+	return side{offer: offer, copy: opened, attempt: lastStarted(rank)}
+}
+
+// awaitAway returns an error if a host loses contact before it has started a copy, or has not started it after
+// patience, unless that is 0. It returns nil when the copy has started, or ctx ends.
+func (f *fetcher) awaitAway(ctx context.Context, host, copyID string, patience time.Duration) error {
+	for begun := time.Now(); clock.Sleep(ctx, startPoll) == nil; {
+		switch view, err := f.Client.JobView(ctx, copyID); {
+		case err != nil: // the copy reports an outage
+		case view.Job.StartedAt != nil:
+			return nil
+		case view.NoContactSince != nil:
+			return &hostAway{host: host, state: "is not in contact"}
+		case patience > 0 && time.Since(begun) >= patience:
+			return &hostAway{host: host, state: "does not respond"}
+		}
+	}
+	return nil
+}
+
+// markAway records why a host starts no copy. It returns the first such error, so that all its jobs have the same.
+func (f *fetcher) markAway(host string, err error) error {
+	first, _ := f.away.LoadOrStore(host, err)
+	return first.(error)
+}
+
+// openStored gets the list from the stored results of a rank, whose host has failed with cause.
+func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyOptions, cause error) side {
+	version := rank.Work.Stored
+	names, _ := storedNames(rank, o)
+	o.More = names[1:]
+	results, err := stored.Open(ctx, f.owner, rank.ID, rank.ID)
+	if errors.Is(err, client.ErrBundleLost) {
+		return side{err: withCause(cause, "the controllers no longer have the results either")}
+	}
+	if err != nil {
+		return side{err: err}
+	}
+	what := "the stored results"
+	if !version.Complete {
+		what = fmt.Sprintf("the results that were stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
+	}
+	offer, err := filecopy.RequestFS(ctx, results, names[0], o.Options)
+	if errors.Is(err, filecopy.ErrNotFound) {
+		lacks := fmt.Sprintf("%q is not among %s, which rc files lists", names[0], what)
+		if version.Complete && isWanted(rank.Results, names[0]) {
+			return side{err: &notStored{cause.Error() + "; " + lacks}, absent: true}
+		}
+		return side{err: withCause(cause, lacks)}
+	}
+	note := cause.Error() + "; copying " + what
+	if !version.Complete {
+		note += "; later changes are missing"
+	}
+	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note}
+}
+
+// hostAway means that a host starts no copy.
+type hostAway struct {
+	host, state string
+	retired     bool
+}
+
+func (e *hostAway) Error() string { return "host " + e.host + " " + e.state }
+
+// awayError returns why the controllers have refused a copy from a host.
+func (f *fetcher) awayError(host string) error {
+	hosts, err := f.hosts()
+	if err == nil && !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host }) {
+		return &hostAway{host: host, state: "was retired", retired: true}
+	}
+	return &hostAway{host: host, state: "is not in contact"}
+}
+
+// unreadable returns the error for a rank whose host is away, and of which the controllers cannot have the files.
+func unreadable(rank *wire.Job, away error) error {
+	if rank.Work != nil && rank.Work.Stored == nil {
+		return withCause(away, "the controllers have no results of the job")
+	}
+	return withCause(away, "no files can be copied from it")
+}
+
+// withCause returns the error for files that neither the host, which has failed with cause, nor the controllers have.
+// It names no job, so that the members of an array have the same.
+func withCause(cause error, text string) error {
+	away, isAway := errors.AsType[*hostAway](cause)
+	switch {
+	case isAway && away.retired:
+		return &failure.State{Exit: failure.ExitFailed, Code: codeHostSilent, Text: fmt.Sprintf("%s, and %s", cause, text)}
+	case isAway:
+		return &failure.State{Exit: failure.ExitFailed, Code: codeHostSilent, Text: fmt.Sprintf("%s, and %s; try again when the host is back", cause, text)}
+	}
+	return fmt.Errorf("%w; %s", cause, text)
+}
+
+// notStored is filecopy.ErrNotFound for the stored results.
+type notStored struct{ text string }
+
+func (e *notStored) Error() string { return e.text }
+func (e *notStored) Unwrap() error { return filecopy.ErrNotFound }
+
+// hasStored reports whether the controllers have results of a rank, and a source of a copy can be among them.
+func hasStored(rank *wire.Job, o client.CopyOptions) bool {
+	_, inside := storedNames(rank, o)
+	return inside && rank.Work != nil && rank.Work.Stored != nil
+}
+
+// storedNames returns the sources of a copy as paths from the top of the directory of a rank, as far as they are in
+// it, and whether any is. It keeps the end of each, which decides about the name at the destination.
+func storedNames(rank *wire.Job, o client.CopyOptions) (names []string, inside bool) {
+	for _, name := range append([]string{o.From}, o.More...) {
+		if name == "~" || strings.HasPrefix(name, "~/") {
+			names = append(names, "/"+name) // outside, also if the job has a file with this name
+			continue
+		}
+		if !path.IsAbs(name) && rank.Cwd != "" && !model.InImage(rank.Cwd) {
+			name = strings.TrimSuffix(rank.Cwd, "/") + "/" + name
+		}
+		if rank.Directory != "" && strings.HasPrefix(name, rank.Directory+"/") {
+			name = strings.TrimLeft(name[len(rank.Directory):], "/")
+		} else if name == rank.Directory {
+			name = "."
+		}
+		names = append(names, name)
+		inside = inside || !path.IsAbs(name) && !bundle.Within(path.Clean(name), "..")
+	}
+	return names, inside
+}
+
+// isWanted reports whether a file with this name would be stored for the paths of --results.
+func isWanted(results []string, name string) bool {
+	return len(results) == 0 || slices.ContainsFunc(results, func(p string) bool { return p == "." || bundle.Within(path.Clean(name), p) })
+}
+
+// hostOfFiles returns the host from which the controllers let a copy read the files of a rank.
+func hostOfFiles(rank *wire.Job) string {
+	device := rank.DeviceID
+	switch {
+	case rank.Work != nil && len(rank.Work.Hosts) > 0:
+		return rank.Work.Hosts[0]
+	case device == "" && len(rank.EarlierAttempts) > 0:
+		device = rank.EarlierAttempts[len(rank.EarlierAttempts)-1].DeviceID
+	}
+	host, _ := model.SplitDeviceID(device)
+	return host
+}
+
+// lastStarted returns the number of the last attempt of a rank whose program has started, or 0.
+func lastStarted(rank *wire.Job) (started int) {
+	next := 1
+	for _, a := range rank.EarlierAttempts {
+		if next = a.Number + 1; a.StartedAt != nil {
+			started = a.Number
+		}
+	}
+	if rank.StartedAt != nil {
+		return next
+	}
+	return started
+}

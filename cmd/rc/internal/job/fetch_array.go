@@ -1,0 +1,129 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// parallelCopies is how many members are copied at once: enough to hide the start of each copy, and a small
+// part of the 32 that a host allows for all users.
+const parallelCopies = 4
+
+// fetchArray is fetch for an array. It copies from each member that has started, into a directory with the ID
+// of that job. A member whose copy fails counts as unread, unless all fail.
+func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+	id := o.JobID
+	list, err := f.Client.ArrayMembers(ctx, id, client.MembersOptions{})
+	if err != nil {
+		return "", filecopy.Result{}, err
+	}
+	if IsSyncPath(o.From) && len(list.Members) > 0 { // the members share these files
+		o.JobID = list.Members[0].JobID
+		return f.fetchSync(ctx, o)
+	}
+	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
+	if len(members) == 0 {
+		return "", filecopy.Result{}, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id))
+	}
+	if left := list.Array.Size - len(members); left > 0 {
+		o.Note(fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var mu sync.Mutex // guards sum, failed and stored
+	sum, failed := filecopy.Result{Path: filepath.Clean(o.To)}, make([]error, len(members))
+	stored := make([][]string, len(members))
+	var work sync.WaitGroup
+	slots := make(chan struct{}, parallelCopies)
+	for i, m := range members {
+		if slots <- struct{}{}; ctx.Err() != nil {
+			break
+		}
+		one := o
+		one.JobID, one.To, one.Progress = m.JobID, asDirectory(filepath.Join(o.To, m.JobID)), nil
+		one.Note = func(line string) { o.Note(m.JobID + ": " + line) }
+		work.Go(func() {
+			defer func() { <-slots }()
+			var notes []string
+			_, r, err := RunCopies(ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+				return f.fetch(ctx, o, func(line string) { notes = append(notes, line) })
+			}, []client.CopyOptions{one})
+			if errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrForbidden) {
+				cancel(err) // every member would get it
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			stored[i], failed[i] = notes, err
+			if err == nil {
+				addResult(&sum, r)
+			}
+			if o.Progress != nil {
+				o.Progress(filecopy.Progress{Step: filecopy.StepCopying, Done: sum.Bytes})
+			}
+		})
+	}
+	work.Wait()
+	if err := context.Cause(ctx); err != nil {
+		return id, sum, err
+	}
+	var lines memberLines
+	for i, m := range members {
+		for _, line := range stored[i] {
+			lines.add(m.JobID, line)
+		}
+		if failed[i] != nil {
+			sum.Unread++
+			lines.add(m.JobID, failure.Text(failed[i]))
+		}
+	}
+	if slices.Contains(failed, nil) {
+		lines.print(o.Note)
+		return id, sum, nil
+	}
+	if len(lines.order) > 1 { // otherwise the error says it all
+		lines.print(o.Note)
+	}
+	return id, sum, failed[0]
+}
+
+// memberLines collects messages about the members of an array, so that a host that is away causes only one.
+type memberLines struct {
+	order   []string
+	members map[string][]string // by line
+}
+
+func (l *memberLines) add(member, line string) {
+	if l.members == nil {
+		l.members = map[string][]string{}
+	}
+	if l.members[line] == nil {
+		l.order = append(l.order, line)
+	}
+	l.members[line] = append(l.members[line], member)
+}
+
+// namedMembers is how many members a line names.
+const namedMembers = 3
+
+func (l *memberLines) print(note func(string)) {
+	for _, line := range l.order {
+		members := l.members[line]
+		names := strings.Join(members[:min(len(members), namedMembers)], ", ")
+		if len(members) > namedMembers {
+			names += " and " + textfmt.Count(len(members)-namedMembers, "other")
+		}
+		note(names + ": " + line)
+	}
+}
