@@ -118,6 +118,7 @@ func TestTheAdviceAfterKeepContinuesFromTheCheckpoint(t *testing.T) {
 
 	array := c.submit("run", "-n", "--detach", "--each", "n=1-2", "--results", "f", "--", "sh", "-c", "echo {n} >> f; paste -s f; [ $(wc -l < f) = 2 ]")
 	c.says(t, 1, nil, "wait", array)
+	c.wantRefusal("omit --each or --resume", "again", array, "--resume", "--each", "n=3")
 	if out := c.says(t, 0, nil, "again", array, "--failed", "--resume", "-o", "csv"); !strings.Contains(out, "1 1") || !strings.Contains(out, "2 2") {
 		t.Errorf("each member must resume its own job:\n%s", out)
 	}

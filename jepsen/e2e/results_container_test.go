@@ -16,7 +16,7 @@ func TestAJobInAContainerSavesAndReadsResults(t *testing.T) {
 		args := append([]string{"run", "-n", "-d", device, "--image", name, "--mount", filepath.Dir(bin.RC) + ":ro"}, flags...)
 		for _, dir := range []string{"/usr", "/lib", "/lib64"} { // the image has no shell
 			if _, err := os.Stat(dir); err == nil {
-				args = append(args, "--mount", dir+":"+dir+":ro")
+				args = append(args, "--mount", dir+":ro")
 			}
 		}
 		return append(args, "--", "/usr/bin/bash", "-c", script)
