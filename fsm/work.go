@@ -292,6 +292,9 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if note, ok := t.missingOwn(j, reused); ok {
 		add(note)
 	}
+	if note, ok := t.missingUnreported(j, prepared); ok {
+		add(note)
+	}
 	if reused {
 		return notes
 	}
@@ -334,6 +337,30 @@ func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
 		note.Cause = model.UnsavedDeleted
 	}
 	return note, true
+}
+
+// missingUnreported returns the note about an attempt since Work.Run that was lost before its start was reported,
+// unless the job starts in the directory of that attempt. Rank 0 has the note for all.
+func (v *View) missingUnreported(j *model.Job, prepared *model.Prepared) (model.WorkNote, bool) {
+	if j.Rank != 0 || j.NoResults {
+		return model.WorkNote{}, false
+	}
+	ranks := v.Ranks(j)
+	ranks[0] = j
+	for _, rank := range ranks {
+		for _, a := range slices.Backward(rank.Earlier) {
+			if a.Number <= rank.WorkState().Run.Attempt {
+				break
+			}
+			lost := a.End == model.EndHostLost || a.End == model.EndSupervisorDied
+			host, _ := model.SplitDeviceID(firstOf(a.Devices))
+			reused := rank == j && host == j.Host && prepared != nil && prepared.Reused
+			if lost && host != "" && !reused {
+				return model.WorkNote{Kind: model.NoteUnreported, Host: host, WrittenAtMS: a.FinishedAtMS}, true
+			}
+		}
+	}
+	return model.WorkNote{}, false
 }
 
 // missingOfSources returns the note about the sources of a job that it does not get completely, or nil.

@@ -204,6 +204,17 @@ func TestAnAttemptThatEndsWithoutItsHostContinuesFromItsLastSave(t *testing.T) {
 	l.wantStart(j, "b", ":1", "with the results of 10m earlier")
 }
 
+func TestAnAttemptThatIsLostBeforeItsStartIsReportedGivesOneNote(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	j := l.queued(retried(synced(), 1))
+	l.advanceMS(10 * minuteMS)
+	l.ok(silent("a", "i1", 10*minuteMS))
+	j = l.wantStart(j, "b", "reuse", "may have written on host a")
+	l.ok(requeueOf(j))
+	l.ok(afterSignal(j, 0))
+	l.wantStart(j, "b", "reuse")
+}
+
 func TestOlderHostsGiveNotesAndNoBinding(t *testing.T) {
 	l := workHosts(t, "b")
 	l.bundleHost("a", model.ProtocolRequeue)

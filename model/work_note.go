@@ -79,6 +79,8 @@ const (
 	NoteOldHost  NoteKind = 3 // Host has started the attempt, and cannot fetch results
 	NoteRestored NoteKind = 4 // see Work.Restored
 	NoteReplaced NoteKind = 5 // Count is Prepared.Replaced
+	// NoteUnreported: an attempt on Host was lost at WrittenAtMS without a report, so its program may have run.
+	NoteUnreported NoteKind = 6
 )
 
 // WorkNote tells the owner that an attempt has started with other files than expected. It contains no text
@@ -111,6 +113,8 @@ func (n *WorkNote) Text() string {
 		return fmt.Sprintf("%s started without the results of %s, because host %s has an older version of rcd", attempt, n.age(n.WrittenAtMS), n.Host)
 	case NoteRestored:
 		return fmt.Sprintf("%s started after a restore of the cluster; it lacks what the job may have written since the backup, which has its state of %s", attempt, n.age(n.WrittenAtMS))
+	case NoteUnreported:
+		return fmt.Sprintf("%s lacks what the job may have written on host %s, where an attempt was lost %s, before its start was reported", attempt, n.Host, n.age(n.WrittenAtMS))
 	case NoteReplaced:
 		return fmt.Sprintf("in %s, the results of other jobs replaced %s of --sync", attempt, textfmt.Count(int(n.Count), "file"))
 	}

@@ -232,7 +232,9 @@ func (x *checker) runBefore(job uint64, r *run) *run {
 // startedWithOwn checks that an attempt has the last files of all ranks or a note, that it has at least what the
 // cluster has stored, and that it has no note without a cause.
 func (s *step) startedWithOwn(j *model.Job, r *run) {
-	noted := s.noteOf(j, r, func(n model.WorkNote) bool { return n.Source == 0 && n.Kind != model.NoteReplaced })
+	noted := s.noteOf(j, r, func(n model.WorkNote) bool {
+		return n.Source == 0 && n.Kind != model.NoteReplaced && n.Kind != model.NoteUnreported // these excuse nothing
+	})
 	allStored := true
 	for _, n := range s.ranksOf(j.Number) {
 		last, newest := s.runBefore(n, r), s.historyOf(n).newest
