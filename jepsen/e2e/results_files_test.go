@@ -131,7 +131,7 @@ func TestTheOwnerListsResultsWhereverTheyAre(t *testing.T) {
 	}
 }
 
-func TestTheToolsSuggestResumeOnlyForAJobWithResults(t *testing.T) {
+func TestAKeptJobListsWhatItsHoldWroteAndSuggestsResumeOnlyWithResults(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
 	a := startAgent(t, c)
@@ -145,5 +145,7 @@ func TestTheToolsSuggestResumeOnlyForAJobWithResults(t *testing.T) {
 				t.Errorf("%s, %s: %s; want resume: %t", flag, asked, r.Message, want)
 			}
 		}
+		c.MustRC("exec", "-n", hold, "--", "touch", "in-hold")
+		c.lists("in-hold=0@box", id)
 	}
 }

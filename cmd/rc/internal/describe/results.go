@@ -61,7 +61,7 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		default:
 			add(name, "only on %s; list with sizes: rc files %s", hostsText(w.Hosts), job.ID)
 			if client.Terminal(job) && w.Stored == nil {
-				add("kept until", "keep_directories of the host is over (default: 7 days)")
+				add("kept until", "by default 7 days after its end (keep_directories)")
 			}
 		}
 	}

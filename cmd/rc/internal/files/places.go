@@ -23,7 +23,8 @@ import (
 
 // addJob adds the results of a job that has run.
 func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView) error {
-	if s := storedOf(&view.Job); s != nil && s.Complete {
+	// The owner can change the directory in a kept hold, after the upload.
+	if s := storedOf(&view.Job); s != nil && s.Complete && view.Job.KeptBy == "" {
 		// If the controllers have evicted them, or the job has started again, its hosts have them.
 		if err := l.addStored(ctx, c, s); err == nil || affectsAll(err) {
 			return err

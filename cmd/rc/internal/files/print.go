@@ -41,7 +41,7 @@ func (l *List) Print(w io.Writer, output string, now time.Time) error {
 	}
 	listing.Columns = append(listing.Columns, []table.Column[File]{
 		{Heading: "SIZE", In: table.NarrowOnly, Cell: func(f File) string { return human.BytesText(f.Bytes) }},
-		{Heading: "MODIFIED", In: table.NarrowOnly, Cell: func(f File) string { return human.Ago(&f.Modified, now) }},
+		{Heading: "MODIFIED", In: table.NarrowOnly, Cell: func(f File) string { return f.age(now) }},
 		{Heading: "PATH", In: table.NarrowOnly, Cell: func(f File) string { return f.shown(max(room, table.MinLast)) }},
 		{Heading: "BYTES", In: table.WideOnly, Cell: func(f File) string { return strconv.FormatInt(f.Bytes, 10) }},
 		{Heading: "MODIFIED", In: table.WideOnly, Cell: func(f File) string { return human.FullTime(&f.Modified) }},
@@ -49,6 +49,16 @@ func (l *List) Print(w io.Writer, output string, now time.Time) error {
 		{Heading: "PATH", In: table.WideOnly, Cell: func(f File) string { return Quoted(f.Path) + f.arrow() }},
 	}...)
 	return listing.Print(w, output, l.Files, l)
+}
+
+// clockSlack is how far the clock of a host can be ahead of what rc knows of the time of the cluster.
+const clockSlack = time.Minute
+
+func (f *File) age(now time.Time) string {
+	if ahead := f.Modified.Sub(now); ahead > 0 && ahead < clockSlack {
+		now = f.Modified
+	}
+	return human.Ago(&f.Modified, now)
 }
 
 // shown returns the end of the path in at most n characters, and the target of a link.
