@@ -110,7 +110,7 @@ func removedError(job *wire.Job) error {
 	if !client.Terminal(job) || job.Bundle == nil || job.Bundle.Files == 0 || job.Cwd != "" {
 		return nil
 	}
-	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; a host removes them after 7 days, or earlier if its disk fills up; for those of the submit, copy %[1]s:%s", job.ID, SyncPath))
+	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; a host removes them after the time of its keep_directories, or earlier if its disk fills up; for those of the submit, copy %[1]s:%s", job.ID, SyncPath))
 }
 
 // side is where the files of one rank come from.
