@@ -51,7 +51,12 @@ func (v *cpCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	base := client.CopyOptions{Silence: v.Timeout, Note: func(line string) { a.logf("%s", line) }}
+	base := client.CopyOptions{Silence: v.Timeout, Note: func(line string) {
+		a.logf("%s", line)
+		if a.outcome != nil { // the final object has only the last message
+			a.outcome.warn(human.Clean(line))
+		}
+	}}
 	base.Progress, base.FollowLinks = show.update, v.Dereference
 	copies, err := job.PlanCopies(paths, base, func(id string) bool {
 		all, _ := devices() // the copy reports the same error

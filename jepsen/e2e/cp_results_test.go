@@ -82,6 +82,9 @@ func TestCopyReadsFromTheControllersWhatNoHostProvides(t *testing.T) {
 	c.copies(t, 3, []string{"is not among the stored results"}, "", "--as", "bob", bobs+":input")
 	c.copies(t, 77, nil, "", bobs+":out")
 	c.copies(t, 0, []string{" ago, in attempt 1", "later changes are missing"}, "f=1", saved+":f")
+	if out := c.MustRC("cp", "-o", "json", saved+":f", t.TempDir()); !strings.Contains(out, `"warnings":["host far was retired`) {
+		t.Errorf("the final object does not say that the version is not final: %s", out)
+	}
 	c.copies(t, 125, []string{"host far was retired, and the controllers have no results"}, "", unstored+":f")
 }
 
@@ -100,6 +103,7 @@ func TestCopyFetchesAllRanksAndTheLastAttempt(t *testing.T) {
 	c.copies(t, 3, nil, "", id+":typo")
 	c.copies(t, 0, nil, "c/both=1 c/shard1=1", "j-2:c")
 
+	const lost = "no longer has the directory"
 	unstored := c.submit(append(run, "--", "sh", "-c", shards)...)
 	c.MustRC("wait", unstored)
 	for _, job := range []string{id, unstored} {
@@ -111,7 +115,13 @@ func TestCopyFetchesAllRanksAndTheLastAttempt(t *testing.T) {
 			}
 		}
 	}
-	c.copies(t, 0, []string{"copying the stored results"}, all, id+":.")
+	c.copies(t, 0, []string{lost, "copying the stored results"}, all, id+":.")
+	for _, host := range c.Hosts {
+		if err := os.RemoveAll(host.Path(c.job("j-2").Directory)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.copies(t, 0, []string{lost, "2 ranks are read from the controllers"}, all, id+":.")
 	c.copies(t, 125, []string{"the files of one rank are missing"}, "c/both=1 c/shard1=1", unstored+":c")
 
 	// A member of an array waits again, for its drained host, and is cancelled there.

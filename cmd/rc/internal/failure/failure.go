@@ -96,7 +96,7 @@ type Result struct {
 
 	// Advice is how a job of rc run that has not started could start sooner.
 	Advice []wire.Advice `json:"advice,omitempty"`
-	// Warnings are those of rc run about its files and its results.
+	// Warnings are those of rc run about its files and its results, and the messages of rc cp.
 	Warnings []string `json:"warnings,omitempty"`
 
 	Copy *Copied `json:"copy,omitempty"` // of rc cp

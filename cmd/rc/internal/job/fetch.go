@@ -53,7 +53,7 @@ func (c Cluster) newFetcher(ctx context.Context, submitter string) (*fetcher, er
 	return &fetcher{Cluster: c, owner: owner, hosts: sync.OnceValues(func() ([]wire.Host, error) { return c.Client.Hosts(ctx) })}, err
 }
 
-// fetch is Client.Copy from a job. fromStored receives a line for each rank that was not read from its host.
+// fetch is Client.Copy from a job. fromStored receives a line if files do not come from their host.
 func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored func(line string)) (string, filecopy.Result, error) {
 	view, err := f.Client.JobView(ctx, o.JobID)
 	if err != nil {
@@ -115,10 +115,11 @@ func removedError(job *wire.Job) error {
 
 // side is where the files of one rank come from.
 type side struct {
-	offer   *filecopy.Offer    // nil: see err
-	copy    *client.OpenedCopy // nil: the files come from the controllers
-	attempt int                // that has left the files
-	note    string             // why they come from the controllers
+	offer   *filecopy.Offer     // nil: see err
+	copy    *client.OpenedCopy  // nil: the files come from the controllers
+	attempt int                 // that has left the files
+	note    string              // why they come from the controllers
+	version *wire.StoredResults // that the controllers have
 	err     error
 	// absent: err only says that the rank has no such file.
 	absent bool
@@ -160,11 +161,12 @@ func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.Copy
 	var offers []*filecopy.Offer
 	for _, s := range open {
 		offers = append(offers, s.offer)
-		if s.copy == nil {
-			fromStored(s.note)
-		} else if id == ranks[0].ID {
+		if s.copy != nil && id == ranks[0].ID {
 			id = s.copy.JobID
 		}
+	}
+	if line := storedNote(open); line != "" {
+		fromStored(line)
 	}
 	result, err := filecopy.PullOffers(ctx, offers, o.From, o.To, o.Options)
 	if err != nil {
@@ -175,6 +177,25 @@ func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.Copy
 		o.Note("the files of one rank are missing: " + failure.Text(err))
 	}
 	return id, result, nil
+}
+
+// storedNote returns one line about the sides that come from the controllers, or "". It describes the one whose
+// version is the oldest that is not final, or else the first.
+func storedNote(sides []side) string {
+	sides = slices.DeleteFunc(slices.Clone(sides), func(s side) bool { return s.copy != nil })
+	if len(sides) == 0 {
+		return ""
+	}
+	shown := sides[0]
+	for _, s := range sides[1:] {
+		if !s.version.Complete && (shown.version.Complete || s.version.At.Before(shown.version.At)) {
+			shown = s
+		}
+	}
+	if len(sides) == 1 {
+		return shown.note
+	}
+	return fmt.Sprintf("%s (%d ranks are read from the controllers)", shown.note, len(sides))
 }
 
 // explainPull ends the copies on the hosts after an error, and returns the best explanation.
@@ -310,7 +331,7 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	if !version.Complete {
 		note += "; later changes are missing"
 	}
-	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note}
+	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note, version: version}
 }
 
 // hostAway means that a host starts no copy.
