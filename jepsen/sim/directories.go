@@ -208,7 +208,7 @@ func (s *session) sendDirectories() {
 func (h *host) receiveDirectories(list wire.Directories) {
 	h.list = list
 	for _, u := range list.Uploads {
-		if h.w.now >= h.nextTry[uploadOf(u)] && !(u.Failed && h.w.broken(QuirkUploadOnce)) {
+		if h.w.now >= h.nextTry[uploadOf(u)] && (!u.Failed || !h.w.broken(QuirkUploadOnce)) {
 			h.beginUpload(u)
 		}
 	}
