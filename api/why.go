@@ -184,10 +184,11 @@ func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
 // jobSentence describes the present state of a job.
 func (v *view) jobSentence(job *model.Job) string {
 	text := job.ID() + " of " + job.Submitter
+	phase := job.Phase()
 	switch {
-	case job.State.Terminal():
+	case phase.Step == model.StepEnded:
 		return text + " ended: " + job.EndText()
-	case job.State == model.JobQueued:
+	case phase.Queued():
 		var reasons []string
 		if waiting := v.waiting(job); waiting != nil {
 			for _, r := range waiting.Reasons {
@@ -196,7 +197,14 @@ func (v *view) jobSentence(job *model.Job) string {
 		}
 		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; ")) + v.claimText(job)
 	}
-	return text + " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host) + v.preemptionText(job)
+	text += " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host)
+	switch {
+	case phase.Step == model.StepAwaitingFiles:
+		text += "; it waits for its files"
+	case phase.Step == model.StepStopping && phase.Cause != model.KillPreempted:
+		return text + "; it is being stopped"
+	}
+	return text + v.preemptionText(job)
 }
 
 // deviceSentence describes the present state of a device.

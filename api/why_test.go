@@ -202,3 +202,21 @@ func TestEffectsBelongToTheirCommand(t *testing.T) {
 		t.Errorf("%+v", lines)
 	}
 }
+
+func TestWhyNamesThePhaseOfAJobWithDevices(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		n.submit(strings.Replace(submitLimited, "{", `{"files":true,`, 1))
+		if why, _ := n.reasons("j-1"); why.State != "j-1 of ann@box is assigned on box:gpu0; it waits for its files" {
+			t.Errorf("before its files: %s", why.State)
+		}
+		n.ask("POST", "/v1/jobs/j-1/kill", `{"submitter":"ann@box"}`, 200)
+		c.finish(1, model.EndKilled, 0, "")
+		n.submit(submitLimited)
+		c.start(2)
+		n.ask("POST", "/v1/jobs/j-2/kill", `{"submitter":"ann@box"}`, 200)
+		if why, _ := n.reasons("j-2"); why.State != "j-2 of ann@box is running on box:gpu0; it is being stopped" {
+			t.Errorf("after a kill: %s", why.State)
+		}
+	})
+}

@@ -139,7 +139,7 @@ func (a *adviser) canSubmitAgain() bool {
 	// The devices that are reserved for the job could go to one that the forecast does not have.
 	unsure := a.limited && a.v.reservation != nil && a.v.reservation.Job == a.job.Number
 	// A new job would not have its children, nor the output and the directory of its earlier attempts.
-	needed := a.job.Attempt > 0 || a.v.dependents.any(model.Dependency{Job: a.job.Number})
+	needed := a.job.Phase().RanBefore || a.v.dependents.any(model.Dependency{Job: a.job.Number})
 	return !unsure && !needed && !a.job.InArray() && a.job.FilesHost == ""
 }
 

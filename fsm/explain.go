@@ -61,7 +61,7 @@ func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
 // ExplainJob is Explain for a queued job. It returns ErrNotFound if the job is not queued.
 func (v *View) ExplainJob(number uint64, f *Forecast, nowMS int64) (Explanation, error) {
 	j := v.jobs.get(number)
-	if j == nil || j.State != model.JobQueued {
+	if j == nil || !j.Phase().Queued() {
 		return Explanation{}, ErrNotFound
 	}
 	return v.explain(j, f, nowMS), nil

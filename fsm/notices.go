@@ -54,7 +54,7 @@ func (t *txn) notifyStart(j *model.Job) {
 		return
 	}
 	reason := "waited " + model.Seconds((waitedMS+secondMS-1)/secondMS) + " in the queue"
-	if j.Attempt > 0 {
+	if j.Phase().RanBefore {
 		reason = fmt.Sprintf("attempt %d, %s", j.Attempt+1, attemptCause(j))
 	}
 	t.notify(j, model.WebhookJobStarted, reason)
