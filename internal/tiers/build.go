@@ -104,8 +104,12 @@ func (w workspace) build(ctx context.Context, t tier, runs []run) error {
 	return buildOldCommits(t)
 }
 
+// linked is the directory in which test programs stay between runs. The cache of Go has no linked tests, but
+// go test does not link one again if its output file is current. That saves a fifth of a second run.
+const linked = "bin/tests"
+
 func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error {
-	for {
+	for call := 0; ; call++ {
 		// go test -c names a program after the last part of its path, so equal names need two calls.
 		batch, packages := map[string]run{}, []string{}
 		for _, r := range runs {
@@ -117,16 +121,25 @@ func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error 
 		if len(batch) == 0 {
 			return nil
 		}
-		args := []string{"test", "-c", "-vet=off", fmt.Sprint("-race=", race), "-o", w.dir + "/"}
+		dir := filepath.Join(linked, fmt.Sprint("race-", race, "-", call))
+		args := []string{"test", "-c", "-vet=off", fmt.Sprint("-race=", race), "-o", dir + "/"}
 		if _, err := goCommand(ctx, race, slices.Concat(args, packages)...); err != nil {
 			return err
 		}
 		for name, r := range batch {
-			if err := errors.Join(os.MkdirAll(filepath.Dir(w.program(r)), 0o755), os.Rename(filepath.Join(w.dir, name), w.program(r))); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(w.program(r)), 0o755), linkOrCopy(filepath.Join(dir, name), w.program(r))); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// linkOrCopy gives a program a second path, which other users can reach and a later build does not change.
+func linkOrCopy(from, to string) error {
+	if os.Link(from, to) == nil {
+		return nil
+	}
+	return exe.Copy(from, to)
 }
 
 // buildFuzzers builds test programs that measure the coverage of each input. go test does that for one
