@@ -82,6 +82,28 @@ func TestCommandsReportReplacedFilesOutsideOfTheOutput(t *testing.T) {
 	startAgent(t, c).must(note[0], "again", `{"job":%q,"max_runtime":"1m","wait":120}`, id)
 }
 
+func TestTheHintFetchesResultsAndALinkGetsAWarning(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	dir := t.TempDir()
+	if err := os.Rename(dirWith(t, "code", "1"), filepath.Join(dir, "src")); err != nil {
+		t.Fatal(err)
+	}
+	id := c.submit("run", "-n", "--detach", "--sync", dir, "--cwd", "src", "--results", "src/latest", "--results", "out", "--results", "unwritten",
+		"--", "sh", "-c", "echo 2 > ../out; ln -s code latest")
+	c.MustRC("run", "-n", "--from", id, "--", "true") // it waits for the upload
+	c.says(t, 0, []string{"Fetch: rc cp j-1:../ j-1 ", `"src/latest" is a link to "code"`}, "wait", id)
+	c.copies(t, 0, nil, "out=2 src/code=1 src/latest=1", id+":../")
+	if err := os.RemoveAll(c.Hosts[0].Path(c.job(id).Directory)); err != nil {
+		t.Fatal(err)
+	}
+	to := filepath.Join(t.TempDir(), id)
+	c.MustRC("cp", id+":../", to)
+	if data, err := os.ReadFile(filepath.Join(to, "out")); string(data) != "2\n" {
+		t.Errorf("the copy from the controllers has %q, %v; want 2", data, err)
+	}
+}
+
 func TestSaveStoresTheResultsOfTheJobThatItRunsIn(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})

@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"path"
@@ -11,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -100,31 +102,59 @@ func ResultsAtEnd(job *wire.Job) string {
 	return "it has no results, because it wrote no file in " + human.WholeCommand(job.Results)
 }
 
-// maxFetched is the number of paths that FetchCommand names.
-const maxFetched = 3
-
-// FetchCommand returns the command that copies the results of a job with --results.
-func FetchCommand(job *wire.Job) string { return fetchCommand(job, job.ID, ".") }
-
-// fetchCommand returns the command that copies the results of a job, or of its array, into a directory.
-func fetchCommand(job *wire.Job, id, to string) string {
-	words := []string{"rc", "cp"}
-	for _, p := range job.Results {
-		below, ok := strings.CutPrefix(p, job.Cwd+"/") // rc cp begins at the working directory
-		if job.Cwd == "" {
-			below, ok = p, true
-		}
-		if !ok || p == "." || len(job.Results) > maxFetched {
-			return "rc cp " + id + ":PATH " + to
-		}
-		words = append(words, textfmt.ShellWord(id+":"+path.Clean(below)))
+// FetchCommand returns the command that copies the results of a job with --results, or "" if none is known.
+func FetchCommand(job *wire.Job) string {
+	top, ok := topFromCwd(job)
+	if !ok && job.Directory == "" {
+		return ""
+	} else if !ok {
+		top = job.Directory + "/"
 	}
-	return strings.Join(append(words, to), " ")
+	if name := onlyPath(job, top); name != "" {
+		return copyCommand(job.ID, name, ".")
+	}
+	return copyCommand(job.ID, top, job.ID)
 }
 
-// FetchArrayCommand is FetchCommand for the array of a member.
-func FetchArrayCommand(member *wire.Job) string {
-	return fetchCommand(member, member.Array, member.Array)
+// FetchArrayCommand is FetchCommand for the array of a member. allWrote: no member is known to be without results.
+func FetchArrayCommand(member *wire.Job, allWrote bool) string {
+	name, ok := topFromCwd(member)
+	if !ok {
+		return ""
+	}
+	if allWrote {
+		name = cmp.Or(onlyPath(member, name), name)
+	}
+	return copyCommand(member.Array, name, member.Array)
+}
+
+func copyCommand(id, name, to string) string {
+	return "rc cp " + textfmt.ShellWord(id+":"+cmp.Or(name, ".")) + " " + to
+}
+
+// topFromCwd returns the prefix that leads from where rc cp begins to the top of the directory of a job, unless
+// it begins outside.
+func topFromCwd(job *wire.Job) (prefix string, ok bool) {
+	cwd := path.Clean(job.Cwd)
+	switch first, _, _ := strings.Cut(cwd, "/"); {
+	case cwd == "." || model.InImage(job.Cwd):
+		return "", true
+	case first == "" || first == ".." || first == "~":
+		return "", false
+	}
+	return strings.Repeat("../", strings.Count(cwd, "/")+1), true
+}
+
+// onlyPath returns the path of --results as a source of rc cp, or "". Of several, the job may not have written
+// each, which would fail the copy.
+func onlyPath(job *wire.Job, top string) string {
+	if len(job.Results) != 1 || job.Results[0] == "." || strings.ContainsAny(job.Results[0], `*?[{\@~`) {
+		return ""
+	}
+	if below, ok := strings.CutPrefix(job.Results[0], path.Clean(job.Cwd)+"/"); ok {
+		return below
+	}
+	return top + job.Results[0]
 }
 
 // maxArrayNotes limits the lines of ArrayNotes.

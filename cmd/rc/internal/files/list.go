@@ -33,7 +33,24 @@ type List struct {
 
 	path string    // as requested
 	job  *wire.Job // nil for an array
+	// shared has Warnings in words that do not differ between the members of an array.
+	shared []sharedWarning
 }
+
+// sharedWarning is a warning whose text does not name its job. job is "" if it is about the whole array.
+type sharedWarning struct{ job, text string }
+
+func (l *List) warn(text string, shared sharedWarning) {
+	l.Warnings, l.shared = append(l.Warnings, text), append(l.shared, shared)
+}
+
+// unlisted is the error of a job whose results cannot be listed.
+type unlisted struct {
+	error
+	shared sharedWarning
+}
+
+func (e *unlisted) Unwrap() error { return e.error }
 
 // File is a file or a link. Directories are not listed.
 type File struct {
@@ -165,7 +182,8 @@ func OfArray(ctx context.Context, c *client.Client, id, path string) (*List, err
 	}
 	l := &List{ID: id, path: path}
 	if left := array.Array.Size - len(members); left > 0 {
-		l.Warnings = append(l.Warnings, fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
+		text := fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id)
+		l.warn(text, sharedWarning{text: text})
 	}
 	err = l.addEach(ctx, len(members), func(ctx context.Context, i int) (*List, error) {
 		view, err := c.JobView(ctx, members[i].JobID)
@@ -210,11 +228,17 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 	}
 	for i, err := range failed {
 		if err != nil {
-			l.Incomplete, l.Warnings = true, append(l.Warnings, failure.Of(err).Message)
+			text := failure.Of(err).Message
+			shared := sharedWarning{text: text}
+			if e, ok := errors.AsType[*unlisted](err); ok {
+				shared = e.shared
+			}
+			l.warn(text, shared)
+			l.Incomplete = true
 			continue
 		}
 		l.Files, l.Warnings = append(l.Files, lists[i].Files...), append(l.Warnings, lists[i].Warnings...)
-		l.Incomplete = l.Incomplete || lists[i].Incomplete
+		l.shared, l.Incomplete = append(l.shared, lists[i].shared...), l.Incomplete || lists[i].Incomplete
 	}
 	return nil
 }

@@ -68,14 +68,21 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 		case s.Complete:
 			return nil
 		default:
-			l.Warnings = append(l.Warnings, fmt.Sprintf("job %s may have written more since it stored these results at %s: %s", rank.ID, human.FullTime(&s.At), why))
+			l.warn(fmt.Sprintf("job %s may have written more since it stored these results at %s: %s", rank.ID, human.FullTime(&s.At), why),
+				sharedWarning{rank.ID, "the stored results are listed, and later changes may be missing: " + why})
 			return nil
 		}
 	}
 	if errors.Is(err, filecopy.ErrDeleted) {
-		return failure.NotFound(fmt.Sprintf("the results of job %s are deleted: %s; %s", rank.ID, why, elsewhere))
+		return &unlisted{
+			failure.NotFound(fmt.Sprintf("the results of job %s are deleted: %s; %s", rank.ID, why, elsewhere)),
+			sharedWarning{rank.ID, fmt.Sprintf("the results are deleted: %s; %s", why, elsewhere)},
+		}
 	}
-	return &failure.State{Exit: failure.CodeOf(err), Code: failure.Of(err).Code, Text: fmt.Sprintf("cannot list the results of job %s: %s, and %s", rank.ID, elsewhere, why)}
+	return &unlisted{
+		&failure.State{Exit: failure.CodeOf(err), Code: failure.Of(err).Code, Text: fmt.Sprintf("cannot list the results of job %s: %s, and %s", rank.ID, elsewhere, why)},
+		sharedWarning{rank.ID, fmt.Sprintf("cannot list the results: %s, and %s", elsewhere, why)},
+	}
 }
 
 // whyNotOnHost explains an error of addHost.

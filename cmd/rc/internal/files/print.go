@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
@@ -147,16 +148,32 @@ func (l *List) CopyHint() string {
 	return fmt.Sprintf("these paths begin at the top of the job's directory, those of rc cp in %s", Quoted(l.job.Cwd))
 }
 
-// maxWarnings limits ShortWarnings. A host that is away causes one for each member of an array.
+// maxWarnings limits ShortWarnings.
 const maxWarnings = 3
 
-// ShortWarnings returns the first warnings, and the number of the others.
+// ShortWarnings returns the first warnings, and the number of the others. Members of an array share a line.
 func (l *List) ShortWarnings() []string {
-	more := len(l.Warnings) - maxWarnings
-	if more <= 1 {
-		return l.Warnings
+	lines := l.Warnings
+	if l.job == nil {
+		lines = l.groupedWarnings()
 	}
-	return append(l.Warnings[:maxWarnings:maxWarnings], fmt.Sprintf("and %d more; list them with: rc files %s -o json", more, l.ID))
+	more := len(lines) - maxWarnings
+	if more <= 1 {
+		return lines
+	}
+	return append(lines[:maxWarnings:maxWarnings], fmt.Sprintf("and %d more; list them with: rc files %s -o json", more, l.ID))
+}
+
+func (l *List) groupedWarnings() (lines []string) {
+	var members describe.MemberLines
+	for _, w := range l.shared {
+		if w.job == "" {
+			lines = append(lines, w.text)
+		} else {
+			members.Add(w.job, w.text)
+		}
+	}
+	return append(lines, members.Lines()...)
 }
 
 // CopyCommand returns the command that fetches a file of a job.

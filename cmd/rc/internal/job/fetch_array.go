@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"rcd/client"
@@ -78,52 +77,24 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	if err := context.Cause(ctx); err != nil {
 		return id, sum, err
 	}
-	var lines memberLines
+	var lines describe.MemberLines
 	for i, m := range members {
 		for _, line := range stored[i] {
-			lines.add(m.JobID, line)
+			lines.Add(m.JobID, line)
 		}
 		if failed[i] != nil {
 			sum.Unread++
-			lines.add(m.JobID, failure.Text(failed[i]))
+			lines.Add(m.JobID, failure.Text(failed[i]))
 		}
 	}
-	if slices.Contains(failed, nil) {
-		lines.print(o.Note)
+	grouped, copied := lines.Lines(), slices.Contains(failed, nil)
+	if copied || len(grouped) > 1 { // otherwise the error says it all
+		for _, line := range grouped {
+			o.Note(line)
+		}
+	}
+	if copied {
 		return id, sum, nil
 	}
-	if len(lines.order) > 1 { // otherwise the error says it all
-		lines.print(o.Note)
-	}
 	return id, sum, failed[0]
-}
-
-// memberLines collects messages about the members of an array, so that a host that is away causes only one.
-type memberLines struct {
-	order   []string
-	members map[string][]string // by line
-}
-
-func (l *memberLines) add(member, line string) {
-	if l.members == nil {
-		l.members = map[string][]string{}
-	}
-	if l.members[line] == nil {
-		l.order = append(l.order, line)
-	}
-	l.members[line] = append(l.members[line], member)
-}
-
-// namedMembers is how many members a line names.
-const namedMembers = 3
-
-func (l *memberLines) print(note func(string)) {
-	for _, line := range l.order {
-		members := l.members[line]
-		names := strings.Join(members[:min(len(members), namedMembers)], ", ")
-		if len(members) > namedMembers {
-			names += " and " + textfmt.Count(len(members)-namedMembers, "other")
-		}
-		note(names + ": " + line)
-	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/filecopy"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -66,13 +68,20 @@ func TestTheNameOfAHostStandsForItsFirstDevice(t *testing.T) {
 }
 
 func TestMembersWithTheSameMessageShareALine(t *testing.T) {
-	var lines memberLines
+	var lines describe.MemberLines
 	for i, line := range []string{"away", "typo", "away", "away", "away", "away"} {
-		lines.add(model.JobID(uint64(i+1)), line)
+		lines.Add(model.JobID(uint64(i+1)), line)
 	}
-	var got []string
-	lines.print(func(line string) { got = append(got, line) })
+	got := lines.Lines()
 	if want := []string{"j-1, j-3, j-4 and 2 others: away", "j-2: typo"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAnIncompleteCopyOfAnArrayCountsNoJobsAsFiles(t *testing.T) {
+	for source, want := range map[string]string{"a-1:out": "some jobs of array a-1", "j-1:out": "2 files or directories", "a-1": "2 files or directories"} {
+		if _, err := CheckCopy(filecopy.Result{Unread: 2}, []string{source, "."}, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", source, err, want)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/stored"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -27,6 +28,9 @@ func ResultPaths(flag string, values []string) (paths []string, err error) {
 		}
 		if strings.ContainsAny(clean, "*?") { // it would match nothing, and the job would store nothing
 			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is a pattern; name a file, or the directory of the files", flag, value)}
+		}
+		if value == "~" || strings.HasPrefix(value, "~/") { // ./~ names a directory with that name
+			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is in the home directory, but results are only in the directory of the job; use a relative path such as out, and let the job write there", flag, value)}
 		}
 		if !slices.Contains(paths, clean) {
 			paths = append(paths, clean)
@@ -116,7 +120,15 @@ func (c Cluster) ReportNotes(job *wire.Job) { new(noteReporter).update(c.emit, j
 type ResultsKept struct{ Job *wire.Job }
 
 func (e ResultsKept) String() string {
-	return fmt.Sprintf("job %s: %s. Fetch: %s   List: rc files %[1]s", e.Job.ID, describe.ResultsAtEnd(e.Job), describe.FetchCommand(e.Job))
+	return fmt.Sprintf("job %s: %s. %s", e.Job.ID, describe.ResultsAtEnd(e.Job), fetchHint(e.Job.ID, describe.FetchCommand(e.Job)))
+}
+
+// fetchHint returns the commands for the results of a job or an array. fetch can be "".
+func fetchHint(id, fetch string) string {
+	if fetch == "" {
+		return "List: rc files " + id
+	}
+	return fmt.Sprintf("Fetch: %s   List: rc files %s", fetch, id)
 }
 
 // uploadWait is for how long after the end of a job rc waits for the upload of its results. That is enough for
@@ -149,8 +161,38 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 		c.emit(Warning{Text: ResultsKept{Job: job}.String()})
 	default:
 		c.emit(ResultsKept{Job: job})
+		c.warnOfLinks(ctx, job)
 	}
 	return job
+}
+
+// maxChecked is the number of stored files up to which warnOfLinks fetches their list.
+const maxChecked = 1000
+
+// warnOfLinks warns of each path of --results that is a link whose target is not stored. It says nothing if the
+// list cannot be read at once, or belongs to another user.
+func (c Cluster) warnOfLinks(ctx context.Context, job *wire.Job) {
+	if s := job.Work.Stored; s == nil || !s.Complete || s.Files > maxChecked || slices.Contains(job.Results, ".") {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+	defer cancel()
+	owner, err := c.Config.NewClient(client.Options{Submitter: c.Config.Submitter})
+	if err != nil {
+		return
+	}
+	defer owner.Close()
+	results, err := stored.Open(ctx, owner, job.ID)
+	if err != nil {
+		return
+	}
+	for _, name := range job.Results {
+		if target, err := results.ReadLink(name); err == nil {
+			if _, err := results.Stat(name); err != nil {
+				c.emit(Warning{Text: fmt.Sprintf("job %s: %q is a link to %.100q, and only the link is stored; the host may delete its target, so copy that now, and name it in --results next time", job.ID, name, target)})
+			}
+		}
+	}
 }
 
 // ArrayNote is a line about the notes or the results of the members of an array.
@@ -189,7 +231,13 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 	if text := describe.UnsavedMembers(list); text != "" {
 		c.emit(Warning{Text: text})
 	}
-	c.emit(ArrayNote{Text: fmt.Sprintf("the jobs of array %s have results. Fetch: %s", list.Array.ID, describe.FetchArrayCommand(member))})
+	empty := func(m wire.ArrayMember) bool { return ran(m) && describe.NothingToFetch(&wire.Job{Work: m.Work}) }
+	if !slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return ran(m) && !empty(m) }) {
+		c.emit(Warning{Text: fmt.Sprintf("no job of array %s has results in %s", list.Array.ID, human.WholeCommand(member.Results))})
+		return
+	}
+	fetch := describe.FetchArrayCommand(member, !slices.ContainsFunc(list.Members, empty))
+	c.emit(ArrayNote{Text: fmt.Sprintf("the jobs of array %s have results. %s", list.Array.ID, fetchHint(list.Array.ID, fetch))})
 }
 
 // firstMember returns a member of an array, or nil if none can be read at once. The exit code must not depend on it.

@@ -43,7 +43,10 @@ func resultsText(j *wire.Job) (text string) {
 	}
 	text += ". Results: " + textfmt.Line(describe.ResultsAtEnd(j))
 	if !describe.NothingToFetch(j) {
-		text += ". List or read them: " + next("files", `"job":%q`, j.ID) + "   In a shell, fetch them with: " + textfmt.Line(describe.FetchCommand(j))
+		text += ". List or read them: " + next("files", `"job":%q`, j.ID)
+		if fetch := describe.FetchCommand(j); fetch != "" {
+			text += "   In a shell, fetch them with: " + textfmt.Line(fetch)
+		}
 	}
 	return text
 }
