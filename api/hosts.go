@@ -39,7 +39,7 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 		}
 	}
 	out.State = v.hostState(a, contact, len(out.Jobs))
-	if out.State == wire.HostDrained && len(out.Drain.Uploading) > 0 {
+	if out.State == wire.HostDrained && len(out.Drain.Pending().Uploading) > 0 {
 		out.State = wire.HostDraining
 	}
 	return out

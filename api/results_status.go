@@ -13,14 +13,16 @@ func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	if out == nil {
 		return nil
 	}
+	var results wire.DrainResults
 	agent := v.Agent(host)
 	for _, j := range v.UploadsOn(host) {
-		list := &out.Unsaved
+		list := &results.Unsaved
 		if j.Uploading() && agent != nil && !agent.Silent {
-			list = &out.Uploading
+			list = &results.Uploading
 		}
 		if j.WantsUpload() && len(*list) < maxNamed {
 			*list = append(*list, j.ID())
+			out.Results = &results
 		}
 	}
 	return out

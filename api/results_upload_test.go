@@ -215,7 +215,7 @@ func TestADrainWaitsForUploadsAndTheStatusNamesBoundJobs(t *testing.T) {
 		wantHost := func(state wire.HostState, uploading, unsaved []string) {
 			t.Helper()
 			host := fetchAs[[]wire.Host](n, viewerToken, "GET", "/v1/hosts", "")[0]
-			wantSame(t, []any{host.State, host.Drain.Uploading, host.Drain.Unsaved}, []any{state, uploading, unsaved})
+			wantSame(t, []any{host.State, host.Drain.Pending().Uploading, host.Drain.Pending().Unsaved}, []any{state, uploading, unsaved})
 			wantSame(t, fetchAs[[]wire.DeviceView](n, viewerToken, "GET", "/v1/devices", "")[0].Drain, host.Drain)
 		}
 		bound := func() []wire.Problem {

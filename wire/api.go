@@ -234,9 +234,8 @@ type Drain struct {
 	By       string     `json:"by,omitempty"` // the operator
 	Reason   string     `json:"reason,omitempty"`
 	Deadline *time.Time `json:"deadline,omitempty"` // when the remaining jobs are killed
-	// Uploading are the first jobs whose results the host is storing, and Unsaved those for which that has failed.
-	Uploading []string `json:"uploading,omitempty"`
-	Unsaved   []string `json:"unsaved,omitempty"` // see Uploading
+	// Results is omitted if the cluster wants no results of the host.
+	Results *DrainResults `json:"results,omitempty"`
 }
 
 // Host is a device host, an element of the response to GET /v1/hosts.

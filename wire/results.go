@@ -76,3 +76,18 @@ const (
 	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; read its parts again
 	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
 )
+
+// DrainResults names the first jobs whose results are only on a drained host. Drain points to it, and so stays
+// comparable.
+type DrainResults struct {
+	Uploading []string `json:"uploading,omitempty"` // the host is storing them
+	Unsaved   []string `json:"unsaved,omitempty"`   // that has failed
+}
+
+// Pending returns Results, or its zero value.
+func (d *Drain) Pending() DrainResults {
+	if d.Results == nil {
+		return DrainResults{}
+	}
+	return *d.Results
+}

@@ -90,7 +90,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	}
 	devices, err := v.wait(a, c)
 	for _, d := range drainedHosts(devices) {
-		if unsaved := d.Drain.Unsaved; len(unsaved) > 0 {
+		if unsaved := d.Drain.Pending().Unsaved; len(unsaved) > 0 {
 			a.logf("warning: the results of %s are only on host %s; keep its disk, and see: rc describe %s", strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
 		}
 	}
@@ -175,7 +175,7 @@ func (v *drainCmd) jobsOn(devices []wire.DeviceView) string {
 		}
 	}
 	for _, d := range drainedHosts(devices) {
-		for _, id := range d.Drain.Uploading {
+		for _, id := range d.Drain.Pending().Uploading {
 			jobs = append(jobs, "the upload of the results of "+id)
 		}
 	}
