@@ -212,7 +212,7 @@ func TestSrunStartsTasksInsideItsJob(t *testing.T) {
 		"own files": func(t *testing.T) {
 			dir := t.TempDir()
 			writeText(t, filepath.Join(dir, "sent"), "sent\n")
-			j := submitBatch(t, c, `srun --quiet cat sent; srun pwd | sort -u | wc -l`, "-N", "2", "--gpus-per-node", "1", "--sync", dir)
+			j := submitBatch(t, c, `srun --quiet cat sent; srun pwd | sed 's|.*/||' | uniq -c | awk '{print $1}'`, "-N", "2", "--gpus-per-node", "1", "--sync", dir)
 			logs := j.ends("succeeded")
 			j.want("rc logs", logs, "0: sent\n0: sent\n0: 2\n")
 		},
@@ -256,12 +256,12 @@ func TestAStepWaitsForTheFilesOfALateHost(t *testing.T) {
 	if err := far.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	j := submitBatch(t, c, `srun --quiet pwd | sort -u | wc -l`, "-N", "2", "--gpus-per-node", "1", "--sync", ".")
+	j := submitBatch(t, c, `srun --quiet pwd | sed 's|.*/||' | uniq -c | awk '{print $1}'`, "-N", "2", "--gpus-per-node", "1", "--sync", ".")
 	c.state("j-3", "running") // the part of the step on the first host
 	if err := far.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	j.want("the number of directories", j.ends("succeeded"), "0: 2\n")
+	j.want("the number of tasks whose directories have the same name", j.ends("succeeded"), "0: 2\n")
 }
 
 func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {
