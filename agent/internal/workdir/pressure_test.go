@@ -35,7 +35,7 @@ func (h *host) write(job uint64, name string, units int) {
 
 func (h *host) store(job uint64) {
 	v, err := h.versionOf(h.t.Context(), h.dir(job), nil)
-	h.must(errors.Join(err, markStored(h.dir(job), v)))
+	h.must(errors.Join(err, h.markStored(h.dir(job), v)))
 }
 
 // squeeze lets another program fill the disk until that many units are free, and lets the host react.

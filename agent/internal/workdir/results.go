@@ -189,10 +189,17 @@ func (d *Dirs) versionOf(ctx context.Context, dir string, paths []string) (Versi
 	return Version{Paths: paths, Stamps: h.String()}, nil
 }
 
+// storedMark is the content of the file with storedSuffix.
+type storedMark struct {
+	Version
+	// Table has recorded the version. One that is restored from a backup may lack it.
+	Table Table `json:"table"`
+}
+
 // markStored records that the cluster has a version of the results of a directory. A mark that is lost only
 // keeps the results on this host for longer.
-func markStored(dir string, v Version) error {
-	data, err := json.Marshal(v)
+func (d *Dirs) markStored(dir string, v Version) error {
+	data, err := json.Marshal(storedMark{v, d.Table()})
 	if err != nil {
 		return err
 	}
@@ -202,8 +209,11 @@ func markStored(dir string, v Version) error {
 // isStored reports whether the cluster has received the results that a directory has now, after the end of
 // its job. It lists them, because a later attempt, a hold or a copy may have changed them.
 func (d *Dirs) isStored(ctx context.Context, dir string) bool {
-	var stored Version
+	var stored storedMark
 	if data, err := os.ReadFile(originFile(dir) + storedSuffix); err != nil || json.Unmarshal(data, &stored) != nil {
+		return false
+	}
+	if stored.Table != d.Table() {
 		return false
 	}
 	now, err := d.versionOf(ctx, dir, stored.Paths)

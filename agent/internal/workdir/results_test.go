@@ -104,7 +104,7 @@ func TestRemovingAllButTheResultsKeepsThemStored(t *testing.T) {
 	if h.isStored(t.Context(), dir) {
 		t.Error("stored without a mark")
 	}
-	h.must(markStored(dir, v))
+	h.must(h.markStored(dir, v))
 	var others []string
 	for path, err := range h.nonResults(t.Context(), dir, paths) {
 		h.must(errors.Join(err, os.RemoveAll(filepath.Join(dir, path))))
@@ -142,4 +142,23 @@ func TestResultsAreReadAsTheUserOfTheJob(t *testing.T) {
 func (h *host) Unpack(ctx context.Context, b Bundle) error {
 	_, err := h.Prepare(ctx, b)
 	return err
+}
+
+func TestResultsAreNotStoredInARestoredTable(t *testing.T) {
+	h := newHost(t, 1000)
+	h.shell(h.submit(1, "touch a"), "touch b")
+	h.store(1)
+	restored := Table{h.Table().Cluster, h.Table().Generation + 1}
+	h.Table = func() Table { return restored }
+	if h.isStored(t.Context(), h.dir(1)) {
+		t.Error("the mark of the earlier table counts")
+	}
+}
+
+func TestAFileWithSeveralNamesCountsOnceIfAllAreInTheDirectory(t *testing.T) {
+	h := newHost(t, 1000)
+	h.shell(h.submit(1, "true"), "echo >a; ln a b; echo >c; ln c ../outside")
+	if got := sizeBelow(t.Context(), h.dir(1)); got.Files != 1 || got.Bytes == 0 {
+		t.Errorf("the removal frees %+v, want one file", got)
+	}
 }

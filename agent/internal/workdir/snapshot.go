@@ -85,7 +85,7 @@ func (s *Snapshot) Verify(ctx context.Context) error {
 }
 
 // MarkStored records that the cluster has the snapshot as the results of an attempt that has ended.
-func (s *Snapshot) MarkStored() error { return markStored(s.dir, s.version) }
+func (s *Snapshot) MarkStored() error { return s.dirs.markStored(s.dir, s.version) }
 
 func (d *Dirs) listResults(ctx context.Context, dir string, paths []string, maxBytes int64) (*pack.Listing, Version, error) {
 	user, err := userOf(dir)

@@ -104,20 +104,29 @@ func (d *Dirs) forget(dir string) {
 	delete(d.measured, dir)
 }
 
-// sizeOf returns what the removal of one entry frees.
-func sizeOf(info fs.FileInfo) room.Space {
-	if stat := info.Sys().(*syscall.Stat_t); info.IsDir() || stat.Nlink == 1 {
-		return room.Space{Bytes: stat.Blocks * 512, Files: 1}
+// links counts the names of files that have several, by inode.
+type links map[uint64]uint64
+
+// sizeOf returns what the removal of one more entry frees. Only the last name of a file frees its blocks.
+func (l links) sizeOf(info fs.FileInfo) room.Space {
+	stat := info.Sys().(*syscall.Stat_t)
+	if !info.IsDir() && stat.Nlink > 1 {
+		l[stat.Ino]++
+		if l[stat.Ino] < uint64(stat.Nlink) { //nolint:unconvert // it has 32 bits on ARM
+			return room.Space{}
+		}
+		delete(l, stat.Ino)
 	}
-	return room.Space{}
+	return room.Space{Bytes: stat.Blocks * 512, Files: 1}
 }
 
 // sizeBelow returns the space that the entries of a directory take, as far as they can be read.
 func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
+	seen := links{}
 	_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error { // it returns only the error of ctx
 		if err == nil && path != dir {
 			if info, err := file.Info(); err == nil {
-				sum = sum.Plus(sizeOf(info))
+				sum = sum.Plus(seen.sizeOf(info))
 			}
 		}
 		return ctx.Err()
@@ -126,12 +135,13 @@ func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
 }
 
 func (d *Dirs) sizeOfResults(ctx context.Context, dir string, paths []string) (sum room.Space, _ error) {
+	seen := links{}
 	for f, err := range d.results(ctx, dir, paths) {
 		if err != nil {
 			return sum, err
 		}
 		if info, err := os.Lstat(filepath.Join(dir, string(f.Path))); err == nil {
-			sum = sum.Plus(sizeOf(info))
+			sum = sum.Plus(seen.sizeOf(info))
 		}
 	}
 	return sum, nil
