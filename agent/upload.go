@@ -25,7 +25,7 @@ const (
 	// retryFailedUpload is the time after which an upload that has failed is tried again.
 	retryFailedUpload = 10 * time.Minute
 	// relistPause is the least time after which an upload that has ended is repeated. The leader takes it off the
-	// list before, unless it wants it again.
+	// list before, unless it requests it again.
 	relistPause = 5 * time.Second
 	// reportGrace is how long a report waits for its response after its upload is stopped. The leader takes the
 	// upload off the list because of the report, and that list can arrive first.
@@ -95,7 +95,7 @@ func (u *uploader) wake() {
 	}
 }
 
-// setUploads replaces the uploads that the leader wants. It does not block.
+// setUploads replaces the uploads that the leader requests. It does not block.
 func (a *agent) setUploads(list wire.Directories) {
 	a.uploader.mu.Lock()
 	defer a.uploader.mu.Unlock()

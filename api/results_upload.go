@@ -40,7 +40,7 @@ func (s *server) uploadRoutes() []route {
 			codes: []command.Code{wire.CodeSaveFailed},
 		}, {
 			pattern: "POST /v1/jobs/{id}/uploads", role: model.RoleAgent, read: s.upload(s.ownerOfResults, beginResults),
-			summary: "POST /v1/bundles for the results of a job. Only for its host, while the lease table wants them.",
+			summary: "POST /v1/bundles for the results of a job. Only for its host, while the lease table expects them.",
 			query:   attempt, request: object, response: wire.BundleState{}, codes: codes(wire.CodeBundleTooLarge, wire.CodeBundleShareUsed),
 		}, {
 			pattern: "PUT /v1/jobs/{id}/uploads/{bundle}/objects/{sum}", role: model.RoleAgent, read: s.upload(s.ownerOfResults, putObject),
@@ -132,7 +132,7 @@ func saveAdvice(cause model.Unsaved) string {
 }
 
 // wantedUpload returns the job of an upload and sets the host of its report, if the caller is that host and the lease
-// table wants or has that report. Administrators are not exempt.
+// table expects or has that report. Administrators are not exempt.
 func (s *server) wantedUpload(ctx context.Context, who Identity, id string, report *command.ResultsReport) (job *model.Job, err error) {
 	// An upload has a request for each object, and these do not wait for a read.
 	for _, stale := range []bool{true, false} {
@@ -193,7 +193,7 @@ func checkResults(manifest []byte) error {
 	return err
 }
 
-// reportResults records the end of an upload. It has no request ID, because the lease table wants only one report.
+// reportResults records the end of an upload. It has no request ID, because the lease table accepts only one report.
 func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsReport) (any, error) {
 	report := &command.ResultsReport{Request: in.Request, Bundle: (*model.Bundle)(in.Bundle)}
 	report.Lease, report.Unsaved = in.Lease, model.ParseUnsaved(in.Unsaved)

@@ -9,7 +9,7 @@ import (
 	"rcd/internal/room"
 )
 
-// ErrDeleted means that the host no longer has the directory of the job. The text of the error says when and why
+// ErrDeleted means that the host no longer has the directory of the job. The text of the error states when and why
 // it was deleted. Such an error also matches ErrNotFound.
 var ErrDeleted = errors.New("the host has deleted the directory of the job")
 

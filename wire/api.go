@@ -234,7 +234,7 @@ type Drain struct {
 	By       string     `json:"by,omitempty"` // the operator
 	Reason   string     `json:"reason,omitempty"`
 	Deadline *time.Time `json:"deadline,omitempty"` // when the remaining jobs are killed
-	// Results is omitted if the cluster wants no results of the host.
+	// Results is omitted if the cluster expects no results of the host.
 	Results *DrainResults `json:"results,omitempty"`
 }
 

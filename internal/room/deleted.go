@@ -8,12 +8,12 @@ import (
 // DeletedEnv is the variable of a copy that has Deleted, as JSON.
 const DeletedEnv = "RC_DELETED_FILES"
 
-// Deleted tells a copy that the host has deleted files of its job.
+// Deleted informs a copy that the host has deleted files of its job.
 type Deleted struct {
 	Dir string `json:"dir"` // the directory of the job
 	// All: the directory is gone, and the copy has started elsewhere. Otherwise it has only the results.
 	All bool `json:"all,omitempty"`
-	// Message says when and why, for the user.
+	// Message states when and why, for the user.
 	Message string `json:"message"`
 }
 

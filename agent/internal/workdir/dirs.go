@@ -249,7 +249,7 @@ func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {
 	case err == nil:
-		// These tell its results from what costs no work. Without them, all its files count as results.
+		// These distinguish its results from what costs no work. Without them, all its files count as results.
 		_ = os.Rename(originFile(dir), originFile(old))
 		_ = os.Rename(originFile(dir)+baselineSuffix, originFile(old)+baselineSuffix)
 		removeRecords(dir)

@@ -52,7 +52,7 @@ func (l *List) Print(w io.Writer, output string, now time.Time) error {
 	return listing.Print(w, output, l.Files, l)
 }
 
-// clockSlack is how far the clock of a host can be ahead of what rc knows of the time of the cluster.
+// clockSlack is how far the clock of a host can be ahead of rc's estimate of the time of the cluster.
 const clockSlack = time.Minute
 
 func (f *File) age(now time.Time) string {

@@ -24,7 +24,7 @@ import (
 
 // A copy from a job reads each rank from its host, or else from the results that the controllers have stored.
 
-// The controllers need longer to notice that a host is gone than a user wants to wait. These are the times in which a
+// The controllers need longer to notice that a host is gone than a user should wait. These are the times in which a
 // host must start a copy, if the stored results have all that the job has written, and if they are older.
 const (
 	finalPatience = 5 * time.Second
@@ -44,7 +44,7 @@ type fetcher struct {
 	// owner sends the submitter of the copy, which is a part of the owner of stored files.
 	owner *client.Client
 	hosts func() ([]wire.Host, error)
-	away  sync.Map // by host, the error that says why it starts no copy
+	away  sync.Map // by host, the reason why it starts no copy
 }
 
 // newFetcher returns a fetcher for a submitter. The caller closes its owner.
@@ -121,7 +121,7 @@ type side struct {
 	note    string              // why they come from the controllers
 	version *wire.StoredResults // that the controllers have
 	err     error
-	// absent: err only says that the rank has no such file.
+	// absent: err only means that the rank has no such file.
 	absent bool
 }
 

@@ -88,7 +88,7 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 		}
 	}
 	grouped, copied := lines.Lines(), slices.Contains(failed, nil)
-	if copied || len(grouped) > 1 { // otherwise the error says it all
+	if copied || len(grouped) > 1 { // otherwise the error is enough
 		for _, line := range grouped {
 			o.Note(line)
 		}

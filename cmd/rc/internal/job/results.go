@@ -142,7 +142,7 @@ func (c Cluster) awaitUpload(ctx context.Context, job *wire.Job) *wire.Job {
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(job.FinishedAt.Add(uploadWait).Sub(c.Now()), uploadWait))
 	defer cancel()
-	// After an error, the message says that the upload continues.
+	// After an error, the message states that the upload continues.
 	_, _ = c.Client.Watch(ctx, job.ID, func(view *wire.JobView) bool {
 		job = &view.Job
 		return job.Work == nil || !job.Work.Uploading
@@ -169,7 +169,7 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 // maxChecked is the number of stored files up to which warnOfLinks fetches their list.
 const maxChecked = 1000
 
-// warnOfLinks warns of each path of --results that is a link whose target is not stored. It says nothing if the
+// warnOfLinks warns of each path of --results that is a link whose target is not stored. It prints nothing if the
 // list cannot be read at once, or belongs to another user.
 func (c Cluster) warnOfLinks(ctx context.Context, job *wire.Job) {
 	if s := job.Work.Stored; s == nil || !s.Complete || s.Files > maxChecked || slices.Contains(job.Results, ".") {
