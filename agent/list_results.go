@@ -2,7 +2,10 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"maps"
+	"net"
+	"time"
 
 	"rcd/agent/config"
 	"rcd/agent/internal/workdir"
@@ -32,6 +35,19 @@ func (a *agent) serveResults(j *job) {
 	a.wait.Go(func() {
 		ctx, cancel := a.contextOf(j)
 		defer cancel()
-		a.files.ServeResults(ctx, j.filesOf, j.job, cmp.Or(a.settings().KeepDirectories, config.DefaultKeepDirectories))
+		a.files.ServeResults(ctx, j.filesOf, j.job, a.keepDirectories())
 	})
+}
+
+func (a *agent) keepDirectories() time.Duration {
+	return cmp.Or(a.settings().KeepDirectories, config.DefaultKeepDirectories)
+}
+
+// sendResultsSize sends the size of the results in the directory with a number.
+func (a *agent) sendResultsSize(ctx context.Context, conn net.Conn, directory uint64) {
+	defer func() { _ = conn.Close() }()
+	size := a.files.Count(ctx, directory)
+	size.KeptMS = a.keepDirectories().Milliseconds()
+	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
+	_ = wire.WriteFrame(conn, wire.HostResultsFrame(size)) // the reader may be gone
 }

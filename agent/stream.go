@@ -45,6 +45,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.sendGPUHistory(conn, key{number, open.GPUHistory})
 		return
 	}
+	if open.ResultsOf != 0 {
+		a.sendResultsSize(ctx, conn, open.ResultsOf)
+		return
+	}
 	if open.GPUs {
 		a.sendGPUs(ctx, conn, number)
 		return

@@ -32,6 +32,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		go serveHistory(there, job, open.GPUHistory)
 		return here, nil
 	}
+	if open.ResultsOf != 0 {
+		go serveSize(there, open.ResultsOf)
+		return here, nil
+	}
 	if open.GPUs {
 		go func() {
 			_ = wire.WriteFrame(there, wire.GPUsFrame([]wire.GPUUse{{Device: job.Devices[0], Utilization: new(97), MemoryUsed: 70 << 30, MemorySize: 80 << 30, JobUsed: &wire.Used{PeakGPUBytes: 71 << 30}}}))

@@ -57,19 +57,24 @@ func hasOldAgent(devices []*model.Device) bool {
 }
 
 func (s *server) historyOnHost(ctx context.Context, job *model.Job) (wire.GPUHistory, error) {
-	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
-	defer cancel()
-	conn, err := s.backend.Attach(ctx, job, 0, wire.StreamOpen{Job: job.ID(), GPUHistory: job.Lease})
-	if err != nil {
-		return wire.GPUHistory{}, err
-	}
-	defer func() { _ = conn.Close() }()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	frame, err := wire.ReadFrame(conn, nil)
+	frame, err := s.frameOfHost(ctx, job, wire.StreamOpen{Job: job.ID(), GPUHistory: job.Lease})
 	if err != nil {
 		return wire.GPUHistory{}, err
 	}
 	return frame.GPUHistory()
+}
+
+// frameOfHost opens a stream to the host of a job, and returns its first frame.
+func (s *server) frameOfHost(ctx context.Context, job *model.Job, open wire.StreamOpen) (wire.Frame, error) {
+	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	defer cancel()
+	conn, err := s.backend.Attach(ctx, job, 0, open)
+	if err != nil {
+		return wire.Frame{}, err
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	return wire.ReadFrame(conn, nil)
 }
 
 func whyNoHistory(missing string, job *model.Job) string {

@@ -149,6 +149,7 @@ func empty(value any) bool {
 // unseen lists what no test of this package can cover, with the reason.
 var unseen = map[string]string{
 	"WaitReason.whole_fleet":         "never set, because jobs_ahead is exact",
+	"Work.on_hosts":                  "set by the client",
 	"GET /v1/whoami 500":             "it calls nothing that could fail or panic",
 	"GET /v1/whoami 500 store_error": "see above",
 
@@ -163,6 +164,8 @@ var unseen = map[string]string{
 
 	"GET /v1/jobs/{id}/gpus/history 504":                 "see above",
 	"GET /v1/jobs/{id}/gpus/history 504 outcome_unknown": "see above",
+	"GET /v1/jobs/{id}/results/size 504":                 "see above",
+	"GET /v1/jobs/{id}/results/size 504 outcome_unknown": "see above",
 
 	"POST /v1/jobs/{id}/heartbeat 504":                 "only if the leader changes while a follower forwards the request",
 	"POST /v1/jobs/{id}/heartbeat 504 outcome_unknown": "see above",

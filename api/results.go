@@ -24,6 +24,10 @@ func (s *server) resultsRoutes() []route {
 			summary: "List the bundles with the stored results of your job, one for each of its hosts.",
 			query:   []parameter{submitter}, response: model.Layer{}, codes: ownedCodes(),
 		}, {
+			pattern: "GET /v1/jobs/{id}/results/size", role: model.RoleViewer, write: s.resultsSize, unlogged: true,
+			summary:  "Show the size of the results of a job on its hosts, and until when they keep them.",
+			response: wire.HostResults{}, codes: []command.Code{wire.CodeNotFound},
+		}, {
 			pattern: "GET /v1/jobs/{id}/layers", role: model.RoleAgent, show: (*view).layers, edge: true,
 			summary:  "List the results with which a job starts. Only for its host.",
 			response: wire.Layers{}, codes: ownedCodes(),

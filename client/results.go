@@ -110,3 +110,15 @@ func UnsavedOf(err error) model.Unsaved {
 	}
 	return 0
 }
+
+// AddResultsSize sets Work.OnHosts of a job with results that only its hosts have. It leaves other jobs unchanged.
+func (c *Client) AddResultsSize(ctx context.Context, job *wire.Job) (err error) {
+	w := job.Work
+	if w == nil || len(w.Hosts) == 0 || w.Gone() {
+		return nil
+	}
+	if w.Stored == nil || !w.Stored.Complete {
+		w.OnHosts, err = get[wire.HostResults](ctx, c, jobPath(job.ID, "/results/size"))
+	}
+	return err
+}

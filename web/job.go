@@ -55,6 +55,14 @@ func (v *visit) job() (any, error) {
 			return nil
 		},
 		func() error {
+			ctx, cancel := context.WithTimeout(v.ctx, gpuTimeout)
+			defer cancel()
+			if v.stale {
+				return nil
+			}
+			return v.AddResultsSize(ctx, j)
+		},
+		func() error {
 			p.Output, p.NoOutput = v.tail(j)
 			return nil
 		},

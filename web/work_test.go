@@ -18,10 +18,15 @@ func TestJobPageShowsWhereTheResultsAreButNoPath(t *testing.T) {
 	}{
 		{"succeeded", wire.Work{Hosts: box, Stored: &wire.StoredResults{Files: 2, Complete: true, Until: &until}}, `2 files, .*on the controllers, until .*2030-01-02`, "only on"},
 		{"killed", wire.Work{Hosts: box, Notes: []wire.WorkNote{{Message: "attempt 2 lacks <files>"}}}, `attempt 2 lacks &lt;files.*only on box.*7 days`, "on the controllers"},
+		{"failed", wire.Work{Hosts: box, OnHosts: &wire.HostResults{State: wire.ResultsCounted, Files: 2, Until: &until}}, `only on box .2 files, .*until .*2030-01-02`, "7 days"},
+		{"failed", wire.Work{Hosts: box, OnHosts: &wire.HostResults{State: wire.ResultsDeleted}}, `were on box`, "7 days"},
 		{"queued", wire.Work{Hosts: box, BoundTo: "box", Unsaved: "too_large", UnsavedText: "they are large"}, `starts only on host .*box.*because they are large`, "7 days"},
 		{"lost", wire.Work{Hosts: box, Unsaved: "host_lost", Stored: &wire.StoredResults{Files: 1, Attempt: 1, At: until}}, `1 file, .*attempt 1.*were on box`, "7 days"},
 	} {
 		bodies := lab(1, 1, 1)
+		if c.work.OnHosts != nil {
+			bodies["/v1/jobs/j-3/results/size"], c.work.OnHosts = *c.work.OnHosts, nil
+		}
 		bodies["/v1/jobs/j-3"] = wire.JobView{Job: wire.Job{
 			ID: "j-3", Kind: "job", State: c.state, Work: &c.work, Results: []string{"secret"}, From: []string{"a-1"}, Resume: "j-2",
 		}}

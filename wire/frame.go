@@ -82,6 +82,8 @@ const (
 	FrameGPUs FrameType = 14
 	// FrameGPUHistory contains their use over time, in place of the output; payload GPUHistory.
 	FrameGPUHistory FrameType = 15
+	// FrameHostResults contains the size of the results of a job, in place of the output; payload HostResults.
+	FrameHostResults FrameType = 16
 )
 
 // Stream is the stream of the process that the data of a frame belongs to.
@@ -119,7 +121,8 @@ var frameRules = [...]frameRule{
 	FrameTimes:     {"times", false, []Stream{StreamNone}, true, stampSize, MaxFramePayload},
 	FrameGPUs:      {"gpus", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
 
-	FrameGPUHistory: {"gpu-history", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
+	FrameGPUHistory:  {"gpu-history", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
+	FrameHostResults: {"host-results", true, []Stream{StreamNone}, false, 1, maxFrameText},
 }
 
 // String returns the name of the type, or its number if it is unknown.

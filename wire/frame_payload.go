@@ -42,6 +42,8 @@ type StreamOpen struct {
 	// Lease, with Follow, is the least lease of the job. The host waits for that attempt instead of ending the
 	// stream with an earlier one.
 	Lease uint64 `cbor:"205,keyasint,omitempty"`
+	// ResultsOf, if not 0, is the number of the job's directory, and requests one FrameHostResults like GPUs.
+	ResultsOf uint64 `cbor:"238,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.

@@ -3,6 +3,7 @@ package wire
 import (
 	"time"
 
+	"rcd/internal/codec"
 	"rcd/model"
 )
 
@@ -12,6 +13,8 @@ type Work struct {
 	Hosts []string `json:"hosts,omitempty"`
 	// Stored is the newest version that the cluster has; omitted if there is none.
 	Stored *StoredResults `json:"stored,omitempty"`
+	// OnHosts is set by Client.AddResultsSize, and never by a controller.
+	OnHosts *HostResults `json:"on_hosts,omitempty"`
 	// Uploading: a host stores the results of an attempt that has ended.
 	Uploading bool `json:"uploading,omitempty"`
 	// Unsaved is the code of the cause for which these are not stored, and UnsavedText the cause in words.
@@ -33,6 +36,37 @@ type StoredResults struct {
 	Complete bool `json:"complete"`
 	// Until is how long the controllers keep them if they have room; omitted while a job needs them.
 	Until *time.Time `json:"until,omitempty"`
+}
+
+// HostResults describes the results in the directory of a job. On several hosts, Files and Bytes are sums over the ranks.
+type HostResults struct {
+	// State is counted, deleted or unknown.
+	State string `cbor:"1,keyasint" json:"state"`
+	Files int64  `cbor:"2,keyasint,omitempty" json:"files"`
+	Bytes int64  `cbor:"3,keyasint,omitempty" json:"bytes"`
+	// AtLeast: a host could not count all of them in time.
+	AtLeast bool `cbor:"4,keyasint,omitempty" json:"at_least,omitempty"`
+	// KeptMS is keep_directories of the host.
+	KeptMS int64 `cbor:"5,keyasint,omitempty" json:"-"`
+	// Until is how long the hosts keep them if they have room; omitted until the job has ended.
+	Until *time.Time `cbor:"-" json:"until,omitempty"`
+}
+
+// The values of HostResults.State.
+const (
+	ResultsCounted = "counted"
+	ResultsDeleted = "deleted"
+	ResultsUnknown = "unknown" // the job has not run, or its host is away or too old
+)
+
+// HostResultsFrame returns the frame with the size of the results of a job.
+func HostResultsFrame(size HostResults) Frame {
+	return Frame{Type: FrameHostResults, Payload: codec.MustMarshal(size)}
+}
+
+// HostResults returns the payload of a FrameHostResults.
+func (f Frame) HostResults() (HostResults, error) {
+	return decodePayload[HostResults](f, FrameHostResults)
 }
 
 // WorkNote reports that an attempt has started with other files than expected.

@@ -112,6 +112,7 @@ func TestAJobWithTooLargeResultsIsBoundUntilItsOwnerReleasesIt(t *testing.T) {
 	c.says(t, 0, []string{"larger than max_bundle_bytes"}, "run", "-n", "-d", "far:gpu0", "--results", "big", "--", "sh", "-c", "head -c 100000 /dev/urandom > big")
 	source := c.lastJob().ID
 	c.wantOutput("far:gpu0 100000\n", "run", "-n", "--gpus", "1", "--from", source, "--", "sh", "-c", "echo $RC_DEVICE $(wc -c < big)")
+	c.waitPrinted("1 file, 100.0 kB, only on host far", "describe", source)
 	c.wantRefusal("only on host far", "run", "-n", "-d", "box:gpu0", "--from", source, "--", "true")
 }
 

@@ -61,6 +61,7 @@ type Dirs struct {
 	removing chan struct{} // has an element while space is freed or directories are removed
 	unsynced atomic.Bool   // a directory may wait for sync
 	keeper   keeper
+	counter  counter
 
 	watches  map[uint64]watch // by device; only for Relieve
 	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
@@ -89,7 +90,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1),
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
-		measured: map[string]usage{}, watches: map[uint64]watch{},
+		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
 	d.unsynced.Store(true) // by an earlier agent
 	d.loadList()

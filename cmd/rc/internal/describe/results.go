@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -24,6 +25,18 @@ func hostsText(hosts []string) string {
 		return "host " + hosts[0]
 	}
 	return "hosts " + strings.Join(hosts, ", ")
+}
+
+// sizeOnHosts returns a text such as "2 files, 1.5 kB, ", or "" if the size is not known.
+func sizeOnHosts(there wire.HostResults) string {
+	if there.State != wire.ResultsCounted {
+		return ""
+	}
+	text := StoredSize(&wire.StoredResults{Files: there.Files, Bytes: there.Bytes}) + ", "
+	if there.AtLeast {
+		return "at least " + text
+	}
+	return text
 }
 
 // resultRows returns the details about the results of a job: their size, where they are, and until when.
@@ -53,15 +66,20 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		if w.Stored != nil {
 			name = "newer ones"
 		}
+		there := *cmp.Or(w.OnHosts, &wire.HostResults{})
 		switch {
 		case w.Gone():
 			add(name, "were on %s", hostsText(w.Hosts))
+		case there.State == wire.ResultsDeleted:
+			add(name, "deleted from %s; see when and why: rc files %s", hostsText(w.Hosts), job.ID)
 		case w.Uploading:
-			add(name, "on %s, and being stored; list: rc files %s", hostsText(w.Hosts), job.ID)
+			add(name, "%son %s, and being stored; list: rc files %s", sizeOnHosts(there), hostsText(w.Hosts), job.ID)
 		default:
-			add(name, "only on %s; list with sizes: rc files %s", hostsText(w.Hosts), job.ID)
-			if client.Terminal(job) && w.Stored == nil {
-				add("kept until", "by default 7 days after its end (keep_directories)")
+			add(name, "%sonly on %s; list: rc files %s", sizeOnHosts(there), hostsText(w.Hosts), job.ID)
+			if there.Until != nil {
+				add("kept there", "until %s, if the disk has room", human.FullTime(there.Until))
+			} else if client.Terminal(job) {
+				add("kept there", "by default for 7 days after its end (keep_directories)")
 			}
 		}
 	}

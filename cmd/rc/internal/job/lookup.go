@@ -179,7 +179,7 @@ func jobsInside(ctx context.Context, c *client.Client, hold *wire.Job) (inside [
 const pageSize = 200
 
 // DescribeJob returns the details of a job, given as for ResolveJob. With used, it asks its host what
-// it has used.
+// it has used, and how large its results are.
 func (c Cluster) DescribeJob(ctx context.Context, id string, used bool) (*describe.JobDescription, error) {
 	view, err := c.ResolveJob(ctx, id)
 	if err != nil {
@@ -188,6 +188,9 @@ func (c Cluster) DescribeJob(ctx context.Context, id string, used bool) (*descri
 	d := &describe.JobDescription{JobView: *view}
 	if used {
 		d.Job.Used = usedByJob(ctx, c.Client, &d.Job)
+		ctx, cancel := context.WithTimeout(ctx, usedTimeout)
+		defer cancel()
+		_ = c.Client.AddResultsSize(ctx, &d.Job) // as in usedByJob
 	}
 	if d.Job.Kind == describe.KindHold && d.Job.Lease != "" {
 		if d.Inside, d.MoreInside, err = jobsInside(ctx, c.Client, &d.Job); err != nil {

@@ -1,0 +1,75 @@
+package workdir
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const (
+	// countTime limits Count, for which the leader waits 3 s.
+	countTime = time.Second
+	// slowCount is the duration of a count from which on it is reused, and countKept for how long. All users can
+	// request one, and an open page of the dashboard does so again and again.
+	slowCount = 50 * time.Millisecond
+	countKept = 30 * time.Second
+)
+
+// counter has the recent slow counts.
+type counter struct {
+	mu   sync.Mutex // held during a count
+	slow map[uint64]count
+}
+
+type count struct {
+	wire.HostResults
+	at time.Time
+}
+
+// Count returns the number and the size of the results in the directory with a number.
+func (d *Dirs) Count(ctx context.Context, number uint64) wire.HostResults {
+	ctx, cancel := context.WithTimeout(ctx, countTime)
+	defer cancel()
+	c := &d.counter
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.slow, func(_ uint64, old count) bool { return time.Since(old.at) > countKept })
+	if recent, ok := c.slow[number]; ok {
+		return recent.HostResults
+	}
+	if ctx.Err() != nil {
+		return wire.HostResults{State: wire.ResultsUnknown}
+	}
+	began := time.Now()
+	size := d.count(ctx, number)
+	if time.Since(began) > slowCount {
+		c.slow[number] = count{size, time.Now()}
+	}
+	return size
+}
+
+func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
+	for _, root := range d.Roots() {
+		dir := filepath.Join(root, model.JobID(number))
+		if _, err := os.Lstat(dir); err != nil {
+			continue
+		}
+		o, size := readOrigin(dir), wire.HostResults{State: wire.ResultsCounted}
+		for f, err := range d.results(ctx, dir, o.resultPaths()) {
+			size.AtLeast = err != nil
+			if f.Type == bundle.File {
+				size.Files++
+				size.Bytes += f.Size
+			}
+		}
+		return size
+	}
+	return wire.HostResults{State: wire.ResultsDeleted}
+}

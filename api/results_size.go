@@ -1,0 +1,90 @@
+package api
+
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sync/errgroup"
+
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+// resultsSize requests the size of the results of a job from its hosts, to which only the leader is connected.
+// A size in the outcome would delay the next job by the time that the host needs to list the directory.
+func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	job, err := v.exactJob(c.target)
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	ranks := v.Ranks(job)
+	sizes := make([]wire.HostResults, len(ranks))
+	var requests errgroup.Group
+	for i, rank := range ranks {
+		requests.Go(func() (err error) {
+			sizes[i], err = s.sizeOnHost(ctx, rank)
+			if errors.Is(err, raftnode.ErrNotLeader) {
+				return err
+			}
+			return nil // the host is away, or too old
+		})
+	}
+	if err := requests.Wait(); err != nil {
+		return nil, err
+	}
+	return sumOfSizes(sizes), nil
+}
+
+func (s *server) sizeOnHost(ctx context.Context, job *model.Job) (wire.HostResults, error) {
+	run := job.WorkState().Run
+	if run.IsZero() {
+		return wire.HostResults{}, nil
+	}
+	there := *job
+	there.Host = run.Host
+	frame, err := s.frameOfHost(ctx, &there, wire.StreamOpen{Job: job.ID(), ResultsOf: job.DirectoryNumber(run.Host)})
+	if err != nil {
+		return wire.HostResults{}, err
+	}
+	size, err := frame.HostResults()
+	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 {
+		size.Until = new(wireTime(run.EndedAtMS + size.KeptMS))
+	}
+	return size, err
+}
+
+// sumOfSizes adds the sizes of ranks. A rank without a state is not known.
+func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
+	var sum wire.HostResults
+	counted, deleted := 0, 0
+	for _, size := range sizes {
+		switch size.State {
+		case wire.ResultsCounted:
+			counted++
+		case wire.ResultsDeleted:
+			deleted++
+		}
+		sum.Files += size.Files
+		sum.Bytes += size.Bytes
+		sum.AtLeast = sum.AtLeast || size.AtLeast
+		if size.Until != nil && (sum.Until == nil || size.Until.Before(*sum.Until)) {
+			sum.Until = size.Until
+		}
+	}
+	switch {
+	case counted > 0:
+		sum.State = wire.ResultsCounted
+		sum.AtLeast = sum.AtLeast || counted+deleted < len(sizes)
+	case deleted == len(sizes):
+		sum.State = wire.ResultsDeleted
+	default:
+		sum.State = wire.ResultsUnknown
+	}
+	return sum
+}
