@@ -320,6 +320,7 @@ func TestAJobAboveItsQuotaMustStartLast(t *testing.T) {
 		"it started last":                    {func(h *History) { h.Jobs[1].Lease, h.Jobs[3].Lease = 8, 6 }, ""},
 		"it was within the quota":            {func(h *History) { h.Reads[1].Devices[0].Lease = 9 }, ""},
 		"the other job needs a set":          {func(h *History) { h.Reads[0].Waiting[1].Count = 2 }, ""},
+		"the other job waits at a gate":      {func(h *History) { h.Reads[0].Waiting[1].Claims = true }, ""},
 		"the other job may have been placed": {func(h *History) { h.Jobs[1].Lease = 0 }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

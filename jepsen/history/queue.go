@@ -130,6 +130,9 @@ func checkQuotas(h *History) []Violation {
 				continue
 			}
 			for _, w := range r.Waiting {
+				if w.Claims { // it does not compete for the device
+					continue
+				}
 				if _, limited := h.Quotas[w.User]; !limited && !w.Preemptible && w.anyDevice() && lease[w.Job] > lease[first.Job] && !requeued(r, lease[first.Job]) {
 					return []Violation{{Law: 6, Text: fmt.Sprintf("%s started above the quota of %s while %s waited", first.Job, first.User, w.Job), Steps: []Step{
 						{r.Call, r.Return, r.Node + " returned that both were queued"}, step,
