@@ -220,3 +220,14 @@ func TestEachMemberOfAnArrayResumesItsOwnJob(t *testing.T) {
 		t.Error("a job must be a source until the member that resumes it has ended")
 	}
 }
+
+func TestAReaderWhoseHostIsDowngradedBeforeItsStartGetsANote(t *testing.T) {
+	l := workHosts(t, "a")
+	source := l.finished("a", 0)
+	j := l.queued(reading(source))
+	l.ok(stored(source, "1"))
+	l.ok(started(l.job(j.Number), "i1")) // without Prepared
+	if notes := l.job(j.Number).Work.Notes; len(notes) != 1 || notes[0].Kind != model.NoteOldHost {
+		t.Errorf("notes %+v, want one about the older host", notes)
+	}
+}

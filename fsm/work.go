@@ -298,10 +298,12 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if reused {
 		return notes
 	}
-	if storedMS := t.storedAtMS(j); prepared == nil && storedMS != 0 {
-		add(model.WorkNote{Kind: model.NoteOldHost, Host: j.Host, WrittenAtMS: storedMS})
-	} else if prepared != nil && prepared.Lost {
-		add(model.WorkNote{Kind: model.NoteLost, WrittenAtMS: storedMS})
+	if prepared == nil { // its agent may have been downgraded since the job got the host
+		if storedMS := max(t.storedAtMS(j), t.sourcesStoredAtMS(j)); storedMS != 0 {
+			add(model.WorkNote{Kind: model.NoteOldHost, Host: j.Host, WrittenAtMS: storedMS})
+		}
+	} else if prepared.Lost {
+		add(model.WorkNote{Kind: model.NoteLost, WrittenAtMS: t.storedAtMS(j)})
 	}
 	if j.Rank != 0 {
 		return notes
@@ -394,6 +396,16 @@ func (v *View) storedAtMS(j *model.Job) (atMS int64) {
 	for _, each := range v.Ranks(j) {
 		if storedBundle(each) != nil {
 			atMS = max(atMS, each.Work.Stored.AtMS)
+		}
+	}
+	return atMS
+}
+
+// sourcesStoredAtMS returns when a source of a job has last stored files, or 0.
+func (v *View) sourcesStoredAtMS(j *model.Job) (atMS int64) {
+	for _, d := range v.sourcesAtStart(j) {
+		for _, source := range v.sourceRows(d) {
+			atMS = max(atMS, v.storedAtMS(source))
 		}
 	}
 	return atMS
