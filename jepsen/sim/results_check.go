@@ -123,7 +123,10 @@ func (s *step) work() {
 		case *command.JobStart:
 			s.recordRun(b.JobRef)
 		case *command.JobFinish:
-			s.recordRun(b.JobRef)
+			// After an upgrade of the agent, the outcome of an older one looks like that of a program that has not started.
+			if b.Prepared != nil || s.oldAgents[b.Host] {
+				s.recordRun(b.JobRef)
+			}
 		case *command.ResultsReport:
 			s.recordReport(b)
 		case *command.JobChange:
@@ -366,6 +369,13 @@ func (x *checker) readerOf(job uint64) uint64 {
 	return 0
 }
 
+// keptInDirectory reports whether a hold keeps the devices of a job and uses its directory. After an attempt that
+// had none, it does not.
+func (x *checker) keptInDirectory(j *model.Job) bool {
+	hold := x.last.Job(j.KeptBy)
+	return hold != nil && hold.State.Active() && j.Directory != ""
+}
+
 // whyNeeded returns why the directory of an attempt must stay, or "".
 func (x *checker) whyNeeded(r *run) string {
 	j := x.last.Job(r.Job)
@@ -374,7 +384,7 @@ func (x *checker) whyNeeded(r *run) string {
 	case j != nil && !j.State.Terminal() && (r.ended && x.mayHaveRun(j)):
 	case j != nil && !j.State.Terminal():
 		return "the job has not ended"
-	case j != nil && j.KeptBy != 0 && x.last.Job(j.KeptBy) != nil && x.last.Job(j.KeptBy).State.Active():
+	case j != nil && x.keptInDirectory(j):
 		return "a hold keeps its devices"
 	case r.stored || r.abandoned || x.rows[r.Job].NoResults:
 	case len(x.rows[r.Job].Results) > 0 && !r.failed:
