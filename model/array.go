@@ -24,6 +24,8 @@ type Array struct {
 	Pruned ArrayCounts `cbor:"8,keyasint"`
 	// Announced: a member with Notify has started. Only the first start can cause a notification.
 	Announced bool `cbor:"9,keyasint,omitempty"`
+	// Missing is nil unless a member has lacked its program or directory.
+	Missing *Missing `cbor:"245,keyasint,omitempty"`
 }
 
 // ID returns the public ID.

@@ -159,6 +159,11 @@ type Outcome struct {
 	Faults []Fault `cbor:"13,keyasint,omitempty"`
 	// ProgramMissing: the job did not start because its host does not have the program.
 	ProgramMissing bool `cbor:"15,keyasint,omitempty"`
+	// CwdMissing: the job did not start because its host does not have the directory JobSpec.Cwd.
+	CwdMissing bool `cbor:"241,keyasint,omitempty"`
+	// Refusal is set with EndStartFailed if the cause is the host's. Reason then describes the cause without
+	// naming the host, Origin is OriginHost, and there are no Faults.
+	Refusal Refusal `cbor:"240,keyasint,omitempty"`
 	// InputRead: the job has read input of its client, so it cannot start again.
 	InputRead bool `cbor:"17,keyasint,omitempty"`
 	// GPU is how much the job has used its GPUs; nil: not measured. Jobs inside a hold have none.

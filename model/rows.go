@@ -104,6 +104,13 @@ type Job struct {
 	// Requeues and Preemptions are the parts of Attempt that have used no retry. Requeues is at most MaxRequeues.
 	Requeues    uint32 `cbor:"184,keyasint,omitempty"`
 	Preemptions uint32 `cbor:"185,keyasint,omitempty"`
+	// Refusals is the part of Attempt in which a host has refused the job, which uses no retry either.
+	Refusals uint32 `cbor:"242,keyasint,omitempty"`
+	// RefusedBy are the hosts that the job avoids because they have refused it since its program last ran, sorted
+	// by host. All ranks of a queued job have the same.
+	RefusedBy []HostRefusal `cbor:"243,keyasint,omitempty"`
+	// FailedHost is the host whose fault has caused the last retry, or "". The job prefers other hosts.
+	FailedHost string `cbor:"244,keyasint,omitempty"`
 	// Claim are the devices, by rank and ID, that a job at GateClaim gets when their leases have ended. Only
 	// rank 0 has it.
 	Claim []string `cbor:"186,keyasint,omitempty"`

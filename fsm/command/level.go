@@ -74,6 +74,8 @@ var additions = levelTable{
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Prepared != nil }, func(b *JobFinish) { b.Prepared = nil }),
+	reportAt(LevelResults, func(b *JobFinish) bool { return b.Refusal != model.RefusalNone }, func(b *JobFinish) { b.Refusal = model.RefusalNone }),
+	reportAt(LevelResults, func(b *JobFinish) bool { return b.CwdMissing }, func(b *JobFinish) { b.CwdMissing = false }),
 	reportAt(LevelRequeue, func(b *JobFinish) bool { return b.Warned }, func(b *JobFinish) { b.Warned = false }),
 	reportAt(LevelBundles, func(b *JobFinish) bool { return b.Directory != "" }, func(b *JobFinish) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobFinish) bool { return b.UsedImage != nil }, func(b *JobFinish) { b.UsedImage = nil }),

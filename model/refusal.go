@@ -1,0 +1,164 @@
+package model
+
+import "slices"
+
+// Refusal is why a host could not start a job that another host may be able to start. The program of
+// the job has not run, and the devices are not at fault.
+type Refusal uint8
+
+// The refusals are persisted: append only. An unknown one counts as a refusal, too.
+const (
+	RefusalNone    Refusal = 0
+	RefusalNoRoom  Refusal = 1 // a disk has no room for the job's files, image or records
+	RefusalAccount Refusal = 2 // the host has no account for the submitter
+	RefusalEngine  Refusal = 3 // the container engine is missing or cannot start containers
+)
+
+// String returns the code in the API: no_room, no_account, engine or other; "" for RefusalNone.
+func (r Refusal) String() string {
+	switch r {
+	case RefusalNone:
+		return ""
+	case RefusalNoRoom:
+		return "no_room"
+	case RefusalAccount:
+		return "no_account"
+	case RefusalEngine:
+		return "engine"
+	}
+	return "other"
+}
+
+// MaxRefusals is the number of refusals at which a job fails, unless it is bound to a host.
+const MaxRefusals = 10
+
+// HostRefusal is the refusal of a job by one host.
+type HostRefusal struct {
+	Host   string  `cbor:"1,keyasint"`
+	Cause  Refusal `cbor:"2,keyasint"`
+	Reason string  `cbor:"3,keyasint"` // from the host, for display
+	// UptimeMS is when the host has refused the job last.
+	UptimeMS int64 `cbor:"4,keyasint"`
+}
+
+// Ability is something that only some jobs need, and that a host can lose for a while. It is a set of bits.
+type Ability uint8
+
+// The abilities.
+const (
+	AbilityFiles      Ability = 1 << iota // room for the directory of a job
+	AbilityContainers                     // an engine that starts containers
+)
+
+// abilities has the name of each ability, and the detected labels with which a host reports that it lacks it.
+var abilities = [...]struct {
+	ability             Ability
+	name, label, remedy string
+}{
+	{AbilityFiles, "files", "rcd_no_files", "rcd_no_files_remedy"},
+	{AbilityContainers, "containers", "rcd_no_containers", "rcd_no_containers_remedy"},
+}
+
+// String returns "files" or "containers" for one ability, otherwise "".
+func (a Ability) String() string {
+	for _, row := range abilities {
+		if row.ability == a {
+			return row.name
+		}
+	}
+	return ""
+}
+
+// Needs returns the abilities that the host of a job must have.
+func (s *JobSpec) Needs() (needed Ability) {
+	if s.Kind != KindJob {
+		return 0
+	}
+	if s.HasDirectory() {
+		needed |= AbilityFiles
+	}
+	if s.Image != "" {
+		needed |= AbilityContainers
+	}
+	return needed
+}
+
+// Inability is one ability that a host lacks at present. The host reports it as detected labels, so a text
+// that changes costs an entry in the log: it must not contain a measurement. Each text has at most 1,024 bytes.
+type Inability struct {
+	Ability Ability
+	Detail  string // what is wrong, such as "no space left in /var/lib/rcd/jobs"
+	Remedy  string // what the operator can do, such as "free some space there"
+}
+
+// Labels returns the detected labels that every device and slot of the host has while the inability lasts.
+func (n Inability) Labels() map[string]string {
+	for _, row := range abilities {
+		if row.ability == n.Ability {
+			return map[string]string{row.label: n.Detail, row.remedy: n.Remedy}
+		}
+	}
+	return nil
+}
+
+// Lacks returns the abilities that the host of the device lacks.
+func (d *Device) Lacks() (lacking Ability) {
+	for i := range abilities {
+		if _, ok := find(d.Detected, abilities[i].label); ok {
+			lacking |= abilities[i].ability
+		}
+	}
+	return lacking
+}
+
+// Inabilities returns Lacks with the details, in the order of the constants.
+func (d *Device) Inabilities() (all []Inability) {
+	for _, row := range abilities {
+		if detail, ok := find(d.Detected, row.label); ok {
+			remedy, _ := find(d.Detected, row.remedy)
+			all = append(all, Inability{Ability: row.ability, Detail: detail, Remedy: remedy})
+		}
+	}
+	return all
+}
+
+// MaxMissing is the number of members of an array that fail on a host for lack of their program or directory
+// before the others avoid that host.
+const MaxMissing = 3
+
+// Missing lists the hosts on which members of an array have lacked their program or directory.
+type Missing struct {
+	Hosts []MissingOn `cbor:"1,keyasint"` // sorted by host
+}
+
+// MissingOn counts such members on one host.
+type MissingOn struct {
+	Host   string `cbor:"1,keyasint"`
+	Failed int    `cbor:"2,keyasint"` // at most MaxMissing
+	// Started: another member has started there. It is set only from MaxMissing on.
+	Started bool `cbor:"3,keyasint,omitempty"`
+}
+
+// Avoided reports whether the other members avoid the host.
+func (m MissingOn) Avoided() bool { return m.Failed >= MaxMissing && !m.Started }
+
+// AvoidedHosts returns the sorted hosts that the members of the array avoid while they have another choice.
+func (a *Array) AvoidedHosts() (hosts []string) {
+	if a.Missing == nil {
+		return nil
+	}
+	for _, m := range a.Missing.Hosts {
+		if m.Avoided() {
+			hosts = append(hosts, m.Host)
+		}
+	}
+	return hosts
+}
+
+// RefusalOf returns the element of RefusedBy for a host, or nil.
+func (j *Job) RefusalOf(host string) *HostRefusal {
+	if i := slices.IndexFunc(j.RefusedBy, func(r HostRefusal) bool { return r.Host == host }); i >= 0 {
+		return &j.RefusedBy[i]
+	}
+	return nil
+}
