@@ -71,6 +71,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Hardware = v.meta.Feature >= levelGPUs
 	s.Racks = v.meta.Feature >= levelRacks
 	s.Units = v.meta.Feature >= levelUnits
+	s.Nominal = v.meta.Feature >= levelNominal
 	s.LargeJobs = v.meta.Feature >= levelTurns
 	s.PreemptAfterMS = v.settings.PreemptAfter()
 	v.loadTurns(s)

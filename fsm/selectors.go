@@ -1,11 +1,20 @@
 package fsm
 
-import "rcd/model/selector"
+import (
+	"rcd/fsm/command"
+	"rcd/model/selector"
+)
+
+// levelNominal is the feature level of scheduler.Scheduler.Nominal, and of the operators > and <.
+const levelNominal = command.LevelResults
 
 // parseSelector returns a selector that compares as the scheduler does at the feature level of v. The
 // error is a *selector.Error.
 func (v *View) parseSelector(text string) (selector.Selector, error) {
-	parsed, err := selector.Parse(text)
+	if v.meta.Feature >= levelNominal {
+		return selector.Parse(text)
+	}
+	parsed, err := selector.ParseExact(text)
 	if v.meta.Feature < levelUnits {
 		parsed = parsed.Legacy()
 	}

@@ -70,6 +70,9 @@ type Scheduler struct {
 	// Units: selectors compare sizes, versions and booleans in all spellings; otherwise they are
 	// selector.Selector.Legacy. Set it before the first job or call of Serves.
 	Units bool
+	// Nominal: a GPU matches the size in its name; otherwise selectors are selector.Selector.Exact. Set it
+	// together with Units.
+	Nominal bool
 	// LastResort: a job that needs several devices gets paused ones if it has no other choice, like a job
 	// that needs one. Set it before the first pass.
 	LastResort bool
@@ -381,6 +384,8 @@ func (s *Scheduler) newTarget(j *model.Job) *target {
 func (s *Scheduler) selectorTarget(text string, sel selector.Selector) *target {
 	if !s.Units {
 		sel = sel.Legacy()
+	} else if !s.Nominal {
+		sel = sel.Exact()
 	}
 	t := &target{text: text, selector: sel, stale: true}
 	t.matched, t.stable = s.fleet.known.matching(sel)

@@ -40,7 +40,19 @@ func bad(offset int, near, hint string) error {
 }
 
 // Parse parses a selector. Every error is an *Error.
-func Parse(text string) (Selector, error) {
+func Parse(text string) (Selector, error) { return parse(text, true) }
+
+// ParseExact is Parse for feature level 3: it has no > and <, and returns Selector.Exact.
+func ParseExact(text string) (Selector, error) {
+	s, err := parse(text, false)
+	if err != nil {
+		return s, err
+	}
+	return s.Exact(), nil
+}
+
+// parse parses a selector. strict: > and < are operators.
+func parse(text string, strict bool) (Selector, error) {
 	if len(text) > MaxLength {
 		return Selector{}, bad(MaxLength, "", fmt.Sprintf("longer than %d bytes; use fewer labels", MaxLength))
 	}
@@ -52,7 +64,7 @@ func Parse(text string) (Selector, error) {
 	}
 	var terms []Term
 	for at := 0; ; {
-		t, next, err := parseTerm(text, at)
+		t, next, err := parseTerm(text, at, strict)
 		if err != nil {
 			return Selector{}, err
 		}
@@ -71,10 +83,10 @@ func Parse(text string) (Selector, error) {
 var operators = [...]struct {
 	text string
 	op   op
-}{{"!=", opNot}, {">=", opAtLeast}, {"<=", opAtMost}, {"=", opEqual}}
+}{{"!=", opNot}, {">=", opAtLeast}, {"<=", opAtMost}, {"=", opEqual}, {">", opAbove}, {"<", opBelow}}
 
 // parseTerm parses the term at offset at. It returns the offset of the next comma or of the end.
-func parseTerm(text string, at int) (Term, int, error) {
+func parseTerm(text string, at int, strict bool) (Term, int, error) {
 	if t, next, ok, err := parseIn(text, at); ok || err != nil {
 		return t, next, err
 	}
@@ -102,7 +114,7 @@ func parseTerm(text string, at int) (Term, int, error) {
 	}
 	for _, o := range operators {
 		value, ok := strings.CutPrefix(raw[i:], o.text)
-		if !ok {
+		if !ok || o.op.isStrict() && !strict {
 			continue
 		}
 		key := strings.TrimSpace(raw[:i])
@@ -115,7 +127,10 @@ func parseTerm(text string, at int) (Term, int, error) {
 		}
 		return Term{key: key, op: o.op, values: []operand{newOperand(value)}}, next, nil
 	}
-	return Term{}, 0, bad(at, raw, "the operators are =, !=, >= and <=")
+	if !strict {
+		return Term{}, 0, bad(at, raw, "the operators are =, !=, >= and <=")
+	}
+	return Term{}, 0, bad(at, raw, "the operators are =, !=, >, >=, < and <=")
 }
 
 // parseIn parses "key in (a, b)". ok is false if the term has another form.

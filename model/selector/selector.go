@@ -16,9 +16,15 @@ const (
 	opAtLeast           // key>=value
 	opAtMost            // key<=value
 	opIn                // key in (a,b)
+	opAbove             // key>value
+	opBelow             // key<value
 )
 
-var opText = [...]string{"", "!", "=", "!=", ">=", "<=", " in "}
+func (o op) isStrict() bool { return o == opAbove || o == opBelow }
+
+func (o op) isOrdering() bool { return o == opAtLeast || o == opAtMost || o.isStrict() }
+
+var opText = [...]string{"", "!", "=", "!=", ">=", "<=", " in ", ">", "<"}
 
 // Term is one condition. values has one element, several for opIn, and none for opPresent and
 // opAbsent.
@@ -27,6 +33,7 @@ type Term struct {
 	op       op
 	values   []operand
 	rules    rules
+	nominal  bool // see named
 	volatile bool
 	offset   int    // in the text of the selector
 	text     string // canonical
@@ -118,15 +125,28 @@ func (t *Term) Holds(v *Value) bool {
 	if v == nil || t.op == opAbsent || t.op == opPresent {
 		return (v == nil) == (t.op == opAbsent)
 	}
-	equals := func(want operand) bool { return t.rules.equal(v.operand, want) }
+	equals := func(want operand) bool {
+		return t.rules.equal(v.operand, want) || t.nominal && t.rules.equal(t.named(v.operand, want), want)
+	}
 	switch t.op {
 	case opEqual, opIn:
 		return slices.ContainsFunc(t.values, equals)
 	case opNot:
 		return !equals(t.values[0])
 	}
-	order, ok := t.rules.compare(v.operand, t.values[0])
-	return ok && (order == 0 || (order > 0) == (t.op == opAtLeast))
+	want := t.values[0]
+	if t.op == opAtMost { // the reported memory is never above the size in the name
+		order, ok := t.rules.compare(v.operand, want)
+		return ok && order <= 0
+	}
+	order, ok := t.rules.compare(t.named(v.operand, want), want)
+	switch t.op {
+	case opAbove:
+		return ok && order > 0 && !equals(want)
+	case opBelow:
+		return ok && order < 0
+	}
+	return ok && order >= 0
 }
 
 func (t *Term) match(get func(key string) (string, bool)) bool {
@@ -162,6 +182,7 @@ func newSelector(terms []Term) Selector {
 	for i := range terms {
 		t := &terms[i]
 		t.rules, t.volatile = rulesFor(t.key), Volatile(t.key)
+		t.nominal = isCardMemory(t.key)
 		if t.op == opIn {
 			slices.SortFunc(t.values, func(a, b operand) int { return strings.Compare(a.text, b.text) })
 			t.values = slices.CompactFunc(t.values, func(a, b operand) bool { return a.text == b.text })

@@ -106,7 +106,7 @@ func (r rules) isNumber(o, other operand) bool {
 // need: the only units are K, M, G and T directly after the number, booleans are text, and no key
 // is special.
 func (s Selector) Legacy() Selector {
-	s.terms = slices.Clone(s.terms)
+	s = s.Exact()
 	for i := range s.terms {
 		s.terms[i].rules = legacyRules
 	}
@@ -115,7 +115,7 @@ func (s Selector) Legacy() Selector {
 }
 
 // CheckUnits returns an *Error for a number with an unknown unit, if the term needs a number: it uses
-// >= or <=, or its label is a size. So model=7900XTX is valid. It also refuses such a number with
+// <, <=, > or >=, or its label is a size. So model=7900XTX is valid. It also refuses such a number with
 // quotes, and a size with a final + or a decimal comma. Parse does not check this, because queued jobs
 // can have such selectors.
 func (s Selector) CheckUnits() error {
@@ -123,8 +123,7 @@ func (s Selector) CheckUnits() error {
 		if hint := s.typo(t); hint != "" {
 			return bad(t.offset, t.text, hint)
 		}
-		ordering := t.op == opAtLeast || t.op == opAtMost
-		if t.rules != sizeRules && (t.rules != usualRules || !ordering) {
+		if t.rules != sizeRules && (t.rules != usualRules || !t.op.isOrdering()) {
 			continue
 		}
 		for _, v := range t.values {
@@ -147,7 +146,7 @@ const quotes = "\"'`‘’“”"
 
 // typo returns how to correct a term whose number would be compared as a text, or "".
 func (s Selector) typo(t Term) string {
-	needsNumber := t.rules == sizeRules || t.op == opAtLeast || t.op == opAtMost
+	needsNumber := t.rules == sizeRules || t.op.isOrdering()
 	if t.rules == legacyRules || !needsNumber {
 		return ""
 	}
@@ -182,7 +181,7 @@ func (s Selector) after(t Term) (next *Term) {
 // The term is valid, because vram>=1 selects every GPU and a declared label can lack a unit too.
 func (s Selector) Warning() string {
 	for _, t := range s.terms {
-		if t.op != opAtLeast && t.op != opAtMost || !strings.Contains(t.key, "vram") || t.rules != sizeRules {
+		if !t.op.isOrdering() || !strings.Contains(t.key, "vram") || t.rules != sizeRules {
 			continue
 		}
 		v := t.values[0]
