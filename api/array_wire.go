@@ -13,7 +13,7 @@ import (
 func wireArray(a *model.ArraySummary) wire.Array {
 	out := wire.Array{
 		ID: a.ID(), Name: a.First.Name, Submitter: a.First.Submitter, State: arrayState(a), Command: append([]string{}, a.First.Command...),
-		Size: a.Size, Queued: a.Queued, Running: a.Running, Succeeded: a.Succeeded, Failed: a.Failed, Cancelled: a.Cancelled,
+		Size: a.Size, Queued: a.Queued, Running: a.Running, Succeeded: a.Succeeded, Failed: a.Failed, Cancelled: a.Cancelled, CutShort: a.CutShort,
 		AtOnce: a.AtOnce, MaxFails: a.MaxFails, Message: a.Stopped, SubmittedAt: wireTime(a.First.SubmittedAtMS),
 	}
 	if a.Template != nil {
@@ -87,6 +87,7 @@ func (v *view) wireMember(j *model.Job) wire.ArrayMember {
 	end := v.now.UnixMilli()
 	if j.State.Terminal() {
 		out.Code, out.Message, end = j.EndCode().String(), j.EndText(), j.FinishedAtMS
+		out.CutShort = j.CutShort
 		if j.State != model.JobSucceeded {
 			out.Origin = j.Origin.String()
 		}

@@ -201,7 +201,7 @@ func (v *view) jobSentence(job *model.Job) string {
 	switch {
 	case phase.Step == model.StepAwaitingFiles:
 		text += "; it waits for its files"
-	case phase.Step == model.StepStopping && phase.Cause != model.KillPreempted:
+	case phase.Step == model.StepStopping && (phase.Cause != model.KillPreempted || !job.Preemptible):
 		return text + "; it is being stopped"
 	}
 	return text + v.preemptionText(job)

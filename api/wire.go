@@ -148,6 +148,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		return out
 	}
 	out.Code, out.Message, out.Background = j.EndCode().String(), j.EndText(), j.Background
+	out.CutShort = j.CutShort
 	if j.Signal != 0 {
 		out.Signal = model.SignalName(j.Signal)
 	}

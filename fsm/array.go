@@ -205,6 +205,9 @@ func (t *txn) nextLimited(s *model.ArraySummary) *model.Job {
 // resultText returns the results of the members, such as "197 succeeded, 3 failed".
 func resultText(s *model.ArraySummary) string {
 	text := fmt.Sprint(s.Succeeded, " succeeded")
+	if s.CutShort > 0 {
+		text += fmt.Sprint(" (", s.CutShort, " cut short by the time limit; use --requeue)")
+	}
 	if s.Failed > 0 {
 		text += fmt.Sprint(", ", s.Failed, " failed")
 	}

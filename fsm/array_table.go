@@ -314,11 +314,11 @@ func (t *txn) restoreMember(backup *View, j *model.Job) {
 		}
 		// All members were deleted. The results of those that ended after the backup stay unknown.
 		s := backup.Array(j.Array)
-		s.Pruned = model.ArrayCounts{Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled, Started: s.Started}
+		s.Pruned = model.ArrayCounts{Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled, Started: s.Started, CutShort: s.CutShort}
 		row = &s.Array
 	}
 	array := *row
-	if less := array.Pruned.Plus(j.Tally(), -1); min(less.Succeeded, less.Failed, less.Cancelled, less.Started) >= 0 {
+	if less := array.Pruned.Plus(j.Tally(), -1); min(less.Succeeded, less.Failed, less.Cancelled, less.Started, less.CutShort) >= 0 {
 		array.Pruned = less
 	} else if t.Array(j.Array).Total() >= array.Size { // an older build has deleted it
 		array.Size++

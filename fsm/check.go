@@ -160,8 +160,8 @@ func (c *checker) job(j *model.Job) {
 		c.found("job %d (%s) is at a gate", j.Number, j.State)
 	case j.Requeues > model.MaxRequeues || j.Requeues+j.Preemptions > j.Attempt:
 		c.found("job %d has %d requeues and %d preemptions after %d attempts", j.Number, j.Requeues, j.Preemptions, j.Attempt)
-	case j.KillCause == model.KillPreempted && !j.Preemptible && j.Hold == 0:
-		c.found("job %d is preempted and not preemptible", j.Number)
+	case j.KillCause == model.KillPreempted && !repeatable(j) && j.Hold == 0:
+		c.found("job %d is preempted and cannot run again", j.Number)
 	case phase.Queued() && j.Kind == model.KindCopy:
 		c.found("copy %d is queued", j.Number)
 	case phase.Queued() && j.QueueAtMS != c.v.queueKey(j.QueuedUptimeMS, j.Priority):

@@ -7,8 +7,8 @@ import (
 	"rcd/model"
 )
 
-// hostDrain stops or resumes new jobs on a host, whatever the state of its devices. Jobs on the
-// host continue until the deadline, and jobs can still start inside holds there.
+// hostDrain stops or resumes new jobs on a host, whatever the state of its devices. Preemptible jobs
+// return to the queue. The others continue until the deadline, and jobs can still start inside holds there.
 func (t *txn) hostDrain(b *command.HostDrain) outcome {
 	if b.Rack != "" {
 		return t.rackDrain(b)
@@ -36,10 +36,51 @@ func (t *txn) hostDrain(b *command.HostDrain) outcome {
 	if row := t.drained(a, b); !row.Drain.Equal(a.Drain) {
 		t.putDrain(row)
 		t.emit(command.Event{Kind: command.EventHostDrained, Host: b.Host, Reason: row.Drain.Reason})
+		t.preemptDrained(&row)
 		t.endDrained()
 	}
 	return outcome{}
 }
+
+// preemptDrained preempts the background work on a drained host. A host that goes down stops its jobs itself.
+func (t *txn) preemptDrained(a *model.Agent) {
+	if shuttingDown(a) || t.meta.Feature < command.LevelResults {
+		return
+	}
+	for _, j := range t.LiveJobsOn(a.Host) {
+		if j = t.mustJob(j.Number); j.Preemptible && !j.KillRequested {
+			t.stopForDrain(j)
+		}
+	}
+}
+
+// stopForDrain stops a job because its host is drained. A job that can return is preempted: it
+// keeps its place, uses no retry, and does not run again if it finishes before the signal.
+func (t *txn) stopForDrain(j *model.Job) {
+	switch {
+	case t.meta.Feature < command.LevelResults || j.Kind != model.KindJob || j.Hold != 0:
+		t.flagKill(j, model.HostDrained, model.KillByAgent)
+	case j.Preemptible || repeatable(j) && t.checkRequeue(j).Code == command.OK:
+		t.killRanks(j, "preempted by the drain of host "+j.Host, model.KillPreempted)
+	default:
+		t.endForDrain(j)
+	}
+}
+
+// endForDrain kills a job that cannot return to the queue. With a grace signal, all its ranks save their work together.
+func (t *txn) endForDrain(j *model.Job) {
+	if j = t.flagKill(j, model.HostDrained, model.KillDrained); !j.SavesForDrain() {
+		return
+	}
+	for _, other := range t.Ranks(j) {
+		if other.State.Active() && !other.KillRequested {
+			t.flagKill(other, "host "+j.Host+" drained", model.KillDrained)
+		}
+	}
+}
+
+// repeatable reports whether the owner of a job has allowed another attempt.
+func repeatable(j *model.Job) bool { return j.Preemptible || j.Requeue || j.RetriesUsed() < j.Retries }
 
 // drained returns the row of a host after the command.
 func (v *View) drained(a *model.Agent, b *command.HostDrain) model.Agent {
@@ -82,7 +123,7 @@ func (t *txn) putDrain(row model.Agent) {
 	}
 }
 
-// endDrained kills the jobs on drained hosts whose deadline has passed.
+// endDrained stops the jobs on drained hosts whose deadline has passed.
 func (t *txn) endDrained() {
 	for _, a := range t.Agents() {
 		if a.DrainEndUptimeMS == 0 || a.DrainEndUptimeMS > max(t.UptimeMS(), 1) {
@@ -93,7 +134,7 @@ func (t *txn) endDrained() {
 		t.agents.put(row)
 		for _, j := range t.LiveJobsOn(row.Host) {
 			if j = t.mustJob(j.Number); !j.KillRequested {
-				t.flagKill(j, model.HostDrained, model.KillByAgent)
+				t.stopForDrain(j)
 			}
 		}
 	}

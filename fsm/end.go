@@ -29,6 +29,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	row.Origin, row.ExitCode, row.Signal = d.origin, d.code, d.signal
 	row.FinishedAtMS, row.EndUptimeMS = t.NowMS(), t.UptimeMS()
 	row.Retrying, row.Idle = false, nil
+	row.CutShort = d.cutShort
 	if row.Lease != 0 {
 		row.Output = model.OutputPartial // until the host reports the length
 		t.endRun(&row)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"rcd/fsm/command"
 	"rcd/model"
 )
 
@@ -18,6 +19,7 @@ type ending struct {
 
 	reported  bool // its host has reported the end
 	warned    bool // see model.Outcome.Warned
+	cutShort  bool // see model.Job.CutShort
 	inputRead bool // the job has read input of its client
 	over      bool // its host has ended the job, and the result is unknown
 	hostGone  bool // its host is written off or retired
@@ -128,21 +130,30 @@ func requeuesAtLimit(j *model.Job, end model.EndKind) bool {
 func (a attempt) attribute(e ending) ending {
 	if a.missedKill(e) {
 		e.end, e.reason = a.KillCause.End(), a.KillBy
+		if a.KillCause == model.KillDrained && !e.byMachine() {
+			e.origin = model.OriginAgent
+		}
 	}
 	if !e.exitedItself() {
 		return e
 	}
 	if a.exitedForStop(e) {
 		e.end = a.KillCause.End()
+		e.ranksDone = a.endedElsewhere // the other hosts have the same stop, and may still save their state
 		return e
 	}
 	if a.exitedForLimit(e) {
 		// The other hosts may still save their state, and have their own limits.
-		e.ranksDone = a.noRequeuesLeft() && e.succeeded()
+		e.ranksDone = (a.noRequeuesLeft() || a.endedElsewhere) && e.succeeded()
 		e.end, e.webhook = model.EndTimedOut, model.WebhookWatchdogTrip
 	}
+	e.cutShort = e.end == model.EndExited && a.interrupted(e) && !a.KillRequested
 	return e
 }
+
+// interrupted reports whether the grace signal has reached the program, at a feature level at which that
+// always shows in the result.
+func (a attempt) interrupted(e ending) bool { return e.warned && a.level >= command.LevelResults }
 
 // missedKill reports whether the host has carried out a stop that a kill had replaced.
 func (a attempt) missedKill(e ending) bool {
@@ -152,12 +163,18 @@ func (a attempt) missedKill(e ending) bool {
 	if e.end == model.EndRequeued || e.end == model.EndPreempted {
 		return true
 	}
-	return e.warned && e.exitedItself() && a.KillCause.ByUser()
+	if !e.warned || !e.exitedItself() {
+		return false
+	}
+	return a.KillCause.ByUser() || a.KillCause == model.KillDrained || a.interrupted(e) && e.succeeded()
 }
 
 func (a attempt) exitedForStop(e ending) bool {
-	if !stopping(a.Job) || a.endedElsewhere {
+	if !stopping(a.Job) {
 		return false
+	}
+	if a.endedElsewhere {
+		return a.interrupted(e)
 	}
 	if a.KillCause != model.KillPreempted || e.warned || a.rankReturned {
 		return true
@@ -170,7 +187,7 @@ func (a attempt) exitedForLimit(e ending) bool {
 	if !e.warned || !requeuesAtLimit(a.Job, model.EndTimedOut) {
 		return false
 	}
-	return a.noRequeuesLeft() || !a.endedElsewhere
+	return a.noRequeuesLeft() || !a.endedElsewhere || a.interrupted(e)
 }
 
 func (a attempt) noRequeuesLeft() bool { return a.Requeues >= model.MaxRequeues }
@@ -202,7 +219,7 @@ func (a attempt) decideYield(e ending) decision {
 		return e.finalBecause(fmt.Sprintf("not requeued, because the limit is %d times", model.MaxRequeues))
 	}
 	if a.endedElsewhere {
-		return e.finalBecause("not requeued, because it has already ended on another host")
+		return e.finalBecause("not requeued, because it has already ended on another host" + a.howToContinue(e))
 	}
 	if atLimit || a.KillCause == model.KillRequeue {
 		return e.behind(fateRequeued)
@@ -211,6 +228,18 @@ func (a attempt) decideYield(e ending) decision {
 		return e.inPlace(fateRequeued)
 	}
 	return e.inPlace(fatePreempted)
+}
+
+// howToContinue returns the advice for a rank that cannot return to the queue, or "".
+func (a attempt) howToContinue(e ending) string {
+	if a.level < command.LevelResults || e.succeeded() {
+		return ""
+	}
+	advice := "; to continue: rc again " + model.JobID(a.FirstRank())
+	if a.HasDirectory() && !a.NoResults {
+		advice += " --resume"
+	}
+	return advice
 }
 
 // deservesRetry reports whether the end is one for which JobSpec.Retries exists.

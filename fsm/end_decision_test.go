@@ -57,7 +57,7 @@ func TestTheEndOfAnAttemptFollowsTheTable(t *testing.T) {
 
 		"at its limit":     {requeuing(), saved, result{end: model.EndTimedOut, fate: fateRequeued, goesBehind: true}},
 		"the last requeue": {with(requeuing(), func(a *attempt) { a.Requeues = model.MaxRequeues }), saved, result{end: model.EndTimedOut, reason: "not requeued, because the limit is 100 times"}},
-		"a finished rank":  {with(requeuing(), func(a *attempt) { a.endedElsewhere = true }), ending{end: model.EndTimedOut}, result{end: model.EndTimedOut, reason: "not requeued, because it has already ended on another host"}},
+		"a finished rank":  {with(requeuing(), func(a *attempt) { a.endedElsewhere = true }), ending{end: model.EndTimedOut}, result{end: model.EndTimedOut, reason: "not requeued, because it has already ended on another host; to continue: rc again j-0"}},
 	} {
 		d := decideEnd(c.attempt, c.ending)
 		if got := (result{d.end, d.fate, d.goesBehind, d.reason}); got != c.want {

@@ -123,11 +123,14 @@ func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Jo
 }
 
 // endsStop reports whether a kill replaces the stop of a job, or for a job inside, the time that it gets
-// from the stop of the outer one.
+// from the stop of the outer one. A request to requeue also replaces the end by a drain.
 func (t *txn) endsStop(j *model.Job, cause model.KillCause) bool {
 	if j.KillCause == model.KillWithHold && cause.ByUser() {
 		outer := t.jobs.get(j.Hold)
-		return outer != nil && stopping(outer)
+		return outer != nil && (stopping(outer) || outer.SavesForDrain())
+	}
+	if j.SavesForDrain() {
+		return cause != model.KillDrained
 	}
 	return stopping(j) && !cause.Returns()
 }

@@ -117,8 +117,8 @@ func TestAClaimEndsWithItsDevice(t *testing.T) {
 				}
 			}
 			l.wantClaim(j)
-			if stopped := l.stopVictims(); stopped != nil {
-				t.Errorf("%v were stopped for nothing", stopped)
+			if stopped := l.stopVictims(); (stopped != nil) != (name == "drain") { // a drain preempts by itself
+				t.Errorf("%v were stopped", stopped)
 			}
 		})
 	}

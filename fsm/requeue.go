@@ -59,7 +59,7 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 func (t *txn) checkRequeue(j *model.Job) outcome {
 	const instead = "let it finish, or kill it and use: rc again %[1]s"
 	switch {
-	case j.KillRequested:
+	case pastRequeue(j):
 		return reject(command.NotRequeueable, "job %s is ending (%s); when it has ended, use: rc again %[1]s", j.ID(), j.KillBy)
 	case submissionLost(j):
 		return reject(command.NotRequeueable, "job %s cannot start again, because %s; let it finish, or kill it and submit it again", j.ID(), lostSubmission)
@@ -73,7 +73,7 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 		return reject(command.NotRequeueable, "job %s would be cancelled, because array %s starts no more jobs; "+instead, j.ID(), model.ArrayID(j.Array))
 	}
 	for _, each := range t.Ranks(j) {
-		if each.KillRequested || !each.State.Active() {
+		if pastRequeue(each) || !each.State.Active() {
 			return reject(command.NotRequeueable, "job %s is ending on another host; wait for its end", j.ID())
 		}
 		// An older agent would kill the job without its grace signal, and keep no files for the next attempt.
@@ -83,6 +83,10 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 	}
 	return outcome{}
 }
+
+// pastRequeue reports whether a job is too close to its end for a request to requeue it. During a drain it is not,
+// because programs for Slurm send that request when they get their signal.
+func pastRequeue(j *model.Job) bool { return j.KillRequested && !j.SavesForDrain() }
 
 // startsNoMore reports whether settleArrays would cancel a member that returns to the queue.
 func startsNoMore(s *model.ArraySummary) bool {

@@ -31,7 +31,7 @@ type Array struct {
 // ID returns the public ID.
 func (a *Array) ID() string { return ArrayID(a.Number) }
 
-// ArrayCounts are numbers of members. Each counts in exactly one field besides Started.
+// ArrayCounts are numbers of members. Each counts in exactly one field besides Started and CutShort.
 type ArrayCounts struct {
 	Queued    int `cbor:"1,keyasint,omitempty"`
 	Running   int `cbor:"2,keyasint,omitempty"` // or assigned
@@ -39,6 +39,8 @@ type ArrayCounts struct {
 	Failed    int `cbor:"4,keyasint,omitempty"` // also lost, or ended at a limit
 	Cancelled int `cbor:"5,keyasint,omitempty"` // ended in the queue, or killed by a user
 	Started   int `cbor:"6,keyasint,omitempty"` // have or had devices, unless CancelledUnstarted
+	// CutShort is the part of Succeeded that has Job.CutShort.
+	CutShort int `cbor:"271,keyasint,omitempty"`
 }
 
 // Plus returns the counts with others added, or subtracted if sign is -1.
@@ -46,6 +48,7 @@ func (c ArrayCounts) Plus(o ArrayCounts, sign int) ArrayCounts {
 	return ArrayCounts{
 		c.Queued + sign*o.Queued, c.Running + sign*o.Running, c.Succeeded + sign*o.Succeeded,
 		c.Failed + sign*o.Failed, c.Cancelled + sign*o.Cancelled, c.Started + sign*o.Started,
+		c.CutShort + sign*o.CutShort,
 	}
 }
 
@@ -88,6 +91,9 @@ func (j *Job) Tally() (c ArrayCounts) {
 		c.Running = 1
 	case j.State == JobSucceeded:
 		c.Succeeded = 1
+		if j.CutShort {
+			c.CutShort = 1
+		}
 	case j.Lease == 0, j.State == JobKilled && j.KillRequested && j.KillCause.ByUser():
 		c.Cancelled = 1
 	default:

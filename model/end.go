@@ -33,7 +33,7 @@ const (
 	EndGPUIdle        EndKind = 16 // it did not use its GPUs, and another job waited for them
 	EndDependency     EndKind = 17 // in the queue, because a job or array that it waited for has failed or was cancelled
 	EndRequeued       EndKind = 18 // stopped to return to the queue; final only if it could not return
-	EndPreempted      EndKind = 19 // stopped for an ordinary job; final only if it could not return
+	EndPreempted      EndKind = 19 // stopped for an ordinary job or a drain; final only if it could not return
 )
 
 var endKinds = [...]struct {
@@ -90,7 +90,7 @@ type KillCause uint8
 // The causes are persisted: append only.
 const (
 	KillByUser         KillCause = 0  // a request
-	KillByAgent        KillCause = 1  // the host is drained, or the lease has ended without the job
+	KillByAgent        KillCause = 1  // the lease has ended without the job, or a drain ends a hold or a copy
 	KillByHost         KillCause = 2  // the host cannot run the job any more
 	KillUnattended     KillCause = 3  // no client is attached to the terminal or pipe of the job
 	KillTimeLimit      KillCause = 4  // the time limit
@@ -102,8 +102,9 @@ const (
 	KillTooLate        KillCause = 10 // the deadline for its start
 	KillGPUIdle        KillCause = 11 // idle GPUs that another job waits for
 	KillRequeue        KillCause = 12 // a request to queue the job again, behind those that wait
-	KillPreempted      KillCause = 13 // an ordinary job needs the devices of a preemptible one
+	KillPreempted      KillCause = 13 // an ordinary job or a drain needs the devices of a job that can return
 	KillRequeueInPlace KillCause = 14 // KillRequeue by an administrator: the job keeps its place in the queue
+	KillDrained        KillCause = 15 // the deadline of a drain, for a job that cannot return to the queue
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.
@@ -154,7 +155,7 @@ func EndOfHold(hold uint64, kind JobKind) Kill {
 func (k Kill) Outcome() Outcome {
 	o := Outcome{End: k.Cause.End(), Reason: k.Reason, Origin: OriginUser, OutputKnown: true}
 	switch k.Cause {
-	case KillByAgent:
+	case KillByAgent, KillDrained:
 		o.Origin = OriginAgent
 	case KillByHost:
 		o.Origin = OriginHost
@@ -204,9 +205,9 @@ func (j *Job) endAndReason() string {
 	switch end := j.EndCode(); end {
 	case EndExited:
 		if j.ExitCode != nil && *j.ExitCode != 0 {
-			return withDetail(fmt.Sprintf("failed with exit code %d", *j.ExitCode), j.EndReason)
+			return withDetail(fmt.Sprintf("failed with exit code %d", *j.ExitCode), j.exitDetail())
 		}
-		return withDetail(j.State.String(), j.EndReason)
+		return withDetail(j.State.String(), j.exitDetail())
 	case EndStartFailed:
 		return withDetail("not started", strings.TrimPrefix(j.EndReason, "start: "))
 	case EndSignaled:
@@ -237,6 +238,18 @@ func (j *Job) endAndReason() string {
 		}
 		return cmp.Or(j.EndReason, end.String())
 	}
+}
+
+// exitDetail returns what the exit code of a job does not show, or "".
+func (j *Job) exitDetail() string {
+	if !j.CutShort {
+		return j.EndReason
+	}
+	remedy := "use --requeue to let it continue"
+	if j.Hold != 0 { // it has no place in the queue
+		remedy = "use a longer --max-runtime"
+	}
+	return strings.TrimSuffix("cut short by its time limit; "+remedy+"; "+j.EndReason, "; ")
 }
 
 // killReasons are the beginnings of the reasons with which hosts kill a job for a user or at a limit.

@@ -32,7 +32,7 @@ var endMeanings = map[EndKind]string{
 	EndGPUIdle:        "The job has not used its GPUs for the time of `idle_after_ms`, and another job needed them.",
 	EndDependency:     "The job was cancelled in the queue: a job or array of `--after` has not succeeded, or one of `--after-any` was cancelled before its start.",
 	EndRequeued:       "The job was stopped by `rc requeue`. This ends an attempt; it ends the job only if that cannot return to the queue.",
-	EndPreempted:      "The job has `--preemptible`, and was stopped for another job. This ends an attempt; it ends the job only if that cannot return to the queue.",
+	EndPreempted:      "The job has `--preemptible`, and was stopped for another job, or a drain has stopped a job that can run again. This ends an attempt; it ends the job only if that cannot return to the queue.",
 }
 
 // To update the page: scripts/reference.

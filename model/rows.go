@@ -2,7 +2,7 @@ package model
 
 import "strings"
 
-// HostDrained is the KillBy of jobs that the deadline of a drain ends.
+// HostDrained is the KillBy of jobs that a drain ends.
 const HostDrained = "host drained"
 
 // Job is a row of the table of jobs.
@@ -40,6 +40,9 @@ type Job struct {
 	LateExitCode *int32    `cbor:"34,keyasint"`           // reported after the job had ended
 	// Background is that of the outcome.
 	Background string `cbor:"72,keyasint,omitempty"`
+	// CutShort: the program has exited after the grace signal of its time limit, so its work may be
+	// incomplete whatever the exit code is.
+	CutShort bool `cbor:"270,keyasint,omitempty"`
 	// ProgramMissing: the host does not have the program, so ExitCode is -1.
 	ProgramMissing bool `cbor:"50,keyasint,omitempty"`
 	// GPU is how much the job has used its GPUs, as its host reported at the end; nil: not known.

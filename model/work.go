@@ -109,7 +109,8 @@ func (j *Job) WantsUpload() bool {
 		return false
 	}
 	if j.State.Terminal() {
-		return len(j.Results) > 0 || w.Read
+		// After a drain, the host may be switched off before the owner resumes the job.
+		return len(j.Results) > 0 || w.Read || j.KillCause == KillDrained
 	}
 	if j.Files { // it stays on its host
 		return false

@@ -85,6 +85,10 @@ func killOf(view JobTable, j *model.Job) model.Kill {
 	case !j.KillRequested:
 	case j.KillCause.Returns():
 		return model.Kill{Reason: cmp.Or(j.KillBy, j.KillCause.End().String()), Cause: j.KillCause}
+	case j.SavesForDrain():
+		return model.Kill{Reason: j.KillBy, Cause: model.KillPreempted}
+	case j.KillCause == model.KillDrained: // older hosts do not know the cause
+		return model.Kill{Reason: j.KillBy, Cause: model.KillByAgent}
 	case j.KillCause == model.KillWithHold:
 		if outer := view.Job(j.Hold); outer != nil && outer.Lease == j.Lease && outer.State.Active() {
 			if kill := killOf(view, outer); kill.Cause.Returns() {

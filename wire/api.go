@@ -57,6 +57,9 @@ type Job struct {
 	// Background describes the processes that the job had left running and that its host has ended,
 	// such as "1 background process (sleep 301)".
 	Background string `json:"background,omitempty"`
+	// CutShort: the program has exited after the grace signal of its time limit, so its work may be incomplete
+	// also if it has succeeded. With Requeue, it would have continued.
+	CutShort bool `json:"cut_short,omitempty"`
 
 	// ProgramMissing is true if the host does not have the program of the job; ExitCode is then -1.
 	ProgramMissing bool `json:"program_missing,omitempty"`

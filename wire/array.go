@@ -59,6 +59,8 @@ type Array struct {
 	Succeeded int `json:"succeeded"`
 	Failed    int `json:"failed"`
 	Cancelled int `json:"cancelled"`
+	// CutShort is how many of the members that have succeeded have Job.CutShort.
+	CutShort int `json:"cut_short,omitempty"`
 
 	AtOnce   int `json:"at_once,omitempty"`
 	MaxFails int `json:"max_fails,omitempty"`
@@ -94,13 +96,14 @@ type ArrayMember struct {
 	JobID  string   `json:"job_id"`
 	Index  int      `json:"index"`            // of its combination, from 0, as in RC_ARRAY_INDEX
 	Values []string `json:"values,omitempty"` // in the order of Array.Axes
-	// Result is how the array counts the member. State, ExitCode, Code, Message and Origin are those of its Job.
+	// Result is how the array counts the member. State, ExitCode, Code, Message, Origin and CutShort are those of its Job.
 	Result   ArrayState `json:"result"`
 	State    string     `json:"state"`
 	ExitCode *int       `json:"exit_code,omitempty"`
 	Code     string     `json:"code,omitempty"`
 	Message  string     `json:"message,omitempty"`
 	Origin   string     `json:"origin,omitempty"`
+	CutShort bool       `json:"cut_short,omitempty"`
 
 	DeviceID   string     `json:"device_id,omitempty"`
 	StartedAt  *time.Time `json:"started_at,omitempty"`

@@ -15,6 +15,8 @@ type Webhook struct {
 	// Rack is the rack of rack_silent and rack_returned. An event about a device has it only if one of
 	// these two reports the same for the whole rack.
 	Rack string `json:"rack,omitempty"`
+	// CutShort is as in the job.
+	CutShort bool `json:"cut_short,omitempty"`
 	// Code and Message are how the job ended, as in the job. They are omitted while it has not ended.
 	Code    string    `json:"code,omitempty"`
 	Message string    `json:"message,omitempty"`

@@ -62,6 +62,9 @@ func (s *step) requested(j *model.Job, byOther bool) bool {
 // stoppedJob checks that each stop of an attempt has its own reason, so that none is left from the one before.
 func (s *step) stoppedJob(was, is *model.Job) {
 	cause, stopped := stopOf(is)
+	if is.KillRequested && cause == model.KillDrained {
+		s.endedByDrain(was, is)
+	}
 	if !stopped || s.stopped[is.Lease] || is.Hold != 0 {
 		if _, before := stopOf(was); before && !stopped && is.Lease == was.Lease && is.State.Active() {
 			if s.w.count("stop overridden by a kill"); !is.KillRequested {
@@ -75,11 +78,75 @@ func (s *step) stoppedJob(was, is *model.Job) {
 		return b.Job != is.Number && sameSubmit(is, b.Job) && reachedLimit(s.truth[b.JobRef])
 	}
 	switch {
+	case cause == model.KillPreempted && s.drainReturns(is):
+		s.w.count("job preempted by a drain")
 	case cause == model.KillPreempted:
 		s.victim(is)
 	case cause == model.KillRequeue && s.specs[is.Note].Requeue && has(s, atLimit): // on another host
 	case !s.requested(is, cause == model.KillRequeueInPlace):
 		s.fail("job %d is stopped under lease %d (%s) without such a request", is.Number, is.Lease, is.KillBy)
+	}
+}
+
+func pastDeadline(a *model.Agent) bool { return a.Drain.DeadlineMS != 0 && a.DrainEndUptimeMS == 0 }
+
+// drained reports whether a job is on a host that has a drain with a property, or had one during the entry.
+func (s *step) drained(j *model.Job, with func(*model.Agent) bool) bool {
+	return slices.ContainsFunc(s.now.Ranks(j), func(rank *model.Job) bool {
+		if has(s, func(b *command.HostDrain) bool { return b.Off && b.Host == rank.Host }) {
+			return true
+		}
+		a := s.now.Agent(rank.Host)
+		return a != nil && a.Drain != nil && with(a)
+	})
+}
+
+// drainReturns reports whether a drain is a reason to return a job to the queue.
+func (s *step) drainReturns(j *model.Job) bool {
+	spec := s.specs[j.Note]
+	if spec.Preemptible {
+		return s.drained(j, func(*model.Agent) bool { return true })
+	}
+	return (spec.Requeue || spec.Retries > 0) && s.drained(j, pastDeadline)
+}
+
+// endedByDrain checks a job that a drain ends for good. Its host stops it as if it were preempted.
+func (s *step) endedByDrain(was, is *model.Job) {
+	spec := s.specs[is.Note]
+	if graceOf(&is.JobSpec) > 0 {
+		s.stopped[is.Lease] = true
+	}
+	if was.KillRequested {
+		return
+	}
+	if !s.drained(is, pastDeadline) {
+		s.fail("a drain ends job %d before its deadline, or without one", is.Number)
+	}
+	if spec.Preemptible || spec.Requeue && is.Array == 0 && is.Requeues < mostRequeues {
+		s.fail("a drain ends job %d, which could return to the queue", is.Number)
+	}
+}
+
+// interruptedEnd checks that a program that has exited after its grace signal never looks as if it had finished.
+func (s *step) interruptedEnd(was, is *model.Job) {
+	o, reported := s.reportedEnd(was)
+	if !reported || is.Attempt != was.Attempt || is.Hold != 0 || s.old.FeatureLevel() < command.LevelResults {
+		return
+	}
+	if is.CutShort && !o.Warned {
+		s.fail("job %d counts as cut short, and has got no signal", is.Number)
+	}
+	if !o.Warned || is.State != model.JobSucceeded {
+		return
+	}
+	s.w.count("job cut short")
+	switch {
+	case is.Hosts > 1 && (is.KillRequested || s.specs[is.Note].Requeue):
+		s.fail("law 9: rank %d of job %d was interrupted, and has succeeded", is.Rank, is.FirstRank())
+	case is.KillRequested || s.specs[is.Note].Requeue:
+		s.fail("law 9: job %d was interrupted, and has succeeded", is.Number)
+	case !is.CutShort:
+		s.fail("job %d has exited after the signal of its time limit, and nothing shows that", is.Number)
 	}
 }
 
@@ -227,6 +294,7 @@ func (s *step) stoppedLease(was *model.Job, o model.Outcome, reported bool) {
 
 // finalEnd checks that a job does not end if it should return to the queue.
 func (s *step) finalEnd(was, is *model.Job) {
+	s.interruptedEnd(was, is)
 	if !was.State.Active() || is.Attempt != was.Attempt || is.Hold != 0 || is.Hosts > 1 && s.endedElsewhere(is) {
 		return
 	}

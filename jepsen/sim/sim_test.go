@@ -48,7 +48,7 @@ var expected = []string{
 	"device returned with its job", "device.clear", "device.fault", "device.retire", "device.retire device_busy", "entry kept by the next leader",
 	"entry lost with its leader", "entry of a deposed leader lost", "entry of an earlier epoch appended", "epoch.begin", "false sweep", "feature.raise", "files copied",
 	"feature.raise feature_not_supported", "hold ended without its client, queued", "hold ended without its client, running", "host replaced",
-	"host retired with live processes", "host switched off and retired", "host.drain", "hosts written off", "job killed by a drain", "job killed with its hold",
+	"host retired with live processes", "host switched off and retired", "host.drain", "hosts written off", "job killed by a drain", "job preempted by a drain", "job cut short", "job killed with its hold",
 	"job removed from the fence", "job lost because its host does not report it", "job lost by a registration", "job lost by silence", "job returned to the queue",
 	"idle job ended", "job idle: false", "job idle: true", "job started inside a hold", "job succeeded", "job with a bundle", "job.enqueue hold_ended", "job.enqueue idempotency_key_reused", "job.enqueue not_placed",
 	"job.enqueue queue_full", "job.enqueue repeated", "job.finish already_ended", "job.finish stale_instance", "job.finish stale_lease", "job.kill repeated",
