@@ -66,7 +66,7 @@ func (t drainTarget) hosts(a *app, c *client.Client) (names []string, err error)
 type drainCmd struct {
 	drainTarget
 	Reason   string         `placeholder:"TEXT" help:"Reason, shown by rc devices."`
-	Deadline *time.Duration `placeholder:"D" help:"Stop the remaining jobs after this time; 0s stops them now."`
+	Deadline *time.Duration `placeholder:"D" help:"Stop the remaining jobs after this time, with their grace signal; 0s stops them now."`
 	Detach   bool           `help:"Do not wait for the jobs on the host."`
 	Output   string         `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the devices of the host at the end: table, wide, json, jsonl, yaml or name."`
 }

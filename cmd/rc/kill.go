@@ -17,9 +17,9 @@ import (
 
 type killCmd struct {
 	Jobs []string `arg:"" optional:"" name:"job" help:"Complete IDs of jobs or arrays."`
-	Mine bool     `help:"Stop all your running and queued jobs and holds."`
+	Mine bool     `help:"Stop all your jobs, holds and copies."`
 	Name string   `placeholder:"NAME" help:"Stop all your jobs and holds with this name; with --user, that submitter's instead."`
-	User string   `placeholder:"NAME" help:"Stop all jobs and holds of this submitter (admin)."`
+	User string   `placeholder:"NAME" help:"Stop all jobs, holds and copies of this submitter (admin)."`
 	As   string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	resultFlag
 }

@@ -70,7 +70,8 @@ type Record struct {
 	Words     string           // the same in words, why the job is killed, or its new time limit
 	Shown     *wire.DeviceView // the device after the entry, for events about one
 
-	before model.DeviceState // of the device before the entry; ready if it is new, or has recovered
+	before   model.DeviceState // of the device before the entry; ready if it is new, or has recovered
+	cutShort bool              // of the job that has ended
 }
 
 // ShowDevice returns the public form of a device, for the events about it. It must not block.
@@ -294,6 +295,7 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		switch {
 		case e.Kind == command.EventJobEnded && job.State.Terminal():
 			r.End, r.Words = job.EndCode().String(), job.EndText()
+			r.cutShort = job.CutShort
 		case e.Kind == command.EventJobEnded && len(job.Earlier) > 0: // it is retried, and may have other devices by now
 			last := &job.Earlier[len(job.Earlier)-1]
 			r.Device, r.Words = strings.Join(last.Devices, ","), last.EndText()
@@ -439,6 +441,10 @@ func (r *Record) WireEvent(generation uint64) (wire.Event, error) {
 		about := wire.JobEvent{JobID: model.JobID(r.Job), State: r.State}
 		if r.Kind == command.EventJobEnded || r.Kind == command.EventJobIdle || r.Kind == command.EventResults {
 			about.Reason, about.Code, about.Message = r.Reason, r.End, r.Words
+			about.CutShort = r.cutShort
+		}
+		if r.Kind == command.EventKillRequested {
+			about.Reason = r.Words
 		}
 		out.DeviceID, payload = r.Device, about
 	case wire.EventDevices:

@@ -263,6 +263,7 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 		body.Array = model.ArrayID(w.Array)
 	} else if job != nil && job.State.Terminal() {
 		body.Code, body.Message = job.EndCode().String(), job.EndText()
+		body.CutShort = job.CutShort
 	}
 	if w.Kind == model.WebhookGap {
 		body.Reason = fmt.Sprintf("%d webhooks up to %s were dropped; check the devices and jobs", w.Lost, body.Index)

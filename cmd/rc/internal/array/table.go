@@ -90,10 +90,10 @@ func lastText(m member) string {
 	if m.LastLineMissing {
 		line = "[output not available]"
 	}
-	if m.Message == "" || m.Code == "" || m.Code == model.EndExited.String() {
+	if m.Message == "" || m.Code == "" || m.Code == model.EndExited.String() && !m.CutShort {
 		return line
 	}
-	why := m.Message
+	why := strings.TrimPrefix(m.Message, string(wire.ArraySucceeded)+": ")
 	if note, ok := strings.CutPrefix(why, resultText(m)+" ("); ok { // the row has the result
 		why = strings.TrimSuffix(note, ")")
 	}

@@ -26,7 +26,14 @@ func ArrayCounts(a *wire.Array) string {
 			parts = append(parts, fmt.Sprintf("%d %s", n, state))
 		}
 	}
+	if a.CutShort > 0 { // those that have succeeded are first
+		parts[0] = human.WithNote(parts[0], cutShortText(a))
+	}
 	return strings.Join(parts, ", ")
+}
+
+func cutShortText(a *wire.Array) string {
+	return fmt.Sprintf("%d cut short by the time limit; use --requeue", a.CutShort)
 }
 
 // ArrayText describes an array in one line: "array a-12 has ended: 197 succeeded, 3 failed".
@@ -68,6 +75,9 @@ func ArrayRow(a *wire.Array, members []wire.Job) wire.Job {
 		if row.Reason = fmt.Sprintf("%d of %d", a.Count(a.State), a.Size); a.Count(a.State) == a.Size {
 			row.Reason = textfmt.Count(a.Size, "job")
 		}
+	}
+	if row.CutShort = a.CutShort > 0; row.CutShort {
+		row.Reason += ", " + cutShortText(a)
 	}
 	if a.State == wire.ArrayCancelled {
 		row.State = model.JobKilled.String() // as a cancelled job

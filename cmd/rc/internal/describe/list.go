@@ -23,14 +23,16 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			cells, text := map[string]string{"SUBMITTER": shortSubmitter(&j)}, stateText(&j)
 			switch {
 			case isArrayRow(&j):
-				cells["STATE"] = shortArrayState(&j)
+				if cells["STATE"] = shortArrayState(&j); j.CutShort {
+					return cells, j.Reason
+				}
 				return cells, ""
 			case len(jobNotes(&j, now)) > 0:
 				cells["STATE"], text = shortState(StateWord(&j), jobNotes(&j, now))
 				return cells, joinNotes(endBelow(&j), text)
 			case utf8.RuneCountInString(text) <= maxState:
 				return cells, holdBelow(&j, "")
-			case j.Code == model.EndExited.String() && j.KillReason == "":
+			case j.Code == model.EndExited.String() && j.KillReason == "" && !j.CutShort:
 				text = "" // rc describe shows the exit code
 			case !client.Terminal(&j):
 				text = j.Reason

@@ -78,6 +78,7 @@ type Result struct {
 	ExitCode *int   `json:"exit_code,omitempty"`
 	Signal   string `json:"signal,omitempty"`
 	Origin   string `json:"origin,omitempty"`
+	CutShort bool   `json:"cut_short,omitempty"`
 	// EarlierAttempts are those of a job that was retried.
 	EarlierAttempts []wire.Attempt `json:"earlier_attempts,omitempty"`
 	// Work has the state of the results of a job with a directory, and its notes.

@@ -20,7 +20,7 @@ import (
 // which leaves running jobs little time to end and pass their devices on.
 const parallelKills = 16
 
-// JobsOf returns the IDs of the running and queued jobs and holds of a submitter, one for a job on several
+// JobsOf returns the IDs of the running and queued jobs, holds and copies of a submitter, one for a job on several
 // hosts and one for an array, and the rows for StopOrder. name is "" or the name of the jobs.
 func (c Cluster) JobsOf(ctx context.Context, submitter, name string) (ids []string, rows []wire.JobRow, err error) {
 	if submitter == "" {
@@ -32,6 +32,12 @@ func (c Cluster) JobsOf(ctx context.Context, submitter, name string) (ids []stri
 	}
 	for _, r := range describe.ShownRows(list.Rows, table.FormatName) {
 		ids = append(ids, r.ID)
+	}
+	// Lists hide copies. They also hide the connections of rc ssh, but those end with their hold.
+	for _, r := range list.Rows {
+		if r.Kind == model.KindCopy.String() {
+			ids = append(ids, r.ID)
+		}
 	}
 	return ids, list.Rows, nil
 }

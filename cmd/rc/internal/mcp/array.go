@@ -82,7 +82,7 @@ func (in RunArgs) members() (o *client.ArrayOptions, warnings string, err error)
 }
 
 func answerForArray(a *wire.Array) *Answer {
-	return &Answer{Job: a.ID, State: string(a.State), Ended: a.Ended(), Message: describe.ArrayText(a)}
+	return &Answer{Job: a.ID, State: string(a.State), Ended: a.Ended(), CutShort: a.CutShort > 0, Message: describe.ArrayText(a)}
 }
 
 // Limits of the lines about members, in bytes.

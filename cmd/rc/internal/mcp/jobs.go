@@ -394,7 +394,7 @@ func timeArg(name, value string) (time.Duration, error) {
 
 // answerFor returns an answer with the state of a job.
 func answerFor(job *wire.Job) *Answer {
-	a := &Answer{Job: job.ID, State: job.State, Ended: client.Terminal(job)}
+	a := &Answer{Job: job.ID, State: job.State, Ended: client.Terminal(job), CutShort: job.CutShort}
 	if job.Kind != describe.KindHold {
 		a.ExitCode, a.Origin = job.ExitCode, job.Origin
 	}

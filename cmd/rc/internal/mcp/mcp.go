@@ -57,6 +57,7 @@ type Answer struct {
 	Ended      bool   `json:"ended,omitempty" jsonschema:"whether the job has ended"`
 	ExitCode   *int   `json:"exit_code,omitempty"`
 	Origin     string `json:"origin,omitempty" jsonschema:"the side that ended a job that has not succeeded: job, user, device, host or agent"`
+	CutShort   bool   `json:"cut_short,omitempty" jsonschema:"it exited after the signal of its time limit, so its work may be incomplete"`
 	NextOffset int64  `json:"next_offset,omitempty" jsonschema:"offset of the output that follows"`
 
 	lists bool // the message lists all jobs of the user

@@ -191,7 +191,10 @@ func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait b
 	case t.Array != nil && t.Array.State != wire.ArraySucceeded:
 		code = max(code, failure.ExitNoCode) // also if the failed member has left the history
 		c.logf("%s", describe.ArrayText(t.Array))
-	case t.Array == nil && t.Job.Code != "" && t.Job.Code != model.EndExited.String():
+	case t.Array != nil && t.Array.CutShort > 0:
+		c.logf("%s", describe.ArrayText(t.Array))
+	case t.Array != nil:
+	case t.Job.CutShort, t.Job.Code != "" && t.Job.Code != model.EndExited.String():
 		c.logf("job %s: %s", number, describe.EndText(t.Job))
 	}
 	return failure.Exit(code)

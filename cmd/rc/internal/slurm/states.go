@@ -68,6 +68,8 @@ func stateOf(j *wire.Job) (state jobState, reason string) {
 		return statePending, waitReason(j.Gates)
 	case j.State == model.JobAssigned.String(), j.State == model.JobRunning.String():
 		return stateRunning, "None"
+	case j.State == model.JobSucceeded.String() && j.CutShort:
+		return stateCompleted, "TimeLimit"
 	case j.State == model.JobSucceeded.String():
 		return stateCompleted, "None"
 	case j.Code == model.EndTimedOut.String():
