@@ -132,13 +132,14 @@ func New(c Config) (*Devices, error) {
 }
 
 // Declare returns the devices that are not in the configuration; without Auto there are none. If the
-// host has no device yet, it waits up to absentFor for a driver that is installed. If that driver is not
-// ready, Declare returns the placeholder, and Changed follows. The error wraps ErrNoGPU.
+// host has no device yet, it waits up to absentFor for a driver that is installed, and for as long as
+// that is probe.ErrStarting. If the driver is not ready, Declare returns the placeholder, and Changed
+// follows. The error wraps ErrNoGPU.
 func (d *Devices) Declare(ctx context.Context) (found []string, err error) {
 	if !d.Auto {
 		return nil, nil
 	}
-	for deadline, first := time.Now().Add(absentFor), true; ; first = false {
+	for began, first := time.Now(), true; ; first = false {
 		look, cancel := context.WithTimeout(ctx, scanTimeout)
 		number, r, _ := d.scan(look)
 		cancel()
@@ -155,11 +156,11 @@ func (d *Devices) Declare(ctx context.Context) (found []string, err error) {
 			r = d.withPlaceholder(r)
 		case d.Library == nil || errors.Is(why, probe.ErrNotInstalled):
 			return nil, fmt.Errorf("%w: %w; on a host without GPUs, list the devices by name in agent.yaml", ErrNoGPU, why)
-		case time.Now().After(deadline):
-			return nil, fmt.Errorf("%w within %v: %w; check dmesg and the driver, or list the devices by name in agent.yaml", ErrNoGPU, absentFor, why)
+		case time.Since(began) > absentFor && !errors.Is(why, probe.ErrStarting):
+			return nil, fmt.Errorf("%w within %v: %w; check dmesg and the driver, or list the devices by name in agent.yaml", ErrNoGPU, time.Since(began).Truncate(absentFor), why)
 		default:
 			if first {
-				d.Log.Warn("devices: auto has found no GPU yet; waiting for the driver", "at_most", absentFor, "err", why)
+				d.Log.Warn("devices: auto has found no GPU yet; waiting for the driver", "err", why)
 			}
 			_ = clock.Sleep(ctx, firstAgain)
 			continue
@@ -466,6 +467,9 @@ func Inspect(ctx context.Context, devices []Device, auto bool, dataDir string, l
 	var kept bindings
 	if err := record.Read(filepath.Join(dataDir, bindingsFile), kindBindings, &kept); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
+	}
+	if lib != nil {
+		lib = probe.Patient{Library: lib}
 	}
 	seen, err := list(ctx, lib)
 	r := result{bindings: kept.Devices}

@@ -35,6 +35,7 @@ type driverState struct {
 	obstacle error      // why new programs cannot use the driver; while there is one, it is closed
 	checking bool
 	checked  time.Time
+	began    time.Time // the last call of nvmlInit
 }
 
 // obstacle is a state of the host's driver in which no new program can use a GPU.
@@ -75,6 +76,9 @@ func (n *NVML) open() (none struct{}, err error) {
 			return none, err
 		}
 	}
+	n.stateMu.Lock()
+	n.began = time.Now()
+	n.stateMu.Unlock()
 	ret := n.api.Init()
 	n.stateMu.Lock()
 	defer n.stateMu.Unlock()
@@ -88,6 +92,16 @@ func (n *NVML) open() (none struct{}, err error) {
 	n.inits++
 	n.ready.Store(true)
 	return none, nil
+}
+
+// ifStarting returns ErrStarting in place of an ErrHung soon after the call of nvmlInit, and otherwise err.
+func (n *NVML) ifStarting(err error) error {
+	n.stateMu.Lock()
+	defer n.stateMu.Unlock()
+	if errors.Is(err, ErrHung) && time.Since(n.began) < StartWithin {
+		return ErrStarting
+	}
+	return err
 }
 
 // using runs f in a lane. The driver is not closed meanwhile.

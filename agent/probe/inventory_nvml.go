@@ -62,6 +62,9 @@ func (n *NVML) boards(ctx context.Context) ([]board, error) {
 	if err != nil {
 		n.mu.Lock()
 		defer n.mu.Unlock()
+		if len(n.last) == 0 || !n.ready.Load() {
+			err = n.ifStarting(err)
+		}
 		if !errors.Is(err, ErrNotReady) || len(n.last) == 0 {
 			return nil, err
 		}
@@ -115,6 +118,9 @@ func (n *NVML) gpu(ctx context.Context, index int, driver driverFacts) board {
 	defer n.mu.Unlock()
 	if err != nil {
 		b = n.last[index]
+		if b.UUID == "" { // according to nvml.h, the first handle of a GPU initializes it
+			err = n.ifStarting(err)
+		}
 		b.Index, b.Err = index, err
 		return b
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// checkTimeout ends a check that hangs. It is long, because a check may load the kernel module.
-const checkTimeout = time.Minute
+// checkTimeout ends a check that hangs. A check may load the kernel module and initialize the GPUs.
+const checkTimeout = StartWithin
 
 // freshInit returns the result of nvmlInit in a new process.
 func (*upgrades) freshInit() (int, error) {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"rcd/internal/await"
 	"rcd/jepsen/standin"
@@ -81,6 +82,27 @@ func (d *Driver) SetUsed(gpu, mib int) { d.write(of(gpu, "used"), mib) }
 // SetUtilization sets the utilisation of a GPU.
 func (d *Driver) SetUtilization(gpu, percent int) { d.write(of(gpu, "utilization"), percent) }
 
+// SetClock sets the clock of a GPU's multiprocessors.
+func (d *Driver) SetClock(gpu, mhz int) { d.write(of(gpu, "clock"), mhz) }
+
+// Reasons is a mask of nvmlClocksEventReasons.
+type Reasons int
+
+// Some of the reasons.
+const (
+	PowerCap        Reasons = 0x04
+	Slowdown        Reasons = 0x08
+	SoftwareThermal Reasons = 0x20
+	HardwareThermal Reasons = 0x40
+	PowerBrake      Reasons = 0x80
+)
+
+// SetReasons sets why the clock of a GPU is lowered.
+func (d *Driver) SetReasons(gpu int, reasons Reasons) { d.write(of(gpu, "reasons"), reasons) }
+
+// SetInitTime sets how long the first nvmlInit of each process takes, as without persistence mode.
+func (d *Driver) SetInitTime(took time.Duration) { d.write("init_ms", took.Milliseconds()) }
+
 // Process is an entry of a list of processes. It stays there even if the process exits.
 type Process struct {
 	PID int
@@ -122,8 +144,8 @@ func (d *Driver) SetLost(gpu int, lost bool) {
 // SetUncorrected sets the number of uncorrectable memory errors of a GPU.
 func (d *Driver) SetUncorrected(gpu, n int) { d.write(of(gpu, "uncorrected"), n) }
 
-// SetRecovery sets the action that the driver requests (0: none, 1: reset, 2: reboot), and the
-// result of that field.
+// SetRecovery sets the action that the driver requests (0: none, 1: reset, 2: reboot, 3: drain
+// peer-to-peer traffic, 5: recover the IMEX domain), and the result of that field.
 func (d *Driver) SetRecovery(gpu, action int, ret Return) {
 	d.write(of(gpu, "recovery"), action)
 	d.write(of(gpu, "recovery_return"), ret)

@@ -2,9 +2,9 @@
 // $RC_TEST_NVML, or else /run/nvml-stand-in. Without files, the host has two idle GPUs of 24 GiB.
 // The methods of Driver in jepsen/internal/gpus write the files and explain them.
 //
-//   count, name, total, serial, bare_uuids, library, module, return.FUNCTION
+//   count, name, total, serial, bare_uuids, library, module, init_ms, return.FUNCTION
 //   gpuN/ card, used, utilization, processes, graphics, mig, lost, xids, uncorrected, recovery,
-//         recovery_return, fabric, nvlinks, return.FUNCTION
+//         recovery_return, fabric, nvlinks, clock, reasons, return.FUNCTION
 //   gpuN/ migM.used, migM.processes
 
 #define NVML_NO_UNVERSIONED_FUNC_DEFS
@@ -101,6 +101,7 @@ static nvmlReturn_t open_driver(void) {
 		return NVML_ERROR_DRIVER_NOT_LOADED;
 	if (strcmp(module, library_version) != 0)
 		return NVML_ERROR_LIB_RM_VERSION_MISMATCH;
+	usleep(number(HOST, "init_ms", 0) * 1000);
 	control_device = open_fd(HOST, "nvidiactl", O_RDONLY | O_CREAT);
 	flock(control_device, LOCK_SH);
 	return NVML_SUCCESS;
@@ -305,6 +306,24 @@ nvmlReturn_t nvmlDeviceGetUtilizationRates(nvmlDevice_t d, nvmlUtilization_t *ra
 	if (number(gpu_of(d), "mig", -1) >= 0)
 		return NVML_ERROR_NOT_SUPPORTED;
 	rates->gpu = rates->memory = number(gpu_of(d), "utilization", 0);
+	return NVML_SUCCESS;
+}
+
+nvmlReturn_t nvmlDeviceGetClockInfo(nvmlDevice_t d, nvmlClockType_t type, unsigned *mhz) {
+	ENTER(gpu_of(d));
+	*mhz = type == NVML_CLOCK_MEM ? 2619 : number(gpu_of(d), "clock", 1980);
+	return NVML_SUCCESS;
+}
+
+nvmlReturn_t nvmlDeviceGetCurrentClocksEventReasons(nvmlDevice_t d, unsigned long long *reasons) {
+	ENTER(gpu_of(d));
+	*reasons = number(gpu_of(d), "reasons", 0);
+	return NVML_SUCCESS;
+}
+
+nvmlReturn_t nvmlDeviceGetCurrentClocksThrottleReasons(nvmlDevice_t d, unsigned long long *reasons) {
+	ENTER(gpu_of(d));
+	*reasons = number(gpu_of(d), "reasons", 0);
 	return NVML_SUCCESS;
 }
 

@@ -40,6 +40,8 @@ type host struct {
 	lib    probe.Library
 	root   string // of /dev, /etc and /sys
 	scan   func() ([]probe.GPU, error)
+
+	scanTook time.Duration // see awaitDriver
 }
 
 // check is a named test of the host.
@@ -51,8 +53,10 @@ type check struct {
 
 // Run checks the host for an agent with a configuration, and returns a line for each check, in a fixed
 // order. It returns within seconds, even if a driver or a disk hangs; their goroutines are then left.
+// Only a driver that starts can delay it, by up to probe.StartWithin.
 func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 	h := newHost(ctx, c, lib, "/")
+	h.awaitDriver()
 	return runAll(ctx, []check{
 		{"driver", h.driver, "check dmesg"},
 		{"GPUs", h.gpus, "check dmesg"},
@@ -66,7 +70,7 @@ func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 }
 
 func newHost(ctx context.Context, c config.Config, lib probe.Library, root string) *host {
-	return &host{config: c, lib: lib, root: root, scan: sync.OnceValues(func() ([]probe.GPU, error) { return lib.GPUs(ctx) })}
+	return &host{config: c, lib: lib, root: root, scan: sync.OnceValues(func() ([]probe.GPU, error) { return probe.Patient{Library: lib}.GPUs(ctx) })}
 }
 
 // runAll runs checks concurrently.

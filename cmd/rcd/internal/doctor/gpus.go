@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,6 +24,17 @@ type scanned func() ([]probe.GPU, error)
 
 // GPUs implements probe.Library.
 func (s scanned) GPUs(context.Context) ([]probe.GPU, error) { return s() }
+
+// slowStart is the time of a scan from which the doctor advises persistence mode. With that mode, a scan
+// takes less than a second.
+const slowStart = 5 * time.Second
+
+// awaitDriver scans the GPUs before the checks, because a driver that starts may need more than their time.
+func (h *host) awaitDriver() {
+	began := time.Now()
+	_, _ = h.scan() // the checks report the error
+	h.scanTook = time.Since(began)
+}
 
 // needsGPUs reports whether the configuration has a device that is meant to be a GPU.
 func (h *host) needsGPUs() bool {
@@ -48,6 +60,8 @@ func (h *host) driver(context.Context) Line {
 		return ok("not needed: no device is a GPU")
 	case errors.Is(err, probe.ErrAbsent):
 		return Line{Status: Error, Text: "no job gets a GPU: " + err.Error()}
+	case errors.Is(err, probe.ErrHung):
+		return Line{Status: Error, Text: "no job gets a GPU: " + err.Error(), Fix: "check dmesg; if it shows no error, " + probe.PersistenceAdvice + "; otherwise reload the driver or reboot"}
 	case err != nil:
 		return Line{Status: Error, Text: "no job gets a GPU: " + err.Error(), Fix: "check dmesg, then reload the driver or reboot"}
 	}
@@ -62,7 +76,13 @@ func (h *host) driver(context.Context) Line {
 			drivers = append(drivers, text)
 		}
 	}
-	return ok("%s", cmp.Or(strings.Join(drivers, "; "), "it responds"))
+	line := ok("%s", cmp.Or(strings.Join(drivers, "; "), "it responds"))
+	hung := slices.ContainsFunc(gpus, func(g probe.GPU) bool { return errors.Is(g.Err, probe.ErrHung) })
+	if h.scanTook >= slowStart && !hung {
+		line.Status, line.Fix = Warning, probe.PersistenceAdvice
+		line.Text += fmt.Sprintf("; it took %v to start, which delays the agent and other programs", h.scanTook.Round(time.Second))
+	}
+	return line
 }
 
 // withoutGPUs returns the line of a check that has no GPU to examine, if that is so.
