@@ -17,6 +17,8 @@ type Attempt struct {
 	Kill         Kill     `cbor:"9,keyasint"` // KillBy and KillCause
 
 	StartedAtMS int64 `cbor:"215,keyasint,omitempty"` // 0: its process did not start
+	// Refused: its host, or that of another rank, has refused the job.
+	Refused bool `cbor:"246,keyasint,omitempty"`
 }
 
 // AsAttempt returns the end of a job that is retried.

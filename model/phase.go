@@ -21,13 +21,13 @@ type Phase struct {
 	Step  Step
 	Gates Gates     // all that are closed, at StepAtGate and StepClaiming
 	Cause KillCause // at StepStopping
-	// RanBefore: the job has returned to the queue after an earlier attempt.
+	// RanBefore: the job has returned to the queue after an earlier attempt that no host has refused.
 	RanBefore bool
 }
 
 // Phase returns the phase of the job.
 func (j *Job) Phase() Phase {
-	p := Phase{Step: j.step(), RanBefore: j.Attempt > 0}
+	p := Phase{Step: j.step(), RanBefore: j.Attempt > j.Refusals}
 	switch p.Step {
 	case StepAtGate, StepClaiming:
 		p.Gates = j.Gates

@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Refusal is why a host could not start a job that another host may be able to start. The program of
 // the job has not run, and the devices are not at fault.
@@ -29,7 +32,7 @@ func (r Refusal) String() string {
 	return "other"
 }
 
-// MaxRefusals is the number of refusals at which a job fails, unless it is bound to a host.
+// MaxRefusals is the length of Job.RefusedBy at which a job fails, unless it is bound to a host.
 const MaxRefusals = 10
 
 // HostRefusal is the refusal of a job by one host.
@@ -40,6 +43,9 @@ type HostRefusal struct {
 	// UptimeMS is when the host has refused the job last.
 	UptimeMS int64 `cbor:"4,keyasint"`
 }
+
+// Text returns the cause for display.
+func (r HostRefusal) Text() string { return cmp.Or(r.Reason, r.Cause.String()) }
 
 // Ability is something that only some jobs need, and that a host can lose for a while. It is a set of bits.
 type Ability uint8
@@ -71,7 +77,7 @@ func (a Ability) String() string {
 
 // Needs returns the abilities that the host of a job must have.
 func (s *JobSpec) Needs() (needed Ability) {
-	if s.Kind != KindJob {
+	if s.Kind == KindCopy {
 		return 0
 	}
 	if s.HasDirectory() {

@@ -11,23 +11,35 @@ import (
 // nil if it must wait. head is the place of the job in the queue.
 func (s *Scheduler) choose(c *class, b *band, head Turn) []int {
 	r := request{class: c, band: b, later: s.holds(c, head)}
+	if r.except = c.needs.only.failed; r.except != "" {
+		if slots := s.chooseFor(&r); slots != nil {
+			return slots
+		}
+		r.except = ""
+	}
+	return s.chooseFor(&r)
+}
+
+func (s *Scheduler) chooseFor(r *request) []int {
+	c := r.class
 	if c.needs.devices() == 1 {
-		if slot := s.best(&r); slot >= 0 {
+		if slot := s.best(r); slot >= 0 {
 			return []int{slot}
 		}
 		return nil
 	}
 	if c.needs.role == claimant {
-		return s.chooseAgain(&r)
+		return s.chooseAgain(r)
 	}
-	return s.set(&r)
+	return s.set(r)
 }
 
 // request is a job that could start now.
 type request struct {
-	class *class
-	band  *band
-	later bool // it must not delay the reservation
+	class  *class
+	band   *band
+	later  bool   // it must not delay the reservation
+	except string // a host that it does not get, or ""
 }
 
 // usable reports whether a free device that matches can run the job.
@@ -35,6 +47,9 @@ func (s *Scheduler) usable(r *request, slot int) bool { return s.usableAt(r, slo
 
 // usableAt is usable for a job that gets the device at an uptime.
 func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
+	if r.class.restricted && s.excludes(r, slot) {
+		return false
+	}
 	ceiling := s.fleet.slots[slot].ceiling
 	return r.band.toleratedBy(ceiling) && !s.avoids(r.class, r.band, slot) &&
 		(!r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling, startMS))

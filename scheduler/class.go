@@ -30,7 +30,8 @@ type needs struct {
 	perHost, hosts int
 	slot           bool // the device is a slot; the same for all jobs of a target
 	role           role
-	job            uint64 // a claimant with several devices, which has a class of its own; otherwise 0
+	job            uint64      // a claimant with several devices, which has a class of its own; otherwise 0
+	only           restriction // see classNeeds
 }
 
 func needsOf(j *model.Job) needs {
@@ -62,12 +63,18 @@ type class struct {
 	jobs   int
 	bands  []*band // ascending by edge, none empty
 	dirty  bool    // listed in Scheduler.dirty
+
+	restricted bool // needs.only is not zero; it is read for each free device
+}
+
+func newClass(t *target, n needs, u *user) *class {
+	return &class{target: t, needs: n, user: u, restricted: n.only != restriction{}}
 }
 
 func (t *target) find(n needs, u *user) (int, bool) {
 	return slices.BinarySearchFunc(t.classes, n, func(c *class, n needs) int {
 		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts),
-			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()))
+			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()), c.needs.only.compare(n.only))
 	})
 }
 
@@ -75,7 +82,7 @@ func (t *target) find(n needs, u *user) (int, bool) {
 func (t *target) classFor(n needs, u *user) *class {
 	i, ok := t.find(n, u)
 	if !ok {
-		c := &class{target: t, needs: n, user: u}
+		c := newClass(t, n, u)
 		t.classes = slices.Insert(t.classes, i, c)
 		u.add(c)
 	}
@@ -94,6 +101,9 @@ type band struct {
 	// choice is the result of hasChoice, as of another version.
 	choice        bool
 	choiceVersion uint64
+	// other is the result of hasOtherHost, in the same way.
+	other        bool
+	otherVersion uint64
 }
 
 // lane contains the jobs of one owner in a band or, without fair turns, all of them.

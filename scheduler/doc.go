@@ -10,6 +10,7 @@
 // free devices beside it on its host, then the smallest ID. Suspect devices are last. A job waits for
 // other devices instead of one that is paused for its submitter, unless it names the device or the pool
 // has too few that are not suspect (pause.go).
+// restrict.go keeps jobs from hosts that cannot start them.
 // hardware.go has the rules for MIG slices, NVLink and GPUs that are used outside rc, and racks.go
 // those for the hosts of a job on several. With fair turns, turns.go sorts the jobs of different users.
 //

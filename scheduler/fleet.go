@@ -33,6 +33,7 @@ type slot struct {
 	rank    int32         // index in byID
 	labels  []*labelValue // effective labels by key
 	link    string        // its NVLink island, or ""; see addHardware
+	lacks   model.Ability
 }
 
 // host is a host with at least one device.
@@ -62,6 +63,10 @@ func (f *fleet) slot(id string) (int, bool) {
 	return f.byID[i], true
 }
 
+// slotsSuffix makes the slots of a host a host of their own, so that free slots do not change which host gets a job
+// for devices.
+const slotsSuffix = "/slots"
+
 // add assigns a slot to a new device.
 func (f *fleet) add(d *model.Device) int {
 	n := len(f.slots)
@@ -72,7 +77,7 @@ func (f *fleet) add(d *model.Device) int {
 	}
 	name := d.Host
 	if d.IsSlot() {
-		name += "/slots" // so that free slots do not change which host gets a job for devices
+		name += slotsSuffix
 	}
 	h, ok := f.hosts.Get(name)
 	if !ok {
@@ -136,7 +141,7 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	s := &f.slots[n]
 	c := change{slot: n, isNew: !ok, allows: allowedBy(s.device) != allowedBy(d)}
 	f.setRow(n, d)
-	s.ceiling = d.MaxRuntimeS
+	s.ceiling, s.lacks = d.MaxRuntimeS, d.Lacks()
 	s.labels, c.keys = f.known.replace(n, s.labels, d)
 	s.cost = costOf(d, len(s.labels))
 	if hardware {

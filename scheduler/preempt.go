@@ -122,11 +122,12 @@ func (s *Scheduler) claimChanged(d *model.Device) {
 	}
 }
 
-// Matches reports whether a device has the labels that a job requires. The scheduler must have the job.
+// Matches reports whether a device has the labels and abilities that a job requires. The scheduler must have the job.
 func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	slot, known := s.fleet.slot(device)
 	t, _ := s.targetOf(j)
-	return known && (j.Pinned != "" || t.matched.has(slot))
+	only := s.classNeeds(j).only
+	return known && (j.Pinned != "" || t.matched.has(slot)) && !s.fleet.bars(&only, slot)
 }
 
 // signalAt returns the earliest uptime at which the job on an open device can be signalled.

@@ -53,6 +53,7 @@ type reservation struct {
 	turn   Turn // of the job
 	over   bool // the job is over its quota
 	choice bool // see hasChoice
+	other  bool // see hasOtherHost
 	// untilMS is the uptime at which the set is free at the latest, or unlimited.
 	untilMS int64
 	slots   bitset       // open devices of the set
@@ -151,7 +152,8 @@ func (s *Scheduler) updateReservation() {
 			r.job = *first.lane
 		}
 		r.choice = r.class != nil && s.hasChoice(r.class, r.band)
-		if r.class != was.class || r.band != was.band || r.choice != was.choice {
+		r.other = r.class != nil && s.hasOtherHost(r.class, r.band)
+		if r.class != was.class || r.band != was.band || r.choice != was.choice || r.other != was.other {
 			for _, h := range s.fleet.hosts.Scan {
 				r.hostChanged(h)
 			}
@@ -292,8 +294,13 @@ func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
 
 // couldUse reports whether a device of the pool could run the jobs of a band when it is free.
 func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
+	return s.suits(c, b, slot) && !s.shuns(c, b, slot)
+}
+
+// suits is couldUse without the hosts that an array avoids.
+func (s *Scheduler) suits(c *class, b *band, slot int) bool {
 	d := s.fleet.slots[slot].device
-	return c.target.matched.has(slot) && d.InPool() && b.toleratedBy(d.MaxRuntimeS)
+	return c.target.matched.has(slot) && d.InPool() && b.toleratedBy(d.MaxRuntimeS) && !s.fleet.bars(&c.needs.only, slot)
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if

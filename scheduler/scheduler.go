@@ -81,6 +81,8 @@ type Scheduler struct {
 	// LargeJobs: a quota does not starve a job with several devices; see Exceeds and holds. Set it before
 	// the first pass.
 	LargeJobs bool
+	// Abilities: the rules of restrict.go apply. Set it before the first job.
+	Abilities bool
 	// PreemptAfterMS is model.Settings.PreemptAfter. Call Recheck after a change.
 	PreemptAfterMS int64
 
@@ -94,6 +96,8 @@ type Scheduler struct {
 	turns   turns
 	reserve reservation
 	nowMS   int64 // uptime of the last pass
+
+	shunned btree.Map[uint64, []string] // hosts by array; see Shun
 
 	claimants map[uint64]*model.Job // the jobs with Preempts, which are not in queued; never iterated
 
@@ -243,9 +247,10 @@ func (s *Scheduler) deviceChanged(slot int, better bool) {
 	}
 }
 
-// notePaused makes the next pass consider the paused devices, because the last other device that
+// notePaused makes the next pass consider the paused and shunned devices, because the last other device that
 // could run a job may have left the pool.
 func (s *Scheduler) notePaused() {
+	s.noteShunned()
 	for slot := range s.fleet.open.all {
 		if s.fleet.slots[slot].cost >= restingCost {
 			s.noteFree(slot)
@@ -267,7 +272,7 @@ func (s *Scheduler) Recheck() { s.freed = slices.Clone(s.fleet.open) }
 func (s *Scheduler) Placeable(j *model.Job, nowMS int64) bool {
 	s.nowMS = nowMS
 	b := &band{edge: s.bandEdge(Runtime(j))}
-	c := &class{needs: needsOf(j), user: s.users.of(j.Submitter)}
+	c := newClass(nil, s.classNeeds(j), s.users.of(j.Submitter))
 	if len(j.PinnedDevices()) > 0 {
 		c.target = s.newTarget(j)
 	} else if t, ok := s.targets.Get(s.targetText(j)); ok {
@@ -332,7 +337,7 @@ func (s *Scheduler) classOf(j *model.Job) (*class, bool) {
 	if !ok {
 		return nil, false
 	}
-	i, ok := t.find(needsOf(j), s.users.of(j.Submitter))
+	i, ok := t.find(s.classNeeds(j), s.users.of(j.Submitter))
 	if !ok {
 		return nil, false
 	}
@@ -357,7 +362,7 @@ func (s *Scheduler) classFor(j *model.Job) *class {
 			s.bound++
 		}
 	}
-	return t.classFor(needsOf(j), s.users.of(j.Submitter))
+	return t.classFor(s.classNeeds(j), s.users.of(j.Submitter))
 }
 
 // newTarget returns the target of a job, and matches it against all devices.

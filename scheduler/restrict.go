@@ -1,0 +1,149 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"rcd/model"
+)
+
+// A job does not get every device that matches. In the order of their strength:
+//
+//   - It never gets a host that has refused it, or that lacks an ability that it needs (bars).
+//   - A member of an array waits for other hosts instead of one on which the program or directory is missing,
+//     unless the pool has no other (shuns).
+//   - A job that is retried gets the host that has failed only if it cannot start on another one now.
+//
+// Jobs that differ in this are in different classes of the same target, so that no selector is matched again.
+
+// restriction is what a class has of this. The zero value restricts nothing.
+type restriction struct {
+	abilities model.Ability
+	refused   string // the hosts, each between two separators
+	array     uint64 // a key of Scheduler.shunned, or 0
+	failed    string // model.Job.FailedHost
+}
+
+// separator is not part of the name of any host.
+const separator = "\x00"
+
+func (a restriction) compare(b restriction) int {
+	if a == b {
+		return 0
+	}
+	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array), cmp.Compare(a.failed, b.failed))
+}
+
+// classNeeds is needsOf with the restriction of the job.
+func (s *Scheduler) classNeeds(j *model.Job) needs {
+	n := needsOf(j)
+	if !s.Abilities {
+		return n
+	}
+	n.only = restriction{abilities: j.Needs(), failed: j.FailedHost}
+	for _, r := range j.RefusedBy {
+		n.only.refused += separator + r.Host + separator
+	}
+	if _, ok := s.shunned.Get(j.Array); ok && j.InArray() {
+		n.only.array = j.Array
+	}
+	return n
+}
+
+// SameRestriction reports whether two rows of a job avoid the same hosts.
+func SameRestriction(a, b *model.Job) bool {
+	return a.FailedHost == b.FailedHost && slices.EqualFunc(a.RefusedBy, b.RefusedBy, func(x, y model.HostRefusal) bool { return x.Host == y.Host })
+}
+
+// bars reports whether the jobs with a restriction never get a device.
+func (f *fleet) bars(only *restriction, slot int) bool {
+	d := &f.slots[slot]
+	return only.abilities&d.lacks != 0 || only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)
+}
+
+// shuns reports whether the jobs of a band wait for another host than that of a device.
+func (s *Scheduler) shuns(c *class, b *band, slot int) bool {
+	return c.needs.only.array != 0 && s.isShunned(c, slot) && s.hasOtherHost(c, b)
+}
+
+func (s *Scheduler) isShunned(c *class, slot int) bool {
+	hosts, _ := s.shunned.Get(c.needs.only.array)
+	_, found := slices.BinarySearch(hosts, s.fleet.slots[slot].device.Host)
+	return found
+}
+
+// hasOtherHost reports whether the jobs of a band avoid hosts for their array, and could run without these if
+// every device of the pool were free.
+func (s *Scheduler) hasOtherHost(c *class, b *band) bool {
+	if c.needs.only.array == 0 || c.target.pinned != nil {
+		return false
+	}
+	if b.otherVersion != s.reserve.version {
+		other := func(slot int) bool { return s.suits(c, b, slot) && !s.isShunned(c, slot) }
+		b.other, b.otherVersion = s.fleet.enough(c.needs, other), s.reserve.version
+	}
+	return b.other
+}
+
+// Shun sets the sorted hosts that the members of an array avoid. members returns at least those that the scheduler
+// has; it is called only if the array begins or ceases to avoid hosts, and can be nil if there are none.
+func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.Job) {
+	was, _ := s.shunned.Get(array)
+	if slices.Equal(was, hosts) {
+		return
+	}
+	var moved []*model.Job
+	if members != nil && (len(was) == 0 || len(hosts) == 0) {
+		moved = slices.DeleteFunc(members(), func(j *model.Job) bool { return !Considers(j) })
+	}
+	from := make([]*class, len(moved))
+	for i, j := range moved {
+		from[i], _ = s.classOf(j)
+	}
+	if len(hosts) == 0 {
+		s.shunned.Delete(array)
+	} else {
+		s.shunned.Set(array, hosts)
+	}
+	for i, j := range moved {
+		p, to := s.placeOf(j), from[i].target.classFor(s.classNeeds(j), from[i].user)
+		from[i].remove(p, s.bandEdge(p.runtime))
+		to.add(p, s.bandEdge(p.runtime))
+		s.shrunk(from[i])
+		s.queueChanged(to)
+		s.recheck(to)
+	}
+	s.reserve.poolChanged()
+	for _, h := range s.fleet.hosts.Scan {
+		s.reserve.hostChanged(h)
+	}
+	s.Recheck()
+}
+
+// noteShunned makes the next pass consider the hosts that arrays avoid, because the last other one may have
+// left the pool.
+func (s *Scheduler) noteShunned() {
+	for _, hosts := range s.shunned.Scan {
+		for _, name := range hosts {
+			s.noteHost(name)
+			s.noteHost(name + slotsSuffix)
+		}
+	}
+}
+
+func (s *Scheduler) noteHost(name string) {
+	if h, ok := s.fleet.hosts.Get(name); ok {
+		for _, slot := range h.slots {
+			s.noteFree(slot)
+		}
+	}
+}
+
+// excludes reports whether a restriction keeps a job from a device now.
+func (s *Scheduler) excludes(r *request, slot int) bool {
+	if r.except != "" && r.except == s.fleet.slots[slot].device.Host {
+		return true
+	}
+	return s.fleet.bars(&r.class.needs.only, slot) || s.shuns(r.class, r.band, slot)
+}
