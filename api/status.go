@@ -66,6 +66,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
 	}
 	out.Problems = append(out.Problems, v.detourProblems()...)
+	out.Problems = append(out.Problems, v.unableProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)
 	out.Problems = append(out.Problems, v.boundProblems()...)

@@ -40,6 +40,7 @@ var (
 	metricLeases      = metrics.Gauge("rc_leases", "Live leases.")
 	metricFirstWait   = metrics.Gauge("rc_queue_first_wait_seconds", "Time since the first ordinary job of the queue was submitted; 0 if there is none.")
 	metricContact     = metrics.Gauge("rc_host_contact_age_seconds", "Time since the last contact with a host.", "host")
+	metricUnable      = metrics.Gauge("rc_host_unable", "1 while a host in contact has no room for files, or cannot start containers; otherwise absent.", "host", "ability")
 	metricClock       = metrics.Gauge("rc_host_clock_offset_seconds", "Clock of a host minus the median of those of the controllers; only from 0.1 s.", "host")
 )
 
@@ -51,6 +52,9 @@ type measurements struct {
 	wait            metrics.Histogram
 	ended, returned metrics.Counter
 }
+
+// causeRefused is the cause in rc_jobs_returned_total of a job that a host could not start.
+const causeRefused = "refused"
 
 func newMeasurements() *measurements {
 	const ms, day = time.Millisecond, 24 * time.Hour
@@ -65,8 +69,8 @@ func newMeasurements() *measurements {
 			time.Second, 10*time.Second, time.Minute, 5*time.Minute, 15*time.Minute, time.Hour, 4*time.Hour, 12*time.Hour, day, 3*day, 7*day),
 		ended: set.Counter("rc_jobs_ended_total", "Jobs that have ended.", "state",
 			model.JobSucceeded.String(), model.JobFailed.String(), model.JobKilled.String(), model.JobLost.String()),
-		returned: set.Counter("rc_jobs_returned_total", "Runs of jobs that were stopped, and have returned to the queue.", "cause",
-			model.EndPreempted.String(), model.EndRequeued.String()),
+		returned: set.Counter("rc_jobs_returned_total", "Runs of jobs that were stopped or refused, and have returned to the queue.", "cause",
+			model.EndPreempted.String(), model.EndRequeued.String(), causeRefused),
 	}
 }
 
@@ -86,7 +90,9 @@ func (m *measurements) count(view *fsm.View, events []command.Event) {
 		case e.Kind == command.EventJobEnded && j.Kind == model.KindJob && j.State.Terminal():
 			m.ended.Count(j.State.String())
 		case e.Kind == command.EventJobEnded && j.Rank == 0 && len(j.Earlier) > 0:
-			if cause := j.Earlier[len(j.Earlier)-1].Kill.Cause; cause.Returns() {
+			if last := &j.Earlier[len(j.Earlier)-1]; last.Refused {
+				m.returned.Count(causeRefused)
+			} else if cause := last.Kill.Cause; cause.Returns() {
 				m.returned.Count(cause.End().String())
 			}
 		}
@@ -153,6 +159,11 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	ages, _ := c.contactAges(view)
 	for host, age := range ages {
 		emit(metricContact, age.Seconds(), host)
+	}
+	for _, h := range view.UnableHosts() {
+		for _, n := range h.Inabilities {
+			emit(metricUnable, 1, h.Host, n.Ability.String())
+		}
 	}
 	for host, offset := range c.hostClocks() {
 		emit(metricClock, offset.Seconds(), host)

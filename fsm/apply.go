@@ -172,6 +172,7 @@ func (t *txn) schedule() {
 	t.settleAll()
 	t.settleKept()
 	t.settleLateWork()
+	t.settleRefused()
 	t.noteHosts()
 	t.placeQueued()
 	for _, number := range t.noWait {

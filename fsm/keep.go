@@ -176,6 +176,9 @@ func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job,
 	if devices == nil || t.whyUnavailable(devices, hold.Number) != "" || t.checkRuntime(devices, scheduler.Runtime(j)).Code != command.OK {
 		return nil, nil
 	}
+	if t.meta.Feature >= levelRefusals && t.mustDevice(devices[0]).Lacks()&j.Needs() != 0 {
+		return nil, nil
+	}
 	return hold, devices
 }
 

@@ -73,10 +73,14 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Units = v.meta.Feature >= levelUnits
 	s.Nominal = v.meta.Feature >= levelNominal
 	s.LargeJobs = v.meta.Feature >= levelTurns
+	s.Abilities = v.meta.Feature >= levelRefusals
 	s.PreemptAfterMS = v.settings.PreemptAfter()
 	v.loadTurns(s)
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
+	}
+	for number, a := range v.arrays.scan {
+		s.Shun(number, a.AvoidedHosts(), nil)
 	}
 	for _, l := range v.leases.scan {
 		s.Use(scheduler.PartyOfLease(l))

@@ -31,6 +31,7 @@ type survey struct {
 	free, busy, out []candidate
 	unmet           []string // some label keys that currently prevent a match
 	outdated        []string // hosts with a matching device in the pool whose agent is too old for the job
+	barred          barredHosts
 }
 
 // usable returns the devices that match now and allow the runtime. The caller owns the slice.
@@ -71,6 +72,7 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 			v.inspect(&s, d, nowMS)
 		}
 	}
+	v.shun(&s)
 	if j.Pinned == "" && v.hasChoice(&s) {
 		s.free = slices.DeleteFunc(s.free, func(c candidate) bool {
 			c.paused = c.device.PausedFor(j.Submitter)
@@ -131,6 +133,9 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 			s.outdated = append(s.outdated, d.Host)
 		}
 		s.unmet = append(s.unmet, unmet...)
+		return
+	}
+	if v.bars(s, d) {
 		return
 	}
 	switch c := (candidate{device: d, freeMS: v.freeFor(s, d, nowMS)}); {

@@ -49,12 +49,13 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 	t.notifyEndings()
 	t.reviewClaims()
 	t.releaseOverdue()
+	t.endRefusalPauses()
 	return outcome{}
 }
 
 // SweepAtMS returns the uptime in milliseconds from which a sweep has an effect even without
 // silence: it ends the pause of a suspect device, the jobs on a drained host, or a job that one of
-// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, releases a bound job, or reports a silent rack. It
+// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, releases a bound job or lets it try again, or reports a silent rack. It
 // returns false if there is none.
 // Uptime does not advance without entries, so the leader must add the time since the last entry.
 func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
@@ -82,6 +83,9 @@ func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	}
 	for _, atMS := range v.releasesDue {
 		due(max(v.uptimeAt(atMS), 1))
+	}
+	for _, endMS := range v.refusalPauses {
+		due(endMS)
 	}
 	for _, r := range v.racksToReport() {
 		due(v.rackReportDue(r))

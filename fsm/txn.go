@@ -30,6 +30,7 @@ type txn struct {
 	// endedParents are the jobs and arrays for settleAfter.
 	endedParents []model.Dependency
 	work         deferredWork
+	refusals     deferredRefusals
 	evicted      []string // JobEnqueue.Evicted of the command that runs, sorted
 	leaving      []string // parties whose row in View.turns may no longer be needed
 	// changedClaims are the jobs for settleClaims, waitingClaims those for signalVictims, and changedVictims the
@@ -99,6 +100,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 	t.followClaim(old, now)
 	t.noteVictim(old)
 	t.noteWork(old, now)
+	t.noteRefused(now)
 	was, is := old != nil && scheduler.Considers(old), scheduler.Considers(now)
 	if was && is && samePlace(old, now) {
 		return now
@@ -114,6 +116,9 @@ func (t *txn) putJob(row model.Job) *model.Job {
 
 // samePlace reports whether the scheduler treats two rows of a queued job alike. Its selector does not change.
 func samePlace(a, b *model.Job) bool {
+	if !scheduler.SameRestriction(a, b) {
+		return false
+	}
 	return a.Preempts == b.Preempts && a.QueueAtMS == b.QueueAtMS && scheduler.Runtime(a) == scheduler.Runtime(b) && a.BoundTo() == b.BoundTo()
 }
 
@@ -122,6 +127,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	t.updateOutages(&row)
 	now, old := t.devices.put(row)
 	t.countCapacity(old, now)
+	t.noteAbilities(old, now)
 	if now.ClaimedBy != 0 {
 		t.changedClaims = append(t.changedClaims, now.ClaimedBy)
 	}

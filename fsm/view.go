@@ -33,6 +33,7 @@ type View struct {
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
 	claims      index[scheduler.Order] // jobs with a Claim, by number
 	returned    index[scheduler.Order] // jobs with earlier attempts, by the end of the last one
+	refused     index[scheduler.Order] // queued jobs with RefusedBy, by number
 	gatedPins   index[namedKey]        // those of them that are pinned, by device
 	dependents  dependents             // jobs at GateAfter, by their parents
 	readers     dependents             // jobs that have not ended, by their sources
@@ -170,7 +171,7 @@ func (v *View) indexes() []keys {
 	return []keys{
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
-		&v.readers, &v.directories, &v.bound, &v.results, &v.spared,
+		&v.readers, &v.directories, &v.bound, &v.results, &v.spared, &v.refused,
 	}
 }
 

@@ -49,6 +49,12 @@ const (
 	WaitResults WaitCode = "results"
 	// WaitBound: the job can start only on the host that has results that it needs.
 	WaitBound WaitCode = "bound"
+	// WaitRefused: matching hosts have refused the job.
+	WaitRefused WaitCode = "refused"
+	// WaitHostUnable: matching hosts have no room for files or cannot start containers, and the job needs that.
+	WaitHostUnable WaitCode = "host_unable"
+	// WaitHostAvoided: members of the job's array have not found their program or directory on some hosts.
+	WaitHostAvoided WaitCode = "host_avoided"
 	// WaitClaimed: matching devices are kept for other jobs.
 	WaitClaimed WaitCode = "claimed"
 	// WaitPreemptible: the job is preemptible, so it starts only on devices that no ordinary job can use.
@@ -144,8 +150,12 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 // deviceReasons returns why a job that competes for devices gets none now.
 func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	if len(s.free)+len(s.busy)+len(s.out) == 0 {
+		reasons := s.barred.reasons()
 		if len(s.outdated) > 0 {
-			return []WaitReason{outdated(s.outdated)}
+			reasons = append(reasons, outdated(s.outdated))
+		}
+		if len(reasons) > 0 {
+			return reasons
 		}
 		r := unusable(s)
 		if text := v.unmetRequirement(&s.job.JobSpec); text != "" {
@@ -173,6 +183,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	if len(s.outdated) > 0 {
 		reasons = append(reasons, outdated(s.outdated))
 	}
+	reasons = append(reasons, s.barred.reasons()...)
 	var devices []*model.Device
 	for _, c := range s.usable() {
 		devices = append(devices, c.device)

@@ -39,7 +39,7 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	case row.Files:
 		w.Reuses = true
 	case w.Run.IsZero():
-		w.Reuses = row.Attempt > 0 // a program may have started without a report
+		w.Reuses = row.Attempt > row.Refusals // a program may have started without a report
 	case w.Run.Host != row.Host:
 		w.Reuses = false
 	case row.Hosts > 1: // only a new directory has the results of the other ranks

@@ -43,7 +43,8 @@ type Problem struct {
 	Since   *time.Time `json:"since,omitempty"`
 	Host    string     `json:"host,omitempty"`    // the host that causes it
 	Devices []string   `json:"devices,omitempty"` // IDs of the devices that cause it
-	// ReturnsByItself: the devices leave the quarantine without an operator when the cause is gone.
+	// ReturnsByItself: the devices leave the quarantine, or the host gets all jobs again, without an operator when
+	// the cause is gone.
 	ReturnsByItself bool `json:"returns_by_itself,omitempty"`
 	// Controller is the ID of an unreachable controller, and Rack the name of a silent rack.
 	Controller string `json:"controller,omitempty"`

@@ -83,6 +83,13 @@ groups:
         annotations:
           summary: There was no contact with host {{ $labels.host }} for five minutes.
           description: Run `rc status`. Check the host and its network, or remove it with `rc retire` if it will not return.
+      - alert: RcHostUnable
+        expr: rc_host_unable == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Host {{ $labels.host }} gets no jobs that need {{ $labels.ability }}.
+          description: Run `rc status`, which shows the cause and the remedy. For files, free some space on the host; for containers, repair its engine. The host returns by itself.
       - alert: RcDevicesOutOfService
         expr: rc_devices{state="out_of_service"} > 0 unless on (instance) rc_devices{state="out_of_service"} <= on (instance) sum by (instance) (rc_rack_silent_devices)
         for: 15m

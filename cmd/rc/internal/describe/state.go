@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -234,7 +235,7 @@ func WhyItWaits(reasons []wire.WaitReason) string {
 		} else if r.Code == wire.WaitBehind {
 			text += fmt.Sprintf(", and %d jobs are ahead", r.JobsAhead)
 		}
-		if r.Code == wire.WaitHostOutdated || r.Code == wire.WaitBound {
+		if slices.Contains([]string{wire.WaitHostOutdated, wire.WaitBound, wire.WaitHostUnable}, r.Code) {
 			text += ", and " + strings.TrimSuffix(human.Clean(r.Message), ".")
 		}
 		if len(r.Devices) > 0 && r.Devices[0].Suspect != "" {

@@ -1,0 +1,137 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// A host without the program or directory of an array is always free, so it would fail nearly all members. The row
+// of the array counts these failures, and the scheduler keeps the other members from the host.
+
+// noteResult updates the array of a member whose host has reported its end. j is the row after that.
+func (t *txn) noteResult(j *model.Job, b *command.JobFinish) {
+	switch {
+	case !j.InArray() || j.Hold != 0 || t.meta.Feature < levelRefusals:
+	case b.ProgramMissing || b.CwdMissing:
+		t.countMissing(j)
+	case hasStarted(j):
+		t.noteStart(j)
+	}
+}
+
+// hasStarted reports whether the program of a job has run on its host.
+func hasStarted(j *model.Job) bool {
+	if j.ProgramMissing || j.End == model.EndStartFailed {
+		return false
+	}
+	return j.StartUptimeMS != 0 || j.State.Terminal() && j.ExitCode != nil
+}
+
+// countMissing counts a member that has lacked its program or directory.
+func (t *txn) countMissing(j *model.Job) {
+	array := t.Array(j.Array)
+	m := missingOn(&array.Array, j.Host)
+	if m.Failed == model.MaxMissing || array.Ended() {
+		return
+	}
+	if m.Failed++; m.Failed == model.MaxMissing { // so the members are read once for each host
+		m.Started = slices.ContainsFunc(t.ArrayMembers(j.Array), func(other *model.Job) bool { return startedOn(other, j.Host) })
+	}
+	t.putMissing(array.Array, m)
+}
+
+// startedOn reports whether an attempt of a job has run on a host.
+func startedOn(j *model.Job, host string) bool {
+	if j.Host == host && hasStarted(j) {
+		return true
+	}
+	return slices.ContainsFunc(j.Earlier, func(a model.Attempt) bool {
+		on, _ := model.SplitDeviceID(firstOf(a.Devices))
+		return on == host && a.StartedAtMS != 0
+	})
+}
+
+// noteStart lets an array use the host of a member that has started after all.
+func (t *txn) noteStart(j *model.Job) {
+	if !j.InArray() {
+		return
+	}
+	array := t.arrays.get(j.Array)
+	if array == nil {
+		return
+	}
+	if m := missingOn(array, j.Host); m.Avoided() {
+		m.Started = true
+		t.putMissing(*array, m)
+	}
+}
+
+func findMissing(hosts []model.MissingOn, host string) (int, bool) {
+	return slices.BinarySearchFunc(hosts, host, func(m model.MissingOn, host string) int { return cmp.Compare(m.Host, host) })
+}
+
+func missingOn(a *model.Array, host string) model.MissingOn {
+	if a.Missing != nil {
+		if i, ok := findMissing(a.Missing.Hosts, host); ok {
+			return a.Missing.Hosts[i]
+		}
+	}
+	return model.MissingOn{Host: host}
+}
+
+// putMissing stores an array with the new count of a host, and updates the scheduler.
+func (t *txn) putMissing(array model.Array, m model.MissingOn) {
+	var hosts []model.MissingOn
+	if array.Missing != nil {
+		hosts = slices.Clone(array.Missing.Hosts)
+	}
+	if i, ok := findMissing(hosts, m.Host); ok {
+		hosts[i] = m
+	} else {
+		hosts = slices.Insert(hosts, i, m)
+	}
+	array.Missing = &model.Missing{Hosts: hosts}
+	t.arrays.put(array)
+	t.sched.Shun(array.Number, array.AvoidedHosts(), func() []*model.Job { return t.ArrayMembers(array.Number) })
+}
+
+// forgetMissing deletes the counts of an array that has ended, which the scheduler would consider at each change
+// of the pool.
+func (t *txn) forgetMissing(j *model.Job) {
+	if !j.InArray() {
+		return
+	}
+	if row := t.arrays.get(j.Array); row != nil && row.Missing != nil && t.Array(j.Array).Ended() {
+		array := *row
+		array.Missing = nil
+		t.arrays.put(array)
+		t.sched.Shun(array.Number, nil, nil)
+	}
+}
+
+// shun removes the hosts that the array of a job avoids from a survey. It must agree with the function shuns in
+// package scheduler.
+func (v *View) shun(s *survey) {
+	array := v.arrays.get(s.job.Array)
+	if array == nil || !s.job.InArray() || s.job.Pinned != "" {
+		return
+	}
+	avoided := func(c candidate) bool { return missingOn(array, c.device.Host).Avoided() }
+	on := map[string]int{} // never iterated
+	hasOther := slices.ContainsFunc(slices.Concat(s.free, s.busy), func(c candidate) bool {
+		on[c.device.Host]++
+		return on[c.device.Host] >= s.job.PerHost() && !avoided(c)
+	})
+	if !hasOther {
+		return
+	}
+	for _, host := range array.AvoidedHosts() {
+		cause := fmt.Sprintf("%d jobs have not found their program or directory there", model.MaxMissing)
+		s.barred.shunned = append(s.barred.shunned, hostCause{host, cause})
+	}
+	s.free, s.busy, s.out = slices.DeleteFunc(s.free, avoided), slices.DeleteFunc(s.busy, avoided), slices.DeleteFunc(s.out, avoided)
+}

@@ -1,0 +1,226 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// A job that a host has refused returns to its place in the queue, and the scheduler keeps it from the hosts in
+// its RefusedBy. It fails when no host is left (refusal_hosts.go), at once or later in the queue. A job that is
+// bound to a host has no other, so it forgets the refusal after a while instead.
+
+// levelRefusals is the feature level at which hosts refuse jobs and lack abilities, and retries prefer other hosts.
+const levelRefusals = command.LevelResults
+
+// A bound job pauses for refusalPauseMS after its first refusal and that much longer after each further one, up to
+// maxRefusalPauseMS. The causes that no ability covers, such as a missing account, need an operator.
+const (
+	refusalPauseMS    = minuteMS
+	maxRefusalPauseMS = 10 * minuteMS
+)
+
+// maxRefusalReason limits model.HostRefusal.Reason, which has room for a path and the error of an engine.
+const maxRefusalReason = 400
+
+// refusal is what decideEnd must know of the refusal of an attempt.
+type refusal struct {
+	by []model.HostRefusal // RefusedBy with this one
+	// noHost says why the job cannot start elsewhere, and names each host; "": it can.
+	noHost string
+}
+
+// refusalIn returns the refusal that the host of a job reports, or nil if there is none or the job cannot return.
+func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
+	if b.Refusal == model.RefusalNone || b.End != model.EndStartFailed || t.meta.Feature < levelRefusals {
+		return nil
+	}
+	if b.InputRead || j.State != model.JobAssigned || !t.canMove(j) {
+		return nil
+	}
+	row := *j
+	row.RefusedBy = withRefusals(j.RefusedBy, model.HostRefusal{
+		Host: j.Host, Cause: b.Refusal, Reason: textfmt.Ellipsis(strings.TrimPrefix(b.Reason, "start: "), maxRefusalReason), UptimeMS: t.UptimeMS(),
+	})
+	r := &refusal{by: row.RefusedBy}
+	if t.needOf(j, &needCache{}).host == "" {
+		r.noHost = t.whyNoHost(&row, (*model.Device).InPool, hostCache{})
+	}
+	return r
+}
+
+// canMove reports whether a placed job could as well have got another host.
+func (t *txn) canMove(j *model.Job) bool {
+	if j.Kind == model.KindCopy || j.Hold != 0 || j.HeldAfter != 0 || j.Files {
+		return false
+	}
+	if j.NoWait || j.Takeover != nil && j.Takeover.NoWait {
+		return false
+	}
+	return len(t.mustLease(j.Lease).Jobs) == 1 // jobs inside have its host
+}
+
+// withRefusals returns a list with others added for the hosts that it does not have. It changes neither.
+func withRefusals(list []model.HostRefusal, others ...model.HostRefusal) []model.HostRefusal {
+	for _, r := range others {
+		i, found := slices.BinarySearchFunc(list, r.Host, func(r model.HostRefusal, host string) int { return cmp.Compare(r.Host, host) })
+		if !found {
+			list = slices.Insert(slices.Clone(list), i, r)
+		}
+	}
+	return list
+}
+
+// rankRefused reports whether another rank of a job has returned to the queue because of a refusal.
+func (v *View) rankRefused(j *model.Job) bool {
+	first := v.returnedRank(j)
+	return first != nil && first.Refusals > j.Refusals
+}
+
+// restrictNext sets the hosts that the next attempt of a job avoids. Its counters are set.
+func (t *txn) restrictNext(ended, next *model.Job, d decision) {
+	if t.meta.Feature < levelRefusals {
+		return
+	}
+	if next.Refusals > ended.Refusals { // it has not run
+		next.RefusedBy, next.FailedHost, next.StartByMS = ended.RefusedBy, ended.FailedHost, ended.StartByMS
+		next.Earlier[len(next.Earlier)-1].Refused = true
+		return
+	}
+	// When one rank is late, all are killed for a fault of the host.
+	blameless := ended.Hosts > 1 && ended.KillCause == model.KillByHost && ended.StartUptimeMS != 0
+	if d.fate == fateRetried && !blameless && (d.byMachine() || d.state() == model.JobLost) {
+		next.FailedHost = ended.Host
+	}
+}
+
+// shareRestriction gives all ranks of a job that is complete again the hosts that one of them avoids.
+func (t *txn) shareRestriction(j *model.Job) {
+	if j.Hosts <= 1 {
+		return
+	}
+	var all model.Job
+	for _, each := range t.Ranks(j) {
+		all.RefusedBy = withRefusals(all.RefusedBy, each.RefusedBy...)
+		all.FailedHost = cmp.Or(all.FailedHost, each.FailedHost)
+	}
+	for _, each := range t.Ranks(j) {
+		if row := *each; row.State == model.JobQueued && !scheduler.SameRestriction(each, &all) {
+			row.RefusedBy, row.FailedHost = all.RefusedBy, all.FailedHost
+			t.putJob(row)
+		}
+	}
+}
+
+// deferredRefusals is what settleRefused must examine.
+type deferredRefusals struct {
+	jobs      []uint64
+	fewer     bool     // some jobs have fewer hosts than before
+	recovered []string // hosts that have regained an ability
+}
+
+// refusedKey returns the key of a job in View.refused, or the zero key.
+func refusedKey(j *model.Job) scheduler.Order {
+	if j == nil || len(j.RefusedBy) == 0 || j.State != model.JobQueued || j.Rank != 0 || j.Retrying {
+		return scheduler.Order{}
+	}
+	return scheduler.Order{Number: j.Number}
+}
+
+// noteRefused is called for each change of a job.
+func (t *txn) noteRefused(now *model.Job) {
+	if refusedKey(now).Number != 0 {
+		t.refusals.jobs = append(t.refusals.jobs, now.Number)
+	}
+}
+
+// noteAbilities is called for each change of a device. old is nil for a new one.
+func (t *txn) noteAbilities(old, now *model.Device) {
+	if old == nil || t.refused.len() == 0 {
+		return
+	}
+	was, is := old.Lacks(), now.Lacks()
+	if is&^was != 0 || mayReturn(old) && !mayReturn(now) {
+		t.refusals.fewer = true
+	}
+	if was&^is != 0 {
+		t.refusals.recovered = append(t.refusals.recovered, now.Host)
+	}
+}
+
+// mayReturn reports whether a device is in the pool, or only out of contact. A job that waits for it must not fail
+// because its agent restarts. If the silence lasts, the device goes into quarantine.
+func mayReturn(d *model.Device) bool {
+	return d.State != model.DeviceUnhealthy && !d.Absent && d.Drain == nil
+}
+
+// settleRefused ends the refused jobs in the queue for which no host is left.
+func (t *txn) settleRefused() {
+	for len(t.refusals.jobs)+len(t.refusals.recovered) > 0 || t.refusals.fewer {
+		todo := t.refusals
+		t.refusals = deferredRefusals{}
+		for _, host := range slices.Compact(todo.recovered) {
+			t.forgetRefusals(t.jobsNamed(&t.bound, host))
+		}
+		if todo.fewer {
+			for key := range t.refused.tree.Scan {
+				todo.jobs = append(todo.jobs, key.Number)
+			}
+		}
+		cache := hostCache{}
+		for _, number := range takeAll(&todo.jobs) {
+			j := t.jobs.get(number)
+			if refusedKey(j).Number == 0 || j.BoundTo() != "" {
+				continue
+			}
+			if why := t.whyNoHost(j, mayReturn, cache); why != "" {
+				t.endJob(j, ending{end: model.EndStartFailed, code: new(int32(-1)), reason: why, origin: model.OriginHost})
+			}
+		}
+		t.settleAll()
+	}
+}
+
+// forgetRefusals lets queued jobs get the hosts that have refused them.
+func (t *txn) forgetRefusals(jobs []*model.Job) {
+	for _, j := range jobs {
+		if row := *t.mustJob(j.Number); len(row.RefusedBy) > 0 {
+			row.RefusedBy = nil
+			t.putJob(row)
+		}
+	}
+}
+
+// refusalPauses yields the jobs that are bound to a host that has refused them, with the uptime at which they try
+// again.
+func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
+	for _, j := range v.BoundJobs() {
+		r := j.RefusalOf(j.BoundTo())
+		if r != nil && !yield(j, r.UptimeMS+min(int64(j.Refusals)*refusalPauseMS, maxRefusalPauseMS)) {
+			return
+		}
+	}
+}
+
+// endRefusalPauses lets the bound jobs whose pause is over try again.
+func (t *txn) endRefusalPauses() {
+	var due []*model.Job
+	for j, endMS := range t.refusalPauses {
+		if endMS <= t.UptimeMS() {
+			due = append(due, j)
+		}
+	}
+	t.forgetRefusals(due)
+}
+
+// refusals verifies the refusals of a row alone.
+func (c *checker) refusals(j *model.Job) {
+	if j.Refusals > 0 && j.Requeues+j.Preemptions+j.Refusals > j.Attempt {
+		c.found("job %d has %d refusals, too many for %d attempts", j.Number, j.Refusals, j.Attempt)
+	}
+}

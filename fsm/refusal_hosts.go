@@ -1,0 +1,233 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// This file finds the hosts that are left for a refused job, and says why the others are not.
+
+// hostRequest is all that decides which hosts could run a job, apart from its refusals.
+type hostRequest struct {
+	pinned, selector string
+	perHost, hosts   int
+	runtimeS         int64
+	needs            model.Ability
+}
+
+// hostCache has the results of findHosts while no device changes, so that the members of an array share one. It is
+// never iterated.
+type hostCache map[hostRequest]*foundHosts
+
+// foundHosts are the hosts that match a request.
+type foundHosts struct {
+	able   []string // they could run the job; complete only if they are too few for some refusals
+	unable []hostCause
+}
+
+// hostCause is why a host does not run a job.
+type hostCause struct{ host, cause string }
+
+// whyNoHost returns why a refused job cannot start anywhere, or "" if it can wait for a host. inPool selects the
+// devices that it can wait for.
+func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache hostCache) string {
+	var causes []hostCause
+	for _, r := range j.RefusedBy {
+		causes = append(causes, hostCause{r.Host, r.Text()})
+	}
+	if len(causes) >= model.MaxRefusals {
+		return listCauses(fmt.Sprintf("refused by %d hosts", len(causes)), causes)
+	}
+	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs()}
+	found := cache[request]
+	if found == nil {
+		found = v.findHosts(j, inPool)
+		cache[request] = found
+	}
+	left := 0
+	for _, host := range found.able {
+		if j.RefusalOf(host) == nil {
+			left++
+		}
+	}
+	if left >= request.hosts {
+		return ""
+	}
+	for _, c := range found.unable {
+		if j.RefusalOf(c.host) == nil {
+			causes = append(causes, c)
+		}
+	}
+	if request.hosts > 1 {
+		return listCauses(fmt.Sprintf("fewer than %d hosts can start it", request.hosts), causes)
+	}
+	return listCauses("no host can start it", causes)
+}
+
+// findHosts examines the hosts until it has enough for any number of refusals. It ignores labels that change with the load.
+func (v *View) findHosts(j *model.Job, inPool func(*model.Device) bool) *foundHosts {
+	found, matches := new(foundHosts), v.matchesStable(j)
+	enough := int(max(j.Hosts, 1)) + model.MaxRefusals
+	for host := range v.agents.scan {
+		if len(found.able) == enough {
+			break
+		}
+		devices := slices.DeleteFunc(v.DevicesOn(host), func(d *model.Device) bool { return !matches(d) })
+		if len(devices) < j.PerHost() {
+			continue
+		}
+		if cause := whyUnable(j, devices, inPool); cause != "" {
+			found.unable = append(found.unable, hostCause{host, cause})
+		} else {
+			found.able = append(found.able, host)
+		}
+	}
+	return found
+}
+
+// matchesStable returns a test for the devices that a job could get in some state and at some load.
+func (v *View) matchesStable(j *model.Job) func(*model.Device) bool {
+	suits, whole := v.suitable(j), false
+	if parsed, err := v.parseSelector(j.Selector); j.Pinned == "" && err == nil {
+		whole = scheduler.NeedsWhole(&j.JobSpec, parsed)
+	}
+	return func(d *model.Device) bool {
+		return suits(d) && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) && (!whole || !scheduler.IsSlice(d))
+	}
+}
+
+// whyUnable returns why a host with enough matching devices cannot run a job, or "".
+func whyUnable(j *model.Job, devices []*model.Device, inPool func(*model.Device) bool) string {
+	usable, cause := 0, ""
+	for _, d := range devices {
+		switch {
+		case d.Drain != nil:
+			cause = "it is drained"
+		case !inPool(d):
+			cause = "it is out of the pool"
+		case d.Lacks()&j.Needs() != 0:
+			cause = lackOf(d, j).Detail
+			if cause == "" {
+				cause = "it cannot start such jobs"
+			}
+		case !scheduler.Supports(d, &j.JobSpec):
+			cause = "it has an older version of rcd"
+		default:
+			usable++
+		}
+	}
+	if usable >= j.PerHost() {
+		return ""
+	}
+	return cause
+}
+
+// lackOf returns the first inability that keeps a job from a device. There must be one.
+func lackOf(d *model.Device, j *model.Job) model.Inability {
+	all := d.Inabilities()
+	return all[slices.IndexFunc(all, func(n model.Inability) bool { return n.Ability&j.Needs() != 0 })]
+}
+
+// listCauses returns a message of at most maxNote bytes that names the first hosts. They share its length, and hosts in
+// a row with the same cause share that.
+func listCauses(summary string, causes []hostCause) string {
+	more := ""
+	if n := len(causes) - model.MaxRefusals; n > 0 {
+		causes, more = causes[:model.MaxRefusals], "; and "+textfmt.Count(n, "more host")
+	}
+	var groups []hostCause
+	room := maxNote - len(summary) - len(more)
+	for _, c := range causes {
+		room -= len(c.host) + len("; : ")
+		if last := len(groups) - 1; last >= 0 && groups[last].cause == c.cause {
+			groups[last].host += ", " + c.host
+		} else {
+			groups = append(groups, c)
+		}
+	}
+	const shortest = 24 // for a cause; very long names of hosts are cut at the end instead
+	parts := make([]string, len(groups))
+	for i, g := range groups {
+		parts[i] = g.host + ": " + textfmt.Ellipsis(g.cause, max(room/len(groups), shortest))
+	}
+	return clip(summary + "; " + strings.Join(parts, "; ") + more)
+}
+
+// barredHosts are the hosts in the pool with matching devices that a job does not get, by kind of reason.
+type barredHosts struct {
+	refused, unable, shunned []hostCause
+}
+
+// bars reports whether a job never gets a device at present, and records why.
+func (v *View) bars(s *survey, d *model.Device) bool {
+	j := s.job
+	if r := j.RefusalOf(d.Host); r != nil {
+		s.barred.refused = appendHost(s.barred.refused, d.Host, r.Text())
+		return true
+	}
+	if v.meta.Feature < levelRefusals || d.Lacks()&j.Needs() == 0 {
+		return false
+	}
+	s.barred.unable = appendHost(s.barred.unable, d.Host, lackOf(d, j).Detail)
+	return true
+}
+
+// appendHost adds a host unless it is the last one.
+func appendHost(list []hostCause, host, cause string) []hostCause {
+	if n := len(list); n > 0 && list[n-1].host == host {
+		return list
+	}
+	return append(list, hostCause{host, cause})
+}
+
+// reasons returns a reason for each kind.
+func (b *barredHosts) reasons() (reasons []WaitReason) {
+	if len(b.refused) > 0 {
+		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: listCauses("it avoids "+hostsThat(b.refused, "has", "have")+" refused it", b.refused)})
+	}
+	if len(b.unable) > 0 {
+		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: listCauses(textfmt.Count(len(b.unable), "host")+" cannot start such a job at present", b.unable)})
+	}
+	if len(b.shunned) > 0 {
+		reasons = append(reasons, WaitReason{Code: WaitHostAvoided, Message: listCauses("its array avoids "+textfmt.Count(len(b.shunned), "host"), b.shunned)})
+	}
+	return reasons
+}
+
+func hostsThat(hosts []hostCause, singular, plural string) string {
+	if len(hosts) == 1 {
+		return "the host that " + singular
+	}
+	return fmt.Sprintf("%d hosts that %s", len(hosts), plural)
+}
+
+// UnableHost is a host with the abilities that it lacks.
+type UnableHost struct {
+	Host        string
+	Inabilities []model.Inability
+}
+
+// Inabilities returns what a host has reported that it cannot do at present. The caller owns the slice.
+func (v *View) Inabilities(host string) []model.Inability {
+	for _, d := range v.DevicesOn(host) {
+		if !d.Absent {
+			return d.Inabilities()
+		}
+	}
+	return nil
+}
+
+// UnableHosts returns the hosts in contact that lack an ability, by name. The caller owns the slice.
+func (v *View) UnableHosts() (hosts []UnableHost) {
+	for host, a := range v.agents.scan {
+		if all := v.Inabilities(host); len(all) > 0 && !a.Silent {
+			hosts = append(hosts, UnableHost{host, all})
+		}
+	}
+	return hosts
+}
