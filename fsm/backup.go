@@ -3,6 +3,8 @@ package fsm
 import (
 	"bufio"
 	"io"
+
+	"rcd/internal/codec"
 )
 
 // snapshotBackup is the kind of the record before the snapshot in a backup.
@@ -49,4 +51,27 @@ func ReadBackup(r io.Reader) (BackupHeader, *View, error) {
 	}
 	v, _, err := readSnapshot(in, featureLevel)
 	return h, v, err
+}
+
+// IsNewerBackup reports whether r is a complete backup with a higher feature level than this build supports. It
+// verifies that no record is missing. The digest cannot be verified, because it needs the decoded rows.
+func IsNewerBackup(r io.Reader) bool {
+	in := bufio.NewReader(r)
+	var header headerRecord
+	for rows := uint64(0); ; {
+		kind, body, err := readRecord(in)
+		switch {
+		case err != nil:
+			return false
+		case kind >= rowKind:
+			rows++
+		case kind == snapshotHeader:
+			if codec.UnmarshalKnown(body, &header) != nil {
+				return false
+			}
+		case kind == snapshotTrailer:
+			var trailer trailerRecord
+			return codec.UnmarshalKnown(body, &trailer) == nil && trailer.Rows == rows && header.Feature > featureLevel
+		}
+	}
 }

@@ -40,6 +40,9 @@ func (v *snapshotSaveCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	info, _, err := admin.ReadBackup(v.File, data)
+	if err != nil && fsm.IsNewerBackup(bytes.NewReader(data)) {
+		return v.saveNewer(a, data)
+	}
 	if err != nil {
 		return err
 	}
@@ -47,6 +50,19 @@ func (v *snapshotSaveCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	return v.show(a.stdout, info, v.File, func() error { return info.Print(a.stdout) })
+}
+
+// saveNewer writes a backup whose rows this version cannot read, so it prints no summary.
+func (v *snapshotSaveCmd) saveNewer(a *app, data []byte) error {
+	if err := durable.WriteFile(v.File, data, 0o600); err != nil {
+		return err
+	}
+	a.logf("saved without a summary, because the cluster is newer than this rc")
+	a.logf("to inspect or restore the backup, upgrade rc")
+	saved := struct {
+		File string `json:"file"`
+	}{v.File}
+	return v.show(a.stdout, saved, v.File, func() error { return table.PrintDetails(a.stdout, [][2]string{{"file", v.File}}) })
 }
 
 type snapshotInspectCmd struct {
