@@ -39,7 +39,8 @@ func errPruned() error {
 
 // output reads the output of one job for one reader: first from the local copy, then from the spool
 // on the host, over as many connections as necessary, and after the end of the job from a complete
-// copy of another controller. Only if none of them has the missing data, it forwards gaps.
+// copy of another controller. Any copy of another controller can have the output of earlier
+// attempts. Only if none of them has the missing data, it forwards gaps.
 type output struct {
 	c          *Controller
 	job        uint64
@@ -50,6 +51,7 @@ type output struct {
 	lease      uint64     // of the attempt that the next fields describe
 	hostEnd    *relay.End // the End from the host; nil: not received yet
 	peersAsked time.Time  // when the other controllers last had no copy with more
+	noEarlier  bool       // the other controllers had no more output of earlier attempts
 	gaps       bool       // forward gaps, because no source has the missing data
 }
 
@@ -150,15 +152,24 @@ func (o *output) step(ctx context.Context) (over bool, err error) {
 	}
 	if row.Lease != o.lease {
 		o.lease, o.hostEnd, o.gaps = row.Lease, nil, false
+		o.noEarlier = false
 	}
 	if err := o.fromOwn(ctx, row); err != nil {
 		return false, err
+	}
+	hostHasNoMore := o.hostEnd != nil || !o.c.hub.Attached(row.Host)
+	if hostHasNoMore && o.forwardEarlier(ctx, row) {
+		return false, nil
 	}
 	ended := row.State.Terminal()
 	switch {
 	case copying.IsComplete(row, o.next):
 		return true, o.endWhole(ctx, row)
 	case row.Host == "" && (ended || !o.follow): // it ended in the queue, or is queued and the reader does not follow
+		if !o.gaps {
+			o.gaps = true // forward the rest of the local copy
+			return o.step(ctx)
+		}
 		return true, o.end(ctx, row)
 	case row.Host != "" && o.hostEnd == nil && o.c.hub.Attached(row.Host):
 		return false, o.fromHost(ctx, row)
@@ -190,6 +201,26 @@ func (o *output) step(ctx context.Context) (over bool, err error) {
 		return o.step(ctx)
 	}
 	return true, o.end(ctx, row)
+}
+
+// forwardEarlier forwards output of earlier attempts from the other controllers, and reports whether they had any.
+func (o *output) forwardEarlier(ctx context.Context, row *model.Job) bool {
+	if o.hasEarlier(row) || o.noEarlier {
+		return false
+	}
+	before := o.next
+	o.next = o.c.copier.ReadEarlier(ctx, row, before, copying.EarlierEnd(row), o.conduit)
+	o.noEarlier = o.next == before
+	return !o.noEarlier
+}
+
+// hasEarlier reports whether the reader is known to have the output of all earlier attempts. Only the host of an
+// attempt reports its length, so that of a lost one is unknown.
+func (o *output) hasEarlier(row *model.Job) bool {
+	if n := len(row.Earlier); row.Host == "" && n > 0 && row.Earlier[n-1].ExitCode == nil {
+		return false
+	}
+	return o.next >= int64(row.OutputStart)
 }
 
 // whileAway returns a context that ends when a host attaches from which the reader may get more. The
@@ -227,13 +258,15 @@ func (o *output) fromHost(ctx context.Context, row *model.Job) error {
 		defer close(watched)
 		o.watchHost(within, cancel)
 	}()
+	var gap relay.Gap // at which the reading has ended
 	next, end, err := relay.Follow(within, o.dial, o.next, relay.SinkFunc(func(ctx context.Context, record relay.Record) error {
-		switch record.(type) {
+		switch r := record.(type) {
 		case relay.End:
 			return nil
 		case relay.Gap:
-			// A copy may have data that the host has lost since the end of the job.
-			if row := o.c.machine.View().Job(o.job); !o.gaps && row != nil && row.State.Terminal() {
+			// A copy may have an earlier attempt, or data that the host has lost since the end of the job.
+			if row := o.c.machine.View().Job(o.job); !o.gaps && row != nil && (row.State.Terminal() || row.Attempt > 0) {
+				gap = r
 				return errGap
 			}
 		}
@@ -245,7 +278,10 @@ func (o *output) fromHost(ctx context.Context, row *model.Job) error {
 	switch {
 	case errors.Is(err, errGap):
 		before := o.next
-		err = o.fromPeers(ctx, ctx, row)
+		o.next, err = o.c.copier.ReadEarlier(ctx, row, before, gap.To, o.conduit), context.Cause(ctx)
+		if o.next == before {
+			err = o.fromPeers(ctx, ctx, row)
+		}
 		o.gaps = o.next == before
 	case errors.Is(err, errHostAway):
 		return nil
@@ -323,8 +359,11 @@ func (o *output) end(ctx context.Context, row *model.Job) error {
 		end.StreamEnd = o.hostEnd.StreamEnd
 		end.State = row.State.String()
 	}
-	if row.OutputKnown && int64(row.OutputLength) > o.next {
-		gap := relay.Gap{From: o.next, To: int64(row.OutputLength), Cause: end.Reason}
+	gap := relay.Gap{From: o.next, To: int64(row.OutputStart), Cause: "no reachable controller has the output of an earlier attempt"}
+	if row.OutputKnown {
+		gap.To, gap.Cause = int64(row.OutputLength), end.Reason
+	}
+	if gap.To > gap.From {
 		if err := o.conduit.Take(ctx, gap); err != nil {
 			return err
 		}

@@ -16,6 +16,8 @@ const (
 	Queue    = false // let jobs wait while the first device is busy
 	Exit     = false // lose the exit code of some jobs
 	Rejected = false // reject a job that got its device
+	Earlier  = false // request no output of earlier attempts from other controllers
+	Attempt  = false // ignore later attempts after a restore
 	Digest   = false // store Noise in the lease table
 )
 

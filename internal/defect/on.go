@@ -28,6 +28,8 @@ var (
 	Queue    = law == "queue"
 	Exit     = law == "exit"
 	Rejected = law == "rejected"
+	Earlier  = law == "earlier"
+	Attempt  = law == "attempt"
 	Digest   = law == "digest"
 	Noise    = int64(os.Getpid())
 )

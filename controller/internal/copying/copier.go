@@ -351,8 +351,11 @@ func (k *Copier) countPending() int64 {
 // needsCopy reports whether more output of a job should be copied. It also updates the store with
 // the state of the job.
 func needsCopy(store *copies.Store, row *model.Job) bool {
-	if row == nil || row.Host == "" || row.Kind != model.KindJob || row.Stdio.Attached() {
+	if row == nil || row.Kind != model.KindJob || row.Stdio.Attached() {
 		return false
+	}
+	if row.Host == "" {
+		return needsEarlier(store, row)
 	}
 	if !row.State.Terminal() {
 		return row.State == model.JobRunning
@@ -470,7 +473,7 @@ func (k *Copier) copyJob(ctx context.Context, job uint64, changed <-chan struct{
 			pause, tries = 0, 0 // requests in Await wait for the end of the task
 		case progress:
 			pause, tries = copyFirst, 0
-		case row.State.Terminal():
+		case row.State.Terminal() || row.Host == "":
 			tries++
 		}
 	}

@@ -25,6 +25,9 @@ var errNoSource = errors.New("no reachable source has the output")
 // fetch copies an output from one source until it has everything that is available, the connection
 // breaks or ctx ends. It reports whether it copied anything.
 func (k *Copier) fetch(ctx context.Context, store *copies.Store, row *model.Job, leader api.Leader, tries int) (progress bool, err error) {
+	if row.Host == "" {
+		return k.fetchEarlier(ctx, store, row)
+	}
 	key := Key(row)
 	var w *copies.Writing
 	begin := func() (err error) {
@@ -56,7 +59,7 @@ func (k *Copier) fetch(ctx context.Context, store *copies.Store, row *model.Job,
 			return false, err
 		}
 		next, _, err := relay.Receive(ctx, conn, from, relay.SinkFunc(func(ctx context.Context, record relay.Record) error {
-			data, isData := record.(relay.Data)
+			_, isData := record.(relay.Data)
 			if w == nil {
 				if _, isEnd := record.(relay.End); isEnd || damaged && !isData {
 					return errNoSource
@@ -65,10 +68,10 @@ func (k *Copier) fetch(ctx context.Context, store *copies.Store, row *model.Job,
 					return err
 				}
 			}
-			if err := k.pace.wait(ctx, len(data.Bytes)); err != nil {
-				return err
+			if gap, isGap := record.(relay.Gap); isGap {
+				return k.takeGap(ctx, w, row, gap)
 			}
-			return w.Take(ctx, record)
+			return k.paced(w).Take(ctx, record)
 		}))
 		progress = next > from
 		if row = k.c.View().Job(row.Number); row == nil || row.Lease != key.Lease || w == nil || !IsComplete(row, w.Length()) {

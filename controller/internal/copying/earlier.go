@@ -1,0 +1,124 @@
+package copying
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"rcd/api"
+	"rcd/controller/copies"
+	"rcd/internal/defect"
+	"rcd/model"
+	"rcd/relay"
+)
+
+// The lease table names only the host of the latest attempt of a job. So a controller that has missed an
+// earlier attempt can get its output only from the copies of the others, which are not complete yet.
+
+// errEnough ends the reading of a copy at a gap, at its end, or at the last wanted offset.
+var errEnough = errors.New("the copy has no more of the wanted output")
+
+// ReadEarlier passes the output of earlier attempts from offset from up to offset to from the copies of other
+// controllers to sink, and returns the next offset. It passes only data, and stops where no controller that
+// responds has more. Errors of the sink end it, too.
+func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64, sink relay.Sink) (next int64) {
+	if row.Attempt == 0 || defect.Earlier {
+		return from
+	}
+	peers, leader := k.c.Members(), k.c.Leader().ID
+	if i := slices.Index(peers, leader); i > 0 { // it is known to be up
+		peers = slices.Concat(peers[i:], peers[:i])
+	}
+	next = from
+	for _, peer := range peers {
+		if peer != k.node && next < to {
+			next = k.readCopy(ctx, peer, Key(row), next, to, sink)
+		}
+	}
+	return next
+}
+
+// readCopy is ReadEarlier for the copy of one controller.
+func (k *Copier) readCopy(ctx context.Context, peer string, key copies.Key, from, to int64, sink relay.Sink) (next int64) {
+	dialing, cancel := context.WithTimeout(ctx, DialWithin)
+	conn, err := k.c.OpenCopy(dialing, peer, api.CopyRequest{Job: key.Job, Lease: key.Lease, Offset: from})
+	cancel()
+	if err != nil {
+		return from
+	}
+	next = from
+	_, _, _ = relay.Receive(ctx, conn, from, relay.SinkFunc(func(ctx context.Context, record relay.Record) error {
+		data, isData := record.(relay.Data)
+		if !isData || next >= to {
+			return errEnough
+		}
+		data.Bytes = data.Bytes[:min(int64(len(data.Bytes)), to-next)]
+		if err := sink.Take(ctx, data); err != nil {
+			return err
+		}
+		next += int64(len(data.Bytes))
+		return nil
+	}))
+	return next
+}
+
+// EarlierEnd returns the offset up to which ReadEarlier can read if the host of a job has not reported where
+// its attempt begins. Without a host there is no limit: a lost attempt has output of an unknown length.
+func EarlierEnd(row *model.Job) int64 {
+	if row.Host == "" {
+		return math.MaxInt64
+	}
+	return int64(row.OutputStart)
+}
+
+// needsEarlier is needsCopy for a job without a host: it is queued, or has ended in the queue.
+func needsEarlier(store *copies.Store, row *model.Job) bool {
+	if row.Attempt == 0 {
+		return false
+	}
+	if row.State.Terminal() {
+		store.Ended(row.Number, row.FinishedAtMS)
+	}
+	state, held := store.State(row.Number)
+	if state.Length >= int64(row.OutputStart) {
+		return false
+	}
+	return held || !row.State.Terminal() || store.Fits(row.FinishedAtMS, int64(row.OutputStart))
+}
+
+// fetchEarlier is fetch for a job without a host.
+func (k *Copier) fetchEarlier(ctx context.Context, store *copies.Store, row *model.Job) (progress bool, err error) {
+	// The copy keeps its lease, so that the next attempt continues it. A new one gets the lowest.
+	state, _ := store.State(row.Number)
+	if state.Damaged {
+		return false, copies.ErrDamaged // it may be the only one
+	}
+	w, err := store.Begin(copies.Key{Job: row.Number, Lease: state.Lease})
+	if err != nil {
+		return false, err
+	}
+	defer w.Close()
+	from := w.Length()
+	return k.ReadEarlier(ctx, row, from, EarlierEnd(row), k.paced(w)) > from, nil
+}
+
+// takeGap writes a gap of the host or the leader, except for the part that other controllers have.
+func (k *Copier) takeGap(ctx context.Context, w *copies.Writing, row *model.Job, gap relay.Gap) error {
+	gap.From = k.ReadEarlier(ctx, row, gap.From, gap.To, k.paced(w))
+	if gap.From == gap.To || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return w.Take(ctx, gap)
+}
+
+// paced returns a sink that writes to a copy at no more than copyRate.
+func (k *Copier) paced(w *copies.Writing) relay.Sink {
+	return relay.SinkFunc(func(ctx context.Context, record relay.Record) error {
+		data, _ := record.(relay.Data)
+		if err := k.pace.wait(ctx, len(data.Bytes)); err != nil {
+			return err
+		}
+		return w.Take(ctx, record)
+	})
+}
