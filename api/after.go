@@ -41,5 +41,8 @@ func wireGates(gates model.Gates) (codes []string) {
 	if gates&model.GateResults != 0 {
 		codes = append(codes, wire.WaitResults)
 	}
+	if gates&model.GateRestore != 0 {
+		codes = append(codes, wire.WaitRestore)
+	}
 	return codes
 }

@@ -9,6 +9,7 @@ const (
 	GateAtOnce                    // its array runs as many jobs as it may
 	GateClaim                     // it has a Claim, and the leases of these devices have not ended
 	GateResults                   // a host stores results that it needs
+	GateRestore                   // a lost lease table may have started it again on a host that has not registered yet
 )
 
 // Gated reports whether the job is queued and waits at a gate. Like InQueue, it is true only for rank 0

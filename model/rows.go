@@ -83,6 +83,8 @@ type Job struct {
 	Earlier []Attempt `cbor:"91,keyasint,omitempty"`
 	// OutputStart is the length of the output of earlier attempts, as far as it is known.
 	OutputStart uint64 `cbor:"57,keyasint,omitempty"`
+	// Unreported: the attempt is from a lost lease table, and had ended when its host registered again.
+	Unreported bool `cbor:"280,keyasint,omitempty"`
 	// Retrying: the job is queued, and waits until it has ended on its other hosts.
 	Retrying bool `cbor:"58,keyasint,omitempty"`
 	// FilesHost is the host to which the files of a job with Files are copied. From then on, the job

@@ -712,6 +712,7 @@ const (
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"
+	WaitRestore        = "restore"
 	WaitAtOnce         = "at_once"
 	WaitClaimed        = "claimed"
 	WaitPreemptible    = "preemptible"
