@@ -21,6 +21,10 @@ var nvidiaFiles = []string{"/dev/nvidiactl", "/dev/nvidia-uvm", "/dev/nvidia-uvm
 // directory manage the fabric.
 var rdmaFiles = []string{"/dev/infiniband/uverbs*", "/dev/infiniband/rdma_cm"}
 
+// imexFiles is the pattern of the channels through which NVIDIA GPUs share memory with those of other hosts, as
+// in a GB200 rack. They keep their permissions, so a container can open those that a job on the host can.
+var imexFiles = []string{"/dev/nvidia-caps-imex-channels/channel*"}
+
 // has reports whether the host has a file.
 func (h holding) has(file string) bool {
 	_, err := os.Stat(filepath.Join(h.root, file))
@@ -48,7 +52,11 @@ func (h holding) addContainerDevices(a *Access) {
 			a.Groups = append(a.Groups, stat.Gid)
 		}
 	}
-	for _, file := range slices.Concat(h.files, amd, h.matching(rdmaFiles)) {
+	network := h.matching(rdmaFiles)
+	if len(h.nvidia) > 0 {
+		network = append(network, h.matching(imexFiles)...)
+	}
+	for _, file := range slices.Concat(h.files, amd, network) {
 		if !slices.Contains(a.Files, file) && !slices.Contains(a.Files, filepath.Dir(file)) {
 			a.Files = append(a.Files, file)
 		}
