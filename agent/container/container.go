@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"rcd/model"
 )
 
@@ -46,6 +48,10 @@ type Program struct {
 	// LockedMemory is how much memory it can pin for devices and network cards, in bytes. The default of
 	// engines is too little for both.
 	LockedMemory Limit
+	// OpenFiles limits its open files; zero: the default of the engine, which can be 1,024.
+	OpenFiles Limit
+	// Options are further options of the engine, from the operator.
+	Options []string
 	// Resources are options of the engine that place the container in the share of its lease.
 	Resources []string
 	// RC is a file of the host that the container gets as RCPath; "": none. No job may be able to choose it.
@@ -57,6 +63,20 @@ const RCPath = "/.rc/rc"
 
 // Limit is a resource limit; -1: none.
 type Limit struct{ Soft, Hard int64 }
+
+// openFiles is the soft limit of open files. Data loaders and NCCL need tens of thousands.
+const openFiles = 65536
+
+// InheritLimits gives the program the limits of a job on the host, which are those of this process.
+func (p *Program) InheritLimits() {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil {
+		p.LockedMemory = Limit{Soft: int64(limit.Cur), Hard: int64(limit.Max)} // no limit is the highest value, so -1
+	}
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) == nil {
+		p.OpenFiles = Limit{Soft: int64(min(openFiles, limit.Max)), Hard: int64(limit.Max)}
+	}
+}
 
 // User is the identity of the program.
 type User struct {
@@ -125,7 +145,29 @@ func (c Container) createArgs(p Program, envFile string, sources []string) []str
 	if p.NoEntrypoint {
 		args = append(args, "--entrypoint=")
 	}
-	return slices.Concat(args, p.Resources, []string{"--", p.Image}, p.Command)
+	if p.OpenFiles != (Limit{}) {
+		args = append(args, "--ulimit", fmt.Sprintf("nofile=%d:%d", p.OpenFiles.Soft, p.OpenFiles.Hard))
+	}
+	return slices.Concat(args, c.Engine.defaults(crunProfile), p.Options, p.Resources, []string{"--", p.Image}, p.Command)
+}
+
+// crunProfile exists from AppArmor 4 on.
+const crunProfile = "/etc/apparmor.d/crun"
+
+// defaults returns the options that only some engines need. profile is crunProfile.
+func (e Engine) defaults(profile string) (options []string) {
+	if !e.Podman {
+		return nil
+	}
+	if slices.ContainsFunc(e.Env, isProxy) {
+		options = append(options, "--http-proxy=false") // its address may have a password, and Docker does not pass it either
+	}
+	// With no-new-privileges, crun stacks its profile on that of the container, which then denies the signals
+	// between its processes. A job on the host has the same user and no profile either.
+	if _, err := os.Stat(profile); err == nil && !e.rootless() {
+		options = append(options, "--security-opt", "apparmor=unconfined")
+	}
+	return options
 }
 
 // fields returns a value with several fields, which may contain commas and quotes.

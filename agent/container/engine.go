@@ -19,6 +19,13 @@ import (
 // ErrNoEngine means that the host has neither Docker nor Podman.
 var ErrNoEngine = errors.New("the host has neither docker nor podman")
 
+// ErrHost and ErrNoSpace are wrapped by the error of an image that another host may be able to get. With
+// ErrNoSpace, the cause is a full disk.
+var (
+	ErrHost    = errors.New("the host cannot get the image")
+	ErrNoSpace = errors.New("the host has no room for the image")
+)
+
 // errNoResponse means that the engine hangs. A new attempt would take as long.
 var errNoResponse = errors.New("does not respond; restart it on the host")
 
@@ -52,7 +59,7 @@ func Find(ctx context.Context) (Engine, error) {
 		if err != nil {
 			continue
 		}
-		e := Engine{Program: path, Podman: name == "podman", Env: environment(), Timeout: responseTimeout}
+		e := Engine{Program: path, Podman: name == "podman", Env: environment(name == "podman"), Timeout: responseTimeout}
 		version, err := e.output(ctx, "--version")
 		if !e.Podman && strings.Contains(strings.ToLower(version), "podman") {
 			continue // a script that runs podman
@@ -74,13 +81,22 @@ func Find(ctx context.Context) (Engine, error) {
 }
 
 // environment returns the variables of this process that the engine needs to find its configuration,
-// its socket and its other programs.
-func environment() []string {
+// its socket and its other programs. Podman also downloads images itself, which Docker leaves to its daemon.
+func environment(podman bool) []string {
 	return slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
+		if isProxy(entry) || slices.Contains([]string{"REGISTRY_AUTH_FILE", "SSL_CERT_FILE", "SSL_CERT_DIR"}, name) {
+			return !podman
+		}
 		return !slices.Contains([]string{"PATH", "HOME", "DBUS_SESSION_BUS_ADDRESS"}, name) &&
 			!strings.HasPrefix(name, "DOCKER_") && !strings.HasPrefix(name, "CONTAINER") && !strings.HasPrefix(name, "XDG_")
 	})
+}
+
+// isProxy reports whether a NAME=VALUE configures a proxy.
+func isProxy(entry string) bool {
+	name, _, _ := strings.Cut(entry, "=")
+	return slices.Contains([]string{"http_proxy", "https_proxy", "no_proxy"}, strings.ToLower(name))
 }
 
 // Name returns docker or podman.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,8 +22,9 @@ type Image struct {
 	// Digest is that of the registry from which it was downloaded, or its ID with the name of the hash.
 	Digest          string
 	Entrypoint, Cmd []string
-	Dir             string // its WORKDIR; "" if that is /
-	Path            string // its variable PATH, or ""
+	Dir             string   // its WORKDIR; "" if that is /
+	Path            string   // its variable PATH, or ""
+	Env             []string // its variables, as NAME=VALUE
 }
 
 // Command returns what the image runs for arguments; without any, for its default ones.
@@ -43,20 +45,64 @@ func (c Container) Pull(ctx context.Context, image string, progress io.Writer) e
 // messages of the engine to progress. ctx limits the time.
 func (c Container) Obtain(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
 	if policy != model.PullAlways {
-		image, err := c.Engine.inspect(ctx, name)
+		image, err := c.Engine.local(ctx, name)
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return image, err
-		case policy == model.PullNever && errors.Is(err, errNoResponse):
-			return Image{}, err
 		case policy == model.PullNever:
-			return Image{}, fmt.Errorf("the host does not have image %s, and pull is never; use --pull missing, or a host that has it", name)
+			return Image{}, cmp.Or(c.Engine.unavailable(ctx), fmt.Errorf("the host does not have image %s, and pull is never; use --pull missing, or a host that has it", name))
 		}
 	}
+	name = c.Engine.qualified(name)
 	if err := c.download(ctx, name, progress); err != nil {
 		return Image{}, err
 	}
-	return c.Engine.inspect(ctx, name)
+	image, err := c.Engine.inspect(ctx, name)
+	if err != nil {
+		return Image{}, marked{err, ErrHost}
+	}
+	return image, nil
+}
+
+// marked is an error that also wraps a sentinel, without its text.
+type marked struct{ cause, mark error }
+
+func (m marked) Error() string   { return m.cause.Error() }
+func (m marked) Unwrap() []error { return []error{m.cause, m.mark} }
+
+// unavailable returns an error that wraps ErrHost if the engine does not work at all.
+func (e Engine) unavailable(ctx context.Context) error {
+	if _, err := e.names(ctx, ""); err != nil {
+		return marked{err, ErrHost}
+	}
+	return nil
+}
+
+// qualified returns the name with which the engine downloads the image that Docker would. For a name without a
+// registry, Podman would use the aliases and the search list of the host.
+func (e Engine) qualified(name string) string {
+	first, _, hasPath := strings.Cut(name, "/")
+	switch {
+	case !e.Podman, hasPath && (first == "localhost" || strings.ContainsAny(first, ".:")):
+		return name
+	case hasPath:
+		return "docker.io/" + name
+	}
+	return "docker.io/library/" + name
+}
+
+var idPrefix = regexp.MustCompile(`^(sha256:)?[0-9a-f]{12,64}$`)
+
+// local returns the image that the host has for a name. Podman stores those that were built or imported without a
+// registry below localhost. As with Docker, such an image replaces a downloaded one.
+func (e Engine) local(ctx context.Context, name string) (Image, error) {
+	if e.qualified(name) == name || idPrefix.MatchString(name) {
+		return e.inspect(ctx, name)
+	}
+	if image, err := e.inspect(ctx, "localhost/"+name); err == nil || errors.Is(err, errNoResponse) {
+		return image, err
+	}
+	return e.inspect(ctx, e.qualified(name))
 }
 
 // inspect returns an image of the host.
@@ -81,7 +127,7 @@ func (e Engine) inspect(ctx context.Context, name string) (Image, error) {
 	}
 	return Image{
 		ID: found.ID, Digest: digestOf(name, found.ID, found.RepoDigests), Entrypoint: found.Config.Entrypoint, Cmd: found.Config.Cmd,
-		Dir: strings.TrimSuffix(path.Clean("/"+found.Config.WorkingDir), "/"), Path: search,
+		Dir: strings.TrimSuffix(path.Clean("/"+found.Config.WorkingDir), "/"), Path: search, Env: found.Config.Env,
 	}, nil
 }
 
@@ -121,7 +167,15 @@ func (c Container) download(ctx context.Context, image string, progress io.Write
 		return ctx.Err()
 	}
 	text := LastMessage(messages.kept.String())
-	return fmt.Errorf("image %s: %s; %s", image, text, c.Engine.pullAdvice(text))
+	err = fmt.Errorf("image %s: %s; %s", image, text, c.Engine.pullAdvice(text))
+	switch causeOfPull(text) {
+	case pullNoSpace:
+		return marked{err, ErrNoSpace}
+	case pullNoEngine, pullUnreachable:
+		return marked{err, ErrHost}
+	default:
+		return cmp.Or(c.Engine.unavailable(ctx), err) // "permission denied" can also be about the socket of the engine
+	}
 }
 
 // tail is a writer that also keeps the last messages.
@@ -139,32 +193,62 @@ func (t *tail) Write(p []byte) (int, error) {
 	return t.Writer.Write(p)
 }
 
-// pullAdvice returns what to do after an image could not be downloaded. Registries and engines have no
-// codes for the causes. Only the advice depends on the text.
-func (e Engine) pullAdvice(text string) string {
-	text = strings.ToLower(text)
-	has := func(parts ...string) bool {
-		for _, part := range parts {
-			if strings.Contains(text, part) {
-				return true
-			}
-		}
-		return false
-	}
-	login := fmt.Sprintf("ask an administrator of the host to run %s login as the user of the agent", e.Name())
-	switch {
-	case has("does not exist or may require"): // Docker Hub does not distinguish them
-		return "there is no such image, or it needs a login: check the name, or " + login
-	case has("unauthorized", "authentication", "credentials", "denied", "forbidden"):
-		return "the registry needs a login: " + login
-	case has("not found", "unknown", "no such image", "short-name", "invalid reference"):
-		return "there is no such image: check its name and tag"
-	case has("no matching manifest"):
-		return "the image is for other processors; use one for this host"
+// pullCause is why an image could not be downloaded.
+type pullCause uint8
+
+const (
+	pullUnreachable pullCause = iota // also any message that is not known
+	pullMissingOrPrivate
+	pullPrivate
+	pullMissing
+	pullOtherCPU
+	pullNoSpace
+	pullNoEngine
+)
+
+// causeOfPull returns the cause of a message, for which registries and engines have no codes. A mistake only
+// decides whether the job tries other hosts.
+func causeOfPull(text string) pullCause {
+	switch has := containsAny(text); {
 	case has("no space left"):
-		return "free disk space on the host"
+		return pullNoSpace
+	case has("x509", "proxyconnect"): // "unknown authority" is not about the image
+		return pullUnreachable
+	case has("does not exist or may require", "requested access to the resource is denied"): // Docker Hub does not distinguish them
+		return pullMissingOrPrivate
+	case has("unauthorized", "authentication", "credentials", "denied", "forbidden"):
+		return pullPrivate
+	case has("not found", "unknown", "no such image", "short-name", "invalid reference"):
+		return pullMissing
+	case has("no matching manifest", "no image found in"):
+		return pullOtherCPU
 	case has("cannot connect to the docker daemon"):
-		return "start docker on the host"
+		return pullNoEngine
 	}
-	return "check that the host can reach the registry"
+	return pullUnreachable
+}
+
+// pullAdvice returns what to do after an image could not be downloaded.
+func (e Engine) pullAdvice(text string) string {
+	command := "docker login"
+	if e.Podman { // its default file is below /run, and lost at a reboot
+		command = "podman login --authfile ~/.config/containers/auth.json"
+	}
+	login := "ask an administrator of the host to run " + command + " as the user of the agent"
+	switch causeOfPull(text) {
+	case pullMissingOrPrivate:
+		return "there is no such image, or it needs a login: check the name, or " + login
+	case pullPrivate:
+		return "the registry needs a login: " + login
+	case pullMissing:
+		return "there is no such image: check its name and tag"
+	case pullOtherCPU:
+		return "the image is for other processors; use one for this host"
+	case pullNoSpace:
+		return "free disk space on the host"
+	case pullNoEngine:
+		return "start docker on the host"
+	default:
+		return "check that the host can reach the registry"
+	}
 }
