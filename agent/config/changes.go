@@ -17,14 +17,14 @@ type Change struct {
 // live are the keys that need no restart of the agent.
 var live = []string{
 	"spool_bound", "kill_grace", "image_timeout", "keep_jobs", "keep_bytes", "sheet_dir", "probe_dir", "probe_timeout",
-	"verify_dir", "verify_timeout", "verify_pass_budget", "verify_gpu", "xid", "gpu_ids", "keep_directories",
+	"verify_dir", "verify_timeout", "verify_pass_budget", "verify_gpu", "xid", "gpu_ids", "keep_directories", "container_options",
 }
 
 // WithLive returns now with the keys of next that need no restart of the agent.
 func WithLive(now, next Config) Config {
 	now.SpoolBound, now.KillGrace, now.KeepJobs, now.KeepBytes = next.SpoolBound, next.KillGrace, next.KeepJobs, next.KeepBytes
 	now.ImageTimeout, now.GPUIDs = next.ImageTimeout, next.GPUIDs
-	now.KeepDirectories = next.KeepDirectories
+	now.KeepDirectories, now.ContainerOptions = next.KeepDirectories, next.ContainerOptions
 	now.Probes.Dir, now.Probes.Timeout = next.Probes.Dir, next.Probes.Timeout
 	now.SheetDir, now.Verify, now.NoVerifyGPU, now.XIDs, now.Notices = next.SheetDir, next.Verify, next.NoVerifyGPU, next.XIDs, next.Notices
 	return now

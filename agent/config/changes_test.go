@@ -56,7 +56,7 @@ func fieldsOf(base Config, f func(name string, other Config)) {
 }
 
 func TestChangesReportsEveryKey(t *testing.T) {
-	base := Config{Controllers: []string{"a:1", "b:1"}, Devices: []Device{{Name: "gpu0"}, {Name: "gpu1", Files: []string{"/dev/x"}}}, Notices: []string{"n"}}
+	base := Config{Controllers: []string{"a:1", "b:1"}, Devices: []Device{{Name: "gpu0"}, {Name: "gpu1", Files: []string{"/dev/x"}}}, Notices: []string{"n"}, ContainerOptions: []string{"--x"}}
 	if all := Changes(base, base); len(all) != 0 {
 		t.Errorf("no change: %v", all)
 	}

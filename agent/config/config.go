@@ -81,9 +81,11 @@ type Config struct {
 	SpoolBound int64         `yaml:"spool_bound" unit:"bytes"` // maximum stored output of one job in bytes; 0: the default of the spool
 	KillGrace  time.Duration `yaml:"kill_grace"`
 	// ImageTimeout limits the time for the download of a container image and the start of the container.
-	ImageTimeout time.Duration       `yaml:"image_timeout"`
-	Probes       Probes              `yaml:",inline"`
-	Verify       script.VerifyConfig `yaml:",inline"`
+	ImageTimeout time.Duration `yaml:"image_timeout"`
+	// ContainerOptions are further options of the engine for each container, as --NAME or --NAME=VALUE.
+	ContainerOptions []string            `yaml:"container_options"`
+	Probes           Probes              `yaml:",inline"`
+	Verify           script.VerifyConfig `yaml:",inline"`
 	// NoVerifyGPU: GPUs are not checked for leftovers after a job.
 	NoVerifyGPU bool `yaml:"-"`
 	// GPUIDs is how the variables of a job name its GPUs; "": GPUNumbers.

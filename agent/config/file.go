@@ -215,6 +215,15 @@ func (f *fileConfig) check() error {
 	if f.GPUIDs != "" && f.GPUIDs != GPUNumbers && f.GPUIDs != GPUUUIDs {
 		return at("gpu_ids", "gpu_ids: unknown value %.40q; use %s or %s", f.GPUIDs, GPUNumbers, GPUUUIDs)
 	}
+	for i, option := range f.ContainerOptions {
+		key := fmt.Sprintf("container_options[%d]", i)
+		switch name, _, _ := strings.Cut(option, "="); {
+		case !strings.HasPrefix(name, "--") || name == "--" || strings.ContainsAny(name, " \t"): // the engine would use it as the image
+			return at(key, "container_options: %.40q is not an option; write each as --NAME or --NAME=VALUE", option)
+		case slices.Contains([]string{"--name", "--rm", "--restart"}, name):
+			return at(key, "container_options: with %s, the agent could not supervise containers; remove it", name)
+		}
+	}
 	if err := f.checkLabels(); err != nil {
 		return err
 	}
