@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -53,29 +54,36 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 			s.lengthen(longer)
 		}
 	}
+	mayRun := failed == nil
 	if failed == nil {
 		if job, failed = s.launchJob(); failed == nil {
-			failed = s.awaitProgram(ctx, c, job)
+			failed, mayRun = s.awaitProgram(ctx, c, job)
 		}
 	}
 	if failed == nil {
 		return job, nil
 	}
-	if err := c.Remove(context.Background()); err != nil {
-		failed.Faults = append(failed.Faults, swept{problem: clip(err.Error())}.faults()...)
+	if err := c.Remove(context.Background()); err != nil && mayRun {
+		failed.Faults, failed.Refusal = append(failed.Faults, swept{problem: clip(err.Error())}.faults()...), model.RefusalNone
+	} else if err != nil {
+		s.log.Warn("failed to remove a container that has never run", "err", err)
 	}
 	s.adviseOnContainer(writer, *failed)
 	return launched{}, failed
 }
 
 // adviseOnContainer adds a line to the output of a job that would not have failed in the directory of its image,
-// or with an rc on the host.
+// without a directory of the host, or with an rc on the host.
 func (s *supervisor) adviseOnContainer(writer *spool.Writer, r Result) {
 	failed := r.End == model.EndExited && r.ExitCode != nil && *r.ExitCode != 0 || r.ProgramMissing
 	if !failed || len(r.Faults) > 0 {
 		return
 	}
-	if advice := cmp.Or(s.order.Spec.rcAdvice(r), s.directoryAdvice()); advice != "" {
+	advice := cmp.Or(s.order.Spec.rcAdvice(r), s.directoryAdvice())
+	if advice == "" {
+		advice = s.hiddenAdvice(r)
+	}
+	if advice != "" {
 		output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
 		_, _ = io.WriteString(output, "rc: "+textfmt.Line(advice)+"\n")
 	}
@@ -108,7 +116,7 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	_, _ = io.WriteString(output, notice)
 	image, err := f.pull(ctx, c, output)
 	if err != nil && ctx.Err() != nil {
-		return hostError{err}
+		return engineError{err}
 	} else if err != nil {
 		return err
 	}
@@ -125,13 +133,16 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
 	f.offerRC(&p, image)
+	if len(c.GPUs) > 0 {
+		avoidNUMACalls(p.Env, image)
+	}
 	delete(p.Env, proc.JobIDName) // of the job that has submitted this one
 	for _, mark := range s.order.marks() {
 		name, value, _ := strings.Cut(mark, "=")
 		p.Env[name] = value
 	}
 	if err = c.Create(ctx, p, s.dir); err != nil && !errors.Is(err, container.ErrEnvironment) {
-		err = hostError{err}
+		err = s.engineFailed(image, startError(s.order.Spec, err))
 	}
 	if err == nil {
 		s.recordImage(in)
@@ -139,10 +150,21 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	return err
 }
 
+// avoidNUMACalls makes NCCL share memory through /dev/shm, unless the job or its image chooses otherwise. Its
+// default from 2.24 on needs system calls that containers lack, and it notices that only from 2.26.5 on.
+func avoidNUMACalls(env map[string]string, image container.Image) {
+	const name = "NCCL_CUMEM_HOST_ENABLE"
+	inImage := slices.ContainsFunc(image.Env, func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
+	if _, own := env[name]; !own && !inImage {
+		env[name] = "0"
+	}
+}
+
 // containerFailed returns the result of a job whose container could not start. The host may still be able
 // to run other jobs.
 func (s *supervisor) containerFailed(err error) *Result {
 	result := startFailed(s.dir, s.order.Spec.OutputStart, err)
+	result.setCause(err)
 	result.OnlyThisJob = true
 	return &result
 }
@@ -152,10 +174,8 @@ func (s *supervisor) program() container.Program {
 	spec := s.order.Spec
 	p := container.Program{Input: spec.Stdio != model.StdioLogs, TTY: spec.Stdio == model.StdioTTY}
 	p.Command, p.NoEntrypoint = spec.commandInImage()
-	var limit unix.Rlimit // that of jobs on the host
-	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil {
-		p.LockedMemory = container.Limit{Soft: int64(limit.Cur), Hard: int64(limit.Max)} // no limit is the highest value, so -1
-	}
+	p.Options = spec.ContainerOptions
+	p.InheritLimits()
 	if u := spec.User; u != nil {
 		p.User = container.User{UID: u.UID, GID: u.GID, Groups: u.Groups}
 		return p
@@ -261,8 +281,8 @@ func (o *earlyOutput) Write(p []byte) (int, error) {
 }
 
 // awaitProgram waits until the program in the container runs or has ended. If it cannot run, it returns
-// the result of the job.
-func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, job launched) *Result {
+// the result of the job, and whether the engine may have started the program nevertheless.
+func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, job launched) (failed *Result, mayRun bool) {
 	fail := func(err error) *Result {
 		_ = endChild(job.id.PID)
 		job.closeOurs()
@@ -276,21 +296,21 @@ func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, jo
 		switch {
 		case err == nil && !state.StartedAt.IsZero():
 			first, s.containerPID, s.containerStarted = state.Pid, state.Pid, time.Now()
-			return nil
+			return nil, true
 		case ctx.Err() != nil:
-			return fail(hostError{fmt.Errorf("%s has not started the container within %v", c.Engine.Name(), c.ImageTimeout)})
+			return fail(hostError{fmt.Errorf("%s has not started the container within %v", c.Engine.Name(), c.ImageTimeout)}), true
 		case clientEnded && err != nil:
-			return fail(hostError{err})
+			return fail(hostError{err}), true // it may have run, so it must not start elsewhere
 		case clientEnded:
 			if state.Error == "" { // Podman does not store it
 				state.Error = job.message()
 			}
-			return fail(programError(s.order.Spec, state))
+			return fail(s.notStarted(state)), false
 		}
 		select {
 		case kill := <-s.kills: // the job is killed like any other
 			go func() { s.kills <- kill }()
-			return nil
+			return nil, true
 		case longer := <-s.limits:
 			s.lengthen(longer)
 		case <-time.After(statePause):
@@ -309,23 +329,34 @@ func (s *streams) message() string {
 	return container.LastMessage(string(text[:max(n, 0)]))
 }
 
-// notFound is the exit code of an engine for a program that the image does not have.
-const notFound = 127
+// The exit codes of an engine for a program that cannot be run, and for one that the image does not have.
+const (
+	notExecutable = 126
+	notFound      = 127
+)
 
-// programError returns why the program of a container could not start.
-func programError(spec Spec, state container.State) error {
-	reason := state.Error
-	if reason == "" {
-		reason = "the engine has not started it"
+// notStarted returns why the engine has not started the container.
+func (s *supervisor) notStarted(state container.State) error {
+	spec := s.order.Spec
+	reason := cmp.Or(state.Error, "the engine has not started it")
+	// Other containers start with the engine's init process, so a file that is missing then is one of the host.
+	if spec.Container.Inside != "" {
+		switch err := fmt.Errorf("image %s: %s", spec.Image, reason); state.ExitCode {
+		case notFound:
+			return programMissing{err}
+		case notExecutable:
+			return err
+		}
 	}
-	if strings.Contains(reason, "device driver") || strings.Contains(reason, "nvidia") { // only the advice depends on the text
-		reason += "; the host needs the NVIDIA Container Toolkit"
+	return s.engineFailed(s.setting.image, startError(spec, errors.New(reason)))
+}
+
+// startError returns the error of a container that the engine has not created or started, with the remedy if it is known.
+func startError(spec Spec, err error) error {
+	if remedy := spec.Container.Engine.KnownRemedy(err.Error()); remedy != "" {
+		return fmt.Errorf("image %s: %w; on the host, %s", spec.Image, err, remedy)
 	}
-	err := fmt.Errorf("image %s: %s", spec.Image, reason)
-	if state.ExitCode == notFound {
-		return programMissing{err}
-	}
-	return err
+	return fmt.Errorf("image %s: %w", spec.Image, err)
 }
 
 // client returns the specification of the main process: that of the job, or the client of its container.

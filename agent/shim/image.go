@@ -133,7 +133,7 @@ func (s *setting) enter(ctx context.Context, c container.Container, spec Spec, c
 	found, err := c.Has(ctx, s.image, dir+"/.")
 	switch {
 	case err != nil:
-		return hostError{err}
+		return engineError{err}
 	case found[0]:
 		return nil
 	case cwd.onHost != nil:

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 )
 
 // A job with a command starts in a directory of the host, but many images expect their own. This file
-// explains a failure that has this cause.
+// explains a failure that has this cause, or that a directory of the host has caused by hiding one of the image.
 
 const (
 	// adviceTimeout limits how long the search for the cause keeps the devices of a failed job.
@@ -65,6 +66,71 @@ func (s *supervisor) directoryAdvice() string {
 		return fmt.Sprintf("the job has started in %s, not in %s as with docker run; if it needs files of that directory, use %s", in.dir, own, option)
 	}
 	return ""
+}
+
+// hiddenAdvice returns what to do if a job has failed because a directory of the host hides a program of its
+// image, or "". Its container must have been removed.
+func (s *supervisor) hiddenAdvice(r Result) string {
+	in, spec := s.setting, s.order.Spec
+	if in == nil {
+		return ""
+	}
+	words, whole := spec.commandInImage()
+	if !whole {
+		words = in.image.Command(words)
+	}
+	missing := r.ProgramMissing || r.ExitCode != nil && *r.ExitCode == notFound
+	files := in.hiddenPrograms(words, cmp.Or(spec.Env["PATH"], in.image.Path), missing)
+	if len(files) == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), adviceTimeout)
+	defer cancel()
+	err := proc.Respond("a directory of the job", adviceTimeout, ctx.Done(), func() error {
+		return spec.User.Do(func() error {
+			files = slices.DeleteFunc(files, func(file string) bool { _, err := os.Lstat(file); return !errors.Is(err, fs.ErrNotExist) })
+			return nil
+		})
+	})
+	if err != nil || len(files) == 0 {
+		return ""
+	}
+	c := *spec.Container
+	c.Engine.Env = append(s.order.marks(), c.Engine.Env...)
+	found, err := c.Has(ctx, in.image, files...)
+	if err != nil {
+		_ = c.Remove(context.Background()) // it has never run, so the devices are free in any case
+		return ""
+	}
+	i := slices.Index(found, true)
+	if i < 0 {
+		return ""
+	}
+	if dir := in.hiding(files[i]); dir != spec.Home {
+		return fmt.Sprintf("the image has %s, but the host's directory %s hides it; use another --mount or --cwd", files[i], dir)
+	}
+	return fmt.Sprintf("the image has %s, but the home directory %s of the host hides it; install it elsewhere in the image, such as in /opt, or use a host on which jobs have another home directory", files[i], spec.Home)
+}
+
+// hiddenPrograms returns the paths below directories of the host at which the image may have the program of a
+// command. search is its PATH. missing: a program was not found, which may also be one that the command runs.
+func (s *setting) hiddenPrograms(command []string, search string, missing bool) (files []string) {
+	if len(command) == 0 {
+		return nil
+	}
+	dirs := strings.Split(search, ":")
+	if path.IsAbs(command[0]) {
+		files = append(files, command[0])
+	} else if !strings.Contains(command[0], "/") {
+		for _, dir := range dirs {
+			files = append(files, path.Join(dir, command[0]))
+		}
+	}
+	if missing {
+		files = slices.Concat(files, dirs, strings.Fields(strings.Join(command[1:], " ")))
+	}
+	files = slices.DeleteFunc(files, func(file string) bool { return !path.IsAbs(file) || s.hiding(file) == "" })
+	return files[:min(len(files), mostSuspects)]
 }
 
 // onHost returns those of the files that a working directory of the host does not have, and the option with

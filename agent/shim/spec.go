@@ -79,6 +79,9 @@ type Spec struct {
 
 	// RC is where the host would have the program rc, if that is the one of the job; else "".
 	RC string `cbor:"-"`
+
+	// ContainerOptions are further options of the engine for Container.
+	ContainerOptions []string `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }
