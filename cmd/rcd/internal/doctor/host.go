@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -72,8 +73,10 @@ func (h *host) containers(ctx context.Context) Line {
 		return Line{Status: Warning, Text: refused + err.Error(), Fix: "start the engine, and run this command as the user of the agent"}
 	}
 	gpus, _ := h.scan()
-	if !slices.ContainsFunc(gpus, func(g probe.GPU) bool { return g.Facts["vendor"] == "nvidia" }) {
-		return ok("%s", engine.Name())
+	trial := container.Trial{Engine: engine, Options: h.config.ContainerOptions}
+	first := slices.IndexFunc(gpus, func(g probe.GPU) bool { return g.Facts["vendor"] == "nvidia" })
+	if first < 0 {
+		return trialLine(ctx, trial, engine.Name())
 	}
 	const noGPU = "jobs with --image fail on NVIDIA GPUs: "
 	switch {
@@ -82,7 +85,42 @@ func (h *host) containers(ctx context.Context) Line {
 	case !engine.Podman && !hasProgram("nvidia-container-runtime-hook", "nvidia-cdi-hook"):
 		return Line{Status: Warning, Text: noGPU + "docker has no hook for them", Fix: "install the NVIDIA Container Toolkit, then restart docker"}
 	}
-	return ok("%s, with the NVIDIA Container Toolkit", engine.Name())
+	trial.GPUs = []string{h.toolkitName(gpus[first])}
+	return trialLine(ctx, trial, engine.Name()+", with the NVIDIA Container Toolkit")
+}
+
+// toolkitName returns the name with which a job would request a GPU from the NVIDIA Container Toolkit.
+func (h *host) toolkitName(g probe.GPU) string {
+	_, err := os.Stat(filepath.Join(h.root, "dev/dxg"))
+	switch {
+	case err == nil || !strings.HasPrefix(g.UUID, "GPU-"): // WSL2, or a Jetson
+		return "all"
+	case len(g.Instances) > 0:
+		return g.Instances[0].UUID
+	}
+	return g.UUID
+}
+
+// trialLine starts a container if the host has an image. engine describes what is installed.
+func trialLine(ctx context.Context, trial container.Trial, engine string) Line {
+	if len(trial.Engine.Images(ctx)) == 0 && !trial.Engine.FromSnap() {
+		return ok("%s; no container was started, because the host has no image", engine)
+	}
+	if deadline, limited := ctx.Deadline(); limited { // the container must be removed before this process exits
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-time.Second))
+		defer cancel()
+	}
+	switch err := trial.Check(ctx); {
+	case err == nil:
+		return ok("%s; a container has started", engine)
+	case ctx.Err() != nil:
+		return Line{Status: Warning, Text: engine + "; a container has not started in time", Fix: "run this command again; if the host is idle, restart " + trial.Engine.Name()}
+	case errors.Is(err, container.ErrNoTrial):
+		return Line{Status: Warning, Text: engine + "; " + err.Error(), Fix: "set TMPDIR to a directory with room"}
+	default:
+		return Line{Status: Warning, Text: "jobs with --image do not run on this host: " + container.Summary(err), Fix: trial.Engine.Remedy(err.Error())}
+	}
 }
 
 func hasProgram(names ...string) bool {
