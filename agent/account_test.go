@@ -130,7 +130,7 @@ func TestJobsRunAsTheirSubmitter(t *testing.T) {
 	for i, account := range []string{"", "no-such-user", "root", "0"} {
 		job := uint64(i + 4)
 		c.want(job, by(account, nil), "true")
-		if o := c.outcome(t, job); o.End != model.EndStartFailed || o.Origin != model.OriginJob || !strings.Contains(o.Reason, "run as their submitter") {
+		if o := c.outcome(t, job); o.End != model.EndStartFailed || o.Refusal != model.RefusalAccount || o.Origin != model.OriginHost || len(o.Faults) > 0 || !strings.Contains(o.Reason, "run as their submitter") {
 			t.Errorf("account %q: %+v", account, o)
 		}
 	}

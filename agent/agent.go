@@ -77,6 +77,8 @@ type agent struct {
 	health    *gpu.Health
 	leader    *session.Link
 	starts    startFailures
+	engine    engineHealth
+	diskFull  atomic.Bool // see watchRoom
 	scripts   *script.Runner
 	hooks     map[string]*script.DeviceHooks // by device; those that have hooks
 	accounts  map[string]config.Account      // by run_as
@@ -200,6 +202,8 @@ func (a *agent) serve(accounts map[string]config.Account) error {
 	a.wait.Go(a.sweepFiles)
 	a.wait.Go(a.runUploads)
 	a.wait.Go(a.guardFiles)
+	a.wait.Go(a.watchRoom)
+	a.wait.Go(a.watchEngine)
 	a.wait.Go(a.reloads)
 	a.wait.Go(a.guardShares)
 	a.wait.Go(func() { proc.ReapOrphans(a.ctx) })
@@ -267,6 +271,7 @@ func newAgent(ctx context.Context, config config.Config, deps Deps) (_ *agent, e
 		sheetDir = func() string { return a.settings().SheetDir }
 	}
 	a.facts = facts.New(a.deviceNames(), sources, sheetDir, a.log, a.factsChanged)
+	a.loadEngineFault()
 	if fenceLost {
 		if err := a.rebuildFence(); err != nil {
 			return nil, err

@@ -144,7 +144,7 @@ func TestFilesThatAreLostOrDoNotFitQuarantineNoDevice(t *testing.T) {
 		s := serveBundle(a, "true", func(context.Context) error { return c.err }, c.entries...)
 		for n := uint64(1); n <= maxStartFailures; n++ {
 			a.Order(t.Context(), s.order(n, n))
-			if o := a.awaitOutcome(t, key{n, n}); o.End != model.EndStartFailed || o.Origin != c.origin || len(o.Faults) > 0 || !strings.Contains(o.Reason, reason) {
+			if o := a.awaitOutcome(t, key{n, n}); o.End != model.EndStartFailed || o.Origin != c.origin || (o.Refusal == model.RefusalNoRoom) != (c.origin == model.OriginHost) || len(o.Faults) > 0 || !strings.Contains(o.Reason, reason) {
 				t.Errorf("%s: %+v", reason, o)
 			}
 		}

@@ -47,6 +47,9 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 	}
 	spec.Closed = access.Closed
 	spec.Container, spec.Outer, err = a.container(j, spec.StartJob, access)
+	if spec.Container != nil {
+		spec.ContainerOptions = a.settings().ContainerOptions
+	}
 	return err
 }
 

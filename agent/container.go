@@ -1,14 +1,11 @@
 package agent
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"rcd/agent/container"
-	"rcd/agent/facts"
 	"rcd/agent/gpu"
 	"rcd/agent/proc"
 	"rcd/agent/shim"
@@ -16,45 +13,20 @@ import (
 	"rcd/wire"
 )
 
-// engineEvery is how often the agent searches for a container engine, and engineTimeout limits one search.
-const (
-	engineEvery   = time.Minute
-	engineTimeout = 10 * time.Second
-)
-
-// engineSource returns the label of hosts that can run jobs in containers. If the engine fails, the label
-// disappears, so that jobs with an image use other hosts.
-func (a *agent) engineSource() facts.Source {
-	failing := false
-	return facts.Source{Name: "container engine", Every: engineEvery, Timeout: engineTimeout + time.Second, Detect: func(ctx context.Context) (facts.Labels, error) {
-		ctx, cancel := context.WithTimeout(ctx, engineTimeout)
-		defer cancel()
-		engine, err := container.Find(ctx)
-		if none := errors.Is(err, container.ErrNoEngine); err != nil {
-			if !none && !failing {
-				a.log.Warn("jobs cannot use containers on this host", "err", err)
-			}
-			failing = !none
-			return facts.Labels{}, nil
-		}
-		failing = false
-		return facts.Labels{"": {model.ContainerLabel: engine.Name()}}, nil
-	}}
-}
-
 // container returns the container of a job, nil if it runs on the host, and shim.Spec.Outer.
 func (a *agent) container(j *job, start wire.StartJob, access gpu.Access) (c *container.Container, outerImage *shim.Image, err error) {
 	if start.Image == "" || start.Kind != model.KindJob {
 		return nil, nil, nil
 	}
-	ctx, cancel := context.WithTimeout(a.ctx, engineTimeout)
-	defer cancel()
-	engine, err := container.Find(ctx)
+	engine, err := a.findEngine(a.ctx)
 	if errors.Is(err, container.ErrNoEngine) {
 		err = fmt.Errorf("%w; install one of them, or choose a device with the label %s", err, model.ContainerLabel)
 	}
+	if err == nil {
+		err = a.checkSnap(engine)
+	}
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, refusedError{err, model.RefusalEngine}
 	}
 	c = &container.Container{Engine: engine, Name: "rc-" + model.JobID(j.job) + "-" + proc.MarkID(j.mark), ImageTimeout: a.settings().ImageTimeout}
 	c.GPUs, c.Devices, c.Groups = access.ToolkitNames, access.Files, access.Groups

@@ -247,13 +247,12 @@ func (a *agent) filesFailed(j *job, err error) error {
 	case a.ctx.Err() != nil:
 		return errStopping
 	case errors.As(err, &full):
-		err = errors.New(full.Error() + "; send fewer files, or free space on the host")
+		err = refusedError{errors.New(full.Error() + "; send fewer files, or free space on the host"), model.RefusalNoRoom}
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		err = fmt.Errorf("no room on the disk of %s: %w", filepath.Dir(j.directory), err)
 	default:
 		return cannotStart(fmt.Errorf("make the directory of the job: %w", err), model.OriginHost)
 	}
-	j.onlyThisJob = true // jobs without files can start
 	return cannotStart(err, model.OriginHost)
 }
 

@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
+	"rcd/agent/config"
 	"rcd/agent/shim"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -32,6 +34,28 @@ func addFaults(o *model.Outcome, faults ...model.Fault) {
 	}
 }
 
+// refusedError is the error of a job that another host may be able to start.
+type refusedError struct {
+	error
+	refusal model.Refusal
+}
+
+func (e refusedError) Unwrap() error { return e.error }
+
+// refusalOf returns why the host refuses a job that has not started because of an error, if it does.
+func refusalOf(err error, origin model.Origin) model.Refusal {
+	var refused refusedError
+	switch {
+	case errors.As(err, &refused):
+		return refused.refusal
+	case errors.Is(err, config.ErrNoAccount):
+		return model.RefusalAccount
+	case origin == model.OriginHost:
+		return shim.RefusalOf(err)
+	}
+	return model.RefusalNone
+}
+
 // startFailed returns the outcome of a job without a process. If the error does not state what to
 // do, the advice is added.
 func startFailed(err error, origin model.Origin) model.Outcome {
@@ -39,7 +63,11 @@ func startFailed(err error, origin model.Origin) model.Outcome {
 	if advice := shim.Advice(err); advice != "" {
 		text += "; " + advice
 	}
-	return model.Outcome{End: model.EndStartFailed, ExitCode: startFailedCode(), Origin: origin, Reason: cut(text), OutputKnown: true}
+	o := model.Outcome{End: model.EndStartFailed, ExitCode: startFailedCode(), Origin: origin, Reason: cut(text), OutputKnown: true}
+	if o.Refusal = refusalOf(err, origin); o.Refusal != model.RefusalNone {
+		o.Origin = model.OriginHost
+	}
+	return o
 }
 
 // notStored returns the outcome of a job that did not start because the data directory does not
@@ -96,7 +124,7 @@ func (t *startFailures) add(j *job, o *model.Outcome, ran bool) {
 	if slices.ContainsFunc(o.Faults, func(f model.Fault) bool { return f.Check == model.CheckDriver }) {
 		return // the devices have left the pool already, and return with the driver
 	}
-	if j.onlyThisJob {
+	if j.onlyThisJob || o.Refusal != model.RefusalNone {
 		return
 	}
 	if j.handle != nil {

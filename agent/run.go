@@ -216,9 +216,6 @@ func (a *agent) prepareEnvironment(j *job, start *wire.StartJob) (config.Account
 	devices := orders.NamesOf(orders.UserDevices(start))
 	as, err := a.userOf(j, devices, start.Account)
 	origin := model.OriginDevice
-	if errors.Is(err, config.ErrNoAccount) {
-		origin = model.OriginJob
-	}
 	var base map[string]string
 	if err == nil {
 		base, err = baseEnvironment(as, j.cancel)
@@ -336,6 +333,9 @@ func (a *agent) startShim(j *job, start wire.StartJob, as config.Account) error 
 	})
 	a.at(atStarted)
 	if err != nil {
+		if shim.OriginOf(err) == model.OriginHost && a.diskFull.Load() { // a shim reports no error numbers
+			err = refusedError{err, model.RefusalNoRoom}
+		}
 		return a.notLaunched(j, err, shim.OriginOf(err))
 	}
 	a.health.Began(j.devices, h.Since())
@@ -401,6 +401,9 @@ func (a *agent) supervise(j *job) {
 // end checks the devices of a job whose processes have ended, and records its outcome. stored: the
 // outcome is on disk, or cannot be written.
 func (a *agent) end(j *job, o model.Outcome, stored bool) {
+	if a.examineEngine(j, &o) {
+		stored = false
+	}
 	if j.usesDevices() {
 		checked, err := a.checkDevices(j, &o)
 		if err != nil {

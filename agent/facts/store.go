@@ -39,6 +39,7 @@ type Store struct {
 	lists   map[string][]model.KV        // labels, sorted by key
 	bodies  map[string]string            // sheets by device, "" is the host; missing: not readable
 	noticed map[string]string            // the last logged notice about each sheet
+	pinned  map[string]map[string]string // see Pin
 	excess  bool                         // a device has more labels than are published
 }
 
@@ -54,7 +55,7 @@ type sourceState struct {
 // returns the directory of the usage sheets; nil: there are none. If two sources have the same key,
 // the later source has priority.
 func New(devices []string, sources []Source, sheets func() string, log *slog.Logger, changed func()) *Store {
-	s := &Store{devices: devices, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}}
+	s := &Store{devices: devices, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]map[string]string{}}
 	for _, source := range sources {
 		s.sources = append(s.sources, &sourceState{Source: source, labels: source.Last})
 	}
@@ -104,6 +105,19 @@ func (s *Store) update(source *sourceState, labels Labels, err error) {
 	s.publishIfChanged()
 }
 
+// Pin replaces a named group of labels that the host and all devices have, however many the sources return.
+// It reports whether they have changed.
+func (s *Store) Pin(group string, labels map[string]string) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if maps.Equal(s.pinned[group], labels) {
+		return false
+	}
+	s.pinned[group] = labels
+	s.publishIfChanged()
+	return true
+}
+
 // timeout publishes the labels without the sources that have no result yet.
 func (s *Store) timeout() {
 	s.mu.Lock()
@@ -144,6 +158,9 @@ func (s *Store) merged() map[string]map[string]string {
 	excess := ""
 	for _, device := range slices.Concat([]string{""}, s.devices) {
 		set := map[string]string{}
+		for _, labels := range s.pinned {
+			maps.Copy(set, labels)
+		}
 		for _, source := range s.sources {
 			labels := map[string]string{}
 			maps.Copy(labels, source.labels[""])

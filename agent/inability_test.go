@@ -1,0 +1,69 @@
+package agent
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"rcd/internal/await"
+	"rcd/internal/room"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// inabilities returns what an agent reports that it cannot do, or "".
+func inabilities(a *agent) (text string) {
+	var device model.Device
+	for _, label := range a.facts.Detected("gpu1") {
+		device.Detected = append(device.Detected, model.Label{Key: label.Key, Value: label.Value})
+	}
+	for _, n := range device.Inabilities() {
+		text += fmt.Sprintf("%v: %s; %s\n", n.Ability, n.Detail, n.Remedy)
+	}
+	return text
+}
+
+func TestAHostReportsAFullDiskUntilItHasRoom(t *testing.T) {
+	c := newControl(t)
+	var a *agent
+	var free atomic.Int64
+	var s *bundleServer
+	startAgentWith(t, testConfig(dataDir(t), c), func(d *Deps) {
+		d.shaped = func(shaped *agent) {
+			a, s = shaped, serveBundle(shaped, "true", nil)
+			a.files.Stat = func(dir string) (room.Disk, error) {
+				return room.Disk{Dir: dir, Size: room.Space{Bytes: 1 << 40, Files: 1 << 20}, Free: room.Space{Bytes: free.Load(), Files: 1 << 20}}, nil
+			}
+		}
+	})
+	await.True(t, "the report", func() bool { return strings.HasPrefix(inabilities(a), "files: no room") })
+	withFiles := func(start *wire.StartJob) { start.Bundle = &model.Bundle{ID: s.id.String()} }
+	for job := uint64(1); job <= maxStartFailures; job++ {
+		c.want(job, withFiles, "true")
+		if o := c.outcome(t, job); o.Refusal != model.RefusalNoRoom || len(o.Faults) > 0 {
+			t.Errorf("job %d: %+v", job, o)
+		}
+	}
+	free.Store(1 << 39)
+	await.True(t, "its withdrawal", func() bool { return inabilities(a) == "" })
+}
+
+func TestAnEngineThatFailsEveryOtherCheckStaysReported(t *testing.T) {
+	var f *engineFault
+	now := time.Unix(0, 0)
+	for i := range 1000 {
+		f = f.afterCheck(&engineFault{Detail: fmt.Sprint(i)}, now)
+		if pause := f.due.Sub(now); pause < engineRecheck || pause > engineEvery {
+			t.Fatalf("the next check is due after %v", pause)
+		}
+		if f = f.afterCheck(nil, f.due); f == nil || f.Detail != "0" {
+			t.Fatalf("after check %d, the fault is %+v", i, f)
+		}
+		now = f.due
+	}
+	if f = f.afterCheck(nil, now); f != nil {
+		t.Errorf("after two passes, the fault is %+v", f)
+	}
+}
