@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -36,6 +37,7 @@ func Main() int {
 	// Do the slow work that needs no order first.
 	catchSignals()
 	prepareCodec()
+	raiseOpenFiles()
 	conn := os.NewFile(agentFD, "agent")
 	dir, lock, err := awaitOrder(conn)
 	if err != nil {
@@ -54,6 +56,22 @@ func Main() int {
 		return 1
 	}
 	return 0
+}
+
+// openFiles is the least soft limit of open files for a job. Data loaders and NCCL need more than the usual 1,024.
+const openFiles = 65536
+
+// raiseOpenFiles sets the limit that the job inherits: openFiles, as far as the hard limit allows, or the soft limit
+// with which the agent was started if that is higher.
+func raiseOpenFiles() {
+	// Go has raised the soft limit of this process, and has no function that returns the first one. Exec restores
+	// it, also if it fails.
+	_ = syscall.Exec("", nil, nil)
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil {
+		limit.Cur = max(limit.Cur, min(openFiles, limit.Max))
+		_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit) // the value is allowed
+	}
 }
 
 // prepareCodec makes the codec analyze the types that a start needs, which it does at their first
