@@ -220,7 +220,8 @@ func (g *guard) limit() {
 // stallAfter lets the leases grow by a number of bytes, in which their page cache counts.
 func (g *guard) stallAfter(growth int64) {
 	if growth != math.MaxInt64 {
-		setNumber(g.leases, "memory.high", uint64(max(int64(readMemoryStat(g.leases).resident)+growth, 1<<20))>>20<<20)
+		stat := readMemoryStat(g.leases)
+		setNumber(g.leases, "memory.high", uint64(max(int64(stat.resident+stat.huge)+growth, 1<<20))>>20<<20)
 	}
 }
 

@@ -17,21 +17,41 @@ type memoryStat struct {
 	resident uint64 // what the kernel cannot drop: that of programs, tmpfs, locked files and the kernel
 	swapped  uint64
 	cache    uint64 // what it can drop
+	huge     uint64 // reserved huge pages, which are in no pool; 0 unless they count for memory.high
 }
 
 // needed returns the memory without caches, which grow as long as the host has room.
 func (m memoryStat) needed() uint64 { return m.resident + m.swapped }
 
-// readMemoryStat adds up the lines of one file. A difference to memory.current would count a cache that
-// is dropped between the two reads.
+// readMemoryStat adds up the lines of memory.stat.
 func readMemoryStat(cgroup string) memoryStat {
 	s := numbersIn(filepath.Join(cgroup, "memory.stat"))
-	kernel := max(less(s["kernel"], s["slab_reclaimable"]), s["kernel_stack"]+s["pagetables"]+s["slab_unreclaimable"]) // kernel: since 5.18
+	if _, listed := s["kernel"]; !listed { // before kernel 5.18
+		s = statWithKernel(cgroup)
+	}
+	kernel := max(less(s["kernel"], s["slab_reclaimable"]), s["kernel_stack"]+s["pagetables"]+s["slab_unreclaimable"])
 	return memoryStat{
 		resident: s["active_anon"] + s["inactive_anon"] + s["unevictable"] + s["sock"] + kernel,
 		swapped:  less(bytesIn(filepath.Join(cgroup, "memory.swap.current")), s["swapcached"]),
 		cache:    s["active_file"] + s["inactive_file"] + s["slab_reclaimable"],
+		huge:     s["hugetlb"],
 	}
+}
+
+// statWithKernel returns the lines of memory.stat, and as "kernel" the part of memory.current that belongs to
+// no program, file or socket. Pages of drivers, such as the managed memory of CUDA, are in no other line.
+func statWithKernel(cgroup string) map[string]uint64 {
+	// With only one reading, a cache that grows or is dropped between the two files would count.
+	current := filepath.Join(cgroup, "memory.current")
+	before := bytesIn(current)
+	s := numbersIn(filepath.Join(cgroup, "memory.stat"))
+	total := min(before, bytesIn(current))
+	if len(s) > 0 {
+		// A page is on none of the lists while it is reclaimed.
+		onLists := s["active_anon"] + s["inactive_anon"] + s["active_file"] + s["inactive_file"] + s["unevictable"]
+		s["kernel"] = less(total, max(onLists, s["anon"]+s["file"])+s["sock"])
+	}
+	return s
 }
 
 // The pause between two samples is a tenth of the age of the job, within these limits. Samples of
