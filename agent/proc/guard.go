@@ -24,7 +24,7 @@ const (
 	// eventPause limits its work while jobs that read files reach memory.high all the time.
 	eventPause = 20 * time.Millisecond
 	// victimPatience is how long a killed job may take to return its memory before another one is killed.
-	victimPatience = 30 * time.Second
+	victimPatience = ExitWait + killBound
 )
 
 // Use is the memory that a lease uses and the memory in its share, in bytes.

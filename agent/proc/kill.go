@@ -18,10 +18,12 @@ import (
 	"rcd/internal/clock"
 )
 
-// killBound is how long a process may take to end after SIGKILL before it counts as unkillable.
-// Releasing a GPU context takes up to about a second; a process that takes longer hangs in the
-// kernel.
-const killBound = 5 * time.Second
+const (
+	// killBound is how long processes may remain after SIGKILL before they count as unkillable.
+	killBound = 5 * time.Second
+	// ExitWait is Target.ExitWait for a job. The kernel needs half a minute to release much pinned memory.
+	ExitWait = time.Minute
+)
 
 // Pauses between two scans of the process table while processes end. They are short at first,
 // because most processes end at once, and then longer, because a scan takes about 20 µs for each
@@ -36,9 +38,9 @@ const (
 // up to grace, and then sends SIGKILL to the cgroup, to the group of Root and to each process,
 // repeatedly until two scans in a row find no process. It returns the processes that it could not end,
 // with their command lines; no processes and no error mean that the tree is empty. Processes that may
-// not belong to the job are returned without being signalled. It blocks for at most grace plus 5 s, or
-// until ctx ends; then it returns the error of ctx and the remaining processes. The parent of the
-// processes must reap them. A grace of zero skips SIGTERM.
+// not belong to the job are returned without being signalled. It blocks for at most grace plus 5 s or
+// t.ExitWait, or until ctx ends; then it returns the error of ctx and the remaining processes. The parent
+// of the processes must reap them. A grace of zero skips SIGTERM.
 func KillTree(ctx context.Context, t Target, grace time.Duration) ([]Process, error) {
 	h := killRun{target: t, group: openGroup(t.Root), seen: make(map[ID]Process), terminated: make(map[ID]uint64)}
 	defer func() { _ = unix.Close(h.group) }()
@@ -61,7 +63,7 @@ func KillTree(ctx context.Context, t Target, grace time.Duration) ([]Process, er
 				killed, pause = time.Now(), firstPause
 			}
 			refused := h.kill()
-			if time.Since(killed) > killBound {
+			if h.givesUp(time.Since(killed)) {
 				return h.left(), refused
 			}
 		}
@@ -107,6 +109,45 @@ func (h *killRun) rescan() (empty bool, err error) {
 		}
 	}
 	return true, nil
+}
+
+// givesUp reports whether the wait for the processes is over, at a time after the first SIGKILL.
+func (h *killRun) givesUp(waited time.Duration) bool {
+	if waited <= killBound {
+		return false
+	}
+	return waited > h.target.ExitWait || !slices.ContainsFunc(slices.Collect(maps.Values(h.seen)), Dying)
+}
+
+// Dying reports whether a process has received SIGKILL or is exiting, so that only the kernel delays its end.
+// It is also true for a process that has ended since it was listed.
+func Dying(p Process) bool {
+	if p.Zero() {
+		return false
+	}
+	status, _ := os.ReadFile("/proc/" + strconv.Itoa(p.PID) + "/status")
+	for line := range strings.Lines(string(status)) {
+		if name, value, _ := strings.Cut(line, ":"); name == "SigPnd" || name == "ShdPnd" {
+			if pending, _ := strconv.ParseUint(strings.TrimSpace(value), 16, 64); signalSet(pending).has(unix.SIGKILL) {
+				return true
+			}
+		}
+	}
+	return p.exiting() && p.threads <= 1 || !Alive(p.ID)
+}
+
+// Traceable reports whether Survivors will notice a process of the target for as long as it exists.
+func Traceable(t Target, p Process) bool {
+	if t.Cgroup != "" {
+		if in, err := cgroupOfProcess(p.PID); p.Zero() || err == nil && within(in, t.Cgroup) {
+			return true
+		}
+	}
+	env, _ := environ(p.PID)
+	if len(env) == 0 {
+		return p.exiting()
+	}
+	return slices.Contains(t.Marks, JobMarkName+"="+valueOf(env, JobMarkName))
 }
 
 // left returns the remaining processes, sorted by PID.

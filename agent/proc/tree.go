@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"time"
 )
 
 // Target defines the processes of one job. A process belongs to the job if one of the rules applies
@@ -30,6 +31,8 @@ type Target struct {
 	// job, even if they have changed their session, parent and environment. A removed cgroup counts
 	// as empty.
 	Cgroup string
+	// ExitWait is how long KillTree waits after SIGKILL for processes that are Dying, if that is above 5 s.
+	ExitWait time.Duration
 }
 
 // ancestorLimit limits the number of ancestors.
