@@ -32,7 +32,9 @@ type proofCache struct {
 	last  model.Proof
 	at    time.Time
 	after uint64 // value of orders when the scan started
-	log   proofLog
+	// running has the marks of the jobs that the scan has skipped. One that has ended since may have left processes.
+	running []string
+	log     proofLog
 }
 
 // proof returns what the host can prove about processes of earlier jobs. Processes of jobs that
@@ -44,7 +46,7 @@ func (a *agent) proof() model.Proof {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	after := c.orders.Load()
-	if !c.at.IsZero() && time.Since(c.at) < proofMaxAge && c.after == after {
+	if !c.at.IsZero() && time.Since(c.at) < proofMaxAge && c.after == after && a.runsAll(c.running) {
 		return c.last
 	}
 	p := model.Proof{Isolated: proc.Alone()}
@@ -82,7 +84,21 @@ func (a *agent) proof() model.Proof {
 	}
 	c.log.update(a.log, found, unread, time.Now())
 	c.last, c.at, c.after = p, time.Now(), after
+	c.running = running
 	return p
+}
+
+// runsAll reports whether none of the jobs with these IDs of marks has ended.
+func (a *agent) runsAll(marks []string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	n := 0
+	for _, j := range a.jobs {
+		if j.outcome == nil && slices.Contains(marks, proc.MarkID(j.mark)) {
+			n++
+		}
+	}
+	return n == len(marks)
 }
 
 // otherAgentsJobs returns the jobs of other agents on this machine, which have other devices.

@@ -24,8 +24,12 @@ func (h *agentReport) proven() bool {
 
 // answers reports whether the checks of all faults of a device pass. An agent that cannot search for
 // processes returns only devices that had no other reason.
-func (h *agentReport) answers(d *model.Device) bool {
-	return d.AnsweredBy(h.passed) && (h.proven() || !d.NeedsProof && !h.proof.SurvivorsFound)
+func (v *View) answers(h *agentReport, d *model.Device) bool {
+	passed := h.passed
+	if d.AwaitsChecks() && h.proven() && v.FeatureLevel() >= command.LevelResults {
+		passed = append(slices.Clip(passed), model.PassedCheck{Device: d.Name, Check: model.CheckProcesses})
+	}
+	return d.AnsweredBy(passed) && (h.proven() || !d.NeedsProof && !h.proof.SurvivorsFound)
 }
 
 // agentRecover processes a later report of the registered instance.
@@ -56,7 +60,7 @@ func (t *txn) recoverDevices(host string, h agentReport) {
 		case d.State != model.DeviceUnhealthy || d.Lease != 0 || !h.rebooted && left.has(d.ID):
 		case severity(d.Reason) == 1 && h.proven():
 			t.recover(d)
-		case h.answers(d):
+		case t.answers(&h, d):
 			t.returnDevice(*d) // without a limit: a host that is repaired often is no sign of a bad device
 		}
 	}
@@ -78,7 +82,7 @@ func (v *View) ProofWanted(host string) bool {
 func (v *View) ProofHelps(b *command.Recover) bool {
 	h := agentReport{proof: b.Proof, passed: b.Passed}
 	return slices.ContainsFunc(v.DevicesOn(b.Host), func(d *model.Device) bool {
-		return h.proven() && v.awaitsProof(d) || d.Lease == 0 && h.answers(d)
+		return h.proven() && v.awaitsProof(d) || d.Lease == 0 && v.answers(&h, d)
 	})
 }
 

@@ -11,6 +11,8 @@ const (
 	CheckNone      Check = 0 // only an operator can answer the fault
 	CheckLeftovers Check = 1 // no process or memory of an ended job is on the GPU
 	CheckDriver    Check = 2 // the driver lists the GPU, and programs can use it
+	// CheckProcesses: no process of an ended job is on the host. A Proof answers it, not a PassedCheck.
+	CheckProcesses Check = 3
 )
 
 // PassedCheck is a check that passes on a device.
