@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rcd/agent/config"
+	"rcd/agent/proc"
 	"rcd/agent/shim"
 	"rcd/internal/clock"
 	"rcd/model"
@@ -18,7 +19,7 @@ const (
 	// shutdownLeaderWait is how long a shutdown waits for a leader: enough for an election.
 	shutdownLeaderWait = 5 * time.Second
 	// shutdownSlack is the time for SIGKILL, the checks of the devices and the report of the results.
-	shutdownSlack = time.Minute
+	shutdownSlack = proc.ExitWait + time.Minute
 	// shutdownPoll is how often a shutdown requests the jobs that are left.
 	shutdownPoll = 500 * time.Millisecond
 )

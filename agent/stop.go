@@ -18,12 +18,15 @@ func (a *agent) prepareStop(j *job, spec *shim.Spec) {
 		return
 	}
 	expects := spec.Requeue || spec.Preemptible || spec.Env[model.GraceSignalEnv] != ""
+	_, chosen := spec.Env[model.GraceSignalEnv]
+	spec.Stop.Default = (spec.Requeue || spec.Preemptible) && !chosen
 	if j.hold != 0 {
 		if outer, err := shim.Load(a.dirOf(key{j.hold, j.lease})); err == nil {
 			spec.Stop.OuterSignal = outer.Env[model.GraceSignalEnv]
 			if outer.Hold != 0 {
 				spec.Stop.OuterSignal = outer.Stop.OuterSignal
 			}
+			spec.Stop.Default = outer.Stop.Default && !j.ownProgram
 			expects = expects || outer.Stop.File != ""
 		}
 		if j.ownProgram { // rcd sshd and rcd forward have no work to save

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -79,7 +80,7 @@ func (v *View) claimEndMS(j *model.Job) int64 {
 	}
 	graceMS := int64(0)
 	for _, victim := range v.Victims(j) {
-		graceMS = max(graceMS, victim.StopGrace().Milliseconds())
+		graceMS = max(graceMS, v.stopGraceMS(victim))
 	}
 	return max(v.UptimeMS(), v.PreemptionAtMS(j)) + graceMS + scheduler.EndAllowanceMS + occupationMS(&placed)
 }
@@ -150,4 +151,13 @@ func (c *checker) claimed(d *model.Device) {
 	if j := c.v.jobs.get(d.ClaimedBy); j == nil || !slices.Contains(j.Claim, d.ID) {
 		c.found("device %s is kept for job %d, which has not claimed it", d.ID, d.ClaimedBy)
 	}
+}
+
+// stopGraceMS returns how long a victim can run after its grace signal. Hosts send a default one if it has none.
+func (v *View) stopGraceMS(victim *model.Job) int64 {
+	if _, chosen := victim.Env[model.GraceSignalEnv]; chosen || v.FeatureLevel() < command.LevelResults {
+		return victim.StopGrace().Milliseconds()
+	}
+	g, _ := model.ParseGraceSignal(model.DefaultGraceSignal)
+	return g.Before.Milliseconds()
 }

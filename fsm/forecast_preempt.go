@@ -29,7 +29,7 @@ type backgroundRun struct {
 }
 
 // stopMS returns the longest time from the signal to a job until its devices are free.
-func stopMS(j *model.Job) int64 { return j.StopGrace().Milliseconds() + scheduler.EndAllowanceMS }
+func (v *View) stopMS(j *model.Job) int64 { return v.stopGraceMS(j) + scheduler.EndAllowanceMS }
 
 // track adds a lease to the run of its job.
 func (t *forecaster) track(j *model.Job, l *model.Lease) {
@@ -108,7 +108,7 @@ func (t *forecaster) claimed(j *model.Job, devices []string) (startMS int64) {
 	t.claimedAfter[j.Number] = t.after
 	heap.Push(&t.ends, release{atMS: dueMS, claimant: j.Number})
 	for _, run := range runs {
-		startMS = max(startMS, dueMS+stopMS(run.job))
+		startMS = max(startMS, dueMS+t.v.stopMS(run.job))
 		if j.Number == forecastJob {
 			t.victims = append(t.victims, run.job)
 		}
@@ -132,7 +132,7 @@ func (t *forecaster) stop(run *backgroundRun, claimant uint64) {
 		return
 	}
 	run.stopping = true
-	j, atMS := run.job, t.uptimeMS+stopMS(run.job)
+	j, atMS := run.job, t.uptimeMS+t.v.stopMS(run.job)
 	for _, l := range run.leases {
 		if !t.isLive(l) {
 			continue

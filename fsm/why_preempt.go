@@ -28,7 +28,7 @@ func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
 	if !d.InPool() || !s.mayClaim(d) {
 		return limitMS
 	}
-	stoppedMS := nowMS + max(d.Victim.DueMS(v.settings.PreemptAfter())-v.uptimeAt(nowMS), 0) + stopMS(v.firstOn(d))
+	stoppedMS := nowMS + max(d.Victim.DueMS(v.settings.PreemptAfter())-v.uptimeAt(nowMS), 0) + v.stopMS(v.firstOn(d))
 	if limitMS == 0 {
 		return stoppedMS
 	}

@@ -206,6 +206,9 @@ func (h *Handle) recordShimDeath(ctx context.Context) (Result, error) {
 		return Result{}, readErr // the marks were enough to kill the processes, but the record of the job is missing
 	}
 	if boot == h.order.Boot && len(result.Faults) == 0 {
+		if rec.StartedAt != 0 {
+			proc.RemoveNewSharedMemory(rec.Cgroup, wallTime(rec.StartedAt))
+		}
 		if err := removeCgroupByMark(h.order.Mark); err != nil {
 			h.log.Error("failed to remove the cgroup of a job", "dir", h.dir, "err", err)
 		}

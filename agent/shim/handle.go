@@ -49,6 +49,10 @@ type Handle struct {
 	consumed     int64 // guarded by mu; offset up to which the output was read
 	consumedSent int64 // guarded by mu; value when the sender was last woken
 
+	greeted    bool // guarded by mu; the shim has sent a hello
+	lacksStops bool // guarded by mu; the shim would treat a stop like any other kill
+	graceOver  bool // guarded by mu; the grace time of a stop has passed
+
 	forceKillSweep *swept // guarded by mu; result of the sweep if this handle has killed the shim
 
 	wakeup         chan struct{} // capacity 1; wakes the goroutine that sends orders
@@ -286,7 +290,9 @@ func (h *Handle) follow(ctx context.Context, conn net.Conn) error {
 		return unknownVersion("shim", m.Hello.Version, protocolVersion)
 	}
 	h.mu.Lock()
-	h.shim = m.Hello.Shim
+	h.shim, h.greeted = m.Hello.Shim, true
+	// The first builds with stops did not announce them, but gave each job with a grace signal a file.
+	h.lacksStops = !m.Hello.Stops && h.order.Spec.Stop.File == ""
 	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	var sending sync.WaitGroup
@@ -320,7 +326,7 @@ func (h *Handle) sendOrders(ctx context.Context, conn net.Conn) {
 	for {
 		h.mu.Lock()
 		kill := h.kill
-		pending := kill.Replaces(h.status.Killing)
+		pending := kill.Replaces(h.status.Killing) && !h.withholdsKill()
 		extend, consumed := h.extension(), h.consumed
 		h.mu.Unlock()
 		if consumed > sent {

@@ -3,6 +3,7 @@ package shim
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,7 +20,7 @@ const (
 	// needs seconds.
 	helloTimeout = 5 * time.Second
 	// sweepTimeout is how long one sweep of a shim may take in addition to the grace period: 5 s
-	// for SIGKILL to take effect, and the rest for scans.
+	// for SIGKILL to take effect, and the rest for scans. Processes that are dying get exitWait more.
 	sweepTimeout = 8 * time.Second
 	// redialPause is the pause between two attempts to connect to a shim during a check.
 	redialPause = 50 * time.Millisecond
@@ -78,10 +79,14 @@ func (h *Handle) stuck(ctx context.Context, since time.Time) bool {
 	if !h.responds(ctx, shim) {
 		return true
 	}
-	if time.Since(since) < sweepTries*(h.order.Spec.Grace+sweepTimeout) {
+	late := time.Since(since) - sweepTries*(h.order.Spec.Grace+sweepTimeout)
+	if late < 0 {
 		return false
 	}
 	found, err := proc.Find(h.Tree())
+	if late < sweepTries*exitWait {
+		found = slices.DeleteFunc(found, proc.Dying)
+	}
 	return err == nil && len(found) > 0
 }
 
@@ -145,11 +150,11 @@ func (h *Handle) addForceKill(sw *swept) bool {
 	}
 	for _, p := range h.forceKillSweep.survivors {
 		if !named[p.ID] && proc.Alive(p.ID) {
-			sw.survivors = append(sw.survivors, p)
+			sw.survivors, sw.traceable = append(sw.survivors, p), false
 		}
 	}
 	if sw.problem == "" && h.forceKillSweep.problem != "" {
-		sw.problem = "before the shim was killed: " + h.forceKillSweep.problem
+		sw.problem, sw.traceable = "before the shim was killed: "+h.forceKillSweep.problem, false
 	}
 	return true
 }

@@ -110,7 +110,8 @@ func (s *supervisor) launchJob() (launched, *Result) {
 	}
 	grace := min(s.order.Spec.Grace, stragglerGrace)
 	for {
-		sw := sweepTree(context.Background(), proc.Target{Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup}, grace)
+		// No program has run, so there is no memory whose release would justify a longer wait.
+		sw := killTree(context.Background(), proc.Target{Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup}, grace)
 		select {
 		case <-started:
 			// The process may have started others after the sweep.

@@ -83,6 +83,7 @@ type helloBody struct {
 	Version uint8   `cbor:"1,keyasint"`
 	Job     uint64  `cbor:"2,keyasint"`
 	Shim    proc.ID `cbor:"3,keyasint"`
+	Stops   bool    `cbor:"300,keyasint,omitempty"` // the shim sends the grace signal at a stop
 }
 
 type statusBody struct {

@@ -116,6 +116,7 @@ func (r *Result) setOutput(dir string, start uint64, length int64, digest string
 type swept struct {
 	left      []proc.Process // when the sweep began
 	survivors []proc.Process // could not be killed
+	traceable bool           // there are survivors, and the proofs of the agent will notice each of them
 	problem   string         // why the search for processes failed
 	// program is the state of the ended program in a container; nil if it is not known.
 	program *container.State
@@ -135,7 +136,11 @@ func (sw swept) faults() []model.Fault {
 	if sw.problem != "" {
 		parts = append(parts, "not verified: "+sw.problem)
 	}
-	return []model.Fault{{Detail: clip("processes of the job are still running: " + strings.Join(parts, ", "))}}
+	fault := model.Fault{Detail: clip("processes of the job are still running: " + strings.Join(parts, ", "))}
+	if sw.traceable {
+		fault.Check = model.CheckProcesses
+	}
+	return []model.Fault{fault}
 }
 
 // background describes the processes that the sweep has ended.

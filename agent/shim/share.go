@@ -18,6 +18,7 @@ type usage struct {
 	misplaced bool
 	meter     *proc.Meter // nil before the job has its cgroup
 	stop      func()
+	began     time.Time // before the job had a process
 
 	limited    bool          // the cgroup of the job has its memory limit
 	outside    bool          // the job could not be started in its cgroup
@@ -49,6 +50,7 @@ func (s *supervisor) newCgroup() (string, error) {
 // startUsage starts the meter of the job and the guard of the shares.
 func (s *supervisor) startUsage() {
 	s.usage.inLease = s.usage.inLease && s.process.Cgroup != ""
+	s.usage.began = time.Now()
 	s.limitMemory()
 	target := proc.Target{Above: s.self, Marks: s.order.marks(), Since: s.self.Start, Cgroup: s.process.Cgroup}
 	s.usage.meter = proc.NewMeter(target, s.order.Spec.Container != nil)
@@ -104,6 +106,17 @@ func (s *supervisor) addUsage(r *Result) {
 		if remove(s.process.Cgroup) > 0 && r.End == model.EndOutOfMemory {
 			r.Reason += "; its files in /dev/shm were removed"
 		}
+	}
+}
+
+// removeSharedMemory removes the files in /dev/shm of a job that had no chance to remove them. During a stop, the
+// other jobs of the lease are saving their work, and may still open these files.
+func (s *supervisor) removeSharedMemory(stopped bool) {
+	if stopped && proc.OthersInLease(s.process.Cgroup) {
+		return
+	}
+	if n := proc.RemoveNewSharedMemory(s.process.Cgroup, s.usage.began); n > 0 {
+		s.log.Info("removed files of the job in /dev/shm", "files", n)
 	}
 }
 

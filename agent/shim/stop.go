@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -25,6 +27,9 @@ type Stop struct {
 	File string `cbor:"1,keyasint,omitempty"`
 	// OuterSignal is the value of model.GraceSignalEnv for the job that this one runs inside.
 	OuterSignal string `cbor:"2,keyasint,omitempty"`
+	// Default: the job, or the one that it runs inside, has no grace signal, and gets model.DefaultGraceSignal at a stop.
+	// Its grace time ends early if no process handles the signal.
+	Default bool `cbor:"300,keyasint,omitempty"`
 }
 
 // stopSignal returns the signal of a stop, and as Before the time from it to SIGTERM; zero for none. A job
@@ -32,8 +37,11 @@ type Stop struct {
 func (s Spec) stopSignal() model.GraceSignal {
 	text, own := s.Env[model.GraceSignalEnv]
 	g, _ := model.ParseGraceSignal(text) // zero after an error
-	if s.Hold != 0 {
+	if s.Hold != 0 || s.Stop.Default {
 		outer, _ := model.ParseGraceSignal(s.Stop.OuterSignal)
+		if s.Stop.Default && (!own || g.Signal != 0) {
+			outer, _ = model.ParseGraceSignal(model.DefaultGraceSignal)
+		}
 		if g.Before = outer.Before; !own {
 			g.Signal = outer.Signal
 		}
@@ -51,6 +59,17 @@ func (w *warning) beginStop(g model.GraceSignal, l *limit) {
 	if w.request = g; g.Signal != 0 && !w.sent {
 		w.timer.Reset(0)
 	}
+}
+
+// awaitsInside reports whether a process of the job waits for a command inside it. That command gets the stop from
+// its own shim, and the end of the process would take its grace time.
+func (s *supervisor) awaitsInside(job proc.ID) bool {
+	members, _ := proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
+	return slices.ContainsFunc(members, func(p proc.Process) bool {
+		line, _ := proc.CommandLine(p.PID)
+		args := strings.Split(string(line), "\x00")
+		return filepath.Base(args[0]) == "rc" && (slices.Contains(args, "exec") || slices.Contains(args, "run"))
+	})
 }
 
 // stopFile tells a job why it gets its grace signal. A nil *stopFile writes nothing.
@@ -150,9 +169,64 @@ func (h *Handle) awaitStop(ctx context.Context) {
 	if shim := h.livingShim(); !shim.Zero() {
 		_ = proc.Signal(shim, unix.SIGCONT) // stuck repeats this, and reports errors
 	}
+	g := h.order.Spec.stopSignal()
+	over, attempt := time.After(g.Before), time.After(0)
+	defer h.endGraceTime()
+	for {
+		select {
+		case <-attempt:
+			if h.signalForShim(ctx, unix.Signal(g.Signal)) {
+				attempt = time.After(handlerPause)
+			}
+			continue
+		case <-over:
+		case <-h.stopOverridden:
+		case <-ctx.Done():
+		}
+		return
+	}
+}
+
+// A shim of a build without stops kills its job at once. So the handle sends the grace signal, and withholds the
+// kill for the grace time. A new agent begins that time again.
+
+// withholdsKill reports whether the shim must not get the kill yet. The caller holds mu.
+func (h *Handle) withholdsKill() bool {
+	if !h.lacksStops || h.graceOver || !h.kill.Cause.Returns() {
+		return false
+	}
+	g := h.order.Spec.stopSignal()
+	return h.status.Phase == Running && g.Signal != 0 && g.Before > 0
+}
+
+// signalForShim sends the grace signal if the shim cannot, and reports whether to try again.
+func (h *Handle) signalForShim(ctx context.Context, sig unix.Signal) (again bool) {
+	tree := h.Tree()
+	h.mu.Lock()
+	greeted, withheld := h.greeted, h.withholdsKill()
+	h.mu.Unlock()
+	if !withheld {
+		return !greeted
+	}
+	var err error
+	if c := h.order.Spec.Container; c != nil {
+		err = c.Signal(ctx, int(sig))
+	} else {
+		members, _ := proc.Find(tree)
+		_, err = proc.Warn(tree.Root, members, sig)
+	}
+	if err != nil && !errors.Is(err, proc.ErrNoHandler) {
+		h.log.Warn("failed to send the grace signal", "job", h.order.Spec.Job, "err", err)
+	}
+	return errors.Is(err, proc.ErrNoHandler)
+}
+
+func (h *Handle) endGraceTime() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.graceOver = true
 	select {
-	case <-time.After(h.order.Spec.stopSignal().Before):
-	case <-h.stopOverridden:
-	case <-ctx.Done():
+	case h.wakeup <- struct{}{}:
+	default:
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -73,7 +74,7 @@ func (s *supervisor) dirDeleted() bool {
 // run supervises the job. When it returns, the result is on disk and was sent to all connected
 // agents.
 func (s *supervisor) run(report *reporter) {
-	srv := &server{board: s.board, kills: s.kills, limits: s.limits, attached: s.attached, hello: helloBody{protocolVersion, s.order.Spec.Job, s.self}, log: s.log}
+	srv := &server{board: s.board, kills: s.kills, limits: s.limits, attached: s.attached, hello: helloBody{Version: protocolVersion, Job: s.order.Spec.Job, Shim: s.self, Stops: true}, log: s.log}
 	served := make(chan struct{})
 	go func() { defer close(served); srv.run(s.listener) }()
 	defer s.watchShutdown()()
@@ -299,6 +300,9 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 					s.announceEnd(model.EndTimedOut)
 				}
 				warning.send(func(sig unix.Signal) error { return s.signal(job, sig) })
+				if stop.Reason != "" && spec.Stop.Default && warning.unhandled && !s.awaitsInside(job) {
+					kill(stop)
+				}
 			}
 		case <-s.limit.watchdog.C:
 			if stop.Reason == "" && runs() {
@@ -323,6 +327,9 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			}
 			result := s.result(mainExit, killedFor, sw)
 			result.Stop, result.Warned = stop, warning.delivered || killedFor != nil && killedFor.Cause.Returns()
+			if killedFor != nil || stop.Reason != "" || result.End == model.EndSignaled {
+				s.removeSharedMemory(stop.Reason != "")
+			}
 			return result
 		}
 	}
@@ -388,13 +395,23 @@ func leftBehind(target proc.Target) []proc.Process {
 	return proc.Describe(found)
 }
 
+// exitWait is replaced by tests.
+var exitWait = proc.ExitWait
+
 // sweepTree kills processes until none is left, or returns the remaining ones.
 func sweepTree(ctx context.Context, target proc.Target, grace time.Duration) swept {
+	target.ExitWait = exitWait
+	return killTree(ctx, target, grace)
+}
+
+// killTree is sweepTree with the ExitWait of the caller.
+func killTree(ctx context.Context, target proc.Target, grace time.Duration) swept {
 	var sw swept
 	for range sweepTries {
 		left, err := proc.KillTree(ctx, target, grace)
 		if err == nil {
-			return swept{survivors: left}
+			untraceable := func(p proc.Process) bool { return !proc.Traceable(target, p) }
+			return swept{survivors: left, traceable: len(left) > 0 && !slices.ContainsFunc(left, untraceable)}
 		}
 		sw = swept{survivors: left, problem: clip(err.Error())}
 		if ctx.Err() != nil {
