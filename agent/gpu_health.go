@@ -14,6 +14,7 @@ import (
 	"rcd/agent/gpu"
 	"rcd/agent/probe"
 	"rcd/agent/shim"
+	"rcd/agent/state"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -134,6 +135,7 @@ func (a *agent) sendGPUs(ctx context.Context, conn net.Conn, number uint64) {
 	uses, used := a.health.Uses(ctx, a.config.Host, devices), a.health.Resources(running.onGPUs())
 	for i := range uses {
 		uses[i].JobUsed = wire.UsedOf(&used)
+		used.GPUs = nil // only with the first, or the frame would grow with the square of the GPUs
 	}
 	_ = wire.WriteFrame(conn, wire.GPUsFrame(uses)) // the reader may be gone
 }
@@ -226,6 +228,17 @@ func (a *agent) addGPUFigures(j *job, o *model.Outcome) bool {
 	}
 	o.Used = &used
 	return true
+}
+
+// wasDisturbed returns model.Resources.Disturbed of a job whose processes have ended. Its outcome is on disk
+// before its figures are forgotten, so they are read in this order.
+func (a *agent) wasDisturbed(h *shim.Handle) bool {
+	spec := h.Spec()
+	if used := a.health.Resources(gpu.Job{Job: spec.Job, Lease: spec.Lease}); used.Disturbed() {
+		return true
+	}
+	outcome, err := state.ReadOutcome(h.Dir())
+	return err == nil && outcome.Used.Disturbed()
 }
 
 // failed reports whether a job failed without being killed.

@@ -116,7 +116,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		row.StartedAtMS = t.NowMS() // it ran, but the report of its start has not arrived
 	}
 	row.ProgramMissing, row.GPU, row.Background = b.ProgramMissing, b.GPU, clip(b.Background)
-	row.Used, row.CredentialHash = b.Used, nil
+	row.Used, row.CredentialHash = boundedUse(b.Used, len(row.Devices)), nil
 	setDirectory(&row, b.Directory)
 	setUsedImage(&row, b.UsedImage)
 	setOutput(&row, b)

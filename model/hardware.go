@@ -13,6 +13,8 @@ const (
 	CheckDriver    Check = 2 // the driver lists the GPU, and programs can use it
 	// CheckProcesses: no process of an ended job is on the host. A Proof answers it, not a PassedCheck.
 	CheckProcesses Check = 3
+	// CheckRecovery: the driver requests no action for the GPU.
+	CheckRecovery Check = 4
 )
 
 // PassedCheck is a check that passes on a device.
@@ -43,6 +45,8 @@ type Resources struct {
 	PeakGPUBytes uint64 `cbor:"3,keyasint,omitempty"`
 	// PeakHostBytes is the most memory of the host that the job has used at once.
 	PeakHostBytes uint64 `cbor:"4,keyasint,omitempty"`
+	// GPUs is read with Conditions. It is a pointer, so that Resources is comparable.
+	GPUs *[]GPUConditions `cbor:"290,keyasint,omitempty"`
 }
 
 // MeanGPUPercent returns the mean utilisation of the GPUs from 0 to 100, or false if it was not measured.

@@ -55,7 +55,8 @@ type GPUUse struct {
 	// MemoryUsed and MemorySize are in bytes; omitted if the driver does not report them.
 	MemoryUsed uint64 `cbor:"3,keyasint,omitempty" json:"memory_used,omitempty"`
 	MemorySize uint64 `cbor:"4,keyasint,omitempty" json:"memory_size,omitempty"`
-	// JobUsed is what the whole job has used so far, the same for each of its GPUs. Older agents omit it.
+	// JobUsed is what the whole job has used so far, the same for each of its GPUs, except that only
+	// the first has the conditions of all GPUs. Older agents omit it.
 	JobUsed *Used `cbor:"5,keyasint,omitempty" json:"job_used,omitempty"`
 }
 

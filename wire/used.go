@@ -15,6 +15,8 @@ type Used struct {
 	PeakGPUBytes uint64 `cbor:"2,keyasint,omitempty" json:"peak_gpu_bytes,omitempty"`
 	// PeakHostBytes is the most memory of the host that it has used at once.
 	PeakHostBytes uint64 `cbor:"3,keyasint,omitempty" json:"peak_host_bytes,omitempty"`
+	// GPUs has the conditions of each of its NVIDIA GPUs.
+	GPUs *[]GPUConditions `cbor:"290,keyasint,omitempty" json:"gpus,omitempty"`
 }
 
 // UsedOf returns the public form of r, or nil if r is nil or nothing in it was measured.
@@ -22,7 +24,7 @@ func UsedOf(r *model.Resources) *Used {
 	if r == nil {
 		return nil
 	}
-	used := Used{PeakGPUBytes: r.PeakGPUBytes, PeakHostBytes: r.PeakHostBytes}
+	used := Used{PeakGPUBytes: r.PeakGPUBytes, PeakHostBytes: r.PeakHostBytes, GPUs: conditionsOf(r.Conditions())}
 	if percent, measured := r.MeanGPUPercent(); measured {
 		used.MeanGPUPercent = &percent
 	}

@@ -172,6 +172,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	l.Seen = seen
 	h.meterMemory(device, use, seen)
 	s.outside.update(use, l, active && !begins || l.Dirty, s.busy)
+	h.meterOutside(device, use, seen, wsl)
 	if left = l.leftovers(use, wsl); left == "" && !active && s.lease != nil {
 		s.lease = nil
 		h.saveSoon()

@@ -76,6 +76,7 @@ func (h *Health) Measure(job Job) (stop func()) {
 		defer h.mu.Unlock()
 		if m := h.meters[job]; m != nil {
 			m.from, m.sampled = from, map[string]time.Time{}
+			h.listConditions(m)
 		}
 	}
 	set(time.Now())
@@ -159,7 +160,7 @@ func (h *Health) sampleDue(ctx context.Context, wait *sync.WaitGroup) {
 	}
 }
 
-// sample reads a device, and adds its utilisation to the figures of its jobs. ReadSimulated reads
+// sample reads a device, and adds its utilisation and clocks to the figures of its jobs. ReadSimulated reads
 // simulated devices.
 func (h *Health) sample(ctx context.Context, device string) {
 	h.readStates(ctx, []string{device})
@@ -173,12 +174,16 @@ func (h *Health) sample(ctx context.Context, device string) {
 		if !counted {
 			last = m.from
 		}
-		if !s.last.Measured || !s.read.After(last) || s.read.Sub(m.from) < sampleAfter {
+		measured := s.last.Measured || s.last.Clocks.HasReasons
+		if !measured || !s.read.After(last) || s.read.Sub(m.from) < sampleAfter {
 			continue
 		}
 		seconds := uint64(min(max(s.read.Sub(last).Round(sampleEvery), sampleEvery), sampleOldEvery) / sampleEvery)
-		m.Used.GPUSamples += seconds
-		m.Used.GPUPercentSum += seconds * uint64(math.Round(100*min(max(s.last.Utilization, 0), 1)))
+		if s.last.Measured {
+			m.Used.GPUSamples += seconds
+			m.Used.GPUPercentSum += seconds * uint64(math.Round(100*min(max(s.last.Utilization, 0), 1)))
+		}
+		h.changeConditions(m, device, func(c *model.GPUConditions) { addClocks(c, s.last.Clocks, uint32(seconds)) })
 		m.sampled[device] = s.read
 		if time.Since(h.saved) >= saveEvery {
 			h.saveSoon()

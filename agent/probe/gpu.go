@@ -123,6 +123,18 @@ type State struct {
 	Measured, Idle bool
 	// Utilization is that of the same sample, from 0 to 1.
 	Utilization float64
+	// Transient: the driver withdraws the request in Recovery without a reset, when its cause is gone.
+	Transient bool
+	// Clocks are those of the whole GPU, also for an instance.
+	Clocks Clocks
+}
+
+// Clocks is the speed of a GPU at one moment.
+type Clocks struct {
+	LoadedMHz uint32 // of its multiprocessors; 0: it is not under load, or that is not known
+	// HasReasons: the driver reports whether it has lowered the clock for the power limit, for heat, or
+	// because the hardware demands it for another reason.
+	HasReasons, Power, Heat, Hardware bool
 }
 
 // Use is the current use of a GPU or an instance.

@@ -208,7 +208,7 @@ func (n *NVML) State(ctx context.Context, uuid string) (State, error) {
 		stored, _ := n.states.Load(uuid)
 		s, _ := stored.(State)
 		var r reading
-		for _, read := range []func(nvml.Device, *State) nvml.Return{n.readUncorrected, n.readRemapped, n.readRecovery, n.readUtilization} {
+		for _, read := range []func(nvml.Device, *State) nvml.Return{n.readUncorrected, n.readRemapped, n.readRecovery, n.readUtilization, n.readClocks} {
 			r.succeeded(read(d, &s))
 		}
 		if r.lost != nvml.SUCCESS {
@@ -253,6 +253,9 @@ func (n *NVML) readRemapped(d nvml.Device, s *State) nvml.Return {
 var recoveries = [...]string{"", "a reset of the GPU", "a reboot of the host", "an end to all peer-to-peer traffic", "an end to all peer-to-peer traffic, then a reset of the GPU",
 	"a recovery of the IMEX domain", "a reset of the GPU's PCIe bus", "a reboot of the system"}
 
+// recoverIMEXDomain is a value of nvmlDeviceGpuRecoveryAction_t that is newer than the nvml.h of go-nvml.
+const recoverIMEXDomain = 5
+
 // readRecovery reads a field that drivers since r570 support.
 func (n *NVML) readRecovery(d nvml.Device, s *State) nvml.Return {
 	field := []nvml.FieldValue{{FieldId: nvml.FI_DEV_GET_GPU_RECOVERY_ACTION}}
@@ -261,12 +264,14 @@ func (n *NVML) readRecovery(d nvml.Device, s *State) nvml.Return {
 		ret = d.GetFieldValues(field)
 	}
 	if ret = cmp.Or(ret, nvml.Return(field[0].NvmlReturn)); meansUnsupported(ret) {
-		s.Recovery = ""
+		s.Recovery, s.Transient = "", false
 	}
 	if ret != nvml.SUCCESS {
 		return ret
 	}
-	switch action := binary.LittleEndian.Uint32(field[0].Value[:4]); {
+	action := binary.LittleEndian.Uint32(field[0].Value[:4])
+	s.Transient = action == uint32(nvml.GPU_RECOVERY_ACTION_DRAIN_P2P) || action == recoverIMEXDomain
+	switch {
 	case int(action) < len(recoveries):
 		s.Recovery = recoveries[action]
 	default:

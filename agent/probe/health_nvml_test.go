@@ -55,6 +55,8 @@ func addHealth(d *mock.Device) *fakeHealth {
 		}
 		return s.uncorrected, nvml.SUCCESS
 	}
+	d.GetClockInfoFunc = func(nvml.ClockType) (uint32, nvml.Return) { return 0, nvml.ERROR_NOT_SUPPORTED }
+	d.GetCurrentClocksEventReasonsFunc = func() (uint64, nvml.Return) { return 0, nvml.ERROR_NOT_SUPPORTED }
 	d.GetRemappedRowsFunc = func() (int, int, bool, bool, nvml.Return) { return 1, 0, s.pending, s.failed, nvml.SUCCESS }
 	d.GetFieldValuesFunc = func(values []nvml.FieldValue) nvml.Return {
 		binary.LittleEndian.PutUint32(values[0].Value[:], s.recovery)
@@ -265,7 +267,7 @@ func TestWatchOfInstance(t *testing.T) {
 func TestStateOfGPU(t *testing.T) {
 	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
 		s.uncorrected, s.pending, s.failed, s.recovery = 3, true, true, 1
-		if st, err := n.State(t.Context(), "GPU-00"); err != nil || st != (State{3, true, true, "a reset of the GPU", true, true, 0}) {
+		if st, err := n.State(t.Context(), "GPU-00"); err != nil || st != (State{3, true, true, "a reset of the GPU", true, true, 0, false, Clocks{}}) {
 			t.Errorf("%+v, %v", st, err)
 		}
 		s.recovery, s.load = 77, 1

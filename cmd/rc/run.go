@@ -316,6 +316,9 @@ func (r *runner) exit() error {
 	if job.Background != "" {
 		r.app.logf("ended %s", human.Clean(job.Background))
 	}
+	if text := r.Disturbance(); text != "" {
+		r.app.logf("%s; see: rc describe %s", human.Clean(text), job.ID)
+	}
 	exited := job.Code == "" || job.Code == model.EndExited.String()
 	if !exited || job.ExitCode == nil || job.KillReason != "" { // otherwise the exit code is enough
 		r.app.logf("job %s: %s", job.ID, describe.EndText(job))

@@ -76,6 +76,7 @@ var additions = levelTable{
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Prepared != nil }, func(b *JobFinish) { b.Prepared = nil }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Refusal != model.RefusalNone }, func(b *JobFinish) { b.Refusal = model.RefusalNone }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.CwdMissing }, func(b *JobFinish) { b.CwdMissing = false }),
+	reportAt(LevelResults, func(b *JobFinish) bool { return b.Used != nil && b.Used.GPUs != nil }, removeConditions),
 	reportAt(LevelRequeue, func(b *JobFinish) bool { return b.Warned }, func(b *JobFinish) { b.Warned = false }),
 	reportAt(LevelBundles, func(b *JobFinish) bool { return b.Directory != "" }, func(b *JobFinish) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobFinish) bool { return b.UsedImage != nil }, func(b *JobFinish) { b.UsedImage = nil }),
@@ -156,6 +157,12 @@ func reportAt[B any](level uint32, isSet func(*B) bool, remove func(*B)) additio
 	row := fieldAt(level, isSet)
 	row.remove = func(body any) { remove(body.(*B)) }
 	return row
+}
+
+func removeConditions(b *JobFinish) {
+	used := *b.Used
+	used.GPUs = nil
+	b.Used = &used
 }
 
 func hasChecks(b *JobFinish) bool {

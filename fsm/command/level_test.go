@@ -94,6 +94,8 @@ func TestAnOptionOfAnyJobOfABatchCounts(t *testing.T) {
 
 // Each row in turn stands for an addition of the next level, in a body that also has all the others.
 func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
+	conditions := new(JobFinish)
+	conditions.Used = &model.Resources{GPUs: new([]model.GPUConditions)}
 	for i := range additions {
 		rows := slices.Clone(additions)
 		rows[i].level = lastLevel + 1
@@ -110,6 +112,9 @@ func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
 		rows.removeAbove(body, lastLevel)
 		for j, row := range rows {
 			removed := j == i && slices.Contains(reports, k)
+			if b, ok := body.(*JobFinish); ok && b.Used == nil && row.isIn(conditions) {
+				removed = true // with the field that contains it
+			}
 			if want := row.isIn(filled(k, lastLevel)) && !removed; row.isIn(body) != want {
 				t.Errorf("row %d is above the level of the cluster: %T has row %d: %t, want %t", i, body, j, !want, want)
 			}

@@ -35,7 +35,7 @@ type JobDescription struct {
 
 // usedRows returns the details about what a job has used.
 func usedRows(job *wire.Job) [][2]string {
-	rows := job.Used.Figures()
+	rows := append(job.Used.Figures(), job.Used.ConditionFigures()...)
 	if !client.Terminal(job) {
 		for i := range rows {
 			rows[i][1] += " so far"

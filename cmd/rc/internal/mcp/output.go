@@ -118,6 +118,9 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 	if j.Background != "" {
 		text += ". Warning: after the command had exited, rc ended " + textfmt.Line(j.Background)
 	}
+	if disturbance := wire.Disturbance(*j); disturbance != "" {
+		text += ". Warning: " + textfmt.Line(disturbance)
+	}
 	if j.Idle != nil {
 		text += ". Warning: " + job.Idle{Job: j, At: now}.String()
 	}

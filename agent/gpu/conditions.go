@@ -1,0 +1,94 @@
+package gpu
+
+import (
+	"cmp"
+	"slices"
+
+	"rcd/agent/probe"
+	"rcd/model"
+)
+
+// This file records what may have disturbed a job on its GPUs: clocks, throttling and other processes.
+
+// listConditions gives a meter an entry for each NVIDIA GPU, so that its result shows what was not measured.
+// The caller holds mu.
+func (h *Health) listConditions(m *meter) {
+	if m.Used.GPUs != nil {
+		return
+	}
+	var all []model.GPUConditions
+	for _, device := range m.Devices {
+		if h.Watches(device) && !probe.IsAMD(h.devices.UUID(device)) {
+			all = append(all, model.GPUConditions{Name: device})
+		}
+	}
+	if len(all) > 0 {
+		m.Used.GPUs = &all
+	}
+}
+
+// changeConditions changes the entry of a device, if there is one. It replaces the list, because callers
+// of Resources share it. The caller holds mu.
+func (h *Health) changeConditions(m *meter, device string, change func(*model.GPUConditions)) {
+	all := slices.Clone(m.Used.Conditions())
+	i := slices.IndexFunc(all, func(c model.GPUConditions) bool { return c.Name == device })
+	if i < 0 {
+		return
+	}
+	disturbed := m.Used.Disturbed()
+	change(&all[i])
+	m.Used.GPUs = &all
+	if m.Used.Disturbed() != disturbed {
+		h.saveSoon()
+	}
+}
+
+// addClocks adds a sample that counts for some seconds.
+func addClocks(c *model.GPUConditions, now probe.Clocks, seconds uint32) {
+	if now.LoadedMHz > 0 {
+		c.MinMHz = min(cmp.Or(c.MinMHz, now.LoadedMHz), now.LoadedMHz)
+		c.MaxMHz = max(c.MaxMHz, now.LoadedMHz)
+	}
+	if !now.HasReasons {
+		return
+	}
+	c.SampledS += seconds
+	if now.Power || now.Heat || now.Hardware {
+		c.ThrottledS += seconds
+	}
+	if now.Power {
+		c.PowerS += seconds
+	}
+	if now.Heat {
+		c.HeatS += seconds
+	}
+	if now.Hardware {
+		c.HardwareS += seconds
+	}
+}
+
+// meterOutside takes the result of a read. Unlike for the label, a small process counts too: it can take
+// any part of the GPU's time. The caller holds mu.
+func (h *Health) meterOutside(device string, use probe.Use, seen map[int]owner, wsl bool) {
+	found, who := model.OutsideNone, h.of(device).outside.now
+	if use.Unlisted || wsl {
+		found = model.OutsideNotRead
+	}
+	for _, p := range use.Processes {
+		switch whose := seen[p.PID]; {
+		case whose.Job != 0 || system[p.Command]:
+		case whose.Leased:
+			found = model.OutsideUnsure
+		case who == outsider{}:
+			who = outsider{name: cmp.Or(printable(p.Command), "an unknown process"), pid: p.PID, bytes: p.UsedBytes}
+		}
+	}
+	for _, m := range h.measuring(device) {
+		h.changeConditions(m, device, func(c *model.GPUConditions) {
+			if who != (outsider{}) && c.Outside != model.OutsideSeen {
+				c.Outside, c.Outsider = model.OutsideSeen, who.String()
+			}
+			c.Outside = max(c.Outside, found)
+		})
+	}
+}
