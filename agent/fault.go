@@ -54,7 +54,7 @@ func (a *agent) checkFaults(j *job) error {
 
 // passedChecks returns the checks that pass on the devices now.
 func (a *agent) passedChecks() []model.PassedCheck {
-	return append(a.gpus.Passed(), a.health.Passed()...)
+	return slices.Concat(a.gpus.Passed(), a.health.Passed(), a.health.Recovered())
 }
 
 // withoutPending removes the checks that would answer a fault which no leader has acknowledged: the

@@ -61,7 +61,10 @@ func (e jobError) String() string {
 
 // report adds an error of a device's GPU to the jobs on the device, because the driver does not say
 // which one caused it. If the error concerns the device, report removes it from the pool.
-func (h *Health) report(device string, e probe.Event) {
+func (h *Health) report(device string, e probe.Event) { h.reportChecked(device, e, model.CheckNone) }
+
+// reportChecked is report for an error whose fault a check may answer.
+func (h *Health) reportChecked(device string, e probe.Event, check model.Check) {
 	err := jobError{xid: probe.LookUp(e.XID, h.xids()), detail: e.Detail, times: 1, first: time.Now()}
 	if err.xid.Meaning == probe.MeansIgnore {
 		h.devices.Log.Debug("error of a GPU ignored", "device", device, "err", err)
@@ -71,6 +74,9 @@ func (h *Health) report(device string, e probe.Event) {
 	h.mu.Lock()
 	s := h.of(device)
 	again := time.Since(s.reported[e.XID]) < repeatAfter && !s.reported[e.XID].IsZero()
+	if e.XID == probe.XIDRecoveryRequest {
+		again = false // only a change is reported, and the new request may need an operator
+	}
 	if !again {
 		if len(s.reported) >= maxReported {
 			clear(s.reported)
@@ -92,7 +98,7 @@ func (h *Health) report(device string, e probe.Event) {
 	}
 	h.devices.Log.Warn("error of a GPU", "device", device, "err", err, "means", err.xid.Meaning, "while_held_by", whose)
 	if err.xid.Meaning == probe.MeansDevice {
-		h.devices.takeOut(device, fmt.Sprintf("%s; GPU %s, held by %s", err, h.devices.UUID(device), whose))
+		h.devices.raise(model.Fault{Device: device, Check: check, Detail: fmt.Sprintf("%s; GPU %s, held by %s", err, h.devices.UUID(device), whose)})
 	}
 }
 

@@ -314,6 +314,27 @@ func (h *Health) compare(device string, now probe.State) {
 		h.report(device, probe.Event{XID: probe.XIDRemapFailed})
 	}
 	if now.Recovery != "" && now.Recovery != was.Recovery {
-		h.report(device, probe.Event{XID: probe.XIDRecoveryRequest, Detail: now.Recovery})
+		check := model.CheckNone
+		if now.Transient {
+			check = model.CheckRecovery
+		}
+		h.reportChecked(device, probe.Event{XID: probe.XIDRecoveryRequest, Detail: now.Recovery}, check)
 	}
+}
+
+// Recovered returns model.CheckRecovery for each device for whose GPU the driver requested no action in
+// a recent read.
+func (h *Health) Recovered() (passed []model.PassedCheck) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, device := range h.names {
+		s := h.gpus[device]
+		if s == nil || s.lost || time.Since(s.read) >= maxBetween {
+			continue
+		}
+		if s.last.Recovery == "" && h.Watches(device) {
+			passed = append(passed, model.PassedCheck{Device: device, Check: model.CheckRecovery})
+		}
+	}
+	return passed
 }
