@@ -122,7 +122,7 @@ func (t *Throttled) text() string {
 func secondsText(n uint32) string { return (time.Duration(n) * time.Second).String() }
 
 // Disturbance returns one line about the GPUs of jobs that heat or hardware has throttled, or that a
-// process outside rc has used; "" if there is none. The jobs are one job, or its ranks.
+// process outside rc has used; "" without such a GPU. The jobs are one job, or its ranks.
 func Disturbance(jobs ...Job) string {
 	var heat, hardware, outside []string
 	for _, j := range jobs {
