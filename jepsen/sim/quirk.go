@@ -75,6 +75,7 @@ const (
 	QuirkMachineHasty        Quirk = "jobs are preempted without a minimum runtime"
 	QuirkMachineAlwaysWarned Quirk = "every victim counts as signalled"
 	QuirkMachineNeverWarned  Quirk = "no job counts as signalled"
+	QuirkMachineLastRank     Quirk = "a rank does not count as signalled if another one has finished"
 	QuirkMachineInPlace      Quirk = "every requeued job keeps its place"
 	QuirkMachineKeepsLong    Quirk = "devices are kept regardless of the setting"
 	QuirkMachineNoTakeover   Quirk = "a repeated job queues although its devices are kept"
@@ -265,6 +266,9 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			b.Warned = true
 		}
 		b.Warned = b.Warned && quirk != QuirkMachineNeverWarned
+		if j := view.Job(b.Job); quirk == QuirkMachineLastRank && j != nil && (j.KillRequested || j.Requeue) {
+			b.Warned = b.Warned && !slices.ContainsFunc(view.Ranks(j), func(rank *model.Job) bool { return rank.State == model.JobSucceeded })
+		}
 		if quirk == QuirkMachineNoTurns && now.FairTurns { // this deletes the last starts
 			off, on := during("fair_turns", 0, 1)
 			return append(off, on...), nil

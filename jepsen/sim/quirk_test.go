@@ -55,6 +55,7 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineHasty, 1000, "is preempted after"},
 		{QuirkMachineAlwaysWarned, 1000, "finished before the signal"},
 		{QuirkMachineNeverWarned, 1000, "instead of returning"},
+		{QuirkMachineLastRank, 1000, "law 9: rank"},
 		{QuirkMachineInPlace, 1000, "without such a request"},
 		{QuirkMachineKeepsLong, 1000, "s are allowed"},
 		{QuirkMachineNoTakeover, 1000, "keeps devices for it"},

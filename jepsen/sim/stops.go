@@ -42,6 +42,18 @@ func (c *clients) submitBackground() {
 			c.submit(s)
 		}
 	}
+	if c.canRequeue() && c.w.rng.IntN(4) == 0 {
+		c.submitRanks()
+	}
+}
+
+// submitRanks submits a job on two hosts whose signal comes in the middle of a usual runtime, so that one rank has
+// often finished by then.
+func (c *clients) submitRanks() {
+	c.submit(model.JobSpec{
+		Command: []string{"work"}, Submitter: "ann", Selector: "vram>=16G", Count: 1, Hosts: 2, MaxRuntimeS: 25, Requeue: true,
+		Preemptible: c.w.rng.IntN(2) == 0, Env: map[string]string{model.GraceSignalEnv: "USR1@5s"},
+	})
 }
 
 // setStopTimes sets how long preemptible jobs run at least, and devices are kept at most.
