@@ -453,6 +453,8 @@ func describe(p *wire.Period, now time.Time) string {
 		text += fmt.Sprintf(", attempt %d: %s", p.Attempt, textfmt.Chars(p.Message, maxReason))
 	case p.End.After(now):
 		return text + ", for " + duration(now.Sub(p.Start)) + ", ends by " + p.End.Format(clock)
+	case p.State == model.JobSucceeded.String() && p.Message != "": // it may have been cut short
+		text += ", " + textfmt.Chars(p.Message, maxReason)
 	case p.State != "":
 		text += ", " + periodResult(p)
 	}

@@ -33,7 +33,7 @@ const (
 type JobEvent struct {
 	JobID  string `json:"job_id"`
 	State  string `json:"state,omitempty"`  // after the event; omitted if the same entry deleted the job
-	Reason string `json:"reason,omitempty"` // why it ended or is stopped, or what happens to an idle job
+	Reason string `json:"reason,omitempty"` // why it ended, why it is stopped unless by rc kill, or what happens to an idle job
 	// Code and Message are those of the job, only in the event of its end. The end of an attempt that is
 	// retried has only Message.
 	Code    string `json:"code,omitempty"`

@@ -72,6 +72,7 @@ type Record struct {
 
 	before   model.DeviceState // of the device before the entry; ready if it is new, or has recovered
 	cutShort bool              // of the job that has ended
+	cause    model.KillCause   // of a request to kill
 }
 
 // ShowDevice returns the public form of a device, for the events about it. It must not block.
@@ -302,7 +303,7 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		case e.Kind == command.EventJobEnded: // below feature level 3, a job forgets its attempts
 			r.Words = cmp.Or(e.Reason, "its host or device has failed")
 		case e.Kind == command.EventKillRequested:
-			r.Words = job.KillBy
+			r.Words, r.cause = job.KillBy, job.KillCause
 		case e.Kind == command.EventJobExtended:
 			r.Words = model.Seconds(job.MaxRuntimeS)
 		}
@@ -443,7 +444,7 @@ func (r *Record) WireEvent(generation uint64) (wire.Event, error) {
 			about.Reason, about.Code, about.Message = r.Reason, r.End, r.Words
 			about.CutShort = r.cutShort
 		}
-		if r.Kind == command.EventKillRequested {
+		if r.Kind == command.EventKillRequested && r.cause != model.KillByUser { // that payload is the ancestor's
 			about.Reason = r.Words
 		}
 		out.DeviceID, payload = r.Device, about

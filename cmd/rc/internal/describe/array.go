@@ -26,13 +26,14 @@ func ArrayCounts(a *wire.Array) string {
 			parts = append(parts, fmt.Sprintf("%d %s", n, state))
 		}
 	}
-	if a.CutShort > 0 { // those that have succeeded are first
-		parts[0] = human.WithNote(parts[0], cutShortText(a))
-	}
-	return strings.Join(parts, ", ")
+	return joinNotes(strings.Join(parts, ", "), cutShortText(a))
 }
 
+// cutShortText returns how many of the members that have succeeded may not have finished their work, or "".
 func cutShortText(a *wire.Array) string {
+	if a.CutShort == 0 {
+		return ""
+	}
 	return fmt.Sprintf("%d cut short by the time limit; use --requeue", a.CutShort)
 }
 
@@ -76,7 +77,8 @@ func ArrayRow(a *wire.Array, members []wire.Job) wire.Job {
 			row.Reason = textfmt.Count(a.Size, "job")
 		}
 	}
-	if row.CutShort = a.CutShort > 0; row.CutShort {
+	if a.CutShort > 0 {
+		row.CutShort = true
 		row.Reason += ", " + cutShortText(a)
 	}
 	if a.State == wire.ArrayCancelled {

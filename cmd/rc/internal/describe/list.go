@@ -23,7 +23,8 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			cells, text := map[string]string{"SUBMITTER": shortSubmitter(&j)}, stateText(&j)
 			switch {
 			case isArrayRow(&j):
-				if cells["STATE"] = shortArrayState(&j); j.CutShort {
+				cells["STATE"] = shortArrayState(&j)
+				if j.CutShort {
 					return cells, j.Reason
 				}
 				return cells, ""
