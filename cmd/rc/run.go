@@ -320,7 +320,7 @@ func (r *runner) exit() error {
 		r.app.logf("%s; see: rc describe %s", human.Clean(text), job.ID)
 	}
 	exited := job.Code == "" || job.Code == model.EndExited.String()
-	if !exited || job.ExitCode == nil || job.KillReason != "" { // otherwise the exit code is enough
+	if !exited || job.ExitCode == nil || job.KillReason != "" || job.CutShort { // otherwise the exit code is enough
 		r.app.logf("job %s: %s", job.ID, describe.EndText(job))
 	}
 	code := failure.JobCode(job)

@@ -97,7 +97,7 @@ const maxResult = 160
 
 // briefState returns the beginning of stateText.
 func briefState(job *wire.Job) string {
-	if client.Terminal(job) && job.ExitCode != nil && *job.ExitCode >= 0 {
+	if job.CutShort || client.Terminal(job) && job.ExitCode != nil && *job.ExitCode >= 0 {
 		return textfmt.Chars(stateText(job), maxResult)
 	}
 	return human.Brief(stateText(job))
@@ -263,6 +263,9 @@ func OwnHolder(view *wire.JobView) string {
 func OwnJob(view *wire.JobView) (id string, hold bool) {
 	if len(view.Job.Claim) > 0 {
 		return "", false // the jobs on its devices are stopped without the submitter
+	}
+	if reasons := view.Waiting.Reasons; len(reasons) > 0 && reasons[0].Code == wire.WaitBound {
+		return "", false // it waits for an upload, which the end of another job does not speed up
 	}
 	for _, reason := range view.Waiting.Reasons {
 		for _, d := range reason.Devices {
