@@ -44,7 +44,7 @@ type engineFault struct {
 	passes     int
 }
 
-// afterCheck returns the fault after a check whose result is found; nil: there is none.
+// afterCheck returns the fault after a check whose result is found; nil: no fault.
 func (f *engineFault) afterCheck(found *engineFault, now time.Time) *engineFault {
 	switch {
 	case f == nil && found == nil:

@@ -64,7 +64,7 @@ const RCPath = "/.rc/rc"
 // Limit is a resource limit; -1: none.
 type Limit struct{ Soft, Hard int64 }
 
-// openFiles is the soft limit of open files. Data loaders and NCCL need tens of thousands.
+// openFiles is the lowest soft limit of open files. Data loaders and NCCL need tens of thousands.
 const openFiles = 65536
 
 // InheritLimits gives the program the limits of a job on the host, which are those of this process.
@@ -74,7 +74,7 @@ func (p *Program) InheritLimits() {
 		p.LockedMemory = Limit{Soft: int64(limit.Cur), Hard: int64(limit.Max)} // no limit is the highest value, so -1
 	}
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) == nil {
-		p.OpenFiles = Limit{Soft: int64(min(openFiles, limit.Max)), Hard: int64(limit.Max)}
+		p.OpenFiles = Limit{Soft: int64(max(limit.Cur, min(openFiles, limit.Max))), Hard: int64(limit.Max)}
 	}
 }
 

@@ -35,7 +35,7 @@ var ErrNoTrial = errors.New("cannot prepare a trial container")
 const (
 	// trialProgram exists in no image, because the kernel provides its directory.
 	trialProgram = "/proc/rc-trial"
-	// trialUser is nobody.
+	// trialUser is the usual ID of a user without rights.
 	trialUser = 65534
 	// trialTimeout limits the start of a trial container. NVIDIA's toolkit loads the driver, which takes up to
 	// 40 s without persistence mode.
