@@ -193,6 +193,11 @@ func TestOneBadImageOrDeviceExcludesTheHostForNoOtherJob(t *testing.T) {
 		t.Errorf("a missing device file: %+v", o)
 	}
 	e.wantReport()
+	for _, spec := range []model.JobSpec{{Cwd: "/no/such"}, {Mounts: []string{"/no/such"}}} {
+		if o, _ := e.run(func(s *wire.StartJob) { s.Cwd, s.Mounts = spec.Cwd, spec.Mounts }, "try"); !o.CwdMissing || o.Refusal != model.RefusalNone {
+			t.Errorf("a missing directory: %+v", o)
+		}
+	}
 	e.fail(`[ $1 != pull ] || { echo 'write /var/lib/docker/tmp/x: no space left on device' >&2; exit 1; }`)
 	if o, _ := e.run(func(s *wire.StartJob) { s.Pull = model.PullAlways }, "try"); o.Refusal != model.RefusalNoRoom {
 		t.Errorf("an image that is too large: %+v", o)

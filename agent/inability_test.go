@@ -67,3 +67,16 @@ func TestAnEngineThatFailsEveryOtherCheckStaysReported(t *testing.T) {
 		t.Errorf("after two passes, the fault is %+v", f)
 	}
 }
+
+func TestAMissingWorkingDirectoryIsReportedAndIsNoRefusal(t *testing.T) {
+	c := newControl(t)
+	startAgent(t, testConfig(dataDir(t), c))
+	c.want(1, func(s *wire.StartJob) { s.Cwd = "/no/such/directory" }, "true")
+	if o := c.outcome(t, 1); !o.CwdMissing || o.Origin != model.OriginJob || o.Refusal != model.RefusalNone {
+		t.Errorf("%+v", o)
+	}
+	c.want(2, nil, "/no/such/program")
+	if o := c.outcome(t, 2); o.CwdMissing || !o.ProgramMissing || o.Refusal != model.RefusalNone {
+		t.Errorf("%+v", o)
+	}
+}

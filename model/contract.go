@@ -159,7 +159,7 @@ type Outcome struct {
 	Faults []Fault `cbor:"13,keyasint,omitempty"`
 	// ProgramMissing: the job did not start because its host does not have the program.
 	ProgramMissing bool `cbor:"15,keyasint,omitempty"`
-	// CwdMissing: the job did not start because its host does not have the directory JobSpec.Cwd.
+	// CwdMissing: the job did not start because its host does not have the directory JobSpec.Cwd, or a mount.
 	CwdMissing bool `cbor:"241,keyasint,omitempty"`
 	// Refusal is set with EndStartFailed if the cause is the host's. Reason then describes the cause without
 	// naming the host, Origin is OriginHost, and there are no Faults.

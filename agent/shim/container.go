@@ -164,7 +164,6 @@ func avoidNUMACalls(env map[string]string, image container.Image) {
 // to run other jobs.
 func (s *supervisor) containerFailed(err error) *Result {
 	result := startFailed(s.dir, s.order.Spec.OutputStart, err)
-	result.setCause(err)
 	result.OnlyThisJob = true
 	return &result
 }
@@ -258,7 +257,7 @@ func openMount(path string, readOnly bool) (container.Mount, error) {
 	case errors.Is(err, unix.ENOTDIR):
 		return container.Mount{}, fmt.Errorf("%s is not a directory; a container can get only directories", path)
 	case err != nil:
-		return container.Mount{}, fmt.Errorf("directory %s: %w; choose a directory that exists on the host", path, err)
+		return container.Mount{}, markMissing(fmt.Errorf("directory %s: %w; choose a directory that exists on the host", path, err))
 	}
 	return container.Mount{Dir: os.NewFile(uintptr(fd), path), Target: path, ReadOnly: readOnly}, nil
 }

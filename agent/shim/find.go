@@ -57,11 +57,7 @@ func (f *finder) find() (notice string, err error) {
 	case errors.Is(err, unix.ENOTDIR):
 		return "", fmt.Errorf("working directory: %s is not a directory; submit the job with one that is", f.Cwd)
 	case err != nil:
-		failed := fmt.Errorf("working directory: %s: %w; submit the job with a directory that exists on the host", f.Cwd, err)
-		if errors.Is(err, unix.ENOENT) {
-			return "", cwdMissing{failed}
-		}
-		return "", failed
+		return "", markMissing(fmt.Errorf("working directory: %s: %w; submit the job with a directory that exists on the host", f.Cwd, err))
 	}
 	if f.ClientVenv != "" {
 		bin := filepath.Join(f.ClientVenv, "bin")

@@ -19,10 +19,18 @@ type engineError struct{ error }
 
 func (e engineError) Unwrap() error { return e.error }
 
-// cwdMissing marks the error of a working directory that does not exist on the host.
+// cwdMissing marks the error of a working directory or a mount that does not exist on the host.
 type cwdMissing struct{ error }
 
 func (e cwdMissing) Unwrap() error { return e.error }
+
+// markMissing returns the error of a directory, as a cwdMissing if the directory does not exist.
+func markMissing(err error) error {
+	if errors.Is(err, unix.ENOENT) {
+		return cwdMissing{err}
+	}
+	return err
+}
 
 // RefusalOf returns why the host refuses a job that has not started because of an error, if it does.
 func RefusalOf(err error) model.Refusal {
