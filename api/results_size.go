@@ -3,8 +3,7 @@ package api
 import (
 	"context"
 	"errors"
-
-	"golang.org/x/sync/errgroup"
+	"sync"
 
 	"rcd/model"
 	"rcd/raftnode"
@@ -25,18 +24,16 @@ func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
 	c.index = v.Index()
 	ranks := v.Ranks(job)
 	sizes := make([]wire.HostResults, len(ranks))
-	var requests errgroup.Group
+	errs := make([]error, len(ranks))
+	var requests sync.WaitGroup
 	for i, rank := range ranks {
-		requests.Go(func() (err error) {
-			sizes[i], err = s.sizeOnHost(ctx, rank)
-			if errors.Is(err, raftnode.ErrNotLeader) {
-				return err
-			}
-			return nil // the host is away, or too old
-		})
+		requests.Go(func() { sizes[i], errs[i] = s.sizeOnHost(ctx, rank) })
 	}
-	if err := requests.Wait(); err != nil {
-		return nil, err
+	requests.Wait()
+	for _, err := range errs {
+		if errors.Is(err, raftnode.ErrNotLeader) { // after another error, the host is away or too old
+			return nil, err
+		}
 	}
 	return sumOfSizes(sizes), nil
 }
