@@ -59,7 +59,7 @@ func TestTheAgentSendsTheGraceSignalForAShimWithoutStops(t *testing.T) {
 		"it continues": {"USR1@1s", "echo saved"},
 	} {
 		cfg := job(t, "trap '"+c.trap+"' USR1; echo ready; while :; do sleep 0.02; done")
-		h := start(t, cfg) // the shim knows no signal
+		h := start(t, cfg) // the spec of the shim has no grace signal
 		awaitOutput(t, h, 6)
 		h.mu.Lock()
 		h.lacksStops, h.order.Spec.Env = true, map[string]string{model.GraceSignalEnv: c.signal}
