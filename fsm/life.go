@@ -129,6 +129,9 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	t.leaveLease(l, row.Number, func(t *txn, d *model.Device) {
 		updateState(t, d)
 		t.addFaults(d, faultsOf(d, b, &row)...)
+		if t.mayHaveLeftProcesses(j, b) {
+			quarantine(model.ReasonRegistration, "job "+j.ID()+": "+e.reason)(t, d)
+		}
 		byHost := t.meta.Feature >= levelBlame && row.Origin == model.OriginHost && row.State != model.JobSucceeded
 		if slices.Contains(row.Devices, d.ID) && !byHost && !d.IsSlot() { // otherwise it may be another device of the hold
 			t.updateSuspect(d, &row, ranMS)
@@ -136,6 +139,13 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	})
 	t.keep(&row, b, endByMS)
 	return outcome{jobs: []uint64{j.Number}}
+}
+
+// mayHaveLeftProcesses reports whether an agent has lost an assigned job that it may have started. For a running
+// job, its registration has already put the devices in quarantine; see undelivered.
+func (t *txn) mayHaveLeftProcesses(j *model.Job, b *command.JobFinish) bool {
+	lost := b.End == model.EndSupervisorDied && b.Origin == model.OriginAgent
+	return lost && j.State == model.JobAssigned && t.meta.Feature >= command.LevelResults
 }
 
 // A device is suspect after quick failures of jobs from this many submits in a row. Otherwise it

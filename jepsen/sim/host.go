@@ -9,6 +9,7 @@ import (
 	"rcd/agent/orders"
 	"rcd/agent/shim"
 	"rcd/agent/state"
+	"rcd/fsm/command"
 	"rcd/model"
 	rc "rcd/session"
 	"rcd/wire"
@@ -173,11 +174,22 @@ func (h *host) stopAgent() {
 				h.fence, _ = h.fence.Lowered(j.key.Lease, j.key.Job, false)
 				h.w.count("job removed from the fence")
 			}
-		case j.phase == wire.PhaseRunning && j.alive && !h.retiredAlive && h.w.chance(10):
+		case j.phase == wire.PhaseRunning && j.alive && !h.retiredAlive && h.w.chance(10) && h.w.noticesLoss(j):
 			h.w.count("process orphaned")
 			j.known = false
 		}
 	}
+}
+
+// noticesLoss reports whether the lease table can notice that a job has lost its record. Below the level of results,
+// it does not for a job that shares its lease and whose start is not recorded. The rules of old levels cannot change.
+func (w *World) noticesLoss(j *job) bool {
+	v := w.checker.last
+	row, lease := v.Job(j.key.Job), v.Lease(j.key.Lease)
+	if v.FeatureLevel() >= command.LevelResults || row == nil || lease == nil {
+		return true
+	}
+	return row.State != model.JobAssigned || len(lease.Jobs) == 1
 }
 
 // reboot ends every process. Records of ended jobs remain on disk.

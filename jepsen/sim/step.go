@@ -487,7 +487,8 @@ func (s *step) quarantined(was, is *model.Device) {
 		s.fromSilence("a lease of device " + is.ID + " expired")
 		return
 	case model.ReasonRegistration:
-		evidence = has(s, func(r *command.AgentRegister) bool { return r.Host == is.Host })
+		evidence = has(s, func(r *command.AgentRegister) bool { return r.Host == is.Host }) ||
+			has(s, func(b *command.JobFinish) bool { return b.Host == is.Host && b.End == model.EndSupervisorDied })
 	case model.ReasonFault:
 		evidence = has(s, func(b *command.DeviceFault) bool { return b.Device == is.ID }) ||
 			has(s, func(b *command.JobFinish) bool { return b.Host == is.Host && len(b.Faults) > 0 })
