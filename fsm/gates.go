@@ -87,11 +87,17 @@ func (v *View) gateReasons(j *model.Job) (reasons []WaitReason) {
 	if j.Gates&model.GateClaim != 0 {
 		reasons = append(reasons, v.claimReason(j))
 	}
+	if j.Gates&model.GateRestore != 0 {
+		reasons = append(reasons, WaitReason{Code: WaitRestore, Message: restoreText})
+	}
 	return reasons
 }
 
 // gateNote returns why a job at a gate has no expected start.
 func gateNote(gates model.Gates) string {
+	if gates&model.GateRestore != 0 {
+		return restoreText
+	}
 	if gates&model.GateAfter != 0 {
 		return "it waits for other jobs to end"
 	}

@@ -173,6 +173,7 @@ func (t *txn) adoptLease(host string, refs []model.JobRef, devices []string) {
 		}
 		if known := t.jobs.get(ref.Job); known != nil {
 			row = *known
+			row.Gates &^= model.GateRestore
 			lease.Holder = row.Submitter
 		}
 		if len(jobs) > 0 {

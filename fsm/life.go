@@ -99,6 +99,9 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		return t.addLateResult(j, b)
 	}
 	t.recordContact(b.Host)
+	if t.returnedInLost(j, b) {
+		return t.finishReturned(j, b)
+	}
 	l := t.mustLease(j.Lease)
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
 	e := endingOf(b, j)

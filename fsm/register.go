@@ -47,6 +47,7 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 
 	if fresh {
 		t.emit(command.Event{Kind: command.EventAgentRegistered, Host: b.Host, Instance: b.Instance})
+		t.dropEarlierAttempts(b)
 		t.reconcileLeases(b, rebooted, old != nil && old.Instance == "")
 	}
 	t.declareDevices(b)
@@ -148,10 +149,11 @@ func (t *txn) reconcileLeases(b *command.AgentRegister, rebooted, lost bool) {
 			continue
 		}
 		if lost && t.overtaken(b, l) {
-			t.loseLease(l, ending{end: model.EndSupervisorDied, reason: "it ended while the lease table was lost", origin: model.OriginAgent, over: true}, updateState)
+			t.endOvertaken(l)
 			continue
 		}
 		if lost && begunBy(b, l) {
+			t.markUnreported(b, l)
 			continue
 		}
 		for _, number := range slices.Backward(l.Jobs) { // the jobs inside a hold before the hold

@@ -113,6 +113,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 	// Lifetimes include the time since the backup.
 	meta.Uptime = max(meta.Uptime, later(backup.meta.Uptime, uint64(max(0, meta.Now-backup.meta.Now))))
 	meta.Now, meta.EpochUptime = max(meta.Now, backup.meta.Now), meta.Uptime
+	meta.RestoreGates = backup.meta.RestoreGates
 	meta.WithheldTerm, meta.WithheldUptime, meta.WithheldLast = 0, 0, 0
 	passedMS := (meta.Uptime - now.meta.Uptime) / nsPerMS
 

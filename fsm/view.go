@@ -107,6 +107,9 @@ type metaRow struct {
 	KeptJob     uint64 `cbor:"150,keyasint,omitempty"`
 	KeptSinceMS int64  `cbor:"153,keyasint,omitempty"`
 	KeptDevices int64  `cbor:"156,keyasint,omitempty"`
+
+	// RestoreGates: jobs may be at model.GateRestore.
+	RestoreGates bool `cbor:"281,keyasint,omitempty"`
 }
 
 // featureLevel is the highest feature level that this build supports. A new cluster starts at

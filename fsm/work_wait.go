@@ -57,6 +57,7 @@ func appendNew(list []model.Dependency, sources ...model.Dependency) []model.Dep
 
 // settleAll does the work that a command has deferred.
 func (t *txn) settleAll() {
+	t.settleLaterAttempts()
 	t.settleArrays()
 	t.settleAfter()
 	t.settleLateWork()

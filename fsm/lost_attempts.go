@@ -1,0 +1,158 @@
+package fsm
+
+import (
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/internal/defect"
+	"rcd/model"
+)
+
+// A table that replaces a lost one can have an attempt of a job after which the lost table has started
+// another one. The result of the old attempt is then not that of the job (law 9). Only the host of the later
+// attempt knows it, and hosts register in any order. So the job waits at model.GateRestore until a host
+// reports it, and is lost if all hosts have registered without it.
+
+// WaitRestore means that a job may run on a host that has not registered since the lease table was replaced.
+const WaitRestore WaitCode = "restore"
+
+const restoreText = "it may already run on a host that has not connected since the restore"
+
+// endedWhileLost is the end of a job whose result only the lost table had.
+var endedWhileLost = ending{end: model.EndSupervisorDied, reason: "it ended while the lease table was lost", origin: model.OriginAgent, over: true}
+
+// laterAttemptLost is the end of a job whose later attempt no host has.
+var laterAttemptLost = ending{
+	end: model.EndSupervisorDied, origin: model.OriginAgent, over: true,
+	reason: "it returned to the queue while the lease table was lost, and may have run since",
+}
+
+// attemptOfLost reports whether a job is active under a lease of a lost table, and could be adopted again.
+func (t *txn) attemptOfLost(j *model.Job) bool {
+	if t.meta.Feature < command.LevelResults || defect.Attempt {
+		return false
+	}
+	if j == nil || !j.State.Active() || j.Lease > t.meta.LostJob {
+		return false
+	}
+	return j.Kind == model.KindJob && j.Hold == 0 && j.Hosts <= 1
+}
+
+// dropEarlierAttempts ends the attempts of which a host reports a later one, so that adopt finds their jobs in
+// the queue.
+func (t *txn) dropEarlierAttempts(b *command.AgentRegister) {
+	for _, ref := range b.Jobs {
+		j := t.jobs.get(ref.Job)
+		if !t.attemptOfLost(j) || ref.Lease <= j.Lease || ref.Lease > t.meta.LostJob {
+			continue
+		}
+		ended := j.Unreported || j.Host == b.Host && !slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: j.Lease})
+		if ended {
+			t.awaitLaterAttempt(j, updateState)
+		} else { // the lost table may have written its host off
+			t.awaitLaterAttempt(j, quarantine(model.ReasonRegistration, "an earlier attempt of job "+j.ID()+" may still run"))
+		}
+	}
+}
+
+// markUnreported notes that the first job of a lease has ended if its host does not report it.
+func (t *txn) markUnreported(b *command.AgentRegister, l *model.Lease) {
+	j := t.mustJob(l.Jobs[0])
+	if t.attemptOfLost(j) && !slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: l.Number}) {
+		row := *j
+		row.Unreported = true
+		t.putJob(row)
+	}
+}
+
+// endOvertaken ends a lease whose devices have a later one.
+func (t *txn) endOvertaken(l *model.Lease) {
+	if j := t.mustJob(l.Jobs[0]); t.mayRunElsewhere(j) {
+		t.awaitLaterAttempt(j, updateState)
+		return
+	}
+	t.loseLease(l, endedWhileLost, updateState)
+}
+
+// mayRunElsewhere reports whether a job whose devices have a later lease may run on a host that has not
+// registered yet. A job without one of these options would only lose its output by waiting in the queue.
+func (t *txn) mayRunElsewhere(j *model.Job) bool {
+	if !t.attemptOfLost(j) || !t.awaitsHosts() {
+		return false
+	}
+	return j.Preemptible || j.Requeue || j.Retries > 0 || stopping(j)
+}
+
+// returnedInLost reports whether a lost table has received this outcome and has queued the job again.
+func (t *txn) returnedInLost(j *model.Job, b *command.JobFinish) bool {
+	if !j.Unreported || !t.attemptOfLost(j) {
+		return false
+	}
+	if b.End == model.EndPreempted || b.End == model.EndRequeued {
+		return true
+	}
+	e := endingOf(b, j)
+	if e.warned && e.exitedItself() && (j.Preemptible || j.MaxRuntimeS == 0) {
+		return true // it has saved its state after the signal of a stop
+	}
+	d := decideEnd(t.attemptOf(j), e)
+	return d.returns() && d.fate != fateRetried // a failed attempt gets its retry in this table
+}
+
+// finishReturned processes an outcome for which returnedInLost is true.
+func (t *txn) finishReturned(j *model.Job, b *command.JobFinish) outcome {
+	row := *j
+	setOutput(&row, b)
+	j = t.putJob(row)
+	release := func(t *txn, d *model.Device) {
+		updateState(t, d)
+		t.addFaults(d, faultsOf(d, b, j)...)
+	}
+	if t.awaitsHosts() {
+		t.awaitLaterAttempt(j, release)
+	} else {
+		t.loseLease(t.mustLease(j.Lease), laterAttemptLost, release)
+	}
+	return outcome{jobs: []uint64{j.Number}}
+}
+
+// awaitLaterAttempt ends the lease of a job, and queues the job at model.GateRestore. after updates the devices.
+func (t *txn) awaitLaterAttempt(j *model.Job, after func(*txn, *model.Device)) {
+	e := ending{end: model.EndRequeued, reason: "it returned to the queue while the lease table was lost", origin: model.OriginAgent, over: true}
+	d := e.inPlace(fateRequeued)
+	if j.Preemptible {
+		d.end, d.fate = model.EndPreempted, fatePreempted
+	}
+	for _, inside := range slices.Backward(t.mustLease(j.Lease).Jobs[1:]) {
+		t.endJob(t.mustJob(inside), endedWhileLost)
+		t.leaveLease(t.mustLease(j.Lease), inside, after)
+	}
+	t.leaveLease(t.mustLease(j.Lease), j.Number, after)
+	ended := *j
+	ended.End, ended.EndReason, ended.Origin, ended.FinishedAtMS = d.end, d.reason, d.origin, t.NowMS()
+	t.endRun(&ended)
+	next := t.nextAttempt(&ended, d)
+	next.Requeues = min(next.Requeues, model.MaxRequeues)
+	next.Gates |= model.GateRestore
+	t.putJob(next)
+	t.meta.RestoreGates = true
+	t.emit(command.Event{Kind: command.EventJobRequeued, Job: j.Number, Lease: j.Lease, Host: j.Host, Reason: d.reason})
+}
+
+// awaitsHosts reports whether a host has not registered since the table was replaced, and is not written off.
+func (v *View) awaitsHosts() bool {
+	return slices.ContainsFunc(v.Agents(), func(a *model.Agent) bool { return a.Instance == "" && !a.WrittenOff })
+}
+
+// settleLaterAttempts ends the jobs at model.GateRestore when no host is left that could report them.
+func (t *txn) settleLaterAttempts() {
+	if !t.meta.RestoreGates || t.awaitsHosts() {
+		return
+	}
+	t.meta.RestoreGates = false
+	for _, j := range slices.Collect(t.Gated()) {
+		if j.Gates&model.GateRestore != 0 {
+			t.endJob(j, laterAttemptLost)
+		}
+	}
+}
