@@ -17,6 +17,7 @@ type scenario struct {
 	law      int    // that is broken
 	settings map[string]int64
 	inject   func(*load, *faults.Target)
+	drill    drill // replaces the clients and inject, unless nil
 }
 
 // scenarios contains at least one for each law. The defect "epoch" needs the simulator: see
@@ -31,6 +32,8 @@ var scenarios = []scenario{
 		close(l.stop)
 		l.waitCommonIndex()
 	}},
+	{defect: "earlier", law: 8, drill: missAttempt},
+	{defect: "attempt", law: 9, drill: restoreAttempts},
 	{defect: "queue", law: 6, inject: work},
 	{defect: "exit", law: 9, inject: work},
 	{defect: "rejected", law: 10, inject: func(l *load, _ *faults.Target) {

@@ -63,6 +63,11 @@ var errVoid = errors.New("the run is void")
 // run runs a cluster with clients and faults, and returns what the clients have observed. Once the
 // clients have started, each error except errVoid is a violation in the history.
 func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error) {
+	if o.Scenario != nil && o.Scenario.drill != nil {
+		h = &history.History{Seed: o.Seed}
+		runDrills(t, bin, h, o.Scenario.drill)
+		return h, nil
+	}
 	var disks map[string]*loopfs.FS
 	if o.Scenario == nil && slices.ContainsFunc(o.Faults, func(f faults.Fault) bool { return strings.HasPrefix(f.Name, "disk-") }) && t.canMount() {
 		disks = map[string]*loopfs.FS{}
@@ -312,7 +317,11 @@ func (l *load) collect(t *program, bin e2e.Binaries) error {
 		return err
 	}
 	l.c.WaitVoters()
-	return l.finalDigests(t, bin)
+	if err := l.finalDigests(t, bin); err != nil {
+		return err
+	}
+	runDrills(t, bin, &l.h, missAttempt, restoreAttempts)
+	return nil
 }
 
 // readOldOutput reads each output again that a client has received completely. In a long run, the

@@ -40,6 +40,10 @@ type History struct {
 	Uses []Use `json:"uses"`
 	// Counters contains what the jobs have written about the counter in their directory, in order for each job.
 	Counters []Counter `json:"counters,omitempty"`
+	// Attempts contains the output of jobs with several attempts, as read from a leader that has missed the first.
+	Attempts []Output `json:"attempts,omitempty"`
+	// Restored contains the jobs that ran in a later attempt than that of the backup when the cluster was lost.
+	Restored []Restored `json:"restored,omitempty"`
 	// Other contains problems that were found during the run.
 	Other []Violation `json:"other,omitempty"`
 }
@@ -267,6 +271,8 @@ var Checkers = []struct {
 	{"results", checkResults},
 	{"output", checkOutput},
 	{"old output", checkOldOutput},
+	{"output of earlier attempts", checkAttempts},
+	{"restored jobs", checkRestored},
 	{"exit codes", checkExits},
 	{"losses", checkLosses},
 	{"digests", checkDigests},
