@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -21,6 +22,16 @@ func (t *txn) noteResult(j *model.Job, b *command.JobFinish) {
 	case hasStarted(j):
 		t.noteStart(j)
 	}
+}
+
+// withHost adds the host to the reason of a member that lacks its program or directory. Lists of members do not
+// show their hosts.
+func (t *txn) withHost(reason string, b *command.JobFinish, j *model.Job) string {
+	missing := b.ProgramMissing || b.CwdMissing
+	if !missing || !j.InArray() || t.meta.Feature < levelRefusals {
+		return reason
+	}
+	return clip("host " + j.Host + ": " + strings.TrimPrefix(reason, "start: "))
 }
 
 // hasStarted reports whether the program of a job has run on its host.

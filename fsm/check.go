@@ -170,6 +170,7 @@ func (c *checker) job(j *model.Job) {
 	c.after(j)
 	c.kept(j)
 	c.work(j)
+	c.refusals(j)
 	c.claim(j)
 	if c.inside(j); live && len(l.Jobs) > 1 {
 		c.sharing(l)

@@ -29,6 +29,9 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	row.Origin, row.ExitCode, row.Signal = d.origin, d.code, d.signal
 	row.FinishedAtMS, row.EndUptimeMS = t.NowMS(), t.UptimeMS()
 	row.Retrying, row.Idle = false, nil
+	if d.refusal != nil {
+		row.RefusedBy = d.refusal.by
+	}
 	row.CutShort = d.cutShort
 	if row.Lease != 0 {
 		row.Output = model.OutputPartial // until the host reports the length
@@ -42,6 +45,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	if !d.returns() {
 		t.notifyEnd(j, now)
 		t.noteEnd(now)
+		t.forgetMissing(now)
 	}
 	if t.endsRanks(now, d) {
 		t.endRanks(now, d.returns())
@@ -59,6 +63,7 @@ func (t *txn) attemptOf(j *model.Job) attempt {
 	ranks := t.Ranks(j)
 	a.endedElsewhere = t.endedElsewhere(j)
 	a.rankReturned = t.returnedRank(j) != nil
+	a.rankRefused = t.rankRefused(j)
 	a.rankRetried = slices.ContainsFunc(ranks, t.retried)
 	a.rankUnreachable = slices.ContainsFunc(ranks, func(other *model.Job) bool {
 		return other.Number != j.Number && other.State.Active() && t.unreachable(other.Host)
@@ -131,6 +136,7 @@ func (t *txn) retryAll() {
 				t.putJob(ready)
 			}
 		}
+		t.shareRestriction(&next)
 	}
 	t.retries = nil
 }
@@ -157,6 +163,7 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 		next.Earlier = append(slices.Clone(kept), was.AsAttempt())
 	}
 	t.countReturn(ended, &next, d)
+	t.restrictNext(ended, &next, d)
 	// Without its session, a job that awaits files would keep its next device if its client is gone, and a
 	// requeue would detach a job from the client that it is to end with.
 	endsWithClient := !next.SessionQueue && next.RetriesUsed() == ended.RetriesUsed()
@@ -173,16 +180,18 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 // returns first decides for all.
 func (t *txn) countReturn(ended, next *model.Job, d decision) {
 	if first := t.returnedRank(ended); first != nil && t.meta.Feature >= command.LevelRequeue {
-		next.Requeues, next.Preemptions = first.Requeues, first.Preemptions
+		next.Requeues, next.Preemptions, next.Refusals = first.Requeues, first.Preemptions, first.Refusals
 		next.QueuedAtMS, next.QueuedUptimeMS = first.QueuedAtMS, first.QueuedUptimeMS
 		return
 	}
-	next.Requeues, next.Preemptions = ended.Requeues, ended.Preemptions
+	next.Requeues, next.Preemptions, next.Refusals = ended.Requeues, ended.Preemptions, ended.Refusals
 	switch d.fate {
 	case fateRequeued:
 		next.Requeues++
 	case fatePreempted:
 		next.Preemptions++
+	case fateRefused:
+		next.Refusals++
 	}
 	if d.goesBehind {
 		next.QueuedAtMS, next.QueuedUptimeMS = t.NowMS(), t.UptimeMS()

@@ -24,6 +24,8 @@ type ending struct {
 	over      bool // its host has ended the job, and the result is unknown
 	hostGone  bool // its host is written off or retired
 	ranksDone bool // the caller ends the jobs on the other hosts
+
+	refusal *refusal // nil unless its host has refused a job that can return to the queue
 }
 
 // hostGone returns the ending of a job whose host is written off or retired.
@@ -53,6 +55,7 @@ type attempt struct {
 	endedElsewhere  bool // another rank has ended finally
 	rankReturned    bool // another rank is queued for the next attempt
 	rankRetried     bool // a rank has ended its attempt and returns to the queue
+	rankRefused     bool // a rank has returned to the queue because of a refusal
 	rankUnreachable bool // another rank is active on a host that is silent or going down
 }
 
@@ -64,6 +67,7 @@ const (
 	fateRetried        // uses one of JobSpec.Retries
 	fateRequeued       // counts in Job.Requeues
 	fatePreempted      // counts in Job.Preemptions, which has no limit
+	fateRefused        // counts in Job.Refusals; see refusal.go
 )
 
 // decision is the end that the row of a job gets, and what follows.
@@ -87,6 +91,9 @@ func decideEnd(a attempt, e ending) decision {
 	}
 	if e.hostGone && a.FilesHost != "" { // see filesLost
 		return e.final()
+	}
+	if a.refused(e) {
+		return a.decideRefusal(e)
 	}
 	if a.yields(e) {
 		return a.decideYield(e)

@@ -111,7 +111,7 @@ func killReason(verb string, j *model.Job, by string, admin bool) string {
 // reason is kept, unless it would let the job return to the queue.
 func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Job {
 	// A user also ends a job that would be retried after its current end.
-	overrides := cause.ByUser() && !j.KillCause.ByUser() && j.RetriesUsed() < j.Retries
+	overrides := cause.ByUser() && !j.KillCause.ByUser() && (j.RetriesUsed() < j.Retries || t.rankRefused(j))
 	if !j.KillRequested || overrides || t.endsStop(j, cause) {
 		row := *j
 		row.KillRequested, row.KillBy, row.KillCause = true, by, cause

@@ -76,6 +76,29 @@ func withRefusals(list []model.HostRefusal, others ...model.HostRefusal) []model
 	return list
 }
 
+// refused reports whether an attempt ends because its host, or that of another rank, has refused it.
+func (a attempt) refused(e ending) bool {
+	if a.KillRequested {
+		return a.KillCause == model.KillWithRank && a.rankRefused
+	}
+	return e.refusal != nil
+}
+
+func (a attempt) decideRefusal(e ending) decision {
+	switch {
+	case e.over:
+		return e.finalBecause("not queued again, because it may have succeeded")
+	case e.inputRead:
+		return e.finalBecause("not queued again, because the job has read input")
+	case a.endedElsewhere:
+		return e.finalBecause("not queued again, because it has already ended on another host")
+	case e.refusal != nil && e.refusal.noHost != "" && !a.KillRequested:
+		e.reason = e.refusal.noHost
+		return e.final()
+	}
+	return e.inPlace(fateRefused)
+}
+
 // rankRefused reports whether another rank of a job has returned to the queue because of a refusal.
 func (v *View) rankRefused(j *model.Job) bool {
 	first := v.returnedRank(j)

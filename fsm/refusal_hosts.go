@@ -7,6 +7,7 @@ import (
 
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/model/selector"
 	"rcd/scheduler"
 )
 
@@ -95,10 +96,23 @@ func (v *View) matchesStable(j *model.Job) func(*model.Device) bool {
 	suits, whole := v.suitable(j), false
 	if parsed, err := v.parseSelector(j.Selector); j.Pinned == "" && err == nil {
 		whole = scheduler.NeedsWhole(&j.JobSpec, parsed)
+		suits = func(d *model.Device) bool { return parsed.MatchStable(d.Label) || lacksOnlyEngine(j, parsed, d) }
 	}
 	return func(d *model.Device) bool {
 		return suits(d) && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) && (!whole || !scheduler.IsSlice(d))
 	}
+}
+
+// lacksOnlyEngine reports whether a device would match a job with an image if its engine responded. Until then, it
+// does not have model.ContainerLabel.
+func lacksOnlyEngine(j *model.Job, parsed selector.Selector, d *model.Device) bool {
+	if j.Needs()&model.AbilityContainers == 0 || d.Lacks()&model.AbilityContainers == 0 {
+		return false
+	}
+	return parsed.MatchStable(func(key string) (string, bool) {
+		value, ok := d.Label(key)
+		return value, ok || key == model.ContainerLabel
+	})
 }
 
 // whyUnable returns why a host with enough matching devices cannot run a job, or "".
@@ -163,8 +177,8 @@ type barredHosts struct {
 	refused, unable, shunned []hostCause
 }
 
-// bars reports whether a job never gets a device at present, and records why.
-func (v *View) bars(s *survey, d *model.Device) bool {
+// bar records why a job does not get a device at present, and returns false if it can get it.
+func (v *View) bar(s *survey, d *model.Device) bool {
 	j := s.job
 	if r := j.RefusalOf(d.Host); r != nil {
 		s.barred.refused = appendHost(s.barred.refused, d.Host, r.Text())

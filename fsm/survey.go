@@ -62,8 +62,12 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 		}
 		s.whole = v.meta.Feature >= levelGPUs && scheduler.NeedsWhole(&j.JobSpec, s.selector)
 		for _, d := range v.devices.scan {
-			if s.selector.MatchStable(d.Label) && !s.excludes(d) {
+			switch {
+			case s.excludes(d):
+			case s.selector.MatchStable(d.Label):
 				v.inspect(&s, d, nowMS)
+			case lacksOnlyEngine(j, s.selector, d):
+				v.bar(&s, d)
 			}
 		}
 	}
@@ -135,7 +139,7 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 		s.unmet = append(s.unmet, unmet...)
 		return
 	}
-	if v.bars(s, d) {
+	if v.bar(s, d) {
 		return
 	}
 	switch c := (candidate{device: d, freeMS: v.freeFor(s, d, nowMS)}); {

@@ -94,7 +94,7 @@ func (j *Job) Tally() (c ArrayCounts) {
 		if j.CutShort {
 			c.CutShort = 1
 		}
-	case j.Lease == 0, j.State == JobKilled && j.KillRequested && j.KillCause.ByUser():
+	case j.Lease == 0 && j.End != EndStartFailed, j.State == JobKilled && j.KillRequested && j.KillCause.ByUser():
 		c.Cancelled = 1
 	default:
 		c.Failed = 1
@@ -108,7 +108,7 @@ func (j *Job) Tally() (c ArrayCounts) {
 // CancelledUnstarted reports whether a job has ended in the queue, or was cancelled before its host
 // reported a start.
 func (j *Job) CancelledUnstarted() bool {
-	if j.State != JobKilled || j.Attempt > 0 || j.StartUptimeMS != 0 {
+	if j.State != JobKilled || j.Attempt > j.Refusals || j.StartUptimeMS != 0 {
 		return false
 	}
 	return j.Lease == 0 || j.AwaitsFiles() || j.End == EndQueueTimeout || j.KillRequested && j.KillCause.ByUser()
