@@ -16,6 +16,7 @@ func wireArray(a *model.ArraySummary) wire.Array {
 		Size: a.Size, Queued: a.Queued, Running: a.Running, Succeeded: a.Succeeded, Failed: a.Failed, Cancelled: a.Cancelled, CutShort: a.CutShort,
 		AtOnce: a.AtOnce, MaxFails: a.MaxFails, Message: a.Stopped, SubmittedAt: wireTime(a.First.SubmittedAtMS),
 	}
+	out.AvoidedHosts = a.AvoidedHosts()
 	if a.Template != nil {
 		for _, axis := range a.Template.Each {
 			out.Axes = append(out.Axes, axis.Name)

@@ -38,6 +38,7 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 			out.Jobs = append(out.Jobs, j.ID())
 		}
 	}
+	out.Cannot = wireInabilities(v.Inabilities(a.Host))
 	out.State = v.hostState(a, contact, len(out.Jobs))
 	if out.State == wire.HostDrained && len(out.Drain.Pending().Uploading) > 0 {
 		out.State = wire.HostDraining

@@ -7,6 +7,14 @@ import (
 	"rcd/wire"
 )
 
+// addRefusals adds to the public form of a job how often hosts have refused it, and which.
+func addRefusals(out *wire.Job, j *model.Job) {
+	out.Refusals = int(j.Refusals)
+	for _, r := range j.RefusedBy {
+		out.RefusedBy = append(out.RefusedBy, wire.Refusal{Host: r.Host, Cause: r.Cause.String(), Message: r.Text()})
+	}
+}
+
 func wireInabilities(all []model.Inability) (out []wire.Inability) {
 	for _, n := range all {
 		out = append(out, wire.Inability{Ability: n.Ability.String(), Detail: n.Detail, Remedy: n.Remedy})

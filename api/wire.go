@@ -90,6 +90,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	out.After, out.AfterAny = model.DependencyIDs(j.After)
 	out.Gates = wireGates(j.Gates)
 	addKept(&out, j)
+	addRefusals(&out, j)
 	addResults(&out, who, j)
 	if j.KeptBy != 0 {
 		out.KeptBy = model.JobID(j.KeptBy)
@@ -124,6 +125,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		out.EarlierAttempts = append(out.EarlierAttempts, wire.Attempt{
 			Number: int(a.Number), DeviceID: strings.Join(a.Devices, ","), FinishedAt: wireTime(a.FinishedAtMS),
 			Code: a.End.String(), Message: a.EndText(), Origin: a.Origin.String(), StartedAt: optionalTime(a.StartedAtMS),
+			Refused: a.Refused,
 		})
 	}
 	if j.Hold != 0 {

@@ -135,6 +135,10 @@ type Job struct {
 	// often it was preempted.
 	Requeues    int `json:"requeues,omitempty"`
 	Preemptions int `json:"preemptions,omitempty"`
+	// Refusals is how often the job returned to the queue because a host could not start it. RefusedBy are the
+	// hosts that have refused it since it last ran, and that it avoids.
+	Refusals  int       `json:"refusals,omitempty"`
+	RefusedBy []Refusal `json:"refused_by,omitempty"`
 	// Claim are the devices that a queued job gets as soon as their jobs have stopped.
 	Claim []string `json:"claim,omitempty"`
 	// Preemption is set while the devices of a preemptible job are kept for another job.
@@ -162,6 +166,8 @@ type Attempt struct {
 	Origin     string    `json:"origin"`
 
 	StartedAt *time.Time `json:"started_at,omitempty"`
+	// Refused: a host could not start the job, and the attempt has used no retry.
+	Refused bool `json:"refused,omitempty"`
 }
 
 // Idle describes a job or hold whose GPUs are idle.
@@ -262,6 +268,8 @@ type Host struct {
 	Shares string `json:"shares,omitempty"`
 	// UsedOutside are its devices that processes without a lease use.
 	UsedOutside []OutsideUse `json:"used_outside,omitempty"`
+	// Cannot is what the host cannot do at present.
+	Cannot []Inability `json:"cannot,omitempty"`
 }
 
 // OutsideUse is the use of a GPU by a process without a lease.

@@ -219,6 +219,7 @@ func Describe(w io.Writer, format string, list *wire.ArrayMembers, now time.Time
 		{"command", human.WholeCommand(a.Command)},
 		{"jobs", strings.TrimSuffix(fmt.Sprintf("%d, %s", a.Size, describe.ArrayLimits(a.AtOnce, a.MaxFails)), ", ")},
 		{"stopped", a.Message},
+		{"avoids", describe.AvoidedHosts(a)},
 		{"not listed", removed},
 		{"submitted", human.Ago(&a.SubmittedAt, now)},
 		{"ended", human.Ago(a.FinishedAt, now)},

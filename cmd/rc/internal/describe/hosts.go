@@ -24,6 +24,7 @@ func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
 		if h.Drain != nil && h.Drain.Reason != "" {
 			notes = append(notes, show(h.Drain.Reason))
 		}
+		notes = append(notes, inabilityNotes(h, show)...)
 		if h.Through != "" {
 			notes = append(notes, "through "+h.Through)
 		}

@@ -85,6 +85,9 @@ type Retried struct {
 }
 
 func (e Retried) String() string {
+	if e.Attempt.Refused {
+		return fmt.Sprintf("job %s was refused and queued again; %s", e.JobID, describe.AttemptText(e.Attempt))
+	}
 	switch e.Attempt.Code {
 	case model.EndRequeued.String(), model.EndPreempted.String(), model.EndTimedOut.String():
 		return fmt.Sprintf("job %s was queued again; %s", e.JobID, describe.AttemptText(e.Attempt))
