@@ -64,6 +64,7 @@ func (t *txn) jobStart(b *command.JobStart) outcome {
 		t.putJob(row)
 		t.emit(command.Event{Kind: command.EventJobStarted, Job: j.Number, Lease: j.Lease, Host: j.Host})
 		t.notifyStart(j)
+		t.noteStart(j)
 	}
 	return outcome{jobs: []uint64{j.Number}}
 }
@@ -105,6 +106,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	l := t.mustLease(j.Lease)
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
 	e := endingOf(b, j)
+	e.reason, e.refusal = t.withHost(e.reason, b, j), t.refusalIn(b, j)
 	if b.End == model.EndSupervisorDied && t.meta.Feature >= levelRetry {
 		e.inputRead = j.Stdio != model.StdioLogs // the host has no record of it
 	}
@@ -123,7 +125,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	setDirectory(&row, b.Directory)
 	setUsedImage(&row, b.UsedImage)
 	setOutput(&row, b)
-	t.putJob(row)
+	t.noteResult(t.putJob(row), b)
 	if len(l.Jobs) > 1 {
 		t.begin(l) // the host has reported the job, and the lease continues
 		l = t.mustLease(row.Lease)
