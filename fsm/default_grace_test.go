@@ -9,6 +9,7 @@ import (
 
 func TestAnExpectedStartIncludesTheDefaultGraceTime(t *testing.T) {
 	l := yielding(t, 1)
+	l.advanceMS(hourMS)
 	s := filler(1, 0)
 	s.Env = nil
 	l.running(l.queued(s))
