@@ -61,7 +61,11 @@ func removeUnused(dir string, owns func(*os.File) bool) (removed int) {
 		return 0
 	}
 	defer func() { _ = root.Close() }()
-	unused, spared := map[string][]string{}, map[string]bool{} // by the entry of dir
+	type found struct {
+		name string
+		info fs.FileInfo
+	}
+	unused, spared := map[string][]found{}, map[string]bool{} // by the entry of dir
 	_ = fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return nil
@@ -71,19 +75,33 @@ func removeUnused(dir string, owns func(*os.File) bool) (removed int) {
 			return nil
 		}
 		defer func() { _ = file.Close() }()
-		if entry, _, _ := strings.Cut(name, "/"); !spared[entry] && owns(file) {
-			unused[entry], spared[entry] = append(unused[entry], name), inUse(file)
+		entry, _, _ := strings.Cut(name, "/")
+		if info, err := file.Stat(); err == nil && !spared[entry] && owns(file) {
+			unused[entry], spared[entry] = append(unused[entry], found{name, info}), inUse(file)
 		}
 		return nil
 	})
-	for entry, names := range unused {
-		for _, name := range names {
-			if !spared[entry] && root.Remove(name) == nil {
+	for entry, files := range unused {
+		for _, f := range files {
+			if !spared[entry] && removeIfSame(root, f.name, f.info) {
 				removed++
 			}
 		}
 	}
 	return removed
+}
+
+// removeIfSame removes a file if it still has its name, and reports whether it has done so. The name may lead to
+// another user's file by now, through a link that has replaced a directory.
+func removeIfSame(root *os.Root, name string, want fs.FileInfo) bool {
+	parent, err := root.OpenRoot(filepath.Dir(name) + "/.") // the dot prevents a wait for a FIFO
+	if err != nil {
+		return false
+	}
+	defer func() { _ = parent.Close() }()
+	base := filepath.Base(name)
+	now, err := parent.Lstat(base)
+	return err == nil && os.SameFile(now, want) && parent.Remove(base) == nil
 }
 
 // inUse reports whether a file may be open elsewhere, or mapped. Only otherwise does the kernel grant a write lease,

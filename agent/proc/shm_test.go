@@ -44,3 +44,25 @@ func TestSharedMemoryThatAnotherProgramUsesStays(t *testing.T) {
 		}
 	}
 }
+
+func TestALinkThatReplacesADirectoryRemovesNoSharedMemoryOfOthers(t *testing.T) {
+	dir := t.TempDir()
+	own, pipe, foreign := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c")
+	for _, sub := range []string{own, pipe, foreign} {
+		if err := errors.Join(os.Mkdir(sub, 0o700), os.WriteFile(filepath.Join(sub, "data"), []byte("data"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	removeUnused(dir, func(file *os.File) bool {
+		if filepath.Dir(file.Name()) != foreign {
+			return true
+		}
+		if err := errors.Join(os.Rename(own, own+".old"), os.Symlink("c", own), os.RemoveAll(pipe), unix.Mkfifo(pipe, 0o600)); err != nil {
+			t.Error(err)
+		}
+		return false
+	})
+	if _, err := os.Stat(filepath.Join(foreign, "data")); err != nil {
+		t.Error(err)
+	}
+}
