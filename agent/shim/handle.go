@@ -51,6 +51,7 @@ type Handle struct {
 
 	greeted    bool // guarded by mu; the shim has sent a hello
 	lacksStops bool // guarded by mu; the shim would treat a stop like any other kill
+	warned     bool // guarded by mu; this handle has sent the grace signal in place of the shim
 	graceOver  bool // guarded by mu; the grace time of a stop has passed
 
 	forceKillSweep *swept // guarded by mu; result of the sweep if this handle has killed the shim
@@ -364,6 +365,7 @@ func (h *Handle) change(f func()) {
 func (h *Handle) end(result Result) {
 	h.change(func() {
 		h.result = result
+		h.result.Warned = result.Warned || h.warned
 		h.status.Phase, h.status.Output, h.status.StartedAt = Ended, int64(result.OutputLength), wallTime(result.StartedAt)
 		close(h.ended)
 	})

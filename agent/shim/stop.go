@@ -204,6 +204,7 @@ func (h *Handle) signalForShim(ctx context.Context, sig unix.Signal) (again bool
 	tree := h.Tree()
 	h.mu.Lock()
 	greeted, withheld := h.greeted, h.withholdsKill()
+	h.warned = withheld // before the signal, because the job may exit at once
 	h.mu.Unlock()
 	if !withheld {
 		return !greeted
@@ -215,6 +216,9 @@ func (h *Handle) signalForShim(ctx context.Context, sig unix.Signal) (again bool
 		members, _ := proc.Find(tree)
 		_, err = proc.Warn(tree.Root, members, sig)
 	}
+	h.mu.Lock()
+	h.warned = err == nil
+	h.mu.Unlock()
 	if err != nil && !errors.Is(err, proc.ErrNoHandler) {
 		h.log.Warn("failed to send the grace signal", "job", h.order.Spec.Job, "err", err)
 	}

@@ -65,9 +65,9 @@ func TestTheAgentSendsTheGraceSignalForAShimWithoutStops(t *testing.T) {
 		h.lacksStops, h.order.Spec.Env = true, map[string]string{model.GraceSignalEnv: c.signal}
 		h.mu.Unlock()
 		h.Kill(model.Kill{Reason: "by ann", Cause: model.KillRequeue})
-		await(t, h)
-		if _, stdout, _ := output(t, h); stdout != "ready\nsaved\n" {
-			t.Errorf("%s: output %q", name, stdout)
+		r := await(t, h)
+		if _, stdout, _ := output(t, h); stdout != "ready\nsaved\n" || !r.Warned {
+			t.Errorf("%s: output %q, warned %v", name, stdout, r.Warned)
 		}
 	}
 }
