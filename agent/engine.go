@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -107,12 +108,21 @@ func (a *agent) findEngine(ctx context.Context) (container.Engine, error) {
 		case errors.Is(err, container.ErrNoEngine):
 			e.name, e.down, e.broken = "", nil, nil
 		case err != nil:
-			e.down = e.down.afterCheck(&engineFault{Detail: container.Summary(err), Remedy: "start or restart the engine, or remove it from the PATH of the agent"}, now)
+			e.down = e.down.afterCheck(&engineFault{Detail: container.Summary(err), Remedy: downRemedy(err)}, now)
 		case e.down == nil || now.After(e.down.due): // the searches of several jobs at once are one check
 			e.name, e.down = engine.Name(), e.down.afterCheck(nil, now)
 		}
 	})
 	return engine, err
+}
+
+// downRemedy returns what to do about an engine that does not respond. Only the advice depends on the text.
+func downRemedy(err error) string {
+	const unused = "; if no job needs it, remove it from the PATH of the agent"
+	if strings.Contains(err.Error(), "permission denied") {
+		return "give the user of the agent access to the engine, and restart the agent" + unused
+	}
+	return "start or restart the engine" + unused
 }
 
 // changeEngine changes what is known about the engine, and publishes it.
