@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -89,5 +90,45 @@ func TestTheReasonsOfAnOldDriverAndASplitGPUAreMeasured(t *testing.T) {
 	h.RestartAgent()
 	if got, want := wire.Disturbance(job.exit(0)), "hardware throttled gpu0-mig0"; got != want {
 		t.Errorf("after a restart of the agent: %q, want %q", got, want)
+	}
+}
+
+// addHost starts the agent of a second host, "other", in the cluster of h.
+func addHost(h *Host, d *Driver) {
+	other := *h
+	other.Dir = h.t.TempDir()
+	other.Config = filepath.Join(other.Dir, "agent.yaml")
+	other.AgentEnv = append(slices.Clip(h.AgentEnv), DirVariable+"="+d.Dir)
+	other.SetConfig("")
+	must(h.t, os.WriteFile(other.Config, []byte(strings.Replace(other.read("agent.yaml"), "host: box", "host: other", 1)), 0o600))
+	other.StartAgent()
+	h.t.Cleanup(other.stopJobs)
+}
+
+func TestRunReportsADisturbanceOnAnyOfItsHosts(t *testing.T) {
+	t.Parallel()
+	calm, hot := NewDriver(t), NewDriver(t)
+	calm.SetCount(1)
+	hot.SetCount(1)
+	hot.SetUtilization(0, 99)
+	hot.SetReasons(0, Slowdown|HardwareThermal)
+	h := Start(t, calm, Options{})
+	addHost(h, hot)
+	h.Eventually("both hosts", func() error {
+		if out := h.MustRC("devices"); strings.Count(out, "ready") < 2 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	gate := filepath.Join(h.Dir, "gate")
+	run := h.Command(t.Context(), "run", "--hosts", "2", "--gpus", "1", "--", "sh", "-c", `until [ -e "$0" ]; do sleep 0.1; done`, gate)
+	var stderr strings.Builder
+	run.Stderr = &stderr
+	must(t, run.Start())
+	awaitConditions(h, "j-2", "heat")
+	must(t, errors.Join(os.WriteFile(gate, nil, 0o600), run.Wait()))
+	t.Log(stderr.String(), h.MustRC("describe", "j-1"))
+	if want := "heat throttled other:gpu0;"; strings.Count(stderr.String(), want) != 1 {
+		t.Errorf("rc run printed %q, want %q", &stderr, want)
 	}
 }
