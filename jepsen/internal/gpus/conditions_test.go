@@ -127,7 +127,9 @@ func TestRunReportsADisturbanceOnAnyOfItsHosts(t *testing.T) {
 	must(t, run.Start())
 	awaitConditions(h, "j-2", "heat")
 	must(t, errors.Join(os.WriteFile(gate, nil, 0o600), run.Wait()))
-	t.Log(stderr.String(), h.MustRC("describe", "j-1"))
+	if described := h.MustRC("describe", "j-1"); !regexp.MustCompile(`(?s)box:gpu0 +none.*other:gpu0 +about`).MatchString(described) {
+		t.Errorf("rc describe lacks the throttling of a host:\n%s", described)
+	}
 	if want := "heat throttled other:gpu0;"; strings.Count(stderr.String(), want) != 1 {
 		t.Errorf("rc run printed %q, want %q", &stderr, want)
 	}

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -33,9 +34,27 @@ type JobDescription struct {
 	MoreInside int `json:"more_inside,omitempty"`
 }
 
-// usedRows returns the details about what a job has used.
-func usedRows(job *wire.Job) [][2]string {
-	rows := append(job.Used.Figures(), job.Used.ConditionFigures()...)
+// usedRows returns the details about what a job has used, and the conditions of the GPUs on all its hosts.
+func usedRows(d *JobDescription) [][2]string {
+	rows := soFar(&d.Job, d.Job.Used.Figures())
+	if len(d.Ranks) == 0 {
+		return append(rows, soFar(&d.Job, d.Job.Used.ConditionFigures())...)
+	}
+	for _, rank := range d.Ranks {
+		if rank.ID == d.Job.ID {
+			rank = d.Job // only this one has figures while it runs
+		}
+		named := wire.Used{GPUs: new(slices.Clone(rank.Used.Conditions()))}
+		for i, c := range named.Conditions() {
+			(*named.GPUs)[i].Name = model.DeviceID(rank.Host(), c.Name)
+		}
+		rows = append(rows, soFar(&rank, named.ConditionFigures())...)
+	}
+	return rows
+}
+
+// soFar marks the figures of a job that has not ended.
+func soFar(job *wire.Job, rows [][2]string) [][2]string {
 	if !client.Terminal(job) {
 		for i := range rows {
 			rows[i][1] += " so far"
@@ -98,7 +117,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"exit code", exitText(job)},
 		{"origin", job.Origin},
 		{"ended", job.Background},
-	}, usedRows(job)))
+	}, usedRows(d)))
 	if len(job.EarlierAttempts) > 0 {
 		_, _ = fmt.Fprintln(w, "\nEARLIER ATTEMPTS")
 		for _, a := range job.EarlierAttempts {
