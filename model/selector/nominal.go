@@ -49,6 +49,9 @@ func (o operand) bytes() (int64, bool) {
 	return n, n > 0 && n <= most
 }
 
+// inGiB reports whether a size is written with the unit G.
+func (o operand) inGiB() bool { return strings.ContainsAny(o.text, "Gg") }
+
 // named returns a label as the term compares it with want. Only a whole number of GiB names a card, so
 // 81000M is compared with the reported memory. A label such as 45G is a name already; drivers report MiB.
 func (t *Term) named(label, want operand) operand {
@@ -59,7 +62,7 @@ func (t *Term) named(label, want operand) operand {
 		return label
 	}
 	reported, ok := label.bytes()
-	if !ok || reported%gibibyte == 0 && strings.ContainsAny(label.text, "Gg") {
+	if !ok || reported%gibibyte == 0 && label.inGiB() {
 		return label
 	}
 	label.number = big.NewRat(nominalBytes(reported), 1)

@@ -9,7 +9,8 @@ func TestACardMatchesTheSizeInItsName(t *testing.T) {
 	for mib, gib := range map[int]int{
 		5754: 6, 7611: 8, 10240: 10, 11178: 11, 11264: 11, 11441: 12, 15109: 16, 15360: 16, 16160: 16, 19190: 20, 22528: 22,
 		22731: 24, 23028: 24, 23034: 24, 24564: 24, 30712: 32, 32607: 32, 40536: 40, 40960: 40, 45634: 48, 46068: 48, 49140: 48,
-		81559: 80, 81920: 80, 95830: 94, 97871: 96, 122570: 128, 143771: 141, 146831: 144, 183359: 180, 196592: 192, 442000: 432,
+		81559: 80, 81920: 80, 95830: 94, 97871: 96, 122570: 128, 143771: 141, 146831: 144, 183359: 180, 189471: 186, 196592: 192,
+		275040: 288, 442000: 432,
 	} {
 		card := labels("vram", fmt.Sprint(mib, "M"))
 		for _, c := range []struct {
@@ -18,7 +19,7 @@ func TestACardMatchesTheSizeInItsName(t *testing.T) {
 			want bool
 		}{
 			{"=", gib, true}, {">=", gib, true}, {"<=", gib, true}, {"!=", gib, false}, {">", gib, false}, {"<", gib, false},
-			{"=", gib + 1, false}, {">=", gib + 1, false}, {"<", gib + 1, true}, {">=", gib - 1, true}, {">", gib - 2, true}, {"<", gib - 1, false},
+			{"=", gib + 1, false}, {">=", gib + 1, false}, {"<", gib + 1, true}, {">=", gib - 1, true}, {">", gib - 1, true}, {"<", gib - 1, false},
 		} {
 			if text := fmt.Sprint("vram", c.op, c.size, "G"); mustParse(t, text).Match(card) != c.want {
 				t.Errorf("%s on %d MiB: want %v", text, mib, c.want)

@@ -141,8 +141,8 @@ func (t *Term) Holds(v *Value) bool {
 	}
 	order, ok := t.rules.compare(t.named(v.operand, want), want)
 	switch t.op {
-	case opAbove:
-		return ok && order > 0 && !equals(want)
+	case opAbove: // a T4 of 16 GB reports 15360M: it is above 15G, but not above its own label
+		return ok && order > 0 && (want.inGiB() || !equals(want))
 	case opBelow:
 		return ok && order < 0
 	}
