@@ -40,7 +40,11 @@ func (t *txn) endRanks(failed *model.Job, retry bool) {
 		case j.State == model.JobQueued && failed.State == model.JobSucceeded:
 			t.endJob(j, ending{end: model.EndWithRank, reason: fmt.Sprintf("not retried, because rank %d has succeeded on host %s", failed.Rank, failed.Host), origin: model.OriginHost, ranksDone: true})
 		case j.State == model.JobQueued:
-			t.endJob(j, ending{end: failed.End, signal: failed.Signal, reason: failed.EndReason, origin: failed.Origin, ranksDone: true})
+			e := ending{end: failed.End, signal: failed.Signal, reason: failed.EndReason, origin: failed.Origin, ranksDone: true}
+			if failed.End == model.EndStartFailed && t.meta.Feature >= levelRefusals {
+				e.code = failed.ExitCode
+			}
+			t.endJob(j, e)
 		case !j.KillRequested && retry && requeuesAtLimit(failed, failed.End):
 			t.flagKill(j, fmt.Sprintf("requeued at the time limit of rank %d on host %s", failed.Rank, failed.Host), model.KillRequeue)
 		case !j.KillRequested, stopping(j) && !retry:

@@ -227,6 +227,23 @@ func TestAJobOnSeveralHostsReturnsWholeAfterARefusal(t *testing.T) {
 	l.wantNoHost(l.refuse(l.job(first.Number+1)), "fewer than 2 hosts", "b: no account", "c: no account")
 }
 
+func TestAllRanksFailWhenTooFewHostsAreLeft(t *testing.T) {
+	l := workHosts(t, "a", "b", "c")
+	l.block("c")
+	first := l.refuse(l.queued(gpus(1, 2, 0)))
+	second := l.job(first.Number + 1)
+	kill := model.Kill{Reason: second.KillBy, Cause: second.KillCause}.Outcome()
+	kill.JobRef = ref(second)
+	l.ok(&command.JobFinish{Host: "b", Instance: "i1", Outcome: kill})
+	l.wantWaitReason(first, WaitRefused, "a: no account")
+	l.ok(&command.HostDrain{Host: "c"})
+	for _, j := range l.m.View().Ranks(first) {
+		if l.wantNoHost(j, "a: no account", "c: it is drained"); j.ExitCode == nil {
+			t.Errorf("rank %d has no exit code", j.Rank)
+		}
+	}
+}
+
 func TestABoundJobWaitsForTheHostThatHasRefusedIt(t *testing.T) {
 	l := workHosts(t, "a", "b")
 	j := l.run(l.queued(synced()))
