@@ -129,7 +129,7 @@ func (s *step) arrayLimit(a *array, rows []*model.Job) {
 			if queued++; j.Gates&model.GateAtOnce != 0 {
 				limited++
 			}
-		case j.State != model.JobSucceeded && j.Lease != 0:
+		case j.State != model.JobSucceeded && (j.Lease != 0 || j.End == model.EndStartFailed):
 			if unsuccessful++; !j.KillRequested {
 				failed++
 			}

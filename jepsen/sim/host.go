@@ -42,6 +42,8 @@ type host struct {
 	// cleanAt is when the memory that a job has left on a device is free, by its name.
 	cleanAt map[string]time.Duration
 
+	defects defects
+
 	// On disk.
 	fence state.Fence
 	seen  rc.Position
@@ -453,10 +455,10 @@ func (h *host) reconfigure() {
 func (h *host) setFree(free int) {
 	for i := range h.devices {
 		h.devices[i].KeepDetected = false
-		h.devices[i].Detected = []model.KV{
+		h.devices[i].Detected = slices.Insert([]model.KV{
 			{Key: "driver", Value: []string{"550.90.07", "580.173.02"}[h.machine%2]},
 			{Key: "vram_free", Value: fmt.Sprintf("%dG", free)},
-		}
+		}, 1, h.defectLabels()...)
 	}
 	h.sendFacts()
 }
@@ -603,6 +605,9 @@ func (h *host) execute(o wire.Order) *job {
 		h.w.checker.ordered(o.Start)
 		if !h.begin(j, o) {
 			return nil
+		}
+		if h.refuses(j, &o.Start.JobSpec) {
+			break
 		}
 		took, ok := h.prepare(j, o)
 		if !ok {

@@ -83,6 +83,7 @@ const (
 	QuirkMachineNoNotes      Quirk = "every attempt counts as started in the directory of the last one"
 	QuirkMachineNoBinding    Quirk = "a failed upload releases its job"
 	QuirkMachineAnyVersion   Quirk = "the results of any attempt count as those of the last one"
+	QuirkMachineNoRefusals   Quirk = "a refusal counts as any other failure of a host"
 	QuirkMachineDropsSaves   Quirk = "the version of rc save is not recorded"
 )
 
@@ -262,6 +263,9 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 	case *command.ResultsReport:
 		mutateReport(b, view.Job(b.Job), quirk)
 	case *command.JobFinish:
+		if quirk == QuirkMachineNoRefusals {
+			b.Refusal = model.RefusalNone
+		}
 		if j := view.Job(b.Job); quirk == QuirkMachineAlwaysWarned && j != nil && j.KillCause == model.KillPreempted {
 			b.Warned = true
 		}

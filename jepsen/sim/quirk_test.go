@@ -66,6 +66,7 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineNoNotes, 1000, "wrote under lease"},
 		{QuirkMachineNoBinding, 1000, "its results are only on"},
 		{QuirkMachineAnyVersion, 1000, "version of an earlier attempt"},
+		{QuirkMachineNoRefusals, 1000, "was refused, and has used a retry"},
 		{QuirkMachineDropsSaves, 1000, "that the cluster has stored"},
 	}
 	for _, q := range quirks {

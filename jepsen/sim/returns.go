@@ -229,7 +229,7 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		if other.Number == is.Number || other.Attempt != is.Attempt {
 			continue
 		}
-		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions {
+		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions || other.Refusals != is.Refusals {
 			s.fail("job %d counts its attempts differently from its job %d on another host", is.Number, other.Number)
 		}
 		return // the first one has decided
@@ -255,6 +255,8 @@ func (s *step) nextAttempt(was, is *model.Job) {
 	case reported && s.specs[is.Note].Requeue && reachedLimit(o) && !was.KillRequested:
 		s.w.count("job requeued at its time limit")
 		requeues, queuedMS = requeues+1, s.now.UptimeMS()
+	case reported && o.Refusal != model.RefusalNone && s.movable(was) && is.Earlier[len(is.Earlier)-1].Kill.Reason == "" && !s.sharedLease(was):
+		s.refusedAttempt(was, is)
 	default:
 		s.w.count("job retried")
 		if s.retries[is.Number]++; s.retries[is.Number] > s.specs[is.Note].Retries {

@@ -247,6 +247,7 @@ func (s *step) changedJob(was, is *model.Job) {
 	s.idleJob(was, is)
 	s.stoppedJob(was, is)
 	s.keptLimit(is)
+	s.forgottenRefusals(was, is)
 	kept := was.State == model.JobQueued && (is.HeldAfter != 0 || is.Takeover != nil)
 	s.reordered = s.reordered || kept || was.Preempts != is.Preempts || is.Requeues != was.Requeues
 	if is.KillRequested && !was.KillRequested && is.KillBy == model.HostDrained {
@@ -273,7 +274,8 @@ func (s *step) changedJob(was, is *model.Job) {
 // requeuedJob checks that a job returns to the queue only if no host can have received it.
 func (s *step) requeuedJob(was *model.Job) {
 	s.w.count("job returned to the queue")
-	if k, ran := s.runs[was.Number]; ran {
+	// The process of an attempt that was lost can start after the job has been retried.
+	if k, ran := s.runs[was.Number]; ran && (was.Attempt == 0 || k.Lease >= was.Lease) {
 		s.fail("law 3: job %d returns to the queue but has a process under lease %d", was.Number, k.Lease)
 	}
 	if was.Hold != 0 || was.PlacedTerm != s.entry.term || was.State == model.JobRunning {
@@ -309,7 +311,7 @@ func (s *step) endingJob(was, is *model.Job) {
 			s.fail("queued job %d ends (%s), but no operator retired its device", is.Number, is.EndReason)
 		}
 	}
-	if is.ExitCode != nil {
+	if inQueue := s.refusedEnd(was, is); is.ExitCode != nil && !inQueue {
 		s.exitCode(is, is.ExitCode)
 	}
 	succeeded, failed := is.State == model.JobSucceeded, is.State == model.JobFailed
@@ -706,11 +708,11 @@ func (s *step) before(a, b *model.Job) bool {
 // the host is not drained. A device that is paused for its submitter is allowed only if the job names
 // it, or if too few healthy devices match.
 func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
-	if d.Drain != nil || !x.canUse(j, d) {
+	if d.Drain != nil || !x.canUse(j, d) || x.shunned(v, j, d) {
 		return false
 	}
 	healthy := func(e *model.Device) bool {
-		return (e.State == model.DeviceReady || e.State == model.DeviceBusy) && !e.Absent && e.Drain == nil && e.Suspect == "" && x.canUse(j, e)
+		return (e.State == model.DeviceReady || e.State == model.DeviceBusy) && !e.Absent && e.Drain == nil && e.Suspect == "" && x.canUse(j, e) && !x.shunned(v, j, e)
 	}
 	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
 		return true
@@ -729,6 +731,9 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 // canUse reports whether a job could run on a device if it were free.
 func (x *checker) canUse(j *model.Job, d *model.Device) bool {
 	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) || j.BoundTo() != "" && j.BoundTo() != d.Host {
+		return false
+	}
+	if barred(j, d) {
 		return false
 	}
 	if j.Pinned != "" {
