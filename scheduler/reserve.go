@@ -294,13 +294,13 @@ func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
 
 // couldUse reports whether a device of the pool could run the jobs of a band when it is free.
 func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
-	return s.suits(c, b, slot) && !s.shuns(c, b, slot)
+	return s.suits(c, b, slot) && (!c.restricted || !s.fleet.bars(&c.needs.only, slot) && !s.shuns(c, b, slot))
 }
 
-// suits is couldUse without the hosts that an array avoids.
+// suits is couldUse without the restriction of the class.
 func (s *Scheduler) suits(c *class, b *band, slot int) bool {
 	d := s.fleet.slots[slot].device
-	return c.target.matched.has(slot) && d.InPool() && b.toleratedBy(d.MaxRuntimeS) && !s.fleet.bars(&c.needs.only, slot)
+	return c.target.matched.has(slot) && d.InPool() && b.toleratedBy(d.MaxRuntimeS)
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if

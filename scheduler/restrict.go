@@ -80,7 +80,9 @@ func (s *Scheduler) hasOtherHost(c *class, b *band) bool {
 		return false
 	}
 	if b.otherVersion != s.reserve.version {
-		other := func(slot int) bool { return s.suits(c, b, slot) && !s.isShunned(c, slot) }
+		other := func(slot int) bool {
+			return s.suits(c, b, slot) && !s.fleet.bars(&c.needs.only, slot) && !s.isShunned(c, slot)
+		}
 		b.other, b.otherVersion = s.fleet.enough(c.needs, other), s.reserve.version
 	}
 	return b.other
