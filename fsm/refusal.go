@@ -28,14 +28,14 @@ const (
 // maxRefusalReason limits model.HostRefusal.Reason, which has room for a path and the error of an engine.
 const maxRefusalReason = 400
 
-// refusal is what decideEnd must know of the refusal of an attempt.
+// refusal describes the refusal of an attempt for decideEnd.
 type refusal struct {
 	by []model.HostRefusal // RefusedBy with this one
-	// noHost says why the job cannot start elsewhere, and names each host; "": it can.
+	// noHost is why the job cannot start elsewhere, and names each host; "": it can.
 	noHost string
 }
 
-// refusalIn returns the refusal that the host of a job reports, or nil if there is none or the job cannot return.
+// refusalIn returns the refusal that the host of a job reports, or nil without one, or if the job cannot return.
 func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
 	if b.Refusal == model.RefusalNone || b.End != model.EndStartFailed || t.meta.Feature < levelRefusals {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"rcd/scheduler"
 )
 
-// This file finds the hosts that are left for a refused job, and says why the others are not.
+// This file finds the hosts that are left for a refused job, and the cause for each other host.
 
 // hostRequest is all that decides which hosts could run a job, apart from its refusals.
 type hostRequest struct {
