@@ -1,0 +1,16 @@
+package web
+
+import (
+	"testing"
+
+	"rcd/wire"
+)
+
+func TestThePagesNameWhatAHostCannotDo(t *testing.T) {
+	bodies := busyNode()
+	bodies["/v1/hosts"] = []wire.Host{{Name: "node", State: wire.HostReady, Cannot: []wire.Inability{{Ability: "containers", Detail: "runc is missing", Remedy: "install it"}}}}
+	const text = "no jobs with an image: runc is missing; install it"
+	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
+		"/devices": {"gets no jobs with an image"}, "/cluster": {text}, "/hosts/node": {text},
+	})
+}
