@@ -47,6 +47,16 @@ func (s *step) limitEndMS(j *model.Job) int64 {
 	return endMS
 }
 
+// takeoverExpired reports whether a queued job has lost its kept devices in this entry, and had less than
+// a second of its time limit left.
+func (s *step) takeoverExpired(was *model.Job) bool {
+	if !was.HasKeptClaim() || was.EndByMS == 0 || was.EndByMS >= s.now.UptimeMS()+1000 {
+		return false
+	}
+	is := s.now.Job(was.Number)
+	return is != nil && !is.HasKeptClaim()
+}
+
 // programFailed reports whether the entry reports the failure of a program that was left to run.
 func (s *step) programFailed(j *model.Job) bool {
 	o, reported := s.reportedEnd(j)

@@ -110,6 +110,15 @@ func (s *step) drainReturns(j *model.Job) bool {
 	return (spec.Requeue || spec.Retries > 0) && s.drained(j, pastDeadline)
 }
 
+// drainStops reports whether a drain can have stopped an attempt in the entry that also ends it.
+func (s *step) drainStops(was *model.Job) bool {
+	spec := s.specs[was.Note]
+	return (spec.Preemptible || spec.Requeue || spec.Retries > 0) && slices.ContainsFunc(s.old.Ranks(was), func(rank *model.Job) bool {
+		a := s.now.Agent(rank.Host)
+		return a != nil && a.Drain != nil && (spec.Preemptible || pastDeadline(a))
+	})
+}
+
 // endedByDrain checks a job that a drain ends for good. Its host stops it as if it were preempted.
 func (s *step) endedByDrain(was, is *model.Job) {
 	spec := s.specs[is.Note]
@@ -238,6 +247,9 @@ func (s *step) nextAttempt(was, is *model.Job) {
 	cause, stopped := stopOf(was)
 	if !stopped && (s.requested(was, false) || s.requested(was, true)) && is.Requeues > was.Requeues { // by this entry
 		cause, stopped = is.Earlier[len(is.Earlier)-1].Kill.Cause, true
+	}
+	if !stopped && is.Preemptions > was.Preemptions && s.drainStops(was) {
+		cause, stopped = model.KillPreempted, true
 	}
 	requeues, preemptions, queuedMS := was.Requeues, was.Preemptions, was.QueuedUptimeMS
 	switch {

@@ -578,6 +578,11 @@ func (s *step) rejections() {
 			return
 		}
 	}
+	for j := range s.old.AllQueued() {
+		if s.takeoverExpired(j) {
+			return // the time of the entry has caused that, not its requests
+		}
+	}
 	same := s.changed == 0 && s.now.Counts() == s.old.Counts() && s.now.Settings() == s.old.Settings() &&
 		slices.Equal(s.now.Devices(), s.old.Devices()) && slices.Equal(s.now.Agents(), s.old.Agents()) &&
 		slices.Equal(s.now.Leases(), s.old.Leases()) && slices.Equal(s.now.Members(), s.old.Members())
