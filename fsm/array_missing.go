@@ -11,13 +11,14 @@ import (
 )
 
 // A host without the program or directory of an array is always free, so it would fail nearly all members. The row
-// of the array counts these failures, and the scheduler keeps the other members from the host.
+// of the array counts these failures, and the scheduler keeps the other members from the host. A missing account counts
+// too: no ability covers it, so the host would refuse each member.
 
 // noteResult updates the array of a member whose host has reported its end. j is the row after that.
 func (t *txn) noteResult(j *model.Job, b *command.JobFinish) {
 	switch {
 	case !j.InArray() || j.Hold != 0 || t.meta.Feature < levelRefusals:
-	case b.ProgramMissing || b.CwdMissing:
+	case b.ProgramMissing || b.CwdMissing || b.Refusal == model.RefusalAccount:
 		t.countMissing(j)
 	case hasStarted(j):
 		t.noteStart(j)
@@ -42,7 +43,7 @@ func hasStarted(j *model.Job) bool {
 	return j.StartUptimeMS != 0 || j.State.Terminal() && j.ExitCode != nil
 }
 
-// countMissing counts a member that has lacked its program or directory.
+// countMissing counts a member that has lacked its program, directory or account.
 func (t *txn) countMissing(j *model.Job) {
 	array := t.Array(j.Array)
 	m := missingOn(&array.Array, j.Host)
@@ -141,7 +142,7 @@ func (v *View) shun(s *survey) {
 		return
 	}
 	for _, host := range array.AvoidedHosts() {
-		cause := fmt.Sprintf("%d jobs have not found their program or directory there", model.MaxMissing)
+		cause := fmt.Sprintf("%d jobs have not found their program, directory or account there", model.MaxMissing)
 		s.barred.shunned = append(s.barred.shunned, hostCause{host, cause})
 	}
 	s.free, s.busy, s.out = slices.DeleteFunc(s.free, avoided), slices.DeleteFunc(s.busy, avoided), slices.DeleteFunc(s.out, avoided)

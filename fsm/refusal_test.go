@@ -405,3 +405,18 @@ func TestAHostWithoutTheLabelOfItsEngineIsNamed(t *testing.T) {
 	l.wantWaitReason(l.queued(s), WaitHostUnable, "b: trouble with containers")
 	l.wantNoHost(l.refuse(first), "a: no account", "b: trouble with containers")
 }
+
+func TestAnArrayAvoidsAHostWithoutItsAccount(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	l.ok(members(24))
+	refusals := 0
+	for ; l.placedOn("a") != nil; refusals++ {
+		l.refuse(l.placedOn("a"))
+	}
+	if refusals != model.MaxMissing {
+		t.Errorf("%d members were refused, want %d", refusals, model.MaxMissing)
+	}
+	for range 24 {
+		l.ok(exited(l.placedOn("b"), "i1", 0))
+	}
+}

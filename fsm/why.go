@@ -53,7 +53,7 @@ const (
 	WaitRefused WaitCode = "refused"
 	// WaitHostUnable: matching hosts have no room for files or cannot start containers, and the job needs that.
 	WaitHostUnable WaitCode = "host_unable"
-	// WaitHostAvoided: members of the job's array have not found their program or directory on some hosts.
+	// WaitHostAvoided: members of the job's array have not found their program, directory or account on some hosts.
 	WaitHostAvoided WaitCode = "host_avoided"
 	// WaitClaimed: matching devices are kept for other jobs.
 	WaitClaimed WaitCode = "claimed"

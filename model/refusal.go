@@ -132,7 +132,7 @@ func (d *Device) Inabilities() (all []Inability) {
 // before the others avoid that host.
 const MaxMissing = 3
 
-// Missing lists the hosts on which members of an array have lacked their program or directory.
+// Missing lists the hosts on which members of an array have lacked their program, directory or account.
 type Missing struct {
 	Hosts []MissingOn `cbor:"1,keyasint"` // sorted by host
 }

@@ -37,5 +37,5 @@ const ProblemHostUnable = "host_unable"
 const (
 	WaitRefused     = "refused"      // the host has refused the job
 	WaitHostUnable  = "host_unable"  // the host has an Inability
-	WaitHostAvoided = "host_avoided" // other jobs of the array have not found their program or directory there
+	WaitHostAvoided = "host_avoided" // other jobs of the array have not found their program, directory or account there
 )
