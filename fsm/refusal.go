@@ -145,6 +145,7 @@ type deferredRefusals struct {
 	jobs      []uint64
 	fewer     bool     // some jobs have fewer hosts than before
 	recovered []string // hosts that have regained an ability
+	impaired  []string // hosts that have lost one
 }
 
 // refusedKey returns the key of a job in View.refused, or the zero key.
@@ -164,12 +165,15 @@ func (t *txn) noteRefused(now *model.Job) {
 
 // noteAbilities is called for each change of a device. old is nil for a new one.
 func (t *txn) noteAbilities(old, now *model.Device) {
-	if old == nil || t.refused.len() == 0 {
+	if old == nil || t.refused.len()+t.bound.len() == 0 {
 		return
 	}
 	was, is := old.Lacks(), now.Lacks()
 	if is&^was != 0 || mayReturn(old) && !mayReturn(now) {
 		t.refusals.fewer = true
+	}
+	if is&^was != 0 {
+		t.refusals.impaired = append(t.refusals.impaired, now.Host)
 	}
 	if was&^is != 0 {
 		t.refusals.recovered = append(t.refusals.recovered, now.Host)
@@ -189,6 +193,16 @@ func (t *txn) settleRefused() {
 		t.refusals = deferredRefusals{}
 		for _, host := range slices.Compact(todo.recovered) {
 			t.forgetRefusals(t.jobsNamed(&t.bound, host))
+			for _, j := range t.jobsNamed(&t.bound, host) {
+				if !t.isBarred(j) {
+					t.setBarred(j, 0)
+				}
+			}
+		}
+		for _, host := range slices.Compact(todo.impaired) {
+			for _, j := range t.jobsNamed(&t.bound, host) {
+				t.updateBarred(j)
+			}
 		}
 		if todo.fewer {
 			for key := range t.refused.tree.Scan {
@@ -216,6 +230,31 @@ func (t *txn) forgetRefusals(jobs []*model.Job) {
 			row.RefusedBy = nil
 			t.putJob(row)
 		}
+	}
+}
+
+// isBarred reports whether the host of a bound job has refused it, or lacks an ability that it needs.
+func (v *View) isBarred(j *model.Job) bool {
+	needed := func(n model.Inability) bool { return n.Ability&j.Needs() != 0 }
+	return j.RefusalOf(j.BoundTo()) != nil || slices.ContainsFunc(v.Inabilities(j.BoundTo()), needed)
+}
+
+// updateBarred starts the time after which a bound job is released from a host that cannot start it. That time
+// continues while the job tries again.
+func (t *txn) updateBarred(j *model.Job) {
+	switch {
+	case j.Work == nil:
+	case j.BoundTo() == "":
+		t.setBarred(j, 0)
+	case j.Work.BarredAtMS == 0 && t.isBarred(j):
+		t.setBarred(j, t.NowMS())
+	}
+}
+
+func (t *txn) setBarred(j *model.Job, atMS int64) {
+	if w := *j.Work; w.BarredAtMS != atMS {
+		w.BarredAtMS = atMS
+		t.putWork(j, w)
 	}
 }
 

@@ -420,3 +420,34 @@ func TestAnArrayAvoidsAHostWithoutItsAccount(t *testing.T) {
 		l.ok(exited(l.placedOn("b"), "i1", 0))
 	}
 }
+
+func TestABoundJobIsReleasedFromAHostThatCannotStartItForADay(t *testing.T) {
+	for name, c := range map[string]struct{ begin, repeat func(*log, *model.Job) }{
+		"refusals": {func(*log, *model.Job) {}, func(l *log, j *model.Job) { l.refuse(j) }},
+		"no room": {func(l *log, j *model.Job) {
+			l.lack("a", model.AbilityFiles)
+			l.refuse(j)
+			l.advanceMS(hourMS)
+			busy := l.block("a")
+			l.lack("a") // the day begins again
+			l.lack("a", model.AbilityFiles)
+			l.ok(exited(busy, "i1", 0))
+		}, func(*log, *model.Job) {}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := workHosts(t, "a", "b")
+			j := l.run(l.queued(synced()))
+			l.ok(exited(l.displace(j), "i1", 0))
+			c.begin(l, j)
+			for range 24 {
+				c.repeat(l, j)
+				l.wantBound(j, "a", "until that host has stored")
+				l.advanceMS(hourMS)
+				l.ok(&command.Sweep{})
+			}
+			c.repeat(l, j)
+			l.ok(&command.Sweep{})
+			l.wantHost(j, "b")
+		})
+	}
+}

@@ -88,6 +88,7 @@ func (t *txn) settleWork() bool {
 	for _, number := range takeAll(&work.queued) {
 		if j := t.jobs.get(number); j != nil && awaitsResults(j) {
 			t.applyNeed(j, t.needOf(j, &needs))
+			t.updateBarred(t.mustJob(number))
 		}
 	}
 	return busy
@@ -254,7 +255,11 @@ func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 			last = r
 			sinceMS, unable = v.unableSince(j)
 		}
-		if unable && !yield(j, max(sinceMS, j.Work.BoundAtMS)+releaseAfterMS) {
+		fromMS, due := max(sinceMS, j.Work.BoundAtMS), unable
+		if atMS := j.Work.BarredAtMS; atMS != 0 && (!due || atMS < fromMS) && v.isBarred(j) {
+			fromMS, due = atMS, true
+		}
+		if due && !yield(j, fromMS+releaseAfterMS) {
 			return
 		}
 	}

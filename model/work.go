@@ -20,6 +20,8 @@ type Work struct {
 	// BoundTo is the only host on which the queued job can start, because results that it needs are only there.
 	BoundTo   string `cbor:"7,keyasint,omitempty"`
 	BoundAtMS int64  `cbor:"8,keyasint,omitempty"`
+	// BarredAtMS is since when that host has refused the job or has lacked an ability that it needs; 0: it has not.
+	BarredAtMS int64 `cbor:"325,keyasint,omitempty"`
 	// Released: the job no longer waits for results, until its next start.
 	Released bool `cbor:"9,keyasint,omitempty"`
 	// Restored: the job had not ended in a lease table that has replaced a lost one, and may have run since.
