@@ -107,6 +107,9 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
 	e := endingOf(b, j)
 	e.reason, e.refusal = t.withHost(e.reason, b, j), t.refusalIn(b, j)
+	if t.stoppedByLost(j, e) {
+		j, e = t.completeLostStop(j, e)
+	}
 	if b.End == model.EndSupervisorDied && t.meta.Feature >= levelRetry {
 		e.inputRead = j.Stdio != model.StdioLogs // the host has no record of it
 	}

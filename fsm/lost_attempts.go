@@ -24,7 +24,7 @@ var endedWhileLost = ending{end: model.EndSupervisorDied, reason: "it ended whil
 // laterAttemptLost is the end of a job whose later attempt no host has.
 var laterAttemptLost = ending{
 	end: model.EndSupervisorDied, origin: model.OriginAgent, over: true,
-	reason: "it returned to the queue while the lease table was lost, and may have run since",
+	reason: "it was interrupted while the lease table was lost, and may have run since",
 }
 
 // attemptOfLost reports whether a job is active under a lease of a lost table, and could be adopted again.
@@ -92,11 +92,54 @@ func (t *txn) returnedInLost(j *model.Job, b *command.JobFinish) bool {
 		return true
 	}
 	e := endingOf(b, j)
-	if e.warned && e.exitedItself() && (j.Preemptible || j.MaxRuntimeS == 0) {
-		return true // it has saved its state after the signal of a stop
+	if e.warned && e.exitedItself() && !j.KillRequested {
+		return true // the outcome does not show whether the signal was that of a stop or of the time limit
 	}
 	d := decideEnd(t.attemptOf(j), e)
 	return d.returns() && d.fate != fateRetried // a failed attempt gets its retry in this table
+}
+
+// stoppedByLost reports whether an outcome shows a stop that only a lost table has ordered.
+func (t *txn) stoppedByLost(j *model.Job, e ending) bool {
+	if !t.attemptOfLost(j) || j.KillRequested {
+		return false
+	}
+	if e.end == model.EndPreempted || e.end == model.EndRequeued {
+		return true
+	}
+	return e.warned && e.exitedItself() && !t.mayBeNearLimit(j)
+}
+
+// mayBeNearLimit reports whether a job of a lost table may have received the signal of its time limit.
+func (t *txn) mayBeNearLimit(j *model.Job) bool {
+	if submissionLost(j) {
+		return true
+	}
+	grace, err := model.ParseGraceSignal(j.Env[model.GraceSignalEnv])
+	if err != nil || j.MaxRuntimeS == 0 {
+		return false
+	}
+	startMS := t.mustLease(j.Lease).AcquiredAtMS
+	if startMS >= t.ReplacedAt().Add(-replacedWithin).UnixMilli() { // it may be the time of an adoption
+		startMS = j.QueuedAtMS
+	}
+	return t.NowMS() >= startMS+j.MaxRuntimeS*secondMS-grace.Before.Milliseconds()
+}
+
+// completeLostStop returns the row and the ending of a job for which stoppedByLost is true. The stop may have been
+// that of a drain, so a job that has not requested to run again ends, unless its host reports a requeue.
+func (t *txn) completeLostStop(j *model.Job, e ending) (*model.Job, ending) {
+	const reason = "stopped before the lease table was replaced"
+	mayRequeue := t.checkRequeue(j).Code == command.OK
+	switch {
+	case e.end == model.EndRequeued && mayRequeue:
+		return t.flagKill(j, reason, model.KillRequeueInPlace), e
+	case j.Preemptible || repeatable(j) && mayRequeue:
+		return t.flagKill(j, reason, model.KillPreempted), e
+	case e.exitedItself():
+		e.end, e.reason = model.EndKilled, reason
+	}
+	return j, e
 }
 
 // finishReturned processes an outcome for which returnedInLost is true.

@@ -10,10 +10,14 @@ import (
 // restoredAttempt returns a restored cluster with the hosts box and far, and a preemptible job that ran on box:gpu0 in
 // the backup. later is the next lease of the lost table.
 func restoredAttempt(t *testing.T) (next *log, j *model.Job, later uint64) {
-	l := latest(began(t))
-	l.ok(reporting("box", 0))
 	s := selecting("vram>=1G")
 	s.Preemptible = true
+	return restoredAttemptOf(t, s)
+}
+
+func restoredAttemptOf(t *testing.T, s model.JobSpec) (next *log, j *model.Job, later uint64) {
+	l := latest(began(t))
+	l.ok(reporting("box", 0))
 	j = l.running(l.queued(s))
 	l.ok(reporting("far", 0))
 	return l.elsewhere(l.backup(), false), j, j.Lease + 1
@@ -101,4 +105,48 @@ func TestTheAttemptOfTheBackupKeepsItsOwnResult(t *testing.T) {
 	l.ok(reporting("box", j.Lease))
 	l.ok(exited(j, "i1", 0))
 	l.wantJob(j.Number, model.JobSucceeded)
+}
+
+// limited returns an ordinary job with a grace signal, and an hour of its time limit left after a restore.
+func limited() model.JobSpec {
+	s := withSignal(selecting("vram>=1G"))
+	s.MaxRuntimeS = 7200
+	return s
+}
+
+func TestAnOrdinaryJobThatWasRequeuedAfterTheBackupHasItsLaterResult(t *testing.T) {
+	l, j, later := restoredAttemptOf(t, limited())
+	l.ok(reporting("box", j.Lease))
+	l.ok(afterSignal(j, 0))
+	l.ok(reporting("far", later, model.JobRef{Job: j.Number, Lease: later}))
+	l.ok(exited(l.wantJob(j.Number, model.JobRunning), "i1", 3))
+	l.wantJob(j.Number, model.JobFailed)
+}
+
+func TestAStopThatOnlyTheLostTableHasOrderedIsNoSuccess(t *testing.T) {
+	background := limited()
+	background.Preemptible = true
+	saved := func(j *model.Job) *command.JobFinish { return afterSignal(j, 0) }
+	for name, c := range map[string]struct {
+		spec    model.JobSpec
+		afterMS int64
+		outcome func(*model.Job) *command.JobFinish
+		want    model.JobState // assigned: its next attempt
+	}{
+		"preemptible, saves":  {background, 0, saved, model.JobAssigned},
+		"preemptible, killed": {background, 0, func(j *model.Job) *command.JobFinish { return endedAs(j, model.EndPreempted) }, model.JobAssigned},
+		"ordinary, requeued":  {limited(), 0, func(j *model.Job) *command.JobFinish { return endedAs(j, model.EndRequeued) }, model.JobAssigned},
+		"ordinary, saves":     {limited(), 0, saved, model.JobKilled},
+		"at its time limit":   {limited(), 59 * minuteMS, saved, model.JobSucceeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, j, _ := restoredAttemptOf(t, c.spec)
+			l.ok(reporting("box", j.Lease, ref(j)))
+			l.advanceMS(c.afterMS)
+			l.ok(c.outcome(j))
+			if now := l.wantJob(j.Number, c.want); now.CutShort != (c.want == model.JobSucceeded) {
+				t.Errorf("cut short: %v", now.CutShort)
+			}
+		})
+	}
 }
