@@ -148,6 +148,23 @@ func TestADirectoryInWhichNoProgramHasStartedIsNotReused(t *testing.T) {
 	a.succeed(t, o, model.Prepared{})
 }
 
+func TestADirectoryThatWasMadeAgainIsNoSource(t *testing.T) {
+	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
+	serveBundle(a, "true", nil)
+	s := serveResults(a, &resultsServer{})
+	o := withResults(1, 2, "true") // the directory of its attempt under lease 1 is gone
+	o.Start.Command = []string{"/no/such/program"}
+	a.Order(t.Context(), o)
+	a.awaitOutcome(t, key{1, 2})
+	s.with(func() {
+		s.layers.Layers = []model.Layer{{Source: "j-1", Parts: []model.LayerPart{{Job: "j-1", Directory: 1, Lease: 1}}}}
+	})
+	a.Order(t.Context(), withResults(2, 3, "true"))
+	if end := a.awaitOutcome(t, key{2, 3}); !strings.Contains(end.Reason, "the host no longer has them") {
+		t.Errorf("the reader has ended with %+v", end)
+	}
+}
+
 // storedMeanwhile is a resultsServer whose first layers name the directory j-9, which the host has deleted.
 type storedMeanwhile struct {
 	*resultsServer

@@ -321,7 +321,7 @@ func TestAJobIsResumedWithItsResults(t *testing.T) {
 			t.Errorf("%+v", job)
 		}
 		wantSame(t, fetchAs[wire.Layers](n, "rc_box", "GET", "/v1/jobs/j-2/layers", "").Layers,
-			[]model.Layer{{Source: "j-1", Own: true, Parts: []model.LayerPart{{Job: "j-1", Directory: 1, Results: []string{"planted"}}}}})
+			[]model.Layer{{Source: "j-1", Own: true, Parts: []model.LayerPart{{Job: "j-1", Directory: 1, Results: []string{"planted"}, Lease: c.job(1).Work.Run.Lease}}}})
 		if third := n.again("j-2", `"no_results":true`); third.Resume != 0 || third.Results != nil || !third.NoResults {
 			t.Errorf("%+v", third.JobSpec)
 		}

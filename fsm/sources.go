@@ -325,7 +325,8 @@ func layerOf(source uint64, ranks []*model.Job, local func(*model.Job) bool) mod
 			part.Bundle = b.ID
 		}
 		if local(j) {
-			part.Directory, part.Results = j.DirectoryNumber(j.WorkState().Run.Host), j.Results
+			run := j.WorkState().Run
+			part.Directory, part.Results, part.Lease = j.DirectoryNumber(run.Host), j.Results, run.Lease
 		}
 		if part.Bundle != "" || part.Directory != 0 {
 			l.Parts = append(l.Parts, part)

@@ -102,6 +102,8 @@ type LayerPart struct {
 	// Directory is the number in the name of the directory, and Results is JobSpec.Results of its job.
 	Directory uint64   `json:"directory,omitempty"`
 	Results   []string `json:"results,omitempty"`
+	// Lease is that of the attempt that has last run in Directory. A directory that was made later lacks its files.
+	Lease uint64 `json:"lease,omitempty"`
 }
 
 // Prepared is what a host reports about the directory in which it has started a program.

@@ -48,6 +48,7 @@ type directory struct {
 	number  uint64
 	results files
 	inputs  files    // brought by From
+	madeBy  uint64   // the lease for which it was made
 	lease   uint64   // of the last order that has used it
 	runs    []uint64 // the leases whose programs have started in it
 	// protectedTo is the index from which on a list can release it.
@@ -98,7 +99,7 @@ func (h *host) prepare(j *job, o wire.Order) (took time.Duration, ok bool) {
 		prepared.Reused = true
 	default:
 		h.deleteDirectory(d)
-		d = &directory{number: order.Number, results: files{}, inputs: files{}}
+		d = &directory{number: order.Number, madeBy: j.key.Lease, results: files{}, inputs: files{}}
 		if order.Layers && !h.writeLayers(j, d, &prepared) {
 			return 0, false
 		}
@@ -131,7 +132,7 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 			}
 			local, stored := h.directory(part.Directory), h.w.bundles[part.Bundle]
 			switch {
-			case local != nil:
+			case local != nil && local.madeBy <= part.Lease:
 				h.w.count("source read from its directory")
 				to.add(layer.Path, local.results)
 			case part.Directory == 0 && !stored.gone:

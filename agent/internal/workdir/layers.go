@@ -117,7 +117,7 @@ func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpa
 
 // loadDirectory sets a part to the results in the directory of another job of the owner. named wraps later errors.
 func (p *plan) loadDirectory(ctx context.Context, into *unpack.Part, part model.LayerPart, named func(error) error) error {
-	dir, err := p.dirs.find(Attempt{Cluster: p.job.Cluster, Number: part.Directory, Owner: p.job.Owner})
+	dir, err := p.dirs.find(Attempt{Cluster: p.job.Cluster, Number: part.Directory, Owner: p.job.Owner, Generation: p.job.Generation, Lease: part.Lease})
 	if err != nil {
 		return err
 	}
