@@ -159,7 +159,7 @@ func (o *output) end() relay.Record {
 		return o.incomplete("the requested offset is beyond the end of the output")
 	}
 	state := endState(result.Outcome)
-	if result.Background != "" || o.agent.wasDisturbed(o.handle) {
+	if result.Background != "" || result.Warned || o.agent.wasDisturbed(o.handle) {
 		state = "" // a client that knows the state would not read the job, which has the details
 	}
 	return relay.End{Length: o.offset, StreamEnd: wire.StreamEnd{State: state, Digest: hex.EncodeToString(result.OutputDigest), Complete: true}}

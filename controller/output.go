@@ -333,7 +333,7 @@ func (o *output) hostGone(row *model.Job) bool {
 // endWhole writes the End of a complete output.
 func (o *output) endWhole(ctx context.Context, row *model.Job) error {
 	state := row.State.String()
-	if row.Background != "" || row.Used.Disturbed() || row.Attempt > row.RetriesUsed() {
+	if row.Background != "" || row.CutShort || row.Used.Disturbed() || row.Attempt > row.RetriesUsed() {
 		state = "" // as from the host: the client then reads the job
 	}
 	return o.conduit.Take(ctx, relay.End{Length: o.next, StreamEnd: wire.StreamEnd{

@@ -72,6 +72,7 @@ func TestEachResultShowsThatAJobWasCutShort(t *testing.T) {
 	dir := dirWith(t, "input", "")
 	array := c.submit(run("--detach", "--sync", dir, "--each", "seed=1")...)
 	const text = "cut short by its time limit; use --requeue"
+	c.says(t, 0, []string{text}, run("--cwd", c.Agent.TempDir(t))...) // without files, rc reads a job only if its output requests that
 	c.says(t, 0, []string{text}, run("--sync", dir)...)
 	id := c.lastJob().ID
 	c.says(t, 0, []string{text}, "wait", id)
