@@ -104,6 +104,10 @@ type Job struct {
 	// EndingNoticeS is the MaxRuntimeS for which the webhook about the coming end of the hold was added;
 	// 0: none yet.
 	EndingNoticeS int64 `cbor:"85,keyasint,omitempty"`
+	// Large: the job needs several hosts or more than half of one, and was not submitted as one of many.
+	Large bool `cbor:"310,keyasint,omitempty"`
+	// AdminPriority: an administrator has set its priority, so Settings.MaxPriority does not apply.
+	AdminPriority bool `cbor:"311,keyasint,omitempty"`
 	// Gates are those at which a queued job waits. When the last one opens, QueuedAtMS is set again.
 	Gates Gates `cbor:"130,keyasint,omitempty"`
 	// Requeues and Preemptions are the parts of Attempt that have used no retry. Requeues is at most MaxRequeues.
@@ -278,6 +282,9 @@ type Device struct {
 	// Victim is the preemptible job on the device. It is nil while one of its hosts is silent, because the job
 	// could not be stopped there.
 	Victim *Victim `cbor:"213,keyasint,omitempty"`
+	// HandOverAtMS is the uptime until which a device without a lease waits for the other hosts of its last job; 0: it
+	// does not.
+	HandOverAtMS int64 `cbor:"314,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.
@@ -297,7 +304,9 @@ func (d *Device) InPool() bool {
 }
 
 // Free reports whether a job can be placed on the device now.
-func (d *Device) Free() bool { return d.State == DeviceReady && d.InPool() && d.ClaimedBy == 0 }
+func (d *Device) Free() bool {
+	return d.State == DeviceReady && d.InPool() && d.ClaimedBy == 0 && d.HandOverAtMS == 0
+}
 
 // HostLabel is the label with the name of the host. Its agent detects it.
 const HostLabel = "host"

@@ -59,6 +59,8 @@ type Settings struct {
 	// 0 means the default, and -1 means 0. Use PreemptAfter and MaxKeep.
 	PreemptAfterMS int64 `cbor:"37,keyasint,omitempty"`
 	MaxKeepMS      int64 `cbor:"38,keyasint,omitempty"`
+	// MaxPriority is stored in the same way. Use PriorityLimit.
+	MaxPriority int64 `cbor:"312,keyasint,omitempty"`
 }
 
 // Defaults of the settings that DefaultSettings cannot contain, as for BundleLimits.
@@ -74,6 +76,9 @@ func (s Settings) PreemptAfter() int64 {
 
 // MaxKeep returns the longest time of a hold after a failure, in milliseconds; 0: there are no such holds.
 func (s Settings) MaxKeep() int64 { return max(cmp.Or(s.MaxKeepMS, defaultMaxKeepMS), 0) }
+
+// PriorityLimit returns the highest priority that counts against the jobs of other users.
+func (s Settings) PriorityLimit() int8 { return int8(max(cmp.Or(s.MaxPriority, MaxPriority), 0)) }
 
 // BundleLimits returns the most bytes of one bundle, and of the bundles of one owner. DefaultSettings cannot
 // contain them, because they are a part of the digest of every old log.

@@ -11,13 +11,23 @@ import (
 // nil if it must wait. head is the place of the job in the queue.
 func (s *Scheduler) choose(c *class, b *band, head Turn) []int {
 	r := request{class: c, band: b, later: s.holds(c, head)}
-	if r.except = c.needs.only.failed; r.except != "" {
-		if slots := s.chooseFor(&r); slots != nil {
+	if s.Invisible && c.needs.role == claimant {
+		if j := s.claimants[c.needs.job]; s.waitsForClaim(j) {
+			return s.chooseNoWorse(&r, j)
+		}
+	}
+	return s.chooseOn(&r)
+}
+
+// chooseOn returns the devices for a request, if possible on other hosts than one that has failed.
+func (s *Scheduler) chooseOn(r *request) []int {
+	if r.except = r.class.needs.only.failed; r.except != "" {
+		if slots := s.chooseFor(r); slots != nil {
 			return slots
 		}
 		r.except = ""
 	}
-	return s.chooseFor(&r)
+	return s.chooseFor(r)
 }
 
 func (s *Scheduler) chooseFor(r *request) []int {
@@ -40,6 +50,24 @@ type request struct {
 	band   *band
 	later  bool   // it must not delay the reservation
 	except string // a host that it does not get, or ""
+	// amongOpen: it can get all open devices, not only free ones. byOpen: they count as free for the order of hosts.
+	amongOpen, byOpen bool
+}
+
+// pool returns the devices that the job can get.
+func (r *request) pool(f *fleet) bitset {
+	if r.amongOpen {
+		return f.open
+	}
+	return f.free
+}
+
+// roomOn returns the number by which hosts are sorted for the job.
+func (r *request) roomOn(h *host) int {
+	if r.byOpen {
+		return h.open
+	}
+	return h.free
 }
 
 // usable reports whether a free device that matches can run the job.
@@ -51,8 +79,13 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 		return false
 	}
 	ceiling := s.fleet.slots[slot].ceiling
-	return r.band.toleratedBy(ceiling) && !s.avoids(r.class, r.band, slot) &&
-		(!r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling, startMS))
+	if !r.band.toleratedBy(ceiling) || s.avoids(r.class, r.band, slot) {
+		return false
+	}
+	if !r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling, startMS) {
+		return true
+	}
+	return r.class.needs.role == background && s.reserve.binds() && s.stopsInTime(startMS)
 }
 
 // best returns the best device for a job that needs one, or -1: the one with the lowest cost, then
@@ -70,13 +103,17 @@ func (s *Scheduler) best(r *request) int {
 		return -1
 	}
 	found := -1
-	for n := range t.matched.both(f.free) {
-		if s.usable(r, n) && (found < 0 || f.better(n, found)) {
-			found = n
+	if r.byOpen {
+		found = s.bestOpen(r)
+	} else {
+		for n := range t.matched.both(f.free) {
+			if s.usable(r, n) && (found < 0 || f.better(n, found)) {
+				found = n
+			}
 		}
 	}
-	if found < 0 {
-		return -1
+	if found < 0 || !f.free.has(found) {
+		return found
 	}
 	return f.sameNode(found, func(n int) bool { return t.matched.has(n) && s.usable(r, n) })
 }
@@ -169,6 +206,10 @@ type hostOption struct {
 	suspects int
 	outside  int // set by bestHosts
 	splits   int // set by bestHosts
+	room     int // see request.roomOn
+
+	cheapest []int // see priceOptions
+	price    claimPrice
 }
 
 // set returns the devices for a job that needs several, by host and ID, or nil.
@@ -176,14 +217,15 @@ func (s *Scheduler) set(r *request) []int {
 	f, t, needs := &s.fleet, r.class.target, r.class.needs
 	var options []hostOption
 	var buffer []int
+	pool := r.pool(f)
 	for _, h := range f.hosts.Scan {
-		if h.free < needs.perHost {
+		if r.roomOn(h) < needs.perHost || !r.amongOpen && h.free < needs.perHost {
 			continue
 		}
 		buffer = buffer[:0]
 		trusted := 0
 		for _, n := range h.slots {
-			if !f.free.has(n) || !t.matched.has(n) || !s.usable(r, n) {
+			if !pool.has(n) || !t.matched.has(n) || !s.usable(r, n) {
 				continue
 			}
 			buffer = append(buffer, n)
@@ -194,25 +236,30 @@ func (s *Scheduler) set(r *request) []int {
 		if len(buffer) < needs.perHost {
 			continue
 		}
-		o := hostOption{host: h, slots: slices.Clone(buffer), suspects: max(needs.perHost-trusted, 0)}
+		o := hostOption{host: h, slots: slices.Clone(buffer), suspects: max(needs.perHost-trusted, 0), room: r.roomOn(h)}
 		if o.suspects == 0 && t.pinned == nil {
 			o.slots = slices.DeleteFunc(o.slots, func(n int) bool { return f.slots[n].cost >= suspectCost })
 		}
 		options = append(options, o)
 	}
-	switch {
-	case len(options) < needs.hosts:
+	if len(options) < needs.hosts {
 		return nil
-	case s.Racks && needs.hosts > 1:
-		options = s.hostsInOneRack(options, needs)
-	default:
-		options = s.bestHosts(options, needs)
+	}
+	if r.amongOpen {
+		s.priceOptions(options, s.chooseHosts(slices.Clone(options), needs), needs.perHost)
 	}
 	var chosen []int
-	for _, o := range options {
-		chosen = append(chosen, o.slots...)
+	for _, o := range s.chooseHosts(options, needs) {
+		chosen = append(chosen, s.orCheapest(&o)...)
 	}
 	return f.byRank(chosen)
+}
+
+func (s *Scheduler) chooseHosts(options []hostOption, needs needs) []hostOption {
+	if s.Racks && needs.hosts > 1 {
+		return s.hostsInOneRack(options, needs)
+	}
+	return s.bestHosts(options, needs)
 }
 
 // bestHosts returns the hosts for a job among enough options, which it changes. Those with the fewest
@@ -221,7 +268,7 @@ func (s *Scheduler) set(r *request) []int {
 func (s *Scheduler) bestHosts(options []hostOption, needs needs) []hostOption {
 	f := &s.fleet
 	slices.SortStableFunc(options, func(a, b hostOption) int {
-		return cmp.Or(cmp.Compare(a.suspects, b.suspects), cmp.Compare(a.host.free, b.host.free))
+		return cmp.Or(cmp.Compare(a.suspects, b.suspects), cmp.Compare(a.room, b.room))
 	})
 	flawless := 0
 	for i := range options {

@@ -30,8 +30,11 @@ type needs struct {
 	perHost, hosts int
 	slot           bool // the device is a slot; the same for all jobs of a target
 	role           role
-	job            uint64      // a claimant with several devices, which has a class of its own; otherwise 0
+	job            uint64      // a claimant that has a class of its own, as those with several devices do; otherwise 0
 	only           restriction // see classNeeds
+	priority       int8        // with Scheduler.Promises
+	large          bool        // see Scheduler.isLarge
+	promised       bool        // the only job has the promise
 }
 
 func needsOf(j *model.Job) needs {
@@ -74,8 +77,19 @@ func newClass(t *target, n needs, u *user) *class {
 func (t *target) find(n needs, u *user) (int, bool) {
 	return slices.BinarySearchFunc(t.classes, n, func(c *class, n needs) int {
 		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts),
-			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()), c.needs.only.compare(n.only))
+			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()), c.needs.only.compare(n.only),
+			cmp.Compare(c.needs.priority, n.priority), compareBools(c.needs.large, n.large), compareBools(c.needs.promised, n.promised))
 	})
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // classFor returns a class of the target. It creates the class if necessary.
@@ -108,10 +122,11 @@ type band struct {
 
 // lane contains the jobs of one owner in a band or, without fair turns, all of them.
 type lane struct {
-	owner    *owner
-	head     Order // of the first job
-	priority int8  // of the first job
-	jobs     *btree.BTreeG[place]
+	owner     *owner
+	head      Order // of the first job, like the next two
+	ranking   Ranking
+	startByMS int64
+	jobs      *btree.BTreeG[place]
 }
 
 type place struct {
@@ -119,7 +134,8 @@ type place struct {
 	runtime   int64
 	submitter string
 	owner     *owner // nil without fair turns
-	priority  int8
+	ranking   Ranking
+	startByMS int64 // model.Job.StartByMS
 }
 
 func (p place) less(q place) bool { return p.order.Less(q.order) }
@@ -149,7 +165,7 @@ func (b *band) all(yield func(place) bool) {
 
 func (l *lane) updateHead() {
 	p, _ := l.jobs.Min()
-	l.head, l.priority = p.order, p.priority
+	l.head, l.ranking, l.startByMS = p.order, p.ranking, p.startByMS
 }
 
 func (c *class) find(edge int64) (int, bool) {

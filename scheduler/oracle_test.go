@@ -31,6 +31,13 @@ type oracle struct {
 
 	claimants []*model.Job // jobs that wait for victims, and are not in jobs
 	afterMS   int64        // see Scheduler.PreemptAfterMS
+
+	promises       bool // see Scheduler.Promises and Invisible
+	promised       uint64
+	excessPriority int8 // the levels above max_priority
+
+	amongOpen, byOpen bool   // see request
+	claimant          uint64 // the job whose claim counts as open
 }
 
 type placement struct {
@@ -60,7 +67,7 @@ func (o *oracle) pass() []placement {
 func (o *oracle) takeTurn(job *model.Job, devices []*model.Device, take func()) {
 	r := o.reservation()
 	take()
-	if r != nil && sameParty(r.job, job) && OrderOf(job).Less(OrderOf(r.job)) && o.turns && job.Preempts == nil {
+	if r != nil && sameParty(r.job, job) && OrderOf(job).Less(OrderOf(r.job)) && o.turns && job.Preempts == nil && o.promised == 0 {
 		o.kept.Standing = o.standing(job.Submitter) // the owner has had its turn
 		if slices.ContainsFunc(devices, func(d *model.Device) bool { return slices.Contains(r.free, d) }) {
 			o.kept = Kept{}
@@ -71,7 +78,7 @@ func (o *oracle) takeTurn(job *model.Job, devices []*model.Device, take func()) 
 // first returns the next job that starts or claims devices, and these.
 func (o *oracle) first() (*model.Job, []*model.Device) {
 	r := o.reservation()
-	if r == nil || !o.turns {
+	if r == nil || !o.turns || o.promised != 0 {
 		o.kept = Kept{}
 	} else if r.job.Number != o.kept.Job {
 		o.kept = Kept{r.job.Number, o.standing(r.job.Submitter)}
@@ -100,6 +107,9 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 		if devices := o.free(j, r); devices != nil {
 			return j, devices
 		}
+	}
+	if o.settlePromise(r) {
+		return o.first()
 	}
 	return nil, nil
 }
@@ -150,8 +160,12 @@ func (o *oracle) turn(j *model.Job) (last []int64) {
 		if !sameParty(k, j) || OrderOf(j).Less(OrderOf(k)) {
 			continue
 		}
-		priority := int64(k.Priority) - held
-		key := []int64{max(k.QueuedUptimeMS, since) - priority*o.agingMS}
+		priority := int64(o.priority(k)) - held
+		excess := int64(k.Priority - o.priority(k))
+		key := []int64{max(k.QueuedUptimeMS-excess*o.agingMS, since) - priority*o.agingMS}
+		if o.skipsTurns(j) {
+			key = []int64{k.QueueAtMS}
+		}
 		if o.agingMS == 0 {
 			key = []int64{-priority, since}
 		}
@@ -175,11 +189,14 @@ func (o *oracle) excess(j *model.Job) int64 {
 
 // claims returns the queued jobs in the order in which they can get the reservation.
 func (o *oracle) claims() (all []*model.Job) {
-	queue := o.queue()
 	for _, over := range []bool{false, true} {
 		for _, keeps := range []bool{true, false} {
+			queue := o.queue()
+			if !keeps {
+				queue = o.byWait(queue)
+			}
 			for _, j := range queue {
-				if o.over(j) == over && o.keeps(j) == keeps && (o.large || !over) && !j.Preemptible {
+				if o.over(j) == over && o.keepsReservation(j) == keeps && (o.large || !over) && !j.Preemptible {
 					all = append(all, j)
 				}
 			}
@@ -192,6 +209,7 @@ func (o *oracle) claims() (all []*model.Job) {
 type reserved struct {
 	job     *model.Job
 	free    []*model.Device
+	all     []*model.Device // if none is free
 	untilMS int64
 }
 
@@ -206,10 +224,10 @@ func compareOptions(a, b option) int {
 	return cmp.Or(slices.Compare(a.first, b.first), cmp.Compare(a.name, b.name))
 }
 
-// reservation reserves the set that becomes free first for the first job that needs several devices
+// firstReservation reserves the set that becomes free first for the first job that needs several devices
 // and could run if every device of the pool were free.
-func (o *oracle) reservation() *reserved {
-	for _, j := range o.claims() {
+func (o *oracle) firstReservation(jobs []*model.Job) *reserved {
+	for _, j := range jobs {
 		needs := needsOf(j)
 		if needs.devices() == 1 {
 			continue
@@ -237,6 +255,9 @@ func (o *oracle) reservation() *reserved {
 		r := &reserved{job: j}
 		for _, each := range options[:needs.hosts] {
 			r.free, r.untilMS = append(r.free, each.devices...), max(r.untilMS, each.first[0])
+			devices := o.hosts(func(d *model.Device) bool { return d.InPool() && o.fits(j, d) })[each.name]
+			slices.SortStableFunc(devices, func(a, b *model.Device) int { return cmp.Compare(freeAt(a, o.rests(j, a)), freeAt(b, o.rests(j, b))) })
+			r.all = append(r.all, devices[:needs.perHost]...)
 		}
 		return r
 	}
@@ -280,6 +301,8 @@ func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int6
 		return false
 	case j.Preempts != nil:
 		return true
+	case o.promised != 0:
+		return o.breaksPromise(j, r, startMS)
 	case j.Preemptible:
 		return r.job.NoWait
 	case o.over(r.job):
@@ -291,10 +314,10 @@ func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int6
 // free returns the devices on which a job can start now, or nil.
 func (o *oracle) free(j *model.Job, r *reserved) []*model.Device {
 	needs := needsOf(j)
-	usable := func(d *model.Device) bool { return d.Free() && o.fits(j, d) && !o.delays(j, d, r, o.nowMS) }
-	free := func(host string) int64 {
-		return int64(len(o.hosts(func(d *model.Device) bool { return d.Free() && d.Host == host })[host]))
+	usable := func(d *model.Device) bool {
+		return (d.Free() || o.amongOpen && stoppable(d)) && o.fits(j, d) && !o.delays(j, d, r, o.nowMS)
 	}
+	free := o.room
 	if needs.devices() == 1 {
 		var best *model.Device
 		better := func(d, than *model.Device) bool {
@@ -561,6 +584,8 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 			o.agingMS, o.since = rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "aging"), map[string]int64{}
 			s.TakeTurns(o.agingMS, Kept{})
 		}
+		o.drawRules(t)
+		o.configure(s)
 		number := uint64(0)
 		for range rapid.IntRange(1, 30).Draw(t, "passes") {
 			o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")
@@ -660,8 +685,8 @@ func comparePass(t *rapid.T, s *Scheduler, o *oracle) {
 	if (r == nil) != (shown == nil) || r != nil && r.job.Number != shown.Job {
 		t.Fatalf("reservation %+v, want %+v", shown, r)
 	}
-	if s.Kept() != o.kept {
-		t.Fatalf("kept %+v, want %+v", s.Kept(), o.kept)
+	if s.Kept() != o.kept || s.Promised() != o.promised {
+		t.Fatalf("kept %+v and promised %d, want %+v and %d", s.Kept(), s.Promised(), o.kept, o.promised)
 	}
 }
 

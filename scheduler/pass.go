@@ -88,6 +88,9 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 			heap.Init(&queue)
 		}
 		first, slots := s.next(&queue, claim != nil)
+		if slots == nil && s.settlePromise() {
+			continue
+		}
 		if slots == nil {
 			return
 		}
@@ -147,17 +150,26 @@ func (s *Scheduler) next(queue *candidates, claims bool) (job *lane, slots []int
 			heap.Fix(queue, 0)
 			continue
 		}
-		if slots := s.choose(first.class, b, now.head); slots != nil {
+		if slots := s.chooseOrClaim(first.class, b, l, now.head, claims); slots != nil {
 			return l, slots
-		}
-		if claims && first.class.needs.role == ordinary && !s.fleet.yielding.empty() {
-			if slots := s.chooseClaim(first.class, b, now.head); slots != nil {
-				return l, slots
-			}
 		}
 		heap.Pop(queue) // until a device becomes free or is no longer reserved
 	}
 	return nil, nil
+}
+
+// chooseOrClaim returns the devices on which the first job of a lane starts, or that it claims if it may; or nil.
+func (s *Scheduler) chooseOrClaim(c *class, b *band, l *lane, head Turn, claims bool) []int {
+	claims = claims && c.needs.role == ordinary && !s.fleet.yielding.empty()
+	if claims && s.Invisible && c.target.pinned == nil {
+		if slots := s.chooseOpen(c, b, l, head); slots != nil {
+			return slots
+		}
+	}
+	if slots := s.choose(c, b, head); slots != nil || !claims {
+		return slots
+	}
+	return s.chooseClaim(c, b, head)
 }
 
 // exhausted reports whether no device of a band with several lanes is open. It saves a search of the lanes.
@@ -171,7 +183,7 @@ func (s *Scheduler) Pending() bool {
 	return s.changed() || r.stale || len(r.moved) > 0 || r.reordered && r.class != nil
 }
 
-func (s *Scheduler) changed() bool { return len(s.dirty) > 0 || !s.freed.empty() }
+func (s *Scheduler) changed() bool { return len(s.dirty) > 0 || s.claimsStale || !s.freed.empty() }
 
 // addCandidates adds the bands that may have become placeable: those of classes with a new job, and
 // those that match a device that became free or changed. Before the entry no queued job could start,
@@ -183,6 +195,12 @@ func (s *Scheduler) addCandidates(found candidates) candidates {
 			found = append(found, candidate{class: c, edge: b.edge, turn: turn})
 		}
 	}
+	if s.claimsStale && !s.fleet.free.empty() {
+		for _, c := range s.claiming {
+			s.recheck(c)
+		}
+	}
+	s.claimsStale = false
 	for _, c := range s.dirty {
 		c.dirty = false
 		add(c)

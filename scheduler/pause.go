@@ -62,6 +62,9 @@ func (s *Scheduler) moveJobs(from *class, u *user) {
 		to.add(p, s.bandEdge(p.runtime))
 	}
 	s.shrunk(from)
+	if at := slices.Index(s.claiming, from); at >= 0 {
+		s.claiming[at] = to
+	}
 	s.queueChanged(to)
 	s.recheck(to)
 }

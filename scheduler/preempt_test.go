@@ -29,18 +29,19 @@ func (o *oracle) startsElsewhere(r *reserved) (*model.Job, []*model.Device) {
 				own.ClaimedBy, without.devices[i] = 0, &own
 			}
 		}
-		if devices := without.free(j, r); devices != nil {
+		waits := o.promises && (j.StartByMS == 0 || j.StartByMS >= j.Preempts.AtMS+o.afterMS+StopAllowanceMS)
+		without.byOpen, without.claimant = waits, j.Number
+		devices := without.free(j, r)
+		claim := slices.DeleteFunc(slices.Clone(o.devices), func(d *model.Device) bool { return d.ClaimedBy != j.Number })
+		if devices != nil && (!waits || slices.Compare(without.quality(devices), without.quality(claim)) <= 0) {
 			return j, devices
 		}
 	}
 	return nil, nil
 }
 
-// claimable returns every set that a job could claim, the best first.
-func (o *oracle) claimable(j *model.Job, r *reserved) (sets [][]*model.Device) {
-	if j.NoWait || !slices.ContainsFunc(o.devices, stoppable) {
-		return nil
-	}
+// openSets returns every set of open devices that fits a job.
+func (o *oracle) openSets(j *model.Job) (sets [][]*model.Device) {
 	needs := needsOf(j)
 	hosts := o.hosts(func(d *model.Device) bool { return (d.Free() || stoppable(d)) && o.fits(j, d) && !o.rests(j, d) })
 	for _, names := range subsets(slices.Sorted(maps.Keys(hosts)), needs.hosts) {
@@ -56,7 +57,15 @@ func (o *oracle) claimable(j *model.Job, r *reserved) (sets [][]*model.Device) {
 		}
 		sets = append(sets, combined...)
 	}
-	sets = slices.DeleteFunc(sets, func(set []*model.Device) bool {
+	return sets
+}
+
+// claimable returns every set that a job could claim, the best first.
+func (o *oracle) claimable(j *model.Job, r *reserved) [][]*model.Device {
+	if j.NoWait || !slices.ContainsFunc(o.devices, stoppable) {
+		return nil
+	}
+	sets := slices.DeleteFunc(o.openSets(j), func(set []*model.Device) bool {
 		startMS := o.price(set).signalMS + StopAllowanceMS
 		return slices.ContainsFunc(set, func(d *model.Device) bool { return o.delays(j, d, r, startMS) })
 	})
@@ -163,7 +172,7 @@ func (p *preemption) start(j *model.Job, ids []string) {
 func (p *preemption) claim(j *model.Job, ids []string) {
 	p.dequeue(j)
 	row := *j
-	row.Claim, row.Preempts = ids, &model.Preemption{}
+	row.Claim, row.Preempts = ids, &model.Preemption{AtMS: p.nowMS}
 	p.count(&row, 1)
 	p.change(among(ids), func(d *model.Device) {
 		if d.ClaimedBy = j.Number; j.MaxRuntimeS != 0 {
@@ -182,6 +191,23 @@ func idsOf(devices []*model.Device) (ids []string) {
 	return ids
 }
 
+// allowed returns devices that a job has got, which it must be able to start on or to claim.
+func (p *preemption) allowed(j *model.Job, ids []string) []*model.Device {
+	sets := p.openSets(j)
+	i := slices.IndexFunc(sets, func(set []*model.Device) bool { return slices.Equal(idsOf(set), ids) })
+	if i < 0 {
+		p.t.Fatalf("job %d cannot use %v", j.Number, ids)
+	}
+	startMS, r := p.nowMS, p.reservation()
+	if slices.ContainsFunc(sets[i], stoppable) {
+		startMS = p.price(sets[i]).signalMS + StopAllowanceMS
+	}
+	if slices.ContainsFunc(sets[i], func(d *model.Device) bool { return p.delays(j, d, r, startMS) }) {
+		p.t.Fatalf("job %d delays the reservation on %v", j.Number, ids)
+	}
+	return sets[i]
+}
+
 // pass compares each decision of a pass with that of the oracle. Among claims of equal price, any is right.
 func (p *preemption) pass() {
 	for _, j := range slices.Clone(p.claimants) {
@@ -189,15 +215,22 @@ func (p *preemption) pass() {
 			p.start(j, j.Claim)
 		}
 	}
-	next := func(number uint64, ids []string, claims bool) (*model.Job, []*model.Device) {
+	// chosen is set if the scheduler has chosen among all open devices, and rightly.
+	next := func(number uint64, ids []string, claims bool) (_ *model.Job, _ []*model.Device, chosen bool) {
 		j, want := p.first()
+		if j != nil && j.Number == number && p.promises && roleOf(j) == ordinary && slices.ContainsFunc(p.devices, stoppable) {
+			if p.checkInvisible(j, ids) {
+				p.seen["chooses among open devices"]++
+			}
+			return j, p.allowed(j, ids), true
+		}
 		if j == nil || j.Number != number || claims != slices.ContainsFunc(want, stoppable) {
 			p.t.Fatalf("job %d got %v (claim: %v), want %+v on %v", number, ids, claims, j, idsOf(want))
 		}
-		return j, want
+		return j, want, false
 	}
 	p.s.PlaceOrClaim(p.nowMS, func(number uint64, ids []string) {
-		j, want := next(number, ids, false)
+		j, want, _ := next(number, ids, false)
 		if !slices.Equal(ids, idsOf(want)) {
 			p.t.Fatalf("job %d started on %v, want %v", number, ids, idsOf(want))
 		}
@@ -206,7 +239,11 @@ func (p *preemption) pass() {
 		}
 		p.takeTurn(j, want, func() { p.start(j, ids) })
 	}, func(number uint64, ids []string) {
-		j, best := next(number, ids, true)
+		j, best, chosen := next(number, ids, true)
+		if chosen {
+			p.takeTurn(j, best, func() { p.claim(j, ids) })
+			return
+		}
 		sets := p.claimable(j, p.reservation())
 		i := slices.IndexFunc(sets, func(set []*model.Device) bool { return slices.Equal(idsOf(set), ids) })
 		if i < 0 {
@@ -226,7 +263,7 @@ func (p *preemption) pass() {
 		p.t.Fatalf("job %d could start on %v, or claim them", j.Number, idsOf(devices))
 	}
 	r, shown := p.reservation(), p.s.Reservation()
-	if (r == nil) != (shown == nil) || r != nil && r.job.Number != shown.Job || p.s.Kept() != p.kept {
+	if (r == nil) != (shown == nil) || r != nil && r.job.Number != shown.Job || p.s.Kept() != p.kept || p.s.Promised() != p.promised {
 		p.t.Fatalf("reservation %+v and %+v, want %+v and %+v", shown, p.s.Kept(), r, p.kept)
 	}
 }
@@ -241,6 +278,9 @@ func (p *preemption) submit(number uint64) {
 		j.Count = uint32(rapid.IntRange(1, 4).Draw(t, "count"))
 	}
 	j.Preemptible, j.NoWait = rapid.Bool().Draw(t, "preemptible"), rapid.IntRange(0, 9).Draw(t, "no wait") == 9
+	if rapid.IntRange(0, 4).Draw(t, "timeout") == 4 {
+		j.StartByMS = p.nowMS + 500_000
+	}
 	if p.turns {
 		p.drawPlace(t, j)
 	}
@@ -281,6 +321,8 @@ func TestPreemptsLikeTheOracle(t *testing.T) {
 			o.agingMS, o.since = rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "aging"), map[string]int64{}
 			s.TakeTurns(o.agingMS, Kept{})
 		}
+		o.drawRules(t)
+		o.configure(s)
 		for id := range 12 {
 			d := drawDevice(t, id)
 			d.State, d.Lease, d.FreeByMS, d.Absent, d.Drain = model.DeviceReady, 0, 0, false, nil
@@ -309,7 +351,7 @@ func TestPreemptsLikeTheOracle(t *testing.T) {
 		}
 	})
 	t.Log(seen)
-	if len(seen) != 3 {
+	if len(seen) != 4 {
 		t.Errorf("the streams contained only %v", seen)
 	}
 }

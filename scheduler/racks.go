@@ -40,7 +40,8 @@ func (s *Scheduler) hostsInOneRack(options []hostOption, needs needs) []hostOpti
 		}
 		if n >= needs.hosts {
 			hosts := s.bestHosts(racked[:n], needs)
-			if score := scoreOf(hosts, n); best == nil || score.compare(bestScore) < 0 {
+			score := scoreOf(hosts, n)
+			if best == nil || cmp.Or(score.compare(bestScore), sumOfPrices(hosts).compare(sumOfPrices(best))) < 0 {
 				best, bestScore = hosts, score
 			}
 		}
@@ -62,7 +63,7 @@ func scoreOf(hosts []hostOption, options int) rackScore {
 		score.suspects += o.suspects
 		score.outside += o.outside
 		score.splits += o.splits
-		score.free += o.host.free
+		score.free += o.room
 	}
 	return score
 }

@@ -42,6 +42,10 @@ type Reservation struct {
 	Job     uint64   // number of the job
 	Devices []string // sorted by ID; free or not
 	UntilMS int64    // uptime at which all of them are free at the latest; 0: unknown
+	// Tentative: it is no promise yet. It is false without Scheduler.Promises.
+	Tentative bool
+	// Promise: only jobs with a higher priority can delay its job.
+	Promise bool
 }
 
 // reservation is computed from the queue and the devices. Its devices are not stored, so it moves to
@@ -116,6 +120,8 @@ func (s *Scheduler) holds(c *class, job Turn) bool {
 		return false
 	case c.needs.role == claimant:
 		return true
+	case r.binds():
+		return c != r.class && (c.needs.role == background || !s.outranks(c, job))
 	case c.needs.role == background: // an ordinary job may get the devices in this entry, when the no-wait job has ended
 		return r.class.needs.role == noWait
 	case r.over:
@@ -144,24 +150,26 @@ func (s *Scheduler) updateReservation() {
 	r := &s.reserve
 	was := *r
 	if r.stale {
-		r.stale = false
 		first := s.firstSet()
-		s.turns.keep(first.lane)
+		r.stale = false
+		if s.promised == 0 {
+			s.turns.keep(first.lane)
+		}
 		r.class, r.band, r.job, r.over = first.class, first.band, lane{}, first.over
 		if first.lane != nil {
 			r.job = *first.lane
 		}
 		r.choice = r.class != nil && s.hasChoice(r.class, r.band)
 		r.other = r.class != nil && s.hasOtherHost(r.class, r.band)
-		if r.class != was.class || r.band != was.band || r.choice != was.choice || r.other != was.other {
+		if !r.needsSame(&was) || r.choice != was.choice || r.other != was.other {
 			for _, h := range s.fleet.hosts.Scan {
 				r.hostChanged(h)
 			}
 		}
 	}
-	r.turn, r.reordered = s.turns.of(r.job.owner, r.job.head, r.job.priority), false
+	r.turn, r.reordered = s.turns.of(r.job.owner, r.job.head, r.job.ranking), false
 	wasNoWait := was.class != r.class && was.class != nil && was.class.needs.role == noWait
-	if was.reordered || wasNoWait || was.turn.Before(r.turn) || (was.over || r.over) && was.stale {
+	if was.reordered || wasNoWait || was.turn.Before(r.turn) || (was.over || r.over) && was.stale || was.binds() && was.class != r.class {
 		for slot := range was.slots.all {
 			s.noteFree(slot)
 		}
@@ -187,13 +195,24 @@ func (s *Scheduler) updateReservation() {
 	}
 }
 
+// needsSame reports whether hosts have the same ranks for the jobs of two reservations.
+func (r *reservation) needsSame(other *reservation) bool {
+	a, b := r.class, other.class
+	if a == nil || b == nil {
+		return a == b
+	}
+	n := a.needs
+	n.promised, n.priority, n.large = b.needs.promised, b.needs.priority, b.needs.large
+	return a.target == b.target && a.user == b.user && n == b.needs && r.band.edge == other.band.edge
+}
+
 // claim is a job that could get the reservation.
 type claim struct {
 	class *class
 	band  *band
 	lane  *lane
 	over  bool
-	kept  bool // see turns.protects
+	kept  bool // see turns.keeps
 	turn  Turn
 }
 
@@ -208,38 +227,46 @@ func (c *claim) less(d *claim) bool {
 }
 
 // firstSet returns the first queued job that needs several devices and could run if every device of the
-// pool were free. A kept job comes first. One over its quota comes last, and only with LargeJobs. The
+// pool were free. A promised or kept job comes first, and a large one takes no turns. One over its quota comes last, and only with LargeJobs. The
 // class is nil if there is no such job.
 func (s *Scheduler) firstSet() claim {
+	if s.promised != 0 {
+		if c := s.promisedClaim(); c.class != nil {
+			return c
+		}
+	}
 	if s.turns.keeper != nil { // then the lanes of other users rarely matter
 		if c := s.firstClaim(s.keptLane); c.class != nil && !c.over {
 			return c
 		}
 	}
-	return s.firstClaim(func(b *band) (*lane, Turn) {
-		if l, turn := s.keptLane(b); l != nil {
+	return s.firstClaim(func(c *class, b *band) (*lane, Turn) {
+		if l, turn := s.keptLane(c, b); l != nil {
 			return l, turn
+		}
+		if c.needs.large {
+			return b.oldest()
 		}
 		return s.turns.first(b)
 	})
 }
 
 // keptLane returns the lane of a band that begins with the kept job or an earlier one of its owner, or nil.
-func (s *Scheduler) keptLane(b *band) (*lane, Turn) {
+func (s *Scheduler) keptLane(_ *class, b *band) (*lane, Turn) {
 	t := &s.turns
 	if t.keeper == nil {
 		return nil, Turn{}
 	}
 	i, ok := b.find(t.keeper)
-	if !ok || !t.protects(t.keeper, b.lanes[i].head) {
+	if !ok || !t.keeps(&b.lanes[i]) {
 		return nil, Turn{}
 	}
 	l := &b.lanes[i]
-	return l, t.of(l.owner, l.head, l.priority)
+	return l, t.of(l.owner, l.head, l.ranking)
 }
 
 // firstClaim is firstSet among the jobs that a function chooses from the bands.
-func (s *Scheduler) firstClaim(of func(*band) (*lane, Turn)) claim {
+func (s *Scheduler) firstClaim(of func(*class, *band) (*lane, Turn)) claim {
 	r := &s.reserve
 	for {
 		var first claim
@@ -252,11 +279,11 @@ func (s *Scheduler) firstClaim(of func(*band) (*lane, Turn)) claim {
 				if b.version == r.version && !b.possible {
 					continue
 				}
-				l, turn := of(b)
+				l, turn := of(c, b)
 				if l == nil {
 					continue
 				}
-				if next := (claim{c, b, l, over, s.turns.protects(l.owner, l.head), turn}); first.class == nil || next.less(&first) {
+				if next := (claim{c, b, l, over, s.turns.keeps(l), turn}); first.class == nil || next.less(&first) {
 					first = next
 				}
 			}
@@ -306,7 +333,7 @@ func (s *Scheduler) suits(c *class, b *band, slot int) bool {
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if
 // it is open, unlimited if that is not known. avoided: the job waits for the end of its pause.
 func freeAt(d *model.Device, avoided bool) int64 {
-	var at int64
+	at := d.HandOverAtMS
 	switch {
 	case d.ClaimedBy != 0:
 		at = cmp.Or(d.ClaimedUntilMS, unlimited)
@@ -367,7 +394,7 @@ func (s *Scheduler) firstHosts(n int) []*host {
 func (s *Scheduler) reserveBest() {
 	r, f := &s.reserve, &s.fleet
 	needs := r.class.needs
-	r.shown = &Reservation{Job: r.job.head.Number}
+	r.shown = &Reservation{Job: r.job.head.Number, Tentative: s.Promises && !r.binds(), Promise: r.binds()}
 	for _, h := range s.firstHosts(needs.hosts) {
 		r.untilMS = max(r.untilMS, h.rank.untilMS)
 		var free, rest []int
@@ -401,3 +428,8 @@ func (s *Scheduler) reserveBest() {
 
 // Reservation returns the reservation after the last pass, or nil. The caller must not modify it.
 func (s *Scheduler) Reservation() *Reservation { return s.reserve.shown }
+
+// WaitsForHosts reports whether an ordinary job on several hosts is queued.
+func (s *Scheduler) WaitsForHosts() bool {
+	return slices.ContainsFunc(s.reserve.sets, func(c *class) bool { return c.needs.hosts > 1 })
+}

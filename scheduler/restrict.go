@@ -35,9 +35,16 @@ func (a restriction) compare(b restriction) int {
 	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array), cmp.Compare(a.failed, b.failed))
 }
 
-// classNeeds is needsOf with the restriction of the job.
+// classNeeds is needsOf with what depends on the rules of the scheduler.
 func (s *Scheduler) classNeeds(j *model.Job) needs {
 	n := needsOf(j)
+	if s.Promises && n.role.competes() {
+		n.priority, n.large = s.priorityOf(j), s.isLarge(j)
+		n.promised = j.Number == s.promised && n.role == ordinary && n.devices() > 1
+	}
+	if s.Invisible && n.role == claimant {
+		n.job = j.Number
+	}
 	if !s.Abilities {
 		return n
 	}
@@ -113,6 +120,9 @@ func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.J
 		from[i].remove(p, s.bandEdge(p.runtime))
 		to.add(p, s.bandEdge(p.runtime))
 		s.shrunk(from[i])
+		if at := slices.Index(s.claiming, from[i]); at >= 0 {
+			s.claiming[at] = to
+		}
 		s.queueChanged(to)
 		s.recheck(to)
 	}

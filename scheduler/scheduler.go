@@ -83,6 +83,12 @@ type Scheduler struct {
 	LargeJobs bool
 	// Abilities: the rules of restrict.go apply. Set it before the first job.
 	Abilities bool
+	// Promises: the rules of promise.go apply. Set it before the first job.
+	Promises bool
+	// Invisible: the rules of invisible.go apply. Set it before the first job.
+	Invisible bool
+	// PriorityCap returns what a priority counts against other users; nil: all of it. Set it before the first job.
+	PriorityCap func(*model.Job) int8
 	// PreemptAfterMS is model.Settings.PreemptAfter. Call Recheck after a change.
 	PreemptAfterMS int64
 
@@ -99,7 +105,12 @@ type Scheduler struct {
 
 	shunned btree.Map[uint64, []string] // hosts by array; see Shun
 
+	promised uint64 // the job with the promise, or 0
+
 	claimants map[uint64]*model.Job // the jobs with Preempts, which are not in queued; never iterated
+	// claiming are their classes with Invisible, and claimsStale reports that a host may have become as good as a claim.
+	claiming    []*class
+	claimsStale bool
 
 	idle  []*target // selectors without jobs, oldest first, kept for the next job
 	dirty []*class  // classes with a new job since the last pass, or a changed quota
@@ -149,6 +160,9 @@ func (s *Scheduler) Add(j *model.Job) {
 	c.target.jobs++
 	if c.needs.role == claimant {
 		s.claimants[j.Number] = j
+		if s.Invisible {
+			s.claiming = append(s.claiming, c)
+		}
 	} else {
 		s.queued++
 	}
@@ -165,9 +179,13 @@ func (s *Scheduler) Remove(j *model.Job) {
 		panic(fmt.Sprintf("scheduler: job %d is not queued", j.Number))
 	}
 	s.leave(p)
+	if s.Promises && !s.reserve.binds() { // it may have been the last one before the reservation
+		s.reserve.reordered = true
+	}
 	c.target.jobs--
 	if c.needs.role == claimant {
 		delete(s.claimants, j.Number)
+		s.claiming = slices.DeleteFunc(s.claiming, func(other *class) bool { return other.needs.job == j.Number })
 	} else {
 		s.queued--
 	}
@@ -181,7 +199,25 @@ func (s *Scheduler) placeOf(j *model.Job) place {
 	if j.Preempts != nil { // it has had its turn
 		return place{order: OrderOf(j), runtime: Runtime(j), submitter: j.Submitter}
 	}
-	return place{OrderOf(j), Runtime(j), j.Submitter, s.turns.owner(PartyOf(j)), j.Priority}
+	return place{OrderOf(j), Runtime(j), j.Submitter, s.turns.owner(PartyOf(j)), s.rankingOf(j), j.StartByMS}
+}
+
+func (s *Scheduler) rankingOf(j *model.Job) Ranking {
+	large := s.isLarge(j)
+	return Ranking{Priority: s.priorityOf(j), Large: large, SkipsTurns: large && j.Hosts > 1}
+}
+
+func (s *Scheduler) priorityOf(j *model.Job) int8 {
+	if s.PriorityCap == nil {
+		return j.Priority
+	}
+	return s.PriorityCap(j)
+}
+
+// isLarge reports whether model.Job.Large applies. The place of a job has all of its priority, and without aging
+// nothing of its waiting.
+func (s *Scheduler) isLarge(j *model.Job) bool {
+	return j.Large && s.turns.agingMS != 0 && s.priorityOf(j) == j.Priority
 }
 
 // shrunk is called after jobs were removed from a class. It removes the class if it is empty.
@@ -242,6 +278,7 @@ func (s *Scheduler) SetDeviceState(d *model.Device) {
 func (s *Scheduler) deviceChanged(slot int, better bool) {
 	s.reserve.hostChanged(s.fleet.slots[slot].host)
 	s.claimChanged(s.fleet.slots[slot].device)
+	s.claimsStale = len(s.claiming) > 0
 	if better {
 		s.noteFree(slot)
 	}
@@ -286,7 +323,7 @@ func (s *Scheduler) Placeable(j *model.Job, nowMS int64) bool {
 	if o == nil && s.turns.on {
 		o = &owner{Standing: Standing{SinceMS: nowMS}}
 	}
-	return s.choose(c, b, s.turns.of(o, OrderOf(j), j.Priority)) != nil
+	return s.choose(c, b, s.turns.of(o, OrderOf(j), s.rankingOf(j))) != nil
 }
 
 // RemoveDevice removes a device. Jobs that are pinned to it stay queued.
@@ -298,6 +335,7 @@ func (s *Scheduler) RemoveDevice(id string) {
 	s.reserve.hostChanged(s.fleet.slots[slot].host)
 	s.reserve.poolChanged()
 	s.fleet.remove(id)
+	s.claimsStale = len(s.claiming) > 0
 	s.targets.Scan(func(_ string, t *target) bool {
 		t.stale = t.stale || t.stable.has(slot)
 		t.matched.set(slot, false)

@@ -49,6 +49,25 @@ func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
 	return Turn{max(job.At, since-int64(priority)*agingMS) + s.Devices*agingMS, job}
 }
 
+// Ranking is what the turn of a job depends on besides its place and its owner.
+type Ranking struct {
+	Priority int8 // as far as it counts against other users
+	Large    bool // see Scheduler.isLarge
+	// SkipsTurns: it is large and on several hosts. Its waiting counts from its submit, once no earlier job of its owner takes turns.
+	SkipsTurns bool
+}
+
+// oldest returns the lane with the earliest job of a band, and its turn if its waiting counted from its submit.
+func (b *band) oldest() (*lane, Turn) {
+	first := &b.lanes[0]
+	for i := range b.lanes {
+		if l := &b.lanes[i]; l.head.Less(first.head) {
+			first = l
+		}
+	}
+	return first, Turn{first.head.At, first.head}
+}
+
 // Kept is the job that has the reservation with fair turns, and the standing of its owner when it got
 // it. The zero value is no job.
 type Kept struct {
@@ -120,8 +139,9 @@ type turns struct {
 	waiting *btree.BTreeG[*owner] // those with queued jobs, by owner.least
 	kept    Kept
 	// keeper is the owner of the kept job, and keptAt its place; nil if the job is not queued.
-	keeper *owner
-	keptAt Order
+	keeper    *owner
+	keptAt    Order
+	keptLarge bool
 	// advanced: the removal of a job has moved other jobs of its owner forward.
 	advanced bool
 }
@@ -135,11 +155,11 @@ type owner struct {
 	listed bool    // in turns.waiting
 }
 
-// level contains the queued jobs of an owner with one priority.
+// level contains the queued jobs of an owner with one ranking.
 type level struct {
-	priority int8
-	head     Order
-	jobs     *btree.BTreeG[Order]
+	Ranking
+	head Order
+	jobs *btree.BTreeG[Order]
 }
 
 // TakeTurns switches fair turns on. Call it before the first job or call of Use.
@@ -180,7 +200,12 @@ func (t *turns) update(o *owner) {
 		if IsBackground(o.name) {
 			first.At = backgroundAt / 2
 		}
-		least = o.TurnOf(first, o.levels[len(o.levels)-1].priority, t.agingMS).Key
+		least = o.TurnOf(first, o.levels[len(o.levels)-1].Priority, t.agingMS).Key
+		for i := range o.levels {
+			if l := &o.levels[i]; l.SkipsTurns {
+				least = min(least, l.head.At)
+			}
+		}
 	}
 	if least != o.least || waits != o.listed {
 		if o.listed {
@@ -202,8 +227,15 @@ func (o *owner) text() string {
 	return o.name
 }
 
-func (o *owner) find(priority int8) (int, bool) {
-	return slices.BinarySearchFunc(o.levels, priority, func(l level, p int8) int { return cmp.Compare(l.priority, p) })
+func (o *owner) find(r Ranking) (int, bool) {
+	return slices.BinarySearchFunc(o.levels, r, func(l level, r Ranking) int {
+		return cmp.Or(cmp.Compare(l.Priority, r.Priority), compareBools(l.Large, r.Large), compareBools(l.SkipsTurns, r.SkipsTurns))
+	})
+}
+
+// takesTurnsBefore reports whether the owner has a job before a place that takes turns.
+func (o *owner) takesTurnsBefore(job Order) bool {
+	return slices.ContainsFunc(o.levels, func(l level) bool { return !l.SkipsTurns && l.head.Less(job) })
 }
 
 // join adds a queued job to its owner.
@@ -212,16 +244,16 @@ func (s *Scheduler) join(p place) {
 	if o == nil {
 		return
 	}
-	i, ok := o.find(p.priority)
+	i, ok := o.find(p.ranking)
 	if !ok {
-		o.levels = slices.Insert(o.levels, i, level{priority: p.priority, jobs: btree.NewBTreeGOptions(Order.Less, btree.Options{NoLocks: true})})
+		o.levels = slices.Insert(o.levels, i, level{Ranking: p.ranking, jobs: btree.NewBTreeGOptions(Order.Less, btree.Options{NoLocks: true})})
 	}
 	l := &o.levels[i]
 	l.jobs.Load(p.order)
 	l.head, _ = l.jobs.Min()
 	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1
 	if p.order.Number == t.kept.Job {
-		t.keeper, t.keptAt = o, p.order
+		t.keeper, t.keptAt, t.keptLarge = o, p.order, p.ranking.Large
 	}
 	t.update(o)
 }
@@ -233,9 +265,10 @@ func (s *Scheduler) leave(p place) {
 	if o == nil {
 		return
 	}
-	i, _ := o.find(p.priority)
+	i, _ := o.find(p.ranking)
 	l := &o.levels[i]
-	if i < len(o.levels)-1 && l.head == p.order {
+	skips := func(other level) bool { return other.SkipsTurns }
+	if l.head == p.order && (i < len(o.levels)-1 || !l.SkipsTurns && slices.ContainsFunc(o.levels, skips)) {
 		t.advanced, s.reserve.reordered = true, true
 	}
 	l.jobs.Delete(p.order)
@@ -253,14 +286,24 @@ func (t *turns) protects(o *owner, job Order) bool {
 	return o != nil && o == t.keeper && !t.keptAt.Less(job)
 }
 
+// keeps reports whether the first job of a lane comes first for the reservation. A large job has not got it by the turn
+// of its owner, so it does not pass it on to smaller jobs.
+func (t *turns) keeps(l *lane) bool {
+	return t.protects(l.owner, l.head) && (l.ranking.Large || !t.keptLarge)
+}
+
 // of returns the turn of a job. o is nil without fair turns.
-func (t *turns) of(o *owner, job Order, priority int8) Turn {
+func (t *turns) of(o *owner, job Order, r Ranking) Turn {
 	if o == nil {
 		return Turn{Order: job}
 	}
-	for i := 0; i < len(o.levels) && o.levels[i].priority < priority; i++ {
+	if r.SkipsTurns && !o.takesTurnsBefore(job) {
+		return Turn{job.At, job}
+	}
+	priority := r.Priority
+	for i := 0; i < len(o.levels) && o.levels[i].Priority < priority; i++ {
 		if o.levels[i].head.Less(job) {
-			priority = o.levels[i].priority
+			priority = o.levels[i].Priority
 		}
 	}
 	if t.protects(o, job) {
@@ -273,7 +316,7 @@ func (t *turns) of(o *owner, job Order, priority int8) Turn {
 // each start and end would move a user in all of its bands.
 func (t *turns) first(b *band) (first *lane, turn Turn) {
 	consider := func(l *lane) {
-		if at := t.of(l.owner, l.head, l.priority); first == nil || at.Before(turn) {
+		if at := t.of(l.owner, l.head, l.ranking); first == nil || at.Before(turn) {
 			first, turn = l, at
 		}
 	}
@@ -310,6 +353,7 @@ func (t *turns) keep(l *lane) {
 		t.kept, t.keeper = Kept{}, nil
 	case l.head.Number != t.kept.Job:
 		t.kept, t.keeper, t.keptAt = Kept{l.head.Number, l.owner.Standing}, l.owner, l.head
+		t.keptLarge = l.ranking.Large
 	}
 }
 

@@ -15,12 +15,14 @@ func (o *oracle) drawPlace(t *rapid.T, j *model.Job) {
 	j.Priority = rapid.SampledFrom([]int8{0, 0, 0, -2, 1, 3}).Draw(t, "priority")
 	j.QueuedUptimeMS = max(o.nowMS-rapid.SampledFrom([]int64{0, 0, 0, 200_000}).Draw(t, "age"), 0)
 	j.QueueAtMS = KeyAt(j.QueuedUptimeMS, j.Priority, o.agingMS)
+	j.Large = o.promises && !j.Preemptible && needsOf(j).devices() > 1 && rapid.Bool().Draw(t, "large")
 }
 
 // scheduler returns a scheduler that is built from the rows of the oracle, as after a snapshot.
 func (o *oracle) scheduler() *Scheduler {
 	s := New(o.quotas)
 	s.FillUnknown, s.LargeJobs = o.fill, o.large
+	o.configure(s)
 	if o.turns {
 		s.TakeTurns(o.agingMS, o.kept)
 	}
@@ -70,6 +72,9 @@ func busyCluster(t *rapid.T, users []string, schedulers []*Scheduler, oracles []
 				if rapid.IntRange(0, 3).Draw(t, "slot") == 3 {
 					j.NoGPU, j.Selector, j.Count = true, model.SlotLabel, 1
 				}
+				if j.Count > 1 && rapid.Bool().Draw(t, "on two hosts") {
+					j.Count, j.Hosts = j.Count/2, 2
+				}
 				j.MaxRuntimeS = rapid.SampledFrom([]int64{0, 60, 7200}).Draw(t, "limit")
 				j.RuntimeRequested = j.MaxRuntimeS != 0
 				o.drawPlace(t, j)
@@ -115,6 +120,7 @@ func TestTurnsAreTakenLikeTheOracleDoes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := busyOracle(t)
 		o.turns = rapid.IntRange(0, 3).Draw(t, "turns") < 3
+		o.drawRules(t)
 		s := []*Scheduler{o.scheduler()}
 		busyCluster(t, []string{"ann", "ben", "cid"}, s, []*oracle{o}, func() {
 			comparePass(t, s[0], o)

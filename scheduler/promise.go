@@ -1,0 +1,140 @@
+package scheduler
+
+import "slices"
+
+// With Scheduler.Promises, the reservation that a pass leaves is a promise, unless its job is over its quota, or
+// earlier jobs still wait for its devices. From then on only a job with a higher priority can delay that job. It moves to
+// a class of its own, so that no earlier job of its lane is before it.
+
+// Promised returns the job that has the promise after the last pass, or 0.
+func (s *Scheduler) Promised() uint64 { return s.promised }
+
+// Promise continues after a pass that has left a promise to a job. Call it before the first job.
+func (s *Scheduler) Promise(job uint64) {
+	s.promised = job
+	s.reserve.stale = s.reserve.stale || job != 0
+}
+
+// binds reports whether the reservation is a promise.
+func (r *reservation) binds() bool { return r.class != nil && r.class.needs.promised }
+
+// promisedClaim returns the job with the promise. The promise ends if that has left the queue, or could no
+// longer run on the pool. The class is then nil.
+func (s *Scheduler) promisedClaim() claim {
+	i := slices.IndexFunc(s.reserve.sets, func(c *class) bool { return c.needs.promised })
+	if i < 0 {
+		s.promised = 0
+		return claim{}
+	}
+	c := s.reserve.sets[i]
+	b := c.bands[0]
+	if b.version != s.reserve.version {
+		b.possible, b.version = s.possible(c, b), s.reserve.version
+	}
+	promised := claim{class: c, band: b, lane: &b.lanes[0]}
+	if !b.possible {
+		s.setPromise(promised, false)
+		return claim{}
+	}
+	return promised
+}
+
+// outranks reports whether a job of a class may delay the job with the promise.
+func (s *Scheduler) outranks(c *class, job Turn) bool {
+	r := &s.reserve
+	return c.needs.priority > r.class.needs.priority && job.Before(r.turn) && !s.over(c)
+}
+
+// settlePromise runs when no job can start. It makes the reservation a promise, or moves the promise to a job
+// that outranks its own. It reports whether it has changed anything.
+func (s *Scheduler) settlePromise() bool {
+	r := &s.reserve
+	if !s.Promises || r.class == nil || r.over {
+		return false
+	}
+	holder := claim{class: r.class, band: r.band, lane: &r.job}
+	if !r.binds() {
+		if r.class.needs.role != ordinary || r.slots.empty() && s.waitsBefore() { // a no-wait job ends in this entry
+			return false
+		}
+		s.turns.keep(nil)
+		s.setPromise(holder, true)
+		return true
+	}
+	rival := s.firstClaim(func(c *class, b *band) (*lane, Turn) {
+		if c.needs.role != ordinary || c.needs.priority <= r.class.needs.priority {
+			return nil, Turn{}
+		}
+		return s.turns.first(b)
+	})
+	if rival.class == nil || !s.outranks(rival.class, rival.turn) {
+		return false
+	}
+	s.setPromise(holder, false)
+	s.setPromise(rival, true)
+	return true
+}
+
+// waitsBefore reports whether a job with one device is before the reservation, and could use one of its devices.
+func (s *Scheduler) waitsBefore() (found bool) {
+	r := &s.reserve
+	var reserved bitset
+	before := func(t *target) bool {
+		return slices.ContainsFunc(t.classes, func(c *class) bool { return s.isBefore(c, reserved) })
+	}
+	for _, id := range r.shown.Devices {
+		slot, _ := s.fleet.slot(id)
+		reserved.set(slot, true)
+	}
+	for _, id := range r.shown.Devices {
+		if t, ok := s.pinned.Get(id); ok && before(t) {
+			return true
+		}
+	}
+	s.targets.Scan(func(_ string, t *target) bool {
+		found = t.jobs > 0 && t.matched.meets(reserved) && before(t)
+		return !found
+	})
+	return found
+}
+
+// isBefore is waitsBefore for one class. A job that names its device counts even if it could not use that now.
+func (s *Scheduler) isBefore(c *class, reserved bitset) bool {
+	if c.needs.role != ordinary || c.needs.devices() > 1 || s.over(c) {
+		return false
+	}
+	return slices.ContainsFunc(c.bands, func(b *band) bool {
+		if _, turn := s.turns.first(b); !turn.Before(s.reserve.turn) {
+			return false
+		}
+		for slot := range reserved.all {
+			if c.target.pinned != nil || s.couldUse(c, b, slot) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// setPromise moves the first job of a lane into a class of its own, or back.
+func (s *Scheduler) setPromise(job claim, promised bool) {
+	from, n := job.class, job.class.needs
+	p, _ := job.lane.jobs.Min()
+	n.promised = promised
+	to := from.target.classFor(n, from.user)
+	from.remove(p, job.band.edge)
+	to.add(p, job.band.edge)
+	s.shrunk(from)
+	s.queueChanged(to)
+	s.recheck(to)
+	s.promised = 0
+	if promised {
+		s.promised = p.order.Number
+	}
+}
+
+// stopsInTime reports whether a preemptible job that starts at an uptime can have its minimum runtime and its
+// grace time before the reserved set is free.
+func (s *Scheduler) stopsInTime(startMS int64) bool {
+	return startMS+StartAllowanceMS+s.PreemptAfterMS+StopAllowanceMS <= s.reserve.untilMS
+}

@@ -1,0 +1,179 @@
+package scheduler
+
+import (
+	"slices"
+
+	"pgregory.net/rapid"
+
+	"rcd/model"
+)
+
+// This file has the rules of feature level 4 for the oracle.
+
+// drawRules switches these rules on for some runs.
+func (o *oracle) drawRules(t *rapid.T) {
+	if o.promises = rapid.IntRange(0, 2).Draw(t, "promises") > 0; o.promises && o.turns {
+		o.excessPriority = rapid.SampledFrom([]int8{0, 9, 10}).Draw(t, "levels above max_priority")
+	}
+}
+
+// configure gives a new scheduler the rules of the oracle.
+func (o *oracle) configure(s *Scheduler) {
+	s.Promises, s.Invisible, s.PriorityCap = o.promises, o.promises, o.priority
+	s.Promise(o.promised)
+}
+
+// priority returns what the priority of a job counts against other users.
+func (o *oracle) priority(j *model.Job) int8 {
+	return min(j.Priority, model.MaxPriority-o.excessPriority)
+}
+
+func (o *oracle) isLarge(j *model.Job) bool {
+	return j.Large && o.turns && o.agingMS != 0 && o.priority(j) == j.Priority
+}
+
+// keepsReservation is keeps, except for smaller jobs before a large one.
+func (o *oracle) keepsReservation(j *model.Job) bool {
+	keptLarge := slices.ContainsFunc(o.jobs, func(k *model.Job) bool { return k.Number == o.kept.Job && o.isLarge(k) })
+	return o.keeps(j) && (o.isLarge(j) || !keptLarge)
+}
+
+// byWait sorts jobs of the queue for the reservation: large ones by their submit, and others by their turn.
+func (o *oracle) byWait(queue []*model.Job) []*model.Job {
+	if !slices.ContainsFunc(queue, o.isLarge) {
+		return queue
+	}
+	key := func(j *model.Job) []int64 {
+		if o.isLarge(j) {
+			return []int64{j.QueueAtMS, j.QueueAtMS, int64(j.Number)}
+		}
+		return append(o.turn(j), j.QueueAtMS, int64(j.Number))
+	}
+	return slices.SortedFunc(slices.Values(queue), func(a, b *model.Job) int { return slices.Compare(key(a), key(b)) })
+}
+
+// skipsTurns reports whether a job and all earlier ones of its owner skip turns.
+func (o *oracle) skipsTurns(j *model.Job) bool {
+	return !slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
+		return sameParty(k, j) && !OrderOf(j).Less(OrderOf(k)) && (!o.isLarge(k) || k.Hosts <= 1)
+	})
+}
+
+// reservation returns that of the job with the promise, for as long as that could run, or else of the first job.
+func (o *oracle) reservation() *reserved {
+	if i := slices.IndexFunc(o.jobs, func(j *model.Job) bool { return j.Number == o.promised }); i >= 0 {
+		if r := o.firstReservation(o.jobs[i : i+1]); r != nil {
+			return r
+		}
+	}
+	o.promised = 0
+	return o.firstReservation(o.claims())
+}
+
+func (o *oracle) outranks(j *model.Job, r *reserved) bool {
+	return o.priority(j) > o.priority(r.job) && o.ahead(j, r.job) && !o.over(j)
+}
+
+// breaksPromise is delays for a device of a promise on which a job does not end in time.
+func (o *oracle) breaksPromise(j *model.Job, r *reserved, startMS int64) bool {
+	if j.Preemptible {
+		return startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
+	}
+	return j != r.job && !o.outranks(j, r)
+}
+
+// settlePromise runs when no job can start. It reports whether another job has the promise now.
+func (o *oracle) settlePromise(r *reserved) bool {
+	if !o.promises || r == nil {
+		return false
+	}
+	waitsBefore := func(j *model.Job) bool {
+		single := roleOf(j) == ordinary && needsOf(j).devices() == 1 && !o.over(j)
+		return single && o.ahead(j, r.job) && slices.ContainsFunc(r.all, func(d *model.Device) bool { return j.Pinned == d.ID || o.fits(j, d) })
+	}
+	if o.promised == 0 && len(r.free) == 0 && slices.ContainsFunc(o.jobs, waitsBefore) {
+		return false
+	}
+	if o.promised != 0 {
+		r = o.firstReservation(slices.DeleteFunc(o.queue(), func(j *model.Job) bool { return j.Preemptible || j.NoWait || !o.outranks(j, r) }))
+	}
+	if r == nil || o.over(r.job) || r.job.NoWait {
+		return false
+	}
+	o.promised = r.job.Number
+	return true
+}
+
+// room returns the number by which hosts are sorted: their free devices, or the open ones and those of a claim.
+func (o *oracle) room(host string) int64 {
+	counts := func(d *model.Device) bool {
+		return d.Free() || o.byOpen && (stoppable(d) || d.ClaimedBy != 0 && d.ClaimedBy == o.claimant)
+	}
+	return int64(len(o.hosts(func(d *model.Device) bool { return d.Host == host && counts(d) })[host]))
+}
+
+// quality returns what a job compares among sets, without preemptible jobs; smaller is better.
+func (o *oracle) quality(set []*model.Device) []int64 {
+	if len(set) == 1 {
+		return []int64{int64(costOf(set[0], labelsOf(set[0]))), o.room(set[0].Host)}
+	}
+	var suspects, room int64
+	hosts, racks := map[string]bool{}, map[string]bool{}
+	for _, d := range set {
+		if d.Suspect != "" {
+			suspects++
+		}
+		if !hosts[d.Host] {
+			room += o.room(d.Host)
+		}
+		hosts[d.Host] = true
+		racks[model.RackOf(slices.Values(o.hosts(func(*model.Device) bool { return true })[d.Host]))] = true
+	}
+	if len(hosts) > 1 && (len(racks) > 1 || racks[""]) {
+		return []int64{suspects, 1, room}
+	}
+	return []int64{suspects, 0, room}
+}
+
+// withoutBackground returns the devices that a job would get if those of preemptible jobs were free.
+func (o *oracle) withoutBackground(j *model.Job, r *reserved) []*model.Device {
+	blind := *o
+	blind.amongOpen, blind.byOpen = true, true
+	return blind.free(j, r)
+}
+
+// checkInvisible checks that a job gets hosts as good as without preemptible jobs, and on one host at the lowest price.
+// It returns false if the deadline of the job or the reservation may rule out the best ones.
+func (p *preemption) checkInvisible(j *model.Job, ids []string) bool {
+	if !p.promises || roleOf(j) != ordinary || j.Pinned != "" {
+		return false
+	}
+	r := p.reservation()
+	byOpen := *p.oracle
+	byOpen.byOpen = true
+	want := byOpen.quality(p.withoutBackground(j, r))
+	var equal [][]*model.Device
+	for _, set := range p.openSets(j) {
+		if slices.Equal(byOpen.quality(set), want) {
+			equal = append(equal, set)
+		}
+	}
+	for _, set := range equal {
+		startMS := p.price(set).signalMS + StopAllowanceMS
+		late := j.StartByMS != 0 && j.StartByMS < startMS
+		if late || slices.ContainsFunc(set, func(d *model.Device) bool { return p.delays(j, d, r, startMS) }) {
+			return false
+		}
+	}
+	i := slices.IndexFunc(equal, func(set []*model.Device) bool { return slices.Equal(idsOf(set), ids) })
+	if i < 0 {
+		p.t.Fatalf("job %d gets %v, and without preemptible jobs %v", j.Number, ids, idsOf(p.withoutBackground(j, r)))
+	}
+	got := p.price(equal[i])
+	for _, set := range equal {
+		if other := p.price(set); j.Hosts <= 1 && got.flawed == 0 && slices.Compare([]int64{other.signalMS, other.lost}, []int64{got.signalMS, got.lost}) < 0 {
+			p.t.Fatalf("job %d gets %v for %+v, and %v costs %+v", j.Number, ids, got, idsOf(set), other)
+		}
+	}
+	return true
+}
