@@ -238,9 +238,10 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		HeartbeatAgeSeconds: v.seconds(contact),
 		NotDeclared:         d.Absent,
 		Suspect:             d.Suspect,
+		AwaitsRanks:         d.HandOverAtMS != 0,
 		Drain:               v.drainOf(d.Host, d.Drain),
 	}
-	if r := v.Reservation(); r != nil && slices.Contains(r.Devices, d.ID) {
+	if r := v.Reservation(); r != nil && !r.Tentative && slices.Contains(r.Devices, d.ID) {
 		out.ReservedFor = model.JobID(r.Job)
 	}
 	if d.ClaimedBy != 0 {

@@ -96,6 +96,9 @@ func (t *txn) configSet(b *command.ConfigSet) outcome {
 	if next.IdleAfterMS != 0 && next.IdleAfterMS < minIdleMS {
 		return reject(command.SettingRefused, "idle_after_ms must be at least %d, because hosts measure every %s; 0 disables it", minIdleMS, model.Seconds(minIdleMS/secondMS))
 	}
+	if next.PriorityLimit() < model.MaxPriority && !next.FairTurns {
+		return reject(command.SettingRefused, "a max_priority below %d needs fair_turns, which separates the jobs of users; set both", model.MaxPriority)
+	}
 	t.setSettings(next)
 	return outcome{}
 }

@@ -227,6 +227,7 @@ func (a *adviser) variant(advice Advice, nowMS int64) *model.Job {
 	j.Count, j.Hosts = cmp.Or(advice.Count, j.Count), cmp.Or(advice.Hosts, j.Hosts)
 	j.Preemptible = j.Preemptible || advice.Preemptible
 	j.SelectHosts()
+	j.Large = a.v.isLarge(&j, a.v.uptimeAt(nowMS), a.job.Number)
 	return &j
 }
 
@@ -243,7 +244,7 @@ func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok b
 		t.pass() // other jobs get what was reserved for the cancelled one
 	}
 	if beyond { // an earlier job of its owner, which the forecast does not have, may have the lowest priority
-		withinMS, j.Priority = 0, model.MinPriority
+		withinMS, j.Priority, j.Large = 0, model.MinPriority, false
 	}
 	if party := scheduler.PartyOf(j); j.Number == forecastJob && a.isNew(party) {
 		t.sched.SetSince(party, t.uptimeMS)

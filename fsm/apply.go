@@ -16,7 +16,7 @@ func (t *txn) runAll(commands []command.Command) {
 	}
 	t.outcomes = make([]outcome, 0, len(commands))
 	for i, c := range commands {
-		t.position = i
+		t.position, t.caller = i, c.Caller.Role
 		t.outcomes = append(t.outcomes, t.run(c))
 		t.retryAll()
 		t.settleAll()

@@ -172,6 +172,9 @@ func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 		row.RuntimeRequested = row.MaxRuntimeS > 0
 		setCeiling(t.View, &row, row.PinnedDevices())
 	}
+	if b.Priority != nil && t.meta.Feature >= levelQueue {
+		row.AdminPriority = b.Admin
+	}
 	if b.NoResults {
 		t.releaseWork(&row)
 	}

@@ -47,7 +47,9 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 		}
 		for rank := range max(s.Hosts, 1) {
 			rows = append(rows, t.newJob(s, identity))
-			rows[len(rows)-1].Rank = rank
+			row := &rows[len(rows)-1]
+			row.Rank = rank
+			row.Large = len(b.Jobs) == 1 && t.isLarge(row, t.UptimeMS(), 0)
 		}
 	}
 	if a := t.checkRoomInside(rows); a.Code != command.OK {
@@ -236,6 +238,7 @@ func (t *txn) newJob(s *model.JobSpec, identity string) model.Job {
 		setCeiling(t.View, &j, j.PinnedDevices()) // a job with a selector gets its ceiling when it is placed
 	}
 	j.QueueAtMS = t.queueKey(j.QueuedUptimeMS, j.Priority)
+	j.AdminPriority = t.caller == model.RoleAdmin && j.Priority > 0 && t.meta.Feature >= levelQueue
 	return j
 }
 

@@ -168,6 +168,8 @@ func TestSettingsAreCheckedAndAllOrNothing(t *testing.T) {
 	if one, _ := SettingValue(l.m.View().Settings(), "max_bundle_bytes"); one != 2<<30 {
 		t.Errorf("max_bundle_bytes is %d by default", one)
 	}
+	l.refused(command.UnknownSetting, set(command.Setting{Name: "max_priority", Value: 1}))
+	latest(l)
 	for _, name := range SettingNames() {
 		value, ok := SettingValue(l.m.View().Settings(), name)
 		if !ok {
@@ -180,7 +182,7 @@ func TestSettingsAreCheckedAndAllOrNothing(t *testing.T) {
 	if s := l.m.View().Settings(); !s.RetainDisconnected || s.FlapLimit != 9 {
 		t.Errorf("%+v", s)
 	}
-	if s := l.m.View().Settings(); len(settingRules) != 36 || s.AgingMS != 30*minuteMS {
+	if s := l.m.View().Settings(); len(settingRules) != 37 || s.AgingMS != 30*minuteMS {
 		t.Errorf("%d settings have names", len(settingRules))
 	}
 }

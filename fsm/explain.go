@@ -36,6 +36,7 @@ func (v *View) hypothetical(spec model.JobSpec, nowMS int64) *model.Job {
 	spec.SelectHosts()
 	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
 	j.QueueAtMS = v.queueKey(v.uptimeAt(nowMS), spec.Priority)
+	j.Large = v.isLarge(j, v.uptimeAt(nowMS), 0)
 	return j
 }
 

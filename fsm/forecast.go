@@ -61,6 +61,7 @@ type release struct {
 	job      uint64
 	lease    *model.Lease
 	paused   string // or the device whose pause ends
+	waiting  string // or the device whose hand-over ends
 	claimant uint64 // or the job whose victims are signalled
 }
 
@@ -93,6 +94,9 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 		}
 		t.add(j)
 		last = j
+	}
+	if j := v.jobs.get(v.meta.Promised); j != nil && t.jobs[j.Number] == nil {
+		t.add(j)
 	}
 	if extra != nil {
 		if !f.limited || v.amongFirst(extra, last) {
@@ -149,7 +153,11 @@ func (v *View) newForecaster(nowMS int64) *forecaster {
 			t.ends = append(t.ends, end)
 		}
 	}
+	t.ends = v.joinRanks(t.ends)
 	for _, d := range v.devices.scan {
+		if d.HandOverAtMS != 0 {
+			t.ends = append(t.ends, release{atMS: max(d.HandOverAtMS, uptime), waiting: d.ID})
+		}
 		if d.PauseEndUptimeMS != 0 {
 			t.ends = append(t.ends, release{atMS: max(d.PauseEndUptimeMS, uptime), paused: d.ID})
 		}
@@ -190,10 +198,15 @@ func (t *forecaster) advance() bool {
 	if t.waiting == 0 || len(t.ends) == 0 {
 		return false
 	}
+	if t.vacateBefore(t.ends[0].atMS) {
+		return true
+	}
 	next := heap.Pop(&t.ends).(release)
 	switch t.uptimeMS, t.after = next.atMS, next.job; {
 	case next.paused != "":
 		t.endPause(next.paused)
+	case next.waiting != "":
+		t.update([]string{next.waiting}, func(d *model.Device) { d.HandOverAtMS = 0 })
 	case next.claimant != 0:
 		t.signal(next.claimant)
 	case t.isLive(next.lease):

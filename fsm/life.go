@@ -133,9 +133,12 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		t.begin(l) // the host has reported the job, and the lease continues
 		l = t.mustLease(row.Lease)
 	}
-	endByMS := t.endBy(&row)
+	endByMS, handOverAtMS := t.endBy(&row), t.handOverAtMS(j)
 	t.leaveLease(l, row.Number, func(t *txn, d *model.Device) {
 		updateState(t, d)
+		if d.Lease == 0 && d.ClaimedBy == 0 {
+			d.HandOverAtMS = handOverAtMS
+		}
 		t.addFaults(d, faultsOf(d, b, &row)...)
 		if t.mayHaveLeftProcesses(j, b) {
 			quarantine(model.ReasonRegistration, "job "+j.ID()+": "+e.reason)(t, d)
@@ -145,6 +148,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 			t.updateSuspect(d, &row, ranMS)
 		}
 	})
+	t.handOver(j)
 	t.keep(&row, b, endByMS)
 	return outcome{jobs: []uint64{j.Number}}
 }

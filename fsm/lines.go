@@ -21,12 +21,14 @@ import (
 // lineKey is a job in the line of its owner. It contains what the order depends on, so that counting the
 // jobs ahead reads no rows.
 type lineKey struct {
-	party    string // see scheduler.PartyOf
-	order    scheduler.Order
-	target   string // the named devices, or the selector
-	devices  int32  // or slots, on all hosts
-	priority int8
-	pinned   bool
+	party      string // see scheduler.PartyOf
+	order      scheduler.Order
+	target     string // the named devices, or the selector
+	devices    int32  // or slots, on all hosts
+	priority   int8
+	pinned     bool
+	byAdmin    bool // model.Job.AdminPriority
+	skipsTurns bool
 }
 
 // Less sorts by party first.
@@ -39,10 +41,17 @@ func (k lineKey) Less(l lineKey) bool {
 
 func lineKeyOf(j *model.Job) lineKey {
 	k := lineKey{party: scheduler.PartyOf(j), order: scheduler.OrderOf(j), target: j.Selector, devices: int32(j.PerHost() * int(max(j.Hosts, 1))), priority: j.Priority}
+	k.byAdmin, k.skipsTurns = j.AdminPriority, j.Large && j.Hosts > 1
 	if j.Pinned != "" {
 		k.target, k.pinned = j.Pinned, true
 	}
 	return k
+}
+
+// rankingOf returns the ranking of the job of a key.
+func (v *View) rankingOf(k *lineKey) scheduler.Ranking {
+	priority := capped(k.priority, k.byAdmin, v.settings.PriorityLimit())
+	return scheduler.Ranking{Priority: priority, SkipsTurns: k.skipsTurns && v.settings.AgingMS != 0 && priority == k.priority}
 }
 
 // indexQueue updates View.lines or, without fair_turns, View.queue. old is nil for a new row, now for a
@@ -71,6 +80,7 @@ type line struct {
 	standing scheduler.Standing
 	kept     scheduler.Order // of the job with the reservation while its standing applies, or firstOrder
 	ceiling  int8            // the lowest priority among the jobs that stay in the queue
+	inTurns  bool            // one of these takes turns
 	last     scheduler.Turn
 }
 
@@ -89,7 +99,12 @@ func (l *line) start(k *lineKey) scheduler.Turn {
 	if !l.kept.Less(k.order) {
 		standing = l.v.kept().Limit(standing)
 	}
-	if turn := standing.TurnOf(k.order, min(k.priority, l.ceiling), l.v.settings.AgingMS); l.last.Before(turn) {
+	ranking := l.v.rankingOf(k)
+	turn := standing.TurnOf(k.order, min(ranking.Priority, l.ceiling), l.v.settings.AgingMS)
+	if ranking.SkipsTurns && !l.inTurns {
+		turn.Key = k.order.At
+	}
+	if l.last.Before(turn) {
 		l.last = turn
 	}
 	l.standing, l.kept = scheduler.Standing{SinceMS: l.v.UptimeMS(), Devices: l.standing.Devices + int64(k.devices)}, firstOrder
@@ -97,7 +112,11 @@ func (l *line) start(k *lineKey) scheduler.Turn {
 }
 
 // skip continues after a job that stays in the queue.
-func (l *line) skip(k *lineKey) { l.ceiling = min(l.ceiling, k.priority) }
+func (l *line) skip(k *lineKey) {
+	ranking := l.v.rankingOf(k)
+	l.ceiling = min(l.ceiling, ranking.Priority)
+	l.inTurns = l.inTurns || !ranking.SkipsTurns
+}
 
 // lineHeads yields the first job of each party.
 func (v *View) lineHeads(yield func(lineKey) bool) {
@@ -165,6 +184,8 @@ type jobsAhead struct {
 	count int
 	own   int     // of the same party
 	later lineKey // the first one that is ahead only because of turns; zero: none
+	// higher is one of another party whose priority counts more; zero: none.
+	higher lineKey
 }
 
 // aheadInTurns returns the jobs before one that need not be queued, among those that count. The others stay
@@ -200,6 +221,9 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 			if !at.Before(turn) {
 				return false
 			}
+			if ahead.higher == (lineKey{}) && v.outranks(&k, &job) {
+				ahead.higher = k
+			}
 			if ahead.count++; job.order.Less(k.order) && at.Before(earliest) {
 				ahead.later, earliest = k, at
 			}
@@ -207,6 +231,36 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 		})
 	}
 	return ahead
+}
+
+// outranks reports whether the priority of a job counts more than that of another one of the same kind.
+func (v *View) outranks(k, other *lineKey) bool {
+	sameKind := scheduler.IsBackground(k.party) == scheduler.IsBackground(other.party)
+	return sameKind && v.rankingOf(k).Priority > v.rankingOf(other).Priority
+}
+
+// higherInQueue is jobsAhead.higher without fair_turns. It reads at most MaxForecast jobs.
+func (v *View) higherInQueue(j *model.Job, counts func(*lineKey) bool) lineKey {
+	job, read := lineKeyOf(j), 0
+	for other := range v.Queued() {
+		k := lineKeyOf(other)
+		if read++; read > MaxForecast || !k.order.Less(job.order) {
+			break
+		}
+		if v.outranks(&k, &job) && counts(&k) {
+			return k
+		}
+	}
+	return lineKey{}
+}
+
+// priorityNote returns the end of the reason of a job behind one with a higher priority, or "" for the zero key.
+func priorityNote(higher lineKey, j *model.Job) string {
+	if higher == (lineKey{}) {
+		return ""
+	}
+	user, _ := scheduler.UserOf(higher.party)
+	return fmt.Sprintf("; %s of %s has priority %d, and this job %d", model.JobID(higher.order.Number), short(user), higher.priority, j.Priority)
 }
 
 func anyJob(*lineKey) bool { return true }
@@ -251,10 +305,13 @@ func (v *View) usingOneOf(devices []*model.Device) func(*lineKey) bool {
 func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool) {
 	if !v.settings.FairTurns {
 		ahead := v.depthOn(devices, scheduler.OrderOf(j))
-		return behind(ahead), ahead > 0
+		r := behind(ahead)
+		r.Message += priorityNote(v.higherInQueue(j, v.usingOneOf(devices)), j)
+		return r, ahead > 0
 	}
 	ahead := v.aheadInTurns(j, v.usingOneOf(devices))
 	r := behind(ahead.count)
+	r.Message += priorityNote(ahead.higher, j)
 	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {
 		own, _ := v.Standing(scheduler.PartyOf(j))
 		other, _ := v.Standing(first.party)

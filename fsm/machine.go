@@ -74,6 +74,10 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Nominal = v.meta.Feature >= levelNominal
 	s.LargeJobs = v.meta.Feature >= levelTurns
 	s.Abilities = v.meta.Feature >= levelRefusals
+	s.Promises = v.meta.Feature >= levelQueue
+	s.Invisible = v.meta.Feature >= levelQueue
+	s.PriorityCap = capAt(v.settings.PriorityLimit())
+	s.Promise(v.meta.Promised)
 	s.PreemptAfterMS = v.settings.PreemptAfter()
 	v.loadTurns(s)
 	for _, d := range v.devices.scan {

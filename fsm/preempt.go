@@ -42,7 +42,9 @@ func (t *txn) runPasses() {
 		case len(t.waitingClaims) > 0:
 			t.signalVictims()
 		case len(t.changedClaims)+len(t.changedVictims) == 0:
-			return
+			if signalled := t.vacate(); !signalled {
+				return
+			}
 		}
 	}
 }
@@ -121,14 +123,18 @@ func (t *txn) signalVictims() {
 		}
 		for _, id := range j.Claim {
 			d := t.mustDevice(id)
-			if d.Victim == nil || d.Victim.Stopping {
-				continue
+			if d.Victim != nil && !d.Victim.Stopping {
+				t.signalVictim(d, j)
 			}
-			for _, each := range t.Ranks(t.firstOn(d)) {
-				if each.State.Active() && !each.KillRequested {
-					t.flagKill(each, "preempted for "+j.ID()+" of "+j.Submitter, model.KillPreempted)
-				}
-			}
+		}
+	}
+}
+
+// signalVictim stops the preemptible job on a device for another job.
+func (t *txn) signalVictim(d *model.Device, j *model.Job) {
+	for _, each := range t.Ranks(t.firstOn(d)) {
+		if each.State.Active() && !each.KillRequested {
+			t.flagKill(each, "preempted for "+j.ID()+" of "+j.Submitter, model.KillPreempted)
 		}
 	}
 }

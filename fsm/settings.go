@@ -76,6 +76,8 @@ var settingRules = []setting{
 		"longest time for which `--keep` holds the devices of a failed job; 0 disables it"},
 	{"max_labels", 1, 4096, func(s *model.Settings) *int64 { return &s.MaxLabels }, nil,
 		"labels of one device from one source (`limit_exceeded`)"},
+	{"max_priority", 0, model.MaxPriority, func(s *model.Settings) *int64 { return &s.MaxPriority }, nil,
+		"levels of `--priority` above it order only the jobs of their owner, unless an administrator has set them; needs `fair_turns`"},
 	{"max_queued", 1, 1_000_000, func(s *model.Settings) *int64 { return &s.MaxQueued }, nil,
 		"queued jobs (`queue_full`); users with few get up to a quarter more"},
 	{"max_queued_bytes", 1 << 20, 16 << 30, func(s *model.Settings) *int64 { return &s.MaxQueuedBytes }, nil,
@@ -120,6 +122,9 @@ func (r *setting) level() uint32 {
 	if strings.HasPrefix(r.name, "max_bundle_") {
 		return command.LevelBundles
 	}
+	if r.name == "max_priority" {
+		return levelQueue
+	}
 	if r.zeroIsDefault() {
 		return command.LevelRequeue
 	}
@@ -128,7 +133,7 @@ func (r *setting) level() uint32 {
 
 // zeroIsDefault reports whether the value 0 is stored as -1, because a stored 0 means the default.
 func (r *setting) zeroIsDefault() bool {
-	return r.name == "preempt_after_ms" || r.name == "max_keep_ms"
+	return r.name == "preempt_after_ms" || r.name == "max_keep_ms" || r.name == "max_priority"
 }
 
 func (r *setting) set(s *model.Settings, value int64) {
@@ -152,6 +157,7 @@ func (r *setting) get(s *model.Settings) int64 {
 	filled := *s
 	filled.MaxBundleBytes, filled.MaxBundleShareBytes = s.BundleLimits()
 	filled.PreemptAfterMS, filled.MaxKeepMS = s.PreemptAfter(), s.MaxKeep()
+	filled.MaxPriority = int64(s.PriorityLimit())
 	return *r.field(&filled)
 }
 

@@ -164,7 +164,7 @@ func (v *View) freeMS(d *model.Device, nowMS int64) int64 {
 	case d.ClaimedBy != 0:
 		return nowMS + d.ClaimedUntilMS - uptime
 	case d.Lease == 0:
-		return nowMS
+		return nowMS + max(d.HandOverAtMS-uptime, 0)
 	case d.FreeByMS < max(uptime, 1):
 		return 0
 	}

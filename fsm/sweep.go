@@ -44,6 +44,7 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 	}
 	t.applyIdle(b.Idle, holdoffOver)
 	t.endPauses()
+	t.endLateHandOvers()
 	t.endDrained()
 	t.endLateRanks()
 	t.notifyEndings()
@@ -54,7 +55,7 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 }
 
 // SweepAtMS returns the uptime in milliseconds from which a sweep has an effect even without
-// silence: it ends the pause of a suspect device, the jobs on a drained host, or a job that one of
+// silence: it ends the pause of a suspect device or a hand-over, the jobs on a drained host, or a job that one of
 // several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, releases a bound job or lets it try again, or reports a silent rack. It
 // returns false if there is none.
 // Uptime does not advance without entries, so the leader must add the time since the last entry.
@@ -66,6 +67,7 @@ func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	}
 	for _, d := range v.devices.scan {
 		due(d.PauseEndUptimeMS)
+		due(d.HandOverAtMS)
 	}
 	for _, a := range v.agents.scan {
 		due(a.DrainEndUptimeMS)
@@ -80,6 +82,9 @@ func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {
 	}
 	for j := range v.claimants {
 		due(v.PreemptionAtMS(j))
+	}
+	for _, atMS := range v.dueToVacate(v.reservation) {
+		due(atMS)
 	}
 	for _, atMS := range v.releasesDue {
 		due(max(v.uptimeAt(atMS), 1))

@@ -87,11 +87,30 @@ func (t *txn) noteTurn(old, now *model.Job) {
 	case was:
 		t.mayLeave(scheduler.PartyOf(old))
 	default:
-		if party := scheduler.PartyOf(now); t.turns.get(party) == nil {
-			t.turns.put(model.Turn{User: party, SinceMS: t.UptimeMS()})
+		party := scheduler.PartyOf(now)
+		if standing, known := t.Standing(party); !known || old == nil && t.beginsToWait(party) {
+			t.turns.put(model.Turn{User: party, SinceMS: t.UptimeMS(), Devices: standing.Devices})
 			t.sched.SetSince(party, t.UptimeMS())
 		}
 	}
+}
+
+// beginsToWait reports whether the waiting of a party with a new job must count from now. Otherwise a priority above
+// max_priority would move the job back to the last start of its owner, and so before those of others.
+func (v *View) beginsToWait(party string) bool {
+	return v.settings.PriorityLimit() < model.MaxPriority && v.settings.AgingMS != 0 && v.queuedOf(party) == 1
+}
+
+// capAt returns scheduler.Scheduler.PriorityCap for the setting max_priority.
+func capAt(limit int8) func(*model.Job) int8 {
+	return func(j *model.Job) int8 { return capped(j.Priority, j.AdminPriority, limit) }
+}
+
+func capped(priority int8, byAdmin bool, limit int8) int8 {
+	if byAdmin {
+		return priority
+	}
+	return min(priority, limit)
 }
 
 // mayLeave makes settleTurns examine the row of a party. Until then it stays, for a job that is retried.
@@ -106,6 +125,7 @@ func (t *txn) mayLeave(party string) {
 func (t *txn) settleTurns() {
 	kept := t.sched.Kept()
 	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = kept.Job, kept.SinceMS, kept.Devices
+	t.meta.Promised = t.sched.Promised()
 	for _, party := range t.leaving {
 		if row := t.turns.get(party); row != nil && row.Devices == 0 && t.queuedOf(party) == 0 {
 			t.turns.remove(party)
@@ -130,7 +150,7 @@ func (t *txn) adjustTurns(was *model.Settings) {
 	switch on := t.settings.FairTurns; {
 	case on != was.FairTurns:
 		t.rebuildTurns()
-	case !on || was.AgingMS == t.settings.AgingMS:
+	case !on || was.AgingMS == t.settings.AgingMS && was.MaxPriority == t.settings.MaxPriority:
 		return
 	}
 	t.sched = newScheduler(t.View)
@@ -154,7 +174,7 @@ func (t *txn) rebuildTurns() {
 	for _, row := range t.turnsOfRows() {
 		t.turns.put(row)
 	}
-	if t.reservation == nil {
+	if t.reservation == nil || t.reservation.Promise {
 		return
 	}
 	if j := t.jobs.get(t.reservation.Job); j != nil && j.InQueue() { // it is that of the last entry
@@ -198,7 +218,7 @@ func (c *checker) turns(s *scheduler.Scheduler) {
 	reserved := uint64(0)
 	if v.settings.FairTurns {
 		want = v.turnsOfRows()
-		if v.reservation != nil {
+		if v.reservation != nil && !v.reservation.Promise {
 			reserved = v.reservation.Job
 		}
 	}
@@ -211,6 +231,9 @@ func (c *checker) turns(s *scheduler.Scheduler) {
 	}
 	if v.kept() != s.Kept() || v.meta.KeptJob != reserved {
 		c.found("%+v keeps the reservation of job %d, computed from the rows %+v", v.kept(), reserved, s.Kept())
+	}
+	if v.meta.Promised != s.Promised() {
+		c.found("job %d has the promise, computed from the rows %d", v.meta.Promised, s.Promised())
 	}
 	if v.settings.FairTurns && v.meta.Feature < levelTurns {
 		c.found("fair_turns is on at feature level %d", v.meta.Feature)

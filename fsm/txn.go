@@ -20,7 +20,8 @@ type txn struct {
 
 	lastSelector *lastSelector
 
-	position int // of the command that runs; see command.Event
+	position int        // of the command that runs; see command.Event
+	caller   model.Role // of that command
 	outcomes []outcome
 	noWait   []uint64 // no-wait jobs of this entry
 	// notPlaced are the jobs of noWait that found no free device.
@@ -117,6 +118,9 @@ func (t *txn) putJob(row model.Job) *model.Job {
 // samePlace reports whether the scheduler treats two rows of a queued job alike. Its selector does not change.
 func samePlace(a, b *model.Job) bool {
 	if !scheduler.SameRestriction(a, b) {
+		return false
+	}
+	if a.StartByMS != b.StartByMS || a.AdminPriority != b.AdminPriority {
 		return false
 	}
 	return a.Preempts == b.Preempts && a.QueueAtMS == b.QueueAtMS && scheduler.Runtime(a) == scheduler.Runtime(b) && a.BoundTo() == b.BoundTo()

@@ -110,6 +110,8 @@ type metaRow struct {
 
 	// RestoreGates: jobs may be at model.GateRestore.
 	RestoreGates bool `cbor:"281,keyasint,omitempty"`
+	// Promised is scheduler.Scheduler.Promised.
+	Promised uint64 `cbor:"313,keyasint,omitempty"`
 }
 
 // featureLevel is the highest feature level that this build supports. A new cluster starts at
@@ -131,6 +133,7 @@ const (
 	levelArrays   = 3 // a batch keeps the results of its pruned jobs
 	levelMembers  = 3 // the members of an array that works elsewhere can make a device suspect
 	levelTurns    = 3 // the setting fair_turns; scheduler.Scheduler.LargeJobs
+	levelQueue    = 4 // scheduler.Scheduler.Promises and Invisible; Job.Large; the setting max_priority
 	levelReturn   = 3 // the return of a device with its lease obeys Agent.ManualClear, and is reported
 )
 

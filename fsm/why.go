@@ -273,7 +273,7 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 // reserved returns the reason of a job that could use free devices, if they were not reserved for
 // another job.
 func (v *View) reserved(s *survey, nowMS int64) (WaitReason, bool) {
-	if v.reservation == nil || s.job.Preemptible {
+	if v.reservation == nil || s.job.Preemptible && !v.reservation.Promise {
 		return WaitReason{}, false
 	}
 	open := s.open()

@@ -37,13 +37,21 @@ func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
 
 // inUse returns the reasons for devices in the pool that are not free.
 func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
-	var held, claimed []candidate
+	var held, claimed, waiting []candidate
 	for _, c := range devices {
-		if c.device.ClaimedBy != 0 {
+		switch {
+		case c.device.ClaimedBy != 0:
 			claimed = append(claimed, c)
-		} else {
+		case c.device.HandOverAtMS != 0:
+			waiting = append(waiting, c)
+		default:
 			held = append(held, c)
 		}
+	}
+	if len(waiting) > 0 {
+		r := WaitReason{Code: WaitClaimed, Message: waiting[0].device.ID + " becomes free within seconds, when its last job has ended on its other hosts"}
+		r.Devices, r.More = v.waitDevices(waiting, nowMS)
+		reasons = append(reasons, r)
 	}
 	if len(held) > 0 {
 		reasons = append(reasons, v.busy(held, nowMS))

@@ -225,6 +225,8 @@ type DeviceView struct {
 	Drain   *Drain `json:"drain,omitempty"` // only while its host is drained
 	// ReservedFor is the queued job that needs several devices and for which this one is reserved.
 	ReservedFor string `json:"reserved_for,omitempty"`
+	// AwaitsRanks: the device is ready, and waits a few seconds until its last job has ended on its other hosts.
+	AwaitsRanks bool `json:"awaits_ranks,omitempty"`
 	// ClaimedFor is the queued job that gets the device when all devices of its claim have no job. The device is
 	// not free, even if its state is ready.
 	ClaimedFor  string      `json:"claimed_for,omitempty"`

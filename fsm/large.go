@@ -1,0 +1,74 @@
+package fsm
+
+import (
+	"slices"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// Turns stop floods. A large job waits for hours, in which its owner starts small ones, so with turns it would
+// never become the first. Its waiting counts from its submit instead, unless it is part of a flood itself.
+
+// A job is one of many if its owner has submitted a queued job of its size within batchMS, as a loop does, or has
+// manyJobs of them queued. Only the newest recentJobs of the owner are read.
+const (
+	batchMS    = minuteMS
+	manyJobs   = 20
+	recentJobs = 500
+)
+
+// isLarge returns Job.Large for a job that is submitted at an uptime, and is no member of an array. The queued job
+// with the number replaces does not count.
+func (v *View) isLarge(j *model.Job, uptimeMS int64, replaces uint64) bool {
+	if v.meta.Feature < levelQueue || j.Preemptible || j.PerHost() == 1 && j.Hosts <= 1 {
+		return false
+	}
+	return !v.isOneOfMany(j, uptimeMS, replaces) && (j.Hosts > 1 || !v.fitsTwice(j))
+}
+
+// fitsTwice reports whether a host has matching devices for two jobs of this size.
+func (v *View) fitsTwice(j *model.Job) bool {
+	if pinned := j.PinnedDevices(); pinned != nil {
+		host, _ := model.SplitDeviceID(pinned[0])
+		return len(slices.DeleteFunc(v.DevicesOn(host), (*model.Device).IsSlot)) >= 2*len(pinned)
+	}
+	parsed, err := v.parseSelector(j.Selector)
+	if err != nil {
+		return false
+	}
+	whole := scheduler.NeedsWhole(&j.JobSpec, parsed)
+	host, n := "", 0
+	for _, d := range v.devices.scan {
+		if d.Host != host {
+			host, n = d.Host, 0
+		}
+		if d.Absent || whole && scheduler.IsSlice(d) || !parsed.MatchStable(d.Label) {
+			continue
+		}
+		if n++; n == 2*j.PerHost() {
+			return true
+		}
+	}
+	return false
+}
+
+func (v *View) isOneOfMany(j *model.Job, uptimeMS int64, replaces uint64) (many bool) {
+	read, queued := 0, 0
+	v.bySubmitter.tree.Descend(namedKey{j.Submitter, lastOrder}, func(k namedKey) bool {
+		if k.name != j.Submitter {
+			return false
+		}
+		if other := v.jobs.get(k.Number); k.Number != replaces && awaitsTurn(other) && sameSize(other, j) {
+			queued++
+			many = uptimeMS-other.QueuedUptimeMS < batchMS || queued == manyJobs
+		}
+		read++
+		return !many && read < recentJobs
+	})
+	return many
+}
+
+func sameSize(a, b *model.Job) bool {
+	return a.PerHost() == b.PerHost() && max(a.Hosts, 1) == max(b.Hosts, 1) && a.Preemptible == b.Preemptible
+}

@@ -1,0 +1,81 @@
+package fsm
+
+import (
+	"iter"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// A job claims the devices of preemptible jobs only when its whole set is open. With a promise, that is too late:
+// their grace time would delay the start. So preemptible jobs on its devices are signalled that much earlier.
+
+// vacateAtMS returns the uptime at which the preemptible job on a device of a reservation is signalled, or 0.
+func (v *View) vacateAtMS(r *scheduler.Reservation, d *model.Device, victim *model.Job) int64 {
+	if !r.Promise || r.UntilMS == 0 {
+		return 0
+	}
+	if d.Victim.Stopping || d.ClaimedBy != 0 {
+		return 0
+	}
+	if d.FreeByMS != 0 && d.FreeByMS <= r.UntilMS { // its time limit ends it in time
+		return 0
+	}
+	return max(r.UntilMS-v.stopMS(victim), d.Victim.DueMS(v.settings.PreemptAfter()), 1)
+}
+
+// dueToVacate yields the devices of a reservation, which can be nil, with a vacateAtMS.
+func (v *View) dueToVacate(r *scheduler.Reservation) iter.Seq2[*model.Device, int64] {
+	return func(yield func(*model.Device, int64) bool) {
+		if r == nil {
+			return
+		}
+		for _, id := range r.Devices {
+			d := v.devices.get(id)
+			if d == nil || d.Victim == nil {
+				continue
+			}
+			if atMS := v.vacateAtMS(r, d, v.firstOn(d)); atMS != 0 && !yield(d, atMS) {
+				return
+			}
+		}
+	}
+}
+
+// vacate signals the preemptible jobs that are due for the promise. It reports whether there were any.
+func (t *txn) vacate() (signalled bool) {
+	r := t.sched.Reservation()
+	for d, atMS := range t.dueToVacate(r) {
+		if atMS <= max(t.UptimeMS(), 1) {
+			t.signalVictim(d, t.mustJob(r.Job))
+			signalled = true
+		}
+	}
+	return signalled
+}
+
+// vacateBefore signals the first preemptible job that is due for the promise before an uptime, and moves the time
+// to then. It reports whether there is one.
+func (t *forecaster) vacateBefore(limitMS int64) bool {
+	r := t.sched.Reservation()
+	if r == nil {
+		return false
+	}
+	var first *backgroundRun
+	for _, id := range r.Devices {
+		d := t.device(id)
+		if d.Victim == nil || t.runs[d.Victim.Job] == nil {
+			continue
+		}
+		run := t.runs[d.Victim.Job]
+		if atMS := t.v.vacateAtMS(r, d, run.job); atMS != 0 && atMS < limitMS && !run.stopping {
+			first, limitMS = run, atMS
+		}
+	}
+	if first == nil {
+		return false
+	}
+	t.uptimeMS = max(t.uptimeMS, limitMS)
+	t.stop(first, r.Job)
+	return true
+}
