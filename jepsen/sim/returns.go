@@ -6,6 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // mostRequeues is the documented limit.
@@ -183,6 +184,12 @@ func (s *step) victim(j *model.Job) {
 				needed = needed || !s.specs[claimant.Note].Preemptible && s.canUse(claimant, d)
 			}
 		}
+	}
+	if r := s.now.Reservation(); !needed && r != nil && r.Promise {
+		s.w.count("victim signalled for a promise")
+		needed = s.now.UptimeMS() >= r.UntilMS-scheduler.StopAllowanceMS && slices.ContainsFunc(s.now.Ranks(j), func(rank *model.Job) bool {
+			return slices.ContainsFunc(rank.Devices, func(id string) bool { return slices.Contains(r.Devices, id) })
+		})
 	}
 	if !needed {
 		s.fail("job %d is preempted, and no ordinary job waits for its devices", j.Number)
