@@ -51,7 +51,10 @@ func (a *agent) slotSpecs(room int) (all []model.DeviceSpec) {
 		if room < 0 {
 			detected = nil // sent later as facts
 		}
-		all = append(all, model.DeviceSpec{Name: name, Declared: declared, Detected: detected, KeepDetected: detected == nil, Begun: a.state.Begun(name)})
+		all = append(all, model.DeviceSpec{
+			Name: name, MaxRuntimeS: int64(a.config.SlotMaxRuntime.Seconds()),
+			Declared: declared, Detected: detected, KeepDetected: detected == nil, Begun: a.state.Begun(name),
+		})
 	}
 	return all
 }

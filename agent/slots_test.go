@@ -27,7 +27,7 @@ func TestAHostWithGPUsDeclaresSlotsWithOnlyItsOwnLabels(t *testing.T) {
 	for letters, want := range map[string]int{"ab": 2, "": 0} {
 		c := newControl(t)
 		config := testConfig(dataDir(t), c)
-		config.Rack = "r7"
+		config.Rack, config.SlotMaxRuntime = "r7", time.Hour
 		r := startAgentWith(t, config, func(d *Deps) { d.GPUs = new(fakeLibrary).show(rack(letters), nil) })
 		var hello wire.Hello
 		labels := map[string][]model.KV{}
@@ -46,6 +46,9 @@ func TestAHostWithGPUsDeclaresSlotsWithOnlyItsOwnLabels(t *testing.T) {
 			t.Fatalf("with the GPUs %q: %+v", letters, hello)
 		}
 		for _, s := range hello.Slots {
+			if s.MaxRuntimeS != 3600 {
+				t.Errorf("%s allows %d s, want 3600", s.Name, s.MaxRuntimeS)
+			}
 			has := func(key string) bool {
 				return slices.ContainsFunc(labels[s.Name], func(l model.KV) bool { return l.Key == key })
 			}

@@ -193,3 +193,22 @@ func TestASlotInQuarantineIsFoundAndCleared(t *testing.T) {
 		}
 	})
 }
+
+func TestTheStatusNamesFullSlotsWhileAJobWaitsForOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := slotCluster(t, 2).nodes["c2"]
+		problemAfter := func(target string) wire.Problem {
+			n.submit(`{` + target + `,"command":["true"],"submitter":"ann"}`)
+			return problemWith(decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200)), wire.ProblemSlotsFull)
+		}
+		for range 2 {
+			if p := problemAfter(`"no_gpu":true`); p.Code != "" {
+				t.Errorf("no job waits: %+v", p)
+			}
+		}
+		p := problemAfter(`"no_gpu":true`)
+		if !p.Minor() || !strings.Contains(p.Message, "box:cpu/1") || !strings.Contains(p.Message, "cpu_slot_max_runtime") {
+			t.Errorf("a job waits: %+v", p)
+		}
+	})
+}

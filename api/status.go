@@ -70,6 +70,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)
 	out.Problems = append(out.Problems, v.boundProblems()...)
+	out.Problems = append(out.Problems, v.slotsProblem()...)
 	racks, placement := survival(peers, hostRacks(v.View))
 	out.Racks, out.Problems = racks, append(out.Problems, placement...)
 	out.Problems = append(out.Problems, redundancyProblem(peers)...)
@@ -297,6 +298,27 @@ func (v *view) outsideProblems() (out []wire.Problem) {
 		}
 	}
 	return out
+}
+
+// slotsProblem reports the full slots for which jobs wait. The counts of devices omit slots.
+func (v *view) slotsProblem() []wire.Problem {
+	waiting, slots := v.FullSlots()
+	if len(waiting) == 0 {
+		return nil
+	}
+	var ids []string
+	unlimited := 0
+	for _, d := range slots {
+		ids = append(ids, d.ID)
+		if d.FreeByMS == 0 {
+			unlimited++
+		}
+	}
+	text := fmt.Sprintf("the slots for %s without a GPU are full: %s in use", textfmt.Count(len(waiting), "queued job"), areNamed(ids))
+	if unlimited > 0 {
+		text += fmt.Sprintf(", %d without a time limit; to limit new jobs, set cpu_slot_max_runtime in agent.yaml", unlimited)
+	}
+	return []wire.Problem{{Code: wire.ProblemSlotsFull, Message: text, Command: "rc devices --slots"}}
 }
 
 // versionProblems lists the controllers and hosts that an upgrade has left out.

@@ -10,6 +10,7 @@ import (
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/model/selector"
+	"rcd/scheduler"
 )
 
 // Slots are rows of the table of devices, see model.SlotName. Only a registration at feature level 3
@@ -22,6 +23,51 @@ import (
 // Slots returns all slots by ID. The caller owns the slice.
 func (v *View) Slots() []*model.Device {
 	return slices.DeleteFunc(v.devices.all(), func(d *model.Device) bool { return !d.IsSlot() })
+}
+
+// FullSlots returns the queued jobs without a GPU for which each suitable slot in the pool has a lease, in the order
+// of the queue, and these slots by ID.
+func (v *View) FullSlots() (waiting []*model.Job, full []*model.Device) {
+	if v.held.total[heldQueuedSlots]+v.held.total[heldQueuedBackground] == 0 {
+		return nil, nil
+	}
+	type need struct {
+		target   string
+		runtimeS int64
+	}
+	slots, blocked, wanted := v.Slots(), map[need]bool{}, map[string]bool{}
+	for j := range v.Queued() {
+		if !scheduler.NeedsSlot(j) {
+			continue
+		}
+		n := need{targetKey(j), scheduler.Runtime(j)}
+		if _, known := blocked[n]; !known {
+			busy := v.slotsIfFull(j, slots)
+			blocked[n] = len(busy) > 0
+			for _, id := range busy {
+				wanted[id] = true
+			}
+		}
+		if blocked[n] {
+			waiting = append(waiting, j)
+		}
+	}
+	return waiting, slices.DeleteFunc(slots, func(d *model.Device) bool { return !wanted[d.ID] })
+}
+
+// slotsIfFull returns the IDs of the slots in the pool that suit a job, or nil if one of them has no lease.
+func (v *View) slotsIfFull(j *model.Job, slots []*model.Device) (ids []string) {
+	suits := v.suitable(j)
+	for _, d := range slots {
+		if !d.InPool() || !suits(d) || !scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) {
+			continue
+		}
+		if d.Lease == 0 {
+			return nil
+		}
+		ids = append(ids, d.ID)
+	}
+	return ids
 }
 
 // withoutSlots removes the slots from devices, in place.

@@ -80,6 +80,8 @@ const (
 	ProblemUsedOutside = "device_used_outside"
 	// ProblemBound: queued jobs can start only on one host, because results that they need are only there.
 	ProblemBound = "job_bound"
+	// ProblemSlotsFull: jobs without a GPU wait, because all slots that suit them are in use.
+	ProblemSlotsFull = "slots_full"
 	// ProblemNoRedundancy: there are two voters, and both are needed.
 	ProblemNoRedundancy = "no_redundancy"
 )
@@ -87,7 +89,7 @@ const (
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
 	switch p.Code {
-	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemNoRedundancy:
+	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemSlotsFull, ProblemNoRedundancy:
 		return true
 	}
 	return false

@@ -73,6 +73,8 @@ type Config struct {
 	// Slots.
 	CPUSlots   int  `yaml:"-"`
 	NoCPUSlots bool `yaml:"-"`
+	// SlotMaxRuntime is the ceiling of each slot, as Device.MaxRuntime; 0: none.
+	SlotMaxRuntime time.Duration `yaml:"cpu_slot_max_runtime"`
 	// RequireManualClear: an operator must return devices of this host after a quarantine.
 	RequireManualClear bool `yaml:"require_manual_clear"`
 	// RunAs is the name or ID of the user for jobs, or RunAsSubmitter; "": the user of the agent,

@@ -230,6 +230,9 @@ func (f *fileConfig) check() error {
 	if len(f.Devices) == 0 && (f.Slots == nil || *f.Slots == 0) {
 		return errors.New("no devices: list at least one under devices, or set devices: auto to use every GPU of the host; on a host without GPUs, set cpu_slots")
 	}
+	if limit := f.SlotMaxRuntime; limit != 0 && (limit < time.Second || limit > longestRuntime) {
+		return at("cpu_slot_max_runtime", "cpu_slot_max_runtime is %v; use 1s to 3650d, or remove the key to have no limit", limit)
+	}
 	if len(f.Devices) > MaxDevices {
 		return at("devices", "%d devices; a host can have at most %d", len(f.Devices), MaxDevices)
 	}

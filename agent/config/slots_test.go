@@ -29,6 +29,8 @@ func TestSlotsAndTheirUser(t *testing.T) {
 		"cpu_slots: -1\ndevices: auto":                      ":2: cpu_slots is -1",
 		"cpu_slots: 65\ndevices: auto":                      "from 0 to 64",
 		"cpu_slots: many\ndevices: auto":                    "expected an integer",
+		"cpu_slots: 1\ncpu_slot_max_runtime: -1h":           ":3: cpu_slot_max_runtime is -1h",
+		"cpu_slots: 1\ncpu_slot_max_runtime: 5ms":           "use 1s to 3650d",
 		"cpu_slots: 0":                                      "no devices",
 		"cpu_slots: 2\ndevices: [" + ann + ", " + bob + "]": "set run_as",
 	} {
