@@ -423,14 +423,18 @@ func (v *view) countDevices(out *wire.Status) {
 	out.Devices = CountDevices(v.View)
 	uptime := v.UptimeMS() + max(v.now.UnixMilli()-v.NowMS(), 0)
 	var next *model.Device
+	var nextMS int64
 	for _, d := range v.Devices() {
-		if !outOfService(d) && d.Lease != 0 && d.Drain == nil && d.ClaimedBy == 0 && d.FreeByMS != 0 && (next == nil || d.FreeByMS < next.FreeByMS) {
-			next = d
+		if outOfService(d) || d.Lease == 0 || d.Drain != nil || d.ClaimedBy != 0 {
+			continue
+		}
+		if freeMS := v.ExpectedFreeMS(d, uptime); freeMS != 0 && (next == nil || freeMS < nextMS) {
+			next, nextMS = d, freeMS
 		}
 	}
 	out.Queued = v.Counts().Queued
 	if next != nil {
-		at := v.now.Add(time.Duration(max(next.FreeByMS-uptime, 0)) * time.Millisecond).UTC().Truncate(time.Second)
+		at := v.now.Add(time.Duration(max(nextMS-uptime, 0)) * time.Millisecond).UTC().Truncate(time.Second)
 		out.NextFree = &wire.NextFree{DeviceID: next.ID, By: at}
 	}
 }

@@ -53,8 +53,10 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 			continue
 		}
 		p := periodOf(j, l.AcquiredAtMS)
-		if d := v.Device(l.Devices[0]); d != nil && d.FreeByMS != 0 {
-			p.End = optionalTime(max(d.FreeByMS+offset, v.now.UnixMilli()))
+		if d := v.Device(l.Devices[0]); d != nil {
+			if freeMS := v.ExpectedFreeMS(d, v.now.UnixMilli()-offset); freeMS != 0 {
+				p.End = optionalTime(max(freeMS+offset, v.now.UnixMilli()))
+			}
 		}
 		v.endAtPreemption(&p, j)
 		add(l.Devices, p)

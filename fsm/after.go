@@ -228,11 +228,11 @@ func (t *txn) settleAfter() {
 }
 
 // children returns the jobs at GateAfter that have one entry in dependents. There is at least one.
-func (t *txn) children(number uint64) []*model.Job {
-	if j := t.jobs.get(number); j != nil && j.Template == nil {
+func (v *View) children(number uint64) []*model.Job {
+	if j := v.jobs.get(number); j != nil && j.Template == nil {
 		return []*model.Job{j}
 	}
-	return slices.DeleteFunc(t.ArrayMembers(number), func(j *model.Job) bool { return j.Gates&model.GateAfter == 0 })
+	return slices.DeleteFunc(v.ArrayMembers(number), func(j *model.Job) bool { return j.Gates&model.GateAfter == 0 })
 }
 
 // settleChildren cancels or releases jobs with the same dependencies, unless they must still wait.

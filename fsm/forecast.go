@@ -111,6 +111,7 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 	for f.victims = t.victims; t.advance(); {
 		t.pass()
 	}
+	f.limited = f.limited || t.exhausted()
 	return f
 }
 
@@ -118,6 +119,7 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 // job, and never iterated.
 type forecaster struct {
 	*trial
+	successors
 	starts   map[uint64]Start
 	uptimeMS int64
 	offsetMS int64  // from uptime to cluster time
@@ -127,7 +129,7 @@ type forecaster struct {
 
 	runs     map[uint64]*backgroundRun
 	stops    map[uint64]Stop
-	returned map[uint64]bool // victims, whose later starts are not reported
+	returned map[uint64]bool // victims and successors, whose starts are not reported
 	victims  []*model.Job    // those of forecastJob
 	// claimedAfter is after at the claim of a job. It waits for that job, and only briefly for its victims.
 	claimedAfter map[uint64]uint64
@@ -140,12 +142,13 @@ func (v *View) newForecaster(nowMS int64) *forecaster {
 	t := &forecaster{
 		trial: newTrial(v), starts: map[uint64]Start{}, uptimeMS: uptime, offsetMS: nowMS - uptime,
 		runs: map[uint64]*backgroundRun{}, stops: map[uint64]Stop{}, returned: map[uint64]bool{}, claimedAfter: map[uint64]uint64{},
+		successors: newSuccessors(),
 	}
 	for _, l := range v.leases.scan {
 		if len(l.Devices) == 0 {
 			continue // a copy
 		}
-		end := release{atMS: v.devices.get(l.Devices[0]).FreeByMS, job: l.Jobs[0], lease: l}
+		end := release{atMS: v.ExpectedFreeMS(v.devices.get(l.Devices[0]), uptime), job: l.Jobs[0], lease: l}
 		if l.Preemptible {
 			end.job = v.victimNumber(l)
 		}
@@ -186,6 +189,7 @@ func (t *forecaster) placed(j *model.Job, l *model.Lease, endMS int64) {
 		start.EndMS = endMS + t.offsetMS
 		heap.Push(&t.ends, release{atMS: endMS, job: j.Number, lease: l})
 	}
+	t.begun[j.Number] = j
 	if t.track(j, l); !t.returned[j.Number] {
 		t.starts[j.Number] = start
 		t.waiting--
@@ -193,7 +197,7 @@ func (t *forecaster) placed(j *model.Job, l *model.Lease, endMS int64) {
 }
 
 // advance frees the next devices or signals the next victims, and moves the time to then. It returns false if
-// each job has a start, or no device becomes free any more.
+// each job has a start, no device becomes free any more, or there are too many successors.
 func (t *forecaster) advance() bool {
 	if t.waiting == 0 || len(t.ends) == 0 {
 		return false
@@ -210,10 +214,9 @@ func (t *forecaster) advance() bool {
 	case next.claimant != 0:
 		t.signal(next.claimant)
 	case t.isLive(next.lease):
-		t.free(next.lease)
-		t.endRun(next.job)
+		t.endLease(next)
 	}
-	return true
+	return !t.exhausted()
 }
 
 // uptimeAt returns the uptime at a time in cluster time, which is later than that of the view if the

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -17,6 +18,10 @@ import (
 
 // minKeepS is the time that must be left of the limit of a failed job. In less, no person can use a hold.
 const minKeepS = 10
+
+// MaxKeptHolds is the number of holds of failed jobs that a user can have, from feature level 4 on. A person
+// examines one failure at a time, and a loop of submits must not turn all devices into holds.
+const MaxKeptHolds = 2
 
 // checkKeep rejects a time above the setting.
 func (t *txn) checkKeep(s *model.JobSpec) outcome {
@@ -130,8 +135,38 @@ func (t *txn) whyNotKept(hold *model.Job) string {
 		return "max_keep_ms is 0"
 	case hold.EndByMS != 0 && longestLimitS(hold, t.UptimeMS()) < minKeepS:
 		return "too little of its time limit was left"
+	case t.meta.Feature >= command.LevelResults && t.keptHoldsOf(hold.Submitter) >= MaxKeptHolds:
+		return fmt.Sprintf("its owner already had %d holds of failed jobs, which is the limit", MaxKeptHolds)
 	}
 	return t.whyUnavailable(hold.PinnedDevices(), 0)
+}
+
+// keptHoldsOf returns the number of holds of failed jobs of a user that are not ending.
+func (v *View) keptHoldsOf(user string) (n int) {
+	for _, j := range slices.AppendSeq(v.Active(), v.claimants) {
+		if j.HeldAfter != 0 && j.Submitter == user && !j.KillRequested {
+			n++
+		}
+	}
+	return n
+}
+
+// ExpectedFreeMS returns Device.FreeByMS, or for the hold of a failed job the end of the hold, unless that is before
+// uptimeMS. Only a takeover or an extension uses the time between the two.
+func (v *View) ExpectedFreeMS(d *model.Device, uptimeMS int64) int64 {
+	l := v.leases.get(d.Lease)
+	if l == nil {
+		return d.FreeByMS
+	}
+	hold := v.jobs.get(l.Jobs[0])
+	if hold.HeldAfter == 0 {
+		return d.FreeByMS
+	}
+	endMS := max(l.AcquiredUptimeMS, hold.StartUptimeMS) + occupationMS(hold)
+	if endMS < uptimeMS || d.FreeByMS != 0 && d.FreeByMS < endMS {
+		return d.FreeByMS
+	}
+	return endMS
 }
 
 // whyUnavailable returns why one of the devices cannot go to the job with a number, or "".

@@ -137,3 +137,36 @@ func TestCorrectionsOfAProgramMakeNoDeviceSuspect(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+func TestAUserHasAtMostTwoKeptHolds(t *testing.T) {
+	for level, kept := range map[uint32]bool{command.LevelRequeue: true, command.LevelResults: false} {
+		l := began(t)
+		l.ok(&command.MemberPut{ID: "c1", Incarnation: "x", Supports: featureLevel})
+		l.ok(&command.FeatureRaise{Level: level})
+		for _, host := range []string{"a", "b", "c", "d", "e"} {
+			l.ceilingHost(host, 0)
+		}
+		first := l.fail(l.queued(keeping()))
+		l.fail(l.queued(keeping()))
+		third := l.queued(keeping())
+		l.ok(exited(third, "i1", 1))
+		if third = l.job(third.Number); (third.KeptBy != 0) != kept || (third.NotKept == "") != kept {
+			t.Errorf("at level %d: %+v", level, third)
+		}
+		l.fail(l.queued(submittedBy("bob", keeping())))
+		l.fail(l.takeOver(first))
+	}
+}
+
+func TestAnExpectedStartUsesTheEndOfAKeptHold(t *testing.T) {
+	for _, limitS := range []int64{0, hourS} {
+		l := preemptHosts(t)
+		l.ceilingHost("a", 0)
+		s := keeping()
+		s.MaxRuntimeS = limitS
+		hold := l.fail(l.queued(s))
+		if got, want := l.startAfterMS(l.queued(submittedBy("bob", gpus(1, 0, 60)))), occupationMS(hold); got != want {
+			t.Errorf("after a job with a limit of %d s, the next starts after %d ms, want %d", limitS, got, want)
+		}
+	}
+}

@@ -165,8 +165,10 @@ func (v *View) freeMS(d *model.Device, nowMS int64) int64 {
 		return nowMS + d.ClaimedUntilMS - uptime
 	case d.Lease == 0:
 		return nowMS + max(d.HandOverAtMS-uptime, 0)
-	case d.FreeByMS < max(uptime, 1):
+	}
+	freeMS := v.ExpectedFreeMS(d, uptime)
+	if freeMS < max(uptime, 1) {
 		return 0
 	}
-	return nowMS + d.FreeByMS - uptime
+	return nowMS + freeMS - uptime
 }

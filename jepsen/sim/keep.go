@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 )
@@ -13,6 +14,8 @@ const (
 	startAllowanceMS = 5000
 	// enoughToKeepMS is a rest of the time limit with which devices must be kept.
 	enoughToKeepMS = 30_000
+	// mostKeptHolds is the number of holds of failed jobs that a user can have.
+	mostKeptHolds = 2
 )
 
 // repeatFailed submits some jobs again whose devices are kept. It runs every few seconds until the faults end.
@@ -75,8 +78,15 @@ func (s *step) newKeptHold(hold *model.Job) {
 		s.fail("hold %d does not have the owner and the devices of job %d", hold.Number, failed.Number)
 	case hold.MaxRuntimeS > keepS || hold.MaxRuntimeS > s.maxKeepS && !s.sets():
 		s.fail("hold %d keeps devices for %d s; %d s were requested, and %d s are allowed", hold.Number, hold.MaxRuntimeS, keepS, s.maxKeepS)
+	case s.old.FeatureLevel() >= command.LevelResults && keptHolds(s.now, hold.Submitter) > mostKeptHolds:
+		s.fail("with hold %d, %s has more than %d holds of failed jobs", hold.Number, hold.Submitter, mostKeptHolds)
 	}
 	s.endBy[hold.Number] = s.limitEndMS(failed)
+}
+
+// keptHolds counts the holds of failed jobs of a user that are not ending.
+func keptHolds(v *fsm.View, user string) int {
+	return len(filter(live(v), func(j *model.Job) bool { return j.HeldAfter != 0 && j.Submitter == user && !j.KillRequested }))
 }
 
 // notKept checks that the devices of a failed job are kept, unless something prevents it.
@@ -88,7 +98,8 @@ func (s *step) notKept(j *model.Job) {
 	// Uptime stands still between two epochs, and the time limit does not.
 	endMS := s.limitEndMS(j)
 	late := endMS != 0 && (endMS-s.now.UptimeMS() < enoughToKeepMS+startAllowanceMS || j.PlacedTerm != s.entry.term || j.Takeover != nil)
-	if !late && s.maxKeepS > 0 && s.available(j.Devices) {
+	full := s.now.FeatureLevel() >= command.LevelResults && keptHolds(s.old, j.Submitter) >= mostKeptHolds
+	if !late && !full && s.maxKeepS > 0 && s.available(j.Devices) {
 		s.fail("job %d has failed, and its devices are not kept: %s", j.Number, j.NotKept)
 	}
 }
