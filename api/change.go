@@ -18,7 +18,7 @@ func (s *server) changeRoutes() []route {
 			request: wire.ChangeRequest{}, response: wire.Job{}, codes: codes,
 		}, {
 			pattern: "POST /v1/arrays/{id}/change", role: model.RoleClient, write: change(s.changeArray),
-			summary: "Change the time limit of the queued members of an array, or its priority or name.",
+			summary: "Change the time limit of the queued members of an array, or its priority, its name or how many members run at once.",
 			request: wire.ChangeRequest{}, response: wire.Array{}, codes: codes,
 		},
 	}
@@ -69,6 +69,12 @@ func jobChange(c *call, in wire.ChangeRequest) (*command.JobChange, error) {
 			return nil, refuse(string(command.PriorityOutOfRange), "%v", err)
 		}
 		body.Priority = new(int8(*in.Priority))
+	}
+	if in.AtOnce != nil {
+		if *in.AtOnce < 0 {
+			return nil, badRequest("at_once is %d; use a number of jobs, or 0 for no limit", *in.AtOnce)
+		}
+		body.SetAtOnce, body.AtOnce = true, uint32(min(*in.AtOnce, model.MaxMembers))
 	}
 	return body, nil
 }

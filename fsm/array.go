@@ -165,10 +165,7 @@ func (t *txn) settleArrays() {
 		case s.Stopped != "": // a member has returned to the queue
 			t.cancelRest(s, s.Stopped)
 		default:
-			for range min(s.Limited, s.AtOnce-(s.Queued+s.Running-s.Limited)) {
-				t.openGate(t.nextLimited(s), model.GateAtOnce)
-				s.Limited--
-			}
+			t.applyAtOnce(s)
 		}
 	}
 }
@@ -189,7 +186,8 @@ func (t *txn) cancelRest(s *model.ArraySummary, reason string) {
 }
 
 // nextLimited returns the next member that waits because of AtOnce. Members pass that gate in order, so
-// those at the gate are the last queued ones. The exception is a member that was adopted and is retried.
+// those at the gate are the last queued ones. The exceptions are a member that was adopted and is retried,
+// and one that has returned after a change of the limit.
 func (t *txn) nextLimited(s *model.ArraySummary) *model.Job {
 	end := t.byState.rank(scheduler.Order{At: int64(model.JobQueued), Number: s.Number + uint64(s.Size)})
 	for at := end - s.Limited; ; at-- {

@@ -22,6 +22,9 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 	if j == nil {
 		return a
 	}
+	if b.SetAtOnce {
+		return refuseAtOnce(j)
+	}
 	ranks := t.Ranks(j)
 	for _, each := range ranks {
 		if a := checkStillQueued(each); a.Code != command.OK {
@@ -54,7 +57,9 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: rc again %[1]s", s.ID(), resultText(s))
 	case b.NoResults && !s.First.HasDirectory():
 		return refuseNoResults(s.ID())
-	case s.Queued == 0:
+	case b.SetAtOnce && s.Template == nil:
+		return reject(command.NotChangeable, "array %s is a batch of separate jobs, without limits; omit --at-once", s.ID())
+	case s.Queued == 0 && changesJobs(b):
 		return reject(command.NotChangeable, "no job of array %s is queued; to give a running one more time, use rc extend", s.ID())
 	}
 	checked := false // the members of a template need the same devices
@@ -67,6 +72,9 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		}
 		checked = j.Template != nil
 	}
+	if b.SetAtOnce {
+		s.AtOnce, s.AtOnceChanged = int(min(b.AtOnce, model.MaxMembers)), true
+	}
 	array, what := t.changeTemplate(s, b), changeText(b)
 	t.events = slices.Grow(t.events, s.Queued)
 	for _, j := range members {
@@ -77,7 +85,22 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 			t.putJob(row) // it keeps its time limit
 		}
 	}
+	if b.SetAtOnce {
+		t.applyAtOnce(t.Array(s.Number))
+	}
 	return outcome{array: s.Number}
+}
+
+// changesJobs reports whether a command changes an option of jobs, and not only the limit of an array.
+func changesJobs(b *command.JobChange) bool {
+	return b.MaxRuntimeS != nil || b.Priority != nil || b.Name != nil || b.NoResults
+}
+
+func refuseAtOnce(j *model.Job) outcome {
+	if j.Template == nil {
+		return reject(command.NotChangeable, "%s is no job of an array with --each; omit --at-once", j.ID())
+	}
+	return reject(command.NotChangeable, "--at-once is a limit of the array of job %s; change it with: rc change %s", j.ID(), model.ArrayID(j.Array))
 }
 
 func refuseNoResults(id string) outcome {
@@ -114,7 +137,7 @@ func checkChange(b *command.JobChange) outcome {
 		return reject(command.BadRequest, "%s", err)
 	case s.MaxRuntimeS < 0 || s.MaxRuntimeS > maxRuntimeS:
 		return reject(command.BadRequest, "the maximum runtime must be from 0s to 3650d")
-	case b.MaxRuntimeS == nil && b.Priority == nil && b.Name == nil && !b.NoResults:
+	case !changesJobs(b) && !b.SetAtOnce:
 		return reject(command.BadRequest, "the request changes nothing; give a time limit, a priority or a name")
 	}
 	return outcome{}
@@ -205,6 +228,13 @@ func changeText(b *command.JobChange) string {
 	}
 	if b.NoResults {
 		parts = append(parts, "no results")
+	}
+	switch {
+	case !b.SetAtOnce:
+	case b.AtOnce == 0:
+		parts = append(parts, "any number at once")
+	default:
+		parts = append(parts, fmt.Sprint("at most ", b.AtOnce, " at once"))
 	}
 	return strings.Join(parts, ", ")
 }

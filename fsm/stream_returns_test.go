@@ -51,6 +51,9 @@ func (s *stream) change() any {
 	if s.one(4) {
 		b.Name = new(pick(s, "", "search", "a\nb"))
 	}
+	if b.Array && v.FeatureLevel() >= command.LevelResults && s.one(2) {
+		b.SetAtOnce, b.AtOnce = true, pick[uint32](s, 0, 1, 1, 2, 3)
+	}
 	return b
 }
 

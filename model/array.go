@@ -26,6 +26,8 @@ type Array struct {
 	Announced bool `cbor:"9,keyasint,omitempty"`
 	// Missing is nil unless a member has lacked its program or directory.
 	Missing *Missing `cbor:"245,keyasint,omitempty"`
+	// AtOnceChanged: AtOnce was set after the submit, so more members than that may have passed GateAtOnce.
+	AtOnceChanged bool `cbor:"332,keyasint,omitempty"`
 }
 
 // ID returns the public ID.

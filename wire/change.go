@@ -10,4 +10,6 @@ type ChangeRequest struct {
 	Name              *string `json:"name,omitempty"` // "" removes it
 	// NoResults lets the job start on any host without the results for which it waits, and stores no further ones.
 	NoResults bool `json:"no_results,omitempty"`
+	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
+	AtOnce *int `json:"at_once,omitempty"`
 }

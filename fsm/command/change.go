@@ -14,4 +14,7 @@ type JobChange struct {
 	Name        *string `cbor:"8,keyasint"` // "": none
 	// NoResults sets model.JobSpec.NoResults, and releases a job that waits for results.
 	NoResults bool `cbor:"231,keyasint,omitempty"`
+	// SetAtOnce replaces model.Array.AtOnce by AtOnce, also if no member is queued.
+	SetAtOnce bool   `cbor:"330,keyasint,omitempty"`
+	AtOnce    uint32 `cbor:"331,keyasint,omitempty"`
 }

@@ -75,6 +75,7 @@ var fieldLevels = map[string]uint32{
 	"HostDrain.Shutdown": 3, "HostDrain.Rack": 3, "JobSpec.Bundle": 3, "JobStart.Directory": 3, "Outcome.Directory": 3,
 	"JobSpec.Results": 4, "JobSpec.NoResults": 4, "JobSpec.From": 4, "JobSpec.Resume": 4, "JobEnqueue.Evicted": 4, "JobChange.NoResults": 4,
 	"JobStart.Prepared": 4, "Outcome.Prepared": 4, "ResultsReport.Request": 4, "ResultsReport.Bundle": 4, "ResultsReport.Unsaved": 4,
+	"JobChange.SetAtOnce": 4, "JobChange.AtOnce": 4,
 	"Resources.GPUs":     4,
 	"JobEnqueue.Resumes": 4, "Outcome.Refusal": 4, "Outcome.CwdMissing": 4,
 }

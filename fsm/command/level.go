@@ -45,6 +45,7 @@ var additions = levelTable{
 	kindAt[ResultsReport](LevelResults),
 
 	fieldAt(LevelResults, func(b *JobChange) bool { return b.NoResults }),
+	fieldAt(LevelResults, func(b *JobChange) bool { return b.SetAtOnce || b.AtOnce != 0 }),
 	fieldAt(LevelResults, func(b *JobEnqueue) bool { return len(b.Evicted) > 0 }),
 	fieldAt(LevelResults, func(b *JobEnqueue) bool { return len(b.Resumes) > 0 }),
 	fieldAt(LevelArrays, func(b *JobKill) bool { return b.Array }),

@@ -41,13 +41,17 @@ func (c *clients) submitArray() {
 	})
 }
 
-// killArray kills the array of some live job, usually as its owner.
+// killArray kills the array of some live job or changes its limit, usually as its owner.
 func (c *clients) killArray() {
 	members := filter(live(c.w.checker.last), (*model.Job).InArray)
 	if len(members) == 0 || c.w.checker.last.FeatureLevel() < command.LevelArrays {
 		return
 	}
 	j := oneOf(c.w, members...)
+	if c.w.checker.last.FeatureLevel() >= command.LevelResults && j.Template != nil && c.w.rng.IntN(2) == 0 {
+		c.send(&command.JobChange{Job: j.Array, Array: true, By: j.Submitter, Identity: j.Identity, SetAtOnce: true, AtOnce: c.w.rng.Uint32N(4)})
+		return
+	}
 	c.send(&command.JobKill{Job: j.Array, Array: true, By: j.Submitter, Identity: j.Identity, Admin: c.w.rng.IntN(4) == 0})
 }
 
@@ -56,6 +60,8 @@ type array struct {
 	first, size uint64
 	request     *command.JobEnqueue
 	killed      bool
+	atOnce      int // that of the request, or of the last change
+	surplus     int // members that have run since before a lower limit, and exceed it
 }
 
 // recordArrays records the arrays that the entry has created, and checks their sizes.
@@ -65,7 +71,7 @@ func (s *step) recordArrays() {
 		if !submits || !s.accepted(i) || len(b.Each) == 0 && len(b.Jobs) == 1 {
 			continue
 		}
-		a := &array{size: uint64(len(b.Jobs)), request: b}
+		a := &array{size: uint64(len(b.Jobs)), request: b, atOnce: int(b.AtOnce)}
 		for _, axis := range b.Each {
 			a.size *= uint64(len(axis.Values))
 		}
@@ -109,6 +115,16 @@ func (s *step) arrayLimits() {
 			s.arrayOf(kill.Job).killed = true
 		}
 	}
+	for _, b := range all[command.JobChange](s) {
+		if b.SetAtOnce {
+			s.w.count("limit of an array changed")
+			a := s.arrayOf(b.Job)
+			a.atOnce, a.surplus = int(b.AtOnce), 0
+			if was := s.old.Array(b.Job); was != nil {
+				a.surplus = max(was.Running-a.atOnce, 0)
+			}
+		}
+	}
 	for _, a := range s.arrays {
 		if rows, known := s.members(a.first, a.size); known && s.changed > 0 {
 			s.arrayLimit(a, rows)
@@ -117,7 +133,7 @@ func (s *step) arrayLimits() {
 }
 
 func (s *step) arrayLimit(a *array, rows []*model.Job) {
-	atOnce, maxFails := int(a.request.AtOnce), int(a.request.MaxFails)
+	atOnce, maxFails := a.atOnce, int(a.request.MaxFails)
 	var active, queued, limited, failed, unsuccessful int
 	for _, j := range rows {
 		switch {
@@ -135,10 +151,11 @@ func (s *step) arrayLimit(a *array, rows []*model.Job) {
 			}
 		}
 	}
+	a.surplus = min(a.surplus, max(active-atOnce, 0))
 	switch {
-	case atOnce > 0 && active > atOnce:
+	case atOnce > 0 && active > atOnce+a.surplus:
 		s.fail("array %d runs %d jobs at once, and may run %d", a.first, active, atOnce)
-	case limited > 0 && (atOnce == 0 || active+queued-limited != atOnce):
+	case limited > 0 && (atOnce == 0 || active+queued-limited != atOnce+a.surplus):
 		s.fail("%d jobs of array %d wait for its limit of %d, and %d do not", limited, a.first, atOnce, active+queued-limited)
 	case maxFails > 0 && failed >= maxFails && queued > 0:
 		s.fail("%d jobs of array %d have failed, at most %d may, and %d are still queued", failed, a.first, maxFails, queued)

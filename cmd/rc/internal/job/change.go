@@ -21,7 +21,11 @@ func (c Cluster) Change(ctx context.Context, id string, o client.ChangeOptions) 
 		if err != nil {
 			return nil, "", err
 		}
-		return nil, fmt.Sprintf("array %s now has %s; %s queued, %d running", a.ID, newOptions(o), textfmt.Count(a.Queued, "job"), a.Running), nil
+		text := fmt.Sprintf("array %s now has %s; %s queued, %d running", a.ID, newOptions(o), textfmt.Count(a.Queued, "job"), a.Running)
+		if a.AtOnce > 0 && a.Running > a.AtOnce {
+			text += "; these continue, unless you stop one with rc requeue JOB"
+		}
+		return nil, text, nil
 	}
 	j, err := c.Client.Change(ctx, id, o)
 	if err != nil {
@@ -56,6 +60,13 @@ func newOptions(o client.ChangeOptions) string {
 	}
 	if o.NoResults {
 		parts = append(parts, "--no-results")
+	}
+	switch {
+	case o.AtOnce == nil:
+	case *o.AtOnce == 0:
+		parts = append(parts, "no limit of jobs at once")
+	default:
+		parts = append(parts, "a limit of "+textfmt.Count(*o.AtOnce, "job")+" at once")
 	}
 	return strings.Join(parts, ", ")
 }

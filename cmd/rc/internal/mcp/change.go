@@ -15,6 +15,7 @@ type ChangeArgs struct {
 	MaxRuntime string  `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 2h."`
 	Priority   *int    `json:"priority,omitempty" jsonschema:"From -10 to 10; higher starts sooner."`
 	Name       *string `json:"name,omitempty" jsonschema:"Another name."`
+	AtOnce     *int    `json:"at_once,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
 	NoResults  bool    `json:"no_results,omitempty" jsonschema:"Start on any host, without the files that it waits for."`
 }
 
@@ -24,11 +25,11 @@ func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Ans
 	if err := cmp.Or(err, job.CheckLimit("max_runtime", limit)); err != nil {
 		return nil, err
 	}
-	o := client.ChangeOptions{Submitter: t.conf.Submitter, Priority: in.Priority, Name: in.Name, NoResults: in.NoResults}
+	o := client.ChangeOptions{Submitter: t.conf.Submitter, Priority: in.Priority, Name: in.Name, NoResults: in.NoResults, AtOnce: in.AtOnce}
 	if limit != 0 {
 		o.MaxRuntime = &limit
-	} else if in.Priority == nil && in.Name == nil && !in.NoResults {
-		return nil, &failure.Usage{Text: "nothing to change; add max_runtime, priority, name or no_results"}
+	} else if o == (client.ChangeOptions{Submitter: o.Submitter}) {
+		return nil, &failure.Usage{Text: "nothing to change; add max_runtime, priority, name, at_once or no_results"}
 	}
 	changed, text, err := t.cluster(nil).Change(ctx, in.Job, o)
 	if err != nil {
