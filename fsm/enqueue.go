@@ -212,6 +212,8 @@ func (t *txn) checkSelector(text string, runtimeS int64) outcome {
 	switch {
 	case !matched:
 		return reject(command.NoMatchingDevice, "no registered device matches %q; see: rc devices", short(model.WithoutProtocol(text)))
+	case !tolerated && model.WithoutProtocol(text) == "": // only a job without a GPU needs no selector
+		return reject(command.RuntimeAboveLimit, "%s is more than any slot allows (cpu_slot_max_runtime); request less", model.Seconds(runtimeS))
 	case !tolerated:
 		return reject(command.RuntimeAboveLimit, "%s is more than any device that matches %q allows; request less", model.Seconds(runtimeS), short(model.WithoutProtocol(text)))
 	}

@@ -381,7 +381,7 @@ func (s *step) keptFree(j *model.Job) {
 // claimFails reports whether a job cannot get the devices that it had claimed, or has changed.
 func (s *step) claimFails(was, is *model.Job) bool {
 	silent := func(j *model.Job) bool { return j.State.Active() && s.now.Agent(j.Host).Silent }
-	return is.MaxRuntimeS != was.MaxRuntimeS || is.Gates&model.GateResults != 0 || was.EndByMS != 0 && was.EndByMS < s.now.UptimeMS()+1000 ||
+	return is.MaxRuntimeS != was.MaxRuntimeS || is.Gates&(model.GateResults|model.GateAtOnce) != 0 || was.EndByMS != 0 && was.EndByMS < s.now.UptimeMS()+1000 ||
 		slices.ContainsFunc(was.Claim, func(id string) bool {
 			d := s.now.Device(id)
 			if d == nil || !d.InPool() || !s.canUse(is, d) {
@@ -398,6 +398,9 @@ func (s *step) changes() {
 		return // other commands may change the same job
 	}
 	for _, b := range all[command.JobChange](s) {
+		if b.SetAtOnce {
+			continue // see arrayLimits
+		}
 		was, is := s.old.Job(b.Job), s.now.Job(b.Job)
 		limited := b.MaxRuntimeS == nil || *b.MaxRuntimeS == 0 || is.MaxRuntimeS == *b.MaxRuntimeS
 		if was.State != model.JobQueued || is.QueuedUptimeMS != was.QueuedUptimeMS || !limited || b.Priority != nil && is.Priority != *b.Priority {
