@@ -30,7 +30,7 @@ func TestClocksNameOnlyWhatSlowsAGPU(t *testing.T) {
 			GetClockInfoFunc:                 func(nvml.ClockType) (uint32, nvml.Return) { return 1410, nvml.SUCCESS },
 		}
 		c.want.HasReasons = true
-		if newNVML(nil).readClocks(d, &c.state); c.state.Clocks != c.want {
+		if ret := newNVML(nil).readClocks(d, &c.state); ret != nvml.SUCCESS || c.state.Clocks != c.want {
 			t.Errorf("%s: %+v, want %+v", name, c.state.Clocks, c.want)
 		}
 	}

@@ -92,8 +92,8 @@ func restoreAttempts(d *drillSite, h *history.History) {
 	}
 
 	for _, host := range d.Hosts {
-		host.Signal(syscall.SIGSTOP)
-		defer host.Signal(syscall.SIGCONT)
+		_ = host.Signal(syscall.SIGSTOP) // a host that has exited fails the wait below
+		defer func() { _ = host.Signal(syscall.SIGCONT) }()
 	}
 	for _, n := range d.Nodes {
 		n.End(syscall.SIGKILL)
@@ -106,7 +106,7 @@ func restoreAttempts(d *drillSite, h *history.History) {
 	d.connect()
 	names := []string{"box", "host2"}
 	for _, i := range d.Rand.Perm(len(names)) {
-		d.Hosts[i].Signal(syscall.SIGCONT)
+		_ = d.Hosts[i].Signal(syscall.SIGCONT)
 		d.awaitHost(names[i])
 	}
 	for _, j := range d.finish(stays, moves) {

@@ -101,8 +101,8 @@ func TestKillingTheJobsOfAUserEndsItsCopies(t *testing.T) {
 	p.stopAt(size / 4)
 	c.MustRC("kill", "--mine")
 	_ = p.Process.Signal(syscall.SIGCONT)
-	<-p.done
-	if output := p.stderr.String(); p.ProcessState.ExitCode() == 0 || !strings.Contains(output, "killed by") {
+	err := <-p.done
+	if output := p.stderr.String(); err == nil || !strings.Contains(output, "killed by") {
 		t.Errorf("exit code %d, %s", p.ProcessState.ExitCode(), output)
 	}
 }
