@@ -82,6 +82,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		if link(&row, array); row.State == model.JobQueued {
 			t.putChanged(row, b, what)
 		} else if row.Template != nil {
+			t.notePriority(&row, b)
 			t.putJob(row) // it keeps its time limit
 		}
 	}
@@ -195,15 +196,20 @@ func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 		row.RuntimeRequested = row.MaxRuntimeS > 0
 		setCeiling(t.View, &row, row.PinnedDevices())
 	}
-	if b.Priority != nil && t.meta.Feature >= levelQueue {
-		row.AdminPriority = b.Admin
-	}
+	t.notePriority(&row, b)
 	if b.NoResults {
 		t.releaseWork(&row)
 	}
 	row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
 	t.putJob(row)
 	t.emit(command.Event{Kind: command.EventJobChanged, Job: row.Number, Reason: what})
+}
+
+// notePriority stores whether the new priority of a job is from an administrator.
+func (t *txn) notePriority(row *model.Job, b *command.JobChange) {
+	if b.Priority != nil && t.meta.Feature >= levelQueue {
+		row.AdminPriority = b.Admin
+	}
 }
 
 // changeText returns the new values, such as "time limit 2h, priority 3".
