@@ -24,6 +24,15 @@ func (v *View) vacateAtMS(r *scheduler.Reservation, d *model.Device, victim *mod
 	return max(r.UntilMS-v.stopMS(victim), d.Victim.DueMS(v.settings.PreemptAfter()), 1)
 }
 
+// vacatesInTime reports whether a preemptible job does not need its time limit to end before a promised start.
+func (v *View) vacatesInTime(r *scheduler.Reservation, j *model.Job) bool {
+	if !r.Promise || r.UntilMS == 0 || len(j.Devices) == 0 {
+		return true
+	}
+	victim := v.devices.get(j.Devices[0]).Victim
+	return victim != nil && max(v.UptimeMS(), victim.DueMS(v.settings.PreemptAfter()))+v.stopMS(j) <= r.UntilMS
+}
+
 // dueToVacate yields the devices of a reservation, which can be nil, with a vacateAtMS.
 func (v *View) dueToVacate(r *scheduler.Reservation) iter.Seq2[*model.Device, int64] {
 	return func(yield func(*model.Device, int64) bool) {
