@@ -261,9 +261,12 @@ func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok b
 	}
 }
 
-// isNew reports whether a party has no standing once the job is cancelled.
+// isNew reports whether a party waits from now on if it submits a job after this one is cancelled.
 func (a *adviser) isNew(party string) bool {
 	standing, known := a.v.Standing(party)
 	onlyJob := a.job.Number != forecastJob && party == scheduler.PartyOf(a.job) && a.v.queuedOf(party) == 1
+	if a.v.beginsToWait(party, 0) || onlyJob && a.v.beginsToWait(party, 1) {
+		return true
+	}
 	return !known || onlyJob && standing.Devices == 0
 }

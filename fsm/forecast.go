@@ -102,7 +102,7 @@ func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 		if !f.limited || v.amongFirst(extra, last) {
 			t.add(extra)
 		}
-		if _, known := v.Standing(scheduler.PartyOf(extra)); !known {
+		if _, known := v.Standing(scheduler.PartyOf(extra)); !known || v.beginsToWait(scheduler.PartyOf(extra), 0) {
 			t.sched.SetSince(scheduler.PartyOf(extra), t.uptimeMS)
 		}
 		f.last = extra.Number

@@ -205,6 +205,9 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 		})
 	}
 	job, own := lineKeyOf(j), v.lineOf(scheduler.PartyOf(j))
+	if j.Number == forecastJob && v.beginsToWait(job.party, 0) {
+		own.standing.SinceMS = v.UptimeMS()
+	}
 	scan(job.party, &own, job.order, func(scheduler.Turn) bool {
 		ahead.own++
 		return true

@@ -31,3 +31,20 @@ func TestThePriorityOfAnArrayIsFromWhoChangedItLast(t *testing.T) {
 		}
 	}
 }
+
+func TestAPreviewFollowsTheLimitOfPriorities(t *testing.T) {
+	l := yielding(t, 2)
+	l.ok(configured("max_priority", 0))
+	l.running(l.queued(gpus(1, 0, 24*hourS)))
+	l.running(l.queued(submittedBy("cid", gpus(1, 0, 4*hourS))))
+	l.advanceMS(hourMS)
+	l.queued(submittedBy("ben", gpus(1, 0, hourS)))
+	l.advanceMS(hourMS)
+	l.ok(&command.Sweep{})
+	v, s := l.m.View(), withPriority(gpus(1, 0, hourS), model.MaxPriority)
+	j := v.hypothetical(s, v.NowMS())
+	preview, ahead := v.Forecast(v.NowMS(), j).StartOf(j).AtMS, v.aheadInTurns(j, anyJob).count
+	if want := l.expectedStart(l.queued(s)); preview != want || ahead != 1 {
+		t.Errorf("the preview has the start %d and %d jobs ahead, want %d and 1", preview, ahead, want)
+	}
+}

@@ -88,7 +88,7 @@ func (t *txn) noteTurn(old, now *model.Job) {
 		t.mayLeave(scheduler.PartyOf(old))
 	default:
 		party := scheduler.PartyOf(now)
-		if standing, known := t.Standing(party); !known || old == nil && t.beginsToWait(party) {
+		if standing, known := t.Standing(party); !known || old == nil && t.beginsToWait(party, 1) {
 			t.turns.put(model.Turn{User: party, SinceMS: t.UptimeMS(), Devices: standing.Devices})
 			t.sched.SetSince(party, t.UptimeMS())
 		}
@@ -96,9 +96,10 @@ func (t *txn) noteTurn(old, now *model.Job) {
 }
 
 // beginsToWait reports whether the waiting of a party with a new job must count from now. Otherwise a priority above
-// max_priority would move the job back to the last start of its owner, and so before those of others.
-func (v *View) beginsToWait(party string) bool {
-	return v.settings.PriorityLimit() < model.MaxPriority && v.settings.AgingMS != 0 && v.queuedOf(party) == 1
+// max_priority would move the job back to the last start of its owner, and so before those of others. counted is 1 if the
+// table has the job, or one that it replaces.
+func (v *View) beginsToWait(party string, counted int64) bool {
+	return v.settings.PriorityLimit() < model.MaxPriority && v.settings.AgingMS != 0 && v.queuedOf(party) == counted
 }
 
 // capAt returns scheduler.Scheduler.PriorityCap for the setting max_priority.
