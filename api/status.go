@@ -403,7 +403,7 @@ func CountDevices(table *fsm.View) (n wire.DeviceCounts) {
 			}
 		case d.Drain != nil:
 			n.Drained++
-		case d.ClaimedBy != 0:
+		case d.ClaimedBy != 0 || d.HandOverAtMS != 0:
 			n.Claimed++
 		case usedOutside(d) != "":
 			n.UsedOutside++

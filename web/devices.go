@@ -82,7 +82,7 @@ func (v *visit) devices() (any, error) {
 }
 
 func isFree(d *wire.DeviceView) bool {
-	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && d.ClaimedFor == ""
+	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && d.ClaimedFor == "" && !d.AwaitsRanks
 }
 
 func matches(d *wire.DeviceView, text string) bool {

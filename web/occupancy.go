@@ -49,7 +49,7 @@ func stateOfDevice(d *wire.DeviceView) deviceState {
 		return deviceBusy
 	case d.Drain != nil:
 		return deviceDrained
-	case d.ClaimedFor != "":
+	case d.ClaimedFor != "" || d.AwaitsRanks:
 		return deviceClaimed
 	case d.UsedOutside != "":
 		return deviceOutside

@@ -132,6 +132,8 @@ func claimNote(d *wire.DeviceView) string {
 		return "to be preempted for " + d.ClaimedFor
 	case d.ClaimedFor != "":
 		return "kept for " + d.ClaimedFor
+	case d.AwaitsRanks:
+		return "free within seconds"
 	case d.Preemptible:
 		return preemptible
 	}
