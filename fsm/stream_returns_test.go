@@ -27,6 +27,9 @@ func (s *stream) returnsBody() any {
 	case 3, 4:
 		return s.change()
 	case 5:
+		if v.FeatureLevel() >= levelQueue && s.one(3) {
+			return configured("max_priority", pick[int64](s, 0, 1, model.MaxPriority))
+		}
 		return configured(pick(s, "preempt_after_ms", "max_keep_ms"), pick[int64](s, 0, 1000, minuteMS, 10*minuteMS, 10*minuteMS, hourMS, -1))
 	}
 	return s.repeat()
@@ -132,6 +135,9 @@ func TestLawsHoldWithStopsAndKeptDevices(t *testing.T) {
 		l := latest(began(t))
 		l.ok(configured("preempt_after_ms", int64(round%3)*20_000))
 		l.ok(configured("fair_turns", int64(round%2)))
+		if round%4 == 3 {
+			l.ok(configured("max_priority", 0))
+		}
 		s := newStream(seeded{rand.New(rand.NewPCG(seed, 42+round))}, l, 3)
 		other, backup, earlier := restored(t, l.m), contents(t, l.m), l.m.View()
 		for i := range entries {
