@@ -159,7 +159,7 @@ func (v *View) ExpectedFreeMS(d *model.Device, uptimeMS int64) int64 {
 		return d.FreeByMS
 	}
 	hold := v.jobs.get(l.Jobs[0])
-	if hold.HeldAfter == 0 {
+	if hold.HeldAfter == 0 || v.suitsPromise(d) {
 		return d.FreeByMS
 	}
 	endMS := max(l.AcquiredUptimeMS, hold.StartUptimeMS) + occupationMS(hold)
@@ -167,6 +167,13 @@ func (v *View) ExpectedFreeMS(d *model.Device, uptimeMS int64) int64 {
 		return d.FreeByMS
 	}
 	return endMS
+}
+
+// suitsPromise reports whether the job with the promise could get a device. Its start must not rely on the end of a
+// hold there, because other jobs may run until Device.FreeByMS.
+func (v *View) suitsPromise(d *model.Device) bool {
+	j := v.jobs.get(v.meta.Promised)
+	return j != nil && v.suitable(j)(d)
 }
 
 // whyUnavailable returns why one of the devices cannot go to the job with a number, or "".

@@ -25,3 +25,16 @@ func TestAnExtensionOfBackgroundWorkCannotDelayAPromise(t *testing.T) {
 		}
 	}
 }
+
+func TestAPromisedStartDoesNotRelyOnTheEndOfAKeptHold(t *testing.T) {
+	l := yielding(t, 2)
+	s := gpus(1, 0, 8*hourS)
+	s.KeepS = 600
+	l.fail(l.queued(s))
+	large := l.queued(submittedBy("ben", gpus(2, 0, hourS)))
+	want := l.expectedStart(large)
+	l.wantJob(l.queued(submittedBy("cid", gpus(1, 0, 4*hourS))).Number, model.JobAssigned)
+	if got := l.expectedStart(large); got != want || want == 0 {
+		t.Errorf("the start has moved from %d to %d", want, got)
+	}
+}
