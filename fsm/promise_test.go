@@ -228,7 +228,7 @@ func TestTheHostsOfAJobAreHandedOverTogether(t *testing.T) {
 		l = yielding(t, 2, 2, 4)
 		l.running(l.queued(gpus(4, 0, 0)))
 		ranks = l.runningRanks(gpus(2, 2, 0))
-		l.queued(gpus(4, 0, 0)) // it has the reservation
+		l.queued(submittedBy("cid", gpus(4, 0, 0))) // it has the reservation
 		wide = l.queued(gpus(2, 2, 0))
 		l.advanceMS(minuteMS)
 		small = l.queued(submittedBy("ben", gpus(1, 0, 0)))
