@@ -224,9 +224,10 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 	}
 	r.Return = l.now()
 	leases, counts := map[string]uint64{}, map[string]int{}
-	preemptible, claimed := map[string]bool{}, map[string]string{}
+	preemptible, unlimited, claimed := map[string]bool{}, map[string]bool{}, map[string]string{}
 	for _, j := range s.Jobs {
 		leases[j.ID], counts[j.ID], preemptible[j.ID] = leaseNumber(j.Lease), j.Count, j.Preemptible
+		unlimited[j.ID] = j.MaxRuntimeSeconds == 0 && !j.Preemptible
 	}
 	for _, j := range s.Queued {
 		for _, device := range j.Claim {
@@ -234,13 +235,14 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 		}
 	}
 	for _, d := range s.Devices {
-		open := d.Drain == nil && !d.NotDeclared && d.Suspect == "" && claimed[d.Device.ID] == ""
+		open := d.Drain == nil && !d.NotDeclared && d.Suspect == "" && !d.AwaitsRanks && claimed[d.Device.ID] == ""
 		r.Devices = append(r.Devices, history.Device{
 			ID: l.intern(d.Device.ID), State: l.intern(d.Device.State), Quarantine: l.intern(d.QuarantineCategory), Job: l.intern(d.JobID), Lease: leases[d.JobID],
 			User: l.intern(d.Holder), Count: counts[d.JobID], Reserved: l.intern(d.ReservedFor), Suspect: l.intern(d.Suspect),
 			Usable:      d.Device.State == "ready" && d.JobID == "" && open,
 			Claimable:   d.Device.State == "busy" && preemptible[d.JobID] && open,
 			Preemptible: preemptible[d.JobID], Claimed: claimed[d.Device.ID],
+			Unlimited: unlimited[d.JobID] && open,
 		})
 	}
 	for _, j := range s.Queued {

@@ -142,9 +142,12 @@ type Device struct {
 	Claimable   bool   `json:"claimable,omitempty"`
 	Preemptible bool   `json:"preemptible,omitempty"` // of its job
 	Claimed     string `json:"claimed,omitempty"`     // the queued job that gets it next
+	// Unlimited: it has an ordinary job without a time limit, so the time at which it becomes free is unknown.
+	Unlimited bool `json:"unlimited,omitempty"`
 }
 
-// Waiting is a queued job in a Read. Its time limit is ignored, and its selector matches all devices.
+// Waiting is a queued job in a Read. Its time limit is ignored, and its selector matches all devices. All jobs have the
+// same priority.
 type Waiting struct {
 	Job    string `json:"job"`
 	Device string `json:"device,omitempty"` // the only one that it can use

@@ -269,37 +269,44 @@ func wantViolation(t *testing.T, found []Violation, text string) {
 
 func TestSetsAndReservationsAreChecked(t *testing.T) {
 	var (
-		free, out     = Device{Usable: true}, Device{}
-		kept, awaited = Device{Usable: true, Reserved: "set"}, Device{Reserved: "set"}
-		ofEve, half   = Device{User: "eve"}, Device{Job: "pair", Count: 2}
-		set, wide     = Waiting{Job: "set", Count: 2}, Waiting{Job: "set", Count: 2, Hosts: 2}
-		one, eve      = Waiting{Job: "one"}, Waiting{Job: "one", User: "eve"}
-		large         = Waiting{Job: "set", Count: 2, User: "eve"}
+		free, out       = Device{Usable: true}, Device{}
+		kept, awaited   = Device{Usable: true, Reserved: "set"}, Device{Reserved: "set"}
+		ofEve, half     = Device{User: "eve"}, Device{Job: "pair", Count: 2}
+		set, wide       = Waiting{Job: "set", Count: 2}, Waiting{Job: "set", Count: 2, Hosts: 2}
+		one, eve        = Waiting{Job: "one"}, Waiting{Job: "one", User: "eve"}
+		endless, filler = Device{Reserved: "set", Unlimited: true}, Waiting{Job: "filler", Preemptible: true}
+		large           = Waiting{Job: "set", Count: 2, User: "eve"}
 	)
 	for name, c := range map[string]struct {
 		devices [4]Device // two on each host
 		queue   []Waiting
 		want    string
 	}{
-		"free set":                   {[4]Device{free, free}, []Waiting{set}, "set waited"},
-		"free reserved set":          {[4]Device{kept, kept, kept, kept}, []Waiting{wide}, "set waited"},
-		"free devices on two hosts":  {[4]Device{kept, awaited, free}, []Waiting{set}, ""},
-		"too few hosts":              {[4]Device{free, free, free}, []Waiting{wide}, ""},
-		"job behind the reservation": {[4]Device{kept, awaited}, []Waiting{set, one}, ""},
-		"job before the reservation": {[4]Device{kept, awaited}, []Waiting{eve, set}, "one waited"},
-		"the same above its quota":   {[4]Device{kept, awaited, ofEve}, []Waiting{eve, set}, ""},
-		"idle because of a quota":    {[4]Device{free, ofEve}, []Waiting{eve}, "one waited"},
-		"reservation without a job":  {[4]Device{kept, awaited}, nil, "not queued"},
-		"reservation of one device":  {[4]Device{awaited}, []Waiting{{Job: "set"}}, "not queued"},
-		"reservation above a quota":  {[4]Device{kept, awaited, ofEve}, []Waiting{large, {Job: "other", Count: 2}}, "above its quota"},
-		"the same without a rival":   {[4]Device{kept, awaited, ofEve}, []Waiting{large}, ""},
-		"the same without a device":  {[4]Device{kept, awaited}, []Waiting{large, {Job: "other", Count: 2}}, ""},
-		"job between turns":          {[4]Device{kept, awaited}, []Waiting{{Job: "first", Device: "b:0"}, eve, set}, ""},
-		"reservation too large":      {[4]Device{kept, awaited, kept}, []Waiting{set}, "did not match"},
-		"reservation on two hosts":   {[4]Device{kept, out, kept}, []Waiting{set}, "did not match"},
-		"two reservations":           {[4]Device{kept, {Reserved: "other"}}, []Waiting{set}, "another job"},
-		"complete set":               {[4]Device{half, half}, nil, ""},
-		"partial set":                {[4]Device{half, out, half}, nil, "requested 2"},
+		"free set":                    {[4]Device{free, free}, []Waiting{set}, "set waited"},
+		"free reserved set":           {[4]Device{kept, kept, kept, kept}, []Waiting{wide}, "set waited"},
+		"free devices on two hosts":   {[4]Device{kept, awaited, free}, []Waiting{set}, ""},
+		"too few hosts":               {[4]Device{free, free, free}, []Waiting{wide}, ""},
+		"job behind the reservation":  {[4]Device{kept, awaited}, []Waiting{set, one}, ""},
+		"job before the reservation":  {[4]Device{kept, awaited}, []Waiting{eve, set}, ""},
+		"job beside the reservation":  {[4]Device{kept, awaited, free}, []Waiting{set, one}, "one waited"},
+		"background, unknown start":   {[4]Device{kept, endless}, []Waiting{set, filler}, "filler waited"},
+		"background, known start":     {[4]Device{kept, awaited, {Unlimited: true}}, []Waiting{set, filler}, ""},
+		"the same above its quota":    {[4]Device{kept, awaited, ofEve}, []Waiting{eve, set}, ""},
+		"idle because of a quota":     {[4]Device{free, ofEve}, []Waiting{eve}, "one waited"},
+		"reservation without a job":   {[4]Device{kept, awaited}, nil, "not queued"},
+		"reservation of one device":   {[4]Device{awaited}, []Waiting{{Job: "set"}}, "not queued"},
+		"quota exceeded later":        {[4]Device{kept, awaited, ofEve}, []Waiting{large, {Job: "other", Count: 2}}, ""},
+		"the same with a free set":    {[4]Device{kept, kept, ofEve}, []Waiting{large}, "set waited"},
+		"behind a hidden reservation": {[4]Device{free, out, ofEve}, []Waiting{large, eve}, ""},
+		"the same within its quota":   {[4]Device{free, out, ofEve}, []Waiting{large, one}, "one waited"},
+		"before a hidden reservation": {[4]Device{free, out, ofEve}, []Waiting{eve, large}, "one waited"},
+		"beside a shown reservation":  {[4]Device{kept, awaited, ofEve, free}, []Waiting{large, eve}, "one waited"},
+		"set that is not reserved":    {[4]Device{free, out, ofEve}, []Waiting{set, eve}, "one waited"},
+		"reservation too large":       {[4]Device{kept, awaited, kept}, []Waiting{set}, "did not match"},
+		"reservation on two hosts":    {[4]Device{kept, out, kept}, []Waiting{set}, "did not match"},
+		"two reservations":            {[4]Device{kept, {Reserved: "other"}}, []Waiting{set}, "another job"},
+		"complete set":                {[4]Device{half, half}, nil, ""},
+		"partial set":                 {[4]Device{half, out, half}, nil, "requested 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for i, id := range []string{"a:0", "a:1", "b:0", "b:1"} {
@@ -319,6 +326,8 @@ func TestAJobAboveItsQuotaMustStartLast(t *testing.T) {
 		"it started first":                   {func(*History) {}, "j-3 started above the quota of eve while j-4 waited"},
 		"it started last":                    {func(h *History) { h.Jobs[1].Lease, h.Jobs[3].Lease = 8, 6 }, ""},
 		"it was within the quota":            {func(h *History) { h.Reads[1].Devices[0].Lease = 9 }, ""},
+		"it has a time limit":                {func(h *History) { h.Jobs[2].Limit = time.Minute }, ""},
+		"a preemptible job started before":   {func(h *History) { h.Submits = []Submit{{IDs: []string{"j-2"}, Preemptible: true}} }, ""},
 		"the other job needs a set":          {func(h *History) { h.Reads[0].Waiting[1].Count = 2 }, ""},
 		"the other job waits at a gate":      {func(h *History) { h.Reads[0].Waiting[1].Claims = true }, ""},
 		"the other job may have been placed": {func(h *History) { h.Jobs[1].Lease = 0 }, ""},

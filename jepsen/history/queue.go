@@ -11,52 +11,60 @@ import (
 // reports only the first violation, because many reads return the same state.
 func checkQueue(h *History) []Violation {
 	for _, r := range h.Reads {
-		if text := cmp.Or(h.wrongReservation(r), h.needlessWait(r), partialSet(r), wrongClaim(r)); text != "" {
+		if text := cmp.Or(wrongReservation(r), h.needlessWait(r), partialSet(r), wrongClaim(r)); text != "" {
 			return []Violation{{Law: 6, Text: text, Steps: []Step{{r.Call, r.Return, r.Node + " returned this state"}}}}
 		}
 	}
 	return nil
 }
 
-// wrongReservation describes a reservation that is not exactly the set of one queued job, or that a job above
-// its quota has instead of one within. Otherwise it returns "".
-func (h *History) wrongReservation(r Read) string {
+// wrongReservation describes a reservation that is not exactly the set of one queued job, or returns "".
+// The job can be any: a large one takes no turns, and one whose user has since exceeded a quota keeps its reservation.
+func wrongReservation(r Read) string {
 	reserved := r.where(func(d Device) bool { return d.Reserved != "" })
 	if len(reserved) == 0 {
 		return ""
 	}
 	job := reserved[0].Reserved
-	entitled := func(w Waiting) bool {
-		return w.devices() > 1 && !w.Claims && !w.Preemptible && !h.aboveQuota(r, w) && w.fits(r.Devices)
-	}
 	switch i := r.position(job); {
 	case slices.ContainsFunc(reserved, func(d Device) bool { return d.Reserved != job }):
 		return fmt.Sprintf("%s and another job had reservations at the same time", job)
 	case i < 0 || r.Waiting[i].devices() == 1:
 		return fmt.Sprintf("%s had a reservation, and was not queued for several devices", job)
-	case h.aboveQuota(r, r.Waiting[i]) && slices.ContainsFunc(r.Waiting, entitled):
-		return fmt.Sprintf("%s had a reservation above its quota", job)
 	case len(reserved) != r.Waiting[i].devices() || !r.Waiting[i].fits(reserved):
 		return fmt.Sprintf("the reservation of %s did not match its request: %s", job, names(reserved))
 	}
 	return ""
 }
 
-// needlessWait describes a queued job that could start, or returns "". A quota is no reason to leave
-// a device idle. A reservation is one only for later jobs and for those above their quota. It is none for
-// a preemptible job, and such a job is none for an ordinary one.
+// needlessWait describes a queued job that could start, or returns "". A reservation keeps its devices from all
+// other ordinary jobs, and from preemptible jobs shortly before its start. A preemptible job is no reason to wait for an
+// ordinary one.
 func (h *History) needlessWait(r Read) string {
+	startUnknown := slices.ContainsFunc(r.Devices, func(d Device) bool { return d.Reserved != "" && d.Unlimited })
 	for i, w := range r.Waiting {
 		free := r.where(func(d Device) bool {
 			open := d.Usable || d.Claimable && !w.Preemptible
-			allowed := d.Reserved == "" || w.Preemptible || r.notBehind(i, d.Reserved) && !h.aboveQuota(r, w)
+			allowed := d.Reserved == "" || d.Reserved == w.Job || w.Preemptible && startUnknown
 			return open && allowed && (w.Device == "" || w.Device == d.ID)
 		})
-		if !w.Claims && w.fits(free) {
+		if !w.Claims && w.fits(free) && !h.behindHiddenReservation(r, i) {
 			return fmt.Sprintf("%s waited while enough devices were free: %s", w.Job, names(free))
 		}
 	}
 	return ""
+}
+
+// behindHiddenReservation reports whether the job at an index of the queue may wait for a job above its quota. The
+// reservation of such a job is not shown, and holds back only later jobs that are above their quota.
+func (h *History) behindHiddenReservation(r Read, i int) bool {
+	above := func(w Waiting) bool { return !w.Preemptible && !w.Claims && h.aboveQuota(r, w) }
+	if !above(r.Waiting[i]) || slices.ContainsFunc(r.Devices, func(d Device) bool { return d.Reserved != "" }) {
+		return false
+	}
+	return slices.ContainsFunc(r.Waiting, func(w Waiting) bool {
+		return w.devices() > 1 && above(w) && w.fits(r.Devices) && !r.notBehind(i, w.Job)
+	})
 }
 
 // partialSet describes a job that has devices of a host, but not the requested number, or returns "".
@@ -105,15 +113,21 @@ func checkRanks(h *History) (found []Violation) {
 // one started first.
 func checkQuotas(h *History) []Violation {
 	above := h.leasesAboveQuota()
-	lease, kept := map[string]uint64{}, map[uint64]bool{}
+	submitted := h.submitted()
+	lease, ordinary := map[string]uint64{}, map[uint64]bool{}
 	for _, j := range h.Jobs {
-		lease[j.ID], kept[j.Lease] = j.Lease, true
+		s := submitted[j.ID]
+		lease[j.ID], ordinary[j.Lease] = j.Lease, s == nil || !s.Preemptible
+		if j.Limit != 0 { // it may fit on a reserved device, which the other job cannot use
+			delete(above, j.Lease)
+		}
 	}
-	// requeued reports whether a job may have started after a read and before a lease, and returned to
-	// the queue. No job has the number of such a lease at the end.
-	requeued := func(r Read, before uint64) bool {
+	// unordered reports whether a lease between a read and another lease makes the numbers useless. Its job may have
+	// returned to the queue, so that no job has its number at the end. Or its job is preemptible, and a job that has
+	// claimed its device leaves a free one to others.
+	unordered := func(r Read, before uint64) bool {
 		n := before - 1
-		for ; n > 0 && kept[n]; n-- {
+		for ; n > 0 && ordinary[n]; n-- {
 			if slices.ContainsFunc(r.Devices, func(d Device) bool { return d.Lease == n }) {
 				return false
 			}
@@ -133,7 +147,7 @@ func checkQuotas(h *History) []Violation {
 				if w.Claims { // it does not compete for the device
 					continue
 				}
-				if _, limited := h.Quotas[w.User]; !limited && !w.Preemptible && w.anyDevice() && lease[w.Job] > lease[first.Job] && !requeued(r, lease[first.Job]) {
+				if _, limited := h.Quotas[w.User]; !limited && !w.Preemptible && w.anyDevice() && lease[w.Job] > lease[first.Job] && !unordered(r, lease[first.Job]) {
 					return []Violation{{Law: 6, Text: fmt.Sprintf("%s started above the quota of %s while %s waited", first.Job, first.User, w.Job), Steps: []Step{
 						{r.Call, r.Return, r.Node + " returned that both were queued"}, step,
 					}}}
