@@ -17,9 +17,8 @@
 //	go test ./bench -run BusyHost -bench.host 60s -v
 //	go test ./bench -run StartOfRc -bench.rc 50 -v
 //	go test ./bench -run Results -bench.results 3 -v -timeout 0
-//	go test ./bench -run SharedQueue -bench.queue 10 -v
-//	go test ./bench -run FairTurns -bench.queue 10 -v
+//	go test ./bench -run WaitsInTheQueue -bench.queue 4 -v
 //
-// The last two run only the scheduler, in virtual time: how long jobs wait in a shared cluster, and what fair turns
-// change. They print the same on every machine.
+// The last one runs only the lease table, in virtual time, and compares the waits of jobs with EASY backfilling. It
+// prints the same on every machine.
 package main

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math"
@@ -11,201 +12,195 @@ import (
 	"time"
 
 	"rcd/model"
-	"rcd/scheduler"
 )
 
-var traces = flag.Int("bench.queue", 0, "how many traces of jobs to replay; 0 replays none")
+var traces = flag.Int("bench.queue", 0, "how many traces of each workload to replay; 0 replays none")
 
 const (
 	traceJobs    = 10_000
+	traceUsers   = 20
 	traceLoad    = 0.8 // requested device time as a share of the available one
 	traceDevices = 64
+
+	neverMS = math.MaxInt64
 )
 
 // traceHosts are the numbers of devices of the hosts.
 var traceHosts = [...]int{8, 8, 6, 6, 6, 6, 6, 6, 6, 6}
 
-// order is a rule by which queued jobs start.
-type order struct {
-	name   string
-	quotas []*model.Quota
-	// strict: no job starts before an earlier one. The scheduler receives one job at a time.
-	strict bool
-	turns  bool // fair_turns, with the default aging
-}
+// group is a column of the table of waits.
+type group int
 
-var orders = []order{
-	{name: "rc"},
-	// A job above its quota gets no reservation. If all are above, quotas have no other effect.
-	{name: "without reservation", quotas: []*model.Quota{{User: model.EveryUser, Devices: 0}}},
-	{name: "strict order", strict: true},
-}
+const (
+	oneDevice group = iota
+	partOfHost
+	wholeHost
+	severalHosts
+	arrayMember
+)
 
-// traceJob is a job with its real runtime. QueueAtMS is the time of its submission.
+var groupNames = [...]string{"1 GPU", "2 to 6 GPUs", "7 or 8 GPUs", "2 hosts", "in an array"}
+
+// traceJob is a job with its real runtime. A replay sets startMS.
 type traceJob struct {
-	model.Job
-	runtimeMS, startMS int64
-	member             bool // of an array
+	user                         string
+	group                        group
+	perHost, hosts               int
+	limitS                       int64 // 0: none
+	submitMS, runtimeMS, startMS int64
 }
 
-func (j *traceJob) endMS() int64   { return j.startMS + j.runtimeMS }
-func (j *traceJob) devices() int64 { return int64(j.Count * j.Hosts) }
+func (j *traceJob) workMS() int64 { return j.runtimeMS * int64(j.perHost*j.hosts) }
 
-// sizes are the groups of jobs in the table.
-var sizes = [...]string{"1 device", "2 to 6 devices", "7 or 8 devices", "2 hosts"}
-
-func (j *traceJob) size() int {
-	switch {
-	case j.Hosts == 2:
-		return 3
-	case j.Count > 6:
-		return 2
-	case j.Count > 1:
-		return 1
-	}
-	return 0
+// workload is a kind of trace.
+type workload struct {
+	name   string
+	limits bool    // jobs have time limits, which are one to three times their runtime
+	arrays float64 // the share of the jobs that arrays with as much work replace
 }
 
-// newTrace returns the jobs of a shared cluster by submission: 80 % need one device, 15 % two to
-// eight on one host, and 5 % six on each of two hosts. The runtimes are log-normal with a median of
-// one hour, and at most seven days. The limits are one to three times as long.
-func newTrace(seed uint64) []*traceJob {
+var workloads = []workload{{"limits", true, 0}, {"no limits", false, 0}, {"arrays", true, 0.4}}
+
+// trace returns the jobs by submission. The workloads with the same seed have the same jobs, except for arrays.
+func (w workload) trace(seed uint64) (jobs []*traceJob) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	jobs, gaps := make([]*traceJob, traceJobs), make([]float64, traceJobs)
-	var work int64
-	var sum float64
-	for i := range jobs {
-		j := &traceJob{}
-		j.Number, j.Selector, j.Count, j.Hosts = uint64(i+1), "vram", 1, 1
-		switch percent := r.IntN(100); {
-		case percent >= 95:
-			j.Count, j.Hosts = 6, 2
-		case percent >= 80:
-			j.Count = uint32(2 + r.IntN(7))
+	var workMS, replacedMS int64
+	for range traceJobs {
+		j := drawJob(r)
+		workMS += j.workMS()
+		if r.Float64() < w.arrays {
+			replacedMS += j.workMS()
+		} else {
+			jobs = append(jobs, j)
 		}
-		runtimeS := min(3600*math.Exp(1.5*r.NormFloat64()), 7*24*3600)
-		j.runtimeMS = int64(runtimeS * 1000)
-		j.RuntimeRequested, j.MaxRuntimeS = true, int64(math.Ceil(runtimeS*(1+2*r.Float64())))
-		jobs[i], gaps[i] = j, r.ExpFloat64()
-		work += j.runtimeMS * j.devices()
-		sum += gaps[i]
 	}
-	unit, at := float64(work)/traceLoad/traceDevices/sum, 0.0
-	for i, j := range jobs {
-		at += gaps[i] * unit
-		j.QueueAtMS = int64(at)
+	lengthMS := int64(float64(workMS) / traceLoad / traceDevices)
+	for _, j := range jobs {
+		j.submitMS = r.Int64N(lengthMS)
 	}
+	for n := 0; replacedMS > 0; n++ {
+		for _, j := range drawArray(r, fmt.Sprint("search", n%2), r.Int64N(lengthMS)) {
+			jobs = append(jobs, j)
+			replacedMS -= j.workMS()
+		}
+	}
+	if !w.limits {
+		for _, j := range jobs {
+			j.limitS = 0
+		}
+	}
+	slices.SortStableFunc(jobs, func(a, b *traceJob) int { return cmp.Compare(a.submitMS, b.submitMS) })
 	return jobs
 }
 
-// replay runs the jobs in virtual time and sets their starts.
-func replay(jobs []*traceJob, o order) {
-	sched := scheduler.New(o.quotas)
-	if o.turns {
-		sched.TakeTurns(model.DefaultSettings().AgingMS, scheduler.Kept{})
+// drawJob returns a job of a lab, in which user n has 1/n of the jobs of the first. The runtimes are log-normal with a
+// median of one hour, and at most seven days.
+func drawJob(r *rand.Rand) *traceJob {
+	user := r.IntN(traceUsers)
+	for r.IntN(user+1) != 0 {
+		user = r.IntN(traceUsers)
 	}
-	rows := map[string]model.Device{}
-	set := func(devices []string, state model.DeviceState, lease uint64, freeByMS int64) {
-		for _, id := range devices {
-			d := rows[id]
-			d.State, d.Lease, d.FreeByMS = state, lease, freeByMS
-			rows[id] = d
-			sched.SetDeviceState(&d)
+	runtimeS := min(3600*math.Exp(1.5*r.NormFloat64()), 7*24*3600)
+	j := &traceJob{
+		user: fmt.Sprint("user", user), perHost: 1, hosts: 1,
+		runtimeMS: int64(runtimeS * 1000), limitS: int64(math.Ceil(runtimeS * (1 + 2*r.Float64()))),
+	}
+	switch percent := r.IntN(100); {
+	case percent >= 95:
+		j.group, j.perHost, j.hosts = severalHosts, 6, 2
+	case percent >= 80:
+		j.group, j.perHost = partOfHost, 2+r.IntN(7)
+		if j.perHost > 6 {
+			j.group = wholeHost
 		}
 	}
-	for i, n := range traceHosts {
-		for gpu := range n {
-			host := fmt.Sprintf("h%d", i)
-			d := model.Device{ID: fmt.Sprintf("%s:gpu%d", host, gpu), Host: host, State: model.DeviceReady, Declared: []model.Label{{Key: "vram", Value: "80G"}}}
-			rows[d.ID] = d
-			sched.PutDevice(&d)
-		}
-	}
-	running := map[*traceJob][]string{} // the devices of each job
-	now, next := int64(-1), 0           // before the first submission
-	place := func() {
-		sched.Place(now, func(number uint64, devices []string) {
-			j := jobs[number-1]
-			sched.Remove(&j.Job)
-			sched.Use(j.Submitter, len(devices))
-			sched.SetSince(j.Submitter, now)
-			set(devices, model.DeviceBusy, number, now+scheduler.OccupationMS(j.MaxRuntimeS))
-			j.startMS, running[j] = now, devices
+	return j
+}
+
+// drawArray returns 100 to 1,000 jobs for one device. Their runtimes differ by up to a fifth from that of the array,
+// which is from 20 minutes to 4 hours. Their limit is twice as long.
+func drawArray(r *rand.Rand, user string, submitMS int64) (members []*traceJob) {
+	runtimeS := 1200 * math.Pow(12, r.Float64())
+	for range 100 + r.IntN(901) {
+		members = append(members, &traceJob{
+			user: user, group: arrayMember, perHost: 1, hosts: 1, limitS: int64(2 * runtimeS),
+			submitMS: submitMS, runtimeMS: int64(runtimeS * (800 + 400*r.Float64())),
 		})
 	}
-	for next < len(jobs) || len(running) > 0 {
-		event := int64(math.MaxInt64)
-		if next < len(jobs) && jobs[next].QueueAtMS > now {
-			event = jobs[next].QueueAtMS
-		}
-		for j := range running {
-			event = min(event, j.endMS())
-		}
-		now = event
-		for j, devices := range running {
-			if j.endMS() == now {
-				set(devices, model.DeviceReady, 0, 0)
-				sched.Use(j.Submitter, -len(devices))
-				delete(running, j)
-			}
-		}
-		place()
-		for next < len(jobs) && jobs[next].QueueAtMS <= now && !(o.strict && sched.Queued() > 0) {
-			sched.Add(&jobs[next].Job)
-			next++
-			place()
-		}
-	}
+	return members
 }
 
-// outcome contains the figures of a replay, or their sums.
+// outcome contains the figures of one policy for all traces of a workload.
 type outcome struct {
-	used        float64             // device time until the last submission, as a share of all
-	median, p95 [len(sizes)]float64 // of the wait, in hours
+	hours [len(groupNames)][]float64 // the waits, sorted
+	used  float64                    // device time until the last submission, as a share of all
 }
 
-func (o *outcome) add(jobs []*traceJob) {
-	var used int64
-	var waits [len(sizes)][]int64
-	end := jobs[len(jobs)-1].QueueAtMS
-	for _, j := range jobs {
-		used += max(min(j.endMS(), end)-j.startMS, 0) * j.devices()
-		waits[j.size()] = append(waits[j.size()], j.startMS-j.QueueAtMS)
+// outcome replays the traces. replay returns the device time that background jobs have used.
+func (w workload) outcome(replay func([]*traceJob) (backgroundMS int64)) (o outcome) {
+	for seed := range *traces {
+		jobs := w.trace(uint64(seed))
+		usedMS, untilMS := replay(jobs), jobs[len(jobs)-1].submitMS
+		for _, j := range jobs {
+			usedMS += min(max(untilMS-j.startMS, 0), j.runtimeMS) * int64(j.perHost*j.hosts)
+			o.hours[j.group] = append(o.hours[j.group], (time.Duration(j.startMS-j.submitMS) * time.Millisecond).Hours())
+		}
+		o.used += float64(usedMS) / float64(untilMS) / traceDevices / float64(*traces)
 	}
-	o.used += float64(used) / float64(end) / traceDevices
-	for i, w := range waits {
-		slices.Sort(w)
-		o.median[i] += float64(w[len(w)/2]) / float64(time.Hour.Milliseconds())
-		o.p95[i] += float64(w[len(w)*95/100]) / float64(time.Hour.Milliseconds())
+	for _, hours := range o.hours {
+		slices.Sort(hours)
 	}
+	return o
 }
 
-// TestSharedQueue replays traces with the real scheduler, and prints the means over them.
-func TestSharedQueue(t *testing.T) {
+func (o outcome) wait(g group, percent int) float64 { return o.hours[g][len(o.hours[g])*percent/100] }
+
+// largeAgainst returns the 95th percentile of the wait of large jobs, as a multiple of that in another outcome. The worse of
+// the two groups counts.
+func (o outcome) largeAgainst(base outcome) float64 {
+	return max(o.wait(wholeHost, 95)/base.wait(wholeHost, 95), o.wait(severalHosts, 95)/base.wait(severalHosts, 95))
+}
+
+// String returns the cells of a row in docs/performance.md.
+func (o outcome) String() string {
+	cells := make([]string, len(o.hours))
+	for g := range group(len(cells)) {
+		if len(o.hours[g]) > 0 {
+			cells[g] = fmt.Sprintf("%.1f, %.1f", o.wait(g, 50), o.wait(g, 95))
+		}
+	}
+	return fmt.Sprintf("%s | %.1f %%", strings.Join(cells, " | "), 100*o.used)
+}
+
+// TestWaitsInTheQueue replays each workload with EASY backfilling and with the real lease table.
+func TestWaitsInTheQueue(t *testing.T) {
 	if *traces == 0 {
 		t.Skip("measures only with -bench.queue N")
 	}
-	outcomes, n := make([]outcome, len(orders)), float64(*traces)
-	for seed := range *traces {
-		jobs := newTrace(uint64(seed))
-		for i, o := range orders {
-			replay(jobs, o)
-			outcomes[i].add(jobs)
-		}
-	}
-	var table strings.Builder
-	row := func(name string, cell func(i int) string) {
-		fmt.Fprintf(&table, "\n%-16s", name)
-		for i := range orders {
-			fmt.Fprintf(&table, "%22s", cell(i))
-		}
-	}
-	row("", func(i int) string { return orders[i].name })
-	row("devices in use", func(i int) string { return fmt.Sprintf("%.0f %%", 100*outcomes[i].used/n) })
-	for size, name := range sizes {
-		row(name, func(i int) string {
-			return fmt.Sprintf("%.1f h, %.1f h", outcomes[i].median[size]/n, outcomes[i].p95[size]/n)
+	for _, w := range workloads {
+		t.Run(w.name, func(t *testing.T) {
+			with := func(p policy) outcome {
+				return w.outcome(func(jobs []*traceJob) int64 { return replayOnTable(t, jobs, p) })
+			}
+			easy := w.outcome(func(jobs []*traceJob) int64 { replayEASY(jobs); return 0 })
+			plain, noTurns, filled := with(policy{turns: true}), with(policy{}), with(policy{turns: true, background: true})
+			large, background := plain.largeAgainst(easy), filled.largeAgainst(plain)
+			small := plain.wait(oneDevice, 95) - easy.wait(oneDevice, 95)
+			t.Logf("median and 95th percentile of the wait in hours, in %d traces:\n| policy | %s | in use |\n"+
+				"| EASY | %v |\n| `rc` | %v |\n| `rc` without turns | %v |\n| `rc` with background work | %v |\n"+
+				"large jobs %.2f, with background work %.2f, small jobs %+.1f h",
+				*traces, strings.Join(groupNames[:], " | "), easy, plain, noTurns, filled, large, background, small)
+
+			if small > 0.5 {
+				t.Errorf("small jobs wait %.1f h longer than with EASY, want at most 0.5 h", small)
+			}
+			if filled.used < 0.95 {
+				t.Errorf("with background work, the devices are in use for %.1f %% of the time, want 95 %%", 100*filled.used)
+			}
+			allowed := time.Duration(model.DefaultSettings().PreemptAfter())*time.Millisecond + backgroundGrace
+			if longer := filled.wait(oneDevice, 50) - plain.wait(oneDevice, 50); longer > allowed.Hours() {
+				t.Errorf("background work adds %.1f min to the median wait of small jobs, want at most %s", 60*longer, allowed)
+			}
 		})
 	}
-	t.Logf("median and 95th percentile of the wait, means of %d traces:%s", *traces, &table)
 }
