@@ -47,9 +47,11 @@ func loaded(b *testing.B, devices, jobs int) *log {
 	return l
 }
 
-// beganLarge returns a log without checks and without a limit of the queue, because batches add jobs.
+// beganLarge returns a log at the highest feature level. It has no checks and no limit of the queue, because
+// batches add jobs.
 func beganLarge(b *testing.B) *log {
 	l := began(b)
+	l.raiseTo(featureLevel)
 	l.check = false
 	l.m.work.settings.MaxQueued = 1 << 40
 	return l
@@ -189,8 +191,8 @@ func submitAgain(l *log, results []command.Result) {
 func loadedSets(b *testing.B, devices, jobs, users int) *log {
 	b.Helper()
 	l := beganLarge(b)
-	if users > 1 {
-		l.raiseTo(featureLevel)
+	if users == 1 {
+		l.ok(configured("fair_turns", 0))
 	}
 	for h := range devices / 8 {
 		r := register(fmt.Sprintf("h%05d", h), "i1")

@@ -262,7 +262,6 @@ func BenchmarkFinishPlacesWithUsers(b *testing.B) {
 		for turns := range int64(2) {
 			load := func(b *testing.B, devices, jobs int) *log {
 				l, r := loaded(b, devices, 0), rand.New(rand.NewPCG(1, 1))
-				l.raiseTo(featureLevel)
 				l.ok(configured("fair_turns", turns))
 				for part := 0; part < jobs; part += 500 {
 					var bodies []any
