@@ -218,6 +218,9 @@ func (s *Scheduler) set(r *request) []int {
 	var options []hostOption
 	var buffer []int
 	pool := r.pool(f)
+	if !t.matched.meets(pool) { // as for all other candidates when a job has got the last free host
+		return nil
+	}
 	for _, h := range f.hosts.Scan {
 		if r.roomOn(h) < needs.perHost || !r.amongOpen && h.free < needs.perHost {
 			continue

@@ -34,6 +34,10 @@ type slot struct {
 	labels  []*labelValue // effective labels by key
 	link    string        // its NVLink island, or ""; see addHardware
 	lacks   model.Ability
+
+	// Copies from the row, because a reservation that moves to another job reads them for all devices.
+	inPool   bool
+	freeAtMS int64 // see freeAt
 }
 
 // host is a host with at least one device.

@@ -73,7 +73,11 @@ func (f *fleet) setOpen(slot int, open bool) {
 func (f *fleet) setRow(slot int, d *model.Device) {
 	f.countClaim(f.slots[slot].device, -1)
 	f.countClaim(d, 1)
-	f.slots[slot].device = d
+	s := &f.slots[slot]
+	s.device, s.inPool = d, d != nil && d.InPool()
+	if d != nil {
+		s.freeAtMS = freeAt(d, false)
+	}
 	free, yielding := d != nil && d.Free(), d != nil && yields(d)
 	f.setFree(slot, free)
 	f.setOpen(slot, free || yielding)

@@ -61,8 +61,12 @@ func (s *Scheduler) settlePromise() bool {
 		s.setPromise(holder, true)
 		return true
 	}
+	higher := func(c *class) bool { return c.needs.role == ordinary && c.needs.priority > r.class.needs.priority }
+	if !slices.ContainsFunc(r.sets, higher) {
+		return false
+	}
 	rival := s.firstClaim(func(c *class, b *band) (*lane, Turn) {
-		if c.needs.role != ordinary || c.needs.priority <= r.class.needs.priority {
+		if !higher(c) {
 			return nil, Turn{}
 		}
 		return s.turns.first(b)

@@ -80,7 +80,13 @@ type setRank struct {
 }
 
 func (r setRank) less(q setRank) bool {
-	return cmp.Or(cmp.Compare(r.untilMS, q.untilMS), cmp.Compare(q.free, r.free), cmp.Compare(r.host, q.host)) < 0
+	switch {
+	case r.untilMS != q.untilMS:
+		return r.untilMS < q.untilMS
+	case r.free != q.free:
+		return r.free > q.free
+	}
+	return r.host < q.host
 }
 
 func (r *reservation) poolChanged() {
@@ -203,7 +209,12 @@ func (r *reservation) needsSame(other *reservation) bool {
 	}
 	n := a.needs
 	n.promised, n.priority, n.large = b.needs.promised, b.needs.priority, b.needs.large
-	return a.target == b.target && a.user == b.user && n == b.needs && r.band.edge == other.band.edge
+	return a.target.sameDevices(b.target) && a.user == b.user && n == b.needs && r.band.edge == other.band.edge
+}
+
+// sameDevices reports whether two targets match the same devices, and treat them alike.
+func (t *target) sameDevices(other *target) bool {
+	return t == other || t.pinned == nil && other.pinned == nil && slices.Equal(t.matched, other.matched)
 }
 
 // claim is a job that could get the reservation.
@@ -326,8 +337,8 @@ func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
 
 // suits is couldUse without the restriction of the class.
 func (s *Scheduler) suits(c *class, b *band, slot int) bool {
-	d := s.fleet.slots[slot].device
-	return c.target.matched.has(slot) && d.InPool() && b.toleratedBy(d.MaxRuntimeS)
+	d := &s.fleet.slots[slot]
+	return c.target.matched.has(slot) && d.inPool && b.toleratedBy(d.ceiling)
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if
@@ -348,7 +359,11 @@ func freeAt(d *model.Device, avoided bool) int64 {
 
 // reservedFreeAt is freeAt for the job with the reservation.
 func (s *Scheduler) reservedFreeAt(slot int) int64 {
-	return freeAt(s.fleet.slots[slot].device, s.avoids(s.reserve.class, s.reserve.band, slot))
+	d := &s.fleet.slots[slot]
+	if s.avoids(s.reserve.class, s.reserve.band, slot) {
+		return freeAt(d.device, true)
+	}
+	return d.freeAtMS
 }
 
 // rankOf returns the rank of a host for the job with the reservation.
