@@ -38,19 +38,24 @@ func (v *View) fitsTwice(j *model.Job) bool {
 		return false
 	}
 	whole := scheduler.NeedsWhole(&j.JobSpec, parsed)
-	host, n := "", 0
-	for _, d := range v.devices.scan {
-		if d.Host != host {
-			host, n = d.Host, 0
-		}
-		if d.Absent || whole && scheduler.IsSlice(d) || !parsed.MatchStable(d.Label) {
-			continue
-		}
-		if n++; n == 2*j.PerHost() {
-			return true
-		}
+	unfit := func(d *model.Device) bool {
+		return d.Absent || whole && scheduler.IsSlice(d) || !parsed.MatchStable(d.Label)
 	}
-	return false
+	// A match costs far more than a count, so only hosts with enough devices get one.
+	enough := func(devices []*model.Device) bool {
+		return len(devices) >= 2*j.PerHost() && len(slices.DeleteFunc(devices, unfit)) >= 2*j.PerHost()
+	}
+	var ofHost []*model.Device
+	for _, d := range v.devices.scan {
+		if len(ofHost) > 0 && d.Host != ofHost[0].Host {
+			if enough(ofHost) {
+				return true
+			}
+			ofHost = ofHost[:0]
+		}
+		ofHost = append(ofHost, d)
+	}
+	return enough(ofHost)
 }
 
 func (v *View) isOneOfMany(j *model.Job, uptimeMS int64, replaces uint64) (many bool) {
