@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -80,6 +81,9 @@ while read -r x <&3 || [ $? -gt 128 ]; do :; done`
 	} {
 		t.Run(name, func(t *testing.T) {
 			root, members := startScript(t, dir, c.script)
+			for _, p := range members {
+				awaitSleep(p)
+			}
 			warned, err := Warn(root, members, c.sig)
 			var names []string
 			for _, p := range warned {
@@ -90,6 +94,13 @@ while read -r x <&3 || [ $? -gt 128 ]; do :; done`
 				t.Errorf("warned %q (%v), want %q; the processes are %s", got, err, c.want, Names(members))
 			}
 		})
+	}
+}
+
+// awaitSleep waits until a process no longer runs. bash blocks SIGTERM around a fork, and its child can be ready earlier.
+func awaitSleep(p Process) {
+	for strings.Contains((&node{Process: p}).file("status"), "State:\tR") {
+		runtime.Gosched()
 	}
 }
 
