@@ -19,7 +19,7 @@ import (
 	"rcd/model"
 )
 
-// A host reports an engine that does not respond, or that has failed to start a job and then a trial container.
+// A host reports an engine that no longer responds, or that has failed to start a job and then a trial container.
 // It repeats the check that has failed, and withdraws the report when that passes.
 
 const (
@@ -32,6 +32,8 @@ const (
 	passesNeeded = 2
 	// engineFile has the engineFault of a failed trial, so that a restart of the agent does not withdraw it.
 	engineFile = "engine-fault.json"
+	// engineSeenFile exists once an engine has responded. Many machines have only the client of one, which is no fault.
+	engineSeenFile = "engine-seen"
 )
 
 // engineFault is a failed check of the engine. Its texts stay those of the first failure, because each change
@@ -102,10 +104,11 @@ func (a *agent) findEngine(ctx context.Context) (container.Engine, error) {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	engine, err := container.Find(ctx)
+	seen := a.markEngineSeen(err == nil)
 	a.changeEngine(func(e *engineHealth) {
 		now := time.Now()
 		switch e.searched = now; {
-		case errors.Is(err, container.ErrNoEngine):
+		case errors.Is(err, container.ErrNoEngine), err != nil && !seen && e.name == "":
 			e.name, e.down, e.broken = "", nil, nil
 		case err != nil:
 			e.down = e.down.afterCheck(&engineFault{Detail: container.Summary(err), Remedy: downRemedy(err)}, now)
@@ -114,6 +117,16 @@ func (a *agent) findEngine(ctx context.Context) (container.Engine, error) {
 		}
 	})
 	return engine, err
+}
+
+// markEngineSeen records that an engine responds, if it does, and reports whether one ever has on this host.
+func (a *agent) markEngineSeen(responds bool) bool {
+	path := filepath.Join(a.config.DataDir, engineSeenFile)
+	_, err := os.Stat(path)
+	if err != nil && responds {
+		_ = os.WriteFile(path, nil, 0o600) // the next search tries again
+	}
+	return err == nil || responds
 }
 
 // downRemedy returns what to do about an engine that does not respond. Only the advice depends on the text.

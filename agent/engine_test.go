@@ -231,3 +231,17 @@ func TestAProgramThatTheHomeDirectoryHidesIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEngineThatHasNeverRespondedIsNoFault(t *testing.T) {
+	e := newEngineTest(t)
+	const down = "echo Cannot connect >&2; exit 1"
+	for _, c := range []struct {
+		fault string
+		want  []string
+	}{{down, nil}, {"", nil}, {down, []string{"Cannot connect"}}} {
+		e.fail(c.fault)
+		e.start()
+		e.wantReport(c.want...)
+		e.running.stop()
+	}
+}
