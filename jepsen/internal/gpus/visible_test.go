@@ -101,7 +101,8 @@ case $1 in
 --version) echo Docker;;
 ps) echo NAMES;;
 image) echo '[{"Id": "sha256:1"}]';;
-create) echo "$@" >%[1]s/options; until [ "$1" = --env-file ]; do shift; done; grep VISIBLE "$2" >%[1]s/variables; exit 1;;
+create) [ ! -e %[1]s/options ] || exit 1 # a trial container follows the failure
+	echo "$@" >%[1]s/options; until [ "$1" = --env-file ]; do shift; done; grep VISIBLE "$2" >%[1]s/variables; exit 1;;
 esac
 `, h.Dir)))
 	h.RestartAgent()
