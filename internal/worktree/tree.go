@@ -40,7 +40,7 @@ type Tree struct {
 	Entries []Entry // each directory is followed by its contents, sorted by name
 	// Files and Bytes are the number and the size of the regular files.
 	Files, Bytes int64
-	// Ignored counts what was left out. A directory counts once.
+	// Ignored counts what patterns have left out. A directory counts once.
 	Ignored int64
 	// Commit is the HEAD of the repository, or "" if git has none for Dir.
 	Commit string
@@ -49,8 +49,9 @@ type Tree struct {
 	// Unread has an error for each file or directory that could not be listed.
 	Unread []*ReadError
 
-	untracked bool            // a file is sent that git would add
-	removed   map[string]bool // the tracked files and directories that .rcignore removes
+	untracked bool                 // a file is sent that git would add
+	removed   map[string]bool      // the tracked files and directories that .rcignore removes
+	withheld  map[secrecy][]string // the credentials that are left out
 }
 
 // ReadError is a file or directory of a tree that cannot be read.
@@ -82,7 +83,7 @@ func List(ctx context.Context, dir string) (*Tree, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, readError(dir, err).Err)
 	}
-	t := &Tree{Dir: full, removed: map[string]bool{}}
+	t := &Tree{Dir: full, removed: map[string]bool{}, withheld: map[secrecy][]string{}}
 	if err := walk(ctx, t); err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, err)
 	}
@@ -101,8 +102,11 @@ func List(ctx context.Context, dir string) (*Tree, error) {
 	if more := len(t.Notes) - maxNotes; more > 1 {
 		t.Notes = append(t.Notes[:maxNotes], fmt.Sprintf("%d more messages about files are left out", more))
 	}
+	t.Notes = append(t.Notes, t.credentialNotes()...)
 	switch {
 	case t.Files > 0:
+	case len(t.withheld) > 0:
+		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because all in %q are credentials or ignored", dir))
 	case t.Ignored > 0:
 		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because all in %q are ignored; add some with !NAME in .rcignore", dir))
 	default:
@@ -111,9 +115,10 @@ func List(ctx context.Context, dir string) (*Tree, error) {
 	return t, nil
 }
 
-func resolve(dir string) (string, error) {
+// absolute returns the absolute path of an existing file, without links.
+func absolute(name string) (string, error) {
 	// Links come first, because Abs would shorten "link/.." to ".".
-	full, err := filepath.EvalSymlinks(dir)
+	full, err := filepath.EvalSymlinks(name)
 	if err == nil && !filepath.IsAbs(full) {
 		var here string
 		if here, err = os.Getwd(); err == nil {
@@ -125,6 +130,11 @@ func resolve(dir string) (string, error) {
 			full = filepath.Join(here, full)
 		}
 	}
+	return full, err
+}
+
+func resolve(dir string) (string, error) {
+	full, err := absolute(dir)
 	if err != nil {
 		return "", err
 	}

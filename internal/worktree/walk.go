@@ -19,10 +19,11 @@ const walkers = 16
 
 // walker selects the files of a tree. Its paths begin at the top of the repository, because patterns there apply.
 type walker struct {
-	ctx   context.Context
-	fail  context.CancelCauseFunc
-	skip  int           // the length of the path of the tree, with the slash
-	slots chan struct{} // one for each additional goroutine
+	ctx    context.Context
+	fail   context.CancelCauseFunc
+	skip   int           // the length of the path of the tree, with the slash
+	slots  chan struct{} // one for each additional goroutine
+	places *places
 
 	mu         sync.Mutex // guards the following
 	tree       *Tree
@@ -35,8 +36,10 @@ type scope struct {
 	ignore   *patterns   // of the .gitignore files that git does not read
 	rcignore *patterns
 	// fallback is the verdict for what no .rcignore matches. If it is unmatched, git or .gitignore decides.
-	fallback verdict
-	foreign  bool // the files are in a repository that the commit does not include
+	fallback  verdict
+	foreign   bool    // the files are in a repository that the commit does not include
+	secrecy   secrecy // of the directory
+	requested bool    // .rcignore adds the directory, with the credentials in it
 }
 
 // child is a name in a directory.
@@ -48,6 +51,7 @@ type child struct {
 	tracked  bool
 	ignored  bool // by git or .gitignore
 	selected bool
+	withheld bool // as a credential
 	children []child
 }
 
@@ -62,8 +66,9 @@ func join(dir, name string) string {
 func walk(ctx context.Context, t *Tree) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1)}
+	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1), places: findPlaces()}
 	s, at := w.rootScope()
+	s.secrecy = w.places.secrecyOf(t.Dir, true)
 	if s.git != nil {
 		t.Commit = s.git.commit
 	}
@@ -296,8 +301,12 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 	case c.Mode.Type() == fs.ModeIrregular:
 		w.note("left out %q: a device, a pipe or a socket", w.relative(c.Path))
 		c.Path, c.selected = "", false
+	case c.Mode.IsRegular():
+		w.withholdCredentials(c, s)
 	case c.Mode.IsDir():
-		w.startVisit(c, s, wg)
+		if s = w.withholdCredentials(c, s); !c.withheld {
+			w.startVisit(c, s, wg)
+		}
 	}
 }
 
@@ -351,7 +360,7 @@ func (w *walker) flatten(entries []Entry, children []child) []Entry {
 		case c.selected:
 			c.Path = w.relative(c.Path)
 			entries = w.flatten(append(entries, c.Entry), c.children)
-		case c.Path != "" && !c.isGit:
+		case c.Path != "" && !c.isGit && !c.withheld:
 			w.tree.Ignored++
 		}
 	}

@@ -1,0 +1,196 @@
+package worktree
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxNamed limits the credentials that one note names.
+const maxNamed = 20
+
+// secrecy states when a file may be sent. A higher value is stricter.
+type secrecy uint8
+
+const (
+	ordinary   secrecy = iota
+	credential         // only if git tracks it or .rcignore adds it
+	ownLogin           // never
+)
+
+// usualPlaces are the ends of the paths at which programs keep credentials. They apply at any depth, because a
+// tree can contain a copy of a home directory. A slash at the end marks a directory.
+var usualPlaces = map[secrecy][]string{
+	credential: {
+		".ssh/", "id_rsa", "id_dsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk",
+		".gnupg/", ".password-store/", ".local/share/keyrings/", "Library/Keychains/",
+		".env", ".env.local", ".netrc", "_netrc", ".pgpass", ".my.cnf", ".vault-token",
+		".git-credentials", ".config/git/credentials", ".config/gh/hosts.yml", ".config/glab-cli/config.yml",
+		".aws/credentials", ".aws/sso/", ".aws/cli/cache/", ".azure/", ".config/gcloud/", ".boto", ".s3cfg",
+		".config/rclone/rclone.conf", ".terraform.d/credentials.tfrc.json", ".databrickscfg", ".modal.toml",
+		".kube/config", ".docker/config.json", ".config/containers/auth.json",
+		".pypirc", ".npmrc", ".cargo/credentials", ".cargo/credentials.toml",
+		".cache/huggingface/token", ".cache/huggingface/stored_tokens", ".huggingface/token",
+		".kaggle/kaggle.json", ".config/kaggle/kaggle.json", ".claude/.credentials.json", ".codex/auth.json",
+		".local/share/rcd/",
+	},
+	ownLogin: {".config/rc/", "rc/logins.yaml", "rc/ssh/id_ecdsa", "rcd/credentials.json"},
+}
+
+// movedDirs are the variables that replace the start of a usual place.
+var movedDirs = map[string]string{
+	"XDG_CONFIG_HOME": ".config/", "XDG_CACHE_HOME": ".cache/", "XDG_DATA_HOME": ".local/share/",
+	"HF_HOME": ".cache/huggingface/", "DOCKER_CONFIG": ".docker/", "CARGO_HOME": ".cargo/",
+}
+
+// fileVariables name files with credentials.
+var fileVariables = []string{"AWS_SHARED_CREDENTIALS_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "HF_TOKEN_PATH", "KUBECONFIG", "NETRC"}
+
+// place is a file or a directory with credentials.
+type place struct {
+	path    string // with slashes
+	whole   bool   // path is absolute, and not only the end of a path
+	isDir   bool
+	secrecy secrecy
+}
+
+// places recognizes credentials. It opens no file.
+type places struct {
+	byName map[string][]place // by the last element of the path
+	logins []os.FileInfo      // to find them under another name, such as a hard link
+}
+
+// findPlaces returns the usual places, and those to which the links and the variables of the user lead.
+func findPlaces() *places {
+	p := &places{byName: map[string][]place{}}
+	home, _ := os.UserHomeDir() // "" if there is none
+	for kind, names := range usualPlaces {
+		for _, name := range names {
+			end, isDir := strings.CutSuffix(name, "/")
+			p.add(place{path: "/" + end, isDir: isDir, secrecy: kind})
+			p.addResolved(home, end, isDir, kind)
+			for variable, start := range movedDirs {
+				if rest, ok := strings.CutPrefix(end, start); ok {
+					p.addResolved(os.Getenv(variable), rest, isDir, kind)
+				}
+			}
+		}
+	}
+	for _, variable := range fileVariables {
+		for _, file := range filepath.SplitList(os.Getenv(variable)) {
+			p.addResolved(filepath.Dir(file), filepath.Base(file), false, credential)
+		}
+	}
+	// These are the paths of package login, which is in a higher layer. Its tests compare them.
+	configs := []string{os.Getenv("RC_CONFIG")}
+	if dir, err := os.UserConfigDir(); err == nil {
+		configs = append(configs, filepath.Join(dir, "rc", "config.yaml"))
+	}
+	for _, config := range configs {
+		if config == "" {
+			continue
+		}
+		for _, name := range []string{filepath.Base(config), "logins.yaml", "ssh/id_ecdsa"} {
+			p.addResolved(filepath.Dir(config), name, false, ownLogin)
+		}
+	}
+	return p
+}
+
+func (p *places) add(at place) {
+	name := path.Base(at.path)
+	p.byName[name] = append(p.byName[name], at)
+}
+
+// addResolved adds what a name in dir leads to, if it exists. dir can be "" for none.
+func (p *places) addResolved(dir, name string, isDir bool, kind secrecy) {
+	if dir == "" {
+		return
+	}
+	file := filepath.Join(dir, name)
+	info, err := os.Stat(file)
+	if err != nil {
+		return
+	}
+	if kind == ownLogin && info.Mode().IsRegular() {
+		p.logins = append(p.logins, info)
+	}
+	if full, err := absolute(file); err == nil {
+		p.add(place{path: filepath.ToSlash(full), whole: true, isDir: isDir, secrecy: kind})
+	}
+}
+
+// secrecyOf returns the secrecy of a file or a directory by its path, which is absolute and without links.
+func (p *places) secrecyOf(full string, isDir bool) secrecy {
+	kind := ordinary
+	full = filepath.ToSlash(full)
+	for _, at := range p.byName[path.Base(full)] {
+		matches := full == at.path || !at.whole && strings.HasSuffix(full, at.path)
+		if matches && at.isDir == isDir {
+			kind = max(kind, at.secrecy)
+		}
+	}
+	return kind
+}
+
+// isLogin reports whether a file with a stamp is a login of rc, whatever its name.
+func (p *places) isLogin(full string, stamp Stamp) bool {
+	return slices.ContainsFunc(p.logins, func(login os.FileInfo) bool {
+		if login.Size() != stamp.Size {
+			return false
+		}
+		info, err := os.Lstat(full)
+		return err == nil && os.SameFile(login, info)
+	})
+}
+
+// withholdCredentials deselects a file or a directory that must not be sent. It returns the scope for the
+// contents of a directory.
+func (w *walker) withholdCredentials(c *child, s scope) scope {
+	full := w.full(c.Path)
+	s.secrecy = max(s.secrecy, w.places.secrecyOf(full, c.Mode.IsDir()))
+	if c.Mode.IsRegular() && w.places.isLogin(full, c.Stamp) {
+		s.secrecy = ownLogin
+	}
+	// "/*" and "!src/" only choose a directory, and do not ask for the credentials in it.
+	s.requested = s.requested || c.verdict == added || c.verdict == restored && s.secrecy == credential
+	allowed := s.requested || c.tracked
+	switch {
+	case s.secrecy == ordinary, s.secrecy == credential && allowed, !c.selected:
+		return s
+	case c.Mode.IsDir() && (s.secrecy == ownLogin || s.rcignore.leadsInto(c.Path)):
+		return s // each of its files is decided and named
+	}
+	c.selected, c.withheld = false, true
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.tree.withheld[s.secrecy] = append(w.tree.withheld[s.secrecy], w.relative(c.Path))
+	return s
+}
+
+// credentialNotes returns the notes that name the credentials which are left out.
+func (t *Tree) credentialNotes() (notes []string) {
+	if names := t.withheld[credential]; len(names) > 0 {
+		notes = append(notes, fmt.Sprintf("left out credentials: %s; to send one, add the line !PATH to .rcignore", nameList(names)))
+	}
+	if names := t.withheld[ownLogin]; len(names) > 0 {
+		notes = append(notes, "left out the login of rc, which is never sent: "+nameList(names))
+	}
+	return notes
+}
+
+func nameList(names []string) string {
+	var quoted []string
+	for _, name := range slices.Sorted(slices.Values(names))[:min(len(names), maxNamed)] {
+		quoted = append(quoted, strconv.Quote(name))
+	}
+	list := strings.Join(quoted, ", ")
+	if more := len(names) - maxNamed; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return list
+}
