@@ -39,14 +39,15 @@ func (v *loginCmd) Run(a *app) error {
 		return err
 	}
 	secret, hash := client.NewSecret()
-	c, err := client.New(client.Options{Controllers: invitation.Addresses, Pin: invitation.Pin, Token: invitation.Code})
+	c, err := client.New(client.Options{Controllers: invitation.Addresses, Pin: invitation.Pin, Token: invitation.Code,
+		Notify: func(n client.Notice) { a.logf("%s; %s", n, invitation.Advice()) }})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	joined, err := c.Join(a.ctx, hash, "client", "viewer", "admin")
 	if err != nil {
-		return err
+		return joinFailure(invitation, err)
 	}
 	if logins.Contexts == nil {
 		logins.Contexts = map[string]login.Cluster{}
@@ -60,4 +61,13 @@ func (v *loginCmd) Run(a *app) error {
 		a.logf("%s overrides this login; use rc --context %s", cmp.Or(conf.From.Context, conf.From.Controllers), v.As)
 	}
 	return a.done("logged in as %s (%s)", joined.Name, joined.Role)
+}
+
+// joinFailure replaces the advice of an outage, which names RC_CONTROLLER: rc login does not read that variable.
+func joinFailure(invitation pki.Invitation, err error) error {
+	outage, ok := errors.AsType[*client.OutageError](err)
+	if !ok || outage.Code() != "unreachable" {
+		return err
+	}
+	return &failure.State{Exit: failure.CodeOf(err), Code: outage.Code(), Text: outage.Message() + "; " + invitation.Advice()}
 }

@@ -43,7 +43,11 @@ func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
 		if err != nil {
 			return err
 		}
-		out.JoinCode, out.Secret = pki.Invitation{Pin: pin, Addresses: created.Addresses, Code: secret}.String(), ""
+		invitation := pki.Invitation{Pin: pin, Addresses: created.Addresses, Code: secret}
+		if invitation.LoopbackOnly() {
+			a.logf("warning: %s", invitation.Advice())
+		}
+		out.JoinCode, out.Secret = invitation.String(), ""
 	}
 	return v.show(a.stdout, out, out.ID, func() error {
 		_, err := fmt.Fprintln(a.stdout, human.FirstOf(out.JoinCode, out.Secret))

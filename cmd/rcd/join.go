@@ -68,12 +68,15 @@ func (c *joinCmd) Run(s *session) error {
 	}
 	secret, hash := client.NewSecret()
 	through, err := client.New(client.Options{Controllers: invitation.Addresses, Pin: invitation.Pin, Token: invitation.Code,
-		Notify: func(n client.Notice) { fmt.Fprintln(s.stderr, "rcd:", n) }})
+		Notify: func(n client.Notice) { fmt.Fprintf(s.stderr, "rcd: %s; %s\n", n, invitation.Advice()) }})
 	if err != nil {
 		return err
 	}
 	defer through.Close()
 	joined, err := through.Join(s.ctx, hash, roles...)
+	if outage, ok := errors.AsType[*client.OutageError](err); ok && outage.Code() == "unreachable" {
+		err = fmt.Errorf("%s; %s", outage.Message(), invitation.Advice()) // its own advice names RC_CONTROLLER
+	}
 	if err != nil {
 		return errors.Join(append([]error{err}, problems...)...)
 	}

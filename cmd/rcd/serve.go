@@ -213,6 +213,9 @@ func defaultID(dir string) (string, error) {
 // invite prints how to add controllers to a cluster that this process has created.
 func invite(ctx context.Context, s *session, node *controller.Controller, data string) {
 	invitation, err := node.Invite(ctx)
+	if invitation != nil && invitation.LoopbackOnly() {
+		s.logger.Warn(invitation.Advice())
+	}
 	switch {
 	case ctx.Err() != nil || invitation == nil && err == nil:
 	case err != nil:

@@ -9,6 +9,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"strings"
 	"sync"
 
@@ -84,6 +86,23 @@ func (v Invitation) String() string {
 	body := append(v.Pin[:], strings.Join(append([]string{v.Code}, v.Addresses...), ",")...)
 	sum := sha256.Sum256(body)
 	return invitationPrefix + base64.RawURLEncoding.EncodeToString(append(sum[:checksumSize], body...))
+}
+
+// LoopbackOnly reports whether the invitation has only addresses that no other machine can use.
+func (v Invitation) LoopbackOnly() bool {
+	return len(v.Addresses) > 0 && !slices.ContainsFunc(v.Addresses, func(address string) bool {
+		host, _, _ := net.SplitHostPort(address) // "" after an error
+		return !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback()
+	})
+}
+
+// Advice returns what to do if a machine cannot reach the addresses of the invitation.
+func (v Invitation) Advice() string {
+	const remedy = "start rcd serve with --advertise HOST:PORT, and create a new code"
+	if v.LoopbackOnly() {
+		return fmt.Sprintf("the join code has the loopback address %s, so it works only on the controller's machine; for other machines, %s", v.Addresses[0], remedy)
+	}
+	return "check that the controllers are running, and that no firewall blocks them; if the addresses in the join code are wrong, " + remedy
 }
 
 // ErrBadInvitation means that a text is not an invitation. The message never contains the text.

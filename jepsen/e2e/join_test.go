@@ -45,6 +45,7 @@ var (
 	joinCode = regexp.MustCompile(`rcj1_[A-Za-z0-9_-]+`)
 	pinText  = regexp.MustCompile(`[0-9a-f]{64}`)
 
+	loopback    = regexp.MustCompile(`127(\.\d+){3}:\d+`)
 	clusterID   = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	waitingLine = regexp.MustCompile(`(?m)^rcd?: no controller responds .*\n`) // only on a slow machine
 )
@@ -93,7 +94,7 @@ func (j *joining) record(host, command, out string) {
 	text = clusterID.ReplaceAllString(waitingLine.ReplaceAllString(text, ""), "…")
 	text = pinText.ReplaceAllString(strings.ReplaceAll(text, j.dir, "…"), "…")
 	text = strings.ReplaceAll(text, " --data …/"+host+"/rcd", "")
-	j.text.WriteString(text)
+	j.text.WriteString(loopback.ReplaceAllString(text, "…"))
 }
 
 // starts runs a daemon in the background and returns its log.
