@@ -21,7 +21,7 @@ func onShare(t *testing.T, share string) map[string]Config {
 	inPath.Spec.Env["PATH"] = "/bin:" + share
 	jobs := map[string]Config{
 		"working directory " + share:                                   inCwd,
-		"directory " + share + " in PATH":                              inPath,
+		"a directory in PATH":                                          inPath,
 		"program " + share + "/program":                                config(t, []string{share + "/program"}),
 		"interpreter of program " + script + " or working directory /": config(t, []string{script}),
 	}

@@ -106,10 +106,14 @@ func (s *supervisor) hiddenAdvice(r Result) string {
 	if i < 0 {
 		return ""
 	}
-	if dir := in.hiding(files[i]); dir != spec.Home {
-		return fmt.Sprintf("the image has %s, but the host's directory %s hides it; use another --mount or --cwd", files[i], dir)
+	file := files[i]
+	if spec.Env["PATH"] != "" && !strings.Contains(strings.Join(words, " "), file) {
+		file = "a part of the job's PATH" // everyone can read the output, but not the variables
 	}
-	return fmt.Sprintf("the image has %s, but the home directory %s of the host hides it; install it elsewhere in the image, such as in /opt, or use a host on which jobs have another home directory", files[i], spec.Home)
+	if dir := in.hiding(files[i]); dir != spec.Home {
+		return fmt.Sprintf("the image has %s, but the host's directory %s hides it; use another --mount or --cwd", file, dir)
+	}
+	return fmt.Sprintf("the image has %s, but the home directory %s of the host hides it; install it elsewhere in the image, such as in /opt, or use a host on which jobs have another home directory", file, spec.Home)
 }
 
 // hiddenPrograms returns the paths below directories of the host at which the image may have the program of a

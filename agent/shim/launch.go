@@ -151,14 +151,18 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		if err != nil {
 			return err
 		}
-		if path, err = f.lookUp(); err != nil {
+		if path, err = f.lookUpWithoutNamingPath(); err != nil {
 			return err
 		}
 		program := path
 		if !filepath.IsAbs(program) {
 			program = filepath.Join(f.Cwd, program)
 		}
-		waitFor("program " + program)
+		if path == spec.Command[0] {
+			waitFor("program " + program)
+		} else {
+			waitFor("program " + spec.Command[0]) // its directory is a part of PATH
+		}
 		// A child that hangs in execve often cannot be killed, and would block the device.
 		if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
 			_ = proc.Readable(program)
@@ -188,7 +192,7 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		// Kerberos tickets. The keyring belongs to the thread that forks.
 		_, _ = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0) // fails where the kernel has no keys
 	}
-	waitFor("interpreter of program " + path + " or working directory " + f.Cwd)
+	waitFor("interpreter of program " + spec.Command[0] + " or working directory " + f.Cwd)
 	pid, err := fork(path, spec.Command, &syscall.ProcAttr{
 		Dir:   f.Cwd,
 		Env:   env,
@@ -197,7 +201,7 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	})
 	if err != nil {
 		s.closeOurs()
-		return launched{}, runFailed(path, path == spec.Command[0], err)
+		return launched{}, runFailed(spec.Command[0], path == spec.Command[0], err)
 	}
 	id, err := proc.Identify(pid) // exists at least as a zombie, because it was not reaped yet
 	if err != nil {
@@ -206,6 +210,23 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	}
 	s.closeJobs()
 	return launched{id: id, streams: s}, nil
+}
+
+// lookUpWithoutNamingPath is lookUp with messages that contain no part of PATH. Everyone can read the
+// reason of a failed start, but only the owner of a job may read its variables.
+func (f *finder) lookUpWithoutNamingPath() (string, error) {
+	if f.RC == "" {
+		f.waitFor("a directory in PATH")
+	} else {
+		f.waitFor("a directory in PATH or program " + f.RC)
+	}
+	silent := *f
+	silent.waitFor = func(string) {}
+	path, err := silent.lookUp()
+	if err != nil && f.RC == "" {
+		return "", programMissing{fmt.Errorf("%s: command not found in PATH; install it on the host, or give its path", f.Command[0])}
+	}
+	return path, err
 }
 
 // endChild kills and reaps a child.

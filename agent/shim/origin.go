@@ -80,9 +80,9 @@ func advised(err error) string {
 	return err.Error()
 }
 
-// runFailed returns the error of a program that the kernel cannot execute. named: the path is from
-// the command, not from PATH.
-func runFailed(path string, named bool, err error) error {
+// runFailed returns the error of a program that the kernel cannot execute. name is the first word of the
+// command. named: it is a path, and was not searched in PATH.
+func runFailed(name string, named bool, err error) error {
 	advice := ""
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR):
@@ -94,7 +94,7 @@ func runFailed(path string, named bool, err error) error {
 	case errors.Is(err, unix.E2BIG):
 		advice = "; command and environment are too long; pass long values in a file"
 	}
-	failed := fmt.Errorf("run %s: %w%s", path, err, advice)
+	failed := fmt.Errorf("run %s: %w%s", name, err, advice)
 	if named && errors.Is(err, unix.ENOENT) {
 		return programMissing{failed}
 	}

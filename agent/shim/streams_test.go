@@ -2,7 +2,6 @@ package shim
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"rcd/model"
 	"strings"
@@ -103,7 +102,7 @@ func TestATerminalThatCannotBeHadIsAFailedStart(t *testing.T) {
 	cfg := on(t, model.StdioTTY, config(t, []string{"no-such-program-here"}))
 	h := start(t, cfg)
 	r := await(t, h)
-	wantEnd(t, r, model.EndStartFailed, -1, "start: no-such-program-here: command not found in PATH "+os.Getenv("PATH")+"; install it on the host, or give its path")
+	wantEnd(t, r, model.EndStartFailed, -1, "start: no-such-program-here: command not found in PATH; install it on the host, or give its path")
 }
 
 func TestWatchdogsEndAttachedJobs(t *testing.T) {
