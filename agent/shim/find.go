@@ -23,8 +23,8 @@ type finder struct {
 	fork    forker
 }
 
-// find sets Cwd, and HOME and PATH in Env. The notice is a line for the output of a job that cannot
-// start in the directory of its client.
+// find sets Cwd, and HOME and PATH in Env. The notice has a line for the output of the job if it cannot
+// start in the directory of its client, and one if it cannot use the client's Python environment.
 func (f *finder) find() (notice string, err error) {
 	if f.Env = maps.Clone(f.Env); f.Env == nil {
 		f.Env = map[string]string{}
@@ -62,11 +62,22 @@ func (f *finder) find() (notice string, err error) {
 	if f.ClientVenv != "" {
 		bin := filepath.Join(f.ClientVenv, "bin")
 		f.waitFor("directory " + bin)
-		if f.enter(bin) == nil {
+		entered := f.enter(bin) == nil
+		if entered {
 			f.Env["PATH"] = bin + string(filepath.ListSeparator) + f.path()
+		}
+		if !entered || dangling(filepath.Join(bin, "python")) {
+			notice += fmt.Sprintf("rc: Python environment %s cannot be used on the device host; the job uses the host's Python\n", f.ClientVenv)
 		}
 	}
 	return notice, nil
+}
+
+// dangling reports whether path is a link to a missing file. In a shared home directory, the python of a
+// virtual environment can be a link to an interpreter that only the client has.
+func dangling(path string) bool {
+	var stat unix.Stat_t
+	return unix.Lstat(path, &stat) == nil && errors.Is(unix.Stat(path, &stat), unix.ENOENT)
 }
 
 // path returns the PATH of the job.

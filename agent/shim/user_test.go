@@ -146,6 +146,16 @@ func TestAJobStartsInTheDirectoryOfItsClientIfTheHostHasIt(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(venv, "bin"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	foreign := t.TempDir() // its interpreter is on another machine
+	if err := os.Mkdir(foreign+"/bin", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(foreign+"/missing", foreign+"/bin/python"); err != nil {
+		t.Fatal(err)
+	}
+	unusable := func(venv string) string {
+		return "rc: Python environment " + venv + " cannot be used on the device host; the job uses the host's Python\n"
+	}
 	for _, test := range []struct {
 		cwd, client, venv string
 		starts, notice    string
@@ -153,7 +163,9 @@ func TestAJobStartsInTheDirectoryOfItsClientIfTheHostHasIt(t *testing.T) {
 	}{
 		{"", typed, venv, typed, "", venv + "/bin"},
 		{"/", typed, "", "/", "", "/usr/bin"},
-		{"", typed + "/missing", venv + "/missing", home, "rc: directory " + typed + "/missing cannot be used on the device host; the job starts in " + home + "\n", "/usr/bin"},
+		{"", typed + "/missing", venv + "/missing", home, "rc: directory " + typed + "/missing cannot be used on the device host; the job starts in " + home + "\n" + unusable(venv+"/missing"), "/usr/bin"},
+		{"", typed, venv + "/missing", typed, unusable(venv + "/missing"), "/usr/bin"},
+		{"", typed, foreign, typed, unusable(foreign), foreign + "/bin"},
 		{"", "", "", home, "", "/usr/bin"},
 	} {
 		cfg := job(t, "pwd; echo $HOME; echo $PATH")
