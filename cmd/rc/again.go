@@ -38,6 +38,7 @@ type againCmd struct {
 	Name        string        `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
 	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host, or in the files of the job."`
 	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Add or replace an environment variable; K alone copies yours. Can be repeated."`
+	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Add or replace the variables of a .env file; --env wins. Can be repeated."`
 	Unset       []string      `placeholder:"K" sep:"none" help:"Remove an environment variable. Can be repeated."`
 	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
 	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
@@ -97,8 +98,14 @@ func (v *againCmd) check(a *app) error {
 
 // changes returns what the flags change.
 func (v *againCmd) changes(a *app) (*job.Again, error) {
-	env, err := environment(v.Env, v.GraceSignal)
+	env, err := a.fileVariables(v.EnvFile)
 	if err != nil {
+		return nil, err
+	}
+	for _, name := range v.Unset {
+		delete(env, name)
+	}
+	if env, err = environment(env, v.Env, v.GraceSignal); err != nil {
 		return nil, err
 	}
 	memory, err := typed.Size(cmp.Or(v.Mem, "0"))

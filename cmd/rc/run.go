@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
@@ -26,6 +28,7 @@ type jobFlags struct {
 	Merge       bool          `help:"Print the stderr of the job to stdout, in the original order."`
 	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
 	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
+	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Set the variables of a .env file; --env wins. Can be repeated."`
 	As          string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
 	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
@@ -69,7 +72,7 @@ type runCmd struct {
 
 // check returns an error for an invalid combination of flags, else the
 // environment of the job.
-func (v *runCmd) check() (map[string]string, error) {
+func (v *runCmd) check(a *app) (map[string]string, error) {
 	refuse := func(format string, args ...any) (map[string]string, error) {
 		return nil, &failure.Usage{Text: fmt.Sprintf(format, args...)}
 	}
@@ -117,15 +120,35 @@ func (v *runCmd) check() (map[string]string, error) {
 	if _, err := model.DetachTimeout(v.DetachTimeout); err != nil {
 		return refuse("--detach-timeout: %v", err)
 	}
-	return environment(v.Env, v.GraceSignal)
+	env, err := a.fileVariables(v.EnvFile)
+	if err != nil {
+		return nil, err
+	}
+	return environment(env, v.Env, v.GraceSignal)
 }
 
-// environment returns the variables of --env and --grace-signal.
-func environment(pairs []string, grace graceSignal) (map[string]string, error) {
+// fileVariables returns the variables of --env-file, where a later file wins. It prints the warnings of
+// the files, also with -o json.
+func (a *app) fileVariables(paths []string) (map[string]string, error) {
+	env := map[string]string{}
+	for _, path := range paths {
+		file, err := envfile.Read(path)
+		if err != nil {
+			return nil, &failure.Usage{Text: "--env-file " + err.Error()}
+		}
+		if file.Warning != "" {
+			_, _ = fmt.Fprintf(a.stderr, "rc: warning: --env-file %s\n", file.Warning)
+		}
+		maps.Copy(env, file.Variables)
+	}
+	return env, nil
+}
+
+// environment adds the variables of --env and --grace-signal to env, and returns it.
+func environment(env map[string]string, pairs []string, grace graceSignal) (map[string]string, error) {
 	refuse := func(format string, args ...any) (map[string]string, error) {
 		return nil, &failure.Usage{Text: fmt.Sprintf(format, args...)}
 	}
-	env := map[string]string{}
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
@@ -153,7 +176,7 @@ func (v *runCmd) Run(a *app) error {
 	if v.Command, err = a.program(v.Command); err != nil {
 		return err
 	}
-	env, err := v.check()
+	env, err := v.check(a)
 	if err != nil {
 		return err
 	}

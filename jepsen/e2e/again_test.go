@@ -73,4 +73,10 @@ func TestAgainRunsTheSameFilesWithTheGivenChanges(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	a.must(other, "status", `{"name":"学习"}`)
+
+	variables := filepath.Join(dir, ".env")
+	if err := os.WriteFile(variables, []byte("A=7\r\nB='8 9'\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.wantOutput("old  8 9\n", "again", "j-1", "--env-file", variables, "--unset", "A")
 }

@@ -67,7 +67,7 @@ var Flags = []Entry{
 	{"run exec", "--pty -it -ti -i --interactive --stdin", "use --tty for a terminal; a pipe or a file as stdin needs no flag"},
 	{"run exec", "--chdir -D --workdir", "use --cwd"},
 	{"run exec", "-w", "use --cwd for the directory, or rc run --select host=NAME for the host"},
-	{"run exec", "--export -e --env-file", "use --env for each variable"},
+	{"run exec", "--export -e", "use --env for each variable, or --env-file"},
 	{"run exec", "--error", "the cluster stores the output; read it with rc logs"},
 	{"run exec", "--volume -v --volumes-from --container-mounts", "use --mount with --image"},
 	{"run exec", "--container --container-image", "use --image"},
