@@ -118,7 +118,8 @@ func (f *finder) chdir(path string) error {
 	return nil
 }
 
-// lookUp finds the command like execvp, with the job's environment and directory.
+// lookUp finds the command like execvp, with the job's environment and directory. Its messages contain no part of
+// PATH: everyone can read the reason of a failed start, but only the owner of a job may read its variables.
 func (f *finder) lookUp() (string, error) {
 	name := f.Command[0]
 	if strings.Contains(name, "/") {
@@ -129,7 +130,7 @@ func (f *finder) lookUp() (string, error) {
 			dir = filepath.Join(f.Cwd, dir)
 		}
 		file := filepath.Join(dir, name)
-		f.waitFor("directory " + dir + " in PATH")
+		f.waitFor("a directory in PATH")
 		info, err := os.Stat(file)
 		if err == nil && info.Mode().IsRegular() && unix.Faccessat(unix.AT_FDCWD, file, unix.X_OK, unix.AT_EACCESS) == nil ||
 			errors.Is(err, unix.EACCES) && errors.Is(f.chdir(file), unix.ENOTDIR) {
@@ -140,5 +141,5 @@ func (f *finder) lookUp() (string, error) {
 		f.waitFor("program " + f.RC)
 		return f.RC, f.checkRC()
 	}
-	return "", programMissing{fmt.Errorf("%s: command not found in PATH %s; install it on the host, or give its path", name, f.path())}
+	return "", programMissing{fmt.Errorf("%s: command not found in PATH; install it on the host, or give its path", name)}
 }

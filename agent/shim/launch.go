@@ -151,7 +151,7 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		if err != nil {
 			return err
 		}
-		if path, err = f.lookUpWithoutNamingPath(); err != nil {
+		if path, err = f.lookUp(); err != nil {
 			return err
 		}
 		program := path
@@ -210,23 +210,6 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	}
 	s.closeJobs()
 	return launched{id: id, streams: s}, nil
-}
-
-// lookUpWithoutNamingPath is lookUp with messages that contain no part of PATH. Everyone can read the
-// reason of a failed start, but only the owner of a job may read its variables.
-func (f *finder) lookUpWithoutNamingPath() (string, error) {
-	if f.RC == "" {
-		f.waitFor("a directory in PATH")
-	} else {
-		f.waitFor("a directory in PATH or program " + f.RC)
-	}
-	silent := *f
-	silent.waitFor = func(string) {}
-	path, err := silent.lookUp()
-	if err != nil && f.RC == "" {
-		return "", programMissing{fmt.Errorf("%s: command not found in PATH; install it on the host, or give its path", f.Command[0])}
-	}
-	return path, err
 }
 
 // endChild kills and reaps a child.
