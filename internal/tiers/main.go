@@ -22,6 +22,7 @@ var out = log.New(os.Stdout, "", 0)
 type options struct {
 	first, last tier
 	slowest     int
+	parts       parts
 }
 
 func main() {
@@ -30,18 +31,20 @@ func main() {
 	withLong := flags.Bool("long", false, "run all three tiers; the third searches for bugs with new seeds")
 	only := flags.Bool("only", false, "with --full or --long: leave out the tiers above it")
 	slowest := flags.Int("slowest", 0, "list the `N` slowest tests of each tier")
+	var o options
+	flags.Func("parts", "run only these `parts` of the long tier, such as 3,7-12", o.parts.set)
 	_ = flags.Parse(os.Args[1:]) // exits on an error
 	if flags.NArg() > 0 {
 		out.Printf("scripts/test: unexpected argument %q; to test one package, run go test ./PACKAGE", flags.Arg(0))
 		os.Exit(2)
 	}
-	o := options{slowest: *slowest}
-	if *withLong {
+	o.slowest = *slowest
+	if *withLong || o.parts != nil {
 		o.last = long
 	} else if *withFull {
 		o.last = full
 	}
-	if *only {
+	if *only || o.parts != nil {
 		o.first = o.last
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -88,7 +91,9 @@ func runTiers(ctx context.Context, o options) (err error) {
 		begun := time.Now()
 		runs := p.runs(t, tests, w.race)
 		if t == long {
-			runs = append(runs, fuzzRuns(tests)...)
+			if runs, err = o.parts.choose(append(runs, fuzzRuns(tests)...)); err != nil {
+				return err
+			}
 		}
 		results, err := runTier(ctx, w, t, runs)
 		if err != nil {

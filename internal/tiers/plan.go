@@ -60,7 +60,8 @@ type run struct {
 	tests []string
 	mode
 	race, nice bool
-	fuzz       bool // its only test is a fuzz target, which gets new inputs
+	fuzz       bool   // its only test is a fuzz target, which gets new inputs
+	part       string // in the long tier, its number and that of all runs, such as 7/120
 }
 
 // An entry is a line of a list, with its indented continuations.

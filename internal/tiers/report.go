@@ -20,6 +20,9 @@ func describeRun(r run, results []result, took time.Duration) string {
 		}
 	}
 	words := slices.Concat([]string{r.pkg}, r.env, r.flags)
+	if r.part != "" {
+		words = slices.Insert(words, 0, r.part)
+	}
 	if r.race {
 		words = append(words, "-race")
 	}
