@@ -15,6 +15,7 @@ import (
 type fleet struct {
 	slots  []slot
 	free   bitset // slots of free devices
+	paused bitset // slots whose cost is at least restingCost
 	unused []int  // slots of removed devices
 	byID   []int  // used slots by device ID
 	hosts  btree.Map[string, *host]
@@ -151,6 +152,7 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	s.ceiling, s.lacks = d.MaxRuntimeS, d.Lacks()
 	s.labels, c.keys = f.known.replace(n, s.labels, d)
 	s.cost = costOf(d, len(s.labels))
+	f.paused.set(n, s.cost >= restingCost)
 	if hardware {
 		s.addHardware()
 	}
@@ -186,6 +188,7 @@ func (f *fleet) remove(id string) {
 		f.hosts.Delete(h.name)
 	}
 	f.slots[n] = slot{}
+	f.paused.set(n, false)
 	f.known.live.set(n, false)
 	f.unused = append(f.unused, n)
 	f.byID = slices.Delete(f.byID, i, i+1)

@@ -288,10 +288,8 @@ func (s *Scheduler) deviceChanged(slot int, better bool) {
 // could run a job may have left the pool.
 func (s *Scheduler) notePaused() {
 	s.noteShunned()
-	for slot := range s.fleet.open.all {
-		if s.fleet.slots[slot].cost >= restingCost {
-			s.noteFree(slot)
-		}
+	for slot := range s.fleet.paused.all {
+		s.noteFree(slot)
 	}
 }
 
