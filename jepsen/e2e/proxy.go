@@ -295,7 +295,7 @@ func readHello(c net.Conn) (first []byte, kind mux.Type, err error) {
 	}
 	first = append(first, make([]byte, binary.BigEndian.Uint16(first[3:]))...)
 	_, err = io.ReadFull(c, first[header:])
-	for _, kind := range []mux.Type{mux.Raft, mux.Agent, mux.Bytes, mux.Forward, mux.Probe, mux.Members, mux.ToLeader, mux.FromFollower, mux.Watch} {
+	for _, kind := range []mux.Type{mux.Raft, mux.Agent, mux.Bytes, mux.Forward, mux.Probe, mux.Members, mux.ToLeader, mux.FromFollower, mux.Watch, mux.Services, mux.Calls} {
 		if bytes.Contains(first, []byte(kind.String())) {
 			return first, kind, err
 		}
