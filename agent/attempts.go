@@ -1,8 +1,21 @@
 package agent
 
-import "rcd/agent/shim"
+import (
+	"fmt"
+
+	"rcd/agent/shim"
+	"rcd/wire"
+)
 
 // Each attempt of a job has its own spool, which begins where the output of the previous one has ended.
+
+// lossWarnings returns a line for a job whose previous attempt was lost. It stands where that output ends.
+func lossWarnings(start wire.StartJob) []string {
+	if start.LostAttempt == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("attempt %d was lost; the end of its output may be missing", start.LostAttempt)}
+}
 
 // attempt returns the attempt with which a stream continues, given the latest one on this host. It releases
 // that if it returns another.

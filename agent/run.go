@@ -106,7 +106,7 @@ func (a *agent) start(j *job, start wire.StartJob) error {
 	if err := a.claimDevices(j); err != nil {
 		return err
 	}
-	return a.startShim(j, start, as, venvWarnings(ordered, start))
+	return a.startShim(j, start, as, append(lossWarnings(ordered), venvWarnings(ordered, start)...))
 }
 
 // await waits until ready is closed.

@@ -8,6 +8,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Bundle = nil
 	start.Owner = ""
 	start.Identity = ""
+	start.LostAttempt = 0
 	start.Name = ""
 	start.NoGPU = false
 	start.MemoryBytes = 0

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -540,6 +541,9 @@ func markOf(j *wire.Job) string {
 	return j.Reason
 }
 
+// lostLine follows the output of a lost attempt, which can end within a line.
+var lostLine = regexp.MustCompile(`rc: attempt (\d+) was lost; the end of its output may be missing$`)
+
 // numbers records the lines that a job prints.
 type numbers struct {
 	o    history.Output
@@ -561,6 +565,8 @@ func (n *numbers) Write(b []byte) (int, error) {
 			n.o.Add(number)
 		} else if _, err := fmt.Sscanf(string(line), "attempt %d %s", &record.Attempt, &record.What); err == nil {
 			n.o.Records = append(n.o.Records, record)
+		} else if lost := lostLine.FindSubmatch(line); lost != nil {
+			n.o.Lost, _ = strconv.Atoi(string(lost[1])) // digits
 		} else if n.o.Other == "" && n.o.Gaps == 0 && string(line) != maskedLine {
 			n.o.Other = fmt.Sprintf("%.100q", line)
 		}

@@ -186,6 +186,8 @@ type Output struct {
 	Gaps   int      `json:"gaps"` // reported ones
 	// Records are the lines that its attempts have printed with each Use, in order. They have only Attempt and What.
 	Records []Use `json:"records,omitempty"`
+	// Lost is the last attempt of which a line states that it was lost, or 0.
+	Lost int `json:"lost,omitempty"`
 	// Masked is the number of masked copies of the secret.
 	Masked int `json:"masked,omitempty"`
 	// Other is the first text that the job did not print.

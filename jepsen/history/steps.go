@@ -106,6 +106,7 @@ func checkSteps(h *History) (found []Violation) {
 
 // checkRecords checks that an output has the lines of all attempts, once and in order (law 8). Lines can be missing with a
 // reported gap. The last lines of an attempt can be missing after the loss of its supervisor or its host, which alone knew of them.
+// A line of a later attempt must then state that.
 func checkRecords(h *History) (found []Violation) {
 	submitted, ended, runs := h.submitted(), h.ended(), h.runs()
 	hasExited, reported := map[string]bool{}, map[string][]int{}
@@ -130,7 +131,8 @@ func checkRecords(h *History) (found []Violation) {
 				lostHost := !slices.Contains(reported[o.Job], u.Attempt) && slices.ContainsFunc(h.Faults, func(f Fault) bool {
 					return f.losesHost() && f.canEnd(s.Call, until) && h.Affects(f, r.hosts[i])
 				})
-				wrong = wrong || supervised || !lostHost && !h.lostSupervisor(r.hosts[i], s.Call, until)
+				unmarked := u.Attempt < r.lastAttempt() && o.Lost < u.Attempt
+				wrong = wrong || supervised || unmarked || !lostHost && !h.lostSupervisor(r.hosts[i], s.Call, until)
 			}
 		}
 		if wrong {

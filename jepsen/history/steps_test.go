@@ -13,6 +13,7 @@ func TestMembersStepsAndTheirOutput(t *testing.T) {
 	first, second := Use{Attempt: 1, What: Finish}, Use{Attempt: 2, What: Finish}
 	killed := []Fault{{Target: "box", Ends: true, Start: time.Second, End: 2 * time.Second}}
 	full := []Fault{{Target: "box", DiskFull: true, Start: time.Second, End: 2 * time.Second}}
+	lost := map[string]int{"an attempt is missing": 1, "lost with its shim": 1, "not the last line": 1}
 	for name, c := range map[string]struct {
 		check   func(*History) []Violation
 		uses    []Use
@@ -30,6 +31,7 @@ func TestMembersStepsAndTheirOutput(t *testing.T) {
 		"all output":            {checkRecords, []Use{finish, again}, nil, []Use{first, second}, ""},
 		"an attempt is missing": {checkRecords, []Use{finish, again}, nil, []Use{second}, "received [2:finish]"},
 		"lost with its shim":    {checkRecords, []Use{finish, again}, killed, []Use{second}, ""},
+		"lost without a line":   {checkRecords, []Use{finish, again}, killed, []Use{second}, "received"},
 		"not the last line":     {checkRecords, []Use{begin, finish, again}, killed, []Use{first, second}, "received"},
 		"of the last attempt":   {checkRecords, []Use{finish, again}, killed, []Use{first}, "received"},
 		"in the wrong order":    {checkRecords, []Use{finish, again}, killed, []Use{second, first}, "received"},
@@ -40,7 +42,7 @@ func TestMembersStepsAndTheirOutput(t *testing.T) {
 				Length: time.Minute, Uses: c.uses, Faults: c.faults,
 				Submits: []Submit{{Mark: "a", IDs: []string{"j-1"}}, {Mark: "b", IDs: []string{"j-2"}, After: []string{"j-1"}}},
 				Jobs:    []Job{{ID: "j-1", Member: true, Ended: true, State: "succeeded"}, {ID: "j-2", Lease: 2}},
-				Outputs: []Output{{Job: "j-1", Records: c.printed, Complete: true, Return: time.Minute}},
+				Outputs: []Output{{Job: "j-1", Records: c.printed, Lost: lost[name], Complete: true, Return: time.Minute}},
 			}), c.want)
 		})
 	}
