@@ -157,6 +157,12 @@ func (a agents) Started(ctx context.Context, start *command.JobStart) error {
 
 // Finish implements session.Backend.
 func (a agents) Finish(ctx context.Context, host, instance string, o model.Outcome) (uint64, bool, error) {
+	if j := a.c.machine.View().Job(o.Job); j != nil && j.Lease == o.Lease && j.Attempt > 0 && o.OutputKnown && o.OutputLength == 0 {
+		// Only a shim counts the output of earlier attempts, and this attempt may have had none.
+		if o.OutputLength = max(j.OutputStart, a.c.copier.EarlierOutput(o.Job, o.Lease)); o.OutputLength > 0 {
+			o.OutputDigest = nil
+		}
+	}
 	a.c.copier.AwaitAttempt(ctx, o)
 	result, index, err := a.c.propose(ctx, &command.JobFinish{Outcome: o, Host: host, Instance: instance})
 	if err != nil {

@@ -1,0 +1,27 @@
+package e2e
+
+import (
+	"syscall"
+	"testing"
+)
+
+// The agent reports such an attempt with no output, because only a shim knows where that begins.
+func TestAnAttemptThatIsKilledBeforeItsStartKeepsTheEarlierOutput(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	far := c.AddHost("far", 2) // its devices have more labels, so the job starts on box
+	job := c.submit("run", "--detach", "--gpus", "1", "--preemptible", "--", "sh", "-c", "echo first on $RC_DEVICE; exec sleep 600")
+	c.waitPrinted("first on box", "logs", job)
+	if err := far.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	c.MustRC("drain", "box", "--detach")
+	c.waitJob(job, "assigned")
+	far.End(syscall.SIGKILL) // with the order to start
+	c.MustRC("kill", job)
+	far.Start(t)
+	c.waitJob(job, "killed")
+	if got := c.MustRC("logs", job); got != "first on box:gpu0\n" {
+		t.Errorf("rc logs printed %q", got)
+	}
+}
