@@ -350,6 +350,8 @@ func (o *output) end(ctx context.Context, row *model.Job) error {
 		// It has not started, or it returned to the queue before it started.
 		if end.Complete = row.State.Terminal(); !end.Complete {
 			end.Reason = "the job has not started"
+		} else if row.LostAttempt() != 0 || row.End == model.EndSupervisorDied { // no later attempt states that
+			end.Complete, end.Reason = false, "an attempt was lost"
 		}
 	case o.hostEnd == nil:
 		end.Reason = fmt.Sprintf("host %s is not connected", row.Host)

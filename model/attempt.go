@@ -1,5 +1,7 @@
 package model
 
+import "slices"
+
 // MaxAttempts is the number of earlier attempts that a job keeps: the last ones.
 const MaxAttempts = 5
 
@@ -28,6 +30,20 @@ func (j *Job) AsAttempt() Attempt {
 		End: j.End, EndReason: j.EndReason, Origin: j.Origin, ExitCode: j.ExitCode, Signal: j.Signal,
 		Kill: Kill{Reason: j.KillBy, Cause: j.KillCause},
 	}
+}
+
+// LostAttempt returns the number of the last earlier attempt if it was lost, else 0. Attempts whose program has
+// not run do not count.
+func (j *Job) LostAttempt() uint32 {
+	for _, a := range slices.Backward(j.Earlier) {
+		if a.End == EndHostLost || a.End == EndSupervisorDied {
+			return a.Number
+		}
+		if a.ExitCode != nil && *a.ExitCode >= 0 {
+			break
+		}
+	}
+	return 0
 }
 
 // EndText returns how the attempt ended, in the words of Job.EndText.

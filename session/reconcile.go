@@ -64,7 +64,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 		}
 		d.Start.HeldAfter = j.HeldAfter
 		d.Start.Identity = j.Identity
-		d.Start.LostAttempt = lostAttempt(j)
+		d.Start.LostAttempt = j.LostAttempt()
 		d.Start.Workdir = workdirOf(view, j)
 		if j.Bundle != nil || d.Start.Workdir != nil {
 			d.Start.Owner = j.OwnerKey()
@@ -76,19 +76,6 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 		all = append(all, d)
 	}
 	return all, true
-}
-
-// lostAttempt returns wire.StartJob.LostAttempt. An attempt that a host has refused has no output, and does not count.
-func lostAttempt(j *model.Job) uint32 {
-	for _, a := range slices.Backward(j.Earlier) {
-		if a.End == model.EndHostLost || a.End == model.EndSupervisorDied {
-			return a.Number
-		}
-		if !a.Refused {
-			break
-		}
-	}
-	return 0
 }
 
 // killOf returns the reason that the host receives and reports in the outcome. It is "" for the

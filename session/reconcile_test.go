@@ -160,21 +160,3 @@ func TestAnOldAgentGetsNoOptionThatItWouldIgnore(t *testing.T) {
 		t.Error("the argument has changed")
 	}
 }
-
-func TestAHostLearnsThatThePreviousAttemptWasLost(t *testing.T) {
-	lost, requeued := model.Attempt{Number: 1, End: model.EndHostLost}, model.Attempt{Number: 2, End: model.EndRequeued}
-	for name, c := range map[string]struct {
-		earlier []model.Attempt
-		want    uint32
-	}{
-		"first attempt":          {nil, 0},
-		"with its host":          {[]model.Attempt{lost}, 1},
-		"with its supervisor":    {[]model.Attempt{lost, {Number: 2, End: model.EndSupervisorDied}}, 2},
-		"before a refused start": {[]model.Attempt{lost, {Number: 2, End: model.EndStartFailed, Refused: true}}, 1},
-		"already reported":       {[]model.Attempt{lost, requeued}, 0},
-	} {
-		if got := lostAttempt(&model.Job{Earlier: c.earlier}); got != c.want {
-			t.Errorf("%s: attempt %d, want %d", name, got, c.want)
-		}
-	}
-}

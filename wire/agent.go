@@ -228,8 +228,8 @@ type StartJob struct {
 	// Identity is as in model.Job. A host with an account for each user derives the account from it. Older
 	// controllers send only Account.
 	Identity string `cbor:"345,keyasint,omitempty"`
-	// LostAttempt is the number of the previous attempt if it was lost, else 0. Nobody knows how much of its
-	// output is missing, so no gap can report that, and the host writes a line.
+	// LostAttempt is as in model.Job. Nobody knows how much of that output is missing, so
+	// no gap can report that, and the host writes a line.
 	LostAttempt uint32 `cbor:"481,keyasint,omitempty"`
 }
 

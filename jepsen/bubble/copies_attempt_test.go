@@ -1,8 +1,10 @@
 package bubble
 
 import (
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"rcd/client"
 	"rcd/model"
@@ -41,4 +43,27 @@ func TestAnAttemptWhoseStartWasNotReportedKeepsItsOutput(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOutputIsIncompleteIfNoAttemptFollowsALostOne(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		j, err := f.rc.Submit(t.Context(), client.SubmitOptions{DeviceID: "box:gpu0", Command: []string{"train"}, Submitter: "ann", Retries: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		polling.True(t, "the start", func() bool { return len(f.box.Running()) == 1 })
+		job := f.box.Running()[0]
+		f.box.Stop()
+		time.Sleep(time.Hour) // virtual time, in which the host is written off
+		if row := f.job(job); row.State != "queued" {
+			t.Fatalf("the job is %s", row.State)
+		}
+		if err := f.rc.Kill(t.Context(), j.ID, "ann"); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if err := f.rc.Logs(t.Context(), j.ID, &out, false); !errors.Is(err, client.ErrOutputMissing) || !strings.Contains(out.String(), "an attempt was lost") {
+			t.Errorf("output %q, error %v", &out, err)
+		}
+	})
 }

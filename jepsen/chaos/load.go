@@ -361,6 +361,9 @@ func (l *load) follow(ctx context.Context, api *client.Client, id, mark string, 
 		return err
 	})
 	out.o.Masked = l.search("the output of "+id, all.Bytes())
+	for _, line := range lostLine.FindAllSubmatch(all.Bytes(), -1) {
+		out.o.Lost, _ = strconv.Atoi(string(line[1])) // digits
+	}
 	out.o.Complete, out.o.Return = end.Complete, l.now()
 	return out.o, err
 }
@@ -541,8 +544,8 @@ func markOf(j *wire.Job) string {
 	return j.Reason
 }
 
-// lostLine follows the output of a lost attempt, which can end within a line.
-var lostLine = regexp.MustCompile(`rc: attempt (\d+) was lost; the end of its output may be missing$`)
+// lostLine follows the output of a lost attempt, on stderr.
+var lostLine = regexp.MustCompile(`rc: attempt (\d+) was lost; the end of its output may be missing`)
 
 // numbers records the lines that a job prints.
 type numbers struct {
@@ -565,8 +568,6 @@ func (n *numbers) Write(b []byte) (int, error) {
 			n.o.Add(number)
 		} else if _, err := fmt.Sscanf(string(line), "attempt %d %s", &record.Attempt, &record.What); err == nil {
 			n.o.Records = append(n.o.Records, record)
-		} else if lost := lostLine.FindSubmatch(line); lost != nil {
-			n.o.Lost, _ = strconv.Atoi(string(lost[1])) // digits
 		} else if n.o.Other == "" && n.o.Gaps == 0 && string(line) != maskedLine {
 			n.o.Other = fmt.Sprintf("%.100q", line)
 		}
