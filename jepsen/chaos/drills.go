@@ -110,7 +110,7 @@ func restoreAttempts(d *drillSite, h *history.History) {
 		d.awaitHost(names[i])
 	}
 	for _, j := range d.finish(stays, moves) {
-		h.Restored = append(h.Restored, history.Restored{Job: history.Job{ID: j.ID, State: j.State, Code: j.Code, Exit: j.ExitCode}, Exit: exit})
+		h.Restored = append(h.Restored, history.Restored{Job: history.Job{ID: j.ID, State: j.State, Code: j.Code, Exit: j.ExitCode}, Exit: exit, Output: d.output(j.ID, 2)})
 	}
 }
 

@@ -326,6 +326,7 @@ func (u *upgrade) finishOldWork(w oldWork) {
 	host, _, _ := strings.Cut(u.job(w.moving).DeviceID, ":")
 	u.MustRC("drain", host, "--detach")
 	u.waitPrinted("in 1 2 .", "logs", w.moving)
+	u.waitPrinted("in 1 .", "logs", w.moving)
 	u.MustRC("undrain", host)
 
 	if state := u.job(w.waiting).State; state != "queued" {
@@ -346,6 +347,7 @@ func (u *upgrade) finishOldWork(w oldWork) {
 	}
 	u.before.MustRC("release", w.hold)
 	u.waitPrinted("in 1 2 .", "logs", w.preempted)
+	u.waitPrinted("in 1 .", "logs", w.preempted)
 	from(w.saving, "saving\n", "cat saved")
 	from(w.ranks, "0\n1\n", "cat rank0 rank1")
 	from(w.array, string(numbers(1, arraySize)), "cat from/*/score | sort -n")

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,9 +52,9 @@ func (h *History) countersByJob() map[string][]Counter {
 }
 
 // checkResults checks that each attempt has found the last value of its job and of its source, or has a note (law 2).
-// No note excuses the loss of a value that rc save has stored.
+// No note excuses the loss of a value that rc save has stored, nor that of a source without a fault of a host.
 func checkResults(h *History) (found []Violation) {
-	submitted, lines := h.submitted(), h.countersByJob()
+	submitted, ended, lines := h.submitted(), h.ended(), h.countersByJob()
 	noted := map[string][]int{} // by mark; rank 0 has the notes of all ranks
 	for _, j := range h.Jobs {
 		if j.Hosts > 1 && j.Rank == 0 {
@@ -66,23 +67,29 @@ func checkResults(h *History) (found []Violation) {
 			if c.What != Found {
 				continue
 			}
-			compare := func(p progress, writer string) {
+			compare := func(p progress, writer string, excusable bool) {
 				start := fmt.Sprintf("attempt %d of %s found the counter at %d", c.Attempt, j.ID, c.Value)
 				switch {
 				case c.Value < p.saved:
 					found = append(found, Violation{Law: 2, Text: fmt.Sprintf("%s, and %s had saved %d", start, writer, p.saved)})
 				case c.Value < p.last && !slices.Contains(j.Noted, c.Attempt):
 					found = append(found, Violation{Law: 2, Text: fmt.Sprintf("%s without a note, and %s had written %d", start, writer, p.last)})
+				case c.Value < p.last && !excusable:
+					found = append(found, Violation{Law: 2, Text: fmt.Sprintf("%s without a fault, and %s had written %d", start, writer, p.last)})
 				}
 			}
-			compare(progressBefore(lines[j.ID], c.Attempt), "an earlier attempt")
+			compare(progressBefore(lines[j.ID], c.Attempt), "an earlier attempt", true)
 			if s := submitted[j.ID]; s != nil && len(s.sources()) > 0 && c == lines[j.ID][0] {
 				var sum progress // a job adds the counters of the members of an array
+				since := s.Call
 				for _, source := range s.sources() {
+					if first := submitted[source]; first != nil {
+						since = min(since, first.Call)
+					}
 					p := progressBefore(lines[source], 0)
 					sum = progress{sum.last + p.last, sum.saved + p.saved}
 				}
-				compare(sum, "its source "+strings.Join(s.sources(), " + "))
+				compare(sum, "its source "+strings.Join(s.sources(), " + "), h.endingFaults(since, cmp.Or(ended[j.ID], h.Length)) > 0)
 			}
 		}
 	}
