@@ -339,6 +339,7 @@ func (w *World) settle() {
 		h.cut(0)
 		h.frozen = min(h.frozen, w.now)
 		h.thaw()
+		h.setDefects(defects{})
 		h.setFree(80)
 		h.startAgent()
 	}
