@@ -39,6 +39,10 @@ func (t *txn) runPasses() {
 		switch {
 		case t.sched.PendingAt(t.UptimeMS()):
 			t.sched.PlaceOrClaim(t.UptimeMS(), t.start, t.preempt)
+		case t.noWaitRemains(): // a claimant may still get the devices that are reserved for it
+			if len(t.changedClaims)+len(t.changedVictims) == 0 {
+				return
+			}
 		case len(t.waitingClaims) > 0:
 			t.signalVictims()
 		case len(t.changedClaims)+len(t.changedVictims) == 0:
@@ -47,6 +51,14 @@ func (t *txn) runPasses() {
 			}
 		}
 	}
+}
+
+// noWaitRemains reports whether a no-wait job is queued, so that this entry ends it and runs the passes again.
+func (t *txn) noWaitRemains() bool {
+	return t.meta.Feature >= levelQueue && slices.ContainsFunc(t.noWait, func(number uint64) bool {
+		j := t.jobs.get(number)
+		return j != nil && j.State == model.JobQueued
+	})
 }
 
 // settleClaims places the jobs that have preempted others and whose devices have no leases any more, and drops

@@ -191,7 +191,9 @@ func (s *step) victim(j *model.Job) {
 			return slices.ContainsFunc(rank.Devices, func(id string) bool { return slices.Contains(r.Devices, id) })
 		})
 	}
-	if !needed {
+	// Below that level, a job also preempts if a no-wait job reserves a free device until the end of the entry.
+	excused := s.now.FeatureLevel() < command.LevelResults && slices.ContainsFunc(s.results, func(r command.Result) bool { return r.Code == command.NotPlaced })
+	if !needed && !excused {
 		s.fail("job %d is preempted, and no ordinary job waits for its devices", j.Number)
 	}
 }
