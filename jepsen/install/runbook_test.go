@@ -174,7 +174,7 @@ func TestRunbooks(t *testing.T) {
 	part("proxy", func() { // TestRcWorksThroughNginx has the configuration of nginx
 		s.open("proxy", "10.0.0.1", c1.address.String()).follow("nginx", c1)
 		token := c1.must("rc token create --role viewer --name browser --secret")
-		box.awaitOutput(fmt.Sprintf("RC_CONTROLLER=http://%s:8080 RC_TOKEN=%s rc hosts", c1.address, token), "far ready")
+		box.awaitOutput(fmt.Sprintf("RC_CONTROLLER=http://%s:8080 RC_TOKEN=%s rc hosts", c1.address, token), "far - ready")
 		c1.must("sed -i /plain_http/d /etc/rc/controller.yaml; systemctl restart rcd-serve") // the address changes later
 		c1.voters(3)
 	})
