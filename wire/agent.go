@@ -228,7 +228,7 @@ type StartJob struct {
 	// Identity is as in model.Job. A host with an account for each user derives the account from it. Older
 	// controllers send only Account.
 	Identity string `cbor:"345,keyasint,omitempty"`
-	// LostAttempt is as in model.Job. Nobody knows how much of that output is missing, so
+	// LostAttempt is as in model.Job. The length of the missing output is unknown, so
 	// no gap can report that, and the host writes a line.
 	LostAttempt uint32 `cbor:"481,keyasint,omitempty"`
 }
