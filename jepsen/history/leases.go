@@ -160,6 +160,11 @@ func (h *History) periods() map[string][]period {
 	for _, r := range h.Releases {
 		released[r.Job] = r.Call
 	}
+	for _, j := range h.Jobs {
+		if at, ok := released[j.Inherits]; ok && submitted[j.ID] != nil { // a takeover ends the hold, too
+			released[j.Inherits] = min(at, submitted[j.ID].Call)
+		}
+	}
 	lists := map[string][]period{}
 	for _, t := range known {
 		// A job that returned to the queue had earlier leases, whose end was not observed.

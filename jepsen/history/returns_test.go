@@ -65,3 +65,16 @@ func TestEachBrokenRuleOfStopsAndKeptDevicesIsFound(t *testing.T) {
 		}
 	}
 }
+
+func TestAHoldCanEndFromTheSubmitOfItsTakeover(t *testing.T) {
+	for seen, violations := range map[time.Duration]int{1500 * ms: 1, 2500 * ms: 0} {
+		h := withReturns()
+		h.Submits[2].Call, h.Releases = 2*time.Second, []Release{{Job: "j-3", Call: 3 * time.Second}}
+		h.Reads = append(h.Reads,
+			Read{Call: time.Second, Return: time.Second + ms, Devices: []Device{{ID: "box:gpu0", Job: "j-3", Lease: 4}}},
+			Read{Call: seen, Return: seen + ms, Devices: []Device{{ID: "box:gpu0"}}})
+		if found := checkLeases(h); len(found) != violations {
+			t.Errorf("without the hold at %v: %+v", seen, found)
+		}
+	}
+}
