@@ -153,6 +153,11 @@ func summary(h *history.History, found []history.Violation, log func(string, ...
 	}
 	log("%d %% of the reads found a device in use", 100*leased/max(len(h.Reads), 1))
 	log("%s", describeOutages(h))
+	var recovery time.Duration
+	for _, f := range h.Faults {
+		recovery = max(recovery, f.Ready-f.End)
+	}
+	log("all controllers were ready at most %.1f s after the end of a fault", recovery.Seconds())
 	kinds := faultsByKind(h)
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		log("%8d faults %q", kinds[name], name)

@@ -235,7 +235,7 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 		}
 		length := time.Second + time.Duration(t.Rand.IntN(7000))*time.Millisecond
 		l.inject(t, fault, min(length, max(o.Time-time.Since(begin), time.Second)))
-		t.WaitVoters()
+		l.awaitControllers()
 		l.clearSuspects()
 		l.pause(time.Second)
 	}
@@ -269,7 +269,22 @@ func (l *load) loseHost(t *faults.Target) {
 	l.pause(18 * time.Second)
 	l.inject(t, faults.KillLeader, 20*time.Second)
 	agent()
-	t.WaitVoters()
+	l.awaitControllers()
+}
+
+// awaitControllers waits until all controllers have caught up after the last fault, and records when that was.
+func (l *load) awaitControllers() {
+	l.c.WaitVoters()
+	for _, n := range l.c.Nodes {
+		l.c.Eventually("readiness of "+n.ID, func() error {
+			status, text, err := l.c.Get(n, "/readyz")
+			if err == nil && status != http.StatusOK {
+				err = errors.New(string(text))
+			}
+			return err
+		})
+	}
+	l.record(func(h *history.History) { h.Faults[len(h.Faults)-1].Ready = l.now() })
 }
 
 // progress waits until each kind of client and each controller has completed another operation.

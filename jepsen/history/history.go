@@ -58,6 +58,8 @@ type Fault struct {
 	Target string        `json:"target"` // ID of the controller, or name of the device host or rack
 	Start  time.Duration `json:"start"`
 	End    time.Duration `json:"end"`
+	// Ready is when all controllers were ready again, or 0. After its start, a controller replays its log.
+	Ready time.Duration `json:"ready,omitempty"`
 	// Silent: the agent of the host was not running or reached no majority in this period.
 	Silent bool `json:"silent,omitempty"`
 	// Leader: the leader was killed, so that another epoch began.

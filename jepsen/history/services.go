@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -25,6 +26,12 @@ type Call struct {
 // aftermath is the time after a fault in which requests to a service can still fail.
 const aftermath = maxOutage
 
+// excusedBy reports whether a fault explains the failure of a request. After the aftermath, only a
+// controller that is not ready may refuse it.
+func (c Call) excusedBy(f Fault) bool {
+	return f.Start <= c.Return && (c.Call <= f.End+aftermath || c.Call <= f.Ready && strings.Contains(c.Response, `"no_leader"`))
+}
+
 // checkCalls checks that no request to a service was repeated (law 3), that a job of its last specification
 // has responded (law 2), and that requests fail only with a fault.
 func checkCalls(h *History) (found []Violation) {
@@ -42,7 +49,7 @@ func checkCalls(h *History) (found []Violation) {
 			add(3, " has arrived %d times", c.Arrivals)
 		case ok && h.Jobs != nil && marks[c.Response] != c.Mark:
 			add(2, " was served by %s, which is not a job of %s", c.Response, c.Mark)
-		case !ok && !slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.Start <= c.Return && c.Call <= f.End+aftermath }):
+		case !ok && !slices.ContainsFunc(h.Faults, c.excusedBy):
 			add(0, " has failed without a fault: status %d: %s", c.Status, c.Response)
 		}
 	}

@@ -71,3 +71,15 @@ func TestARequestReachesTheNewestJobOfAServiceOnce(t *testing.T) {
 		wantViolation(t, checkCalls(&History{Calls: []Call{call}, Jobs: []Job{{ID: "j-1", Mark: "old"}, {ID: "j-2", Mark: "new"}}}), want)
 	}
 }
+
+func TestAControllerMayRefuseARequestUntilItIsReady(t *testing.T) {
+	const noLeader = `{"error":"no_leader"}`
+	restart := []Fault{{End: time.Second, Ready: time.Minute}}
+	for call, want := range map[Call]string{
+		{Call: 50 * time.Second, Response: noLeader}:                          "",
+		{Call: 70 * time.Second, Response: noLeader}:                          "without a fault",
+		{Call: 50 * time.Second, Response: `{"error":"service_unavailable"}`}: "without a fault",
+	} {
+		wantViolation(t, checkCalls(&History{Calls: []Call{call}, Faults: restart}), want)
+	}
+}
