@@ -344,6 +344,7 @@ func (o *output) endWhole(ctx context.Context, row *model.Job) error {
 // end writes the End of an output that is not complete according to the lease table. If output is
 // missing, it writes a gap first.
 func (o *output) end(ctx context.Context, row *model.Job) error {
+	const lostAttempt = "an attempt was lost"
 	end := relay.End{StreamEnd: wire.StreamEnd{State: row.State.String()}}
 	switch {
 	case row.Host == "":
@@ -351,12 +352,14 @@ func (o *output) end(ctx context.Context, row *model.Job) error {
 		if end.Complete = row.State.Terminal(); !end.Complete {
 			end.Reason = "the job has not started"
 		} else if row.LostAttempt() != 0 || row.End == model.EndSupervisorDied { // no later attempt states that
-			end.Complete, end.Reason = false, "an attempt was lost"
+			end.Complete, end.Reason = false, lostAttempt
 		}
 	case o.hostEnd == nil:
 		end.Reason = fmt.Sprintf("host %s is not connected", row.Host)
 	case row.OutputKnown && int64(row.OutputLength) > o.next:
 		end.Reason = "missing in the spool of host " + row.Host
+	case row.State.Terminal() && !row.OutputKnown && row.LostAttempt() != 0 && (!o.hostEnd.Complete || o.next == 0):
+		end.Reason = lostAttempt // no shim has stated that
 	default:
 		end.StreamEnd = o.hostEnd.StreamEnd
 		end.State = row.State.String()

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -23,5 +24,30 @@ func TestAnAttemptThatIsKilledBeforeItsStartKeepsTheEarlierOutput(t *testing.T) 
 	c.waitJob(job, "killed")
 	if got := c.MustRC("logs", job); got != "first on box:gpu0\n" {
 		t.Errorf("rc logs printed %q", got)
+	}
+}
+
+func TestOutputIsIncompleteIfTheAttemptAfterALostOneNeverStarts(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	far := c.AddHost("far", 2)
+	job := c.submit("run", "--detach", "--gpus", "1", "--retries", "1", "--", "sh", "-c", "echo first on $RC_DEVICE; exec sleep 600")
+	c.waitPrinted("first on box", "logs", job)
+	c.MustRC("drain", "box", "--detach")
+	if err := far.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Agent.Shims()[0].Kill(); err != nil {
+		t.Fatal(err)
+	}
+	c.waitJob(job, "assigned")
+	far.End(syscall.SIGKILL)
+	c.MustRC("kill", job)
+	far.Start(t)
+	c.waitJob(job, "killed")
+	cmd, stdout, stderr := c.RC(t.Context(), "logs", job)
+	err := cmd.Run()
+	if got := stdout.String() + stderr.String(); err == nil || !strings.HasPrefix(got, "first on box:gpu0\n") || !strings.Contains(got, "an attempt was lost") {
+		t.Errorf("rc logs printed %q, error %v", got, err)
 	}
 }
