@@ -80,6 +80,7 @@ func (m *machine) repack() {
 func (s *site) upgrade(controllers, hosts []*machine) {
 	s.t.Helper()
 	g, first := s.open("upgrade"), controllers[0]
+	g.mentions = []string{"rc save", "rc files", "rc again ID --resume", "rc why", "rc change"}
 	g.follow("", first)
 	for _, m := range controllers {
 		m.repack()

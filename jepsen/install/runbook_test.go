@@ -240,7 +240,6 @@ func TestRunbooks(t *testing.T) {
 	})
 	part("disks", func() {
 		g := s.open("disks")
-		g.mentions = []string{"rc cp"}
 		c2.must("mkdir project; echo text > project/file; rc run --no-stdin -d box:gpu0 --sync project -- cat file")
 		c2.awaitOutput("ls -d /var/lib/rcd/{raft,output,bundles}", "")
 		box.must("ls -d /var/lib/rc-agent/{jobs,cache} /var/lib/rc-agent-files/j-*/file")
@@ -249,6 +248,7 @@ func TestRunbooks(t *testing.T) {
 			_, _ = c1.try("rc run -d box:gpu0 -- false")
 		}
 		c1.awaitOutput("rc devices", "suspect")
+		g.mentions = []string{"rc cp", "rc status"}
 		g.follow("A device host", far, c1) // a host without the files of any job
 		g.follow("", c1)
 		g.complete()
@@ -274,7 +274,8 @@ func TestRunbooks(t *testing.T) {
 	})
 	part("backup", func() {
 		g := s.open("backup")
-		g.mentions = []string{"rc run --sync DIR", "rc raft snapshot now --node c1", "rm -f /var/lib/rcd-member/*", "rc ca rotate", "systemctl restart rcd-agent"}
+		g.mentions = []string{"rc run --sync DIR", "rc raft snapshot now --node c1", "rm -f /var/lib/rcd-member/*", "rc ca rotate",
+			"systemctl restart rcd-agent", "rc service start", "rc requeue"}
 		c3.must("rc token create --role client --name eve --secret")
 		g.follow("Schedule backups", c3)
 		g.follow("", c3)
