@@ -43,9 +43,10 @@ func TestAContainerCountsForItsLease(t *testing.T) {
 			h.until("rc run --no-wait --select container -- true")
 			h.run("rc run " + flags + " -- bash -c :")
 
-			// A program that allocates at once, in processes that stay smaller than the other job. The kernel stalls each
-			// one separately, so dozens can use up the 12 MiB above the stall before an emulated guard has run.
-			h.wantVictim(h.submit(flags, "for i in {1..4}; do load memory 60 & done; wait"), "44 MiB")
+			// A program that allocates from its start, in one process after the other. The kernel stalls each process
+			// separately, so many at once can use up the 12 MiB above the stall before an emulated guard has run. A few
+			// large ones can have their memory before the shim has moved them.
+			h.wantVictim(h.submit(flags, "for i in {1..40}; do read < <(load memory 8); done"), "44 MiB")
 			h.wantRunning(large)
 
 			outer := h.submit(flags, `trap 'exit 7' TERM; echo running; until [ -e /home/rc-job/go ]; do :; done; load memory 40 & wait`)
