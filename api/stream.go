@@ -203,11 +203,12 @@ func (s *server) copyLogs(w http.ResponseWriter, r *http.Request, dial relay.Dia
 	}
 	job := s.latest(r.Context(), want.job)
 	amount := "an unknown number of bytes"
-	if job.OutputKnown {
-		if uint64(end.Length) >= job.OutputLength {
-			return nil // a gap has reported the missing part
-		}
+	switch {
+	case !job.OutputKnown:
+	case uint64(end.Length) < job.OutputLength:
 		amount = fmt.Sprintf("%d bytes", job.OutputLength-uint64(end.Length))
+	case job.LostAttempt() == 0:
+		return nil // a gap has reported the missing part
 	}
 	return text.Missing(amount, cmp.Or(end.Reason, "the host does not have them"))
 }

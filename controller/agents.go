@@ -162,9 +162,7 @@ func (a agents) Finish(ctx context.Context, host, instance string, o model.Outco
 		if o.OutputLength = max(j.OutputStart, a.c.copier.EarlierOutput(o.Job, o.Lease)); o.OutputLength > 0 {
 			o.OutputDigest = nil
 		}
-		if j.LostAttempt() != 0 { // its length is unknown, and only a shim states that
-			o.OutputKnown, o.OutputLength, o.OutputDigest = false, 0, nil
-		}
+		o.OutputGap = o.OutputGap || j.LostAttempt() != 0 // no shim has stated that; see endWhole
 	}
 	a.c.copier.AwaitAttempt(ctx, o)
 	result, index, err := a.c.propose(ctx, &command.JobFinish{Outcome: o, Host: host, Instance: instance})

@@ -330,9 +330,15 @@ func (o *output) hostGone(row *model.Job) bool {
 	return (agent == nil || agent.WrittenOff) && !o.c.hub.Attached(row.Host)
 }
 
-// endWhole writes the End of a complete output.
+// reasonLostAttempt is the reason of an End if the output may not state that itself.
+const reasonLostAttempt = "an attempt was lost"
+
+// endWhole writes the End of an output that has reached its length in the lease table.
 func (o *output) endWhole(ctx context.Context, row *model.Job) error {
 	state := row.State.String()
+	if row.Output == model.OutputPartial && row.LostAttempt() != 0 {
+		return o.conduit.Take(ctx, relay.End{Length: o.next, StreamEnd: wire.StreamEnd{State: state, Reason: reasonLostAttempt}})
+	}
 	if row.Background != "" || row.CutShort || row.Used.Disturbed() || row.Attempt > row.RetriesUsed() {
 		state = "" // as from the host: the client then reads the job
 	}
@@ -344,7 +350,6 @@ func (o *output) endWhole(ctx context.Context, row *model.Job) error {
 // end writes the End of an output that is not complete according to the lease table. If output is
 // missing, it writes a gap first.
 func (o *output) end(ctx context.Context, row *model.Job) error {
-	const lostAttempt = "an attempt was lost"
 	end := relay.End{StreamEnd: wire.StreamEnd{State: row.State.String()}}
 	switch {
 	case row.Host == "":
@@ -352,14 +357,12 @@ func (o *output) end(ctx context.Context, row *model.Job) error {
 		if end.Complete = row.State.Terminal(); !end.Complete {
 			end.Reason = "the job has not started"
 		} else if row.LostAttempt() != 0 || row.End == model.EndSupervisorDied { // no later attempt states that
-			end.Complete, end.Reason = false, lostAttempt
+			end.Complete, end.Reason = false, reasonLostAttempt
 		}
 	case o.hostEnd == nil:
 		end.Reason = fmt.Sprintf("host %s is not connected", row.Host)
 	case row.OutputKnown && int64(row.OutputLength) > o.next:
 		end.Reason = "missing in the spool of host " + row.Host
-	case row.State.Terminal() && !row.OutputKnown && row.LostAttempt() != 0 && (!o.hostEnd.Complete || o.next == 0):
-		end.Reason = lostAttempt // no shim has stated that
 	default:
 		end.StreamEnd = o.hostEnd.StreamEnd
 		end.State = row.State.String()

@@ -45,6 +45,10 @@ func TestOutputIsIncompleteIfTheAttemptAfterALostOneNeverStarts(t *testing.T) {
 	c.MustRC("kill", job)
 	far.Start(t)
 	c.waitJob(job, "killed")
+	far.End(syscall.SIGKILL) // readers must not wait for it
+	if _, text, err := c.Get(c.Nodes[0], "/v1/jobs/"+job+"/logs"); err != nil || !strings.Contains(string(text), "an attempt was lost") {
+		t.Errorf("the logs are %q, error %v", text, err)
+	}
 	cmd, stdout, stderr := c.RC(t.Context(), "logs", job)
 	err := cmd.Run()
 	if got := stdout.String() + stderr.String(); err == nil || !strings.HasPrefix(got, "first on box:gpu0\n") || !strings.Contains(got, "an attempt was lost") {
