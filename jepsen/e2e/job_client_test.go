@@ -101,6 +101,9 @@ func startsCommands(t *testing.T, self, fromImage string, flags ...string) {
 	t.Helper()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: fromImage != ""})
 	c.AddHost("far", 2)
+	if fromImage != "" {
+		c.waitEngines("box", "far")
+	}
 	dir := c.SharedDir()
 	config := filepath.Join(dir, "config.yaml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, "{controller: %q, token: %s}", c.Nodes[0].URL, AdminToken), 0o600); err != nil {

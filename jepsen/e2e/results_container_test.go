@@ -8,6 +8,14 @@ import (
 	"rcd/jepsen/image"
 )
 
+// waitEngines waits for the label container of these hosts. They report it after their devices.
+func (c *Cluster) waitEngines(hosts ...string) {
+	c.t.Helper()
+	for _, host := range hosts {
+		c.waitPrinted(host+":gpu0", "devices", "--select", "container")
+	}
+}
+
 func TestAJobInAContainerSavesAndReadsResults(t *testing.T) {
 	name, _ := image.Make(t)
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true})

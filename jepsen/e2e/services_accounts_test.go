@@ -14,6 +14,7 @@ import (
 func TestAServiceRunsInAContainer(t *testing.T) {
 	name, _ := image.Make(t)
 	s := newModelServer(Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true}))
+	s.waitEngines("box")
 	args := []string{"service", "set", "model", "--ready", "/health", "--image", name, "--mount", s.dir}
 	for _, dir := range []string{"/usr", "/lib", "/lib64"} { // the image has no Python
 		if _, err := os.Stat(dir); err == nil {

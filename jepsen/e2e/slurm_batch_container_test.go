@@ -15,6 +15,7 @@ func TestAScriptOfSbatchRunsInAnImageWithoutRC(t *testing.T) {
 	name, _ := image.Make(t)
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true})
 	c.AddHost("far", 2)
+	c.waitEngines("box", "far")
 	var mounts []string // the image has no shell
 	for _, dir := range []string{"/usr", "/lib", "/lib64"} {
 		if _, err := os.Stat(dir); err == nil {

@@ -282,6 +282,7 @@ func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {
 	name, _ := image.Make(t)
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2, OneFileSystem: true})
 	c.AddHost("far", 4)
+	c.waitEngines("box", "far")
 	var mounts []string // the image has no shell
 	for _, dir := range []string{"/usr", "/lib", "/lib64"} {
 		if _, err := os.Stat(dir); err == nil {
