@@ -336,7 +336,9 @@ const reasonLostAttempt = "an attempt was lost"
 // endWhole writes the End of an output that has reached its length in the lease table.
 func (o *output) endWhole(ctx context.Context, row *model.Job) error {
 	state := row.State.String()
-	if row.Output == model.OutputPartial && row.LostAttempt() != 0 {
+	ran := row.ExitCode != nil && *row.ExitCode >= 0 // then its shim has stated the loss
+	if row.Output == model.OutputPartial && row.LostAttempt() != 0 && !ran {
+		// Clients report an incomplete End only with its state.
 		return o.conduit.Take(ctx, relay.End{Length: o.next, StreamEnd: wire.StreamEnd{State: state, Reason: reasonLostAttempt}})
 	}
 	if row.Background != "" || row.CutShort || row.Used.Disturbed() || row.Attempt > row.RetriesUsed() {

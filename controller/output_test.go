@@ -76,3 +76,28 @@ func TestTheNextAttemptStartsAfterTheOutputThatReadersHave(t *testing.T) {
 		t.Errorf("starts at %d", start)
 	}
 }
+
+func TestTheEndStatesALostAttemptUnlessAShimHas(t *testing.T) {
+	notStarted := int32(-1)
+	for _, c := range []struct {
+		name     string
+		row      model.Job
+		complete bool
+	}{
+		{"killed before its start", model.Job{}, false},
+		{"killed after a return to the queue", model.Job{Attempt: 2}, false},
+		{"failed to start", model.Job{ExitCode: &notStarted}, false},
+		{"ran, with a gap of its own", model.Job{ExitCode: new(int32)}, true},
+	} {
+		row := c.row
+		row.State, row.Output, row.Earlier = model.JobKilled, model.OutputPartial, []model.Attempt{{Number: 1, End: model.EndHostLost}}
+		o := &output{conduit: relay.NewConduit(0)}
+		if err := o.endWhole(t.Context(), &row); err != nil {
+			t.Fatal(err)
+		}
+		record, err := o.conduit.Next(t.Context())
+		if end, ok := record.(relay.End); err != nil || !ok || end.Complete != c.complete || !c.complete && end.State != "killed" {
+			t.Errorf("%s: got %+v, error %v", c.name, record, err)
+		}
+	}
+}
