@@ -47,17 +47,21 @@ func (s *supervisor) newCgroup() (string, error) {
 	return makeCgroup(job, s.order.Mark, s.dir)
 }
 
-// startUsage starts the meter of the job and the guard of the shares.
+// startUsage creates the meter of the job, and starts the guard of the shares.
 func (s *supervisor) startUsage() {
 	s.usage.inLease = s.usage.inLease && s.process.Cgroup != ""
 	s.usage.began = time.Now()
 	s.limitMemory()
 	target := proc.Target{Above: s.self, Marks: s.order.marks(), Since: s.self.Start, Cgroup: s.process.Cgroup}
 	s.usage.meter = proc.NewMeter(target, s.order.Spec.Container != nil)
+	s.usage.stop = proc.StartGuard(s.process.Cgroup, s.log, s.noteVictim)
+}
+
+// startMeter takes samples of a job whose program runs. Before that, its process has the memory of the shim.
+func (s *supervisor) startMeter() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go s.usage.meter.Run(ctx) // it may hang with a process of the job, which must not delay the result
-	stopGuard := proc.StartGuard(s.process.Cgroup, s.log, s.noteVictim)
-	s.usage.stop = func() { cancel(); stopGuard() }
+	return cancel
 }
 
 // noteVictim records in the directory of any job why the guard kills it.

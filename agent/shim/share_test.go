@@ -1,10 +1,17 @@
 package shim
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/jepsen/exe"
 	"rcd/model"
 )
 
@@ -17,6 +24,35 @@ func TestAResultHasThePeakOfMemory(t *testing.T) {
 		if wantEnd(t, r, model.EndExited, code, ""); r.Used == nil || r.Used.PeakHostBytes < buffer*7/8 || r.Used.PeakHostBytes > buffer*5/4 {
 			t.Errorf("%s: used %+v", line, r.Used)
 		}
+	}
+}
+
+// Until execve has opened the interpreter, the child has the memory of the shim, whose program is no cache of the job.
+func TestThePeakIsCompleteAfterASlowStart(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	interpreter, script := filepath.Join(dir, "sh"), filepath.Join(dir, "script")
+	text := "#!" + interpreter + "\nexec dd if=/dev/zero of=/dev/null bs=64M count=1\n"
+	if err := errors.Join(exe.Copy("/bin/sh", interpreter), exe.Write(script, text)); err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.Open(interpreter)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = file.Close() }()
+	if _, err := unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		for lease := unix.F_WRLCK; lease == unix.F_WRLCK; time.Sleep(100 * time.Millisecond) { // time for samples
+			lease, _ = unix.FcntlInt(file.Fd(), unix.F_GETLEASE, 0)
+		}
+		_, _ = unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
+	}()
+	r := await(t, start(t, config(t, []string{script})))
+	if wantEnd(t, r, model.EndExited, 0, ""); r.Used == nil || r.Used.PeakHostBytes < 60<<20 {
+		t.Errorf("used %+v", r.Used)
 	}
 }
 

@@ -168,6 +168,7 @@ func (s *supervisor) supervise(started func()) Result {
 		s.attached.feeder.start(job.stdin)
 	}
 	s.announce(job.id)
+	defer s.startMeter()()
 	defer s.watchMemory()()
 	result := s.watch(job.id, p, started)
 	job.hangUp()
