@@ -8,7 +8,7 @@
 //     and the lines that rc prints in their place (+).
 //
 // The cases of one directory in testdata run at the same time. Only those in testdata/alone run one after the
-// other, because they need whole hosts.
+// other, because they need whole hosts, or because Slurm would spread their GPUs over two busy hosts.
 //
 // Start with cases_test.go.
 package oracle
