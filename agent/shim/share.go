@@ -57,7 +57,7 @@ func (s *supervisor) startUsage() {
 	s.usage.stop = proc.StartGuard(s.process.Cgroup, s.log, s.noteVictim)
 }
 
-// startMeter takes samples of a job whose program runs. Before that, its process has the memory of the shim.
+// startMeter takes samples of the memory of the job.
 func (s *supervisor) startMeter() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go s.usage.meter.Run(ctx) // it may hang with a process of the job, which must not delay the result

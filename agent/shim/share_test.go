@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -44,12 +45,15 @@ func TestThePeakIsCompleteAfterASlowStart(t *testing.T) {
 	if _, err := unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		t.Fatal(err)
 	}
-	go func() {
+	var releasing sync.WaitGroup
+	defer releasing.Wait()
+	defer func() { _, _ = unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_UNLCK) }() // if the job never opens it
+	releasing.Go(func() {
 		for lease := unix.F_WRLCK; lease == unix.F_WRLCK; time.Sleep(100 * time.Millisecond) { // time for samples
 			lease, _ = unix.FcntlInt(file.Fd(), unix.F_GETLEASE, 0)
 		}
 		_, _ = unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
-	}()
+	})
 	r := await(t, start(t, config(t, []string{script})))
 	if wantEnd(t, r, model.EndExited, 0, ""); r.Used == nil || r.Used.PeakHostBytes < 60<<20 {
 		t.Errorf("used %+v", r.Used)

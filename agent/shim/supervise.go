@@ -151,6 +151,7 @@ func (s *supervisor) supervise(started func()) Result {
 	if s.order.Spec.Container != nil {
 		started() // the agent forwards the messages about the download
 		start = func() (launched, *Result) { return s.startContainer(writer) }
+		defer s.startMeter()() // the program runs before start returns
 	} else {
 		s.launched = time.Now()
 	}
@@ -168,7 +169,9 @@ func (s *supervisor) supervise(started func()) Result {
 		s.attached.feeder.start(job.stdin)
 	}
 	s.announce(job.id)
-	defer s.startMeter()()
+	if s.order.Spec.Container == nil { // only now: until its exec, the process had the memory of the shim
+		defer s.startMeter()()
+	}
 	defer s.watchMemory()()
 	result := s.watch(job.id, p, started)
 	job.hangUp()
