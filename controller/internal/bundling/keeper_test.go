@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rcd/api"
@@ -346,6 +347,7 @@ func TestARemovalWarnsOfBundlesWithoutAMajority(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		want := func(node string, starts ...string) {
 			t.Helper()
+			synctest.Wait() // a sleep can end together with the tick that finds the damage
 			got := c.leader().RemovalWarnings(t.Context(), node)
 			if len(got) != len(starts) {
 				t.Fatalf("removal of %s: %q", node, got)
