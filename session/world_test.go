@@ -115,23 +115,21 @@ func (n *node) change(f func()) {
 // lead makes n the leader of a term and all others followers of n.
 func (w *world) lead(n *node, term uint64) {
 	for _, other := range w.nodes {
-		if other == n {
-			continue
-		}
 		if other.stopped != nil {
 			other.stopped()
 			other.stopped = nil
 		}
-		other.roles.Set(Role{Term: term, Leader: n.id, Addr: n.id})
-	}
-	if n.stopped != nil {
-		n.stopped()
 	}
 	epoch, stop := context.WithCancel(context.Background())
 	n.stopped = stop
 	n.hub.Reset()
 	n.roles.Set(Role{Leading: true, Epoch: epoch, Generation: 1, Term: term, Leader: n.id, Addr: n.id})
 	w.stops = append(w.stops, stop)
+	for _, other := range w.nodes { // last, because they send agents to n at once
+		if other != n {
+			other.roles.Set(Role{Term: term, Leader: n.id, Addr: n.id})
+		}
+	}
 }
 
 func (n *node) Role() (Role, <-chan struct{}) { return n.roles.Get() }
