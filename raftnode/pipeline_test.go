@@ -57,22 +57,21 @@ func TestAnIdleLeaderRepeatsNothing(t *testing.T) {
 		if took := call(8, 7); took != 0 {
 			t.Errorf("the commit index of an entry waited for %v", took)
 		}
+		inner.all = nil
+		call(8, 8)
+		if n := len(inner.all); n != 1 || inner.all[0].LeaderCommitIndex != 8 {
+			t.Errorf("%d requests after a new commit index", n)
+		}
 		go func() {
 			time.Sleep(20 * time.Millisecond)
 			appended.transfers.Add(1)
 			appended.wake()
 		}()
-		if took := call(8, 7); took > 20*time.Millisecond {
+		if took := call(8, 8); took > 20*time.Millisecond {
 			t.Errorf("a transfer of leadership waited for %v", took-20*time.Millisecond)
 		}
-		if took := call(8, 7); took != 0 {
+		if took := call(8, 8); took != 0 {
 			t.Errorf("during a transfer of leadership, a request waited for %v", took)
-		}
-		appended.transfers.Add(-1)
-		inner.all = nil
-		call(8, 8)
-		if n := len(inner.all); n != 1 || inner.all[0].LeaderCommitIndex != 8 {
-			t.Errorf("%d requests after a new commit index", n)
 		}
 	})
 }
