@@ -85,7 +85,7 @@ func (a amount) step() float64 {
 }
 
 func (a amount) down() amount {
-	a.n = math.Floor(a.n/a.step()) * a.step()
+	a.n -= math.Mod(a.n, a.step()) // a quotient could be rounded up
 	return a
 }
 

@@ -83,6 +83,7 @@ func TestSmallChangesAroundStepAreNotPublished(t *testing.T) {
 func FuzzRoundedNeverExceedsValue(f *testing.F) {
 	f.Add("17000M", "16384M")
 	f.Add("4%", "5%")
+	f.Add("1000000000010100000000%", "0")
 	f.Fuzz(func(t *testing.T, value, shown string) {
 		was, ok := parseAmount("mem_free", value)
 		if !ok {
