@@ -28,6 +28,7 @@ import (
 	"rcd/internal/await"
 	"rcd/internal/mux"
 	"rcd/internal/pki"
+	"rcd/internal/tiers"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/session"
@@ -55,7 +56,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "hold-device" {
 		holdDevice(os.Args[2])
 	}
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }
 
 // holdDevice is a job that creates PATH.twice if another job holds the device at the same time. The

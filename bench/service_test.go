@@ -28,6 +28,7 @@ import (
 	"time"
 
 	"rcd/internal/pki"
+	"rcd/internal/tiers"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"
 )
@@ -50,7 +51,7 @@ func TestMain(m *testing.M) {
 	if *servicePort != 0 {
 		log.Fatal(serveProgram())
 	}
-	m.Run()
+	os.Exit(tiers.Run(m))
 }
 
 // serveProgram is the server behind rc and nginx. It does almost nothing, so that their cost shows.

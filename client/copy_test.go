@@ -12,6 +12,7 @@ import (
 
 	"rcd/client"
 	"rcd/filecopy"
+	"rcd/internal/tiers"
 	"rcd/jepsen/rig"
 )
 
@@ -86,7 +87,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == "copy" {
 		os.Exit(filecopy.Main())
 	}
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }
 
 // self is the command "rcd copy", see TestMain.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/tiers"
 	"rcd/jepsen/exe"
 )
 
@@ -18,7 +19,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == "copy" {
 		os.Exit(Main())
 	}
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }
 
 // process is a connection to a process.

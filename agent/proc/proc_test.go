@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/await"
+	"rcd/internal/tiers"
 )
 
 // The test binary also runs as every process that the tests examine. This variable selects its
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 		play(part)
 		os.Exit(0)
 	}
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }
 
 // play runs a part, and then the next one of the comma-separated list as a child, in its own

@@ -14,8 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/tiers"
 	"rcd/jepsen/exe"
 )
+
+func TestMain(m *testing.M) { os.Exit(tiers.Run(m)) }
 
 // testRunner runs programs with PATH as their environment.
 func testRunner(t *testing.T) *Runner {

@@ -24,6 +24,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	poll "rcd/internal/await"
+	"rcd/internal/tiers"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -53,7 +54,7 @@ func TestMain(m *testing.M) {
 		os.Exit(runInNamespace(m))
 	}
 	waitTogether()
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }
 
 // waitTogether raises the number of parallel tests above the number of processors, unless it was

@@ -20,6 +20,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/await"
 	"rcd/internal/testbuild"
+	"rcd/internal/tiers"
 )
 
 var update = flag.Bool("update", false, "write what rc prints into the scripts, where they compare it")
@@ -29,7 +30,7 @@ type tests struct{ *testing.M }
 
 func (t tests) Run() int {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	return t.M.Run()
+	return tiers.Run(t.M)
 }
 
 func TestMain(m *testing.M) {

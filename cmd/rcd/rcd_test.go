@@ -14,6 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"rcd/internal/await"
+	"rcd/internal/tiers"
 )
 
 // tests runs the tests so that child processes do not ignore SIGHUP, even under nohup.
@@ -21,7 +22,7 @@ type tests struct{ *testing.M }
 
 func (t tests) Run() int {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	return t.M.Run()
+	return tiers.Run(t.M)
 }
 
 func TestMain(m *testing.M) {

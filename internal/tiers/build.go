@@ -1,4 +1,4 @@
-package main
+package tiers
 
 import (
 	"context"
@@ -51,8 +51,16 @@ var refusals = map[string]string{
 
 // prepare creates what all tiers need.
 func (w workspace) prepare() error {
+	if err := errors.Join(w.writeRefusals(), os.Mkdir(w.builds(), 0o755)); err != nil {
+		return err
+	}
+	return testbuild.Program(w.test2json(), "cmd/test2json")
+}
+
+// writeRefusals creates the directories of refusing.
+func (w workspace) writeRefusals() error {
 	// Jobs of other users have the directories of refusing in their PATH.
-	if err := errors.Join(os.Chmod(w.dir, 0o755), os.Mkdir(w.builds(), 0o755)); err != nil {
+	if err := os.Chmod(w.dir, 0o755); err != nil {
 		return err
 	}
 	for program, message := range refusals {
@@ -61,7 +69,7 @@ func (w workspace) prepare() error {
 			return err
 		}
 	}
-	return testbuild.Program(w.test2json(), "cmd/test2json")
+	return nil
 }
 
 // variants are the programs that tests get from testbuild.Program, with the first tier that needs each.

@@ -1,4 +1,4 @@
-package main
+package tiers
 
 import (
 	"bytes"
@@ -55,6 +55,26 @@ func listTests(ctx context.Context) (catalog, error) {
 					tests[pkg] = append(tests[pkg], test{name, file, cgo})
 				}
 			}
+		}
+	}
+	return tests, nil
+}
+
+// testsInDir returns the tests in the files of a directory, whatever their build constraints.
+// Unlike listTests, it does not need the go command.
+func testsInDir(dir string) ([]test, error) {
+	paths, err := filepath.Glob(filepath.Join(dir, "[^._]*_test.go")) // Go ignores the other names
+	if err != nil {
+		return nil, err
+	}
+	var tests []test
+	for _, path := range paths {
+		names, err := testsIn(path)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			tests = append(tests, test{name: name, file: filepath.Base(path)})
 		}
 	}
 	return tests, nil

@@ -1,8 +1,9 @@
-// Tiers is the program behind ./scripts/test. It runs the tests of the project in three tiers, as
-// the file scripts/tiers assigns them. For each tier, it builds all programs first, then runs the
-// tests, and ends with the skipped tests and a line of counts.
+// Package tiers runs the tests of the project in three tiers, as the file scripts/tiers assigns
+// them. For each tier, ./scripts/test builds all programs first, then runs the tests, and ends with
+// the skipped tests and a line of counts. Plain go test runs only the tests of the quick tier.
 //
-// It must never run a failed test again, and never leave a test out of all tiers.
+// It must never run a failed test again, and never leave a test out of all tiers. It imports no
+// package of the product, because their tests import it.
 //
-// Start with runTier; plan.go reads the assignment.
-package main
+// Start with runTier for ./scripts/test, and with Run for go test; plan.go reads the assignment.
+package tiers

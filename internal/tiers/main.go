@@ -1,4 +1,4 @@
-package main
+package tiers
 
 import (
 	"context"
@@ -25,7 +25,8 @@ type options struct {
 	parts       parts
 }
 
-func main() {
+// Main runs ./scripts/test with the arguments of the process. It exits if a test fails.
+func Main() {
 	flags := flag.NewFlagSet("./scripts/test", flag.ExitOnError)
 	withFull := flags.Bool("full", false, "also run the second tier: all other repeatable tests")
 	withLong := flags.Bool("long", false, "run all three tiers; the third searches for bugs with new seeds")
@@ -62,7 +63,7 @@ var errFailed = errors.New("tests failed")
 
 // runTiers runs the tiers in order, also after a failed test.
 func runTiers(ctx context.Context, o options) (err error) {
-	p, err := readPlan("scripts/tiers")
+	p, err := readPlan(planFile)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package main
+package tiers
 
 import (
 	"cmp"
@@ -23,6 +23,9 @@ const (
 var tierNames = []string{quick: "quick", full: "full", long: "long"}
 
 func (t tier) String() string { return tierNames[t] }
+
+// planFile is the path of the plan, from the root of the project.
+const planFile = "scripts/tiers"
 
 // A plan is the content of scripts/tiers, which describes its own format.
 type plan struct {
@@ -193,6 +196,19 @@ func (p *plan) home(pkg string, t test) *rule {
 		}
 	}
 	return &rule{tier: quick, pkg: pkg}
+}
+
+// quickRule returns the first rule by which the quick tier runs a test, or nil for a heavy test.
+func (p *plan) quickRule(pkg string, t test) *rule {
+	if home := p.home(pkg, t); home.tier == quick {
+		return home
+	}
+	for i := range p.rules {
+		if r := &p.rules[i]; r.pkg == pkg && r.tier == quick && len(p.testsOf(r, []test{t})) > 0 {
+			return r
+		}
+	}
+	return nil
 }
 
 // runs returns the runs of a tier. Packages that the tier names are first, in the order of the file.

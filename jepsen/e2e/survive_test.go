@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/internal/tiers"
 )
 
 var bin Binaries
@@ -41,7 +43,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	} else {
-		code = m.Run()
+		code = tiers.Run(m)
 	}
 	os.RemoveAll(dir)
 	os.Exit(code)

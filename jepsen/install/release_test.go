@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"rcd/internal/tiers"
 )
 
 var long = flag.Bool("install.long", false, "also follow the runbooks and check the archives for other systems")
@@ -23,7 +25,7 @@ func TestMain(m *testing.M) {
 	if releases, err = os.MkdirTemp("", "rc-release-"); err != nil {
 		panic(err)
 	}
-	code := m.Run()
+	code := tiers.Run(m)
 	os.RemoveAll(releases)
 	os.Exit(code)
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"rcd/internal/tiers"
 )
 
 var (
@@ -80,7 +82,7 @@ var expectedEarly = []string{
 // TestMain lets the heap grow, because each world becomes garbage as a whole.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }
 
 // TestLawsHoldUnderRandomFaults runs the seeds, each in one goroutine.

@@ -9,7 +9,7 @@
 //	h.WaitState("unhealthy", "gpu2")
 //	h.MustRC("run", "--", "true")
 //
-// The tests need a C compiler, and no GPU. With plain go test they build rc and rcd, unless
+// The tests need a C compiler, and no GPU. With go test -run they build rc and rcd, unless
 // RC_TEST_GPU_BIN names a directory that has both, as scripts/build writes it.
 //
 // Start with Driver, then Host. CompileLibrary is for tests that start their own agent.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"rcd/internal/tiers"
 )
 
 func TestMain(m *testing.M) {
@@ -12,6 +14,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	defer func() { _ = os.RemoveAll(builds) }()
-	m.Run()
+	code := tiers.Run(m)
+	_ = os.RemoveAll(builds)
+	os.Exit(code)
 }

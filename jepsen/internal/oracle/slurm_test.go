@@ -12,6 +12,7 @@ import (
 
 	"rcd/internal/sandbox"
 	"rcd/internal/slurm"
+	"rcd/internal/tiers"
 	"rcd/jepsen/exe"
 )
 
@@ -19,7 +20,7 @@ var record = flag.Bool("oracle.record", false, "write the output on real Slurm i
 
 func TestMain(m *testing.M) {
 	sandbox.Init()
-	m.Run()
+	os.Exit(tiers.Run(m))
 }
 
 func TestSlurmPrintsWhatIsRecorded(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/internal/await"
+	"rcd/internal/tiers"
 	"rcd/jepsen/internal/gpus"
 	"rcd/wire"
 )
@@ -52,10 +53,11 @@ var beforeBoot []func(dir string) error
 var cleanUps []func()
 
 func TestMain(m *testing.M) {
-	m.Run()
+	code := tiers.Run(m)
 	for i := len(cleanUps) - 1; i >= 0; i-- {
 		cleanUps[i]()
 	}
+	os.Exit(code)
 }
 
 // sharedMachine boots the guest and installs rc in it.

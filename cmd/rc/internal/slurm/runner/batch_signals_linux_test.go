@@ -14,6 +14,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/tiers"
 	"rcd/model"
 )
 
@@ -23,7 +24,7 @@ func TestMain(m *testing.M) {
 		p := &Process{Environ: os.Environ(), Stdout: os.Stdout, Stderr: os.Stderr}
 		os.Exit(exitCode(p.RunScript(context.Background())))
 	}
-	m.Run()
+	os.Exit(tiers.Run(m))
 }
 
 // exitCode returns the code with which rc exits after the result of a program.

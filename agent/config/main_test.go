@@ -1,0 +1,10 @@
+package config
+
+import (
+	"os"
+	"testing"
+
+	"rcd/internal/tiers"
+)
+
+func TestMain(m *testing.M) { os.Exit(tiers.Run(m)) }
