@@ -3,8 +3,6 @@ package main
 import (
 	"strings"
 
-	"rcd/client"
-	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/human"
@@ -31,7 +29,7 @@ func (v *filesCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	list, err := v.list(a, c, path)
+	list, err := files.Of(a.ctx, c, a.cluster(c), v.Job, path)
 	if err != nil && a.interrupted() {
 		return a.endInterrupted("interrupted", "")
 	} else if err != nil {
@@ -55,15 +53,4 @@ func (v *filesCmd) Run(a *app) error {
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "the list is incomplete"}
 	}
 	return nil
-}
-
-func (v *filesCmd) list(a *app, c *client.Client, path string) (*files.List, error) {
-	if describe.IsArrayID(v.Job) {
-		return files.OfArray(a.ctx, c, v.Job, path)
-	}
-	view, err := a.cluster(c).ResolveJob(a.ctx, v.Job)
-	if err != nil {
-		return nil, err
-	}
-	return files.OfJob(a.ctx, c, view, path)
 }

@@ -98,6 +98,23 @@ func CleanPath(typed string) (string, error) {
 	return clean, nil
 }
 
+// Resolver finds a job by its ID or a unique prefix.
+type Resolver interface {
+	ResolveJob(ctx context.Context, id string) (*wire.JobView, error)
+}
+
+// Of lists the results of the job or the array that a user has named.
+func Of(ctx context.Context, c *client.Client, jobs Resolver, id, path string) (*List, error) {
+	if describe.IsArrayID(id) {
+		return OfArray(ctx, c, id, path)
+	}
+	view, err := jobs.ResolveJob(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return OfJob(ctx, c, view, path)
+}
+
 // OfJob lists the results of a job on all its hosts. It is an error if a path other than "." has none.
 func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, path string) (*List, error) {
 	l, err := ofJob(ctx, c, view, path)

@@ -40,7 +40,7 @@ func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answe
 		return nil, err
 	}
 	defer owner.Close()
-	list, err := t.listFiles(ctx, owner, in.Job, path)
+	list, err := files.Of(ctx, owner, t.cluster(nil), in.Job, path)
 	if err != nil {
 		return nil, err
 	}
@@ -54,17 +54,6 @@ func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answe
 		a.Message += "\nWarning: " + human.Clean(warning)
 	}
 	return a, err
-}
-
-func (t *Tools) listFiles(ctx context.Context, owner *client.Client, id, path string) (*files.List, error) {
-	if describe.IsArrayID(id) {
-		return files.OfArray(ctx, owner, id, path)
-	}
-	view, err := t.cluster(nil).ResolveJob(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	return files.OfJob(ctx, owner, view, path)
 }
 
 // showFiles puts as many lines of a list into an answer as fit.
