@@ -4,20 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
-	"net"
-	"net/http"
-	"slices"
-	"sync"
-	"time"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/forward"
 	"rcd/cmd/rc/internal/ui"
-	"rcd/model"
-	"rcd/wire"
 )
 
 // serviceAccess is how to use a service through rc forward.
@@ -43,23 +33,20 @@ func (v *forwardCmd) service(a *app) error {
 		return err
 	}
 	defer c.Close()
-	known, err := callableService(a.ctx, c, name)
+	known, err := forward.Callable(a.ctx, c, name)
 	if err != nil {
 		return err
 	}
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	l, err := ui.Listen(port)
 	if err != nil {
-		return &failure.Usage{Text: fmt.Sprintf("cannot use port %d: %v", port, err)}
+		return err
 	}
 	transport := c.ServiceTransport(name)
 	defer transport.CloseIdleConnections()
 	proxy := &forward.Service{Name: name, Transport: transport, Filter: ui.DropOwnCookies, Logf: a.logf}
-	url := "http://" + l.Addr().String()
-	gate := ui.NewServiceGate(proxy, func(code string) {
-		a.logf("a browser has signed in; address for another one: %s", url+"/?code="+code)
-	})
+	gate := ui.NewServiceGate(proxy, a.reportSignIn(l))
 	code, token := gate.Access()
-	out := serviceAccess{Address: url + "/?code=" + code, URL: url, Token: token}
+	out := serviceAccess{Address: l.SignInURL(code), URL: l.URL(), Token: token}
 	err = v.show(a.stdout, out, out.Address, func() error {
 		_, err := fmt.Fprintf(a.stdout, "Open in a browser: %s\nFor other programs: %s with the bearer token %s\n", out.Address, out.URL, out.Token)
 		return err
@@ -68,43 +55,9 @@ func (v *forwardCmd) service(a *app) error {
 		return errors.Join(err, l.Close())
 	}
 	a.logf("forwarding to service %s until Ctrl-C", name)
-
-	ctx, stop := context.WithCancelCause(a.ctx)
-	var following sync.WaitGroup
-	if known != nil {
-		following.Go(func() { stop(proxy.Follow(ctx, c, known)) })
-	}
-	server := &http.Server{
-		Handler: gate, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(io.Discard, "", 0),
-		BaseContext: func(net.Listener) context.Context { return ctx }, // ends streams, too
-	}
-	context.AfterFunc(ctx, func() { _ = server.Close() })
-	stop(server.Serve(l))
-	following.Wait()
+	err = proxy.Run(a.ctx, c, known, func(ctx context.Context) error { return l.Serve(ctx, gate) })
 	if a.interrupted() {
 		return a.endInterrupted("stopped forwarding; service "+name+" is not affected", "")
 	}
-	return context.Cause(ctx)
-}
-
-// callableService returns a service, or why its requests would be refused. It returns nil for a role that cannot read
-// services. A request would be a better test, but it would wake the service.
-func callableService(ctx context.Context, c *client.Client, name string) (*wire.Service, error) {
-	s, err := c.Service(ctx, name)
-	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Status == http.StatusForbidden {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	who, err := c.Whoami(ctx)
-	if err != nil {
-		return nil, err
-	}
-	// For a token without a name, only the controller can decide.
-	admitted := append([]string{"", s.Owner}, s.Share...)
-	if !slices.Contains(admitted, who.Name) && !slices.Contains(s.Share, model.ShareAll) {
-		return nil, failure.Forbidden(fmt.Sprintf("service %q is not shared with %q; ask its owner %q to add you to --share", name, who.Name, s.Owner))
-	}
-	return s, nil
+	return err
 }

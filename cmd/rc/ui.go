@@ -1,20 +1,13 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
-	"net"
 	"net/http"
-	"strconv"
 	"strings"
-	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/ui"
 	"rcd/web"
@@ -38,22 +31,13 @@ func (v *uiCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(v.Port))))
+	l, err := ui.Listen(v.Port)
 	if err != nil {
-		return &failure.Usage{Text: fmt.Sprintf("cannot use port %d: %v", v.Port, err)}
+		return err
 	}
-	url := "http://" + l.Addr().String()
-	door := ui.NewGate(a.dashboard(c), func(code string) {
-		a.logf("a browser has signed in; address for another one: %s", url+"/?code="+code)
-	})
-	server := &http.Server{
-		Handler: door, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(io.Discard, "", 0),
-		BaseContext: func(net.Listener) context.Context { return a.ctx }, // ends streams, too
-	}
-	stop := context.AfterFunc(a.ctx, func() { server.Close() })
-	defer stop()
+	door := ui.NewGate(a.dashboard(c), a.reportSignIn(l))
 	code, token := door.Access()
-	out := uiAccess{Address: url + "/?code=" + code, Controller: url, Token: token}
+	out := uiAccess{Address: l.SignInURL(code), Controller: l.URL(), Token: token}
 	err = v.show(a.stdout, out, out.Address, func() error {
 		_, err := fmt.Fprintf(a.stdout, "Open in a browser (role %s): %s\nFor other programs: RC_CONTROLLER=%s RC_TOKEN=%s\n",
 			human.Clean(who.Role), out.Address, out.Controller, out.Token)
@@ -62,10 +46,15 @@ func (v *uiCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	if err := server.Serve(l); !a.interrupted() {
+	if err := l.Serve(a.ctx, door); !a.interrupted() {
 		return err
 	}
 	return a.endInterrupted("the dashboard has ended; jobs are not affected", "")
+}
+
+// reportSignIn returns a function that prints the address for the next browser.
+func (a *app) reportSignIn(l ui.Listener) func(code string) {
+	return func(code string) { a.logf("a browser has signed in; address for another one: %s", l.SignInURL(code)) }
 }
 
 // dashboard serves the pages of the dashboard, and forwards the API to the controllers.

@@ -10,6 +10,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,6 +31,28 @@ const (
 	// followPause is the least time between two reads of the state of a service, in a busy cluster.
 	followPause = time.Second
 )
+
+// Callable returns a service, or why its requests would be refused. It returns nil for a role that cannot read
+// services. A request would be a better test, but it would wake the service.
+func Callable(ctx context.Context, c *client.Client, name string) (*wire.Service, error) {
+	s, err := c.Service(ctx, name)
+	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Status == http.StatusForbidden {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	who, err := c.Whoami(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// For a token without a name, only the controller can decide.
+	admitted := append([]string{"", s.Owner}, s.Share...)
+	if !slices.Contains(admitted, who.Name) && !slices.Contains(s.Share, model.ShareAll) {
+		return nil, failure.Forbidden(fmt.Sprintf("service %q is not shared with %q; ask its owner %q to add you to --share", name, who.Name, s.Owner))
+	}
+	return s, nil
+}
 
 // Service serves a service at "/". It checks no credentials.
 type Service struct {
@@ -118,9 +141,22 @@ func (s *Service) report(problem string) {
 	s.last = problem
 }
 
-// Follow prints each change of the state of the service, from known on. It returns when ctx ends, the token is
+// Run calls serve with a context that ends when the service is removed or the token is refused, and returns
+// the first cause of the end. known is the result of Callable; if it is nil, the service is not watched.
+func (s *Service) Run(ctx context.Context, c *client.Client, known *wire.Service, serve func(context.Context) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	var following sync.WaitGroup
+	if known != nil {
+		following.Go(func() { stop(s.follow(ctx, c, known)) })
+	}
+	stop(serve(ctx))
+	following.Wait()
+	return context.Cause(ctx)
+}
+
+// follow prints each change of the state of the service, from known on. It returns when ctx ends, the token is
 // refused, or the service is removed. A service of another owner must not get the requests of a browser that is still open.
-func (s *Service) Follow(ctx context.Context, c *client.Client, known *wire.Service) error {
+func (s *Service) follow(ctx context.Context, c *client.Client, known *wire.Service) error {
 	if known.State != model.ServiceReady.String() {
 		s.Logf("%s", stateText(known))
 	}
