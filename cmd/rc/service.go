@@ -186,48 +186,16 @@ func (v *serviceRmCmd) Run(a *app, c *client.Client) error {
 
 // ofService prints the output of the newest job of a service, and with -f that of all later ones.
 func (v *logsCmd) ofService(a *app, c *client.Client, s *wire.Service) error {
-	if s.JobState == "" && (!v.Follow || describe.ServiceOff(s)) {
-		return failure.NotFound(describe.ServiceSentence(s, a.now()) + "; the history no longer has a job of it")
-	}
-	for {
-		if s.JobState != "" {
-			a.logf("using job %s of service %s", s.Job, s.Name)
-			view, err := c.JobView(a.ctx, s.Job)
-			if err == nil {
-				err = v.ofJob(a, c, view)
-			}
-			if err != nil || !v.Follow || a.interrupted() {
-				return err
-			}
+	err := a.cluster(c).EachJobOf(a.ctx, s, v.Follow, func(view *wire.JobView) error {
+		if view.Job.ID != s.Job { // a later job is shown from its start
+			v.Tail, v.Since = nil, ""
 		}
-		next, err := a.cluster(c).NextJobOf(a.ctx, s.Name, s.Job)
-		switch {
-		case err != nil && a.interrupted():
-			return a.stoppedWatching()
-		case errors.Is(err, client.ErrNotFound):
-			a.logf("service %s was removed", s.Name)
-			return nil
-		case err != nil:
-			return err
-		case next.Job == s.Job:
-			a.logf("%s", describe.ServiceSentence(next, a.now()))
-			return nil
-		}
-		s, v.Tail, v.Since = next, nil, ""
+		return v.ofJob(a, c, view)
+	})
+	if errors.Is(err, job.ErrStoppedFollowing) {
+		return a.stoppedWatching()
 	}
-}
-
-// ofService returns the state of a service, with the history of its newest job.
-func (v *whyCmd) ofService(a *app, c *client.Client, s *wire.Service) (*wire.Why, error) {
-	state := describe.ServiceSentence(s, a.now())
-	if s.JobState == "" {
-		return &wire.Why{ID: s.Name, State: state, Complete: true, Steps: []wire.WhyStep{}}, nil
-	}
-	why, err := c.Why(a.ctx, v.Node, s.Job, v.N)
-	if err == nil {
-		why.State = state + ". Its job " + why.State
-	}
-	return why, err
+	return err
 }
 
 // stopServices stops the services of an owner that the end of its jobs has not stopped, because they sleep or

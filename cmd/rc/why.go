@@ -54,7 +54,7 @@ func (v *whyCmd) read(a *app, c *client.Client) (*wire.Why, error) {
 	case err != nil:
 		return nil, err
 	case service != nil:
-		return v.ofService(a, c, service)
+		return a.cluster(c).WhyService(a.ctx, v.Node, service, v.N)
 	}
 	return c.Why(a.ctx, v.Node, id, v.N)
 }

@@ -36,7 +36,7 @@ type ServiceSetup struct {
 	Result  *wire.Service // set by Submit
 }
 
-// ServiceNote is a step in the start of a service.
+// ServiceNote is a step in the start of a service, or a change of a service that is followed.
 type ServiceNote struct{ Text string }
 
 func (e ServiceNote) String() string { return e.Text }
@@ -74,6 +74,20 @@ func (c Cluster) DescribeService(ctx context.Context, s *wire.Service) *describe
 		}
 	}
 	return d
+}
+
+// WhyService returns the state of a service, with the history of its newest job. node and limit are as for
+// client.Client.Why.
+func (c Cluster) WhyService(ctx context.Context, node string, s *wire.Service, limit int) (*wire.Why, error) {
+	state := describe.ServiceSentence(s, c.Now())
+	if s.JobState == "" {
+		return &wire.Why{ID: s.Name, State: state, Complete: true, Steps: []wire.WhyStep{}}, nil
+	}
+	why, err := c.Client.Why(ctx, node, s.Job, limit)
+	if err == nil {
+		why.State = state + ". Its job " + why.State
+	}
+	return why, err
 }
 
 // ServiceURL returns the URL of a service at the first controller of the configuration, or "" for a socket.
@@ -202,9 +216,47 @@ func (w *lineEnder) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-// NextJobOf waits until a service has another job than this one. It returns the service, which has no
+// ErrStoppedFollowing reports that the user has interrupted EachJobOf between two jobs.
+var ErrStoppedFollowing = errors.New("stopped following the service")
+
+// EachJobOf calls visit with the newest job of a service. With follow, it continues with each later job, until
+// the service is stopped, fails or is removed, or visit returns an error.
+func (c Cluster) EachJobOf(ctx context.Context, s *wire.Service, follow bool, visit func(*wire.JobView) error) error {
+	if s.JobState == "" && (!follow || describe.ServiceOff(s)) {
+		return failure.NotFound(describe.ServiceSentence(s, c.Now()) + "; the history no longer has a job of it")
+	}
+	interrupted := func() bool { return errors.Is(context.Cause(ctx), ErrInterrupted) }
+	for {
+		if s.JobState != "" {
+			c.emit(ServiceNote{fmt.Sprintf("using job %s of service %s", s.Job, s.Name)})
+			view, err := c.Client.JobView(ctx, s.Job)
+			if err == nil {
+				err = visit(view)
+			}
+			if err != nil || !follow || interrupted() {
+				return err
+			}
+		}
+		next, err := c.nextJobOf(ctx, s.Name, s.Job)
+		switch {
+		case err != nil && interrupted():
+			return ErrStoppedFollowing
+		case errors.Is(err, client.ErrNotFound):
+			c.emit(ServiceNote{"service " + s.Name + " was removed"})
+			return nil
+		case err != nil:
+			return err
+		case next.Job == s.Job:
+			c.emit(ServiceNote{describe.ServiceSentence(next, c.Now())})
+			return nil
+		}
+		s = next
+	}
+}
+
+// nextJobOf waits until a service has another job than this one. It returns the service, which has no
 // other job if it was stopped or has failed.
-func (c Cluster) NextJobOf(ctx context.Context, name, job string) (*wire.Service, error) {
+func (c Cluster) nextJobOf(ctx context.Context, name, job string) (*wire.Service, error) {
 	var since client.Since
 	for state := ""; ; {
 		s, index, err := c.Client.ServiceSince(ctx, name, since)
