@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"rcd/client"
@@ -95,47 +94,16 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 	return nil
 }
 
-// ids returns the IDs to wait for. --mine leaves out holds and copies, which do not end by themselves or have
-// their own client, and the job and the array in which rc runs, which cannot end before it.
-func (v *waitCmd) ids(ctx context.Context, a *app, c *client.Client) (ids []string, err error) {
+// ids returns the IDs to wait for.
+func (v *waitCmd) ids(ctx context.Context, a *app, c *client.Client) ([]string, error) {
 	if !v.Mine {
 		return v.Jobs, nil
 	}
-	owner, err := a.conf.Owner(ctx, c, a.conf.Submitter)
-	if err != nil {
-		return nil, err
-	}
-	if owner == "" { // the request would select the jobs of all users
-		return nil, &failure.Usage{Text: "your submitter is not known; set RC_SUBMITTER, or give job IDs"}
-	}
-	list, err := c.Rows(ctx, wire.RowQuery{Submitter: owner, ByArray: true})
-	if err != nil {
-		return nil, err
-	}
-	ids = waitedIDs(list.Rows, a.env("RC_JOB_ID"), a.env("RC_HOLD_ID"), a.env(model.ArrayIDEnv))
-	if len(ids) == 0 {
+	owner, ids, err := a.cluster(c).OwnUnfinished(ctx, a.env)
+	if err == nil && len(ids) == 0 {
 		a.logf("%s has no running or queued jobs", owner)
 	}
-	return ids, nil
-}
-
-// waitedIDs returns the IDs for rows, without holds, copies and the own jobs and arrays. A job on several hosts is
-// an own job if any of its ranks is.
-func waitedIDs(rows []wire.JobRow, own ...string) (ids []string) {
-	for _, row := range describe.ShownRows(rows, table.FormatName) {
-		ranks := []string{row.ID}
-		if number, ok := model.ParseJobID(row.ID); ok && row.Hosts > 1 {
-			ranks = nil
-			for rank := range row.Hosts {
-				ranks = append(ranks, model.JobID(number-uint64(row.Rank)+uint64(rank)))
-			}
-		}
-		isOwn := slices.ContainsFunc(ranks, func(id string) bool { return slices.Contains(own, id) })
-		if row.Kind != describe.KindHold && !isOwn {
-			ids = append(ids, ranks[0]) // it may have ended, and has the result of all
-		}
-	}
-	return ids
+	return ids, err
 }
 
 // viewListing prints jobs as jobListing does. The JSON and YAML formats also

@@ -3,11 +3,13 @@ package job
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/table"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -194,4 +196,41 @@ func EndCode(job *wire.Job) int {
 		return failure.ExitOK
 	}
 	return failure.JobCode(job)
+}
+
+// OwnUnfinished returns the name of the user, and the IDs of the user's jobs and arrays that have not ended. It leaves
+// out holds and copies, which do not end by themselves or have their own client, and the job and the array in
+// which rc runs according to env, which cannot end before it.
+func (c Cluster) OwnUnfinished(ctx context.Context, env func(string) string) (owner string, ids []string, err error) {
+	owner, err = c.Config.Owner(ctx, c.Client, c.Config.Submitter)
+	if err != nil {
+		return "", nil, err
+	}
+	if owner == "" { // the request would select the jobs of all users
+		return "", nil, &failure.Usage{Text: "your submitter is not known; set RC_SUBMITTER, or give job IDs"}
+	}
+	list, err := c.Client.Rows(ctx, wire.RowQuery{Submitter: owner, ByArray: true})
+	if err != nil {
+		return "", nil, err
+	}
+	return owner, waitedIDs(list.Rows, env("RC_JOB_ID"), env("RC_HOLD_ID"), env(model.ArrayIDEnv)), nil
+}
+
+// waitedIDs returns the IDs for rows, without holds, copies and the own jobs and arrays. A job on several hosts is
+// an own job if any of its ranks is.
+func waitedIDs(rows []wire.JobRow, own ...string) (ids []string) {
+	for _, row := range describe.ShownRows(rows, table.FormatName) {
+		ranks := []string{row.ID}
+		if number, ok := model.ParseJobID(row.ID); ok && row.Hosts > 1 {
+			ranks = nil
+			for rank := range row.Hosts {
+				ranks = append(ranks, model.JobID(number-uint64(row.Rank)+uint64(rank)))
+			}
+		}
+		isOwn := slices.ContainsFunc(ranks, func(id string) bool { return slices.Contains(own, id) })
+		if row.Kind != describe.KindHold && !isOwn {
+			ids = append(ids, ranks[0]) // it may have ended, and has the result of all
+		}
+	}
+	return ids
 }
