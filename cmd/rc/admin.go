@@ -57,15 +57,7 @@ func (t drainTarget) hosts(a *app, c *client.Client, verb string) (names []strin
 		return []string{t.Host}, nil
 	}
 	all, err := c.Hosts(a.ctx)
-	similar := map[string][]string{}
-	for _, h := range all {
-		switch drained := h.Drain != nil; {
-		case h.Rack == t.Rack, model.SameRack(h.Rack, t.Rack) && drained: // an older cluster drains only the equal name
-			names = append(names, h.Name)
-		case model.RoughRackKey(h.Rack) == model.RoughRackKey(t.Rack) && drained == (verb == "undrain"):
-			similar[h.Rack] = append(similar[h.Rack], h.Name)
-		}
-	}
+	names, similar := admin.HostsOfRack(all, t.Rack, verb == "undrain")
 	for _, rack := range slices.Sorted(maps.Keys(similar)) {
 		a.logf("warning: this does not %s rack %q (%s), whose name is nearly equal; if it is the same rack, run: rc %[1]s --rack %[4]s",
 			verb, rack, strings.Join(similar[rack], ", "), textfmt.ShellWord(rack))
@@ -99,7 +91,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	devices, err := v.wait(a, c)
-	for _, d := range drainedHosts(devices) {
+	for _, d := range admin.DrainedHosts(devices) {
 		if unsaved := d.Drain.Pending().Unsaved; len(unsaved) > 0 {
 			a.logf("warning: the results of %s are only on host %s; keep its disk, and see: rc describe %s", strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
 		}
@@ -114,7 +106,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	case v.Output != "":
 		return describe.DeviceListing.Print(a.stdout, v.Output, slices.DeleteFunc(devices, isSlot), nil)
 	}
-	if left := v.jobsOn(devices); left != "" {
+	if left := admin.Remaining(devices, v.Rack != ""); left != "" {
 		fmt.Fprintf(a.stdout, "%s is draining; remaining jobs: %s\n", name, left)
 		return nil
 	}
@@ -159,7 +151,7 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 		if len(devices) > 0 && !slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Drain != nil }) {
 			return nil, errUndrained
 		}
-		left := v.jobsOn(devices)
+		left := admin.Remaining(devices, v.Rack != "")
 		if left == "" || v.Detach {
 			return devices, nil
 		}
@@ -171,35 +163,6 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 			return nil, a.ctx.Err()
 		}
 	}
-}
-
-// jobsOn lists the jobs that use the devices and the uploads of their hosts, "" for none.
-func (v *drainCmd) jobsOn(devices []wire.DeviceView) string {
-	var jobs []string
-	for _, d := range devices {
-		if v.Rack != "" {
-			d.Device.Name = d.Device.ID
-		}
-		if d.JobID != "" {
-			jobs = append(jobs, fmt.Sprintf("%s of %s on %s", d.JobID, d.Holder, d.Device.Name))
-		}
-	}
-	for _, d := range drainedHosts(devices) {
-		for _, id := range d.Drain.Pending().Uploading {
-			jobs = append(jobs, "the upload of the results of "+id)
-		}
-	}
-	return strings.Join(jobs, ", ")
-}
-
-// drainedHosts returns one device of each drained host.
-func drainedHosts(devices []wire.DeviceView) (first []wire.DeviceView) {
-	for _, d := range devices {
-		if d.Drain != nil && !slices.ContainsFunc(first, func(other wire.DeviceView) bool { return other.Device.Host == d.Device.Host }) {
-			first = append(first, d)
-		}
-	}
-	return first
 }
 
 type undrainCmd struct {

@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+// HostsOfRack returns the hosts of a rack, after its drain or before its undrain. similar contains, by rack, the hosts
+// of racks with a nearly equal name that are not drained, or with undrain those that are.
+func HostsOfRack(all []wire.Host, rack string, undrain bool) (names []string, similar map[string][]string) {
+	similar = map[string][]string{}
+	for _, h := range all {
+		switch drained := h.Drain != nil; {
+		case h.Rack == rack, model.SameRack(h.Rack, rack) && drained: // an older cluster drains only the equal name
+			names = append(names, h.Name)
+		case model.RoughRackKey(h.Rack) == model.RoughRackKey(rack) && drained == undrain:
+			similar[h.Rack] = append(similar[h.Rack], h.Name)
+		}
+	}
+	return names, similar
+}
+
+// Remaining lists the jobs that use the devices and the uploads of their hosts, "" for none. withHosts
+// names each device by its ID.
+func Remaining(devices []wire.DeviceView, withHosts bool) string {
+	var jobs []string
+	for _, d := range devices {
+		if withHosts {
+			d.Device.Name = d.Device.ID
+		}
+		if d.JobID != "" {
+			jobs = append(jobs, fmt.Sprintf("%s of %s on %s", d.JobID, d.Holder, d.Device.Name))
+		}
+	}
+	for _, d := range DrainedHosts(devices) {
+		for _, id := range d.Drain.Pending().Uploading {
+			jobs = append(jobs, "the upload of the results of "+id)
+		}
+	}
+	return strings.Join(jobs, ", ")
+}
+
+// DrainedHosts returns one device of each drained host.
+func DrainedHosts(devices []wire.DeviceView) (first []wire.DeviceView) {
+	for _, d := range devices {
+		if d.Drain != nil && !slices.ContainsFunc(first, func(other wire.DeviceView) bool { return other.Device.Host == d.Device.Host }) {
+			first = append(first, d)
+		}
+	}
+	return first
+}
