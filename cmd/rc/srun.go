@@ -5,9 +5,7 @@ import (
 	"os"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm"
-	"rcd/cmd/rc/internal/term"
 )
 
 // followSrun runs the job of an srun outside of a job. As in Slurm, the job ends with srun.
@@ -16,27 +14,13 @@ func followSrun(ctx context.Context, f *slurm.Foreground) error {
 	ctx, stop := a.interruptible(ctx)
 	defer stop()
 	a.ctx = ctx
-	r, o := a.runner(f.Cluster.Client, ""), f.Options
-	r.Exec, r.FirstRank, r.detachAfter = true, true, detachTimeout
-	if report := r.Events; f.Quiet {
-		r.Events = func(e job.Event) {
-			switch e.(type) {
-			case job.Queued, job.Waiting, job.Advised:
-			default:
-				report(e)
-			}
-		}
-	}
-	if f.Terminal { // rc attach can take it over, so it has no session after its start
+	r := a.runner(f.Cluster.Client, "")
+	r.detachAfter = detachTimeout
+	o := f.Prepare(r.Tracker)
+	if f.Terminal {
 		flags := runCmd{jobFlags: jobFlags{Command: o.Command}}
 		if err := flags.setTerminal(a, o.Env); err != nil {
 			return err
-		}
-		r.Stdio, o.QueueSession = job.StdioTTY, job.QueueSession
-	} else {
-		r.Session = job.QueueSession // for an srun that was killed
-		if f.Stdin && (term.StdinIsData() || term.InForeground()) {
-			r.Stdio = job.StdioStdin
 		}
 	}
 	err := f.Submit(ctx, r.Tracker, o)

@@ -28,6 +28,30 @@ type Foreground struct {
 	Submit func(context.Context, *job.Tracker, client.SubmitOptions) error
 }
 
+// Prepare sets the session, the input and the events of the tracker of the job, and returns the options for Submit.
+func (f *Foreground) Prepare(t *job.Tracker) client.SubmitOptions {
+	o := f.Options
+	t.Exec, t.FirstRank = true, true
+	if report := t.Events; f.Quiet {
+		t.Events = func(e job.Event) {
+			switch e.(type) {
+			case job.Queued, job.Waiting, job.Advised:
+			default:
+				report(e)
+			}
+		}
+	}
+	if f.Terminal { // rc attach can take it over, so it has no session after its start
+		t.Stdio, o.QueueSession = job.StdioTTY, job.QueueSession
+		return o
+	}
+	t.Session = job.QueueSession // for an srun that was killed
+	if f.Stdin && (term.StdinIsData() || term.InForeground()) {
+		t.Stdio = job.StdioStdin
+	}
+	return o
+}
+
 // Follower submits a job and follows it, as rc run does. After the submit, its error is a failure.Exit.
 type Follower func(context.Context, *Foreground) error
 
