@@ -1,8 +1,10 @@
 // Package scheduler decides which queued job gets which free device. It has no side effects: fsm
-// reports changes, calls Place once per entry and applies the placements. Its state can be rebuilt
+// reports changes, runs passes after each entry and applies the placements. Its state can be rebuilt
 // from the rows at any time, and its decisions depend only on the rows.
 //
 // It must never read a clock, use randomness or floats, start a goroutine or iterate over a map.
+//
+// DESIGN.md leads a small queue through a pass, and explains the terms and the switches for old rules.
 //
 // The rule is in docs/share/queue.md. The result of a pass equals that of the following steps, which
 // oracle_test.go contains as simple code: the first job in the queue that can start gets the best
