@@ -14,7 +14,11 @@ import (
 	"rcd/wire"
 )
 
-// upgrade is a cluster of the last release, whose operator follows docs/operate/upgrade.md.
+// lastWithoutResults is the last released commit below feature level 4 and agent protocol 6. An upgrade
+// from it raises both, and adds results, secrets and services.
+const lastWithoutResults = "83b98e1c6e0b69888be55698ad879e1ace780561"
+
+// upgrade is a cluster of lastWithoutResults, whose operator follows docs/operate/upgrade.md.
 type upgrade struct {
 	*versions
 	before   *Cluster         // the same cluster, for the old rc
@@ -33,7 +37,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 	if _, err := os.Stat("/usr/sbin/useradd"); err != nil || !canSeparate() {
 		t.Skip("only root can separate hosts and create accounts, with useradd: run the tests as root")
 	}
-	withLatest(t, func(t *testing.T, old Binaries) {
+	withCommits(t, func(t *testing.T, old Binaries) {
 		u := startUpgrade(t, old)
 		box, far, drained := u.Hosts[0], u.Hosts[1], u.Hosts[3]
 		w := u.submitOldWork()
@@ -71,7 +75,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	})
+	}, lastWithoutResults)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {
