@@ -13,6 +13,6 @@
 // The archive of e8ce90ec is only for the test that rcd recognises its format; -stored.first writes it.
 // first_format_test.go also tests scripts/migrate, with the real programs of that commit.
 //
-// Start with stored_test.go. write_test.go defines what the data contains, and unfinished_test.go the jobs
-// that need feature level 3.
+// Start with stored_test.go. write_test.go defines what the data contains, unfinished_test.go the jobs
+// that need feature level 3, and pipeline_test.go the jobs and services that need level 4.
 package stored

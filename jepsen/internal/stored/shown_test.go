@@ -41,6 +41,7 @@ type shown struct {
 	Backup     string            `json:"backup"`   // output of rc raft snapshot inspect
 
 	Unfinished []unfinished `json:"unfinished,omitempty"` // from feature level 3 on
+	Pipelines  []pipeline   `json:"pipelines,omitempty"`  // from feature level 4 on
 }
 
 type exchange struct {

@@ -65,6 +65,8 @@ func newSite(t *testing.T, bin e2e.Binaries, dir string) *site {
 		must(t, err)
 		must(t, os.Symlink(program, s.path("path", name)))
 	}
+	// See responseVariable. This path also works in the root directory of enterMachine.
+	must(t, os.Symlink(fmt.Sprintf("/proc/%d/exe", os.Getpid()), s.path("path", "server")))
 	t.Cleanup(s.close)
 	return s
 }

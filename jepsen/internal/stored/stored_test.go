@@ -129,6 +129,7 @@ func (o *opened) testControllers() {
 		}
 		o.compareOutput()
 		o.expectUnfinished()
+		o.expectPipelines()
 	}
 	for id, old := range o.old.Webhooks {
 		poll.True(o.t, "the webhook "+id, func() bool { return o.webhooks.received()[id] != "" })
@@ -137,7 +138,9 @@ func (o *opened) testControllers() {
 	// The request ID is known, so this returns the same jobs.
 	compare(o.t, "a repeated submit", o.old.Batch.Response, o.post(batchPath, o.old.Batch.Request))
 	o.undoDeletion()
+	o.usePipelinesWithoutHosts()
 	o.runOnNewHost()
+	o.expectStillBound()
 }
 
 // undoDeletion deletes the history and changes a quota, and gets both back from the backup.
@@ -146,7 +149,9 @@ func (o *opened) undoDeletion() {
 	o.admin("settings", "max_finished", "0")
 	o.createToken("viewer", "brief", "--secret", "--ttl", "1s") // when it expires, the leader prunes without waiting for its interval
 	poll.True(o.t, "the deletion of the history", func() bool {
-		return !slices.ContainsFunc(read[wire.JobList](o.site, allJobs).Jobs, func(job wire.Job) bool { return job.FinishedAt != nil })
+		return !slices.ContainsFunc(read[wire.JobList](o.site, allJobs).Jobs, func(job wire.Job) bool {
+			return job.FinishedAt != nil && !o.isSource(job.ID)
+		})
 	})
 	o.admin("raft", "snapshot", "restore", backupFile, "--yes")
 	for _, path := range []string{allJobs, "/v1/settings", "/v1/quotas"} {
@@ -168,11 +173,11 @@ func (o *opened) compareOutput() {
 // oldJobs returns all jobs, newest first.
 func (o *opened) oldJobs() []wire.Job { return decode[wire.JobList](o.t, o.old.API[allJobs]).Jobs }
 
-// runOnNewHost adds a host and runs a job there.
-func (o *opened) runOnNewHost() {
+// runOnNewHost adds a host whose device has some labels, and runs a job there.
+func (o *opened) runOnNewHost(labels ...string) {
 	o.t.Helper()
 	host := fmt.Sprintf("new-%d-%d", os.Getpid(), newHosts.Add(1)) // see lockHost
-	o.addHost(host, "[{name: gpu0, kind: simulated}]")
+	o.addHost(host, "[{name: gpu0, kind: simulated, labels: {"+strings.Join(labels, ", ")+"}}]")
 	o.runNewJob(host + ":gpu0")
 }
 
@@ -229,6 +234,9 @@ func (o *opened) testAgent() {
 	o.expectEnd(jobs.Queued, "succeeded", "fold 7\n")
 	for _, u := range o.old.Unfinished {
 		o.expectContinued(u)
+	}
+	for _, p := range o.old.Pipelines {
+		o.expectPipelineContinued(p)
 	}
 	for _, id := range repeated {
 		o.expectEnd(id, "succeeded", "corrected\n")
@@ -318,6 +326,14 @@ func (o *opened) testBackup() {
 		case path == "/v1/tokens":
 			o.compareLastingTokens(decode[[]wire.Token](o.t, old))
 		case expired && (strings.HasPrefix(path, "/v1/jobs") || strings.HasSuffix(path, "/describe")): // undoDeletion still restores them
+		case strings.HasPrefix(path, "/v1/services/"): // a restore stops a service without a running job
+			current := o.get(path)
+			if service := decode[wire.Service](o.t, current); service.State != "stopped" {
+				o.t.Errorf("the restored service is not stopped: %+v", service)
+			}
+			if !expired { // else its last job is deleted
+				compare(o.t, path, old, current, "state", "reason", "since")
+			}
 		case path == "/v1/hosts": // they have not registered with the new cluster
 			compare(o.t, path, old, o.get(path), "state")
 		default:

@@ -27,19 +27,19 @@ type unfinished struct {
 	Kept      string   `json:"kept"`      // the hold of the failed job, which was running
 }
 
-// supportsUnfinished reports whether the programs can create the jobs of unfinished.
-func (w *writer) supportsUnfinished() bool {
+// supports reports whether the programs have a feature level.
+func (w *writer) supports(level uint32) bool {
 	var members []wire.Member
 	poll.True(w.t, "the record of the controller", func() bool {
 		members = read[wire.Members](w.site, "/v1/members").Members
 		return len(members) > 0
 	})
-	return members[0].Supports >= command.LevelRequeue
+	return members[0].Supports >= level
 }
 
 // leaveUnfinished adds a set of unfinished jobs, which occupies two devices. Others wait for the device of the hold.
 func (w *writer) leaveUnfinished(name, preempted, kept string) {
-	if !w.supportsUnfinished() {
+	if !w.supports(command.LevelRequeue) {
 		return
 	}
 	w.admin("settings", "preempt_after_ms", "0")
@@ -77,23 +77,28 @@ func (s *site) job(id string) wire.Job {
 	return read[wire.JobView](s, "/v1/jobs/"+id).Job
 }
 
+func (o *opened) expectJob(id, state, what string, is func(wire.Job) bool) {
+	o.t.Helper()
+	if job := o.job(id); job.State != state || !is(job) {
+		o.t.Errorf("%s is not %s and %s: %+v", id, state, what, job)
+	}
+}
+
+func (o *opened) oldLevel() uint32 {
+	return decode[wire.Members](o.t, o.old.API["/v1/members"]).FeatureLevel
+}
+
 // expectUnfinished requires that the controllers show each situation. So it also fails for an archive that lacks one.
 func (o *opened) expectUnfinished() {
-	level := decode[wire.Members](o.t, o.old.API["/v1/members"]).FeatureLevel
-	if level >= command.LevelRequeue && len(o.old.Unfinished) != 2 {
+	if level := o.oldLevel(); level >= command.LevelRequeue && len(o.old.Unfinished) != 2 {
 		o.t.Fatalf("the archive of feature level %d has %d sets of unfinished jobs, want 2", level, len(o.old.Unfinished))
 	}
 	for _, u := range o.old.Unfinished {
-		expect := func(id, state, what string, is func(wire.Job) bool) {
-			if job := o.job(id); job.State != state || !is(job) {
-				o.t.Errorf("%s of the %s is not %s and %s: %+v", id, u.Name, state, what, job)
-			}
-		}
-		expect(u.Synced, "queued", "with two files", func(j wire.Job) bool { return j.Bundle != nil && j.Bundle.Files == 2 })
-		expect(u.Members[1], "queued", "a member of an array", func(j wire.Job) bool { return j.Each["seed"] == "5" })
-		expect(u.Dependent, "queued", "waiting for the array", func(j wire.Job) bool { return slices.Contains(j.Gates, "after") })
-		expect(u.Preempted, "queued", "preempted once", func(j wire.Job) bool { return j.Preemptions == 1 })
-		expect(u.Kept, "running", "the hold of "+u.Failed, func(j wire.Job) bool { return j.HeldAfter == u.Failed })
+		o.expectJob(u.Synced, "queued", "with two files", func(j wire.Job) bool { return j.Bundle != nil && j.Bundle.Files == 2 })
+		o.expectJob(u.Members[1], "queued", "a member of an array", func(j wire.Job) bool { return j.Each["seed"] == "5" })
+		o.expectJob(u.Dependent, "queued", "waiting for the array", func(j wire.Job) bool { return slices.Contains(j.Gates, "after") })
+		o.expectJob(u.Preempted, "queued", "preempted once", func(j wire.Job) bool { return j.Preemptions == 1 })
+		o.expectJob(u.Kept, "running", "the hold of "+u.Failed, func(j wire.Job) bool { return j.HeldAfter == u.Failed })
 	}
 }
 

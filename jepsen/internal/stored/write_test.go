@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/fsm/command"
 	"rcd/internal/await"
 	"rcd/jepsen/exe"
 	"rcd/wire"
@@ -42,15 +43,17 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.found()
 	w.configure("1h")
 	w.endJobs()
-	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	w.startJobs()
 	w.leaveUnfinished("snapshot", "box:gpu5", "box:gpu6")
+	w.leavePipeline("snapshot")
+	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
 	w.fillLog("a snapshot", 8200, func() bool { return w.status().LastSnapshot > 0 })
 	w.addControllers()
 	w.admin("undrain", "spare")
 	w.configure("2h")
 	w.endJobs()
+	w.leavePipeline("log")
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
 	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
 	w.leaveWork()
@@ -106,10 +109,14 @@ func (w *writer) found() {
 		must(w.t, os.Mkdir(w.path("etc", host, "probe.d"), 0o700))
 		must(w.t, exe.Write(w.path("etc", host, "probe.d", "site"), "#!/bin/sh\necho '{\"kernel\": \"6.1.0\", \"gpu0.slot\": 3}'\n"))
 	}
-	w.Devices = "[" + boxDevices + "]"
-	if w.supportsUnfinished() {
-		w.Devices = "[" + boxDevices + moreDevices + "]"
+	devices := boxDevices
+	if w.supports(command.LevelRequeue) {
+		devices += moreDevices
 	}
+	if w.supports(command.LevelResults) {
+		devices += pipelineDevices
+	}
+	w.Devices = "[" + devices + "]"
 	w.addHost(agentDir, w.Devices)
 	w.addHost("spare", "[{name: gpu0, kind: simulated, labels: {vram: 80G}}, {name: gpu1, kind: simulated}]")
 	must(w.t, os.Mkdir(w.path(loginDir), 0o700))
@@ -202,8 +209,8 @@ func (w *writer) leaveWork() {
 	w.write("end", "")
 	poll.True(w.t, "the end of a job without an agent", func() bool {
 		sockets, err := filepath.Glob(w.path(agentDir, "jobs", "*", "sock"))
-		// The shims of the hold and the interrupted job remain, and those of each claimant and kept hold.
-		return err == nil && len(sockets) == 2+2*len(w.Unfinished)
+		// The shims of the hold and the interrupted job remain, and those of each claimant, kept hold and blocker.
+		return err == nil && len(sockets) == 2+2*len(w.Unfinished)+len(w.Pipelines)
 	})
 }
 
@@ -257,6 +264,9 @@ func (w *writer) showRunning() {
 	}
 	for _, job := range read[wire.JobList](w.site, allJobs).Jobs {
 		paths = append(paths, "/v1/jobs/"+job.ID)
+	}
+	for _, p := range w.Pipelines {
+		paths = append(paths, "/v1/services/"+p.Name)
 	}
 	w.API = map[string]string{}
 	for _, path := range paths {
