@@ -51,7 +51,7 @@ func (o *output) openEnded(attempt uint32) bool {
 		if k.job != o.job {
 			continue
 		}
-		release := o.agent.janitor.hold(k)
+		release := o.agent.janitor.Hold(k.ref())
 		h := o.agent.ran(o.agent.newJob(k, nil))
 		if h == nil {
 			release()
@@ -79,7 +79,7 @@ func (a *agent) previousAttempt(next shim.Spec) (found, bool) {
 			last.lease = max(last.lease, k.lease)
 		}
 	}
-	release := a.janitor.hold(last)
+	release := a.janitor.Hold(last.ref())
 	if h := a.ran(a.newJob(last, nil)); h != nil {
 		if r, err := h.Result(); err == nil && h.Spec().Attempt+1 == next.Attempt && r.OutputLength == next.OutputStart {
 			return found{known: true, lease: last.lease, handle: h, release: func() { h.Close(); release() }}, true

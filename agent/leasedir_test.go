@@ -20,3 +20,19 @@ func TestLinksDoNotRedirectWritesToTheDirectoryOfALease(t *testing.T) {
 		t.Errorf("written outside: %v, error %v", written, err)
 	}
 }
+
+func TestRemovingALeaseDirectoryFollowsNoLink(t *testing.T) {
+	target, link := t.TempDir(), filepath.Join(t.TempDir(), "lease")
+	if err := os.Mkdir(filepath.Join(target, "run"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(target, link); err != nil {
+		t.Fatal(err)
+	}
+	if err := removeLeaseDir(link); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(target, "run")); err != nil {
+		t.Error(err)
+	}
+}

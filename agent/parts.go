@@ -2,10 +2,12 @@ package agent
 
 import (
 	"context"
+	"time"
 
 	"rcd/agent/container"
 	"rcd/agent/gpu"
 	"rcd/agent/internal/enginehealth"
+	"rcd/agent/shim"
 	"rcd/model"
 )
 
@@ -38,3 +40,31 @@ func (a engineHost) Report(lack *model.Inability) {
 		a.reportInability(model.AbilityContainers, lack)
 	}
 }
+
+// retentionHost implements retention.Host.
+type retentionHost struct{ *agent }
+
+func (a retentionHost) Records() ([]model.JobRef, error) {
+	keys, err := a.jobKeys()
+	refs := make([]model.JobRef, len(keys))
+	for i, k := range keys {
+		refs[i] = k.ref()
+	}
+	return refs, err
+}
+
+func (a retentionHost) Dir(r model.JobRef) string { return a.dirOf(key{r.Job, r.Lease}) }
+
+func (a retentionHost) Remove(r model.JobRef) error {
+	a.at(atRemoving)
+	return shim.RemoveDir(a.Dir(r))
+}
+
+func (a retentionHost) Limits() (records int, bytes int64) {
+	now := a.settings()
+	return now.KeepJobs, now.KeepBytes
+}
+
+func (a retentionHost) MarkFiles(job uint64, end time.Time) { a.markFiles(job, end) }
+
+func (a retentionHost) WakeFiles() { a.wakeFiles() }

@@ -243,15 +243,16 @@ func (a *agent) find(number uint64) (found, <-chan struct{}, error) {
 		defer a.mu.Unlock()
 		f := found{known: true, lease: latest.lease, outcome: latest.outcome, handle: latest.handle}
 		if f.handle != nil {
-			f.release = a.janitor.hold(latest.key)
+			f.release = a.janitor.Hold(latest.ref())
 		}
 		return f, wake, nil
 	}
 	a.mu.Unlock()
-	k, release := a.janitor.holdLatest(number)
+	ref, release := a.janitor.HoldLatest(number)
 	if release == nil {
 		return found{}, wake, nil
 	}
+	k := key{ref.Job, ref.Lease}
 	j, err := a.load(k, true)
 	if err != nil || j == nil || j.handle == nil {
 		release()

@@ -1,0 +1,271 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/agent/state"
+	"rcd/model"
+)
+
+const (
+	// rescanEvery is how often the janitor lists all records, to find changes that the agent has not made.
+	rescanEvery = time.Hour
+	// filesDelay is how long a sweep of the directories of jobs waits, so that one serves many jobs. It
+	// lists all of them.
+	filesDelay = 10 * time.Second
+)
+
+// AckedFile in a record means that the leader has the outcome. Its mtime is the time of the ack.
+const AckedFile = "acked"
+
+// Host is what a Janitor needs from the agent.
+type Host interface {
+	// Records lists the records on disk, acked or not.
+	Records() ([]model.JobRef, error)
+	// Dir returns the path of a record.
+	Dir(model.JobRef) string
+	// Remove deletes a record.
+	Remove(model.JobRef) error
+	// Limits returns how many acked records may stay, and their total size. It must take no lock: it
+	// is the only method that is called under the Janitor's.
+	Limits() (records int, bytes int64)
+	// MarkFiles records the end of a job for the directory in which it ran.
+	MarkFiles(job uint64, end time.Time)
+	// WakeFiles requests a sweep of these directories. It does not block.
+	WakeFiles()
+}
+
+// Janitor deletes the records of acked jobs when they exceed the limits of the configuration, the
+// oldest ack first. It keeps records that are being read. Its work for one job does not depend on the
+// number of records.
+//
+// It is safe for concurrent use. Hold, Index and Wake can be called under any lock.
+type Janitor struct {
+	host Host
+	log  *slog.Logger
+	work chan struct{} // capacity 1
+
+	mu     sync.Mutex // guards the fields below
+	acked  map[model.JobRef]kept
+	order  []kept              // the values of acked, sorted by compare
+	bytes  int64               // their sum
+	leases map[uint64][]uint64 // by job, sorted: those that may have a record, at least all acked ones
+	held   map[model.JobRef]int
+}
+
+// kept describes the record of an acked job.
+type kept struct {
+	model.JobRef
+	at    time.Time
+	bytes int64
+}
+
+func (r kept) compare(other kept) int {
+	return cmp.Or(r.at.Compare(other.at), cmp.Compare(r.Lease, other.Lease), cmp.Compare(r.Job, other.Job))
+}
+
+// New returns a Janitor without records. It deletes nothing until Run is called.
+func New(host Host, log *slog.Logger) *Janitor {
+	return &Janitor{
+		host: host, log: log, work: make(chan struct{}, 1),
+		acked: map[model.JobRef]kept{}, leases: map[uint64][]uint64{}, held: map[model.JobRef]int{},
+	}
+}
+
+// Wake requests a check of the limits. It never blocks.
+func (g *Janitor) Wake() {
+	select {
+	case g.work <- struct{}{}:
+	default:
+	}
+}
+
+// Run enforces the limits until ctx ends.
+func (g *Janitor) Run(ctx context.Context) {
+	rescan := time.NewTicker(rescanEvery)
+	defer rescan.Stop()
+	var filesDue <-chan time.Time
+	g.sweep(ctx)
+	for {
+		select {
+		case <-g.work:
+			g.trim(ctx)
+			if filesDue == nil {
+				filesDue = time.After(filesDelay)
+			}
+		case <-filesDue:
+			filesDue = nil
+			g.host.WakeFiles()
+		case <-rescan.C:
+			g.sweep(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Index lets HoldLatest find a record. It does not wait for the disk.
+func (g *Janitor) Index(k model.JobRef) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if i, found := slices.BinarySearch(g.leases[k.Job], k.Lease); !found {
+		g.leases[k.Job] = slices.Insert(g.leases[k.Job], i, k.Lease)
+	}
+}
+
+// Add registers a record, and counts it if the job is acked.
+func (g *Janitor) Add(k model.JobRef) {
+	g.Index(k)
+	dir := g.host.Dir(k)
+	info, err := os.Stat(filepath.Join(dir, AckedFile))
+	if err != nil {
+		return
+	}
+	g.host.MarkFiles(k.Job, info.ModTime())
+	r := kept{JobRef: k, at: info.ModTime(), bytes: state.Size(dir)}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.uncount(k)
+	i, _ := slices.BinarySearchFunc(g.order, r, kept.compare)
+	g.acked[k], g.order, g.bytes = r, slices.Insert(g.order, i, r), g.bytes+r.bytes
+}
+
+// uncount exempts a record from the limits. The caller holds mu.
+func (g *Janitor) uncount(k model.JobRef) {
+	r, ok := g.acked[k]
+	if !ok {
+		return
+	}
+	i, _ := slices.BinarySearchFunc(g.order, r, kept.compare)
+	copy(g.order[1:], g.order[:i]) // it is one of the oldest, so few are moved
+	g.order, g.bytes = g.order[1:], g.bytes-r.bytes
+	delete(g.acked, k)
+}
+
+// forget unregisters a record that does not exist.
+func (g *Janitor) forget(k model.JobRef) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.uncount(k)
+	g.leases[k.Job] = slices.DeleteFunc(g.leases[k.Job], func(lease uint64) bool { return lease == k.Lease })
+	if len(g.leases[k.Job]) == 0 {
+		delete(g.leases, k.Job)
+	}
+}
+
+// Hold protects the record of a job until release is called.
+func (g *Janitor) Hold(k model.JobRef) (release func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.held[k]++
+	return sync.OnceFunc(func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.held[k]--; g.held[k] == 0 {
+			delete(g.held, k)
+		}
+	})
+}
+
+// HoldLatest is Hold for the latest lease of an acked job. release is nil if the host has no record
+// of the job.
+func (g *Janitor) HoldLatest(number uint64) (k model.JobRef, release func()) {
+	g.mu.Lock()
+	leases := slices.Clone(g.leases[number])
+	g.mu.Unlock()
+	for _, lease := range slices.Backward(leases) {
+		k := model.JobRef{Job: number, Lease: lease}
+		if _, err := os.Stat(g.host.Dir(k)); err == nil {
+			return k, g.Hold(k)
+		}
+	}
+	return model.JobRef{}, nil
+}
+
+// sweep compares the registered records with those on disk, and deletes those that exceed the limits.
+func (g *Janitor) sweep(ctx context.Context) {
+	missing := g.registered() // first, so that a record that is added meanwhile is not missing
+	keys, err := g.host.Records()
+	if err != nil {
+		g.log.Warn("failed to list the records of jobs", "err", err)
+		return
+	}
+	for _, k := range keys {
+		if counted := missing[k]; !counted {
+			g.Add(k)
+		}
+		delete(missing, k)
+	}
+	for k := range missing {
+		g.forget(k)
+	}
+	g.trim(ctx)
+}
+
+// registered returns all registered records, and whether each is counted.
+func (g *Janitor) registered() map[model.JobRef]bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	all := map[model.JobRef]bool{}
+	for job, leases := range g.leases {
+		for _, lease := range leases {
+			k := model.JobRef{Job: job, Lease: lease}
+			_, all[k] = g.acked[k]
+		}
+	}
+	return all
+}
+
+// trim deletes the records that exceed the limits.
+func (g *Janitor) trim(ctx context.Context) {
+	for _, k := range g.excess() {
+		if ctx.Err() != nil {
+			return
+		}
+		if err := g.remove(k); err != nil {
+			g.log.Warn("failed to remove the record of a job", "job", k.Job, "err", err)
+		}
+	}
+}
+
+// excess returns the records to delete, oldest first.
+func (g *Janitor) excess() []model.JobRef {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	count, total := len(g.order), g.bytes
+	maxCount, maxTotal := g.host.Limits()
+	var out []model.JobRef
+	for _, r := range g.order {
+		if count <= maxCount && total <= maxTotal {
+			break
+		}
+		if g.held[r.JobRef] > 0 {
+			continue
+		}
+		count, total = count-1, total-r.bytes
+		out = append(out, r.JobRef)
+	}
+	return out
+}
+
+func (g *Janitor) remove(k model.JobRef) error {
+	// Check the mark again: the job may have been recalled.
+	if _, err := os.Stat(filepath.Join(g.host.Dir(k), AckedFile)); err != nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.uncount(k)
+		return nil
+	}
+	if err := g.host.Remove(k); err != nil {
+		return err
+	}
+	g.forget(k)
+	return nil
+}
