@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"rcd/agent/shim"
 	"rcd/agent/state"
 	"rcd/model"
+	"rcd/relay"
 	"rcd/session"
 	"rcd/wire"
 )
@@ -267,4 +269,31 @@ func (a *agent) outcomeOf(j *job, h *shim.Handle) model.Outcome {
 		result.Origin = a.originOfHoldEnd(j)
 	}
 	return result.Outcome
+}
+
+// ServeStream implements session.Handler. It sends the output of a job from the requested offset.
+func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
+	offset, open, err := relay.ReadOpen(conn)
+	if err != nil {
+		a.log.Debug("failed to open a byte stream", "err", err)
+		return
+	}
+	number, ok := model.ParseJobID(open.Job)
+	if !ok {
+		_ = relay.Refuse(conn, wire.StreamError{Code: "bad_request", Message: "the request has no valid job ID; send an ID like j-7"}) // the client may have disconnected
+		return
+	}
+	if open.GPUHistory != 0 {
+		a.sendGPUHistory(conn, key{number, open.GPUHistory})
+		return
+	}
+	if open.ResultsOf != 0 {
+		a.sendResultsSize(ctx, conn, open.ResultsOf)
+		return
+	}
+	if open.GPUs {
+		a.sendGPUs(ctx, conn, number)
+		return
+	}
+	a.streams.Serve(ctx, conn, number, offset, open)
 }

@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"rcd/agent/container"
 	"rcd/agent/gpu"
 	"rcd/agent/internal/enginehealth"
+	"rcd/agent/internal/streams"
 	"rcd/agent/shim"
 	"rcd/model"
 )
@@ -68,3 +70,83 @@ func (a retentionHost) Limits() (records int, bytes int64) {
 func (a retentionHost) MarkFiles(job uint64, end time.Time) { a.markFiles(job, end) }
 
 func (a retentionHost) WakeFiles() { a.wakeFiles() }
+
+// streamHost implements streams.Host.
+type streamHost struct{ *agent }
+
+func (a streamHost) Latest(number uint64) (streams.Attempt, <-chan struct{}, error) {
+	a.mu.Lock()
+	wake := a.wake
+	var latest *job
+	for _, j := range a.jobs {
+		if j.job == number && (latest == nil || j.lease > latest.lease) {
+			latest = j
+		}
+	}
+	if latest != nil {
+		defer a.mu.Unlock()
+		f := streams.Attempt{Known: true, Lease: latest.lease, Outcome: latest.outcome, Handle: latest.handle}
+		if f.Handle != nil {
+			f.Release = a.janitor.Hold(latest.ref())
+		}
+		return f, wake, nil
+	}
+	a.mu.Unlock()
+	ref, release := a.janitor.HoldLatest(number)
+	if release == nil {
+		return streams.Attempt{}, wake, nil
+	}
+	k := key{ref.Job, ref.Lease}
+	j, err := a.load(k, true)
+	if err != nil || j == nil || j.handle == nil {
+		release()
+		if err != nil && !errors.Is(err, errNotBegun) {
+			return streams.Attempt{}, wake, err
+		}
+		if j == nil {
+			return streams.Attempt{}, wake, nil
+		}
+		return streams.Attempt{Known: true, Lease: k.lease, Outcome: j.outcome}, wake, nil
+	}
+	handle := j.handle
+	return streams.Attempt{Known: true, Lease: k.lease, Outcome: j.outcome, Handle: handle, Release: func() { handle.Close(); release() }}, wake, nil
+}
+
+func (a streamHost) Leases(job uint64) (leases []uint64) {
+	keys, _ := a.jobKeys() // the stream then reports that the output is gone
+	for _, k := range keys {
+		if k.job == job {
+			leases = append(leases, k.lease)
+		}
+	}
+	return leases
+}
+
+func (a streamHost) OpenEnded(job, lease uint64) (*shim.Handle, func()) {
+	k := key{job, lease}
+	release := a.janitor.Hold(k.ref())
+	h := a.ran(a.newJob(k, nil))
+	if h == nil {
+		release()
+		return nil, nil
+	}
+	return h, func() { h.Close(); release() }
+}
+
+func (a streamHost) Supervises(job uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.job == job && j.outcome == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (a streamHost) Disturbed(h *shim.Handle) bool { return a.wasDisturbed(h) }
+
+// LeaderSilence returns the time since the last message of a leader; decades before the first.
+func (a *agent) LeaderSilence() time.Duration {
+	return time.Since(time.Unix(0, a.leaderContact.Load()))
+}

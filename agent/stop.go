@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"fmt"
 	"path/filepath"
 	"time"
 
 	"rcd/agent/shim"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // A stop is a kill after which the job returns to the queue. Its shim sends the grace signal and measures the
@@ -173,4 +175,12 @@ func (a *agent) keepFiles(j *job, o model.Outcome) bool {
 		a.wakeFiles() // syncs the files for the next attempt
 	}
 	return returns
+}
+
+// lossWarnings returns a line for a job whose previous attempt was lost. It stands where that output ends.
+func lossWarnings(start wire.StartJob) []string {
+	if start.LostAttempt == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("attempt %d was lost; the end of its output may be missing", start.LostAttempt)}
 }
