@@ -19,7 +19,9 @@
 // agent/gpu finds the GPU of each device and monitors its health; gpus.go connects it with jobs.
 // None of these packages imports this one.
 //
-// bundle.go makes the directory of a job, and upload.go stores its results. See DESIGN.md.
+// The packages enginehealth, retention, streams and transfer below agent/internal work in the
+// background, each with its own state and lock; parts.go connects them with jobs. bundle.go makes the
+// directory of a job. See DESIGN.md.
 //
 // drain_host.go implements `rcd agent drain`. Commands reach a running agent through control.go.
 // The configuration is in package agent/config; reload.go applies a changed one.

@@ -9,8 +9,10 @@ import (
 	"rcd/agent/gpu"
 	"rcd/agent/internal/enginehealth"
 	"rcd/agent/internal/streams"
+	"rcd/agent/internal/transfer"
 	"rcd/agent/shim"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // The background parts reach the agent only through the types of this file. DESIGN.md has the order
@@ -149,4 +151,34 @@ func (a streamHost) Disturbed(h *shim.Handle) bool { return a.wasDisturbed(h) }
 // LeaderSilence returns the time since the last message of a leader; decades before the first.
 func (a *agent) LeaderSilence() time.Duration {
 	return time.Since(time.Unix(0, a.leaderContact.Load()))
+}
+
+// transferHost implements transfer.Host.
+type transferHost struct{ *agent }
+
+func (a transferHost) Dial() (transfer.Controllers, error) { return a.controllers() }
+
+// MayUpload reports whether the directory of an upload is as its attempt has left it, or rc save requests it. The
+// lease table can end an attempt before its host does, and learns of the start of the next one after it.
+func (a transferHost) MayUpload(order wire.Upload) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if order.Request != 0 {
+		j := a.jobs[key{order.Job, order.Lease}]
+		return j != nil && j.outcome == nil
+	}
+	for _, j := range a.jobs {
+		switch {
+		case j.kind != model.KindJob, j.filesOf != order.Directory:
+		case j.outcome == nil, j.lease > order.Lease && j.hasStarted():
+			return false
+		}
+	}
+	return true
+}
+
+func (a transferHost) JobsChanged() <-chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.wake
 }
