@@ -63,7 +63,8 @@ func TestTheFrozenLogsOfEachReleaseGiveTheirDigests(t *testing.T) {
 	}
 }
 
-// replay applies the log to a new machine, and returns the first difference from the release.
+// replay applies the log to a new machine, and restores a snapshot of the result. It returns the
+// first difference from the release.
 func (l releasedLog) replay(t *testing.T) error {
 	m := New(Options{})
 	for _, line := range l.lines {
@@ -79,7 +80,12 @@ func (l releasedLog) replay(t *testing.T) error {
 	if got := m.View().FeatureLevel(); got != l.level {
 		return fmt.Errorf("it ends at level %d", got)
 	}
-	return nil
+	// Some rules of a level apply only to a scheduler that is built from rows.
+	var snapshot bytes.Buffer
+	if _, err := m.Snapshot().WriteTo(&snapshot); err != nil {
+		return err
+	}
+	return m.Restore(&snapshot)
 }
 
 func readFrozen(t *testing.T, commit string) frozenRelease {

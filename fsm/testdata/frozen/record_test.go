@@ -25,7 +25,7 @@ var (
 	recordTo     = flag.String("record.to", "", "the file for the frozen logs")
 )
 
-// A test is stopped at these limits, which keep the replay of a release near two seconds.
+// A test of the release is stopped at these limits, which keep the replay within a few seconds.
 const (
 	recordedEntries = 600
 	recordedBytes   = 150_000
@@ -62,7 +62,8 @@ func (r *logRecorder) add(tb testing.TB, source any, e logged) {
 	}
 	test.entries++
 	test.bytes += len(e.data)
-	if test.entries > recordedEntries || test.bytes > recordedBytes {
+	tooLong := test.entries > recordedEntries || test.bytes > recordedBytes
+	if tooLong && !strings.HasPrefix(tb.Name(), "TestWholeLogs") {
 		tb.SkipNow()
 	}
 	test.logs[source] = append(test.logs[source], e)
