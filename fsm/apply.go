@@ -6,7 +6,6 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/defect"
-	"rcd/model"
 )
 
 // runAll runs the commands of an entry in order. The scheduler runs after the last one.
@@ -19,8 +18,7 @@ func (t *txn) runAll(commands []command.Command) {
 		t.position, t.caller = i, c.Caller.Role
 		t.outcomes = append(t.outcomes, t.run(c))
 		t.outcomes[i].service = namedService(c.Body)
-		t.retryAll()
-		t.settleAll()
+		t.settleCommand()
 		if t.unknownLevel != 0 {
 			return // the machine halts
 		}
@@ -174,39 +172,6 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 		t.replaceLost(b.Generation, "controller "+b.Node+" was recovered without a majority")
 	}
 	return outcome{}
-}
-
-// schedule places queued jobs on free devices, and ends the no-wait jobs that got none.
-func (t *txn) schedule() {
-	t.removeAbsentSlots()
-	t.endLate()
-	t.settleAll()
-	t.settleKept()
-	t.settleLateWork()
-	t.settleRefused()
-	t.noteHosts()
-	t.placeQueued()
-	for _, number := range t.noWait {
-		// A command of the same entry may have ended and pruned it.
-		if j := t.jobs.get(number); j != nil && j.State == model.JobQueued {
-			t.endJob(j, ending{end: model.EndNoDevice, reason: "no-wait: device busy", origin: model.OriginDevice})
-			t.notPlaced = append(t.notPlaced, number)
-		} else if defect.Rejected {
-			t.notPlaced = append(t.notPlaced, number)
-		}
-	}
-	t.settleAfter()
-	t.settleLateWork()
-	t.placeQueued() // one of them may have had the reservation
-	for t.startWoken(); len(t.changedServing) > 0; t.startWoken() {
-		t.settleAll()
-		t.placeQueued()
-	}
-}
-
-func (t *txn) placeQueued() {
-	t.runPasses()
-	t.reservation = t.sched.Reservation()
 }
 
 // buildResults builds the results, with the rows as they are after scheduling.

@@ -59,6 +59,9 @@ const startOfTime = int64(1_790_000_000_000) // Unix ms
 
 func newLog(tb testing.TB) *log {
 	l := &log{tb: tb, m: New(Options{PanicOnInvariant: true}), stamp: startOfTime * nsPerMS, check: true}
+	if _, measures := tb.(*testing.B); !measures {
+		l.m.afterEntry = assertSettled
+	}
 	return l
 }
 

@@ -43,6 +43,8 @@ type Machine struct {
 	// afterCommands runs between the commands of an entry and the scheduler. Tests use it to break
 	// an invariant.
 	afterCommands func(*txn)
+	// afterEntry runs when an entry is complete. Tests use it to look for deferred work.
+	afterEntry func(*txn)
 }
 
 // New returns a machine with the state of a new cluster, at index 0.
@@ -217,12 +219,13 @@ func (m *Machine) attempt(t *txn, commands []command.Command) (name string) {
 	if m.afterCommands != nil {
 		m.afterCommands(t)
 	}
-	t.schedule()
-	t.settleTurns()
-	t.forgetSecrets()
+	t.settleEntry()
 	t.buildResults()
 	t.seal(&m.hash)
 	t.assertEntry()
+	if m.afterEntry != nil {
+		m.afterEntry(t)
+	}
 	return ""
 }
 

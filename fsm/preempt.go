@@ -28,31 +28,6 @@ func (t *txn) start(number uint64, devices []string) {
 	t.place(number, devices)
 }
 
-// runPasses runs the scheduler until no job can start, claim devices or signal its victims.
-func (t *txn) runPasses() {
-	if afterMS := t.settings.PreemptAfter(); t.sched.PreemptAfterMS != afterMS {
-		t.sched.PreemptAfterMS = afterMS
-		t.sched.Recheck()
-	}
-	for {
-		t.settleClaims()
-		switch {
-		case t.sched.PendingAt(t.UptimeMS()):
-			t.sched.PlaceOrClaim(t.UptimeMS(), t.start, t.preempt)
-		case t.noWaitRemains(): // a claimant may still get the devices that are reserved for it
-			if len(t.changedClaims)+len(t.changedVictims) == 0 {
-				return
-			}
-		case len(t.waitingClaims) > 0:
-			t.signalVictims()
-		case len(t.changedClaims)+len(t.changedVictims) == 0:
-			if signalled := t.vacate(); !signalled {
-				return
-			}
-		}
-	}
-}
-
 // noWaitRemains reports whether a no-wait job is queued, so that this entry ends it and runs the passes again.
 func (t *txn) noWaitRemains() bool {
 	return t.meta.Feature >= levelQueue && slices.ContainsFunc(t.noWait, func(number uint64) bool {

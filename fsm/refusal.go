@@ -186,41 +186,43 @@ func mayReturn(d *model.Device) bool {
 	return d.State != model.DeviceUnhealthy && !d.Absent && d.Drain == nil
 }
 
-// settleRefused ends the refused jobs in the queue for which no host is left.
-func (t *txn) settleRefused() {
-	for len(t.refusals.jobs)+len(t.refusals.recovered) > 0 || t.refusals.fewer {
-		todo := t.refusals
-		t.refusals = deferredRefusals{}
-		for _, host := range slices.Compact(todo.recovered) {
-			t.forgetRefusals(t.jobsNamed(&t.bound, host))
-			for _, j := range t.jobsNamed(&t.bound, host) {
-				if !t.isBarred(j) {
-					t.setBarred(j, 0)
-				}
-			}
-		}
-		for _, host := range slices.Compact(todo.impaired) {
-			for _, j := range t.jobsNamed(&t.bound, host) {
-				t.updateBarred(j)
-			}
-		}
-		if todo.fewer {
-			for key := range t.refused.tree.Scan {
-				todo.jobs = append(todo.jobs, key.Number)
-			}
-		}
-		cache := hostCache{}
-		for _, number := range takeAll(&todo.jobs) {
-			j := t.jobs.get(number)
-			if refusedKey(j).Number == 0 || j.BoundTo() != "" {
-				continue
-			}
-			if why := t.whyNoHost(j, mayReturn, cache); why != "" {
-				t.endJob(j, ending{end: model.EndStartFailed, code: new(int32(-1)), reason: why, origin: model.OriginHost})
-			}
-		}
-		t.settleAll()
+// settleRefused ends the refused jobs in the queue for which no host is left. It returns false if
+// there was nothing to do.
+func (t *txn) settleRefused() bool {
+	if len(t.refusals.jobs)+len(t.refusals.recovered) == 0 && !t.refusals.fewer {
+		return false
 	}
+	todo := t.refusals
+	t.refusals = deferredRefusals{}
+	for _, host := range slices.Compact(todo.recovered) {
+		t.forgetRefusals(t.jobsNamed(&t.bound, host))
+		for _, j := range t.jobsNamed(&t.bound, host) {
+			if !t.isBarred(j) {
+				t.setBarred(j, 0)
+			}
+		}
+	}
+	for _, host := range slices.Compact(todo.impaired) {
+		for _, j := range t.jobsNamed(&t.bound, host) {
+			t.updateBarred(j)
+		}
+	}
+	if todo.fewer {
+		for key := range t.refused.tree.Scan {
+			todo.jobs = append(todo.jobs, key.Number)
+		}
+	}
+	cache := hostCache{}
+	for _, number := range takeAll(&todo.jobs) {
+		j := t.jobs.get(number)
+		if refusedKey(j).Number == 0 || j.BoundTo() != "" {
+			continue
+		}
+		if why := t.whyNoHost(j, mayReturn, cache); why != "" {
+			t.endJob(j, ending{end: model.EndStartFailed, code: new(int32(-1)), reason: why, origin: model.OriginHost})
+		}
+	}
+	return true
 }
 
 // forgetRefusals lets queued jobs get the hosts that have refused them.

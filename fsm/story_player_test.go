@@ -59,7 +59,9 @@ func newPlayer() *player {
 }
 
 func (p *player) newMachine() *Machine {
-	return New(Options{PanicOnInvariant: true, Knows: p.knows})
+	m := New(Options{PanicOnInvariant: true, Knows: p.knows})
+	m.afterEntry = assertSettled
+	return m
 }
 
 // step runs the lines of a step and returns their output.

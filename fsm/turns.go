@@ -133,6 +133,7 @@ func (t *txn) settleTurns() {
 			t.sched.SetSince(party, 0)
 		}
 	}
+	t.leaving = nil
 }
 
 // reviewTurns makes settleTurns examine all rows, after jobs were deleted.

@@ -26,19 +26,8 @@ type txn struct {
 	noWait   []uint64 // no-wait jobs of this entry
 	// notPlaced are the jobs of noWait that found no free device.
 	notPlaced []uint64
-	retries   []returning // jobs that have ended and return to the queue at the end of the command
-	unsettled []uint64    // arrays for settleArrays
-	// endedParents are the jobs and arrays for settleAfter.
-	endedParents []model.Dependency
-	work         deferredWork
-	refusals     deferredRefusals
-	evicted      []string // JobEnqueue.Evicted of the command that runs, sorted
-	leaving      []string // parties whose row in View.turns may no longer be needed
-	// changedClaims are the jobs for settleClaims, waitingClaims those for signalVictims, and changedVictims the
-	// leases for updateVictims.
-	changedClaims, waitingClaims, changedVictims []uint64
-	// changedServing are the jobs for settleServices.
-	changedServing []uint64
+	evicted   []string // JobEnqueue.Evicted of the command that runs, sorted
+	deferred
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
 	unknownLevel uint32

@@ -55,26 +55,6 @@ func appendNew(list []model.Dependency, sources ...model.Dependency) []model.Dep
 	return list
 }
 
-// settleAll does the work that a command has deferred.
-func (t *txn) settleAll() {
-	t.settleLaterAttempts()
-	t.settleArrays()
-	t.settleAfter()
-	t.settleLateWork()
-	for t.settleServices() {
-		t.settleAfter()
-		t.settleLateWork()
-	}
-}
-
-// settleLateWork is settleAll for jobs that have results or sources.
-func (t *txn) settleLateWork() {
-	for t.settleWork() {
-		t.settleArrays()
-		t.settleAfter()
-	}
-}
-
 // settleWork brings gates, bindings and the marks of sources in line with the results. It must run after
 // settleAfter, which opens the gate before this one. It returns false if there was nothing to do.
 func (t *txn) settleWork() bool {
