@@ -24,6 +24,7 @@ type ending struct {
 	inputRead bool // the job has read input of its client
 	over      bool // its host has ended the job, and the result is unknown
 	hostGone  bool // its host is written off or retired
+	returned  bool // a lost lease table has already queued the job again
 	ranksDone bool // the caller ends the jobs on the other hosts
 
 	refusal *refusal // nil unless its host has refused a job that can return to the queue
@@ -86,6 +87,9 @@ func (d *decision) returns() bool { return d.fate != fateFinal }
 func decideEnd(a attempt, e ending) decision {
 	if a.State == model.JobQueued {
 		return e.final()
+	}
+	if e.returned {
+		return a.decideReturned(e)
 	}
 	if e.reported {
 		e = a.attribute(e)
@@ -242,6 +246,15 @@ func (a attempt) decideYield(e ending) decision {
 		return e.inPlace(fateRequeued)
 	}
 	return e.inPlace(fatePreempted)
+}
+
+// decideReturned follows the decision of a lost table. Its cause is unknown, so no limit applies.
+func (a attempt) decideReturned(e ending) decision {
+	if a.Preemptible {
+		e.end = model.EndPreempted
+		return e.inPlace(fatePreempted)
+	}
+	return e.inPlace(fateRequeued)
 }
 
 // howToContinue returns the advice for a rank that cannot return to the queue, or "".

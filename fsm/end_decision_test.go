@@ -55,6 +55,9 @@ func TestTheEndOfAnAttemptFollowsTheTable(t *testing.T) {
 		"preempted":           {killed(model.KillPreempted), saved, result{end: model.EndPreempted, fate: fatePreempted}},
 		"before the signal":   {killed(model.KillPreempted), success, result{end: model.EndExited}},
 
+		"requeued by a lost table":  {killed(model.KillByUser), returnedWhileLost, result{end: model.EndRequeued, fate: fateRequeued, reason: returnedWhileLost.reason}},
+		"preempted by a lost table": {running(model.JobSpec{Preemptible: true}), returnedWhileLost, result{end: model.EndPreempted, fate: fatePreempted, reason: returnedWhileLost.reason}},
+
 		"at its limit":     {requeuing(), saved, result{end: model.EndTimedOut, fate: fateRequeued, goesBehind: true}},
 		"the last requeue": {with(requeuing(), func(a *attempt) { a.Requeues = model.MaxRequeues }), saved, result{end: model.EndTimedOut, reason: "not requeued, because the limit is 100 times"}},
 		"a finished rank":  {with(requeuing(), func(a *attempt) { a.endedElsewhere = true }), ending{end: model.EndTimedOut}, result{end: model.EndTimedOut, reason: "not requeued, because it has already ended on another host; to continue: rc again j-0"}},

@@ -21,6 +21,12 @@ const restoreText = "it may already run on a host that has not connected since t
 // endedWhileLost is the end of a job whose result only the lost table had.
 var endedWhileLost = ending{end: model.EndSupervisorDied, reason: "it ended while the lease table was lost", origin: model.OriginAgent, over: true}
 
+// returnedWhileLost is the end of an attempt after which the lost table has queued the job again.
+var returnedWhileLost = ending{
+	end: model.EndRequeued, origin: model.OriginAgent, over: true, returned: true,
+	reason: "it returned to the queue while the lease table was lost",
+}
+
 // laterAttemptLost is the end of a job whose later attempt no host has.
 var laterAttemptLost = ending{
 	end: model.EndSupervisorDied, origin: model.OriginAgent, over: true,
@@ -161,11 +167,7 @@ func (t *txn) finishReturned(j *model.Job, b *command.JobFinish) outcome {
 
 // awaitLaterAttempt ends the lease of a job, and queues the job at model.GateRestore. after updates the devices.
 func (t *txn) awaitLaterAttempt(j *model.Job, after func(*txn, *model.Device)) {
-	e := ending{end: model.EndRequeued, reason: "it returned to the queue while the lease table was lost", origin: model.OriginAgent, over: true}
-	d := e.inPlace(fateRequeued)
-	if j.Preemptible {
-		d.end, d.fate = model.EndPreempted, fatePreempted
-	}
+	d := decideEnd(t.attemptOf(j), returnedWhileLost)
 	for _, inside := range slices.Backward(t.mustLease(j.Lease).Jobs[1:]) {
 		t.endJob(t.mustJob(inside), endedWhileLost)
 		t.leaveLease(t.mustLease(j.Lease), inside, after)
