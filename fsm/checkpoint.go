@@ -97,7 +97,7 @@ func (t *txn) checkReports(b *command.Checkpoint) outcome {
 	bad := b.Index == 0 || b.Index >= t.atIndex || len(b.Reports) == 0 || len(b.Reports) > maxMembers || len(b.Reports) > int(b.Voters)
 	bad = bad || !slices.IsSortedFunc(b.Reports, byNode)
 	for i, r := range b.Reports {
-		bad = bad || len(r.Digest) != len(Digest{}.Bytes()) || r.Node == "" || len(r.Node) > maxNamed || (i > 0 && b.Reports[i-1].Node == r.Node)
+		bad = bad || len(r.Digest) != len(Digest{}.Bytes()) || r.Node == "" || len(r.Node) > maxMemberText || (i > 0 && b.Reports[i-1].Node == r.Node)
 	}
 	if bad {
 		return reject(command.BadRequest, "invalid checkpoint: it needs an earlier index, the number of voters and at most one digest per voter, sorted by node; request the digests again")

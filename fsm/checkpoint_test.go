@@ -97,7 +97,7 @@ func TestRefusedCheckpointsChangeNothing(t *testing.T) {
 		"one voter twice":  func(b *command.Checkpoint) { b.Reports[1].Node = "c1" },
 		"unsorted":         func(b *command.Checkpoint) { b.Reports[0].Node = "c9" },
 		"a nameless voter": func(b *command.Checkpoint) { b.Reports[0].Node = "" },
-		"a long name":      func(b *command.Checkpoint) { b.Reports[2].Node = strings.Repeat("d", maxNamed+1) },
+		"a long name":      func(b *command.Checkpoint) { b.Reports[2].Node = strings.Repeat("d", maxMemberText+1) },
 		"a short digest":   func(b *command.Checkpoint) { b.Reports[0].Digest = b.Reports[0].Digest[:15] },
 		"too many": func(b *command.Checkpoint) {
 			b.Voters, b.Reports = 1000, nil

@@ -101,7 +101,7 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 const (
 	maxNote     = model.MaxNoteBytes
 	maxRuntimeS = model.MaxDurationS
-	maxNamed    = 128 // of a name in a message
+	maxNamed    = 128 // of a name in a rejection or a stored reason
 )
 
 // checkSpec rejects invalid jobs, and those that this cluster cannot run.

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"container/heap"
-	"math"
 
 	"rcd/model"
 	"rcd/scheduler"
@@ -11,9 +10,6 @@ import (
 // MaxForecast is the maximum number of queued jobs in a forecast: a thousand take some milliseconds
 // on a small cluster, and about 100 on one with 10,000 devices.
 const MaxForecast = 1000
-
-// forecastJob is the number of the job that Forecast adds to the queue.
-const forecastJob = math.MaxUint64
 
 // Forecast contains when queued jobs start if every job runs until its limit or its preemption, and no job,
 // device or limit changes. Jobs usually end earlier, and then later ones start earlier. It is immutable and
@@ -219,7 +215,3 @@ func (t *forecaster) advance() bool {
 	}
 	return !t.exhausted()
 }
-
-// uptimeAt returns the uptime at a time in cluster time, which is later than that of the view if the
-// log is idle.
-func (v *View) uptimeAt(nowMS int64) int64 { return v.UptimeMS() + max(nowMS-v.NowMS(), 0) }

@@ -28,9 +28,6 @@ type backgroundRun struct {
 	stopping bool
 }
 
-// stopMS returns the longest time from the signal to a job until its devices are free.
-func (v *View) stopMS(j *model.Job) int64 { return v.stopGraceMS(j) + scheduler.EndAllowanceMS }
-
 // track adds a lease to the run of its job.
 func (t *forecaster) track(j *model.Job, l *model.Lease) {
 	if !j.Preemptible {

@@ -165,6 +165,10 @@ func (v *View) idleEnds(due []idleJob, uptimeMS int64) (ends []idleEnd) {
 	return ends
 }
 
+// maxIdleCandidates is the number of queued jobs for which a sweep considers ending idle ones. It
+// bounds the time of the entry.
+const maxIdleCandidates = 1000
+
 // addFor adds the first queued jobs that match one of the devices, and all that need several devices, because
 // one of these has the reservation.
 func (t *trial) addFor(devices []*model.Device) {
@@ -182,7 +186,7 @@ func (t *trial) addFor(devices []*model.Device) {
 	for j := range t.v.Queued() {
 		ends := j.NoWait || j.StartByMS != 0 && j.StartByMS <= t.v.UptimeMS() // with the entry that is being applied
 		switch {
-		case len(t.jobs) == MaxForecast, j.Preemptible: // those are last, and no job ends for them
+		case len(t.jobs) == maxIdleCandidates, j.Preemptible: // those are last, and no job ends for them
 			return
 		case !ends && (j.PerHost() > 1 || j.Hosts > 1 || match(j)):
 			t.add(j)

@@ -188,6 +188,9 @@ type jobsAhead struct {
 	higher lineKey
 }
 
+// forecastJob is the number of the job that Forecast adds to the queue.
+const forecastJob = math.MaxUint64
+
 // aheadInTurns returns the jobs before one that need not be queued, among those that count. The others stay
 // in the queue. Its cost is that of a scan of the keys ahead.
 func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead jobsAhead) {

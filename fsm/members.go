@@ -11,10 +11,13 @@ import (
 // maxMembers is the maximum number of controllers, including non-voters.
 const maxMembers = 64
 
+// maxMemberText is the maximum length in bytes of the ID, incarnation and build of a controller.
+const maxMemberText = 128
+
 // memberPut records a controller and the feature level that it supports.
 func (t *txn) memberPut(b *command.MemberPut) outcome {
-	if b.ID == "" || len(b.ID) > maxNamed || len(b.Incarnation) > maxNamed || len(b.Build) > maxNamed || b.Supports == 0 {
-		return reject(command.BadRequest, "a controller requires an ID, a feature level of at least 1 and names of at most %d bytes", maxNamed)
+	if b.ID == "" || len(b.ID) > maxMemberText || len(b.Incarnation) > maxMemberText || len(b.Build) > maxMemberText || b.Supports == 0 {
+		return reject(command.BadRequest, "a controller requires an ID, a feature level of at least 1 and names of at most %d bytes", maxMemberText)
 	}
 	if b.Supports < t.meta.Feature {
 		return reject(command.FeatureRefused, "the cluster uses feature level %d and controller %s supports %d; upgrade it", t.meta.Feature, b.ID, b.Supports)

@@ -32,7 +32,7 @@ func knowing(l *log, level uint32) *Machine {
 
 func TestControllersReportTheirFeatureLevel(t *testing.T) {
 	l := began(t)
-	long := strings.Repeat("x", maxNamed+1)
+	long := strings.Repeat("x", maxMemberText+1)
 	for _, body := range []*command.MemberPut{
 		{Supports: 1}, {ID: "c1"}, {ID: long, Supports: 1},
 		{ID: "c1", Supports: 1, Incarnation: long}, {ID: "c1", Supports: 1, Build: long},

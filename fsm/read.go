@@ -37,6 +37,10 @@ func (v *View) NowMS() int64 { return v.meta.Now / nsPerMS }
 // UptimeMS returns the uptime of the cluster, in which timeouts are measured.
 func (v *View) UptimeMS() int64 { return v.meta.Uptime / nsPerMS }
 
+// uptimeAt returns the uptime at a time in cluster time, which is later than that of the view if the
+// log is idle.
+func (v *View) uptimeAt(nowMS int64) int64 { return v.UptimeMS() + max(nowMS-v.NowMS(), 0) }
+
 const nsPerMS = 1_000_000
 
 // EpochUptimeMS returns the uptime at which the epoch began.

@@ -147,15 +147,20 @@ func lackOf(d *model.Device, j *model.Job) model.Inability {
 	return all[slices.IndexFunc(all, func(n model.Inability) bool { return n.Ability&j.Needs() != 0 })]
 }
 
-// listCauses returns a message of at most maxNote bytes that names the first hosts. They share its length, and hosts in
-// a row with the same cause share that.
+// listCauses returns the reason that the row of a job gets when no host can start it.
 func listCauses(summary string, causes []hostCause) string {
+	return fitCauses(summary, causes, model.MaxRefusals, maxNote)
+}
+
+// fitCauses returns a message of at most maxBytes that names the first hosts. They share its length, and hosts in
+// a row with the same cause share that.
+func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) string {
 	more := ""
-	if n := len(causes) - model.MaxRefusals; n > 0 {
-		causes, more = causes[:model.MaxRefusals], "; and "+textfmt.Count(n, "more host")
+	if n := len(causes) - maxHosts; n > 0 {
+		causes, more = causes[:maxHosts], "; and "+textfmt.Count(n, "more host")
 	}
 	var groups []hostCause
-	room := maxNote - len(summary) - len(more)
+	room := maxBytes - len(summary) - len(more)
 	for _, c := range causes {
 		room -= len(c.host) + len("; : ")
 		if last := len(groups) - 1; last >= 0 && groups[last].cause == c.cause {
@@ -169,7 +174,7 @@ func listCauses(summary string, causes []hostCause) string {
 	for i, g := range groups {
 		parts[i] = g.host + ": " + textfmt.Ellipsis(g.cause, max(room/len(groups), shortest))
 	}
-	return clip(summary + "; " + strings.Join(parts, "; ") + more)
+	return textfmt.Ellipsis(summary+"; "+strings.Join(parts, "; ")+more, maxBytes)
 }
 
 // barredHosts are the hosts in the pool with matching devices that a job does not get, by kind of reason.
@@ -202,13 +207,13 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 // reasons returns a reason for each kind.
 func (b *barredHosts) reasons() (reasons []WaitReason) {
 	if len(b.refused) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: listCauses("it avoids "+hostsThat(b.refused, "has", "have")+" refused it", b.refused)})
+		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses("it avoids "+hostsThat(b.refused, "has", "have")+" refused it", b.refused)})
 	}
 	if len(b.unable) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: listCauses(textfmt.Count(len(b.unable), "host")+" cannot start such a job at present", b.unable)})
+		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: showCauses(textfmt.Count(len(b.unable), "host")+" cannot start such a job at present", b.unable)})
 	}
 	if len(b.shunned) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitHostAvoided, Message: listCauses("its array avoids "+textfmt.Count(len(b.shunned), "host"), b.shunned)})
+		reasons = append(reasons, WaitReason{Code: WaitHostAvoided, Message: showCauses("its array avoids "+textfmt.Count(len(b.shunned), "host"), b.shunned)})
 	}
 	return reasons
 }

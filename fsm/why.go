@@ -169,7 +169,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	}
 	if held, quota, over := v.overQuota(s.job); over {
 		reasons = append(reasons, WaitReason{Code: WaitQuota, Message: fmt.Sprintf(
-			"%s holds %d devices and the quota is %d; the job starts when no job within its quota could use the devices", short(s.job.Submitter), held, quota)})
+			"%s holds %d devices and the quota is %d; the job starts when no job within its quota could use the devices", shown(s.job.Submitter), held, quota)})
 	}
 	if r, ok := v.tooFew(s); ok {
 		reasons = append(reasons, r)
@@ -305,7 +305,7 @@ func unusable(s *survey) WaitReason {
 	}
 	switch {
 	case s.matching == 0 && pinned != "":
-		return WaitReason{Code: WaitNoDevice, Message: "device " + short(pinned) + " is no longer registered" + until}
+		return WaitReason{Code: WaitNoDevice, Message: "device " + shown(pinned) + " is no longer registered" + until}
 	case s.matching == 0:
 		return WaitReason{Code: WaitNoDevice, Message: "no registered device matches" + until}
 	case s.tolerated == 0:
@@ -321,7 +321,7 @@ func unusable(s *survey) WaitReason {
 func tooLongMessage(s *survey) string {
 	allowed := "any matching device allows"
 	if s.job.Pinned != "" {
-		allowed = short(s.job.Pinned) + " allows"
+		allowed = shown(s.job.Pinned) + " allows"
 	}
 	next := "request less"
 	if s.job.Number != forecastJob {
@@ -353,7 +353,7 @@ func (v *View) busy(held []candidate, nowMS int64) WaitReason {
 	r.Devices, r.More = v.waitDevices(held, nowMS)
 	example := v.firstToFree(held)
 	first := v.waitDevice(example, nowMS)
-	holder := first.Device + ", held by " + short(first.Holder) + " with job " + model.JobID(first.Job)
+	holder := first.Device + ", held by " + shown(first.Holder) + " with job " + model.JobID(first.Job)
 	switch service := v.servedBy(v.jobs.get(first.Job)); {
 	case first.Past:
 		holder += ", which is past its time limit"
@@ -385,7 +385,7 @@ func (v *View) outOfPool(out []candidate, nowMS int64) WaitReason {
 func outMessage(d *WaitDevice) string {
 	switch {
 	case d.Suspect != "":
-		return fmt.Sprintf("%s is suspect (%s) and not used for up to %s; to use it now: rc clear %s", d.Device, short(d.Suspect), model.Seconds(suspectPauseMS/secondMS), d.Device)
+		return fmt.Sprintf("%s is suspect (%s) and not used for up to %s; to use it now: rc clear %s", d.Device, shown(d.Suspect), model.Seconds(suspectPauseMS/secondMS), d.Device)
 	case d.State == model.DeviceUnhealthy && d.ManualReason != "":
 		return d.Device + " is in quarantine (" + withDetail(d) + ") until an administrator clears it: " + d.ManualReason
 	case d.State == model.DeviceUnhealthy && d.Reason == model.ReasonFault:
@@ -397,7 +397,7 @@ func outMessage(d *WaitDevice) string {
 		if d.Drain.Reason == "" {
 			return host + " is being drained"
 		}
-		return host + " is being drained (" + short(d.Drain.Reason) + ")"
+		return host + " is being drained (" + shown(d.Drain.Reason) + ")"
 	case d.Absent:
 		return d.Device + " is no longer declared by its host"
 	}
@@ -425,7 +425,7 @@ func withDetail(d *WaitDevice) string {
 	if d.Detail == "" {
 		return d.Reason.String()
 	}
-	return d.Reason.String() + ": " + short(d.Detail)
+	return d.Reason.String() + ": " + shown(d.Detail)
 }
 
 func (v *View) waitDevices(of []candidate, nowMS int64) (devices []WaitDevice, more int) {
@@ -456,4 +456,21 @@ func behind(ahead int) WaitReason {
 		return WaitReason{Code: WaitBehind, Ahead: ahead, Message: "1 job that could use the same devices is ahead"}
 	}
 	return WaitReason{Code: WaitBehind, Ahead: ahead, Message: fmt.Sprintf("%d jobs that could use the same devices are ahead", ahead)}
+}
+
+// The lengths in bytes of a name and of a list of hosts in an explanation. No row contains these texts.
+const (
+	maxShownName = 128
+	maxShownList = 1024
+)
+
+// maxShownHosts is the number of hosts that an explanation names for one reason.
+const maxShownHosts = 10
+
+// shown shortens a name for an explanation.
+func shown(text string) string { return textfmt.Ellipsis(text, maxShownName) }
+
+// showCauses is listCauses for an explanation.
+func showCauses(summary string, causes []hostCause) string {
+	return fitCauses(summary, causes, maxShownHosts, maxShownList)
 }

@@ -61,9 +61,9 @@ func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
 	}
 	first := claimed[0].device
 	claimant := v.jobs.get(first.ClaimedBy)
-	r := WaitReason{Code: WaitClaimed, Message: fmt.Sprintf("%s is kept for job %s of %s", first.ID, claimant.ID(), short(claimant.Submitter))}
+	r := WaitReason{Code: WaitClaimed, Message: fmt.Sprintf("%s is kept for job %s of %s", first.ID, claimant.ID(), shown(claimant.Submitter))}
 	if len(claimed) > 1 {
-		r.Message = fmt.Sprintf("%d devices are kept for other jobs, such as %s for job %s of %s", len(claimed), first.ID, claimant.ID(), short(claimant.Submitter))
+		r.Message = fmt.Sprintf("%d devices are kept for other jobs, such as %s for job %s of %s", len(claimed), first.ID, claimant.ID(), shown(claimant.Submitter))
 	}
 	r.Devices, r.More = v.waitDevices(claimed, nowMS)
 	return append(reasons, r)

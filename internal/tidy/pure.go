@@ -37,6 +37,7 @@ func checkPure(r *report, name string, files []file) error {
 			v.imports(f)
 			ast.Inspect(f, v.visit)
 		}
+		checkDisplay(r, p)
 	}
 	return err
 }

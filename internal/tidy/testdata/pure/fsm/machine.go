@@ -1,0 +1,7 @@
+package fsm
+
+type Machine struct{}
+
+func (Machine) Apply() int { return candidates() }
+
+func candidates() int { return maxForecast } // want "Apply reaches maxForecast"
