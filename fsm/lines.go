@@ -266,7 +266,7 @@ func priorityNote(higher lineKey, j *model.Job) string {
 		return ""
 	}
 	user, _ := scheduler.UserOf(higher.party)
-	return fmt.Sprintf("; %s of %s has priority %d, and this job %d", model.JobID(higher.order.Number), short(user), higher.priority, j.Priority)
+	return fmt.Sprintf("; %s of %s has priority %d, and this job %d", model.JobID(higher.order.Number), shown(user), higher.priority, j.Priority)
 }
 
 func anyJob(*lineKey) bool { return true }
@@ -335,7 +335,7 @@ func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool
 		case v.settings.AgingMS == 0 || own.SinceMS <= j.QueuedUptimeMS:
 			cause = "has had a turn more recently, or has earlier jobs in the queue"
 		}
-		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), short(user), short(j.Submitter), cause)
+		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), shown(user), shown(j.Submitter), cause)
 	}
 	return r, ahead.count > 0
 }

@@ -12,6 +12,7 @@ import (
 // The order decides the effect of an entry, so a change of it needs a new feature level.
 
 // deferred is what the steps must examine. Each step empties its fields.
+// A note that a later step adds is dropped with the entry, so it must have no consequences.
 type deferred struct {
 	retries        []returning        // for retryAll
 	unsettled      []uint64           // arrays for settleArrays
