@@ -42,15 +42,16 @@ func build() string {
 }
 
 type cli struct {
-	Serve   serveCmd   `cmd:"" help:"Run a controller."`
-	Join    joinCmd    `cmd:"" help:"Store the credentials with which this host joins a cluster."`
-	Agent   agentCmd   `cmd:"" help:"Run or inspect the agent of a device host."`
-	Dev     devCmd     `cmd:"" help:"Run a development cluster on this machine."`
-	Log     logCmd     `cmd:"" help:"Read or check the log of a stopped controller."`
-	Config  configCmd  `cmd:"" help:"Check configuration files."`
-	Secrets secretsCmd `cmd:"" help:"Print new secrets for a cluster without join codes."`
-	Recover recoverCmd `cmd:"" help:"Continue with one controller after the majority was lost for good."`
-	Version versionCmd `cmd:"" help:"Print the version."`
+	Init    initCmd    `cmd:"" group:"Set up:" help:"Install rc on this machine, and create or join a cluster."`
+	Dev     devCmd     `cmd:"" group:"Set up:" help:"Run a development cluster on this machine."`
+	Join    joinCmd    `cmd:"" group:"Set up:" help:"Store the credentials with which this host joins a cluster."`
+	Secrets secretsCmd `cmd:"" group:"Set up:" help:"Print new secrets for a cluster without join codes."`
+	Serve   serveCmd   `cmd:"" group:"Run:" help:"Run a controller."`
+	Agent   agentCmd   `cmd:"" group:"Run:" help:"Run or inspect the agent of a device host."`
+	Config  configCmd  `cmd:"" group:"Inspect and repair:" help:"Check configuration files."`
+	Log     logCmd     `cmd:"" group:"Inspect and repair:" help:"Read or check the log of a stopped controller."`
+	Recover recoverCmd `cmd:"" group:"Inspect and repair:" help:"Continue with one controller after the majority was lost for good."`
+	Version versionCmd `cmd:"" group:"Inspect and repair:" help:"Print the version."`
 
 	LogLevel string `help:"Minimum log level: debug, info, warn or error." default:"info" enum:"debug,info,warn,error" env:"RCD_LOG_LEVEL" reload:""`
 	// LogFormat is only declared and checked here; see logFormatOf.
@@ -107,7 +108,8 @@ func main() {
 func newParser(c *cli) (*kong.Kong, error) {
 	return kong.New(c, append(typedflag.Options(),
 		kong.Name("rcd"),
-		kong.Description("Daemons of rc: controllers manage the cluster, and agents run the jobs on device hosts.\n\nTo try a cluster on this machine: rcd dev"),
+		kong.Description("Daemons of rc: controllers manage the cluster, and agents run the jobs on device hosts.\n\nTo try a cluster on this machine: rcd dev\n\nTo set up one that starts at boot: sudo rcd init"),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.UsageOnError(),
 		kong.PostBuild(nameVariables),
 	)...)

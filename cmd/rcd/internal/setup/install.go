@@ -1,0 +1,114 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"rcd/deploy/systemd"
+	"rcd/internal/durable"
+)
+
+func writeFile(path string, content []byte, mode fs.FileMode) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return durable.WriteFile(path, content, mode)
+}
+
+// install writes a file unless it exists.
+func (s *setup) install(name string, content []byte, mode fs.FileMode) error {
+	if exists(s.path(name)) {
+		return nil
+	}
+	return s.change("install "+name, func() error { return writeFile(s.path(name), content, mode) })
+}
+
+func (s *setup) isPackaged() bool {
+	return exists(s.path("/usr/bin/rcd")) && exists(s.path("/usr/lib/systemd/system", controllerUnit+".service"))
+}
+
+func (s *setup) installPrograms(ctx context.Context) error {
+	if !s.NVIDIA {
+		s.warnf("this rcd was built without support for NVIDIA GPUs; to use them, install the rcd of a release, or build it with gcc")
+	}
+	own, err := os.ReadFile(s.Self)
+	if err != nil {
+		return err
+	}
+	rcd := binDir + "/rcd"
+	if s.isPackaged() && !exists(s.path(unitDir, controllerUnit+".service")) {
+		rcd = "/usr/bin/rcd"
+	}
+	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, own) {
+		version, _ := s.Exec(ctx, nil, s.path(rcd), "version")
+		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; to replace it, see docs/operate/upgrade.md",
+			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version)
+	}
+	if err := s.install(rcd, own, 0o755); err != nil {
+		return err
+	}
+	return s.installClient()
+}
+
+func (s *setup) installClient() error {
+	if exists(s.path("/usr/bin/rc-mcp")) { // without it, /usr/bin/rc is Debian's shell
+		s.rc = s.path("/usr/bin/rc")
+		return nil
+	}
+	source := s.path(binDir, "rc")
+	if dir := filepath.Dir(s.Self); !exists(source) && dir != s.path("/usr/bin") {
+		source = filepath.Join(dir, "rc")
+	}
+	program, err := os.ReadFile(source)
+	if err != nil {
+		s.warnf("the client rc is not installed (%v); install the package rc-client, or copy rc to %s, and run rcd init again", err, binDir)
+		return nil
+	}
+	s.rc = s.path(binDir, "rc")
+	if err := s.install(binDir+"/rc", program, 0o755); err != nil {
+		return err
+	}
+	return s.install(binDir+"/rc-mcp", program, 0o755)
+}
+
+func (s *setup) installUnits(context.Context) error {
+	if s.isPackaged() {
+		return nil
+	}
+	files, err := systemd.Files.ReadDir(".")
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		dir := unitDir
+		if filepath.Ext(file.Name()) == ".conf" {
+			dir = "/etc/systemd/logind.conf.d"
+		}
+		content, err := systemd.Files.ReadFile(file.Name())
+		if err != nil {
+			return err
+		}
+		if err := s.install(filepath.Join(dir, file.Name()), content, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *setup) createAccount(ctx context.Context) error {
+	if _, err := s.LookupUser(controllerUser); err == nil {
+		return nil
+	}
+	return s.change("create the account "+controllerUser, func() error {
+		group := "--user-group"
+		if groups, _ := os.ReadFile(s.path("/etc/group")); bytes.Contains(groups, []byte("\n"+controllerUser+":")) {
+			group = "--gid=" + controllerUser // userdel can leave it
+		}
+		return s.run(ctx, "useradd", "--system", group, "--home-dir", controllerData, "--shell", "/usr/sbin/nologin", controllerUser)
+	})
+}
