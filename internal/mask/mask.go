@@ -1,5 +1,5 @@
 // Package mask replaces secret values by asterisks, in texts and in streams. Each byte that belongs to an
-// occurrence of a value becomes one asterisk, so lengths and offsets never change. It finds only exact
+// occurrence of a value becomes one asterisk, so lengths and offsets never change. It finds no encoded
 // copies. The shim imports it, so it uses only small parts of the standard library.
 //
 // Start with New and Stream.Next.
@@ -49,8 +49,32 @@ type place struct {
 // hash is Knuth's multiplicative hash, with some number of bits.
 func hash(gram uint32, bits int) uint32 { return gram * 0x9e3779b1 >> (32 - bits) }
 
-// New returns the set of the values that have at least MinBytes; nil if there are none.
+// New returns the set of those values and lines of values that have at least MinBytes; nil if there
+// are none. It also finds them with the white space that programs leave of them: a value that was
+// read from a file often ends with a line end, which a shell removes, and srun labels each line.
 func New(values []string) *Set {
+	var forms []string
+	for _, value := range values {
+		if len(strings.TrimSpace(value)) < MinBytes {
+			forms = append(forms, value)
+			continue
+		}
+		lines := strings.FieldsFunc(value, func(r rune) bool { return r == '\n' || r == '\r' })
+		for _, part := range append(lines, value) {
+			part = strings.TrimSpace(part)
+			forms = append(forms, part, echoed(part))
+		}
+	}
+	return exact(forms)
+}
+
+// echoed returns what echo $NAME prints for a value.
+func echoed(value string) string {
+	return strings.Join(strings.FieldsFunc(value, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' }), " ")
+}
+
+// exact is New for only the values as they are.
+func exact(values []string) *Set {
 	values = slices.DeleteFunc(slices.Clone(values), func(value string) bool { return len(value) < MinBytes })
 	if len(values) == 0 {
 		return nil
@@ -219,10 +243,15 @@ func (m *Stream) decide(data []byte, undecided int) []byte {
 func LikelySecrets[T string | []byte](environ []T) (values []string) {
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(string(pair), "=")
-		ends := func(suffix string) bool { return strings.HasSuffix(strings.ToUpper(name), suffix) }
-		if slices.ContainsFunc([]string{"TOKEN", "KEY", "SECRET", "PASSWORD"}, ends) && name != "RC_JOB_TOKEN" {
+		if IsSecretName(name) && name != "RC_JOB_TOKEN" {
 			values = append(values, value)
 		}
 	}
 	return values
+}
+
+// IsSecretName reports whether the name of a variable is usual for a secret.
+func IsSecretName(name string) bool {
+	ends := func(suffix string) bool { return strings.HasSuffix(strings.ToUpper(name), suffix) }
+	return slices.ContainsFunc([]string{"TOKEN", "KEY", "SECRET", "PASSWORD"}, ends)
 }

@@ -28,7 +28,7 @@ func naive(values []string, text string) (masked []byte, decided int) {
 // compare streams a text in parts of some sizes. After each part, exactly the decided bytes must have arrived.
 func compare(t *testing.T, values []string, text string, sizes []byte) {
 	t.Helper()
-	set := New(values)
+	set := exact(values)
 	want, _ := naive(values, text)
 	if got := set.Text(text); got != string(want) {
 		t.Fatalf("values %q in %q: %q, want %q", values, text, got, want)
@@ -64,6 +64,22 @@ func TestEachByteOfAValueBecomesAnAsterisk(t *testing.T) {
 			t.Errorf("values %q in %q: %q, want %q", c.values, c.text, got, c.want)
 		}
 		compare(t, c.values, c.text, bytes.Repeat([]byte{1}, len(c.text)))
+	}
+}
+
+func TestAValueIsMaskedWithOtherWhiteSpace(t *testing.T) {
+	for _, c := range []struct{ value, text, want string }{
+		{"hf_secret\n", "Bearer hf_secret x\nhf_secret\n", "Bearer ********* x\n*********\n"},
+		{"hf_secret\r\n", `+ KEY=$'hf_secret\r\n'`, `+ KEY=$'*********\r\n'`},
+		{"\t hf_secret\u00a0", "<hf_secret>", "<*********>"},
+		{"one  two\nsix\n", "<one two six>", "<***********>"},
+		{"one\r\ntwo\r\nsix\r\n", "one\r two\r six\r\n", "*************\r\n"},
+		{"{\r\n  the-first\r\n  and-second\r\n}", "0: {\n0: the-first\n0: and-second\n", "0: {\n0: *********\n0: **********\n"},
+		{"1234567\n", "1234567 1234567\n", "1234567 ********"},
+	} {
+		if got := New([]string{c.value}).Text(c.text); got != c.want {
+			t.Errorf("%q in %q: %q, want %q", c.value, c.text, got, c.want)
+		}
 	}
 }
 

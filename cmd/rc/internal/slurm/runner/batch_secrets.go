@@ -2,21 +2,13 @@ package runner
 
 import (
 	"io"
-	"strings"
 
 	"rcd/internal/mask"
 )
 
 // secrets returns the values that rc logs must not show. The program of the job masks them, and not its shim, so
-// that sbatch needs nothing from controllers and agents. Each line of a value counts, too, because srun labels the
-// lines of its tasks and mixes them.
-func (b *Batch) secrets() *mask.Set {
-	var values []string
-	for _, value := range mask.LikelySecrets(b.Env) {
-		values = append(append(values, value), strings.Split(value, "\n")...)
-	}
-	return mask.New(values)
-}
+// that sbatch needs nothing from controllers and agents.
+func (b *Batch) secrets() *mask.Set { return mask.New(mask.LikelySecrets(b.Env)) }
 
 // logWriter passes one stream to rc logs, without secrets.
 type logWriter struct {
