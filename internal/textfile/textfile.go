@@ -46,7 +46,9 @@ func Decode(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	for _, end := range []string{"\r\r\n", "\r\n", "\r"} { // the first one is a file that was converted twice
-		data = bytes.ReplaceAll(data, []byte(end), []byte("\n"))
+		if bytes.Contains(data, []byte(end)) { // ReplaceAll always copies
+			data = bytes.ReplaceAll(data, []byte(end), []byte("\n"))
+		}
 	}
 	return unmarked(data), nil
 }

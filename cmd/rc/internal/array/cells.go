@@ -49,6 +49,9 @@ func (s *sheet) checkCells() error {
 	case s.rows == nil:
 		return lineError(s.header, "the table has only this row of names; add a row for each job")
 	}
+	if err := s.checkNames(); err != nil {
+		return err
+	}
 	if line, text := s.find(formulaError()); line > 0 {
 		return lineError(line, "%s is the error of a formula; correct it, and save the table again", text)
 	}
@@ -127,15 +130,11 @@ func (s *sheet) convertDecimalCommas() error {
 	return nil
 }
 
-// warnOfOtherRows warns of a row that may be no job, and of an empty one that may be a job.
-func (s *sheet) warnOfOtherRows() {
-	first, last := s.rows[0], s.rows[len(s.rows)-1]
-	numeric, labelled, optional := 0, 0, 0
+// textAboveNumbers reports whether the first row has text in each column where all others have numbers.
+func (s *sheet) textAboveNumbers() bool {
+	numeric, labelled := 0, 0
 	for i := range s.names {
 		values := s.column(i)
-		if slices.Contains(values, "") {
-			optional++
-		}
 		if len(values) > 1 && !slices.ContainsFunc(values[1:], func(v string) bool { return !plainNumber().MatchString(v) }) {
 			numeric++
 			if values[0] != "" && !plainNumber().MatchString(values[0]) {
@@ -143,7 +142,19 @@ func (s *sheet) warnOfOtherRows() {
 			}
 		}
 	}
-	if numeric > 0 && labelled == numeric {
+	return numeric > 0 && labelled == numeric
+}
+
+// warnOfOtherRows warns of a row that may be no job, and of an empty one that may be a job.
+func (s *sheet) warnOfOtherRows() {
+	first, last := s.rows[0], s.rows[len(s.rows)-1]
+	optional := 0
+	for i := range s.names {
+		if slices.Contains(s.column(i), "") {
+			optional++
+		}
+	}
+	if s.textAboveNumbers() {
 		s.warn(first.line, "the row has text where all others have numbers, and gets a job; if it has names or units, keep only one row of names")
 	}
 	if label := last.cells[0].text; summaryLabel().MatchString(label) {

@@ -32,9 +32,10 @@ type Each struct {
 
 // header is the first row of a table.
 type header struct {
-	source string // the path of the file
-	line   int
-	names  []string
+	source   string // the path of the file
+	line     int
+	names    []string
+	headings []string // the names as they are written
 }
 
 // ParseEach reads the flags --each, each of which is NAME=VALUES, or @FILE for a table. It reads stdin only
@@ -160,7 +161,7 @@ func (e *Each) AddTable(source string, file io.Reader) error {
 	if err != nil {
 		return err
 	}
-	e.headers = append(e.headers, header{source, s.header, s.names})
+	e.headers = append(e.headers, header{source, s.header, s.names, s.headings})
 	table := uint32(len(e.headers))
 	if len(s.names) == 1 {
 		table = 0 // the same jobs, also on an older cluster
@@ -235,6 +236,7 @@ func (e *Each) CheckBraces(texts []string) {
 	for i, a := range e.Axes {
 		lower[i] = strings.ToLower(a.Name)
 	}
+	e.checkHeadings(texts)
 	unknown := ""
 	for _, text := range texts {
 		for _, m := range braces().FindAllStringSubmatch(text, -1) {
@@ -258,6 +260,18 @@ func (e *Each) CheckBraces(texts []string) {
 	}
 	for _, h := range e.headers { // a column may be missing, or the row of names
 		e.warn("%s is not replaced; line %d of %s names the columns %s", unknown, h.line, h.source, strings.Join(h.names, ", "))
+	}
+}
+
+// checkHeadings warns of a heading in braces that is not the name of its column, such as {optim.lr}.
+func (e *Each) checkHeadings(texts []string) {
+	for _, h := range e.headers {
+		for i, heading := range h.headings {
+			written := "{" + heading + "}"
+			if heading != h.names[i] && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, written) }) {
+				e.warn("%s is not replaced; did you mean {%s}?", written, h.names[i])
+			}
+		}
 	}
 }
 

@@ -108,6 +108,27 @@ func TestValuesThatCannotBeMeantAreRefusedWithTheNextStep(t *testing.T) {
 	}
 }
 
+func TestQuotesInAListGetASpellingThatWorks(t *testing.T) {
+	for _, c := range []struct{ list, spelling, values string }{
+		{`'0.9,0.99','0.8,0.95'`, `0.9\,0.99,0.8\,0.95`, "0.9,0.99|0.8,0.95"},
+		{`x, "1,2,3"`, `x,1\,2\,3`, "x|1,2,3"},
+		{`“1,2”,k='3,4'`, `1\,2,k=3\,4`, "1,2|k=3,4"},
+		{`'adam', 'sgd'`, `adam,sgd`, "adam|sgd"},
+	} {
+		if e := parsed(t, "b="+c.list); len(e.Warnings) != 1 || !strings.Contains(e.Warnings[0], "b="+c.spelling) {
+			t.Errorf("%s: %q, want a warning with %s", c.list, e.Warnings, c.spelling)
+		}
+		if e := parsed(t, "b="+c.spelling); strings.Join(e.Axes[0].Values, "|") != c.values || e.Warnings != nil {
+			t.Errorf("%s: %+v, want %s", c.spelling, e, c.values)
+		}
+	}
+	for _, list := range []string{`Ann's,Bob's`, `5",6"`, `{"a":1,"b":2},['c','d']`, `k='a',k='b'`} {
+		if e := parsed(t, "b="+list); e.Warnings != nil {
+			t.Errorf("%s: %q, want no warning", list, e.Warnings)
+		}
+	}
+}
+
 func fileFlag(t *testing.T, content string) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "values.txt")

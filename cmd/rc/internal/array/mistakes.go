@@ -21,6 +21,8 @@ var (
 	pythonRange = lazyPattern(`^(?:np\.|numpy\.)?a?range\((?:` + shortNumber + `,)?` + shortNumber + `(?:,` + shortNumber + `)?\)$`)
 	// otherFunction makes values in Hydra or NumPy.
 	otherFunction = lazyPattern(`^(?:np\.|numpy\.)?(?:a?range|choice|interval|glob|linspace|logspace)\(.*\)$`)
+	// quotedItem is the end of an item in quotes, as in 'a,b' or betas='a,b'.
+	quotedItem = lazyPattern(`(^|=) *(?:'([^']+)'|"([^"]+)"|[‘“„]([^‘’“”]+)[’”“]) *$`)
 )
 
 // checkList warns of a list that has other values than it seems to have.
@@ -28,6 +30,11 @@ func (e *Each) checkList(name, list string, values []string) {
 	if strings.HasSuffix(list, ",") && !strings.HasSuffix(list, `\,`) && values[0] != "" {
 		e.warn("--each %s ends with a comma, which adds no value; for a job with an empty value, put the comma first: %s",
 			name, textfmt.ShellWord(textfmt.Ellipsis(name+"=,"+strings.TrimSuffix(list, ","), 60)))
+	}
+	if spelling := withoutQuotes(list); spelling != "" {
+		e.warn("--each %s has %s: quotes stay in a value, and do not protect a comma; for the values without quotes, write --each %s",
+			name, textfmt.Count(len(values), "value"), textfmt.ShellWord(textfmt.Ellipsis(name+"="+spelling, 500)))
+		return
 	}
 	for _, value := range values {
 		if spelling := rangeSpelling(value, len(values) == 1); spelling != "" {
@@ -47,6 +54,36 @@ func (e *Each) checkList(name, list string, values []string) {
 	} else if strings.ContainsAny(values[0], " ;*[{") {
 		e.warn("--each %s has only one value, %.60q; separate values by commas", name, values[0])
 	}
+}
+
+// withoutQuotes returns how rc writes a list whose items are in quotes, as for Hydra or Python, or "".
+func withoutQuotes(list string) string {
+	var items []string
+	found := false
+	for rest := splitList(list); len(rest) > 0; {
+		parts := quotedParts(rest)
+		item := strings.Join(rest[:parts], `\,`)
+		switch m := quotedItem().FindStringSubmatch(item); {
+		case m != nil && (parts > 1 || m[1] == ""): // a program may need the quotes of tag='a'
+			item, found = quotedItem().ReplaceAllString(item, "$1$2$3$4"), true
+		default:
+			item = strings.Join(rest[:parts], ",")
+		}
+		items, rest = append(items, item), rest[parts:]
+	}
+	if !found {
+		return ""
+	}
+	return strings.Join(items, ",")
+}
+
+// quotedParts returns the number of items up to the partner of a lone quote in the first, or 1.
+func quotedParts(items []string) int {
+	const quotes = `'"‘’“”„`
+	if at := strings.IndexAny(items[0], quotes); at < 0 || at != strings.LastIndexAny(items[0], quotes) {
+		return 1
+	}
+	return 2 + slices.IndexFunc(items[1:], func(item string) bool { return strings.ContainsAny(item, quotes) })
 }
 
 // rangeSpelling returns how rc writes a range of another tool, or "". In a list, 3:4 is rather a ratio or a

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode"
 
 	"rcd/internal/textfile"
 	"rcd/model"
@@ -41,7 +42,10 @@ type row struct {
 type sheet struct {
 	header   int // the line of the names
 	names    []string
+	headings []string // the names as they are written
+	indexed  bool     // a first column with the numbers of the rows is left out
 	rows     []row
+	bytes    int      // of the cells in rows
 	emptyRow int      // the line of the first row below the header that has cells and no value, or 0
 	warnings []string // each begins with its line
 }
@@ -80,30 +84,6 @@ func readSheet(text string) (*sheet, error) {
 	}
 }
 
-// setNames takes the names from the first row.
-func (s *sheet) setNames(header row) error {
-	s.header = header.line
-	for _, c := range header.cells {
-		switch name := trim(c.text); {
-		case name == "":
-		case !isName(name):
-			return lineError(s.header, "%.60q is not a name for a column; begin the table with a row of names such as learning_rate, without a title", name)
-		case slices.ContainsFunc(s.names, func(other string) bool { return strings.EqualFold(other, name) }):
-			return lineError(s.header, "two columns have the name %q; rename one", name)
-		case len(s.names) == model.MaxAxes:
-			return lineError(s.header, "the table has more than %d columns, the limit of an array; remove some", model.MaxAxes)
-		default:
-			s.names = append(s.names, name)
-		}
-	}
-	return nil
-}
-
-func isName(text string) bool {
-	_, err := model.CheckAxes([]model.Axis{{Name: text, Values: []string{""}}})
-	return err == nil
-}
-
 // addRow adds the cells of a row that are below a name. The others must be empty.
 func (s *sheet) addRow(header, r row, separator rune) error {
 	named := row{line: r.line}
@@ -111,20 +91,25 @@ func (s *sheet) addRow(header, r row, separator rune) error {
 		switch {
 		case i < len(header.cells) && !header.cells[i].blank():
 			named.cells = append(named.cells, c)
+			s.bytes += len(c.text)
 		case c.blank():
+		case i == 0 && rowNumber().MatchString(c.text):
+			s.indexed = true
 		case len(s.rows) == 0 && len(s.names) == 1:
-			return lineError(s.header, "%q is the only name, and line %d has a value in column %d; remove a title, name each column, or put a value with a separator in quotes", s.names[0], r.line, i+1)
+			return lineError(s.header, "%q is the only name, and line %d has a value in column %d; remove a title, name each column, or put a value with a separator in quotes", s.headings[0], r.line, i+1)
 		default:
 			return lineError(r.line, "column %d has a value, and no name in line %d; name or remove the column, or put a value with a separator in quotes", i+1, s.header)
 		}
 	}
 	switch {
 	case len(named.cells) < len(s.names):
-		return lineError(r.line, "the row ends before the column %q of line %d; write a separator also for an empty cell", s.names[len(named.cells)], s.header)
+		return lineError(r.line, "the row ends before the column %q of line %d; write a separator also for an empty cell", s.headings[len(named.cells)], s.header)
 	case len(r.cells) > len(header.cells) && separator != '\t': // a separator in a value may have moved an empty cell there
 		return lineError(r.line, "the row has %d cells, and line %d has %d; put a value with a separator in quotes, or remove the separator at the end", len(r.cells), s.header, len(header.cells))
-	case slices.EqualFunc(named.cells, s.names, func(c cell, name string) bool { return c.text == name }):
+	case slices.EqualFunc(named.cells, s.headings, func(c cell, name string) bool { return c.text == name }):
 		return lineError(r.line, "the row repeats the names of line %d; remove it", s.header)
+	case s.bytes > model.MaxValuesBytes:
+		return lineError(r.line, "%v", errTooLong)
 	case len(s.rows) == model.MaxMembers:
 		return lineError(r.line, "the table has more than %d rows, the limit of an array; divide it among several arrays", model.MaxMembers)
 	}
@@ -142,9 +127,10 @@ func (s *sheet) column(i int) (values []string) {
 
 // rowReader is a csv.Reader that also reports which cells have quotes.
 type rowReader struct {
-	csv    *csv.Reader
-	text   string
-	starts []int // the offset of each line in text
+	csv   *csv.Reader
+	text  string
+	line  int // that of the last cell
+	start int // the offset of that line in text
 }
 
 // separatorLine is the first line with which a file names its separator for Excel.
@@ -163,16 +149,11 @@ func newRowReader(text string) (*rowReader, error) {
 	} else {
 		separator = separatorOf(text)
 	}
-	r := &rowReader{csv: csv.NewReader(strings.NewReader(text)), text: text}
+	r := &rowReader{csv: csv.NewReader(strings.NewReader(text)), text: text, line: 1}
 	r.csv.Comma = rune(separator[0])
 	r.csv.FieldsPerRecord = -1
 	r.csv.LazyQuotes = true                    // for a quote inside a cell, as in a command; read checks the others
 	r.csv.TrimLeadingSpace = separator != "\t" // it would skip empty cells
-	at := 0
-	for line := range strings.Lines(text) {
-		r.starts = append(r.starts, at)
-		at += len(line)
-	}
 	return r, nil
 }
 
@@ -196,17 +177,60 @@ func separatorOf(text string) string {
 	return ","
 }
 
+// maxCells limits a row with its empty cells. It is the number of columns in Excel.
+const maxCells = 16_384
+
+// checkWidth refuses the next row if it has more than maxCells. A csv.Reader has no such limit, and
+// needs 40 bytes for each cell. The rules for quotes are those of its option LazyQuotes.
+func (r *rowReader) checkWidth() error {
+	const (
+		beforeCell = iota
+		inCell
+		inQuotes
+		afterQuote
+	)
+	rest := strings.TrimLeft(r.text[r.csv.InputOffset():], "\n")
+	state, cells := beforeCell, 1
+	for _, c := range rest {
+		switch {
+		case state == inQuotes:
+			if c == '"' {
+				state = afterQuote
+			}
+		case c == '\n':
+			return nil
+		case c == r.csv.Comma && cells == maxCells:
+			line := 1 + strings.Count(r.text[:len(r.text)-len(rest)], "\n")
+			return lineError(line, "the row has more than %d cells; use a table with at most %d columns, and a line for each job", maxCells, model.MaxAxes)
+		case c == r.csv.Comma:
+			state = beforeCell
+			cells++
+		case state == afterQuote, state == beforeCell && c == '"':
+			state = inQuotes
+		case !r.csv.TrimLeadingSpace || !unicode.IsSpace(c):
+			state = inCell
+		}
+	}
+	return nil
+}
+
 // read returns the next row, which has at least one cell, or io.EOF.
 func (r *rowReader) read() (row, error) {
+	if err := r.checkWidth(); err != nil {
+		return row{}, err
+	}
 	record, err := r.csv.Read()
 	if err != nil {
 		return row{}, err
 	}
-	var next row
+	next := row{cells: make([]cell, 0, len(record))}
 	next.line, _ = r.csv.FieldPos(0)
 	for i, text := range record {
 		line, column := r.csv.FieldPos(i)
-		written := r.text[r.starts[line-1]+column-1:]
+		for ; r.line < line; r.line++ {
+			r.start += strings.IndexByte(r.text[r.start:], '\n') + 1
+		}
+		written := r.text[r.start+column-1:]
 		switch {
 		case i == 0 && strings.HasPrefix(written, "#"):
 			return row{}, lineError(line, "# can begin a comment or a value; remove the line, or put the value in quotes")

@@ -5,6 +5,7 @@ import (
 	"encoding/csv"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -79,6 +80,13 @@ func TestCellsAreWhatTheirAuthorMeans(t *testing.T) {
 		{"a,\tb\n1,\t2\n", "a=1 b=2", ""},
 		{"a;b\n1,2,3;x,y\n", "a=1,2,3 b=x,y", ""},
 		{"sep=|\na|b\n1;2|x,y\n", "a=1;2 b=x,y", ""},
+		{"batch-size,optim.lr,learning rate\n1,2,3\n", "batch_size=1 optim_lr=2 learning_rate=3", "{batch_size}, {optim_lr}, {learning_rate}"},
+		{"--lr;train/steps;Warmup (%)\n1;2;3\n", "lr=1 train_steps=2 Warmup=3", "{lr}, {train_steps}, {Warmup}"},
+		{"sep=;\nlearning rate\n1\n2\n", "learning_rate=1|2", "line 2: names have"},
+		{"batch size\nauto\n2\n", "batch_size=auto|2", "{batch_size}"},
+		{",a,b-c\n0,x,1\n7,y,2\n", "a=x|y b_c=1|2", "index; use the others as {a}, {b_c}"},
+		{"\"\"\t\"a\"\n\"1\"\t\"x\"\n", "a=x", "index"},
+		{"a,b\n1, \"\"\"" + strings.Repeat(",", 20000) + "\"\n", `a=1 b="` + strings.Repeat(",", 20000), ""},
 		{"a\n1\n\n2\n", "a=1|2", ""},
 		{"a;b;c\nx;0,001;12,5\ny;1,00E-04;-0,5\n", "a=x|y b=0.001|1.00E-04 c=12.5|-0.5", "line 2: c has decimal commas"},
 		{"a;b\n0,001;0,1\n", "a=0.001 b=0.1", "line 2: b has decimal commas"},
@@ -115,7 +123,7 @@ func TestAnAmbiguousTableIsRefusedWithItsLine(t *testing.T) {
 		wide += fmt.Sprint(",a", i)
 	}
 	for text, want := range map[string]string{
-		"My runs,,\n,,\na,b,c\n1,2,3\n":      `line 1: "My runs" is not a name`,
+		"My runs,,\n,,\na,b,c\n1,2,3\n":      `line 1: "My runs" is the only name`,
 		"Runs,,\na,b,c\n1,2,3\n":             `line 1: "Runs" is the only name`,
 		"\nRuns\n\na;b;c\n1;2;3\n":           `line 2: "Runs" is the only name`,
 		"Runs\na\tb\tc\n1\t2\t3\n":           `line 1: "Runs" is the only name`,
@@ -124,10 +132,15 @@ func TestAnAmbiguousTableIsRefusedWithItsLine(t *testing.T) {
 		"# exported\na,b\n1,2\n":             "line 1: # can begin",
 		"a,b\n1,2\n#3,4\n":                   "line 3: # can begin",
 		"resnet,0.1\nvit,0.2\n":              `line 1: "0.1" is not a name`,
-		"sep=;\nlearning rate;b\n1;2\n":      `line 2: "learning rate"`,
+		"sep=;\n2nd rate;b\n1;2\n":           `line 2: "2nd rate"`,
+		"My runs\nlr\n1\n2\n":                `line 1: "My runs" is not a name`,
+		"My runs, by Ann\na,b\nx,2\n":        `line 1: "My runs" is not a name`,
+		"data/a.txt\ndata/b.txt\n":           `line 1: "data/a.txt" is not a name`,
+		"a-b,a.b\n1,2\n":                     "line 1: two columns",
+		"a-b,c\n1,2\na-b,c\n":                "line 3: the row repeats the names",
 		"sep=:\na:b\n1:2\n":                  "line 1: sep=",
 		"a,A\n1,2\n":                         "line 1: two columns",
-		",a,b\n0,x,y\n":                      "line 2: column 1 has a value",
+		",a,b\nvit,x,y\n":                    "line 2: column 1 has a value",
 		"a,b\nx,0,5\n":                       "line 2: column 3 has a value",
 		"a\n0,5\n":                           "line 2 has a value in column 2",
 		"a,b,c\n\"1\n\",2,3\n1,3\n":          `line 4: the row ends before the column "c"`,
@@ -182,6 +195,36 @@ func TestTablesCombineWithEachOtherAndWithLists(t *testing.T) {
 	e.SpellColumns(command)
 	if got := fmt.Sprint(e.Plan(command, 0, 0).Commands); got != "[[a {lr}-1 ${TAG} {seed}]]" {
 		t.Errorf("with other capitals: %s", got)
+	}
+}
+
+func TestAHeadingInBracesGetsTheNameOfItsColumn(t *testing.T) {
+	e := parsed(t, strings.TrimPrefix(fileFlag(t, "batch-size,optim.lr,learning rate\n1,2,3\n"), "x="))
+	e.Warnings = nil
+	e.CheckBraces([]string{"{batch-size}", "lr={optim.lr}", "{learning_rate}"})
+	if len(e.Warnings) != 2 || !strings.Contains(e.Warnings[0], "{batch_size}") || !strings.Contains(e.Warnings[1], "{optim_lr}") {
+		t.Errorf("%q, want the names of two columns", e.Warnings)
+	}
+}
+
+func TestAHugeFileIsRefusedWithLittleMemory(t *testing.T) {
+	const size = 2 << 20
+	for _, c := range []struct{ flag, start, repeated, want string }{
+		{"@-", "", ",", "line 1: the row has more"},
+		{"@-", "a\tb\n\n5\"", "\t", "line 3: the row has more"},
+		{"@-", "a,b\n", "\"\n\",", "line 2: the row has more"},
+		{"@-", "a,b\n", "\n", "only this row"},
+		{"@-", "a\n", "1", "line 2: the values have more"},
+		{"x=@-", "", "a,", "the values have more"},
+	} {
+		file := strings.NewReader(c.start + strings.Repeat(c.repeated, size/len(c.repeated)))
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := ParseEach([]string{c.flag}, file)
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; err == nil || !strings.Contains(err.Error(), c.want) || used > 25*size {
+			t.Errorf("%+q: error %v after allocating %d MiB", c, err, used>>20)
+		}
 	}
 }
 

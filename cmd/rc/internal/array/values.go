@@ -75,9 +75,9 @@ var errTooMany = fmt.Errorf("there are more than %d values, the limit of an arra
 var errTooLong = fmt.Errorf("the values have more than %d KiB, the limit of an array; shorten them, or divide them among several arrays", model.MaxValuesBytes>>10)
 
 // splitList splits a list at line breaks, and at commas that are neither escaped nor inside brackets, as in
-// [64,64],[128,128].
+// [64,64],[128,128]. It stops when there are too many items for an array.
 func splitList(list string) (items []string) {
-	for i, start := 0, 0; i <= len(list); i++ {
+	for i, start := 0, 0; i <= len(list) && len(items) <= model.MaxMembers+1; i++ {
 		switch {
 		case i == len(list) || list[i] == '\n' || list[i] == ',' && (i == 0 || list[i-1] != '\\'):
 			items, start = append(items, list[start:i]), i+1
@@ -183,6 +183,7 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
+	room := model.MaxValuesBytes
 	for line := range strings.Lines(text) {
 		switch line = strings.TrimFunc(line, textfile.Blank); {
 		case line == "":
@@ -190,9 +191,14 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 			comments++
 		case len(values) == model.MaxMembers:
 			return nil, 0, errTooMany
-		case strings.HasPrefix(line, `\#`):
-			values = append(values, line[1:])
 		default:
+			if strings.HasPrefix(line, `\#`) {
+				line = line[1:]
+			}
+			room -= len(line)
+			if room < 0 {
+				return nil, 0, errTooLong
+			}
 			values = append(values, line)
 		}
 	}
