@@ -22,8 +22,18 @@ type File struct {
 	Warning string
 }
 
-// maxBytes ends the reading of a wrong file, such as a checkpoint. No request can be as large.
-const maxBytes = 16 << 20
+const (
+	// maxBytes ends the reading of a wrong file, such as a checkpoint. No request can be as large.
+	maxBytes = 4 << 20
+	// maxVariablesBytes limits the names and values. It is the highest value of max_env_bytes.
+	maxVariablesBytes = 512 << 10
+)
+
+// SelectsGPUs reports whether a variable decides which GPUs a program uses. A value that was written
+// for another machine would send a job to a GPU that it has not leased.
+func SelectsGPUs(name string) bool {
+	return strings.HasSuffix(name, "_VISIBLE_DEVICES") || name == "CUDA_DEVICE_ORDER" || name == "GPU_DEVICE_ORDINAL"
+}
 
 // Read reads a file or a pipe. Errors and the warning start with the path.
 func Read(path string) (*File, error) {
@@ -64,10 +74,16 @@ func parse(data []byte) (*File, error) {
 		return nil, err
 	}
 	file := &File{Variables: map[string]string{}}
+	size := 0
 	for line := 1; text != ""; {
 		name, v, rest, err := cutEntry(text)
 		if err != nil {
 			return nil, &textfile.Error{Line: line, What: err.Error()}
+		}
+		size += len(name) + len(v.text)
+		if size > maxVariablesBytes {
+			what := fmt.Sprintf("the variables have more than %d KiB, which no job can get; let the job read large data from a file", maxVariablesBytes>>10)
+			return nil, &textfile.Error{Line: line, What: what}
 		}
 		if name != "" {
 			file.Variables[name] = v.text

@@ -3,6 +3,7 @@ package envfile
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"strings"
@@ -32,6 +33,8 @@ var values = map[string]string{
 	"A=a=1;b=2;":                       "a=1;b=2;",
 	"A = YQ==":                         "YQ==",
 	"A=a%C3%A9b%20":                    "a%C3%A9b%20",
+	`A="x"# note`:                      "x",
+	`A='x'#or 'y'`:                     "x",
 	"A=5$":                             "5$",
 	`A=""`:                             "",
 	`A = " a # 'b' " # "c"`:            " a # 'b' ",
@@ -99,7 +102,8 @@ var refused = map[string]string{
 	"A=\"s3cret\nB=\"b\"":     "no closing quote",
 	`A="s3cret\"`:             "no closing quote",
 	`A="s3cret"b`:             "text follows",
-	`A="s3cret"#b`:            "text follows",
+	"A='s3cret\nB='#fff'":     "no closing quote",
+	`A="s3cret"#b"`:           "text follows",
 	`A='s3cret\'s'`:           "text follows",
 	`A="C:\new_s3cret"`:       "backslash",
 	`A="\\server\new_s3cret"`: "backslash",
@@ -143,6 +147,17 @@ func TestAWrongFileIsNamed(t *testing.T) {
 		if _, err := Read(path); err == nil || !strings.HasPrefix(err.Error(), `"`+path+`": `) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want the path and %q", path, err, want)
 		}
+	}
+}
+
+func TestMoreVariablesThanAJobCanGetAreRefusedAtTheLimit(t *testing.T) {
+	var data []byte
+	for i := range 100_000 {
+		data = fmt.Appendf(data, "V%06d=1\n", i)
+	}
+	_, err := parse(data)
+	if failed, ok := errors.AsType[*textfile.Error](err); !ok || failed.Line != 65537 {
+		t.Errorf("%v; want an error for the first line above 512 KiB", err)
 	}
 }
 

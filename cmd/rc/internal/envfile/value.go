@@ -57,6 +57,9 @@ func cutValue(text string, exported bool) (v value, rest string, err error) {
 	if extra, _ := cutComment(end); trim(extra) == "" {
 		return v, rest, nil
 	}
+	if strings.HasPrefix(end, "#") && strings.Count(end, start[:1])%2 == 0 { // not the password "a"#b"
+		return v, rest, nil
+	}
 	if quoted := start[:len(start)-len(rest)]; strings.Contains(strings.TrimSuffix(quoted, "\n"), "\n") {
 		return value{}, "", errUnclosed // the quote that was found opens another value
 	}
