@@ -182,6 +182,7 @@ func (v *againCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	a.adviseSecrets(env, slices.Concat(v.Secret, earlier.Secrets))
 	if v.Sync != "" {
 		r.meter = newMeter(a, a.forPrograms)
 		defer r.meter.close()

@@ -146,6 +146,7 @@ func (v *runCmd) variables(a *app) (map[string]string, error) {
 	if v.secrets, err = job.TakeSecrets(v.Secret, env); err != nil {
 		return nil, err
 	}
+	v.warnOfVariables(a, env)
 	return env, job.CheckSecretsUnshown(v.secrets, slices.Concat(v.Command, a.command), v.Each)
 }
 
@@ -161,6 +162,7 @@ func (a *app) fileVariables(paths []string) (map[string]string, error) {
 		if file.Warning != "" {
 			_, _ = fmt.Fprintf(a.stderr, "rc: warning: --env-file %s\n", file.Warning)
 		}
+		a.leaveOutGPUs(path, file.Variables)
 		maps.Copy(env, file.Variables)
 	}
 	return env, nil

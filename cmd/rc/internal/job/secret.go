@@ -12,6 +12,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/mask"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -42,12 +43,46 @@ func TakeSecrets(names []string, env map[string]string) (*model.JobSpec, error) 
 	}
 	secrets := &model.JobSpec{Env: map[string]string{}, Secrets: slices.Compact(slices.Sorted(slices.Values(names)))}
 	for _, name := range names {
+		if env[name] == "" {
+			return refuse("the secret %.100s is empty; give it a value, or remove it from the env-file or --env that replaces your variable", name)
+		}
 		secrets.Env[name] = env[name]
 	}
 	if err := secrets.CheckSecrets(); err != nil {
 		return refuse("%v", err)
 	}
 	return secrets, nil
+}
+
+// UnmaskedSecrets returns the sorted names of the variables that seem to be secrets, and that --secret
+// would accept in addition to these secrets.
+func UnmaskedSecrets(env map[string]string, secrets []string) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		if !mask.IsSecretName(name) || slices.Contains(secrets, name) || seemsPublic(env[name]) {
+			continue
+		}
+		alone := model.JobSpec{Env: map[string]string{name: env[name]}, Secrets: []string{name}}
+		if len(secrets)+len(names) < model.MaxSecrets && alone.CheckSecrets() == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// seemsPublic reports whether a value is a placeholder, a token of a language model such as
+// <|endoftext|>, or the path of a key. Base64 can begin with a slash, but has no point.
+func seemsPublic(value string) bool {
+	between := func(first, last string) bool {
+		return strings.HasPrefix(value, first) && strings.HasSuffix(value, last)
+	}
+	isAxis := between("{", "}") && !strings.Contains(value, ":")
+	isPath := strings.HasPrefix(strings.TrimLeft(value, "~."), "/") && strings.Contains(value, ".")
+	return between("<", ">") || isAxis || isPath
+}
+
+// UnmaskedText returns the risk of a result of UnmaskedSecrets, without the next step.
+func UnmaskedText(names []string) string {
+	return fmt.Sprintf("if the job prints %s, the value is not masked in its stored output", strings.Join(names, " or "))
 }
 
 // variableWith returns the name of a variable of rc's environment that has this value, or "".
@@ -111,7 +146,7 @@ func (r *Tracker) warnOfSentSecrets(tree *worktree.Tree, o client.SubmitOptions)
 		}
 		data, _ := os.ReadFile(filepath.Join(tree.Dir, e.Path)) // the upload reports an error
 		for _, name := range o.Secrets {
-			if strings.Contains(string(data), o.Env[name]) {
+			if strings.Contains(string(data), strings.TrimSpace(o.Env[name])) {
 				r.emit(Warning{Text: fmt.Sprintf("%q contains the secret %s, and the cluster stores it with the other files; add it to .rcignore, as the job gets the variable anyway", e.Path, name)})
 				break
 			}

@@ -53,6 +53,9 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	for _, text := range warnings {
 		p.warnings += "\nWarning: " + textfmt.Line(text)
 	}
+	if names := job.UnmaskedSecrets(p.Env, t.secrets.names); names != nil {
+		p.warnings += "\nWarning: " + textfmt.Line(job.UnmaskedText(names)+"; the user can pass it with rc mcp --secret "+strings.Join(names, ","))
+	}
 	p.report = report
 	return p, err
 }

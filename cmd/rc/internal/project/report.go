@@ -32,6 +32,8 @@ type Report struct {
 
 	// Here is the current directory in the copy, if relative paths begin there and not at its top.
 	Here string `json:"-"`
+	// Emptied has the secrets of the file that an empty value of Request.Env turns off, sorted.
+	Emptied []string `json:"-"`
 
 	name string // of the file, for messages
 }

@@ -11,7 +11,8 @@ import (
 // pending is a variable with its value. That of the environment is read last.
 type pending struct {
 	Variable
-	value string
+	value   string
+	emptied bool // see Report.Emptied
 }
 
 // mergeVariables adds the variables of the file to Env and Secrets.
@@ -21,7 +22,7 @@ func (m *merger) mergeVariables() error {
 		return err
 	}
 	for name, value := range m.Env {
-		all[name] = pending{Variable{Name: name, Origin: Origin{From: Flags}}, value}
+		all[name] = pending{Variable: Variable{Name: name, Origin: Origin{From: Flags}}, value: value}
 	}
 	for _, s := range m.adding(keySecret) {
 		for _, e := range s.secrets {
@@ -30,6 +31,7 @@ func (m *merger) mergeVariables() error {
 				v.Variable = Variable{Name: e.name, ValueFrom: fromEnvironment, Origin: Origin{From: s.source, Line: e.line}}
 			}
 			v.Secret = v.From != Flags || v.value != "" && !m.Tool // --env NAME= turns it off
+			v.emptied = v.From == Flags && v.value == ""
 			all[e.name] = v
 		}
 	}
@@ -49,6 +51,9 @@ func (m *merger) mergeVariables() error {
 			if err := m.complete(&v, declared[name]); err != nil {
 				return err
 			}
+		}
+		if v.emptied {
+			m.report.Emptied = append(m.report.Emptied, name)
 		}
 		m.report.Variables = append(m.report.Variables, v.Variable)
 		if v.LeftOut != "" || slices.Contains(m.Listed, name) {
@@ -82,7 +87,7 @@ func (m *merger) variablesOfFile() (map[string]pending, error) {
 			if e.copied {
 				v.ValueFrom = fromEnvironment
 			}
-			all[e.name] = pending{v, e.value}
+			all[e.name] = pending{Variable: v, value: e.value}
 		}
 	}
 	return all, nil
@@ -110,7 +115,7 @@ func (m *merger) readEnvFiles(s *section, all map[string]pending) error {
 			if from == fromEnvironment {
 				from = "./" + from
 			}
-			all[variable] = pending{Variable{Name: variable, ValueFrom: from, Origin: s.origin(keyEnvFile)}, value}
+			all[variable] = pending{Variable: Variable{Name: variable, ValueFrom: from, Origin: s.origin(keyEnvFile)}, value: value}
 		}
 	}
 	return nil
@@ -150,6 +155,9 @@ func (m *merger) complete(v *pending, declared bool) error {
 	switch {
 	case slices.Contains(m.Listed, v.Name):
 		v.Secret, v.ValueFrom = true, fromEnvironment
+		return nil
+	case envfile.SelectsGPUs(v.Name):
+		v.LeftOut = "the lease selects the GPUs"
 		return nil
 	case declared && !v.Secret: // it would be sent without protection
 		v.LeftOut = "its key secret does not apply"

@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
@@ -211,7 +212,7 @@ func withheldVariable(name string) bool {
 	case "SLURM":
 		return runner.DescribesJob(name) || name == "SLURM_JWT" || name == "SLURM_CLUSTERS"
 	}
-	return strings.HasSuffix(name, "_VISIBLE_DEVICES") || name == "CUDA_DEVICE_ORDER" || name == "GPU_DEVICE_ORDINAL"
+	return envfile.SelectsGPUs(name)
 }
 
 // setDirectory translates --chdir and --sync.
