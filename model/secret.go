@@ -74,7 +74,7 @@ func (s *JobSpec) CheckSecrets() error {
 		switch {
 		case isReadByRC(name):
 			return fmt.Errorf("%.100s cannot be a secret, because rc uses PATH, HOME, %s and the names that begin with RC_; use another name", name, MasterPortEnv)
-		case len(s.Env[name]) < MinSecretBytes:
+		case len(strings.TrimSpace(s.Env[name])) < MinSecretBytes:
 			return fmt.Errorf("the secret %.100s is shorter than %d bytes, so it cannot be masked; use a longer value, or pass it as an ordinary variable", name, MinSecretBytes)
 		}
 	}
@@ -93,7 +93,7 @@ func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 		return nil
 	}
 	// A shell makes several words of a value with spaces.
-	if name := s.secretIn(strings.Join(job.Command, " ")); name != "" {
+	if name := s.secretIn(singleSpaced(strings.Join(job.Command, " ")), singleSpaced); name != "" {
 		return fmt.Errorf("the command contains the value of the secret %.100s, and all users can read it; let the job read the variable, as in: sh -c 'program \"$%[1]s\"'", name)
 	}
 	names := slices.Sorted(maps.Keys(job.Env))
@@ -108,7 +108,7 @@ func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 		return err
 	}
 	for _, variable := range names {
-		if name := s.secretIn(job.Env[variable]); name != "" && !job.IsSecret(variable) {
+		if name := s.secretIn(job.Env[variable], strings.TrimSpace); name != "" && !job.IsSecret(variable) {
 			return fmt.Errorf("the variable %.100s contains the value of the secret %.100s; pass %.100[1]s as a secret, too", variable, name)
 		}
 	}
@@ -118,7 +118,7 @@ func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 // CheckNoSecretIn returns an error if one of the texts contains the value of a secret. what names them.
 func (s *JobSpec) CheckNoSecretIn(what string, texts ...string) error {
 	for _, text := range texts {
-		if name := s.secretIn(text); name != "" {
+		if name := s.secretIn(text, strings.TrimSpace); name != "" {
 			return fmt.Errorf("%s contains the value of the secret %.100s, and would reveal it; remove it there", what, name)
 		}
 	}
@@ -135,12 +135,15 @@ func (s *JobSpec) CheckNoSecretInAxes(each []Axis) error {
 	return nil
 }
 
-// secretIn returns the name of the first secret whose value a text contains, or "".
-func (s *JobSpec) secretIn(text string) string {
+// secretIn returns the name of the first secret whose value a text contains, or "". form returns
+// what a shell leaves of the white space in a value.
+func (s *JobSpec) secretIn(text string, form func(string) string) string {
 	for _, name := range s.Secrets {
-		if value := s.Env[name]; value != "" && strings.Contains(text, value) {
+		if value := form(s.Env[name]); value != "" && strings.Contains(text, value) {
 			return name
 		}
 	}
 	return ""
 }
+
+func singleSpaced(text string) string { return strings.Join(strings.Fields(text), " ") }
