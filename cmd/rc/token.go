@@ -7,6 +7,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/pki"
 	"rcd/wire"
 )
@@ -51,8 +52,22 @@ func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
 	}
 	return v.show(a.stdout, out, out.ID, func() error {
 		_, err := fmt.Fprintln(a.stdout, human.FirstOf(out.JoinCode, out.Secret))
+		if err == nil && !v.Secret && term.OnTerminal(a.stdout) {
+			a.logf("%s", v.hint())
+		}
 		return err
 	})
+}
+
+// hint returns what to type with the join code.
+func (v *tokenCreateCmd) hint() string {
+	switch v.Role {
+	case "agent":
+		return "within an hour, run on the host " + v.Name + ": sudo rcd init CODE"
+	case "controller":
+		return "within an hour, run on up to two machines: sudo rcd init CODE"
+	}
+	return "within an hour, " + v.Name + " logs in with: rc login CODE"
 }
 
 type tokenListCmd struct {
