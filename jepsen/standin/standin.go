@@ -1,5 +1,5 @@
-// Package standin compiles a stand-in for NVIDIA's library libnvidia-ml.so.1, which small files
-// control. It needs a C compiler.
+// Package standin compiles stand-ins for NVIDIA's libraries libnvidia-ml.so.1 and libcuda.so.1, which
+// small files control. It needs a C compiler.
 //
 // Start with testdata/nvml.c. Driver in jepsen/internal/gpus writes the files.
 package standin
@@ -20,6 +20,8 @@ import (
 const (
 	// LibraryName is the name under which rcd looks for the library.
 	LibraryName = "libnvidia-ml.so.1"
+	// CUDAName is the name under which programs look for CUDA.
+	CUDAName = "libcuda.so.1"
 	// DirVariable is the environment variable with the directory that controls the library.
 	// Without it, the library reads DefaultDir.
 	DirVariable = "RC_TEST_NVML"
@@ -29,6 +31,9 @@ const (
 //go:embed testdata/nvml.c
 var source string
 
+//go:embed testdata/cuda.c
+var cudaSource string
+
 // Compile writes the stand-in to the file out. It lacks the functions without, as the library
 // of an old driver does.
 func Compile(out string, without ...string) error {
@@ -36,7 +41,16 @@ func Compile(out string, without ...string) error {
 	if err != nil {
 		return err
 	}
-	args := []string{"-shared", "-fPIC", "-pthread", "-I", headers, "-o", out}
+	return compile(source, out, "-I"+headers, without)
+}
+
+// CompileCUDA is Compile for the stand-in for CUDA. It always reads the directory dir, such as DefaultDir.
+func CompileCUDA(out, dir string, without ...string) error {
+	return compile(cudaSource, out, fmt.Sprintf("-DDIR=%q", dir), without)
+}
+
+func compile(source, out, flag string, without []string) error {
+	args := []string{"-shared", "-fPIC", "-pthread", flag, "-o", out}
 	for _, function := range without {
 		if !Has(function) {
 			return fmt.Errorf("the stand-in has no function %q", function)
@@ -51,8 +65,8 @@ func Compile(out string, without ...string) error {
 	return nil
 }
 
-// Has reports whether the stand-in has a function.
-func Has(function string) bool { return strings.Contains(source, " "+function+"(") }
+// Has reports whether a stand-in has a function.
+func Has(function string) bool { return strings.Contains(source+cudaSource, " "+function+"(") }
 
 // headerDir returns the directory of nvml.h in the module cache.
 var headerDir = sync.OnceValues(func() (string, error) {
