@@ -17,6 +17,7 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/shim"
 	"rcd/agent/tunnel"
+	"rcd/cmd/rcd/internal/cuda"
 	"rcd/filecopy"
 	"rcd/internal/sdnotify"
 	"rcd/internal/typedflag"
@@ -85,6 +86,9 @@ func main() {
 	}
 	if len(os.Args) == 3 && os.Args[1] == tunnel.SessionCommand {
 		os.Exit(tunnel.Session(os.Args[2]))
+	}
+	if len(os.Args) == 3 && os.Args[1] == cuda.Command {
+		os.Exit(cuda.Main(os.Args[2]))
 	}
 	if len(os.Args) == 2 {
 		switch os.Args[1] {

@@ -12,6 +12,7 @@ func TestTheDoctorNamesTheCauseAndFailsOnlyForAnError(t *testing.T) {
 	d.SetNVLinks(0, 1)
 	d.SetNVLinks(1, 0)
 	h := Start(t, d, Options{Stopped: true})
+	h.InstallCUDA(d)
 	for _, step := range []struct {
 		change func()
 		check  string
@@ -26,7 +27,7 @@ func TestTheDoctorNamesTheCauseAndFailsOnlyForAnError(t *testing.T) {
 		step.change()
 		out, err := h.RCD("agent", "doctor", "--config", h.Config, "-o", "json")
 		var lines []struct{ Check, Status, Text string }
-		if json.Unmarshal([]byte(out), &lines) != nil || len(lines) != 9 || (err != nil) != (step.status == "error") {
+		if json.Unmarshal([]byte(out), &lines) != nil || len(lines) != 12 || (err != nil) != (step.status == "error") {
 			t.Fatalf("%s: %v\n%s", step.text, err, out)
 		}
 		for _, l := range lines {

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"rcd/agent/config"
 	"rcd/agent/probe"
 )
@@ -18,7 +20,7 @@ const (
 	OK      Status = "ok"
 	Warning Status = "warning" // jobs run, but something will not work
 	Error   Status = "error"   // some or all devices cannot run jobs
-	Skipped Status = "skipped" // it depends on a check that has failed
+	Skipped Status = "skipped" // it depends on a check that has failed, or no GPU is free for it
 )
 
 // Line is the result of one check. Fix is set for a Warning and an Error, unless Text contains it.
@@ -42,6 +44,8 @@ type host struct {
 	scan   func() ([]probe.GPU, error)
 
 	scanTook time.Duration // see awaitDriver
+	// ownMemlock is read before the checks, because that of the device filter raises it for a moment.
+	ownMemlock unix.Rlimit
 }
 
 // check is a named test of the host.
@@ -53,11 +57,13 @@ type check struct {
 
 // Run checks the host for an agent with a configuration, and returns a line for each check, in a fixed
 // order. It returns within seconds, even if a driver or a disk hangs; their goroutines are then left.
-// Only a driver that starts can delay it, by up to probe.StartWithin.
+// Only a driver that starts can delay it, by up to probe.StartWithin, and CUDA, by cuda.Timeout if it
+// hangs. The program must pass cuda.Command to cuda.Main.
 func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 	h := newHost(ctx, c, lib, "/")
 	h.awaitDriver()
-	return runAll(ctx, []check{
+	_ = unix.Getrlimit(unix.RLIMIT_MEMLOCK, &h.ownMemlock) // the arguments are valid
+	lines := runAll(ctx, []check{
 		{"driver", h.driver, "check dmesg"},
 		{"GPUs", h.gpus, "check dmesg"},
 		{"fabric", h.fabric, "check dmesg"},
@@ -66,7 +72,12 @@ func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 		{"RemoveIPC", h.removeIPC, "check systemd-logind, and the directory of users"},
 		{"containers", h.containers, "restart the container engine"},
 		{"disk", h.disk, "check the file system of " + c.DataDir},
+		{"home", h.homes, "check the file system of the home directories"},
+		{"memlock", h.memlock, "check systemd, and the file system of " + c.DataDir},
 	})
+	line := h.cuda(ctx) // it has its own time limits, and must stop its processes before it returns
+	line.Check = "CUDA"
+	return append(lines, line)
 }
 
 func newHost(ctx context.Context, c config.Config, lib probe.Library, root string) *host {
@@ -75,22 +86,37 @@ func newHost(ctx context.Context, c config.Config, lib probe.Library, root strin
 
 // runAll runs checks concurrently.
 func runAll(ctx context.Context, checks []check) []Line {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	lines := make([]Line, len(checks))
 	var wait sync.WaitGroup
 	for i, c := range checks {
-		result := make(chan Line, 1)
-		go func() { result <- c.run(ctx) }()
 		wait.Go(func() {
-			select {
-			case lines[i] = <-result:
-			case <-ctx.Done():
-				lines[i] = Line{Status: Error, Text: fmt.Sprintf("no result within %v", patience), Fix: c.hung}
+			line, err := inTime(ctx, func(ctx context.Context) (Line, error) { return c.run(ctx), nil })
+			if err != nil {
+				line = Line{Status: Error, Text: err.Error(), Fix: c.hung}
 			}
-			lines[i].Check = c.name
+			line.Check = c.name
+			lines[i] = line
 		})
 	}
 	wait.Wait()
 	return lines
+}
+
+// inTime returns the result of f, or an error after patience or when ctx ends. f then keeps running.
+func inTime[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("no result within %v", patience))
+	defer cancel()
+	var value, zero T
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		value, err = f(ctx)
+	}()
+	select {
+	case <-done:
+		return value, err
+	case <-ctx.Done():
+		return zero, context.Cause(ctx)
+	}
 }
