@@ -83,7 +83,9 @@ type state struct {
 	errors   map[Job][]jobError // of each job of the lease on the device
 	busy     int                // the number of the latest reads in which it computed without a lease
 	coherent bool               // see SetModels
+	unified  bool               // its memory is that of the host
 	// From the last read of its use.
+	byJob    map[uint64]uint64 // bytes of the processes of each job of the lease
 	responds bool
 	loose    uint64 // bytes that may be those of the lease, but of no known job
 	outside  outside

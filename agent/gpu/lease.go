@@ -192,6 +192,7 @@ func (h *Health) readAll(ctx context.Context, devices []string, begins bool) map
 		}
 	}
 	wait.Wait()
+	h.chargeUnified(devices)
 	failed := map[string]error{}
 	for i, err := range errs {
 		if err != nil {
@@ -222,6 +223,9 @@ func (h *Health) SetModels(labels map[string]map[string]string) {
 	for device, facts := range labels {
 		if name := facts["model"]; name != "" {
 			h.of(device).coherent = coherent.MatchString(name)
+		}
+		if facts["vram"] != "" {
+			h.of(device).unified = facts["unified_memory"] == "true"
 		}
 	}
 }

@@ -126,6 +126,7 @@ func (h *Health) meterMemory(device string, use probe.Use, seen map[int]owner) {
 			ofLease += p.UsedBytes
 		}
 	}
+	s.byJob = byJob
 	for _, m := range h.measuring(device) {
 		bytes := ofLease
 		if m.Inside {
@@ -152,7 +153,8 @@ func (h *Health) sampleDue(ctx context.Context, wait *sync.WaitGroup) {
 		}
 		s := h.of(device)
 		young := slices.ContainsFunc(meters, func(m *meter) bool { return time.Since(m.from) < youngFor })
-		if s.sampling || !young && time.Since(s.sampled) < sampleOldEvery-sampleEvery/2 {
+		often := young || s.unified // the guard of the host's memory needs recent figures
+		if s.sampling || !often && time.Since(s.sampled) < sampleOldEvery-sampleEvery/2 {
 			continue
 		}
 		s.sampling, s.sampled = true, time.Now()

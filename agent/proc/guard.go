@@ -229,11 +229,11 @@ func (g *guard) stallAfter(growth int64) {
 func (g *guard) uses() (all []jobUse) {
 	host := machineCapacity().below(g.jobs)
 	for _, l := range leasesIn(g.jobs) {
-		use := Use{Used: readMemoryStat(l.path).needed(), Share: l.share.Of(host).Memory}
+		use := Use{Used: l.needed(), Share: l.share.Of(host).Memory}
 		jobs := l.jobs()
 		for _, job := range jobs {
 			if populated, _ := cgroupPopulated(job); populated {
-				j := jobUse{cgroup: job, own: readMemoryStat(job).needed(), lease: use}
+				j := jobUse{cgroup: job, own: readMemoryStat(job).needed() + gpuMemory(job), lease: use}
 				if len(jobs) > 1 {
 					j.lease.Own = j.own
 				}

@@ -132,7 +132,7 @@ func (m *Meter) sampleCgroup() {
 		return
 	}
 	before := m.lease
-	m.lease = readMemoryStat(l.path).needed()
+	m.lease = l.needed()
 	if kills := numbersIn(filepath.Join(cgroup, "memory.events"))["oom_kill"]; kills > m.kills {
 		m.kills = kills
 		m.atKill = Use{Used: max(before, less(m.lease, stat.needed())+most), Share: l.share.Of(machineCapacity().below(l.unit())).Memory}

@@ -1,0 +1,30 @@
+package gpu
+
+import (
+	"slices"
+
+	"rcd/agent/proc"
+)
+
+// chargeUnified makes what each job had on GPUs with unified memory in their last reads count as its
+// memory on the host. It does nothing unless one of devices is such a GPU.
+func (h *Health) chargeUnified(devices []string) {
+	h.mu.Lock()
+	unified := slices.ContainsFunc(devices, func(device string) bool { return h.gpus[device] != nil && h.gpus[device].unified })
+	h.mu.Unlock()
+	if !unified || h.Trees == nil {
+		return
+	}
+	trees := h.Trees()
+	h.mu.Lock() // also for the writes, so that an older sum never replaces a newer one
+	defer h.mu.Unlock()
+	for _, tree := range trees {
+		var bytes uint64
+		for _, s := range h.gpus {
+			if s.unified {
+				bytes += s.byJob[tree.Job.Job]
+			}
+		}
+		_ = proc.ChargeGPUMemory(tree.Cgroup, bytes) // a job without a cgroup has no share
+	}
+}
