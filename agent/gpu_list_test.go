@@ -119,3 +119,19 @@ func TestAHoldCanBeEnteredWhileTheDriverIsNotReady(t *testing.T) {
 		t.Errorf("outcome %+v", o)
 	}
 }
+
+func TestFoundGPUsHaveTheMaxRuntimeOfTheHostAndSlotsDoNot(t *testing.T) {
+	c := newControl(t)
+	config := testConfig(dataDir(t), c)
+	config.Devices, config.Auto = nil, true
+	config.MaxRuntime, config.CPUSlots = time.Hour, 1
+	startAgentWith(t, config, func(d *Deps) { d.GPUs = new(fakeLibrary).show(rack("ab"), nil) })
+	h, _ := c.hello(t, 0)
+	var limits []int64
+	for _, d := range slices.Concat(h.Devices, h.Slots) {
+		limits = append(limits, d.MaxRuntimeS)
+	}
+	if want := []int64{3600, 3600, 0}; !slices.Equal(limits, want) {
+		t.Errorf("limits %v, want %v", limits, want)
+	}
+}

@@ -43,7 +43,7 @@ func (a *agent) openGPUs() (err error) {
 	}
 	a.config.Devices = slices.Clone(a.config.Devices)
 	for _, name := range found {
-		a.config.Devices = append(a.config.Devices, config.Device{Name: name})
+		a.config.Devices = append(a.config.Devices, config.Device{Name: name, MaxRuntime: a.config.MaxRuntime})
 	}
 	for _, f := range a.state.Faults() {
 		if !slices.Contains(a.gpus.Replaced(), f.Device) {

@@ -9,6 +9,7 @@ import (
 	"rcd/agent/orders"
 	"rcd/agent/shim"
 	"rcd/agent/state"
+	"rcd/internal/hostenv"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -107,11 +108,12 @@ func (a *agent) killWithHold(j, hold *job) {
 // not inherited, except the values of an array. A hold has none of these, unless it has those of a failed job.
 func (a *agent) inherit(j *job, start *wire.StartJob) error {
 	spec, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
-	if err != nil || spec.Kind == model.KindHold && spec.HeldAfter == 0 {
+	if err != nil || !passesEnvironment(spec) {
 		return err
 	}
 	inheritSecrets(j, start, spec)
 	env := maps.Clone(spec.Env)
+	maps.DeleteFunc(env, hostenv.In(env).Has) // addHostDefaults adds those that apply
 	fewer, elsewhere := len(start.Devices) != len(spec.Devices), (start.Image == "") != (spec.Image == "")
 	maps.DeleteFunc(env, func(name, _ string) bool {
 		switch {
@@ -139,6 +141,11 @@ func (a *agent) inherit(j *job, start *wire.StartJob) error {
 		start.Cwd, start.ClientCwd = a.inheritedCwd(j, start, spec), spec.ClientCwd
 	}
 	return nil
+}
+
+// passesEnvironment reports whether the jobs inside a job or hold inherit from it.
+func passesEnvironment(outer shim.Spec) bool {
+	return outer.Kind != model.KindHold || outer.HeldAfter != 0
 }
 
 // awaitHold waits until the hold of a job runs.

@@ -26,10 +26,10 @@ func TestTheEnvironmentOfDistributedPrograms(t *testing.T) {
 		{"own port", wire.StartJob{JobSpec: model.JobSpec{Env: map[string]string{"MASTER_PORT": "77"}}}, "127.0.0.1:77 1 0 127.0.0.1:77 1 0"},
 		{"own values", wire.StartJob{JobSpec: model.JobSpec{Env: map[string]string{"MASTER_ADDR": "x", "NNODES": "", "NODE_RANK": "5", "PET_NODE_RANK": "6"}}},
 			"x:PORT  5 x:PORT  6"},
-		{"first of two hosts", wire.StartJob{JobSpec: model.JobSpec{Hosts: 2, Env: map[string]string{"NODE_RANK": "5"}}, MasterAddress: "10.0.0.5"},
-			"10.0.0.5:PORT 2 0 10.0.0.5:PORT 2 0"},
-		{"second of two hosts", wire.StartJob{JobSpec: model.JobSpec{Hosts: 2}, Rank: 1, MasterAddress: "10.0.0.5", MasterPort: 29500},
-			"10.0.0.5:29500 2 1 10.0.0.5:29500 2 1"},
+		{"first of two hosts", wire.StartJob{JobSpec: model.JobSpec{Hosts: 2, Env: map[string]string{"NODE_RANK": "5"}}, MasterAddress: "127.0.0.5"},
+			"127.0.0.5:PORT 2 0 127.0.0.5:PORT 2 0"},
+		{"second of two hosts", wire.StartJob{JobSpec: model.JobSpec{Hosts: 2}, Rank: 1, MasterAddress: "127.0.0.5", MasterPort: 29500},
+			"127.0.0.5:29500 2 1 127.0.0.5:29500 2 1"},
 	} {
 		n, file := uint64(i+1), filepath.Join(t.TempDir(), "env")
 		o := order(wire.OrderStart, n, n, sh(masterVariables+">"+file)...)

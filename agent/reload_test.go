@@ -21,7 +21,7 @@ func TestReloadableSettingsAreReadThroughSettings(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
 	}
-	old := regexp.MustCompile(`\bconfig\.(SpoolBound|KillGrace|KeepJobs|KeepBytes|Probes|Verify|NoVerifyGPU|XIDs)\b`)
+	old := regexp.MustCompile(`\bconfig\.(SpoolBound|KillGrace|KeepJobs|KeepBytes|Probes|Verify|NoVerifyGPU|XIDs|Env|JobEnv)\b`)
 	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") {
 			continue

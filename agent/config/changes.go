@@ -25,6 +25,7 @@ func WithLive(now, next Config) Config {
 	now.SpoolBound, now.KillGrace, now.KeepJobs, now.KeepBytes = next.SpoolBound, next.KillGrace, next.KeepJobs, next.KeepBytes
 	now.ImageTimeout, now.GPUIDs = next.ImageTimeout, next.GPUIDs
 	now.KeepDirectories, now.ContainerOptions = next.KeepDirectories, next.ContainerOptions
+	now.Env = next.Env
 	now.Probes.Dir, now.Probes.Timeout = next.Probes.Dir, next.Probes.Timeout
 	now.SheetDir, now.Verify, now.NoVerifyGPU, now.XIDs, now.Notices = next.SheetDir, next.Verify, next.NoVerifyGPU, next.XIDs, next.Notices
 	return now
@@ -36,6 +37,8 @@ func Changes(now, next Config) []Change {
 	add := func(key string, from, to any) {
 		switch {
 		case reflect.DeepEqual(from, to):
+		case key == "env":
+			out = append(out, envChanges(now.Env, next.Env)...)
 		case key == "token":
 			out = append(out, Change{Key: key, Restart: true})
 		default:

@@ -69,6 +69,11 @@ type Config struct {
 	Auto    bool     `yaml:"-"`
 	Devices []Device `yaml:"-"`
 	DataDir string   `yaml:"data_dir"`
+	// MaxRuntime is the ceiling of each device that has none of its own, but not of slots; 0: none. Load has
+	// applied it to Devices.
+	MaxRuntime time.Duration `yaml:"max_runtime"`
+	// Env has the default variables of jobs, as written; see JobEnv.
+	Env map[string]string `yaml:"env"`
 	// CPUSlots is the number of slots for jobs without a GPU; 0: the default, or with NoCPUSlots none. See
 	// Slots.
 	CPUSlots   int  `yaml:"-"`

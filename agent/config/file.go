@@ -90,6 +90,7 @@ const kindSimulated = "simulated"
 func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 	f.interpret(d)
 	f.noticeRacks(d)
+	f.noticeEnv(d)
 	if err := f.check(); err != nil {
 		return Config{}, err
 	}
@@ -148,12 +149,15 @@ func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 		}
 		c.Host = name
 	}
-	for _, d := range f.Devices {
-		if d.Name == autoDevices {
+	for i, listed := range f.Devices {
+		if listed.Name == autoDevices {
 			c.Auto = true
 			continue
 		}
-		c.Devices = append(c.Devices, d.device(f.Hooks))
+		if !d.Has(fmt.Sprintf("devices[%d].max_runtime", i)) { // with 0, the device has no limit
+			listed.MaxRuntime = c.MaxRuntime
+		}
+		c.Devices = append(c.Devices, listed.device(f.Hooks))
 	}
 	c.Notices = d.Notices
 	if err := c.setSlots(f.Slots); err != nil {
@@ -224,7 +228,7 @@ func (f *fileConfig) check() error {
 			return at(key, "container_options: with %s, the agent could not supervise containers; remove it", name)
 		}
 	}
-	if err := f.checkLabels(); err != nil {
+	if err := cmp.Or(f.checkLabels(), f.checkEnv()); err != nil {
 		return err
 	}
 	if len(f.Devices) == 0 && (f.Slots == nil || *f.Slots == 0) {
@@ -232,6 +236,9 @@ func (f *fileConfig) check() error {
 	}
 	if limit := f.SlotMaxRuntime; limit != 0 && (limit < time.Second || limit > longestRuntime) {
 		return at("cpu_slot_max_runtime", "cpu_slot_max_runtime is %v; use 1s to 3650d, or remove the key to have no limit", limit)
+	}
+	if limit := f.MaxRuntime; limit != 0 && (limit < time.Second || limit > longestRuntime) {
+		return at("max_runtime", "max_runtime is %v; use 1s to 3650d, or remove the key to have no limit", limit)
 	}
 	if len(f.Devices) > MaxDevices {
 		return at("devices", "%d devices; a host can have at most %d", len(f.Devices), MaxDevices)
@@ -260,7 +267,7 @@ func (d *fileDevice) check() error {
 	case len(d.Name) > maxDeviceName:
 		return fmt.Errorf("device %.40q…: the name is longer than %d bytes", d.Name, maxDeviceName)
 	case d.Name == autoDevices && !reflect.DeepEqual(*d, fileDevice{Device: Device{Name: autoDevices}}):
-		return errors.New("the entry auto cannot have other keys; list a device by its name to set them")
+		return errors.New("the entry auto cannot have other keys; list a device by its name to set them, or set max_runtime, labels and run_as for the host")
 	case d.Kind != "" && d.Kind != kindSimulated:
 		return fmt.Errorf("device %q: unknown kind %q; use %s or remove the key", d.Name, d.Kind, kindSimulated)
 	case d.Kind == kindSimulated && d.UUID+d.PCI != "":

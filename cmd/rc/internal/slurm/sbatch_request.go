@@ -186,7 +186,7 @@ func (r *submission) setEnvironment(s *sbatchSettings, environ []string) {
 	if runtime.GOOS == "windows" { // these would replace those of the host by paths of Windows
 		environ = slices.DeleteFunc(slices.Clone(environ), func(pair string) bool { return strings.Contains(pair, `:\`) })
 	}
-	env, all, err := runner.Exported(runner.WithoutRanks(environ), s.text("export"))
+	env, all, err := runner.Exported(runner.WithoutRanks(runner.WithoutHostDefaults(environ)), s.text("export"))
 	if err != nil {
 		s.reject("export", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/slurm/layout"
+	"rcd/internal/hostenv"
 	"rcd/model"
 )
 
@@ -128,11 +129,17 @@ func (b *Batch) environment(host variables, hosts []string) variables {
 	delete(env, "MASTER_ADDR")
 	delete(env, model.MasterPortEnv)
 	own := variablesOf(b.Env)
+	defaults := hostenv.In(host)
+	if path, ok := defaults["PATH"]; ok {
+		env["PATH"] = path + ":" + host["PATH"]
+	}
 	for name, value := range own {
-		if !b.hostDecides(host, own, name) {
+		if _, isDefault := defaults[name]; isDefault || !b.hostDecides(host, own, name) {
 			env[name] = value
+			delete(defaults, name)
 		}
 	}
+	defaults.Record(env)
 	env.setHostname()
 	delete(env, PayloadEnv)
 	delete(env, model.GraceSignalEnv) // it is not the signal of --signal, and rc run would use it for other jobs

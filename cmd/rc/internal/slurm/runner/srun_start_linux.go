@@ -368,6 +368,7 @@ func (r *stepRun) addStepVariables(env variables) {
 			env[name] = value
 		}
 	}
+	env.keepHostDefaults(variablesOf(r.Environ))
 	delete(env, jobtoken.Env)
 }
 

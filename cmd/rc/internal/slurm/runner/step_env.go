@@ -35,6 +35,7 @@ func (s *stepStart) environment(host variables, bin string, localID int) variabl
 			}
 		}
 	}
+	env.useDefaultsOf(host)
 	env.setHostname()
 	if gpus := s.gpus(host); gpus != "" {
 		env["SLURM_STEP_GPUS"] = gpus
