@@ -73,7 +73,7 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 }
 
 // adviseOnContainer adds a line to the output of a job that would not have failed in the directory of its image,
-// without a directory of the host, or with an rc on the host.
+// without a directory of the host, with the PATH of its image, or with an rc on the host.
 func (s *supervisor) adviseOnContainer(writer *spool.Writer, r Result) {
 	failed := r.End == model.EndExited && r.ExitCode != nil && *r.ExitCode != 0 || r.ProgramMissing
 	if !failed || len(r.Faults) > 0 {
@@ -81,7 +81,7 @@ func (s *supervisor) adviseOnContainer(writer *spool.Writer, r Result) {
 	}
 	advice := cmp.Or(s.order.Spec.rcAdvice(r), s.directoryAdvice())
 	if advice == "" {
-		advice = s.hiddenAdvice(r)
+		advice = cmp.Or(s.hiddenAdvice(r), s.order.Spec.pathAdvice(r))
 	}
 	if advice != "" {
 		output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}

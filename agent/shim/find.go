@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/hostenv"
 )
 
 // defaultPath is used to find the command if the job's environment has no PATH.
@@ -125,7 +128,32 @@ func (f *finder) lookUp() (string, error) {
 	if strings.Contains(name, "/") {
 		return name, nil // relative to Cwd, which is the child's working directory
 	}
-	for _, dir := range filepath.SplitList(f.path()) {
+	if file := f.search(name, f.path()); file != "" {
+		return file, nil
+	}
+	if f.RC != "" {
+		f.waitFor("program " + f.RC)
+		return f.RC, f.checkRC()
+	}
+	return "", programMissing{fmt.Errorf("%s: command not found in PATH; %s", name, f.missingAdvice(name))}
+}
+
+// missingAdvice returns what to do about a program that is not in the PATH of the job.
+func (f *finder) missingAdvice(name string) string {
+	ofHost := hostenv.In(f.Env)["PATH"]
+	file := cmp.Or(f.search(name, ofHost), f.search(name, defaultPath))
+	switch {
+	case file == "":
+		return "install it on the host, or give its path"
+	case ofHost != "" && strings.HasSuffix(f.path(), ofHost): // a Python environment comes before it
+		return fmt.Sprintf("env in the host's agent.yaml has replaced PATH; run %s, or ask an operator to add :$PATH there", file)
+	}
+	return fmt.Sprintf("the job has replaced the host's PATH, as with --env PATH; add :%s to that value, or run %s", filepath.Dir(file), file)
+}
+
+// search returns the first program with a name in a list of directories, or "".
+func (f *finder) search(name, path string) string {
+	for _, dir := range filepath.SplitList(path) {
 		if !filepath.IsAbs(dir) {
 			dir = filepath.Join(f.Cwd, dir)
 		}
@@ -134,12 +162,8 @@ func (f *finder) lookUp() (string, error) {
 		info, err := os.Stat(file)
 		if err == nil && info.Mode().IsRegular() && unix.Faccessat(unix.AT_FDCWD, file, unix.X_OK, unix.AT_EACCESS) == nil ||
 			errors.Is(err, unix.EACCES) && errors.Is(f.chdir(file), unix.ENOTDIR) {
-			return file, nil
+			return file
 		}
 	}
-	if f.RC != "" {
-		f.waitFor("program " + f.RC)
-		return f.RC, f.checkRC()
-	}
-	return "", programMissing{fmt.Errorf("%s: command not found in PATH; install it on the host, or give its path", name)}
+	return ""
 }

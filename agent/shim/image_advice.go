@@ -116,6 +116,15 @@ func (s *supervisor) hiddenAdvice(r Result) string {
 	return fmt.Sprintf("the image has %s, but the home directory %s of the host hides it; install it elsewhere in the image, such as in /opt, or use a host on which jobs have another home directory", file, spec.Home)
 }
 
+// pathAdvice returns what to do if a container with the submitter's PATH has not found a program, or "".
+func (s Spec) pathAdvice(r Result) string {
+	missing := r.ProgramMissing || r.ExitCode != nil && *r.ExitCode == notFound
+	if _, own := s.Env["PATH"]; !own || !missing || s.Container == nil {
+		return ""
+	}
+	return "a program was not found, and the job has replaced the image's PATH, as with --env PATH; add the image's directories to that value, or omit it"
+}
+
 // hiddenPrograms returns the paths below directories of the host at which the image may have the program of a
 // command. search is its PATH. missing: a program was not found, which may also be one that the command runs.
 func (s *setting) hiddenPrograms(command []string, search string, missing bool) (files []string) {

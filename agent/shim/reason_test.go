@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/agent/container"
+	"rcd/internal/hostenv"
 	"rcd/jepsen/exe"
 	"rcd/model"
 )
@@ -22,6 +24,34 @@ func TestTheReasonOfAFailedStartHasNoPartOfPath(t *testing.T) {
 		r := await(t, start(t, cfg))
 		if r.End != model.EndStartFailed || !strings.Contains(r.Reason, name) || strings.Contains(r.Reason, dir) || strings.Contains(r.Reason, "/private") {
 			t.Errorf("%s: ended %s with %q, want a failed start that names only the command", name, r.End, r.Reason)
+		}
+	}
+}
+
+func TestAProgramThatAReplacedPathHidesIsNotToBeInstalled(t *testing.T) {
+	for ofHost, want := range map[string]string{"": "--env PATH", "/bin": "--env PATH; add :/bin ", "/private": "agent.yaml"} {
+		cfg := config(t, []string{"sh"})
+		cfg.Spec.Env["PATH"] = "/private"
+		if ofHost != "" {
+			hostenv.Defaults{"PATH": ofHost}.Record(cfg.Spec.Env)
+		}
+		r := await(t, start(t, cfg))
+		if !r.ProgramMissing || !strings.Contains(r.Reason, want) || !strings.Contains(r.Reason, "/bin/sh") || strings.Contains(r.Reason, "/private") {
+			t.Errorf("host's PATH %q: %q, want %q and the program's path, but not the job's PATH", ofHost, r.Reason, want)
+		}
+	}
+}
+
+func TestAContainerThatMissesAProgramNamesAReplacedPath(t *testing.T) {
+	for _, c := range []struct {
+		variable string
+		code     int32
+		want     bool
+	}{{"PATH", notFound, true}, {"PATH", 1, false}, {"OTHER", notFound, false}} {
+		spec, r := Spec{Container: &container.Container{}}, Result{}
+		spec.Env, r.ExitCode = map[string]string{c.variable: "/opt"}, &c.code
+		if advice := spec.pathAdvice(r); (advice != "") != c.want {
+			t.Errorf("%+v: %q", c, advice)
 		}
 	}
 }
