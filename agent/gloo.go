@@ -3,6 +3,9 @@ package agent
 import (
 	"context"
 	"net"
+	"os"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -39,7 +42,29 @@ func interfaceForJobs(ctx context.Context, configured, master string, controller
 			return name
 		}
 	}
-	return ""
+	// The first host is also the controller, and its name is that of the loopback here.
+	routes, _ := os.ReadFile("/proc/net/route")
+	return mainInterface(string(routes))
+}
+
+// mainInterface returns the interface of the default route, or else the only one with routes, or "".
+func mainInterface(routes string) string {
+	const maskColumn = 7
+	var names []string
+	for _, line := range strings.Split(routes, "\n")[1:] { // after the heading
+		fields := strings.Fields(line)
+		if len(fields) <= maskColumn || fields[0] == "*" { // a route that rejects
+			continue
+		}
+		if fields[maskColumn] == "00000000" {
+			return fields[0]
+		}
+		names = append(names, fields[0])
+	}
+	if len(slices.Compact(names)) != 1 {
+		return ""
+	}
+	return names[0]
 }
 
 // interfaceWith returns the interface that has an address, or "" if there is none but the loopback.

@@ -35,4 +35,10 @@ func TestGlooGetsTheInterfaceWithTheAddressOfTheHost(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
+	for _, c := range []struct{ change, want string }{{"route add default dev fast", "fast"}, {"addr flush dev fast", "slow"}} {
+		out, err := exec.Command("sh", "-c", "ip "+c.change).CombinedOutput()
+		if got := interfaceForJobs(t.Context(), "", "localhost", []string{"localhost:1"}); got != c.want {
+			t.Errorf("only names of the loopback, after ip %s (%v, %s): %q, want %q", c.change, err, out, got, c.want)
+		}
+	}
 }
