@@ -41,6 +41,7 @@ func PreviewJobs(ctx context.Context, c config.Config, lib probe.Library) ([]Job
 		if err != nil {
 			return nil, err
 		}
+		maps.Copy(env, c.JobEnv(as, env["PATH"]))
 		env["HOME"] = as.HomeDir()
 		maps.Copy(env, d.Env)
 		env[gpuUUIDsEnv] = d.UUID

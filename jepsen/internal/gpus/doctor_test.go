@@ -11,8 +11,7 @@ func TestTheDoctorNamesTheCauseAndFailsOnlyForAnError(t *testing.T) {
 	d := NewDriver(t)
 	d.SetNVLinks(0, 1)
 	d.SetNVLinks(1, 0)
-	h := Start(t, d, Options{Stopped: true})
-	h.InstallCUDA(d)
+	h := hostWithCUDA(t, d)
 	for _, step := range []struct {
 		change func()
 		check  string

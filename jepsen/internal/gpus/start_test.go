@@ -12,8 +12,7 @@ func TestTheDoctorWaitsForASlowDriverAndAdvisesPersistenceMode(t *testing.T) {
 	t.Parallel()
 	d := NewDriver(t)
 	d.SetInitTime(7 * time.Second) // longer than a check may take
-	h := Start(t, d, Options{Stopped: true})
-	h.InstallCUDA(d)
+	h := hostWithCUDA(t, d)
 	out, err := h.RCD("agent", "doctor", "--config", h.Config, "-o", "json")
 	type line struct{ Check, Status, Fix string }
 	var lines []line
