@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/cmd/rcd/internal/setup"
 	"rcd/controller"
 	"rcd/internal/clock"
 	"rcd/internal/durable"
@@ -48,7 +49,7 @@ func memberFiles(data string) (paths []string) {
 }
 
 // checkMember returns an error if a controller that has been a member of a cluster would create
-// another one.
+// another one. The same applies to a machine that has begun to join.
 func checkMember(config controller.Config) error {
 	if !config.CreatesCluster() {
 		return nil
@@ -65,7 +66,7 @@ func checkMember(config controller.Config) error {
 		}
 	}
 	if found == nil {
-		return nil
+		return setup.CheckNotJoining("/", config.DataDir)
 	}
 	return fmt.Errorf("this machine was a controller of %s, but %s has lost its data; if its disk is not mounted, mount it; "+
 		"to return to the cluster, run rc raft remove %s on another controller, and rcd join with a new code here; "+

@@ -40,6 +40,11 @@ func (s *setup) inspect(ctx context.Context) error {
 	if s.serve.DataDir == "" {
 		return unstartable
 	}
+	for _, hidden := range []string{"/home", "/root"} { // by ProtectHome
+		if strings.HasPrefix(s.serve.DataDir+"/", s.path(hidden)+"/") {
+			return fmt.Errorf("the unit %s cannot access %s; move that directory to %s, and remove the setting data", controllerUnit, s.serve.DataDir, controllerData)
+		}
+	}
 	s.agentDir = s.path(config.DataDirIn(s.path(agentFile)))
 	if err := cmp.Or(s.readFlags(), firstformat.Check(s.serve.DataDir), firstformat.Check(s.agentDir), s.readController()); err != nil {
 		return err

@@ -44,10 +44,12 @@ func (s *setup) installPrograms(ctx context.Context) error {
 	if s.isPackaged() && !exists(s.path(unitDir, controllerUnit+".service")) {
 		rcd = "/usr/bin/rcd"
 	}
+	s.rcd = s.path(rcd)
 	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, own) {
 		version, _ := s.Exec(ctx, nil, s.path(rcd), "version")
 		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; to replace it, see docs/operate/upgrade.md",
 			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version)
+		s.rcd = s.Self
 	}
 	if err := s.install(rcd, own, 0o755); err != nil {
 		return err

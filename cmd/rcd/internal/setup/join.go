@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -32,6 +33,15 @@ type joining struct {
 
 // handshakeTimeout allows for two lost packets.
 const handshakeTimeout = 5 * time.Second
+
+// CheckNotJoining returns an error if a controller must not create a cluster in dataDir, because rcd init has
+// begun to join one. root is as in Machine.
+func CheckNotJoining(root, dataDir string) error {
+	if _, err := os.Stat(filepath.Join(root, joiningFile)); err != nil || dataDir != filepath.Join(root, controllerData) {
+		return nil
+	}
+	return fmt.Errorf("this machine has begun to join a cluster; to continue, run rcd init again; to create a cluster instead, first run: sudo rm %s", joiningFile)
+}
 
 func (s *setup) isMember() bool { return s.isController || s.isHost }
 

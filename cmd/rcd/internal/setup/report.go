@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"os/exec"
 	"path/filepath"
 
 	"rcd/agent/config"
@@ -26,12 +27,12 @@ devices in %s as below. Then run rcd init again.
 	if s.DryRun {
 		return nil
 	}
-	if table, err := s.Exec(ctx, nil, s.Self, "agent", "devices"); err != nil {
+	if table, err := s.Exec(ctx, nil, s.rcd, "agent", "devices"); err != nil {
 		s.warnf("the devices cannot be listed: %v", err)
 	} else {
 		s.printf("\n%s\n", table)
 	}
-	text, failed := s.Exec(ctx, nil, s.Self, "agent", "doctor", "-o", "json") // it also fails for a finding
+	text, failed := s.Exec(ctx, nil, s.rcd, "agent", "doctor", "-o", "json") // it also fails for a finding
 	var lines []doctor.Line
 	if err := json.Unmarshal([]byte(text), &lines); err != nil {
 		s.warnf("the host was not checked: %v; run: sudo rcd agent doctor", cmp.Or(failed, err))
@@ -52,17 +53,24 @@ func (s *setup) printNextSteps() {
 	if len(s.warnings) > 0 {
 		s.printf("")
 	}
-	admin, where := "sudo rc", ""
+	rc := "rc"
+	if _, err := exec.LookPath(rc); err != nil { // on RHEL, the PATH of sudo lacks /usr/local/bin
+		rc = cmp.Or(s.rc, rc)
+	}
+	admin, where := "sudo "+rc, ""
 	if s.isController {
 		s.printf("This machine is a controller, at %s. For other machines, open TCP port %s.", s.address, s.port())
 		if s.serve.DataDir != s.path(controllerData) {
-			admin = "sudo env RC_CONTROLLER=unix:" + filepath.Join(s.serve.DataDir, localsock.ControllerFile) + " rc"
+			admin = "sudo env RC_CONTROLLER=unix:" + filepath.Join(s.serve.DataDir, localsock.ControllerFile) + " " + rc
 		}
 	} else {
 		s.printf("This machine has joined as a host. It needs no open port.")
 		where = ", on a controller"
 	}
 	job := "Run a first job"
+	if !s.hasDevices {
+		job += ", once a host has devices"
+	}
 	if !s.loggedIn && (s.SudoUser != "" || !s.isController) {
 		job += ", where you are logged in"
 	}
@@ -72,5 +80,5 @@ func (s *setup) printNextSteps() {
 Add a colleague%[2]s:
   %[3]s token create --role client --name NAME
 Add the next machine%[2]s; then run sudo rcd init CODE on the new one:
-  %[3]s token create --role agent --name HOST`, job, where, admin)
+  %[3]s token create --role agent --name HOST    # or --role controller`, job, where, admin)
 }

@@ -52,6 +52,7 @@ type setup struct {
 	hasDevices   bool
 	loggedIn     bool
 
+	rcd      string         // path of this build; if possible the installed one, which each user can run
 	rc       string         // path of the installed client, or ""
 	admin    *client.Client // through the socket; nil until the controller runs
 	address  string         // of the controller

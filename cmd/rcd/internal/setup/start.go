@@ -83,7 +83,7 @@ func (s *setup) startController(ctx context.Context) error {
 		}
 		// Root has written the credentials, or has run the controller by hand. The directory may be a link.
 		owner := cmp.Or(s.property(ctx, controllerUnit, "User"), controllerUser)
-		return s.run(ctx, "chown", "-R", owner+":", data+"/")
+		return s.run(ctx, "chown", "-R", "--from=root", owner+":", data+"/")
 	})
 }
 
@@ -134,7 +134,7 @@ func (s *setup) awaitController(ctx context.Context) (err error) {
 		return err
 	}
 	if len(peers) == 2 {
-		s.warnf("the cluster has exactly two controllers, and stops if either fails; add a third")
+		s.warnf("the cluster has exactly two controllers, and stops if either fails; add a third with a code of: sudo rc token create --role controller --name NAME")
 	}
 	if _, port, _ := net.SplitHostPort(s.address); (pki.Invitation{Addresses: []string{s.address}}).LoopbackOnly() {
 		s.warnf("other machines cannot reach the address %s; write \"advertise: HOST:%s\" in %s, and run: sudo systemctl restart %s", s.address, port, controllerFile, controllerUnit)
@@ -160,7 +160,7 @@ func (s *setup) awaitAgent(ctx context.Context) error {
 	}
 	s.printf("wait for the agent")
 	return s.await(ctx, agentUnit, func() error {
-		text, err := s.Exec(ctx, nil, s.Self, "agent", "status", "-o", "json")
+		text, err := s.Exec(ctx, nil, s.rcd, "agent", "status", "-o", "json")
 		if err != nil {
 			return err
 		}
