@@ -139,6 +139,9 @@ type exitCode int
 func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 func run(args []string) int {
+	if len(args) == 1 && args[0] == "--version" {
+		args = []string{"version"}
+	}
 	environment := os.Environ() // before variables are removed from it
 	c, kctx, err := parse(args)
 	format := logText
