@@ -28,12 +28,14 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		if d.Reason != "" {
 			notes = append(notes, "hold: "+d.Reason)
 		}
-		return map[string]string{"STATE": state, "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
+		return map[string]string{"STATE": state, "MODEL": withoutBrand(deviceModel(d)), "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
 	},
 	Columns: []table.Column[wire.DeviceView]{
 		{Heading: "DEVICE", In: table.AllTables, Cell: func(d wire.DeviceView) string { return d.Device.ID }},
 		{Heading: "STATE", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Brief)) }},
 		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Whole)) }},
+		{Heading: "MODEL", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceModel},
+		{Heading: "VRAM", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceMemory},
 		{Heading: "HOLDER", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, human.Brief(d.Reason)) }},
 		{Heading: "HOLDER", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, d.Reason) }},
 		{Heading: "ELAPSED", In: table.AllTables, Cell: func(d wire.DeviceView) string { return elapsed(d) }},

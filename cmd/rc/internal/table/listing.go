@@ -50,6 +50,8 @@ type Column[T any] struct {
 	// Optional: a table has the column only if one of its cells is not empty. If the table would not fit the
 	// terminal, the cells move in front of those of the last column.
 	Optional bool
+	// OmitEmpty is like Optional, but the cells never move.
+	OmitEmpty bool
 	// Spare: a table that would not fit the terminal with the cells of Short leaves the column out, or has
 	// Instead in its place.
 	Spare   bool
@@ -120,7 +122,7 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 		items = slices.SortedStableFunc(slices.Values(items), l.Groups.Compare)
 	}
 	l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool {
-		return !c.In.has(wide) || c.Optional && !slices.ContainsFunc(items, func(item T) bool { return c.Cell(item) != "" })
+		return !c.In.has(wide) || (c.Optional || c.OmitEmpty) && !slices.ContainsFunc(items, func(item T) bool { return c.Cell(item) != "" })
 	})
 	rows, below := l.rows(items, wide), make([]string, len(items)+1)
 	if at := slices.IndexFunc(l.Columns, func(c Column[T]) bool { return c.Optional }); at >= 0 && tooWide(rows, cols) {
