@@ -130,6 +130,17 @@ func (r *Tracker) clusterHasGPU(ctx context.Context) bool {
 	return err == nil && len(e.Matching) > 0
 }
 
+// NoHosts is the message for a job in a cluster without hosts.
+const NoHosts = "no host has joined the cluster; to add one, create a code with rc token create --role agent --name HOST, and run on that host: sudo rcd init CODE"
+
+// lacksHosts reports whether the cluster is known to have no host.
+func (r *Tracker) lacksHosts() bool {
+	ctx, cancel := context.WithTimeout(r.ctx, usedTimeout)
+	defer cancel()
+	hosts, err := r.Client.Hosts(ctx)
+	return err == nil && len(hosts) == 0
+}
+
 // useAnyDevice reports that the cluster has no GPU.
 func (r *Tracker) useAnyDevice() {
 	r.Target = "any device"
@@ -140,6 +151,10 @@ func (r *Tracker) useAnyDevice() {
 func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
 	o.Submitter, o.After, o.AfterAny = r.Submitter, strings.Join(r.After, ","), strings.Join(r.AfterAny, ",")
 	e, err := r.Client.Explain(r.ctx, o)
+	if err == nil && len(e.Matching) == 0 && r.lacksHosts() {
+		r.emit(Warning{Text: NoHosts})
+		return e, nil
+	}
 	if err == nil && r.AnyGPU && len(e.Matching) == 0 && r.lacksGPUs(r.ctx, o.Hosts > 1 || o.MemoryBytes != 0 || o.CPUs != 0) {
 		r.useAnyDevice()
 		o.Selector = withoutGPU

@@ -102,7 +102,9 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 		other.Selector = withoutGPU
 		if job2, err2 := r.send(ctx, other); err2 == nil || failure.HasCode(err, failure.CodeNoMatch) {
 			o, job, err = other, job2, err2
-			r.useAnyDevice()
+			if !failure.HasCode(err, failure.CodeNoMatch) || !r.lacksHosts() {
+				r.useAnyDevice()
+			}
 		}
 	}
 	switch {
@@ -143,6 +145,8 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 			busy = "device " + busy
 		}
 		return failure.Busy(busy + "; try again later, or remove --no-wait to wait in the queue")
+	case failure.HasCode(err, failure.CodeNoMatch, "unknown_device") && r.lacksHosts():
+		return rejection(failure.Of(err).Code, NoHosts)
 	case failure.HasCode(err, "unknown_device") && describe.RangeAdvice(o.DeviceID) != "":
 		if refusal, ok := errors.AsType[*client.APIError](err); ok {
 			refusal.Message = fmt.Sprintf("no such device in %q; %s", o.DeviceID, describe.RangeAdvice(o.DeviceID))
