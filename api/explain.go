@@ -179,6 +179,9 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	if secrets {
 		spec.Secrets = []string{"any"} // the name does not affect where it runs
 	}
+	if err := v.resolveModels(&spec); err != nil {
+		return nil, err
+	}
 	e, err := v.Explain(spec, v.now.UnixMilli())
 	if err != nil { // an invalid selector is the only possible error
 		return nil, refuse(string(command.BadSelector), "%v", err)

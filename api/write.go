@@ -297,6 +297,9 @@ func (s *server) propose(ctx context.Context, c *call, body any) (command.Result
 
 // proposeBoth is propose for a command with two request IDs.
 func (s *server) proposeBoth(ctx context.Context, c *call, request, also command.Request, body any) (command.Result, error) {
+	if err := s.resolveModels(ctx, body, request, also); err != nil {
+		return command.Result{}, err
+	}
 	cmd, err := command.Command{Request: request, Also: also, Caller: callerOf(c.who), Body: body}.Encode()
 	switch {
 	case errors.Is(err, command.ErrTooLarge):

@@ -21,6 +21,7 @@ var layers = map[string]int{
 	"agent/facts": 4, "agent/orders": 4, "agent/config": 4, "raftnode": 4, "raftnode/inspect": 4, "client": 4, "controller/copies": 4,
 	"internal/login": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3, "cmd/rcd/internal/cuda": 3,
 	"cmd/rc/internal/human": 2, "internal/mux": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
+	"api/internal/catalog": 2, "internal/gpumodel": 1,
 	"model": 1, "model/selector": 1,
 	"internal/codec": 1, "internal/clock": 1, "internal/durable": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1, "cmd/rc/internal/envfile": 1,

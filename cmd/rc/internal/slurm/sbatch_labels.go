@@ -7,12 +7,12 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/gpumodel"
 	"rcd/internal/textfmt"
 	"rcd/internal/typed"
 	"rcd/model"
@@ -91,6 +91,17 @@ func selectorMatch(text string) func(deviceLabels) bool {
 			return value, ok && key != model.SlotLabel
 		})
 	}
+}
+
+// termMatch is selectorMatch for one term. Like the controllers, it looks up a model that no device has
+// exactly. key is a label by which the matching devices can be selected.
+func (all inventory) termMatch(term string) (match func(deviceLabels) bool, key string) {
+	left, name, _ := strings.Cut(term, "=")
+	key, negated := strings.CutSuffix(left, "!")
+	if key != "model" || slices.Contains(all.values(key), name) {
+		return selectorMatch(term), "host"
+	}
+	return func(d deviceLabels) bool { return d[key] != "" && (gpumodel.Labels(d, name) == nil) == negated }, key
 }
 
 // oneOfTerm returns the term of a selector for a label with one of some values.
@@ -258,9 +269,10 @@ func (c *deviceChoice) constraint() {
 		}
 		features := strings.Split(inner, "|")
 		terms := make([]func(deviceLabels) bool, len(features))
+		termKeys := make([]string, len(features))
 		for i, feature := range features {
 			if strings.ContainsAny(feature, "=!") {
-				terms[i] = selectorMatch(feature)
+				terms[i], termKeys[i] = c.all.termMatch(feature)
 			}
 		}
 		switch {
@@ -269,7 +281,7 @@ func (c *deviceChoice) constraint() {
 				if terms[i] == nil {
 					keys = append(keys, featureLabels(d, strings.TrimSpace(feature), slices.Collect(maps.Keys(d))...)...)
 				} else if terms[i](d) && (!c.gpus || d.isGPU()) {
-					keys = append(keys, "host")
+					keys = append(keys, termKeys[i])
 				}
 			}
 			return keys
@@ -285,7 +297,7 @@ func (c *deviceChoice) constraint() {
 // featureLabels returns the labels by which a device has a feature, or nil. The feature can describe its model, or be
 // the name or the value of one of the labels in keys.
 func featureLabels(d deviceLabels, feature string, keys ...string) (found []string) {
-	if found = modelLabels(d, feature); found != nil {
+	if found = gpumodel.Labels(d, feature); found != nil {
 		return found
 	}
 	for _, key := range keys {
@@ -296,57 +308,6 @@ func featureLabels(d deviceLabels, feature string, keys ...string) (found []stri
 		}
 	}
 	return found
-}
-
-// modelLabels is featureLabels for a name such as a100, rtx3090 or a100_80gb. Each of its parts must be whole words of
-// the model, so that a10 is not an A100, or the size of the memory.
-func modelLabels(d deviceLabels, name string) (found []string) {
-	for _, part := range modelWords(name) {
-		switch {
-		case hasWords(d["model"], part):
-			found = append(found, "model")
-		case hasWords(d["profile"], part):
-			found = append(found, "profile")
-		case hasWords(d["vendor"], part) || part == "tesla" && d["vendor"] == "nvidia" && len(name) > len(part): // no longer in new models
-		case hasMemory(d[describe.GPULabel], part):
-			found = append(found, describe.GPULabel)
-		default:
-			return nil
-		}
-	}
-	return found
-}
-
-// modelWords splits a name into words in lower case. 80GB becomes 80g.
-func modelWords(name string) []string {
-	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-	for i, word := range words {
-		if strings.HasSuffix(word, "gb") {
-			words[i] = word[:len(word)-1]
-		}
-	}
-	return words
-}
-
-// hasWords reports whether part is one or more consecutive words of a name, without what is between them.
-func hasWords(name, part string) bool {
-	words := modelWords(name)
-	for i := range words {
-		for j := i + 1; j <= len(words); j++ {
-			if strings.Join(words[i:j], "") == part {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// hasMemory reports whether a GPU is sold with the memory in part, such as 80g. The driver reports up to 7% less.
-func hasMemory(vram, part string) bool {
-	gib, err := strconv.Atoi(strings.TrimSuffix(part, "g"))
-	bytes, errSize := typed.Size(vram)
-	share := float64(bytes) / (1 << 30) / float64(gib)
-	return err == nil && errSize == nil && share > 0.92 && share < 1.02
 }
 
 // hosts translates --nodelist and --exclude.

@@ -193,6 +193,7 @@ func TestTypesAndFeaturesSelectByLabels(t *testing.T) {
 		{"--gres=gpu:h100:1", "error: NVIDIA A10, " + small},
 		{"-G 1 -C 24gb", "--gpus 1 --select 'vram in (23028M,24576M)'"},
 		{"-G 1 -C (a10|3090|h100)&AMS", "--gpus 1 --select 'model in (NVIDIA A10,NVIDIA GeForce RTX 3090),site=ams'"},
+		{"-G 1 -C model=a10", "--gpus 1 --select 'model=NVIDIA A10'"},
 		{"-G 1 -C ib", "--gpus 1 --select ib=yes"},
 		{"-C a10|ams", "--gpus 0 --select 'host in (c,d)'"},
 		{"-G 1 -C vram>=40G", "--gpus 1 --select 'vram>=40G'"},
