@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"rcd/fsm"
+	"rcd/internal/textfmt"
 	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/raftnode"
@@ -181,10 +182,21 @@ func (v *view) job(id string) (*model.Job, error) {
 	case errors.Is(err, fsm.ErrNotFound) && v.Service(id) != nil:
 		return nil, refuse(wire.CodeNotFound, "%q is a service, not a job; see its job with rc service show %[1]s, or stop it with rc service stop %[1]s", id)
 	case errors.Is(err, fsm.ErrNotFound):
-		return nil, refuse(wire.CodeNotFound,
-			"no such job %q; list jobs with rc jobs", id)
+		return nil, v.noSuchJob(id)
 	}
 	return nil, err
+}
+
+// noSuchJob returns the refusal for a word that is no ID. It can be the number or the name of a job.
+func (v *view) noSuchJob(word string) error {
+	if n, ok := model.ParseJobID("j-" + word); ok && v.Job(n) != nil {
+		return refuse(wire.CodeNotFound, "no such job %q; use the ID %s", word, model.JobID(n))
+	}
+	if named := v.Jobs(fsm.JobFilter{Name: word, Limit: 1}); word != "" && len(named) > 0 {
+		return refuse(wire.CodeNotFound, "%q is the name of a job, not an ID such as %s; list the IDs with rc jobs --name %s",
+			word, named[0].ID(), textfmt.ShellWord(word))
+	}
+	return refuse(wire.CodeNotFound, "no such job %q; list jobs with rc jobs", word)
 }
 
 // exactJob returns the job with exactly this ID, for requests that change it. A prefix could match

@@ -187,7 +187,7 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 	}
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	job := &fakeJob{killed: make(chan struct{}), input: &fakeInput{more: make(chan struct{})}, steps: req.Command, views: -1, Job: wire.Job{
-		ID: fmt.Sprintf("j-%d", len(c.jobs)+1), Kind: "job", Command: req.Command, Cwd: req.Cwd, Env: req.Env, Reason: req.Reason,
+		ID: fmt.Sprintf("j-%d", len(c.jobs)+1), Kind: "job", Command: req.Command, Cwd: req.Cwd, Env: req.Env, Reason: req.Reason, Name: req.Name,
 		Submitter: req.Submitter, Priority: req.Priority, Selector: req.Selector, DeviceID: req.DeviceID,
 		MaxRuntimeSeconds: req.MaxRuntimeSeconds, SubmittedAt: now, QueuedAt: &now, State: "queued",
 		Stdio: req.Stdio, SessionSeconds: req.SessionSeconds, Count: req.Count, Retries: req.Retries, Image: req.Image, Mounts: req.Mounts, Notify: req.Notify,
@@ -419,7 +419,7 @@ func (c *controller) list(w http.ResponseWriter, r *http.Request) {
 		}
 		job := c.jobs[i].Job
 		fits := func(name, value string) bool { return q.Get(name) == "" || q.Get(name) == value }
-		if fits("state", job.State) && fits("device", job.DeviceID) && fits("submitter", job.Submitter) && fits("hold", job.Hold) {
+		if fits("state", job.State) && fits("device", job.DeviceID) && fits("submitter", job.Submitter) && fits("hold", job.Hold) && fits("name", job.Name) {
 			list.Jobs = append(list.Jobs, job)
 		}
 	}

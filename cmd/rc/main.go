@@ -129,6 +129,9 @@ func run() int {
 	if len(args) == 0 {
 		args = []string{"--help"}
 	}
+	if args[0] == "--version" {
+		args = append([]string{"version", "--client"}, args[1:]...)
+	}
 	if args[0] != completeVerb {
 		args, a.command = splitCommand(args)
 	}
@@ -170,7 +173,9 @@ func run() int {
 		panic(err) // invalid signature
 	}
 	a.outcome = newOutcome(parsed)
-	err = parsed.Run(a)
+	if err = a.expandNumbers(); err == nil {
+		err = a.explainArguments(parsed.Run(a))
+	}
 	a.reportAge()
 	if err == nil {
 		a.conf.UpdateAddresses(ctx)

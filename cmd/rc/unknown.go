@@ -13,6 +13,9 @@ import (
 // parseError returns the message for a command line that the parser has rejected.
 func (a *app) parseError(err error) string {
 	if rest := a.line.Path[len(a.line.Path)-1].Remainder(); len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
+		if text := a.otherCommand(rest); text != "" {
+			return text
+		}
 		if a.verb == "" || foreign.Command(a.verb, rest[0]) != "" {
 			return fmt.Sprintf("unknown command %q", rest[0]) + commandAdvice(a.verb, rest[0], a.line.Model.Node)
 		}
@@ -21,6 +24,12 @@ func (a *app) parseError(err error) string {
 		if text := a.foreignFlag(a.args[at]); text != "" {
 			return text
 		}
+	}
+	if value, found := a.afterShortDevice(); found && (value == "" || strings.HasPrefix(value, "-")) {
+		return detachAdvice
+	}
+	if len(a.args) == 1 && slices.Contains([]string{"-v", "-V", "-version"}, a.args[0]) {
+		return "unknown flag " + a.args[0] + "; use rc --version"
 	}
 	return strings.TrimSuffix(err.Error(), "?") // after "did you mean"
 }

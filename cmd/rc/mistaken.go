@@ -1,0 +1,140 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+)
+
+// forService contains the commands for words that people try after rc service.
+var forService = map[string]string{
+	"logs": "logs", "log": "logs", "why": "why", "forward": "forward", "port-forward": "forward",
+	"status": "service show", "describe": "service show", "inspect": "service show", "get": "service show",
+	"kill": "service stop", "delete": "service rm", "remove": "service rm",
+}
+
+// otherCommand returns the message for words that the parser has left and that another command accepts, or "".
+func (a *app) otherCommand(rest []string) string {
+	word := rest[0]
+	switch a.verb {
+	case "service":
+		if verb := forService[word]; verb != "" {
+			return fmt.Sprintf("unknown command %q; use rc %s %s", word, verb, cmp.Or(human.WholeCommand(rest[1:]), "NAME"))
+		}
+	case "status", "ps", "devices", "hosts":
+		meant := "describe " + textfmt.ShellWord(word)
+		switch {
+		case word == "list" || word == "ls":
+			meant = a.verb
+		case strings.ContainsAny(word, "=<>"):
+			meant = "devices --select " + textfmt.ShellWord(word)
+		case (a.verb == "devices" || a.verb == "hosts") && !strings.Contains(word, ":"):
+			meant = "devices --select " + textfmt.ShellWord("host="+word)
+		}
+		return fmt.Sprintf("unexpected argument %q; use rc %s", word, meant)
+	}
+	return ""
+}
+
+// detachAdvice is for those who know -d from docker.
+const detachAdvice = "-d means --device, and needs an ID such as box:gpu0; to run in the background, use --detach"
+
+// afterShortDevice returns the word after -d, or "" at the end of the flags. found: the command line
+// has -d, and the command has --detach.
+func (a *app) afterShortDevice() (value string, found bool) {
+	at, verb := slices.Index(a.args, "-d"), a.line.Selected()
+	if at < 0 || verb == nil || a.isUnknownFlag("-d") {
+		return "", false
+	}
+	if at+1 < len(a.args) {
+		value = a.args[at+1]
+	}
+	return value, slices.ContainsFunc(verb.Flags, func(f *kong.Flag) bool { return f.Name == "detach" })
+}
+
+// explainArguments improves the error of a command that has a program in place of a device, or the name
+// of a job in place of its ID. The codes stay the same.
+func (a *app) explainArguments(err error) error {
+	if _, printed := errors.AsType[failure.Exit](err); printed || err == nil {
+		return err
+	}
+	exit := failure.CodeOf(err)
+	if exit != failure.ExitNotFound && exit != failure.ExitUsage {
+		return err
+	}
+	text := a.nameAdvice()
+	if value, found := a.afterShortDevice(); found && a.verb == "run" && a.command == nil && !strings.Contains(value, ":") {
+		text = fmt.Sprintf("no such device %q; %s", value, detachAdvice)
+	}
+	if text == "" {
+		return err
+	}
+	return &failure.State{Exit: exit, Code: failure.Of(err).Code, Text: text}
+}
+
+// nameTimeout limits the search for a name, which only improves a message.
+const nameTimeout = 2 * time.Second
+
+// nameAdvice returns what to type if the first argument is the name of a job instead of its ID, or "".
+func (a *app) nameAdvice() string {
+	arguments := a.line.Selected().Positional
+	if len(arguments) == 0 || jobUseOf(a.verb, arguments[0]) == noJob {
+		return ""
+	}
+	words := wordsIn(arguments[0])
+	if len(words) == 0 {
+		return ""
+	}
+	name := *words[0]
+	if name == "" || describe.JobID.MatchString(name) || describe.IsArrayID(name) || strings.Contains(name, ":") || a.verb == "cp" {
+		return ""
+	}
+	id := a.newestNamed(name)
+	if id == "" {
+		return ""
+	}
+	text := fmt.Sprintf("%q is the name of a job, not an ID. List them: rc jobs --name %s", name, textfmt.ShellWord(name))
+	if !slices.Contains([]string{"logs", "describe", "why", "files", "wait"}, a.verb) {
+		return text // the user chooses which job to change
+	}
+	args := slices.Clone(a.args)
+	if at := slices.Index(args[1:], name); at >= 0 {
+		args[1+at] = id
+	}
+	return text + "   Use the newest: rc " + human.WholeCommand(args)
+}
+
+// newestNamed returns the ID of the newest job or array with a name, preferably of the user. It returns
+// "" after an error, and for a service, whose jobs have its name.
+func (a *app) newestNamed(name string) string {
+	c, err := a.conf.NewClient(client.Options{Stale: a.stale})
+	if err != nil {
+		return ""
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(a.ctx, nameTimeout)
+	defer cancel()
+	if _, err := c.Service(ctx, name); err == nil {
+		return ""
+	}
+	owner, _ := a.conf.Owner(ctx, c, a.conf.Submitter)
+	for _, submitter := range []string{owner, ""} {
+		jobs, _ := c.Jobs(ctx, client.JobsOptions{Name: name, Submitter: submitter, Limit: 1})
+		if len(jobs) > 0 && jobs[0].Name == name {
+			return cmp.Or(jobs[0].Array, jobs[0].ID)
+		}
+	}
+	return ""
+}
