@@ -2,19 +2,12 @@ package foreign
 
 import (
 	"fmt"
-	"io"
 	"os"
-	"path"
-	"path/filepath"
 	"slices"
 	"strings"
+
+	"rcd/internal/script"
 )
-
-// maxHead is how much of a script is read, in bytes. The directives of Slurm are at its top.
-const maxHead = 64 << 10
-
-// shells run the script in their first argument that is not a flag.
-var shells = []string{"sh", "bash", "dash", "zsh", "ksh", "csh", "tcsh"}
 
 // directives are the flags of rc run, with the options of sbatch that they replace.
 var directives = [][2]string{
@@ -40,76 +33,30 @@ var directives = [][2]string{
 // does not have the script. A relative path starts at dir. A shell without a script reads stdin, which may
 // be nil; its offset does not change.
 func BatchWarning(command []string, dir string, stdin *os.File) string {
-	name := scriptOf(command)
-	switch name {
-	case "":
-		return ""
-	case "-":
-		return warning("stdin", head(stdin))
-	}
-	file := name
-	if !filepath.IsAbs(file) {
-		file = filepath.Join(dir, file)
-	}
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // opening a FIFO would block
-		return ""
-	}
-	f, err := os.Open(file)
-	if err != nil {
-		return ""
-	}
-	defer func() { _ = f.Close() }()
-	return warning(name, head(f))
-}
-
-// BatchScript returns the name of a script with #SBATCH lines that a command line of a shell runs, or
-// "the command" if it has such lines itself, else "". It does not follow cd, variables or spaces in quotes.
-func BatchScript(line, dir string) string {
-	if warning("", line) != "" {
-		return "the command"
-	}
-	for _, command := range strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(";&|()\n", r) }) {
-		words := strings.Fields(strings.NewReplacer(`"`, "", "'", "").Replace(command))
-		if BatchWarning(words, dir, nil) != "" {
-			return scriptOf(words)
+	for _, call := range script.Calls(command) {
+		name := call.File
+		if name == script.Stdin {
+			name = "stdin"
+		}
+		if text := warning(name, call.Head(dir, stdin)); text != "" {
+			return text
 		}
 	}
 	return ""
 }
 
-// scriptOf returns the file that a command runs, "-" for the stdin of a shell, or "".
-func scriptOf(command []string) string {
-	// These start the command that follows them.
-	for len(command) > 0 && (path.Base(command[0]) == "env" || command[0] == "exec" || strings.Contains(command[0], "=")) {
-		command = command[1:]
+// BatchScript returns the name of a script with #SBATCH lines that a command line of a shell runs, or
+// "the command" if it has such lines itself, else "". It does not follow variables.
+func BatchScript(line, dir string) string {
+	if warning("", line) != "" {
+		return "the command"
 	}
-	if len(command) == 0 {
-		return ""
-	}
-	if !slices.Contains(shells, path.Base(command[0])) {
-		return command[0]
-	}
-	for i := 1; i < len(command); i++ {
-		switch word := command[i]; {
-		case !strings.HasPrefix(word, "-"):
-			return word
-		case strings.HasPrefix(word, "--"):
-		case strings.Contains(word, "c") && i+1 < len(command):
-			return scriptOf(strings.Fields(command[i+1]))
-		case strings.HasSuffix(word, "o"): // -euo pipefail
-			i++
+	for _, call := range script.Calls([]string{"sh", "-c", line}) {
+		if warning("", call.Head(dir, nil)) != "" {
+			return call.File
 		}
 	}
-	return "-"
-}
-
-// head returns the beginning of a regular file, else "".
-func head(f *os.File) string {
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return ""
-	}
-	text, _ := io.ReadAll(io.NewSectionReader(f, 0, maxHead)) // a part is enough for a warning
-	return string(text)
+	return ""
 }
 
 // warning returns the warning about a script, or "".

@@ -85,6 +85,7 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	if err := o.Validate(); err != nil && r.again == nil { // only the controllers know the whole earlier job
 		return err
 	}
+	r.warnOfScripts(o)
 	if r.Files != "" {
 		return r.submitWithFiles(o)
 	}

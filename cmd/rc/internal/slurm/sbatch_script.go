@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"rcd/internal/script"
 	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 )
@@ -76,24 +77,17 @@ func scriptProblem(text []byte, file string, isFile bool) string {
 	if !isFile {
 		file = "FILE"
 	}
-	decoded, _ := textfile.UTF8(text)
+	encoding := script.EncodingProblem(string(text), textfmt.ShellWord(file))
 	first, _, _ := bytes.Cut(text, []byte("\n"))
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
 		return "is empty; write #!/bin/bash and the commands into it, or use --wrap"
-	case bytes.HasPrefix(text, []byte("\xef\xbb\xbf")):
-		return "begins with a byte order mark, which hides its #! line; save it as UTF-8 without BOM, or run: dos2unix " + file
-	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")),
-		bytes.IndexByte(text, 0) >= 0 && !bytes.HasPrefix(text, []byte("#!")) && bytes.HasPrefix(decoded, []byte("#!")):
-		return "is in UTF-16 or UTF-32, which no shell reads; save it as UTF-8 with Unix line ends (LF)"
+	case encoding != "":
+		return encoding
 	case bytes.IndexByte(text, 0) >= 0:
 		return "contains a NUL byte, so it is not a script; to run a program, use --wrap"
 	case len(text) > maxScriptBytes:
 		return "is larger than 4 MiB; move its data into a file that it reads"
-	case bytes.Contains(text, []byte("\r\n")):
-		return "has Windows line ends (CRLF); save it with Unix line ends (LF), or run: dos2unix " + file
-	case bytes.IndexByte(first, '\r') >= 0:
-		return "has the line ends of old Macs (CR); save it with Unix line ends (LF), or run: mac2unix " + file
 	case bytes.HasPrefix(bytes.TrimLeftFunc(text, textfile.Blank), []byte("#!")) && text[0] != '#':
 		return "has empty lines or spaces before its #! line; remove them"
 	case !bytes.HasPrefix(text, []byte("#!")):
