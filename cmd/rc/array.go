@@ -139,14 +139,14 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 		}
 		// A job that it waits for has failed, or the request ID is that of an earlier run.
 		if submitted.Cancelled < submitted.Size {
-			a.reportEnd(&wire.ArrayMembers{Array: *submitted})
+			a.reportEnd(r.Client, &wire.ArrayMembers{Array: *submitted})
 			return nil
 		}
 		list, err := r.Client.ArrayMembers(a.ctx, id, client.MembersOptions{Limit: 1})
 		if err != nil {
 			list = &wire.ArrayMembers{Array: *submitted} // only the reason is missing
 		}
-		a.reportEnd(list)
+		a.reportEnd(r.Client, list)
 		return failure.Exit(failure.ExitNoCode)
 	}
 	a.logf("%s. Output: rc logs -f %s", started, id)
@@ -175,7 +175,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 		return err
 	}
 	a.cluster(r.Client).ReportMembers(a.ctx, list)
-	a.reportEnd(list)
+	a.reportEnd(r.Client, list)
 	switch {
 	case a.stopped.Load():
 		return failure.Exit(failure.ExitInterrupted)
@@ -272,14 +272,16 @@ func (a *app) reportArray(of *wire.Array, code, format string, args ...any) {
 }
 
 // reportEnd reports the result of an array that has ended.
-func (a *app) reportEnd(list *wire.ArrayMembers) {
+func (a *app) reportEnd(c *client.Client, list *wire.ArrayMembers) {
 	of, next := &list.Array, ""
-	if of.Failed > 0 {
+	hint := a.cluster(c).ArraySyncHint(a.ctx, of)
+	if of.Failed > 0 && hint == "" {
 		next = ". Run the failed jobs again: rc again --failed " + of.ID
 	} else if of.Cancelled == of.Size && of.Message == "" && len(list.Members) > 0 {
 		next = fmt.Sprintf("; job %s: %s", list.Members[0].JobID, list.Members[0].Message)
 	}
 	a.reportArray(of, string(of.State), "%s%s", describe.ArrayText(of), next)
+	a.hint(hint)
 }
 
 // reportArrayKill is reportKill for an array. With others, one that has already ended is no failure.
@@ -320,6 +322,7 @@ func (v *waitCmd) waitForArrays(ctx context.Context, a *app, c *client.Client, a
 		}
 		a.logf("%s", describe.ArrayText(now))
 		a.cluster(c).ReportArray(a.ctx, now)
+		a.hint(a.cluster(c).ArraySyncHint(a.ctx, now))
 		of, err := f.ExitCode(a.ctx, now)
 		if err != nil {
 			return 0, nil, err

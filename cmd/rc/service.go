@@ -117,6 +117,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		return err
 	})
 	if err == nil && describe.ServiceOff(s) {
+		a.hintForService(c, s)
 		return &failure.State{Exit: failure.ExitNoCode, Code: "service_" + s.State, Text: describe.ServiceSentence(s, a.now()) + "; see: rc service show " + s.Name}
 	}
 	return err

@@ -72,6 +72,7 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 	default:
 		return err
 	}
+	a.hintAfterWait(c, w.Seen)
 	code, lateArrays, err := v.waitForArrays(ctx, a, c, arrays)
 	if err != nil && a.interrupted() {
 		return a.stoppedWatching()

@@ -125,6 +125,10 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 	if disturbance := wire.Disturbance(*j); disturbance != "" {
 		text += ". Warning: " + textfmt.Line(disturbance)
 	}
+	// This server does not know the directory of its client. Python and shells exit with 2 or 127 without their script.
+	if job.FailedWithoutFiles(j) && j.ExitCode != nil && (*j.ExitCode == 2 || *j.ExitCode == 127) {
+		text += ". Warning: no local files were sent; if the command needs some, add sync with their directory"
+	}
 	if j.Idle != nil {
 		text += ". Warning: " + job.Idle{Job: j, At: now}.String()
 	}

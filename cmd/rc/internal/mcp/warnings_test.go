@@ -19,6 +19,7 @@ func TestResultsHaveTheWarningsOfTheVerbs(t *testing.T) {
 	now := time.Now()
 	jobs := map[string]wire.Job{
 		"/v1/jobs/j-101": {ID: "j-101", Kind: "job", State: "succeeded", Background: "1 background process (sleep 301)"},
+		"/v1/jobs/j-103": {ID: "j-103", Kind: "job", State: "failed", Code: "exited", ExitCode: new(2)},
 		"/v1/jobs/j-102": {ID: "j-102", Kind: "hold", State: "running", Idle: &wire.Idle{Since: now.Add(-time.Hour), EndsAt: now}},
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -52,6 +53,7 @@ func TestResultsHaveTheWarningsOfTheVerbs(t *testing.T) {
 		{"output", `{"job":"j-101"}`, "rc ended 1 background process (sleep 301)"},
 		{"output", `{"job":"j-102"}`, "no GPU use for 1h"},
 		{"output", `{"job":"j-102"}`, "ignoring the configuration file: line 3 is invalid"},
+		{"output", `{"job":"j-103"}`, "add sync"},
 		{"run", `{"command":"true","max_runtime":"1h"}`, "the cluster has no GPU"},
 	} {
 		if got := callText(t, session, test.tool, test.arguments); !strings.Contains(got, test.want) || !strings.Contains(got, "Warning: ") {

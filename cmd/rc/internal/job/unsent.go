@@ -1,0 +1,198 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/script"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file advises --sync after the failure of a job whose command names a local file.
+
+// errorLines is how much of the end of the output is searched for a missing file. torchrun prints
+// about 40 lines after the error of Python.
+const errorLines = 100
+
+// missingWords are how common programs report a missing file, in lower case. A program has no code for it.
+var missingWords = []string{"no such file", "not found", "cannot open", "can't open", "cannot find", "not exist", "no module named"}
+
+// localFile is a file below the current directory that a command names.
+type localFile struct {
+	word     string // as in the command
+	relative string // to the current directory
+	isDir    bool
+}
+
+// FailedWithoutFiles reports whether the program of a job has failed, and its submit has sent no files.
+func FailedWithoutFiles(j *wire.Job) bool {
+	if j.State != model.JobFailed.String() || j.Bundle != nil || j.Files || IsBatch(j) {
+		return false
+	}
+	return j.ProgramMissing || j.Code == model.EndExited.String() && j.Signal == ""
+}
+
+// SyncHint returns a line that advises --sync if a job has failed without a local file that its
+// command names, else "".
+func (c Cluster) SyncHint(ctx context.Context, j *wire.Job) string {
+	return c.syncHint(ctx, j, nil)
+}
+
+// ArraySyncHint is SyncHint for an array.
+func (c Cluster) ArraySyncHint(ctx context.Context, a *wire.Array) string {
+	if a.Failed == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	failed, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: 1})
+	if err != nil || len(failed.Members) == 0 {
+		return ""
+	}
+	j, err := c.Client.Job(ctx, failed.Members[0].JobID)
+	if err != nil {
+		return ""
+	}
+	return c.syncHint(ctx, j, a)
+}
+
+// syncHint returns the hint for a job, or for its array if that is not nil.
+func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) string {
+	if !FailedWithoutFiles(j) {
+		return ""
+	}
+	files := localFiles(j)
+	if len(files) == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	at := c.reportedMissing(ctx, j, files)
+	if at < 0 && (array == nil || array.Succeeded == 0) && !c.mayHaveFiles(ctx, j) {
+		// The host can have an absolute path, and a word such as "train" is a directory by chance.
+		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !filepath.IsAbs(f.word) })
+	}
+	if at < 0 {
+		return ""
+	}
+	return syncAdvice(j, array, files[at])
+}
+
+func syncAdvice(j *wire.Job, array *wire.Array, file localFile) string {
+	text := fmt.Sprintf("%q is on this machine, and was not sent to the host", file.relative)
+	flags := "--sync ."
+	if outsideFiles(j.Cwd) {
+		flags += " --cwd ."
+	}
+	switch {
+	case filepath.IsAbs(file.word):
+		return text + "; use " + flags + " and a relative path"
+	case j.Service != "":
+		return text + "; set the service with " + flags
+	case j.Hold != "", j.Stdio != "", len(j.Secrets) > 0: // rc again would need more than the ID
+		return text + "; use rc run with " + flags
+	case array != nil:
+		return text + ". Send this directory: rc again --failed " + array.ID + " " + flags
+	}
+	return text + ". Send this directory: rc again " + j.ID + " " + flags
+}
+
+// localFiles returns the files in the command of a job that --sync . can send.
+func localFiles(j *wire.Job) (files []localFile) {
+	here, err := os.Getwd()
+	if err != nil {
+		return nil
+	}
+	start := j.Cwd
+	if outsideFiles(start) {
+		start = ""
+	}
+	command := j.Command
+	if j.Entrypoint != nil && *j.Entrypoint != "" {
+		command = append([]string{*j.Entrypoint}, command...)
+	}
+	for _, call := range script.Calls(command) {
+		add := func(word, name string) {
+			relative, err := filepath.Rel(here, script.Call{File: name, Dir: call.Dir}.Path(filepath.Join(here, start)))
+			if err != nil || name == "" || relative == "." || !filepath.IsLocal(relative) {
+				return
+			}
+			if info, err := os.Stat(relative); err == nil {
+				files = append(files, localFile{word: word, relative: filepath.ToSlash(relative), isDir: info.IsDir()})
+			}
+		}
+		if call.ByShell || strings.Contains(call.File, "/") { // others are found in PATH
+			add(call.File, call.File)
+		}
+		for i, word := range call.Args {
+			if i > 0 && call.Args[i-1] == "-m" { // a module of Python
+				add(word, strings.ReplaceAll(word, ".", "/")+".py")
+			}
+			add(word, word)
+			if _, value, found := strings.Cut(word, "="); found {
+				add(value, value)
+			}
+		}
+	}
+	return files
+}
+
+// maxErrorBytes limits the output that is searched: one line with a progress bar can have gigabytes.
+const maxErrorBytes = 1 << 20
+
+// shortOutput is a writer that fails when it has maxErrorBytes.
+type shortOutput []byte
+
+func (o *shortOutput) Write(p []byte) (int, error) {
+	if len(*o) >= maxErrorBytes {
+		return 0, io.ErrShortWrite
+	}
+	*o = append(*o, p...)
+	return len(p), nil
+}
+
+// reportedMissing returns the index of a file that the job or its host has reported as missing, or -1.
+func (c Cluster) reportedMissing(ctx context.Context, j *wire.Job, files []localFile) int {
+	var output shortOutput
+	_ = c.Client.LogsWith(ctx, j.ID, &output, client.LogsOptions{Tail: new(errorLines)}) // a terminal has no stored output
+	for line := range strings.Lines(j.Message + "\n" + string(output)) {
+		lower := strings.ToLower(line)
+		if !slices.ContainsFunc(missingWords, func(words string) bool { return strings.Contains(lower, words) }) {
+			continue
+		}
+		if at := slices.IndexFunc(files, func(f localFile) bool { return namesAsMissing(line, f.word) }); at >= 0 {
+			return at
+		}
+	}
+	return -1
+}
+
+// namesAsMissing reports whether the message about a missing file is about name. A name at its
+// start is that of the script that runs, as in "train.sh: line 3: nvcc: not found".
+func namesAsMissing(line, name string) bool {
+	if strings.HasPrefix(line, name+":") {
+		return false
+	}
+	line = strings.NewReplacer("'", " ", `"`, " ", ":", " ", "\r", " ", "\n", " ").Replace(line) + " "
+	return strings.Contains(line, " "+name+" ") || strings.Contains(line, "/"+name+" ")
+}
+
+// mayHaveFiles reports whether a job may have got the files without --sync, or has failed before it needed them.
+func (c Cluster) mayHaveFiles(ctx context.Context, j *wire.Job) bool {
+	switch {
+	case j.ProgramMissing, j.Hold != "", j.Image != "", j.Cwd != "", describe.HasSources(j):
+		return true
+	case describe.HasDirectory(j):
+		return false
+	}
+	device, err := c.Client.Describe(ctx, j.DeviceID)
+	return err != nil || device.Account == string(model.AccountSubmitter) // it starts jobs in the directory of rc
+}

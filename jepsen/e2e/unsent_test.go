@@ -1,0 +1,48 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestTheAdviceAfterAJobWithoutItsLocalFileWorksWhenPasted(t *testing.T) {
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	dir := filesIn(t, t.TempDir(), map[string]string{"train.sh": "#!/bin/sh\necho trained\n"})
+	if err := os.Chmod(filepath.Join(dir, "train.sh"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	again := regexp.MustCompile(`rc again [^"\n]*`)
+	for command, want := range map[string]int{
+		"rc run -- sh train.sh":                                      1,
+		"rc run -- ./train.sh":                                       1,
+		"rc run -o json -- sh train.sh":                              1,
+		"rc run --cwd / -- sh train.sh":                              1,
+		"rc run -- sh -c 'test -f train.sh && echo trained'":         1,
+		"rc run --each seed=0-1 -- sh train.sh {seed}":               1,
+		"rc run --each step=train -- sh {step}.sh":                   1,
+		"rc wait $(rc run --detach -- sh train.sh)":                  1,
+		"rc wait $(rc run --detach --each i=0-1 -- ./train.sh {i})":  1,
+		"rc run -- sh absent.sh":                                     0,
+		"rc run -- absent train.sh":                                  0,
+		"rc run --sync . -- grep absent train.sh":                    0,
+		"rc run --cwd / -- grep absent train.sh --no-such-long-flag": 0,
+	} {
+		cmd, _, stderr := c.shell(t, dir, ClientToken, command)
+		err := cmd.Run()
+		t.Logf("%s\n%s", command, stderr)
+		advice := again.FindAllString(stderr.String(), -1)
+		if err == nil || len(advice) != want {
+			t.Errorf("%s: got %v and %q, want a failure and %d commands", command, err, advice, want)
+			continue
+		}
+		for _, pasted := range advice {
+			cmd, stdout, stderr := c.shell(t, dir, ClientToken, pasted)
+			if err := cmd.Run(); err != nil || !strings.Contains(stdout.String(), "trained") {
+				t.Errorf("%s: got %v, want the output of the script in\n%s%s", pasted, err, stdout, stderr)
+			}
+		}
+	}
+}
