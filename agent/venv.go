@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/script"
 	"rcd/wire"
 )
 
 // venvWarnings returns a line for a job that runs the host's Python although its client has an active environment,
-// because the host does not run jobs as their submitter. Other commands get none: a script may bring its own
-// environment. prepared is the order after prepareEnvironment.
+// because the host does not run jobs as their submitter. prepared is the order after prepareEnvironment.
 func venvWarnings(ordered, prepared wire.StartJob) []string {
 	if ordered.ClientVenv == "" || prepared.ClientVenv != "" {
 		return nil
@@ -18,11 +18,41 @@ func venvWarnings(ordered, prepared wire.StartJob) []string {
 	if _, ownPath := ordered.Env["PATH"]; ownPath || prepared.Image != "" || prepared.Hold != 0 {
 		return nil
 	}
-	if len(ordered.Command) == 0 || !strings.HasPrefix(ordered.Command[0], "python") || strings.Contains(ordered.Command[0], "/") {
+	uses := pythonOf(ordered.Command)
+	if uses == "" {
 		return nil
 	}
 	if slices.Contains(filepath.SplitList(prepared.Env["PATH"]), filepath.Join(ordered.ClientVenv, "bin")) {
 		return nil // the agent was started in it
 	}
-	return []string{`this host does not use your active Python environment; the job uses the host's Python; see "Bring your Python environment" in the manual`}
+	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; see "Bring your Python environment" in the manual`}
+}
+
+// pythonTools are common programs of a Python environment, besides Python.
+var pythonTools = []string{"pip", "pip3", "ipython", "jupyter", "pytest", "torchrun", "accelerate", "deepspeed", "vllm"}
+
+func isPython(program string) bool {
+	return strings.HasPrefix(program, "python") && !strings.Contains(program, "/") || slices.Contains(pythonTools, program)
+}
+
+// pythonOf returns which Python a command uses, for the warning. It returns "" if the command needs
+// none, or brings its own environment.
+func pythonOf(command []string) string {
+	for _, call := range script.Calls(command) {
+		next := ""
+		if len(call.Args) > 0 {
+			next = call.Args[0]
+		}
+		switch {
+		case filepath.Base(call.File) == "activate", next == "activate":
+			return ""
+		case isPython(call.File), filepath.Ext(call.File) == ".py":
+			return "the host's Python"
+		case isPython(next): // a wrapper, such as with-venv.sh of the manual
+		case call.File == script.Stdin: // also an interactive shell
+		case call.ByShell, call.File == "make", filepath.Ext(call.File) == ".sh", filepath.Dir(call.File) == "." && strings.HasPrefix(call.File, "./"):
+			return "the host's Python, unless it activates another"
+		}
+	}
+	return ""
 }

@@ -18,7 +18,8 @@ func TestAHostReportsThatItIgnoresTheActivePythonEnvironment(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	const active = "VIRTUAL_ENV=/venv PATH=/venv/bin:$PATH "
 	for command, want := range map[string]int{
-		active + "rc run -- python":                                      1,
+		active + "rc run -- python": 1,
+		"echo python >train.sh; " + active + "rc run --sync . -- sh train.sh": 1,
 		active + "rc run -- true":                                        0,
 		active + "rc run --env PATH=" + programs + " -- python":          0,
 		"VIRTUAL_ENV=" + filepath.Dir(programs) + " rc run -- python -V": 0, // not in PATH, so not active
