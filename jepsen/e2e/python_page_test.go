@@ -117,12 +117,13 @@ func TestTheScriptOfThePythonPageBuildsEachEnvironmentOnce(t *testing.T) {
 		t.Errorf("jobs that started together built %v times, want once in all", builds)
 	}
 
-	// pip blocks at a requirement that is a FIFO, until the job is killed.
+	// pip blocks at a constraint that is a FIFO, until the job is killed. It is not a part of the key.
 	pipe := filepath.Join(wheels, "more.txt")
 	if out, err := exec.Command("mkfifo", pipe).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	second := project("-r " + pipe)
+	second, plain := project("greeting==2.0"), command
+	command = strings.Replace(plain, "rc run", "rc run --env PIP_CONSTRAINT="+pipe, 1)
 	jobs.Go(func() { run(second, "") })
 	writer, err := os.OpenFile(pipe, os.O_WRONLY, 0) // returns when pip has opened it
 	if err != nil {
@@ -133,7 +134,7 @@ func TestTheScriptOfThePythonPageBuildsEachEnvironmentOnce(t *testing.T) {
 	if err := errors.Join(writer.Close(), os.Remove(pipe)); err != nil {
 		t.Fatal(err)
 	}
-	filesIn(t, wheels, map[string]string{"more.txt": "greeting==2.0\n"})
+	command = plain
 	if n := run(second, "2.0\n"); n != 1 {
 		t.Errorf("after an interrupted build, the job built %d times, want once", n)
 	}
@@ -141,6 +142,16 @@ func TestTheScriptOfThePythonPageBuildsEachEnvironmentOnce(t *testing.T) {
 		t.Errorf("with the earlier requirements, the job built %d times, want never", n)
 	}
 	run(project("greeting==3.0"), "") // pip fails, so the command must not run
+
+	nested := project("-r deps/base.in  # shared")
+	deps := filepath.Join(nested, "deps")
+	if err := os.Mkdir(deps, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, version := range []string{"1.0\n", "2.0\n"} {
+		filesIn(t, deps, map[string]string{"base.in": "\ufeff--constraint='my pins'\r\ngreeting\r\n", "my pins": "greeting==" + version})
+		run(nested, version)
+	}
 }
 
 // pythonFiles prints a tar archive with the shell and the Python of this machine, and with the directory wheels.
