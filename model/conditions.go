@@ -30,7 +30,7 @@ type GPUConditions struct {
 	HardwareS  uint32 `cbor:"8,keyasint,omitempty"`
 
 	Outside OutsideUse `cbor:"9,keyasint,omitempty"`
-	// Outsider names the first process that made Outside OutsideSeen, such as "python (pid 4711, 2 GiB)".
+	// Outsider names the process that made Outside OutsideSeen, else one of a desktop: "python (pid 4711, 2 GiB)".
 	Outsider string `cbor:"10,keyasint,omitempty"`
 }
 

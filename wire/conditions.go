@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,13 +22,13 @@ type GPUConditions struct {
 	Throttled *Throttled `cbor:"4,keyasint,omitempty" json:"throttled,omitempty"`
 	// UsedOutside is whether a process outside rc has used the GPU.
 	UsedOutside *bool `cbor:"5,keyasint,omitempty" json:"used_outside,omitempty"`
-	// OutsideProcess names the first such process.
+	// OutsideProcess names the first such process, or else a small process of a desktop, which does not count.
 	OutsideProcess string `cbor:"6,keyasint,omitempty" json:"outside_process,omitempty"`
 }
 
 // Throttled has estimates of the time for which a GPU was throttled. The times of the reasons can overlap.
 type Throttled struct {
-	// Seconds is the time with any reason.
+	// Seconds is the time with any reason. Only it includes heat and slowdowns of an idle GPU.
 	Seconds uint32 `cbor:"1,keyasint" json:"seconds"`
 	// SampledSeconds is the time that the samples cover.
 	SampledSeconds uint32 `cbor:"2,keyasint" json:"sampled_seconds"`
@@ -92,10 +91,12 @@ func (c GPUConditions) clockText() string {
 
 func (c GPUConditions) outsideText() string {
 	switch {
+	case c.OutsideProcess != "":
+		return c.OutsideProcess
 	case c.UsedOutside == nil:
 		return notMeasured
 	case *c.UsedOutside:
-		return cmp.Or(c.OutsideProcess, "an unknown process")
+		return "an unknown process"
 	}
 	return "none"
 }
@@ -115,6 +116,9 @@ func (t *Throttled) text() string {
 		if r.seconds > 0 {
 			reasons = append(reasons, r.name+" "+secondsText(r.seconds))
 		}
+	}
+	if t.Seconds > t.HeatSeconds+t.HardwareSeconds+t.PowerSeconds {
+		reasons = append(reasons, "heat or hardware while idle")
 	}
 	return fmt.Sprintf("about %s (%s)", secondsText(t.Seconds), strings.Join(reasons, ", "))
 }

@@ -53,7 +53,7 @@ func addClocks(c *model.GPUConditions, now probe.Clocks, seconds uint32) {
 		return
 	}
 	c.SampledS += seconds
-	if now.Power || now.Heat || now.Hardware {
+	if now.Power || now.Heat || now.Hardware || now.IdleSlowdown {
 		c.ThrottledS += seconds
 	}
 	if now.Power {
@@ -67,26 +67,42 @@ func addClocks(c *model.GPUConditions, now probe.Clocks, seconds uint32) {
 	}
 }
 
+// minComputeBytes is less than a CUDA context takes, so a smaller process does not compute.
+const minComputeBytes = 32 << 20
+
+// isOfDesktop reports whether a process is like a browser or a compositor, which a workstation has
+// during every job.
+func isOfDesktop(p probe.Process) bool {
+	return p.Draws || p.UsedBytes > 0 && p.UsedBytes < minComputeBytes
+}
+
 // meterOutside takes the result of a read. Unlike for the label, a small process counts too: it can take
-// any part of the GPU's time. The caller holds mu.
+// any part of the GPU's time. A small process of a desktop is only named. The caller holds mu.
 func (h *Health) meterOutside(device string, use probe.Use, seen map[int]owner, wsl bool) {
 	found, who := model.OutsideNone, h.of(device).outside.now
 	if use.Unlisted || wsl {
 		found = model.OutsideNotRead
 	}
+	var desktop outsider
 	for _, p := range use.Processes {
+		process := outsider{name: cmp.Or(printable(p.Command), "an unknown process"), pid: p.PID, bytes: p.UsedBytes}
 		switch whose := seen[p.PID]; {
 		case whose.Job != 0 || system[p.Command]:
 		case whose.Leased:
 			found = model.OutsideUnsure
-		case who == outsider{}:
-			who = outsider{name: cmp.Or(printable(p.Command), "an unknown process"), pid: p.PID, bytes: p.UsedBytes}
+		case isOfDesktop(p):
+			desktop = cmp.Or(desktop, process)
+		default:
+			who = cmp.Or(who, process)
 		}
 	}
 	for _, m := range h.measuring(device) {
 		h.changeConditions(m, device, func(c *model.GPUConditions) {
 			if who != (outsider{}) && c.Outside != model.OutsideSeen {
 				c.Outside, c.Outsider = model.OutsideSeen, who.String()
+			}
+			if desktop != (outsider{}) && c.Outsider == "" {
+				c.Outsider = desktop.String()
 			}
 			c.Outside = max(c.Outside, found)
 		})

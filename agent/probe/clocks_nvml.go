@@ -28,9 +28,10 @@ func (n *NVML) readClocks(d nvml.Device, s *State) nvml.Return {
 	// The utilisation is that of the last second, and a split GPU has none. The reasons are those of now.
 	idle := s.Idle || has(nvml.ClocksEventReasonGpuIdle)
 	loaded := !idle && (s.Measured || c.HasReasons)
-	c.Heat = has(reasonsHeat)
+	c.IdleSlowdown = !loaded && has(reasonsHeat|reasonsBrake)
+	c.Heat = loaded && has(reasonsHeat)
 	c.Power = loaded && has(reasonsPower)
-	c.Hardware = has(reasonsBrake) || loaded && has(reasonsSlowdown) && !has(nvml.ClocksThrottleReasonHwThermalSlowdown)
+	c.Hardware = loaded && (has(reasonsBrake) || has(reasonsSlowdown) && !has(nvml.ClocksThrottleReasonHwThermalSlowdown))
 	if loaded {
 		mhz, ret := query(n, "nvmlDeviceGetClockInfo", func() (uint32, nvml.Return) { return d.GetClockInfo(nvml.CLOCK_SM) })
 		if ret == nvml.SUCCESS {

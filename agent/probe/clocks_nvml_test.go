@@ -23,6 +23,7 @@ func TestClocksNameOnlyWhatSlowsAGPU(t *testing.T) {
 		"slowdown":             {busy, 0x08, Clocks{LoadedMHz: 1410, Hardware: true}},
 		"the load just ended":  {busy, 0x01, Clocks{}},
 		"idle, clock changing": {idle, 0x04 | 0x08, Clocks{}},
+		"idle and hot":         {idle, 0x20, Clocks{IdleSlowdown: true}},
 		"split":                {State{}, 0, Clocks{LoadedMHz: 1410}},
 	} {
 		d := &mock.Device{

@@ -78,6 +78,7 @@ type Process struct {
 	PID       int    // in the PID namespace of the host, as the driver reports it
 	UsedBytes uint64 // of the memory of the GPU; 0: not reported
 	Command   string // "": not visible
+	Draws     bool   // it uses the GPU for graphics, and may also compute
 }
 
 // ErrNoEvents means that the GPU or its driver reports no error events. Errors are then only known
@@ -135,6 +136,9 @@ type Clocks struct {
 	// HasReasons: the driver reports whether it has lowered the clock for the power limit, for heat, or
 	// because the hardware demands it for another reason.
 	HasReasons, Power, Heat, Hardware bool
+	// IdleSlowdown replaces Heat and Hardware on a GPU without load, where they delay no job. Some
+	// GPUs report heat whenever they are idle.
+	IdleSlowdown bool
 }
 
 // Use is the current use of a GPU or an instance.

@@ -338,6 +338,7 @@ func (n *NVML) processes(d nvml.Device, r *reading) (all []Process, unlisted boo
 			if info.UsedGpuMemory != math.MaxUint64 { // "not available"
 				p.UsedBytes = max(p.UsedBytes, info.UsedGpuMemory)
 			}
+			p.Draws = found[p.PID].Draws || list.name == "nvmlDeviceGetGraphicsRunningProcesses"
 			found[p.PID] = p
 		}
 	}

@@ -76,6 +76,29 @@ func TestAJobShowsWhatHasDisturbedIt(t *testing.T) {
 	}
 }
 
+func TestOnlyDescribeShowsADesktopAndTheHeatOfAnIdleGPU(t *testing.T) {
+	t.Parallel()
+	d := NewDriver(t)
+	d.SetCount(1)
+	d.SetUtilization(0, 0)
+	d.SetReasons(0, SoftwareThermal)
+	d.SetProcesses(0, Process{PID: os.Getpid(), MiB: 12})
+	d.SetGraphics(0, Process{PID: os.Getppid(), MiB: 300})
+	h := Start(t, d, Options{})
+	h.WaitState("ready", "gpu0")
+	job := startGated(h)
+	awaitConditions(h, job.id, "heat.*pid")
+	d.SetReasons(0, 0)
+	d.SetUtilization(0, 99)
+	awaitConditions(h, job.id, "under load")
+	if got := wire.Disturbance(job.exit(0)); got != "" {
+		t.Errorf("got the warning %q, want none", got)
+	}
+	if got := h.MustRC("describe", job.id); !regexp.MustCompile(`heat.*idle.*\n.*use of gpu0 .*pid`).MatchString(got) {
+		t.Errorf("rc describe lacks the heat or the process:\n%s", got)
+	}
+}
+
 func TestTheReasonsOfAnOldDriverAndASplitGPUAreMeasured(t *testing.T) {
 	t.Parallel()
 	d := NewDriver(t)
