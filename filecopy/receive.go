@@ -45,6 +45,7 @@ type receiver struct {
 	refused sync.Once // see optional
 
 	target     *target
+	names      names
 	old        dirs // for comparing, like buf
 	buf        []byte
 	unreserved int64           // bytes that were requested since the last check of the disk
@@ -185,6 +186,7 @@ func (r *receiver) compare(ctx context.Context) error {
 			if err := r.reserveAll(ctx); err != nil {
 				return err
 			}
+			r.names = newNames(r.target.tryName)
 			r.old.root, r.out.root = r.target.root, r.target.root
 			if e.Type == typeDir {
 				r.made["."] = r.target.parent != nil && !r.target.resumed
@@ -222,8 +224,8 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	if err := r.working(ctx); err != nil {
 		return err
 	}
-	if !possible(string(e.Path)) {
-		r.missing("left out " + string(e.Path) + ": this system does not support the name")
+	if problem := r.names.admit(string(e.Path)); problem != "" {
+		r.missing("left out " + string(e.Path) + ": " + problem)
 		r.leaveOut(e)
 		return nil
 	}
@@ -469,7 +471,7 @@ func (r *receiver) finish(ctx context.Context) error {
 	}
 	for i := len(r.list) - 1; i >= 0; i-- {
 		e := &r.list[i]
-		if e.Type != typeDir || i == 0 && r.target.parent == nil || !possible(string(e.Path)) {
+		if e.Type != typeDir || i == 0 && r.target.parent == nil || r.names.omitted[string(e.Path)] {
 			continue // an existing directory that is copied into keeps its permissions
 		}
 		if err := r.working(ctx); err != nil {
