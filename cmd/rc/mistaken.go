@@ -76,7 +76,7 @@ func (a *app) explainArguments(err error) error {
 	}
 	text := a.nameAdvice()
 	if value, found := a.afterShortDevice(); found && a.verb == "run" && a.command == nil && !strings.Contains(value, ":") {
-		text = fmt.Sprintf("no such device %q; %s", value, detachAdvice)
+		text = err.Error() + "; " + detachAdvice // the error can have another cause
 	}
 	if text == "" {
 		return err
