@@ -25,6 +25,7 @@ func TestTheAdviceAfterAJobWithoutItsLocalFileWorksWhenPasted(t *testing.T) {
 		"rc run --each step=train -- sh {step}.sh":                   1,
 		"rc wait $(rc run --detach -- sh train.sh)":                  1,
 		"rc wait $(rc run --detach --each i=0-1 -- ./train.sh {i})":  1,
+		`rc run -- sh -c "cd $PWD && grep absent train.sh"`:          0,
 		"rc run -- sh absent.sh":                                     0,
 		"rc run -- absent train.sh":                                  0,
 		"rc run --sync . -- grep absent train.sh":                    0,

@@ -30,6 +30,7 @@ type localFile struct {
 	word     string // as in the command
 	relative string // to the current directory
 	isDir    bool
+	absolute bool // the word, or the directory of an earlier cd
 }
 
 // FailedWithoutFiles reports whether the program of a job has failed, and its submit has sent no files.
@@ -78,7 +79,7 @@ func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) s
 	at := c.reportedMissing(ctx, j, files)
 	if at < 0 && (array == nil || array.Succeeded == 0) && !c.mayHaveFiles(ctx, j) {
 		// The host can have an absolute path, and a word such as "train" is a directory by chance.
-		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !filepath.IsAbs(f.word) })
+		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !f.absolute })
 	}
 	if at < 0 {
 		return ""
@@ -93,7 +94,7 @@ func syncAdvice(j *wire.Job, array *wire.Array, file localFile) string {
 		flags += " --cwd ."
 	}
 	switch {
-	case filepath.IsAbs(file.word):
+	case file.absolute:
 		return text + "; use " + flags + " and a relative path"
 	case j.Service != "":
 		return text + "; set the service with " + flags
@@ -126,7 +127,8 @@ func localFiles(j *wire.Job) (files []localFile) {
 				return
 			}
 			if info, err := os.Stat(relative); err == nil {
-				files = append(files, localFile{word: word, relative: filepath.ToSlash(relative), isDir: info.IsDir()})
+				absolute := filepath.IsAbs(word) || filepath.IsAbs(call.Dir)
+				files = append(files, localFile{word: word, relative: filepath.ToSlash(relative), isDir: info.IsDir(), absolute: absolute})
 			}
 		}
 		if call.ByShell || strings.Contains(call.File, "/") { // others are found in PATH
