@@ -55,18 +55,43 @@ func TakeSecrets(names []string, env map[string]string) (*model.JobSpec, error) 
 }
 
 // UnmaskedSecrets returns the sorted names of the variables that seem to be secrets, and that --secret
-// would accept in addition to these secrets.
+// would accept in addition to these secrets. A variable that contains such a value counts, too, such
+// as a URL with a password: a submit is refused without it.
 func UnmaskedSecrets(env map[string]string, secrets []string) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if !mask.IsSecretName(name) || slices.Contains(secrets, name) || seemsPublic(env[name]) {
-			continue
+	all := slices.Sorted(maps.Keys(env))
+	add := func(name string) {
+		if len(secrets)+len(names) >= model.MaxSecrets || slices.Contains(secrets, name) || slices.Contains(names, name) {
+			return
 		}
 		alone := model.JobSpec{Env: map[string]string{name: env[name]}, Secrets: []string{name}}
-		if len(secrets)+len(names) < model.MaxSecrets && alone.CheckSecrets() == nil {
+		if alone.CheckSecrets() == nil {
 			names = append(names, name)
 		}
 	}
+	for _, name := range all {
+		if mask.IsSecretName(name) && !seemsPublic(env[name]) && !isLookupKey(name, env[name]) {
+			add(name)
+		}
+	}
+	for _, secret := range slices.Clone(names) {
+		for _, name := range all {
+			if strings.Contains(env[name], strings.TrimSpace(env[secret])) {
+				add(name)
+			}
+		}
+	}
+	slices.Sort(names)
 	return names
+}
+
+// isLookupKey reports whether a variable is like METRIC_KEY=val_loss. A generated key is longer, or
+// has digits or capitals.
+func isLookupKey(name, value string) bool {
+	const shortestGenerated = 16
+	use, isKey := strings.CutSuffix(strings.ToUpper(name), "_KEY")
+	grantsAccess := slices.ContainsFunc([]string{"API", "ACCESS", "SECRET"}, func(word string) bool { return strings.Contains(use, word) })
+	isWords := len(value) < shortestGenerated && strings.Trim(value, "abcdefghijklmnopqrstuvwxyz_/.") == ""
+	return isKey && isWords && !grantsAccess
 }
 
 // seemsPublic reports whether a value is a placeholder, a token of a language model such as
