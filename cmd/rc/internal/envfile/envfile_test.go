@@ -33,6 +33,7 @@ var values = map[string]string{
 	"A=a=1;b=2;":                       "a=1;b=2;",
 	"A = YQ==":                         "YQ==",
 	"A=a%C3%A9b%20":                    "a%C3%A9b%20",
+	`A='x'# Ann's`:                     "x",
 	`A="x"# note`:                      "x",
 	`A='x'#or 'y'`:                     "x",
 	"A=5$":                             "5$",

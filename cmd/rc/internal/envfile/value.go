@@ -63,6 +63,9 @@ func cutValue(text string, exported bool) (v value, rest string, err error) {
 	if quoted := start[:len(start)-len(rest)]; strings.Contains(strings.TrimSuffix(quoted, "\n"), "\n") {
 		return value{}, "", errUnclosed // the quote that was found opens another value
 	}
+	if strings.HasPrefix(end, "# ") { // a comment can have an apostrophe
+		return v, rest, nil
+	}
 	return value{}, "", errors.New("text follows the closing quote; put the whole value in one pair of quotes, and a space before a comment")
 }
 
