@@ -62,7 +62,8 @@ func (s *sheet) notAName(heading string) error {
 // other rows show to be a title, or the first of a list of files.
 func (s *sheet) checkNames() error {
 	for i, heading := range s.headings {
-		if heading != s.names[i] && (s.namesInFirstRow() || sameFileType(heading, s.column(i))) {
+		mayBeTitle := len(s.names) == 1 || strings.Contains(heading, " ")
+		if heading != s.names[i] && (mayBeTitle && s.namesInFirstRow() || sameFileType(heading, s.column(i))) {
 			return s.notAName(heading)
 		}
 	}

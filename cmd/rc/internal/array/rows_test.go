@@ -83,6 +83,7 @@ func TestCellsAreWhatTheirAuthorMeans(t *testing.T) {
 		{"batch-size,optim.lr,learning rate\n1,2,3\n", "batch_size=1 optim_lr=2 learning_rate=3", "{batch_size}, {optim_lr}, {learning_rate}"},
 		{"--lr;train/steps;Warmup (%)\n1;2;3\n", "lr=1 train_steps=2 Warmup=3", "{lr}, {train_steps}, {Warmup}"},
 		{"sep=;\nlearning rate\n1\n2\n", "learning_rate=1|2", "line 2: names have"},
+		{"batch-size,opt\nfull,adam\n32,sgd\n", "batch_size=full|32 opt=adam|sgd", "{batch_size}"},
 		{"batch size\nauto\n2\n", "batch_size=auto|2", "{batch_size}"},
 		{",a,b-c\n0,x,1\n7,y,2\n", "a=x|y b_c=1|2", "index; use the others as {a}, {b_c}"},
 		{"\"\"\t\"a\"\n\"1\"\t\"x\"\n", "a=x", "index"},
