@@ -89,8 +89,11 @@ for deb in debs/*.deb; do
 done
 ln -s mawk root/usr/bin/awk
 apt-get download --quiet "$(apt-cache depends "$kernel" | sed -n 's/^ *Depends: //p')"
-dpkg-deb --fsys-tarfile linux-image-*.deb | tar -xO --wildcards './boot/vmlinuz-*' >kernel
-rm -r debs linux-image-*.deb
+dpkg-deb --extract linux-image-*.deb linux
+mv linux/boot/vmlinuz-* kernel
+mkdir root/modules # for a network inside the guest
+for name in veth llc stp bridge; do find linux -name "$name.ko*" -exec mv {} root/modules ';'; done
+rm -r debs linux linux-image-*.deb
 `
 
 // command runs a program of this machine. Its output is part of the error.

@@ -4,5 +4,6 @@
 // It installs nothing on this machine, and the guest has no network device. Packages are downloaded
 // once, into the user's cache directory. Without KVM, the guest is about ten times slower.
 //
-// Start with Boot and Machine.Run. The tests of this package share one guest: see host_test.go.
+// Start with Boot and Machine.Run. The tests of a running host share one guest: see host_test.go. Each
+// test of rcd init boots its own, with further machines as containers in it: see fresh_test.go.
 package vm

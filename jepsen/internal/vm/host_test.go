@@ -14,33 +14,22 @@ import (
 
 	"rcd/internal/await"
 	"rcd/internal/tiers"
-	"rcd/jepsen/internal/gpus"
 	"rcd/wire"
 )
 
 var long = flag.Bool("vm.long", false, "run the tests that boot a virtual machine")
 
-// image is that of the guest that all tests share. The init function of a test file may add to it.
+// image is that of the guest that the tests of a running host share. The init function of a test file
+// may add to it.
 var image = Image{
 	Programs: map[string]string{"rc": "rcd/cmd/rc"},
 	Copies: map[string]string{
 		"/etc/systemd/system/rcd-agent.service": "../../../deploy/systemd/rcd-agent.service",
 		"/etc/systemd/system/rcd-jobs.service":  "../../../deploy/systemd/rcd-jobs.service",
 		"/etc/systemd/system/rcd-serve.service": "../../../deploy/systemd/rcd-serve.service",
-		"/root/gpus.sh":                         "testdata/gpus.sh",
 		"/root/install.sh":                      "testdata/install.sh",
 	},
 	Files: map[string]string{
-		"/etc/systemd/system/multi-user.target.d/gpus.conf": "[Unit]\nWants=gpus.service\n",
-		"/etc/systemd/system/gpus.service": `[Unit]
-Before=guest.service rcd-agent.service
-DefaultDependencies=no
-After=local-fs.target
-[Service]
-Type=oneshot
-RemainAfterExit=yes
-ExecStart=/bin/bash /root/gpus.sh
-`,
 		// The controller stands for one on another machine, which the jobs here cannot disturb.
 		"/etc/systemd/system/rcd-serve.service.d/apart.conf": "[Service]\nOOMScoreAdjust=-1000\n",
 	},
@@ -67,16 +56,16 @@ var sharedMachine = sync.OnceValues(func() (*Machine, error) {
 		return nil, err
 	}
 	cleanUps = append(cleanUps, func() { _ = os.RemoveAll(dir) })
-	rcd, library := filepath.Join(dir, "rcd"), filepath.Join(dir, gpus.LibraryName)
+	rcd := filepath.Join(dir, "rcd")
 	build := exec.Command("go", "build", "-ldflags=-extldflags=-Wl,-z,lazy", "-o", rcd, "rcd/cmd/rcd")
 	build.Env = append(os.Environ(), "CGO_ENABLED=1")
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build rcd: %w\n%s", err, out)
 	}
-	if err := gpus.CompileLibrary(library); err != nil {
+	if err := addDriver(image, dir); err != nil {
 		return nil, err
 	}
-	image.Copies["/usr/local/bin/rcd"], image.Copies["/usr/lib/x86_64-linux-gnu/"+gpus.LibraryName] = rcd, library
+	image.Copies["/usr/local/bin/rcd"] = rcd
 	for _, prepare := range beforeBoot {
 		if err := prepare(dir); err != nil {
 			return nil, err
@@ -94,17 +83,16 @@ var sharedMachine = sync.OnceValues(func() (*Machine, error) {
 	return m, err
 })
 
-// host is the guest during one test: the host "box" with the devices gpu0 to gpu3, whose jobs run as
-// rc-job, and its controller.
+// host is a shell in a guest during one test.
 type host struct {
-	t       *testing.T
-	machine *Machine
+	t         *testing.T
+	machine   *Machine
+	user      string // empty for root
+	container string // the name of a neighbour, or empty for the guest itself
 }
 
-// useHost returns the guest with all devices ready. Tests that use it are not parallel. After the
-// test, its jobs are killed, and these are reset: agent.yaml, the files in /tmp and /home/rc-job, and
-// the units and drop-ins in /run/systemd.
-func useHost(t *testing.T) *host {
+// needGuest skips a test unless it may and can boot a guest.
+func needGuest(t *testing.T) {
 	t.Helper()
 	if !*long {
 		t.Skip("boots a virtual machine: run it with -vm.long")
@@ -112,11 +100,20 @@ func useHost(t *testing.T) *host {
 	if err := Check(); err != nil {
 		t.Skip(err)
 	}
+}
+
+// useHost returns the shared guest: the host "box", whose jobs run as rc-job, and its controller. The
+// devices gpu0 to gpu3 are ready. Tests that use it are not parallel. After the test, its jobs are
+// killed, and these are reset: agent.yaml, the files in /tmp and /home/rc-job, and the units and
+// drop-ins in /run/systemd.
+func useHost(t *testing.T) *host {
+	t.Helper()
+	needGuest(t)
 	m, err := sharedMachine()
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &host{t, m}
+	h := &host{t: t, machine: m}
 	t.Cleanup(h.reset)
 	h.awaitReady()
 	return h
@@ -135,10 +132,17 @@ func (h *host) reset() {
 		systemctl restart rcd-agent`)
 }
 
-// try runs a script as root, with rc logged in as an administrator.
+// try runs a script. In the shared guest, rc is logged in as an administrator.
 func (h *host) try(script string) Result {
 	h.t.Helper()
-	result, err := h.machine.Run(". /root/client.env\n" + script)
+	line := "[ ! -e /root/client.env ] || . /root/client.env\n" + script
+	if h.user != "" {
+		line = "runuser --login " + h.user + " -c " + quote("set -e\n"+script)
+	}
+	if h.container != "" {
+		line = "nsenter --all --target $(</machines/" + h.container + ".pid) bash -ec " + quote(line)
+	}
+	result, err := h.machine.Run(line)
 	if err != nil {
 		h.t.Fatalf("%s: %v", script, err)
 	}
