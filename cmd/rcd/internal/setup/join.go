@@ -118,8 +118,8 @@ func (s *setup) join(ctx context.Context) error {
 		s.printf("this machine is in the cluster already, so the code is not used; rcd join replaces the credentials of a host")
 	case s.isController, s.Code == nil: // the code of a repeated run may have expired
 		s.warnf("this machine is in the cluster already, and the code could not be used: %v", err)
-	default:
-		return err
+	default: // the code may be meant to make this host a controller
+		return fmt.Errorf("%w\nrcd: this machine has joined as a host already; to finish its setup, run rcd init without a code", err)
 	}
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()

@@ -134,6 +134,23 @@ func TestAMemberAcceptsOnlyCodesOfItsCluster(t *testing.T) {
 	b.runs(true, true)
 }
 
+func TestAHostWhoseCodeIsNoLongerValidContinuesWithoutIt(t *testing.T) {
+	t.Parallel()
+	first, b := firstMachine(t), newBox(t, "box")
+	b.succeeds(first.code("agent", "box"))
+	revoked := first.code("agent", "revoked")
+	tokens, err := first.admin().Tokens(t.Context())
+	must(t, err)
+	for _, token := range tokens {
+		if token.Name == "revoked" {
+			must(t, first.admin().RevokeToken(t.Context(), token.ID))
+		}
+	}
+	b.fails(revoked, "without a code")
+	b.succeeds(Options{})
+	b.runs(false, true)
+}
+
 func TestASecondControllerGetsAnAgentAndAWarning(t *testing.T) {
 	t.Parallel()
 	first, b := firstMachine(t), newBox(t, "second")
