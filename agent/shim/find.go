@@ -146,9 +146,10 @@ func (f *finder) missingAdvice(name string) string {
 	case file == "":
 		return "install it on the host, or give its path"
 	case ofHost != "" && strings.HasSuffix(f.path(), ofHost): // a Python environment comes before it
-		return fmt.Sprintf("env in the host's agent.yaml has replaced PATH; run %s, or ask an operator to add :$PATH there", file)
+		return fmt.Sprintf("the host's agent.yaml sets PATH; run %s, or ask an operator to add :%s there", file, filepath.Dir(file))
 	}
-	return fmt.Sprintf("the job has replaced the host's PATH, as with --env PATH; add :%s to that value, or run %s", filepath.Dir(file), file)
+	// The agent's own PATH, which the shim does not know, may lack the directory too.
+	return fmt.Sprintf("if --env PATH has replaced the host's PATH, add :%s to that value; or run %s", filepath.Dir(file), file)
 }
 
 // search returns the first program with a name in a list of directories, or "".

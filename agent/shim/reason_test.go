@@ -29,7 +29,11 @@ func TestTheReasonOfAFailedStartHasNoPartOfPath(t *testing.T) {
 }
 
 func TestAProgramThatAReplacedPathHidesIsNotToBeInstalled(t *testing.T) {
-	for ofHost, want := range map[string]string{"": "--env PATH", "/bin": "--env PATH; add :/bin ", "/private": "agent.yaml"} {
+	for ofHost, want := range map[string]string{
+		"":         "if --env PATH has replaced",
+		"/bin":     "if --env PATH has replaced the host's PATH, add :/bin ",
+		"/private": "/bin there", // :$PATH may be there already
+	} {
 		cfg := config(t, []string{"sh"})
 		cfg.Spec.Env["PATH"] = "/private"
 		if ofHost != "" {
@@ -38,6 +42,9 @@ func TestAProgramThatAReplacedPathHidesIsNotToBeInstalled(t *testing.T) {
 		r := await(t, start(t, cfg))
 		if !r.ProgramMissing || !strings.Contains(r.Reason, want) || !strings.Contains(r.Reason, "/bin/sh") || strings.Contains(r.Reason, "/private") {
 			t.Errorf("host's PATH %q: %q, want %q and the program's path, but not the job's PATH", ofHost, r.Reason, want)
+		}
+		if strings.Contains(r.Reason, "agent.yaml") != (ofHost == "/private") {
+			t.Errorf("host's PATH %q: %q, want agent.yaml only if the job has its PATH", ofHost, r.Reason)
 		}
 	}
 }
