@@ -3,11 +3,12 @@ package filecopy
 import (
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 func TestNamesThatADiskConfusesOrRejectsAreLeftOut(t *testing.T) {
 	n := newNames(func(_, name string, others []string) (bool, string) {
-		return !strings.ContainsAny(name, "?|\n\xff"), strings.Join(others, " and ")
+		return utf8.ValidString(name) && !strings.ContainsAny(name, "?|\n"), strings.Join(others, " and ")
 	})
 	for _, c := range []struct{ entry, want string }{
 		{"N10.csv", ""},
