@@ -7,7 +7,7 @@ import (
 
 func TestCommandsAndFlagsAreCompleted(t *testing.T) {
 	for line, want := range map[string]string{
-		"se":                        "serve secrets",
+		"se":                        "secrets serve",
 		"log ":                      "dump replay verify",
 		"--log-level debug agent d": "devices doctor drain",
 		"agent --con":               "--config", // of its default command
