@@ -42,6 +42,8 @@ func (a *app) otherCommand(rest []string) string {
 			meant = "devices --select " + textfmt.ShellWord(word)
 		case (a.verb == "devices" || a.verb == "hosts") && !strings.Contains(word, ":"):
 			meant = "devices --select " + textfmt.ShellWord("host="+word)
+		case a.verb == "ps" && !strings.ContainsAny(word, ":0123456789"): // no ID
+			meant = fmt.Sprintf("ps --name %s, or rc jobs --submitter %[1]s", textfmt.ShellWord(word))
 		}
 		return fmt.Sprintf("unexpected argument %q; use rc %s", word, meant)
 	}
