@@ -20,12 +20,16 @@ import (
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
 	"rcd/internal/pki"
+	"rcd/internal/textfmt"
 	"rcd/internal/yamlconf"
 	"rcd/raftnode"
 )
 
 // credentialsFile is in the data directories of controllers and agents.
 const credentialsFile = "credentials.json"
+
+// dataDropIn lets the unit of the controller write to a data directory other than the default.
+const dataDropIn = unitDir + "/rcd-serve.service.d/data.conf"
 
 // inspect reads the state of the machine, and decides whether it creates a cluster. It changes nothing.
 func (s *setup) inspect(ctx context.Context) error {
@@ -46,7 +50,7 @@ func (s *setup) inspect(ctx context.Context) error {
 		}
 	}
 	s.agentDir = s.path(config.DataDirIn(s.path(agentFile)))
-	if err := cmp.Or(s.readFlags(), firstformat.Check(s.serve.DataDir), firstformat.Check(s.agentDir), s.readController()); err != nil {
+	if err := cmp.Or(s.readFlags(), s.checkOwnDirectory(), firstformat.Check(s.serve.DataDir), firstformat.Check(s.agentDir), s.readController()); err != nil {
 		return err
 	}
 	listsControllers, err := s.readAgent()
@@ -156,6 +160,22 @@ func (s *setup) readAgent() (listsControllers bool, err error) {
 		s.pins = append(s.pins, cmp.Or(pin, stored.CAPin))
 	}
 	return file.Controllers != nil, nil
+}
+
+// checkOwnDirectory refuses a data directory that other programs may use, such as /srv, because the
+// account of the controller gets all files of root in it.
+func (s *setup) checkOwnDirectory() error {
+	data := s.serve.DataDir
+	if data == s.path(controllerData) || exists(s.path(dataDropIn)) {
+		return nil
+	}
+	files, _ := os.ReadDir(data) // it may not exist yet
+	info, err := os.Stat(data)
+	if err != nil || len(files) == 0 || info.Mode()&0o077 == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s may have files of other programs, which the account %s would get; set data to a directory of its own, or if it is one, run: sudo chmod 700 %s",
+		data, controllerUser, textfmt.ShellWord(data))
 }
 
 // checkNotByHand returns an error if a daemon uses a data directory outside of its unit.

@@ -57,6 +57,11 @@ func TestARefusalChangesNothing(t *testing.T) {
 		"wildcard":       {options: Options{Advertise: "0.0.0.0"}, want: "--advertise"},
 		"a host":         {prepare: func(b *box) { b.write(agentFile, "controllers: ['127.0.0.1:1']") }, want: "join code"},
 		"data in a home": {prepare: func(b *box) { b.serve.DataDir = b.path("/home/ann/rcd") }, want: controllerData},
+		"data among other files": {want: "chmod 700", prepare: func(b *box) {
+			b.serve.DataDir = b.path("/srv")
+			b.write("/srv/www/index.html", "")
+			must(b.t, os.Chmod(b.serve.DataDir, 0o755))
+		}},
 		"lost data": {want: os.ErrNotExist.Error(), prepare: func(b *box) {
 			b.Controller = func(map[string]string) (controller.Config, error) { return b.serve, os.ErrNotExist }
 		}},

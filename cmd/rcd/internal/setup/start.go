@@ -70,7 +70,7 @@ func (s *setup) startController(ctx context.Context) error {
 	}
 	data := s.serve.DataDir
 	if data != s.path(controllerData) {
-		if err := s.install(unitDir+"/rcd-serve.service.d/data.conf", fmt.Appendf(nil, "[Service]\nReadWritePaths=%q\n", data), 0o644); err != nil {
+		if err := s.install(dataDropIn, fmt.Appendf(nil, "[Service]\nReadWritePaths=%q\n", data), 0o644); err != nil {
 			return err
 		}
 	}
