@@ -54,7 +54,7 @@ func (t Trial) run(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 	defer func() { _ = reports.Close() }()
-	cmd.ExtraFiles = []*os.File{reportFD - 3: writer} // they follow stderr
+	cmd.ExtraFiles = []*os.File{reportFD - 3: writer}
 	runtime.LockOSThread() // Pdeathsig is sent when this thread exits
 	defer runtime.UnlockOSThread()
 	err = cmd.Start()
