@@ -55,11 +55,12 @@ func TestTheSignalOfAStopWithADefault(t *testing.T) {
 
 func TestTheAgentSendsTheGraceSignalForAShimWithoutStops(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ signal, trap string }{
-		"it exits":     {"USR1@5m", "echo saved; exit 0"},
-		"it continues": {"USR1@1s", "echo saved"},
+	for name, c := range map[string]struct{ signal, traps string }{
+		"it exits": {"USR1@5m", "trap 'echo saved; exit 0' USR1"},
+		// On a busy machine, SIGTERM can arrive before the shell has run its trap.
+		"it continues": {"USR1@1s", "trap 'echo saved' USR1; trap over=1 TERM"},
 	} {
-		cfg := job(t, "trap '"+c.trap+"' USR1; echo ready; while :; do sleep 0.02; done")
+		cfg := job(t, c.traps+"; echo ready; until [ $over ]; do sleep 0.02; done")
 		h := start(t, cfg) // the spec of the shim has no grace signal
 		awaitOutput(t, h, 6)
 		poll.True(t, "the hello, which sets lacksStops", func() bool {
