@@ -11,7 +11,7 @@ import (
 )
 
 func TestTheExampleThatRequeuesItselfPausesAndGivesUp(t *testing.T) {
-	page, err := os.ReadFile("run/job-token.md")
+	page, err := os.ReadFile("reference/programs.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestTheStepsOfTheCIPageFetchReportsAndCancelTheirJob(t *testing.T) {
 	t.Parallel()
-	steps := regexp.MustCompile(`(?m)^[ -]+run: (.*)$`).FindAllStringSubmatch(page(t, "docs/run/ci.md"), -1)
+	steps := regexp.MustCompile(`(?m)^[ -]+run: (.*)$`).FindAllStringSubmatch(page(t, "docs/run/scripts.md"), -1)
 	if len(steps) != 2 {
 		t.Fatalf("the page has the steps %q, want two", steps)
 	}
