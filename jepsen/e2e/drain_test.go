@@ -173,12 +173,12 @@ func TestDrainOfARackEndsOnlyItsJobs(t *testing.T) {
 	c.MustRC("run", "-d", "box:gpu0", "--", "true")
 }
 
-// The test runs the drain commands of docs/operate/maintenance.md.
+// The test runs the drain commands of docs/operate/maintenance.md and docs/reference/hosts.md.
 func TestDocumentedDrainsRun(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	c.moveToRack("r7")
-	guide, n := page(t, "docs/operate/maintenance.md"), 0
+	guide, n := page(t, "docs/operate/maintenance.md")+page(t, "docs/reference/hosts.md"), 0
 	for _, words := range docs.Commands(guide, "rc") {
 		if len(words) > 2 && (words[1] == "drain" || words[1] == "undrain") {
 			n++

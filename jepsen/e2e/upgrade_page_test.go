@@ -18,7 +18,7 @@ import (
 // from it raises both, and adds results, secrets and services.
 const lastWithoutResults = "83b98e1c6e0b69888be55698ad879e1ace780561"
 
-// upgrade is a cluster of lastWithoutResults, whose operator follows docs/operate/upgrade.md.
+// upgrade is a cluster of lastWithoutResults, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
 	before   *Cluster         // the same cluster, for the old rc
