@@ -18,7 +18,7 @@ import (
 const (
 	crossCompiler = "aarch64-linux-gnu-gcc"
 	crossRoot     = "/usr/aarch64-linux-gnu" // has Debian's C library for arm64
-	// glibcMinor is that of the version 2.34, which docs/operate/install.md names.
+	// glibcMinor is that of the version 2.34, which docs/reference/install.md names.
 	glibcMinor = 34
 )
 

@@ -97,7 +97,7 @@ func TestTheReadmeOfAnArchiveRunsAJob(t *testing.T) {
 }
 
 func TestGoInstallIsSilentAndItsProgramsNeedNoClone(t *testing.T) {
-	page := filepath.Join(root, "docs/operate/install.md")
+	page := filepath.Join(root, "docs/reference/install.md")
 	dir, programs := t.TempDir(), t.TempDir()
 	// With the defaults, Go uses cgo if this machine has a C compiler.
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CGO_") })
@@ -118,7 +118,7 @@ func TestGoInstallIsSilentAndItsProgramsNeedNoClone(t *testing.T) {
 }
 
 func TestTheProgramOfTheGoClientPageRunsAJob(t *testing.T) {
-	page, dir := filepath.Join(root, "docs/run/go-client.md"), t.TempDir()
+	page, dir := filepath.Join(root, "docs/reference/programs.md"), t.TempDir()
 	for name, text := range map[string]string{"go.mod": "replace rcd =>", "main.go": "package main"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(block(t, page, text)), 0o600); err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// nextVersion is that of the packages in docs/operate/upgrade.md.
+// nextVersion is that of the packages in docs/operate/maintenance.md.
 const nextVersion = "1.1.0"
 
 func packageFile(name, version, arch string) string {
@@ -76,27 +76,31 @@ func (m *machine) repack() {
 	}
 }
 
-// upgrade follows the page about upgrades.
+// upgrade follows the pages about upgrades.
 func (s *site) upgrade(controllers, hosts []*machine) {
 	s.t.Helper()
-	g, first := s.open("upgrade"), controllers[0]
+	g := s.open("operate/maintenance").between("Upgrade rc", "4. Keep the new version")
+	rules, first := s.open("reference/upgrades"), controllers[0]
 	g.mentions = []string{"rc save", "rc files", "rc again ID --resume", "rc why", "rc change"}
-	g.follow("", first)
+	rules.mentions = g.mentions
+	g.follow("Upgrade rc", first)
 	for _, m := range controllers {
 		m.repack()
 		g.follow("1. Controllers, one after the other", m)
 		m.voters(len(controllers))
+		m.must("rc version")
 	}
 	for _, m := range hosts {
 		m.repack()
 		g.follow("2. Agents, in any order", m)
 	}
 	for _, m := range controllers {
-		g.follow("4. Release the feature level", m)
+		g.follow("4. Keep the new version", m)
+		rules.follow("After the feature level has risen", m)
 	}
-	g.follow("While versions are mixed", first)
-	g.follow("Go back", first)
-	g.follow("If the feature level does not rise", first)
+	rules.follow("While versions are mixed", first)
+	rules.follow("Go back", first)
+	rules.follow("If the feature level does not rise", first)
 	g.complete()
 }
 
@@ -153,7 +157,7 @@ func TestPackagesKeepJobsAndDataFromInstallationToPurge(t *testing.T) {
 	needsLong(t)
 	s := newSite(t)
 	m := s.add("box")
-	setup, page := s.open(firstCluster), s.open("packages")
+	setup, page := s.open(firstCluster), s.open("reference/packages")
 	m.must("mkdir -p shell/DEBIAN; printf 'Package: rc\\nVersion: 1.7.4\\nArchitecture: all\\nMaintainer: test\\nDescription: a shell\\n' > shell/DEBIAN/control\n" +
 		"dpkg-deb --build shell; dpkg --install shell.deb")
 	m.expect("apt install ./rc-client_*.deb || echo refused", ".*REMOVED: rc .*refused") // the question gets no answer
@@ -205,7 +209,7 @@ func TestAMachineMovesFromAnArchiveToPackagesUnderAJob(t *testing.T) {
 	needsLong(t)
 	s := newSite(t)
 	m := s.add("box")
-	setup, page := s.open(firstCluster), s.open("packages", "./", "/root/")
+	setup, page := s.open(firstCluster), s.open("reference/packages", "./", "/root/")
 	m.must("tar -xzf " + archive + ".tar.gz")
 	page.follow("Without packages", m)
 	setup.follow(firstController, m)

@@ -16,7 +16,7 @@ import (
 )
 
 // firstCluster is the page with which the tests set up machines.
-const firstCluster = "first-cluster"
+const firstCluster = "reference/setup"
 
 // Its sections.
 const (
@@ -28,7 +28,7 @@ const (
 // exampleRack matches the racks of that page.
 var exampleRack = regexp.MustCompile(`rack: r[0-9]`)
 
-// guide is a page of docs/operate whose steps a test follows, as they are written.
+// guide is a page of the manual whose steps a test follows, as they are written.
 type guide struct {
 	site     *site
 	name     string
@@ -41,10 +41,10 @@ type guide struct {
 	mentions []string
 }
 
-// open reads a page. Pairs of texts replace names of machines, addresses and tokens.
+// open reads a page by its path below docs. Pairs of texts replace names of machines, addresses and tokens.
 func (s *site) open(name string, pairs ...string) *guide {
 	s.t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "docs/operate", name+".md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", name+".md"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -91,11 +91,25 @@ func (g *guide) follow(title string, machines ...*machine) {
 	g.site.t.Fatalf("%s.md has no section %q", g.name, title)
 }
 
-// complete checks that the test has followed all sections with steps.
-func (g *guide) complete() {
+// between limits the guide to the sections from first to last, for a page that contains more than a runbook.
+func (g *guide) between(first, last string) *guide {
+	g.site.t.Helper()
+	index := func(title string) int {
+		return slices.IndexFunc(g.sections, func(s docs.Section) bool { return s.Title == title })
+	}
+	begin, end := index(first), index(last)
+	if begin < 0 || end < begin {
+		g.site.t.Fatalf("%s.md has no sections from %q to %q", g.name, first, last)
+	}
+	g.sections = g.sections[begin : end+1]
+	return g
+}
+
+// complete checks that the test has followed all sections with steps, other than those named.
+func (g *guide) complete(except ...string) {
 	g.site.t.Helper()
 	for _, section := range g.sections {
-		if len(section.Steps) > 0 && !g.followed[section.Title] {
+		if len(section.Steps) > 0 && !g.followed[section.Title] && !slices.Contains(except, section.Title) {
 			g.site.t.Errorf("the test does not run the commands of %s.md in the section %q", g.name, section.Title)
 		}
 	}
@@ -128,27 +142,21 @@ func (m *machine) voters(n int) {
 	})
 }
 
-// TestRunbooks follows the runbooks in docs/operate on machines with systemd, one page after the other. A job runs from
+// TestRunbooks follows the runbooks of the manual on machines with systemd, one page after the other. A job runs from
 // the first page to the last.
 func TestRunbooks(t *testing.T) {
 	needsLong(t)
 	s := newSite(t)
 	c1, c2, c3, box, far := s.add("c1"), s.add("c2"), s.add("c3"), s.add("box"), s.add("far")
-	setup := s.open(firstCluster)
-	for _, m := range []*machine{c1, c2, c3, box} {
+	setup := s.open(firstCluster).between("", "4. Run a job")
+	for _, m := range []*machine{c1, c2, c3, box, far} {
 		setup.follow("", m)
 	}
 	setup.follow(firstController, c1)
 	setup.follow(otherControllers, c1, c2)
 	setup.follow(otherControllers, c1, c3)
 	setup.follow(deviceHosts, c1, box)
-	hosts := s.open("hosts", "--name box", "--name far")
-	hosts.follow("", c1)
-	hosts.follow("1. Install", far)
-	hosts.mentions = []string{"rc hosts"}
-	hosts.follow("2. Configure", far)
-	hosts.mentions = nil
-	hosts.follow("3. Start", far, far, c1, c1, far)
+	s.open(firstCluster, "--name box", "--name far").follow("Add a host with checks", c1, far, far, far, far, c1, c1, far)
 	c1.voters(3)
 	c1.awaitOutput("rc devices", "far:gpu1 ready")
 	setup.follow("4. Run a job", c1)
@@ -172,7 +180,7 @@ func TestRunbooks(t *testing.T) {
 		c1.awaitOutput("rc devices", "box:gpu0 ready")
 	})
 	part("proxy", func() { // TestRcWorksThroughNginx has the configuration of nginx
-		s.open("proxy", "10.0.0.1", c1.address.String()).follow("nginx", c1)
+		s.open(firstCluster, "10.0.0.1", c1.address.String()).follow("nginx", c1)
 		token := c1.must("rc token create --role viewer --name browser --secret")
 		box.awaitOutput(fmt.Sprintf("RC_CONTROLLER=http://%s:8080 RC_TOKEN=%s rc hosts", c1.address, token), "far - ready")
 		c1.must("sed -i /plain_http/d /etc/rc/controller.yaml; systemctl restart rcd-serve") // the address changes later
@@ -181,23 +189,26 @@ func TestRunbooks(t *testing.T) {
 	part("upgrade", func() {
 		s.upgrade([]*machine{c2, c3, c1}, []*machine{box, far})
 	})
+	controllers := s.open("operate/controllers", "sudo ", "", "--name c2", "--name c9")
 	part("controllers", func() {
-		g := s.open("controllers")
-		g.mentions = []string{"rc raft remove c4 --dry-run -o json"}
-		g.follow("", c1)
+		g := controllers
+		g.follow("Switch a controller off", c1)
 		g.follow("Change the configuration", c1)
-		g.follow("Add controllers", c1)
+		g.follow("Move to new machines", c1)
 		c4 := s.install(c1, "c4")
 		c1.voters(4)
 		g.follow("Remove a controller", c1)
-		g.complete()
+		c1.awaitOutput("rc status", "")
 		c4.remove()
 		c1.voters(3)
 	})
+	repair := s.open("operate/repair-controller")
 	part("replace-controller", func() {
-		g := s.open("replace-controller")
+		g := repair
 		c3.remove()
+		g.mentions = []string{"rc status"} // it fails while a controller is lost
 		g.follow("", c1)
+		g.mentions = nil
 		pin := c1.must("rc ca --pin")
 		g.follow("The machine is lost", c1)
 		if c1.must("rc ca --pin") == pin {
@@ -219,7 +230,7 @@ func TestRunbooks(t *testing.T) {
 		c3 = c4
 
 		c2.move()
-		g.follow("Its address changes", c2)
+		s.open("reference/controllers").follow("One address changes", c2)
 		c1.voters(3)
 
 		all := []*machine{c1, c2, c3}
@@ -228,57 +239,55 @@ func TestRunbooks(t *testing.T) {
 		}
 		for i, m := range all {
 			next := all[(i+1)%3]
-			at := s.open("replace-controller", "c2=10.1.0.2", next.host+"="+next.address.String())
+			at := s.open("reference/controllers", "c2=10.1.0.2", next.host+"="+next.address.String())
 			at.follow("All addresses change at once", m)
 		}
-		g.followed["All addresses change at once"] = true
 		for _, m := range []*machine{box, far} {
 			m.must("echo 'controllers: [" + c1.address.String() + ":7400]' >> /etc/rc/agent.yaml; systemctl restart rcd-agent")
 		}
 		c1.voters(3)
-		g.complete()
 	})
 	part("disks", func() {
-		g := s.open("disks")
 		c2.must("mkdir project; echo text > project/file; rc run --no-stdin -d box:gpu0 --sync project -- cat file")
 		c2.awaitOutput("ls -d /var/lib/rcd/{raft,output,bundles}", "")
 		box.must("ls -d /var/lib/rc-agent/{jobs,cache} /var/lib/rc-agent-files/j-*/file")
-		g.follow("A controller", c2)
+		repair.follow("Its disk is full, frozen or broken", c2)
 		for range 3 {
 			_, _ = c1.try("rc run -d box:gpu0 -- false")
 		}
 		c1.awaitOutput("rc devices", "suspect")
+		g := s.open("operate/repair-host")
 		g.mentions = []string{"rc cp", "rc status"}
-		g.follow("A device host", far, c1) // a host without the files of any job
-		g.follow("", c1)
-		g.complete()
+		g.follow("The disk is full", far, c1) // a host without the files of any job
+		c1.awaitOutput("rc status", "")
 	})
 	part("move", func() { s.moveHost(c1) })
 	part("lost-quorum", func() {
-		g := s.open("lost-quorum")
+		g := repair
 		c1.powerOff()
 		c2.powerOff()
+		g.mentions = []string{"rc status"}
 		g.follow("", c3)
-		g.follow("1. Find the controller with the last entry", c3)
+		g.follow("The majority is lost", c3)
 		g.answer = "yes"
-		g.follow("2. Recover it", c3)
+		g.follow("Recover from the remaining controller", c3)
 		g.answer = ""
-		g.follow("3. Add two controllers", c3)
+		g.follow("Return to three controllers", c3)
 		s.install(c3, "c5")
 		s.install(c3, "c6")
 		c3.voters(3)
 		c1.powerOn()
 		c1.awaitOutput("rc raft status", "halted")
-		g.follow("If an old controller returns", c1)
-		g.complete()
+		g.follow("An old controller returns", c1)
+		g.complete("It has halted") // its repair is the one for a lost disk
 	})
 	part("backup", func() {
-		g := s.open("backup")
+		g := s.open("operate/monitoring").between("Back up the cluster", "Restore after the loss of all controllers")
 		g.mentions = []string{"rc run --sync DIR", "rc raft snapshot now --node c1", "rm -f /var/lib/rcd-member/*", "rc ca rotate",
 			"systemctl restart rcd-agent", "rc service start", "rc requeue"}
 		c3.must("rc token create --role client --name eve --secret")
 		g.follow("Schedule backups", c3)
-		g.follow("", c3)
+		g.follow("Back up the cluster", c3)
 		backup := filepath.Join(s.t.TempDir(), "rc.backup")
 		run(s.t, "", "docker", "cp", c3.name+":/root/rc.backup", backup)
 		for _, m := range s.machines {
@@ -292,6 +301,9 @@ func TestRunbooks(t *testing.T) {
 		run(s.t, "", "docker", "cp", backup, c3.name+":/root/rc.backup")
 		g.fails = "rc raft snapshot restore rc.backup"
 		g.follow("Restore after the loss of all controllers", c3)
+		rules := s.open("reference/monitoring")
+		rules.mentions = g.mentions
+		rules.follow("Restore a backup with an old secret", c3)
 		c3.awaitOutput("rc devices", "far:gpu1 busy")
 		s.install(c3, "c7")
 		s.install(c3, "c8")
@@ -307,12 +319,22 @@ func TestRunbooks(t *testing.T) {
 		}
 	}
 	t.Logf("the job has printed %d lines, each once and in order", len(lines))
+
+	part("rcd init", func() {
+		g, c9 := controllers, s.add("c9")
+		setup.follow("", c9)
+		g.follow("", c3, c9)
+		c3.voters(4)
+		g.mentions = []string{"rc status"} // TestRunbookOfRacks runs it
+		g.follow("Survive the loss of a rack", c9)
+		g.complete()
+	})
 }
 
 // moveHost moves a host from another cluster, which has the role of the single-controller version: old programs use it
 // by the same requests.
 func (s *site) moveHost(c1 *machine) {
-	g := s.open("move", "box", "moved", "RC_CONTROLLER=", "RC_TOKEN=s3cret-of-ann-42 RC_CONTROLLER=")
+	g := s.open("reference/move", "box", "moved", "RC_CONTROLLER=", "RC_TOKEN=s3cret-of-ann-42 RC_CONTROLLER=")
 	old, moved := s.add("old"), s.add("moved")
 	setup := s.open(firstCluster, "--name box", "--name moved")
 	setup.follow("", old)
