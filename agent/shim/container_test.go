@@ -89,7 +89,7 @@ func TestAContainerRunsWithTheIDOfACreatedAccount(t *testing.T) {
 		t.Errorf("got %q, want it to begin with %q", all, want)
 	}
 	if !strings.Contains(all, "Umask:\t0022") {
-		t.Errorf("docs/operate/accounts.md names another umask than\n%s", all)
+		t.Errorf("docs/reference/security.md names another umask than\n%s", all)
 	}
 	if _, err := os.Stat(filepath.Join(cfg.Spec.Home, "file")); err != nil {
 		t.Error(err)
