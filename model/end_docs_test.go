@@ -40,7 +40,7 @@ func TestReferenceOfJobEnds(t *testing.T) {
 	var page strings.Builder
 	page.WriteString("# Ends of jobs\n\n```\nrc wait j-48213 -o json\n```\n\n" + docs.Generated + `
 ` + "`code`" + ` is how a job ended, and ` + "`state`" + ` is the result. Use them in programs, but not the text of the reason. To find out what to do, see
-[Find out why a job ended](../run/why-it-ended.md).
+[Why it waits, why it ended](../run/why.md).
 
 | ` + "`code` | `state`" + ` | meaning |
 |---|---|---|

@@ -6,7 +6,7 @@
 //
 // DESIGN.md leads a small queue through a pass, and explains the terms and the switches for old rules.
 //
-// The rule is in docs/share/queue.md. The result of a pass equals that of the following steps, which
+// The rule is in docs/reference/queue.md. The result of a pass equals that of the following steps, which
 // oracle_test.go contains as simple code: the first job in the queue that can start gets the best
 // free devices; repeat until no job can. The best device has the fewest labels, then the fewest
 // free devices beside it on its host, then the smallest ID. Suspect devices are last. A job waits for

@@ -13,7 +13,7 @@ import (
 	"rcd/model/selector"
 )
 
-// oracle implements the rule as docs/share/queue.md states it: slow and simple.
+// oracle implements the rule as docs/reference/queue.md states it: slow and simple.
 type oracle struct {
 	devices []*model.Device // by ID
 	jobs    []*model.Job    // queued, in any order

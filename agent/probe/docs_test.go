@@ -61,7 +61,7 @@ XIDs are the errors of NVIDIA GPUs. The reason of a job lists those that occurre
 
 | meaning | effect |
 |---|---|
-| `+"`device`"+` | the device gets no jobs until an operator [returns it](../operate/gpu-errors.md) |
+| `+"`device`"+` | the device gets no jobs until an operator [returns it](../operate/repair-host.md) |
 | `+"`job`"+` | part of the reason of the job |
 | `+"`ignore`"+` | none |
 

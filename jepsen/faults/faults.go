@@ -325,7 +325,7 @@ func (t *Target) hasCopies(n *e2e.Node) bool {
 }
 
 // restoreBackup saves a backup, and restores it at the end. That begins a new generation, and must not
-// change any job (docs/operate/backup.md), so the clients continue.
+// change any job (docs/operate/monitoring.md), so the clients continue.
 func restoreBackup(t *Target) Effect {
 	file := filepath.Join(t.T.TempDir(), "backup")
 	t.UntilRC("raft", "snapshot", "save", file)

@@ -251,7 +251,7 @@ func checkLosses(h *History) (found []Violation) {
 		if s == nil || s.Killed || !j.Ended || exited(&j) || h.lostItsSource(s, &j) {
 			continue
 		}
-		if j.Code == "preempted" && finished[j.Mark] { // it cannot return without the other rank (docs/run/attempts.md)
+		if j.Code == "preempted" && finished[j.Mark] { // it cannot return without the other rank (docs/reference/attempts.md)
 			continue
 		}
 		until, seen := ended[j.ID]
@@ -263,7 +263,7 @@ func checkLosses(h *History) (found []Violation) {
 		}
 		if !slices.ContainsFunc(h.Faults, func(f Fault) bool {
 			ends := f.canEnd(s.Call, until) || notStarted[j.Mark] && f.fillsDisk(s.Call, until) // running jobs continue on a full disk
-			noHostLeft := j.Refusals > 0 && j.Lease == 0 && f.DiskFull                          // docs/run/attempts.md
+			noHostLeft := j.Refusals > 0 && j.Lease == 0 && f.DiskFull                          // docs/reference/attempts.md
 			return ends && (noHostLeft || h.affectsAny(f, hosts[j.Mark]))
 		}) {
 			found = append(found, Violation{Law: 9, Text: fmt.Sprintf("%s ended as %s (%s) without a fault that ends jobs", j.ID, j.State, j.Code), Steps: []Step{{s.Call, until, "from its submit to its end"}}})

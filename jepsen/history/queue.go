@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// checkQueue checks the rules of docs/share/queue.md that apply to each single state (law 6). It
+// checkQueue checks the rules of docs/reference/queue.md that apply to each single state (law 6). It
 // reports only the first violation, because many reads return the same state.
 func checkQueue(h *History) []Violation {
 	for _, r := range h.Reads {
@@ -58,7 +58,7 @@ func (h *History) needlessWait(r Read) string {
 }
 
 // mayAvoid reports whether a queued job may avoid a host, because its disk is or was full
-// (docs/operate/host-cannot-start.md).
+// (docs/reference/hosts.md).
 func (h *History) mayAvoid(r Read, w Waiting, host string) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool {
 		return f.Target == host && (w.Refused && f.fillsDisk(0, r.Return) || w.Directory && f.fillsDisk(r.Call-diskChecked, r.Return))

@@ -97,7 +97,7 @@ func checkResults(h *History) (found []Violation) {
 }
 
 // lostItsSource reports whether a job has ended in the queue, and a parent did not end as it needs, or
-// the host of a source was lost, possibly before the upload (docs/run/results.md).
+// the host of a source was lost, possibly before the upload (docs/reference/files.md).
 func (h *History) lostItsSource(s *Submit, j *Job) bool {
 	parents := s.parents()
 	return j.Lease == 0 && slices.ContainsFunc(h.Jobs, func(parent Job) bool {

@@ -150,7 +150,7 @@ func (h *History) lostSupervisor(host string, submitted, ended time.Duration) bo
 }
 
 // lostEarlierAttempt reports whether an output has a reported gap, and lacks only lines of earlier attempts whose host was lost
-// before it could report their end. Controllers may have had no copy by then (docs/run/attempts.md).
+// before it could report their end. Controllers may have had no copy by then (docs/reference/attempts.md).
 func (h *History) lostEarlierAttempt(o Output) bool {
 	if o.Gaps == 0 || len(o.Records) == 0 {
 		return false

@@ -10,7 +10,7 @@ import (
 )
 
 // turns follows the placements of one entry, and computes the order of fair turns from the rule in
-// docs/share/queue.md.
+// docs/reference/queue.md.
 type turns struct {
 	*step
 	held   map[string]int64 // devices by party, before the next placement

@@ -34,7 +34,7 @@ var programs = map[string]program{
 			{"/etc/rc/agent.yaml", "The configuration of rcd-agent.service."},
 			{"/var/lib/rcd/", "The data of a controller, with the lease table."},
 			{"/var/lib/rc-agent/", "The data of an agent, with the output of jobs."},
-			{"/usr/share/doc/rc-client/docs/", "The manual. Begin with operate/first-cluster.md."},
+			{"/usr/share/doc/rc-client/docs/", "The manual. Begin with get-started.md."},
 		},
 	},
 }

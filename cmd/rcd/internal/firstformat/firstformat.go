@@ -21,7 +21,7 @@ import (
 // rcd dev. A missing or damaged directory is not an error.
 func Check(dir string) error {
 	if ofController(dir) || ofAgent(dir) || len(find(dir, "dev.json")) > 0 && ofController(filepath.Join(dir, "c1")) {
-		return fmt.Errorf("%s contains data of commit e8ce90ec, which is not damaged and was not changed; keep it, and convert it with scripts/migrate (see docs/operate/migrate.md)", dir)
+		return fmt.Errorf("%s contains data of commit e8ce90ec, which is not damaged and was not changed; keep it, and convert it with scripts/migrate (see docs/reference/upgrades.md)", dir)
 	}
 	return nil
 }

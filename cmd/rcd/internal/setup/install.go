@@ -47,7 +47,7 @@ func (s *setup) installPrograms(ctx context.Context) error {
 	s.rcd = s.path(rcd)
 	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, own) {
 		version, _ := s.Exec(ctx, nil, s.path(rcd), "version")
-		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; to replace it, see docs/operate/upgrade.md",
+		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; to replace it, see docs/operate/maintenance.md",
 			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version)
 		s.rcd = s.Self
 	}
