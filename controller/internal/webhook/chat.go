@@ -11,7 +11,7 @@ import (
 // mattermostPath matches the path of an incoming webhook of Mattermost, whose keys have 26 characters.
 var mattermostPath = regexp.MustCompile(`/hooks/[a-z0-9]{26}$`)
 
-// isChat reports whether a URL is one of the chats in docs/operate/monitoring.md. Any other receiver may be a
+// isChat reports whether a URL is one of the chats in docs/reference/webhooks.md. Any other receiver may be a
 // program that relies on an event for each device.
 func isChat(address string) bool {
 	u, err := url.Parse(address)
