@@ -243,7 +243,7 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 
 // clearSuspects ends the pause of devices on which several jobs have failed. Otherwise a job that needs all devices
 // reserves the others for five minutes, and the next faults affect an idle cluster. It also returns those that a full disk
-// has taken out of service, as docs/operate/repair-controller.md tells an operator.
+// has taken out of service, as docs/operate/repair-host.md tells an operator.
 func (l *load) clearSuspects() {
 	var devices, slots []wire.DeviceView
 	l.get(l.c.Nodes[0], "/v1/devices", &devices)
