@@ -24,6 +24,7 @@ func (s *JobSpec) HostProtocol() int {
 		{protocolImageOptions, s.HasImageOptions()},
 		{ProtocolRequeue, s.HasEndOptions()},
 		{ProtocolResults, s.UsesResults()},
+		{ProtocolServed, len(s.FromPaths) > 0},
 		{ProtocolSecrets, len(s.Secrets) > 0},
 		{ProtocolServices, s.Serves != nil},
 	}

@@ -110,6 +110,10 @@ type JobSpec struct {
 	From []Dependency `cbor:"232,keyasint,omitempty"`
 	// Resume is a job that has ended, and whose results this one continues; 0: none.
 	Resume uint64 `cbor:"233,keyasint,omitempty"`
+	// ResumeSaved: the job continues from the last rc save of that job, and not from its final results.
+	ResumeSaved bool `cbor:"512,keyasint,omitempty"`
+	// FromPaths narrow sources in From. A source without an element brings all its results.
+	FromPaths []SourcePath `cbor:"513,keyasint,omitempty"`
 	// Secrets are the sorted names of the variables in Env whose values no response contains, and that hosts
 	// mask in stored output. The lease table deletes the values when the job, or its array, has ended.
 	Secrets []string `cbor:"355,keyasint,omitempty"`
@@ -186,6 +190,8 @@ type Outcome struct {
 	Prepared *Prepared `cbor:"234,keyasint,omitempty"`
 	// WasReady: the job of a service had become ready for requests.
 	WasReady bool `cbor:"416,keyasint,omitempty"`
+	// FetchFault is set with EndStartFailed and OriginHost if a host has not served files that the job needs.
+	FetchFault *FetchFault `cbor:"516,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

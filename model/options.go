@@ -47,7 +47,9 @@ const (
 	optResults
 	optNoResults
 	optFrom
+	optFromPaths
 	optResume
+	optResumeSaved
 	optSecrets
 	optServes
 )
@@ -103,7 +105,9 @@ func (s *JobSpec) options() option {
 		optResults.when(len(s.Results) > 0) |
 		optNoResults.when(s.NoResults) |
 		optFrom.when(len(s.From) > 0) |
+		optFromPaths.when(len(s.FromPaths) > 0) |
 		optResume.when(s.Resume != 0) |
+		optResumeSaved.when(s.ResumeSaved) |
 		optSecrets.when(len(s.Secrets) > 0) |
 		optServes.when(s.Serves != nil) |
 		optBundle.when(s.Bundle != nil)
@@ -134,7 +138,7 @@ const (
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
 	optsOfEnd       = optRequeue | optPreemptible | optKeep
 	optsOfResults   = optResults | optNoResults
-	optsOfSources   = optFrom | optResume
+	optsOfSources   = optFrom | optFromPaths | optResume | optResumeSaved
 )
 
 const filesNeedOneHost = "only a job on one host and outside of holds can start with copied files"

@@ -38,7 +38,9 @@ func (s *JobSpec) StopGrace() time.Duration {
 }
 
 // RetriesUsed returns how often the job has returned to the queue after a failure of its host or device.
-func (j *Job) RetriesUsed() uint32 { return j.Attempt - j.Requeues - j.Preemptions - j.Refusals }
+func (j *Job) RetriesUsed() uint32 {
+	return j.Attempt - j.Requeues - j.Preemptions - j.Refusals - j.Unfetched
+}
 
 // checkReturns checks the options with which a job runs more than once.
 func (s *JobSpec) checkReturns() error {

@@ -89,6 +89,8 @@ type Layer struct {
 	Path   string `json:"path,omitempty"` // where they go in the directory; "": at their own paths
 	// Own: the files are results of the job that starts, also if it does not change them.
 	Own bool `json:"own,omitempty"`
+	// Only narrows the layer to these paths of its source; none: all.
+	Only []string `json:"only,omitempty"`
 	// Parts has one element for each rank with results. Of several with the same file, the first that has
 	// changed it wins, or else the first.
 	Parts []LayerPart `json:"parts"`
@@ -104,6 +106,12 @@ type LayerPart struct {
 	Results   []string `json:"results,omitempty"`
 	// Lease is that of the attempt that has last run in Directory. A directory that was made later lacks its files.
 	Lease uint64 `json:"lease,omitempty"`
+	// Part selects the files of Directory, and tells which files Bundle has.
+	Part Part `json:"part,omitempty"`
+	// Host is set if Directory is that of an attempt with Run.Served. If it is another host, it serves the files.
+	// A Bundle beside it has the same files: a host reads its own directory first, and another one only if no
+	// controller has the bundle. If neither can be read, the attempt ends with a FetchFault.
+	Host string `json:"host,omitempty"`
 }
 
 // Prepared is what a host reports about the directory in which it has started a program.

@@ -115,6 +115,8 @@ type Job struct {
 	Preemptions uint32 `cbor:"185,keyasint,omitempty"`
 	// Refusals is the part of Attempt in which a host has refused the job, which uses no retry either.
 	Refusals uint32 `cbor:"242,keyasint,omitempty"`
+	// Unfetched is the part of Attempt that has ended with a FetchFault, which uses no retry either.
+	Unfetched uint32 `cbor:"515,keyasint,omitempty"`
 	// RefusedBy are the hosts that the job avoids because they have refused it since its program last ran, sorted
 	// by host. All ranks of a queued job have the same.
 	RefusedBy []HostRefusal `cbor:"243,keyasint,omitempty"`
@@ -141,6 +143,8 @@ type Job struct {
 	StartedBy uint64 `cbor:"225,keyasint,omitempty"`
 	// Work is set from feature level 4 on, when a job with a directory gets a host, is bound or is read. See WorkState.
 	Work *Work `cbor:"235,keyasint,omitempty"`
+	// KeepsAll: the job has a directory and was submitted from feature level 5 on, so all that it writes follows it.
+	KeepsAll bool `cbor:"514,keyasint,omitempty"`
 	// Repeats is set from feature level 4 on, if the job was submitted with rc again. All jobs of that submit have the same.
 	Repeats *Repeat `cbor:"406,keyasint,omitempty"`
 }

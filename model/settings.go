@@ -61,6 +61,9 @@ type Settings struct {
 	MaxKeepMS      int64 `cbor:"38,keyasint,omitempty"`
 	// MaxPriority is stored in the same way. Use PriorityLimit.
 	MaxPriority int64 `cbor:"312,keyasint,omitempty"`
+
+	// KeepResultsMS is how long the controllers keep results after the end of their job; 0: the default. Use KeepResults.
+	KeepResultsMS int64 `cbor:"517,keyasint,omitempty"`
 }
 
 // Defaults of the settings that DefaultSettings cannot contain, as for BundleLimits.

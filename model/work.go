@@ -34,6 +34,34 @@ type Work struct {
 	Lacks *WorkNote `cbor:"14,keyasint,omitempty"`
 	// Notes are about the last starts, oldest first, at most MaxWorkNotes.
 	Notes []WorkNote `cbor:"12,keyasint,omitempty"`
+
+	// The following fields are set only from feature level 5 on; see served.go.
+
+	// Sizes are those at the end of Run, or at its last rc save; nil: its host has not reported them.
+	Sizes *ResultSizes `cbor:"500,keyasint,omitempty"`
+	// Rest and RestUnsaved are Stored and Unsaved for PartRest.
+	Rest        *Version `cbor:"501,keyasint,omitempty"`
+	RestUnsaved Unsaved  `cbor:"502,keyasint,omitempty"`
+	// Saved is the version of the last rc save in any attempt; nil: none. It stays as long as Stored.
+	Saved *Version `cbor:"503,keyasint,omitempty"`
+	// Fallback is the last attempt on another host whose files Run has got. Its directory serves if the host
+	// of Run is lost.
+	Fallback *Run `cbor:"504,keyasint,omitempty"`
+	// Superseded are the directories of attempts before that, which their hosts delete; oldest first.
+	Superseded []OldDirectory `cbor:"505,keyasint,omitempty"`
+	// FetchFrom is set while a job that has not started needs files that only hosts have. It is the host with
+	// most of them. The job prefers that host, and needs one with ProtocolServed.
+	FetchFrom string `cbor:"506,keyasint,omitempty"`
+	// AwaySinceMS is since when the queued job has waited for the files of a silent host; 0: it does not.
+	AwaySinceMS int64 `cbor:"507,keyasint,omitempty"`
+	// Stays: no host but the one with its files is left for the job, because the others have refused it.
+	Stays bool `cbor:"508,keyasint,omitempty"`
+	// LastCopy: the host of Run may have deleted the results, so the copy of the controllers is the last one.
+	LastCopy bool `cbor:"509,keyasint,omitempty"`
+	// EvictedAtMS is when the controllers have given up that copy; 0: they have not.
+	EvictedAtMS int64 `cbor:"510,keyasint,omitempty"`
+	// LastResort: no host has had room for the job, so its next host may delete old last copies for it.
+	LastResort bool `cbor:"511,keyasint,omitempty"`
 }
 
 // Run is the last attempt of a job whose program has started. It is zero if there is none.
@@ -44,6 +72,9 @@ type Run struct {
 	Attempt   uint32   `cbor:"4,keyasint,omitempty"` // from 1
 	Directory string   `cbor:"5,keyasint,omitempty"` // as in Job
 	EndedAtMS int64    `cbor:"6,keyasint,omitempty"` // 0: it runs
+	// Served: the job has Job.KeepsAll and the host has ProtocolServed. So PartRest follows the job, and the
+	// host serves what is not stored.
+	Served bool `cbor:"7,keyasint,omitempty"`
 }
 
 // IsZero reports whether no program of the job has started.

@@ -21,6 +21,8 @@ const (
 	UnsavedDeleted    Unsaved = 7 // the host no longer has the directory
 	UnsavedHostLost   Unsaved = 8
 	UnsavedOldHost    Unsaved = 9
+	UnsavedEvicted    Unsaved = 10 // see Work.EvictedAtMS
+	UnsavedHostAway   Unsaved = 11 // only in a WorkNote and a FetchFault
 )
 
 var unsavedCauses = [...]struct{ code, text string }{
@@ -33,6 +35,8 @@ var unsavedCauses = [...]struct{ code, text string }{
 	UnsavedDeleted:    {"deleted", "the host no longer has them"},
 	UnsavedHostLost:   {"host_lost", "the host was lost"},
 	UnsavedOldHost:    {"old_host", "the host or the cluster had an older version of rcd"},
+	UnsavedEvicted:    {"evicted", "the host had deleted them, and the controllers needed their room for unfinished jobs"},
+	UnsavedHostAway:   {"host_away", "the host was not in contact"},
 }
 
 func (u Unsaved) known() bool { return u != 0 && int(u) < len(unsavedCauses) }
@@ -81,6 +85,7 @@ const (
 	NoteReplaced NoteKind = 5 // Count is Prepared.Replaced
 	// NoteUnreported: an attempt on Host was lost at WrittenAtMS without a report, so its program may have run.
 	NoteUnreported NoteKind = 6
+	NoteRest       NoteKind = 7 // like NoteUnsaved, but only PartRest is missing
 )
 
 // WorkNote tells the owner that an attempt has started with other files than expected. It contains no text
@@ -107,6 +112,8 @@ func (n *WorkNote) Text() string {
 	switch n.Kind {
 	case NoteUnsaved:
 		return attempt + " " + n.unsavedText()
+	case NoteRest:
+		return "outside of the paths of --results, " + attempt + " " + n.unsavedText()
 	case NoteLost:
 		return fmt.Sprintf("%s started without the results of %s, because no controller has them any more", attempt, n.age(n.WrittenAtMS))
 	case NoteOldHost:

@@ -86,7 +86,7 @@ func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	if !j.HasDirectory() || of == nil || of.Work == nil {
 		return nil
 	}
-	order := &wire.DirectoryOrder{Number: of.DirectoryNumber(j.Host)}
+	order := &wire.DirectoryOrder{Number: of.DirectoryNumber(j.Host), KeepsAll: of.KeepsAll, LastResort: of.Work.LastResort}
 	if of == j {
 		order.Reuse, order.Layers = j.Work.Reuses, j.HasSources() || j.Attempt > 0
 	} else if j.Kind == model.KindCopy {

@@ -15,6 +15,10 @@ type Directories struct {
 	Uploads []Upload `cbor:"4,keyasint,omitempty"`
 	// MaxBytes is the setting max_bundle_bytes. The host need not read larger results.
 	MaxBytes int64 `cbor:"5,keyasint,omitempty"`
+	// Fallbacks are directories whose files a later attempt has got. They are no last copies while they are listed.
+	// The host deletes the Superseded ones at once. Neither has a Host.
+	Fallbacks  []model.OldDirectory `cbor:"6,keyasint,omitempty"`
+	Superseded []model.OldDirectory `cbor:"7,keyasint,omitempty"`
 }
 
 // Upload is an order to store the results of an attempt.
@@ -32,6 +36,9 @@ type Upload struct {
 	Failed bool `cbor:"9,keyasint,omitempty"`
 	// Bundle is the ID of the files of the submit, or "".
 	Bundle string `cbor:"10,keyasint,omitempty"`
+	// Part is what to store. Served is model.Run.Served: the report then has the sizes of both parts.
+	Part   model.Part `cbor:"11,keyasint,omitempty"`
+	Served bool       `cbor:"12,keyasint,omitempty"`
 }
 
 // DirectoryOrder is the part of StartJob about the directory of a job, or the one that a hold or a copy uses.
@@ -43,4 +50,7 @@ type DirectoryOrder struct {
 	Reuse bool `cbor:"2,keyasint,omitempty"`
 	// Layers: a new directory can have more than the files of the submit. The host requests the Layers of the job.
 	Layers bool `cbor:"3,keyasint,omitempty"`
+	// KeepsAll is as in model.Job, and LastResort as in model.Work.
+	KeepsAll   bool `cbor:"4,keyasint,omitempty"`
+	LastResort bool `cbor:"5,keyasint,omitempty"`
 }

@@ -93,6 +93,16 @@ type ResultsReport struct {
 	// Bundle has the results, or Unsaved is the code of a model.Unsaved. Without both, the job has no results.
 	Bundle  *Bundle `json:"bundle,omitempty"`
 	Unsaved string  `json:"unsaved,omitempty"`
+	// Part is that of the Upload. Sizes is set for Upload.Served, if the host could list both parts completely.
+	Part  model.Part         `json:"part,omitempty"`
+	Sizes *model.ResultSizes `json:"sizes,omitempty"`
+}
+
+// ResultsRelease is the request of a host to delete results that it has stored.
+type ResultsRelease struct {
+	Lease uint64 `json:"lease"` // as in the Upload
+	// Rest: the host also counts on the stored model.PartRest.
+	Rest bool `json:"rest,omitempty"`
 }
 
 // Save is the state of a request to store the results of a running job.

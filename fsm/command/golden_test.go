@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = LevelResults
+const lastLevel = LevelServed
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -81,6 +81,9 @@ var fieldLevels = map[string]uint32{
 	"JobEnqueue.Resumes": 4, "Outcome.Refusal": 4, "Outcome.CwdMissing": 4,
 	"JobSpec.Secrets": 4, "Axis.Table": 4, "Axis.OmitEmpty": 4,
 	"JobSpec.Serves": 4, "Outcome.WasReady": 4, "Sweep.Services": 4, "ServiceSet.Share": 4, "ServiceSet.Evicted": 4,
+	"JobSpec.ResumeSaved": 5, "JobSpec.FromPaths": 5, "SourcePath.Array": 5, "Outcome.FetchFault": 5, "FetchFault.Part": 5,
+	"ResultsReport.Part": 5, "ResultsReport.Sizes": 5,
+	"ResultSizes.Files": 5, "ResultSizes.Bytes": 5, "ResultSizes.RestFiles": 5, "ResultSizes.RestBytes": 5,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

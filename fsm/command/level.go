@@ -58,6 +58,8 @@ var additions = levelTable{
 	kindAt[ServiceRemove](LevelServices),
 	kindAt[ServiceWake](LevelServices),
 
+	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
+	fieldAt(LevelServed, func(b *ServiceSet) bool { return b.Spec.ResumeSaved || len(b.Spec.FromPaths) > 0 }),
 	fieldAt(LevelServices, func(b *Sweep) bool { return len(b.Services) > 0 }),
 	fieldAt(LevelResults, func(b *JobChange) bool { return b.NoResults }),
 	fieldAt(LevelResults, func(b *JobChange) bool { return b.SetAtOnce || b.AtOnce != 0 }),
@@ -74,6 +76,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelServed, func(s *model.JobSpec) bool { return s.ResumeSaved || len(s.FromPaths) > 0 }),
 	optionAt(LevelResults, func(s *model.JobSpec) bool { return s.UsesResults() || s.NoResults }),
 	optionAt(LevelServices, func(s *model.JobSpec) bool { return s.Serves != nil }),
 	optionAt(LevelSecrets, func(s *model.JobSpec) bool { return len(s.Secrets) > 0 }),
@@ -95,6 +98,7 @@ var additions = levelTable{
 	reportAt(LevelBundles, func(b *JobStart) bool { return b.Directory != "" }, func(b *JobStart) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
+	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),
 	reportAt(LevelServices, func(b *JobFinish) bool { return b.WasReady }, func(b *JobFinish) { b.WasReady = false }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Prepared != nil }, func(b *JobFinish) { b.Prepared = nil }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Refusal != model.RefusalNone }, func(b *JobFinish) { b.Refusal = model.RefusalNone }),

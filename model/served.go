@@ -1,0 +1,121 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// All that a job with Job.KeepsAll writes follows it, in two parts. The controllers store a part if it fits.
+// Otherwise the host of the attempt serves it to the hosts that need it.
+
+// ProtocolServed is the version of the agent protocol from which on hosts serve results and fetch them from each other.
+const ProtocolServed = 7
+
+// DefaultKeepResults is how long controllers and hosts keep results after the end of their job.
+const DefaultKeepResults = 30 * 24 * time.Hour
+
+// KeepResults returns KeepResultsMS or its default, in milliseconds.
+func (s *Settings) KeepResults() int64 {
+	return cmp.Or(s.KeepResultsMS, DefaultKeepResults.Milliseconds())
+}
+
+// Part selects among the files that a job has written.
+type Part uint8
+
+// The parts are persisted: append only.
+const (
+	PartPaths Part = 0 // those in JobSpec.Results; all, if the job names no paths
+	PartRest  Part = 1 // the others
+	PartAll   Part = 2 // both; the lease table does not use it
+)
+
+// ResultSizes are the sizes of both parts. Files and links count as files.
+type ResultSizes struct {
+	Files     int64 `cbor:"1,keyasint,omitempty" json:"files"`
+	Bytes     int64 `cbor:"2,keyasint,omitempty" json:"bytes"`
+	RestFiles int64 `cbor:"3,keyasint,omitempty" json:"rest_files"`
+	RestBytes int64 `cbor:"4,keyasint,omitempty" json:"rest_bytes"`
+}
+
+// SourcePath is a path that a job needs of one of its sources.
+type SourcePath struct {
+	Job   uint64 `cbor:"1,keyasint"` // with Array, as in Dependency
+	Array bool   `cbor:"2,keyasint,omitempty"`
+	Path  string `cbor:"3,keyasint"` // see CleanResultPath
+}
+
+// PathsOf returns the paths to which a source in From is narrowed; none: it is not.
+func (s *JobSpec) PathsOf(source Dependency) (paths []string) {
+	for _, p := range s.FromPaths {
+		if p.Job == source.Job && p.Array == source.Array {
+			paths = append(paths, p.Path)
+		}
+	}
+	return paths
+}
+
+// OldDirectory is the directory that an earlier attempt has left on a host. One with the same number that was made
+// under a later lease is not meant.
+type OldDirectory struct {
+	Host   string `cbor:"1,keyasint,omitempty"`
+	Number uint64 `cbor:"2,keyasint"` // in its name
+	Lease  uint64 `cbor:"3,keyasint"` // of the last attempt in it
+}
+
+// FetchFault names the LayerPart that a host could not get.
+type FetchFault struct {
+	Job   uint64 `cbor:"1,keyasint"`
+	Lease uint64 `cbor:"2,keyasint"`
+	Part  Part   `cbor:"3,keyasint,omitempty"`
+	// Cause is UnsavedHostAway, UnsavedDeleted, UnsavedUnreadable or UnsavedOldHost.
+	Cause Unsaved `cbor:"4,keyasint"`
+}
+
+// HasRest reports whether the job can write files outside of its paths of results.
+func (s *JobSpec) HasRest() bool { return len(s.Results) > 0 && !slices.Contains(s.Results, ".") }
+
+// RestCurrent is Current for PartRest.
+func (w *Work) RestCurrent() bool { return w.Rest != nil && w.Rest.Lease == w.Run.Lease }
+
+// Bundles returns the bundles of Stored, Rest and Saved, each once. w can be nil.
+func (w *Work) Bundles() (all []*Bundle) {
+	if w == nil {
+		return nil
+	}
+	for _, v := range [...]*Version{w.Stored, w.Rest, w.Saved} {
+		if v != nil && v.Bundle != nil && !slices.ContainsFunc(all, func(b *Bundle) bool { return b.ID == v.Bundle.ID }) {
+			all = append(all, v.Bundle)
+		}
+	}
+	return all
+}
+
+// FetchFrom returns Work.FetchFrom.
+func (j *Job) FetchFrom() string {
+	if j.Work == nil {
+		return ""
+	}
+	return j.Work.FetchFrom
+}
+
+// WantsRest is WantsUpload for PartRest. That upload follows the report about the paths.
+func (j *Job) WantsRest() bool {
+	w := j.Work
+	if w == nil || !w.Run.Served || w.Run.EndedAtMS == 0 {
+		return false
+	}
+	if !j.HasRest() || j.NoResults || j.Files {
+		return false
+	}
+	if w.RestCurrent() || w.RestUnsaved.Final() || j.Uploading() {
+		return false
+	}
+	if j.State.Terminal() {
+		return j.KillCause == KillDrained
+	}
+	return j.State == JobQueued || j.Host == w.Run.Host && j.Hosts <= 1
+}
+
+// Storing reports whether the upload of one of the parts is wanted and has not failed.
+func (j *Job) Storing() bool { return j.Uploading() || j.WantsRest() && j.Work.RestUnsaved == 0 }
