@@ -150,7 +150,7 @@ func (d *Dirs) Unused(number uint64) {
 
 // removeOutdated removes the directory of an earlier attempt, unless it has work that is nowhere else.
 func (d *Dirs) removeOutdated(ctx context.Context, dir string, now origin) {
-	if old := readOrigin(dir); !old.sameJob(now) || !d.isStored(ctx, dir) && d.hasWritten(ctx, dir) {
+	if old := readOrigin(dir); !old.sameJob(now) || !d.isStored(ctx, dir, model.PartPaths) && d.hasWritten(ctx, dir) {
 		return
 	}
 	temp, release := d.temporary(dir)
@@ -165,7 +165,7 @@ func (d *Dirs) removeOutdated(ctx context.Context, dir string, now origin) {
 
 // hasWritten reports whether a job may have created or changed a result in a directory.
 func (d *Dirs) hasWritten(ctx context.Context, dir string) bool {
-	for f, err := range d.results(ctx, dir, nil) {
+	for f, err := range d.results(ctx, dir, Selection{}) {
 		if err != nil || !f.Received {
 			return true
 		}

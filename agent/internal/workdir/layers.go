@@ -125,7 +125,7 @@ func (p *plan) loadDirectory(ctx context.Context, into *unpack.Part, part model.
 	if err != nil {
 		return err
 	}
-	listing, _, err := p.dirs.listResults(ctx, dir, part.Results, 0)
+	listing, _, err := p.dirs.listResults(ctx, dir, Selection{Paths: part.Results, Part: part.Part}, 0)
 	if err != nil {
 		return err
 	}

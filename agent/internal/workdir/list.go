@@ -50,7 +50,7 @@ func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, kept time.
 		o := readOrigin(dir)
 		// After an error, the reader has left, or finds the list cut.
 		_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
-			for f, err := range d.results(ctx, dir, o.resultPaths()) {
+			for f, err := range d.results(ctx, dir, Selection{Paths: o.resultPaths()}) {
 				if !yield(f.Entry, explainListing(err)) {
 					return
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/internal/room"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -121,7 +122,7 @@ func (r *relief) freeSpare(ctx context.Context, goal room.Space) {
 		return false
 	})
 	r.each(ctx, goal, func(e entry) (removed bool) {
-		return r.measure(ctx, e).stored && r.isStored(ctx, e.path) && r.remove(e, causeStored)
+		return r.measure(ctx, e).stored && r.isStored(ctx, e.path, model.PartPaths) && r.remove(e, causeStored)
 	})
 }
 

@@ -34,7 +34,7 @@ func (h *host) write(job uint64, name string, units int) {
 }
 
 func (h *host) store(job uint64) {
-	v, err := h.versionOf(h.t.Context(), h.dir(job), nil)
+	v, err := h.versionOf(h.t.Context(), h.dir(job), Selection{})
 	h.must(errors.Join(err, h.markStored(h.dir(job), v)))
 }
 
@@ -176,7 +176,7 @@ func TestAStrippedDirectoryHasItsResultsAndIsNotReused(t *testing.T) {
 	}
 	h.must(errors.Join(os.Symlink(outside, dir+"/out/venv/link"), os.Chmod(dir+"/locked", 0o500)))
 	h.Describe(job, "ann", []string{"out"}, dir+"/src/tool")
-	before, err := h.versionOf(t.Context(), dir, []string{"out"})
+	before, err := h.versionOf(t.Context(), dir, Selection{Paths: []string{"out"}})
 	h.must(err)
 	ended := h.list(h.Roots()[0])[0].ended
 
@@ -185,7 +185,7 @@ func TestAStrippedDirectoryHasItsResultsAndIsNotReused(t *testing.T) {
 	if _, err := os.Stat(outside + "/precious"); err != nil || !isDir(dir+"/src/tool") {
 		t.Errorf("the target of the links, or the working directory, is gone: %v", err)
 	}
-	if after, err := h.versionOf(t.Context(), dir, []string{"out"}); err != nil || after.Stamps != before.Stamps {
+	if after, err := h.versionOf(t.Context(), dir, Selection{Paths: []string{"out"}}); err != nil || after.Stamps != before.Stamps {
 		t.Errorf("the results have changed: %v", err)
 	}
 	if now := h.list(h.Roots()[0])[0].ended; !now.Equal(ended) {

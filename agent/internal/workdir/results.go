@@ -1,6 +1,7 @@
 package workdir
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -13,11 +14,28 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/bundle"
+	"rcd/model"
 )
 
 // The results of a job are the files, links and directories that differ from the baseline of its directory, and
-// the own results with which that was made. paths, as in model.JobSpec.Results, narrow them; none: all.
-// Caches are left out, unless a path names them or something in them.
+// the own results with which that was made. Caches are left out, unless a path of the job names them or something in them.
+
+// Selection narrows the results of a directory. The zero value selects all.
+type Selection struct {
+	Paths []string   `json:"paths,omitempty"` // as in model.JobSpec.Results
+	Part  model.Part `json:"part,omitempty"`
+	Only  []string   `json:"only,omitempty"` // as in model.Layer
+}
+
+// covers reports whether an entry is in one of some paths; none: in all.
+func covers(paths []string, entry string) bool {
+	return len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return p == "." || bundle.Within(entry, p) })
+}
+
+// leadsTo reports whether a directory is one of some paths, or above one.
+func leadsTo(dir string, paths []string) bool {
+	return slices.ContainsFunc(paths, func(p string) bool { return bundle.Within(p, dir) })
+}
 
 // cacheMarks are the files that mark their directory as a cache or a virtual environment.
 var cacheMarks = [...]string{"CACHEDIR.TAG", "pyvenv.cfg"}
@@ -25,9 +43,9 @@ var cacheMarks = [...]string{"CACHEDIR.TAG", "pyvenv.cfg"}
 // Results yields the results of a job in the order of bundle.ComparePaths, each after the directories that lead
 // to it. It reads as the user of the job, and follows no link. An error is last. It wraps fs.ErrNotExist
 // if there is no directory, or fs.ErrPermission if the user cannot read a part of it.
-func (d *Dirs) Results(ctx context.Context, j Job, paths []string) iter.Seq2[bundle.Entry, error] {
+func (d *Dirs) Results(ctx context.Context, j Job, s Selection) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
-		for f, err := range d.results(ctx, d.Path(j), paths) {
+		for f, err := range d.results(ctx, d.Path(j), s) {
 			if !yield(f.Entry, err) {
 				return
 			}
@@ -43,15 +61,15 @@ type file struct {
 }
 
 // results is Results for the path of a directory.
-func (d *Dirs) results(ctx context.Context, dir string, paths []string) iter.Seq2[file, error] {
-	return d.classify(ctx, dir, paths, true)
+func (d *Dirs) results(ctx context.Context, dir string, s Selection) iter.Seq2[file, error] {
+	return d.classify(ctx, dir, s, true)
 }
 
 // nonResults yields the paths, relative to dir, of the entries that are no results and contain none. It does not
-// list what is in a cache or outside of paths. Other directories follow their contents. Errors are as in Results.
-func (d *Dirs) nonResults(ctx context.Context, dir string, paths []string) iter.Seq2[string, error] {
+// list what is in a cache or outside of s. Other directories follow their contents. Errors are as in Results.
+func (d *Dirs) nonResults(ctx context.Context, dir string, s Selection) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		for f, err := range d.classify(ctx, dir, paths, false) {
+		for f, err := range d.classify(ctx, dir, s, false) {
 			if !yield(string(f.Path), err) {
 				return
 			}
@@ -60,7 +78,7 @@ func (d *Dirs) nonResults(ctx context.Context, dir string, paths []string) iter.
 }
 
 // classify yields either the results of a directory or its other entries.
-func (d *Dirs) classify(ctx context.Context, dir string, paths []string, results bool) iter.Seq2[file, error] {
+func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bool) iter.Seq2[file, error] {
 	return func(yield func(file, error) bool) {
 		base, closeBase, err := d.openBaseline(ctx, dir)
 		if err != nil {
@@ -69,7 +87,7 @@ func (d *Dirs) classify(ctx context.Context, dir string, paths []string, results
 		}
 		defer closeBase()
 		asUser(ctx, dir, func(ctx context.Context, emit func(file)) error {
-			return walk(ctx, dir, &classifier{base: base, paths: paths, emit: func(f file) {
+			return walk(ctx, dir, &classifier{base: base, Selection: s, emit: func(f file) {
 				if f.result == results {
 					emit(f)
 				}
@@ -80,18 +98,42 @@ func (d *Dirs) classify(ctx context.Context, dir string, paths []string, results
 
 // classifier is the visitor of classify.
 type classifier struct {
+	Selection
 	base  baseline
-	paths []string
 	emit  func(file)
+	cache string // the outermost cache above the current entry; "": none
 	// pending are the innermost directories above the current entry, which are emitted if they contain a result.
 	pending []file
 }
 
+// selects reports whether an entry is in the selection, and whether it is a directory with entries that can be.
+func (c *classifier) selects(n *node) (entry, contents bool) {
+	named := n.isDir() && leadsTo(n.path, c.Paths)
+	switch {
+	case covers(c.Paths, n.path):
+		entry = c.Part != model.PartRest
+		contents = entry
+	case named:
+		contents = true
+	default:
+		entry = c.Part != model.PartPaths && c.cache == ""
+		contents = entry
+	}
+	if !covers(c.Only, n.path) {
+		return false, contents && leadsTo(n.path, c.Only)
+	}
+	return entry, contents
+}
+
 func (c *classifier) enter(n *node) (bool, error) {
 	f := file{Entry: bundle.Entry{Path: []byte(n.path)}, stamp: stampOf(&n.stat)}
-	selected := len(c.paths) == 0 || slices.ContainsFunc(c.paths, func(p string) bool { return p == "." || bundle.Within(n.path, p) })
-	named := slices.ContainsFunc(c.paths, func(p string) bool { return bundle.Within(p, n.path) })
-	if n.isDir() && !named && (!selected || isCache(n)) {
+	selected, descend := c.selects(n)
+	if n.isDir() && descend && isCache(n) {
+		if descend = leadsTo(n.path, c.Paths); descend {
+			c.cache = cmp.Or(c.cache, n.path)
+		}
+	}
+	if n.isDir() && !descend {
 		c.emit(f)
 		return false, nil
 	}
@@ -119,7 +161,10 @@ func (c *classifier) enter(n *node) (bool, error) {
 	return n.isDir(), nil
 }
 
-func (c *classifier) leave(*node) error {
+func (c *classifier) leave(n *node) error {
+	if n.path == c.cache {
+		c.cache = ""
+	}
 	if last := len(c.pending) - 1; last >= 0 {
 		c.emit(c.pending[last])
 		c.pending = c.pending[:last]
@@ -158,8 +203,8 @@ func describe(n *node, e *bundle.Entry) error {
 
 // Version identifies the results of a directory at one time, without reading their contents.
 type Version struct {
-	Paths  []string `json:"paths,omitempty"` // as in Results
-	Stamps string   `json:"stamps"`          // the SHA-256 of the paths and stamps of the results
+	Selection
+	Stamps string `json:"stamps"` // the SHA-256 of the paths and stamps of the results
 }
 
 // versionHash computes Version.Stamps.
@@ -178,44 +223,70 @@ func (h *versionHash) add(f file) {
 func (h *versionHash) String() string { return bundle.Sum(h.hash.Sum(nil)).String() }
 
 // versionOf returns the version that a directory has now.
-func (d *Dirs) versionOf(ctx context.Context, dir string, paths []string) (Version, error) {
+func (d *Dirs) versionOf(ctx context.Context, dir string, s Selection) (Version, error) {
 	h := newVersionHash()
-	for f, err := range d.results(ctx, dir, paths) {
+	for f, err := range d.results(ctx, dir, s) {
 		if err != nil {
 			return Version{}, err
 		}
 		h.add(f)
 	}
-	return Version{Paths: paths, Stamps: h.String()}, nil
+	return Version{Selection: s, Stamps: h.String()}, nil
 }
 
-// storedMark is the content of the file with storedSuffix.
+// storedMark is the content of the file with storedSuffix. A part that is not stored has no Stamps.
 type storedMark struct {
-	Version
-	// Table has recorded the version. One that is restored from a backup may lack it.
+	Version         // of model.PartPaths
+	Rest    Version `json:"rest,omitzero"`
+	// Table has recorded the versions. One that is restored from a backup may lack them.
 	Table Table `json:"table"`
 }
 
-// markStored records that the cluster has a version of the results of a directory. A mark that is lost only
-// keeps the results on this host for longer.
+func (m *storedMark) of(part model.Part) *Version {
+	if part == model.PartRest {
+		return &m.Rest
+	}
+	return &m.Version
+}
+
+// readMark returns what the present lease table has recorded of a directory.
+func (d *Dirs) readMark(dir string) (mark storedMark) {
+	table := d.Table()
+	data, err := os.ReadFile(originFile(dir) + storedSuffix)
+	if err != nil || json.Unmarshal(data, &mark) != nil || mark.Table != table {
+		return storedMark{Table: table}
+	}
+	return mark
+}
+
+// markStored records that the cluster has a version of one part of the results of a directory. A mark that is
+// lost, also to that of the other part at the same moment, only keeps the results on this host for longer.
 func (d *Dirs) markStored(dir string, v Version) error {
-	data, err := json.Marshal(storedMark{v, d.Table()})
+	mark := d.readMark(dir)
+	*mark.of(v.Part) = v
+	data, err := json.Marshal(mark)
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(originFile(dir)+storedSuffix, data, 0o600)
 }
 
-// isStored reports whether the cluster has received the results that a directory has now, after the end of
-// its job. It lists them, because a later attempt, a hold or a copy may have changed them.
-func (d *Dirs) isStored(ctx context.Context, dir string) bool {
-	var stored storedMark
-	if data, err := os.ReadFile(originFile(dir) + storedSuffix); err != nil || json.Unmarshal(data, &stored) != nil {
+// isStored reports whether the cluster has received a part of the results that a directory has now, after the end of
+// its job. It lists them, because a later attempt, a hold or a copy may have changed them. A part without a mark is
+// not stored, even if it is empty.
+func (d *Dirs) isStored(ctx context.Context, dir string, part model.Part) bool {
+	mark := d.readMark(dir)
+	if part == model.PartAll { // here, an empty rest needs no mark
+		empty := Version{Selection{Paths: mark.Paths, Part: model.PartRest}, newVersionHash().String()}
+		return d.hasVersion(ctx, dir, mark.Version) && (d.hasVersion(ctx, dir, mark.Rest) || d.hasVersion(ctx, dir, empty))
+	}
+	return d.hasVersion(ctx, dir, *mark.of(part))
+}
+
+func (d *Dirs) hasVersion(ctx context.Context, dir string, v Version) bool {
+	if v.Stamps == "" {
 		return false
 	}
-	if stored.Table != d.Table() {
-		return false
-	}
-	now, err := d.versionOf(ctx, dir, stored.Paths)
-	return err == nil && now.Stamps == stored.Stamps
+	now, err := d.versionOf(ctx, dir, v.Selection)
+	return err == nil && now.Stamps == v.Stamps
 }

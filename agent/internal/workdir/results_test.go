@@ -2,7 +2,9 @@ package workdir
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -12,6 +14,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/unpack"
+	"rcd/model"
 )
 
 // shell runs a script in the directory of a job.
@@ -37,8 +40,13 @@ func (h *host) submit(number uint64, script string) Job {
 // listed returns the results of a job, with / after a directory, @ after a link, and = after what it has only received.
 func (h *host) listed(j Job, paths ...string) string {
 	h.t.Helper()
+	return h.selected(j, Selection{Paths: paths})
+}
+
+func (h *host) selected(j Job, s Selection) string {
+	h.t.Helper()
 	var all []string
-	for e, err := range h.Results(h.t.Context(), j, paths) {
+	for e, err := range h.Results(h.t.Context(), j, s) {
 		h.must(err)
 		name := string(e.Path) + map[bundle.Type]string{bundle.Dir: "/", bundle.Link: "@"}[e.Type]
 		if e.Received {
@@ -98,10 +106,10 @@ func TestRemovingAllButTheResultsKeepsThemStored(t *testing.T) {
 	h := newHost(t, 1000)
 	j := h.submit(1, "mkdir src lib; touch src/a lib/b main.py")
 	h.shell(j, "mkdir -p out/__pycache__ tmp; touch src/new out/x out/__pycache__/y tmp/z")
-	dir, paths := h.Path(j), []string{"out", "src", "lib"}
+	dir, paths := h.Path(j), Selection{Paths: []string{"out", "src", "lib"}}
 	v, err := h.versionOf(t.Context(), dir, paths)
 	h.must(err)
-	if h.isStored(t.Context(), dir) {
+	if h.isStored(t.Context(), dir, model.PartPaths) {
 		t.Error("stored without a mark")
 	}
 	h.must(h.markStored(dir, v))
@@ -110,10 +118,10 @@ func TestRemovingAllButTheResultsKeepsThemStored(t *testing.T) {
 		h.must(errors.Join(err, os.RemoveAll(filepath.Join(dir, path))))
 		others = append(others, path)
 	}
-	if got, want := strings.Join(others, " "), "lib/b lib main.py out/__pycache__ src/a tmp"; got != want || !h.isStored(t.Context(), dir) {
-		t.Errorf("removed %q, want %q; stored: %v", got, want, h.isStored(t.Context(), dir))
+	if got, want := strings.Join(others, " "), "lib/b lib main.py out/__pycache__ src/a tmp"; got != want || !h.isStored(t.Context(), dir, model.PartPaths) {
+		t.Errorf("removed %q, want %q; stored: %v", got, want, h.isStored(t.Context(), dir, model.PartPaths))
 	}
-	if h.shell(j, "echo >out/x"); h.isStored(t.Context(), dir) {
+	if h.shell(j, "echo >out/x"); h.isStored(t.Context(), dir, model.PartPaths) {
 		t.Error("stored after a change")
 	}
 }
@@ -128,7 +136,7 @@ func TestResultsAreReadAsTheUserOfTheJob(t *testing.T) {
 	h.must(h.Create(t.Context(), j))
 	h.shell(j, "touch a; mkdir -m 700 secret; touch secret/b")
 	var last error
-	for e, err := range h.Results(t.Context(), j, nil) {
+	for e, err := range h.Results(t.Context(), j, Selection{}) {
 		if last = err; string(e.Path) == "secret/b" || os.Geteuid() != 0 {
 			t.Errorf("got %q as user %d", e.Path, os.Geteuid())
 		}
@@ -150,7 +158,7 @@ func TestResultsAreNotStoredInARestoredTable(t *testing.T) {
 	h.store(1)
 	restored := Table{h.Table().Cluster, h.Table().Generation + 1}
 	h.Table = func() Table { return restored }
-	if h.isStored(t.Context(), h.dir(1)) {
+	if h.isStored(t.Context(), h.dir(1), model.PartPaths) {
 		t.Error("the mark of the earlier table counts")
 	}
 }
@@ -161,4 +169,56 @@ func TestAFileWithSeveralNamesCountsOnceIfAllAreInTheDirectory(t *testing.T) {
 	if got := sizeBelow(t.Context(), h.dir(1)); got.Files != 1 || got.Bytes == 0 {
 		t.Errorf("the removal frees %+v, want one file", got)
 	}
+}
+
+func TestEachResultIsInOnePart(t *testing.T) {
+	h := newHost(t, 1000)
+	j := h.submit(1, "touch main.py")
+	h.shell(j, "mkdir -p a/out env t u; touch a/out/x a/out/y env/pyvenv.cfg t/CACHEDIR.TAG t/bin u/ckpt")
+	for _, c := range []struct {
+		paths, only string
+		want        [3]string // by part
+	}{
+		{"a/out/x a/out/y t/bin", "", [3]string{"a/ a/out/ a/out/x a/out/y t/ t/bin", "u/ u/ckpt", "a/ a/out/ a/out/x a/out/y t/ t/bin u/ u/ckpt"}},
+		{"a/out/x", "a env", [3]string{"a/ a/out/ a/out/x", "a/ a/out/ a/out/y", "a/ a/out/ a/out/x a/out/y"}},
+		{"", "a/out/y", [3]string{"a/ a/out/ a/out/y", "", "a/ a/out/ a/out/y"}},
+		{".", "u", [3]string{"u/ u/ckpt", "", "u/ u/ckpt"}},
+	} {
+		for part, want := range c.want {
+			s := Selection{Paths: strings.Fields(c.paths), Part: model.Part(part), Only: strings.Fields(c.only)}
+			if got := h.selected(j, s); got != want {
+				t.Errorf("%+v selects %q, want %q", s, got, want)
+			}
+		}
+	}
+}
+
+func TestEachPartIsStoredByItself(t *testing.T) {
+	h := newHost(t, 1000)
+	j := h.submit(1, "true")
+	after := func(script string, want [3]bool, store ...model.Part) {
+		t.Helper()
+		h.shell(j, script)
+		for _, part := range store {
+			v, err := h.versionOf(t.Context(), h.dir(1), Selection{Paths: []string{"out"}, Part: part})
+			h.must(errors.Join(err, h.markStored(h.dir(1), v)))
+		}
+		for part := range want {
+			if got := h.isStored(t.Context(), h.dir(1), model.Part(part)); got != want[part] {
+				t.Errorf("after %q, part %d is stored: %v", script, part, got)
+			}
+		}
+	}
+	after("touch out", [3]bool{true, false, true}, model.PartPaths)
+	after("touch ckpt", [3]bool{true, false, false})
+	after("echo >ckpt", [3]bool{true, true, true}, model.PartRest)
+	after("echo >out", [3]bool{false, true, false})
+
+	v, err := h.versionOf(t.Context(), h.dir(1), Selection{Paths: []string{"out"}})
+	h.must(err)
+	table, err := json.Marshal(h.Table())
+	h.must(err)
+	old := fmt.Appendf(nil, `{"paths":["out"],"stamps":%q,"table":%s}`, v.Stamps, table)
+	h.must(os.WriteFile(originFile(h.dir(1))+storedSuffix, old, 0o600))
+	after(": the mark of an earlier build", [3]bool{true, false, false})
 }

@@ -62,7 +62,7 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 			continue
 		}
 		o, size := readOrigin(dir), wire.HostResults{State: wire.ResultsCounted}
-		for f, err := range d.results(ctx, dir, o.resultPaths()) {
+		for f, err := range d.results(ctx, dir, Selection{Paths: o.resultPaths()}) {
 			size.AtLeast = err != nil
 			if f.Type == bundle.File {
 				size.Files++

@@ -57,14 +57,14 @@ type Snapshot struct {
 	version Version
 }
 
-// Snapshot lists and reads the results of an attempt. paths are as in Results, and maxBytes is as in pack.List. The
+// Snapshot lists and reads the results of an attempt. maxBytes is as in pack.List. The
 // error wraps ErrDeleted, fs.ErrPermission, pack.ErrTooLarge, pack.ErrChanged, or that of ctx or of the disk.
-func (d *Dirs) Snapshot(ctx context.Context, a Attempt, paths []string, maxBytes int64) (*Snapshot, error) {
+func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes int64) (*Snapshot, error) {
 	dir, err := d.find(a)
 	if err != nil {
 		return nil, err
 	}
-	listing, version, err := d.listResults(ctx, dir, paths, maxBytes)
+	listing, version, err := d.listResults(ctx, dir, s, maxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (d *Dirs) Snapshot(ctx context.Context, a Attempt, paths []string, maxBytes
 
 // Verify returns an error that wraps pack.ErrChanged if a result has changed, appeared or vanished since it was listed.
 func (s *Snapshot) Verify(ctx context.Context) error {
-	now, err := s.dirs.versionOf(ctx, s.dir, s.version.Paths)
+	now, err := s.dirs.versionOf(ctx, s.dir, s.version.Selection)
 	if err == nil && now.Stamps != s.version.Stamps {
 		return fmt.Errorf("a file of %s %w", s.dir, pack.ErrChanged)
 	}
@@ -87,7 +87,7 @@ func (s *Snapshot) Verify(ctx context.Context) error {
 // MarkStored records that the cluster has the snapshot as the results of an attempt that has ended.
 func (s *Snapshot) MarkStored() error { return s.dirs.markStored(s.dir, s.version) }
 
-func (d *Dirs) listResults(ctx context.Context, dir string, paths []string, maxBytes int64) (*pack.Listing, Version, error) {
+func (d *Dirs) listResults(ctx context.Context, dir string, s Selection, maxBytes int64) (*pack.Listing, Version, error) {
 	user, err := userOf(dir)
 	if err != nil {
 		return nil, Version{}, err
@@ -96,8 +96,8 @@ func (d *Dirs) listResults(ctx context.Context, dir string, paths []string, maxB
 		return user.Do(func() error { return readFiles(dir, files, offset, buf) })
 	}
 	stamps := newVersionHash()
-	listing, err := pack.List(hashed(d.results(ctx, dir, paths), stamps), read, maxBytes)
-	return listing, Version{Paths: paths, Stamps: stamps.String()}, err
+	listing, err := pack.List(hashed(d.results(ctx, dir, s), stamps), read, maxBytes)
+	return listing, Version{Selection: s, Stamps: stamps.String()}, err
 }
 
 // hashed yields the entries of files, and adds these to a hash.

@@ -16,6 +16,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/room"
+	"rcd/model"
 )
 
 // To strip a directory is to delete all but its results. It can still be copied and uploaded, but no job starts in it.
@@ -76,7 +77,7 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 		return last
 	}
 	o := readOrigin(e.path)
-	now.total, now.stored = sizeBelow(ctx, e.path), d.isStored(ctx, e.path)
+	now.total, now.stored = sizeBelow(ctx, e.path), d.isStored(ctx, e.path, model.PartPaths)
 	results, err := d.sizeOfResults(ctx, e.path, o.resultPaths())
 	if err == nil { // what cannot be read may be a result
 		now.spare = now.total.Minus(results)
@@ -136,7 +137,7 @@ func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
 
 func (d *Dirs) sizeOfResults(ctx context.Context, dir string, paths []string) (sum room.Space, _ error) {
 	seen := links{}
-	for f, err := range d.results(ctx, dir, paths) {
+	for f, err := range d.results(ctx, dir, Selection{Paths: paths}) {
 		if err != nil {
 			return sum, err
 		}
@@ -207,7 +208,7 @@ func overwriteOrigin(dir string, o origin) error {
 
 // removeInputs removes what is no result, until a copy or a job uses the directory. No link leads out of root.
 func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, o origin) (first error) {
-	for path, err := range d.nonResults(ctx, e.path, o.resultPaths()) {
+	for path, err := range d.nonResults(ctx, e.path, Selection{Paths: o.resultPaths()}) {
 		if err != nil || d.InUse(e.job) {
 			return err
 		}
