@@ -129,7 +129,20 @@ type Job struct {
 	User    *unpack.Owner // nil: that of the agent
 	Groups  []uint32      // the supplementary groups of User
 	Serves  bool          // it is the job of a service; only for Describe
+	Claim   Claim
 }
+
+// Claim is which last copies a host may delete for the files of a job.
+type Claim uint8
+
+const (
+	// ClaimNone is for a job that another host may have room for.
+	ClaimNone Claim = iota
+	// ClaimOld is for a job that has no other host. It takes the room of old last copies.
+	ClaimOld
+	// ClaimLegacy is for a job without model.Job.KeepsAll. It also takes the room of other such jobs.
+	ClaimLegacy
+)
 
 // Path returns the directory of a job, which need not exist.
 func (d *Dirs) Path(j Job) string {
@@ -172,6 +185,9 @@ type origin struct {
 	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
 	Stripped   time.Time `json:"stripped,omitzero"`
 	StrippedIn uint64    `json:"stripped_in,omitempty"`
+	// RestDeleted: that included files that the job had written outside of its paths.
+	RestDeleted bool    `json:"rest_deleted,omitempty"`
+	Run         lastRun `json:"run,omitzero"`
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`

@@ -46,6 +46,9 @@ type keeper struct {
 	ended     map[uint64]uint64
 	uploading []uint64 // the directories of the uploads that have not failed
 	unsaved   bool
+
+	fallbacks, superseded []model.OldDirectory
+	pinned                []string // a directory for each call of pin
 }
 
 func (d *Dirs) loadList() {
@@ -86,6 +89,7 @@ func (d *Dirs) Keep(list wire.Directories) {
 		k.unsaved = true
 	}
 	k.list, k.index, k.uploading = next, list.Index, uploading
+	k.fallbacks, k.superseded = list.Fallbacks, list.Superseded
 	d.released.Store(time.Now().UnixNano())
 }
 
@@ -153,6 +157,9 @@ func (d *Dirs) listed(e entry) (protected, current bool) {
 
 // needed reports whether a job, a hold, a copy or an upload uses a directory, or may do so later.
 func (d *Dirs) needed(e entry) bool {
+	if d.isPinned(e.path) {
+		return true
+	}
 	if e.job == 0 {
 		return false
 	}

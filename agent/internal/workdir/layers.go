@@ -165,7 +165,7 @@ func (p *plan) reserve(ctx context.Context, root string) error {
 		need = need.Plus(room.Space{Bytes: size, Files: entries})
 	}
 	var err error
-	if p.room, err = p.dirs.promise(ctx, root, need); err != nil {
+	if p.room, err = p.dirs.promise(ctx, root, need, p.job.Claim); err != nil {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)

@@ -35,7 +35,7 @@ type promise struct {
 }
 
 // promise frees space below root, and keeps it from other jobs until it is used or released.
-func (d *Dirs) promise(ctx context.Context, root string, need room.Space) (*promise, error) {
+func (d *Dirs) promise(ctx context.Context, root string, need room.Space, _ Claim) (*promise, error) {
 	if p := d.promiseSpare(root, need); p != nil {
 		return p, nil
 	}

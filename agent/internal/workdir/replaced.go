@@ -1,0 +1,81 @@
+package workdir
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/model"
+)
+
+// When a later attempt has got the files of a directory, the leader lists that directory as a fallback,
+// and later as superseded. The host does not store these lists, because a fallback can become the last
+// copy at any time.
+
+// lastRun identifies the last attempt that was started in a directory.
+type lastRun struct {
+	Generation uint64 `json:"generation"`
+	Job        uint64 `json:"job"` // of its rank
+	Lease      uint64 `json:"lease"`
+}
+
+// numberOf returns the number in the name of a directory, also if it was set aside.
+func numberOf(dir string) uint64 {
+	name, old := strings.CutPrefix(filepath.Base(dir), oldPrefix)
+	if old {
+		name = name[:max(strings.LastIndex(name, "-"), 0)]
+	}
+	number, _ := model.ParseJobID(name)
+	return number
+}
+
+// runIn returns the last attempt in a directory. Earlier builds have recorded only the first.
+func (o *origin) runIn(dir string) lastRun {
+	return cmp.Or(o.Run, lastRun{Generation: o.Generation, Job: numberOf(dir), Lease: o.Lease})
+}
+
+// listedAs reports in which lists of the leader a directory is. The lease must be equal: an older
+// directory of the job can have work that no later attempt has got.
+func (d *Dirs) listedAs(dir string) (fallback, superseded bool) {
+	o, k := readOrigin(dir), &d.keeper
+	run := o.runIn(dir)
+	table := Table{o.Cluster, run.Generation}
+	if table != d.Table() {
+		return false, false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.list.follows(table) {
+		return false, false
+	}
+	old := model.OldDirectory{Number: numberOf(dir), Lease: run.Lease}
+	return slices.Contains(k.fallbacks, old), slices.Contains(k.superseded, old)
+}
+
+// isReplaced reports whether a later attempt has got the files of a directory, so that it is no last copy.
+func (d *Dirs) isReplaced(dir string) bool {
+	fallback, superseded := d.listedAs(dir)
+	return fallback || superseded
+}
+
+// pin protects a directory from pressure and expiry while it is read.
+func (d *Dirs) pin(dir string) (unpin func()) {
+	k := &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.pinned = append(k.pinned, dir)
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		i := slices.Index(k.pinned, dir)
+		k.pinned = slices.Delete(k.pinned, i, i+1)
+	}
+}
+
+func (d *Dirs) isPinned(dir string) bool {
+	k := &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Contains(k.pinned, dir)
+}
