@@ -15,11 +15,12 @@ const MaxForecast = 1000
 // device or limit changes. Jobs usually end earlier, and then later ones start earlier. It is immutable and
 // safe for concurrent use.
 type Forecast struct {
-	starts  map[uint64]Start // by job; never iterated
-	stops   map[uint64]Stop  // the same
-	victims []*model.Job     // those that the extra job would preempt at once
-	limited bool             // the queue was too long
-	last    uint64           // the newest job
+	starts   map[uint64]Start // by job; never iterated
+	stops    map[uint64]Stop  // the same
+	victims  []*model.Job     // those that the extra job would preempt at once
+	limited  bool             // the queue was too long
+	fetching bool             // a fetch has taken longer than the time limit of its job
+	last     uint64           // the newest job
 }
 
 // Start is when a queued job starts at the latest, as far as it is known.
@@ -47,6 +48,8 @@ func (f *Forecast) StartOf(j *model.Job) Start {
 		return Start{Note: "the job was submitted after the latest estimate"}
 	case f.limited:
 		return Start{Note: "there are too many jobs ahead for an estimate"}
+	case f.fetching:
+		return Start{Note: "devices that it needs are out of the pool, or used by jobs that still fetch their files or have no time limit"}
 	}
 	return Start{Note: "devices that it needs are out of the pool, or used by jobs without a time limit"}
 }
@@ -80,7 +83,7 @@ func (h *releases) Pop() any {
 // WaitingAt). extra is a job that is not in the queue, or nil.
 func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 	t := v.newForecaster(nowMS)
-	f := &Forecast{starts: t.starts, stops: t.stops, last: v.meta.LastJob}
+	f := &Forecast{starts: t.starts, stops: t.stops, last: v.meta.LastJob, fetching: t.fetching}
 	var last *model.Job
 	claimants := t.waiting
 	for j := range v.Queued() {
@@ -122,7 +125,8 @@ type forecaster struct {
 	offsetMS int64  // from uptime to cluster time
 	after    uint64 // the job that has ended last
 	ends     releases
-	waiting  int // jobs without a start
+	waiting  int  // jobs without a start
+	fetching bool // as in Forecast
 
 	runs     map[uint64]*backgroundRun
 	stops    map[uint64]Stop
@@ -151,6 +155,8 @@ func (v *View) newForecaster(nowMS int64) *forecaster {
 		}
 		if end.atMS >= max(uptime, 1) {
 			t.ends = append(t.ends, end)
+		} else if end.atMS != 0 && v.isFetching(v.jobs.get(l.Jobs[0])) {
+			t.fetching = true
 		}
 	}
 	t.ends = v.joinRanks(t.ends)

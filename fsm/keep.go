@@ -275,6 +275,8 @@ func (t *txn) whyClaimIsLost(j *model.Job) string {
 		return "the time limit of the failed job has passed"
 	case slices.ContainsFunc(j.Claim, func(id string) bool { return !t.staysClaimed(id, j) }):
 		return "its devices have changed"
+	case !scheduler.CanFetch(t.mustDevice(j.Claim[0]), j):
+		return "its host has an older version of rcd"
 	}
 	return ""
 }

@@ -19,6 +19,7 @@ type hostRequest struct {
 	perHost, hosts   int
 	runtimeS         int64
 	needs            model.Ability
+	fetches          bool
 }
 
 // hostCache has the results of findHosts while no device changes, so that the members of an array share one. It is
@@ -44,7 +45,7 @@ func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache ho
 	if len(causes) >= model.MaxRefusals {
 		return listCauses(fmt.Sprintf("refused by %d hosts", len(causes)), causes)
 	}
-	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs()}
+	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs(), j.FetchFrom() != ""}
 	found := cache[request]
 	if found == nil {
 		found = v.findHosts(j, inPool)
@@ -129,7 +130,7 @@ func whyUnable(j *model.Job, devices []*model.Device, inPool func(*model.Device)
 			if cause == "" {
 				cause = "it cannot start such jobs"
 			}
-		case !scheduler.Supports(d, &j.JobSpec):
+		case !scheduler.Supports(d, &j.JobSpec), !scheduler.CanFetch(d, j):
 			cause = "it has an older version of rcd"
 		default:
 			usable++

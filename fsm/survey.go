@@ -139,6 +139,10 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 		s.unmet = append(s.unmet, unmet...)
 		return
 	}
+	if !scheduler.CanFetch(d, s.job) {
+		s.outdated = append(s.outdated, d.Host)
+		return
+	}
 	if v.bar(s, d) {
 		return
 	}

@@ -112,7 +112,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 
 // samePlace reports whether the scheduler treats two rows of a queued job alike. Its selector does not change.
 func samePlace(a, b *model.Job) bool {
-	if !scheduler.SameRestriction(a, b) {
+	if !scheduler.SameRestriction(a, b) || a.FetchFrom() != b.FetchFrom() {
 		return false
 	}
 	if a.StartByMS != b.StartByMS || a.AdminPriority != b.AdminPriority {

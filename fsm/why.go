@@ -200,6 +200,9 @@ func outdated(j *model.Job, hosts []string) WaitReason {
 	if len(j.Secrets) > 0 {
 		lacks = "mask secrets"
 	}
+	if j.FetchFrom() != "" {
+		lacks = "fetch files from other hosts"
+	}
 	r := WaitReason{Code: WaitHostOutdated, Message: "host " + hosts[0] + " has an older version of rcd, which does not " + lacks + "; upgrade it"}
 	if len(hosts) > 1 {
 		r.Message = fmt.Sprintf("%d hosts, such as %s, have an older version of rcd, which does not %s; upgrade them", len(hosts), hosts[0], lacks)
@@ -287,6 +290,10 @@ func (v *View) reserved(s *survey, nowMS int64) (WaitReason, bool) {
 	r := WaitReason{Code: WaitReserved}
 	r.Devices, r.More = v.waitDevices(open, nowMS)
 	r.Message = fmt.Sprintf("%s is reserved for job %s, which needs several devices", r.Devices[0].Device, model.JobID(v.reservation.Job))
+	if host := s.job.FetchFrom(); host != "" {
+		r.Message += "; this job cannot use it meanwhile, because no time limit covers the fetch of its files from host " + host
+		return r, true
+	}
 	limit := scheduler.LongestLimit(v.reservation.UntilMS - v.uptimeAt(nowMS))
 	if v.reservation.UntilMS == 0 && v.meta.Feature >= levelFill {
 		limit = scheduler.FillS
@@ -355,6 +362,8 @@ func (v *View) busy(held []candidate, nowMS int64) WaitReason {
 	first := v.waitDevice(example, nowMS)
 	holder := first.Device + ", held by " + shown(first.Holder) + " with job " + model.JobID(first.Job)
 	switch service := v.servedBy(v.jobs.get(first.Job)); {
+	case v.isFetching(v.jobs.get(first.Job)):
+		holder += ", which is fetching its files"
 	case first.Past:
 		holder += ", which is past its time limit"
 	case service != nil && service.Spec.Serves.YieldAfterMS > 0:
@@ -447,8 +456,13 @@ func (v *View) waitDevice(c candidate, nowMS int64) WaitDevice {
 		return w
 	}
 	w.Job, w.Holder, w.Note, w.LatestEndMS = l.Jobs[0], l.Holder, l.Note, c.freeMS
-	w.Past = d.FreeByMS != 0 && d.FreeByMS < v.uptimeAt(nowMS)
+	w.Past = d.FreeByMS != 0 && d.FreeByMS < v.uptimeAt(nowMS) && !v.isFetching(v.jobs.get(w.Job))
 	return w
+}
+
+// isFetching reports whether a job has devices, and starts when it has files from hosts. j can be nil.
+func (v *View) isFetching(j *model.Job) bool {
+	return j != nil && j.State == model.JobAssigned && v.Ranks(j)[0].FetchFrom() != ""
 }
 
 func behind(ahead int) WaitReason {

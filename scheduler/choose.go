@@ -50,6 +50,7 @@ type request struct {
 	band   *band
 	later  bool   // it must not delay the reservation
 	except string // a host that it does not get, or ""
+	source string // see chooseAtSource; otherwise ""
 	// amongOpen: it can get all open devices, not only free ones. byOpen: they count as free for the order of hosts.
 	amongOpen, byOpen bool
 }
@@ -85,7 +86,13 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 	if r.class.needs.promised {
 		return s.keepsPromise(slot, startMS)
 	}
-	if !r.later || !s.reserve.slots.has(slot) || s.endsInTime(r.band, ceiling, startMS) {
+	if !r.later || !s.reserve.slots.has(slot) {
+		return true
+	}
+	if r.class.needs.only.source != "" {
+		return false
+	}
+	if s.endsInTime(r.band, ceiling, startMS) {
 		return true
 	}
 	return r.class.needs.role == background && s.reserve.binds() && s.stopsInTime(startMS)
@@ -243,6 +250,9 @@ func (s *Scheduler) set(r *request) []int {
 			continue
 		}
 		o := hostOption{host: h, slots: slices.Clone(buffer), suspects: max(needs.perHost-trusted, 0), room: r.roomOn(h)}
+		if r.source != "" && r.source == f.slots[buffer[0]].device.Host {
+			o.room = sourceRoom
+		}
 		if o.suspects == 0 && t.pinned == nil {
 			o.slots = slices.DeleteFunc(o.slots, func(n int) bool { return f.slots[n].cost >= suspectCost })
 		}

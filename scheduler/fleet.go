@@ -37,6 +37,7 @@ type slot struct {
 	labels  []*labelValue // effective labels by key
 	link    string        // its NVLink island, or ""; see addHardware
 	lacks   model.Ability
+	fetches bool // its agent has model.ProtocolServed
 
 	// Copies from the row, because a reservation that moves to another job reads them for all devices.
 	inPool    bool
@@ -150,6 +151,7 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	c := change{slot: n, isNew: !ok, allows: allowedBy(s.device) != allowedBy(d)}
 	f.setRow(n, d)
 	s.ceiling, s.lacks = d.MaxRuntimeS, d.Lacks()
+	s.fetches = protocolOf(d) >= model.ProtocolServed
 	s.labels, c.keys = f.known.replace(n, s.labels, d)
 	s.cost = costOf(d, len(s.labels))
 	f.paused.set(n, s.cost >= restingCost)

@@ -38,6 +38,7 @@ type oracle struct {
 
 	amongOpen, byOpen bool   // see request
 	claimant          uint64 // the job whose claim counts as open
+	source            string // see atSource
 }
 
 type placement struct {
@@ -92,7 +93,7 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 			if o.over(j) != over || j.Preemptible {
 				continue
 			}
-			if devices := o.free(j, r); devices != nil {
+			if devices := o.preferred(j, r); devices != nil {
 				return j, devices
 			}
 			if sets := o.claimable(j, r); sets != nil {
@@ -104,7 +105,7 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 		if !j.Preemptible {
 			continue
 		}
-		if devices := o.free(j, r); devices != nil {
+		if devices := o.preferred(j, r); devices != nil {
 			return j, devices
 		}
 	}
@@ -320,6 +321,9 @@ func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int6
 func (o *oracle) free(j *model.Job, r *reserved) []*model.Device {
 	needs := needsOf(j)
 	usable := func(d *model.Device) bool {
+		if o.source != "" && (d.Suspect != "" || needs.hosts == 1 && d.Host != o.source) {
+			return false
+		}
 		return (d.Free() || o.amongOpen && stoppable(d)) && o.fits(j, d) && !o.delays(j, d, r, o.nowMS)
 	}
 	free := o.room
@@ -401,7 +405,7 @@ func (o *oracle) inOneRack(options []option, n int) []option {
 // up.
 func (o *oracle) inTime(j *model.Job, d *model.Device, startMS, untilMS int64) bool {
 	limit := cmp.Or(Runtime(j), d.MaxRuntimeS)
-	if limit == 0 {
+	if limit == 0 || j.FetchFrom() != "" {
 		return false
 	}
 	if untilMS == unlimited {
@@ -467,6 +471,9 @@ func (o *oracle) put(d *model.Device) {
 
 func (o *oracle) fits(j *model.Job, d *model.Device) bool {
 	if d.MaxRuntimeS > 0 && j.RuntimeRequested && j.MaxRuntimeS > d.MaxRuntimeS {
+		return false
+	}
+	if tooOld(j, d) {
 		return false
 	}
 	if j.Pinned != "" {
@@ -539,6 +546,7 @@ func drawDevice(t *rapid.T, id int) *model.Device {
 	if rack := rapid.SampledFrom([]string{"", "r1", "r1", "r2"}).Draw(t, "rack"); rack != "" {
 		d.Declared = append(d.Declared, model.Label{Key: model.RackLabel, Value: rack})
 	}
+	d.Detected = append(d.Detected, model.Label{Key: model.ProtocolLabel, Value: rapid.SampledFrom([]string{"7", "7", "7", "6"}).Draw(t, "protocol")})
 	return d
 }
 
@@ -570,6 +578,7 @@ func drawJob(t *rapid.T, number uint64) *model.Job {
 	if rapid.Bool().Draw(t, "asks") {
 		j.RuntimeRequested, j.MaxRuntimeS = true, rapid.SampledFrom([]int64{5, 50, 100, 110, 200, 250, 300, 301, 400, 3600, 3601, 1e6}).Draw(t, "runtime")
 	}
+	j.Work = drawSource(t)
 	return j
 }
 

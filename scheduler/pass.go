@@ -160,6 +160,9 @@ func (s *Scheduler) next(queue *candidates, claims bool) (job *lane, slots []int
 
 // chooseOrClaim returns the devices on which the first job of a lane starts, or that it claims if it may; or nil.
 func (s *Scheduler) chooseOrClaim(c *class, b *band, l *lane, head Turn, claims bool) []int {
+	if slots := s.chooseAtSource(c, b, head); slots != nil {
+		return slots
+	}
 	claims = claims && c.needs.role == ordinary && !s.fleet.yielding.empty()
 	if claims && s.Invisible && c.target.pinned == nil {
 		if slots := s.chooseOpen(c, b, l, head); slots != nil {

@@ -29,6 +29,9 @@ func (o *oracle) startsElsewhere(r *reserved) (*model.Job, []*model.Device) {
 				own.ClaimedBy, without.devices[i] = 0, &own
 			}
 		}
+		if devices := without.atSource(j, r); devices != nil {
+			return j, devices
+		}
 		waits := o.promises && (j.StartByMS == 0 || j.StartByMS >= j.Preempts.AtMS+o.afterMS+StopAllowanceMS)
 		without.byOpen, without.claimant = waits, j.Number
 		devices := without.free(j, r)
@@ -218,7 +221,8 @@ func (p *preemption) pass() {
 	// chosen is set if the scheduler has chosen among all open devices, and rightly.
 	next := func(number uint64, ids []string, claims bool) (_ *model.Job, _ []*model.Device, chosen bool) {
 		j, want := p.first()
-		if j != nil && j.Number == number && p.promises && roleOf(j) == ordinary && slices.ContainsFunc(p.devices, stoppable) {
+		elsewhere := j != nil && p.atSource(j, p.reservation()) == nil
+		if elsewhere && j.Number == number && p.promises && roleOf(j) == ordinary && slices.ContainsFunc(p.devices, stoppable) {
 			if p.checkInvisible(j, ids) {
 				p.seen["chooses among open devices"]++
 			}

@@ -78,7 +78,7 @@ func (o *oracle) outranks(j *model.Job, r *reserved) bool {
 // breaksPromise is delays for a device of a promise on which a job does not end in time.
 func (o *oracle) breaksPromise(j *model.Job, r *reserved, startMS int64) bool {
 	if j.Preemptible {
-		return startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
+		return j.FetchFrom() != "" || startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
 	}
 	return j != r.job && !o.outranks(j, r)
 }
@@ -131,6 +131,9 @@ func (o *oracle) settlePromise(r *reserved) bool {
 
 // room returns the number by which hosts are sorted: their free devices, or the open ones and those of a claim.
 func (o *oracle) room(host string) int64 {
+	if host == o.source {
+		return -1000
+	}
 	counts := func(d *model.Device) bool {
 		return d.Free() || o.byOpen && (stoppable(d) || d.ClaimedBy != 0 && d.ClaimedBy == o.claimant)
 	}

@@ -7,10 +7,12 @@ import (
 )
 
 // Supports reports whether the agent of a device supports all options of a job.
-func Supports(d *model.Device, spec *model.JobSpec) bool {
+func Supports(d *model.Device, spec *model.JobSpec) bool { return protocolOf(d) >= spec.HostProtocol() }
+
+func protocolOf(d *model.Device) int {
 	text, _ := d.Label(model.ProtocolLabel)
 	version, _ := strconv.Atoi(text) // an agent without the label is the oldest
-	return version >= spec.HostProtocol()
+	return version
 }
 
 // EnoughHostsSupport reports whether a job could run without an upgrade of an agent, whatever the state of the

@@ -10,7 +10,7 @@ import (
 
 // A job does not get every device that matches. In the order of their strength:
 //
-//   - It never gets a host that has refused it, or that lacks an ability that it needs (bars).
+//   - It never gets a host that has refused it, lacks an ability that it needs, or cannot fetch its files (bars).
 //   - A member of an array waits for other hosts instead of one on which the program or directory is missing,
 //     unless the pool has no other (shuns).
 //   - A job that is retried gets the host that has failed only if it cannot start on another one now.
@@ -23,6 +23,7 @@ type restriction struct {
 	refused   string // the hosts, each between two separators
 	array     uint64 // a key of Scheduler.shunned, or 0
 	failed    string // model.Job.FailedHost
+	source    string // model.Job.FetchFrom; see fetch.go
 }
 
 // separator is not part of the name of any host.
@@ -32,7 +33,8 @@ func (a restriction) compare(b restriction) int {
 	if a == b {
 		return 0
 	}
-	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array), cmp.Compare(a.failed, b.failed))
+	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array),
+		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source))
 }
 
 // classNeeds is needsOf with what depends on the rules of the scheduler.
@@ -45,10 +47,11 @@ func (s *Scheduler) classNeeds(j *model.Job) needs {
 	if s.Invisible && n.role == claimant {
 		n.job = j.Number
 	}
+	n.only.source = j.FetchFrom()
 	if !s.Abilities {
 		return n
 	}
-	n.only = restriction{abilities: j.Needs(), failed: j.FailedHost}
+	n.only.abilities, n.only.failed = j.Needs(), j.FailedHost
 	for _, r := range j.RefusedBy {
 		n.only.refused += separator + r.Host + separator
 	}
@@ -66,6 +69,9 @@ func SameRestriction(a, b *model.Job) bool {
 // bars reports whether the jobs with a restriction never get a device.
 func (f *fleet) bars(only *restriction, slot int) bool {
 	d := &f.slots[slot]
+	if only.source != "" && !d.fetches {
+		return true
+	}
 	return only.abilities&d.lacks != 0 || only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)
 }
 
@@ -155,6 +161,9 @@ func (s *Scheduler) noteHost(name string) {
 // excludes reports whether a restriction keeps a job from a device now.
 func (s *Scheduler) excludes(r *request, slot int) bool {
 	if r.except != "" && r.except == s.fleet.slots[slot].device.Host {
+		return true
+	}
+	if r.source != "" && !s.fleet.suitsSource(r, slot) {
 		return true
 	}
 	return s.fleet.bars(&r.class.needs.only, slot) || s.shuns(r.class, r.band, slot)

@@ -11,6 +11,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/model/selector"
+	"rcd/scheduler"
 )
 
 // step is one entry with the state before and after it, as the checker sees it.
@@ -692,6 +693,7 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 	if !s.canHave(s.now, got, d) && !(s.mayBeBound(got) && d.Drain == nil && s.canUse(got, d)) {
 		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
 	}
+	s.noBackfill(got, d)
 	if s.old.Reservation() != nil || s.now.Reservation() != nil {
 		return // short jobs may pass others; the oracle of package scheduler checks that
 	}
@@ -705,6 +707,20 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) {
 			s.fail("job %d got %s, but job %d is ahead of it and could use it", got.Number, d.ID, j.Number)
 		}
+	}
+}
+
+// noBackfill checks that a job that fetches files gets no device of a promise, unless it has a higher priority.
+func (s *step) noBackfill(got *model.Job, d *model.Device) {
+	was, is := s.old.Reservation(), s.now.Reservation()
+	if got.FetchFrom() == "" || was == nil || is == nil {
+		return
+	}
+	if !was.Promise || was.Job != is.Job || got.Priority > s.now.Job(is.Job).Priority || got.AdminPriority {
+		return
+	}
+	if slices.Equal(was.Devices, is.Devices) && slices.Contains(is.Devices, d.ID) {
+		s.fail("law 6: job %d fetches files, and got %s, which is promised to job %d", got.Number, d.ID, is.Job)
 	}
 }
 
@@ -749,7 +765,7 @@ func (x *checker) canUse(j *model.Job, d *model.Device) bool {
 	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) || j.BoundTo() != "" && j.BoundTo() != d.Host {
 		return false
 	}
-	if barred(j, d) {
+	if barred(j, d) || !scheduler.CanFetch(d, j) {
 		return false
 	}
 	if j.Pinned != "" {
