@@ -50,6 +50,7 @@ func (a *agent) Order(_ context.Context, o wire.Order) wire.OrderAck {
 	case orders.Reject:
 		return wire.OrderAck{Code: d.Code, Message: d.Message}
 	case orders.Report: // the link reports an outcome again
+		a.passStart(j, o)
 	case orders.Kill:
 		a.mu.Lock()
 		a.kill(j, d.Kill)

@@ -19,6 +19,7 @@ func (s *controlSession) reconcile(role Role) error {
 	if !known {
 		return nil // an empty list would end all jobs
 	}
+	desired = s.hub.together(desired, s.hello.Protocol)
 	for _, a := range s.jobs.Due(supported(desired, s.hello.Protocol), time.Now()) {
 		if a.Kind == ActAdopt {
 			if a.MarkStarted {

@@ -23,6 +23,8 @@ type Desired struct {
 	// Waiting: the job must not start yet, because it needs files, or the address and port of rank 0.
 	Waiting bool
 	Start   wire.StartJob
+	// FetchesWith are the other ranks that must have their files before the job starts; see together.go.
+	FetchesWith []*model.Job
 }
 
 // JobTable is the view of the lease table that is needed to order jobs.
@@ -69,6 +71,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 		if j.Bundle != nil || d.Start.Workdir != nil {
 			d.Start.Owner = j.OwnerKey()
 		}
+		d.FetchesWith = fetchingRanks(view, j)
 		first, waits := waitsForRank0(view, j)
 		if d.Waiting = waits || j.AwaitsFiles(); first != nil {
 			d.Start.MasterAddress, d.Start.MasterPort = first.MasterAddress, first.MasterPort
@@ -118,7 +121,7 @@ const (
 	ActKill
 	// ActAdopt keeps a running job; nothing is sent.
 	ActAdopt
-	// ActStart orders the start of a job that the host does not report.
+	// ActStart orders the start of a job that the host does not report, or has only prepared.
 	ActStart
 	// ActExtend increases the runtime limit of a job whose limit on the host is lower.
 	ActExtend
@@ -176,7 +179,7 @@ var (
 //
 // The rules for a job that the lease table has on the host under lease L, if the host reports it
 //   - as alive under L: adopt, or kill if that was requested. A runtime limit below that of the
-//     table is extended, but never reduced;
+//     table is extended, but never reduced. A job that was only prepared is started when it waits for no other rank;
 //   - as ended under L: report;
 //   - only under an older lease: kill or report that one, and start L;
 //   - under a newer lease: nothing, because desired is out of date. The host would reject the
@@ -213,6 +216,8 @@ func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 			actions = appendKill(actions, r, killOldLease)
 		case d.KillRequested:
 			actions = appendKill(actions, r, d.kill())
+		case r.AwaitsStart && !d.Waiting && !d.Start.PrepareOnly:
+			actions = append(actions, Action{Kind: ActStart, Job: d.Job, Lease: d.Lease, Start: &d.Start})
 		default:
 			actions = append(actions, Action{Kind: ActAdopt, Job: r.Job, Lease: r.Lease,
 				MarkStarted: d.State == model.JobAssigned && r.Phase == wire.PhaseRunning, MasterPort: r.MasterPort, Directory: r.Directory, UsedImage: r.UsedImage, TokenHash: r.TokenHash, Prepared: r.Prepared})

@@ -90,6 +90,8 @@ type ReportedJob struct {
 	Yielding bool `cbor:"205,keyasint,omitempty"`
 	// Prepared is as in model.Outcome.
 	Prepared *model.Prepared `cbor:"234,keyasint,omitempty"`
+	// AwaitsStart: the job was ordered with StartJob.PrepareOnly, and has its files.
+	AwaitsStart bool `cbor:"562,keyasint,omitempty"`
 }
 
 // Hello is the first message of every control stream.
@@ -231,6 +233,9 @@ type StartJob struct {
 	// LostAttempt is as in model.Job. The length of the missing output is unknown, so
 	// no gap can report that, and the host writes a line.
 	LostAttempt uint32 `cbor:"481,keyasint,omitempty"`
+	// PrepareOnly: the host makes the directory, and starts the program after an order without this field. It
+	// needs model.ProtocolServed.
+	PrepareOnly bool `cbor:"561,keyasint,omitempty"`
 }
 
 // OrderAck is the response to an order. Code is empty if the order was accepted.
