@@ -106,6 +106,7 @@ type control struct {
 	facts    []wire.Facts
 	faults   []model.Fault
 	drains   []wire.HostDrain
+	storing  []uint64 // jobs that a drain waits for, besides the desired ones
 
 	wantsProof bool
 	proofs     []wire.Hello // later hellos
@@ -225,7 +226,7 @@ func (c *control) Drain(_ context.Context, _ string, d wire.HostDrain) (jobs []u
 			c.desired[job] = row
 		}
 	}
-	return jobs, nil
+	return append(jobs, c.storing...), nil
 }
 
 func (*control) Attached(string) {}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"rcd/agent/config"
@@ -20,6 +21,9 @@ const (
 	shutdownLeaderWait = 5 * time.Second
 	// shutdownSlack is the time for SIGKILL, the checks of the devices and the report of the results.
 	shutdownSlack = proc.ExitWait + time.Minute
+	// shutdownUploads is the time to store results. The sum stays below the 30 minutes after which systemd
+	// forces a shutdown.
+	shutdownUploads = 10 * time.Minute
 	// shutdownPoll is how often a shutdown requests the jobs that are left.
 	shutdownPoll = 500 * time.Millisecond
 )
@@ -38,11 +42,11 @@ type ShutdownOptions struct {
 
 // ShutDown stops the jobs of a host that is shutting down, with the origin host, and returns when
 // they have ended. If an agent runs and reaches a leader, the host is drained until the next agent
-// starts, and the results are reported. Otherwise they stay on disk for the next agent. The error is
-// as for Drain.
+// starts, the outcomes are reported, and the results that the leader wants are stored. Otherwise they
+// stay on disk for the next agent. The error is as for Drain.
 func ShutDown(ctx context.Context, config config.Config, o ShutdownOptions) error {
-	// A job has one grace period after its grace signal, and one after SIGTERM.
-	limit := 2*longestGrace(config.DataDir) + shutdownSlack
+	// A job has one grace period after its grace signal, and one after SIGTERM. A stop by the leader is longer.
+	limit := 2*longestGrace(config.DataDir) + model.MaxStopGrace + shutdownSlack + shutdownUploads
 	if o.Begin != nil {
 		o.Begin(limit)
 	}
@@ -92,9 +96,9 @@ func stopThroughAgent(ctx context.Context, dataDir string, o ShutdownOptions) er
 	}
 }
 
-// shutDown drains the host until the next agent starts, kills all jobs, and returns those whose result
-// the leader does not have. Without the drain it kills none: the leader would place the next job on each
-// device that becomes free.
+// shutDown drains the host until the next agent starts, and kills the jobs that the leader does not stop. It
+// returns those whose outcome or results the leader still lacks. Without the drain it kills none: the leader
+// would place the next job on each device that becomes free.
 func (a *agent) shutDown(r controlRequest) (left []string, err error) {
 	wait := time.Duration(r.WaitMS) * time.Millisecond
 	ctx, cancel := context.WithTimeout(a.ctx, wait)
@@ -110,10 +114,13 @@ func (a *agent) shutDown(r controlRequest) (left []string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, j := range a.jobs {
-		if shim.KillShutdown.Replaces(j.killing) {
+		if shim.KillShutdown.Replaces(j.killing) && !slices.Contains(ack.Stopping, j.job) {
 			a.kill(j, shim.KillShutdown)
 		}
 		left = append(left, model.JobID(j.job))
+	}
+	for _, job := range ack.Storing {
+		left = append(left, model.JobID(job))
 	}
 	return left, nil
 }

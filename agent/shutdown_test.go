@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"rcd/agent/shim"
 	"rcd/internal/await"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // startSaver starts job 1, which exits with 0 at SIGTERM.
@@ -27,7 +29,7 @@ func startSaver(t *testing.T, c *control) {
 
 func wantShutDown(t *testing.T, o model.Outcome) {
 	t.Helper()
-	if o.End != model.EndKilled || o.Origin != model.OriginHost || o.Reason != shim.KillShutdown.Reason || exitOf(o) != 0 {
+	if !o.Shutdown || o.End != model.EndKilled || o.Origin != model.OriginHost || o.Reason != shim.KillShutdown.Reason || exitOf(o) != 0 {
 		t.Errorf("outcome %+v with exit code %d", o, exitOf(o))
 	}
 }
@@ -79,3 +81,32 @@ func TestWithoutALeaderOrAnAgentAShutdownKeepsTheResultsForTheNextAgent(t *testi
 }
 
 func noNetwork(context.Context, string, string) (net.Conn, error) { return nil, syscall.ENETUNREACH }
+
+func TestAShutdownLeavesStopsToTheLeaderAndWaitsForUploads(t *testing.T) {
+	t.Parallel()
+	c := newControl(t)
+	config := testConfig(dataDir(t), c)
+	startAgent(t, config)
+	dir := t.TempDir()
+	c.want(1, func(s *wire.StartJob) { s.Env = map[string]string{model.GraceSignalEnv: "USR1@5m"} },
+		sh("cd "+dir+"; trap : USR1; : >ready; until [ -e saved ]; do sleep 0.05; done")...)
+	await.NoError(t, "the job handles its signal", func() error {
+		_, err := os.Stat(dir + "/ready")
+		return err
+	})
+	c.mu.Lock()
+	d := c.desired[1]
+	d.KillRequested, d.Kill = true, model.Kill{Reason: "preempted", Cause: model.KillPreempted}
+	c.desired[1], c.storing = d, []uint64{2}
+	c.mu.Unlock()
+	answer, err := ask(t.Context(), config.DataDir, controlRequest{Do: doShutdown, WaitMS: waitTimeout.Milliseconds()})
+	if err != nil || !slices.Equal(answer.Jobs, []string{"j-1", "j-2"}) {
+		t.Errorf("the shutdown waits for %v (%v), want the job and the upload", answer.Jobs, err)
+	}
+	if err := os.WriteFile(dir+"/saved", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if o := c.outcome(t, 1); o.End != model.EndExited || exitOf(o) != 0 {
+		t.Errorf("the job has not had its grace time: %+v", o)
+	}
+}

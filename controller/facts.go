@@ -95,7 +95,7 @@ func (a agents) Drain(ctx context.Context, host string, d wire.HostDrain) (jobs 
 		jobs = append(jobs, j.Number)
 	}
 	for _, j := range a.c.machine.View().UploadsOn(host) {
-		if j.Uploading() && !slices.Contains(jobs, j.Number) {
+		if j.Storing() && !slices.Contains(jobs, j.Number) {
 			jobs = append(jobs, j.Number)
 		}
 	}

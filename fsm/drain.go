@@ -39,11 +39,16 @@ func (t *txn) hostDrain(b *command.HostDrain) outcome {
 		t.preemptDrained(&row)
 		t.endDrained()
 	}
+	if b.Shutdown {
+		for _, j := range t.shutdownStops(b.Host) {
+			t.stopForShutdown(j)
+		}
+	}
 	return outcome{}
 }
 
 // preemptDrained preempts the background work on a drained host. Without a deadline it also replaces the jobs of
-// services, which would never end. A host that goes down stops its jobs itself.
+// services, which would never end. For a host that goes down, see shutdown.go.
 func (t *txn) preemptDrained(a *model.Agent) {
 	if shuttingDown(a) || t.meta.Feature < command.LevelResults {
 		return
@@ -65,21 +70,25 @@ func (t *txn) stopForDrain(j *model.Job) {
 		t.flagKill(j, model.HostDrained, model.KillByAgent)
 	case j.Serves != nil:
 		t.flagKill(j, "replaced because of the drain of host "+j.Host, model.KillReplaced)
-	case j.Preemptible || repeatable(j) && t.checkRequeue(j).Code == command.OK:
+	case t.returnsFromDrain(j):
 		t.killRanks(j, "preempted by the drain of host "+j.Host, model.KillPreempted)
 	default:
-		t.endForDrain(j)
+		t.endForDrain(j, model.HostDrained, "host "+j.Host+" drained")
 	}
 }
 
+func (t *txn) returnsFromDrain(j *model.Job) bool {
+	return j.Preemptible || repeatable(j) && t.checkRequeue(j).Code == command.OK
+}
+
 // endForDrain kills a job that cannot return to the queue. With a grace signal, all its ranks save their work together.
-func (t *txn) endForDrain(j *model.Job) {
-	if j = t.flagKill(j, model.HostDrained, model.KillDrained); !j.SavesForDrain() {
+func (t *txn) endForDrain(j *model.Job, reason, reasonOfRanks string) {
+	if j = t.flagKill(j, reason, model.KillDrained); !j.SavesForDrain() {
 		return
 	}
 	for _, other := range t.Ranks(j) {
 		if other.State.Active() && !other.KillRequested {
-			t.flagKill(other, "host "+j.Host+" drained", model.KillDrained)
+			t.flagKill(other, reasonOfRanks, model.KillDrained)
 		}
 	}
 }
@@ -115,7 +124,7 @@ func (v *View) DrainChanges(b *command.HostDrain) bool {
 		return a == nil || a.Drain != nil
 	}
 	row := v.drained(a, b)
-	return !row.Drain.Equal(a.Drain)
+	return !row.Drain.Equal(a.Drain) || b.Shutdown && len(v.shutdownStops(b.Host)) > 0
 }
 
 // putDrain stores a host whose drain has changed, and copies the drain to its devices.

@@ -103,6 +103,9 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	if t.returnedInLost(j, b) {
 		return t.finishReturned(j, b)
 	}
+	if b.Shutdown && t.shutdownDecides(j) {
+		j = t.stopForShutdown(j)
+	}
 	l := t.mustLease(j.Lease)
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
 	e := endingOf(b, j)

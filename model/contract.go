@@ -192,6 +192,8 @@ type Outcome struct {
 	WasReady bool `cbor:"416,keyasint,omitempty"`
 	// FetchFault is set with EndStartFailed and OriginHost if a host has not served files that the job needs.
 	FetchFault *FetchFault `cbor:"516,keyasint,omitempty"`
+	// Shutdown: an orderly shutdown of the host has ended the job.
+	Shutdown bool `cbor:"560,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

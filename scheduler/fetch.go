@@ -13,7 +13,7 @@ import (
 
 // CanFetch reports whether the agent of a device can get the files that a job needs from hosts, if any.
 func CanFetch(d *model.Device, j *model.Job) bool {
-	return j.FetchFrom() == "" || protocolOf(d) >= model.ProtocolServed
+	return j.FetchFrom() == "" || ProtocolOf(d) >= model.ProtocolServed
 }
 
 // sourceRoom is the hostOption.room of a source. It sorts that host, and its rack, before equally healthy ones.

@@ -151,7 +151,7 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	c := change{slot: n, isNew: !ok, allows: allowedBy(s.device) != allowedBy(d)}
 	f.setRow(n, d)
 	s.ceiling, s.lacks = d.MaxRuntimeS, d.Lacks()
-	s.fetches = protocolOf(d) >= model.ProtocolServed
+	s.fetches = ProtocolOf(d) >= model.ProtocolServed
 	s.labels, c.keys = f.known.replace(n, s.labels, d)
 	s.cost = costOf(d, len(s.labels))
 	f.paused.set(n, s.cost >= restingCost)

@@ -7,9 +7,10 @@ import (
 )
 
 // Supports reports whether the agent of a device supports all options of a job.
-func Supports(d *model.Device, spec *model.JobSpec) bool { return protocolOf(d) >= spec.HostProtocol() }
+func Supports(d *model.Device, spec *model.JobSpec) bool { return ProtocolOf(d) >= spec.HostProtocol() }
 
-func protocolOf(d *model.Device) int {
+// ProtocolOf returns the protocol of the agent of a device.
+func ProtocolOf(d *model.Device) int {
 	text, _ := d.Label(model.ProtocolLabel)
 	version, _ := strconv.Atoi(text) // an agent without the label is the oldest
 	return version

@@ -162,8 +162,32 @@ func (s *controlSession) drain(d wire.HostDrain) {
 	s.work(workKey{kind: workDrain}, "drain of a host", func(ctx context.Context) (wire.AgentMessage, error) {
 		jobs, err := s.hub.backend.Drain(ctx, s.hello.Host, d)
 		r, err := refused(err)
-		return wire.AgentMessage{DrainAck: &wire.HostDrainAck{HostDrain: d, Jobs: jobs, Code: r.Code, Message: r.Message}}, err
+		ack := &wire.HostDrainAck{HostDrain: d, Jobs: jobs, Code: r.Code, Message: r.Message}
+		if d.Shutdown {
+			ack.Stopping, ack.Storing = s.awaitedAtShutdown(jobs)
+		}
+		return wire.AgentMessage{DrainAck: ack}, err
 	})
+}
+
+// awaitedAtShutdown returns these fields of wire.HostDrainAck for its Jobs.
+func (s *controlSession) awaitedAtShutdown(jobs []uint64) (stopping, storing []uint64) {
+	s.mu.Lock()
+	term := s.role.Term
+	s.mu.Unlock()
+	desired, known := s.hub.backend.Desired(s.hello.Host, term)
+	if !known { // the next leader decides
+		return jobs, jobs
+	}
+	for _, job := range jobs {
+		switch i := slices.IndexFunc(desired, func(d Desired) bool { return d.Job == job }); {
+		case i < 0:
+			storing = append(storing, job)
+		case desired[i].Kill.Cause.Returns():
+			stopping = append(stopping, job)
+		}
+	}
+	return stopping, storing
 }
 
 // refused separates a refusal, which the agent receives, from other errors.

@@ -54,6 +54,10 @@ type HostDrainAck struct {
 	Jobs    []uint64 `cbor:"4,keyasint"` // remaining jobs on the host, and those whose results it stores
 	Code    string   `cbor:"5,keyasint"`
 	Message string   `cbor:"6,keyasint"`
+	// For a Shutdown, Stopping are the jobs that the leader stops with their grace time, and Storing those of
+	// Jobs that have left the host.
+	Stopping []uint64 `cbor:"563,keyasint,omitempty"`
+	Storing  []uint64 `cbor:"564,keyasint,omitempty"`
 }
 
 // Digest returns a digest of labels and sheets that does not depend on their order. It ignores

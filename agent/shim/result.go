@@ -50,6 +50,7 @@ func (s *supervisor) result(ended *exit, kill *model.Kill, sw swept) Result {
 	result := Result{Outcome: model.Outcome{End: model.EndExited, Origin: model.OriginJob}}
 	if kill != nil {
 		result = killed(*kill)
+		result.Shutdown = *kill == KillShutdown
 	}
 	sw = sw.without(s.order.Spec.Masked())
 	result.StartedAt, result.Faults = s.process.StartedAt, sw.faults()

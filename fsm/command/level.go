@@ -99,6 +99,7 @@ var additions = levelTable{
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),
+	reportAt(LevelServed, func(b *JobFinish) bool { return b.Shutdown }, func(b *JobFinish) { b.Shutdown = false }),
 	reportAt(LevelServices, func(b *JobFinish) bool { return b.WasReady }, func(b *JobFinish) { b.WasReady = false }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Prepared != nil }, func(b *JobFinish) { b.Prepared = nil }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Refusal != model.RefusalNone }, func(b *JobFinish) { b.Refusal = model.RefusalNone }),
