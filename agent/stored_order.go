@@ -15,6 +15,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.CPUs = 0
 	start.NoResults = false
 	start.Results, start.From, start.Resume = nil, nil, 0
+	start.FromPaths, start.ResumeSaved = nil, false
 	start.Workdir = nil
 	start.Serves = nil
 	return start

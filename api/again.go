@@ -106,6 +106,8 @@ func (v *view) submittedBy(c *call) uint64 {
 	}
 }
 
+const savedNeedsResume = "resume_saved chooses the version of the job that is resumed; add resume"
+
 // resubmit returns the submit of a job with changes, or why the caller cannot repeat it. what names the job
 // or its array.
 func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, what string) (wire.SubmitRequest, error) {
@@ -114,6 +116,9 @@ func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, wha
 	}
 	if err := v.checkRepeatable(job, by); err != nil {
 		return wire.SubmitRequest{}, err
+	}
+	if by.ResumeSaved && !by.Resume {
+		return wire.SubmitRequest{}, badRequest(savedNeedsResume)
 	}
 	in, err := changed(requestOf(job), by)
 	if err == nil {

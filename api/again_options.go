@@ -21,7 +21,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
 		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
-		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: sourceIDs(j.From),
+		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: j.NamedSources(),
 	}
 	_, in.AfterAny = model.DependencyIDs(j.From)
 	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
@@ -109,8 +109,10 @@ func changeResults(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	override(&in.Results, by.Results)
 	override(&in.NoResults, by.NoResults)
 	override(&in.From, by.From)
+	in.ResumeSaved = by.ResumeSaved
+	sources := model.SourceIDs(in.From)
 	in.AfterAny = slices.DeleteFunc(in.AfterAny, func(id string) bool {
-		return !slices.Contains(in.From, id) || slices.Contains(by.After, id) || slices.Contains(by.AfterAny, id)
+		return !slices.Contains(sources, id) || slices.Contains(by.After, id) || slices.Contains(by.AfterAny, id)
 	})
 }
 

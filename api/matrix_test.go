@@ -46,6 +46,7 @@ POST   /v1/jobs/{id}/files             ok     owner  role   role   role   role  
 POST   /v1/jobs/{id}/release           ok     owner  role   role   role   role   ok
 GET    /v1/jobs/{id}/gpus              ok     ok     ok     role   role   role   ok
 GET    /v1/jobs/{id}/gpus/history      ok     ok     ok     role   role   role   ok
+GET    /v1/hosts/{id}/results          ok     ok     ok     role   role   role   ok
 GET    /v1/jobs/{id}/results/size      ok     ok     ok     role   role   role   ok
 POST   /v1/jobs/{id}/heartbeat         ok     owner  role   role   role   role   ok
 GET    /v1/jobs/{id}/logs              ok     ok     ok     role   role   role   ok

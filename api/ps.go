@@ -195,6 +195,9 @@ func queuedRow(j *model.Job, detail wire.RowDetail) wire.JobRow {
 		StartedAt: optionalTime(j.StartedAtMS), BoundTo: j.BoundTo(),
 		Preemptible: j.Preemptible, Preemptions: int(j.Preemptions), Requeue: j.Requeue, Requeues: int(j.Requeues),
 	}
+	if j.Work != nil {
+		row.FetchFrom, row.AwaySince = j.Work.FetchFrom, optionalTime(j.Work.AwaySinceMS)
+	}
 	if j.Kind != model.KindJob {
 		row.Kind = j.Kind.String()
 	}

@@ -21,8 +21,13 @@ func (s *server) resultsRoutes() []route {
 	return []route{
 		{
 			pattern: "GET /v1/jobs/{id}/results", role: model.RoleClient, show: (*view).storedResults, edge: true,
-			summary: "List the bundles with the stored results of your job, one for each of its hosts.",
-			query:   []parameter{submitter}, response: model.Layer{}, codes: ownedCodes(),
+			summary:  "List the bundles with the stored results of your job, one for each of its hosts.",
+			query:    []parameter{submitter, {"version", "all: also those with the files outside of its paths of results; saved: those of its last rc save instead", ""}},
+			response: model.Layer{}, codes: ownedCodes(),
+		}, {
+			pattern: "GET /v1/hosts/{id}/results", role: model.RoleViewer, show: (*view).unstoredResults,
+			summary:  "List the jobs with results that only this host has: first the needed ones, then by size.",
+			response: []wire.UnstoredResults{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "GET /v1/jobs/{id}/results/size", role: model.RoleViewer, write: s.resultsSize, unlogged: true,
 			summary:  "Show the size of the results of a job on its hosts, and until when they keep them.",
@@ -48,8 +53,30 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 		return nil, err
 	}
 	layer := v.ResultsOf(job)
+	switch version := r.URL.Query().Get("version"); version {
+	case "":
+	case "all":
+		layer.Parts = append(layer.Parts, partsOf(v.Ranks(job), restVersion, model.PartRest)...)
+	case "saved":
+		layer.Parts = partsOf(v.Ranks(job), savedVersion, model.PartPaths)
+	default:
+		return nil, badRequest("version is %.40q; use all or saved, or omit it", version)
+	}
 	layer.Parts = append([]model.LayerPart{}, layer.Parts...) // never null
 	return layer, nil
+}
+
+// partsOf returns the bundles of a version of ranks, those of later attempts first.
+func partsOf(ranks []*model.Job, of versionOf, part model.Part) (parts []model.LayerPart) {
+	attempts := map[string]uint32{}
+	for _, j := range ranks {
+		if version, _ := of(new(j.WorkState())); version != nil && version.Bundle != nil {
+			attempts[j.ID()] = version.Attempt
+			parts = append(parts, model.LayerPart{Job: j.ID(), Bundle: version.Bundle.ID, Part: part})
+		}
+	}
+	slices.SortStableFunc(parts, func(a, b model.LayerPart) int { return cmp.Compare(attempts[b.Job], attempts[a.Job]) })
+	return parts
 }
 
 func (v *view) layers(r *http.Request, who Identity) (any, error) {
@@ -155,10 +182,24 @@ func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error)
 		return nil, err
 	case !v.MayRead(reader, source):
 		return nil, refuse(wire.CodeForbidden, "job %s does not start with the results of %s; read them as those of %[2]s", reader.ID(), source.ID())
-	case storedID(source) != r.PathValue("bundle"):
+	case !v.offersBundle(who, reader, source, r.PathValue("bundle")):
 		return nil, refuse(wire.CodeResultsChanged, "these are not the last results that job %s has stored; list them again", source.ID())
 	}
 	return source, nil
+}
+
+// offersBundle reports whether a source has a bundle for the caller. A host gets the rest and the saved version
+// only if its job starts with them.
+func (v *view) offersBundle(who Identity, reader, source *model.Job, id string) bool {
+	if storedID(source) == id {
+		return true
+	}
+	if who.Role != model.RoleAgent {
+		return slices.ContainsFunc(source.Work.Bundles(), func(b *model.Bundle) bool { return b.ID == id })
+	}
+	return slices.ContainsFunc(v.Layers(reader), func(l model.Layer) bool {
+		return slices.ContainsFunc(l.Parts, func(p model.LayerPart) bool { return p.Bundle == id && p.Job == source.ID() })
+	})
 }
 
 // storedID returns the ID of the bundle with the results of a job, or "".
@@ -200,9 +241,14 @@ func (v *view) storedSources(who Identity, specs []model.JobSpec) map[string][]b
 	ids, seen := map[string][]bundle.Sum{}, map[uint64]bool{}
 	for i := range specs {
 		for _, j := range v.SourceJobs(&specs[i]) {
-			id, err := bundle.ParseSum(storedID(j))
-			if err == nil && !seen[j.Number] && j.State.Terminal() && j.OwnedBy(who.Scope, specs[i].Submitter) {
-				ids[j.OwnerKey()], seen[j.Number] = append(ids[j.OwnerKey()], id), true
+			if seen[j.Number] || !j.State.Terminal() || !j.OwnedBy(who.Scope, specs[i].Submitter) {
+				continue
+			}
+			seen[j.Number] = true
+			for _, b := range j.Work.Bundles() {
+				if id, err := bundle.ParseSum(b.ID); err == nil {
+					ids[j.OwnerKey()] = append(ids[j.OwnerKey()], id)
+				}
 			}
 		}
 	}

@@ -1,8 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"net/http"
+	"slices"
 
+	"rcd/internal/bundle"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -17,10 +22,10 @@ func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	agent := v.Agent(host)
 	for _, j := range v.UploadsOn(host) {
 		list := &results.Unsaved
-		if j.Uploading() && agent != nil && !agent.Silent {
+		if j.Storing() && agent != nil && !agent.Silent {
 			list = &results.Uploading
 		}
-		if j.WantsUpload() && len(*list) < maxNamed {
+		if (j.WantsUpload() || j.WantsRest()) && len(*list) < maxNamed {
 			*list = append(*list, j.ID())
 			out.Results = &results
 		}
@@ -45,4 +50,90 @@ func (v *view) boundProblems() (out []wire.Problem) {
 		})
 	}
 	return out
+}
+
+// awayProblems names the jobs that wait for the files of silent hosts.
+func (v *view) awayProblems() []wire.Problem {
+	var ids []string
+	var oldest *model.Job
+	for j := range v.Gated() {
+		if j.Work == nil || j.Work.AwaySinceMS == 0 {
+			continue
+		}
+		ids = append(ids, j.ID())
+		if oldest == nil || j.Work.AwaySinceMS < oldest.Work.AwaySinceMS {
+			oldest = j
+		}
+	}
+	if oldest == nil {
+		return nil
+	}
+	return []wire.Problem{{
+		Code: wire.ProblemResultsAway, Since: optionalTime(oldest.Work.AwaySinceMS), Command: "rc why " + oldest.ID(),
+		Message: areNamed(ids) + " waiting for results whose host is not in contact",
+	}}
+}
+
+// unstoredResults lists the results that only one host has. It reads all jobs, because an operator rarely needs it.
+func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
+	host := r.PathValue("id")
+	if v.Agent(host) == nil {
+		return nil, refuse(wire.CodeNotFound, "no such host %.100q; see: rc hosts", host)
+	}
+	out := []wire.UnstoredResults{}
+	for _, jobs := range []iter.Seq[*model.Job]{v.AllQueued(), slices.Values(v.Active()), v.EndedAfter(-1)} {
+		for j := range jobs {
+			if j.Work == nil || j.Work.Run.Host != host {
+				continue
+			}
+			if results, ok := unstoredOf(j); ok && (results.Needed || !v.hasExpired(j, results.OnlyRest)) {
+				out = append(out, results)
+			}
+		}
+	}
+	size := func(u wire.UnstoredResults) int64 { return *cmp.Or(u.Bytes, new(int64)) }
+	slices.SortStableFunc(out, func(a, b wire.UnstoredResults) int {
+		switch {
+		case a.Needed == b.Needed:
+			return cmp.Compare(size(b), size(a))
+		case a.Needed:
+			return -1
+		}
+		return 1
+	})
+	return out, nil
+}
+
+// unstoredOf returns what the last attempt of a job has left only on its host, if it may have left something.
+func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
+	w := j.Work
+	if w.Run.EndedAtMS == 0 || j.NoResults {
+		return out, false
+	}
+	paths := !w.Current() && w.Unsaved != model.UnsavedDeleted && w.Unsaved != model.UnsavedEvicted
+	out = wire.UnstoredResults{JobID: j.ID(), Submitter: j.Submitter, OnlyRest: !paths, Needed: !j.State.Terminal() || w.Read && paths}
+	if w.Sizes == nil || paths && (w.Unsaved == 0 || w.Unsaved.Final()) { // the sizes can be those of an rc save
+		return out, paths
+	}
+	var bytes int64
+	if paths {
+		bytes = w.Sizes.Bytes
+	}
+	deleted := w.Unsaved == model.UnsavedDeleted || w.RestUnsaved == model.UnsavedDeleted
+	rest := w.Sizes.RestFiles > 0 && !w.RestCurrent() && !deleted
+	if rest {
+		bytes += w.Sizes.RestBytes
+	}
+	out.Bytes = &bytes
+	return out, paths || rest
+}
+
+// hasExpired estimates whether a host has deleted the files of a finished job. Hosts do not report that.
+func (v *view) hasExpired(j *model.Job, onlyRest bool) bool {
+	settings := v.Settings()
+	keptMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
+	if !j.Work.Run.Served || onlyRest && j.State == model.JobSucceeded && j.Work.Sizes.Files > 0 {
+		keptMS = bundle.Kept.Milliseconds()
+	}
+	return v.now.UnixMilli() > j.FinishedAtMS+keptMS
 }

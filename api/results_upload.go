@@ -115,6 +115,9 @@ func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error)
 		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), saveAdvice(w.SaveFailed))
 	default:
 		stored = wireStored([]*model.Job{j})
+		if stored != nil && w.Sizes != nil {
+			stored.RestFiles, stored.RestBytes = w.Sizes.RestFiles, w.Sizes.RestBytes
+		}
 	}
 	return stored, err
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,6 +16,10 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if len(j.Results) > 0 && !j.OwnedBy(who.Scope, "") {
 		out.Results = []string{"."}
 	}
+	if len(j.FromPaths) > 0 && j.OwnedBy(who.Scope, "") {
+		out.FromPaths = j.NamedSources()
+	}
+	out.ResumeSaved, out.Unfetched = j.ResumeSaved, int(j.Unfetched)
 	if j.Resume != 0 {
 		out.Resume = model.JobID(j.Resume)
 	}
@@ -54,32 +59,72 @@ func wireWork(ranks []*model.Job) *wire.Work {
 			}
 		}
 	}
-	if len(out.Hosts) == 0 && out.BoundTo == "" {
+	addServed(&out, ranks)
+	if len(out.Hosts) == 0 && out.BoundTo+out.FetchFrom == "" && out.AwaySince == nil {
 		return nil
 	}
 	slices.SortStableFunc(out.Notes, func(a, b wire.WorkNote) int { return int(a.Attempt) - int(b.Attempt) })
 	out.Stored = wireStored(ranks)
+	out.Rest, out.Saved = wireVersion(ranks, restVersion), wireVersion(ranks, savedVersion)
 	return &out
 }
 
+// addServed adds the state of what hosts serve.
+func addServed(out *wire.Work, ranks []*model.Job) {
+	out.Served = len(out.Hosts) > 0
+	for _, j := range ranks {
+		w := j.WorkState()
+		out.Served = out.Served && (w.Run.IsZero() || serves(&w) && !j.NoResults)
+		out.FetchFrom = cmp.Or(out.FetchFrom, w.FetchFrom)
+		out.AwaySince = cmp.Or(out.AwaySince, optionalTime(w.AwaySinceMS))
+		out.RestUploading = out.RestUploading || j.WantsRest() && w.RestUnsaved == 0
+		if !w.RestCurrent() {
+			out.RestUnsaved = cmp.Or(out.RestUnsaved, w.RestUnsaved.String())
+		}
+		if w.Sizes != nil {
+			out.Sizes = cmp.Or(out.Sizes, &model.ResultSizes{})
+			out.Sizes.Files += w.Sizes.Files
+			out.Sizes.Bytes += w.Sizes.Bytes
+			out.Sizes.RestFiles += w.Sizes.RestFiles
+			out.Sizes.RestBytes += w.Sizes.RestBytes
+		}
+	}
+}
+
+// serves reports whether nothing is known that keeps the host of an attempt from serving its results.
+func serves(w *model.Work) bool {
+	return w.Run.Served && !w.Unsaved.Final() && w.Unsaved != model.UnsavedUnreadable
+}
+
 // wireStored returns the sum of what the cluster has of the ranks of a job, or nil if none has stored a version.
-func wireStored(ranks []*model.Job) *wire.StoredResults {
+func wireStored(ranks []*model.Job) *wire.StoredResults { return wireVersion(ranks, storedVersion) }
+
+// A versionOf selects a version, which can be nil, and reports whether it has all that the job has written there.
+type versionOf func(*model.Work) (version *model.Version, current bool)
+
+func storedVersion(w *model.Work) (*model.Version, bool) { return w.Stored, w.Current() }
+func savedVersion(w *model.Work) (*model.Version, bool)  { return w.Saved, false }
+func restVersion(w *model.Work) (*model.Version, bool)   { return w.Rest, w.RestCurrent() }
+
+// wireVersion is wireStored for any version.
+func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	out, needed := wire.StoredResults{Complete: true}, false
 	var until time.Time
 	for _, j := range ranks {
 		w := j.WorkState()
-		out.Complete = out.Complete && (w.Run.IsZero() || w.Current())
+		version, current := of(&w)
+		out.Complete = out.Complete && (w.Run.IsZero() || current)
 		needed = needed || w.Read || !j.State.Terminal()
-		if w.Stored == nil {
+		if version == nil {
 			continue
 		}
-		out.Attempt = max(out.Attempt, w.Stored.Attempt)
-		if at := wireTime(w.Stored.AtMS); at.After(out.At) {
+		out.Attempt = max(out.Attempt, version.Attempt)
+		if at := wireTime(version.AtMS); at.After(out.At) {
 			out.At = at
 		}
-		if b := w.Stored.Bundle; b != nil {
+		if b := version.Bundle; b != nil {
 			out.Files, out.Bytes = out.Files+b.Files, out.Bytes+b.Bytes
-			if kept := wireTime(max(w.Stored.AtMS, j.FinishedAtMS)).Add(bundle.Kept); kept.After(until) {
+			if kept := wireTime(max(version.AtMS, j.FinishedAtMS)).Add(bundle.Kept); kept.After(until) {
 				until = kept
 			}
 		}

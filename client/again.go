@@ -52,6 +52,8 @@ type AgainOptions struct {
 	RequestID             string
 	// Resume starts the new job with the results of the earlier one.
 	Resume bool
+	// ResumeSaved lets Resume take the version of the last rc save.
+	ResumeSaved bool
 }
 
 // AgainArrayOptions select the members of an array that is submitted again, and change its limits.
@@ -124,6 +126,6 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Bundle: o.Bundle, Files: o.Files, DeviceID: o.DeviceID, Selector: o.Selector, GPUs: o.GPUs, Count: o.Count, Hosts: o.Hosts,
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: inSeconds(o.Keep),
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
-		Results: list(o.Results), NoResults: o.NoResults, From: list(o.From), Secrets: o.Secrets, Resume: o.Resume,
+		Results: list(o.Results), NoResults: o.NoResults, From: list(o.From), Secrets: o.Secrets, Resume: o.Resume, ResumeSaved: o.ResumeSaved,
 	}
 }

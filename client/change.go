@@ -17,12 +17,14 @@ type ChangeOptions struct {
 	Name       *string // "" removes it
 	// NoResults lets the job start without the results for which it waits, and stores no further ones.
 	NoResults bool
+	// StopWaiting is like NoResults, but later results follow the job as before.
+	StopWaiting bool
 	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
 	AtOnce *int
 }
 
 func (c *Client) changeRequest(o ChangeOptions) wire.ChangeRequest {
-	body := wire.ChangeRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Priority: o.Priority, Name: o.Name, NoResults: o.NoResults, AtOnce: o.AtOnce}
+	body := wire.ChangeRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Priority: o.Priority, Name: o.Name, NoResults: o.NoResults, StopWaiting: o.StopWaiting, AtOnce: o.AtOnce}
 	if o.MaxRuntime != nil {
 		body.MaxRuntimeSeconds = new(seconds(*o.MaxRuntime))
 	}

@@ -81,6 +81,8 @@ type SubmitOptions struct {
 	// it continues; see wire.SubmitRequest.
 	From   []string
 	Resume string
+	// ResumeSaved continues from the last rc save of that job.
+	ResumeSaved bool
 	// Image is the container image in which the command runs, and Mounts are directories of the device host
 	// for it; see wire.SubmitRequest.
 	Image  string
@@ -202,7 +204,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 	return wire.SubmitRequest{
 		DeviceID: o.DeviceID, Selector: o.Selector, Command: o.Command, Cwd: o.Cwd, Env: o.Env, Secrets: o.Secrets,
 		Submitter: o.Submitter, IdempotencyKey: o.IdempotencyKey, Priority: o.Priority,
-		Results: o.Results, NoResults: o.NoResults, From: o.From, Resume: o.Resume,
+		Results: o.Results, NoResults: o.NoResults, From: o.From, Resume: o.Resume, ResumeSaved: o.ResumeSaved,
 		MaxRuntimeSeconds: seconds(o.MaxRuntime), IdleTimeoutSeconds: seconds(o.IdleTimeout),
 		Name: o.Name, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, Kind: o.Kind, Reason: o.Reason, Stdio: o.Stdio,
 		Hold: o.Hold, Job: o.Job, Files: o.Files, SessionSeconds: seconds(o.Session), ClientCwd: o.ClientCwd, ClientVenv: o.ClientVenv,

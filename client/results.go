@@ -44,11 +44,35 @@ func (c *Client) SaveResults(ctx context.Context, jobID string) (wire.StoredResu
 // StoredResults returns the parts of the results that the controllers have of a job, on all its hosts. Only the owner
 // may call it. ResultsObject reads them.
 func (c *Client) StoredResults(ctx context.Context, jobID string) (model.Layer, error) {
-	layer, _, err := fetch[model.Layer](ctx, c, c.readResults(jobID, "/results?submitter="+url.QueryEscape(c.submitter)))
+	return c.storedVersion(ctx, jobID, url.Values{})
+}
+
+// AllStoredResults is StoredResults with the parts of wire.Work.Rest after the others.
+func (c *Client) AllStoredResults(ctx context.Context, jobID string) (model.Layer, error) {
+	return c.storedVersion(ctx, jobID, url.Values{"version": {"all"}})
+}
+
+// SavedResults is StoredResults for the last rc save of a job with wire.Work.Saved.
+func (c *Client) SavedResults(ctx context.Context, jobID string) (model.Layer, error) {
+	return c.storedVersion(ctx, jobID, url.Values{"version": {"saved"}})
+}
+
+func (c *Client) storedVersion(ctx context.Context, jobID string, query url.Values) (model.Layer, error) {
+	query.Set("submitter", c.submitter)
+	layer, _, err := fetch[model.Layer](ctx, c, c.readResults(jobID, "/results?"+query.Encode()))
 	if err != nil {
 		return model.Layer{}, err
 	}
 	return *layer, nil
+}
+
+// UnstoredResults lists the jobs in the history and the queue with results that only this host has.
+func (c *Client) UnstoredResults(ctx context.Context, host string) ([]wire.UnstoredResults, error) {
+	list, err := get[[]wire.UnstoredResults](ctx, c, "/v1/hosts/"+url.PathEscape(host)+"/results")
+	if err != nil {
+		return nil, err
+	}
+	return *list, nil
 }
 
 // JobLayers returns what the host of a job writes over the files of its submit. Only that host may call it.

@@ -236,6 +236,9 @@ func jobBytes(j *model.Job) int64 {
 		n += argBytes + len(name)
 	}
 	n += (len(j.After) + len(j.From)) * parentBytes
+	for _, p := range j.FromPaths {
+		n += parentBytes + argBytes + len(p.Path)
+	}
 	if j.Bundle != nil {
 		n += bundleBytes + len(j.Bundle.ID) + len(j.Bundle.Commit)
 	}

@@ -79,7 +79,7 @@ func (s *JobSpec) checkResults() error {
 	case s.HasSources() && s.Files:
 		return errors.New("a job that starts with the results of another needs its files in the cluster, and they cannot be stored there; exclude large files in .rcignore")
 	}
-	return nil
+	return s.checkSourcePaths()
 }
 
 // Layer is a part of the files with which a job starts. Each layer replaces the files of the submit and of

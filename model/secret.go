@@ -99,7 +99,7 @@ func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 	names := slices.Sorted(maps.Keys(job.Env))
 	err := cmp.Or(
 		s.CheckNoSecretIn("the name or the reason", job.Name, job.Note),
-		s.CheckNoSecretIn("a path", slices.Concat([]string{job.Cwd}, job.Mounts, job.Results)...),
+		s.CheckNoSecretIn("a path", slices.Concat([]string{job.Cwd}, job.Mounts, job.Results, job.NamedSources())...),
 		s.CheckNoSecretIn("the image or its entrypoint", job.Image, job.Entrypoint),
 		s.CheckNoSecretIn("an option", append([]string{job.Selector, job.Pinned, job.ClientKey, string(job.Pull)}, job.Notify...)...),
 		s.CheckNoSecretIn("the name of a variable", names...),

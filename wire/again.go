@@ -58,6 +58,8 @@ type AgainRequest struct {
 	SessionSeconds int64    `json:"session_seconds,omitempty"`
 	// Resume starts the new job with the results of the earlier one, which must have ended.
 	Resume bool `json:"resume,omitempty"`
+	// ResumeSaved is as in SubmitRequest.
+	ResumeSaved bool `json:"resume_saved,omitempty"`
 }
 
 // ArrayAgainRequest is the body of POST /v1/arrays/{id}/again.

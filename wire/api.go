@@ -89,6 +89,11 @@ type Job struct {
 	NoResults bool     `json:"no_results,omitempty"`
 	From      []string `json:"from,omitempty"`
 	Resume    string   `json:"resume,omitempty"`
+	// FromPaths is From of the submit if that has an ID:PATH, because From has only IDs. Only the submitter gets it.
+	FromPaths   []string `json:"from_paths,omitempty"`
+	ResumeSaved bool     `json:"resume_saved,omitempty"` // as in SubmitRequest
+	// Unfetched is how often the job returned to the queue because it could not fetch files from another host.
+	Unfetched int `json:"unfetched,omitempty"`
 	// Work is the state of the results. Only GET /v1/jobs/{id} has it for all hosts of a job; lists have that of the rank.
 	Work *Work `json:"work,omitempty"`
 

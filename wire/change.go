@@ -10,6 +10,8 @@ type ChangeRequest struct {
 	Name              *string `json:"name,omitempty"` // "" removes it
 	// NoResults lets the job start on any host without the results for which it waits, and stores no further ones.
 	NoResults bool `json:"no_results,omitempty"`
+	// StopWaiting lets the job start without the results that it cannot get now. Later ones follow it as before.
+	StopWaiting bool `json:"stop_waiting,omitempty"`
 	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
 	AtOnce *int `json:"at_once,omitempty"`
 }

@@ -24,6 +24,22 @@ type Work struct {
 	BoundTo    string     `json:"bound_to,omitempty"`
 	BoundSince *time.Time `json:"bound_since,omitempty"`
 	Notes      []WorkNote `json:"notes,omitempty"`
+
+	// Served: the hosts send what is not stored to the jobs that need it, so Unsaved binds no job.
+	Served bool `json:"served,omitempty"`
+	// Sizes are those at the end of the last attempt, or at its last rc save. The rest is what the job has written
+	// outside of its paths of results.
+	Sizes *model.ResultSizes `json:"sizes,omitempty"`
+	// Rest, RestUploading and RestUnsaved are Stored, Uploading and Unsaved for the rest.
+	Rest          *StoredResults `json:"rest,omitempty"`
+	RestUploading bool           `json:"rest_uploading,omitempty"`
+	RestUnsaved   string         `json:"rest_unsaved,omitempty"`
+	// Saved is the version of the last rc save.
+	Saved *StoredResults `json:"saved,omitempty"`
+	// FetchFrom is the host with most of the files that the job needs for its start and that no controller has.
+	FetchFrom string `json:"fetch_from,omitempty"`
+	// AwaySince is since when the queued job has waited for the files of a host that is not in contact.
+	AwaySince *time.Time `json:"away_since,omitempty"`
 }
 
 // StoredResults describes results on the controllers. On several hosts, Files and Bytes are sums over the ranks.
@@ -36,6 +52,9 @@ type StoredResults struct {
 	Complete bool `json:"complete"`
 	// Until is how long the controllers keep them if they have room; omitted while a job needs them.
 	Until *time.Time `json:"until,omitempty"`
+	// RestFiles and RestBytes are set in a Save: it has left out that much outside of the paths of results.
+	RestFiles int64 `json:"rest_files,omitempty"`
+	RestBytes int64 `json:"rest_bytes,omitempty"`
 }
 
 // HostResults describes the results in the directory of a job. On several hosts, Files and Bytes are sums over the ranks.
@@ -120,6 +139,26 @@ const (
 	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; read its parts again
 	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
 )
+
+// UnstoredResults describes the results of a job that only one host has.
+type UnstoredResults struct {
+	JobID     string `json:"job_id"`
+	Submitter string `json:"submitter"`
+	// Bytes is omitted if the host has not reported the size.
+	Bytes *int64 `json:"bytes,omitempty"`
+	// OnlyRest: the paths of results are stored, and these are the files outside of them.
+	OnlyRest bool `json:"only_rest,omitempty"`
+	// Needed: the job has not ended, or is a source of one that has not.
+	Needed bool `json:"needed,omitempty"`
+}
+
+// NamedSources returns From of the submit, as far as the caller may see it.
+func (j *Job) NamedSources() []string {
+	if len(j.FromPaths) > 0 {
+		return j.FromPaths
+	}
+	return j.From
+}
 
 // DrainResults names the first jobs whose results are only on a drained host. Drain points to it, and so stays
 // comparable.

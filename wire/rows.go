@@ -49,7 +49,9 @@ type JobRow struct {
 	Requeue     bool        `json:"requeue,omitempty"`
 	Requeues    int         `json:"requeues,omitempty"`
 	Claim       []string    `json:"claim,omitempty"`
-	BoundTo     string      `json:"bound_to,omitempty"` // as in Work
+	BoundTo     string      `json:"bound_to,omitempty"`   // as in Work
+	FetchFrom   string      `json:"fetch_from,omitempty"` // as in Work
+	AwaySince   *time.Time  `json:"away_since,omitempty"` // as in Work
 
 	// Array is set if the row stands for an array. It has the place of the first member, the devices of all
 	// members and their earliest start.
@@ -130,6 +132,7 @@ func (j *Job) Row(detail RowDetail) JobRow {
 	}
 	if j.Work != nil {
 		row.BoundTo = j.Work.BoundTo
+		row.FetchFrom, row.AwaySince = j.Work.FetchFrom, j.Work.AwaySince
 	}
 	if len(j.Gates) > 0 {
 		row.After = slices.Concat(j.After, j.AfterAny)

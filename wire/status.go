@@ -81,6 +81,8 @@ const (
 	ProblemUsedOutside = "device_used_outside"
 	// ProblemBound: queued jobs can start only on one host, because results that they need are only there.
 	ProblemBound = "job_bound"
+	// ProblemResultsAway: queued jobs wait for results whose host is not in contact.
+	ProblemResultsAway = "results_host_away"
 	// ProblemSlotsFull: jobs without a GPU wait, because all slots that suit them are in use.
 	ProblemSlotsFull = "slots_full"
 	// ProblemNoRedundancy: there are two voters, and both are needed.
@@ -92,7 +94,7 @@ const (
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
 	switch p.Code {
-	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames:
+	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames:
 		return true
 	}
 	return false

@@ -74,9 +74,12 @@ type SubmitRequest struct {
 	NoResults bool     `json:"no_results,omitempty"` // see Results
 	// From are the complete IDs of jobs and arrays of the same owner with whose results the job starts. Each is
 	// also in After, unless AfterAny has it. Results and From give a job without files an empty directory.
+	// ID:PATH brings only that path of the results, unless the ID is also there without a path.
 	From []string `json:"from,omitempty"`
 	// Resume is the complete ID of a job that has ended. Its results become those of this job.
 	Resume string `json:"resume,omitempty"`
+	// ResumeSaved takes the version of that job's last rc save instead of its last results. It needs Resume.
+	ResumeSaved bool `json:"resume_saved,omitempty"`
 	// SessionSeconds ends the job after this time without a heartbeat.
 	SessionSeconds int64 `json:"session_seconds,omitempty"`
 	// Notify are up to 10 people to notify when the job has started after a time in the queue, when it has
@@ -144,7 +147,7 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 	if err != nil {
 		return model.JobSpec{}, err
 	}
-	from, err := model.ParseSources(in.From)
+	from, fromPaths, err := model.ParseSourcePaths(in.From)
 	if err != nil {
 		return model.JobSpec{}, err
 	}
@@ -200,6 +203,8 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		NoResults:    in.NoResults,
 		From:         from,
 		Resume:       resume,
+		FromPaths:    fromPaths,
+		ResumeSaved:  in.ResumeSaved,
 	}, nil
 }
 

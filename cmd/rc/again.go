@@ -25,6 +25,7 @@ type againCmd struct {
 	Failed bool   `help:"Of an array: only the jobs that did not succeed."`
 	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, in place of the earlier files."`
 	Resume bool   `help:"Start with the results of the earlier job, such as its checkpoints."`
+	Saved  bool   `help:"With --resume: start with the version of its last rc save."`
 	resultsFlags
 
 	Device string `short:"d" placeholder:"DEV" help:"Use this device instead, or several separated by commas."`

@@ -85,7 +85,7 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	spec := model.JobSpec{Env: env, Secrets: v.Secret}
 	texts := slices.Concat(v.Command, slices.Sorted(maps.Values(spec.PlainEnv())))
 	v.each.SpellColumns(texts)
-	fixed := map[string][]string{"--cwd": {v.Cwd}, "--name": {v.Name}, "--device": {v.Device}, "--select": {v.Select}, "--image": {v.Image}, "--mount": v.Mount, "--results": v.Results, "--entrypoint": v.withEntrypoint(nil)}
+	fixed := map[string][]string{"--cwd": {v.Cwd}, "--name": {v.Name}, "--device": {v.Device}, "--select": {v.Select}, "--image": {v.Image}, "--mount": v.Mount, "--results": v.Results, "--from": v.From, "--entrypoint": v.withEntrypoint(nil)}
 	for _, flag := range slices.Sorted(maps.Keys(fixed)) {
 		if err := v.each.CheckUnreplaced(flag, fixed[flag]...); err != nil {
 			return err

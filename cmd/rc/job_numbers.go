@@ -122,10 +122,15 @@ func (n *numbers) expand(v *kong.Value) (err error) {
 	for _, word := range words {
 		parts := strings.Split(*word, ",")
 		for i, part := range parts {
+			path := ""
+			if colon := strings.Index(part, ":"); colon >= 0 && v.Name == "from" {
+				part, path = part[:colon], part[colon:]
+			}
 			if number := strings.TrimSpace(part); isJobNumber(number) {
 				if parts[i], err = n.idFor(number, use); err != nil {
 					return err
 				}
+				parts[i] += path
 			}
 		}
 		*word = strings.Join(parts, ",")

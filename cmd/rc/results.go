@@ -8,9 +8,9 @@ import (
 
 // resultsFlags are the flags of rc run and rc again for the files that a job writes, and for those of other jobs.
 type resultsFlags struct {
-	Results   []string `placeholder:"PATH" sep:"none" help:"Keep only this path of what the job writes, and store it in the cluster at its end. Can be repeated."`
+	Results   []string `placeholder:"PATH" sep:"none" help:"Store this path of what the job writes in the cluster at its end. Can be repeated."`
 	NoResults bool     `help:"Never store what the job writes, not even when it returns to the queue."`
-	From      []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results. Can be repeated."`
+	From      []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results; ID:PATH brings only that path. Can be repeated."`
 }
 
 const (
@@ -45,9 +45,12 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 		return err
 	}
 	c.NoResults, c.Resume = ifGiven(a, "no-results", v.NoResults), v.Resume
+	c.ResumeSaved = v.Saved
 	refuse := func(text string) error { return &failure.Usage{Text: text} }
 	waits := v.Resume || c.From != nil && len(*c.From) > 0
 	switch {
+	case v.Saved && !v.Resume:
+		return refuse("--saved chooses the version that --resume continues; add --resume")
 	case v.NoResults && c.Results != nil && len(*c.Results) > 0:
 		return refuse(resultsAndNone)
 	case waits && v.In != "":

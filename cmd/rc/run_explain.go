@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
+	"rcd/model"
 )
 
 // explain prints the values of .rc.yaml, the files of --sync, the devices that match the selector, and when a job would start.
@@ -40,7 +41,7 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 		if r.Client, err = r.app.client(); err != nil {
 			return err
 		}
-		for _, id := range v.From {
+		for _, id := range model.SourceIDs(v.From) {
 			if !slices.Contains(r.After, id) && !slices.Contains(r.AfterAny, id) {
 				r.After = append(r.After, id)
 			}

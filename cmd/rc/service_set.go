@@ -23,7 +23,7 @@ type serviceSetCmd struct {
 	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
 	EnvFile []string `placeholder:"FILE" sep:"none" help:"Set the variables of a .env file; --env wins. Can be repeated."`
 	Secret  []string `placeholder:"NAME" help:"Pass a variable of yours or of --env-file, and never show its value. Can be repeated."`
-	From    []string `placeholder:"ID" sep:"none" help:"Start each job with the results of this job or array. Can be repeated."`
+	From    []string `placeholder:"ID" sep:"none" help:"Start each job with the results of this job or array; ID:PATH brings only that path. Can be repeated."`
 	containerFlags
 	MaxRuntime  time.Duration `placeholder:"D" help:"Start anew after this time, e.g. 24h."`
 	IdleTimeout time.Duration `placeholder:"D" help:"Start anew after this time without output."`

@@ -82,7 +82,7 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 func (a *Again) resultOptions(earlier *wire.Job) client.SubmitOptions {
 	o := client.SubmitOptions{From: earlier.From}
 	if a.Changes.From != nil {
-		o.From = *a.Changes.From
+		o.From = model.SourceIDs(*a.Changes.From)
 	}
 	if a.Changes.Results != nil { // the earlier ones were checked at their submit
 		o.Results = *a.Changes.Results

@@ -39,12 +39,21 @@ func ResultPaths(flag string, values []string) (paths []string, err error) {
 	return paths, nil
 }
 
-// SourceIDs returns the values of a flag or an argument, which can have several IDs with commas, as
+// SourceIDs returns the values of a flag or an argument, which can have several ID or ID:PATH with commas, as
 // SubmitOptions.From. An empty value is an error: it is the ID of a submit that has failed.
 func SourceIDs(flag string, values []string) ([]string, error) {
 	ids := splitIDs(values)
-	if _, err := model.ParseSources(ids); err != nil {
+	if _, err := model.ParseSources(model.SourceIDs(ids)); err != nil {
 		return nil, &failure.Usage{Text: flag + ": " + err.Error()}
+	}
+	for i, source := range ids {
+		if id, typed, narrowed := strings.Cut(source, ":"); narrowed {
+			paths, err := ResultPaths(flag, []string{typed})
+			if err != nil {
+				return nil, err
+			}
+			ids[i] = id + ":" + paths[0]
+		}
 	}
 	return ids, nil
 }

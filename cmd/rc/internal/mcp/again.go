@@ -20,6 +20,7 @@ type AgainArgs struct {
 	Failed     bool              `json:"failed,omitempty" jsonschema:"Of an array: only the jobs that did not succeed."`
 	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory, to send its present files in place of the earlier ones."`
 	Resume     bool              `json:"resume,omitempty" jsonschema:"Start with the files that the earlier job wrote, such as checkpoints."`
+	Saved      bool              `json:"saved,omitempty" jsonschema:"With resume: those of its last rc save."`
 	Command    string            `json:"command,omitempty" jsonschema:"Another command line for bash."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Variables to add or replace."`
 	Name       *string           `json:"name,omitempty" jsonschema:"Another name."`
@@ -52,7 +53,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	if err := checkSync(in.Sync); err != nil {
 		return nil, err
 	}
-	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs, Resume: in.Resume}
+	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs, Resume: in.Resume, ResumeSaved: in.Saved}
 	if strings.TrimSpace(in.Command) != "" {
 		c.Command = []string{"bash", "-c", in.Command}
 	}

@@ -14,7 +14,7 @@ import (
 type ResultOptions struct {
 	Results   []string `json:"results,omitempty" jsonschema:"Relative paths that the job writes, such as out. The cluster stores them at its end."`
 	NoResults *bool    `json:"no_results,omitempty" jsonschema:"Do not carry written files to the next attempt."`
-	From      []string `json:"from,omitempty" jsonschema:"IDs of your jobs or arrays. It starts after them, with the files that they wrote."`
+	From      []string `json:"from,omitempty" jsonschema:"IDs of your jobs or arrays. It starts after them, with the files that they wrote; ID:PATH brings one path."`
 }
 
 // withResults returns a request with the arguments.

@@ -47,7 +47,8 @@ func (q *resultsRequest) needsDirectory() bool { return len(q.paths)+len(q.sourc
 // files of earlier ones.
 func (q *resultsRequest) resolveSources(ctx context.Context, connect func() (job.Cluster, error)) error {
 	var all []string
-	for _, text := range q.sources {
+	for _, source := range q.sources {
+		text, _, _ := strings.Cut(source, ":")
 		ids := []string{text}
 		if _, err := model.ParseSources(ids); err != nil {
 			cluster, err := connect()
@@ -58,8 +59,11 @@ func (q *resultsRequest) resolveSources(ctx context.Context, connect func() (job
 				return err
 			}
 		}
-		all = append(all, ids...)
+		for _, id := range ids {
+			all = append(all, id+source[len(text):])
+		}
 	}
-	q.sources = all
-	return nil
+	var err error
+	q.sources, err = job.SourceIDs("--from", all)
+	return err
 }
