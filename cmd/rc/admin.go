@@ -92,7 +92,12 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	}
 	devices, err := v.wait(a, c)
 	for _, d := range admin.DrainedHosts(devices) {
-		if unsaved := d.Drain.Pending().Unsaved; len(unsaved) > 0 {
+		listAll := "rc drain " + d.Device.Host + " --detach -o wide"
+		if v.Output != "" {
+			listAll = ""
+		}
+		listed := a.warnOfUnstored(c, d.Device.Host, listAll)
+		if unsaved := d.Drain.Pending().Unsaved; len(unsaved) > 0 && !listed {
 			a.logf("warning: the results of %s are only on host %s; keep its disk, and see: rc describe %s", strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
 		}
 	}
@@ -112,6 +117,28 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	}
 	fmt.Fprintf(a.stdout, "%s is drained\n", name)
 	return nil
+}
+
+// warnOfUnstored names the results that only this host has, and reports whether the controller has listed them.
+// listAll is as in admin.UnstoredLines.
+func (a *app) warnOfUnstored(c *client.Client, host, listAll string) bool {
+	var lines []string
+	list, err := admin.Unstored(a.ctx, c, host)
+	switch {
+	case len(list) > 0:
+		lines = admin.UnstoredLines(host, list, listAll)
+	case err == nil, errors.Is(err, client.ErrNotFound), failure.HasCode(err, "http_404"): // also an older controller
+	default:
+		lines = []string{fmt.Sprintf("warning: cannot list the results that only host %s has: %s", host, failure.Text(err))}
+	}
+	for _, line := range lines {
+		if a.outcome != nil {
+			a.outcome.warn(human.Clean(strings.TrimSpace(strings.TrimPrefix(line, "warning:"))))
+		} else {
+			a.logf("%s", line)
+		}
+	}
+	return err == nil
 }
 
 var errUndrained = errors.New("the drain was ended meanwhile")
@@ -205,10 +232,17 @@ type retireCmd struct {
 
 func (v *retireCmd) Run(a *app, c *client.Client) error {
 	refuse := func(text string) error { return &failure.Usage{Text: text} }
-	switch {
-	case (v.Device == "") == (v.Host == ""):
+	if (v.Device == "") == (v.Host == "") {
 		return refuse("give either a device or --host HOST")
-	case !v.Yes:
+	}
+	host := v.Host
+	if host == "" {
+		host = admin.HostLeavingWith(a.ctx, c, v.Device)
+	}
+	if host != "" {
+		a.warnOfUnstored(c, host, "")
+	}
+	if !v.Yes {
 		return refuse("this removes " + human.FirstOf(v.Device, v.Host) + " from the cluster and ends its jobs; add --yes to confirm")
 	}
 	retire, what := c.Retire, v.Device

@@ -25,6 +25,7 @@ import (
 type cpCmd struct {
 	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH, HOST:PATH or HOST:NAME:PATH on a device host."`
 	Dereference  bool          `short:"L" help:"Copy what links point to, instead of the links."`
+	Saved        bool          `help:"Copy from the version of the job's last rc save."`
 	As           string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	Timeout      time.Duration `placeholder:"D" help:"Fail if no data is transferred for this time (5m); the total time has no limit."`
 	Quiet        bool          `short:"q" help:"Do not print the progress."`
@@ -77,6 +78,9 @@ func (v *cpCmd) Run(a *app) error {
 	begun := time.Now()
 	id, result, err := job.RunCopies(a.ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		o.Submitter = submitter
+		if v.Saved {
+			return a.cluster(c).CopySaved(ctx, o)
+		}
 		return a.cluster(c).Copy(ctx, o)
 	}, copies)
 	took := time.Since(begun)

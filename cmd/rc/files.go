@@ -10,9 +10,10 @@ import (
 )
 
 type filesCmd struct {
-	Job  string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job."`
-	Path string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
-	As   string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job   string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job."`
+	Path  string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
+	Saved bool   `help:"List the version of the job's last rc save."`
+	As    string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	format
 }
 
@@ -29,7 +30,7 @@ func (v *filesCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	list, err := files.Of(a.ctx, c, a.cluster(c), v.Job, path)
+	list, err := files.Of(a.ctx, c, a.cluster(c), v.Job, files.Query{Path: path, Saved: v.Saved})
 	if err != nil && a.interrupted() {
 		return a.endInterrupted("interrupted", "")
 	} else if err != nil {

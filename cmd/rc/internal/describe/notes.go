@@ -86,6 +86,8 @@ func NothingToFetch(job *wire.Job) bool {
 // ResultsAtEnd describes what has become of the results of a job with StoresAtEnd.
 func ResultsAtEnd(job *wire.Job) string {
 	switch w := job.Work; {
+	case w.Unsaved != "" && w.Served:
+		return servedAtEnd(job)
 	case w.Unsaved != "" && w.Stored != nil:
 		return "its last results are not stored, because " + w.UnsavedText + "; the cluster has an older version"
 	case w.Unsaved != "":
@@ -189,11 +191,21 @@ func ArrayNotes(list *wire.ArrayMembers) (lines []string) {
 }
 
 // UnsavedMembers returns a text about the ended members of an array whose results are not stored, or "".
+// It leaves out those of ServedMembers.
 func UnsavedMembers(list *wire.ArrayMembers) string {
+	return unsavedMembers(list, false, "are not stored")
+}
+
+// ServedMembers is UnsavedMembers for the results that hosts serve.
+func ServedMembers(list *wire.ArrayMembers) string {
+	return unsavedMembers(list, true, "stay on their hosts")
+}
+
+func unsavedMembers(list *wire.ArrayMembers, served bool, state string) string {
 	var ids []string
 	cause := ""
 	for _, m := range list.Members {
-		if m.Work != nil && m.Work.Unsaved != "" && m.FinishedAt != nil {
+		if m.Work != nil && m.Work.Unsaved != "" && m.Work.Served == served && m.FinishedAt != nil {
 			if ids = append(ids, m.JobID); cause == "" {
 				cause = m.Work.UnsavedText
 			}
@@ -202,7 +214,7 @@ func UnsavedMembers(list *wire.ArrayMembers) string {
 	if ids == nil {
 		return ""
 	}
-	return fmt.Sprintf("the results of %s are not stored; for %s, that is because %s", someJobs(ids), ids[0], cause)
+	return fmt.Sprintf("the results of %s %s; for %s, that is because %s", someJobs(ids), state, ids[0], cause)
 }
 
 // someJobs returns a text such as "job j-3 and 2 others".

@@ -54,6 +54,8 @@ func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	}
 	if r.BoundTo != "" {
 		notes = append(notes, "bound to "+r.BoundTo)
+	} else if r.FetchFrom != "" {
+		notes = append(notes, "files on "+r.FetchFrom)
 	}
 	if r.Requeues > 0 {
 		notes = append(notes, fmt.Sprintf("requeued %dx", r.Requeues))

@@ -79,6 +79,9 @@ func rowStart(r *wire.JobRow, now time.Time) string {
 	if slices.Contains(r.Gates, wire.WaitAfter) {
 		return AfterText(&wire.Job{Gates: r.Gates, After: r.After})
 	}
+	if r.AwaySince != nil {
+		return "after a host returns"
+	}
 	if slices.Contains(r.Gates, wire.WaitResults) {
 		return "after an upload"
 	}

@@ -67,6 +67,9 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 			name = "newer ones"
 		}
 		there := *cmp.Or(w.OnHosts, &wire.HostResults{})
+		if there.State == wire.ResultsUnknown && w.Served && w.Unsaved != "" && w.Sizes != nil {
+			there = wire.HostResults{State: wire.ResultsCounted, Files: w.Sizes.Files, Bytes: w.Sizes.Bytes}
+		}
 		switch {
 		case w.Gone():
 			add(name, "were on %s", hostsText(w.Hosts))
@@ -79,15 +82,17 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 			if there.Until != nil {
 				add("kept there", "until %s, if the disk has room", human.FullTime(there.Until))
 			} else if client.Terminal(job) {
-				add("kept there", "by default for 7 days after its end (keep_directories)")
+				add("kept there", "%s after its end (keep_directories)", keptOnHost(job, false))
 			}
 		}
 	}
-	if w.Unsaved != "" {
+	if w.Unsaved != "" && w.Served {
+		add("served", "to other hosts, because %s", w.UnsavedText)
+	} else if w.Unsaved != "" {
 		add("not stored", "because %s", w.UnsavedText)
 	}
 	if w.BoundTo != "" {
 		add("bound to", "host %s, since %s; see: rc why %s", w.BoundTo, human.Ago(w.BoundSince, now), job.ID)
 	}
-	return rows
+	return append(rows, servedRows(job, now)...)
 }

@@ -222,3 +222,12 @@ func CodeOf(err error) int {
 	}
 	return ExitFailed
 }
+
+// CheckSaved returns an error unless the controllers have a version of rc save of a job. It names no job, so that
+// the members of an array have the same.
+func CheckSaved(job *wire.Job) error {
+	if job.Work == nil || job.Work.Saved == nil {
+		return NotFound("the cluster has no version of rc save of the job; omit --saved for its last results")
+	}
+	return nil
+}

@@ -103,34 +103,44 @@ type Resolver interface {
 	ResolveJob(ctx context.Context, id string) (*wire.JobView, error)
 }
 
+// Query selects among the results of a job.
+type Query struct {
+	Path  string // see CleanPath
+	Saved bool   // the version of the last rc save
+}
+
 // Of lists the results of the job or the array that a user has named.
-func Of(ctx context.Context, c *client.Client, jobs Resolver, id, path string) (*List, error) {
+func Of(ctx context.Context, c *client.Client, jobs Resolver, id string, q Query) (*List, error) {
 	if describe.IsArrayID(id) {
-		return OfArray(ctx, c, id, path)
+		return OfArray(ctx, c, id, q)
 	}
 	view, err := jobs.ResolveJob(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return OfJob(ctx, c, view, path)
+	return OfJob(ctx, c, view, q)
 }
 
 // OfJob lists the results of a job on all its hosts. It is an error if a path other than "." has none.
-func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, path string) (*List, error) {
-	l, err := ofJob(ctx, c, view, path)
+func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
+	l, err := ofJob(ctx, c, view, q)
 	if err != nil {
 		return nil, err
 	}
 	return l.finish()
 }
 
-func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, path string) (*List, error) {
+func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
 	job := &view.Job
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	l := &List{ID: job.ID, path: path, job: job}
-	err := l.addJob(ctx, c, view)
+	l := &List{ID: job.ID, path: q.Path, job: job}
+	add := l.addJob
+	if q.Saved {
+		add = l.addSaved
+	}
+	err := add(ctx, c, view)
 	if failure.HasCode(err, codeNotOwner) {
 		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results, with the same token", job.ID, job.Submitter))
 	}
@@ -186,7 +196,7 @@ func (l *List) merge() {
 }
 
 // OfArray is OfJob for the members of an array that have started.
-func OfArray(ctx context.Context, c *client.Client, id, path string) (*List, error) {
+func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, error) {
 	array, err := c.ArrayMembers(ctx, id, client.MembersOptions{})
 	if err != nil {
 		return nil, err
@@ -197,7 +207,7 @@ func OfArray(ctx context.Context, c *client.Client, id, path string) (*List, err
 	if len(members) == 0 {
 		return nil, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id))
 	}
-	l := &List{ID: id, path: path}
+	l := &List{ID: id, path: q.Path}
 	if left := array.Array.Size - len(members); left > 0 {
 		text := fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id)
 		l.warn(text, sharedWarning{text: text})
@@ -207,7 +217,7 @@ func OfArray(ctx context.Context, c *client.Client, id, path string) (*List, err
 		if err != nil {
 			return nil, err
 		}
-		return ofJob(ctx, c, view, path)
+		return ofJob(ctx, c, view, q)
 	})
 	if err != nil {
 		return nil, err

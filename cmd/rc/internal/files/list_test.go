@@ -42,7 +42,7 @@ func TestMembersOnAHostThatIsAwayShareAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	l, err := OfArray(t.Context(), c, "a-1", ".")
+	l, err := OfArray(t.Context(), c, "a-1", Query{Path: "."})
 	if err != nil {
 		t.Fatal(err)
 	}

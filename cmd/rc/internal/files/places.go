@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
@@ -24,9 +25,9 @@ import (
 // addJob adds the results of a job that has run.
 func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView) error {
 	// The owner can change the directory in a kept hold, after the upload.
-	if s := storedOf(&view.Job); s != nil && s.Complete && view.Job.KeptBy == "" {
+	if s := describe.StoredVersion(&view.Job); s != nil && s.Complete && !l.needsRest(&view.Job) && view.Job.KeptBy == "" {
 		// If the controllers have evicted them, or the job has started again, its hosts have them.
-		if err := l.addStored(ctx, c, s); err == nil || affectsAll(err) {
+		if err := l.addStored(ctx, stored.All{Client: c}, s); err == nil || affectsAll(err) {
 			return err
 		}
 	}
@@ -44,28 +45,62 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 	return err
 }
 
-func storedOf(job *wire.Job) *wire.StoredResults {
-	if job.Work == nil {
-		return nil
+// needsRest reports whether the list can have files outside of --results that the controllers lack.
+func (l *List) needsRest(job *wire.Job) bool {
+	return describe.LacksRest(job.Work) && !slices.ContainsFunc(job.Results, func(p string) bool { return bundle.Within(l.path, p) })
+}
+
+// addSaved adds the version of the last rc save.
+func (l *List) addSaved(ctx context.Context, c *client.Client, view *wire.JobView) error {
+	if err := failure.CheckSaved(&view.Job); err != nil {
+		return &unlisted{err, sharedWarning{l.ID, err.Error()}}
 	}
-	return job.Work.Stored
+	return l.addStored(ctx, stored.Saved{Client: c}, view.Job.Work.Saved)
+}
+
+// addStoredRank adds all that the controllers have of a rank. It describes what they lack outside of --results.
+func (l *List) addStoredRank(ctx context.Context, c *client.Client, rank *wire.Job) (missing string, err error) {
+	version := describe.StoredVersion(rank)
+	err = l.addStored(ctx, stored.All{Client: c}, version, rank.ID)
+	if errors.Is(err, client.ErrBundleLost) && rank.Work.Rest != nil && rank.Work.Stored != nil { // the rest can expire first
+		return "the controllers no longer have the files outside of --results", l.addStored(ctx, c, version, rank.ID)
+	}
+	return describe.MissingRest(rank.Work), err
+}
+
+// preferStored lets the stored paths of --results replace those in the list of a host, which then has only the files
+// that no controller has. After an error, the list remains that of the host.
+func (l *List) preferStored(ctx context.Context, c *client.Client, rank *wire.Job) {
+	onHost := l.Files
+	l.Files = nil
+	_ = l.addStored(ctx, c, rank.Work.Stored, rank.ID)
+	l.Files = append(l.Files, onHost...)
+	l.merge()
 }
 
 // addRank adds what the host of a rank has, or else the last version that it has stored.
 func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) error {
+	version := describe.StoredVersion(rank)
+	onlyRest := version != nil && version.Complete && rank.KeptBy == "" && describe.LacksRest(rank.Work)
 	err := l.addHost(ctx, c, rank)
+	if err == nil && onlyRest {
+		l.preferStored(ctx, c, rank)
+	}
 	if err == nil || affectsAll(err) || ctx.Err() != nil {
 		return err
 	}
 	l.Files = nil
 	why, elsewhere := whyNotOnHost(rank, err), "the controllers do not have them"
-	if s := storedOf(rank); s != nil {
-		switch err := l.addStored(ctx, c, s, rank.ID); {
+	if s := describe.StoredVersion(rank); s != nil {
+		switch missing, err := l.addStoredRank(ctx, c, rank); {
 		case errors.Is(err, client.ErrBundleLost):
 			elsewhere = "the controllers no longer have them"
 		case err != nil:
 			return err
 		case s.Complete:
+			if missing != "" {
+				l.warn(fmt.Sprintf("job %s: %s: %s", rank.ID, missing, why), sharedWarning{rank.ID, "files outside of --results are missing or older: " + why})
+			}
 			return nil
 		default:
 			l.warn(fmt.Sprintf("job %s may have written more since it stored these results at %s: %s", rank.ID, human.FullTime(&s.At), why),
@@ -102,7 +137,7 @@ func whyNotOnHost(rank *wire.Job, err error) string {
 const codeHostSilent = "host_silent"
 
 // addStored adds the version that the controllers have of all ranks, or of the named ones.
-func (l *List) addStored(ctx context.Context, c *client.Client, version *wire.StoredResults, ranks ...string) error {
+func (l *List) addStored(ctx context.Context, c stored.Cluster, version *wire.StoredResults, ranks ...string) error {
 	results, err := stored.Open(ctx, c, l.ID, ranks...)
 	if err != nil {
 		return err
@@ -126,6 +161,9 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 	at := Place{Host: hostOf(rank), rank: rank}
 	kept, err := resultlist.Read(&list, func(e bundle.Entry) { l.add(e, at) })
 	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
+		if describe.RestExpiresEarly(rank) && rank.Work.Stored != nil { // the paths are listed from the controllers
+			kept = min(kept, bundle.Kept)
+		}
 		for i := range l.Files {
 			l.Files[i].Until = end.Add(kept)
 		}

@@ -57,6 +57,11 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	if r.again = a; describe.IsArrayID(a.ID) {
 		r.Members = &client.ArrayOptions{}
 	}
+	if a.Changes.Resume && a.Changes.ResumeSaved {
+		if err := r.checkSaved(a.ID, earlier); err != nil {
+			return nil, client.SubmitOptions{}, err
+		}
+	}
 	o := a.resultOptions(earlier)
 	parents := slices.DeleteFunc(slices.Concat(earlier.After, earlier.AfterAny), func(id string) bool { return slices.Contains(o.From, id) })
 	if len(parents) > 0 && len(r.After)+len(r.AfterAny) == 0 {

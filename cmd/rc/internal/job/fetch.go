@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
@@ -45,6 +46,7 @@ type fetcher struct {
 	owner *client.Client
 	hosts func() ([]wire.Host, error)
 	away  sync.Map // by host, the reason why it starts no copy
+	saved bool     // it reads the last rc save, and no host
 }
 
 // newFetcher returns a fetcher for a submitter. The caller closes its owner.
@@ -67,7 +69,7 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 	default: // the ID of a later rank names only its own files
 		ranks = slices.DeleteFunc(view.Ranks, func(j wire.Job) bool { return j.ID != view.Job.ID })
 	}
-	if len(ranks) == 1 && !hasStored(&ranks[0], o) {
+	if len(ranks) == 1 && !f.saved && !hasStored(&ranks[0], o) {
 		return f.fromHostOnly(ctx, &ranks[0], o)
 	}
 	said := map[string]bool{}
@@ -220,10 +222,13 @@ func explainPull(ctx context.Context, sides []side, err error) error {
 // openRank gets the list of the files of a rank.
 func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOptions) side {
 	o.JobID = rank.ID
+	if f.saved {
+		return f.openSaved(ctx, rank, o)
+	}
 	var patience time.Duration
 	switch {
 	case !hasStored(rank, o):
-	case rank.Work.Stored.Complete:
+	case describe.StoredVersion(rank).Complete:
 		patience = finalPatience
 	default:
 		patience = olderPatience
@@ -305,10 +310,15 @@ func (f *fetcher) markAway(host string, err error) error {
 
 // openStored gets the list from the stored results of a rank, whose host has failed with cause.
 func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyOptions, cause error) side {
-	version := rank.Work.Stored
+	version := describe.StoredVersion(rank)
 	names, _ := storedNames(rank, o)
 	o.More = names[1:]
-	results, err := stored.Open(ctx, f.owner, rank.ID, rank.ID)
+	results, err := stored.Open(ctx, stored.All{Client: f.owner}, rank.ID, rank.ID)
+	missingRest := describe.MissingRest(rank.Work)
+	if errors.Is(err, client.ErrBundleLost) && rank.Work.Rest != nil && rank.Work.Stored != nil { // the rest can expire first
+		results, err = stored.Open(ctx, f.owner, rank.ID, rank.ID)
+		missingRest = "the controllers no longer have the files outside of --results"
+	}
 	if errors.Is(err, client.ErrBundleLost) {
 		return side{err: withCause(cause, "the controllers no longer have the results either")}
 	}
@@ -328,8 +338,13 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 		return side{err: withCause(cause, lacks)}
 	}
 	note := cause.Error() + "; copying " + what
-	if !version.Complete {
+	if rank.Work.Stored == nil {
+		note += "; the paths of --results are missing"
+	} else if !version.Complete {
 		note += "; later changes are missing"
+	}
+	if missingRest != "" && slices.ContainsFunc(names, func(name string) bool { return !isWanted(rank.Results, name) }) {
+		note += "; " + missingRest
 	}
 	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note, version: version}
 }
@@ -381,7 +396,7 @@ func (e *notStored) Unwrap() error { return filecopy.ErrNotFound }
 // hasStored reports whether the controllers have results of a rank, and a source of a copy can be among them.
 func hasStored(rank *wire.Job, o client.CopyOptions) bool {
 	_, inside := storedNames(rank, o)
-	return inside && rank.Work != nil && rank.Work.Stored != nil
+	return inside && describe.StoredVersion(rank) != nil
 }
 
 // storedNames returns the sources of a copy as paths from the top of the directory of a rank, as far as they are in

@@ -134,6 +134,12 @@ func (t *noteReporter) update(emit func(Event), job *wire.Job) {
 			emit(Noted{JobID: job.ID, Text: note.Message})
 		}
 	}
+	if size := describe.CarriedRest(job); size != "" {
+		text := fmt.Sprintf("what attempt %d left outside of --results follows it, too", job.EarlierAttempts[len(job.EarlierAttempts)-1].Number)
+		if _, seen := t.seen.LoadOrStore([2]string{job.ID, text}, true); !seen {
+			emit(Noted{JobID: job.ID, Text: text + ": " + size})
+		}
+	}
 }
 
 // ReportNotes reports the notes that a job has now.
@@ -180,11 +186,14 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	case !describe.StoresAtEnd(job):
 	case describe.NothingToFetch(job):
 		c.emit(Warning{Text: fmt.Sprintf("job %s: %s", job.ID, describe.ResultsAtEnd(job))})
-	case job.Work.Unsaved != "":
+	case job.Work.Unsaved != "" && !job.Work.Served:
 		c.emit(Warning{Text: ResultsKept{Job: job}.String()})
 	default:
 		c.emit(ResultsKept{Job: job})
 		c.warnOfLinks(ctx, job)
+	}
+	if text := describe.RestText(job); text != "" && describe.StoresAtEnd(job) && !job.Work.Uploading {
+		c.emit(Noted{JobID: job.ID, Text: "outside of --results: " + text})
 	}
 	return job
 }
@@ -254,6 +263,11 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 	if text := describe.UnsavedMembers(list); text != "" {
 		c.emit(Warning{Text: text})
 	}
+	for _, text := range []string{describe.ServedMembers(list), describe.RestOfMembers(list)} {
+		if text != "" {
+			c.emit(ArrayNote{Text: text})
+		}
+	}
 	empty := func(m wire.ArrayMember) bool { return ran(m) && describe.NothingToFetch(&wire.Job{Work: m.Work}) }
 	if !slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return ran(m) && !empty(m) }) {
 		c.emit(Warning{Text: fmt.Sprintf("no job of array %s has results in %s", list.Array.ID, human.WholeCommand(member.Results))})
@@ -291,10 +305,14 @@ type Saved struct {
 }
 
 func (e Saved) String() string {
-	if e.Stored.Files == 0 {
-		return fmt.Sprintf("job %s has no results yet, so nothing was stored", e.JobID)
+	rest := ""
+	if e.Stored.RestFiles > 0 {
+		rest = "; outside of --results, and not saved: " + describe.Size(e.Stored.RestFiles, e.Stored.RestBytes)
 	}
-	return fmt.Sprintf("stored the results of job %s: %s", e.JobID, describe.StoredSize(&e.Stored))
+	if e.Stored.Files == 0 {
+		return fmt.Sprintf("job %s has no results yet, so nothing was stored", e.JobID) + rest
+	}
+	return fmt.Sprintf("stored the results of job %s: %s", e.JobID, describe.StoredSize(&e.Stored)) + rest
 }
 
 // Save stores the results of the job whose token the client has, and reports Saving at an interval. It returns

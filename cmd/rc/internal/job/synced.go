@@ -38,11 +38,16 @@ func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, fileco
 	case o.Push || o.JobID == "":
 		return c.Client.Copy(ctx, o)
 	}
+	return c.copyFromJob(ctx, o, false)
+}
+
+func (c Cluster) copyFromJob(ctx context.Context, o client.CopyOptions, saved bool) (string, filecopy.Result, error) {
 	f, err := c.newFetcher(ctx, o.Submitter)
 	if err != nil {
 		return "", filecopy.Result{}, err
 	}
 	defer f.owner.Close()
+	f.saved = saved
 	switch {
 	case describe.IsArrayID(o.JobID):
 		return f.fetchArray(ctx, o)

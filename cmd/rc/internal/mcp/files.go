@@ -19,9 +19,10 @@ import (
 
 // FilesArgs are the arguments of the tool files.
 type FilesArgs struct {
-	Job  string `json:"job" jsonschema:"ID of a job or an array of yours."`
-	Path string `json:"path,omitempty" jsonschema:"Only this file or directory, such as out."`
-	Read bool   `json:"read,omitempty" jsonschema:"Return the text of the file at path, up to 50000 bytes."`
+	Job   string `json:"job" jsonschema:"ID of a job or an array of yours."`
+	Path  string `json:"path,omitempty" jsonschema:"Only this file or directory, such as out."`
+	Read  bool   `json:"read,omitempty" jsonschema:"Return the text of the file at path, up to 50000 bytes."`
+	Saved bool   `json:"saved,omitempty" jsonschema:"Of its last rc save."`
 }
 
 // Files lists the results of a job or an array, or returns the text of one.
@@ -40,7 +41,7 @@ func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answe
 		return nil, err
 	}
 	defer owner.Close()
-	list, err := files.Of(ctx, owner, t.cluster(nil), in.Job, path)
+	list, err := files.Of(ctx, owner, t.cluster(nil), in.Job, files.Query{Path: path, Saved: in.Saved})
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,9 @@ func resultsText(j *wire.Job) (text string) {
 		return text
 	}
 	text += ". Results: " + textfmt.Line(describe.ResultsAtEnd(j))
+	if rest := describe.RestText(j); rest != "" {
+		text += ". Outside of its paths of results: " + textfmt.Line(rest)
+	}
 	if !describe.NothingToFetch(j) {
 		text += ". List or read them: " + next("files", `"job":%q`, j.ID)
 		if fetch := describe.FetchCommand(j); fetch != "" {

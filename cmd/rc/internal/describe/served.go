@@ -1,0 +1,166 @@
+package describe
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// The rest of a job is what it has written outside of its --results.
+
+// HasRest reports whether the host has reported a rest. w can be nil.
+func HasRest(w *wire.Work) bool { return w != nil && w.Sizes != nil && w.Sizes.RestFiles > 0 }
+
+// LacksRest reports whether the controllers lack the last state of the rest. w can be nil.
+func LacksRest(w *wire.Work) bool {
+	if w != nil && w.Rest != nil && (w.Rest.Complete || w.Rest.Files > 0) {
+		return !w.Rest.Complete
+	}
+	return HasRest(w)
+}
+
+// MissingRest describes what the controllers lack of the rest, or returns "".
+func MissingRest(w *wire.Work) string {
+	switch {
+	case !LacksRest(w):
+		return ""
+	case w.Rest != nil && w.Rest.Files > 0:
+		return fmt.Sprintf("the files outside of --results are those of attempt %d", w.Rest.Attempt)
+	}
+	return "the files outside of --results are missing (" + restSize(w) + ")"
+}
+
+// StoredVersion describes what the controllers have of a job, which may be only its rest; nil: nothing.
+func StoredVersion(job *wire.Job) *wire.StoredResults {
+	w := job.Work
+	switch {
+	case w == nil:
+		return nil
+	case w.Stored != nil || w.Rest == nil || w.Rest.Files == 0:
+		return w.Stored
+	}
+	rest := *w.Rest
+	rest.Complete = false
+	return &rest
+}
+
+// Size returns a text such as "3 files, 1.2 MB".
+func Size(files, bytes int64) string {
+	return StoredSize(&wire.StoredResults{Files: files, Bytes: bytes})
+}
+
+func restSize(w *wire.Work) string { return Size(w.Sizes.RestFiles, w.Sizes.RestBytes) }
+
+// RestExpiresEarly reports whether a job has a rest that its host keeps only as long as the files of --sync.
+func RestExpiresEarly(job *wire.Job) bool {
+	return HasRest(job.Work) && job.State == model.JobSucceeded.String() && job.Work.Sizes.Files > 0
+}
+
+// keptOnHost returns how long a host keeps the results of a finished job, or its rest.
+func keptOnHost(job *wire.Job, rest bool) string {
+	if !job.Work.Served || rest && RestExpiresEarly(job) {
+		return "by default for 7 days"
+	}
+	return "by default for 30 days"
+}
+
+// RestText returns the size of the rest of a job, where it is and for how long; "" if it has none.
+func RestText(job *wire.Job) string {
+	w := job.Work
+	if !HasRest(w) {
+		return ""
+	}
+	size, hosts := restSize(w), hostsText(w.Hosts)
+	switch {
+	case !LacksRest(w) && w.Rest.Until != nil:
+		return size + ", on the controllers until " + w.Rest.Until.UTC().Format(time.DateOnly)
+	case !LacksRest(w):
+		return size + ", on the controllers"
+	case w.Gone() || model.ParseUnsaved(w.RestUnsaved).Final():
+		return size + ", were on " + hosts
+	case w.RestUploading:
+		return size + ", on " + hosts + ", and being stored"
+	case client.Terminal(job):
+		return size + ", only on " + hosts + ", " + keptOnHost(job, true)
+	}
+	return size + ", only on " + hosts
+}
+
+// CarriedRest returns the size of the rest that follows a job to its present attempt; "" if none is known.
+func CarriedRest(job *wire.Job) string {
+	w, earlier := job.Work, job.EarlierAttempts
+	if w == nil || len(earlier) == 0 || client.Terminal(job) {
+		return ""
+	}
+	last := earlier[len(earlier)-1]
+	switch {
+	case last.StartedAt == nil || !w.Served:
+	case w.Rest != nil && w.Rest.Files > 0 && int(w.Rest.Attempt) == last.Number:
+		return StoredSize(w.Rest)
+	case job.StartedAt == nil && !w.Uploading && HasRest(w):
+		return restSize(w)
+	}
+	return ""
+}
+
+// RestOfMembers returns a text about the members of an array whose rest is only on their hosts, or "".
+func RestOfMembers(list *wire.ArrayMembers) string {
+	var ids []string
+	var files, bytes int64
+	for _, m := range list.Members {
+		if HasRest(m.Work) && LacksRest(m.Work) {
+			ids = append(ids, m.JobID)
+			files, bytes = files+m.Work.Sizes.RestFiles, bytes+m.Work.Sizes.RestBytes
+		}
+	}
+	if ids == nil {
+		return ""
+	}
+	return fmt.Sprintf("outside of --results, %s wrote %s, which only the hosts keep. See: rc describe %s", someJobs(ids), Size(files, bytes), ids[0])
+}
+
+// servedAtEnd is ResultsAtEnd for results that their host serves.
+func servedAtEnd(job *wire.Job) string {
+	w, size := job.Work, ""
+	if w.Sizes != nil {
+		size = " (" + Size(w.Sizes.Files, w.Sizes.Bytes) + ")"
+	}
+	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), keptOnHost(job, false), w.UnsavedText)
+}
+
+// servedRows returns the details about the rest, the last rc save and the fetch of a job with Work.
+func servedRows(job *wire.Job, now time.Time) (rows [][2]string) {
+	w := job.Work
+	add := func(name, format string, args ...any) {
+		rows = append(rows, [2]string{name, fmt.Sprintf(format, args...)})
+	}
+	if text := RestText(job); text != "" {
+		add("other files", "outside of --results: %s", text)
+	}
+	if s := w.Saved; s != nil {
+		add("last save", "%s, %s (attempt %d); list: rc files %s --saved", StoredSize(s), human.Ago(&s.At, now), s.Attempt, job.ID)
+	}
+	switch host := cmp.Or(w.BoundTo, job.Host()); {
+	case w.AwaySince != nil:
+		add("needs files", "of a host without contact, since %s; see: rc why %s", human.Ago(w.AwaySince, now), job.ID)
+	case w.FetchFrom != "" && w.FetchFrom != host:
+		add("needs files", "of host %s; another host fetches them before the start", w.FetchFrom)
+	}
+	if job.Unfetched > 0 {
+		add("fetch", "%s, which used no retry", timesText("failed", job.Unfetched))
+	}
+	return rows
+}
+
+// resumesText names the version with which a job continues another, or returns "".
+func resumesText(job *wire.Job) string {
+	if job.ResumeSaved {
+		return job.Resume + ", from its last rc save"
+	}
+	return job.Resume
+}

@@ -1,0 +1,61 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/filecopy"
+	"rcd/wire"
+)
+
+// CopySaved is Copy from the version of the last rc save of a job, or of each member of an array.
+func (c Cluster) CopySaved(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+	if o.Push || o.JobID == "" || IsSyncPath(o.From) {
+		return "", filecopy.Result{}, &failure.Usage{Text: "--saved copies only results of a job or an array, as in: rc cp --saved j-12:out .", Verb: "cp"}
+	}
+	return c.copyFromJob(ctx, o, true)
+}
+
+// openSaved is openRank for the last rc save. A rank that has never saved has no files.
+func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOptions) side {
+	if err := failure.CheckSaved(rank); err != nil {
+		return side{err: err, absent: true}
+	}
+	results, err := stored.Open(ctx, stored.Saved{Client: f.owner}, rank.ID, rank.ID)
+	if errors.Is(err, client.ErrBundleLost) {
+		err = failure.NotFound("the controllers no longer have the version of rc save; omit --saved for the last results")
+	}
+	if err != nil {
+		return side{err: err}
+	}
+	names, _ := storedNames(rank, o)
+	o.More = names[1:]
+	offer, err := filecopy.RequestFS(ctx, results, names[0], o.Options)
+	if errors.Is(err, filecopy.ErrNotFound) {
+		return side{err: &notStored{fmt.Sprintf("%q is not in the version of rc save, which rc files --saved lists", names[0])}, absent: true}
+	}
+	version := rank.Work.Saved
+	note := fmt.Sprintf("copying what rc save stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
+	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note, version: version}
+}
+
+// checkSaved refuses to resume a job or an array without a version of rc save. An older controller would ignore the
+// option, and resume the last results.
+func (r *Tracker) checkSaved(id string, earlier *wire.Job) error {
+	if !describe.IsArrayID(id) {
+		return failure.CheckSaved(earlier)
+	}
+	list, err := r.Client.ArrayMembers(r.ctx, id, client.MembersOptions{})
+	if err == nil && slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return m.Work != nil && m.Work.Saved != nil }) {
+		return nil
+	}
+	return cmp.Or(err, error(failure.NotFound(fmt.Sprintf("no job of array %s has a version of rc save; omit --saved for their last results", id))))
+}
