@@ -23,6 +23,7 @@ func (s *server) uploadRoutes() []route {
 	attempt := []parameter{
 		{"lease", "the number of the lease of the attempt", uint64(0)},
 		{"request", "the request of a save; 0: the attempt has ended", uint64(0)},
+		{"part", "0: the files in the paths of the results; 1: the other files that the job has written", uint64(0)},
 	}
 	codes := func(more ...command.Code) []command.Code {
 		return append(more, command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
@@ -125,7 +126,7 @@ func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error)
 func saveAdvice(cause model.Unsaved) string {
 	switch cause {
 	case model.UnsavedChanged:
-		return "save when the job writes nothing, or leave that file out with --results"
+		return "save when the job writes only logs, or leave that file out with --results"
 	case model.UnsavedTooLarge, model.UnsavedShareUsed:
 		return "delete old files, or narrow the results with --results"
 	case model.UnsavedUnreadable:
@@ -161,7 +162,25 @@ func hasBundleOf(job *model.Job, report *command.ResultsReport) bool {
 	if job == nil || job.Work == nil || report.Bundle == nil || report.Request != 0 {
 		return false
 	}
-	return job.Work.Current() && job.Work.Run.Lease == report.Lease && storedID(job) == report.Bundle.ID
+	w := job.Work
+	if w.Run.Lease != report.Lease {
+		return false
+	}
+	if report.Part == model.PartRest {
+		return w.RestCurrent() && w.Rest.Bundle != nil && w.Rest.Bundle.ID == report.Bundle.ID
+	}
+	return w.Current() && storedID(job) == report.Bundle.ID
+}
+
+// hasFailureOf reports whether the lease table has the failure in the report after an attempt.
+func hasFailureOf(w *model.Work, report *command.ResultsReport) bool {
+	if report.Request != 0 || report.Unsaved == 0 {
+		return false
+	}
+	if report.Part == model.PartRest {
+		return report.Unsaved == w.RestUnsaved
+	}
+	return report.Unsaved == w.Unsaved
 }
 
 // ownerOfResults is the uploadOwner for a host.
@@ -169,6 +188,7 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 	q := queryOf(r)
 	report := &command.ResultsReport{Request: uint32(q.int("request", 0, math.MaxUint32, 0))}
 	report.Lease = uint64(q.int("lease", 0, math.MaxInt64, 0))
+	report.Part = model.Part(q.int("part", 0, int64(model.PartRest), 0))
 	if q.err != nil {
 		return "", q.err
 	}
@@ -198,14 +218,16 @@ func checkResults(manifest []byte) error {
 
 // reportResults records the end of an upload. It has no request ID, because the lease table accepts only one report.
 func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsReport) (any, error) {
-	report := &command.ResultsReport{Request: in.Request, Bundle: (*model.Bundle)(in.Bundle)}
+	if in.Part > model.PartRest {
+		return nil, badRequest("results have no part %d; use 0 or 1", in.Part)
+	}
+	report := &command.ResultsReport{Request: in.Request, Bundle: (*model.Bundle)(in.Bundle), Part: in.Part, Sizes: in.Sizes}
 	report.Lease, report.Unsaved = in.Lease, model.ParseUnsaved(in.Unsaved)
 	job, err := s.wantedUpload(ctx, c.who, c.target, report)
 	if err != nil {
 		return nil, err
 	}
-	sameFailure := report.Request == 0 && report.Unsaved != 0 && report.Unsaved == job.Work.Unsaved
-	if sameFailure || hasBundleOf(job, report) {
+	if hasFailureOf(job.Work, report) || hasBundleOf(job, report) {
 		return nil, nil //nolint:nilnil // a report that repeats adds no entry, and the response has no body
 	}
 	if report.Bundle != nil {

@@ -104,6 +104,9 @@ func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source Bundle
 	manifest.Results = true
 	source.Manifest = manifest.Encode()
 	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
+	if u.Part != model.PartPaths {
+		query += fmt.Sprintf("&part=%d", u.Part)
+	}
 	return c.storeBundle(ctx, jobPath(model.JobID(u.Job), "/uploads"), query, source, nil)
 }
 
