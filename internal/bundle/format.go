@@ -133,6 +133,9 @@ type Entry struct {
 	Target   []byte `cbor:"6,keyasint,omitempty"` // of a link
 	// Received, in the results of a job: the job has started with this entry, and has not changed it.
 	Received bool `cbor:"7,keyasint,omitempty"`
+	// Submitted, in the results of a job: the contents are still those of the submit, where the file has this
+	// value of Modified. The job has changed only its mode, its times or its names. 0: it has written the file.
+	Submitted int64 `cbor:"8,keyasint,omitempty"`
 }
 
 // ComparePaths is the order of the entries in results: by name, with the contents of a directory directly after it.

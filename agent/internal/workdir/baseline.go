@@ -65,6 +65,16 @@ func (s stamp) appendTo(b []byte) []byte {
 	return b
 }
 
+func decodeStamp(b []byte) stamp {
+	at := func(i int) uint64 { return binary.LittleEndian.Uint64(b[8*i:]) }
+	return stamp{mode: at(0), inode: at(1), size: int64(at(2)), modified: int64(at(3)), changed: int64(at(4))}
+}
+
+// sameData reports whether no write lies between two stamps, unless the program has restored the time.
+func (s stamp) sameData(old stamp) bool {
+	return s.inode == old.inode && s.size == old.size && s.modified == old.modified
+}
+
 // pathSet is a set of paths that needs a few bytes for each. The zero value is empty.
 type pathSet struct{ hashes map[uint64]struct{} }
 
@@ -147,6 +157,7 @@ const (
 	written  provenance = iota // created or changed by the job
 	received                   // an own result with which the directory was made
 	input                      // from the submit or from another job
+	touched                    // an input with its size and time of modification, as after chmod or ln
 )
 
 // baseline classifies entries, which it must receive in the order of bundle.ComparePaths.
@@ -183,14 +194,18 @@ func (r *baselineReader) provenanceOf(path string, s stamp) provenance {
 		}
 		r.ended = err != nil
 	}
-	var now [stampSize]byte
-	switch {
-	case r.ended, string(r.path) != path, string(s.appendTo(now[:0])) != string(r.record[1:]):
+	if r.ended || string(r.path) != path {
 		return written
-	case r.record[0] == 1:
-		return received
 	}
-	return input
+	switch old, own := decodeStamp(r.record[1:]), r.record[0] == 1; {
+	case s == old && own:
+		return received
+	case s == old:
+		return input
+	case !own && s.sameData(old):
+		return touched
+	}
+	return written
 }
 
 // submittedFiles stands in for the baseline of a directory that an earlier build has made. It has the paths, sizes
@@ -214,25 +229,8 @@ func (f *submittedFiles) provenanceOf(path string, s stamp) provenance {
 
 // submitted returns as much of the bundle of a directory as the cache has.
 func (d *Dirs) submitted(ctx context.Context, dir string) baseline {
-	files, o := &submittedFiles{}, readOrigin(dir)
-	id, err := bundle.ParseSum(o.Bundle)
-	if err != nil {
-		return files
-	}
-	key := cacheKey(o.Cluster, o.Owner, id)
-	object, _ := d.cache.Get(key, id) // what is missing cannot be decoded
-	manifest, err := bundle.DecodeManifest(object)
-	if err != nil {
-		return files
-	}
-	open := func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
-		path, err := d.cache.Path(key, ref.Sum)
-		if err != nil {
-			return nil, err
-		}
-		return os.Open(path)
-	}
-	for e, err := range unpack.Entries(ctx, []unpack.Part{{Manifest: manifest, Source: open}}) {
+	files := &submittedFiles{}
+	for e, err := range unpack.Entries(ctx, []unpack.Part{d.cachedSubmit(dir)}) {
 		if err == nil {
 			files.keys.add(submittedKey(e.Path, e.Size, e.Modified))
 		}

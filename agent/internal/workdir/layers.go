@@ -55,6 +55,7 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			p.replaced++
 		}
 	}}
+	edited := p.editedSince(ctx)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)
 	if p.job.ID != (bundle.Sum{}) {
@@ -67,6 +68,7 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			l.Parts = nil
 		}
 		layer := unpack.Layer{Path: l.Path, Parts: make([]unpack.Part, len(l.Parts))}
+		layer.Skip = edited
 		if l.Own {
 			layer.Written = func(e bundle.Entry) { p.own.add(e.Path) }
 		}

@@ -9,7 +9,9 @@ import (
 	"hash"
 	"iter"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -65,6 +67,20 @@ func (d *Dirs) results(ctx context.Context, dir string, s Selection) iter.Seq2[f
 	return d.classify(ctx, dir, s, true)
 }
 
+// mapFiles yields files after a call that can change them, or end them with an error.
+func mapFiles(files iter.Seq2[file, error], do func(*file) error) iter.Seq2[file, error] {
+	return func(yield func(file, error) bool) {
+		for f, err := range files {
+			if err == nil {
+				err = do(&f)
+			}
+			if !yield(f, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
 // nonResults yields the paths, relative to dir, of the entries that are no results and contain none. It does not
 // list what is in a cache or outside of s. Other directories follow their contents. Errors are as in Results.
 func (d *Dirs) nonResults(ctx context.Context, dir string, s Selection) iter.Seq2[string, error] {
@@ -86,8 +102,9 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 			return
 		}
 		defer closeBase()
+		names := namesOf(dir)
 		asUser(ctx, dir, func(ctx context.Context, emit func(file)) error {
-			return walk(ctx, dir, &classifier{base: base, Selection: s, emit: func(f file) {
+			return walk(ctx, dir, &classifier{base: base, names: names, Selection: s, emit: func(f file) {
 				if f.result == results {
 					emit(f)
 				}
@@ -100,6 +117,7 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 type classifier struct {
 	Selection
 	base  baseline
+	names []string // see namesOf
 	emit  func(file)
 	cache string // the outermost cache above the current entry; "": none
 	// pending are the innermost directories above the current entry, which are emitted if they contain a result.
@@ -145,7 +163,13 @@ func (c *classifier) enter(n *node) (bool, error) {
 	if err := describe(n, &f.Entry); err != nil {
 		return false, err
 	}
-	f.Received = from != written
+	f.Received = from == received || from == input
+	if f.Type == bundle.Link {
+		f.Target = []byte(portableTarget(n.path, string(f.Target), c.names))
+	}
+	if from == touched {
+		f.Submitted = f.Modified
+	}
 	switch {
 	case f.Type == 0:
 		c.emit(f)
@@ -201,6 +225,35 @@ func describe(n *node, e *bundle.Entry) error {
 	return nil
 }
 
+// namesOf returns the absolute paths under which a job sees its directory, also in a container.
+func namesOf(dir string) []string {
+	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+		return []string{dir, resolved}
+	}
+	return []string{dir}
+}
+
+// portableTarget makes the target of a link relative if it is in the directory with these names. The next
+// directory with the link can have another path.
+func portableTarget(link, target string, names []string) string {
+	for _, dir := range names {
+		below := strings.TrimLeft(strings.TrimPrefix(target, dir), "/")
+		if !bundle.Within(target, dir) || !filepath.IsLocal("./"+below) {
+			continue
+		}
+		// filepath.Rel would drop a ".." after another link.
+		from, to := strings.Split(link, "/"), strings.FieldsFunc(below, func(c rune) bool { return c == '/' })
+		for len(from) > 1 && len(to) > 0 && from[0] == to[0] {
+			from, to = from[1:], to[1:]
+		}
+		relative := strings.Join(append(slices.Repeat([]string{".."}, len(from)-1), to...), "/")
+		if len(relative) < bundle.MaxPath {
+			return cmp.Or(relative, ".")
+		}
+	}
+	return target
+}
+
 // Version identifies the results of a directory at one time, without reading their contents.
 type Version struct {
 	Selection
@@ -224,14 +277,20 @@ func (h *versionHash) String() string { return bundle.Sum(h.hash.Sum(nil)).Strin
 
 // versionOf returns the version that a directory has now.
 func (d *Dirs) versionOf(ctx context.Context, dir string, s Selection) (Version, error) {
+	stamps, err := hashStamps(d.results(ctx, dir, s))
+	return Version{s, stamps}, err
+}
+
+// hashStamps returns Version.Stamps.
+func hashStamps(files iter.Seq2[file, error]) (string, error) {
 	h := newVersionHash()
-	for f, err := range d.results(ctx, dir, s) {
+	for f, err := range files {
 		if err != nil {
-			return Version{}, err
+			return "", err
 		}
 		h.add(f)
 	}
-	return Version{Selection: s, Stamps: h.String()}, nil
+	return h.String(), nil
 }
 
 // storedMark is the content of the file with storedSuffix. A part that is not stored has no Stamps.
@@ -260,8 +319,10 @@ func (d *Dirs) readMark(dir string) (mark storedMark) {
 }
 
 // markStored records that the cluster has a version of one part of the results of a directory. A mark that is
-// lost, also to that of the other part at the same moment, only keeps the results on this host for longer.
+// lost only keeps the results on this host for longer.
 func (d *Dirs) markStored(dir string, v Version) error {
+	d.names.Lock() // both parts can end at once
+	defer d.names.Unlock()
 	mark := d.readMark(dir)
 	*mark.of(v.Part) = v
 	data, err := json.Marshal(mark)

@@ -73,3 +73,30 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 	}
 	return wire.HostResults{State: wire.ResultsDeleted}
 }
+
+// Sizes returns the sizes of both parts of the results of an attempt, or nil if it cannot list them completely.
+// paths are as in Selection.
+func (d *Dirs) Sizes(ctx context.Context, a Attempt, paths []string) *model.ResultSizes {
+	dir, err := d.find(a)
+	if err != nil {
+		return nil
+	}
+	var sizes model.ResultSizes
+	for f, err := range d.results(ctx, dir, Selection{Paths: paths, Part: model.PartAll}) {
+		switch {
+		case err != nil:
+			return nil
+		case f.Type == bundle.Dir:
+		case covers(paths, string(f.Path)):
+			sizes.Files++
+			sizes.Bytes += f.Size
+		default:
+			sizes.RestFiles++
+			sizes.RestBytes += f.Size
+		}
+	}
+	if !isDir(dir) { // a removal renames it first, and the walk has skipped what has vanished
+		return nil
+	}
+	return &sizes
+}

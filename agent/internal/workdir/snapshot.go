@@ -55,6 +55,7 @@ type Snapshot struct {
 	dirs    *Dirs
 	dir     string
 	version Version
+	logs    logs // nil, unless the job runs
 }
 
 // Snapshot lists and reads the results of an attempt. maxBytes is as in pack.List. The
@@ -64,7 +65,24 @@ func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes in
 	if err != nil {
 		return nil, err
 	}
-	listing, version, err := d.listResults(ctx, dir, s, maxBytes)
+	return d.snapshot(ctx, dir, s, maxBytes, nil)
+}
+
+// LiveSnapshot is Snapshot for an attempt that runs. Its logs may grow, and it has them as far as they were listed.
+func (d *Dirs) LiveSnapshot(ctx context.Context, a Attempt, s Selection, maxBytes int64) (*Snapshot, error) {
+	dir, err := d.find(a)
+	if err != nil {
+		return nil, err
+	}
+	growing, err := findLogs(ctx, dir, d.results(ctx, dir, s), maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	return d.snapshot(ctx, dir, s, maxBytes, growing)
+}
+
+func (d *Dirs) snapshot(ctx context.Context, dir string, s Selection, maxBytes int64, growing logs) (*Snapshot, error) {
+	listing, stamps, err := d.listFiles(ctx, dir, growing.hideGrowth(d.results(ctx, dir, s)), maxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -72,13 +90,13 @@ func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes in
 	if err != nil {
 		return nil, err
 	}
-	return &Snapshot{Hashed: hashed, dirs: d, dir: dir, version: version}, nil
+	return &Snapshot{Hashed: hashed, dirs: d, dir: dir, version: Version{s, stamps}, logs: growing}, nil
 }
 
 // Verify returns an error that wraps pack.ErrChanged if a result has changed, appeared or vanished since it was listed.
 func (s *Snapshot) Verify(ctx context.Context) error {
-	now, err := s.dirs.versionOf(ctx, s.dir, s.version.Selection)
-	if err == nil && now.Stamps != s.version.Stamps {
+	now, err := hashStamps(s.logs.hideGrowth(s.logs.verify(ctx, s.dir, s.dirs.results(ctx, s.dir, s.version.Selection))))
+	if err == nil && now != s.version.Stamps {
 		return fmt.Errorf("a file of %s %w", s.dir, pack.ErrChanged)
 	}
 	return err
@@ -88,16 +106,30 @@ func (s *Snapshot) Verify(ctx context.Context) error {
 func (s *Snapshot) MarkStored() error { return s.dirs.markStored(s.dir, s.version) }
 
 func (d *Dirs) listResults(ctx context.Context, dir string, s Selection, maxBytes int64) (*pack.Listing, Version, error) {
-	user, err := userOf(dir)
+	listing, stamps, err := d.listFiles(ctx, dir, d.results(ctx, dir, s), maxBytes)
+	return listing, Version{s, stamps}, err
+}
+
+// listFiles returns results of a directory as a listing, and their Version.Stamps.
+func (d *Dirs) listFiles(ctx context.Context, dir string, files iter.Seq2[file, error], maxBytes int64) (*pack.Listing, string, error) {
+	read, err := readerOf(dir)
 	if err != nil {
-		return nil, Version{}, err
-	}
-	read := func(files []bundle.Entry, offset int64, buf []byte) error {
-		return user.Do(func() error { return readFiles(dir, files, offset, buf) })
+		return nil, "", err
 	}
 	stamps := newVersionHash()
-	listing, err := pack.List(hashed(d.results(ctx, dir, s), stamps), read, maxBytes)
-	return listing, Version{Selection: s, Stamps: stamps.String()}, err
+	listing, err := pack.List(hashed(markSubmitted(ctx, files, d.cachedSubmit(dir), read), stamps), read, maxBytes)
+	return listing, stamps.String(), err
+}
+
+// readerOf returns a function that reads files of a directory as its user.
+func readerOf(dir string) (pack.ReadFunc, error) {
+	user, err := userOf(dir)
+	if err != nil {
+		return nil, err
+	}
+	return func(files []bundle.Entry, offset int64, buf []byte) error {
+		return user.Do(func() error { return readFiles(dir, files, offset, buf) })
+	}, nil
 }
 
 // hashed yields the entries of files, and adds these to a hash.

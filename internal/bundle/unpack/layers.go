@@ -22,6 +22,8 @@ type Layer struct {
 	// Path is where the root of the layer goes, or the entry of Only. It is clean and relative, with slashes.
 	// "" is the directory itself, or with Only the last element of that.
 	Path string
+	// Skip, if set, reports whether to leave out a file or a link, which it receives with its path in the directory.
+	Skip func(bundle.Entry) bool
 	// Written and Hidden, if set, receive each entry with its path in the directory: when it has been created, or
 	// when a later layer has taken its place. Directories of several layers are combined, and count as written.
 	Written, Hidden func(bundle.Entry)
@@ -99,6 +101,9 @@ func (l Layer) entries(ctx context.Context) iter.Seq2[Located, error] {
 			case bundle.Within(string(e.Path), l.Only):
 				e.Path = slices.Concat([]byte(to), e.Path[len(l.Only):])
 			default:
+				continue
+			}
+			if err == nil && l.Skip != nil && l.Skip(e.Entry) {
 				continue
 			}
 			if !yield(e, err) {

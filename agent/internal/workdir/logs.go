@@ -1,0 +1,119 @@
+package workdir
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"iter"
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/pack"
+)
+
+// A program cannot pause its loggers for rc save, and the beginning of a log is a valid log. Half a checkpoint has
+// only grown too, so the contents decide. Logs are read before the results are listed, and again after the upload
+// if they have changed. That tells an append from a longer file that was written over the old one.
+
+const (
+	// maxLogs limits the files that may grow during a save: those that have changed last.
+	maxLogs = 1000
+	// logBlock is how much of a log is read at once.
+	logBlock = 64 << 10
+)
+
+// logs are the logs of a directory at one time, by path.
+type logs map[string]logState
+
+type logState struct {
+	stamp
+	sum uint32 // of the contents
+}
+
+// findLogs reads the logs among files. It reads none if the files have more than maxBytes; 0: no limit.
+func findLogs(ctx context.Context, dir string, files iter.Seq2[file, error], maxBytes int64) (logs, error) {
+	var recent []file
+	var total int64
+	for f, err := range files {
+		total += f.Size
+		if err != nil || maxBytes > 0 && total > maxBytes {
+			return logs{}, err
+		}
+		if f.Type == bundle.File {
+			recent = append(recent, f)
+		}
+		if len(recent) == 2*maxLogs {
+			recent = changedLast(recent)
+		}
+	}
+	found, buf := logs{}, make([]byte, logBlock)
+	for _, f := range changedLast(recent) {
+		if sum, ok := readLog(ctx, dir, f.Entry, f.Size, buf); ok {
+			found[string(f.Path)] = logState{f.stamp, sum}
+		}
+	}
+	return found, ctx.Err()
+}
+
+func changedLast(files []file) []file {
+	slices.SortFunc(files, func(a, b file) int { return cmp.Compare(b.stamp.changed, a.stamp.changed) })
+	return files[:min(len(files), maxLogs)]
+}
+
+// readLog returns the checksum of the first bytes of a file, if all of it can be read and is a log.
+func readLog(ctx context.Context, dir string, e bundle.Entry, first int64, buf []byte) (sum uint32, ok bool) {
+	read, err := readerOf(dir)
+	if err != nil {
+		return 0, false
+	}
+	for offset := int64(0); offset < e.Size; offset += int64(len(buf)) {
+		buf = buf[:min(int64(len(buf)), e.Size-offset)]
+		if ctx.Err() != nil || read([]bundle.Entry{e}, offset, buf) != nil || !isLog(string(e.Path), offset, buf) {
+			return 0, false
+		}
+		sum = crc32.Update(sum, crc32.IEEETable, buf[:min(int64(len(buf)), max(first-offset, 0))])
+	}
+	return sum, first <= e.Size
+}
+
+// isLog reports whether a block of a file can belong to a log.
+func isLog(name string, offset int64, block []byte) bool {
+	if strings.Contains(path.Base(name), ".tfevents.") { // of TensorBoard, which ignores a last record that is cut
+		return true
+	}
+	if offset == 0 && path.Ext(name) == ".json" { // an object in each line is a log, and a part of one object is useless
+		if line, _, whole := bytes.Cut(block, []byte("\n")); !whole || !bytes.HasSuffix(line, []byte("}")) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(block, func(c byte) bool { return c < '\a' || c > '\r' && c < ' ' && c != '\x1b' })
+}
+
+// hideGrowth gives each log that has not shrunk its earlier size and times, but only in its stamp.
+func (l logs) hideGrowth(files iter.Seq2[file, error]) iter.Seq2[file, error] {
+	return mapFiles(files, func(f *file) error {
+		if old, ok := l[string(f.Path)]; ok && f.Size >= old.size {
+			old.mode, old.inode = f.stamp.mode, f.stamp.inode
+			f.stamp = old.stamp
+		}
+		return nil
+	})
+}
+
+// verify ends files with an error that wraps pack.ErrChanged at a log that has not only grown.
+func (l logs) verify(ctx context.Context, dir string, files iter.Seq2[file, error]) iter.Seq2[file, error] {
+	return mapFiles(files, func(f *file) error {
+		old, ok := l[string(f.Path)]
+		if !ok || f.stamp == old.stamp {
+			return nil
+		}
+		if sum, ok := readLog(ctx, dir, f.Entry, old.size, make([]byte, logBlock)); !ok || sum != old.sum {
+			return fmt.Errorf("%q %w", f.Path, pack.ErrChanged)
+		}
+		return nil
+	})
+}
