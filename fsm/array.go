@@ -46,7 +46,7 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 			row.Combination = b.Only[i]
 		}
 		if len(b.Resumes) > 0 {
-			row.Resume = b.Resumes[i]
+			row.Resume, row.KeepsAll = b.Resumes[i], t.meta.Feature >= command.LevelServed
 			t.readSources(&model.JobSpec{Resume: row.Resume})
 		}
 		if array.AtOnce > 0 && i == array.AtOnce {

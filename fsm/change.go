@@ -34,7 +34,7 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 	if j.Template != nil && (b.Priority != nil || b.Name != nil) {
 		return reject(command.NotChangeable, "job %s has the priority and the name of its array; change them for all of its jobs with: rc change %s", j.ID(), model.ArrayID(j.Array))
 	}
-	if b.NoResults && !j.HasDirectory() {
+	if (b.NoResults || b.StopWaiting) && !j.HasDirectory() {
 		return refuseNoResults(j.ID())
 	}
 	if a := t.checkNewLimit(ranks[0], b.MaxRuntimeS); a.Code != command.OK {
@@ -55,7 +55,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		return a
 	case s.Ended():
 		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: rc again %[1]s", s.ID(), resultText(s))
-	case b.NoResults && !s.First.HasDirectory():
+	case (b.NoResults || b.StopWaiting) && !s.First.HasDirectory():
 		return refuseNoResults(s.ID())
 	case b.SetAtOnce && s.Template == nil:
 		return reject(command.NotChangeable, "array %s is a batch of separate jobs, without limits; omit --at-once", s.ID())
@@ -94,7 +94,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 
 // changesJobs reports whether a command changes an option of jobs, and not only the limit of an array.
 func changesJobs(b *command.JobChange) bool {
-	return b.MaxRuntimeS != nil || b.Priority != nil || b.Name != nil || b.NoResults
+	return b.MaxRuntimeS != nil || b.Priority != nil || b.Name != nil || b.NoResults || b.StopWaiting
 }
 
 func refuseAtOnce(j *model.Job) outcome {
@@ -105,7 +105,7 @@ func refuseAtOnce(j *model.Job) outcome {
 }
 
 func refuseNoResults(id string) outcome {
-	return reject(command.NotChangeable, "%s has no directory of its own, so it has no results; omit no_results", id)
+	return reject(command.NotChangeable, "%s has no directory of its own, so it has no results; omit no_results and stop_waiting", id)
 }
 
 // changeTemplate replaces the template of an array and returns its row, to which the caller links all
@@ -202,7 +202,7 @@ func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 		setCeiling(t.View, &row, row.PinnedDevices())
 	}
 	t.notePriority(&row, b)
-	if b.NoResults {
+	if b.NoResults || b.StopWaiting {
 		t.releaseWork(&row)
 	}
 	row.QueueAtMS = t.queueKey(row.QueuedUptimeMS, row.Priority)
@@ -239,6 +239,9 @@ func changeText(b *command.JobChange) string {
 	}
 	if b.NoResults {
 		parts = append(parts, "no results")
+	}
+	if b.StopWaiting {
+		parts = append(parts, "no wait for files")
 	}
 	switch {
 	case !b.SetAtOnce:

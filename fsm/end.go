@@ -153,7 +153,7 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 		SubmittedAtMS: was.SubmittedAtMS, QueuedAtMS: was.QueuedAtMS, QueuedUptimeMS: was.QueuedUptimeMS,
 		RuntimeRequested: was.RuntimeRequested, Array: was.Array, Template: was.Template, Combination: was.Combination, Rank: was.Rank,
 		Attempt: was.Attempt + 1, OutputStart: was.OutputStart, FilesHost: was.FilesHost, FilesReady: was.FilesReady, Work: was.Work,
-		Large: was.Large, AdminPriority: was.AdminPriority,
+		Large: was.Large, AdminPriority: was.AdminPriority, KeepsAll: was.KeepsAll,
 	}
 	next.NoWait = false
 	if was.OutputKnown {
@@ -182,10 +182,12 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 func (t *txn) countReturn(ended, next *model.Job, d decision) {
 	if first := t.returnedRank(ended); first != nil && t.meta.Feature >= command.LevelRequeue {
 		next.Requeues, next.Preemptions, next.Refusals = first.Requeues, first.Preemptions, first.Refusals
+		next.Unfetched = first.Unfetched
 		next.QueuedAtMS, next.QueuedUptimeMS = first.QueuedAtMS, first.QueuedUptimeMS
 		return
 	}
 	next.Requeues, next.Preemptions, next.Refusals = ended.Requeues, ended.Preemptions, ended.Refusals
+	next.Unfetched = ended.Unfetched
 	switch d.fate {
 	case fateRequeued:
 		next.Requeues++
@@ -193,6 +195,8 @@ func (t *txn) countReturn(ended, next *model.Job, d decision) {
 		next.Preemptions++
 	case fateRefused:
 		next.Refusals++
+	case fateUnfetched:
+		next.Unfetched++
 	}
 	if d.goesBehind {
 		next.QueuedAtMS, next.QueuedUptimeMS = t.NowMS(), t.UptimeMS()

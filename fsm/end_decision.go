@@ -28,6 +28,8 @@ type ending struct {
 	ranksDone bool // the caller ends the jobs on the other hosts
 
 	refusal *refusal // nil unless its host has refused a job that can return to the queue
+	// unfetched: a source has not served its files, and the job can return to the queue.
+	unfetched bool
 }
 
 // hostGone returns the ending of a job whose host is written off or retired.
@@ -70,6 +72,7 @@ const (
 	fateRequeued       // counts in Job.Requeues
 	fatePreempted      // counts in Job.Preemptions, which has no limit
 	fateRefused        // counts in Job.Refusals; see refusal.go
+	fateUnfetched      // counts in Job.Unfetched
 )
 
 // decision is the end that the row of a job gets, and what follows.

@@ -232,6 +232,7 @@ func (t *txn) newJob(s *model.JobSpec, identity string) model.Job {
 		SubmittedAtMS: t.NowMS(), QueuedAtMS: t.NowMS(), QueuedUptimeMS: t.UptimeMS(), Gates: t.afterGate(s.After),
 	}
 	j.MaxRuntimeS, j.IdleTimeoutS, j.StartWithinMS = max(s.MaxRuntimeS, 0), max(s.IdleTimeoutS, 0), 0
+	j.KeepsAll = t.meta.Feature >= command.LevelServed && t.followsWork(&j)
 	if j.Kind == model.KindHold {
 		j.Command = []string{"hold"}
 	}

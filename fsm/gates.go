@@ -102,7 +102,7 @@ func gateNote(gates model.Gates) string {
 		return "it waits for other jobs to end"
 	}
 	if gates&model.GateResults != 0 {
-		return "it waits for results to be stored"
+		return "it waits for results to be stored, or for their host"
 	}
 	if gates&model.GateClaim != 0 {
 		return "it waits for the jobs on its devices to stop"

@@ -110,6 +110,10 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	ranMS := t.NowMS() - cmp.Or(j.StartedAtMS, l.AcquiredAtMS)
 	e := endingOf(b, j)
 	e.reason, e.refusal = t.withHost(e.reason, b, j), t.refusalIn(b, j)
+	if b.FetchFault != nil && b.End == model.EndStartFailed && j.State == model.JobAssigned {
+		e.unfetched = t.recordFetchFault(j, b.FetchFault) && t.canMove(j)
+		j = t.mustJob(j.Number)
+	}
 	if t.stoppedByLost(j, e) {
 		j, e = t.completeLostStop(j, e)
 	}

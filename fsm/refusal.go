@@ -48,7 +48,7 @@ func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
 		Host: j.Host, Cause: b.Refusal, Reason: textfmt.Ellipsis(strings.TrimPrefix(b.Reason, "start: "), maxRefusalReason), UptimeMS: t.UptimeMS(),
 	})
 	r := &refusal{by: row.RefusedBy}
-	if t.needOf(j, &needCache{}).host == "" {
+	if t.needOf(j, &needCache{}).host == "" && !t.outlastsRefusals(j) && !t.hasLastResort(&row) {
 		r.noHost = t.whyNoHost(&row, (*model.Device).InPool, hostCache{})
 	}
 	return r
@@ -76,12 +76,13 @@ func withRefusals(list []model.HostRefusal, others ...model.HostRefusal) []model
 	return list
 }
 
-// refused reports whether an attempt ends because its host, or that of another rank, has refused it.
+// refused reports whether an attempt ends because its host, or that of another rank, has refused it or
+// could not fetch its files.
 func (a attempt) refused(e ending) bool {
 	if a.KillRequested {
 		return a.KillCause == model.KillWithRank && a.rankRefused
 	}
-	return e.refusal != nil
+	return e.refusal != nil || e.unfetched
 }
 
 func (a attempt) decideRefusal(e ending) decision {
@@ -95,6 +96,8 @@ func (a attempt) decideRefusal(e ending) decision {
 	case e.refusal != nil && e.refusal.noHost != "" && !a.KillRequested:
 		e.reason = e.refusal.noHost
 		return e.final()
+	case e.refusal == nil && e.unfetched:
+		return e.inPlace(fateUnfetched)
 	}
 	return e.inPlace(fateRefused)
 }
@@ -102,7 +105,7 @@ func (a attempt) decideRefusal(e ending) decision {
 // rankRefused reports whether another rank of a job has returned to the queue because of a refusal.
 func (v *View) rankRefused(j *model.Job) bool {
 	first := v.returnedRank(j)
-	return first != nil && first.Refusals > j.Refusals
+	return first != nil && (first.Refusals > j.Refusals || first.Unfetched > j.Unfetched)
 }
 
 // restrictNext sets the hosts that the next attempt of a job avoids. Its counters are set.
@@ -110,9 +113,9 @@ func (t *txn) restrictNext(ended, next *model.Job, d decision) {
 	if t.meta.Feature < levelRefusals {
 		return
 	}
-	if next.Refusals > ended.Refusals { // it has not run
+	if next.Refusals > ended.Refusals || next.Unfetched > ended.Unfetched { // it has not run
 		next.RefusedBy, next.FailedHost, next.StartByMS = ended.RefusedBy, ended.FailedHost, ended.StartByMS
-		next.Earlier[len(next.Earlier)-1].Refused = true
+		next.Earlier[len(next.Earlier)-1].Refused = next.Refusals > ended.Refusals
 		return
 	}
 	// When one rank is late, all are killed for a fault of the host.
@@ -218,11 +221,46 @@ func (t *txn) settleRefused() bool {
 		if refusedKey(j).Number == 0 || j.BoundTo() != "" {
 			continue
 		}
-		if why := t.whyNoHost(j, mayReturn, cache); why != "" {
+		switch why := t.whyNoHost(j, mayReturn, cache); {
+		case why == "" || awaitsHost(j):
+		case t.hasLastResort(j):
+			t.takeLastResort(j)
+		case !t.outlastsRefusals(j):
 			t.endJob(j, ending{end: model.EndStartFailed, code: new(int32(-1)), reason: why, origin: model.OriginHost})
 		}
 	}
 	return true
+}
+
+// outlastsRefusals reports whether a job has written files that only hosts have. It does not fail for lack of a
+// host with room for them, but waits like a bound job.
+func (v *View) outlastsRefusals(j *model.Job) bool {
+	return slices.ContainsFunc(ownInputs(v.Ranks(j)), func(in input) bool {
+		return in.of.Work != nil && v.locateInput(in, in.of.Work).run != nil
+	})
+}
+
+// couldMakeRoom reports whether a host that has refused a job may have old last copies that it could delete.
+func (v *View) couldMakeRoom(r model.HostRefusal) bool {
+	return r.Cause == model.RefusalNoRoom && v.servesResults(r.Host)
+}
+
+func (v *View) hasLastResort(j *model.Job) bool {
+	if v.meta.Feature < command.LevelServed || j.Work == nil || j.Work.LastResort {
+		return false
+	}
+	return slices.ContainsFunc(j.RefusedBy, v.couldMakeRoom)
+}
+
+// takeLastResort lets a job for which no host is left try those without room once more.
+func (t *txn) takeLastResort(j *model.Job) {
+	for _, rank := range t.Ranks(j) {
+		row := *rank
+		row.RefusedBy = withRefusals(nil, slices.DeleteFunc(slices.Clone(j.RefusedBy), t.couldMakeRoom)...)
+		w := row.WorkState()
+		w.LastResort = true
+		t.putWork(&row, w)
+	}
 }
 
 // forgetRefusals lets queued jobs get the hosts that have refused them.
@@ -260,9 +298,19 @@ func (t *txn) setBarred(j *model.Job, atMS int64) {
 	}
 }
 
-// refusalPauses yields the jobs that are bound to a host that has refused them, with the uptime at which they try
-// again.
+// refusalPauses yields the jobs that are bound to a host that has refused them, or that wait for a host with room for
+// served files, with the uptime at which they try again.
 func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
+	for key := range v.refused.tree.Scan {
+		j := v.jobs.get(key.Number)
+		if j.FetchFrom() == "" || j.BoundTo() != "" {
+			continue
+		}
+		last := slices.MaxFunc(j.RefusedBy, func(a, b model.HostRefusal) int { return cmp.Compare(a.UptimeMS, b.UptimeMS) })
+		if !yield(j, last.UptimeMS+maxRefusalPauseMS) {
+			return
+		}
+	}
 	for _, j := range v.BoundJobs() {
 		r := j.RefusalOf(j.BoundTo())
 		if r != nil && !yield(j, r.UptimeMS+min(int64(j.Refusals)*refusalPauseMS, maxRefusalPauseMS)) {
@@ -271,12 +319,12 @@ func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
 	}
 }
 
-// endRefusalPauses lets the bound jobs whose pause is over try again.
+// endRefusalPauses lets the jobs whose pause is over try again.
 func (t *txn) endRefusalPauses() {
 	var due []*model.Job
 	for j, endMS := range t.refusalPauses {
 		if endMS <= t.UptimeMS() {
-			due = append(due, j)
+			due = append(due, t.Ranks(j)...)
 		}
 	}
 	t.forgetRefusals(due)

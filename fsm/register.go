@@ -51,6 +51,9 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 		t.reconcileLeases(b, rebooted, old != nil && old.Instance == "")
 	}
 	t.declareDevices(b)
+	if b.Protocol < model.ProtocolServed {
+		t.stopServing(b.Host)
+	}
 	if b.Protocol < model.ProtocolResults {
 		t.abandonUploads(b.Host, model.UnsavedOldHost)
 	}

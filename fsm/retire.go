@@ -123,6 +123,7 @@ func (t *txn) dropHost(host string) {
 	t.endWithFiles(host, hostGone("its host was retired"))
 	t.abandonUploads(host, model.UnsavedHostLost)
 	t.agents.remove(host)
+	t.abandonServed(host)
 	t.sheets.remove(model.DeviceID(host, ""))
 	t.reviewWithholding()
 }

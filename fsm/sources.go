@@ -3,8 +3,8 @@ package fsm
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -70,7 +70,33 @@ func (t *txn) acceptSources(s *model.JobSpec, identity string) outcome {
 	if a := t.checkSources(t.SourceJobs(s), identity, s.Submitter); a.Code != command.OK {
 		return a
 	}
+	if a := t.checkSelection(s); a.Code != command.OK {
+		return a
+	}
 	return t.checkAvailable(s, false)
+}
+
+// checkSelection rejects a path or a version that a source cannot have.
+func (t *txn) checkSelection(s *model.JobSpec) outcome {
+	saved := func(j *model.Job) bool { return t.reopened(j).Saved != nil }
+	if s.ResumeSaved && s.Resume != 0 && !slices.ContainsFunc(t.parentRanks(s.Resume), saved) {
+		return reject(command.SourceGone, "the cluster has no version of rc save from %s; to continue from its final results, omit --saved", model.JobID(s.Resume))
+	}
+	for _, p := range s.FromPaths {
+		source := model.Dependency{Job: p.Job, Array: p.Array}
+		if rows := t.sourceRows(source); len(rows) > 0 && !slices.ContainsFunc(rows, func(j *model.Job) bool { return mayHave(j, p.Path) }) {
+			return reject(command.BadRequest, "--from brings only the --results of %s (%s), and %s is outside of them; name a path in them, or copy it with rc cp",
+				source.ID(), clip(strings.Join(rows[0].Results, ", ")), clip(p.Path))
+		}
+	}
+	return outcome{}
+}
+
+// mayHave reports whether the paths of results of a job overlap with a path.
+func mayHave(j *model.Job, path string) bool {
+	return !j.HasRest() || path == "." || slices.ContainsFunc(j.Results, func(p string) bool {
+		return strings.HasPrefix(p+"/", path+"/") || strings.HasPrefix(path, p+"/")
+	})
 }
 
 // acceptResumes is acceptSources for the jobs that the members of an array resume. s is its template.
@@ -86,7 +112,7 @@ func (t *txn) acceptResumes(s *model.JobSpec, resumes []uint64, members int, ide
 		if a := t.resolveResume(&resumes[i]); a.Code != command.OK {
 			return a
 		}
-		if a := t.checkAvailable(&model.JobSpec{Resume: resumes[i], Pinned: s.Pinned}, true); a.Code != command.OK {
+		if a := t.checkAvailable(&model.JobSpec{Resume: resumes[i], ResumeSaved: s.ResumeSaved, Pinned: s.Pinned}, true); a.Code != command.OK {
 			return a
 		}
 		rows = append(rows, t.Ranks(t.mustJob(resumes[i]))...)
@@ -139,6 +165,7 @@ func (t *txn) resolveFrom(s *model.JobSpec) outcome {
 		return outcome{Result: rejection}
 	}
 	var from []model.Dependency
+	var paths []model.SourcePath
 	for _, named := range s.From {
 		resolved, rejection := t.ResolveAfter([]model.Dependency{{Job: named.Job, Array: named.Array, Any: true}})
 		if rejection.Code != command.OK {
@@ -155,7 +182,13 @@ func (t *txn) resolveFrom(s *model.JobSpec) outcome {
 		if !slices.ContainsFunc(from, same) {
 			from = append(from, d)
 		}
+		for _, path := range s.PathsOf(named) {
+			if p := (model.SourcePath{Job: d.Job, Array: d.Array, Path: path}); !slices.Contains(paths, p) {
+				paths = append(paths, p)
+			}
+		}
 	}
+	s.FromPaths = paths
 	s.From, s.After = from, after
 	return outcome{}
 }
@@ -190,12 +223,16 @@ func (t *txn) reopened(j *model.Job) model.Work {
 	if !j.State.Terminal() || w.Run.Lease == 0 {
 		return w
 	}
-	if b := storedBundle(j); b != nil {
-		if _, evicted := slices.BinarySearch(t.evicted, b.ID); evicted {
-			w.Stored = nil
-		}
+	w.Stored = t.unlessEvicted(w.Stored)
+	w.Rest, w.Saved = t.unlessEvicted(w.Rest), t.unlessEvicted(w.Saved)
+	if w.Run.Served && t.agents.get(w.Run.Host) != nil && !t.servesResults(w.Run.Host) {
+		w.Run.Served = false
 	}
-	if w.Current() || w.Unsaved == model.UnsavedDeleted {
+	if w.Run.Served {
+		w.Unsaved, w.RestUnsaved = t.reopenedCause(w.Run.Host, w.Unsaved), t.reopenedCause(w.Run.Host, w.RestUnsaved)
+		return w
+	}
+	if w.Current() || w.Unsaved == model.UnsavedDeleted || w.Unsaved == model.UnsavedEvicted {
 		return w
 	}
 	if a := t.agents.get(w.Run.Host); a != nil && a.Silent && w.Unsaved.Final() {
@@ -207,11 +244,41 @@ func (t *txn) reopened(j *model.Job) model.Work {
 	return w
 }
 
+// unlessEvicted returns a version, or nil if the submit has named its bundle as gone.
+func (t *txn) unlessEvicted(version *model.Version) *model.Version {
+	if version != nil && version.Bundle != nil {
+		if _, evicted := slices.BinarySearch(t.evicted, version.Bundle.ID); evicted {
+			return nil
+		}
+	}
+	return version
+}
+
+// reopenedCause returns why a part that a host serves is not stored, now that the host may have left or returned.
+func (v *View) reopenedCause(host string, was model.Unsaved) model.Unsaved {
+	a := v.agents.get(host)
+	switch {
+	case a == nil && !was.Final():
+		return model.UnsavedHostLost
+	case a != nil && (was == model.UnsavedHostAway || was == model.UnsavedHostLost && !a.Silent):
+		return 0
+	}
+	return was
+}
+
+// sameCopies reports whether reopened has changed nothing but Read.
+func sameCopies(a, b *model.Work) bool {
+	if a.Stored != b.Stored || a.Rest != b.Rest || a.Saved != b.Saved {
+		return false
+	}
+	return a.Unsaved == b.Unsaved && a.RestUnsaved == b.RestUnsaved && a.Run.Served == b.Run.Served
+}
+
 // readSources marks the sources of a job that was accepted.
 func (t *txn) readSources(s *model.JobSpec) {
 	for _, j := range t.SourceJobs(s) {
 		w := t.reopened(j)
-		if was := j.Work; was != nil && was.Read && was.Stored == w.Stored && was.Unsaved == w.Unsaved {
+		if was := j.Work; was != nil && was.Read && sameCopies(was, &w) {
 			continue
 		}
 		if now := t.putWork(j, w); now.Uploading() {
@@ -246,94 +313,9 @@ func sourcesOfReader(j *model.Job) []model.Dependency {
 	return j.Sources()
 }
 
-// sourcesAtStart returns the sources that a new directory of a job gets. Its own results contain those of Resume.
-func (v *View) sourcesAtStart(j *model.Job) []model.Dependency {
-	if j.Resume == 0 || v.hasStored(j) {
-		return j.From
-	}
-	return j.Sources()
-}
-
-func (v *View) hasStored(j *model.Job) bool {
-	return slices.ContainsFunc(v.Ranks(j), func(each *model.Job) bool { return each.Work != nil && each.Work.Stored != nil })
-}
-
 // takesOver reports whether a job has got the devices that were kept after the failure of another.
 func takesOver(j, failed *model.Job) bool {
 	return j.Takeover != nil && j.Takeover.Hold == failed.KeptBy
-}
-
-// readsLocally reports whether the host of a job reads a source from its directory. After a takeover, that also
-// has what the owner has changed in the hold.
-func readsLocally(j, source *model.Job) bool {
-	w := source.WorkState()
-	if w.Run.IsZero() || w.Run.Host != j.Host {
-		return false
-	}
-	return takesOver(j, source) || !w.Current() && !w.Unsaved.Final()
-}
-
-// Layers returns what a new directory of a job with a host gets over the files of its submit. The caller owns
-// the slices.
-func (v *View) Layers(j *model.Job) (layers []model.Layer) {
-	add := func(l model.Layer) {
-		if len(l.Parts) > 0 {
-			layers = append(layers, l)
-		}
-	}
-	local := func(source *model.Job) bool { return readsLocally(j, source) }
-	for i, d := range v.sourcesAtStart(j) {
-		if !d.Array {
-			l := layerOf(d.Job, v.sourceRows(d), local)
-			l.Own = i == len(j.From)
-			add(l)
-			continue
-		}
-		for _, member := range v.sourceRows(d) {
-			l := layerOf(member.Number, []*model.Job{member}, local)
-			l.Path = path.Join("from", member.ID())
-			add(l)
-		}
-	}
-	add(v.ResultsOf(j))
-	return layers
-}
-
-// ResultsOf returns the stored results of a job on all its hosts. It has no parts if there are none.
-func (v *View) ResultsOf(j *model.Job) model.Layer {
-	l := layerOf(j.FirstRank(), v.Ranks(j), func(*model.Job) bool { return false })
-	l.Own = true
-	return l
-}
-
-// layerOf returns the results of the ranks of a job. A rank whose last upload has failed comes after the others,
-// because its version is older. It changes the order of ranks.
-func layerOf(source uint64, ranks []*model.Job, local func(*model.Job) bool) model.Layer {
-	attempt := func(j *model.Job) uint32 {
-		switch {
-		case local(j):
-			return j.WorkState().Run.Attempt
-		case storedBundle(j) != nil:
-			return j.Work.Stored.Attempt
-		}
-		return 0
-	}
-	slices.SortStableFunc(ranks, func(a, b *model.Job) int { return cmp.Compare(attempt(b), attempt(a)) })
-	l := model.Layer{Source: model.JobID(source)}
-	for _, j := range ranks {
-		part := model.LayerPart{Job: j.ID()}
-		if b := storedBundle(j); b != nil {
-			part.Bundle = b.ID
-		}
-		if local(j) {
-			run := j.WorkState().Run
-			part.Directory, part.Results, part.Lease = j.DirectoryNumber(run.Host), j.Results, run.Lease
-		}
-		if part.Bundle != "" || part.Directory != 0 {
-			l.Parts = append(l.Parts, part)
-		}
-	}
-	return l
 }
 
 // MayRead reports whether the host of a job may fetch the results of another: one of its ranks or sources.
@@ -349,10 +331,45 @@ func (v *View) MayRead(reader, source *model.Job) bool {
 
 // need is what a queued job must wait for because of results. If gone is set, it can never start.
 type need struct {
-	upload *model.Job // a job whose upload is in progress
-	bound  *model.Job // a job whose results are only on its host, to which the queued job is bound
-	host   string     // that host
-	gone   string     // the reason
+	upload *model.Job    // a job whose upload is in progress
+	bound  *model.Job    // a job whose results are only on its host, to which the queued job is bound
+	host   string        // that host
+	cause  model.Unsaved // why it cannot store them; 0: it is storing them
+	gone   string        // the reason
+
+	away     *model.Job // a job whose files are only on awayHost, which is silent
+	awayHost string
+	// fetch is the host that serves the largest input, which has fetchBytes.
+	fetch      string
+	fetchBytes int64
+}
+
+// gated reports whether the job waits at model.GateResults.
+func (n need) gated() bool { return n.upload != nil || n.away != nil }
+
+// bind adds a job whose results cannot leave their host.
+func (n *need) bind(j *model.Job, host string, cause model.Unsaved) {
+	if n.bound == nil {
+		n.bound, n.host, n.cause = j, host, cause
+	} else if n.host != host {
+		n.gone = fmt.Sprintf("the results of %s and %s are only on the hosts %s and %s, because %s", n.bound.ID(), j.ID(), n.host, host, cause.Text())
+	}
+}
+
+// decide returns the one way in which a job with a specification waits.
+func (n need) decide(s *model.JobSpec) need {
+	pinned, _ := model.SplitDeviceID(firstOf(s.PinnedDevices()))
+	switch {
+	case n.gone != "":
+	case n.away != nil:
+		return need{away: n.away, awayHost: n.awayHost}
+	case n.upload != nil:
+		return need{upload: n.upload}
+	case n.bound == nil:
+	case s.Hosts > 1 || s.Pinned != "" && pinned != n.host:
+		return need{gone: fmt.Sprintf("the results of %s are only on host %s, because %s, and this job needs another host", n.bound.ID(), n.host, n.cause.Text())}
+	}
+	return n
 }
 
 // needOfSources returns how a job with a specification waits for those of its sources that have ended. member:
@@ -365,18 +382,15 @@ func (v *View) needOfSources(s *model.JobSpec, member bool, sources []model.Depe
 		}
 		for _, j := range rows {
 			resumed := d.Job == s.Resume
+			if resumed && resumesSaved(s, j) {
+				continue
+			}
 			if n.add(j, workOf(j), d.Array || member && resumed, resumed); n.gone != "" {
 				return n
 			}
 		}
 	}
-	if n.upload != nil || n.bound == nil {
-		return need{upload: n.upload}
-	}
-	if pinned, _ := model.SplitDeviceID(firstOf(s.PinnedDevices())); s.Hosts > 1 || s.Pinned != "" && pinned != n.host {
-		return need{gone: fmt.Sprintf("the results of %s are only on host %s, because %s, and this job needs another host", n.bound.ID(), n.host, workOf(n.bound).Unsaved.Text())}
-	}
-	return n
+	return n.decide(s)
 }
 
 func firstOf(ids []string) string {
@@ -407,12 +421,11 @@ func (n *need) add(j *model.Job, w model.Work, member, resumed bool) {
 		return
 	}
 	switch {
+	case w.Run.Served: // see addServed
 	case w.Unsaved == 0:
 		n.upload = cmp.Or(n.upload, j)
-	case n.bound == nil:
-		n.bound, n.host = j, w.Run.Host
-	case n.host != w.Run.Host:
-		n.gone = fmt.Sprintf("the results of %s and %s are only on the hosts %s and %s, because %s", n.bound.ID(), j.ID(), n.host, w.Run.Host, w.Unsaved.Text())
+	default:
+		n.bind(j, w.Run.Host, w.Unsaved)
 	}
 }
 
@@ -421,7 +434,8 @@ func (n *need) add(j *model.Job, w model.Work, member, resumed bool) {
 // report on an array by the other members.
 func whyUnusable(j *model.Job, w model.Work, member, resumed bool) string {
 	failed := j.State != model.JobSucceeded
-	if w.Stored != nil && (failed || resumed) || member && failed {
+	hasOlder := w.Stored != nil || w.Fallback != nil
+	if hasOlder && (failed || resumed) || member && failed {
 		return ""
 	}
 	if j.NoResults {

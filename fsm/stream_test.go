@@ -20,6 +20,8 @@ type chooser interface {
 // proposers and clock steps. stream_fleet_test.go contains the commands about hosts and devices. It
 // uses the current state, so that most commands are valid, and adds invalid ones.
 type stream struct {
+	served bool // most hosts serve results
+
 	c         chooser
 	l         *log
 	hosts     int

@@ -23,6 +23,9 @@ func (s *stream) addResults(body any) {
 	switch b := body.(type) {
 	case *command.AgentRegister:
 		b.Protocol = pick[uint32](s, model.ProtocolRequeue, model.ProtocolResults, model.ProtocolResults, model.ProtocolResults, model.ProtocolResults, model.ProtocolResults)
+		if s.served && !s.one(12) {
+			b.Protocol = model.ProtocolServed
+		}
 	case *command.JobStart:
 		b.TokenHash, b.Prepared = strings.Repeat("ab", 32), prepared(b.Job)
 	case *command.JobFinish:
@@ -30,7 +33,7 @@ func (s *stream) addResults(body any) {
 			b.Prepared = prepared(b.Job)
 		}
 	case *command.JobChange:
-		b.NoResults = s.one(4)
+		b.NoResults, b.StopWaiting = s.one(4), s.served && s.one(4)
 	case *command.JobEnqueue:
 		for i := range b.Jobs {
 			if spec := &b.Jobs[i]; spec.Kind == model.KindJob && !s.one(8) {
@@ -48,6 +51,9 @@ func (s *stream) addResultOptions(spec *model.JobSpec, repeats uint64) {
 	*spec = withBundle(*spec, "0")
 	if s.one(3) {
 		spec.Results = []string{"."}
+	}
+	if s.served && s.one(2) {
+		spec.Results = []string{"out"}
 	}
 	if spec.Hold != 0 {
 		return
@@ -79,6 +85,8 @@ func (s *stream) stepWithResults() {
 		b := pick(s, stored(j, "1"), stored(j, "2"), unsaved(j, 0), unsaved(j, model.UnsavedNoRoom), unsaved(j, model.UnsavedNoRoom), unsaved(j, model.UnsavedDeleted))
 		if j.WantsSave() {
 			b.Request = j.Work.Requested
+		} else if j.WantsRest() {
+			b.Part = model.PartRest
 		}
 		body = b
 	case n < 10 && len(active) > 0:
@@ -87,6 +95,11 @@ func (s *stream) stepWithResults() {
 		body = pick[any](s, requeueOf(j), &command.ResultsSave{JobRef: ref(j)}, exited(j, instance, int32(s.c.upTo(2))))
 		if step := j.Phase().Step; step == model.StepStarting {
 			body = started(j, instance)
+			if parts := servedParts(v, j); len(parts) > 0 && s.one(3) {
+				cause := pick(s, model.UnsavedHostAway, model.UnsavedDeleted, model.UnsavedUnreadable, model.UnsavedOldHost)
+				s.l.one(unfetched(j, instance, pick(s, parts...), cause))
+				return
+			}
 		} else if step == model.StepStopping {
 			body = exited(j, instance, 0)
 		}
@@ -120,12 +133,14 @@ func checkStarts(t *testing.T, before, after *View, seen map[string]int) {
 		moved := !old.Run.IsZero() && now.Run.Host != old.Run.Host
 		noted := slices.ContainsFunc(now.Notes, func(n model.WorkNote) bool { return n.Attempt == now.Run.Attempt })
 		hasAll := now.Stored != nil && now.Stored.Final && now.Stored.Lease >= old.Run.Lease
-		if moved && j.Rank == 0 && !j.NoResults && !hasAll && !noted {
+		fetched := now.Fallback != nil && now.Fallback.Lease >= old.Run.Lease
+		if moved && !fetched && j.Rank == 0 && !j.NoResults && !hasAll && !noted {
 			t.Fatalf("index %d: job %d has moved from %+v to %+v without a note", after.Index(), j.Number, old, now)
 		}
 		for what, happened := range map[string]bool{
 			"moved": moved && hasAll, "noted": moved && noted, "bound": j.BoundTo() != old.BoundTo && j.WantsUpload(),
 			"bound by a source": j.BoundTo() != "" && !j.WantsUpload(), "gate": j.Gates&^was.Gates&model.GateResults != 0,
+			"fetched": moved && fetched && !hasAll, "away": awaitsHost(j), "unfetched": j.Unfetched > was.Unfetched,
 			"saved": now.Answered > old.Answered, "source read": j.HasSources() && now.Run.Lease != old.Run.Lease,
 		} {
 			if happened {
@@ -138,13 +153,13 @@ func checkStarts(t *testing.T, before, after *View, seen map[string]int) {
 // TestLawsHoldWithResults applies random streams with uploads and sources. A second machine often restores a
 // snapshot, and must decide the same. Each stream ends with the restore of a backup.
 func TestLawsHoldWithResults(t *testing.T) {
-	const rounds, entries = 12, 400
+	const rounds, entries = 36, 400
 	seed, seen := seedOf(t), map[string]int{}
 	for round := range uint64(rounds) {
 		l := latest(began(t))
 		l.ok(configured("preempt_after_ms", 0))
 		s := newStream(seeded{rand.New(rand.NewPCG(seed, 52+round))}, l, 3)
-		s.adjust = s.addResults
+		s.adjust, s.served = s.addResults, round >= 12
 		for range 6 {
 			b := s.register()
 			s.adjust(b)
@@ -184,7 +199,7 @@ func TestLawsHoldWithResults(t *testing.T) {
 		}
 	}
 	t.Log(seen)
-	for _, what := range []string{"moved", "noted", "bound", "bound by a source", "gate", "saved", "source read"} {
+	for _, what := range []string{"moved", "noted", "bound", "bound by a source", "gate", "saved", "source read", "fetched", "away", "unfetched"} {
 		if seen[what] == 0 {
 			t.Errorf("never happened: %s", what)
 		}

@@ -138,6 +138,7 @@ func (t *txn) setInContact(host string) bool {
 // markInContact sets the fields of an agent that is in contact, and reports the return of its rack.
 func (t *txn) markInContact(row *model.Agent) *model.Agent {
 	t.reportRackReturn(row.Host)
+	t.noteContact(row.Host)
 	row.Silent, row.WrittenOff = false, false
 	row.LastContactMS, row.ContactUptimeMS = t.NowMS(), t.UptimeMS()
 	return row
@@ -166,6 +167,7 @@ func (t *txn) applySilence(s *command.AgentSilence, age int64, holdoffOver bool)
 		}
 		row.ContactUptimeMS = max(a.ContactUptimeMS, t.UptimeMS()-max(silence, 0))
 		t.agents.put(row)
+		t.noteContact(s.Host)
 	}
 	for _, d := range t.DevicesOn(s.Host) {
 		if d.State == model.DeviceReady || d.State == model.DeviceBusy {

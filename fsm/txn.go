@@ -80,11 +80,7 @@ func (t *txn) abandon(name string, commands int) {
 func (t *txn) putJob(row model.Job) *model.Job {
 	if row.State != model.JobQueued {
 		row.Gates, row.Claim, row.Preempts = 0, nil, nil
-		if row.BoundTo() != "" {
-			w := *row.Work
-			w.BoundTo, w.BoundAtMS = "", 0
-			row.Work = &w
-		}
+		endWait(&row)
 	}
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)

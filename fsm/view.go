@@ -56,6 +56,8 @@ type View struct {
 	byDevice    index[namedKey]        // jobs by the devices that they were placed on, or are pinned to
 	bySubmitter index[namedKey]
 	byName      index[namedKey] // jobs that have a name
+	away        index[namedKey] // jobs that wait for the files of a silent host
+	earlierDirs index[namedKey] // jobs by the hosts that have directories of their earlier attempts
 	byUserEnd   index[namedKey] // terminal jobs that are not spared, by submitter, then like byEnd
 	lines       index[lineKey]  // queued jobs by submitter, only with fair_turns
 	held        holdings
@@ -183,6 +185,7 @@ func (v *View) indexes() []keys {
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
 		&v.readers, &v.directories, &v.bound, &v.results, &v.spared, &v.refused, &v.repeats,
+		&v.away, &v.earlierDirs,
 	}
 }
 

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 
 	"rcd/fsm/command"
@@ -35,15 +34,17 @@ func (t *txn) chooseDirectory(row *model.Job) {
 		return
 	}
 	w := row.WorkState()
+	row.Work = &w
+	t.forgoUnavailable(row, &w)
 	switch {
 	case row.Files:
 		w.Reuses = true
 	case w.Run.IsZero():
-		w.Reuses = row.Attempt > row.Refusals // a program may have started without a report
+		w.Reuses = row.Starts() > 0 // a program may have started without a report
 	case w.Run.Host != row.Host:
-		w.Reuses = false
+		w.Reuses = t.returnsToFallback(row, &w)
 	case row.Hosts > 1: // only a new directory has the results of the other ranks
-		w.Reuses = slices.ContainsFunc(t.Ranks(row), lacksResults)
+		w.Reuses = slices.ContainsFunc(t.Ranks(row), cannotMove) || w.Run.Served && (t.lacksOwn(row) || isUnreadable(&w))
 	default:
 		w.Reuses = true
 	}
@@ -52,13 +53,23 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	if row.Rank == 0 {
 		w.Lacks = t.missingOfSources(row)
 	}
-	row.Work = &w
 }
 
-// lacksResults reports whether a job has run, and the cluster does not have all that it has written.
-func lacksResults(j *model.Job) bool {
+// cannotMove reports whether a job has written something that is neither stored nor served.
+func cannotMove(j *model.Job) bool {
 	w := j.WorkState()
-	return !w.Run.IsZero() && !w.Current()
+	return !w.Run.IsZero() && !w.Current() && !w.Run.Served
+}
+
+func isUnreadable(w *model.Work) bool {
+	return w.Unsaved == model.UnsavedUnreadable || w.RestUnsaved == model.UnsavedUnreadable
+}
+
+// nextWork returns the Work of an attempt that starts, with what stays of the Work before.
+func (t *txn) nextWork(row *model.Job, before *model.Work) model.Work {
+	w := model.Work{Run: row.AsRun(), Stored: before.Stored, Rest: before.Rest, Saved: before.Saved, Read: before.Read, Notes: before.Notes}
+	w.Run.Served = row.KeepsAll && t.servesResults(row.Host)
+	return w
 }
 
 // beginRun records in a row that its program has started. From then on, the upload of the attempt before is
@@ -71,10 +82,12 @@ func (t *txn) beginRun(row *model.Job, prepared *model.Prepared) {
 	before.StartedAtMS = 0 // or WorkState would derive this attempt
 	w := before.WorkState()
 	before.Work = &w
-	next := model.Work{Run: row.AsRun(), Stored: w.Stored, Reuses: w.Reuses, Read: w.Read, Notes: w.Notes}
+	next := t.nextWork(row, &w)
+	next.Reuses = w.Reuses
 	if prepared != nil && prepared.Lost {
-		next.Stored = nil
+		next.Stored, next.Rest = nil, nil
 	}
+	t.passFallback(&before, &next, prepared)
 	if notes := t.startNotes(&before, prepared); len(notes) > 0 {
 		all := slices.Concat(w.Notes, notes)
 		next.Notes = all[max(len(all)-model.MaxWorkNotes, 0):]
@@ -86,7 +99,7 @@ func (t *txn) beginRun(row *model.Job, prepared *model.Prepared) {
 func (t *txn) adoptRun(row *model.Job) {
 	if t.followsWork(row) {
 		w := row.WorkState()
-		row.Work = &model.Work{Run: row.AsRun(), Stored: w.Stored, Read: w.Read, Notes: w.Notes}
+		row.Work = new(t.nextWork(row, &w))
 	}
 }
 
@@ -113,9 +126,9 @@ func (t *txn) endRun(row *model.Job) {
 	w := row.WorkState()
 	if w.Run.Lease == row.Lease {
 		w.Run.EndedAtMS = t.NowMS()
-		w.Unsaved = t.uploadObstacle(row.Host)
+		setUnsaved(&w, t.uploadObstacle(row.Host))
 		if a := t.agents.get(row.Host); a != nil && a.Silent {
-			w.Unsaved = model.UnsavedHostLost
+			setUnsaved(&w, model.UnsavedHostLost)
 		}
 	}
 	row.Work = &w
@@ -139,10 +152,13 @@ func (v *View) storesResults(host string) bool {
 }
 
 // abandonUploads gives up the uploads of a host that can no longer make them, which releases the jobs
-// that wait for them.
+// that wait for them. What a host serves is given up only when the host is removed; see abandonServed.
 func (t *txn) abandonUploads(host string, cause model.Unsaved) {
 	for _, j := range t.jobsNamed(&t.directories, host) {
 		if j.Work == nil || j.Work.Run.EndedAtMS == 0 || j.Work.Current() || j.Work.Unsaved.Final() {
+			continue
+		}
+		if j.Work.Run.Served {
 			continue
 		}
 		w := *j.Work
@@ -159,7 +175,7 @@ func (t *txn) resumeUpload(j *model.Job) {
 		return
 	}
 	w := *j.Work
-	w.Unsaved = 0
+	setUnsaved(&w, 0)
 	t.emitResults(t.putWork(j, w), "")
 }
 
@@ -196,6 +212,9 @@ func (v *View) WantsReport(b *command.ResultsReport) bool {
 	if w.Run.Lease != b.Lease || w.Run.Host != b.Host {
 		return false
 	}
+	if b.Part != model.PartPaths {
+		return b.Part == model.PartRest && b.Request == 0 && j.WantsRest()
+	}
 	if b.Request == 0 {
 		return j.WantsUpload()
 	}
@@ -216,25 +235,53 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 	j := t.mustJob(b.Job)
 	w, final := *j.Work, b.Request == 0
 	if final {
-		w.Unsaved = b.Unsaved
+		*unsavedOf(&w, b.Part) = b.Unsaved
 	} else {
 		w.Answered, w.SaveFailed = b.Request, b.Unsaved
 	}
-	if b.Unsaved == 0 {
-		w.Stored = &model.Version{Bundle: b.Bundle, Lease: b.Lease, Attempt: w.Run.Attempt, AtMS: t.NowMS(), Final: final}
+	version := func(bundle *model.Bundle) *model.Version {
+		return &model.Version{Bundle: bundle, Lease: b.Lease, Attempt: w.Run.Attempt, AtMS: t.NowMS(), Final: final}
 	}
-	t.emitResults(t.putWork(j, w), reportText(b))
+	switch {
+	case b.Unsaved != 0:
+	case b.Part == model.PartRest:
+		w.Rest = version(b.Bundle)
+	case !final && j.KeepsAll:
+		w.Stored, w.Saved = version(b.Bundle), version(b.Bundle)
+	default:
+		w.Stored = version(b.Bundle)
+	}
+	if b.Sizes != nil && w.Run.Served {
+		// An empty rest needs no upload. A later report is no proof of that, because the host may have deleted it.
+		if final && b.Sizes.RestFiles == 0 && mayLackRest(j) && b.Part == model.PartPaths {
+			w.Rest = version(nil)
+		}
+		w.Sizes = b.Sizes
+	}
+	t.emitResults(t.putWork(j, w), reportText(b, w.Run))
 	return outcome{jobs: []uint64{j.Number}}
 }
 
-func reportText(b *command.ResultsReport) string {
+// mayLackRest reports whether nothing is known yet of the files that a job has written outside of its paths.
+func mayLackRest(j *model.Job) bool {
+	return j.HasRest() && !j.Work.RestCurrent() && (j.Work.Sizes == nil || j.Work.Sizes.RestFiles == 0)
+}
+
+func reportText(b *command.ResultsReport, run model.Run) string {
+	files := "its results"
+	if b.Part == model.PartRest {
+		files = "its files outside of --results"
+	}
+	served := run.Served && b.Request == 0 && !b.Unsaved.Final() && b.Unsaved != model.UnsavedUnreadable
 	switch {
+	case b.Unsaved != 0 && served:
+		return "host " + run.Host + " serves " + files + ", because " + b.Unsaved.Text()
 	case b.Unsaved != 0:
-		return "its results are not stored, because " + b.Unsaved.Text()
-	case b.Bundle == nil:
+		return files + " are not stored, because " + b.Unsaved.Text()
+	case b.Bundle == nil && b.Part == model.PartPaths:
 		return "it has no results to store"
 	}
-	return "its results are stored"
+	return files + " are stored"
 }
 
 // markRestored notes for the jobs of a table that replaces a lost one that they may have run since.
@@ -268,147 +315,9 @@ func (t *txn) restoreWork(row *model.Job) {
 	w := *row.Work
 	w.Read = false
 	row.Work = &w
-	if obstacle := t.uploadObstacle(w.Run.Host); obstacle != 0 && row.WantsUpload() {
-		w.Unsaved = obstacle
+	if obstacle := t.uploadObstacle(w.Run.Host); obstacle != 0 && (row.WantsUpload() || row.WantsRest()) {
+		setUnsaved(&w, obstacle)
 	}
-}
-
-// startNotes returns the notes for the start of a job. Its row still has the Work of the attempt before.
-func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.WorkNote) {
-	add := func(n model.WorkNote) {
-		n.Attempt, n.AtMS = j.Attempt+1, t.NowMS()
-		notes = append(notes, n)
-	}
-	w := j.Work
-	reused := w.Reuses // an older host does not report it
-	if prepared != nil {
-		reused = prepared.Reused
-	}
-	// Any other directory is that of an older attempt, or of one without a report and so without notes.
-	reused = reused && w.Run.Host == j.Host
-	if w.Restored && !j.NoResults {
-		add(model.WorkNote{Kind: model.NoteRestored, WrittenAtMS: max(j.QueuedAtMS, w.Run.EndedAtMS)})
-	}
-	if note, ok := t.missingOwn(j, reused); ok {
-		add(note)
-	}
-	if note, ok := t.missingUnreported(j, prepared); ok {
-		add(note)
-	}
-	if reused {
-		return notes
-	}
-	if prepared == nil { // its agent may have been downgraded since the job got the host
-		if storedMS := max(t.storedAtMS(j), t.sourcesStoredAtMS(j)); storedMS != 0 {
-			add(model.WorkNote{Kind: model.NoteOldHost, Host: j.Host, WrittenAtMS: storedMS})
-		}
-	} else if prepared.Lost {
-		add(model.WorkNote{Kind: model.NoteLost, WrittenAtMS: t.storedAtMS(j)})
-	}
-	if j.Rank != 0 {
-		return notes
-	}
-	if note := cmp.Or(t.missingOfSources(j), w.Lacks); note != nil {
-		add(*note)
-	}
-	if prepared != nil && prepared.Replaced > 0 && w.Run.IsZero() {
-		add(model.WorkNote{Kind: model.NoteReplaced, Count: prepared.Replaced})
-	}
-	return notes
-}
-
-// missingOwn returns the note about what the last attempt of a job has written and this one lacks. Rank 0
-// starts first, and has the note for all.
-func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
-	if j.Rank != 0 || j.NoResults && !j.Work.Released {
-		return model.WorkNote{}, false
-	}
-	if j.Hosts > 1 {
-		ranks := v.Ranks(j)
-		ranks[0] = j
-		if i := slices.IndexFunc(ranks, lacksResults); i >= 0 {
-			return unsavedNote(ranks[i]), true
-		}
-		return model.WorkNote{}, false
-	}
-	if reused || !lacksResults(j) {
-		return model.WorkNote{}, false
-	}
-	note := unsavedNote(j)
-	if j.Work.Reuses {
-		note.Cause = model.UnsavedDeleted
-	}
-	return note, true
-}
-
-// missingUnreported returns the note about an attempt since Work.Run that was lost before its start was reported,
-// unless the job starts in the directory of that attempt. Rank 0 has the note for all.
-func (v *View) missingUnreported(j *model.Job, prepared *model.Prepared) (model.WorkNote, bool) {
-	if j.Rank != 0 || j.NoResults {
-		return model.WorkNote{}, false
-	}
-	ranks := v.Ranks(j)
-	ranks[0] = j
-	for _, rank := range ranks {
-		for _, a := range slices.Backward(rank.Earlier) {
-			if a.Number <= rank.WorkState().Run.Attempt {
-				break
-			}
-			lost := a.End == model.EndHostLost || a.End == model.EndSupervisorDied
-			host, _ := model.SplitDeviceID(firstOf(a.Devices))
-			reused := rank == j && host == j.Host && prepared != nil && prepared.Reused
-			if lost && host != "" && !reused {
-				return model.WorkNote{Kind: model.NoteUnreported, Host: host, WrittenAtMS: a.FinishedAtMS}, true
-			}
-		}
-	}
-	return model.WorkNote{}, false
-}
-
-// missingOfSources returns the note about the sources of a job that it does not get completely, or nil.
-func (v *View) missingOfSources(j *model.Job) (note *model.WorkNote) {
-	for _, d := range v.sourcesAtStart(j) {
-		for _, source := range v.sourceRows(d) {
-			if !lacksResults(source) || readsLocally(j, source) {
-				continue
-			}
-			if note == nil {
-				note = new(unsavedNote(source))
-				note.Source = source.Number
-			}
-			note.Count++
-		}
-	}
-	return note
-}
-
-func unsavedNote(j *model.Job) model.WorkNote {
-	w := j.WorkState()
-	note := model.WorkNote{Kind: model.NoteUnsaved, Host: w.Run.Host, WrittenAtMS: w.Run.EndedAtMS, Cause: w.Unsaved}
-	if w.Stored != nil && w.Stored.Bundle != nil {
-		note.VersionAtMS = w.Stored.AtMS
-	}
-	return note
-}
-
-// storedAtMS returns when a rank of a job has last stored files, or 0.
-func (v *View) storedAtMS(j *model.Job) (atMS int64) {
-	for _, each := range v.Ranks(j) {
-		if storedBundle(each) != nil {
-			atMS = max(atMS, each.Work.Stored.AtMS)
-		}
-	}
-	return atMS
-}
-
-// sourcesStoredAtMS returns when a source of a job has last stored files, or 0.
-func (v *View) sourcesStoredAtMS(j *model.Job) (atMS int64) {
-	for _, d := range v.sourcesAtStart(j) {
-		for _, source := range v.sourceRows(d) {
-			atMS = max(atMS, v.storedAtMS(source))
-		}
-	}
-	return atMS
 }
 
 // storedBundle returns the bundle with the stored results of a job, or nil.

@@ -8,7 +8,7 @@ import (
 )
 
 // workKeys are the keys of a job in the indexes about results. The zero key means that it is not in the index.
-type workKeys struct{ directory, bound, results, spared namedKey }
+type workKeys struct{ directory, bound, away, results, spared namedKey }
 
 func workKeysOf(j *model.Job) (k workKeys) {
 	if j == nil || j.Kind != model.KindJob || !j.HasDirectory() {
@@ -20,6 +20,9 @@ func workKeysOf(j *model.Job) (k workKeys) {
 	}
 	if host := j.BoundTo(); host != "" {
 		k.bound = namedKey{host, order}
+	}
+	if awaitsHost(j) {
+		k.away = namedKey{"", order}
 	}
 	if b := storedBundle(j); b != nil && (!j.State.Terminal() || isSpared(j)) {
 		k.results = namedKey{j.OwnerKey() + "/" + b.ID, order}
@@ -33,6 +36,8 @@ func workKeysOf(j *model.Job) (k workKeys) {
 // indexWork updates the indexes about results. old is nil for a new row, now for a deleted one.
 func (v *View) indexWork(old, now *model.Job) {
 	was, is := workKeysOf(old), workKeysOf(now)
+	v.away.move(was.away, is.away)
+	v.indexOldDirectories(old, now)
 	v.directories.move(was.directory, is.directory)
 	v.bound.move(was.bound, is.bound)
 	v.results.move(was.results, is.results)
@@ -42,7 +47,7 @@ func (v *View) indexWork(old, now *model.Job) {
 
 // isSpared reports whether a job has ended, and must not be pruned yet.
 func isSpared(j *model.Job) bool {
-	return j.State.Terminal() && j.Work != nil && (j.Work.Read || j.Uploading())
+	return j.State.Terminal() && j.Work != nil && (j.Work.Read || j.Storing())
 }
 
 // neededDirectory returns the host whose directory of a job is needed or is to be uploaded, or "".
@@ -54,8 +59,15 @@ func neededDirectory(j *model.Job) string {
 		return j.WorkState().Run.Host
 	case j.WantsUpload(), isSpared(j) && j.KeptBy != 0: // see readsLocally
 		return j.Work.Run.Host
+	case j.WantsRest(), isSpared(j) && servesRest(j):
+		return j.Work.Run.Host
 	}
 	return ""
+}
+
+// servesRest reports whether only its host has the files of a job outside of its paths.
+func servesRest(j *model.Job) bool {
+	return j.Work.Run.Served && j.HasRest() && !j.Work.RestCurrent() && !j.Work.RestUnsaved.Final()
 }
 
 // jobsNamed returns the jobs with a name in an index, by number.
@@ -71,7 +83,7 @@ func (v *View) jobsNamed(x *index[namedKey], name string) (rows []*model.Job) {
 
 // UploadsOn returns the jobs whose results a host must store, by number. The caller owns the slice.
 func (v *View) UploadsOn(host string) []*model.Job {
-	return slices.DeleteFunc(v.jobsNamed(&v.directories, host), func(j *model.Job) bool { return !j.WantsUpload() && !j.WantsSave() })
+	return slices.DeleteFunc(v.jobsNamed(&v.directories, host), func(j *model.Job) bool { return !j.WantsUpload() && !j.WantsRest() && !j.WantsSave() })
 }
 
 // BoundJobs returns the queued jobs that are bound to a host, by host and number. The caller owns the slice.
@@ -85,6 +97,7 @@ func (v *View) BoundJobs() (rows []*model.Job) {
 // KeptDirectories returns the numbers of the directories that a host must not delete, sorted. The results of a
 // finished job that cannot be stored expire like others, unless a job needs them.
 func (v *View) KeptDirectories(host string) (numbers []uint64) {
+	numbers = v.keptFallbacks(host)
 	for _, j := range v.jobsNamed(&v.directories, host) {
 		if !j.State.Terminal() || isSpared(j) {
 			numbers = append(numbers, j.DirectoryNumber(host))

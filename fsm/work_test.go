@@ -72,15 +72,20 @@ func (l *log) wantBound(j *model.Job, host, why string) {
 }
 
 // wantStart checks the host of an assigned job and its layers, each as path and the first digits of its bundles
-// or the numbers of its directories. It then starts the job, and checks its new notes.
+// or the hosts or numbers of its directories. It then starts the job, and checks its new notes.
 func (l *log) wantStart(j *model.Job, host, layers string, notes ...string) *model.Job {
 	l.tb.Helper()
 	j = l.wantJob(j.Number, model.JobAssigned)
 	var got []string
 	for _, layer := range l.m.View().Layers(j) {
 		text := layer.Path + ":"
+		if layer.Parts[0].Part == model.PartRest {
+			text = "rest:"
+		}
 		for _, part := range layer.Parts {
-			if part.Directory != 0 {
+			if part.Host != "" {
+				text += "@" + part.Host
+			} else if part.Directory != 0 {
 				text += fmt.Sprint("dir", part.Directory)
 			} else {
 				text += part.Bundle[:1]

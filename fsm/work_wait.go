@@ -12,7 +12,7 @@ import (
 // A queued job waits for results in one of two ways: at GateResults, or bound to the host that has them.
 // needOf derives which from the rows, and settleWork stores it after each command.
 
-// releaseAfterMS is how long a job stays bound to a host that cannot run it.
+// releaseAfterMS is how long a job stays bound to a host that cannot run it, or waits for a silent one.
 const releaseAfterMS = 24 * 60 * minuteMS
 
 // deferredWork is what settleWork must examine.
@@ -30,18 +30,26 @@ func (t *txn) noteWork(old, now *model.Job) {
 	if now == nil || now.Work == nil && !now.HasSources() {
 		return
 	}
-	if now.State == model.JobQueued {
-		t.work.queued = append(t.work.queued, now.FirstRank())
-	}
-	if !now.State.Terminal() || now.Work == nil || !now.Work.Read {
-		return
-	}
 	parents := asParents(now)
 	// While other members are uploading, one more that is stored changes nothing for the readers of the array.
-	if own, _ := t.tallies.all.Get(now.Array); now.InArray() && own.uploading > 0 && now.Work.Current() {
+	if own, _ := t.tallies.all.Get(now.Array); now.InArray() && own.uploading > 0 && t.isStoredInContact(now) {
 		parents = parents[:1]
 	}
-	t.work.changed = appendNew(t.work.changed, parents...)
+	t.deferWaits(now, parents)
+}
+
+func (v *View) isStoredInContact(j *model.Job) bool {
+	return j.Work != nil && j.Work.Current() && (!j.Work.Run.Served || !v.unreachable(j.Work.Run.Host))
+}
+
+// deferWaits has settleWork examine a job, or the readers that name it as one of parents.
+func (t *txn) deferWaits(j *model.Job, parents []model.Dependency) {
+	if j.State == model.JobQueued {
+		t.work.queued = append(t.work.queued, j.FirstRank())
+	}
+	if j.State.Terminal() && j.Work != nil && j.Work.Read {
+		t.work.changed = appendNew(t.work.changed, parents...)
+	}
 }
 
 // appendNew appends sources that are not among the last ones, as those of the members of an array are.
@@ -114,28 +122,74 @@ type needCache struct {
 
 // needOf returns how a queued job of rank 0 waits for results.
 func (v *View) needOf(j *model.Job, cache *needCache) need {
-	if j.Work != nil && j.Work.Released {
-		return need{}
+	var own need
+	ranks := v.Ranks(j)
+	if !j.Files { // such a job stays on its host
+		v.addServed(&own, j, ownInputs(ranks))
 	}
-	if j.Hosts > 1 {
-		ranks := v.Ranks(j)
-		if i := slices.IndexFunc(ranks, (*model.Job).Uploading); i >= 0 {
-			return need{upload: ranks[i]}
-		}
-	} else if j.WantsUpload() { // its directory also has the results of its sources
-		return need{bound: j, host: j.Work.Run.Host}
+	switch uploading := slices.IndexFunc(ranks, (*model.Job).Uploading); {
+	case isReleased(j):
+	case own.gated():
+		return own.decide(&j.JobSpec)
+	case own.bound != nil: // its directory also has the results of its sources
+		return need{bound: j, host: own.host, cause: own.cause}
+	case j.Hosts > 1 && uploading >= 0:
+		return need{upload: ranks[uploading]}
+	case j.Hosts <= 1 && j.WantsUpload() && !j.Work.Run.Served:
+		return need{bound: j, host: j.Work.Run.Host, cause: j.Work.Unsaved}
 	}
 	if !j.HasSources() {
-		return need{}
+		return own
 	}
-	if !sharesSources(j) {
-		return v.needOfSources(&j.JobSpec, j.Template != nil, v.requiredSources(j), (*model.Job).WorkState)
+	if !sharesSources(j) || isReleased(j) {
+		cache = &needCache{need: v.needOfReader(j)}
+	} else if j.Template != cache.template {
+		*cache = needCache{j.Template, v.needOfReader(j)}
 	}
-	if j.Template != cache.template {
-		*cache = needCache{j.Template, v.needOfSources(&j.JobSpec, true, j.From, (*model.Job).WorkState)}
+	n := cache.need
+	switch {
+	case own.fetch == "" || n.gated():
+	case n.gone != "" && j.Hosts <= 1: // its directory still has what it got from them
+		return need{bound: j, host: own.fetch, cause: model.UnsavedDeleted}
+	default:
+		n.fetch = own.fetch
 	}
-	return cache.need
+	return n
 }
+
+// needOfReader returns how a queued job of rank 0 waits for its sources.
+func (v *View) needOfReader(j *model.Job) (n need) {
+	if !isReleased(j) {
+		n = v.needOfSources(&j.JobSpec, j.Template != nil, v.requiredSources(j), (*model.Job).WorkState)
+	}
+	if n.gone != "" || !j.KeepsAll {
+		return n
+	}
+	v.addServed(&n, j, v.fromInputs(j))
+	if failed := v.jobs.get(j.Resume); failed != nil && !takesOver(j, failed) {
+		for _, rank := range v.Ranks(j) {
+			paths, rest := v.resumedInputs(rank)
+			v.addServed(&n, j, append(paths, rest...))
+		}
+	}
+	return n.decide(&j.JobSpec)
+}
+
+// isApplied reports whether a queued job waits in this way.
+func (n need) isApplied(j *model.Job) bool {
+	if gated := j.Gates&model.GateResults != 0; gated != n.gated() {
+		return false
+	}
+	return n.isStored(j)
+}
+
+// isStored is isApplied for the Work alone.
+func (n need) isStored(j *model.Job) bool {
+	return j.BoundTo() == n.host && j.FetchFrom() == n.fetch && awaitsHost(j) == (n.away != nil)
+}
+
+// awaitsHost reports whether a job waits for the files of a silent host.
+func awaitsHost(j *model.Job) bool { return j.Work != nil && j.Work.AwaySinceMS != 0 }
 
 // requiredSources returns the sources without which a job does not start.
 func (v *View) requiredSources(j *model.Job) []model.Dependency {
@@ -155,25 +209,20 @@ func (t *txn) applyNeed(j *model.Job, n need) {
 		return
 	}
 	gated := j.Gates&model.GateResults != 0
-	if gated == (n.upload != nil) && j.BoundTo() == n.host {
+	if n.isApplied(j) {
 		return
 	}
 	if len(j.Claim) > 0 && !claimServes(j, n) {
 		t.giveUpClaim(j) // which defers the job again
 		return
 	}
-	if j.BoundTo() != n.host {
-		w := j.WorkState()
-		w.BoundTo, w.BoundAtMS = n.host, 0
-		if n.host != "" {
-			w.BoundAtMS = t.NowMS()
-		}
-		j = t.putWork(j, w)
+	if !n.isStored(j) {
+		j = t.putWork(j, t.waiting(j.WorkState(), n))
 	}
 	switch {
-	case gated && n.upload == nil:
+	case gated && !n.gated():
 		t.openGate(j, model.GateResults)
-	case !gated && n.upload != nil:
+	case !gated && n.gated():
 		for _, each := range t.Ranks(j) {
 			row := *each
 			row.Gates |= model.GateResults
@@ -182,10 +231,43 @@ func (t *txn) applyNeed(j *model.Job, n need) {
 	}
 }
 
+// waiting returns the Work of a job with a need. A wait that continues keeps its beginning.
+func (t *txn) waiting(w model.Work, n need) model.Work {
+	if n.host == "" {
+		w.BoundAtMS = 0
+	} else if n.host != w.BoundTo {
+		w.BoundAtMS = t.NowMS()
+	}
+	if n.away == nil {
+		w.AwaySinceMS = 0
+	} else if w.AwaySinceMS == 0 {
+		w.AwaySinceMS = t.NowMS()
+	}
+	w.BoundTo, w.FetchFrom = n.host, n.fetch
+	return w
+}
+
+// endWait removes from the row of a job that is not queued how it has waited.
+func endWait(row *model.Job) {
+	fetched := row.FetchFrom() != "" && row.State != model.JobAssigned
+	if row.BoundTo() == "" && !awaitsHost(row) && !fetched {
+		return
+	}
+	w := *row.Work
+	w.BoundTo, w.BoundAtMS, w.AwaySinceMS = "", 0, 0
+	if fetched {
+		w.FetchFrom = ""
+	}
+	row.Work = &w
+}
+
 // claimServes reports whether a job with a need can start on the devices of its claim.
 func claimServes(j *model.Job, n need) bool {
 	host, _ := model.SplitDeviceID(j.Claim[0])
-	return n.upload == nil && (n.host == "" || n.host == host)
+	if n.fetch != "" && j.FetchFrom() == "" && j.Preempts != nil { // it may have claimed an older host, or reserved devices
+		return false
+	}
+	return !n.gated() && (n.host == "" || n.host == host)
 }
 
 func (t *txn) giveUpClaim(j *model.Job) {
@@ -214,17 +296,31 @@ func (t *txn) releaseOverdue() {
 			overdue = append(overdue, j)
 		}
 	}
+	var needs needCache
 	for _, j := range overdue {
-		row := *j
-		t.releaseWork(&row)
-		t.putJob(row)
-		t.emit(command.Event{Kind: command.EventResults, Job: j.Number, Host: j.BoundTo(),
-			Reason: "it is no longer bound to host " + j.BoundTo() + ", which has been unable to take it for a day"})
+		host := j.BoundTo()
+		reason := "it is no longer bound to host " + host + ", which has been unable to take it for a day"
+		if host == "" {
+			host = t.needOf(j, &needs).awayHost
+			reason = "it no longer waits for the files on host " + host + ", which has been silent for a day"
+		}
+		for _, rank := range t.Ranks(j) {
+			row := *rank
+			t.releaseWork(&row)
+			t.putJob(row)
+		}
+		t.emit(command.Event{Kind: command.EventResults, Job: j.Number, Host: host, Reason: reason})
 	}
 }
 
-// releasesDue yields the bound jobs whose host cannot take them, with the cluster time of their release.
+// releasesDue yields the bound jobs whose host cannot take them and the jobs that wait for a silent host, with the
+// cluster time of their release.
 func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
+	for key := range v.away.tree.Scan {
+		if j := v.jobs.get(key.Number); !yield(j, j.Work.AwaySinceMS+releaseAfterMS) {
+			return
+		}
+	}
 	type request struct { // all that unableSince reads of a job, so that the members of an array share its result
 		host, pinned, selector string
 		devices                int
@@ -282,8 +378,12 @@ func (v *View) suitable(j *model.Job) func(*model.Device) bool {
 func (v *View) resultsReason(j *model.Job) WaitReason {
 	r := WaitReason{Code: WaitResults, Message: "waiting for results to be stored"}
 	if first := v.jobs.get(j.FirstRank()); first != nil {
-		if upload := v.needOf(first, &needCache{}).upload; upload != nil {
-			r.Message = fmt.Sprintf("waiting for host %s to store the results of %s", upload.Work.Run.Host, upload.ID())
+		switch n := v.needOf(first, &needCache{}); {
+		case n.away != nil:
+			r.Message = fmt.Sprintf("waiting up to a day for host %s, which is not in contact and has the only copy of files of %s; to start without them: rc change %s --stop-waiting",
+				n.awayHost, n.away.ID(), first.ID())
+		case n.upload != nil:
+			r.Message = fmt.Sprintf("waiting for host %s to store the results of %s", n.upload.Work.Run.Host, n.upload.ID())
 		}
 	}
 	return r
@@ -291,17 +391,23 @@ func (v *View) resultsReason(j *model.Job) WaitReason {
 
 // boundReason returns the reason of a job that is bound to a host.
 func (v *View) boundReason(j *model.Job) WaitReason {
-	source := v.needOf(j, &needCache{}).bound
-	whose := "its results"
-	if source != j {
-		whose = "the results of " + source.ID()
+	n := v.needOf(j, &needCache{})
+	whose, flag := "its results", "--no-results"
+	if n.bound != j {
+		whose = "the results of " + n.bound.ID()
 	}
-	if source.Uploading() {
+	if v.meta.Feature >= command.LevelServed {
+		flag = "--stop-waiting"
+	}
+	why := fmt.Sprintf("which cannot store %s, because %s; the host tries again every 10 minutes", whose, n.cause.Text())
+	switch n.cause {
+	case 0:
 		return WaitReason{Code: WaitBound, Message: fmt.Sprintf("it is bound to host %s until that host has stored %s", j.BoundTo(), whose)}
+	case model.UnsavedDeleted:
+		why = "where its directory has the only copy of the files of its sources"
 	}
 	return WaitReason{Code: WaitBound, Message: fmt.Sprintf(
-		"it is bound to host %s, which cannot store %s, because %s; the host tries again every 10 minutes; to start elsewhere without them: rc change %s --no-results",
-		j.BoundTo(), whose, source.Work.Unsaved.Text(), j.ID())}
+		"it is bound to host %s, %s; to start elsewhere without them: rc change %s %s", j.BoundTo(), why, j.ID(), flag)}
 }
 
 // work verifies the Work of a row alone.
@@ -312,7 +418,7 @@ func (c *checker) work(j *model.Job) {
 		c.found("job %d (%s) is bound to a host", j.Number, j.State)
 	case j.State == model.JobRunning && (w.Run.Lease != j.Lease || w.Run.EndedAtMS != 0):
 		c.found("job %d runs, and its results are those of lease %d", j.Number, w.Run.Lease)
-	case j.WantsUpload() && c.v.agents.get(w.Run.Host) == nil:
+	case (j.WantsUpload() || j.WantsRest()) && c.v.agents.get(w.Run.Host) == nil:
 		c.found("job %d waits for an upload of host %s, which does not exist", j.Number, w.Run.Host)
 	case w.Answered > w.Requested:
 		c.found("job %d has more answers than requests to save", j.Number)
@@ -330,7 +436,7 @@ func (c *checker) waits() {
 		if !awaitsResults(j) {
 			continue
 		}
-		if n := c.v.needOf(j, &needs); n.gone != "" || n.host != j.BoundTo() || (n.upload != nil) != (j.Gates&model.GateResults != 0) {
+		if n := c.v.needOf(j, &needs); n.gone != "" || !n.isApplied(j) {
 			c.found("job %d is bound to %q at the gates %b, and needs %+v", j.Number, j.BoundTo(), j.Gates, n)
 		}
 	}

@@ -110,7 +110,7 @@ func (j *Job) Tally() (c ArrayCounts) {
 // CancelledUnstarted reports whether a job has ended in the queue, or was cancelled before its host
 // reported a start.
 func (j *Job) CancelledUnstarted() bool {
-	if j.State != JobKilled || j.Attempt > j.Refusals || j.StartUptimeMS != 0 {
+	if j.State != JobKilled || j.Starts() > 0 || j.StartUptimeMS != 0 {
 		return false
 	}
 	return j.Lease == 0 || j.AwaitsFiles() || j.End == EndQueueTimeout || j.KillRequested && j.KillCause.ByUser()

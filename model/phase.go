@@ -27,7 +27,7 @@ type Phase struct {
 
 // Phase returns the phase of the job.
 func (j *Job) Phase() Phase {
-	p := Phase{Step: j.step(), RanBefore: j.Attempt > j.Refusals}
+	p := Phase{Step: j.step(), RanBefore: j.Starts() > 0}
 	switch p.Step {
 	case StepAtGate, StepClaiming:
 		p.Gates = j.Gates

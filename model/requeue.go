@@ -42,6 +42,9 @@ func (j *Job) RetriesUsed() uint32 {
 	return j.Attempt - j.Requeues - j.Preemptions - j.Refusals - j.Unfetched
 }
 
+// Starts returns the number of earlier attempts whose program may have started.
+func (j *Job) Starts() uint32 { return j.Attempt - min(j.Attempt, j.Refusals+j.Unfetched) }
+
 // checkReturns checks the options with which a job runs more than once.
 func (s *JobSpec) checkReturns() error {
 	if (s.Requeue || s.Preemptible) && s.Stdio != StdioLogs {

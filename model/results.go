@@ -109,8 +109,7 @@ type LayerPart struct {
 	// Part selects the files of Directory, and tells which files Bundle has.
 	Part Part `json:"part,omitempty"`
 	// Host is set if Directory is that of an attempt with Run.Served. If it is another host, it serves the files.
-	// A Bundle beside it has the same files: a host reads its own directory first, and another one only if no
-	// controller has the bundle. If neither can be read, the attempt ends with a FetchFault.
+	// The part then has no Bundle. If the directory cannot be read, the attempt ends with a FetchFault.
 	Host string `json:"host,omitempty"`
 }
 

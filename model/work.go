@@ -54,8 +54,6 @@ type Work struct {
 	FetchFrom string `cbor:"506,keyasint,omitempty"`
 	// AwaySinceMS is since when the queued job has waited for the files of a silent host; 0: it does not.
 	AwaySinceMS int64 `cbor:"507,keyasint,omitempty"`
-	// Stays: no host but the one with its files is left for the job, because the others have refused it.
-	Stays bool `cbor:"508,keyasint,omitempty"`
 	// LastCopy: the host of Run may have deleted the results, so the copy of the controllers is the last one.
 	LastCopy bool `cbor:"509,keyasint,omitempty"`
 	// EvictedAtMS is when the controllers have given up that copy; 0: they have not.

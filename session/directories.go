@@ -33,43 +33,62 @@ type DirectoryTable interface {
 	UploadsOn(host string) []*model.Job
 }
 
+// oldDirectoryTable is a DirectoryTable that knows the directories of earlier attempts.
+type oldDirectoryTable interface {
+	OldDirectories(host string) (fallbacks, superseded []model.OldDirectory)
+}
+
 // DirectoriesOf returns the message for a host, without its generation.
 func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 	list := wire.Directories{Index: view.Index(), Keep: view.KeptDirectories(host)}
 	list.MaxBytes, _ = view.Settings().BundleLimits()
+	if old, ok := view.(oldDirectoryTable); ok {
+		list.Fallbacks, list.Superseded = old.OldDirectories(host)
+	}
 	jobs, bytes := view.UploadsOn(host), 0
-	add := func(j *model.Job) {
-		u := uploadOf(j)
+	add := func(j *model.Job, part model.Part) {
+		u := uploadOf(j, part)
 		if bytes += len(codec.MustMarshal(u)); bytes <= maxUploadBytes {
 			list.Uploads = append(list.Uploads, u)
 		}
 	}
 	for _, j := range jobs {
 		if j.WantsSave() {
-			add(j)
+			add(j, model.PartPaths)
 		}
 	}
 	// A job that waits in the queue comes before those that have ended.
 	for _, ended := range []bool{false, true} {
 		for _, j := range jobs {
-			if j.Uploading() && j.State.Terminal() == ended && len(list.Uploads) < maxUploads {
-				add(j)
+			switch {
+			case j.State.Terminal() != ended || len(list.Uploads) >= maxUploads:
+			case j.Uploading():
+				add(j, model.PartPaths)
+			case j.Storing():
+				add(j, model.PartRest)
 			}
 		}
 	}
 	for _, j := range jobs {
 		if j.WantsUpload() && !j.Uploading() && bytes <= maxUploadBytes {
-			add(j)
+			add(j, model.PartPaths)
+		}
+		if j.WantsRest() && !j.Storing() && bytes <= maxUploadBytes {
+			add(j, model.PartRest)
 		}
 	}
 	return list
 }
 
-func uploadOf(j *model.Job) wire.Upload {
+func uploadOf(j *model.Job, part model.Part) wire.Upload {
 	run := j.Work.Run
 	u := wire.Upload{
 		JobRef: model.JobRef{Job: j.Number, Lease: run.Lease}, Directory: j.DirectoryNumber(run.Host), Results: j.Results,
 		Owner: j.OwnerKey(), Account: j.Account(), Device: run.Devices[0], Failed: j.Work.Unsaved != 0,
+		Part: part, Served: run.Served,
+	}
+	if part == model.PartRest {
+		u.Failed = j.Work.RestUnsaved != 0
 	}
 	if j.WantsSave() {
 		u.Request = j.Work.Requested
@@ -106,13 +125,18 @@ func (s *controlSession) sendDirectories(role Role) error {
 	if !known {
 		return nil
 	}
-	if last := s.lastList; last != nil && !due && last.MaxBytes == list.MaxBytes &&
-		reflect.DeepEqual(last.Keep, list.Keep) && reflect.DeepEqual(last.Uploads, list.Uploads) {
+	if last := s.lastList; last != nil && !due && sameOrders(*last, list) {
 		return nil
 	}
 	list.Generation = role.Generation
 	s.lastList = &list
 	return s.out.send(wire.AgentMessage{Directories: &list})
+}
+
+// sameOrders reports whether two lists differ only in their age.
+func sameOrders(a, b wire.Directories) bool {
+	a.Generation, a.Index = b.Generation, b.Index
+	return reflect.DeepEqual(a, b)
 }
 
 // handleDirectories passes a list to the host, unless a newer leader is known.

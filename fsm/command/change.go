@@ -17,4 +17,6 @@ type JobChange struct {
 	// SetAtOnce replaces model.Array.AtOnce by AtOnce, also if no member is queued.
 	SetAtOnce bool   `cbor:"330,keyasint,omitempty"`
 	AtOnce    uint32 `cbor:"331,keyasint,omitempty"`
+	// StopWaiting lets the job start without the files that it cannot get now. Later results still follow it.
+	StopWaiting bool `cbor:"518,keyasint,omitempty"`
 }

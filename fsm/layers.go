@@ -1,0 +1,114 @@
+package fsm
+
+import (
+	"cmp"
+	"path"
+	"slices"
+
+	"rcd/model"
+)
+
+// Layers returns what a new directory of a job with a host gets over the files of its submit. The caller owns
+// the slices.
+func (v *View) Layers(j *model.Job) (layers []model.Layer) {
+	add := func(source uint64, l model.Layer, inputs []input) {
+		l.Source = model.JobID(source)
+		l.Parts = partsOf(inputs, func(in input) (model.LayerPart, uint32) { return v.partFor(j, in) })
+		if len(l.Parts) > 0 {
+			layers = append(layers, l)
+		}
+	}
+	for _, d := range j.From {
+		inputs, only := inputsOf(v.sourceRows(d), model.PartPaths), j.PathsOf(d)
+		if !d.Array {
+			add(d.Job, model.Layer{Only: only}, inputs)
+			continue
+		}
+		for i, member := range inputs {
+			add(member.of.Number, model.Layer{Path: path.Join("from", member.of.ID()), Only: only}, inputs[i:i+1])
+		}
+	}
+	own := model.Layer{Own: true}
+	paths, rest := v.resumedInputs(j)
+	add(j.Resume, own, rest)
+	add(j.Resume, own, paths)
+	add(j.FirstRank(), own, []input{{of: j, part: model.PartRest}})
+	add(j.FirstRank(), own, inputsOf(v.Ranks(j), model.PartPaths))
+	return layers
+}
+
+// ResultsOf returns the stored results of a job on all its hosts. It has no parts if there are none.
+func (v *View) ResultsOf(j *model.Job) model.Layer {
+	parts := partsOf(inputsOf(v.Ranks(j), model.PartPaths), func(in input) (model.LayerPart, uint32) {
+		l := location{version: in.of.WorkState().Stored}
+		return partAt(in, l), l.attempt()
+	})
+	return model.Layer{Source: model.JobID(j.FirstRank()), Own: true, Parts: parts}
+}
+
+// partsOf returns the parts of a layer. find returns that of a rank, and the attempt that has written it. A rank
+// whose last files are missing comes after the others, because its version is older.
+func partsOf(ranks []input, find func(input) (model.LayerPart, uint32)) (parts []model.LayerPart) {
+	attempts := map[string]uint32{}
+	for _, in := range ranks {
+		if part, attempt := find(in); part.Bundle != "" || part.Directory != 0 {
+			parts = append(parts, part)
+			attempts[part.Job] = attempt
+		}
+	}
+	slices.SortStableFunc(parts, func(a, b model.LayerPart) int { return cmp.Compare(attempts[b.Job], attempts[a.Job]) })
+	return parts
+}
+
+func partAt(in input, l location) model.LayerPart {
+	part := model.LayerPart{Job: in.of.ID(), Part: in.part}
+	if l.version != nil && l.version.Bundle != nil {
+		part.Bundle = l.version.Bundle.ID
+	}
+	if l.run != nil {
+		part.Host, part.Directory = l.run.Host, in.of.FirstRank()
+		part.Results, part.Lease = in.of.Results, l.run.Lease
+	}
+	return part
+}
+
+// partFor returns where the host of a job reads an input, and the attempt that has written it.
+func (v *View) partFor(j *model.Job, in input) (model.LayerPart, uint32) {
+	l := v.obtained(j, in)
+	part := partAt(in, l)
+	if l.run != nil || !readsLocally(j, in) {
+		return part, l.attempt()
+	}
+	run := in.of.WorkState().Run
+	part.Directory, part.Results, part.Lease = in.of.DirectoryNumber(run.Host), in.of.Results, run.Lease
+	return part, run.Attempt
+}
+
+// readsLocally reports whether the host of a job reads a source from its directory, although that is not served.
+// After a takeover, the directory also has what the owner has changed in the hold.
+func readsLocally(j *model.Job, in input) bool {
+	w := in.of.WorkState()
+	if w.Run.IsZero() || w.Run.Host != j.Host {
+		return false
+	}
+	if in.saved || in.of.FirstRank() == j.FirstRank() {
+		return false
+	}
+	if in.part == model.PartRest {
+		return takesOver(j, in.of) && w.Run.Served && in.of.HasRest()
+	}
+	return takesOver(j, in.of) || !w.Current() && !w.Unsaved.Final()
+}
+
+// sourceInputs returns what a new directory of a job gets from other jobs.
+func (v *View) sourceInputs(j *model.Job) []input {
+	paths, rest := v.resumedInputs(j)
+	return slices.Concat(v.fromInputs(j), paths, rest)
+}
+
+func (v *View) fromInputs(j *model.Job) (all []input) {
+	for _, d := range j.From {
+		all = append(all, inputsOf(v.sourceRows(d), model.PartPaths)...)
+	}
+	return all
+}

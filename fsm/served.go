@@ -1,0 +1,311 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// What an attempt with model.Run.Served has written is on the controllers, or its host serves it. This file
+// finds the newest copy, and derives how a job waits for it. fallback.go has the directories of earlier attempts.
+
+var bothParts = [...]model.Part{model.PartPaths, model.PartRest}
+
+// servesResults reports whether the agent of a host has model.ProtocolServed.
+func (v *View) servesResults(host string) bool {
+	needs := &model.JobSpec{FromPaths: []model.SourcePath{{}}}
+	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent && scheduler.Supports(d, needs) })
+}
+
+// location is the newest copy of a part of what a job has written. Without version and run, there is none.
+type location struct {
+	version *model.Version // on the controllers
+	run     *model.Run     // or in the directory of this attempt
+	// outdated: the job may have written more since.
+	outdated bool
+	// unsaved is why the last attempt has not stored the part.
+	unsaved model.Unsaved
+}
+
+func (l location) exists() bool { return l.version != nil || l.run != nil }
+
+func (l location) attempt() uint32 {
+	switch {
+	case l.run != nil:
+		return l.run.Attempt
+	case l.version != nil:
+		return l.version.Attempt
+	}
+	return 0
+}
+
+// storedLocation returns what the controllers have of a part.
+func storedLocation(j *model.Job, w *model.Work, part model.Part) location {
+	if part == model.PartPaths {
+		return location{version: w.Stored, unsaved: w.Unsaved, outdated: !w.Run.IsZero() && !w.Current()}
+	}
+	if !j.HasRest() || !w.Run.Served && w.Rest == nil {
+		return location{}
+	}
+	l := location{version: w.Rest, unsaved: w.RestUnsaved, outdated: !w.RestCurrent()}
+	if !w.Run.Served {
+		l.unsaved = model.UnsavedOldHost
+	}
+	return l
+}
+
+// locate returns the newest copy of a part of a job, which has the Work w. Its host may be silent.
+func (v *View) locate(j *model.Job, w *model.Work, part model.Part) location {
+	l := storedLocation(j, w, part)
+	if !l.outdated || !w.Run.Served || j.NoResults {
+		return l
+	}
+	if w.Run.EndedAtMS != 0 && !l.unsaved.Final() && v.agents.get(w.Run.Host) != nil {
+		return location{run: &w.Run, unsaved: l.unsaved}
+	}
+	if f := w.Fallback; f != nil && isOlder(l.version, f) && v.agents.get(f.Host) != nil {
+		l.version, l.run = nil, f
+	}
+	return l
+}
+
+// isOlder reports whether a version lacks something that an attempt has left. It can be nil.
+func isOlder(version *model.Version, run *model.Run) bool {
+	return version == nil || version.Attempt < run.Attempt || version.Attempt == run.Attempt && !version.Final
+}
+
+// obstacle returns why a job on a host cannot get a copy now, or 0.
+func (v *View) obstacle(l location, host string) model.Unsaved {
+	switch {
+	case l.run == nil || l.run.Host == host:
+		return 0
+	case v.agents.get(l.run.Host).Silent:
+		return model.UnsavedHostAway
+	case l.unsaved == model.UnsavedUnreadable:
+		return l.unsaved
+	}
+	return 0
+}
+
+// input is a part of what a job has written, as a job needs it that starts.
+type input struct {
+	of   *model.Job
+	part model.Part
+	// saved selects the last rc save.
+	saved bool
+}
+
+func (v *View) locateInput(in input, w *model.Work) location {
+	if in.saved {
+		return location{version: w.Saved}
+	}
+	return v.locate(in.of, w, in.part)
+}
+
+// inputsOf returns a part of each job.
+func inputsOf(rows []*model.Job, part model.Part) (all []input) {
+	for _, j := range rows {
+		all = append(all, input{of: j, part: part})
+	}
+	return all
+}
+
+// ownInputs returns both parts of each rank.
+func ownInputs(ranks []*model.Job) []input {
+	return slices.Concat(inputsOf(ranks, model.PartPaths), inputsOf(ranks, model.PartRest))
+}
+
+// resumedInputs returns what a rank needs of the job of Resume. It needs no part of which it has a copy itself.
+func (v *View) resumedInputs(j *model.Job) (paths, rest []input) {
+	if j.Resume == 0 {
+		return nil, nil
+	}
+	has := func(rank *model.Job, part model.Part) bool {
+		return rank.Work != nil && v.locate(rank, rank.Work, part).exists()
+	}
+	rows := v.parentRanks(j.Resume)
+	if !slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool { return has(rank, model.PartPaths) }) {
+		paths = inputsOf(rows, model.PartPaths)
+		for i := range paths {
+			paths[i].saved = resumesSaved(&j.JobSpec, paths[i].of)
+		}
+	} else if !j.HasRest() || has(j, model.PartRest) {
+		return nil, nil
+	}
+	rows = slices.DeleteFunc(rows, func(source *model.Job) bool { return source.Rank != j.Rank })
+	return paths, inputsOf(rows, model.PartRest)
+}
+
+// resumesSaved reports whether a job gets the last rc save of a rank of the job that it resumes. Of a rank or a
+// member that has never saved, it gets the final results.
+func resumesSaved(s *model.JobSpec, source *model.Job) bool {
+	return s.ResumeSaved && hasSaved(source)
+}
+
+func hasSaved(j *model.Job) bool { return j.Work != nil && j.Work.Saved != nil }
+
+// addServed adds to the need of a queued job the inputs that only hosts have.
+func (v *View) addServed(n *need, j *model.Job, inputs []input) {
+	for _, in := range inputs {
+		if in.of.Work == nil {
+			continue
+		}
+		l := v.locateInput(in, in.of.Work)
+		if l.run == nil {
+			continue
+		}
+		own := in.of.FirstRank() == j.Number
+		switch obstacle := v.obstacle(l, ""); {
+		case obstacle != 0 && isReleased(j):
+		case obstacle == model.UnsavedHostAway:
+			n.away, n.awayHost = cmp.Or(n.away, in.of), cmp.Or(n.awayHost, l.run.Host)
+		case obstacle != 0 && own && j.Hosts > 1: // it starts with a note
+		case obstacle != 0:
+			n.bind(in.of, l.run.Host, obstacle)
+		case !isStoring(in) || isReleased(j):
+			n.addFetch(in, l)
+		case own && j.Hosts <= 1:
+			n.bind(j, l.run.Host, 0)
+		default:
+			n.upload = cmp.Or(n.upload, in.of)
+		}
+	}
+}
+
+func isReleased(j *model.Job) bool { return j.Work != nil && j.Work.Released }
+
+// isStoring reports whether it is not decided yet if an input is stored or served.
+func isStoring(in input) bool {
+	if in.part == model.PartPaths {
+		return in.of.Uploading()
+	}
+	return in.of.Storing()
+}
+
+// addFetch makes the host of an input the preferred one, if it is the largest so far.
+func (n *need) addFetch(in input, l location) {
+	var bytes int64
+	if sizes := in.of.Work.Sizes; sizes != nil && in.part == model.PartPaths {
+		bytes = sizes.Bytes
+	} else if sizes != nil {
+		bytes = sizes.RestBytes
+	}
+	if n.fetch == "" || bytes > n.fetchBytes {
+		n.fetch, n.fetchBytes = l.run.Host, bytes
+	}
+}
+
+// obtained returns the copy of an input that a job with a host gets.
+func (v *View) obtained(j *model.Job, in input) location {
+	w := in.of.WorkState()
+	l := v.locateInput(in, &w)
+	if l.run == nil {
+		return l
+	}
+	var cause model.Unsaved
+	if own := in.of.FirstRank() == j.FirstRank(); isReleased(j) && !own { // for its own, see forgoUnavailable
+		cause = v.obstacle(l, j.Host)
+	} else if l.unsaved == model.UnsavedUnreadable && l.run.Host != j.Host {
+		cause = l.unsaved
+	}
+	if !v.servesResults(j.Host) {
+		cause = cmp.Or(cause, model.UnsavedOldHost)
+	}
+	if cause != 0 {
+		l = storedLocation(in.of, &w, in.part)
+		l.unsaved = cause
+	}
+	return l
+}
+
+// forgoUnavailable records, for a job that gets a host, which of its own files it starts without because their host
+// is silent. That host may return before the program starts, and its directory must not count as copied then.
+func (t *txn) forgoUnavailable(row *model.Job, w *model.Work) {
+	for _, part := range bothParts {
+		if l := t.locate(row, w, part); l.run == &w.Run && t.obstacle(l, row.Host) == model.UnsavedHostAway {
+			*unsavedOf(w, part) = model.UnsavedHostAway
+		}
+		if t.obstacle(t.locate(row, w, part), row.Host) == model.UnsavedHostAway {
+			w.Fallback = nil
+		}
+	}
+}
+
+func unsavedOf(w *model.Work, part model.Part) *model.Unsaved {
+	if part == model.PartRest {
+		return &w.RestUnsaved
+	}
+	return &w.Unsaved
+}
+
+// setUnsaved sets the cause for both parts.
+func setUnsaved(w *model.Work, cause model.Unsaved) {
+	w.Unsaved = cause
+	if w.Run.Served {
+		w.RestUnsaved = cause
+	}
+}
+
+// noteContact defers what follows for results if a host falls silent or returns.
+func (t *txn) noteContact(host string) {
+	for _, j := range slices.Concat(t.jobsNamed(&t.directories, host), t.jobsNamed(&t.earlierDirs, host)) {
+		if j.Work != nil && j.Work.Run.Served {
+			t.deferWaits(j, asParents(j))
+		}
+	}
+}
+
+// abandonServed gives up the files that a host served until it was removed.
+func (t *txn) abandonServed(host string) {
+	for _, j := range slices.Concat(t.jobsNamed(&t.directories, host), t.jobsNamed(&t.earlierDirs, host)) {
+		w := j.WorkState()
+		if !w.Run.Served {
+			continue
+		}
+		if w.Run.Host == host && w.Run.EndedAtMS != 0 {
+			w.Unsaved, w.RestUnsaved = t.reopenedCause(host, w.Unsaved), t.reopenedCause(host, w.RestUnsaved)
+		}
+		if hasFallbackOn(j, host) {
+			w.Fallback = nil
+		}
+		t.putWork(j, w)
+	}
+}
+
+// stopServing gives the attempts on a host whose agent was downgraded the meaning that they have for that agent.
+func (t *txn) stopServing(host string) {
+	for _, j := range t.jobsNamed(&t.directories, host) {
+		if j.Work != nil && j.Work.Run.Served && j.Work.Run.Host == host {
+			w := *j.Work
+			w.Run.Served = false
+			t.putWork(j, w)
+		}
+	}
+}
+
+// recordFetchFault stores why an assigned job has not got one of its inputs. It reports whether the job should
+// return to the queue, where it then waits for that input or finds another copy.
+func (t *txn) recordFetchFault(j *model.Job, fault *model.FetchFault) bool {
+	source := t.jobs.get(fault.Job)
+	if source == nil || source.Work == nil || !t.MayRead(j, source) {
+		return false
+	}
+	w := *source.Work
+	l := t.locate(source, &w, fault.Part)
+	switch {
+	case l.run == nil || l.run.Lease != fault.Lease, fault.Cause == model.UnsavedHostAway:
+		return true
+	case l.run == w.Fallback:
+		w.Fallback = nil
+	case fault.Cause == model.UnsavedOldHost:
+		w.Run.Served = false
+	case fault.Cause == model.UnsavedDeleted, fault.Cause == model.UnsavedUnreadable && l.run.Host != j.Host:
+		*unsavedOf(&w, fault.Part) = fault.Cause
+	default: // no other host can read it either
+		return false
+	}
+	t.emitResults(t.putWork(source, w), "host "+l.run.Host+" cannot serve its files, because "+fault.Cause.Text())
+	return true
+}

@@ -1,0 +1,156 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"rcd/model"
+)
+
+// An attempt that starts with other files than its owner expects gets a note.
+
+// startNotes returns the notes for the start of a job. Its row still has the Work of the attempt before.
+func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.WorkNote) {
+	add := func(n model.WorkNote) {
+		n.Attempt, n.AtMS = j.Attempt+1, t.NowMS()
+		notes = append(notes, n)
+	}
+	w := j.Work
+	reused := w.Reuses // an older host does not report it
+	if prepared != nil {
+		reused = prepared.Reused
+	}
+	// Any other directory is that of an older attempt, or of one without a report and so without notes.
+	reused = reused && w.Run.Host == j.Host
+	if w.Restored && !j.NoResults {
+		add(model.WorkNote{Kind: model.NoteRestored, WrittenAtMS: max(j.QueuedAtMS, w.Run.EndedAtMS)})
+	}
+	if note, ok := t.missingOwn(j, reused); ok {
+		add(note)
+	}
+	if note, ok := t.missingUnreported(j, prepared); ok {
+		add(note)
+	}
+	if reused {
+		return notes
+	}
+	if prepared == nil { // its agent may have been downgraded since the job got the host
+		if storedMS := max(t.storedAtMS(j), t.sourcesStoredAtMS(j)); storedMS != 0 {
+			add(model.WorkNote{Kind: model.NoteOldHost, Host: j.Host, WrittenAtMS: storedMS})
+		}
+	} else if prepared.Lost {
+		add(model.WorkNote{Kind: model.NoteLost, WrittenAtMS: t.storedAtMS(j)})
+	}
+	if j.Rank != 0 {
+		return notes
+	}
+	if note := cmp.Or(t.missingOfSources(j), w.Lacks); note != nil {
+		add(*note)
+	}
+	if prepared != nil && prepared.Replaced > 0 && w.Run.IsZero() {
+		add(model.WorkNote{Kind: model.NoteReplaced, Count: prepared.Replaced})
+	}
+	return notes
+}
+
+// missingOwn returns the note about what the last attempt of a job has written and this one lacks. Rank 0
+// starts first, and has the note for all.
+func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
+	if j.Rank != 0 || j.NoResults && !j.Work.Released {
+		return model.WorkNote{}, false
+	}
+	if reused && j.Hosts <= 1 {
+		return model.WorkNote{}, false
+	}
+	ranks := v.Ranks(j)
+	ranks[0] = j
+	deleted := j.Hosts <= 1 && j.Work.Reuses && (!j.Work.Run.Served || j.Work.Run.Host == j.Host)
+	for _, in := range ownInputs(ranks) {
+		l := v.obtained(j, in)
+		if j.Hosts > 1 && l.unsaved == model.UnsavedUnreadable { // the other ranks lack it
+			l = storedLocation(in.of, in.of.Work, in.part)
+		}
+		if deleted {
+			l.unsaved = model.UnsavedDeleted
+		}
+		if l.outdated {
+			return unsavedNote(in, l), true
+		}
+	}
+	return model.WorkNote{}, false
+}
+
+// missingUnreported returns the note about an attempt since Work.Run that was lost before its start was reported,
+// unless the job starts in the directory of that attempt. Rank 0 has the note for all.
+func (v *View) missingUnreported(j *model.Job, prepared *model.Prepared) (model.WorkNote, bool) {
+	if j.Rank != 0 || j.NoResults {
+		return model.WorkNote{}, false
+	}
+	ranks := v.Ranks(j)
+	ranks[0] = j
+	for _, rank := range ranks {
+		for _, a := range slices.Backward(rank.Earlier) {
+			if a.Number <= rank.WorkState().Run.Attempt {
+				break
+			}
+			lost := a.End == model.EndHostLost || a.End == model.EndSupervisorDied
+			host, _ := model.SplitDeviceID(firstOf(a.Devices))
+			reused := rank == j && host == j.Host && prepared != nil && prepared.Reused
+			if lost && host != "" && !reused {
+				return model.WorkNote{Kind: model.NoteUnreported, Host: host, WrittenAtMS: a.FinishedAtMS}, true
+			}
+		}
+	}
+	return model.WorkNote{}, false
+}
+
+// missingOfSources returns the note about the sources of a job that it does not get completely, or nil.
+func (v *View) missingOfSources(j *model.Job) (note *model.WorkNote) {
+	for _, in := range v.sourceInputs(j) {
+		l := v.obtained(j, in)
+		if !l.outdated || readsLocally(j, in) || note != nil && in.part == model.PartRest {
+			continue
+		}
+		if note == nil {
+			note = new(unsavedNote(in, l))
+			note.Source = in.of.Number
+		}
+		note.Count++
+	}
+	return note
+}
+
+// unsavedNote returns the note about an input of which a job gets only an outdated copy, or none.
+func unsavedNote(in input, got location) model.WorkNote {
+	run := in.of.WorkState().Run
+	note := model.WorkNote{Kind: model.NoteUnsaved, Host: run.Host, WrittenAtMS: run.EndedAtMS, Cause: got.unsaved}
+	if in.part == model.PartRest {
+		note.Kind = model.NoteRest
+	}
+	if got.run != nil {
+		note.VersionAtMS = got.run.EndedAtMS
+	} else if got.version != nil && got.version.Bundle != nil {
+		note.VersionAtMS = got.version.AtMS
+	}
+	return note
+}
+
+// storedAtMS returns when a rank of a job has last stored files, or 0.
+func (v *View) storedAtMS(j *model.Job) (atMS int64) {
+	for _, each := range v.Ranks(j) {
+		if storedBundle(each) != nil {
+			atMS = max(atMS, each.Work.Stored.AtMS)
+		}
+	}
+	return atMS
+}
+
+// sourcesStoredAtMS returns when a source of a job has last stored files, or 0.
+func (v *View) sourcesStoredAtMS(j *model.Job) (atMS int64) {
+	for _, in := range v.sourceInputs(j) {
+		if in.part == model.PartPaths {
+			atMS = max(atMS, v.storedAtMS(in.of))
+		}
+	}
+	return atMS
+}
