@@ -37,6 +37,10 @@ func (v *View) hypothetical(spec model.JobSpec, nowMS int64) *model.Job {
 	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
 	j.QueueAtMS = v.queueKey(v.uptimeAt(nowMS), spec.Priority)
 	j.Large = v.isLarge(j, v.uptimeAt(nowMS), 0)
+	var n need
+	if v.addServed(&n, j, v.fromInputs(j)); n.fetch != "" {
+		j.Work = &model.Work{FetchFrom: n.fetch}
+	}
 	return j
 }
 
