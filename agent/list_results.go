@@ -7,7 +7,6 @@ import (
 	"net"
 	"time"
 
-	"rcd/agent/config"
 	"rcd/agent/internal/workdir"
 	"rcd/internal/room"
 	"rcd/model"
@@ -39,8 +38,9 @@ func (a *agent) serveResults(j *job) {
 	})
 }
 
+// keepDirectories returns how long the host keeps results.
 func (a *agent) keepDirectories() time.Duration {
-	return cmp.Or(a.settings().KeepDirectories, config.DefaultKeepDirectories)
+	return cmp.Or(a.settings().KeepDirectories, model.DefaultKeepResults)
 }
 
 // sendResultsSize sends the size of the results in the directory with a number.

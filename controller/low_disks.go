@@ -30,6 +30,9 @@ func lowDiskText(host string, low wire.LowDisk) string {
 	if low.Inodes {
 		free, when = "few inodes free", "when they run out"
 	}
+	if low.Stalled {
+		return fmt.Sprintf("%s (%s; it has stopped deleting results, because that freed no space: check for snapshots of its file system)", host, free)
+	}
 	if low.Jobs == 0 {
 		return fmt.Sprintf("%s (%s, and nothing left to delete)", host, free)
 	}

@@ -10,4 +10,6 @@ type LowDisk struct {
 	Jobs   int   `cbor:"4,keyasint,omitempty"`
 	// Inodes: the disk lacks inodes, and not bytes.
 	Inodes bool `cbor:"5,keyasint,omitempty"`
+	// Stalled: a deletion has freed no space, so the host deletes no more of these results.
+	Stalled bool `cbor:"540,keyasint,omitempty"`
 }

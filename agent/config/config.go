@@ -29,7 +29,7 @@ const (
 	defaultImageTimeout = 30 * time.Minute
 	defaultKeepJobs     = 1000
 	defaultKeepBytes    = 10 << 30
-	// DefaultKeepDirectories is the default of keep_directories.
+	// DefaultKeepDirectories is the default of keep_directories for the files that are no results.
 	DefaultKeepDirectories = 7 * 24 * time.Hour
 	// The following values are those of the ancestor, so that existing scripts continue to work.
 	defaultProbeDir      = "/etc/rc/probe.d"
@@ -105,6 +105,7 @@ type Config struct {
 	KeepJobs  int   `yaml:"keep_jobs"`
 	KeepBytes int64 `yaml:"keep_bytes" unit:"bytes"`
 	// KeepDirectories is how long the directory of a finished job stays if the disk has room.
+	// 0: model.DefaultKeepResults for its results, and DefaultKeepDirectories for its other files.
 	KeepDirectories time.Duration `yaml:"keep_directories"`
 	// Notices are problems that an operator should correct. The agent logs them and starts.
 	Notices []string `yaml:"-"`

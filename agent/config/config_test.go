@@ -70,7 +70,7 @@ sheet_dir: /srv/sheets
 		Probes: Probes{Dir: "/srv/probe.d", Interval: time.Minute, Timeout: 5 * time.Second},
 		Verify: script.VerifyConfig{Dir: defaultVerifyDir, Timeout: time.Second, Budget: 2 * time.Minute}, NoVerifyGPU: true,
 		XIDs:               map[uint64]probe.Meaning{31: probe.MeansDevice},
-		RequireManualClear: true, SpoolBound: 1 << 20, KillGrace: 3 * time.Second, ImageTimeout: time.Hour, KeepJobs: defaultKeepJobs, KeepBytes: defaultKeepBytes, KeepDirectories: DefaultKeepDirectories,
+		RequireManualClear: true, SpoolBound: 1 << 20, KillGrace: 3 * time.Second, ImageTimeout: time.Hour, KeepJobs: defaultKeepJobs, KeepBytes: defaultKeepBytes,
 		SheetDir: "/srv/sheets",
 		Notices:  c.Notices,
 	}

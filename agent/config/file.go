@@ -101,7 +101,7 @@ func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 	setDefault(&c.ImageTimeout, defaultImageTimeout)
 	setDefault(&c.KeepJobs, defaultKeepJobs)
 	setDefault(&c.KeepBytes, defaultKeepBytes)
-	setDefault(&c.KeepDirectories, DefaultKeepDirectories)
+	c.KeepDirectories = max(c.KeepDirectories, 0)
 	setDefault(&c.Probes.Interval, defaultProbeInterval)
 	setDefault(&c.Probes.Timeout, defaultProbeTimeout)
 	setDefault(&c.Verify.Timeout, defaultVerifyTimeout)

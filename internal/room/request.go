@@ -4,14 +4,20 @@ package room
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 )
 
 // A request is a line with the needed space, in a file that the agent has created for the copy. The
 // agent empties the file when it has removed what it can. A file also works after a restart of the agent.
+
+// granted is what the agent leaves in the file instead, if the copy may use Disk.HostReserve because that
+// costs no results.
+const granted = "granted\n"
 
 // RequestEnv is the variable of a copy that names the file.
 const RequestEnv = "RC_ROOM_FILE"
@@ -25,8 +31,8 @@ const (
 	maxRequest = 1 << 56
 )
 
-// Await returns nil if need fits on the disk of dir, before the reserve. If it does not, and the
-// variable RequestEnv names a file on that disk, Await first requests room from the agent. The
+// Await returns nil if need fits on the disk of dir, before the reserve. If the variable RequestEnv
+// names a file on that disk, that is the reserve of the host, and Await requests room from the agent. The
 // error is a *FullError or that of ctx. It takes two system calls if there is room. Calls must
 // not be concurrent.
 func Await(ctx context.Context, dir string, need Space) error {
@@ -35,10 +41,16 @@ func Await(ctx context.Context, dir string, need Space) error {
 
 func await(ctx context.Context, file, dir string, need Space, stat func(string) (Disk, error)) error {
 	d, err := stat(dir)
-	if err != nil || d.Check(need) == nil {
+	if err != nil || d.Keeping(d.HostReserve()).Check(need) == nil {
 		return nil // a write reports why the disk cannot be used
 	}
-	if other, err := stat(file); file == "" || err != nil || other.Device != d.Device || write(file, need) != nil {
+	if other, err := stat(file); file == "" || err != nil || other.Device != d.Device {
+		return d.Check(need)
+	}
+	if isGranted(file) && d.Check(need) == nil {
+		return nil
+	}
+	if write(file, need) != nil {
 		return d.Check(need)
 	}
 	for begun := time.Now(); time.Since(begun) < requestTimeout; {
@@ -54,15 +66,35 @@ func await(ctx context.Context, file, dir string, need Space, stat func(string) 
 	if now, err := stat(dir); err == nil {
 		d = now
 	}
+	if !isGranted(file) {
+		d = d.Keeping(d.HostReserve())
+	}
 	return d.Check(need)
 }
 
+func isGranted(file string) bool {
+	data, err := os.ReadFile(file)
+	return err == nil && strings.HasPrefix(string(data), granted)
+}
+
+// respond replaces a request in one step, so that the copy does not see an empty file before a grant.
+func respond(file string, useReserve bool) error {
+	if !useReserve {
+		return os.Truncate(file, 0)
+	}
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(granted)
+	return errors.Join(err, f.Close())
+}
+
 // Serve calls free for each request in a file, until ctx ends.
-func Serve(ctx context.Context, file string, free func(need Space)) {
+func Serve(ctx context.Context, file string, free func(need Space) (useReserve bool)) {
 	for {
 		if need, pending := read(file); pending {
-			free(need)
-			_ = os.Truncate(file, 0) // else the copy continues after requestTimeout
+			_ = respond(file, free(need)) // else the copy continues after requestTimeout
 		}
 		select {
 		case <-ctx.Done():

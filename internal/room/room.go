@@ -18,6 +18,8 @@ const (
 	reserve      = 64 << 20
 	reserveFiles = 10_000
 	share        = 10
+	// maxReserve limits the reserve of a host. A controller on the same disk stores nothing below it.
+	maxReserve = 2 << 30
 )
 
 // Block is the usual unit in which file systems allocate space, in bytes.
@@ -43,6 +45,7 @@ type Disk struct {
 	Dir        string // as given to Stat
 	Device     uint64
 	Size, Free Space
+	keep       Space // see Keeping
 }
 
 // Stat returns the disk that contains a directory, or will contain it.
@@ -73,12 +76,24 @@ func Stat(dir string) (Disk, error) {
 	return d, nil
 }
 
-func (d Disk) reserve() Space {
-	return Space{min(reserve, d.Size.Bytes/share), min(reserveFiles, d.Size.Files/share)}
+// Reserve returns what Check leaves free.
+func (d Disk) Reserve() Space {
+	return Space{max(d.keep.Bytes, min(reserve, d.Size.Bytes/share)), max(d.keep.Files, min(reserveFiles, d.Size.Files/share))}
+}
+
+// HostReserve returns the free space below which an agent deletes results that exist nowhere else.
+func (d Disk) HostReserve() Space {
+	return Space{min(maxReserve, d.Size.Bytes/share), min(reserveFiles, d.Size.Files/share)}
+}
+
+// Keeping returns the disk with a Reserve of at least that much.
+func (d Disk) Keeping(reserve Space) Disk {
+	d.keep = reserve
+	return d
 }
 
 // Spare returns what can be used before the reserve. It is negative if a part of that is used.
-func (d Disk) Spare() Space { return d.Free.Minus(d.reserve()) }
+func (d Disk) Spare() Space { return d.Free.Minus(d.Reserve()) }
 
 // Check returns a *FullError unless need fits before the reserve.
 func (d Disk) Check(need Space) error {
@@ -98,10 +113,10 @@ func (e *FullError) Error() string {
 	d := e.Disk
 	if d.Spare().Bytes >= e.Need.Bytes {
 		return fmt.Sprintf("no room on the disk of %s: the files need %d inodes, %d are free, and %d must stay free",
-			d.Dir, e.Need.Files, max(d.Free.Files, 0), d.reserve().Files)
+			d.Dir, e.Need.Files, max(d.Free.Files, 0), d.Reserve().Files)
 	}
 	return fmt.Sprintf("no room on the disk of %s: the files need %s, %s is free, and %s must stay free",
-		d.Dir, size(e.Need.Bytes), size(max(d.Free.Bytes, 0)), size(d.reserve().Bytes))
+		d.Dir, size(e.Need.Bytes), size(max(d.Free.Bytes, 0)), size(d.Reserve().Bytes))
 }
 
 func (e *FullError) Unwrap() error { return unix.ENOSPC }

@@ -57,7 +57,7 @@ func TestACopyRequestsRoomAndIsRefusedQuickly(t *testing.T) {
 		}
 		ctx, stopAgent := context.WithCancel(t.Context())
 		var agent sync.WaitGroup
-		agent.Go(func() { Serve(ctx, file, func(need Space) { free.Store(min(need.Bytes+10, 50)) }) })
+		agent.Go(func() { Serve(ctx, file, func(need Space) bool { free.Store(min(need.Bytes+10, 50)); return true }) })
 		check := func(dir string, bytes int64, want error, within time.Duration) {
 			t.Helper()
 			begun := time.Now()
@@ -72,6 +72,28 @@ func TestACopyRequestsRoomAndIsRefusedQuickly(t *testing.T) {
 		agent.Wait()
 		check("job", 41, syscall.ENOSPC, requestTimeout)
 	})
+}
+
+func TestACopyUsesTheReserveOfTheHostOnlyIfTheAgentGrantsIt(t *testing.T) {
+	stat := func(string) (Disk, error) { return Disk{Size: Space{Bytes: 1 << 40}, Free: Space{Bytes: 3 << 30}}, nil }
+	for grant, wantRequests := range map[bool]int64{true: 1, false: 2} {
+		file := filepath.Join(t.TempDir(), "request")
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			var requests atomic.Int64
+			go Serve(t.Context(), file, func(Space) bool { requests.Add(1); return grant })
+			for range 2 {
+				if err := await(t.Context(), file, "job", Space{Bytes: 2 << 30}, stat); (err == nil) != grant {
+					t.Errorf("granted: %v, but got %v", grant, err)
+				}
+			}
+			if requests.Load() != wantRequests {
+				t.Errorf("granted: %v, and %d requests, want %d", grant, requests.Load(), wantRequests)
+			}
+		})
+	}
 }
 
 func FuzzParse(f *testing.F) {

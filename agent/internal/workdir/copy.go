@@ -22,7 +22,7 @@ const awaitedFor = 10 * time.Minute
 func (d *Dirs) Create(ctx context.Context, j Job) error {
 	dir := d.Path(j)
 	if !isDir(dir) { // else the copy may be there to save results
-		if err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}); ctx.Err() != nil {
+		if _, err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}, j.Claim); ctx.Err() != nil {
 			return err // without room, the copy reports it
 		}
 	}
@@ -79,7 +79,8 @@ func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
 
 // Serve frees space for the requests in such a file, until ctx ends.
 func (d *Dirs) Serve(ctx context.Context, file string) {
-	room.Serve(ctx, file, func(need room.Space) {
-		_ = d.free(ctx, filepath.Dir(file), need) // the copy checks the disk itself
+	room.Serve(ctx, file, func(need room.Space) (useReserve bool) {
+		keep, _ := d.free(ctx, filepath.Dir(file), need, ClaimOld) // the copy checks the disk itself
+		return keep == room.Space{}
 	})
 }

@@ -52,6 +52,13 @@ type Config struct {
 	Log   *slog.Logger
 	// Stat replaces room.Stat.
 	Stat func(dir string) (room.Disk, error)
+	// Sync replaces the sync of the file system of a directory.
+	Sync func(dir string) error
+	// Release returns nil if the host may delete the stored results of a job; nil: it always may. The error
+	// wraps ErrNotKept, or that of ctx if the cluster does not respond.
+	Release func(ctx context.Context, job uint64, request wire.ResultsRelease) error
+	// LeaderSilence returns the time since the last message of a leader; nil: none. It must not block.
+	LeaderSilence func() time.Duration
 }
 
 // Dirs are the directories of a host. Its methods may be called concurrently, and wait for the disk.
@@ -74,12 +81,22 @@ type Dirs struct {
 	busy     map[string]bool             // the temporary files that are in use
 	fetching map[store.Key]chan struct{} // closed when the fetch has ended
 	measured map[string]usage            // by directory
+	stalls   map[string]stall            // by root
 }
 
 // Open reads the cache. It creates nothing.
 func Open(ctx context.Context, config Config) (*Dirs, error) {
 	if config.Stat == nil {
 		config.Stat = room.Stat
+	}
+	if config.Sync == nil {
+		config.Sync = syncDisk
+	}
+	if config.Release == nil {
+		config.Release = func(context.Context, uint64, wire.ResultsRelease) error { return nil }
+	}
+	if config.LeaderSilence == nil {
+		config.LeaderSilence = func() time.Duration { return 0 }
 	}
 	if config.Unacked == nil {
 		config.Unacked = func(uint64) bool { return false }
@@ -88,12 +105,13 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 		config.Table = func() Table { return Table{} }
 	}
 	d := &Dirs{
-		Config: config, removing: make(chan struct{}, 1),
+		Config: config, removing: make(chan struct{}, 1), stalls: map[string]stall{},
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
 	d.unsynced.Store(true) // by an earlier agent
 	d.loadList()
+	d.loadStalls()
 	options := store.Options{
 		Dir: d.cacheDir(), Keep: cacheKept, Logger: config.Log,
 		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
@@ -130,19 +148,10 @@ type Job struct {
 	Groups  []uint32      // the supplementary groups of User
 	Serves  bool          // it is the job of a service; only for Describe
 	Claim   Claim
+	// Ref is the attempt, and KeepsAll is as in model.Job; only for Describe.
+	Ref      model.JobRef
+	KeepsAll bool
 }
-
-// Claim is which last copies a host may delete for the files of a job.
-type Claim uint8
-
-const (
-	// ClaimNone is for a job that another host may have room for.
-	ClaimNone Claim = iota
-	// ClaimOld is for a job that has no other host. It takes the room of old last copies.
-	ClaimOld
-	// ClaimLegacy is for a job without model.Job.KeepsAll. It also takes the room of other such jobs.
-	ClaimLegacy
-)
 
 // Path returns the directory of a job, which need not exist.
 func (d *Dirs) Path(j Job) string {
@@ -183,11 +192,15 @@ type origin struct {
 	// Serves: each start of a service makes another copy, so it is stripped as soon as its job has ended.
 	Serves bool `json:"serves,omitempty"`
 	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
-	Stripped   time.Time `json:"stripped,omitzero"`
-	StrippedIn uint64    `json:"stripped_in,omitempty"`
+	Stripped    time.Time `json:"stripped,omitzero"`
+	StrippedIn  uint64    `json:"stripped_in,omitempty"`
+	StrippedFor cause     `json:"stripped_for,omitempty"`
 	// RestDeleted: that included files that the job had written outside of its paths.
 	RestDeleted bool    `json:"rest_deleted,omitempty"`
 	Run         lastRun `json:"run,omitzero"`
+	RunBefore   lastRun `json:"run_before,omitzero"` // see Dirs.NotRun
+	KeepsAll    bool    `json:"keeps_all,omitempty"` // as in model.Job
+	Succeeded   bool    `json:"succeeded,omitempty"` // see Dirs.Succeeded
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`

@@ -43,5 +43,6 @@ func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
 	if r.cached {
 		lack.Bytes -= d.cache.Usage().Bytes
 	}
-	return !r.helps(ctx, append(r.finished, r.settling...), lack)
+	// A host that counts as full gets no job, not even as a last resort. So the widest claim of a job counts.
+	return !r.helps(ctx, ClaimLegacy, r.settling, lack)
 }

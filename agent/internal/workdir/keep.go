@@ -46,6 +46,7 @@ type keeper struct {
 	ended     map[uint64]uint64
 	uploading []uint64 // the directories of the uploads that have not failed
 	unsaved   bool
+	silent    time.Time // when the host was last out of contact
 
 	fallbacks, superseded []model.OldDirectory
 	pinned                []string // a directory for each call of pin
@@ -65,8 +66,9 @@ func (d *Dirs) loadList() {
 	}
 }
 
-// Keep replaces the list of the leader. It does not wait for the disk; call SaveList afterwards.
-func (d *Dirs) Keep(list wire.Directories) {
+// Keep replaces the list of the leader. It does not wait for the disk; call SaveList afterwards. It reports
+// whether Sweep has new work.
+func (d *Dirs) Keep(list wire.Directories) (sweep bool) {
 	next := keepList{Table: Table{d.Table().Cluster, list.Generation}, Keep: slices.Clone(list.Keep), At: time.Now()}
 	var uploading []uint64
 	for _, u := range list.Uploads {
@@ -81,8 +83,10 @@ func (d *Dirs) Keep(list wire.Directories) {
 	defer k.mu.Unlock()
 	sameTable := next.Table == k.list.Table
 	if sameTable && list.Index < k.index {
-		return
+		return false
 	}
+	sweep = k.index == 0 || k.silent.After(k.list.At) || !slices.Equal(list.Superseded, k.superseded)
+	sweep = sweep || len(list.Superseded) > 0 && !slices.Equal(next.Keep, k.list.Keep)
 	waiting := len(k.ended)
 	maps.DeleteFunc(k.ended, func(_, acked uint64) bool { return !sameTable || acked <= list.Index })
 	if !sameTable || k.index == 0 || len(k.ended) != waiting || !slices.Equal(next.Keep, k.list.Keep) {
@@ -91,6 +95,37 @@ func (d *Dirs) Keep(list wire.Directories) {
 	k.list, k.index, k.uploading = next, list.Index, uploading
 	k.fallbacks, k.superseded = list.Fallbacks, list.Superseded
 	d.released.Store(time.Now().UnixNano())
+	return sweep
+}
+
+// staleAfter is the silence of the leader after which jobs may need directories that are not in its last list.
+// It is longer than an election.
+const staleAfter = 15 * time.Second
+
+// noteSilence records that the host is out of contact, if it is.
+func (d *Dirs) noteSilence() {
+	if d.LeaderSilence() > staleAfter {
+		d.keeper.mu.Lock()
+		defer d.keeper.mu.Unlock()
+		d.keeper.silent = time.Now()
+	}
+}
+
+// informed reports whether the host knows which directories are needed now. Otherwise nothing expires, and it
+// deletes nothing that a job has written.
+func (d *Dirs) informed() bool {
+	silence, table := d.LeaderSilence(), d.Table()
+	k := &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case k.list.At.IsZero(): // the cluster is too old to send lists
+		return true
+	case silence > staleAfter, k.index == 0 && k.list.follows(table):
+		return false
+	}
+	// A session that has survived the silence sends no list, unless that has changed.
+	return k.list.At.After(k.silent) || time.Since(k.silent) > staleAfter
 }
 
 // Acked records that the lease table has the end of a job that used a directory, from an index on. Call it
@@ -160,8 +195,10 @@ func (d *Dirs) needed(e entry) bool {
 	if d.isPinned(e.path) {
 		return true
 	}
-	if e.job == 0 {
-		return false
+	if e.job == 0 { // other ranks of its job may fetch from it
+		e.job = numberOf(e.path)
+		protected, _ := d.listed(e)
+		return protected && readOrigin(e.path).KeepsAll && !d.isReplaced(e.path)
 	}
 	if d.InUse(e.job) {
 		return true

@@ -64,7 +64,9 @@ func TestTheListOutlivesTheAgent(t *testing.T) {
 	h.Acked(3, 7)
 	h.restart("boot 1")
 	h.expire()
-	h.want("j-1 j-2 j-3")
+	h.want("j-1 j-2 j-3 j-4") // a job may have come to need it
+	h.squeeze(0)
+	h.wantFiles("j-1/data j-2/data j-3/data")
 	h.Keep(wire.Directories{Index: 7, Keep: []uint64{2}})
 	h.expire()
 	h.want("j-2")

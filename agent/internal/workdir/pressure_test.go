@@ -239,11 +239,12 @@ func TestAStartWaitsForTheListBeforeItCostsResults(t *testing.T) {
 	h.Ended(2, time.Now())
 	h.Acked(2, 6)
 	need := room.Space{Bytes: 40 * unit}
-	if wait, err := h.freeOnce(t.Context(), h.Roots()[0], need); !wait || err != nil {
-		t.Errorf("before the list: %v, %v", wait, err)
+	if _, err := h.freeOnce(t.Context(), h.Roots()[0], need, ClaimLegacy); !errors.Is(err, errSettling) {
+		t.Errorf("before the list: %v", err)
 	}
 	h.Keep(wire.Directories{Index: 6})
-	h.must(h.free(t.Context(), h.Roots()[0], need))
+	_, err := h.free(t.Context(), h.Roots()[0], need, ClaimLegacy)
+	h.must(err)
 	h.wantFiles("j-1/result j-2/result")
 }
 

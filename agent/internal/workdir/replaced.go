@@ -20,6 +20,15 @@ type lastRun struct {
 	Lease      uint64 `json:"lease"`
 }
 
+// NotRun takes back Describe for an attempt whose program has not started.
+func (d *Dirs) NotRun(number, lease uint64) {
+	d.updateOrigin(number, func(o *origin) {
+		if o.Run.Lease == lease {
+			o.Run = o.RunBefore
+		}
+	})
+}
+
 // numberOf returns the number in the name of a directory, also if it was set aside.
 func numberOf(dir string) uint64 {
 	name, old := strings.CutPrefix(filepath.Base(dir), oldPrefix)
@@ -38,19 +47,21 @@ func (o *origin) runIn(dir string) lastRun {
 // listedAs reports in which lists of the leader a directory is. The lease must be equal: an older
 // directory of the job can have work that no later attempt has got.
 func (d *Dirs) listedAs(dir string) (fallback, superseded bool) {
-	o, k := readOrigin(dir), &d.keeper
-	run := o.runIn(dir)
-	table := Table{o.Cluster, run.Generation}
-	if table != d.Table() {
+	k := &d.keeper
+	k.mu.Lock()
+	table := k.list.Table
+	fallbacks, older := k.fallbacks, k.superseded
+	k.mu.Unlock()
+	if len(fallbacks)+len(older) == 0 || table != d.Table() {
 		return false, false
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.list.follows(table) {
+	o := readOrigin(dir)
+	run := o.runIn(dir)
+	if table != (Table{o.Cluster, run.Generation}) {
 		return false, false
 	}
 	old := model.OldDirectory{Number: numberOf(dir), Lease: run.Lease}
-	return slices.Contains(k.fallbacks, old), slices.Contains(k.superseded, old)
+	return slices.Contains(fallbacks, old), slices.Contains(older, old)
 }
 
 // isReplaced reports whether a later attempt has got the files of a directory, so that it is no last copy.

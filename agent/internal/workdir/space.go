@@ -35,23 +35,22 @@ type promise struct {
 }
 
 // promise frees space below root, and keeps it from other jobs until it is used or released.
-func (d *Dirs) promise(ctx context.Context, root string, need room.Space, _ Claim) (*promise, error) {
-	if p := d.promiseSpare(root, need); p != nil {
-		return p, nil
-	}
+func (d *Dirs) promise(ctx context.Context, root string, need room.Space, c Claim) (*promise, error) {
 	for {
-		if err := d.free(ctx, root, need); err != nil {
+		keep, err := d.free(ctx, root, need, c)
+		if err != nil {
 			return nil, err
 		}
-		if p := d.promiseSpare(root, need); p != nil { // else another job was faster
+		if p := d.promiseSpare(root, need, keep); p != nil { // else another job was faster
 			return p, nil
 		}
 	}
 }
 
 // promiseSpare returns nil if the room is not free now.
-func (d *Dirs) promiseSpare(root string, need room.Space) *promise {
+func (d *Dirs) promiseSpare(root string, need, keep room.Space) *promise {
 	disk, err := d.Stat(root)
+	disk = disk.Keeping(keep)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	total := d.promised[disk.Device].Plus(need)
@@ -157,10 +156,10 @@ func (d *Dirs) remove(e entry, why cause) bool {
 			d.Log.Warn("failed to record the removal of the files of a job", "dir", e.path, "err", err)
 		}
 	}
-	if why == causeFull {
+	if why == causeFull || why == causeRoom {
 		d.Log.Warn("removed results that only this host had, because its disk is full", "dir", e.path)
 	} else if why != causeExpired {
-		d.Log.Info("removed the files of a finished job to free space", "dir", e.path)
+		d.Log.Info("removed the files of a job to free space", "dir", e.path, "cause", why)
 	}
 	return err == nil
 }
@@ -216,8 +215,8 @@ func (d *Dirs) isLeftover(path string) bool {
 	return strings.HasPrefix(filepath.Base(path), tempPrefix) && !d.busy[path]
 }
 
-// Sweep removes the directories of jobs that ended before a time, temporary files and old bundles, strips the
-// directories that services have left, and syncs new directories. It can take minutes.
+// Sweep removes the directories of jobs that ended before a time, superseded ones, temporary files and old
+// bundles. It strips the directories that services have left, and syncs new directories. It can take minutes.
 func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	if err := d.syncForRetries(); err != nil {
 		d.Log.Warn("failed to sync the files of jobs", "err", err)
@@ -227,20 +226,58 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 		return
 	}
 	defer unlock()
+	r := &relief{Dirs: d}
 	for _, root := range d.Roots() {
 		d.removeLeftovers(ctx, root)
 		for _, e := range d.list(root) {
-			if ctx.Err() != nil {
+			if ctx.Err() != nil || !d.informed() {
 				break
 			}
-			if e.ended.Before(before) {
-				d.remove(e, causeExpired)
+			if _, superseded := d.listedAs(e.path); superseded {
+				d.remove(e, causeReplaced)
+			} else if e.ended.Before(before) {
+				r.expire(ctx, e)
 			} else if o := readOrigin(e.path); o.Serves && o.Stripped.IsZero() && !d.needed(e) {
-				d.strip(ctx, e)
+				d.strip(ctx, e, causeExpired)
 			}
 		}
 	}
 	if err := d.cache.Sweep(ctx); err != nil {
 		d.Log.Warn("failed to clean the cache of bundles", "err", err)
+	}
+}
+
+// expire removes a directory whose time is over. The controllers may keep its results for longer, so it stays
+// until they have responded.
+func (r *relief) expire(ctx context.Context, e entry) {
+	if r.needed(e) {
+		return
+	}
+	if err := r.confirm(ctx, e); err == nil || errors.Is(err, ErrNotKept) {
+		r.remove(e, causeExpired)
+	}
+}
+
+// ExpireInputs strips the directories of jobs that ended before a time. It can take minutes.
+func (d *Dirs) ExpireInputs(ctx context.Context, before time.Time) {
+	for _, root := range d.Roots() {
+		for _, e := range d.list(root) {
+			if e.ended.Before(before) && d.informed() && !d.needed(e) {
+				d.expireInputsOf(ctx, e)
+			}
+		}
+	}
+}
+
+func (d *Dirs) expireInputsOf(ctx context.Context, e entry) {
+	unlock, err := d.lockRemoval(ctx)
+	if err != nil {
+		return
+	}
+	defer unlock()
+	if u := d.measure(ctx, e); u.unstarted {
+		d.remove(e, causeExpired)
+	} else if u.inputs {
+		d.strip(ctx, e, causeExpired)
 	}
 }

@@ -28,10 +28,15 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	if !inside {
 		below = ""
 	}
+	run := lastRun{Generation: d.Table().Generation, Job: j.Ref.Job, Lease: j.Ref.Lease}
 	d.updateOrigin(j.Number, func(o *origin) {
 		if o.Cluster == j.Cluster && *o != (origin{}) { // it has no origin in the other root
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
 			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
+			o.KeepsAll, o.Succeeded = j.KeepsAll, false
+			if o.Run != run {
+				o.RunBefore, o.Run = o.Run, run
+			}
 		}
 	})
 }
@@ -54,15 +59,24 @@ func (o *origin) groups() (ids []uint32) {
 
 // usage is the space that a directory takes.
 type usage struct {
-	total room.Space
-	// spare is the part of total that can be deleted without a loss of work: what is no result, or all if stored.
-	spare  room.Space
-	inputs bool // strip would delete something
-	stored bool // the cluster has the results
+	total     room.Space
+	work      Selection  // see workOf
+	results   room.Space // the part of total that work takes
+	inputs    bool       // strip would delete something
+	scratch   bool       // that includes files that a later job would get
+	unstarted bool       // as in origin
+	stored    bool       // the cluster has received the work
+
+	// unconfirmed is when a release has last failed, and notKept whether the cluster has denied it.
+	unconfirmed time.Time
+	notKept     bool
 
 	// The measurement is valid while these times of the directory and of its mark are the same.
 	ended, marked time.Time
 }
+
+// isSpare reports whether the cluster has all the work in the directory, as far as the host knows.
+func (u *usage) isSpare() bool { return u.stored && time.Since(u.unconfirmed) > releasePause }
 
 // measure returns the usage of a directory that no job uses.
 func (d *Dirs) measure(ctx context.Context, e entry) usage {
@@ -77,15 +91,14 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 		return last
 	}
 	o := readOrigin(e.path)
-	now.total, now.stored = sizeBelow(ctx, e.path), d.isStored(ctx, e.path, model.PartPaths)
-	results, err := d.sizeOfResults(ctx, e.path, o.resultPaths())
-	if err == nil { // what cannot be read may be a result
-		now.spare = now.total.Minus(results)
-		now.inputs = now.spare.Files > 0
+	now.total, now.work = sizeBelow(ctx, e.path), d.workOf(ctx, e.path, o)
+	now.stored, now.unstarted = d.isStored(ctx, e.path, now.work.Part), o.Unstarted
+	now.scratch = o.KeepsAll && now.work.Part == model.PartPaths && d.hasRest(ctx, e.path, now.work.Paths)
+	var err error
+	if now.results, err = d.sizeOfResults(ctx, e.path, now.work); err != nil { // what cannot be read may be a result
+		now.results = now.total
 	}
-	if now.stored || o.Unstarted {
-		now.spare = now.total
-	}
+	now.inputs = now.total.Files > now.results.Files
 	if ctx.Err() == nil {
 		d.remember(e.path, now)
 	}
@@ -135,9 +148,9 @@ func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
 	return sum
 }
 
-func (d *Dirs) sizeOfResults(ctx context.Context, dir string, paths []string) (sum room.Space, _ error) {
+func (d *Dirs) sizeOfResults(ctx context.Context, dir string, work Selection) (sum room.Space, _ error) {
 	seen := links{}
-	for f, err := range d.results(ctx, dir, Selection{Paths: paths}) {
+	for f, err := range d.results(ctx, dir, work) {
 		if err != nil {
 			return sum, err
 		}
@@ -149,10 +162,12 @@ func (d *Dirs) sizeOfResults(ctx context.Context, dir string, paths []string) (s
 }
 
 // strip deletes all but the results in a directory, unless it is needed. The caller holds removing.
-func (d *Dirs) strip(ctx context.Context, e entry) {
-	o, root, err := d.beginStrip(e)
+func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
+	d.forget(e.path) // a user may have changed it from outside of a job
+	u := d.measure(ctx, e)
+	o, root, err := d.beginStrip(e, why, u.scratch)
 	if root != nil {
-		err = d.removeInputs(ctx, e, root, o)
+		err = d.removeInputs(ctx, e, root, u.work, o.Cwd)
 		_ = root.Close() // nothing was written through it
 		if !d.InUse(e.job) {
 			_ = os.Chtimes(e.path, time.Time{}, e.ended) // it is the end of the job; otherwise the directory stays longer
@@ -164,22 +179,21 @@ func (d *Dirs) strip(ctx context.Context, e entry) {
 	}
 	d.forget(e.path)
 	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil { // do not try again in vain
-		if left.inputs = false; !left.stored {
-			left.spare = room.Space{}
-		}
+		left.inputs = false
 		d.remember(e.path, left)
 	}
 }
 
 // beginStrip marks a directory as stripped, and opens it. The root is nil if the directory is needed.
-func (d *Dirs) beginStrip(e entry) (origin, *os.Root, error) {
+func (d *Dirs) beginStrip(e entry, why cause, scratch bool) (origin, *os.Root, error) {
 	d.names.Lock()
 	defer d.names.Unlock()
 	o := readOrigin(e.path)
 	if !d.idle(e) {
 		return o, nil, nil
 	}
-	if table := d.Table(); o.Stripped.IsZero() {
+	if table := d.Table(); o.Stripped.IsZero() || scratch && !o.RestDeleted {
+		o.StrippedFor, o.RestDeleted = why, scratch
 		o.Cluster, o.Stripped, o.StrippedIn = cmp.Or(o.Cluster, table.Cluster), time.Now().UTC(), table.Generation
 		if err := overwriteOrigin(e.path, o); err != nil {
 			return o, nil, err
@@ -207,13 +221,13 @@ func overwriteOrigin(dir string, o origin) error {
 }
 
 // removeInputs removes what is no result, until a copy or a job uses the directory. No link leads out of root.
-func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, o origin) (first error) {
-	for path, err := range d.nonResults(ctx, e.path, Selection{Paths: o.resultPaths()}) {
-		if err != nil || d.InUse(e.job) {
+func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, work Selection, cwd string) (first error) {
+	for path, err := range d.nonResults(ctx, e.path, work) {
+		if err != nil || d.InUse(e.job) || d.isPinned(e.path) {
 			return err
 		}
 		// An entry in a directory without permissions is removed with that, unless it has results.
-		if err := removeExcept(root, path, o.Cwd); !errors.Is(err, fs.ErrPermission) {
+		if err := removeExcept(root, path, cwd); !errors.Is(err, fs.ErrPermission) {
 			first = cmp.Or(first, err)
 		}
 	}

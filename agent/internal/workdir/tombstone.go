@@ -31,6 +31,8 @@ const (
 	causeUnstarted cause = "unstarted" // room was needed, and no program has run in it
 	causeStored    cause = "stored"    // room was needed, and the cluster has received the results
 	causeFull      cause = "full"      // the disk was below the reserve
+	causeRoom      cause = "room"      // a job without another host needed the room
+	causeReplaced  cause = "replaced"  // a later attempt has got the files
 )
 
 type tombstone struct {
@@ -87,6 +89,8 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 		why := "its disk was nearly full"
 		if o.Serves {
 			why = "each start of a service has its own copy"
+		} else if o.StrippedFor == causeExpired {
+			why = "the time for which it keeps the other files was over (keep_directories)"
 		}
 		message := fmt.Sprintf("host %s deleted all but the results of the job on %s, because %s", host, dateOf(o.Stripped), why)
 		return room.Deleted{Dir: dir, Message: message}, !o.Stripped.IsZero() && o.Cluster == j.Cluster && (ran || o.StrippedIn == generation)
@@ -111,6 +115,10 @@ func (c cause) text() string {
 		return "the time for which it keeps those of finished jobs was over (keep_directories)"
 	case causeStored:
 		return "its disk was nearly full and the controllers had stored the results"
+	case causeRoom:
+		return "its disk was full, and a job that had no other host needed the room"
+	case causeReplaced:
+		return "a later attempt had got its files"
 	case causeFull:
 		return "its disk was full; to keep results, submit jobs with --results"
 	}

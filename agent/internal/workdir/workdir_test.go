@@ -49,6 +49,7 @@ func (h *host) restart(boot string) {
 	var err error
 	h.Dirs, err = Open(h.t.Context(), Config{
 		DataDir: filepath.Join(h.base, "data"), BootID: boot, Log: slog.New(slog.DiscardHandler), Stat: h.stat,
+		Sync:    func(string) error { return nil },
 		InUse:   func(job uint64) bool { _, ok := h.running.Load(job); return ok },
 		Unacked: func(job uint64) bool { _, ok := h.unacked.Load(job); return ok },
 		Table:   func() Table { return Table{"c", h.generation.Load()} },
@@ -87,7 +88,7 @@ func (h *host) bundle(job uint64, name string, units int) Bundle {
 	for object := range slices.Chunk(contents(name, units), unit) {
 		m.Data = append(m.Data, add(object))
 	}
-	return Bundle{Job: Job{Cluster: "c", Number: job}, Owner: "ann", ID: add(m.Encode()).Sum, Fetch: func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
+	return Bundle{Job: Job{Cluster: "c", Number: job, Claim: ClaimLegacy}, Owner: "ann", ID: add(m.Encode()).Sum, Fetch: func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
 		h.fetched.Add(1)
 		return objects[sum], ctx.Err()
 	}}
@@ -352,7 +353,10 @@ func TestACopyGetsRoomAndItsFilesWaitForTheJob(t *testing.T) {
 	var serving sync.WaitGroup
 	serving.Go(func() { h.Serve(ctx, file) })
 	h.must(os.WriteFile(file, fmt.Appendln(nil, 20*unit, 1), 0o600))
-	await.True(t, "the response", func() bool { info, err := os.Stat(file); return err == nil && info.Size() == 0 })
+	await.True(t, "the response", func() bool {
+		data, err := os.ReadFile(file)
+		return err == nil && !bytes.HasPrefix(data, fmt.Append(nil, 20*unit))
+	})
 	stop()
 	serving.Wait()
 	h.want("j-1 j-2 j-3 room-j-4")

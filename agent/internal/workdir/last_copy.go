@@ -1,0 +1,166 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"rcd/internal/room"
+)
+
+// A last copy is a directory with work that is not known to be anywhere else.
+
+// oldAfter is the age from which a last copy makes room for a job that has no other host.
+const oldAfter = 7 * 24 * time.Hour
+
+// Claim is which last copies a host may delete for the files of a job.
+type Claim uint8
+
+const (
+	// ClaimNone is for a job that another host may have room for.
+	ClaimNone Claim = iota
+	// ClaimOld is for a job that has no other host. It takes the room of old last copies.
+	ClaimOld
+	// ClaimLegacy is for a job without model.Job.KeepsAll. It also takes the room of other such jobs.
+	ClaimLegacy
+	// claimAll is that of the reserve.
+	claimAll
+)
+
+func (c Claim) covers(e entry) bool {
+	switch {
+	case c == ClaimNone:
+		return false
+	case c == claimAll, time.Since(e.ended) > oldAfter:
+		return true
+	}
+	return c == ClaimLegacy && !readOrigin(e.path).KeepsAll
+}
+
+// mayTake reports whether a last copy may be deleted for a claim.
+func (r *relief) mayTake(e entry, c Claim) bool {
+	return !r.uninformed && r.informed() && !r.isStalled() && c.covers(e)
+}
+
+// freeLastCopies deletes last copies, if that reaches the goal.
+func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
+	if len(r.victims(ctx, goal, c)) == 0 {
+		return
+	}
+	r.sync(r.finished[0]) // what was deleted before may be enough
+	why := causeRoom
+	if c == claimAll {
+		why = causeFull
+	}
+	for _, v := range r.victims(ctx, goal, c) {
+		due := func() bool { return ctx.Err() == nil && r.short(goal) && r.mayTake(v.entry, c) }
+		if due() && r.measure(ctx, v.entry).unconfirmed.IsZero() {
+			_ = r.confirm(ctx, v.entry) // the controllers may have a part
+		}
+		if due() {
+			r.removeAndMeasure(v, why, r.lack(goal))
+		}
+	}
+	r.finished = slices.DeleteFunc(r.finished, func(e entry) bool { return !isDir(e.path) })
+}
+
+// victims returns the last copies that must go to reach a goal.
+func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim {
+	if !r.short(goal) {
+		return nil
+	}
+	var all, likelyStored []victim
+	for _, e := range r.finished {
+		if !r.mayTake(e, c) {
+			continue
+		}
+		u := r.measure(ctx, e)
+		v := victim{e, ownerOf(e.path), u.total}
+		all = append(all, v)
+		if u.stored && !u.notKept { // the cluster has only failed to respond
+			likelyStored = append(likelyStored, v)
+		}
+	}
+	if chosen := chooseVictims(likelyStored, r.lack(goal)); chosen != nil {
+		return chosen
+	}
+	return chooseVictims(all, r.lack(goal))
+}
+
+// floor returns what the files of a job must leave free, so that Relieve deletes no last copy because of them.
+// It is nothing if the disk has none that the job could not take itself, or is too full for them to matter.
+func (r *relief) floor(ctx context.Context, c Claim) room.Space {
+	dirs := slices.Concat(r.finished, r.settling)
+	atRisk := slices.ContainsFunc(dirs, func(e entry) bool {
+		return !c.covers(e) && r.spare(ctx, e) != r.measure(ctx, e).total
+	})
+	if !atRisk {
+		return room.Space{}
+	}
+	lack := r.lack(r.disk.HostReserve())
+	for _, e := range dirs {
+		lack = lack.Minus(r.measure(ctx, e).total)
+	}
+	if !(room.Space{}).Covers(lack) {
+		return room.Space{}
+	}
+	return r.disk.HostReserve()
+}
+
+// ownerOf returns the key of the owner of the job of a directory, or else its user ID.
+func ownerOf(dir string) string {
+	if o := readOrigin(dir); o.Owner != "" {
+		return o.Owner
+	}
+	if info, err := os.Lstat(dir); err == nil {
+		return strconv.Itoa(int(info.Sys().(*syscall.Stat_t).Uid))
+	}
+	return ""
+}
+
+// victim is a directory whose results can be deleted.
+type victim struct {
+	entry
+	owner string
+	size  room.Space
+}
+
+// chooseVictims returns the directories that must go to free lack; none if all would not be enough. Each is the
+// oldest of the owner who has the most left. all are sorted by age.
+func chooseVictims(all []victim, lack room.Space) (chosen []victim) {
+	queues, has := map[string][]victim{}, map[string]room.Space{}
+	var owners []string
+	for _, v := range all {
+		if queues[v.owner] == nil {
+			owners = append(owners, v.owner)
+		}
+		queues[v.owner], has[v.owner] = append(queues[v.owner], v), has[v.owner].Plus(v.size)
+	}
+	var sum room.Space
+	for !sum.Covers(lack) {
+		owners = slices.DeleteFunc(owners, func(owner string) bool { return len(queues[owner]) == 0 })
+		if len(owners) == 0 {
+			return nil
+		}
+		owner := slices.MaxFunc(owners, func(a, b string) int {
+			if sum.Bytes < lack.Bytes {
+				return cmp.Compare(has[a].Bytes, has[b].Bytes)
+			}
+			return cmp.Compare(has[a].Files, has[b].Files)
+		})
+		v := queues[owner][0]
+		queues[owner], has[owner] = queues[owner][1:], has[owner].Minus(v.size)
+		chosen, sum = append(chosen, v), sum.Plus(v.size)
+	}
+	// A large directory can make the loss of small ones before it needless.
+	for i, v := range slices.Backward(chosen) {
+		if rest := sum.Minus(v.size); rest.Covers(lack) {
+			chosen, sum = slices.Delete(chosen, i, i+1), rest
+		}
+	}
+	return chosen
+}

@@ -1,0 +1,79 @@
+package workdir
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+// The controllers can evict results that a host has too. So before the host deletes stored results, the
+// lease table must record that the controllers have the last copy.
+
+// ErrNotKept is the error of Config.Release if the cluster does not have the results.
+var ErrNotKept = errors.New("the cluster does not keep the results")
+
+const (
+	// releaseTimeout is longer than an election, and shorter than the retries of a client.
+	releaseTimeout = 8 * time.Second
+	// releasePause is how long results count as unstored after a failed request, before the next one.
+	releasePause = time.Minute
+)
+
+// release requests that the host may delete the stored results of a directory. The caller holds removing,
+// which is unlocked during the request.
+func (d *Dirs) release(ctx context.Context, e entry) error {
+	mark, o := d.readMark(e.path), readOrigin(e.path)
+	if mark.Stamps == "" {
+		return ErrNotKept
+	}
+	run := o.runIn(e.path)
+	request := wire.ResultsRelease{Lease: run.Lease}
+	if d.measure(ctx, e).work.Part == model.PartAll {
+		request.Rest = d.isStored(ctx, e.path, model.PartRest)
+	}
+	<-d.removing
+	defer func() { d.removing <- struct{}{} }()
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	err := d.Release(ctx, run.Job, request)
+	if err != nil {
+		d.Log.Info("the cluster has not confirmed that it keeps the results of a job", "job", run.Job, "err", err)
+	}
+	return err
+}
+
+// confirm is release for a relief, which waits for only one request that times out.
+func (r *relief) confirm(ctx context.Context, e entry) error {
+	if r.outage != nil {
+		return r.outage
+	}
+	err := r.release(ctx, e)
+	if errors.Is(err, context.DeadlineExceeded) {
+		r.outage = err
+	}
+	return err
+}
+
+// removeStored removes a directory if the cluster confirms that it has all the work in it.
+func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
+	u := r.measure(ctx, e)
+	if !u.isSpare() {
+		return false
+	}
+	var err error
+	if u.results.Files > 0 {
+		err = r.confirm(ctx, e)
+	}
+	if err == nil && !r.isStored(ctx, e.path, u.work.Part) {
+		err = ErrNotKept
+	}
+	if err != nil {
+		u.unconfirmed, u.notKept = time.Now(), errors.Is(err, ErrNotKept)
+		r.remember(e.path, u)
+		return false
+	}
+	return r.remove(e, causeStored)
+}

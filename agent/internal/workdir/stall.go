@@ -1,0 +1,103 @@
+package workdir
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+
+	"rcd/internal/room"
+)
+
+// A deletion frees nothing while a snapshot, a clone or an open file has the blocks. The host then deletes
+// no further last copy on that disk, until the room has come.
+
+const (
+	// stallFile is in a root. It keeps the stall for the next agent, if the disk has room for it.
+	stallFile = ".stalled"
+	// noise is how many bytes other programs may well write during a deletion; on a small disk, a hundredth.
+	noise = 1 << 20
+	// A deletion has freed room if one part in gainShare has come. Compression and running jobs take the rest.
+	gainShare = 10
+)
+
+// stall is what deletions have failed to free below a root.
+type stall struct {
+	Missing int64 `json:"missing"` // in bytes, since the last deletion that has freed room
+	// Until is the free space in bytes at which the stall ends; 0: there is none.
+	Until int64 `json:"until"`
+}
+
+func (d *Dirs) loadStalls() {
+	for _, root := range d.Roots() {
+		var s stall
+		if data, err := os.ReadFile(filepath.Join(root, stallFile)); err == nil && json.Unmarshal(data, &s) == nil {
+			d.stalls[root] = s
+		}
+	}
+}
+
+func (d *Dirs) stallOf(root string) stall {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.stalls[root]
+}
+
+func (d *Dirs) setStall(root string, s stall) {
+	d.mu.Lock()
+	d.stalls[root] = s
+	d.mu.Unlock()
+	if s.Until == 0 {
+		_ = os.Remove(filepath.Join(root, stallFile)) // it may not exist
+	} else if data, err := json.Marshal(s); err == nil {
+		_ = os.WriteFile(filepath.Join(root, stallFile), data, 0o600)
+	}
+}
+
+// endStalls ends the stalls of the disks on which the room has come.
+func (d *Dirs) endStalls() {
+	for _, root := range d.Roots() {
+		if until := d.stallOf(root).Until; until != 0 {
+			if disk, err := d.Stat(root); err == nil && disk.Free.Bytes >= until {
+				d.setStall(root, stall{})
+			}
+		}
+	}
+}
+
+func (r *relief) isStalled() bool {
+	for _, root := range r.roots {
+		if r.stallOf(root).Until != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// sync lets the file system account for what was deleted. btrfs and ZFS do that only when they commit.
+func (r *relief) sync(e entry) {
+	if err := r.Sync(filepath.Dir(e.path)); err != nil {
+		r.Log.Warn("failed to sync a disk", "dir", filepath.Dir(e.path), "err", err)
+	}
+}
+
+// removeAndMeasure removes a last copy, and stalls if that frees no room. lack is what the disk needs.
+func (r *relief) removeAndMeasure(v victim, why cause, lack room.Space) {
+	root := filepath.Dir(v.path)
+	before, err := r.Stat(root)
+	if err != nil || !r.remove(v.entry, why) {
+		return
+	}
+	unsynced, _ := r.Stat(root) // a running job can use the room during the sync
+	r.sync(v.entry)
+	after, _ := r.Stat(root) // after an error, nothing is free
+	free := max(unsynced.Free.Bytes, after.Free.Bytes)
+	var s stall
+	if lack.Bytes > 0 && free-before.Free.Bytes < v.size.Bytes/gainShare {
+		s.Missing = r.stallOf(root).Missing + v.size.Bytes
+	}
+	if s.Missing > min(noise, before.Size.Bytes/100) {
+		s.Until = free + s.Missing/2
+		r.Log.Warn("deleting results has freed no space, so no more are deleted; check for snapshots of the file system", "dir", root)
+	}
+	r.setStall(root, s)
+}
