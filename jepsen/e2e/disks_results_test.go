@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"rcd/internal/room"
 )
@@ -86,18 +87,9 @@ func TestAFullHostWarnsAndThenDeletesFromTheUserWhoHasTheMost(t *testing.T) {
 	model := c.submit(p.onSmall("gpu0", "echo weights > model; head -c 20M /dev/zero > more", "--as", "bob")...)
 	large := c.submit(p.onSmall("gpu0", "head -c 50M /dev/zero > out")...)
 	c.MustRC("wait", model, large)
-	leave := func(percent int64) {
-		disk, err := room.Stat(small.DataDir)
-		if err == nil {
-			err = os.WriteFile(small.Path(fmt.Sprint("/tmp/other", percent)), make([]byte, disk.Free.Bytes-disk.Size.Bytes*percent/100), 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	leave(15)
+	leave(t, small, 15)
 	c.statusHas("of 2 finished jobs", true)
-	leave(5)
+	leave(t, small, 5)
 	c.statusHas("nearly full", false)
 	c.wantResult(model+":model", "weights\n", "--as", "bob")
 	c.wantRefusal("because its disk was full", "cp", large+":out", t.TempDir())
@@ -114,4 +106,71 @@ func TestKilledJobsWithRetriesDoNotBlockTheDisk(t *testing.T) {
 		c.MustRC("kill", job)
 	}
 	c.wantRun(newProject(t, 40<<20), true, "-d", "small:gpu0")
+}
+
+// leave fills the disk of a host until that many percent are free.
+func leave(t *testing.T, host *Proc, percent int64) {
+	t.Helper()
+	disk, err := room.Stat(host.DataDir)
+	if err == nil {
+		err = os.WriteFile(host.Path(fmt.Sprint("/tmp/other", percent)), make([]byte, disk.Free.Bytes-disk.Size.Bytes*percent/100), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
+	t.Parallel()
+	c, small := startSmall(t, 200)
+	p := newProject(t, 1000)
+	const train = "mkdir out; echo loss > out/log; echo 60 > step; head -c 20M /dev/zero > ckpt; "
+	failed := c.submit(p.onSmall("gpu0", train+"exit 1", "--results", "out")...)
+	stopped := c.submit(p.onSmall("gpu0", train+"trap 'exit 0' TERM; touch ready; sleep 600 & wait", "--results", "out")...)
+	files := func(pattern string, want int) (found []string) {
+		t.Helper()
+		c.Eventually(fmt.Sprint(want, " of ", pattern), func() error {
+			if found, _ = filepath.Glob(small.DataDir + "*/*/" + pattern); len(found) != want {
+				return fmt.Errorf("found %q", found)
+			}
+			return nil
+		})
+		return found
+	}
+	files(stopped+"/ready", 1)
+	c.MustRC("kill", stopped)
+	done := c.submit(p.onSmall("gpu0", train+"mv ckpt out; head -c 2M /dev/zero > scratch", "--results", "out")...)
+	c.MustRC("wait", done)
+
+	leave(t, small, 6)
+	files(done, 0)
+	c.wantResult(done+":out/log", "loss\n")
+	c.waitJob(c.submit(newProject(t, 25<<20).onSmall("gpu1", "true", "--as", "bob")...), "failed")
+	c.wantResult(failed+":step", "60\n")
+	c.wantResult(stopped+":step", "60\n")
+
+	for _, path := range files("j-*/ckpt", 2) { // an open file keeps its blocks, as a snapshot does
+		f, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = f.Close() })
+	}
+	leave(t, small, 5)
+	c.statusHas("snapshots", true)
+	files("j-*/ckpt", 1)
+}
+
+func TestAnOldLastCopyMakesRoomForAJobWithoutAnotherHost(t *testing.T) {
+	t.Parallel()
+	c, small := startSmall(t, 100)
+	model := c.submit(newProject(t, 1000).onSmall("gpu0", "head -c 60M /dev/zero > model")...)
+	c.MustRC("wait", model)
+	run := newProject(t, 40<<20).onSmall("gpu1", "true", "--as", "bob")
+	c.waitJob(c.submit(run...), "failed")
+	if err := os.Chtimes(filepath.Join(small.DataDir, "files", model), time.Time{}, time.Now().Add(-8*24*time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	c.MustRC("wait", c.submit(run...))
+	c.wantRefusal("no other host", "cp", model+":model", t.TempDir())
 }
