@@ -292,6 +292,14 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.sendResultsSize(ctx, conn, open.ResultsOf)
 		return
 	}
+	if open.Served != nil {
+		a.transfer.Serve(ctx, conn, *open.Served)
+		return
+	}
+	if open.Fetch {
+		a.sendFetch(conn, number)
+		return
+	}
 	if open.GPUs {
 		a.sendGPUs(ctx, conn, number)
 		return

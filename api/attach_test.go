@@ -36,6 +36,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		go serveSize(there, open.ResultsOf)
 		return here, nil
 	}
+	if open.Fetch || open.Served != nil {
+		go serveFetch(there, open)
+		return here, nil
+	}
 	if open.GPUs {
 		go func() {
 			_ = wire.WriteFrame(there, wire.GPUsFrame([]wire.GPUUse{{Device: job.Devices[0], Utilization: new(97), MemoryUsed: 70 << 30, MemorySize: 80 << 30, JobUsed: &wire.Used{PeakGPUBytes: 71 << 30}}}))

@@ -97,6 +97,8 @@ PUT    /v1/bundles/{id}/objects/{sum}  ok     ok     role   role   role   role  
 POST   /v1/bundles/{id}/store          ok     ok     role   role   role   role   ok
 GET    /v1/jobs/{id}/bundle/{sum}      ok     owner  role   ok     host   role   owner
 GET    /v1/jobs/{id}/results           ok     owner  role   role   role   role   owner
+GET    /v1/jobs/{id}/fetch             ok     ok     ok     role   role   role   ok
+GET    /v1/jobs/{id}/served            role   role   role   ok     host   role   owner
 GET    /v1/jobs/{id}/layers            role   role   role   ok     host   role   owner
 GET    /v1/jobs/{id}/results/{bundle}/{sum} ok owner  role   ok     host   role   owner
 POST   /v1/jobs/{id}/save              role   role   role   role   role   role   role
@@ -327,7 +329,7 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		a.path = strings.Replace(a.path, "j-1", "j-3", 1)
 	case beginResultsRoute, putResultsRoute, storeResultsRoute, reportRoute:
 		c.wantUpload("rc_ann")
-	case listResultsRoute, layersRoute, readResultsRoute:
+	case listResultsRoute, layersRoute, servedRoute, readResultsRoute:
 		c.wantUpload("rc_ann")
 		n.storeResults(3, 0, firstResults)
 		n.submitAs("rc_ann", submitAfter(`"from":["j-3"]`))

@@ -168,6 +168,8 @@ var unseen = map[string]string{
 	"GET /v1/jobs/{id}/gpus/history 504 outcome_unknown": "see above",
 	"GET /v1/jobs/{id}/results/size 504":                 "see above",
 	"GET /v1/jobs/{id}/results/size 504 outcome_unknown": "see above",
+	"GET /v1/jobs/{id}/fetch 504":                        "see above",
+	"GET /v1/jobs/{id}/fetch 504 outcome_unknown":        "see above",
 
 	"POST /v1/jobs/{id}/heartbeat 504":                 "only if the leader changes while a follower forwards the request",
 	"POST /v1/jobs/{id}/heartbeat 504 outcome_unknown": "see above",

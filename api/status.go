@@ -349,7 +349,7 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		if a.Silent || version == "" || len(controllers) == 0 {
 			continue
 		}
-		if controllers[version] == nil || v.hasOlderProtocol(a.Host) {
+		if controllers[version] == nil || v.hasProtocolBelow(a.Host, wire.AgentProtocol) {
 			hosts = append(hosts, a.Host)
 		}
 	}
@@ -362,13 +362,13 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	return out
 }
 
-// hasOlderProtocol reports whether the agent of a host has an older protocol than this controller. Only that
+// hasProtocolBelow reports whether the agent of a host has an older protocol than least. Only that
 // distinguishes builds from source, which all have the version "dev".
-func (v *view) hasOlderProtocol(host string) bool {
+func (v *view) hasProtocolBelow(host string, least int) bool {
 	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool {
 		text, _ := d.Label(model.ProtocolLabel)
 		protocol, err := strconv.Atoi(text)
-		return !d.Absent && err == nil && protocol < wire.AgentProtocol
+		return !d.Absent && err == nil && protocol < least
 	})
 }
 

@@ -38,6 +38,9 @@ type output struct {
 	attach *wire.StreamOpen // for an attached stream; nil for stored output
 	// submitter is the submitter that an attached writer claims to be.
 	submitter string
+	// served requests results for the job in place of its output, and query has the parameters of that request.
+	served *wire.ServedRead
+	query  url.Values
 }
 
 func (s *server) parseOutput(r *http.Request, who Identity) (output, error) {
@@ -160,6 +163,9 @@ func (s *server) openRemote(ctx, life context.Context, leader Leader, who Identi
 	if want.attach != nil {
 		route = "/attach?"
 		want.addAttach(query)
+	}
+	if want.served != nil {
+		route, query = "/served?", want.query
 	}
 	opening, cancel := context.WithCancel(life)
 	unwatch := context.AfterFunc(ctx, cancel)
@@ -433,6 +439,8 @@ func (s *server) open(ctx context.Context, r *http.Request, who Identity, want o
 	}
 	life, done := whileLeader(r.Context(), leader, &relay.MovedError{})
 	switch {
+	case leader.Self && want.served != nil:
+		serve, err = s.openServed(life, want)
 	case leader.Self && want.attach == nil:
 		var source relay.Source
 		source, err = s.source(life, want)

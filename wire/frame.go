@@ -84,6 +84,8 @@ const (
 	FrameGPUHistory FrameType = 15
 	// FrameHostResults contains the size of the results of a job, in place of the output; payload HostResults.
 	FrameHostResults FrameType = 16
+	// FrameFetch contains the progress of a starting job, in place of the output; payload Fetch.
+	FrameFetch FrameType = 17
 )
 
 // Stream is the stream of the process that the data of a frame belongs to.
@@ -106,7 +108,7 @@ type frameRule struct {
 }
 
 var frameRules = [...]frameRule{
-	FrameOpen:      {"open", true, []Stream{StreamNone}, true, 1, maxFrameText},
+	FrameOpen:      {"open", true, []Stream{StreamNone}, true, 1, MaxFramePayload},
 	FrameData:      {"data", true, []Stream{StreamStdout, StreamStderr}, true, 1, MaxFramePayload},
 	FrameGap:       {"gap", true, []Stream{StreamNone}, true, 8, 8 + maxFrameText},
 	FrameEnd:       {"end", true, []Stream{StreamNone}, true, 1, maxFrameText},
@@ -123,6 +125,7 @@ var frameRules = [...]frameRule{
 
 	FrameGPUHistory:  {"gpu-history", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
 	FrameHostResults: {"host-results", true, []Stream{StreamNone}, false, 1, maxFrameText},
+	FrameFetch:       {"fetch", true, []Stream{StreamNone}, false, 1, maxFrameText},
 }
 
 // String returns the name of the type, or its number if it is unknown.

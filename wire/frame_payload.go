@@ -46,6 +46,9 @@ type StreamOpen struct {
 	ResultsOf uint64 `cbor:"238,keyasint,omitempty"`
 	// Attempt, if not 0, requests only the output of this attempt, from 1, which has ended. From protocol 6 on.
 	Attempt uint32 `cbor:"480,keyasint,omitempty"`
+	// Served requests results in place of the output, and Fetch one FrameFetch like GPUs. From protocol 7 on.
+	Served *ServedRead `cbor:"530,keyasint,omitempty"`
+	Fetch  bool        `cbor:"531,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.

@@ -28,12 +28,20 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 		defer a.logf("only the last %d entries are listed; use -n for up to 100, or rc raft log with --job or --device", v.N)
 	}
 	e := &wire.Explain{}
+	var fetch *wire.Fetch
 	if describe.JobID.MatchString(why.ID) && v.Node == "" && v.Output != table.FormatName {
 		e = job.AdviceFor(a.ctx, c, client.ExplainOptions{JobID: why.ID})
+		fetch = job.FetchOf(a.ctx, c, why.ID)
 	}
-	return v.show(a.stdout, describe.AdvisedWhy{Why: why, Advice: e.Advice}, why.ID, func() error {
-		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil || e.Advice == nil {
+	return v.show(a.stdout, describe.AdvisedWhy{Why: why, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
+		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {
 			return err
+		}
+		if fetch != nil {
+			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", job.Fetching{JobID: why.ID, Fetch: fetch})
+		}
+		if e.Advice == nil {
+			return nil
 		}
 		_, _ = fmt.Fprintln(a.stdout)
 		return describe.PrintAdvice(a.stdout, e, "")

@@ -15,6 +15,8 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/durable"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -33,6 +35,7 @@ type Bundle struct {
 	Attempt    uint32 // from 0
 	Retries    bool   // another attempt may follow
 	Owner      string // the key of the job's owner
+	Host       string // the name of this host
 	// Replace: the directory of an earlier attempt is outdated.
 	Replace bool
 	// Lost: the cluster has lost results of the job, so such a directory may have their only copy.
@@ -44,6 +47,9 @@ type Bundle struct {
 	// Layers returns what a new directory gets over these, and FetchResults gets that; nil: nothing.
 	Layers       func(ctx context.Context) (wire.Layers, error)
 	FetchResults func(ctx context.Context, part model.LayerPart, sum bundle.Sum) ([]byte, error)
+	// ReadServed writes what ServePart writes on the host of a part, and Progress receives how much has arrived.
+	ReadServed func(ctx context.Context, read wire.ServedRead, out io.Writer) error
+	Progress   func(wire.Fetch)
 }
 
 // Prepare makes the directory of a job, unless an earlier attempt has left it. The directory appears
@@ -69,15 +75,12 @@ func (d *Dirs) Prepare(ctx context.Context, b Bundle) (model.Prepared, error) {
 			return model.Prepared{}, err
 		}
 	}
-	p := &plan{dirs: d, job: b}
+	p := &plan{dirs: d, job: b, stage: stageOf(dir), sources: map[*unpack.Part]*source{}, remotes: map[*unpack.Part]*remote{}}
 	defer p.close()
 	if err := p.load(ctx, layers); err != nil {
 		return model.Prepared{}, err
 	}
-	if b.Replace && !b.Lost {
-		d.removeOutdated(ctx, dir, o)
-	}
-	if err := p.reserve(ctx, filepath.Dir(dir)); err != nil {
+	if err := p.reserve(ctx, dir, o); err != nil {
 		return model.Prepared{}, err
 	}
 	err := d.install(ctx, p, dir, o)
@@ -105,6 +108,13 @@ func (d *Dirs) install(ctx context.Context, p *plan, dir string, o origin) error
 	if err := chown(temp, p.job.User); err != nil { // last, so that the user cannot interfere
 		return err
 	}
+	if p.served { // the start of the program releases the source
+		if err := syncDisk(temp); err != nil {
+			return err
+		}
+		o.Boot = ""
+		p.removeOutdated(ctx, dir, o)
+	}
 	d.names.Lock()
 	defer d.names.Unlock()
 	for _, root := range d.Roots() { // an earlier attempt may have had another user
@@ -113,11 +123,14 @@ func (d *Dirs) install(ctx context.Context, p *plan, dir string, o origin) error
 		}
 	}
 	removeRecords(dir)
-	if err := cmp.Or(os.Rename(baseline, originFile(dir)+baselineSuffix), writeOrigin(dir, o, false)); err != nil {
+	if err := cmp.Or(os.Rename(baseline, originFile(dir)+baselineSuffix), writeOrigin(dir, o, p.served)); err != nil {
 		return err
 	}
 	defer d.unsynced.Store(true)
-	return os.Rename(temp, dir)
+	if err := os.Rename(temp, dir); err != nil || !p.served {
+		return err
+	}
+	return durable.SyncDir(filepath.Dir(dir))
 }
 
 // reusable reports whether a directory was made for this job and is undamaged.
@@ -149,16 +162,34 @@ func (d *Dirs) Unused(number uint64) {
 }
 
 // removeOutdated removes the directory of an earlier attempt, unless it has work that is nowhere else.
-func (d *Dirs) removeOutdated(ctx context.Context, dir string, now origin) {
-	if old := readOrigin(dir); !old.sameJob(now) || !d.isStored(ctx, dir, model.PartPaths) && d.hasWritten(ctx, dir) {
-		return
+func (p *plan) removeOutdated(ctx context.Context, dir string, now origin) {
+	if p.job.Replace && !p.job.Lost && p.isOutdated(ctx, dir, now) {
+		p.dirs.discard(dir, func() bool { return !p.dirs.isPinned(dir) }) // else it is set aside
 	}
+}
+
+func (p *plan) isOutdated(ctx context.Context, dir string, now origin) bool {
+	d, old := p.dirs, readOrigin(dir)
+	switch {
+	case !old.sameJob(now):
+		return false
+	case !p.job.KeepsAll:
+		return d.isStored(ctx, dir, model.PartPaths) || !d.hasWritten(ctx, dir)
+	case old.Unused, old.Lease == now.Lease: // no program has run in it
+		return !d.hasWritten(ctx, dir)
+	}
+	// Also files that an attempt has only received can be the last copy, or be served to another rank.
+	return d.isReplaced(dir) || d.isStored(ctx, dir, model.PartAll)
+}
+
+// discard removes a directory without a record, if may reports true under names.
+func (d *Dirs) discard(dir string, may func() bool) {
 	temp, release := d.temporary(dir)
 	defer release()
 	d.names.Lock()
-	err := os.Rename(dir, temp)
+	renamed := may() && os.Rename(dir, temp) == nil
 	d.names.Unlock()
-	if err == nil { // else it is set aside
+	if renamed {
 		_ = removeAll(temp) // or Sweep does
 	}
 }

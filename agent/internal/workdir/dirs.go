@@ -69,6 +69,7 @@ type Dirs struct {
 	unsynced atomic.Bool   // a directory may wait for sync
 	keeper   keeper
 	counter  counter
+	offers   sync.Map // see offerFor
 
 	watches  map[uint64]watch // by device; only for Relieve
 	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
@@ -148,7 +149,7 @@ type Job struct {
 	Groups  []uint32      // the supplementary groups of User
 	Serves  bool          // it is the job of a service; only for Describe
 	Claim   Claim
-	// Ref is the attempt, and KeepsAll is as in model.Job; only for Describe.
+	// Ref is the attempt; only for Describe. KeepsAll is as in model.Job.
 	Ref      model.JobRef
 	KeepsAll bool
 }

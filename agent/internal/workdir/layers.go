@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"path/filepath"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,6 +23,7 @@ import (
 // SourceError is an error about the results of one job, with which a directory is to be made.
 type SourceError struct {
 	Source string // as in model.Layer
+	Part   model.LayerPart
 	Err    error
 }
 
@@ -31,15 +34,26 @@ func (e *SourceError) Unwrap() error { return e.Err }
 type plan struct {
 	dirs    *Dirs
 	job     Bundle
-	layers  []unpack.Layer // that of the submit first, which may have no part
-	sources []*source      // of all bundles
+	layers  []unpack.Layer           // that of the submit first, which may have no part
+	sources map[*unpack.Part]*source // of all bundles
 	room    *promise
+
+	served   bool                     // a part has a Host
+	remotes  map[*unpack.Part]*remote // for those of other hosts
+	stage    string                   // the staging directory
+	progress wire.Fetch
 
 	own      pathSet // the entries that own layers have written
 	replaced uint32  // the files of the submit that other layers have hidden
+
+	mu    sync.Mutex // guards unpin during load
+	unpin []func()   // for the directories of this host that are read
 }
 
 func (p *plan) close() {
+	for _, unpin := range p.unpin {
+		unpin()
+	}
 	if p.room != nil {
 		p.room.release()
 	}
@@ -67,13 +81,13 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 		if l.Own && defect.Own || !l.Own && defect.From {
 			l.Parts = nil
 		}
-		layer := unpack.Layer{Path: l.Path, Parts: make([]unpack.Part, len(l.Parts))}
+		layer := unpack.Layer{Path: l.Path, Within: l.Only, Parts: make([]unpack.Part, len(l.Parts))}
 		layer.Skip = edited
 		if l.Own {
 			layer.Written = func(e bundle.Entry) { p.own.add(e.Path) }
 		}
 		for i, part := range l.Parts {
-			p.loadPart(ctx, group, &layer.Parts[i], l.Source, part)
+			p.loadPart(ctx, group, &layer.Parts[i], l, part)
 		}
 		p.layers = append(p.layers, layer)
 	}
@@ -88,15 +102,24 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 }
 
 // loadPart sets a part of the results of a job in the background.
-func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack.Part, sourceID string, part model.LayerPart) {
+func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack.Part, l model.Layer, part model.LayerPart) {
 	named := func(err error) error {
 		if err == nil {
 			return nil
 		}
-		return &SourceError{Source: sourceID, Err: err}
+		return &SourceError{Source: l.Source, Part: part, Err: err}
+	}
+	if part.Host != "" {
+		p.served = true
+	}
+	if part.Host != "" && part.Host != p.job.Host {
+		r := &remote{read: wire.ServedRead{Part: part, Only: l.Only}, named: named}
+		p.remotes[into] = r
+		group.Go(func() error { return named(p.loadRemote(ctx, into, l, r)) })
+		return
 	}
 	if part.Directory != 0 {
-		group.Go(func() error { return named(p.loadDirectory(ctx, into, part, named)) })
+		group.Go(func() error { return named(p.loadDirectory(ctx, into, part, l.Only, named)) })
 		return
 	}
 	id, err := bundle.ParseSum(part.Bundle)
@@ -113,7 +136,7 @@ func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack
 // loadBundle sets a part in the background.
 func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpack.Part, id bundle.Sum, fetch fetchFunc) {
 	s := &source{dirs: p.dirs, key: cacheKey(p.job.Cluster, p.job.Owner, id), fetchObject: fetch}
-	p.sources = append(p.sources, s)
+	p.sources[into] = s
 	group.Go(func() (err error) {
 		into.Source = s.open
 		into.Manifest, err = s.load(ctx)
@@ -121,23 +144,18 @@ func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpa
 	})
 }
 
-// loadDirectory sets a part to the results in the directory of another job of the owner. named wraps later errors.
-func (p *plan) loadDirectory(ctx context.Context, into *unpack.Part, part model.LayerPart, named func(error) error) error {
-	dir, err := p.dirs.find(Attempt{Cluster: p.job.Cluster, Number: part.Directory, Owner: p.job.Owner, Generation: p.job.Generation, Lease: part.Lease})
+// loadDirectory sets a part to the results in a directory of the owner on this host. named wraps later errors.
+func (p *plan) loadDirectory(ctx context.Context, into *unpack.Part, part model.LayerPart, only []string, named func(error) error) error {
+	o, err := p.dirs.listPart(ctx, Attempt{Cluster: p.job.Cluster, Owner: p.job.Owner, Generation: p.job.Generation}, part, only)
 	if err != nil {
 		return err
 	}
-	listing, _, err := p.dirs.listResults(ctx, dir, Selection{Paths: part.Results, Part: part.Part}, 0)
-	if err != nil {
-		return err
-	}
-	if !isDir(dir) { // a removal renames it first, and the listing has skipped what has vanished
-		return ErrDeleted
-	}
-	manifest, open := listing.Unhashed()
-	into.Manifest = manifest
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unpin = append(p.unpin, p.dirs.pin(o.dir))
+	into.Manifest = o.Manifest
 	into.Source = func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {
-		object, err := open(ctx, ref)
+		object, err := o.Source(ctx, ref)
 		return object, named(err)
 	}
 	return nil
@@ -156,24 +174,50 @@ func fileLayer(name, content string) (unpack.Layer, error) {
 	return unpack.Layer{Path: path.Dir(name), Parts: []unpack.Part{{Manifest: manifest, Source: open}}}, nil
 }
 
-// reserve reserves space for the directory below root, and then fills the cache if that has room too.
-func (p *plan) reserve(ctx context.Context, root string) error {
-	need := room.Space{Bytes: 3 * room.Block, Files: 3} // for the directory, its origin and its baseline
-	for _, l := range p.layers {
-		size, entries, err := unpack.Size(ctx, l.Parts, room.Block)
-		if err != nil {
-			return err
-		}
-		need = need.Plus(room.Space{Bytes: size, Files: entries})
+// reserve reserves space for the directory, and then fills the cache if that has room too.
+func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
+	if err := p.cleanStage(); err != nil {
+		return err
 	}
-	var err error
+	need, err := p.measure(ctx)
+	if err != nil {
+		return err
+	}
+	// While there is room, an outdated directory stays as the fallback for a source that is lost during the fetch.
+	root := filepath.Dir(dir)
+	if disk, err := p.dirs.disk(root); err != nil || !p.served || !disk.Free.Covers(need.Plus(disk.HostReserve())) {
+		p.removeOutdated(ctx, dir, now)
+	}
 	if p.room, err = p.dirs.promise(ctx, root, need, p.job.Claim); err != nil {
 		return err
 	}
+	return p.fillCache(ctx)
+}
+
+// measure returns the room that the directory needs, besides that of the files which have arrived from other hosts.
+func (p *plan) measure(ctx context.Context) (room.Space, error) {
+	need := room.Space{Bytes: 3 * room.Block, Files: 3} // for the directory, its origin and its baseline
+	for _, l := range p.layers {
+		size, entries, err := l.Size(ctx, room.Block)
+		if err != nil {
+			return need, err
+		}
+		need = need.Plus(room.Space{Bytes: size, Files: entries})
+	}
+	staged, err := p.findMissing(ctx)
+	return need.Minus(staged), err
+}
+
+// fillCache fetches the bundles into the cache, if that has room. Of a narrowed layer, write fetches what it needs.
+func (p *plan) fillCache(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)
-	for _, s := range p.sources {
-		group.Go(func() error { return s.fill(ctx) })
+	for _, l := range p.layers {
+		for i := range l.Parts {
+			if s := p.sources[&l.Parts[i]]; s != nil && len(l.Within) == 0 {
+				group.Go(func() error { return s.fill(ctx) })
+			}
+		}
 	}
 	return group.Wait()
 }
@@ -181,6 +225,9 @@ func (p *plan) reserve(ctx context.Context, root string) error {
 // write writes the layers into an empty directory.
 func (p *plan) write(ctx context.Context, dir string) error {
 	options := unpack.Options{Owner: p.job.User, Progress: p.room.use}
+	if len(p.remotes) > 0 {
+		return p.writeStaged(ctx, dir, options)
+	}
 	if submit := p.layers[0].Parts; len(p.layers) == 1 && len(submit) == 1 { // Tree also rejects entries that collide
 		return unpack.Tree(ctx, submit[0].Manifest, submit[0].Source, dir, options)
 	}

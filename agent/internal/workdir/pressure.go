@@ -112,7 +112,9 @@ func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room
 	return sum.Covers(lack)
 }
 
+// freeCache deletes what can be fetched again: bundles, and then the files of interrupted fetches.
 func (r *relief) freeCache(ctx context.Context, goal room.Space) {
+	defer r.freeStaged(goal)
 	// The cache may free less than it counts, because directories share its blocks.
 	for r.cached && r.short(goal) {
 		if freed, _ := r.cache.Free(ctx, max(r.lack(goal).Bytes, 1)); freed == 0 { // it has no error without Options.Needed

@@ -229,6 +229,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	r := &relief{Dirs: d}
 	for _, root := range d.Roots() {
 		d.removeLeftovers(ctx, root)
+		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageKept })
 		for _, e := range d.list(root) {
 			if ctx.Err() != nil || !d.informed() {
 				break

@@ -19,6 +19,8 @@ type Layer struct {
 	Parts []Part
 	// Only, if set, is the path of the only entry that is written, with all below it.
 	Only string
+	// Within, if set, narrows the layer to these paths of its parts, and the directories that lead to them.
+	Within []string
 	// Path is where the root of the layer goes, or the entry of Only. It is clean and relative, with slashes.
 	// "" is the directory itself, or with Only the last element of that.
 	Path string
@@ -55,7 +57,7 @@ func Layers(ctx context.Context, layers []Layer, dir string, options Options) er
 func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 	needed := make([][]bundle.Ref, len(l.Parts))
 	next, starts := make([]int, len(l.Parts)), make([]int64, len(l.Parts)) // the first undecided object, and its offset
-	for e, err := range l.entries(ctx) {
+	for e, err := range l.Entries(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -73,8 +75,8 @@ func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 	return needed, nil
 }
 
-// entries yields the entries with their paths in the directory, after the directories that lead to Path.
-func (l Layer) entries(ctx context.Context) iter.Seq2[Located, error] {
+// Entries yields the entries with their paths in the directory, after the directories that lead to Path.
+func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 	return func(yield func(Located, error) bool) {
 		to, above := l.Path, l.Path
 		if l.Only != "" {
@@ -95,6 +97,8 @@ func (l Layer) entries(ctx context.Context) iter.Seq2[Located, error] {
 		}
 		for e, err := range Locate(ctx, l.Parts) {
 			switch {
+			case err == nil && !l.includes(e.Entry):
+				continue
 			case err != nil, to == "":
 			case l.Only == "":
 				e.Path = slices.Concat([]byte(to+"/"), e.Path)
@@ -113,23 +117,33 @@ func (l Layer) entries(ctx context.Context) iter.Seq2[Located, error] {
 	}
 }
 
+func (l Layer) includes(e bundle.Entry) bool {
+	return len(l.Within) == 0 || slices.ContainsFunc(l.Within, func(p string) bool {
+		return p == "." || bundle.Within(string(e.Path), p) || e.Type == bundle.Dir && bundle.Within(p, string(e.Path))
+	})
+}
+
 func (w *writer) createLayer(ctx context.Context, l Layer) error {
 	data := make([]contents, len(l.Parts))
 	for i, p := range l.Parts {
 		data[i] = contents{source: p.Source, objects: p.Manifest.Data}
 		defer data[i].close()
 	}
-	for e, err := range l.entries(ctx) {
+	for e, err := range l.Entries(ctx) {
 		if err != nil {
 			return err
 		}
-		var from *contents
-		if e.Size > 0 {
-			from = &data[e.Part]
-			from.wanted = e.Offset
+		switch {
+		case e.Size == 0:
+			err = w.create(ctx, e.Entry, nil)
+		case l.Parts[e.Part].Place != nil:
+			err = w.place(e, l.Parts[e.Part])
+		default:
+			data[e.Part].wanted = e.Offset
+			err = w.create(ctx, e.Entry, &data[e.Part])
 		}
 		report := l.Written
-		switch err := w.create(ctx, e.Entry, from); {
+		switch {
 		case err == nil:
 		case !errors.Is(err, fs.ErrExist) && !errors.Is(err, errNoParent):
 			return entryError(e.Entry, err)
@@ -141,6 +155,26 @@ func (w *writer) createLayer(ctx context.Context, l Layer) error {
 		}
 	}
 	return nil
+}
+
+// place is create for a part with Place.
+func (w *writer) place(e Located, from Part) error {
+	parent, name, err := w.parents.of(string(e.Path))
+	if err != nil {
+		return err
+	}
+	dir, err := parent.Open(".")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	if err = from.Place(e.Offset, dir, name); err == nil && w.Owner != nil {
+		err = parent.Lchown(name, w.Owner.UID, w.Owner.GID)
+	}
+	if err != nil {
+		return err
+	}
+	return cmp.Or(parent.Chmod(name, fs.FileMode(e.Mode)), setTime(parent, name, e.Modified))
 }
 
 // hasDir reports whether an entry is a directory, also on the disk.
@@ -158,7 +192,7 @@ func (w *writer) hasDir(e bundle.Entry) bool {
 
 // finishLayer finishes parents first. Their modes allow that, because a bundle is made by reading them.
 func (w *writer) finishLayer(ctx context.Context, l Layer) error {
-	for e, err := range l.entries(ctx) {
+	for e, err := range l.Entries(ctx) {
 		if err != nil {
 			return err
 		}

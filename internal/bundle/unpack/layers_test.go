@@ -38,7 +38,7 @@ func partOf(opened *[]bundle.Ref, entries string) Part {
 	for object := range slices.Chunk(data, 4) {
 		m.Data = append(m.Data, add(object))
 	}
-	return Part{m, func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
+	return Part{Manifest: m, Source: func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
 		if opened != nil && slices.Contains(m.Data, ref) {
 			*opened = append(*opened, ref)
 		}
@@ -90,6 +90,7 @@ func TestLaterLayersAndChangedFilesWin(t *testing.T) {
 		"types of ranks":          {[]Layer{ranks("d=file d.x=0", "d/ d/x=1 d.x=1 e=1")}, "d=file d.x=0 e=1", ""},
 		"paths":                   {[]Layer{ranks("from=x"), at("", "from/1", ranks("a=1")), at("", "from/2", ranks("a=2"))}, "from/ from/1/ from/1/a=1 from/2/ from/2/a=2", "from"},
 		"only a directory":        {[]Layer{at("d/e", "", ranks("a=123456 d/ d/e/ d/e/x=1 d/ee=2"))}, "e/ e/x=1", ""},
+		"within paths":            {[]Layer{{Parts: ranks("a=123456 d/ d/x=1 d/xx=2 e/ e/y=3").Parts, Within: []string{"a/b", "d/x", "e"}}}, "d/ d/x=1 e/ e/y=3", ""},
 		"only a file":             {[]Layer{at("d/x", "to/y", ranks("a=123456 d/ d/x=12345"))}, "to/ to/y=12345", ""},
 	} {
 		var hidden []string

@@ -3,6 +3,7 @@ package unpack
 import (
 	"context"
 	"iter"
+	"os"
 
 	"rcd/internal/bundle"
 )
@@ -12,6 +13,9 @@ import (
 type Part struct {
 	Manifest bundle.Manifest
 	Source   Source
+	// Place, if set, replaces the data for Layers. It creates the file whose contents have an offset, and fails with
+	// fs.ErrExist if dir has that name. It is not called for empty files.
+	Place func(offset int64, dir *os.File, name string) error
 }
 
 // Entries yields the entries of all parts, parents first. Of several with one path, the first that is not

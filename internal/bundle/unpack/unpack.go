@@ -70,10 +70,10 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	return nil
 }
 
-// Size estimates the bytes that the entries of parts need on a disk with blocks of that size, and returns their
+// Size estimates the bytes that the entries of a layer need on a disk with blocks of that size, and returns their
 // number. It reads only the lists.
-func Size(ctx context.Context, parts []Part, block int64) (bytes, entries int64, err error) {
-	for e, err := range Entries(ctx, parts) {
+func (l Layer) Size(ctx context.Context, block int64) (bytes, entries int64, err error) {
+	for e, err := range l.Entries(ctx) {
 		if err != nil {
 			return 0, 0, err
 		}

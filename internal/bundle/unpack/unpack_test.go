@@ -108,7 +108,7 @@ empty -rw-rw-r-- 1`
 		}
 		_ = os.Chmod(filepath.Join(root, "a/b"), 0o700) // for the removal
 	}
-	if size, entries, err := Size(t.Context(), []Part{{m, o.open}}, 4); size != 28 || entries != 7 || err != nil {
+	if size, entries, err := (Layer{Parts: []Part{{Manifest: m, Source: o.open}}}).Size(t.Context(), 4); size != 28 || entries != 7 || err != nil {
 		t.Errorf("%d bytes, %d entries, %v", size, entries, err)
 	}
 }

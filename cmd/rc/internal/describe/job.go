@@ -27,6 +27,7 @@ const MaxInside = 20
 // JobDescription contains the details of a job or a hold.
 type JobDescription struct {
 	wire.JobView
+	Fetch *wire.Fetch `json:"fetch,omitempty"`
 	// Inside contains the jobs of a hold, newest first: all that have not ended,
 	// and the last maxInside that have.
 	Inside []wire.Job `json:"inside,omitempty"`
@@ -113,6 +114,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	}, resultRows(job, now), [][2]string{
 		{"submitted", human.Ago(&job.SubmittedAt, now)},
 		{"waiting", waiting},
+		{"fetching", FetchText(d.Fetch)},
 		{"no contact", human.Ago(d.NoContactSince, now)},
 		{"started", human.Ago(job.StartedAt, now)},
 		{"duration", RunDuration(job, now)},
@@ -247,4 +249,12 @@ func sessionText(job *wire.Job) string {
 		return fmt.Sprintf("no recent contact with its rc; the %s ends after %s without contact", job.Kind, human.Duration(time.Duration(job.SessionSeconds)*time.Second))
 	}
 	return fmt.Sprintf("the %s ends after %s without contact with its rc", job.Kind, human.Duration(time.Duration(job.SessionSeconds)*time.Second))
+}
+
+// FetchText returns a text such as "1.2 GB of 3.0 GB from host box", or "" for nil.
+func FetchText(f *wire.Fetch) string {
+	if f == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s of %s from host %s", human.BytesText(f.Bytes), human.BytesText(f.Total), human.Clean(f.From))
 }

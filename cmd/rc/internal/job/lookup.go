@@ -186,6 +186,9 @@ func (c Cluster) DescribeJob(ctx context.Context, id string, used bool) (*descri
 		return nil, err
 	}
 	d := &describe.JobDescription{JobView: *view}
+	if used && client.MayFetch(view) {
+		d.Fetch = FetchOf(ctx, c.Client, d.Job.ID)
+	}
 	if used {
 		d.Job.Used = usedByJob(ctx, c.Client, &d.Job)
 		ctx, cancel := context.WithTimeout(ctx, usedTimeout)

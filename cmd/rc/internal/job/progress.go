@@ -112,7 +112,7 @@ func (r *Tracker) WatchContact() (stop func()) {
 	return r.inBackground(r.ctx, watchDelay(r.Job), func(ctx context.Context, c *client.Client) {
 		var reporter contactReporter
 		// The wait for the job reports outages.
-		_, _ = c.Watch(ctx, id, func(view *wire.JobView) bool {
+		_ = r.watch(ctx, c, id, func(view *wire.JobView) bool {
 			reporter.update(r.Cluster, view)
 			r.attempts.update(r.emit, &view.Job)
 			return client.Terminal(&view.Job)
@@ -144,7 +144,7 @@ func (c Cluster) WatchAttempts(ctx context.Context, job *wire.Job) (stop func())
 	attempts.update(func(Event) {}, job)
 	stopWatch := c.inBackground(ctx, watchDelay(job), func(ctx context.Context, own *client.Client) {
 		// The reading of the output reports outages.
-		_, _ = own.Watch(ctx, job.ID, func(view *wire.JobView) bool {
+		_ = c.watch(ctx, own, job.ID, func(view *wire.JobView) bool {
 			attempts.update(c.emit, &view.Job)
 			return client.Terminal(&view.Job)
 		})

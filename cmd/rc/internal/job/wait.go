@@ -105,7 +105,7 @@ func (w *Waiter) Wait(ctx context.Context) error {
 		reporter := queueReporter{emit: w.emit, target: describe.Requested(&view.Job)}
 		var contact contactReporter
 		var attempts attemptReporter
-		_, err := w.Client.Watch(ctx, view.Job.ID, func(view *wire.JobView) bool {
+		err := w.watch(ctx, w.Client, view.Job.ID, func(view *wire.JobView) bool {
 			w.Seen[i] = view
 			if view.Job.State == "queued" && len(w.Seen) == 1 {
 				reporter.update(view) // these messages do not contain the job ID

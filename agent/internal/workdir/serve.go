@@ -1,0 +1,240 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/pack"
+	"rcd/internal/bundle/unpack"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A host serves results as two sequences of bytes. The index is their version and then the lists of a bundle, each
+// after its length in four bytes. The data is the contents of the listed files, one after the other.
+
+// offerKept is how long a listing stays in memory, so that the requests for its data need no walk each.
+const offerKept = time.Minute
+
+// ErrMoved means that a directory was renamed while it was read. The next request finds it, or ErrDeleted.
+var ErrMoved = errors.New("the directory has been renamed")
+
+// offer is a part of the results in a directory, as it was listed.
+type offer struct {
+	unpack.Part
+	dir     string
+	info    os.FileInfo // of dir
+	version Version
+}
+
+// findPart is find for a source. A later attempt may have set its directory aside.
+func (d *Dirs) findPart(a Attempt, part model.LayerPart) (string, error) {
+	if part.Host == "" {
+		return d.find(a)
+	}
+	d.names.Lock()
+	defer d.names.Unlock()
+	for _, root := range d.Roots() {
+		for _, e := range d.list(root) {
+			if numberOf(e.path) == a.Number && hasPart(e.path, a, part.Part) {
+				return e.path, nil
+			}
+		}
+	}
+	return "", ErrDeleted
+}
+
+// hasPart reports whether a directory has a part of the results of an attempt, and not those of an earlier or later one.
+func hasPart(dir string, a Attempt, part model.Part) bool {
+	switch o := readOrigin(dir); {
+	case o.Cluster != a.Cluster, cmp.Or(o.Owner, a.Owner) != a.Owner:
+		return false
+	case o.RestDeleted && part != model.PartPaths:
+		return false
+	default:
+		return o.Lease <= a.Lease && a.Lease <= o.runIn(dir).Lease
+	}
+}
+
+// listPart lists the files that a layer takes from a directory of this host. a needs no Number and no Lease.
+func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, only []string) (*offer, error) {
+	a.Number, a.Lease = part.Directory, part.Lease
+	dir, err := d.findPart(a, part)
+	if err != nil {
+		return nil, err
+	}
+	o := &offer{dir: dir}
+	if o.info, err = os.Lstat(dir); err != nil {
+		return nil, ErrMoved
+	}
+	listing, version, err := d.listResults(ctx, dir, Selection{Paths: part.Results, Part: part.Part, Only: only}, 0)
+	switch again, gone := d.findPart(a, part); {
+	case gone != nil: // the listing has skipped what has vanished
+		return nil, gone
+	case again != dir:
+		return nil, ErrMoved
+	case err != nil:
+		return nil, err
+	}
+	o.version = version
+	o.Manifest, o.Source = listing.Unhashed()
+	return o, nil
+}
+
+// moved reports whether the path of the directory leads elsewhere now, such as to the files of a later attempt.
+func (o *offer) moved() bool {
+	now, err := os.Lstat(o.dir)
+	return err != nil || !os.SameFile(now, o.info)
+}
+
+// offerFor returns the listing to which a request refers. A request for the index gets a new one.
+func (d *Dirs) offerFor(ctx context.Context, read wire.ServedRead) (*offer, error) {
+	key := fmt.Sprintf("%#v %q %q", read.Part, read.Only, read.Owner)
+	if kept, ok := d.offers.Load(key); ok {
+		if o := kept.(*offer); o.version.Stamps == read.Version && !o.moved() {
+			return o, nil
+		}
+	}
+	table := d.Table()
+	o, err := d.listPart(ctx, Attempt{Cluster: table.Cluster, Generation: table.Generation, Owner: read.Owner}, read.Part, read.Only)
+	if err != nil {
+		return nil, err
+	}
+	if read.Version != "" && read.Version != o.version.Stamps {
+		return nil, fmt.Errorf("a file of %s %w", o.dir, pack.ErrChanged)
+	}
+	if _, replaced := d.offers.Swap(key, o); !replaced {
+		time.AfterFunc(offerKept, func() { d.offers.Delete(key) })
+	}
+	return o, nil
+}
+
+// ServePart writes the response to the request of another host. It reads as the user of the job, and follows no link. The
+// error wraps ErrDeleted, ErrMoved, fs.ErrPermission, pack.ErrChanged, or that of out, of ctx or of the disk.
+func (d *Dirs) ServePart(ctx context.Context, read wire.ServedRead, out io.Writer) error {
+	o, err := d.offerFor(ctx, read)
+	if err != nil {
+		return err
+	}
+	defer d.pin(o.dir)()
+	if read.Version == "" {
+		return o.writeIndex(ctx, out)
+	}
+	if err := o.writeData(ctx, out, read.From, read.Until); err != nil || !read.Verify {
+		return err
+	}
+	err = (&Snapshot{dirs: d, dir: o.dir, version: o.version}).Verify(ctx)
+	if o.moved() {
+		return ErrMoved
+	}
+	return err
+}
+
+func (o *offer) writeIndex(ctx context.Context, out io.Writer) error {
+	version := o.version.Stamps
+	if _, err := out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(version))), version...)); err != nil {
+		return err
+	}
+	for _, ref := range o.Manifest.Lists {
+		if err := binary.Write(out, binary.BigEndian, uint32(ref.Size)); err != nil {
+			return err
+		}
+		if err := o.writeObject(ctx, out, ref, 0, ref.Size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *offer) writeData(ctx context.Context, out io.Writer, from, until int64) error {
+	for _, ref := range o.Manifest.Data {
+		if from < ref.Size && until > 0 {
+			if err := o.writeObject(ctx, out, ref, max(from, 0), min(until, ref.Size)); err != nil {
+				return err
+			}
+		}
+		from, until = from-ref.Size, until-ref.Size
+	}
+	return nil
+}
+
+func (o *offer) writeObject(ctx context.Context, out io.Writer, ref bundle.Ref, from, until int64) error {
+	object, err := o.Source(ctx, ref) // it is in memory
+	if o.moved() {
+		return ErrMoved
+	}
+	if err == nil {
+		_, err = io.CopyN(io.Discard, object, from)
+	}
+	switch {
+	case err != nil:
+	case until == ref.Size:
+		_, err = io.Copy(out, object) // needs no buffer
+	default:
+		_, err = io.CopyN(out, object, until-from)
+	}
+	return err
+}
+
+// readIndex reads what writeIndex writes. The part has only lists.
+func readIndex(in io.Reader) (part unpack.Part, version string, _ error) {
+	first, err := readSized(in)
+	if err != nil {
+		return part, "", err
+	}
+	listing, err := pack.List(indexEntries(in), nil, 0)
+	if err != nil {
+		return part, "", err
+	}
+	part.Manifest, part.Source = listing.Unhashed()
+	part.Manifest.Data = nil
+	return part, string(first), nil
+}
+
+func indexEntries(in io.Reader) iter.Seq2[bundle.Entry, error] {
+	return func(yield func(bundle.Entry, error) bool) {
+		for {
+			list, err := readSized(in)
+			if err == io.EOF { // the error of a lost connection can wrap it
+				return
+			}
+			var entries []bundle.Entry
+			if err == nil {
+				entries, err = bundle.DecodeList(list)
+			}
+			if err != nil {
+				yield(bundle.Entry{}, err)
+				return
+			}
+			for _, e := range entries {
+				if !yield(e, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func readSized(in io.Reader) ([]byte, error) {
+	var size uint32
+	if err := binary.Read(in, binary.BigEndian, &size); err != nil {
+		return nil, err
+	}
+	if size > bundle.MaxObject {
+		return nil, fmt.Errorf("%w: a list of %d bytes", bundle.ErrInvalid, size)
+	}
+	data := make([]byte, size)
+	_, err := io.ReadFull(in, data)
+	if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return data, err
+}

@@ -1,0 +1,279 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/room"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Files from other hosts arrive in a staging directory, which only the agent can enter. It has a directory for each
+// version of a part, in which each file is named by its offset in the data. So the sizes of these files are all that
+// a later attempt needs to continue. The directory of the job gets hard links to them.
+
+const (
+	stagePrefix = "fetch-"
+	// stageKept is how long the files of an interrupted fetch stay, if the disk has room.
+	stageKept = 7 * 24 * time.Hour
+	// skipFrom is the size from which unwanted data costs more than another request.
+	skipFrom = 1 << 20
+	// flushEvery is how many bytes of a file collect in memory. Gigabytes would stall each fsync on that disk.
+	flushEvery = 32 << 20
+)
+
+func stageOf(dir string) string {
+	return filepath.Join(filepath.Dir(dir), stagePrefix+filepath.Base(dir))
+}
+
+// remote is a part that another host serves.
+type remote struct {
+	read    wire.ServedRead
+	named   func(error) error // wraps an error of the source
+	dir     string            // in the staging directory
+	missing []stagedFile      // by offset
+}
+
+// stagedFile is a file of a remote. The offsets are in its data; the bytes before next have arrived.
+type stagedFile struct{ start, next, end int64 }
+
+func (r *remote) path(start int64) string { return filepath.Join(r.dir, strconv.FormatInt(start, 10)) }
+
+// loadRemote sets a part to the index from its host.
+func (p *plan) loadRemote(ctx context.Context, into *unpack.Part, l model.Layer, r *remote) error {
+	in, out := io.Pipe()
+	var reading sync.WaitGroup
+	reading.Go(func() { _ = out.CloseWithError(p.job.ReadServed(ctx, r.read, out)) })
+	part, version, err := readIndex(in)
+	_ = in.Close() // a pipe has no errors
+	if reading.Wait(); err != nil {
+		return err
+	}
+	r.read.Version = version
+	// After a power cut, a file can be longer than what was written to it. And two layers must not share a file.
+	name := fmt.Appendf(nil, "%q %#v %t", []string{p.dirs.BootID, p.job.Cluster, p.job.Owner, l.Path}, r.read, l.Own)
+	r.dir = filepath.Join(p.stage, bundle.SumOf(name).String())
+	part.Place = r.place
+	*into = part
+	return nil
+}
+
+// place implements unpack.Part.Place.
+func (r *remote) place(offset int64, dir *os.File, name string) error {
+	err := unix.Linkat(unix.AT_FDCWD, r.path(offset), int(dir.Fd()), name, 0)
+	if errors.Is(err, unix.EPERM) || errors.Is(err, errors.ErrUnsupported) { // the file system has no hard links
+		return unix.Renameat2(unix.AT_FDCWD, r.path(offset), int(dir.Fd()), name, unix.RENAME_NOREPLACE)
+	}
+	return err
+}
+
+// cleanStage removes the staged files that the plan does not use.
+func (p *plan) cleanStage() error {
+	if len(p.remotes) == 0 {
+		return removeAll(p.stage)
+	}
+	used := map[string]bool{}
+	for _, r := range p.remotes {
+		used[r.dir] = true
+	}
+	p.dirs.names.Lock()           // waits for a removeStaged that has found the job absent
+	old, _ := os.ReadDir(p.stage) // the first attempt has none
+	p.dirs.names.Unlock()
+	for _, e := range old {
+		if path := filepath.Join(p.stage, e.Name()); !used[path] {
+			if err := removeAll(path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findMissing determines what each remote must send, and returns the room that its other files have already.
+func (p *plan) findMissing(ctx context.Context) (staged room.Space, _ error) {
+	for _, l := range p.layers {
+		if !slices.ContainsFunc(l.Parts, func(part unpack.Part) bool { return part.Place != nil }) {
+			continue
+		}
+		for e, err := range l.Entries(ctx) {
+			if err != nil {
+				return staged, err
+			}
+			r := p.remotes[&l.Parts[e.Part]]
+			if r == nil || e.Size == 0 {
+				continue
+			}
+			f := stagedFile{start: e.Offset, next: e.Offset, end: e.Offset + e.Size}
+			if info, err := os.Lstat(r.path(f.start)); err == nil {
+				f.next += info.Size()
+				staged = staged.Plus(room.Space{Bytes: info.Size(), Files: 1})
+			}
+			if f.next < f.end {
+				r.missing = append(r.missing, f)
+			}
+			p.progress.Total += e.Size
+		}
+	}
+	p.progress.Bytes = staged.Bytes
+	return staged, nil
+}
+
+// fetchMissing completes the staged files, from one host at a time, and syncs them.
+func (p *plan) fetchMissing(ctx context.Context) error {
+	defer func() { _ = os.Chtimes(p.stage, time.Time{}, time.Now()) }() // for stageKept
+	for _, l := range p.layers {
+		for i := range l.Parts {
+			if r := p.remotes[&l.Parts[i]]; r != nil {
+				if err := p.fetchRemote(ctx, r); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return syncDisk(p.stage) // here, because a preemption during that wait still keeps the files
+}
+
+func (p *plan) fetchRemote(ctx context.Context, r *remote) error {
+	if err := os.MkdirAll(r.dir, 0o700); err != nil {
+		return err
+	}
+	p.progress.From = r.read.Part.Host
+	p.job.Progress(p.progress)
+	for files := r.missing; len(files) > 0; {
+		n := 1
+		for n < len(files) && files[n].next-files[n-1].end < skipFrom {
+			n++
+		}
+		read := r.read
+		read.From, read.Until = files[0].next, files[n-1].end
+		read.Verify = n == len(files)
+		w := &stageWriter{plan: p, remote: r, files: files[:n], offset: read.From}
+		err := p.job.ReadServed(ctx, read, w)
+		if err == nil && len(w.files) > 0 {
+			err = fmt.Errorf("%w: it has less data than its files", bundle.ErrInvalid)
+		}
+		if err := cmp.Or(w.failed, w.closeFile(), r.named(err)); err != nil {
+			return err
+		}
+		files = files[n:]
+	}
+	r.missing = nil
+	return nil
+}
+
+// stageWriter divides a range of the data of a remote into files.
+type stageWriter struct {
+	plan   *plan
+	remote *remote
+	files  []stagedFile // the incomplete ones
+	offset int64        // of the next byte
+	open   *os.File     // files[0], or nil
+	failed error        // of this host, not of the source
+}
+
+func (w *stageWriter) Write(data []byte) (int, error) {
+	for rest := data; len(rest) > 0 && len(w.files) > 0; {
+		n := min(int64(len(rest)), w.files[0].next-w.offset) // to skip
+		if n == 0 {
+			n = min(int64(len(rest)), w.files[0].end-w.offset)
+			if w.failed = w.extend(rest[:n]); w.failed != nil {
+				return 0, w.failed
+			}
+		}
+		w.offset += n
+		rest = rest[n:]
+	}
+	w.plan.job.Progress(w.plan.progress)
+	return len(data), nil
+}
+
+// extend appends to the first incomplete file.
+func (w *stageWriter) extend(data []byte) (err error) {
+	f, n := &w.files[0], int64(len(data))
+	if w.open == nil {
+		if w.open, err = os.OpenFile(w.remote.path(f.start), os.O_WRONLY|os.O_CREATE|os.O_APPEND|unix.O_NONBLOCK, 0o600); err != nil {
+			return err
+		}
+	}
+	if _, err := w.open.Write(data); err != nil {
+		return err
+	}
+	f.next += n
+	w.plan.progress.Bytes += n
+	if (f.next-f.start)%flushEvery < n {
+		_ = unix.SyncFileRange(int(w.open.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE) // syncDisk follows
+	}
+	if f.next == f.end {
+		w.files = w.files[1:]
+		err = w.closeFile()
+	}
+	return cmp.Or(err, w.plan.room.use(n))
+}
+
+func (w *stageWriter) closeFile() error {
+	f := w.open
+	if w.open = nil; f == nil {
+		return nil
+	}
+	return f.Close()
+}
+
+// writeStaged is write with remotes. The removal of a link changes the stamp of a file, so all links but those in dir
+// are in the staging directory, also after a crash, and that is gone before the baseline is written.
+func (p *plan) writeStaged(ctx context.Context, dir string, options unpack.Options) error {
+	if err := p.fetchMissing(ctx); err != nil {
+		return err
+	}
+	tree := filepath.Join(p.stage, "tree")
+	if err := os.Mkdir(tree, 0o700); err != nil {
+		return err
+	}
+	if err := unpack.Layers(ctx, p.layers, tree, options); err != nil {
+		return err
+	}
+	if err := unix.Rename(tree, dir); err != nil { // unlike os.Rename, it replaces an empty directory
+		return err
+	}
+	return removeAll(p.stage)
+}
+
+// removeStaged removes the files of interrupted fetches below a root, for which should reports true. It receives the
+// time of the interruption.
+func (d *Dirs) removeStaged(root string, should func(stopped time.Time) bool) {
+	files, _ := os.ReadDir(root) // as in list
+	for _, file := range files {
+		id, staged := strings.CutPrefix(file.Name(), stagePrefix)
+		if !staged {
+			continue
+		}
+		if info, err := file.Info(); err != nil || !should(info.ModTime()) {
+			continue
+		}
+		job, _ := model.ParseJobID(id)
+		d.discard(filepath.Join(root, file.Name()), func() bool { return !d.InUse(job) })
+	}
+}
+
+// freeStaged removes the files of interrupted fetches until the goal is reached.
+func (r *relief) freeStaged(goal room.Space) {
+	for _, root := range r.Roots() {
+		if disk, err := r.Stat(root); err == nil && disk.Device == r.disk.Device {
+			r.removeStaged(root, func(time.Time) bool { return r.short(goal) })
+		}
+	}
+}

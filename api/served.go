@@ -1,0 +1,155 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/relay"
+	"rcd/wire"
+)
+
+// servedRoutes are the routes for results that go from one host to another. Controllers only pass them on.
+func (s *server) servedRoutes() []route {
+	return []route{
+		{
+			pattern: "GET /v1/jobs/{id}/served", role: model.RoleAgent, read: within(s.readers, s.served),
+			summary: "Stream results that another host serves, in frames. Only for the host of a starting job, and for a part of its layers.",
+			query: []parameter{
+				{"of", "the job of the part", ""},
+				{"lease", "the lease of the part", uint64(0)},
+				{"part", "0: the paths of the results; 1: the other files", uint64(0)},
+				{"only", "each of the paths to which the layer is narrowed", ""},
+				{"version", "the version in the index; without it, the response is the index", ""},
+				{"offset", "offset of the first byte of data", uint64(0)},
+				{"until", "the offset after the last byte", uint64(0)},
+				{"verify", "check at the end that the files are unchanged", false},
+			},
+			status: http.StatusSwitchingProtocols, codes: ownedCodes(wire.CodeResultsChanged),
+		}, {
+			pattern: "GET /v1/jobs/{id}/fetch", role: model.RoleViewer, write: s.fetchProgress, unlogged: true,
+			summary:  "Show how much of the results from other hosts a starting job has received.",
+			response: wire.Fetch{}, codes: []command.Code{wire.CodeNotFound},
+		},
+	}
+}
+
+func (s *server) served(w http.ResponseWriter, r *http.Request, who Identity) error {
+	return s.frames(w, r, who, s.parseServed)
+}
+
+// parseServed takes the host and the directory from the lease table, never from the request.
+func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
+	q := queryOf(r)
+	read := &wire.ServedRead{
+		Only: r.URL.Query()["only"], Version: q.Get("version"), Verify: q.bool("verify", false),
+		From: q.int("offset", 0, math.MaxInt64, 0), Until: q.int("until", 0, math.MaxInt64, 0),
+	}
+	wanted := model.LayerPart{
+		Job: q.Get("of"), Lease: uint64(q.int("lease", 0, math.MaxInt64, 0)), Part: model.Part(q.int("part", 0, math.MaxUint8, 0)),
+	}
+	if q.err != nil {
+		return output{}, q.err
+	}
+	v, err := s.viewFor(r, false)
+	if err != nil {
+		return output{}, err
+	}
+	job, err := v.jobWithFiles(r, who)
+	if err != nil {
+		return output{}, err
+	}
+	if who.Role != model.RoleAgent || job.State != model.JobAssigned {
+		return output{}, refuse(wire.CodeForbidden, "only the host of job %s can fetch these files, before the job runs; use rc cp", job.ID())
+	}
+	var found bool
+	if read.Part, found = servedPart(v.Layers(job), wanted, read.Only); !found {
+		return output{}, refuse(wire.CodeResultsChanged, "no host serves these files to job %s; list its layers again", job.ID())
+	}
+	read.Owner = job.OwnerKey()
+	return output{job: job, index: v.Index(), served: read, query: r.URL.Query()}, nil
+}
+
+// servedPart returns the served part with the job, the lease and the kind of wanted.
+func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (model.LayerPart, bool) {
+	for _, l := range layers {
+		if !slices.Equal(l.Only, only) {
+			continue
+		}
+		for _, p := range l.Parts {
+			if p.Host != "" && p.Job == wanted.Job && p.Lease == wanted.Lease && p.Part == wanted.Part {
+				return p, true
+			}
+		}
+	}
+	return model.LayerPart{}, false
+}
+
+// openServed is openAttach for served results.
+func (s *server) openServed(ctx context.Context, want output) (func(net.Conn), error) {
+	there := *want.job
+	there.Host = want.served.Part.Host
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	if err != nil {
+		return nil, err
+	}
+	if v.hasProtocolBelow(there.Host, model.ProtocolServed) {
+		return notServed(model.UnsavedOldHost), nil
+	}
+	far, err := s.backend.Attach(ctx, &there, 0, wire.StreamOpen{Job: want.served.Part.Job, Served: want.served})
+	if errors.Is(err, ErrHostAway) {
+		return notServed(model.UnsavedHostAway), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = far.Close() })
+	return func(conn net.Conn) { splice(ctx, conn, far) }, nil
+}
+
+// notServed reports a fault of a source in the stream, as the source itself does.
+func notServed(cause model.Unsaved) func(net.Conn) {
+	return func(conn net.Conn) {
+		_ = relay.Refuse(conn, wire.StreamError{Code: cause.String(), Message: cause.Text()}) // the reader may be gone
+	}
+}
+
+// fetchProgress requests the progress from the hosts of a job, so that it needs no log entries.
+func (s *server) fetchProgress(ctx context.Context, c *call) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	job, err := v.exactJob(c.target)
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	ranks := v.Ranks(job)
+	frames, errs := make([]wire.Frame, len(ranks)), make([]error, len(ranks))
+	var requests sync.WaitGroup
+	for i, rank := range ranks {
+		if rank.State == model.JobAssigned && !v.hasProtocolBelow(rank.Host, model.ProtocolServed) {
+			requests.Go(func() { frames[i], errs[i] = s.frameOfHost(ctx, rank, wire.StreamOpen{Job: rank.ID(), Fetch: true}) })
+		}
+	}
+	requests.Wait()
+	var sum wire.Fetch
+	for i, frame := range frames {
+		if errors.Is(errs[i], raftnode.ErrNotLeader) { // after another error, the host is away
+			return nil, errs[i]
+		}
+		if rank, err := frame.Fetch(); err == nil {
+			sum = wire.Fetch{From: cmp.Or(sum.From, rank.From), Bytes: sum.Bytes + rank.Bytes, Total: sum.Total + rank.Total}
+		}
+	}
+	return sum, nil
+}

@@ -1,0 +1,57 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/url"
+	"strconv"
+	"time"
+
+	"rcd/model"
+	"rcd/relay"
+	"rcd/wire"
+)
+
+// ReadServed writes to out what another host serves for a job that is starting. Only the host of that job may call it,
+// and the format is internal to rcd. It uses one connection; after an error, request the rest. If the source cannot
+// serve the files, the error is an *APIError with the code of a model.Unsaved. That of out is an *OutputError.
+func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedRead, out io.Writer) error {
+	query := url.Values{
+		"of": {read.Part.Job}, "lease": {strconv.FormatUint(read.Part.Lease, 10)}, "part": {strconv.Itoa(int(read.Part.Part))},
+		"only": read.Only, "version": {read.Version}, "verify": {strconv.FormatBool(read.Verify)},
+		"offset": {strconv.FormatInt(read.From, 10)}, "until": {strconv.FormatInt(read.Until, 10)},
+	}
+	c.preferLeader(ctx)
+	r := &reconnector{client: c, silent: true, lostAt: time.Now()}
+	conn, err := connect(ctx, r, func(ctx context.Context, n *node, connected func()) (openedStream, error) {
+		return c.openStream(ctx, n, jobPath(jobID, "/served?")+query.Encode(), connected)
+	})
+	if err != nil {
+		return err
+	}
+	_, _, err = relay.Receive(ctx, conn, read.From, relay.SinkFunc(StreamOptions{Stdout: out}.write))
+	return translate(err)
+}
+
+// MayFetch reports whether a job, or one of its ranks, can be fetching results from another host now.
+func MayFetch(view *wire.JobView) bool {
+	job := &view.Job
+	if len(job.From) == 0 && job.Resume == "" && len(job.EarlierAttempts) == 0 {
+		return false
+	}
+	for i := range view.Ranks {
+		if view.Ranks[i].State == model.JobAssigned.String() {
+			return true
+		}
+	}
+	return job.State == model.JobAssigned.String()
+}
+
+// FetchProgress returns how much of the results from other hosts a starting job has, or nil if it fetches none now.
+func (c *Client) FetchProgress(ctx context.Context, jobID string) (*wire.Fetch, error) {
+	progress, _, err := fetch[wire.Fetch](ctx, c, c.readResults(jobID, "/fetch"))
+	if err != nil || progress.From == "" {
+		return nil, err
+	}
+	return progress, nil
+}
