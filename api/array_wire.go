@@ -78,7 +78,7 @@ func (v *view) wireMember(j *model.Job) wire.ArrayMember {
 	out := wire.ArrayMember{
 		JobID: j.ID(), Index: j.Index(), Result: memberState(j), State: j.State.String(), ExitCode: optionalCode(j.ExitCode),
 		DeviceID: j.Device(), StartedAt: optionalTime(j.StartedAtMS), FinishedAt: optionalTime(j.FinishedAtMS),
-		Work: wireWork([]*model.Job{j}),
+		Work: v.applyKeep(wireWork([]*model.Job{j})),
 	}
 	for _, value := range j.Values() {
 		out.Values = append(out.Values, value.Value)

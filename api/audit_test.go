@@ -76,6 +76,7 @@ var audited = map[string]string{
 	beginResultsRoute:              "- not in the log",
 	putResultsRoute:                "- not in the log",
 	storeResultsRoute:              "- not in the log",
+	releaseResultsRoute:            "- it is the report of a host",
 	reportRoute:                    "- it is the report of a host",
 	saveRoute:                      "- it needs the token of a job; see TestASaveReturnsWhenItsHostHasReported",
 	setServiceRoute:                "- it needs feature level 4; see TestChangesOfServicesAreAudited",

@@ -57,6 +57,19 @@ type ResultsBackend interface {
 	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
 }
 
+// LastCopyBackend is a ResultsBackend that protects the last copies of results. Only the leader calls its methods.
+type LastCopyBackend interface {
+	ResultsBackend
+
+	// BeginNeededBundle is BeginBundle for files that an unfinished job needs. If nothing else makes room, it
+	// evicts last copies, and records that in the lease table.
+	BeginNeededBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
+
+	// CheckBundle returns nil if a majority of the voters has a bundle on disk. These evict it only after they
+	// have read the lease table again.
+	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
+}
+
 // BundleProgress is the result of BundleBackend.StoreBundle.
 type BundleProgress struct {
 	Stored bool

@@ -65,6 +65,7 @@ type uploadStep struct {
 	owner   string
 	id, sum bundle.Sum
 	body    []byte
+	needed  bool // see isNeededUpload
 }
 
 // uploadOwner returns the owner of the bundle of a request, if its caller may store it. It runs on the leader.
@@ -100,6 +101,7 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			if err != nil {
 				return reply{}, err
 			}
+			step.needed = s.isNeededUpload(ctx, r)
 			state, err := execute(ctx, bundles, step)
 			return reply{status: http.StatusOK, body: state, leader: s.NodeID}, bundleError(err)
 		}
@@ -154,7 +156,11 @@ func sumIn(r *http.Request, name string, into *bundle.Sum) (err error) {
 
 func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
 	step.id = bundle.SumOf(step.body)
-	missing, err := bundles.BeginBundle(ctx, step.owner, step.body)
+	begin := bundles.BeginBundle
+	if b, ok := bundles.(LastCopyBackend); ok && step.needed {
+		begin = b.BeginNeededBundle
+	}
+	missing, err := begin(ctx, step.owner, step.body)
 	if err != nil {
 		return nil, err
 	}

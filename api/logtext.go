@@ -248,6 +248,10 @@ func reportWords(body any) string {
 		return "the files of " + model.JobID(b.Job) + " are complete"
 	case *command.ResultsReport:
 		return b.Host + " reported the upload of the results of " + model.JobID(b.Job)
+	case *command.ResultsRelease:
+		return b.Host + " left the last copy of the results of " + model.JobID(b.Job) + " to the controllers"
+	case *command.ResultsEvict:
+		return "the leader evicted last copies of results to make room for an unfinished job"
 	case *command.DeviceFault:
 		return eventlog.WithReason("a fault of "+b.Device+" was reported", b.Detail)
 	case *command.Recover:

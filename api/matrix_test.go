@@ -107,6 +107,7 @@ POST   /v1/jobs/{id}/uploads           role   role   role   ok     upload role  
 PUT    /v1/jobs/{id}/uploads/{bundle}/objects/{sum} role role role ok upload role upload
 POST   /v1/jobs/{id}/uploads/{bundle}/store role role role   ok     upload role   upload
 POST   /v1/jobs/{id}/results           role   role   role   ok     upload role   upload
+POST   /v1/jobs/{id}/results/release   role   role   role   ok     unkept role   unkept
 POST   /v1/streams/{id}                ok     none   none   role   role   role   none
 GET    /v1/devices                     ok     ok     ok     role   role   role   ok
 GET    /v1/devices/{id}/describe       ok     ok     ok     role   role   role   ok
@@ -173,7 +174,7 @@ var refusedAs = map[string]struct {
 	code   string
 }{
 	"role": {403, wire.CodeForbidden}, "owner": {403, string(command.NotJobOwner)}, "host": {403, wire.CodeForbidden}, "none": {404, wire.CodeNotFound},
-	"upload": {409, wire.CodeUploadNotWanted},
+	"upload": {409, wire.CodeUploadNotWanted}, "unkept": {409, wire.CodeBundleMissing},
 }
 
 // TestEveryRouteAndCredential sends every route with every credential of accessTable, and with those
@@ -329,6 +330,8 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		a.path = strings.Replace(a.path, "j-1", "j-3", 1)
 	case beginResultsRoute, putResultsRoute, storeResultsRoute, reportRoute:
 		c.wantUpload("rc_ann")
+	case releaseResultsRoute:
+		c.wantRelease("rc_ann")
 	case listResultsRoute, layersRoute, servedRoute, readResultsRoute:
 		c.wantUpload("rc_ann")
 		n.storeResults(3, 0, firstResults)

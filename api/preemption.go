@@ -10,14 +10,14 @@ import (
 // shownJob is wireJob with what only the other rows of the lease table show about a job.
 func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
-	out.Preemption = v.preemption(j)
+	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work)
 	return out
 }
 
 func (v *view) shownJobs(who Identity, rows []*model.Job) []wire.Job {
 	out := wireJobs(who, rows)
 	for i, j := range rows {
-		out[i].Preemption = v.preemption(j)
+		out[i].Preemption, out[i].Work = v.preemption(j), v.applyKeep(out[i].Work)
 	}
 	return out
 }

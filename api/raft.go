@@ -184,6 +184,7 @@ func shownFields(v reflect.Value) string {
 		name := strings.ToLower(wordStart.ReplaceAllString(field.Name, "${1}_${2}")) // MaxRuntimeS: max_runtime_s
 		switch {
 		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
+		case field.Name == "Owner" && v.Type() == reflect.TypeFor[command.ResultsEvict](): // derived from an Identity
 		case field.Name == "TokenHash": // of no use to a reader
 		case empty && field.Name != "Value": // a setting can be 0
 		case field.Name == "Results", field.Name == "Evicted": // paths and hashes of results are only for their owner

@@ -284,7 +284,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 	}
 	out.Job.RepeatedBy = v.repeatedBy(model.Dependency{Job: job.FirstRank()})
 	if job.Hosts > 1 {
-		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), wireWork(v.Ranks(job))
+		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(v.Ranks(job)))
 	}
 	return out, nil
 }

@@ -41,7 +41,7 @@ func sample(r route) (method, path, body string, headers []string) {
 	case strings.Contains(path, "/uploads"):
 		id, path = "j-3", path+"?lease=3"
 		body = map[string]string{beginResultsRoute: firstResults, putResultsRoute: sampleObject}[r.pattern]
-	case r.pattern == reportRoute:
+	case r.pattern == reportRoute, r.pattern == releaseResultsRoute:
 		id = "j-3"
 	}
 	path = strings.NewReplacer("{id}", id, "{bundle}", idOf(firstResults), "{sum}", sampleSum.String(), "{$}", "").Replace(path)
@@ -57,6 +57,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/arrays/{id}/change": `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
 			reportRoute:                   `{"lease":3}`,
+			releaseResultsRoute:           `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,
 			"POST /v1/quotas":             `{"user":"ann","devices":4}`,
 			"POST /v1/tokens":             `{"hash":"` + hashOf("new") + `","name":"ann","role":"client"}`,
@@ -202,6 +203,9 @@ func (c *cluster) credential(r route) string {
 		token := c.startWithToken(1)
 		c.nodes["c1"].submitAs(token, `{"job":"j-1","command":["env"]}`, "Idempotency-Key", "mine") // it has a scope of its own
 		return token
+	case releaseResultsRoute:
+		c.wantRelease(clientToken)
+		return workerToken
 	case reportRoute:
 		c.wantUpload(clientToken)
 		return workerToken

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"rcd/internal/bundle"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -52,8 +51,7 @@ func wireWork(ranks []*model.Job) *wire.Work {
 		if w.BoundTo != "" {
 			out.BoundTo, out.BoundSince = w.BoundTo, optionalTime(w.BoundAtMS)
 		}
-		for _, n := range w.Notes {
-			note := wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.Text()}
+		for _, note := range notesOf(&w) {
 			if !slices.Contains(out.Notes, note) {
 				out.Notes = append(out.Notes, note)
 			}
@@ -124,7 +122,7 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 		}
 		if b := version.Bundle; b != nil {
 			out.Files, out.Bytes = out.Files+b.Files, out.Bytes+b.Bytes
-			if kept := wireTime(max(version.AtMS, j.FinishedAtMS)).Add(bundle.Kept); kept.After(until) {
+			if kept := wireTime(max(version.AtMS, j.FinishedAtMS)).Add(model.DefaultKeepResults); kept.After(until) {
 				until = kept
 			}
 		}

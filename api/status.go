@@ -72,6 +72,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.outsideProblems()...)
 	out.Problems = append(out.Problems, v.boundProblems()...)
 	out.Problems = append(out.Problems, v.awayProblems()...)
+	out.Problems = append(out.Problems, v.evictionProblems()...)
 	out.Problems = append(out.Problems, v.slotsProblem()...)
 	racks, placement := survival(peers, hostRacks(v.View))
 	out.Racks, out.Problems = racks, append(out.Problems, placement...)

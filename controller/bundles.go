@@ -24,7 +24,7 @@ func (c Config) bundleSpace() copies.Limit {
 // for bundles are not exported by Controller.
 type backend struct {
 	*Controller
-	api.ResultsBackend
+	api.LastCopyBackend
 }
 
 func (c *Controller) backend() api.Backend { return backend{c, c.bundles} }
@@ -46,7 +46,7 @@ var (
 	metricBundles       = metrics.Gauge("rc_bundles_bytes", "Size of the stored files of jobs.")
 	metricBundleLimit   = metrics.Gauge("rc_bundles_limit_bytes", "Maximum size of the stored files of jobs.")
 	metricBundlesNeeded = metrics.Gauge("rc_bundles_needed", "Bundles of jobs that have not ended.")
-	metricBundlesAtRisk = metrics.Gauge("rc_bundles_at_risk", "Needed bundles that are on fewer than a majority of the controllers.")
+	metricBundlesAtRisk = metrics.Gauge("rc_bundles_at_risk", "Needed bundles and results of finished jobs that are on fewer than a majority of the controllers.")
 )
 
 func (c *Controller) bundleMetrics(emit metrics.Emit) {

@@ -45,7 +45,8 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 		if !ok {
 			break
 		}
-		t.deleteJob(t.jobToPrune(oldest.Number, exceeded, largest))
+		number := t.jobToPrune(oldest.Number, exceeded, largest)
+		t.deleteJob(t.insteadOfResults(number, exceeded, largest))
 	}
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {
@@ -63,7 +64,8 @@ func (v *View) prunableJob(from scheduler.Order) (oldest scheduler.Order, ok boo
 		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !tooMany && !tooOld && !tooLarge {
 			return false
 		}
-		oldest, ok = k, !isSpared(v.jobs.get(k.Number))
+		j := v.jobs.get(k.Number)
+		oldest, ok = k, !isSpared(j) && (tooMany || tooLarge || !v.leadsToResults(j))
 		return !ok
 	})
 	return oldest, ok

@@ -80,6 +80,10 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.resultsSave(b)
 	case *command.ResultsReport:
 		return t.resultsReport(b)
+	case *command.ResultsRelease:
+		return t.resultsRelease(b)
+	case *command.ResultsEvict:
+		return t.resultsEvict(b)
 	case *command.DeviceClear:
 		return t.deviceClear(b)
 	case *command.Sweep:

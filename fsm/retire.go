@@ -124,6 +124,7 @@ func (t *txn) dropHost(host string) {
 	t.abandonUploads(host, model.UnsavedHostLost)
 	t.agents.remove(host)
 	t.abandonServed(host)
+	t.markLastCopiesOf(host)
 	t.sheets.remove(model.DeviceID(host, ""))
 	t.reviewWithholding()
 }

@@ -35,7 +35,7 @@ var settingRules = []setting{
 	{"fair_turns", 0, 1, nil, func(s *model.Settings) *bool { return &s.FairTurns },
 		"1: users take turns in the queue; 0: jobs are sorted only by time and priority, as in a cluster that was upgraded"},
 	{"finished_age_ms", minuteMS, 3650 * dayMS, func(s *model.Settings) *int64 { return &s.FinishedAgeMS }, nil,
-		"finished jobs are deleted after this time"},
+		"finished jobs are deleted after this time; those with a directory not before `keep_results_ms`"},
 	{"flap_limit", 0, 1000, func(s *model.Settings) *int64 { return &s.FlapLimit }, nil,
 		"number of times that a device returns from quarantine by itself within `flap_window_ms`; after that, it needs `rc clear`"},
 	{"flap_window_ms", minuteMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.FlapWindowMS }, nil,
@@ -44,6 +44,8 @@ var settingRules = []setting{
 		"time after a change of the leader in which no job or lease ends because of a silent host"},
 	{"idle_after_ms", 0, 30 * dayMS, func(s *model.Settings) *int64 { return &s.IdleAfterMS }, nil,
 		"a job or hold whose GPUs are idle for this time ends when another job needs them; 0: never; at least 10 s"},
+	{"keep_results_ms", minuteMS, 3650 * dayMS, func(s *model.Settings) *int64 { return &s.KeepResultsMS }, nil,
+		"the controllers keep the results of a job for this time after its end, if they have room; a change also applies to earlier jobs"},
 	{"lease_unnamed_ms", 10 * secondMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.LeaseUnnamedMS }, nil,
 		"a lease ends if its host has started it and does not report it for this time"},
 	{"lease_unstarted_ms", 10 * secondMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.LeaseUnstartedMS }, nil,
@@ -122,6 +124,9 @@ func (r *setting) level() uint32 {
 	if strings.HasPrefix(r.name, "max_bundle_") {
 		return command.LevelBundles
 	}
+	if r.name == "keep_results_ms" {
+		return command.LevelServed
+	}
 	if r.name == "max_priority" {
 		return levelQueue
 	}
@@ -158,6 +163,7 @@ func (r *setting) get(s *model.Settings) int64 {
 	filled.MaxBundleBytes, filled.MaxBundleShareBytes = s.BundleLimits()
 	filled.PreemptAfterMS, filled.MaxKeepMS = s.PreemptAfter(), s.MaxKeep()
 	filled.MaxPriority = int64(s.PriorityLimit())
+	filled.KeepResultsMS = s.KeepResults()
 	return *r.field(&filled)
 }
 

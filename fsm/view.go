@@ -44,6 +44,9 @@ type View struct {
 	bound       index[namedKey]        // jobs by the host to which they are bound
 	results     index[namedKey]        // jobs whose stored results are needed, by their owner and bundle
 	spared      index[namedKey]        // finished jobs that must not be pruned, by submitter
+	keptResults index[scheduler.Order] // finished jobs with stored results, by keptSinceMS
+	gaveUp      index[scheduler.Order] // jobs by Work.EvictedAtMS
+	byWorth     index[namedKey]        // like byUserEnd, but first by worthOf
 	byState     index[scheduler.Order] // jobs by state, then by number
 	byEnd       index[scheduler.Order] // terminal jobs by the uptime of their end
 	byStart     index[scheduler.Order] // queued jobs by their deadline to start
@@ -186,6 +189,7 @@ func (v *View) indexes() []keys {
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
 		&v.readers, &v.directories, &v.bound, &v.results, &v.spared, &v.refused, &v.repeats,
 		&v.away, &v.earlierDirs,
+		&v.keptResults, &v.gaveUp, &v.byWorth,
 	}
 }
 

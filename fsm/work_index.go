@@ -8,7 +8,7 @@ import (
 )
 
 // workKeys are the keys of a job in the indexes about results. The zero key means that it is not in the index.
-type workKeys struct{ directory, bound, away, results, spared namedKey }
+type workKeys struct{ directory, bound, away, spared namedKey }
 
 func workKeysOf(j *model.Job) (k workKeys) {
 	if j == nil || j.Kind != model.KindJob || !j.HasDirectory() {
@@ -24,9 +24,6 @@ func workKeysOf(j *model.Job) (k workKeys) {
 	if awaitsHost(j) {
 		k.away = namedKey{"", order}
 	}
-	if b := storedBundle(j); b != nil && (!j.State.Terminal() || isSpared(j)) {
-		k.results = namedKey{j.OwnerKey() + "/" + b.ID, order}
-	}
 	if isSpared(j) {
 		k.spared = namedKey{j.Submitter, order}
 	}
@@ -40,7 +37,7 @@ func (v *View) indexWork(old, now *model.Job) {
 	v.indexOldDirectories(old, now)
 	v.directories.move(was.directory, is.directory)
 	v.bound.move(was.bound, is.bound)
-	v.results.move(was.results, is.results)
+	v.indexStored(old, now)
 	v.spared.move(was.spared, is.spared)
 	v.readers.move(old, now, sourcesOfReader, sharesSources)
 }

@@ -153,17 +153,19 @@ const (
 	WebhookRackContact WebhookKind = 16 // contact again
 
 	WebhookJobKept WebhookKind = 17 // a hold keeps the devices of a failed job; without Notify, for its submitter
+
+	WebhookResultsEvicted WebhookKind = 18 // see Work.EvictedAtMS; without Notify, for the submitter
 )
 
 // Notice reports whether the webhook is a notification for the people in JobSpec.Notify.
 func (k WebhookKind) Notice() bool {
-	return k >= WebhookJobStarted && k <= WebhookJobIdle || k == WebhookJobKept
+	return k >= WebhookJobStarted && k <= WebhookJobIdle || k == WebhookJobKept || k == WebhookResultsEvicted
 }
 
 var webhookKinds = [...]string{
 	"", "watchdog_trip", "verify_failed", "device_unhealthy", "worker_lost", "job_lost", "lease_expired", "device_recovered",
 	"hold_session_silent", "hold_session_heard", "webhook_gap", "job_started", "job_ended", "hold_ending", "job_idle",
-	"rack_silent", "rack_returned", "job_kept",
+	"rack_silent", "rack_returned", "job_kept", "results_evicted",
 }
 
 // String returns the name in the API.

@@ -83,6 +83,8 @@ const (
 	ProblemBound = "job_bound"
 	// ProblemResultsAway: queued jobs wait for results whose host is not in contact.
 	ProblemResultsAway = "results_host_away"
+	// ProblemEvicted: the controllers have recently deleted the last copy of results before it expired.
+	ProblemEvicted = "results_evicted"
 	// ProblemSlotsFull: jobs without a GPU wait, because all slots that suit them are in use.
 	ProblemSlotsFull = "slots_full"
 	// ProblemNoRedundancy: there are two voters, and both are needed.
@@ -94,7 +96,7 @@ const (
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
 	switch p.Code {
-	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames:
+	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames:
 		return true
 	}
 	return false

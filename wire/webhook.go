@@ -27,7 +27,7 @@ type Webhook struct {
 	// Text is a message for people in the format of Slack, which escapes &, < and >.
 	Text string `json:"text"`
 	// Notify are the people to notify of the job, only with job_started, job_ended, hold_ending,
-	// job_idle and job_kept.
+	// job_idle, job_kept and results_evicted.
 	Notify []string `json:"notify,omitempty"`
 }
 

@@ -52,6 +52,9 @@ const (
 	KindServiceStop   Kind = 50
 	KindServiceRemove Kind = 51
 	KindServiceWake   Kind = 52
+
+	KindResultsRelease Kind = 53
+	KindResultsEvict   Kind = 54
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -139,6 +142,10 @@ func (k Kind) String() string {
 		return "service.remove"
 	case KindServiceWake:
 		return "service.wake"
+	case KindResultsRelease:
+		return "results.release"
+	case KindResultsEvict:
+		return "results.evict"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
@@ -225,6 +232,10 @@ func newBody(k Kind) any {
 		return new(ServiceRemove)
 	case KindServiceWake:
 		return new(ServiceWake)
+	case KindResultsRelease:
+		return new(ResultsRelease)
+	case KindResultsEvict:
+		return new(ResultsEvict)
 	}
 	return nil
 }
@@ -311,6 +322,10 @@ func kindOf(body any) (Kind, bool) {
 		return KindServiceRemove, true
 	case *ServiceWake:
 		return KindServiceWake, true
+	case *ResultsRelease:
+		return KindResultsRelease, true
+	case *ResultsEvict:
+		return KindResultsEvict, true
 	}
 	return 0, false
 }

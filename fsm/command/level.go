@@ -57,6 +57,8 @@ var additions = levelTable{
 	kindAt[ServiceStop](LevelServices),
 	kindAt[ServiceRemove](LevelServices),
 	kindAt[ServiceWake](LevelServices),
+	kindAt[ResultsRelease](LevelServed),
+	kindAt[ResultsEvict](LevelServed),
 
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
 	fieldAt(LevelServed, func(b *ServiceSet) bool { return b.Spec.ResumeSaved || len(b.Spec.FromPaths) > 0 }),

@@ -30,3 +30,16 @@ type ResultsReport struct {
 	// Sizes is set if the host could list both parts completely.
 	Sizes *model.ResultSizes `cbor:"8,keyasint,omitempty"`
 }
+
+// ResultsRelease sets model.Work.LastCopy, before a host deletes results that it has stored.
+type ResultsRelease struct {
+	model.JobRef
+	Host string `cbor:"3,keyasint"`
+	Rest bool   `cbor:"4,keyasint"` // model.PartRest must be stored too
+}
+
+// ResultsEvict gives up last copies of results, because a job that has not ended needs their room.
+type ResultsEvict struct {
+	Owner   string   `cbor:"1,keyasint"` // see model.OwnerKey
+	Evicted []string `cbor:"2,keyasint"` // IDs of bundles
+}

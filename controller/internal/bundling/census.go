@@ -45,11 +45,40 @@ type census struct {
 }
 
 func (k *Keeper) census(ctx context.Context, needed []need) census {
+	return census{needed, k.count(ctx, k.c.Members(), keysOf(needed))}
+}
+
+func keysOf(needed []need) []store.Key {
 	keys := make([]store.Key, len(needed))
 	for i, n := range needed {
 		keys[i] = n.key
 	}
-	return census{needed, k.count(ctx, k.c.Members(), keys)}
+	return keys
+}
+
+// anyReports reports whether a controller has this count for a bundle.
+func (c census) anyReports(i int, h holding) bool {
+	for _, held := range c.counts {
+		if held[i] == h {
+			return true
+		}
+	}
+	return false
+}
+
+// beyondRepair returns the results of finished jobs for which an operator can do nothing: those that are gone, and
+// second copies for which a controller has no room. A last copy may be on a member that has not responded.
+func (c census) beyondRepair(members int) (gone, declined []need) {
+	for i, n := range c.needed {
+		switch {
+		case n.value == inUse:
+		case !c.anyReports(i, holdsAll) && (n.value == secondCopy || len(c.counts) >= members):
+			gone = append(gone, n)
+		case n.value == secondCopy && c.anyReports(i, holdsNoRoom):
+			declined = append(declined, n)
+		}
+	}
+	return gone, declined
 }
 
 // fewer returns the bundles that fewer than n of these controllers have completely.
@@ -71,16 +100,22 @@ func (c census) fewer(n int, nodes []string) (list []need) {
 // filesOf names bundles by their first jobs, or the services of these.
 func filesOf(list []need) string {
 	var jobs []string
-	for _, n := range list[:min(len(list), maxNamed)] {
+	named, what := map[string]bool{}, "results"
+	for _, n := range list {
 		name := model.JobID(n.job)
 		if n.serves != nil {
 			name = "service " + n.serves.Service
 		}
-		jobs = append(jobs, name)
+		if !named[name] {
+			jobs, named[name] = append(jobs, name), true
+		}
+		if n.value == inUse {
+			what = "files"
+		}
 	}
-	text := "the files of " + strings.Join(jobs, ", ")
-	if len(list) > maxNamed {
-		text += fmt.Sprintf(" and %d more", len(list)-maxNamed)
+	text := "the " + what + " of " + strings.Join(jobs[:min(len(jobs), maxNamed)], ", ")
+	if len(jobs) > maxNamed {
+		text += fmt.Sprintf(" and %d more", len(jobs)-maxNamed)
 	}
 	return text
 }
@@ -94,22 +129,36 @@ func without(list, others []need) []need {
 	return slices.DeleteFunc(slices.Clone(list), func(n need) bool { return other[n.key] })
 }
 
-// watcher maintains the alarm of the leader about needed bundles that are on fewer than a majority.
+// watcher maintains the alarm of the leader about needed and kept bundles that are on fewer than a majority.
 type watcher struct {
-	k       *Keeper
-	counted time.Time
+	k            *Keeper
+	needed, kept shortage
+}
+
+// shortage has the bundles of a list that were on fewer than a majority at the last count, and on none.
+type shortage struct {
+	counted   time.Time
+	few, none []need
+}
+
+func (s *shortage) update(ctx context.Context, k *Keeper, list []need) {
+	if !k.c.IsLeader() || len(list) == 0 {
+		s.few, s.none = nil, nil
+		return
+	}
+	if !isDue(&s.counted, slowed(countEvery, len(list))) {
+		return
+	}
+	c, voters, members := k.census(ctx, list), k.c.Voters(), k.c.Members()
+	ignored := slices.Concat(c.beyondRepair(len(members)))
+	s.few, s.none = without(c.fewer(majority(len(voters)), voters), ignored), without(c.fewer(1, members), ignored)
 }
 
 func (w *watcher) step(ctx context.Context) {
-	k, needed := w.k, *w.k.needed.Load()
-	var few, none []need
-	if k.c.IsLeader() && len(needed) > 0 {
-		if !isDue(&w.counted, countEvery*time.Duration(1+len(needed)/countStep)) {
-			return
-		}
-		c, voters := k.census(ctx, needed), k.c.Voters()
-		few, none = c.fewer(majority(len(voters)), voters), c.fewer(1, k.c.Members())
-	}
+	k := w.k
+	w.needed.update(ctx, k, *k.needed.Load())
+	w.kept.update(ctx, k, *k.kept.Load())
+	few, none := slices.Concat(w.needed.few, w.kept.few), w.needed.none
 	k.atRisk.Store(int64(len(few)))
 	if len(few) == 0 {
 		k.c.ClearAlarm(wire.AlarmBundlesAtRisk)
@@ -121,28 +170,34 @@ func (w *watcher) step(ctx context.Context) {
 		if slices.ContainsFunc(none, func(n need) bool { return n.serves != nil }) {
 			message += "; set a service again, or remove it"
 		}
+	} else if len(w.kept.none) > 0 {
+		message += ", and no reachable controller has " + filesOf(w.kept.none) + "; start the missing controllers"
 	} else {
 		message += ", so one more failure can lose them; the others fetch them if they run and have room"
 	}
 	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), message)
 }
 
-// Needed returns the number of needed bundles, and for the leader how many of them fewer than a majority of
+// Needed returns the number of needed bundles, and for the leader how many needed or kept ones fewer than a majority of
 // the voters had at the last count.
 func (k *Keeper) Needed() (all, atRisk int) { return len(*k.needed.Load()), int(k.atRisk.Load()) }
 
-// RemovalWarnings returns what the removal of a controller means for the needed bundles. Call it before the
+// RemovalWarnings returns what the removal of a controller means for the needed and kept bundles. Call it before the
 // removal.
 func (k *Keeper) RemovalWarnings(ctx context.Context, node string) (warnings []string) {
-	c, voters := k.census(ctx, needsOf(k.c.Table())), k.c.Voters()
+	table := k.c.Table()
+	needed := needsOf(table)
+	c, voters := k.census(ctx, slices.Concat(needed, k.keptOf(table, needed))), k.c.Voters()
+	gone, declined := c.beyondRepair(len(k.c.Members()))
 	others := func(nodes []string) []string {
 		return slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return id == node })
 	}
-	none := c.fewer(1, others(k.c.Members()))
-	before := without(c.fewer(majority(len(voters)), voters), none)
-	after := without(c.fewer(majority(len(others(voters))), others(voters)), none)
+	none := without(c.fewer(1, others(k.c.Members())), gone)
+	ignored := slices.Concat(none, gone, declined)
+	before := without(c.fewer(majority(len(voters)), voters), ignored)
+	after := without(c.fewer(majority(len(others(voters))), others(voters)), ignored)
 	if len(none) > 0 {
-		warnings = append(warnings, fmt.Sprintf("no other reachable controller has %s; if %s has them, copy the directory %s from its data directory into that of another controller and restart that one, or else submit these jobs again",
+		warnings = append(warnings, fmt.Sprintf("no other reachable controller has %s; if %s has them, keep it as a member until the others have fetched them, or copy the directory %s from its data directory into that of another controller and restart that one, or else submit these jobs again",
 			filesOf(none), node, bundlesDir))
 	}
 	const next = "; keep the other controllers running until rc status no longer reports this"

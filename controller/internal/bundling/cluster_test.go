@@ -55,6 +55,7 @@ func treeWith(m bundle.Manifest, user, letters string) tree {
 type table struct {
 	jobs     []model.Job
 	settings model.Settings
+	kept     []fsm.KeptBundle
 }
 
 func (t table) NeededBundles() (list []fsm.NeededBundle) {

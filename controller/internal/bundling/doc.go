@@ -5,9 +5,11 @@
 // keeps it for leaseTime. From then on the lease table protects it: a controller evicts only after a read
 // that the leader has confirmed. Which controller has a bundle is never in the log.
 //
-// It proposes no commands.
+// The lease table protects last copies of results in the same way. To evict one, the leader first proposes
+// results.evict, the only command of this package. Other results of finished jobs are fetched only into free
+// room, so that a repair never undoes an eviction.
 //
 // Start with upload.go, the steps of the leader. local.go is the part of each controller in them, and peer.go
 // their protocol. fetch.go gets objects from other controllers, repair.go decides when, and census.go counts
-// the copies.
+// the copies. last_copy.go has the results of finished jobs.
 package bundling

@@ -105,7 +105,8 @@ type pull struct {
 }
 
 // startPull starts to fetch what is missing of a bundle, unless that is in progress.
-func (k *Keeper) startPull(s *store.Store, key store.Key, from string, workers int) *pull {
+func (k *Keeper) startPull(s *store.Store, n need, from string, workers int) *pull {
+	key := n.key
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if p := k.pulls[key]; p != nil {
@@ -113,7 +114,7 @@ func (k *Keeper) startPull(s *store.Store, key store.Key, from string, workers i
 	}
 	p := &pull{done: make(chan struct{})}
 	if !k.c.Spawn(func(ctx context.Context) {
-		p.err = k.pull(ctx, s, key, from, workers)
+		p.err = k.pull(ctx, s, n, from, workers)
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		delete(k.pulls, key)
@@ -127,7 +128,8 @@ func (k *Keeper) startPull(s *store.Store, key store.Key, from string, workers i
 	return p
 }
 
-func (k *Keeper) pull(ctx context.Context, s *store.Store, key store.Key, from string, workers int) error {
+func (k *Keeper) pull(ctx context.Context, s *store.Store, n need, from string, workers int) error {
+	key := n.key
 	defer s.Hold(key)()
 	var source atomic.Pointer[string]
 	source.Store(&from)
@@ -145,7 +147,12 @@ func (k *Keeper) pull(ctx context.Context, s *store.Store, key store.Key, from s
 			return err
 		}
 	}
-	missing, err := s.Begin(ctx, key.Owner, manifest, 0)
+	begin, share := s.Begin, int64(0)
+	if n.value == secondCopy {
+		begin = s.BeginSpare
+		_, share = k.c.Table().Settings().BundleLimits()
+	}
+	missing, err := begin(ctx, key.Owner, manifest, share)
 	if err != nil {
 		return err
 	}
@@ -172,6 +179,9 @@ func (k *Keeper) pull(ctx context.Context, s *store.Store, key store.Key, from s
 	}
 	if err := group.Wait(); err != nil {
 		return err
+	}
+	if n.value != inUse {
+		s.Backdate(key, n.since)
 	}
 	return s.Sync(key)
 }

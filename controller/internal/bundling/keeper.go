@@ -35,6 +35,7 @@ const (
 // Table is the part of the lease table that a Keeper reads.
 type Table interface {
 	NeededBundles() []fsm.NeededBundle
+	KeptResults(nowMS int64) []fsm.KeptBundle
 	Job(number uint64) *model.Job
 	LastJob() uint64
 	Settings() model.Settings
@@ -47,6 +48,8 @@ type Controller interface {
 	// acknowledged change.
 	Table() Table
 	CurrentTable(ctx context.Context) (Table, error)
+	// Propose commits a command, if this controller leads.
+	Propose(ctx context.Context, body any) error
 	// Now returns the cluster time.
 	Now() time.Time
 	IsLeader() bool
@@ -87,11 +90,15 @@ type Keeper struct {
 	source    atomic.Pointer[string] // the controller that has last delivered an object; never nil
 	changed   atomic.Bool            // the needed bundles may differ from needed
 	needed    atomic.Pointer[[]need] // as of the last tick; never nil
+	kept      atomic.Pointer[[]need] // see keptOf; some ticks older; never nil
+	evicting  *semaphore.Weighted    // 1, held from a plan until its room is taken
 	atRisk    atomic.Int64           // the needed bundles without a majority at the last census of this leader
 
 	mu     sync.Mutex // guards the fields below
 	leases map[store.Key]lease
 	pulls  map[store.Key]*pull
+	// declined are the second copies for which this controller has no free room, with the reason.
+	declined map[store.Key]error
 }
 
 // lease protects a bundle between its upload and the job that names it.
@@ -103,28 +110,31 @@ type lease struct {
 	target string
 }
 
-// need is a bundle that is needed, and the first job that names it.
+// need is a bundle that is needed or kept, and a job that names it.
 type need struct {
 	key     store.Key
 	job     uint64
 	results bool          // it has the results of that job
 	serves  *model.Serves // of that job, which may have ended long ago
+	value   value
+	since   time.Time // unless inUse: when its time on the controllers has begun
 }
 
 // New returns a Keeper. It serves requests at once, and repairs and evicts only while Run runs.
 func New(c Controller, config Config) *Keeper {
 	k := &Keeper{
 		c: c, config: config, opening: semaphore.NewWeighted(1), transfers: semaphore.NewWeighted(maxTransfers),
-		leases: map[store.Key]lease{}, pulls: map[store.Key]*pull{},
+		leases: map[store.Key]lease{}, pulls: map[store.Key]*pull{}, evicting: semaphore.NewWeighted(1),
 	}
 	k.source.Store(new(string))
 	k.needed.Store(new([]need))
+	k.kept.Store(new([]need))
 	k.SetLimit(config.Limit)
 	k.Restored()
 	return k
 }
 
-// SetLimit replaces the limit of all bundles. Those that are needed stay, also above it.
+// SetLimit replaces the limit of all bundles. Those that are needed and last copies stay, also above it.
 func (k *Keeper) SetLimit(limit copies.Limit) { k.limit.Store(&limit) }
 
 func (k *Keeper) limitOn(disk int64) int64 {
@@ -146,7 +156,7 @@ func (k *Keeper) open(ctx context.Context) (*store.Store, error) {
 	}
 	s, err := store.Open(ctx, store.Options{
 		Dir: filepath.Join(k.config.DataDir, bundlesDir), Limit: k.limitOn, Keep: bundle.Kept, Durable: true, HalfForResults: true,
-		Needed: k.protected, Disk: k.config.Disk, Logger: k.config.Logger,
+		KeepResults: k.keepResults, Needed: k.protected, Disk: k.config.Disk, Logger: k.config.Logger,
 	})
 	if ctx.Err() == nil && err != nil {
 		err = fmt.Errorf("%w: %w", store.ErrNoRoom, err)
@@ -155,10 +165,24 @@ func (k *Keeper) open(ctx context.Context) (*store.Store, error) {
 	return s, err
 }
 
-// protected returns the bundles that must not be evicted. The local lease table is not enough: after a
-// restart, and on a follower that is behind, it lacks jobs.
+func (k *Keeper) keepResults() time.Duration {
+	settings := k.c.Table().Settings()
+	return time.Duration(settings.KeepResults()) * time.Millisecond
+}
+
+// protected returns the bundles that must not be evicted.
 func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
-	keys := map[store.Key]bool{}
+	keys, last, err := k.readProtected(ctx)
+	for _, key := range last {
+		keys[key] = true
+	}
+	return keys, err
+}
+
+// readProtected returns the bundles that are needed or leased, and the last copies in the order of keptOf. The
+// local lease table is not enough: after a restart, and on a follower that is behind, it lacks jobs.
+func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
+	keys = map[store.Key]bool{}
 	k.mu.Lock() // before the read, which then has the job of each lease that has ended
 	for key, l := range k.leases {
 		keys[key] = time.Now().Before(l.until)
@@ -168,12 +192,17 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 	defer cancel()
 	table, err := k.c.CurrentTable(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, n := range needsOf(table) {
 		keys[n.key] = true
 	}
-	return keys, nil
+	for _, n := range k.keptOf(table, nil) {
+		if n.value > secondCopy {
+			last = append(last, n.key)
+		}
+	}
+	return keys, last, nil
 }
 
 // renew extends the lease of a bundle. Touch or begin the bundle afterwards, which protects it from an
@@ -251,7 +280,7 @@ func keyOf(owner string, id bundle.Sum) store.Key {
 func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
 		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
-			list = append(list, need{keyOf(b.Owner, id), b.Job.Number, b.Results, b.Job.Serves})
+			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, serves: b.Job.Serves})
 		}
 	}
 	return list

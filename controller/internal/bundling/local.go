@@ -21,6 +21,8 @@ type member interface {
 	keep(ctx context.Context, key store.Key, o terms) (progress, error)
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
+	// plan is store.Store.Plan with the last copies as candidates.
+	plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error)
 }
 
 // terms are the parameters of begin and keep.
@@ -28,6 +30,8 @@ type terms struct {
 	after uint64 // the last job of the leader
 	share int64  // for begin; 0: no limit
 	from  string // for keep: fetch what is missing, first from this controller, and wait up to storeWait
+	// noLease is for keep.
+	noLease bool
 }
 
 // progress is how much of a bundle a controller has.
@@ -45,6 +49,7 @@ const (
 	holdsNothing holding = iota
 	holdsPart
 	holdsAll
+	holdsNoRoom // see Keeper.declined
 )
 
 // storeWait is how long keep waits for a bundle that is being fetched.
@@ -112,7 +117,9 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (progress, erro
 	if _, known := s.State(key); !known && o.from == "" {
 		return progress{}, nil
 	}
-	l.k.renew(key, o.after)
+	if !o.noLease {
+		l.k.renew(key, o.after)
+	}
 	s.Touch(key)
 	stored := false
 	if o.from == "" {
@@ -121,7 +128,7 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (progress, erro
 		}
 		stored = err == nil
 	} else {
-		p := l.k.startPull(s, key, o.from, pullWorkers)
+		p := l.k.startPull(s, need{key: key}, o.from, pullWorkers)
 		wait := time.NewTimer(storeWait)
 		defer wait.Stop()
 		select {
@@ -148,9 +155,23 @@ func (l local) count(ctx context.Context, keys []store.Key) ([]holding, error) {
 	for i, key := range keys {
 		if s.Complete(key) {
 			held[i] = holdsAll
+		} else if l.k.whyDeclined(key) != nil {
+			held[i] = holdsNoRoom
 		} else if _, known := s.State(key); known {
 			held[i] = holdsPart
 		}
 	}
 	return held, nil
+}
+
+func (l local) plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error) {
+	s, err := l.k.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	needed, last, err := l.k.readProtected(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.Plan(key.Owner, manifest, o.share, needed, last)
 }

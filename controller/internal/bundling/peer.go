@@ -56,12 +56,12 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 			}
 			return json.Marshal(p)
 		},
+		pathPrefix + "plan": func(ctx context.Context, r request) ([]byte, error) {
+			victims, err := l.plan(ctx, r.key, r.body, r.terms)
+			return encodeKeys(victims), err
+		},
 		pathPrefix + "count": func(ctx context.Context, r request) (out []byte, err error) {
-			var keys []store.Key
-			for rest := r.body; len(rest) >= keySize; rest = rest[keySize:] {
-				keys = append(keys, store.Key{Owner: store.Owner(rest), ID: bundle.Sum(rest[keySize-sumSize:])})
-			}
-			held, err := l.count(ctx, keys)
+			held, err := l.count(ctx, decodeKeys(r.body))
 			for _, h := range held {
 				out = append(out, byte(h))
 			}
@@ -109,6 +109,7 @@ func (r request) query() url.Values {
 	return url.Values{
 		"owner": {r.key.Owner.String()}, "id": {r.key.ID.String()}, "sum": {r.sum.String()},
 		"after": {strconv.FormatUint(r.after, 10)}, "share": {strconv.FormatInt(r.share, 10)}, "from": {r.from},
+		"no_lease": {strconv.FormatBool(r.noLease)},
 	}
 }
 
@@ -119,7 +120,7 @@ func parseRequest(q url.Values) (r request, err error) {
 	r.sum, errs[2] = bundle.ParseSum(q.Get("sum"))
 	r.after, errs[3] = strconv.ParseUint(q.Get("after"), 10, 64)
 	r.share, errs[4] = strconv.ParseInt(q.Get("share"), 10, 64)
-	r.from = q.Get("from")
+	r.from, r.noLease = q.Get("from"), q.Get("no_lease") == "true"
 	return r, errors.Join(errs[:]...)
 }
 
@@ -196,11 +197,7 @@ func (m remote) keep(ctx context.Context, key store.Key, o terms) (p progress, e
 
 func (m remote) count(ctx context.Context, keys []store.Key) (held []holding, err error) {
 	for part := range slices.Chunk(keys, maxCounted) {
-		var body []byte
-		for _, key := range part {
-			body = append(append(body, key.Owner[:]...), key.ID[:]...)
-		}
-		out, err := m.call(ctx, "count", request{body: body})
+		out, err := m.call(ctx, "count", request{body: encodeKeys(part)})
 		if err != nil {
 			return nil, err
 		}
@@ -212,6 +209,25 @@ func (m remote) count(ctx context.Context, keys []store.Key) (held []holding, er
 		}
 	}
 	return held, nil
+}
+
+func (m remote) plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error) {
+	out, err := m.call(ctx, "plan", request{key: key, terms: o, body: manifest})
+	return decodeKeys(out), err
+}
+
+func encodeKeys(keys []store.Key) (body []byte) {
+	for _, key := range keys {
+		body = append(append(body, key.Owner[:]...), key.ID[:]...)
+	}
+	return body
+}
+
+func decodeKeys(body []byte) (keys []store.Key) {
+	for ; len(body) >= keySize; body = body[keySize:] {
+		keys = append(keys, store.Key{Owner: store.Owner(body), ID: bundle.Sum(body[keySize-sumSize:])})
+	}
+	return keys
 }
 
 // response is the result of a request to one controller.

@@ -20,6 +20,7 @@ const (
 	sweepEvery  = 10 * time.Second // interval of the checks for bundles to evict
 	touchEvery  = time.Hour        // interval at which the use of needed bundles is written to the disk
 	retryLast   = 15 * time.Second // maximum pause after a failed repair
+	retrySecond = 10 * time.Minute // the same for a second copy
 
 	// scrubBytes is how much is compared with its sums in one tick. Each object that is only looked at counts
 	// as lookBytes.
@@ -27,7 +28,7 @@ const (
 	lookBytes  = 16 << 10
 )
 
-// Run fetches the needed bundles that are missing or damaged, evicts, and as the leader counts the copies,
+// Run fetches the needed and kept bundles that are missing or damaged, evicts, and as the leader counts the copies,
 // until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	var wait sync.WaitGroup
@@ -54,10 +55,16 @@ func isDue(last *time.Time, interval time.Duration) bool {
 	return true
 }
 
+// slowed returns the interval of work whose cost grows with a number of bundles.
+func slowed(interval time.Duration, bundles int) time.Duration {
+	return interval * time.Duration(1+bundles/countStep)
+}
+
 // tracker follows the lease table, and evicts.
 type tracker struct {
 	k                       *Keeper
 	scanned, swept, touched time.Time
+	listed                  time.Time // of Keeper.kept
 }
 
 func (t *tracker) step(ctx context.Context) {
@@ -66,6 +73,9 @@ func (t *tracker) step(ctx context.Context) {
 	if k.changed.Swap(false) || isDue(&t.scanned, rescanEvery) {
 		now = needsOf(k.c.Table())
 		k.needed.Store(&now)
+	}
+	if isDue(&t.listed, slowed(tick, len(*k.kept.Load()))) { // they change without an event, too
+		k.kept.Store(new(k.keptOf(k.c.Table(), now)))
 	}
 	k.endLeases(func(_ store.Key, l lease) bool { return !time.Now().Before(l.until) })
 	s := k.store.Load()
@@ -95,7 +105,7 @@ func (t *tracker) step(ctx context.Context) {
 	}
 }
 
-// scrubber looks for damage in the needed bundles, one after the other.
+// scrubber looks for damage in the needed bundles and last copies, one after the other.
 type scrubber struct {
 	k      *Keeper
 	next   int
@@ -103,7 +113,10 @@ type scrubber struct {
 }
 
 func (r *scrubber) step(ctx context.Context) {
-	s, needed := r.k.store.Load(), *r.k.needed.Load()
+	s, needed, kept := r.k.store.Load(), *r.k.needed.Load(), *r.k.kept.Load()
+	if i := slices.IndexFunc(kept, func(n need) bool { return n.value > secondCopy }); i >= 0 {
+		needed = slices.Concat(needed, kept[i:])
+	}
 	r.credit = min(r.credit+scrubBytes, scrubBytes)
 	for i := 0; s != nil && i < len(needed) && r.credit > 0; i++ {
 		r.next = (r.next + 1) % len(needed)
@@ -112,7 +125,7 @@ func (r *scrubber) step(ctx context.Context) {
 	}
 }
 
-// repairer fetches the needed bundles that this controller lacks, one at a time.
+// repairer fetches the bundles that this controller lacks, one at a time, the most valuable first.
 type repairer struct {
 	k        *Keeper
 	failures map[store.Key]failure
@@ -132,47 +145,84 @@ func (r *repairer) step(ctx context.Context) {
 		r.report(ctx, err)
 		return
 	}
-	failures := map[store.Key]failure{}
-	var due []store.Key
-	for _, n := range *k.needed.Load() {
-		if s.Complete(n.key) {
-			continue
-		}
+	lacking, failures := r.lacking(s), map[store.Key]failure{}
+	var due []need
+	for _, n := range lacking {
 		f := r.failures[n.key]
-		if failures[n.key] = f; time.Since(f.at) >= f.pause {
-			due = append(due, n.key)
+		failures[n.key] = f
+		if time.Since(f.at) >= min(f.pause, n.longestPause()) {
+			due = append(due, n)
 		}
 	}
 	r.failures = failures
+	r.fetch(ctx, s, due)
+	var full error
+	declined := map[store.Key]error{}
+	for _, n := range lacking {
+		switch err := failures[n.key].err; {
+		case !isRefusal(err):
+		case n.value == secondCopy:
+			declined[n.key] = err
+		case full == nil && errors.Is(err, store.ErrNoRoom):
+			full = err
+		}
+	}
+	k.mu.Lock()
+	k.declined = declined
+	k.mu.Unlock()
+	r.report(ctx, full)
+}
+
+func (n need) longestPause() time.Duration {
+	if n.value == secondCopy {
+		return retrySecond
+	}
+	return retryLast
+}
+
+// lacking returns the bundles that are not complete, the most valuable first.
+func (r *repairer) lacking(s *store.Store) (list []need) {
+	for _, n := range *r.k.needed.Load() {
+		if !s.Complete(n.key) {
+			list = append(list, n)
+		}
+	}
+	for _, n := range slices.Backward(*r.k.kept.Load()) {
+		if !s.Complete(n.key) {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// fetch tries to repair bundles. Results of finished jobs get a limited time, so that needed bundles do not wait for all.
+func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
+	k := r.k
 	others := slices.DeleteFunc(k.c.Members(), func(node string) bool { return node == k.config.NodeID })
-	counts := k.count(ctx, others, due)
-	for i, key := range due {
+	counts, began := k.count(ctx, others, keysOf(due)), time.Now()
+	for i, n := range due {
+		if n.value != inUse && time.Since(began) > sweepEvery {
+			return
+		}
 		source, most := "", holdsNothing
 		for node, held := range counts {
-			if held[i] > most {
+			if held[i] > most && held[i] <= holdsAll {
 				source, most = node, held[i]
 			}
 		}
 		err := store.ErrMissing
-		if source != "" {
-			p := k.startPull(s, key, source, repairWorkers)
+		if most == holdsAll || most == holdsPart && n.value > secondCopy {
+			p := k.startPull(s, n, source, repairWorkers)
 			<-p.done
 			err = p.err
 		}
 		if err == nil {
-			delete(failures, key)
+			delete(r.failures, n.key)
 			continue
 		}
-		k.config.Logger.Debug("bundle not fetched", "bundle", key.ID, "err", err)
-		failures[key] = failure{err, time.Now(), min(max(2*failures[key].pause, tick), retryLast)}
+		k.config.Logger.Debug("bundle not fetched", "bundle", n.key.ID, "err", err)
+		r.failures[n.key] = failure{err, time.Now(), min(max(2*r.failures[n.key].pause, tick), n.longestPause())}
 	}
-	var full error
-	for _, n := range *k.needed.Load() {
-		if err := failures[n.key].err; full == nil && errors.Is(err, store.ErrNoRoom) {
-			full = err
-		}
-	}
-	r.report(ctx, full)
 }
 
 // report raises the alarm of this controller, or clears it if err is nil.

@@ -3,11 +3,14 @@ package bundling
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
 	"rcd/model"
 )
+
+var errFewResponses = errors.New("too few controllers have responded")
 
 // MissingBundles implements api.ResultsBackend.
 func (k *Keeper) MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) (missing []bundle.Sum, err error) {
@@ -20,27 +23,31 @@ func (k *Keeper) MissingBundles(ctx context.Context, owner string, ids []bundle.
 		missing = append(missing, n.key.ID)
 	}
 	if len(missing) > 0 && len(c.counts) < majority(len(k.c.Voters())) {
-		return nil, errors.New("too few controllers have responded")
+		return nil, errFewResponses
 	}
 	return missing, nil
 }
 
-// storedResults returns the bundle with the stored results of a job, which can be nil.
-func storedResults(j *model.Job) (store.Key, bool) {
-	if j == nil || j.Work == nil || j.Work.Stored == nil || j.Work.Stored.Bundle == nil {
-		return store.Key{}, false
+// storedResults returns the bundles with the stored results of a job, which can be nil.
+func storedResults(j *model.Job) (keys []store.Key) {
+	if j == nil {
+		return nil
 	}
-	id, err := bundle.ParseSum(j.Work.Stored.Bundle.ID)
-	return keyOf(j.OwnerKey(), id), err == nil
+	for _, b := range j.Work.Bundles() {
+		if id, err := bundle.ParseSum(b.ID); err == nil {
+			keys = append(keys, keyOf(j.OwnerKey(), id))
+		}
+	}
+	return keys
 }
 
 // recorded ends the lease of the results that the lease table has of a job. Otherwise a job that saves often would
 // fill its share with the versions of the last minutes.
 func (k *Keeper) recorded(j *model.Job) {
 	k.changed.Store(true)
-	if key, ok := storedResults(j); ok {
-		k.mu.Lock()
-		defer k.mu.Unlock()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, key := range storedResults(j) {
 		delete(k.leases, key)
 	}
 }
@@ -48,6 +55,5 @@ func (k *Keeper) recorded(j *model.Job) {
 // replaced reports whether a bundle has results of which the job has stored a newer version. It must be evicted
 // before the last version of any job.
 func (k *Keeper) replaced(n need) bool {
-	key, _ := storedResults(k.c.Table().Job(n.job))
-	return n.results && key != n.key
+	return n.results && !slices.Contains(storedResults(k.c.Table().Job(n.job)), n.key)
 }

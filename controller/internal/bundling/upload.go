@@ -13,8 +13,6 @@ import (
 	"rcd/internal/bundle/store"
 )
 
-var _ api.ResultsBackend = (*Keeper)(nil)
-
 const (
 	// askWithin limits the wait for the response of a controller to a step of an upload.
 	askWithin = storeWait + 2*time.Second
@@ -27,12 +25,18 @@ func majority(voters int) int { return voters/2 + 1 }
 
 // BeginBundle implements api.BundleBackend.
 func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
+	_, share := k.c.Table().Settings().BundleLimits()
+	return k.begin(ctx, owner, manifest, share, reserveFrom)
+}
+
+// begin is BeginBundle with a share, and with from in place of reserveFrom.
+func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, share int64, from int) ([]bundle.Sum, error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
 		return nil, err
 	}
 	table := k.c.Table()
-	most, share := table.Settings().BundleLimits()
+	most, _ := table.Settings().BundleLimits()
 	if size := max(m.Bytes(), bundle.Manifest{Data: m.Lists}.Bytes()); size > most {
 		return nil, fmt.Errorf("%w: %s, at most %s; leave some out with .rcignore, or ask an administrator to raise max_bundle_bytes",
 			api.ErrBundleTooLarge, store.Size(size), store.Size(most))
@@ -42,7 +46,7 @@ func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte)
 	if err != nil {
 		return nil, err
 	}
-	if len(missing) >= reserveFrom {
+	if len(missing) >= from {
 		if err := k.reserve(ctx, key, manifest, terms{after: table.LastJob()}); err != nil {
 			return nil, err
 		}

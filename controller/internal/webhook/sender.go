@@ -269,7 +269,7 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 		body.Reason = fmt.Sprintf("%d webhooks up to %s were dropped; check the devices and jobs", w.Lost, body.Index)
 	}
 	if job != nil && w.Kind.Notice() {
-		if body.Notify = job.Notify; w.Kind == model.WebhookJobKept && len(job.Notify) == 0 {
+		if body.Notify = job.Notify; isUnrequested(w.Kind) && len(job.Notify) == 0 {
 			body.Notify = []string{job.Submitter}
 		}
 	}

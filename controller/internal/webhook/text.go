@@ -89,7 +89,7 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		return subject + " ends" + when(body.At, job) + ": " + w.Reason + ". Keep it: rc extend " + body.Job + " 1h"
 	case w.Kind == model.WebhookJobKept && job != nil:
 		return subject + ": " + job.EndText() + "; " + w.Reason + ". Look: rc ssh " + body.Job + ". Repeat without queueing: rc again " + body.Job
-	case job == nil || !job.State.Terminal():
+	case job == nil || !job.State.Terminal(), w.Kind == model.WebhookResultsEvicted:
 		return subject + ": " + w.Reason + details
 	}
 	how := job.EndText()
@@ -141,7 +141,7 @@ func subjectOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		if !slices.Contains(body.Notify, job.Submitter) {
 			text += " of " + job.Submitter
 		}
-		if w.Kind.Notice() && (w.Kind != model.WebhookJobKept || len(job.Notify) > 0) {
+		if w.Kind.Notice() && (!isUnrequested(w.Kind) || len(job.Notify) > 0) {
 			what := strings.Join(job.Command, " ")
 			if job.Kind == model.KindHold {
 				what = job.Note
@@ -201,4 +201,9 @@ func mention(name string) string {
 		return "@" + user
 	}
 	return plainText(name)
+}
+
+// isUnrequested reports whether a notification is also sent for a job without Notify.
+func isUnrequested(kind model.WebhookKind) bool {
+	return kind == model.WebhookJobKept || kind == model.WebhookResultsEvicted
 }

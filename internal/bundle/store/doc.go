@@ -7,5 +7,6 @@
 // A bundle is begun with its manifest, which reserves room for all objects. An object stays while a bundle
 // lists it. A damaged object is deleted when it is found, and is missing from then on.
 //
-// Start with Store.Begin in room.go, which also evicts. object.go reads and writes objects.
+// Start with Store.Begin in room.go, which also evicts. object.go reads and writes objects. plan.go finds
+// what an eviction of protected bundles would have to take.
 package store

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"os"
 	"slices"
 	"time"
 
@@ -71,6 +71,27 @@ func Size(n int64) string {
 // It evicts bundles that are not in use, unless that cannot make enough room. If share is not 0, the bundles
 // of the owner may take that many bytes, and at most three quarters of the limit.
 func (s *Store) Begin(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
+	return s.begin(ctx, owner, manifest, share, s.inUse)
+}
+
+// BeginSpare is Begin without an eviction.
+func (s *Store) BeginSpare(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
+	return s.begin(ctx, owner, manifest, share, func(context.Context) (protection, error) {
+		return func(*entry) bool { return true }, nil
+	})
+}
+
+// Backdate sets the time of the last use, for a bundle that was copied from another store.
+func (s *Store) Backdate(key Key, used time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.bundles[key]; e != nil {
+		e.used = used
+		_ = os.Chtimes(s.path(key.Owner, e.manifest), used, used) // matters only after a restart
+	}
+}
+
+func (s *Store) begin(ctx context.Context, owner Owner, manifest []byte, share int64, protect func(context.Context) (protection, error)) ([]bundle.Ref, error) {
 	if len(manifest) > bundle.MaxObject {
 		return nil, fmt.Errorf("%w: the manifest has %d bytes, at most %d", bundle.ErrInvalid, len(manifest), bundle.MaxObject)
 	}
@@ -84,7 +105,7 @@ func (s *Store) Begin(ctx context.Context, owner Owner, manifest []byte, share i
 	err = s.admit(key, int64(len(manifest)), m, share, nil)
 	if errors.Is(err, errCrowded) {
 		var inUse protection
-		if inUse, err = s.inUse(ctx); err == nil {
+		if inUse, err = protect(ctx); err == nil {
 			err = s.admit(key, int64(len(manifest)), m, share, inUse)
 		}
 	}
@@ -127,13 +148,11 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 		return nil
 	case errDisk != nil:
 		return errDisk
-	case s.failure != nil && time.Since(s.failedAt) < failedFor:
-		return s.failure
-	case share == 0:
-		share = math.MaxInt64
-	default:
-		share = min(share, d.limit-d.limit/4)
 	}
+	if err := s.recentFailure(); err != nil {
+		return err
+	}
+	share = shareOn(d, share)
 	a := s.owners[key.Owner]
 	if s.fits(d) && a.bytes <= share && (!e.results || s.resultsFit(a, d, share)) {
 		return nil
@@ -162,6 +181,14 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 		}
 	}
 	s.evict(d, idle)
+	return nil
+}
+
+// recentFailure returns the error of a write within failedFor; mu is held.
+func (s *Store) recentFailure() error {
+	if time.Since(s.failedAt) < failedFor {
+		return s.failure
+	}
 	return nil
 }
 
@@ -194,7 +221,7 @@ func (s *Store) idle(inUse protection) (list []*entry) {
 		}
 	}
 	slices.SortFunc(list, func(a, b *entry) int {
-		return cmp.Or(cmp.Compare(a.worth(), b.worth()), cmp.Compare(a.use, b.use), a.used.Compare(b.used))
+		return cmp.Or(cmp.Compare(a.worth(), b.worth()), a.used.Compare(b.used), cmp.Compare(a.use, b.use))
 	})
 	return list
 }
@@ -232,8 +259,11 @@ func (s *Store) evict(d disk, idle []*entry) {
 
 // expired reports whether a bundle that is not in use has stayed long enough; mu is held.
 func (s *Store) expired(e *entry) bool {
-	age := time.Since(e.used)
-	return s.options.Keep > 0 && age >= s.options.Keep || age >= abandonedAfter && !e.complete()
+	age, keep := time.Since(e.used), s.options.Keep
+	if e.results && s.options.KeepResults != nil {
+		keep = s.options.KeepResults()
+	}
+	return keep > 0 && age >= keep || age >= abandonedAfter && !e.complete()
 }
 
 // Sweep evicts the bundles that are not in use and have expired or were abandoned, and more of them while

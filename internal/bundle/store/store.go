@@ -65,6 +65,8 @@ type Options struct {
 	Reserve func(disk int64) int64
 	// Keep is how long Sweep leaves a complete bundle after its last use. 0: until its room is needed.
 	Keep time.Duration
+	// KeepResults replaces Keep for the results of HalfForResults. It is called with a lock. Nil: Keep.
+	KeepResults func() time.Duration
 	// HalfForResults limits the bundles with bundle.Manifest.Results to half of the limit and of each share.
 	HalfForResults bool
 	// Durable syncs each object to the disk before it counts as stored. A cache does not need it.

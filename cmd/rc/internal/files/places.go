@@ -91,6 +91,9 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 	}
 	l.Files = nil
 	why, elsewhere := whyNotOnHost(rank, err), "the controllers do not have them"
+	if stored.Evicted(rank) {
+		elsewhere = stored.EvictedText
+	}
 	if s := describe.StoredVersion(rank); s != nil {
 		switch missing, err := l.addStoredRank(ctx, c, rank); {
 		case errors.Is(err, client.ErrBundleLost):

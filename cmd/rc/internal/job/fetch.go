@@ -241,6 +241,8 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	case s.err == nil, ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost):
 	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || begun && !fromHost):
 		return f.openStored(ctx, rank, o, s.err)
+	case stored.Evicted(rank) && (away || errors.Is(s.err, filecopy.ErrDeleted)):
+		s.err = withCause(s.err, stored.EvictedText)
 	case away:
 		s.err = unreadable(rank, s.err)
 	default:

@@ -1,0 +1,148 @@
+package bundling
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"rcd/api"
+	"rcd/fsm/command"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
+)
+
+var _ api.LastCopyBackend = (*Keeper)(nil)
+
+// evictStep is the number of bundles in one results.evict.
+const evictStep = 1000
+
+// keptOf returns the results of finished jobs that are not needed, each once, the least valuable first.
+func (k *Keeper) keptOf(table Table, needed []need) (list []need) {
+	for _, b := range table.KeptResults(k.c.Now().UnixMilli()) {
+		id, err := bundle.ParseSum(b.ID)
+		if err != nil { // the lease table has checked it
+			continue
+		}
+		n := need{key: keyOf(b.Owner, id), job: b.Job.Number, results: true, value: secondCopy, since: time.UnixMilli(b.SinceMS)}
+		switch {
+		case b.Last && b.Outdated:
+			n.value = lastSave
+		case b.Last:
+			n.value = lastCopy
+		}
+		list = append(list, n)
+	}
+	slices.SortStableFunc(list, func(a, b need) int { return int(a.value - b.value) })
+	best := map[store.Key]uint64{} // jobs can have the same results
+	for _, n := range list {
+		best[n.key] = n.job
+	}
+	return without(slices.DeleteFunc(list, func(n need) bool { return best[n.key] != n.job }), needed)
+}
+
+// value is what the loss of a bundle would cost.
+type value int8
+
+const (
+	secondCopy value = iota - 3 // a host has the files too
+	lastSave                    // the last copy of an rc save, after which the job has written other results
+	lastCopy
+	inUse // a job that has not ended needs it; the zero value
+)
+
+// CheckBundle implements api.LastCopyBackend. It touches the bundle, so an eviction that has read an older lease
+// table skips it.
+func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) error {
+	key := keyOf(owner, id)
+	if errors.Is(k.whyDeclined(key), store.ErrShare) { // followers enforce no share, so they may still have it
+		return fmt.Errorf("%w: they are beyond the share of their owner; keep them on the host", api.ErrBundleMissing)
+	}
+	all := k.keepOn(ctx, k.c.Voters(), key, terms{noLease: true})
+	switch {
+	case isStored(all, len(all)):
+		return nil
+	case accepted(all) < majority(len(all)):
+		return errFewResponses
+	}
+	return fmt.Errorf("%w; keep them on the host", api.ErrBundleMissing)
+}
+
+// BeginNeededBundle implements api.LastCopyBackend.
+func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
+	_, share := k.c.Table().Settings().BundleLimits()
+	from := reserveFrom
+	if kept := *k.kept.Load(); len(kept) > 0 && kept[len(kept)-1].value > secondCopy {
+		from = 1 // a follower that is full of last copies must refuse now, when room can still be made
+	}
+	missing, err := k.begin(ctx, owner, manifest, share, from)
+	if !errors.Is(err, api.ErrBundleShare) && !errors.Is(err, api.ErrBundleNoRoom) {
+		return missing, err
+	}
+	if err := k.evicting.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer k.evicting.Release(1)
+	victims, ok := k.plan(ctx, keyOf(owner, bundle.SumOf(manifest)), manifest, share)
+	if !ok {
+		return nil, err
+	}
+	if err := k.giveUp(ctx, victims); err != nil {
+		return nil, err
+	}
+	missing, err = k.begin(ctx, owner, manifest, share, from)
+	if errors.Is(err, api.ErrBundleShare) { // last copies were above the share before; see store.Store.Plan
+		return k.begin(ctx, owner, manifest, 0, from)
+	}
+	return missing, err
+}
+
+// plan returns the last copies without which a majority has room for a bundle, or false if that is not enough.
+func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share int64) (victims []store.Key, ok bool) {
+	var plans [][]store.Key
+	voters := k.c.Voters()
+	ask := func(ctx context.Context, m member) ([]store.Key, error) {
+		return m.plan(ctx, key, manifest, terms{share: share})
+	}
+	// If a plan takes something, that of a slower controller may take less.
+	enough := func(all []response[[]store.Key]) bool {
+		decided := max(accepted(all), len(all)-accepted(all)) >= majority(len(voters))
+		return decided && !slices.ContainsFunc(all, func(r response[[]store.Key]) bool { return len(r.value) > 0 })
+	}
+	for _, r := range askAll(ctx, k, voters, countWithin, ask, enough) {
+		if r.err == nil {
+			plans = append(plans, r.value)
+		}
+	}
+	if len(plans) < majority(len(voters)) {
+		return nil, false
+	}
+	slices.SortFunc(plans, func(a, b []store.Key) int { return len(a) - len(b) })
+	return slices.Concat(plans[:majority(len(voters))]...), true
+}
+
+// giveUp removes last copies from the lease table, after which the controllers can evict them.
+func (k *Keeper) giveUp(ctx context.Context, victims []store.Key) error {
+	byOwner := map[store.Owner][]string{}
+	for _, key := range victims {
+		byOwner[key.Owner] = append(byOwner[key.Owner], key.ID.String())
+	}
+	for owner, ids := range byOwner {
+		slices.Sort(ids)
+		for part := range slices.Chunk(slices.Compact(ids), evictStep) {
+			k.config.Logger.Warn("evicting last copies of results for an unfinished job", "bundles", len(part))
+			if err := k.c.Propose(ctx, &command.ResultsEvict{Owner: owner.String(), Evicted: part}); err != nil {
+				return fmt.Errorf("record an eviction: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// whyDeclined returns why this controller does not fetch a second copy, or nil.
+func (k *Keeper) whyDeclined(key store.Key) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.declined[key]
+}

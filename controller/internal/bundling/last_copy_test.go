@@ -1,0 +1,159 @@
+package bundling
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/api"
+	"rcd/fsm"
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+func (t table) KeptResults(nowMS int64) []fsm.KeptBundle {
+	return slices.DeleteFunc(slices.Clone(t.kept), func(b fsm.KeptBundle) bool { return nowMS-b.SinceMS > t.settings.KeepResults() })
+}
+
+func (n *node) Propose(_ context.Context, body any) error {
+	c, evict := n.cluster, body.(*command.ResultsEvict)
+	c.change(func() {
+		c.table.kept = slices.DeleteFunc(slices.Clone(c.table.kept), func(b fsm.KeptBundle) bool {
+			return b.Owner == evict.Owner && slices.Contains(evict.Evicted, b.ID)
+		})
+	})
+	return nil
+}
+
+// finish adds a finished job with results. kept has their flags.
+func (c *cluster) finish(user, letters string, kept fsm.KeptBundle) tree {
+	c.t.Helper()
+	b := resultsOf(user, letters)
+	c.must(c.upload(b))
+	var j model.Job
+	j.State, j.Identity, j.Submitter = model.JobSucceeded, user, user
+	j.Work = &model.Work{Stored: &model.Version{Bundle: &model.Bundle{ID: b.id.String()}}}
+	kept.Owner, kept.ID = b.owner, b.id.String()
+	kept.Job, kept.SinceMS = &j, time.Now().UnixMilli()
+	c.change(func() {
+		j.Number = c.table.LastJob() + 1
+		c.table.jobs, c.table.kept = append(slices.Clone(c.table.jobs), j), append(slices.Clone(c.table.kept), kept)
+	})
+	c.apply(command.EventResults, j.Number)
+	time.Sleep(3 * tick)
+	return b
+}
+
+// beginNeeded begins a needed bundle, and checks the jobs whose results the lease table has afterwards.
+func (c *cluster) beginNeeded(b tree, want error, jobs ...uint64) {
+	c.t.Helper()
+	_, err := c.leader().BeginNeededBundle(c.t.Context(), b.owner, b.manifest)
+	c.wantError(err, want)
+	var got []uint64
+	for _, kept := range c.leader().Table().KeptResults(0) {
+		got = append(got, kept.Job.Number)
+	}
+	if !slices.Equal(got, jobs) {
+		c.t.Fatalf("the jobs %v have results, want %v", got, jobs)
+	}
+}
+
+func (c *cluster) share(units int64) {
+	c.change(func() { c.table.settings.MaxBundleShareBytes = units * unit })
+}
+
+func TestLastCopiesGoLastAndOnlyForUnfinishedJobs(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.share(20) // for four results
+		c.finish("bob", "ab", fsm.KeptBundle{Last: true})
+		oldest := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
+		c.finish("ann", "cd", fsm.KeptBundle{Last: true})
+		c.finish("ann", "ef", fsm.KeptBundle{Last: true, Outdated: true})
+		second := c.finish("ann", "gh", fsm.KeptBundle{})
+		c.beginNeeded(resultsOf("ann", "ij"), nil, 1, 2, 3, 4, 5)
+		c.wantError(c.upload(resultsOf("ann", "kl")), api.ErrBundleShare)
+		c.beginNeeded(resultsOf("ann", "klmnopqr"), api.ErrBundleShare, 1, 2, 3, 4, 5)
+		c.on(oldest, "c1", "c2", "c3")
+		c.must(c.leader().CheckBundle(t.Context(), oldest.owner, oldest.id))
+		time.Sleep(2 * tick)
+		c.wantError(c.leader().CheckBundle(t.Context(), second.owner, second.id), api.ErrBundleMissing)
+
+		c.beginNeeded(resultsOf("ann", "kl"), nil, 1, 2, 3, 5)
+		c.beginNeeded(resultsOf("ann", "mn"), nil, 1, 3, 5)
+	})
+}
+
+func TestALowerShareCostsOnlyTheRoomThatIsNeeded(t *testing.T) {
+	inCluster(t, func(_ *testing.T, c *cluster) {
+		for _, letters := range []string{"ab", "cd", "ef"} {
+			c.finish("ann", letters, fsm.KeptBundle{Last: true})
+		}
+		c.share(5)
+		c.beginNeeded(resultsOf("ann", "gh"), nil, 2, 3)
+	})
+}
+
+func TestLastCopiesOutlastALimitButNotASubmitOrTheirTime(t *testing.T) {
+	inCluster(t, func(_ *testing.T, c *cluster) {
+		c.change(func() { c.table.settings.KeepResultsMS = (2 * time.Minute).Milliseconds() })
+		first, last := c.finish("ann", "ab", fsm.KeptBundle{Last: true}), c.finish("ann", "cd", fsm.KeptBundle{Last: true})
+		c.limit(4)
+		time.Sleep(2 * sweepEvery)
+		c.on(first, "c1", "c2", "c3")
+		c.beginNeeded(treeOf("bob", "s"), nil, 2)
+		c.must(c.upload(treeOf("bob", "s")))
+		c.on(last, "c1", "c2", "c3")
+		time.Sleep(2 * time.Minute)
+		c.on(last)
+		c.on(treeOf("bob", "s"), "c1", "c2", "c3")
+	})
+}
+
+func TestNewControllersGetTheResultsOfFinishedJobs(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		second, last := c.finish("ann", "ab", fsm.KeptBundle{}), c.finish("ann", "cd", fsm.KeptBundle{Last: true})
+		c.wipe("c2", condition{behind: true})
+		c.wipe("c3", condition{behind: true})
+		time.Sleep(2 * countEvery)
+		c.wantError(c.leader().CheckBundle(t.Context(), last.owner, last.id), api.ErrBundleMissing)
+		reports := func() []string {
+			return []string{c.alarm("c1", wire.AlarmBundlesAtRisk), strings.Join(c.leader().RemovalWarnings(t.Context(), "c1"), "")}
+		}
+		for _, text := range reports() {
+			if !strings.Contains(text, "results of j-1, j-2") {
+				t.Errorf("%q does not name both jobs", text)
+			}
+		}
+		c.set("c2", condition{})
+		c.set("c3", condition{})
+		time.Sleep(retryLast)
+		c.on(second, "c1", "c2", "c3")
+		c.on(last, "c1", "c2", "c3")
+		if text := strings.Join(reports(), ""); text != "" {
+			t.Errorf("after the repair: %q", text)
+		}
+	})
+}
+
+func TestARepairDoesNotUndoAnEviction(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		older, newer := c.finish("ann", "ab", fsm.KeptBundle{}), c.finish("ann", "cd", fsm.KeptBundle{})
+		c.share(5)
+		c.wipe("c2", condition{})
+		c.wipe("c3", condition{})
+		for range 4 {
+			time.Sleep(retryLast)
+			c.on(older, "c1")
+			c.on(newer, "c1", "c2", "c3")
+		}
+		if text := c.alarm("c1", wire.AlarmBundlesAtRisk) + c.alarm("c2", wire.AlarmBundlesNotStored); text != "" {
+			t.Errorf("an alarm about a second copy without room: %q", text)
+		}
+		if got := c.leader().RemovalWarnings(t.Context(), "c1"); len(got) != 1 {
+			t.Errorf("got %q, want a warning about j-1", got)
+		}
+	})
+}

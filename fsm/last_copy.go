@@ -1,0 +1,309 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// The stored results of a finished job are a second copy, which each controller evicts as it likes, or a last
+// copy, which none evicts before results.evict has removed it from the rows.
+
+// keptBelowServedMS is how long controllers without command.LevelServed keep results.
+const keptBelowServedMS = 7 * dayMS
+
+// KeepResultsMS returns how long the controllers keep results after the end of their job.
+func (v *View) KeepResultsMS() int64 {
+	if v.meta.Feature < command.LevelServed {
+		return keptBelowServedMS
+	}
+	return v.settings.KeepResults()
+}
+
+// keptSinceMS returns when that time begins for a finished job.
+func keptSinceMS(j *model.Job) int64 {
+	if j.Work == nil || j.Work.Stored == nil {
+		return j.FinishedAtMS
+	}
+	return max(j.FinishedAtMS, j.Work.Stored.AtMS)
+}
+
+// storedKeys are the keys of a job in the indexes about stored results. The zero key means that it is not in the index.
+type storedKeys struct {
+	needed       [3]namedKey // one for each of model.Work.Bundles
+	kept, gaveUp scheduler.Order
+	worth        namedKey
+}
+
+func storedKeysOf(j *model.Job) (k storedKeys) {
+	if j == nil {
+		return k
+	}
+	bundles := j.Work.Bundles()
+	if j.State.Terminal() && !isSpared(j) {
+		k.worth = namedKey{j.Submitter, scheduler.Order{At: worthOf(j) + j.EndUptimeMS, Number: j.Number}}
+	} else {
+		for i, b := range bundles {
+			k.needed[i] = namedKey{j.OwnerKey() + "/" + b.ID, scheduler.Order{Number: j.Number}}
+		}
+	}
+	if j.State.Terminal() && len(bundles) > 0 {
+		k.kept = scheduler.Order{At: keptSinceMS(j), Number: j.Number}
+	}
+	if j.Work != nil && j.Work.EvictedAtMS != 0 {
+		k.gaveUp = scheduler.Order{At: j.Work.EvictedAtMS, Number: j.Number}
+	}
+	return k
+}
+
+// indexStored updates these indexes. old is nil for a new row, now for a deleted one.
+func (v *View) indexStored(old, now *model.Job) {
+	was, is := storedKeysOf(old), storedKeysOf(now)
+	if was.needed != is.needed { // a bundle can change its position
+		for _, key := range was.needed {
+			v.results.move(key, namedKey{})
+		}
+		for _, key := range is.needed {
+			v.results.move(namedKey{}, key)
+		}
+	}
+	v.keptResults.move(was.kept, is.kept)
+	v.gaveUp.move(was.gaveUp, is.gaveUp)
+	v.byWorth.move(was.worth, is.worth)
+}
+
+// jobsSince returns the jobs in an index by time from a time on, oldest first.
+func (v *View) jobsSince(x *index[scheduler.Order], atMS int64) (rows []*model.Job) {
+	x.tree.Ascend(scheduler.Order{At: atMS}, func(k scheduler.Order) bool {
+		rows = append(rows, v.jobs.get(k.Number))
+		return true
+	})
+	return rows
+}
+
+// EvictedSince returns the jobs of which a last copy was evicted since a time, oldest first. The caller owns the slice.
+func (v *View) EvictedSince(atMS int64) []*model.Job { return v.jobsSince(&v.gaveUp, atMS) }
+
+// KeptBundle has results of a finished job that have not expired.
+type KeptBundle struct {
+	Owner   string // see model.OwnerKey
+	ID      string
+	Job     *model.Job
+	SinceMS int64 // see View.KeepResultsMS
+	// Last: no host is known to have these files. It is never set below command.LevelServed.
+	Last bool
+	// Outdated: it is from rc save, and the job has later results.
+	Outdated bool
+}
+
+// KeptResults returns the bundles of finished jobs at a cluster time, oldest first, and once for each job that
+// has them. Some can also be among NeededBundles. The caller owns the slice.
+func (v *View) KeptResults(nowMS int64) (all []KeptBundle) {
+	for _, j := range v.jobsSince(&v.keptResults, nowMS-v.KeepResultsMS()) {
+		w, owner := j.Work, j.OwnerKey()
+		onHost := v.hostHasResults(w)
+		for _, b := range w.Bundles() {
+			final := w.Current() && hasBundle(w.Stored, b.ID)
+			onlySaved := hasBundle(w.Saved, b.ID) && !final
+			all = append(all, KeptBundle{
+				Owner: owner, ID: b.ID, Job: j, SinceMS: keptSinceMS(j),
+				Last:     v.meta.Feature >= command.LevelServed && (onlySaved || !onHost),
+				Outdated: onlySaved && (onHost || w.Current()),
+			})
+		}
+	}
+	return all
+}
+
+// hostHasResults reports whether the directory of the last attempt of a job is expected to have its results.
+func (v *View) hostHasResults(w *model.Work) bool {
+	a := v.agents.get(w.Run.Host)
+	return a != nil && !a.WrittenOff && !w.LastCopy && !w.Unsaved.Final()
+}
+
+// hasBundle reports whether a version, which can be nil, is one of some bundles. ids is sorted.
+func hasBundle(version *model.Version, ids ...string) bool {
+	if version == nil || version.Bundle == nil {
+		return false
+	}
+	_, found := slices.BinarySearch(ids, version.Bundle.ID)
+	return found
+}
+
+// Releasable returns the versions that a host counts on when it deletes results, or nil if the controllers do
+// not keep them at a cluster time.
+func (v *View) Releasable(b *command.ResultsRelease, nowMS int64) []*model.Version {
+	j := v.jobs.get(b.Job)
+	if j == nil || j.Work == nil {
+		return nil
+	}
+	switch w := j.Work; {
+	case w.Run.Lease != b.Lease, w.Run.Host != b.Host, !w.Current():
+	case j.State.Terminal() && nowMS-keptSinceMS(j) > v.KeepResultsMS():
+	case !b.Rest:
+		return []*model.Version{w.Stored}
+	case w.RestCurrent():
+		return []*model.Version{w.Stored, w.Rest}
+	}
+	return nil
+}
+
+// resultsRelease records that a host may delete its copy of stored results.
+func (t *txn) resultsRelease(b *command.ResultsRelease) outcome {
+	if t.Releasable(b, t.NowMS()) == nil {
+		return reject(command.NoResults, "the results of job %s under lease %s are not stored; keep them on the host", model.JobID(b.Job), model.LeaseID(b.Lease))
+	}
+	t.markLastCopy(t.mustJob(b.Job))
+	return outcome{}
+}
+
+func (t *txn) markLastCopy(j *model.Job) {
+	if w := *j.Work; !w.LastCopy {
+		w.LastCopy = true
+		t.emitResults(t.putWork(j, w), "")
+	}
+}
+
+// markLastCopiesOf is for a host that leaves the cluster, because another machine can take its name.
+func (t *txn) markLastCopiesOf(host string) {
+	if t.meta.Feature < command.LevelServed {
+		return
+	}
+	for _, j := range t.jobsSince(&t.keptResults, t.NowMS()-t.KeepResultsMS()) {
+		if j.Work.Run.Host == host {
+			t.markLastCopy(j)
+		}
+	}
+}
+
+// resultsEvict gives up last copies of an owner, except those that a job has come to need since the proposal.
+func (t *txn) resultsEvict(b *command.ResultsEvict) outcome {
+	ids := slices.DeleteFunc(slices.Sorted(slices.Values(b.Evicted)), func(id string) bool {
+		return len(t.jobsNamed(&t.View.results, b.Owner+"/"+id)) > 0
+	})
+	var evicted []*model.Job
+	for _, kept := range t.KeptResults(t.NowMS()) {
+		if _, named := slices.BinarySearch(ids, kept.ID); named && kept.Last && kept.Owner == b.Owner {
+			evicted = append(evicted, kept.Job)
+		}
+	}
+	evicted = slices.Compact(evicted)
+	for _, j := range evicted {
+		w := withoutBundles(*j.Work, ids)
+		w.EvictedAtMS = t.NowMS()
+		t.emitResults(t.putWork(j, w), EvictionText(&w))
+	}
+	if n := len(evicted); n > 0 {
+		t.notifyEviction(t.mustJob(evicted[n-1].Number), n-1)
+	}
+	return outcome{}
+}
+
+// withoutBundles returns a Work without the versions that are in some bundles. ids is sorted.
+func withoutBundles(w model.Work, ids []string) model.Work {
+	cause := model.UnsavedHostLost // which may return with them
+	if w.LastCopy {
+		cause = model.UnsavedEvicted
+	}
+	if hasBundle(w.Stored, ids...) {
+		if w.Current() {
+			w.Unsaved = cause
+		}
+		w.Stored = nil
+	}
+	if hasBundle(w.Rest, ids...) {
+		if w.RestCurrent() {
+			w.RestUnsaved = cause
+		}
+		w.Rest = nil
+	}
+	if hasBundle(w.Saved, ids...) {
+		w.Saved = nil
+	}
+	return w
+}
+
+// EvictionText tells the owner of a job with model.Work.EvictedAtMS what is gone.
+func EvictionText(w *model.Work) string {
+	what := "its last rc save"
+	switch {
+	case w.Stored == nil && w.Unsaved.Final():
+		what = "its results"
+	case w.Rest == nil && w.RestUnsaved.Final():
+		what = "its files outside of --results"
+	}
+	return "the controllers have deleted the last copy of " + what + " to make room for unfinished jobs"
+}
+
+// notifyEviction adds one webhook for the jobs of an owner, also if they have no Notify.
+func (t *txn) notifyEviction(j *model.Job, others int) {
+	if !t.meta.Webhooks {
+		return
+	}
+	if !t.admitsWebhook(j, MaxNotices, model.WebhookKind.Notice) {
+		t.dropWebhook()
+		return
+	}
+	reason := EvictionText(j.Work)
+	if others > 0 {
+		reason += fmt.Sprintf("; rc status lists %d more", others)
+	}
+	t.addWebhook(model.Webhook{Kind: model.WebhookResultsEvicted, Job: j.Number, Reason: reason})
+}
+
+// Only the row of a job leads to its results, so prunes delete such rows last. In the index byWorth, one of these
+// values is added to an uptime in milliseconds, which is far smaller.
+const (
+	worthHistory int64 = iota << 56
+	worthOnHost        // it may have results on its host; a reader of an array also needs the members without any
+	worthStored
+)
+
+func worthOf(j *model.Job) int64 {
+	switch {
+	case j.Kind != model.KindJob || !j.HasDirectory() || j.NoResults:
+		return worthHistory
+	case len(j.Work.Bundles()) == 0:
+		return worthOnHost
+	}
+	return worthStored
+}
+
+// leadsToResults reports whether a finished job may have results that have not expired.
+func (v *View) leadsToResults(j *model.Job) bool {
+	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && v.NowMS()-keptSinceMS(j) <= v.KeepResultsMS()
+}
+
+// insteadOfResults returns the job to prune in place of one that leadsToResults. It is of the user with the largest
+// history, and the least valuable in the older half of that. So the jobs that have just ended stay.
+func (v *View) insteadOfResults(number uint64, r resource, largest []holder) uint64 {
+	j := v.jobs.get(number)
+	if !v.leadsToResults(j) {
+		return number
+	}
+	user := j.Submitter
+	for _, h := range largest {
+		if v.held.of(h.user)[r] > v.held.of(user)[r] {
+			user = h.user
+		}
+	}
+	first, end := v.byUserEnd.rank(namedKey{user, firstOrder}), v.byUserEnd.rank(namedKey{user, lastOrder})
+	if first == end { // all are spared
+		return number
+	}
+	oldest, _ := v.byUserEnd.tree.GetAt(first)
+	if !v.leadsToResults(v.jobs.get(oldest.Number)) {
+		return oldest.Number
+	}
+	middle, _ := v.byUserEnd.tree.GetAt((first + end - 1) / 2)
+	for _, worth := range []int64{worthHistory, worthOnHost} {
+		k, _ := v.byWorth.tree.GetAt(v.byWorth.rank(namedKey{user, scheduler.Order{At: worth}}))
+		if k.name == user && !middle.Order.Less(scheduler.Order{At: k.At - worth, Number: k.Number}) {
+			return k.Number
+		}
+	}
+	return oldest.Number
+}
