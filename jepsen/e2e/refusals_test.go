@@ -89,7 +89,7 @@ func TestAJobMovesFromAHostWithoutRoomForItsFiles(t *testing.T) {
 	small.FillDisk(t)
 	c.statusHas("host small gets no jobs with files", true)
 	_, metrics, err := c.Get(c.Leader(), "/metrics")
-	for _, want := range []string{`rc_host_unable{ability="files",host="small"} 1`, `rc_jobs_returned_total{cause="refused"} 1`} {
+	for _, want := range []string{`rc_host_unable{ability="files",host="small"} 1`, `rc_jobs_returned_total{cause="refused"} 2`} { // j-2 has returned for its last resort
 		if !strings.Contains(string(metrics), want) {
 			t.Errorf("the metrics lack %s: %v\n%s", want, err, metrics)
 		}
