@@ -321,3 +321,33 @@ func TestTheGoClientSavesUploadsAndReadsResults(t *testing.T) {
 		t.Errorf("a replaced version: %v", err)
 	}
 }
+
+func TestTheRestHasReportsOfItsOwn(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelServed})
+		c.must(&command.FeatureRaise{Level: command.LevelServed})
+		n.submit(submitResults)
+		c.start(1)
+		n.requeueFirst()
+		steps := uploadSteps(1, 0)
+		begin := steps[beginResultsRoute]
+		n.refuses(command.UploadNotWanted, begin[0], begin[1]+"&part=1", "rc_box", begin[2]) // the paths are first
+		n.refuses(wire.CodeBadRequest, begin[0], begin[1]+"&part=2", "rc_box", begin[2])
+		n.refuses(wire.CodeBadRequest, "POST", steps[reportRoute][1], "rc_box", `{"lease":1,"part":2}`)
+		n.report(1, 0, `"unsaved":"no_room","sizes":{"files":1,"rest_files":2}`)
+		wantSame(t, *c.job(1).Work.Sizes, model.ResultSizes{Files: 1, RestFiles: 2})
+		for _, route := range []string{beginResultsRoute, putResultsRoute, storeResultsRoute} {
+			n.wants(200, steps[route][0], steps[route][1]+"&part=1", "rc_box", steps[route][2])
+		}
+		for _, outcome := range []string{`"unsaved":"no_room"`, `"bundle":{"id":"` + idOf(firstResults) + `"}`} {
+			before := c.machine.Index()
+			for range 2 {
+				n.report(1, 0, `"part":1,`+outcome)
+			}
+			wantSame(t, c.machine.Index(), before+1)
+		}
+		if w := c.job(1).Work; !w.RestCurrent() || w.Current() {
+			t.Errorf("want only the rest stored: %+v", w)
+		}
+	})
+}

@@ -30,6 +30,7 @@ func TestAJobInAContainerSavesAndReadsResults(t *testing.T) {
 		return append(args, "--", "/usr/bin/bash", "-c", script)
 	}
 	c.says(t, 0, []string{"stored the results of job j-1: 1 file"},
-		run("box:gpu0", "/usr/bin/mkdir out; echo 1 > out/saved; "+bin.RC+" save && echo 2 > out/last", "--results", "out")...)
+		run("box:gpu0", "/usr/bin/mkdir out; echo 1 > out/saved; "+bin.RC+" save && echo 2 > out/last; /usr/bin/ln -s $PWD/out/last out/link", "--results", "out")...)
 	c.wantOutput("1\n2\n", run("far:gpu0", "/usr/bin/cat out/saved out/last", "--from", "j-1")...)
+	c.wantOutput("2\n", run("far:gpu0", "/usr/bin/cat out/link", "--from", "j-1")...)
 }

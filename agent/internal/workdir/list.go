@@ -48,9 +48,13 @@ func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, kept time.
 		stop := context.AfterFunc(ctx, func() { _ = out.Close() })
 		dir := filepath.Join(root, model.JobID(number))
 		o := readOrigin(dir)
+		listed := Selection{Paths: o.resultPaths()}
+		if o.KeepsAll {
+			listed.Part = model.PartAll
+		}
 		// After an error, the reader has left, or finds the list cut.
 		_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
-			for f, err := range d.results(ctx, dir, Selection{Paths: o.resultPaths()}) {
+			for f, err := range d.results(ctx, dir, listed) {
 				if !yield(f.Entry, explainListing(err)) {
 					return
 				}
