@@ -265,7 +265,7 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 			continue
 		}
 		r.Waiting = append(r.Waiting, history.Waiting{
-			Directory: j.Bundle != nil || len(j.Results)+len(j.From) > 0, Refused: len(j.RefusedBy) > 0,
+			Directory: j.Bundle != nil || len(j.Results)+len(j.From) > 0, Refused: len(j.RefusedBy) > 0, Fetches: j.Work != nil && j.Work.FetchFrom != "",
 			Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts,
 			Preemptible: j.Preemptible, Claims: len(j.Claim) > 0 || len(j.Gates) > 0 || j.Work != nil && j.Work.BoundTo != "", Kept: j.HeldAfter != "" || j.TakesOver != "",
 		})

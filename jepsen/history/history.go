@@ -177,6 +177,8 @@ type Waiting struct {
 	// Directory: it needs room for files. Refused: a host has refused it, and it avoids that host.
 	Directory bool `json:"directory,omitempty"`
 	Refused   bool `json:"refused,omitempty"`
+	// Fetches: it needs files from a host, so it uses no devices that are reserved for another job.
+	Fetches bool `json:"fetches,omitempty"`
 }
 
 // Output is what a client has received of the output of a job, which prints the numbers from 1 to Want.

@@ -290,6 +290,7 @@ func TestSetsAndReservationsAreChecked(t *testing.T) {
 		"job before the reservation":  {[4]Device{kept, awaited}, []Waiting{eve, set}, ""},
 		"job beside the reservation":  {[4]Device{kept, awaited, free}, []Waiting{set, one}, "one waited"},
 		"background, unknown start":   {[4]Device{kept, endless}, []Waiting{set, filler}, "filler waited"},
+		"background that fetches":     {[4]Device{kept, endless}, []Waiting{set, {Job: "filler", Preemptible: true, Fetches: true}}, ""},
 		"background, known start":     {[4]Device{kept, awaited, {Unlimited: true}}, []Waiting{set, filler}, ""},
 		"the same above its quota":    {[4]Device{kept, awaited, ofEve}, []Waiting{eve, set}, ""},
 		"idle because of a quota":     {[4]Device{free, ofEve}, []Waiting{eve}, "one waited"},

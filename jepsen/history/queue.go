@@ -47,7 +47,7 @@ func (h *History) needlessWait(r Read) string {
 		promised := !startUnknown && slices.ContainsFunc(r.Devices, func(d Device) bool { return d.Reserved == w.Job })
 		free := r.where(func(d Device) bool {
 			open := d.Usable || d.Claimable && !w.Preemptible && !promised
-			allowed := d.Reserved == "" || d.Reserved == w.Job || w.Preemptible && startUnknown
+			allowed := d.Reserved == "" || d.Reserved == w.Job || w.Preemptible && startUnknown && !w.Fetches
 			return open && allowed && (w.Device == "" || w.Device == d.ID) && !h.mayAvoid(r, w, hostOf(d.ID))
 		})
 		if !w.Claims && w.fits(free) && !h.behindHiddenReservation(r, i) {
