@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"rcd/jepsen/exe"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -18,7 +19,10 @@ import (
 // from it raises both, and adds results, secrets and services.
 const lastWithoutResults = "83b98e1c6e0b69888be55698ad879e1ace780561"
 
-// upgrade is a cluster of lastWithoutResults, whose operator follows docs/operate/maintenance.md.
+// lastWithoutServing is the same for feature level 5 and agent protocol 7, with which hosts serve results.
+const lastWithoutServing = "1b7539bcddeb15ca24ff08353d2e61914d25c2a1"
+
+// upgrade is a cluster of one of these commits, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
 	before   *Cluster         // the same cluster, for the old rc
@@ -45,7 +49,11 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.before.MustRC("raft", "snapshot", "save", backup)
 		u.before.MustRC("status")
 		u.wantRefusals()
-		u.wantAccount("upgrade them")
+		if u.hadResults() {
+			u.wantAccount("rc-token_")
+		} else {
+			u.wantAccount("upgrade them")
+		}
 
 		u.eachController(bin, u.wantRefusals)
 		u.upgradeAgent(bin, box)
@@ -68,14 +76,14 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.upgradeAgent(bin, far)
 		u.upgradeAgent(bin, box)
 		u.releaseLevel()
-		u.wantOldHostAvoided(drained)
+		u.wantOldHostAvoided(drained, w.finished)
 		u.wantNewFeatures()
 		u.finishOldWork(w)
 		u.wantAccount("rc-token_")
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	}, lastWithoutResults)
+	}, lastWithoutResults, lastWithoutServing)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {
@@ -95,6 +103,8 @@ func startUpgrade(t *testing.T, old Binaries) *upgrade {
 	}
 	return u
 }
+
+func (u *upgrade) hadResults() bool { return u.level >= 4 }
 
 func (u *upgrade) featureLevel() uint32 {
 	var members wire.Members
@@ -253,13 +263,17 @@ func (u *upgrade) wantRefusals() {
 	table := filepath.Join(dirWith(u.t, "runs.csv", "a,b\n1,2\n3,4\n"), "runs.csv")
 	job := u.before.submit("run", "-n", "--detach", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--", "touch", "out")
 	u.before.MustRC("wait", job)
-	for _, n := range u.Nodes {
-		for _, args := range [][]string{
+	refused := [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}}
+	if !u.hadResults() {
+		refused = append(refused, [][]string{
 			run("--results", "out"), run("--no-results", "--sync", filepath.Dir(table)), run("--from", job), run("--secret", "KEY"),
 			run("--each", "@"+table, "--env", "B={b}"), {"again", job, "--resume", "--detach"},
 			append([]string{"service", "set", "model", "-d", spareDevice}, never...),
 			{"token", "create", "--role", "caller", "--name", "chatbot", "--secret"},
-		} {
+		}...)
+	}
+	for _, n := range u.Nodes {
+		for _, args := range refused {
 			cmd, stdout, stderr := u.RC(u.t.Context(), args...)
 			cmd.Env = append(cmd.Env, "RC_CONTROLLER="+n.URL, "KEY=only-for-ann")
 			err := cmd.Run()
@@ -287,12 +301,16 @@ func (u *upgrade) releaseLevel() {
 }
 
 // wantOldHostAvoided checks that a host with an old agent gets no new options, and is still drained after its upgrade.
-func (u *upgrade) wantOldHostAvoided(host *Proc) {
-	for _, args := range [][]string{{"run", "--detach", "--results", "out"}, {"run", "--detach", "--env", "KEY=only-for-ann", "--secret", "KEY"}, {"service", "set", "model"}} {
+func (u *upgrade) wantOldHostAvoided(host *Proc, source string) {
+	refused := [][]string{{"run", "--detach", "--from", source + ":out"}}
+	if !u.hadResults() {
+		refused = append(refused, [][]string{{"run", "--detach", "--results", "out"}, {"run", "--detach", "--env", "KEY=only-for-ann", "--secret", "KEY"}, {"service", "set", "model"}}...)
+	}
+	for _, args := range refused {
 		u.says(u.t, 3, []string{"host spare has an older version"}, append(args, "-d", "spare:gpu2", "--", "true")...)
 	}
 	u.install(bin, host)
-	u.waitPrinted("spare:gpu0", "devices", "--select", "rcd_account=shared")
+	u.waitPrinted("spare:gpu0", "devices", "--select", fmt.Sprint(model.ProtocolLabel, "=", wire.AgentProtocol))
 	u.outputMatches("new fans", "devices")
 }
 
@@ -301,6 +319,9 @@ func (u *upgrade) wantNewFeatures() {
 	table := filepath.Join(dirWith(u.t, "runs.csv", "a,b\n1,2\n3,4\n"), "runs.csv")
 	array := u.submit("run", "-n", "--detach", "-d", spareDevice, "--each", "@"+table, "--results", "out", "--", "sh", "-c", "echo {a}{b} >out")
 	u.wantOutput("12\n34\n", "run", "-n", "-d", "far:gpu9", "--from", array, "--", "sh", "-c", "cat from/*/out | sort")
+
+	source := u.submit("run", "-n", "--detach", "-d", spareDevice, "--results", ".", "--", "touch", "model", "score")
+	u.wantOutput("score\n", "run", "-n", "-d", "far:gpu9", "--from", source+":score", "--", "ls")
 
 	u.server.set("-d", "far:gpu9", "--share", "all")
 	u.server.token = u.submit("token", "create", "--role", "caller", "--name", "chatbot", "--secret")
