@@ -160,6 +160,20 @@ func (s *step) interruptedEnd(was, is *model.Job) {
 	}
 }
 
+// noBackfill checks that a job that fetches files gets no device of a promise, unless it has a higher priority.
+func (s *step) noBackfill(got *model.Job, d *model.Device) {
+	was, is := s.old.Reservation(), s.now.Reservation()
+	if got.FetchFrom() == "" || was == nil || is == nil {
+		return
+	}
+	if !was.Promise || was.Job != is.Job || got.Priority > s.now.Job(is.Job).Priority || got.AdminPriority {
+		return
+	}
+	if slices.Equal(was.Devices, is.Devices) && slices.Contains(is.Devices, d.ID) {
+		s.fail("law 6: job %d fetches files, and got %s, which is promised to job %d", got.Number, d.ID, is.Job)
+	}
+}
+
 // victim checks a job that the entry preempts.
 func (s *step) victim(j *model.Job) {
 	s.w.count("victim signalled")

@@ -710,20 +710,6 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 	}
 }
 
-// noBackfill checks that a job that fetches files gets no device of a promise, unless it has a higher priority.
-func (s *step) noBackfill(got *model.Job, d *model.Device) {
-	was, is := s.old.Reservation(), s.now.Reservation()
-	if got.FetchFrom() == "" || was == nil || is == nil {
-		return
-	}
-	if !was.Promise || was.Job != is.Job || got.Priority > s.now.Job(is.Job).Priority || got.AdminPriority {
-		return
-	}
-	if slices.Equal(was.Devices, is.Devices) && slices.Contains(is.Devices, d.ID) {
-		s.fail("law 6: job %d fetches files, and got %s, which is promised to job %d", got.Number, d.ID, is.Job)
-	}
-}
-
 // before reports whether a is ahead of b in the queue, without fair turns.
 func (s *step) before(a, b *model.Job) bool {
 	if s.aging == 0 && a.Priority != b.Priority {
