@@ -263,7 +263,12 @@ func (u *upgrade) wantRefusals() {
 	table := filepath.Join(dirWith(u.t, "runs.csv", "a,b\n1,2\n3,4\n"), "runs.csv")
 	job := u.before.submit("run", "-n", "--detach", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--", "touch", "out")
 	u.before.MustRC("wait", job)
-	refused := [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}}
+	for _, args := range [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}} {
+		if out, stderr, code := u.exitOf("", args...); code == 0 {
+			u.t.Errorf("rc %q is accepted below feature level 5\n%s%s", args, out, stderr)
+		}
+	}
+	var refused [][]string
 	if !u.hadResults() {
 		refused = append(refused, [][]string{
 			run("--results", "out"), run("--no-results", "--sync", filepath.Dir(table)), run("--from", job), run("--secret", "KEY"),
