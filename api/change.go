@@ -62,7 +62,7 @@ func (s *server) changeArray(ctx context.Context, c *call, in wire.ChangeRequest
 func jobChange(c *call, in wire.ChangeRequest) (*command.JobChange, error) {
 	body := &command.JobChange{
 		By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
-		MaxRuntimeS: in.MaxRuntimeSeconds, Name: in.Name, NoResults: in.NoResults,
+		MaxRuntimeS: in.MaxRuntimeSeconds, Name: in.Name, NoResults: in.NoResults, StopWaiting: in.StopWaiting,
 	}
 	if in.Priority != nil {
 		if err := model.CheckPriority(*in.Priority); err != nil { // before the conversion can overflow

@@ -11,23 +11,24 @@ import (
 )
 
 type changeCmd struct {
-	Jobs       []string      `arg:"" name:"job" help:"Complete IDs of queued jobs, holds or arrays."`
-	MaxRuntime time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means the limit of the device."`
-	Priority   priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
-	Name       string        `placeholder:"NAME" help:"New name; '' removes it."`
-	AtOnce     int           `placeholder:"N" help:"Of an array: run at most N jobs at the same time; 0 means no limit."`
-	NoResults  bool          `help:"Start on any host, without the results that the job waits for, and store no more."`
-	As         string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	Jobs        []string      `arg:"" name:"job" help:"Complete IDs of queued jobs, holds or arrays."`
+	MaxRuntime  time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means the limit of the device."`
+	Priority    priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
+	Name        string        `placeholder:"NAME" help:"New name; '' removes it."`
+	AtOnce      int           `placeholder:"N" help:"Of an array: run at most N jobs at the same time; 0 means no limit."`
+	StopWaiting bool          `help:"Start without the files that the job cannot get now; later results still follow it."`
+	NoResults   bool          `help:"Start on any host, without the results that the job waits for, and store no more."`
+	As          string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	resultFlag
 }
 
 func (v *changeCmd) Run(a *app, c *client.Client) error {
 	o := client.ChangeOptions{
 		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), Priority: ifGiven(a, "priority", int(v.Priority)), Name: ifGiven(a, "name", v.Name),
-		NoResults: v.NoResults, AtOnce: ifGiven(a, "at-once", v.AtOnce),
+		NoResults: v.NoResults, StopWaiting: v.StopWaiting, AtOnce: ifGiven(a, "at-once", v.AtOnce),
 	}
 	if o == (client.ChangeOptions{}) {
-		return &failure.Usage{Text: "nothing to change; add --max-runtime, --priority, --name, --at-once or --no-results"}
+		return &failure.Usage{Text: "nothing to change; add --max-runtime, --priority, --name, --at-once, --stop-waiting or --no-results"}
 	}
 	if v.AtOnce < 0 {
 		return &failure.Usage{Text: "--at-once is negative; use a number of jobs, or 0 for no limit"}

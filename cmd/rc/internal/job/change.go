@@ -58,6 +58,9 @@ func newOptions(o client.ChangeOptions) string {
 	default:
 		parts = append(parts, fmt.Sprintf("the name %q", *o.Name))
 	}
+	if o.StopWaiting {
+		parts = append(parts, "permission to start without missing files")
+	}
 	if o.NoResults {
 		parts = append(parts, "--no-results")
 	}

@@ -82,6 +82,8 @@ func (e Ended) String() string {
 type Retried struct {
 	JobID   string
 	Attempt wire.Attempt
+	// Unfetched: a fetch of the job has failed, so an attempt that has not started may have used no retry.
+	Unfetched bool
 }
 
 func (e Retried) String() string {
@@ -91,6 +93,9 @@ func (e Retried) String() string {
 	switch e.Attempt.Code {
 	case model.EndRequeued.String(), model.EndPreempted.String(), model.EndTimedOut.String():
 		return fmt.Sprintf("job %s was queued again; %s", e.JobID, describe.AttemptText(e.Attempt))
+	}
+	if e.Unfetched && e.Attempt.StartedAt == nil {
+		return fmt.Sprintf("job %s is back in the queue; %s", e.JobID, describe.AttemptText(e.Attempt))
 	}
 	return fmt.Sprintf("job %s was retried; %s", e.JobID, describe.AttemptText(e.Attempt))
 }

@@ -74,7 +74,7 @@ func (t *attemptReporter) update(emit func(Event), job *wire.Job) {
 	for _, attempt := range job.EarlierAttempts {
 		last, number := t.last.Load(), int32(attempt.Number)
 		if number > last && t.last.CompareAndSwap(last, number) {
-			emit(Retried{JobID: job.ID, Attempt: attempt})
+			emit(Retried{JobID: job.ID, Attempt: attempt, Unfetched: job.Unfetched > 0})
 		}
 	}
 	t.notes.update(emit, job)

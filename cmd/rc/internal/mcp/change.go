@@ -11,12 +11,13 @@ import (
 
 // ChangeArgs are the arguments of the tool change. Those that are missing keep their value.
 type ChangeArgs struct {
-	Job        string  `json:"job" jsonschema:"Complete ID of a queued job, hold or array of yours."`
-	MaxRuntime string  `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 2h."`
-	Priority   *int    `json:"priority,omitempty" jsonschema:"From -10 to 10; higher starts sooner."`
-	Name       *string `json:"name,omitempty" jsonschema:"Another name."`
-	AtOnce     *int    `json:"at_once,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
-	NoResults  bool    `json:"no_results,omitempty" jsonschema:"Start on any host, without the files that it waits for."`
+	Job         string  `json:"job" jsonschema:"Complete ID of a queued job, hold or array of yours."`
+	MaxRuntime  string  `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 2h."`
+	Priority    *int    `json:"priority,omitempty" jsonschema:"From -10 to 10; higher starts sooner."`
+	Name        *string `json:"name,omitempty" jsonschema:"Another name."`
+	AtOnce      *int    `json:"at_once,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
+	StopWaiting bool    `json:"stop_waiting,omitempty" jsonschema:"Start without the files that it waits for."`
+	NoResults   bool    `json:"no_results,omitempty" jsonschema:"The same, and store no more."`
 }
 
 // Change changes a queued job or array.
@@ -25,11 +26,11 @@ func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Ans
 	if err := cmp.Or(err, job.CheckLimit("max_runtime", limit)); err != nil {
 		return nil, err
 	}
-	o := client.ChangeOptions{Submitter: t.conf.Submitter, Priority: in.Priority, Name: in.Name, NoResults: in.NoResults, AtOnce: in.AtOnce}
+	o := client.ChangeOptions{Submitter: t.conf.Submitter, Priority: in.Priority, Name: in.Name, NoResults: in.NoResults, StopWaiting: in.StopWaiting, AtOnce: in.AtOnce}
 	if limit != 0 {
 		o.MaxRuntime = &limit
 	} else if o == (client.ChangeOptions{Submitter: o.Submitter}) {
-		return nil, &failure.Usage{Text: "nothing to change; add max_runtime, priority, name, at_once or no_results"}
+		return nil, &failure.Usage{Text: "nothing to change; add max_runtime, priority, name, at_once, stop_waiting or no_results"}
 	}
 	changed, text, err := t.cluster(nil).Change(ctx, in.Job, o)
 	if err != nil {

@@ -1,0 +1,37 @@
+package e2e
+
+import (
+	"testing"
+)
+
+func TestTheLastSaveAndTheRestOutliveTheirHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	far := c.AddHost("far", 1)
+	run := []string{"run", "-n", "-d", "far:gpu0", "--results", "out"}
+	c.MustRC(append(run, "--", "sh", "-c", "mkdir out; echo 1 > out/score; echo 2 > out/model; echo 3 > scratch")...)
+	c.waitStored(true, "j-1")
+	c.says(t, 0, []string{"outside of --results: 1 file", "only on host far"}, "wait", "j-1")
+	id := c.submit(append(run, "--detach", "--", "sh", "-c",
+		`mkdir out; echo good > out/last; echo kept > rest; trap 'echo torn > out/last; exit 1' TERM; `+bin.RC+` save; sleep 1000 & wait`)...)
+	c.waitStored(false, id)
+	c.says(t, 0, []string{"results of 1 job are only on host far", "j-1 of ", "rc cp j-1:. j-1"}, "drain", "far", "--deadline", "0s")
+	c.copies(t, 0, nil, "out/model=2 out/score=1 scratch=3", "j-1:.")
+	c.says(t, 0, []string{"3 files", "the controllers and host far"}, "files", "j-1")
+
+	c.loseHostsQuickly()
+	c.PowerOff(far)
+	c.says(t, 2, []string{"j-1 of ", "--yes"}, "retire", "--host", "far")
+	c.UntilRC("retire", "--host", "far", "--yes")
+	c.copies(t, 0, nil, "out/last=torn rest=kept", id+":.")
+	c.copies(t, 0, []string{"rc save"}, "out/last=good", "--saved", id+":.")
+	c.says(t, 0, []string{"2 files"}, "files", id)
+	c.says(t, 0, []string{"1 file,"}, "files", id, "--saved")
+	c.copies(t, 0, []string{"outside of --results are missing"}, "out/model=2 out/score=1", "j-1:.")
+	c.copies(t, 3, []string{"omit --saved"}, "", "--saved", "j-1:.")
+	c.says(t, 3, []string{"omit --saved"}, "again", "j-1", "--resume", "--saved")
+
+	c.MustRC("again", id, "--resume", "--saved", "--gpus", "1", "--", "grep", "good", "out/last")
+	c.MustRC("again", id, "--resume", "--gpus", "1", "--", "grep", "kept", "rest")
+	c.MustRC("run", "-n", "--from", "1:out/score", "--", "sh", "-c", "test -f out/score && test ! -e out/model")
+}
