@@ -91,9 +91,6 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 	}
 	l.Files = nil
 	why, elsewhere := whyNotOnHost(rank, err), "the controllers do not have them"
-	if stored.Evicted(rank) {
-		elsewhere = stored.EvictedText
-	}
 	if s := describe.StoredVersion(rank); s != nil {
 		switch missing, err := l.addStoredRank(ctx, c, rank); {
 		case errors.Is(err, client.ErrBundleLost):
@@ -110,6 +107,9 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 				sharedWarning{rank.ID, "the stored results are listed, and later changes may be missing: " + why})
 			return nil
 		}
+	}
+	if stored.Evicted(rank) {
+		return &unlisted{failure.NotFound(stored.EvictedText), sharedWarning{rank.ID, stored.EvictedText}}
 	}
 	if errors.Is(err, filecopy.ErrDeleted) {
 		return &unlisted{

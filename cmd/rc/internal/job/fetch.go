@@ -100,6 +100,9 @@ func (f *fetcher) fromHostOnly(ctx context.Context, job *wire.Job, o client.Copy
 	if err == nil && result.Files == 0 && path.Clean(o.From) == "." {
 		err = removedError(job)
 	}
+	if stored.Evicted(job) && (failure.HasCode(err, codeHostSilent) || errors.Is(err, filecopy.ErrDeleted)) {
+		return id, result, failure.NotFound(stored.EvictedText)
+	}
 	if failure.HasCode(err, codeHostSilent) {
 		err = unreadable(job, f.awayError(hostOfFiles(job)))
 	}
@@ -242,7 +245,7 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || begun && !fromHost):
 		return f.openStored(ctx, rank, o, s.err)
 	case stored.Evicted(rank) && (away || errors.Is(s.err, filecopy.ErrDeleted)):
-		s.err = withCause(s.err, stored.EvictedText)
+		s.err = failure.NotFound(stored.EvictedText)
 	case away:
 		s.err = unreadable(rank, s.err)
 	default:
