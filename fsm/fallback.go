@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -100,6 +101,22 @@ func (v *View) reliesOnFallback(j *model.Job) bool {
 		l := storedLocation(j, w, part)
 		return l.outdated && isOlder(l.version, w.Fallback) && (away || ranksFetch || l.unsaved.Final())
 	})
+}
+
+// regainLost gives the queued jobs that rely on their fallback the newer files of a lost host that has returned. Else
+// they would prefer the host with the older files, or wait a day for it. A program that is still there may never stop.
+func (t *txn) regainLost(b *command.AgentRegister, rebooted bool) {
+	for _, j := range t.jobsNamed(&t.directories, b.Host) {
+		w := j.WorkState()
+		if j.State != model.JobQueued || !w.Run.Served || w.Unsaved != model.UnsavedHostLost {
+			continue
+		}
+		remains := !rebooted && slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: w.Run.Lease})
+		if w.Fallback != nil && t.reliesOnFallback(j) && !remains {
+			setUnsaved(&w, 0)
+			t.emitResults(t.putWork(j, w), "")
+		}
+	}
 }
 
 func hasFallbackOn(j *model.Job, host string) bool {

@@ -57,6 +57,7 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 	if b.Protocol < model.ProtocolResults {
 		t.abandonUploads(b.Host, model.UnsavedOldHost)
 	}
+	t.regainLost(b, rebooted)
 	t.confirmAttempts(b)
 	t.addReportedFaults(b)
 	t.adopt(b)

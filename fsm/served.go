@@ -19,6 +19,12 @@ func (v *View) servesResults(host string) bool {
 	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent && scheduler.Supports(d, needs) })
 }
 
+// isDowngraded reports whether a host is known to lack model.ProtocolServed. One whose devices are all absent, as
+// after a failed update of its driver, still serves its files.
+func (v *View) isDowngraded(host string) bool {
+	return !v.servesResults(host) && slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent })
+}
+
 // location is the newest copy of a part of what a job has written. Without version and run, there is none.
 type location struct {
 	version *model.Version // on the controllers

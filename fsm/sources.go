@@ -219,13 +219,16 @@ func checkSource(j *model.Job, identity, submitter string) outcome {
 // and the controllers may have evicted its bundle.
 func (t *txn) reopened(j *model.Job) model.Work {
 	w := j.WorkState()
+	if j.State.Terminal() && !w.Read && w.RestUnsaved == model.UnsavedUnreadable {
+		w.RestUnsaved = 0 // no upload would show that the owner has repaired it
+	}
 	w.Read = true
 	if !j.State.Terminal() || w.Run.Lease == 0 {
 		return w
 	}
 	w.Stored = t.unlessEvicted(w.Stored)
 	w.Rest, w.Saved = t.unlessEvicted(w.Rest), t.unlessEvicted(w.Saved)
-	if w.Run.Served && t.agents.get(w.Run.Host) != nil && !t.servesResults(w.Run.Host) {
+	if w.Run.Served && t.isDowngraded(w.Run.Host) {
 		w.Run.Served = false
 	}
 	if w.Run.Served {

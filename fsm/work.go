@@ -127,6 +127,9 @@ func (t *txn) endRun(row *model.Job) {
 	if w.Run.Lease == row.Lease {
 		w.Run.EndedAtMS = t.NowMS()
 		setUnsaved(&w, t.uploadObstacle(row.Host))
+		if w.Run.Served && w.Unsaved == model.UnsavedOldHost && !t.isDowngraded(row.Host) {
+			setUnsaved(&w, 0)
+		}
 		if a := t.agents.get(row.Host); a != nil && a.Silent {
 			setUnsaved(&w, model.UnsavedHostLost)
 		}

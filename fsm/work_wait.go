@@ -217,6 +217,10 @@ func (t *txn) applyNeed(j *model.Job, n need) {
 		return
 	}
 	if !n.isStored(j) {
+		if (j.FetchFrom() != "" || awaitsHost(j)) && n.fetch == "" { // hosts may have lacked room only for those files
+			t.forgetRefusals(t.Ranks(j))
+			j = t.mustJob(j.Number)
+		}
 		j = t.putWork(j, t.waiting(j.WorkState(), n))
 	}
 	switch {
