@@ -1,16 +1,19 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"rcd/internal/mux"
+	"rcd/wire"
 )
 
 // torchPython returns a Python that has PyTorch, or skips the test.
@@ -109,4 +112,54 @@ func TestADisturbedTrainingEndsWithTheWeightsOfAnUndisturbedOne(t *testing.T) {
 		t.Errorf("the weights have the hash %q, want %q", got, want)
 	}
 	t.Logf("%sthe weights have the hash %s", c.MustRC("logs", id), want)
+}
+
+func TestALargeCheckpointOutsideOfTheResultsMovesTwiceWithDefaultSettings(t *testing.T) {
+	python := torchPython(t)
+	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
+	c.Timeout = 3 * time.Minute
+	c.AddHost("far", 2)
+	code, err := os.ReadFile("testdata/large.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	train := func(pauses ...string) string {
+		return c.submit(append([]string{"run", "-n", "--detach", "--gpus", "1", "--sync", dirWith(t, "train.py", string(code)), "--results", "out",
+			"--grace-signal=USR1@5m", "--max-runtime", "1h", "--", python, "train.py"}, pauses...)...)
+	}
+	weights := func(id string) string {
+		return c.MustRC("run", "-n", "--gpus", "1", "--from", id, "--", "cat", "out/weights")
+	}
+	want := weights(train())
+
+	c.MustRC("drain", "far")
+	id := train("10", "20")
+	move := func(from, to string, step int) {
+		c.Eventually("the pause", func() error {
+			if out := c.MustRC("logs", id); !strings.Contains(out, fmt.Sprintf("%s:gpu0 waits at step %d", from, step)) {
+				return errors.New(out)
+			}
+			return nil
+		})
+		c.MustRC("undrain", to)
+		c.MustRC("drain", from, "--detach")
+		c.MustRC("requeue", id)
+	}
+	move("box", "far", 10)
+	move("far", "box", 20)
+	c.Eventually("a part of the fetch", func() error {
+		var now wire.Fetch
+		if err := c.read(c.Leader(), "/v1/jobs/"+id+"/fetch", &now); err != nil || now.Total < 3e9 || now.Bytes < 5e8 || now.Bytes > 2e9 {
+			return fmt.Errorf("%+v, %v", now, err)
+		}
+		return nil
+	})
+	c.Leader().End(syscall.SIGKILL)
+	c.MustRC("wait", id)
+	c.waitPrinted("box:gpu0 starts at step 20", "logs", id)
+	c.wantNotes(id)
+	if got := weights(id); got != want || len(want) != 65 {
+		t.Errorf("the weights have the hash %q, want %q", got, want)
+	}
+	t.Log(c.MustRC("logs", id), c.MustRC("describe", id))
 }
