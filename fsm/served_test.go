@@ -310,3 +310,19 @@ func TestAJobFromLevelFourIsBoundAlsoOnAHostThatServes(t *testing.T) {
 	l.ok(stored(j, "1"))
 	l.wantStart(j, "b", ":1")
 }
+
+func TestAReaderWhoseSourceIsGoneContinuesInItsDirectory(t *testing.T) {
+	l := hostsThatServe(t, "a", "b")
+	source := l.finished("a", 0)
+	l.ok(&command.HostDrain{Host: "a"})
+	j := l.queued(reading(source))
+	l.ok(tooLarge(source))
+	j = l.wantStart(j, "b", ":@a")
+	other := l.displace(j)
+	l.ok(stored(j, "1"))
+	l.switchOff("a")
+	l.ok(&command.DeviceRetire{Host: "a"})
+	l.wantBound(j, "b", "files of its sources")
+	l.ok(exited(other, "i1", 0))
+	l.wantStart(j, "b", "reuse")
+}

@@ -147,14 +147,19 @@ func (v *View) needOf(j *model.Job, cache *needCache) need {
 		*cache = needCache{j.Template, v.needOfReader(j)}
 	}
 	n := cache.need
-	switch {
-	case own.fetch == "" || n.gated():
-	case n.gone != "" && j.Hosts <= 1: // its directory still has what it got from them
-		return need{bound: j, host: own.fetch, cause: model.UnsavedDeleted}
-	default:
+	if n.gone != "" && canContinueInPlace(j) { // its directory still has what it got from them
+		return need{bound: j, host: j.Work.Run.Host, cause: model.UnsavedDeleted}
+	}
+	if own.fetch != "" && !n.gated() {
 		n.fetch = own.fetch
 	}
 	return n
+}
+
+// canContinueInPlace reports whether the directory of the last attempt of a job still exists, as far as is known.
+func canContinueInPlace(j *model.Job) bool {
+	w := j.Work
+	return j.Hosts <= 1 && w != nil && w.Run.Served && !w.Unsaved.Final()
 }
 
 // needOfReader returns how a queued job of rank 0 waits for its sources.
