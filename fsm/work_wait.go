@@ -405,7 +405,7 @@ func (v *View) boundReason(j *model.Job) WaitReason {
 	if n.bound != j {
 		whose = "the results of " + n.bound.ID()
 	}
-	if v.meta.Feature >= command.LevelServed {
+	if j.KeepsAll {
 		flag = "--stop-waiting"
 	}
 	why := fmt.Sprintf("which cannot store %s, because %s; the host tries again every 10 minutes", whose, n.cause.Text())
