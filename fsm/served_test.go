@@ -144,6 +144,17 @@ func TestARankGetsThePathsOfAllAndItsOwnRest(t *testing.T) {
 	l.wantDirectory(first, "fallback")
 }
 
+func TestARankHasANoteAboutASourceThatOnlyTheFirstCanRead(t *testing.T) {
+	l := hostsThatServe(t, "a", "b")
+	source := l.finished("a", 0)
+	spec := withBundle(gpus(1, 2, 0), "0")
+	spec.From = reading(source).From
+	ranks := l.ok(submit(spec)).Jobs
+	l.many(&command.JobChange{Job: ranks[0].Number, By: "ann", StopWaiting: true}, unsaved(source, model.UnsavedUnreadable))
+	l.wantStart(ranks[0], "a", ":@a")
+	l.wantStart(ranks[1], "b", "", "cannot read")
+}
+
 func TestAReaderFetchesOnePathFromSeveralHosts(t *testing.T) {
 	l := hostsThatServe(t, "a", "b", "c")
 	first, second := l.finished("a", 0), l.finished("b", 0)

@@ -50,7 +50,7 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	}
 	// The host fetches the layers now. An upload that ends before the program starts comes too late.
 	w.Lacks = nil
-	if row.Rank == 0 {
+	if row.Rank == 0 || row.KeepsAll {
 		w.Lacks = t.missingOfSources(row)
 	}
 }

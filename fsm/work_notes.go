@@ -41,16 +41,24 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	} else if prepared.Lost {
 		add(model.WorkNote{Kind: model.NoteLost, WrittenAtMS: t.storedAtMS(j)})
 	}
-	if j.Rank != 0 {
+	if j.Rank != 0 && (!j.KeepsAll || t.notesSource(j)) {
 		return notes
 	}
 	if note := cmp.Or(t.missingOfSources(j), w.Lacks); note != nil {
 		add(*note)
 	}
-	if prepared != nil && prepared.Replaced > 0 && w.Run.IsZero() {
+	if prepared != nil && prepared.Replaced > 0 && w.Run.IsZero() && j.Rank == 0 {
 		add(model.WorkNote{Kind: model.NoteReplaced, Count: prepared.Replaced})
 	}
 	return notes
+}
+
+// notesSource reports whether a rank of a job has a note about a source for the present attempt. Rank 0 alone
+// cannot tell: it may be on the host of the source, and each rank resumes other files outside of the paths.
+func (v *View) notesSource(j *model.Job) bool {
+	return slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool {
+		return slices.ContainsFunc(rank.WorkState().Notes, func(n model.WorkNote) bool { return n.Attempt == j.Attempt+1 && n.Source != 0 })
+	})
 }
 
 // missingOwn returns the note about what the last attempt of a job has written and this one lacks. Rank 0
