@@ -603,7 +603,7 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 			job.Devices = []string{j.DeviceID}
 		}
 		job.Requeues, job.Preemptions, job.Limit = j.Requeues, j.Preemptions, time.Duration(j.MaxRuntimeSeconds)*time.Second
-		job.Refusals, job.Member = j.Refusals, j.ArrayIndex != nil
+		job.Refusals, job.Unfetched, job.Member = j.Refusals, j.Unfetched, j.ArrayIndex != nil
 		for _, a := range j.EarlierAttempts {
 			if a.Code != "host_lost" {
 				job.Reported = append(job.Reported, a.Number)

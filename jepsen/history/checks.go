@@ -52,7 +52,7 @@ func checkRuns(h *History) (found []Violation) {
 	}
 	submitted, ended, begun := h.submitted(), h.ended(), h.begun()
 	for _, j := range h.Jobs {
-		allowed := 1 + j.Requeues + j.Preemptions + j.Refusals
+		allowed := 1 + j.Requeues + j.Preemptions + j.Refusals + j.Unfetched
 		if s := submitted[j.ID]; s != nil && s.Retries > 0 {
 			allowed += min(s.Retries, h.endingFaults(s.Call, cmp.Or(ended[j.ID], h.Length)))
 		}

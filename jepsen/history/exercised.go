@@ -38,7 +38,7 @@ func (h *History) Exercised() []Count {
 		{"jobs on several hosts that were preempted", ran(func(j Job, _ *Submit) bool { return j.Rank == 1 && j.Preemptions > 0 })},
 		{"requeues", requeues},
 		{"jobs that were retried", ran(func(j Job, _ *Submit) bool {
-			return slices.ContainsFunc(runs[j.ID].records, func(u Use) bool { return u.Attempt > 1+j.Requeues+j.Preemptions+j.Refusals })
+			return slices.ContainsFunc(runs[j.ID].records, func(u Use) bool { return u.Attempt > 1+j.Requeues+j.Preemptions+j.Refusals+j.Unfetched })
 		})},
 		{"holds of failed jobs", holds},
 		{"takeovers of such holds", takeovers},

@@ -241,6 +241,8 @@ type Job struct {
 	Limit       time.Duration `json:"limit,omitempty"` // 0: none
 	// Refusals counts the starts that a host has refused. Each is an attempt.
 	Refusals int `json:"refusals,omitempty"`
+	// Unfetched counts the attempts that could not fetch their files from another host.
+	Unfetched int `json:"unfetched,omitempty"`
 	// Reported are the earlier attempts whose end their host has reported, as far as the job still lists them.
 	Reported []int `json:"reported,omitempty"`
 	// Member: it belongs to an array.
