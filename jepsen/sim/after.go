@@ -51,7 +51,7 @@ func (x *checker) parentOf(d model.Dependency) (p parent, known bool) {
 		p.succeeded = p.succeeded && j.State == model.JobSucceeded
 		p.failed = p.failed || j.State.Terminal() && j.State != model.JobSucceeded
 		p.placed = p.placed || j.Lease != 0 || j.Attempt > 0
-		p.started = p.started || j.StartUptimeMS != 0 || j.Attempt > j.Refusals
+		p.started = p.started || j.StartUptimeMS != 0 || j.Attempt > j.Refusals+j.Unfetched
 	}
 	return p, known
 }

@@ -12,7 +12,9 @@ import (
 
 // newCluster reports whether a run is that of a cluster that was set up with this build. It has the
 // highest feature level before its first host, and so fair turns. Other runs reach a level by chance.
-func (w *World) newCluster() bool { return w.options.Script == nil && w.options.Seed%3 == 0 }
+func (w *World) newCluster() bool {
+	return w.options.Script == nil && w.options.Seed%3 == 0 || w.options.served && w.options.Seed%4 > 0
+}
 
 // raiseLevel lets the first leader raise the feature level, once it has recorded the controllers.
 func (w *World) raiseLevel() {

@@ -50,6 +50,7 @@ type checker struct {
 	counted    []*run                // those whose start an entry has recorded
 	histories  map[uint64]*history   // by job
 	oldAgents  map[string]bool       // hosts whose registered agent does not know results
+	protocols  map[string]int        // of the registered agents
 	listedAt   map[string]uint64     // the index of the last keep list of a host that was checked
 	lastOldJob uint64                // the last one submitted below the level of results
 }
@@ -63,6 +64,7 @@ func newChecker(w *World) *checker {
 		preemptAfter: 10 * time.Minute, maxKeepS: 30 * 60, placed: map[uint64]placement{}, stopped: map[uint64]bool{},
 		retries: map[uint64]uint32{}, endBy: map[uint64]int64{},
 		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, oldAgents: map[string]bool{}, listedAt: map[string]uint64{},
+		protocols: map[string]int{},
 	}
 }
 
@@ -292,6 +294,9 @@ func (x *checker) duties(e *epoch) {
 	if w.log.leader != e.n || w.log.term != e.term || v.Index() != x.last.Index() || !w.log.majority() ||
 		w.now < w.log.stalled || len(w.log.tail) > 0 || e.admitting > 0 {
 		return
+	}
+	if w.options.served {
+		x.overdueWaits(e)
 	}
 	uptimeMS := v.EpochUptimeMS() + (w.now - e.began).Milliseconds()
 	for _, d := range v.Devices() {

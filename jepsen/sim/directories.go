@@ -17,10 +17,11 @@ import (
 // retryUploadAfter is shorter than on a real host, so that a run has several tries.
 const retryUploadAfter = time.Minute
 
-// file is the one file that a program writes, at a path in a directory.
+// file is a file that a program writes, at a path in a directory.
 type file struct {
-	path  string
-	lease uint64
+	path    string
+	lease   uint64
+	outside bool // of outPath
 }
 
 // files has how often each file was written.
@@ -29,14 +30,14 @@ type files map[file]int
 // add writes other files below a path.
 func (f files) add(path string, other files) {
 	for name, writes := range other {
-		f[file{path, name.lease}] = writes
+		f[file{path, name.lease, name.outside}] = writes
 	}
 }
 
 // has reports whether all other files are below a path, and none is older.
 func (f files) has(path string, other files) bool {
 	for name, writes := range other {
-		if f[file{path, name.lease}] < writes {
+		if f[file{path, name.lease, name.outside}] < writes {
 			return false
 		}
 	}
@@ -51,6 +52,7 @@ type directory struct {
 	madeBy  uint64   // the lease for which it was made
 	lease   uint64   // of the last order that has used it
 	runs    []uint64 // the leases whose programs have started in it
+	last    *run     // of these
 	// protectedTo is the index from which on a list can release it.
 	protectedTo uint64
 }
@@ -67,9 +69,10 @@ type disk struct {
 type upload struct {
 	lease   uint64
 	request uint32
+	part    model.Part
 }
 
-func uploadOf(u wire.Upload) upload { return upload{u.Lease, u.Request} }
+func uploadOf(u wire.Upload) upload { return upload{u.Lease, u.Request, u.Part} }
 
 func (h *host) directory(number uint64) *directory {
 	if i := slices.IndexFunc(h.directories, func(d *directory) bool { return d.number == number }); i >= 0 {
@@ -98,18 +101,29 @@ func (h *host) prepare(j *job, o wire.Order) (took time.Duration, ok bool) {
 	case d != nil && len(d.runs) > 0 && (order.Reuse || h.w.broken(QuirkReuseOlder)):
 		prepared.Reused = true
 	default:
-		h.deleteDirectory(d)
+		staged := h.serves() && order.KeepsAll // until startWork, so that the old one can be fetched
+		if !staged {
+			h.deleteDirectory(d)
+		}
 		d = &directory{number: order.Number, madeBy: j.key.Lease, results: files{}, inputs: files{}}
 		if order.Layers && !h.writeLayers(j, d, &prepared) {
 			return 0, false
 		}
-		h.directories = append(h.directories, d)
+		if !staged {
+			h.directories = append(h.directories, d)
+		}
 		if h.w.chance(20) {
 			took = h.w.between(0, 4*time.Second)
 		}
 	}
 	d.lease, d.protectedTo = j.key.Lease, max(d.protectedTo, o.Index)
-	j.work = &run{JobRef: j.key, host: h, dir: d, prepared: prepared, old: h.old, follows: follows}
+	j.work = &run{JobRef: j.key, host: h, dir: d, prepared: prepared, old: h.old, follows: follows, fetches: h.serves(), paths: o.Start.Results}
+	view := h.w.checker.last
+	if row := view.Job(j.key.Job); row != nil && row.Hosts > 1 && row.Lease == j.key.Lease && h.serves() {
+		if ranks := view.Ranks(row); ranks[0].FetchFrom() != "" || row.Rank > 0 && ranks[0].State == model.JobQueued {
+			j.together = ranks
+		}
+	}
 	return took, true
 }
 
@@ -121,6 +135,10 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 		return false
 	}
 	for _, layer := range view.Layers(row) {
+		h.w.note("%s: %d/%d gets %+v", h.name, row.Number, row.Lease, layer)
+		if h.w.broken(QuirkFetchNoRest) && layer.Parts[0].Part == model.PartRest {
+			continue
+		}
 		to := d.inputs
 		if layer.Own {
 			to = d.results
@@ -132,9 +150,18 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 			}
 			local, stored := h.directory(part.Directory), h.w.bundles[part.Bundle]
 			switch {
+			case part.Host != "" && !h.serves():
+				return false
+			case part.Host != "":
+				got, cause := h.fetch(model.JobRef{Job: number, Lease: part.Lease}, part)
+				if cause != 0 {
+					j.fault = &model.FetchFault{Job: number, Lease: part.Lease, Part: part.Part, Cause: cause}
+					return false
+				}
+				to.add(layer.Path, got)
 			case local != nil && local.madeBy <= part.Lease:
 				h.w.count("source read from its directory")
-				to.add(layer.Path, local.results)
+				to.add(layer.Path, local.results.part(part.Results, part.Part))
 			case part.Directory == 0 && !stored.gone:
 				to.add(layer.Path, stored.files)
 			case layer.Source == model.JobID(row.FirstRank()):
@@ -156,7 +183,12 @@ func (h *host) startWork(j *job) {
 	}
 	r.got, r.gotInputs, r.left = maps.Clone(r.dir.results), maps.Clone(r.dir.inputs), maps.Clone(r.dir.results)
 	r.before, r.tooLarge = slices.Clone(r.dir.runs), h.w.chance(20)
-	r.dir.runs = append(r.dir.runs, r.Lease)
+	r.dir.runs, r.dir.last = append(r.dir.runs, r.Lease), r
+	if h.w.options.served {
+		r.tooLarge, r.restTooLarge, r.unreadable, r.skipped = h.w.chance(45), h.w.chance(45), h.w.chance(3), h.w.skipped
+		h.deleteDirectory(h.directory(r.dir.number))
+		h.directories = append(h.directories, r.dir)
+	}
 	h.w.checker.programs[r.JobRef] = r
 	if h.w.rng.IntN(8) > 0 {
 		h.write(j)
@@ -170,6 +202,9 @@ func (h *host) write(j *job) {
 		return
 	}
 	r.dir.results[file{lease: r.Lease}]++
+	if h.w.options.served && h.w.rng.IntN(3) > 0 {
+		r.dir.results[file{lease: r.Lease, outside: true}]++
+	}
 	r.left = maps.Clone(r.dir.results)
 	if h.w.chance(25) && h.w.checker.last.FeatureLevel() >= command.LevelResults {
 		h.w.clients.propose(command.Request{}, &command.ResultsSave{JobRef: r.JobRef}, func(response) {})
@@ -198,6 +233,7 @@ func (s *session) sendDirectories() {
 	if s.w.broken(QuirkKeepOnlyActive) {
 		list.Keep = slices.DeleteFunc(list.Keep, func(n uint64) bool { j := view.Job(n); return j == nil || !j.State.Active() })
 	}
+	s.distortOld(&list)
 	s.w.checker.listed(s.h, list)
 	s.toHost(func() {
 		if s.h.session == s && s.h.observe(s.e.term, list.Index) {
@@ -208,6 +244,9 @@ func (s *session) sendDirectories() {
 
 func (h *host) receiveDirectories(list wire.Directories) {
 	h.list = list
+	if h.serves() {
+		h.deleteOld(list.Superseded, "superseded directory")
+	}
 	for _, u := range list.Uploads {
 		if h.w.now >= h.nextTry[uploadOf(u)] && (!u.Failed || !h.w.broken(QuirkUploadOnce)) {
 			h.beginUpload(u)
@@ -228,17 +267,26 @@ func (h *host) beginUpload(u wire.Upload) {
 	if d != nil && u.Request == 0 && h.inUse(d) {
 		return
 	}
-	b := command.ResultsReport{JobRef: u.JobRef, Host: h.name, Request: u.Request}
+	b := command.ResultsReport{JobRef: u.JobRef, Host: h.name, Request: u.Request, Part: u.Part}
+	var selected files
+	if d != nil && slices.Contains(d.runs, u.Lease) {
+		selected = d.results.part(u.Results, u.Part)
+		if u.Served && u.Part == model.PartPaths {
+			paths, rest := int64(len(selected)), int64(len(d.results)-len(selected))
+			b.Sizes = &model.ResultSizes{Files: paths, Bytes: paths, RestFiles: rest, RestBytes: rest}
+		}
+	}
 	switch r := h.w.checker.programs[u.JobRef]; {
-	case d == nil || !slices.Contains(d.runs, u.Lease):
+	case selected == nil:
 		b.Unsaved = model.UnsavedDeleted
-	case r.tooLarge && !h.w.faultFree:
+	case (r.tooLarge && u.Part == model.PartPaths || r.restTooLarge && u.Part == model.PartRest) && !h.w.faultFree:
 		b.Unsaved = model.UnsavedTooLarge
 	case h.w.chance(10):
 		b.Unsaved = oneOf(h.w, model.UnsavedFailed, model.UnsavedShareUsed, model.UnsavedNoRoom, model.UnsavedUnreadable, model.UnsavedChanged)
-	case len(d.results) > 0:
+	case len(selected) > 0:
+		r.uploaded = r.uploaded || u.Request == 0
 		b.Bundle = &model.Bundle{ID: fmt.Sprintf("f%063x", len(h.w.bundles))}
-		h.w.bundles[b.Bundle.ID] = &bundle{of: r, files: maps.Clone(d.results)}
+		h.w.bundles[b.Bundle.ID] = &bundle{of: r, files: selected}
 	}
 	took := oneOf(h.w, h.w.between(0, time.Second), h.w.between(0, 15*time.Second))
 	h.nextTry[key] = h.w.now + took + responseTimeout
@@ -254,11 +302,11 @@ func (h *host) reportUpload(b command.ResultsReport) {
 	if s == nil {
 		return
 	}
-	h.w.note("%s: reports the results of %d/%d (request %d): %q", h.name, b.Job, b.Lease, b.Request, b.Unsaved)
+	h.w.note("%s: reports the results of %d/%d (part %d, request %d): %q", h.name, b.Job, b.Lease, b.Part, b.Request, b.Unsaved)
 	s.toLeader(func() {
 		s.e.propose(&b, func(a response) {
 			if a.is(command.OK) && b.Unsaved != 0 {
-				h.nextTry[upload{b.Lease, b.Request}] = h.w.now + retryUploadAfter
+				h.nextTry[upload{b.Lease, b.Request, b.Part}] = h.w.now + retryUploadAfter
 			}
 		})
 	})
@@ -267,14 +315,19 @@ func (h *host) reportUpload(b command.ResultsReport) {
 	}
 }
 
+// mayDelete reports whether no job needs a directory, as far as the host knows.
+func (h *host) mayDelete(d *directory) bool {
+	recorded := slices.ContainsFunc(h.jobs, func(j *job) bool { return j.known && j.work != nil && j.work.dir == d })
+	return !recorded && h.list.Index >= d.protectedTo && !slices.Contains(h.list.Keep, d.number)
+}
+
 // freeDisk deletes each directory that the host may delete, as on a full disk.
 func (h *host) freeDisk() {
 	if !h.up || h.old {
 		return
 	}
 	for _, d := range slices.Clone(h.directories) {
-		recorded := slices.ContainsFunc(h.jobs, func(j *job) bool { return j.known && j.work != nil && j.work.dir == d })
-		if !recorded && h.list.Index >= d.protectedTo && !slices.Contains(h.list.Keep, d.number) {
+		if h.mayDelete(d) {
 			h.w.checker.deleted(h, d)
 			h.deleteDirectory(d)
 		}

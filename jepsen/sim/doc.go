@@ -18,6 +18,7 @@
 // reports.
 //
 // Start with Run in sim.go, then checker.go and step.go for the laws, with arrays.go, after.go,
-// turns.go, returns.go, keep.go and results_check.go; node.go and leader.go replace raftnode and
-// controller, session.go the connections, and host.go, stops.go and directories.go the agent.
+// turns.go, returns.go, keep.go, results_check.go and served_check.go; node.go and leader.go replace
+// raftnode and controller, session.go the connections, and host.go, stops.go, directories.go and
+// served.go the agent.
 package sim

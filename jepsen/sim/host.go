@@ -29,6 +29,8 @@ type host struct {
 	// container: the agent is the first process of its PID namespace, so its jobs end with it.
 	container bool
 	old       bool // its agent has the protocol before results
+	// storesOnly: its agent has model.ProtocolResults. downgraded: it has once replaced a newer one.
+	storesOnly, downgraded bool
 
 	devices []model.DeviceSpec
 	leftOut string        // a device that the current configuration omits, or ""
@@ -78,8 +80,10 @@ type job struct {
 	grace   time.Duration // from its grace signal to its kill; 0: it gets no signal
 	warned  bool          // it has got that signal, or the SIGTERM of a stop
 	// used lists the periods in which it used its GPUs, the last of which may not have ended.
-	used []period
-	work *run // nil: it has no directory
+	used     []period
+	work     *run              // nil: it has no directory
+	fault    *model.FetchFault // why it has not got its files
+	together []*model.Job      // all its ranks, if they fetch files
 }
 
 func newHost(w *World, i int) *host {
@@ -92,6 +96,9 @@ func newHost(w *World, i int) *host {
 		h.addDevice()
 	}
 	h.old = w.followsResults() && w.rng.IntN(6) == 0
+	if w.options.served {
+		h.old, h.storesOnly = false, h.old
+	}
 	return h
 }
 
@@ -263,6 +270,9 @@ func (h *host) hello() wire.Hello {
 	}
 	if h.old {
 		hello.Protocol = model.ProtocolResults - 1
+	}
+	if h.storesOnly {
+		hello.Protocol = model.ProtocolResults
 	}
 	for _, d := range h.devices {
 		d.Begun = h.fence.Begun[d.Name]
@@ -444,7 +454,11 @@ func (h *host) reconfigure() {
 	}
 	h.manual = h.manual != (rng.IntN(10) == 0)
 	if h.w.followsResults() && rng.IntN(2) == 0 { // mostly an upgrade
-		h.old = rng.IntN(8) == 0
+		if older := rng.IntN(8) == 0; h.w.options.served {
+			h.storesOnly, h.downgraded = older, h.downgraded || older && !h.storesOnly
+		} else {
+			h.old = older
+		}
 	}
 	h.leftOut = ""
 	if rng.IntN(5) == 0 && len(h.devices) > 1 {
@@ -608,10 +622,14 @@ func (h *host) execute(o wire.Order) *job {
 		if !h.begin(j, o) {
 			return nil
 		}
-		if h.refuses(j, &o.Start.JobSpec) {
+		if h.refuses(j, &o.Start.JobSpec, o.Start.Workdir) {
 			break
 		}
 		took, ok := h.prepare(j, o)
+		if j.fault != nil {
+			h.failFetch(j)
+			break
+		}
 		if !ok {
 			h.end(j, model.Outcome{End: model.EndStartFailed, Origin: model.OriginHost, ExitCode: new(int32(-1)), Reason: "cannot get its files"})
 			break
@@ -657,6 +675,9 @@ func (h *host) spawn(j *job, spec *model.JobSpec) {
 	case j.killing.Reason != "":
 		h.end(j, j.killing.Outcome())
 		return
+	case h.awaitsRanks(j):
+		h.w.after(500*time.Millisecond, func() { h.spawn(j, spec) })
+		return
 	case h.w.chance(3):
 		h.end(j, model.Outcome{End: model.EndStartFailed, Origin: model.OriginJob, ExitCode: new(int32(-1)), Reason: "no such program"})
 		return
@@ -689,6 +710,8 @@ func (h *host) spawn(j *job, spec *model.JobSpec) {
 	switch {
 	case spec.Kind == model.KindHold || slices.Contains(spec.Command, endless):
 		runtime = time.Hour
+	case slices.Contains(spec.Command, training):
+		runtime += 20 * time.Second
 	case spec.KeepS > 0 && h.w.rng.IntN(4) > 0:
 		runtime, code = runtime/4, 2
 	case h.w.options.Seed%4 == 0 && slices.Contains(j.devices, "gpu0"):

@@ -55,7 +55,7 @@ type epoch struct {
 func (n *node) begin(term uint64) {
 	w := n.w
 	e := &epoch{
-		w: w, n: n, term: term, began: w.now, wall: w.clock().Add(n.wall), live: rc.NewLiveness(w.clock()),
+		w: w, n: n, term: term, began: w.now, wall: w.clock().Add(w.skipped + n.wall), live: rc.NewLiveness(w.clock()),
 		sessions: map[string]*session{}, ordered: map[model.JobRef]bool{}, digests: fsm.NewComparison(n.id),
 		reported: map[uint64]time.Duration{}, ticks: map[any]int{},
 	}
@@ -63,7 +63,7 @@ func (n *node) begin(term uint64) {
 	w.epochs = append(w.epochs, e)
 	body := &command.EpochBegin{Node: n.id, Webhooks: true, WallMS: e.wall.UnixMilli()}
 	if !w.chance(20) { // otherwise no clock of another node is recent enough
-		body.MedianMS = w.clock().Add(w.anyNode().wall).UnixMilli()
+		body.MedianMS = w.clock().Add(w.skipped + w.anyNode().wall).UnixMilli()
 	}
 	b := e.newBatch()
 	b.add(w.encode(command.Request{}, body), nil)

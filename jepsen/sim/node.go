@@ -39,7 +39,10 @@ type snapshot struct {
 func newNode(w *World, i int) *node {
 	n := &node{w: w, id: "c" + string(rune('1'+i)), knows: oneOf[uint32](w, 1, 2, 3, 3, 3, 3), wall: w.between(-time.Second, time.Second)}
 	if w.followsResults() { // one in six is not upgraded yet
-		n.knows = min(n.knows+2, w.topLevel())
+		n.knows = min(n.knows+2, command.LevelResults)
+	}
+	if w.options.served {
+		n.knows++
 	}
 	if w.newCluster() {
 		n.knows = w.topLevel()

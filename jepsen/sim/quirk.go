@@ -6,6 +6,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	rc "rcd/session"
+	"rcd/wire"
 )
 
 // Quirk is a deliberate fault in a simulated part, or simulates a fault in the state machine. Each
@@ -14,35 +15,41 @@ type Quirk string
 
 // The quirks of the simulated parts.
 const (
-	QuirkNoFence          Quirk = "hosts start any lease, even an old one"
-	QuirkForgetOutcome    Quirk = "hosts delete an outcome once it is sent, before the ack"
-	QuirkAdmitInVerdict   Quirk = "a hello does not wait for a sweep in flight"
-	QuirkAttachUnseen     Quirk = "a sweep ignores that a host was admitted and is not attached yet"
-	QuirkOrderAhead       Quirk = "a deposed leader that has not noticed it orders jobs that a later term placed"
-	QuirkForgetOrders     Quirk = "a leader does not record which orders it has sent"
-	QuirkJudgeOnce        Quirk = "a leader reports the silence of a host only until its devices are unknown, and until it is written off"
-	QuirkReportAbsent     Quirk = "a leader reports an agent as returned while a device that the host no longer declares is unknown"
-	QuirkFalseProof       Quirk = "hosts report that no process is left without checking"
-	QuirkNoRestSweep      Quirk = "a leader without evidence proposes no sweep, even when the pause of a suspect device is over"
-	QuirkMoveAgain        Quirk = "leadership moves in every epoch while a write-off is withheld"
-	QuirkForgetFacts      Quirk = "hosts treat facts as acked once they are sent"
-	QuirkTrustOldAcks     Quirk = "hosts assume that the table has what was acked last, although they have sent other facts since"
-	QuirkAckRejected      Quirk = "leaders ack facts that were rejected as a whole because a device had just been retired"
-	QuirkIgnorePending    Quirk = "leaders compare facts with rows that a proposal in flight may still change"
-	QuirkKeepUnregistered Quirk = "leaders keep sessions of agents that are not registered"
-	QuirkRepeatWithheld   Quirk = "leaders report a withheld write-off again and again"
-	QuirkProveAhead       Quirk = "hosts send a proof while orders wait for the disk"
-	QuirkOldProof         Quirk = "leaders accept a proof that they requested before the latest quarantine of the host"
-	QuirkStartLate        Quirk = "hosts start jobs however long the order has waited for the disk"
-	QuirkNoExtend         Quirk = "leaders send no orders to extend jobs"
-	QuirkNoWatchdog       Quirk = "hosts let processes run past their limits"
-	QuirkIgnoreClients    Quirk = "leaders do not report silent clients of holds"
-	QuirkFalseIdle        Quirk = "hosts report GPUs as idle that are in use"
-	QuirkReportEarly      Quirk = "hosts report the end of a stopped job at its signal"
-	QuirkStopAnyAttempt   Quirk = "hosts apply a late stop to the next attempt"
-	QuirkReuseOlder       Quirk = "hosts start a job in the directory of any earlier attempt"
-	QuirkUploadOnce       Quirk = "hosts do not try a failed upload again"
-	QuirkKeepOnlyActive   Quirk = "leaders list only the directories of jobs that have devices"
+	QuirkNoFence           Quirk = "hosts start any lease, even an old one"
+	QuirkForgetOutcome     Quirk = "hosts delete an outcome once it is sent, before the ack"
+	QuirkAdmitInVerdict    Quirk = "a hello does not wait for a sweep in flight"
+	QuirkAttachUnseen      Quirk = "a sweep ignores that a host was admitted and is not attached yet"
+	QuirkOrderAhead        Quirk = "a deposed leader that has not noticed it orders jobs that a later term placed"
+	QuirkForgetOrders      Quirk = "a leader does not record which orders it has sent"
+	QuirkJudgeOnce         Quirk = "a leader reports the silence of a host only until its devices are unknown, and until it is written off"
+	QuirkReportAbsent      Quirk = "a leader reports an agent as returned while a device that the host no longer declares is unknown"
+	QuirkFalseProof        Quirk = "hosts report that no process is left without checking"
+	QuirkNoRestSweep       Quirk = "a leader without evidence proposes no sweep, even when the pause of a suspect device is over"
+	QuirkMoveAgain         Quirk = "leadership moves in every epoch while a write-off is withheld"
+	QuirkForgetFacts       Quirk = "hosts treat facts as acked once they are sent"
+	QuirkTrustOldAcks      Quirk = "hosts assume that the table has what was acked last, although they have sent other facts since"
+	QuirkAckRejected       Quirk = "leaders ack facts that were rejected as a whole because a device had just been retired"
+	QuirkIgnorePending     Quirk = "leaders compare facts with rows that a proposal in flight may still change"
+	QuirkKeepUnregistered  Quirk = "leaders keep sessions of agents that are not registered"
+	QuirkRepeatWithheld    Quirk = "leaders report a withheld write-off again and again"
+	QuirkProveAhead        Quirk = "hosts send a proof while orders wait for the disk"
+	QuirkOldProof          Quirk = "leaders accept a proof that they requested before the latest quarantine of the host"
+	QuirkStartLate         Quirk = "hosts start jobs however long the order has waited for the disk"
+	QuirkNoExtend          Quirk = "leaders send no orders to extend jobs"
+	QuirkNoWatchdog        Quirk = "hosts let processes run past their limits"
+	QuirkIgnoreClients     Quirk = "leaders do not report silent clients of holds"
+	QuirkFalseIdle         Quirk = "hosts report GPUs as idle that are in use"
+	QuirkReportEarly       Quirk = "hosts report the end of a stopped job at its signal"
+	QuirkStopAnyAttempt    Quirk = "hosts apply a late stop to the next attempt"
+	QuirkReuseOlder        Quirk = "hosts start a job in the directory of any earlier attempt"
+	QuirkUploadOnce        Quirk = "hosts do not try a failed upload again"
+	QuirkKeepOnlyActive    Quirk = "leaders list only the directories of jobs that have devices"
+	QuirkFetchNoRest       Quirk = "hosts fetch only the paths of results"
+	QuirkReleasePaths      Quirk = "hosts delete a whole directory when its paths of results are stored"
+	QuirkReleaseUnrecorded Quirk = "leaders let hosts delete stored results without an entry"
+	QuirkSupersedeAll      Quirk = "leaders list the directory of each earlier attempt as superseded"
+	QuirkAlwaysFallback    Quirk = "leaders list a fallback as such while the host of the next attempt is silent"
+	QuirkKeepNoSources     Quirk = "leaders do not list the directories that finished jobs serve"
 	// The checker does not compare the damaged copy, so only checkpoints can detect it.
 	QuirkDamagedCopy Quirk = "one controller applies a submission with another submitter"
 )
@@ -85,6 +92,8 @@ const (
 	QuirkMachineAnyVersion   Quirk = "the results of any attempt count as those of the last one"
 	QuirkMachineNoRefusals   Quirk = "a refusal counts as any other failure of a host"
 	QuirkMachineDropsSaves   Quirk = "the version of rc save is not recorded"
+	QuirkMachineNoWait       Quirk = "jobs do not wait for the files of a silent host"
+	QuirkMachineNoFetchFault Quirk = "a failed fetch counts as any other failure of a host"
 )
 
 func (w *World) broken(q Quirk) bool { return w.options.Quirk == q }
@@ -121,6 +130,25 @@ func (e *epoch) distort(sweep *command.Sweep, worth bool, contacts []rc.Contact)
 		}
 	}
 	return sweep, worth
+}
+
+// distortOld changes what a list says about the directories of attempts that have ended.
+func (s *session) distortOld(list *wire.Directories) {
+	if s.w.options.Quirk == "" {
+		return
+	}
+	for _, d := range filter(s.h.directories, func(d *directory) bool { return d.last != nil && d.last.ended }) {
+		j, old := s.e.n.m.View().Job(d.last.Job), model.OldDirectory{Number: d.number, Lease: d.last.Lease}
+		switch {
+		case j == nil || j.Work == nil:
+		case s.w.broken(QuirkSupersedeAll) && j.Work.Run.Lease > old.Lease:
+			list.Superseded = append(list.Superseded, old)
+		case s.w.broken(QuirkAlwaysFallback) && j.Work.Fallback != nil && j.Work.Fallback.Lease == old.Lease:
+			list.Fallbacks = append(list.Fallbacks, old)
+		case s.w.broken(QuirkKeepNoSources) && j.State.Terminal() && !j.Storing():
+			list.Keep = slices.DeleteFunc(list.Keep, func(n uint64) bool { return n == d.number })
+		}
+	}
 }
 
 // mutated returns the bytes that a node applies for an entry, and where the results of the original
@@ -178,6 +206,10 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 					return []any{&command.JobEnqueue{Jobs: []model.JobSpec{{Pinned: j.Devices[0], Command: []string{"work"}, Submitter: "mallory"}}}},
 						[]any{&command.JobKill{Job: next, By: "root", Admin: true}}
 				}
+			}
+		case QuirkMachineNoWait:
+			for _, j := range filter(live(view), func(j *model.Job) bool { return j.Work != nil && j.Work.AwaySinceMS != 0 }) {
+				after = append(after, &command.JobChange{Job: j.Number, StopWaiting: true, By: "root", Identity: "root", Admin: true})
 			}
 		case QuirkMachineNoGuard:
 			return during("mass_floor", 100_000, now.MassFloor)
@@ -263,6 +295,9 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 	case *command.ResultsReport:
 		mutateReport(b, view.Job(b.Job), quirk)
 	case *command.JobFinish:
+		if quirk == QuirkMachineNoFetchFault {
+			b.FetchFault = nil
+		}
 		if quirk == QuirkMachineNoRefusals {
 			b.Refusal = model.RefusalNone
 		}

@@ -8,11 +8,7 @@ import (
 // TestCheckerDetectsEachQuirk breaks one part at a time. If no run failed, the checker would prove
 // nothing.
 func TestCheckerDetectsEachQuirk(t *testing.T) {
-	quirks := []struct {
-		quirk Quirk
-		seeds int    // at most so many seeds are needed to detect it
-		want  string // text that the error must contain
-	}{
+	wantDetected(t, false, []detection{
 		{QuirkNoFence, 4000, "law 3"},
 		{QuirkForgetOutcome, 200, "law 9"},
 		{QuirkAdmitInVerdict, 4000, "law"},
@@ -68,11 +64,34 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 		{QuirkMachineAnyVersion, 1000, "version of an earlier attempt"},
 		{QuirkMachineNoRefusals, 1000, "was refused, and has used a retry"},
 		{QuirkMachineDropsSaves, 1000, "that the cluster has stored"},
-	}
+	})
+}
+
+func TestCheckerDetectsEachQuirkWithServedResults(t *testing.T) {
+	wantDetected(t, true, []detection{
+		{QuirkFetchNoRest, 500, "wrote under lease"},
+		{QuirkReleasePaths, 500, "the controllers lack some of its files"},
+		{QuirkReleaseUnrecorded, 500, "its owner is not told"},
+		{QuirkSupersedeAll, 500, "no later attempt has got"},
+		{QuirkAlwaysFallback, 500, "may delete the fallback"},
+		{QuirkKeepNoSources, 500, "it serves files for"},
+		{QuirkNoRestSweep, 500, "for more than a day"},
+		{QuirkMachineNoWait, 500, "has not waited a day"},
+		{QuirkMachineNoFetchFault, 500, "could not fetch its files"},
+	})
+}
+
+type detection struct {
+	quirk Quirk
+	seeds int    // at most so many seeds are needed to detect it
+	want  string // text that the error must contain
+}
+
+func wantDetected(t *testing.T, served bool, quirks []detection) {
 	for _, q := range quirks {
 		t.Run(string(q.quirk), func(t *testing.T) {
 			seen := false
-			sweepSeeds(t, *firstFlag, q.seeds, q.quirk, func(seed uint64, err error) bool {
+			sweepSeeds(t, *firstFlag, q.seeds, Options{Quirk: q.quirk, served: served}, func(seed uint64, err error) bool {
 				if !strings.Contains(err.Error(), q.want) {
 					return seen
 				}

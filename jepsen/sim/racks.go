@@ -51,7 +51,7 @@ func (s *step) oneRack(j *model.Job) {
 		hosts := 0
 		for _, a := range r.Hosts {
 			devices := s.now.DevicesOn(a.Host)
-			if slices.ContainsFunc(devices, func(d *model.Device) bool { return d.Suspect != "" }) {
+			if slices.ContainsFunc(devices, func(d *model.Device) bool { return d.Suspect != "" }) || a.Host == j.FailedHost {
 				continue
 			}
 			usable := slices.DeleteFunc(devices, func(d *model.Device) bool { return !d.Free() || !s.canUse(j, d) })

@@ -10,6 +10,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
+	"rcd/wire"
 )
 
 // This file has the hosts that cannot start jobs, and the checks of what the lease table does about them.
@@ -23,6 +24,7 @@ const (
 // defects are what is wrong with a host at present.
 type defects struct {
 	full      bool   // its disk has no room for the directory of a job
+	crowded   bool   // it has none either, but is above its reserve
 	reported  bool   // its agent has noticed that
 	noAccount string // for this user
 	noCwd     bool   // the members of arrays do not find their directory
@@ -78,7 +80,7 @@ func (h *host) defectLabels() (labels []model.KV) {
 }
 
 // refuses ends a job that the host cannot start, and reports whether it has.
-func (h *host) refuses(j *job, spec *model.JobSpec) bool {
+func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) bool {
 	o := model.Outcome{End: model.EndStartFailed, Origin: model.OriginHost, ExitCode: new(int32(-1))}
 	switch d := h.defects; {
 	case h.old:
@@ -86,6 +88,8 @@ func (h *host) refuses(j *job, spec *model.JobSpec) bool {
 	case d.full && spec.HasDirectory():
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the disk is full"
 		h.setDefects(defects{full: true, reported: true})
+	case d.crowded && spec.HasDirectory() && !h.makeRoom(order):
+		o.Refusal, o.Reason = model.RefusalNoRoom, "the files do not fit"
 	case d.noAccount != "" && d.noAccount == spec.Submitter:
 		o.Refusal, o.Reason = model.RefusalAccount, "no such account"
 	case d.noCwd && spec.Env[model.ArrayIDEnv] != "":
@@ -125,16 +129,17 @@ func (s *step) refusedAttempt(was, is *model.Job) {
 	switch {
 	case is.RetriesUsed() != was.RetriesUsed() || is.Refusals != was.Refusals+1:
 		s.fail("job %d was refused, and has used a retry or counts %d refusals after %d", is.Number, is.Refusals, was.Refusals)
-	case was.RefusalOf(was.Host) != nil || is.RefusalOf(was.Host) == nil && len(s.commands) == 1:
+	case was.RefusalOf(was.Host) != nil || is.RefusalOf(was.Host) == nil && len(s.commands) == 1 && hasLastResort(is) == hasLastResort(was):
 		s.fail("job %d does not avoid host %s, which has refused it", is.Number, was.Host)
 	case len(is.RefusedBy) >= mostRefusals:
 		s.fail("job %d returns after %d refusals", is.Number, len(is.RefusedBy))
 	}
 }
 
-// forgottenRefusals checks that only a bound job tries a host again, after a pause or when that has room again.
+// forgottenRefusals checks that a job tries a host again only as its last resort, or if it is bound or fetches
+// files: after a pause, or when that host has room again.
 func (s *step) forgottenRefusals(was, is *model.Job) {
-	if is.Attempt != was.Attempt {
+	if is.Attempt != was.Attempt || hasLastResort(is) && !hasLastResort(was) {
 		return
 	}
 	for _, r := range was.RefusedBy {
@@ -143,7 +148,7 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 		}
 		s.w.count("bound job tries again after a refusal")
 		relabelled := has(s, func(b *command.LabelsReplace) bool { return b.Host == r.Host }) || has(s, func(b *command.AgentRegister) bool { return b.Host == r.Host })
-		if was.BoundTo() == "" && len(s.commands) == 1 || s.now.UptimeMS() < r.UptimeMS+leastPauseMS && !relabelled {
+		if was.BoundTo() == "" && s.old.Job(was.FirstRank()).FetchFrom() == "" && len(s.commands) == 1 || s.now.UptimeMS() < r.UptimeMS+leastPauseMS && !relabelled {
 			s.fail("job %d can loop: it has forgotten the refusal of host %s", is.Number, r.Host)
 		}
 	}

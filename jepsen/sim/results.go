@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 )
@@ -13,10 +14,15 @@ import (
 
 // followsResults reports whether the controllers of a run can reach the feature level of results. The other
 // runs stay below it, like a cluster that is not upgraded, and draw no random number for results.
-func (w *World) followsResults() bool { return w.options.Script == nil && w.options.Seed%5 < 3 }
+func (w *World) followsResults() bool {
+	return w.options.served || w.options.Script == nil && w.options.Seed%5 < 3
+}
 
 // topLevel returns the highest feature level of a run.
 func (w *World) topLevel() uint32 {
+	if w.options.served {
+		return command.LevelServed
+	}
 	if w.followsResults() {
 		return command.LevelResults
 	}
@@ -31,6 +37,8 @@ type bundle struct {
 	files    files
 	recorded bool // the lease table has accepted its report
 	gone     bool // evicted or lost
+	last     bool // its host was allowed to delete the files
+	givenUp  bool // by results.evict, while no job needed it
 }
 
 // resultFaults returns the load and the faults that a run with results has in addition.
@@ -64,6 +72,8 @@ func (c *clients) addResults(s *model.JobSpec) {
 		s.Results = []string{"."}
 	case n == 3 && s.HasDirectory():
 		s.NoResults = true
+	case n < 8 && c.w.options.served:
+		s.Results = []string{outPath}
 	}
 }
 
@@ -90,6 +100,9 @@ func (c *clients) submitReader() {
 	}
 	if first.State.Terminal() && rng.IntN(3) == 0 {
 		s.Resume = first.Number
+		if c.w.options.served { // as rc again does
+			s.Results, s.NoResults = first.Results, false
+		}
 	}
 	for _, j := range recent {
 		if j == first && s.Resume == 0 || j.OwnedBy(first.Identity, first.Submitter) && rng.IntN(6) == 0 {
@@ -119,8 +132,10 @@ func (c *clients) addSource(s *model.JobSpec, j *model.Job) {
 // submitAs submits a job with the token of another. Like a leader, it names the bundles that are gone.
 func (c *clients) submitAs(identity string, b *command.JobEnqueue) {
 	for _, j := range c.w.checker.last.SourceJobs(&b.Jobs[0]) {
-		if id := storedID(j); id != "" && c.w.bundles[id].gone {
-			b.Evicted = append(b.Evicted, id)
+		for _, each := range j.Work.Bundles() {
+			if c.w.bundles[each.ID].gone {
+				b.Evicted = append(b.Evicted, each.ID)
+			}
 		}
 	}
 	r := c.request(b)
@@ -173,10 +188,15 @@ func (c *clients) releaseWaiting() {
 	}
 }
 
-// evictBundles deletes the results that the lease table does not name as needed.
-func (w *World) evictBundles() {
+func (w *World) evictBundles() { w.evictBy(w.checker.last) }
+
+// evictBy deletes the results that a lease table names neither as needed nor as last copies.
+func (w *World) evictBy(v *fsm.View) {
 	needed := map[string]bool{}
-	for _, b := range w.checker.last.NeededBundles() {
+	for _, b := range v.KeptResults(v.NowMS()) {
+		needed[b.ID] = b.Last
+	}
+	for _, b := range v.NeededBundles() {
 		needed[b.ID] = true
 	}
 	for _, id := range slices.Sorted(maps.Keys(w.bundles)) {

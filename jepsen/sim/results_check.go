@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -22,6 +23,13 @@ type run struct {
 	follows  bool // its host has followed a wire.DirectoryOrder
 	tooLarge bool // its uploads fail until the faults end
 
+	paths        []string      // of its results
+	fetches      bool          // its agent has model.ProtocolServed
+	restTooLarge bool          // like tooLarge
+	unreadable   bool          // fetches of its files fail until the faults end
+	uploaded     bool          // its host has sent its final results
+	skipped      time.Duration // World.skipped at its start
+
 	// From the start of its program on.
 	got, gotInputs files    // at the start
 	left           files    // its results after its last write
@@ -35,6 +43,7 @@ type run struct {
 	failed  bool // a failure of that is recorded
 	// abandoned: the cluster need not wait for its upload, because its host was lost, was old or has deleted it.
 	abandoned bool
+	servedRun
 }
 
 // history is what the checker knows of the results of one job, or of one rank.
@@ -43,6 +52,10 @@ type history struct {
 	newest  *bundle // the last one whose report was accepted; nil: none, or it was empty
 	noted   bool    // an attempt had a note about a source
 	dropped bool    // its owner has set NoResults
+
+	rest       *bundle // like newest
+	lostBundle bool    // an attempt has found none, or its last copy was given up
+	wait       wait
 }
 
 func (x *checker) historyOf(job uint64) *history {
@@ -120,6 +133,10 @@ func (s *step) work() {
 			continue
 		}
 		switch b := c.Body.(type) {
+		case *command.AgentRegister:
+			s.protocols[b.Host] = int(b.Protocol)
+		case *command.ResultsEvict:
+			s.recordEviction(b)
 		case *command.JobStart:
 			s.recordRun(b.JobRef)
 		case *command.JobFinish:
@@ -127,15 +144,21 @@ func (s *step) work() {
 			if b.Prepared != nil || s.oldAgents[b.Host] {
 				s.recordRun(b.JobRef)
 			}
+			s.recordFinish(b)
 		case *command.ResultsReport:
 			s.recordReport(b)
 		case *command.JobChange:
 			for _, n := range s.ranksOf(b.Job) {
 				s.historyOf(n).dropped = s.historyOf(n).dropped || b.NoResults
+				s.historyOf(n).wait.stopped = s.historyOf(n).wait.stopped || b.StopWaiting
 			}
 		}
 	}
 	s.recordEnds()
+	if s.w.options.served {
+		s.recordHosts()
+		s.waits()
+	}
 	for _, e := range s.events {
 		if j := s.now.Job(e.Job); j != nil && e.Kind == command.EventJobPlaced && j.Kind == model.KindJob && j.Lease == e.Lease {
 			s.placedWithResults(j)
@@ -150,12 +173,15 @@ func (s *step) recordRun(ref model.JobRef) {
 		return
 	}
 	r.attempt = s.old.Job(ref.Job).Attempt + 1
+	r.served = s.old.Job(ref.Job).KeepsAll && s.protocols[r.host.name] >= model.ProtocolServed && hasDevices(s.now, r.host.name)
+	s.startedAfter(r)
 	if j := s.now.Job(ref.Job); j != nil && s.old.FeatureLevel() >= command.LevelResults {
 		s.startedWithOwn(j, r)
 		s.startedWithSources(j, r)
 	}
 	h := s.historyOf(ref.Job)
-	h.runs = append(h.runs, r)
+	h.runs, h.wait = append(h.runs, r), wait{}
+	h.lostBundle = h.lostBundle || r.prepared.Lost
 	s.counted = append(s.counted, r)
 }
 
@@ -170,11 +196,11 @@ func (s *step) recordEnds() {
 		if !r.ended && (j == nil || j.Lease != r.Lease || j.State.Terminal()) {
 			was := s.old.Agent(name)
 			r.ended = true
-			r.abandoned = a == nil || a.Silent || was.Silent || s.old.FeatureLevel() < command.LevelResults
+			r.abandoned = r.abandoned || a == nil || a.Silent || was.Silent || s.old.FeatureLevel() < command.LevelResults
 		}
 		if r.ended {
 			// The rows of devices have the protocol of a host. Unlike a real one, this one has no slots that would remain.
-			retired := !slices.ContainsFunc(s.now.DevicesOn(name), func(d *model.Device) bool { return !d.Absent })
+			retired := !hasDevices(s.now, name)
 			r.abandoned = r.abandoned || retired || a.WrittenOff || s.oldAgents[name]
 		}
 	}
@@ -196,7 +222,17 @@ func (s *step) recordReport(b *command.ResultsReport) {
 		s.fail("the version of an earlier attempt of job %d, under lease %d, is accepted after lease %d has run", b.Job, b.Lease, r.Lease)
 	}
 	final := b.Request == 0
+	r.unservable = r.unservable || final && (b.Unsaved == model.UnsavedUnreadable || b.Unsaved == model.UnsavedDeleted)
+	if final && b.Sizes != nil && b.Sizes.RestFiles == 0 && r.served {
+		r.restStored, h.rest = true, nil
+	}
+	newest := &h.newest
 	switch {
+	case b.Part == model.PartRest && b.Unsaved != 0:
+		return
+	case b.Part == model.PartRest:
+		s.w.count("files outside of the paths stored")
+		r.restStored, newest = true, &h.rest
 	case b.Unsaved != 0:
 		s.w.count("upload failed")
 		r.failed = r.failed || final
@@ -208,9 +244,9 @@ func (s *step) recordReport(b *command.ResultsReport) {
 	default:
 		s.w.count("results saved")
 	}
-	if h.newest = nil; b.Bundle != nil {
-		h.newest = s.w.bundles[b.Bundle.ID]
-		h.newest.recorded = true
+	if *newest = nil; b.Bundle != nil {
+		*newest = s.w.bundles[b.Bundle.ID]
+		(*newest).recorded = true
 	}
 }
 
@@ -244,14 +280,16 @@ func (s *step) startedWithOwn(j *model.Job, r *run) {
 		if last == nil {
 			continue
 		}
-		allStored = allStored && last.stored && (newest == nil || !newest.gone)
+		allStored = allStored && last.isStored() && (newest == nil || !newest.gone)
+		owed := last.owed(n == j.Number)
 		switch {
-		case r.got.has("", last.left) && last.host != r.host:
+		case r.got.has("", owed) && last.host != r.host:
 			s.w.count("job moved with its results")
-		case r.got.has("", last.left):
+		case r.got.has("", owed):
 			s.w.count("job continued in its directory")
 		case noted:
 			s.w.count("job started with a note")
+			s.startedWithout(j, r, last)
 		case j.NoResults || s.cannotBeKnown(r, last):
 		default:
 			s.fail("attempt %d of job %d lacks files that job %d wrote under lease %d, and has no note", r.attempt, j.Number, n, last.Lease)
@@ -305,14 +343,19 @@ func (s *step) startedWithSources(j *model.Job, r *run) {
 		if from.resumed {
 			got = r.got
 		}
-		switch {
-		case last == nil, from.resumed && continues: // startedWithOwn has checked these
-		case got.has(from.path, last.left) && from.resumed:
+		if last == nil || from.resumed && continues { // startedWithOwn has checked these
+			continue
+		}
+		switch owed := last.owed(from.resumed && s.rows[from.job].Rank == j.Rank); {
+		case got.has(from.path, owed) && from.resumed:
 			s.w.count("job resumed")
-		case got.has(from.path, last.left):
+		case got.has(from.path, owed):
 			s.w.count("job started with a source")
 		case noted, first.noted && r.prepared.Reused:
 			s.w.count("job started with a note about a source")
+			if !r.prepared.Reused {
+				s.startedWithout(j, r, last)
+			}
 		default:
 			s.fail("attempt %d of job %d lacks the results of its source %d, and has no note", r.attempt, j.Number, from.job)
 		}
@@ -321,12 +364,14 @@ func (s *step) startedWithSources(j *model.Job, r *run) {
 
 // placedWithResults checks that a job gets no host without results that another host can still provide.
 func (s *step) placedWithResults(j *model.Job) {
-	if j.NoResults || s.historyOf(j.Number).dropped {
+	if j.NoResults || s.historyOf(j.Number).dropped || s.mayGiveUp(j) {
 		return
 	}
-	pending := func(r *run) bool { return r != nil && !r.stored && !r.abandoned }
+	pending := func(r *run) bool { return r != nil && !r.stored && !r.abandoned && !r.served }
 	own := s.lastRun(j.Number)
 	switch {
+	case own != nil && own.served && own.host.name == j.Host && j.Hosts <= 1:
+		return // its directory has the sources
 	case !pending(own), j.Hosts > 1 && own.failed:
 	case j.Hosts > 1 || own.host.name != j.Host:
 		s.fail("job %d gets host %s while its results are only on %s", j.Number, j.Host, own.host.name)
@@ -354,6 +399,9 @@ func (s *step) lacksSource(j *model.Job) bool {
 		r, newest := s.lastRun(from.job), s.historyOf(from.job).newest
 		if row := s.rows[from.job]; row == nil || s.mayHaveRun(row) {
 			return true
+		}
+		if r != nil && !r.stored && s.hostHas(r) {
+			return false
 		}
 		return r != nil && (newest != nil && newest.gone || !r.stored && (r.failed || r.abandoned || s.rows[from.job].NoResults))
 	})
@@ -386,6 +434,8 @@ func (x *checker) whyNeeded(r *run) string {
 		return "the job has not ended"
 	case j != nil && x.keptInDirectory(j):
 		return "a hold keeps its devices"
+	case x.hostHas(r) && !r.isStored() && x.readerOf(r.Job) != 0:
+		return fmt.Sprintf("it serves files for job %d", x.readerOf(r.Job))
 	case r.stored || r.abandoned || x.rows[r.Job].NoResults:
 	case len(x.rows[r.Job].Results) > 0 && !r.failed:
 		return "its results are not stored yet"
@@ -401,6 +451,7 @@ func (x *checker) listed(h *host, list wire.Directories) {
 		return
 	}
 	x.listedAt[h.name] = list.Index
+	x.listedAsOld(h, list)
 	for _, r := range x.counted {
 		if r.host != h || slices.Contains(list.Keep, r.dir.number) {
 			continue
@@ -426,11 +477,12 @@ func (x *checker) deleted(h *host, d *directory) {
 func (x *checker) evicted(b *bundle) {
 	x.w.count("results evicted")
 	job := b.of.Job
-	if j := x.last.Job(job); x.historyOf(job).newest != b || x.lostBefore(x.rows[job]) {
+	if j := x.last.Job(job); !slices.Contains(x.historyOf(job).bundles(), b) || x.lostBefore(x.rows[job]) {
 		return
-	} else if j != nil && !j.State.Terminal() || x.readerOf(job) != 0 {
+	} else if j != nil && !j.State.Terminal() || x.readerOf(job) != 0 && !b.givenUp {
 		x.w.fail("the results of job %d are not among the needed bundles", job)
 	}
+	x.evictedLast(b)
 }
 
 // unstored returns a job that waits for results, or whose results are still to be stored, or "".

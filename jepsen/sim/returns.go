@@ -261,7 +261,7 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		if other.Number == is.Number || other.Attempt != is.Attempt {
 			continue
 		}
-		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions || other.Refusals != is.Refusals {
+		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions || other.Refusals != is.Refusals || other.Unfetched != is.Unfetched {
 			s.fail("job %d counts its attempts differently from its job %d on another host", is.Number, other.Number)
 		}
 		return // the first one has decided
@@ -292,6 +292,8 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		requeues, queuedMS = requeues+1, s.now.UptimeMS()
 	case reported && o.Refusal != model.RefusalNone && s.movable(was) && is.Earlier[len(is.Earlier)-1].Kill.Reason == "" && !s.sharedLease(was):
 		s.refusedAttempt(was, is)
+	case reported && o.FetchFault != nil && (is.Unfetched > was.Unfetched || o.FetchFault.Cause == model.UnsavedHostAway && s.movable(was) && !s.sharedLease(was)):
+		s.unfetchedAttempt(was, is)
 	default:
 		s.w.count("job retried")
 		if s.retries[is.Number]++; s.retries[is.Number] > s.specs[is.Note].Retries {
@@ -397,6 +399,9 @@ func (s *step) keptFree(j *model.Job) {
 // claimFails reports whether a job cannot get the devices that it had claimed, or has changed.
 func (s *step) claimFails(was, is *model.Job) bool {
 	silent := func(j *model.Job) bool { return j.State.Active() && s.now.Agent(j.Host).Silent }
+	if is.FetchFrom() != "" && was.FetchFrom() == "" {
+		return true
+	}
 	return is.MaxRuntimeS != was.MaxRuntimeS || is.Gates&(model.GateResults|model.GateAtOnce) != 0 || was.EndByMS != 0 && was.EndByMS < s.now.UptimeMS()+1000 ||
 		slices.ContainsFunc(was.Claim, func(id string) bool {
 			d := s.now.Device(id)

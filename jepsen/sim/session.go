@@ -220,6 +220,7 @@ func (s *session) reconcile() {
 	if !s.open || !known {
 		return
 	}
+	s.orderTogether(desired)
 	for _, a := range s.jobs.Due(desired, s.w.clock()) {
 		if a.Kind != rc.ActAdopt {
 			s.order(a)

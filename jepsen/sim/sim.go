@@ -25,6 +25,7 @@ type Options struct {
 	Script func(*World)
 
 	services bool // clients also use services
+	served   bool // the controllers reach command.LevelServed
 }
 
 // Counts contains how often each fault and each effect occurred. A command counts under its kind
@@ -49,6 +50,7 @@ type World struct {
 	counts   Counts
 	bundles  map[string]*bundle // with results, by ID
 
+	skipped    time.Duration // has passed on the wall clocks, in addition to now
 	slowAttach time.Duration // delay after the admission, for scripts
 	unused     bool          // for scripts: no job uses its GPUs
 	slowUntil  time.Duration // the network is bad until then

@@ -103,7 +103,7 @@ func TestLawsHoldUnderRandomFaults(t *testing.T) {
 	if testing.Short() {
 		seeds /= 10
 	}
-	sum := sweepSeeds(t, *firstFlag, seeds, "", func(seed uint64, err error) bool {
+	sum := sweepSeeds(t, *firstFlag, seeds, Options{}, func(seed uint64, err error) bool {
 		t.Errorf("seed %d: %v\nreplay: %s", seed, err, replay(seed, *stepsFlag))
 		return *failFast
 	})
@@ -125,7 +125,7 @@ func replay(seed uint64, steps int) string {
 }
 
 // sweepSeeds runs seeds on all cores until failed returns true. It returns the sum of all counts.
-func sweepSeeds(t *testing.T, first uint64, seeds int, quirk Quirk, failed func(seed uint64, err error) (stop bool)) Counts {
+func sweepSeeds(t *testing.T, first uint64, seeds int, o Options, failed func(seed uint64, err error) (stop bool)) Counts {
 	t.Helper()
 	var (
 		next atomic.Uint64
@@ -141,7 +141,9 @@ func sweepSeeds(t *testing.T, first uint64, seeds int, quirk Quirk, failed func(
 				if i >= uint64(seeds) {
 					return
 				}
-				counts, err := Run(Options{Seed: first + i, Steps: *stepsFlag, Quirk: quirk})
+				o := o
+				o.Seed, o.Steps = first+i, *stepsFlag
+				counts, err := Run(o)
 				mu.Lock()
 				for name, n := range counts {
 					sum[name] += n

@@ -257,6 +257,7 @@ func (s *step) changedJob(was, is *model.Job) {
 	s.stoppedJob(was, is)
 	s.keptLimit(is)
 	s.forgottenRefusals(was, is)
+	s.lastResort(was, is)
 	kept := was.State == model.JobQueued && (is.HeldAfter != 0 || is.Takeover != nil)
 	s.reordered = s.reordered || kept || was.Preempts != is.Preempts || is.Requeues != was.Requeues
 	if is.KillRequested && !was.KillRequested && is.KillBy == model.HostDrained {

@@ -92,6 +92,8 @@ func (t *turns) ahead(a, b *model.Job) bool {
 		return b.Preemptible
 	case !t.now.Settings().FairTurns || a.Submitter == b.Submitter:
 		return t.before(a, b)
+	case b.Large && t.aging != 0 && t.before(b, a): // it waits from its submit
+		return false
 	case t.reordered && !a.Preemptible: // see end
 		return false
 	}

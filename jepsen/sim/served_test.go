@@ -1,0 +1,44 @@
+package sim
+
+import (
+	"flag"
+	"os"
+	"testing"
+
+	"rcd/model"
+)
+
+var servedFlag = flag.Int("sim.served", 15, "how many seeds to run with served results")
+
+// minServed is the number of seeds from which on each of expectedServed must have occurred.
+const minServed = 500
+
+var expectedServed = []string{
+	"files fetched from another host", "files outside of the paths stored", "job moved with files outside of its paths",
+	"job returned after a failed fetch", "fetch failed: " + model.UnsavedHostAway.Text(),
+	"fetch failed: " + model.UnsavedDeleted.Text(), "fetch failed: " + model.UnsavedUnreadable.Text(),
+	"job waits for a silent host", "job got the files of a host that has returned", "job started from its fallback",
+	"job started without a silent host by its owner", "job started without a silent host after a day",
+	"fallback deleted", "superseded directory deleted", "results released", "release refused", "last copy evicted",
+	"last resort", "last copy deleted as a last resort", "controller replaced",
+}
+
+func TestLawsHoldWithServedResults(t *testing.T) {
+	o, first, seeds := Options{served: true}, *firstFlag, *servedFlag
+	if *seedFlag != 0 {
+		first, seeds = *seedFlag, 1
+		if *verbose {
+			o.Out = os.Stdout
+		}
+	}
+	sum := sweepSeeds(t, first, seeds, o, func(seed uint64, err error) bool {
+		t.Errorf("seed %d: %v\nreplay: go test ./jepsen/sim -run %s -sim.seed=%[1]d -sim.steps=%[4]d -sim.v", seed, err, t.Name(), *stepsFlag)
+		return *failFast
+	})
+	for _, name := range expectedServed {
+		t.Logf("%6d %s", sum[name], name)
+		if sum[name] == 0 && seeds >= minServed && !t.Failed() {
+			t.Errorf("too little coverage: %q never occurred", name)
+		}
+	}
+}
