@@ -239,6 +239,15 @@ func (t *txn) forgoUnavailable(row *model.Job, w *model.Work) {
 	}
 }
 
+// reclaimForgone counts on the silent host again after an attempt whose program has not started.
+func (t *txn) reclaimForgone(w *model.Work) {
+	for _, part := range bothParts {
+		if cause := unsavedOf(w, part); *cause == model.UnsavedHostAway && t.servesResults(w.Run.Host) {
+			*cause = 0
+		}
+	}
+}
+
 func unsavedOf(w *model.Work, part model.Part) *model.Unsaved {
 	if part == model.PartRest {
 		return &w.RestUnsaved

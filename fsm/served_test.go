@@ -228,6 +228,17 @@ func TestAJobWaitsADayForTheFilesOfASilentHost(t *testing.T) {
 	}
 }
 
+func TestFilesOfASilentHostAreNotGivenUpByAStartThatFails(t *testing.T) {
+	l := hostsThatServe(t, "a", "b")
+	j := l.run(l.queued(synced()))
+	l.many(&command.HostDrain{Host: "a"}, requeueOf(j), afterSignal(j, 0))
+	l.switchOff("a")
+	l.ok(&command.JobChange{Job: j.Number, By: "ann", StopWaiting: true})
+	l.bundleHost("a", model.ProtocolServed)
+	l.ok(noRoomFor(l.wantJob(j.Number, model.JobAssigned)))
+	l.wantStart(j, "b", ":@a")
+}
+
 func TestAReaderWaitsForAHostThatWasOffAtItsSubmit(t *testing.T) {
 	l := hostsThatServe(t, "a", "b")
 	source := l.finished("a", 0)

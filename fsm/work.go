@@ -133,6 +133,8 @@ func (t *txn) endRun(row *model.Job) {
 		if a := t.agents.get(row.Host); a != nil && a.Silent {
 			setUnsaved(&w, model.UnsavedHostLost)
 		}
+	} else {
+		t.reclaimForgone(&w)
 	}
 	row.Work = &w
 }
