@@ -169,6 +169,9 @@ func (s *step) noBackfill(got *model.Job, d *model.Device) {
 	if !was.Promise || was.Job != is.Job || got.Priority > s.now.Job(is.Job).Priority || got.AdminPriority {
 		return
 	}
+	if slices.ContainsFunc(s.events, func(e command.Event) bool { return e.Kind == command.EventJobPlaced && !sameSubmit(got, e.Job) }) {
+		return // the promise may have moved to the device of that job, and back
+	}
 	if slices.Equal(was.Devices, is.Devices) && slices.Contains(is.Devices, d.ID) {
 		s.fail("law 6: job %d fetches files, and got %s, which is promised to job %d", got.Number, d.ID, is.Job)
 	}
@@ -177,6 +180,7 @@ func (s *step) noBackfill(got *model.Job, d *model.Device) {
 // victim checks a job that the entry preempts.
 func (s *step) victim(j *model.Job) {
 	s.w.count("victim signalled")
+	s.preempts = true
 	if !s.specs[j.Note].Preemptible {
 		s.fail("job %d is preempted, and is not preemptible", j.Number)
 	}

@@ -25,6 +25,7 @@ type step struct {
 	changed  int // number of changed jobs
 	// reordered: the entry changes a claim, or lets a job return or pass the queue.
 	reordered bool
+	preempts  bool // it signals a victim
 }
 
 func (s *step) fail(format string, args ...any) {
@@ -589,7 +590,7 @@ func (s *step) rejections() {
 		}
 	}
 	for j := range s.old.AllQueued() {
-		if s.takeoverExpired(j) {
+		if s.takeoverExpired(j) || s.preempts {
 			return // the time of the entry has caused that, not its requests
 		}
 	}
