@@ -142,6 +142,9 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 	if is.Attempt != was.Attempt || hasLastResort(is) && !hasLastResort(was) {
 		return
 	}
+	if len(was.RefusedBy) > 0 && s.fetchEnds(was.FirstRank()) { // hosts may have lacked room only for those files
+		return
+	}
 	for _, r := range was.RefusedBy {
 		if is.RefusalOf(r.Host) != nil {
 			continue
@@ -152,6 +155,12 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 			s.fail("job %d can loop: it has forgotten the refusal of host %s", is.Number, r.Host)
 		}
 	}
+}
+
+// fetchEnds reports whether a job stops to count on files that a host serves.
+func (s *step) fetchEnds(job uint64) bool {
+	was, is := s.old.Job(job).WorkState(), s.now.Job(job)
+	return is != nil && is.FetchFrom() == "" && (was.FetchFrom != "" || was.AwaySinceMS != is.WorkState().AwaySinceMS)
 }
 
 // refusedEnd checks a job that ends, and that a host has refused now or earlier. It returns true if the job has
