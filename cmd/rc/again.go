@@ -41,7 +41,7 @@ type againCmd struct {
 	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host, or in the files of the job."`
 	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Add or replace an environment variable; K alone copies yours. Can be repeated."`
 	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Add or replace the variables of a .env file; --env wins. Can be repeated."`
-	Secret      []string      `placeholder:"NAME" help:"Add a secret; the earlier ones are taken from your environment. Can be repeated."`
+	Secret      []string      `placeholder:"NAME" help:"Add a secret; the earlier ones are read again. Can be repeated."`
 	Unset       []string      `placeholder:"K" sep:"none" help:"Remove an environment variable. Can be repeated."`
 	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
 	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
@@ -102,7 +102,7 @@ func (v *againCmd) check(a *app) error {
 // variables returns the variables that the flags set. It comes before the other checks, whose messages quote the
 // command line.
 func (v *againCmd) variables(a *app) (map[string]string, error) {
-	env, err := a.fileVariables(v.EnvFile)
+	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 	if err != nil {
 		return nil, &failure.Usage{Text: "--mem: " + err.Error()}
 	}
-	again := &job.Again{ID: v.Job, Secret: job.SecretOfShell, Changes: client.AgainOptions{
+	again := &job.Again{ID: v.Job, Secret: job.SecretOfShell, ProjectFile: a.projectSecretFile, Changes: client.AgainOptions{
 		Name: ifGiven(a, "name", v.Name), Command: a.command, Cwd: ifGiven(a, "cwd", v.Cwd), Env: env, UnsetEnv: v.Unset, Secrets: v.Secret,
 		Priority: ifGiven(a, "priority", int(v.Priority)), Retries: ifGiven(a, "retries", v.Retries),
 		Requeue: ifGiven(a, "requeue", v.Requeue), Preemptible: ifGiven(a, "preemptible", v.Preemptible), Keep: ifGiven(a, "keep", v.Keep),

@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
+	"rcd/internal/worktree"
 	"rcd/wire"
 )
 
@@ -75,6 +76,7 @@ func (v *cpCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	own := job.NewDirectoryOfJob(copies)
 	begun := time.Now()
 	id, result, err := job.RunCopies(a.ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		o.Submitter = submitter
@@ -85,6 +87,10 @@ func (v *cpCmd) Run(a *app) error {
 	}, copies)
 	took := time.Since(begun)
 	show.close()
+	// Also after an error, because the command that continues the copy finds the directory.
+	if own != "" && worktree.MarkFetched(own) == nil && !v.Quiet && a.outcome == nil {
+		a.logf("--sync leaves out %s, unless you rename it", own)
+	}
 	if err != nil {
 		return copyFailed(a, err)
 	}

@@ -1,9 +1,17 @@
 package main
 
 import (
+	"io"
+	"regexp"
+	"slices"
+	"sync"
+
+	"github.com/alecthomas/kong"
+
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -16,7 +24,7 @@ func (a *app) hint(text string) {
 	default:
 		a.outcome.mu.Lock()
 		defer a.outcome.mu.Unlock()
-		a.outcome.result.Hint = human.Clean(text)
+		a.outcome.result.Hint = human.Clean(a.withScope(text))
 	}
 }
 
@@ -38,4 +46,40 @@ func (a *app) hintForService(c *client.Client, s *wire.Service) {
 	if last, err := c.Job(a.ctx, s.Job); err == nil {
 		a.hint(a.cluster(c).SyncHint(a.ctx, last))
 	}
+}
+
+// jobCommand matches a command about a job or an array, up to its ID.
+var jobCommand = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\brc ([a-z]+)( (?:-[a-z-]+ )*'?[ja]-[0-9])`) })
+
+// withScope adds --context and --as of the command line to the commands in a message. Without them, the same ID
+// is a job of another cluster, or the command is refused.
+func (a *app) withScope(text string) string {
+	if a.line == nil {
+		return text
+	}
+	given := map[string]string{}
+	for _, step := range a.line.Path {
+		if f := step.Flag; f != nil && (f.Name == "context" || f.Name == "as") {
+			given[f.Name] = " --" + f.Name + " " + textfmt.ShellWord(a.line.Value(step).String())
+		}
+	}
+	if len(given) == 0 {
+		return text
+	}
+	return jobCommand().ReplaceAllStringFunc(text, func(command string) string {
+		parts := jobCommand().FindStringSubmatch(command)
+		flags := given["context"]
+		if given["as"] != "" && verbHasFlag(parts[1], "as") {
+			flags += given["as"]
+		}
+		return "rc " + parts[1] + flags + parts[2]
+	})
+}
+
+// verbHasFlag builds a parser, because that of the command line may know only its own verb.
+func verbHasFlag(verb, flag string) bool {
+	parser, err := newParser(&cli{}, verb, io.Discard, io.Discard)
+	return err == nil && slices.ContainsFunc(parser.Model.Children, func(n *kong.Node) bool {
+		return n.Name == verb && slices.ContainsFunc(n.Flags, func(f *kong.Flag) bool { return f.Name == flag })
+	})
 }

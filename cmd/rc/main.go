@@ -102,6 +102,8 @@ type app struct {
 	stale          bool             // --stale was given
 	command        []string         // the words behind -- of a command that runs a program
 	outcome        *outcome         // for the final object of -o json; may be nil
+	// variableFiles is job.Tracker.VariableFiles.
+	variableFiles map[string]string
 	// ctx ends with job.ErrInterrupted at the first SIGINT, SIGTERM or SIGHUP.
 	ctx context.Context
 	// choice, if not nil, handles SIGINT, and returns false if that ends ctx.
@@ -301,7 +303,7 @@ func (a *app) clientAs(submitter string) (*client.Client, error) {
 
 // logf prints one message to stderr, or stores it for the final object. Control characters are escaped.
 func (a *app) logf(format string, args ...any) {
-	text := human.Clean(fmt.Sprintf(format, args...))
+	text := human.Clean(a.withScope(fmt.Sprintf(format, args...)))
 	if a.outcome != nil {
 		a.outcome.set(failure.Result{Message: text})
 		return
@@ -313,7 +315,7 @@ func (a *app) logf(format string, args ...any) {
 }
 
 // nextStep is the start of a next step at the end of a message, such as "Stop: rc kill j-1".
-var nextStep = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:\. |   )([A-Z][a-z ]*: rc )`) })
+var nextStep = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:\. |   )([A-Z][a-z0-9 -]*: (?:\w+=\$\()?rc )`) })
 
 // stepsBelow puts each next step on a line of its own, so that a terminal does not break the command.
 func stepsBelow(text string) string { return nextStep().ReplaceAllString(text, "\n    $1") }

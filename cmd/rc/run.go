@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -130,7 +129,7 @@ func (v *runCmd) check() error {
 // variables applies the file of the project, returns the environment of the job, and sets v.secrets.
 // It comes before the other checks, whose messages quote the command line.
 func (v *runCmd) variables(a *app) (map[string]string, error) {
-	env, err := a.fileVariables(v.EnvFile)
+	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +150,9 @@ func (v *runCmd) variables(a *app) (map[string]string, error) {
 }
 
 // fileVariables returns the variables of --env-file, where a later file wins. It prints the warnings of
-// the files, also with -o json.
-func (a *app) fileVariables(paths []string) (map[string]string, error) {
+// the files, also with -o json. It sets a.variableFiles, without the variables that the pairs of --env replace.
+func (a *app) fileVariables(paths, pairs []string) (map[string]string, error) {
+	a.variableFiles = map[string]string{}
 	env := map[string]string{}
 	for _, path := range paths {
 		file, err := envfile.Read(path)
@@ -163,7 +163,13 @@ func (a *app) fileVariables(paths []string) (map[string]string, error) {
 			_, _ = fmt.Fprintf(a.stderr, "rc: warning: --env-file %s\n", file.Warning)
 		}
 		a.leaveOutGPUs(path, file.Variables)
-		maps.Copy(env, file.Variables)
+		for name, value := range file.Variables {
+			env[name], a.variableFiles[name] = value, path
+		}
+	}
+	for _, pair := range pairs {
+		name, _, _ := strings.Cut(pair, "=")
+		delete(a.variableFiles, name)
 	}
 	return env, nil
 }
@@ -457,7 +463,9 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 
 // runner returns a runner for the submitter in as, or that of the configuration.
 func (a *app) runner(c *client.Client, as string) *runner {
-	return &runner{Tracker: a.cluster(c).Track(a.ctx, human.FirstOf(as, a.conf.Submitter)), app: a}
+	tracker := a.cluster(c).Track(a.ctx, human.FirstOf(as, a.conf.Submitter))
+	tracker.VariableFiles = a.variableFiles
+	return &runner{Tracker: tracker, app: a}
 }
 
 // restart delays the next line of progress as at the start.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 
@@ -47,9 +48,20 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 		_, _ = fmt.Fprintf(a.stderr, "rc: %s\n", report.Line())
 	}
 	v.setOptions(r.Options)
+	maps.Copy(a.variableFiles, report.SecretFiles)
 	v.project, v.Cwd, v.Secret = report, r.Cwd, r.Secrets
 	v.defaultImage = v.Profile == "" && v.Entrypoint == nil && !a.given("image")
 	return r.Env, nil
+}
+
+// projectSecretFile is job.Again.ProjectFile. It uses the defaults, because a job does not record its profile.
+func (a *app) projectSecretFile(name string) string {
+	dir, _ := os.Getwd()
+	report, _, _ := (&project.Request{Dir: dir}).Apply(a.conf) // rc again reports the missing secret
+	if report == nil {
+		return ""
+	}
+	return report.SecretFiles[name]
 }
 
 // options returns the flags that are keys of the file.

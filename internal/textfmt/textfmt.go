@@ -37,12 +37,13 @@ func Count(n int, noun string) string {
 	return strconv.Itoa(n) + " " + noun
 }
 
-// ShellWord returns a text as one word for a POSIX shell, in quotes if it needs them.
+// ShellWord returns a text as one word for a POSIX shell or zsh, in quotes if it needs them.
 func ShellWord(word string) string {
+	expandsInZsh := len(word) > 1 && word[0] == '=' // to the path of a program
 	special := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-+=.,:/@%^", r)
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-+=.,:/@%", r)
 	}
-	if word != "" && !strings.ContainsFunc(word, special) {
+	if word != "" && !expandsInZsh && !strings.ContainsFunc(word, special) {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

@@ -248,7 +248,7 @@ func (w *walker) markIgnored(children []child, s scope) {
 		case c.isGit:
 			c.ignored = true
 		case c.tracked, c.verdict == removed, c.verdict == unmatched && s.fallback != unmatched:
-		case s.ignore.match(c.Path, c.isDir) == removed:
+		case s.ignore.match(c.Path, c.isDir) == removed, w.isFetched(c):
 			c.ignored = true
 		case s.git != nil:
 			open, names = append(open, c), append(names, c.Path)

@@ -51,7 +51,7 @@ func TestACorrectedJobTakesOverTheKeptDevicesAheadOfTheQueue(t *testing.T) {
 	}
 
 	write("echo $RATE > trace; exit 3")
-	kept := []string{"hold j-2 keeps its devices", "rc again j-1 --resume --sync ."}
+	kept := []string{"hold j-2 keeps its devices", "rc again j-1 --resume --sync "}
 	run(3, kept, "run", "-n", "--keep", "15m", "--max-runtime", "1h", "--sync", dir, "--cwd", "src", "--env", "RATE=0.1", "--", "sh", "train")
 	run(3, kept, "wait", "j-1")
 	waiting := c.submit("run", "--as", "bob", "--detach", "--", "sleep", "1000")

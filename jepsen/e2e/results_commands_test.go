@@ -132,7 +132,7 @@ func TestSaveStoresTheResultsOfTheJobThatItRunsIn(t *testing.T) {
 func TestTheAdviceAfterKeepContinuesFromTheCheckpoint(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
-	c.says(t, 3, []string{"rc again j-1 --resume --sync ."}, "run", "-n", "--keep", "15m", "--sync", dirWith(t, "train", "echo 27 > step; exit 3"), "--", "sh", "train")
+	c.says(t, 3, []string{"rc again j-1 --resume --sync "}, "run", "-n", "--keep", "15m", "--sync", dirWith(t, "train", "echo 27 > step; exit 3"), "--", "sh", "train")
 	c.MustRC("exec", "-n", "j-1", "--", "sh", "-c", "echo 28 >> step")
 	if out := c.says(t, 0, []string{"takes over"}, "again", "j-1", "--resume", "--sync", dirWith(t, "train", "cat step")); out != "27\n28\n" {
 		t.Errorf("the corrected job printed %q, want the checkpoint with the change in the hold", out)

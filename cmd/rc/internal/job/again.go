@@ -21,6 +21,13 @@ type Again struct {
 	Members client.AgainArrayOptions // only for an array
 	// Secret returns the value for a secret of the job or array with this ID, or why there is none.
 	Secret func(id, name string) (string, error)
+	// ProjectFile returns the file from which .rc.yaml takes a secret, or "". It is for a job from another
+	// machine. If it is nil, no secret is read from any file.
+	ProjectFile func(name string) string
+
+	origin  origin                // of the earlier job
+	secrets []string              // of the new job
+	reread  map[string]secretFile // those that rereadSecret has found
 
 	keptBy string // the hold that has got the devices of the job, or ""
 	// earlier and submitter describe the job or array before the submit.
@@ -45,7 +52,11 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	if err := a.checkBatch(earlier, r.Files); err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
-	if err := a.addSecrets(earlier); err != nil {
+	a.origin = originOf(earlier)
+	if err := r.checkSameTree(a, earlier); err != nil {
+		return nil, client.SubmitOptions{}, err
+	}
+	if err := r.addSecrets(a, earlier); err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
 	a.keptBy, a.submitter, a.earlier = earlier.KeptBy, earlier.Submitter, submittedJob(earlier)

@@ -138,6 +138,16 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 	return copies, nil
 }
 
+// NewDirectoryOfJob returns the destination of the copies if it is new and named after their job or array, as in
+// the commands that rc prints. Otherwise it returns "".
+func NewDirectoryOfJob(copies []client.CopyOptions) string {
+	o := copies[0]
+	if o.Push || IsSyncPath(o.From) || filepath.Clean(o.To) != o.JobID || exists(o.To) {
+		return ""
+	}
+	return o.JobID
+}
+
 func exists(name string) bool {
 	_, err := os.Lstat(name)
 	return !errors.Is(err, fs.ErrNotExist)

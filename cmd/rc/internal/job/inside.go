@@ -27,6 +27,7 @@ func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, ru
 		return err
 	}
 	r.Enter(hold, &o)
+	r.warnOfOwnDirectory(&hold.Job, o)
 	if r.Files != "" && hold.Job.State == model.JobQueued.String() && !noWait { // an edit during the wait must not change the job
 		if err := r.prepareFiles(o); err != nil {
 			return err
@@ -45,6 +46,29 @@ func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, ru
 			return err
 		}
 	}
+}
+
+// warnOfOwnDirectory names rc exec if a command will not see the files of the job in which it runs. The file of a
+// project causes that without any flag.
+func (r *Tracker) warnOfOwnDirectory(in *wire.Job, o client.SubmitOptions) {
+	if r.again != nil || client.Terminal(in) || r.Files == "" && !usesResults(o) {
+		return
+	}
+	if in.Kind == describe.KindHold && in.HeldAfter == "" {
+		return
+	}
+	id := cmp.Or(in.HeldAfter, in.ID)
+	command, words := "rc exec "+id, human.WholeCommand(o.Command)
+	if words != human.Clean(words) { // a message cannot have several lines
+		words = ""
+	}
+	if r.Stdio == StdioTTY || words == "" {
+		command += " --tty"
+	}
+	if words != "" {
+		command += " -- " + words
+	}
+	r.emit(Warning{Text: fmt.Sprintf("the command starts in a new directory, without the files that %s wrote. To work among them: %s", id, command)})
 }
 
 // Enter makes o a job inside a hold or another job.
@@ -138,6 +162,9 @@ func (r *Tracker) AwaitHold(hold *wire.JobView, noWait bool) error {
 		default:
 			return err
 		}
+	}
+	if client.Terminal(job) && job.Kind != describe.KindHold && len(describe.LastHosts(job)) > 0 {
+		return failure.NotFound(fmt.Sprintf("%s has ended: %s. List its files: rc files %s", r.Target, describe.EndText(job), job.ID))
 	}
 	if client.Terminal(job) {
 		return failure.NotFound(fmt.Sprintf("%s has ended: %s; reserve the device with rc hold", r.Target, describe.EndText(job)))

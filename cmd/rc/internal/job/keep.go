@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -32,17 +33,24 @@ func (e Kept) String() string {
 // AfterKept are the next commands after Kept.
 type AfterKept struct {
 	Failed *wire.Job
+	Sync   string // the directory of its files on this machine; "": unknown
 }
 
 func (e AfterKept) String() string {
-	flags := ""
+	label, flags := "Repeat", ""
 	if describe.CanResume(e.Failed) {
 		flags = " --resume"
 	}
-	if (e.Failed.Bundle != nil || e.Failed.Files) && !IsBatch(e.Failed) {
-		flags += " --sync ."
+	switch {
+	case IsBatch(e.Failed):
+	case e.Sync != "":
+		flags += " --sync " + pathWord(e.Sync)
+	case e.Failed.Bundle != nil:
+		label = "Repeat with the same code"
+	case e.Failed.Files:
+		flags += " --sync DIR"
 	}
-	return fmt.Sprintf("Look: rc ssh %[1]s   Repeat: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, flags)
+	return fmt.Sprintf("Look: rc ssh %[1]s   %[3]s: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, flags, label)
 }
 
 // NotKept means that the devices of a failed job with --keep have not become a hold.
@@ -84,14 +92,15 @@ func (c Cluster) liveHold(ctx context.Context, id string) *wire.Job {
 	return hold
 }
 
-// reportKept reports what has become of the devices of an ended job with --keep.
-func (c Cluster) reportKept(ctx context.Context, job *wire.Job) {
+// reportKept reports what has become of the devices of an ended job with --keep. sync is its directory
+// of --sync, if this process has submitted it.
+func (c Cluster) reportKept(ctx context.Context, job *wire.Job, sync string) {
 	if job.NotKept != "" {
 		c.emit(NotKept{Failed: job})
 	}
 	if hold := c.liveHold(ctx, job.KeptBy); hold != nil {
 		c.emit(Kept{Hold: hold, At: c.Now()})
-		c.emit(AfterKept{Failed: job})
+		c.emit(AfterKept{Failed: job, Sync: realPath(cmp.Or(sync, originOf(job).Sync))})
 	}
 }
 

@@ -125,7 +125,7 @@ func (r *Tracker) WatchContact() (stop func()) {
 func (r *Tracker) ReportAttempts() {
 	r.attempts.update(r.emit, r.Job)
 	r.Job = r.ReportResults(r.ctx, r.Job)
-	r.reportKept(r.ctx, r.Job)
+	r.reportKept(r.ctx, r.Job, r.origin.Sync)
 }
 
 // watchDelay returns how long rc follows a job before it monitors its state.

@@ -138,15 +138,18 @@ func SecretOfShell(id, name string) (string, error) {
 }
 
 // addSecrets adds the secrets of the earlier job to the changes, unless these replace or remove them.
-func (a *Again) addSecrets(earlier *wire.Job) error {
+func (r *Tracker) addSecrets(a *Again, earlier *wire.Job) (err error) {
 	c := &a.Changes
+	a.secrets, a.reread = slices.Concat(earlier.Secrets, c.Secrets), map[string]secretFile{}
 	for _, name := range earlier.Secrets {
 		if _, given := c.Env[name]; given || slices.Contains(c.UnsetEnv, name) {
 			continue
 		}
-		value, err := a.Secret(a.ID, name)
-		if err != nil {
-			return err
+		value := r.rereadSecret(a, name)
+		if value == "" {
+			if value, err = a.Secret(a.ID, name); err != nil {
+				return err
+			}
 		}
 		env := map[string]string{name: value}
 		maps.Copy(env, c.Env)

@@ -69,6 +69,8 @@ type Tracker struct {
 	Watching        bool          // another client has submitted the job, so an interruption never stops it
 	ForSSH          bool          // the hold is for rc ssh, which can reserve a device itself
 	FirstRank       bool          // Stream prints only the output of rank 0, without a label
+	// VariableFiles has the file from which each variable was read, so that rc again finds the secrets.
+	VariableFiles map[string]string
 	// Members, if not nil, makes Submit submit an array, and set Array in place of Job.
 	Members *client.ArrayOptions
 	Array   *wire.Array
@@ -85,6 +87,7 @@ type Tracker struct {
 	warnedOfCwd     bool
 	warnedOfResults bool
 	again           *Again // see Repeat
+	origin          origin // set by Submit
 
 	ctx      context.Context
 	begun    time.Time

@@ -119,7 +119,7 @@ func (w *Waiter) Wait(ctx context.Context) error {
 		}
 		w.emit(arrival(&w.Seen[i].Job))
 		w.Seen[i].Job = *w.ReportResults(ctx, &w.Seen[i].Job)
-		w.reportKept(ctx, &w.Seen[i].Job)
+		w.reportKept(ctx, &w.Seen[i].Job, "")
 	}
 	return nil
 }

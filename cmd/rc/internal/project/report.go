@@ -34,6 +34,8 @@ type Report struct {
 	Here string `json:"-"`
 	// Emptied has the secrets of the file that an empty value of Request.Env turns off, sorted.
 	Emptied []string `json:"-"`
+	// SecretFiles has the absolute path of the env-file of each secret that is sent from one.
+	SecretFiles map[string]string `json:"-"`
 
 	name string // of the file, for messages
 }

@@ -12,7 +12,8 @@ import (
 type pending struct {
 	Variable
 	value   string
-	emptied bool // see Report.Emptied
+	file    string // the env-file with the value, or ""
+	emptied bool   // see Report.Emptied
 }
 
 // mergeVariables adds the variables of the file to Env and Secrets.
@@ -45,6 +46,7 @@ func (m *merger) mergeVariables() error {
 	}
 	env, declared := map[string]string{}, m.file.secretNames()
 	maps.Copy(env, m.Env)
+	m.report.SecretFiles = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		v := all[name]
 		if v.From != Flags {
@@ -61,6 +63,9 @@ func (m *merger) mergeVariables() error {
 		}
 		if v.From != Flags {
 			env[name] = v.value
+		}
+		if v.Secret && v.file != "" {
+			m.report.SecretFiles[name] = v.file
 		}
 		if v.Secret && !slices.Contains(m.Secrets, name) {
 			m.Secrets = append(m.Secrets, name)
@@ -115,7 +120,7 @@ func (m *merger) readEnvFiles(s *section, all map[string]pending) error {
 			if from == fromEnvironment {
 				from = "./" + from
 			}
-			all[variable] = pending{Variable: Variable{Name: variable, ValueFrom: from, Origin: s.origin(keyEnvFile)}, value: value}
+			all[variable] = pending{Variable: Variable{Name: variable, ValueFrom: from, Origin: s.origin(keyEnvFile)}, value: value, file: path}
 		}
 	}
 	return nil

@@ -1,0 +1,171 @@
+package job
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/envfile"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// origin has the places on this machine from which a job or an array was submitted. The cluster does not know
+// them, and a later rc may run in another directory, so they are in the user's cache. It has no secret values.
+type origin struct {
+	Sync    string                `json:"sync,omitempty"`    // absolute
+	Secrets map[string]secretFile `json:"secrets,omitempty"` // by name
+}
+
+// secretFile is the file with variables from which a secret was read.
+type secretFile struct {
+	Path string `json:"path"` // absolute, without links
+	// Overrides: the environment also had the variable at the submit, and the job got the value of the file.
+	Overrides bool `json:"overrides,omitempty"`
+}
+
+// originsKept covers a long job, and then the 30 days of its results.
+const originsKept = 90 * 24 * time.Hour
+
+// originPath returns the file for a submit, or "". The time separates the equal IDs of several clusters. Each
+// day has a directory, so that expiry need not list the files.
+func originPath(id string, submitted time.Time) string {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return ""
+	}
+	name := fmt.Sprintf("%s.%d", filepath.Base(id), submitted.UnixMilli())
+	return filepath.Join(cache, "rc", "origins", submitted.UTC().Format(time.DateOnly), name)
+}
+
+// originOf returns the origin of a job, which is empty if this machine does not know it.
+func originOf(j *wire.Job) (o origin) {
+	data, err := os.ReadFile(originPath(cmp.Or(j.Array, j.ID), j.SubmittedAt))
+	if err != nil || json.Unmarshal(data, &o) != nil {
+		return origin{}
+	}
+	return o
+}
+
+// write stores an origin, and deletes the expired ones. After an error, rc only requests more flags.
+func (o origin) write(id string, submitted time.Time) {
+	path := originPath(id, submitted)
+	if path == "" || o.Sync == "" && len(o.Secrets) == 0 {
+		return
+	}
+	data, err := json.Marshal(o)
+	if err != nil || os.MkdirAll(filepath.Dir(path), 0o700) != nil {
+		return
+	}
+	_ = os.WriteFile(path, data, 0o600)
+	root := filepath.Dir(filepath.Dir(path))
+	days, _ := os.ReadDir(root)
+	for _, day := range days {
+		if info, err := day.Info(); err == nil && time.Since(info.ModTime()) > originsKept {
+			_ = os.RemoveAll(filepath.Join(root, day.Name()))
+		}
+	}
+}
+
+// recordOrigin runs after a submit with these secrets.
+func (r *Tracker) recordOrigin(secrets []string) {
+	r.origin = origin{Secrets: map[string]secretFile{}}
+	if r.again != nil {
+		r.origin.Sync, secrets = r.again.origin.Sync, r.again.secrets
+		maps.Copy(r.origin.Secrets, r.again.reread)
+	}
+	if r.Files != "" {
+		r.origin.Sync = realPath(r.Files)
+	}
+	for _, name := range secrets {
+		if path := r.VariableFiles[name]; path != "" {
+			_, exported := os.LookupEnv(name)
+			r.origin.Secrets[name] = secretFile{Path: realPath(path), Overrides: exported}
+		}
+	}
+	if r.Array != nil {
+		r.origin.write(r.Array.ID, r.Array.SubmittedAt)
+	} else if r.Job != nil {
+		r.origin.write(r.Job.ID, r.Job.SubmittedAt)
+	}
+}
+
+// realPath returns the absolute path without links of something that exists, else "".
+func realPath(name string) string {
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil || name == "" {
+		return ""
+	}
+	if filepath.IsAbs(path) {
+		return path
+	}
+	dir, err := os.Getwd() // it can have links, which .. does not follow back
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(realPath(dir), path)
+}
+
+// pathWord returns a result of realPath as a word for the user's shell: relative, if that is shorter.
+func pathWord(path string) string {
+	if short, err := filepath.Rel(realPath("."), path); err == nil && len(short) < len(path) {
+		path = short
+	}
+	if strings.HasPrefix(path, "-") {
+		path = "./" + path
+	}
+	return textfmt.ShellWord(filepath.ToSlash(path))
+}
+
+// read returns the present value of a secret, or "".
+func (f secretFile) read(name string) string {
+	if info, err := os.Lstat(f.Path); err != nil || !info.Mode().IsRegular() { // a pipe would block
+		return ""
+	}
+	file, err := envfile.Read(f.Path)
+	if err != nil {
+		return ""
+	}
+	return file.Variables[name]
+}
+
+// rereadSecret returns a secret of the earlier job from its file, or "". A variable that the user has exported
+// since the submit has precedence.
+func (r *Tracker) rereadSecret(a *Again, name string) string {
+	file, known := a.origin.Secrets[name]
+	if _, exported := os.LookupEnv(name); a.ProjectFile == nil || exported && !file.Overrides {
+		return ""
+	}
+	if !known && a.origin.Sync == "" {
+		file.Path = a.ProjectFile(name)
+	}
+	value := file.read(name)
+	if value != "" {
+		a.reread[name] = file
+		r.emit(CopyNote{Text: fmt.Sprintf("sending %s (secret) from %s", name, pathWord(file.Path))})
+	}
+	return value
+}
+
+// checkSameTree handles an rc again whose --sync is a subdirectory of the earlier one. It returns an error if
+// the job would not find its files.
+func (r *Tracker) checkSameTree(a *Again, earlier *wire.Job) error {
+	dir := realPath(r.Files)
+	if dir == "" || dir == a.origin.Sync || a.Changes.Cwd != nil || earlier.Bundle == nil {
+		return nil
+	}
+	top, isCwd := strings.CutSuffix(dir, filepath.FromSlash("/"+earlier.Cwd))
+	if isCwd && !exists(filepath.Join(dir, earlier.Cwd)) {
+		return &failure.Usage{Text: fmt.Sprintf("%s started in %q of its files, and %q is only that part; use --sync %s to send all of them", a.ID, earlier.Cwd, r.Files, pathWord(top))}
+	}
+	if below, err := filepath.Rel(a.origin.Sync, dir); err == nil && filepath.IsLocal(below) {
+		r.emit(Warning{Text: fmt.Sprintf("%q is only a part of the directory that %s had; for all of it, use --sync %s", r.Files, a.ID, pathWord(a.origin.Sync))})
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package worktree
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// fetchedMark is the file that marks a directory with the files of a job. It is not a .rcignore, because those
+// files can contain one, and because the directory itself can still be sent.
+const fetchedMark = ".rc-fetched"
+
+// MarkFetched makes List ignore a directory in the trees that contain it, while it is named after a job or an array.
+func MarkFetched(dir string) error {
+	const text = "rc cp has created this directory, and --sync leaves it out. Delete this file to send it.\n"
+	// The job may have written a link with this name.
+	file, err := os.OpenFile(filepath.Join(dir, fetchedMark), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return err
+	}
+	_, _ = file.WriteString(text) // an empty mark also works
+	return file.Close()
+}
+
+// isFetched reports whether a child has the mark. The test of the name saves a system call for other directories.
+func (w *walker) isFetched(c *child) bool {
+	name := path.Base(c.Path)
+	if !c.isDir || !strings.HasPrefix(name, "j-") && !strings.HasPrefix(name, "a-") {
+		return false
+	}
+	_, err := os.Lstat(filepath.Join(w.full(c.Path), fetchedMark))
+	return err == nil
+}
