@@ -99,7 +99,7 @@ func (f *fleet) shell(host, script, want string) {
 	cmd := exec.Command("sh", "-ec", script)
 	cmd.Dir = f.hosts[host].files.Path(f.job())
 	if out, err := cmd.CombinedOutput(); err != nil || strings.Join(strings.Fields(string(out)), " ") != want {
-		f.t.Fatalf("%s on %s: %q, %v; want %q", script, host, out, err, want)
+		f.t.Errorf("%s on %s: %q, %v; want %q", script, host, out, err, want)
 	}
 }
 
@@ -277,4 +277,15 @@ func TestAFallbackStaysUntilItsReplacementHasArrived(t *testing.T) {
 		f.run("b", 4+lease, "cat steps; ls .. | wc -l", "1 2 2", ownLayer(servedBy("b", 2)))
 		f.hosts["b"].files.Unused(1)
 	}
+}
+
+func TestManySmallFilesOfTwoRanksArriveAfterAnInterruption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t)
+		const files = "n=3000; name=$(seq -s '' 100); " // long names, for several lists
+		f.run("a", 1, files+"for i in $(seq 1 2 $n); do echo $i > $name-$i; done", "")
+		f.run("b", 2, files+"for i in $(seq $n); do echo $((i % 2 ? 0 : i)) > $name-$i; done", "")
+		f.after(1, func() error { return client.ErrUnreachable })
+		f.run("c", 3, files+"for i in $(seq $n); do read got < $name-$i; [ $got = $i ]; done", "", ownLayer(servedBy("a", 1), servedBy("b", 2)))
+	})
 }
