@@ -85,9 +85,10 @@ func TestAJobFindsItsLastFilesOnEachHost(t *testing.T) {
 	}
 }
 
+// This is the rule below feature level 5. served_test.go has the present one.
 func TestAJobWithTooLargeResultsIsBoundUntilItsOwnerReleasesIt(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Env: []string{"RCD_MAX_FEATURE_LEVEL=4"}})
 	c.MustRC("settings", "preempt_after_ms", "0")
 	c.MustRC("settings", "max_bundle_bytes", "4096")
 	const script = `echo $RC_DEVICE has *; head -c 100000 /dev/urandom > secret-name; echo written; [ $RC_ATTEMPT = 2 ] || exec sleep 1000`

@@ -104,3 +104,33 @@ func TestAFetchShowsItsProgressAndSurvivesItsLeaderAndBothAgents(t *testing.T) {
 		t.Errorf("the job needed more attempts: %+v", earlier)
 	}
 }
+
+func TestJobsWaitForTheFilesOfAHostThatIsOff(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c.MustRC("settings", "max_bundle_bytes", "4096")
+	c.loseHostsQuickly()
+	const script = `echo has $(ls) .; head -c 100000 /dev/urandom > model; echo written; [ $RC_ATTEMPT != 1 ] || exec sleep 1000`
+	train := func() string {
+		id := c.submit("run", "-n", "--detach", "--gpus", "1", "--sync", dirWith(t, "input", ""), "--", "sh", "-c", script)
+		c.waitPrinted("written", "logs", id)
+		return id
+	}
+	patient, hasty := train(), train()
+	c.MustRC("drain", "box", "--detach")
+	c.MustRC("requeue", patient)
+	c.MustRC("requeue", hasty)
+	c.says(t, 0, []string{patient, hasty}, "drain", "box")
+	c.PowerOff(c.Agent)
+	c.waitPrinted("unhealthy", "devices", "-o", "json")
+	c.AddHost("far", 1)
+
+	advice := []string{"change", hasty, "--stop-waiting"}
+	c.waitPrinted("rc "+strings.Join(advice, " "), "why", hasty)
+	c.MustRC(advice...)
+	c.says(t, 0, []string{"started without the files that it wrote on host box"}, "wait", hasty)
+
+	c.Agent.Start(t)
+	c.waitPrinted("has input model .", "logs", patient)
+	c.wantNotes(patient)
+}
