@@ -485,10 +485,22 @@ func (x *checker) evicted(b *bundle) {
 	x.evictedLast(b)
 }
 
+// waitsADay reports whether a job is bound to its own directory because one of its sources is gone. If that host
+// cannot take it, it waits for longer than a run lasts.
+func (x *checker) waitsADay(j *model.Job) bool {
+	if j.BoundTo() == "" || j.BoundTo() != j.Work.Run.Host {
+		return false
+	}
+	return slices.ContainsFunc(x.last.SourceJobs(&j.JobSpec), func(from *model.Job) bool {
+		w := from.WorkState()
+		return !w.Current() && (w.Unsaved.Final() || from.NoResults)
+	})
+}
+
 // unstored returns a job that waits for results, or whose results are still to be stored, or "".
 func (x *checker) unstored() string {
 	for j := range x.last.AllQueued() {
-		if waitsForResults(j) {
+		if waitsForResults(j) && !x.waitsADay(j) {
 			return fmt.Sprintf("job %d still waits for results, bound to %q", j.Number, j.BoundTo())
 		}
 	}
