@@ -26,7 +26,7 @@ func TestATableHasAMemberForEachRowAlsoWhenItRunsAgain(t *testing.T) {
 		want(wire.Resubmitted{Array: &first}, "0[train a -x 0]1[train a -x 1]2[train b 0]3[train b 1]")
 		c.runAll(1, 0, 1, 1, 0)
 		const table = "job,array,state,exit_code,m,f,s\nj-1,a-1,succeeded,0,a,-x,0\nj-2,a-1,failed,1,a,-x,1\nj-3,a-1,failed,1,b,,0\nj-4,a-1,succeeded,0,b,,1\n"
-		if got := (&view{View: c.machine.View()}).membersTable([]model.Dependency{{Job: 1, Array: true}}); got != table {
+		if got := (&view{View: c.machine.View()}).membersTable(&model.Job{JobSpec: model.JobSpec{From: []model.Dependency{{Job: 1, Array: true}}}}); got != table {
 			t.Errorf("members.csv:\n%s", got)
 		}
 		want(n.againArray("a-1", `"failed":true`), "1[train a -x 1]2[train b 0]")

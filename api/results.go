@@ -84,7 +84,7 @@ func (v *view) layers(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.Layers{Layers: append([]model.Layer{}, v.Layers(job)...), Members: v.membersTable(job.From)}, nil
+	return wire.Layers{Layers: append([]model.Layer{}, v.Layers(job)...), Members: v.membersTable(job)}, nil
 }
 
 // maxMembersTable limits wire.MembersFile with values, in bytes. A value is repeated in each row, so a small array
@@ -95,14 +95,14 @@ const maxMembersTable = 16 << 20
 var memberColumns = []string{"job", "array", "state", "exit_code"}
 
 // membersTable returns the content of wire.MembersFile for the sources of a job, or "" if none is an array.
-func (v *view) membersTable(sources []model.Dependency) string {
-	arrays := slices.DeleteFunc(slices.Clone(sources), func(d model.Dependency) bool { return !d.Array })
+func (v *view) membersTable(reader *model.Job) string {
+	arrays := slices.DeleteFunc(slices.Clone(reader.From), func(d model.Dependency) bool { return !d.Array })
 	if len(arrays) == 0 {
 		return ""
 	}
-	text := v.membersCSV(arrays, v.axisNames(arrays))
+	text := v.membersCSV(reader, arrays, v.axisNames(arrays))
 	if len(text) > maxMembersTable {
-		return v.membersCSV(arrays, nil)
+		return v.membersCSV(reader, arrays, nil)
 	}
 	return text
 }
@@ -124,7 +124,7 @@ func (v *view) axisNames(arrays []model.Dependency) (names []string) {
 }
 
 // membersCSV returns a row for each member, with the values that have these names. It stops soon after maxMembersTable.
-func (v *view) membersCSV(arrays []model.Dependency, names []string) string {
+func (v *view) membersCSV(reader *model.Job, arrays []model.Dependency, names []string) string {
 	var text strings.Builder
 	w, row := csv.NewWriter(&text), slices.Clone(memberColumns)
 	for _, name := range names {
@@ -135,7 +135,7 @@ func (v *view) membersCSV(arrays []model.Dependency, names []string) string {
 	}
 	_ = w.Write(row) // a Builder does not fail
 	for _, d := range arrays {
-		for _, j := range v.ArrayMembers(d.Job) {
+		for _, j := range v.RowsRead(reader, d) {
 			if text.Len() > maxMembersTable {
 				return text.String()
 			}

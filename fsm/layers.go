@@ -19,7 +19,7 @@ func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 		}
 	}
 	for _, d := range j.From {
-		inputs, only := inputsOf(v.sourceRows(d), model.PartPaths), j.PathsOf(d)
+		inputs, only := inputsOf(v.RowsRead(j, d), model.PartPaths), j.PathsOf(d)
 		if !d.Array {
 			add(d.Job, model.Layer{Only: only}, inputs)
 			continue
@@ -108,7 +108,34 @@ func (v *View) sourceInputs(j *model.Job) []input {
 
 func (v *View) fromInputs(j *model.Job) (all []input) {
 	for _, d := range j.From {
-		all = append(all, inputsOf(v.sourceRows(d), model.PartPaths)...)
+		all = append(all, inputsOf(v.RowsRead(j, d), model.PartPaths)...)
 	}
 	return all
+}
+
+// RowsRead returns the ranks or members of a source in From whose results a job gets. If another source repeats
+// the failed members, these are left out, because a report would count them twice. The caller owns the slice.
+func (v *View) RowsRead(reader *model.Job, d model.Dependency) []*model.Job {
+	rows := v.sourceRows(d)
+	repairs := func(other model.Dependency) bool { return other.Array && v.repeatsFailed(other.Job, d.Job) }
+	if !reader.KeepsAll || !d.Array || !slices.ContainsFunc(reader.From, repairs) {
+		return rows
+	}
+	return slices.DeleteFunc(rows, func(j *model.Job) bool { return j.State != model.JobSucceeded })
+}
+
+// repeatsFailed reports whether an array repeats the failed members of an earlier one, also through other repeats.
+func (v *View) repeatsFailed(array, earlier uint64) bool {
+	a := v.Array(array)
+	if a == nil {
+		return false
+	}
+	r := a.First.Repeats
+	if r == nil || !r.Array || r.Number >= array {
+		return false
+	}
+	if r.Number == earlier {
+		return r.Failed
+	}
+	return v.repeatsFailed(r.Number, earlier)
 }

@@ -89,6 +89,21 @@ func TestPastedCommandsRepeatAJobWithItsTreeAndSecret(t *testing.T) {
 	p.types(0, p.advice("Release:"))
 }
 
+func TestPastedCommandsCompleteTheReportOfASweep(t *testing.T) {
+	t.Parallel()
+	p := newPaster(t)
+	p.env = []string{"GO=" + filepath.Join(p.c.SharedDir(), "go")}
+	p.types(0, `rc run --detach --env GO --env UPTO=2 --each n=1-4 -- sh -c '
+			until test -e "$GO"; do sleep 0.05; done; echo {n} > score; test {n} -le $UPTO' &&
+		rc run --detach --from a-1 -- sh -c 'cat ../from/*/*/score | sort > report; grep -c ^j- ../from/members.csv >> report' &&
+		rc run --detach --from 'j-5:exp 1/report' -- cat report && touch "$GO"`)
+	p.types(1, "rc wait a-1")
+	p.types(1, "rc again a-1 --failed --env UPTO=3")
+	p.types(0, p.advice("failed jobs again:")+" --env UPTO=4")
+	p.types(0, p.advice(`continue after \S+`))
+	p.types(0, "rc logs -f "+p.stdout).prints("1 2 3 4 4")
+}
+
 func TestPastedCopiesAreNotSentWithTheNextJob(t *testing.T) {
 	t.Parallel()
 	p := newPaster(t)

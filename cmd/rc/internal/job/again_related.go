@@ -10,6 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -33,6 +34,7 @@ type submitted struct {
 	ended, succeeded bool
 	repeats          string
 	repeatedBy       []string
+	size, left       int // of an array: its members, and those that have not succeeded
 }
 
 func (s submitted) failed() bool { return s.ended && !s.succeeded }
@@ -53,7 +55,7 @@ func (c Cluster) readSubmitted(ctx context.Context, id string) (submitted, error
 		}
 		return submitted{
 			id: id, state: describe.ArrayCounts(a), ended: a.Ended(), succeeded: a.State == wire.ArraySucceeded,
-			repeats: a.Repeats, repeatedBy: a.RepeatedBy,
+			repeats: a.Repeats, repeatedBy: a.RepeatedBy, size: a.Size, left: a.Size - a.Succeeded,
 		}, nil
 	}
 	j, err := c.Client.Job(ctx, id)
@@ -82,10 +84,21 @@ func (r *Tracker) reportRelated(ctx context.Context, job *wire.Job) {
 	if text := r.repeatsText(ctx, id); text != "" {
 		r.emit(Warning{Text: text})
 	}
-	if earlier.failed() {
-		if steps := r.cancelledSteps(ctx); len(steps) > 0 {
-			r.emit(Warning{Text: r.stepsText(ctx, steps, id)})
+	r.reportSteps(ctx, id)
+}
+
+// reportSteps reports the steps that the earlier job has cancelled. If that was a repeat without steps, they
+// are those of the job that it repeats.
+func (r *Tracker) reportSteps(ctx context.Context, newID string) {
+	for s := r.again.earlier; s.failed(); {
+		if steps := r.cancelledSteps(ctx, s.id); len(steps) > 0 {
+			r.emit(Warning{Text: r.stepsText(ctx, steps, s.id, newID)})
+			return
 		}
+		if s.repeats == "" {
+			return
+		}
+		s, _ = r.readSubmitted(ctx, s.repeats) // an error ends the search
 	}
 }
 
@@ -127,8 +140,7 @@ func (r *Tracker) repairText(ctx context.Context, newID string) string {
 
 // cancelledSteps returns the user's jobs that were cancelled because of the earlier job, also through other steps,
 // oldest first. An array is one of its members with the ID of the array.
-func (r *Tracker) cancelledSteps(ctx context.Context) (steps []wire.Job) {
-	earlier := r.again.earlier.id
+func (r *Tracker) cancelledSteps(ctx context.Context, earlier string) (steps []wire.Job) {
 	first, _ := model.ParseJobID("j" + earlier[1:])
 	var cancelled []wire.Job
 	read := 0
@@ -155,9 +167,12 @@ func (r *Tracker) cancelledSteps(ctx context.Context) (steps []wire.Job) {
 
 // stepsText returns the message about cancelled steps, with a command line for a POSIX shell that submits them
 // after the new job or array.
-func (r *Tracker) stepsText(ctx context.Context, steps []wire.Job, newID string) string {
-	earlier, shown := r.again.earlier.id, steps[:min(len(steps), shownSteps)]
+func (r *Tracker) stepsText(ctx context.Context, steps []wire.Job, earlier, newID string) string {
+	shown := steps[:min(len(steps), shownSteps)]
 	p := pipeline{Cluster: r.Cluster, replaced: map[string]string{earlier: newID}}
+	if r.again.Members.Each != nil {
+		p.changed = newID
+	}
 	var ids, commands []string
 	for i, step := range shown {
 		command := "rc again " + step.ID + p.flags(ctx, &step) + " --detach"
@@ -177,9 +192,6 @@ func (r *Tracker) stepsText(ctx context.Context, steps []wire.Job, newID string)
 	if len(p.failed) > 0 {
 		text += "; first repeat " + strings.Join(p.failed, " and ") + ", which did not succeed either"
 	}
-	if r.again.Members.Failed && slices.ContainsFunc(shown, func(step wire.Job) bool { return slices.Contains(step.From, earlier) }) {
-		text += fmt.Sprintf("; %s has only the results of the repeated jobs, so add --from for the jobs of %s that succeeded", newID, earlier)
-	}
 	return text + ". To continue after " + newID + ": " + strings.Join(commands, " && ")
 }
 
@@ -188,6 +200,7 @@ type pipeline struct {
 	Cluster
 	replaced map[string]string // the word in place of each known parent; "": it is left out
 	failed   []string          // other parents that have not succeeded, and were not repeated
+	changed  string            // the new array if it has other values, so that it completes no other
 }
 
 // flags returns the flags with the parents of a step, each after a space.
@@ -202,9 +215,48 @@ func (p *pipeline) flags(ctx context.Context, step *wire.Job) (text string) {
 	add("--after", slices.DeleteFunc(slices.Clone(step.After), func(id string) bool { return slices.Contains(step.From, id) }), true)
 	add("--after-any", step.AfterAny, false)
 	for _, id := range step.From {
-		add("--from", []string{id}, !slices.Contains(step.AfterAny, id))
+		word := p.parent(ctx, id, !slices.Contains(step.AfterAny, id))
+		if word == "" {
+			continue
+		}
+		for _, array := range p.completedBy(ctx, word, id) {
+			text += " --after-any " + array + fromFlags(step, id, array)
+		}
+		text += fromFlags(step, id, word)
 	}
 	return text
+}
+
+// fromFlags returns the flags for a source of a step, with a word in place of its ID.
+func fromFlags(step *wire.Job, id, word string) (text string) {
+	for _, source := range step.NamedSources() {
+		switch of, path, narrowed := strings.Cut(source, ":"); {
+		case of != id:
+		case !narrowed:
+			text += " --from " + word
+		case strings.HasPrefix(word, "$"): // zsh reads a colon after a variable as a modifier
+			text += " --from ${" + word[1:] + "}:" + textfmt.ShellWord(path)
+		default:
+			text += " --from " + textfmt.ShellWord(word+":"+path)
+		}
+	}
+	return text
+}
+
+// completedBy returns the arrays with the results that the array last lacks, because it repeats only their failed
+// members. They are in the order of their submits, from first on.
+func (p *pipeline) completedBy(ctx context.Context, last, first string) (arrays []string) {
+	if !describe.IsArrayID(last) || last == p.changed {
+		return nil
+	}
+	s, err := p.readSubmitted(ctx, last)
+	for err == nil && s.id != first && s.repeats != "" {
+		size := s.size
+		if s, err = p.readSubmitted(ctx, s.repeats); size < s.size && size == s.left {
+			arrays = slices.Insert(arrays, 0, s.id)
+		}
+	}
+	return arrays
 }
 
 // parent returns the word for a parent: its replacement, its last repeat if it has failed, or its ID. It is "" if
