@@ -67,11 +67,11 @@ func TestTheOwnerListsResultsWhereverTheyAre(t *testing.T) {
 	onHost, stored := start("box:gpu0", writes), start("far:gpu0", writes+"touch scratch", "--results", "secret")
 	c.MustRC("wait", onHost, stored)
 	c.lists("secret/big=50001@box secret/score=5@box secret/zero=9@box", onHost)
-	c.lists("secret/big=50001@ secret/score=5@ secret/zero=9@", stored)
+	c.lists("scratch=0@far secret/big=50001@ secret/score=5@ secret/zero=9@", stored)
 	for _, id := range []string{onHost, stored} {
 		c.says(t, 3, []string{"no results at"}, "files", id, "code")
 		c.says(t, 77, []string{"only its owner"}, "files", id, "--as", "bob")
-		if r := a.must("3 files", "files", `{"job":%q}`, id); !strings.Contains(r.Output, "secret/score") {
+		if r := a.must(map[string]string{onHost: "3 files", stored: "4 files"}[id], "files", `{"job":%q}`, id); !strings.Contains(r.Output, "secret/score") {
 			t.Errorf("the tool has listed %q", r.Output)
 		}
 		const read = `{"job":%q,"path":%q,"read":true}`
