@@ -55,7 +55,7 @@ func leadsToRest(dir string, link bundle.Entry, paths []string) bool {
 
 // hasRest reports whether a job may have written outside of its paths.
 func (d *Dirs) hasRest(ctx context.Context, dir string, paths []string) bool {
-	for range d.results(ctx, dir, Selection{Paths: paths, Part: model.PartRest}) {
+	for range d.results(ctx, dir, Selection{Paths: paths, Part: model.PartRest}) { //nolint:errcheck // an error counts like a file
 		return true
 	}
 	return false
