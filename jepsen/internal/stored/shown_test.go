@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -139,6 +140,32 @@ func TestComparisonAcceptsOnlyNewFieldsAndListedChanges(t *testing.T) {
 	} {
 		if found := differences(documents(t, old), documents(t, current), "", []string{"age"}); len(found) != want {
 			t.Errorf("%s: %q, want %d differences", current, found, want)
+		}
+	}
+}
+
+var lineTime = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}`)
+
+// sameOutput requires equal text, and equal times within their precision. Data that happens to be sent together
+// shares a time within 10 ms (see relay/DESIGN.md), and it is sent twice: to a copy, and to the reader.
+func sameOutput(old, current string) bool {
+	return slices.Equal(lineTime.Split(old, -1), lineTime.Split(current, -1)) &&
+		slices.EqualFunc(lineTime.FindAllString(old, -1), lineTime.FindAllString(current, -1), func(a, b string) bool {
+			was, errOld := time.Parse(time.DateTime, a)
+			is, errCurrent := time.Parse(time.DateTime, b)
+			return errOld == nil && errCurrent == nil && is.Sub(was).Abs() < 20*time.Millisecond
+		})
+}
+
+func TestOutputMayDifferOnlyByThePrecisionOfItsTimes(t *testing.T) {
+	for current, want := range map[string]bool{
+		"2026-12-29 21:55:42.289 seed 1\n": true,
+		"2026-12-29 21:55:42.308 seed 1\n": false,
+		"2026-12-29 21:55:42.288 seed 2\n": false,
+		"seed 1\n":                         false,
+	} {
+		if got := sameOutput("2026-12-29 21:55:42.288 seed 1\n", current); got != want {
+			t.Errorf("%q: same is %v", current, got)
 		}
 	}
 }

@@ -164,7 +164,7 @@ func (o *opened) compareOutput() {
 	defer func(admin string) { o.token = admin }(o.token)
 	o.token = o.annsToken()
 	for path, old := range o.old.Output {
-		if current := o.get(path); current != old {
+		if current := o.get(path); !sameOutput(old, current) {
 			o.t.Errorf("%s: %s is %q, was %q", o.asked, path, current, old)
 		}
 	}
