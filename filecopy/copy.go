@@ -170,6 +170,7 @@ func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 	r.sources = append([]string{from}, o.More...)
 	ask := pullRequest(from, o)
 	r.selects = ask.selects()
+	l.acceptPacked()
 	if err := l.sendValue(kindRequest, ask); err != nil {
 		l.close(nil)
 		return Result{}, stop(err)
@@ -245,6 +246,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))
 		}
 	case r.Operation == opPush:
+		l.acceptPacked()
 		receiver := &receiver{link: l, to: string(r.Path), name: string(r.Name), onHost: true, note: o.Note, report: o.Progress}
 		if r.Cached {
 			receiver.cache = openCache()

@@ -217,7 +217,7 @@ func TestInterruptedCopyContinuesWhereItStopped(t *testing.T) {
 	for way := range both {
 		dir := t.TempDir()
 		const size = 20_000_000
-		write(t, dir+"/src/d/large", strings.Repeat("0123456789", size/10), 0o600)
+		write(t, dir+"/src/d/large", noise(size-10)+"0123456789", 0o600)
 		write(t, dir+"/src/d/a", "a", 0o600)
 		for _, c := range [][2]string{{"src/d/large", "file"}, {"src/d", "new"}} {
 			here, there := net.Pipe()

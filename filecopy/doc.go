@@ -15,6 +15,8 @@
 // Each side can send fail, note and alive at any time. The receiver limits the number of files
 // that it has requested, so that the sender never waits to write while it has to read.
 //
+// On a slow link, the sender compresses its messages if the receiver has permitted that (packed.go).
+//
 // To pull from several sides into one destination, or from an fs.FS, see offer.go.
 //
 // Read send.go and receive.go first.

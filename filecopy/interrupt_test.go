@@ -13,7 +13,7 @@ func TestCopyIsCompleteAfterAnyInterruptions(t *testing.T) {
 	cacheDir(t)
 	src := t.TempDir() + "/src"
 	tree(t, src)
-	write(t, src+"/b", strings.Repeat("b", minKept+10), 0o600)
+	write(t, src+"/b", noise(minKept+10), 0o600)
 	want := describe(t, src)
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -24,7 +24,7 @@ func TestCopyIsCompleteAfterAnyInterruptions(t *testing.T) {
 		}
 		merged := r.IntN(2) == 0
 		if merged { // into an existing directory
-			write(t, to+"/b", strings.Repeat("b", minKept), 0o600)
+			write(t, to+"/b", noise(minKept), 0o600)
 		}
 		var sent, tries int64
 		for ; ; tries++ {
@@ -42,8 +42,11 @@ func TestCopyIsCompleteAfterAnyInterruptions(t *testing.T) {
 			if err == nil {
 				break
 			}
-			if _, err := os.Lstat(to); !merged && err == nil && describe(t, to) != want {
-				t.Fatalf("seed %d: an incomplete directory has its final name", seed)
+			if _, err := os.Lstat(to); !merged && err == nil {
+				if describe(t, to) != want {
+					t.Fatalf("seed %d: an incomplete directory has its final name", seed)
+				}
+				merged = true // only the last message was lost
 			}
 		}
 		got := describe(t, to)

@@ -14,6 +14,7 @@ import (
 
 	"rcd/internal/clock"
 	"rcd/internal/codec"
+	"rcd/internal/compress"
 )
 
 // Errors of Push and Pull.
@@ -88,6 +89,10 @@ type link struct {
 	// alive, if set, is called by receive when the other side reports that it is busy.
 	alive func()
 
+	mayPack  atomic.Bool // the other side accepts kindPacked
+	speed    compress.Link
+	unpacked []byte // the unread messages of the last kindPacked
+
 	active atomic.Int64 // time of the last progress, in Unix nanoseconds
 	sent   atomic.Int64 // time of the last message to the other side
 
@@ -126,7 +131,7 @@ func (l *link) write() {
 		l.out = spare[:0]
 		l.changed.Broadcast()
 		l.mu.Unlock()
-		_, err := l.conn.Write(data)
+		_, err := l.conn.Write(l.pack(data))
 		if err != nil {
 			l.abort(fmt.Errorf("connection to the other side: %w", err))
 			return
@@ -196,7 +201,7 @@ func (l *link) working() error {
 // After an error of the connection or of the other side, send returns it as well.
 func (l *link) receive(note func(string)) (kind, []byte, error) {
 	for {
-		k, body, err := l.read()
+		k, body, err := l.readUnpacked()
 		if err == nil && k == kindFail {
 			var f failure
 			if err = decode(body, &f); err == nil {
@@ -207,6 +212,8 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 		case err != nil:
 			l.abort(err)
 			return 0, nil, err
+		case k == kindAlive && string(body) == acceptsPacked:
+			l.mayPack.Store(true)
 		case k == kindAlive:
 			if l.alive != nil {
 				l.alive()

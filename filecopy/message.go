@@ -30,6 +30,7 @@ const (
 	kindFail
 	kindNote
 	kindAlive
+	kindPacked // whole messages, compressed together
 )
 
 const (

@@ -31,6 +31,7 @@ func Request(ctx context.Context, conn io.ReadWriteCloser, from string, o Option
 	offer := &Offer{link: newLink(conn), note: o.Note}
 	_, stop := offer.link.guard(ctx, o.Silence)
 	ask := pullRequest(from, o)
+	offer.link.acceptPacked()
 	err := offer.link.sendValue(kindRequest, ask)
 	if err == nil {
 		err = offer.receiveList()
@@ -122,7 +123,7 @@ func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options
 	m := &merger{link: newLink(there), offers: offers, list: mergeLists(offers)}
 	var work sync.WaitGroup
 	work.Go(m.run)
-	result, err := Pull(ctx, here, from, to, o)
+	result, err := Pull(ctx, inProcess{here}, from, to, o)
 	work.Wait()
 	if err != nil && m.culprit != nil && ctx.Err() == nil {
 		m.culprit.failed, err = true, m.cause
