@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/compress"
 	"rcd/wire"
 )
 
@@ -173,6 +174,12 @@ func recordOf(f wire.Frame) (Record, error) {
 	switch f.Type {
 	case wire.FrameData:
 		return Data{Offset: f.Offset, Stream: f.Stream, Bytes: f.Payload}, nil
+	case wire.FramePacked:
+		payload, err := compress.Unpack(f.Payload, wire.MaxFramePayload)
+		if err != nil {
+			return nil, wrong(err)
+		}
+		return Data{Offset: f.Offset, Stream: f.Stream, Bytes: payload}, nil
 	case wire.FrameGap:
 		gap, err := f.Gap()
 		if err != nil {

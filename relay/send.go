@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"rcd/internal/compress"
 	"rcd/wire"
 )
 
@@ -42,6 +43,8 @@ type SendOptions struct {
 	// FrameResize, FrameEOF). The payload is valid until it returns. Send ends with its error.
 	// Without Input, such frames are protocol errors.
 	Input func(frame wire.Frame) error
+	// Compress sends data as wire.FramePacked while the link is slow. The reader must know that type.
+	Compress bool
 }
 
 // Send writes the records of source, which was opened at offset from, to conn until the End. It
@@ -102,6 +105,7 @@ type sender struct {
 	opts   SendOptions
 	flush  func() error // sends buffered frames; nil if link has no buffer
 	buf    []byte
+	speed  compress.Link
 	broken bool // a write failed, so the reader may have received a partial frame
 }
 
@@ -116,7 +120,7 @@ func (s *sender) pump(ctx context.Context, g *gather) error {
 		case nil:
 			err = s.write(wire.Frame{Type: wire.FrameKeepAlive})
 		case Data:
-			data := wire.Frame{Type: wire.FrameData, Stream: r.Stream, Offset: r.Offset, Payload: r.Bytes}
+			data := s.dataFrame(r)
 			if len(r.Times) > 0 {
 				err = s.write(wire.TimesFrame(r.Offset, r.Times), data)
 			} else {
@@ -138,6 +142,16 @@ func (s *sender) pump(ctx context.Context, g *gather) error {
 			return s.gone(err)
 		}
 	}
+}
+
+func (s *sender) dataFrame(d Data) wire.Frame {
+	frame := wire.Frame{Type: wire.FrameData, Stream: d.Stream, Offset: d.Offset, Payload: d.Bytes}
+	if s.opts.Compress {
+		if payload, packed := s.speed.Pack(d.Bytes); packed {
+			frame.Type, frame.Payload = wire.FramePacked, payload
+		}
+	}
+	return frame
 }
 
 // write writes frames in one call.

@@ -86,6 +86,8 @@ const (
 	FrameHostResults FrameType = 16
 	// FrameFetch contains the progress of a starting job, in place of the output; payload Fetch.
 	FrameFetch FrameType = 17
+	// FramePacked is a FrameData whose payload is a Zstandard frame. Only served results use it.
+	FramePacked FrameType = 18
 )
 
 // Stream is the stream of the process that the data of a frame belongs to.
@@ -126,6 +128,7 @@ var frameRules = [...]frameRule{
 	FrameGPUHistory:  {"gpu-history", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
 	FrameHostResults: {"host-results", true, []Stream{StreamNone}, false, 1, maxFrameText},
 	FrameFetch:       {"fetch", true, []Stream{StreamNone}, false, 1, maxFrameText},
+	FramePacked:      {"packed", true, []Stream{StreamStdout, StreamStderr}, true, 1, MaxFramePayload},
 }
 
 // String returns the name of the type, or its number if it is unknown.

@@ -119,7 +119,7 @@ func (m *Manager) Serve(ctx context.Context, conn net.Conn, read wire.ServedRead
 		}
 		records.Fail(err)
 	})
-	_ = relay.Send(ctx, conn, read.From, records, relay.SendOptions{}) // the reader requests what it lacks
+	_ = relay.Send(ctx, conn, read.From, records, relay.SendOptions{Compress: true}) // the reader requests what it lacks
 	cancel()
 	reading.Wait()
 }
