@@ -14,6 +14,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
+	"rcd/internal/compress"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -87,6 +88,13 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 		body, err := readObject(w, r)
 		if err != nil {
 			return err
+		}
+		compress.Accept(w.Header())
+		if body, err = compress.UnpackBody(r.Header, body, bundle.MaxObject); err != nil {
+			return badRequest("the body is %v; send the object without Content-Encoding", err)
+		}
+		if r.Method == http.MethodPut {
+			r = r.WithContext(compress.WithObject(r.Context(), body)) // for its way to the leader
 		}
 		step := uploadStep{body: body}
 		if err := cmp.Or(sumIn(r, bundleInPath(r), &step.id), sumIn(r, "sum", &step.sum)); err != nil {
@@ -341,6 +349,7 @@ func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.J
 	if err != nil {
 		return bundleError(err)
 	}
+	object = s.downloads.PackResponse(w, r, object)
 	w.Header().Set("Cache-Control", "no-store")
 	return s.send(w, reply{status: http.StatusOK, raw: object, contentType: wire.ObjectMediaType, deadline: objectDeadline})
 }

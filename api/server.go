@@ -15,6 +15,7 @@ import (
 	"rcd/api/internal/auth"
 	"rcd/api/internal/peer"
 	"rcd/internal/clock"
+	"rcd/internal/compress"
 	"rcd/internal/fair"
 	"rcd/model"
 	"rcd/wire"
@@ -111,6 +112,7 @@ type server struct {
 
 	forecasts forecasts
 	readiness readiness
+	downloads compress.Link // of objects, by all clients
 }
 
 func newServer(config Config, backend Backend) *server {

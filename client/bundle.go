@@ -13,6 +13,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/clock"
+	"rcd/internal/compress"
 	"rcd/wire"
 )
 
@@ -219,6 +220,7 @@ func (u *bundleUpload) send(ctx context.Context, ref bundle.Ref) error {
 	if err != nil {
 		return fmt.Errorf("read the files: %w", err)
 	}
+	ctx = compress.WithObject(ctx, object)
 	begun := time.Now()
 	if _, err := u.c.answer(ctx, u.call(http.MethodPut, "/"+u.id+"/objects/"+ref.Sum.String(), object, u.c.objectPace.allowance())); err != nil {
 		return err
@@ -244,7 +246,9 @@ func (c *Client) object(ctx context.Context, path, sum string) ([]byte, error) {
 	begun := time.Now()
 	a, err := c.answer(ctx, &call{
 		method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, waits: c.objectPace.allowance(),
+		headers: c.downloads.AcceptIfSlow,
 		check: func(object []byte) error {
+			c.downloads.Count(len(object))
 			if bundle.SumOf(object) != want {
 				return &invalidResponseError{http.StatusOK, "the object does not match its hash"}
 			}

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/bundle"
+	"rcd/internal/compress"
 	"rcd/wire"
 )
 
@@ -206,6 +208,9 @@ func (c *Client) exchange(ctx context.Context, n *node, r *call, connected func(
 	}
 	defer resp.Close()
 	body, err := resp.readAll()
+	if err == nil {
+		body, err = compress.UnpackBody(resp.Header, body, bundle.MaxObject) // only objects are requested so
+	}
 	if err == nil && r.check != nil {
 		err = r.check(body)
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/compress"
 	"rcd/internal/ident"
 	"rcd/internal/pki"
 	"rcd/wire"
@@ -101,6 +102,8 @@ type Client struct {
 	clock            *Clock      // may be nil
 	monitor          *monitor    // nil with one address, or with Options.Stale
 
+	downloads compress.Link // of objects
+
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
 
@@ -162,7 +165,7 @@ func New(o Options) (*Client, error) {
 		MaxIdleConnsPerHost: objectsAtOnce,
 		IdleConnTimeout:     30 * time.Second,
 	}
-	c.http = &http.Client{Transport: c.transport, CheckRedirect: func(*http.Request, []*http.Request) error {
+	c.http = &http.Client{Transport: &compress.Transport{Next: c.transport}, CheckRedirect: func(*http.Request, []*http.Request) error {
 		return http.ErrUseLastResponse // the API has no redirects; a proxy may redirect to a login page
 	}}
 	return c, nil

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"rcd/api/internal/auth"
+	"rcd/internal/compress"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
@@ -141,6 +142,7 @@ func (c *Client) peer(nodeID string) *peer {
 	if p == nil {
 		dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, nodeID) }
 		p = &peer{transport: newTransport(dial, maxIdle), copies: newTransport(limitDials(dial), maxIdleCopies)}
+		p.compressing.Next = p.transport
 		c.peers[nodeID] = p
 	}
 	return p
@@ -151,6 +153,8 @@ type peer struct {
 	transport *http.Transport
 	// copies has connections of its own, so that no other request waits for a handshake because of them.
 	copies *http.Transport
+	// compressing sends the requests of transport.
+	compressing compress.Transport
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -165,7 +169,7 @@ func newTransport(dial dialFunc, idle int) *http.Transport {
 func (p *peer) RoundTrip(r *http.Request) (*http.Response, error) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	resp, err := p.transport.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	resp, err := p.compressing.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
 	if err != nil && !connected.Load() {
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
+	"rcd/internal/compress"
 	"rcd/model"
 )
 
@@ -82,6 +83,8 @@ type Keeper struct {
 	c      Controller
 	config Config
 	limit  atomic.Pointer[copies.Limit] // never nil
+
+	sent, fetched compress.Link // the objects of get, with all other controllers
 
 	opening *semaphore.Weighted // 1, held while the directory is read
 	store   atomic.Pointer[store.Store]

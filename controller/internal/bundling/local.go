@@ -59,7 +59,7 @@ func (k *Keeper) member(node string) member {
 	if node == k.config.NodeID {
 		return local{k}
 	}
-	return remote{k.c.Peer(node)}
+	return remote{k.c.Peer(node), &k.fetched}
 }
 
 // local is this controller.

@@ -15,6 +15,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
+	"rcd/internal/compress"
 )
 
 // Each method of member is a POST to pathPrefix and its name, with the parameters in the query. Controllers
@@ -69,6 +70,7 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		compress.Accept(w.Header())
 		serve := routes[r.URL.Path]
 		if serve == nil {
 			next.ServeHTTP(w, r)
@@ -76,13 +78,14 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 		}
 		in, err := parseRequest(r.URL.Query())
 		if err == nil {
-			in.body, err = readBody(r.Body, r.ContentLength)
+			in.body, err = readBody(r.Header, r.Body, r.ContentLength)
 		}
 		var out []byte
 		if err == nil {
 			out, err = serve(r.Context(), in)
 		}
 		if err == nil {
+			out = k.sent.PackResponse(w, r, out)
 			w.Header().Set("Content-Type", "application/octet-stream")
 			w.Header().Set("Content-Length", strconv.Itoa(len(out)))
 			_, _ = w.Write(out) // the other controller retries
@@ -124,8 +127,8 @@ func parseRequest(q url.Values) (r request, err error) {
 	return r, errors.Join(errs[:]...)
 }
 
-// readBody reads a body of this length, which is negative if it is unknown.
-func readBody(body io.Reader, length int64) ([]byte, error) {
+// readBody reads and unpacks a body of this length, which is negative if it is unknown.
+func readBody(h http.Header, body io.Reader, length int64) ([]byte, error) {
 	buffer := bytes.NewBuffer(make([]byte, 0, min(max(length, 0), bundle.MaxObject)+bytes.MinRead))
 	if _, err := buffer.ReadFrom(io.LimitReader(body, bundle.MaxObject+1)); err != nil {
 		return nil, err
@@ -133,11 +136,14 @@ func readBody(body io.Reader, length int64) ([]byte, error) {
 	if buffer.Len() > bundle.MaxObject {
 		return nil, errors.New("the body is larger than an object")
 	}
-	return buffer.Bytes(), nil
+	return compress.UnpackBody(h, buffer.Bytes(), bundle.MaxObject)
 }
 
 // remote is another controller.
-type remote struct{ transport http.RoundTripper }
+type remote struct {
+	transport http.RoundTripper
+	fetched   *compress.Link
+}
 
 // refusal is an error that another controller has responded with.
 type refusal struct {
@@ -154,12 +160,13 @@ func (m remote) call(ctx context.Context, method string, in request) ([]byte, er
 		return nil, err
 	}
 	r.Header["Idempotency-Key"] = nil // net/http then repeats it if an idle connection was closed
+	m.fetched.AcceptIfSlow(r.Header)
 	resp, err := m.transport.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	out, err := readBody(resp.Body, resp.ContentLength)
+	out, err := readBody(resp.Header, resp.Body, resp.ContentLength)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		return nil, &refusal{errorCodes[resp.Header.Get(headerError)], string(bytes.TrimSpace(out))}
 	}
@@ -175,12 +182,13 @@ func (m remote) begin(ctx context.Context, key store.Key, manifest []byte, o ter
 }
 
 func (m remote) put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error {
-	_, err := m.call(ctx, "put", request{key: key, sum: sum, body: object})
+	_, err := m.call(compress.WithObject(ctx, object), "put", request{key: key, sum: sum, body: object})
 	return err
 }
 
 func (m remote) get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error) {
 	object, err := m.call(ctx, "get", request{key: key, sum: sum})
+	m.fetched.Count(len(object))
 	if err == nil && bundle.SumOf(object) != sum {
 		return nil, fmt.Errorf("object %s was damaged on its way", sum)
 	}
