@@ -70,6 +70,13 @@ func (c *TLS) Read(p []byte) (int, error) {
 	return n, nil // package tls returns every error but a timeout again
 }
 
+// OnReceive calls f whenever bytes arrive, also of the handshake or of an incomplete record, until stop or
+// the next OnReceive is called.
+func (c *TLS) OnReceive(f func()) (stop func()) {
+	c.records.received.Store(&f)
+	return func() { c.records.received.CompareAndSwap(&f, nil) }
+}
+
 // CloseWrite closes the connection for writing, after a Write in progress.
 func (c *TLS) CloseWrite() error {
 	c.writing.Lock()
@@ -93,6 +100,8 @@ type records struct {
 	in    *bufio.Reader // nil before bulkAfter of them
 	// noWait makes Read time out instead of waiting for the connection.
 	noWait bool
+
+	received atomic.Pointer[func()] // see OnReceive
 }
 
 var batches = sync.Pool{New: func() any { return new([]byte) }}
@@ -121,6 +130,14 @@ func (r *records) Write(record []byte) (int, error) {
 
 // Read implements net.Conn.
 func (r *records) Read(p []byte) (int, error) {
+	n, err := r.read(p)
+	if f := r.received.Load(); f != nil && n > 0 {
+		(*f)()
+	}
+	return n, err
+}
+
+func (r *records) read(p []byte) (int, error) {
 	if r.in != nil {
 		if r.noWait && r.in.Buffered() == 0 {
 			return 0, os.ErrDeadlineExceeded
