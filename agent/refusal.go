@@ -48,6 +48,8 @@ func dialProblem(err error) string {
 	var plain tls.RecordHeaderError
 	var op *net.OpError
 	switch {
+	case errors.As(err, &noHost) && noHost.IsTimeout:
+		return "a name server does not respond; check /etc/resolv.conf"
 	case errors.As(err, &noHost):
 		return "the host name is unknown; check the list of controllers"
 	case errors.Is(err, syscall.ECONNREFUSED):

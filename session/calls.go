@@ -11,13 +11,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/yamux"
+
+	"rcd/internal/progress"
 )
 
 const (
-	// callPing is the interval of pings, and callSilence how long a ping or a write may
-	// wait for the peer. A ping queues behind responses, so the limit is above that of a control session.
+	// callPing is the interval of pings, and callSilence how long the peer may then neither send
+	// nor accept bytes. Requests cannot resume, so the limit is above that of a control session.
 	callPing    = 2 * time.Second
 	callSilence = 10 * time.Second
+	// callQueue limits the wait of a ping or a frame behind others that move.
+	callQueue = 5 * time.Minute
 	// callWindow is how many unread bytes the peer may send on one stream. It is the minimum of yamux,
 	// because thousands of callers may be slow.
 	callWindow = 256 << 10
@@ -45,7 +49,7 @@ func NewCallSession(conn net.Conn, dialed bool, logger *slog.Logger) (*CallSessi
 	session, err := build(batched, &yamux.Config{
 		AcceptBacklog: callBacklog, MaxStreamWindowSize: callWindow,
 		EnableKeepAlive: true, KeepAliveInterval: callPing,
-		ConnectionWriteTimeout: callSilence, StreamCloseTimeout: streamCloseTimeout,
+		ConnectionWriteTimeout: callQueue, StreamCloseTimeout: streamCloseTimeout,
 		Logger: yamuxLog{logger},
 	})
 	if err != nil {
@@ -150,6 +154,16 @@ func (c *batchConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Read implements net.Conn. It fails if the peer is silent.
+func (c *batchConn) Read(p []byte) (int, error) {
+	c.renewRead()
+	return c.Conn.Read(p)
+}
+
+func (c *batchConn) renewRead() {
+	_ = c.SetReadDeadline(time.Now().Add(callPing + callSilence)) // an error repeats in the read
+}
+
 // Close implements net.Conn. It discards pending bytes.
 func (c *batchConn) Close() error {
 	c.mu.Lock()
@@ -162,18 +176,18 @@ func (c *batchConn) Close() error {
 func (c *batchConn) flush() {
 	defer close(c.flushed)
 	var batch []byte
+	out := progress.Writer{W: c.Conn, Piece: writePiece, Renew: func() error { return c.SetWriteDeadline(time.Now().Add(callSilence)) }}
 	for c.awaitPending() {
 		runtime.Gosched() // requests that can run add their frames
 		c.mu.Lock()
 		batch, c.pending = c.pending, batch[:0]
 		c.changed.Broadcast()
 		c.mu.Unlock()
-		err := c.SetWriteDeadline(time.Now().Add(callSilence))
-		if err == nil {
-			_, err = c.Conn.Write(batch)
-		}
-		if err != nil {
+		begun := time.Now()
+		if _, err := out.Write(batch); err != nil {
 			_ = c.Close() // the read of yamux reports it
+		} else if time.Since(begun) >= slowWrite { // the buffer was full, so the peer has accepted bytes
+			c.renewRead()
 		}
 	}
 }

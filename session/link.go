@@ -12,12 +12,13 @@ import (
 
 	"rcd/internal/clock"
 	"rcd/internal/mux"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/wire"
 )
 
 const (
-	// dialTimeout limits one attempt including the handshake. It is short because there are other
+	// dialTimeout limits each step of an attempt, see dials. It is short because there are other
 	// controllers.
 	dialTimeout = time.Second
 	// throughTimeout replaces dialTimeout through a follower, which has a second to connect to the
@@ -40,7 +41,7 @@ const (
 	// firstDirect is when it tries that for the first time with a leader. The direct way often fails only
 	// once, while the leader starts or is busy, and the cluster is degraded until the agent has returned to it.
 	firstDirect = 500 * time.Millisecond
-	// directHeadStart is how long an agent tries to connect to an announced leader that it has no watch
+	// directHeadStart is how long an agent waits for a response of an announced leader that it has no watch
 	// to, before it uses the controller that announced it.
 	directHeadStart = 200 * time.Millisecond
 	// resendInterval is when an unacknowledged outcome is sent again.
@@ -119,6 +120,7 @@ type Link struct {
 	book    *addressBook
 	bulk    *bulkLink
 	watches *watches
+	dials   *dials
 	drains  chan drainCall // for the session
 
 	services serviceLink
@@ -129,11 +131,13 @@ type Link struct {
 
 // NewLink returns a link, which is inactive until Run.
 func NewLink(config LinkConfig, handler Handler) *Link {
+	dials := newDials()
 	return &Link{
 		config: config, handler: handler, log: config.Logger,
 		book:    newAddressBook(config.Addresses, config.Controllers),
 		bulk:    &bulkLink{},
-		watches: &watches{dial: config.Watch, log: config.Logger},
+		watches: &watches{dial: config.Watch, dials: dials, log: config.Logger},
+		dials:   dials,
 		drains:  make(chan drainCall),
 		seen:    Position{config.Generation, config.Term, config.Index},
 	}
@@ -142,6 +146,7 @@ func NewLink(config LinkConfig, handler Handler) *Link {
 // Run maintains the session until ctx ends, and returns after all goroutines of the link. Call it
 // only once.
 func (l *Link) Run(ctx context.Context) {
+	defer l.dials.shut()
 	defer l.bulk.shut()
 	defer l.services.shut()
 	defer l.watches.shut()
@@ -206,7 +211,7 @@ func (l *Link) followAnnouncement(ctx context.Context, leader wire.Announcement,
 	case l.book.blocked[leader.Addr] != nil:
 		l.book.lead(through, from)
 	default:
-		ctx, cancel := context.WithTimeout(ctx, directHeadStart)
+		ctx, cancel := progress.WithTimeout(ctx, directHeadStart)
 		defer cancel()
 		if err := l.tryDirect(ctx, leader.Addr); err != nil {
 			l.book.failed(direct, true, err)
@@ -320,9 +325,7 @@ func (l *Link) dial(ctx context.Context, to Route) (net.Conn, error) {
 	if to.Through != "" {
 		timeout = throughTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return l.config.Dial(ctx, to, false)
+	return l.dials.open(ctx, to, timeout, func(ctx context.Context) (net.Conn, error) { return l.config.Dial(ctx, to, false) })
 }
 
 // hello returns the first message of a session.

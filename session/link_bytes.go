@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -12,7 +13,7 @@ const (
 	// bulkGrace is how long an agent keeps a bytes session without streams. The leader closes it
 	// earlier, unless it has failed.
 	bulkGrace = bytesIdle + 30*time.Second
-	// bulkDialTimeout is how long the leader waits for the session.
+	// bulkDialTimeout limits each step of a dial. A session that is late for one reader serves its retry.
 	bulkDialTimeout = bytesWait
 )
 
@@ -90,7 +91,8 @@ func (b *bulkLink) shut() {
 // serve opens and serves one session until it ends.
 func (b *bulkLink) serve(ctx context.Context, l *Link, to Route, term uint64, id int) error {
 	defer b.dialed(id)
-	dialCtx, cancel := context.WithTimeout(ctx, bulkDialTimeout)
+	begun := time.Now()
+	dialCtx, cancel := progress.WithTimeout(ctx, bulkDialTimeout)
 	defer cancel()
 	conn, err := l.config.Dial(dialCtx, to, true)
 	if err != nil {
@@ -105,7 +107,9 @@ func (b *bulkLink) serve(ctx context.Context, l *Link, to Route, term uint64, id
 	if err := sendBytesHello(dialCtx, t, wire.BytesHello{Host: l.config.Host, Instance: l.config.Instance, Term: term}); err != nil {
 		return err
 	}
-	b.dialed(id)
+	// For one more round trip, requests arrive that the leader has sent before it had this session. The
+	// dial has taken three.
+	defer time.AfterFunc(time.Since(begun)/2, func() { b.dialed(id) }).Stop()
 	return serveStreams(ctx, l, t)
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"rcd/internal/mux"
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -60,7 +61,7 @@ func openServices(ctx context.Context, l *Link, to Route, term uint64) (net.Conn
 	if _, ok := l.handler.(ServiceHandler); !ok || l.config.DialServices == nil {
 		return nil, errors.New("this host runs no services")
 	}
-	ctx, cancel := context.WithTimeout(ctx, bulkDialTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, bulkDialTimeout)
 	defer cancel()
 	conn, err := l.config.DialServices(ctx, to)
 	if err != nil {

@@ -36,9 +36,10 @@ var errNewLeader = errors.New("another controller has announced a new leader")
 // decides which announcements the agent follows. An announcement only selects the next connection:
 // the agent stores no term before a leader has sent it. All methods may be called concurrently.
 type watches struct {
-	dial func(ctx context.Context, addr string) (net.Conn, error) // nil: no watches
-	log  *slog.Logger
-	wait sync.WaitGroup
+	dials *dials
+	dial  func(ctx context.Context, addr string) (net.Conn, error) // nil: no watches
+	log   *slog.Logger
+	wait  sync.WaitGroup
 
 	mu        sync.Mutex // guards the fields below, and those of each watch
 	all       []*watch
@@ -227,13 +228,11 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 // receive opens one connection and records its announcements until it ends. rejected means that the
 // controller runs, but does not accept the watch.
 func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err error) {
-	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
-	conn, err := ws.dial(dialCtx, w.addr)
-	cancel()
+	conn, err := ws.dials.open(ctx, Route{Addr: w.addr}, dialTimeout, func(ctx context.Context) (net.Conn, error) { return ws.dial(ctx, w.addr) })
 	if err != nil {
 		return errors.Is(err, mux.ErrUnknownType) || errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch), err
 	}
-	ctx, cancel = context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	in := &messages{conn: conn}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rcd/internal/codec"
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -15,9 +16,9 @@ const (
 	// HeartbeatEvery is the interval of heartbeats. With a read deadline of 5 s, one lost heartbeat
 	// has no effect.
 	HeartbeatEvery = 2 * time.Second
-	// readDeadline is how long each side waits for the next message.
+	// readDeadline is how long each side waits for the next bytes.
 	readDeadline = 5 * time.Second
-	// writeDeadline limits the time to write one message.
+	// writeDeadline limits the time to write each slowPiece of a message.
 	writeDeadline = 3 * time.Second
 	// helloTimeout limits the wait for the first message of a connection.
 	helloTimeout = 5 * time.Second
@@ -36,7 +37,8 @@ func (m *messages) receive(limit time.Duration) (wire.AgentMessage, error) {
 	if err := m.conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
 		return msg, err
 	}
-	err := codec.ReadMessage(m.conn, &msg, wire.MaxAgentMessage)
+	in := progress.Reader(m.conn, func(int) { _ = m.conn.SetReadDeadline(time.Now().Add(limit)) }) // an error repeats in the read
+	err := codec.ReadMessage(in, &msg, wire.MaxAgentMessage)
 	return msg, err
 }
 
@@ -44,10 +46,14 @@ func (m *messages) receive(limit time.Duration) (wire.AgentMessage, error) {
 func (m *messages) send(msg wire.AgentMessage) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.conn.SetWriteDeadline(time.Now().Add(writeDeadline)); err != nil {
-		return err
-	}
-	if err := codec.WriteMessage(m.conn, msg, wire.MaxAgentMessage); err != nil {
+	begun := time.Now()
+	out := progress.Writer{W: m.conn, Piece: slowPiece, Renew: func() error {
+		if time.Since(begun) >= slowWrite { // the peer receives, but cannot respond before it has all
+			_ = m.conn.SetReadDeadline(time.Now().Add(readDeadline))
+		}
+		return m.conn.SetWriteDeadline(time.Now().Add(writeDeadline))
+	}}
+	if err := codec.WriteMessage(out, msg, wire.MaxAgentMessage); err != nil {
 		return fmt.Errorf("send %s: %w", describe(msg), err)
 	}
 	return nil

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/yamux"
+
+	"rcd/internal/progress"
 )
 
 // profile contains the parameters of one kind of connection.
@@ -36,6 +38,12 @@ const (
 	// writePiece is the maximum size of a write with one deadline, so that the deadline measures
 	// progress and not the size of a message. A frame of output with its times fits into one.
 	writePiece = 160 << 10
+	// slowWrite is the time from which a write has waited for the network, and not for a CPU.
+	slowWrite = 250 * time.Millisecond
+	// slowPiece is the size of frames for slowFor after such a write. yamux delivers only complete frames,
+	// and streams take turns by frames. With large ones, their readers would time out.
+	slowPiece = 8 << 10
+	slowFor   = 10 * time.Second
 	// streamCloseTimeout ends a stream whose peer does not close it.
 	streamCloseTimeout = 30 * time.Second
 )
@@ -43,6 +51,7 @@ const (
 // transport is one yamux session. After a write timeout, the whole session ends.
 type transport struct {
 	session *yamux.Session
+	conn    *deadlineConn
 	wait    sync.WaitGroup // calls of open whose caller has returned
 }
 
@@ -66,7 +75,7 @@ func newTransport(conn net.Conn, p profile, client bool, logger *slog.Logger) (*
 	if err != nil {
 		return nil, fmt.Errorf("start yamux: %w", err)
 	}
-	return &transport{session: session}, nil
+	return &transport{session: session, conn: guarded}, nil
 }
 
 // close ends the session and every stream in it, and waits for its goroutines.
@@ -84,7 +93,7 @@ func (t *transport) accept(ctx context.Context) (net.Conn, error) {
 		t.checkTimeout(err)
 		return nil, err
 	}
-	return &stream{s, t}, nil
+	return &stream{Stream: s, owner: t}, nil
 }
 
 // open returns a new stream. yamux may block for as long as a write, so open returns earlier when
@@ -111,7 +120,7 @@ func (t *transport) open(ctx context.Context) (net.Conn, error) {
 			t.checkTimeout(r.err)
 			return nil, r.err
 		}
-		return &stream{r.s, t}, nil
+		return &stream{Stream: r.s, owner: t}, nil
 	case <-ctx.Done():
 		t.wait.Add(1)
 		go func() {
@@ -135,7 +144,8 @@ func (t *transport) checkTimeout(err error) {
 // stream is a stream that ends its session after a write timeout.
 type stream struct {
 	*yamux.Stream
-	owner *transport
+	owner   *transport
+	writing sync.Mutex // held during Write, so that the pieces of two calls do not mix
 }
 
 func (s *stream) Read(b []byte) (int, error) {
@@ -147,7 +157,13 @@ func (s *stream) Read(b []byte) (int, error) {
 }
 
 func (s *stream) Write(b []byte) (int, error) {
-	n, err := s.Stream.Write(b)
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	out := progress.Writer{W: s.Stream, Piece: len(b), Renew: func() error { return nil }}
+	if s.owner.conn.slow.Left(slowFor) > 0 {
+		out.Piece = slowPiece
+	}
+	n, err := out.Write(b)
 	if err != nil {
 		s.owner.checkTimeout(err)
 	}
@@ -170,6 +186,10 @@ type deadlineConn struct {
 	net.Conn
 	limit time.Duration
 	piece []byte // begins with a header that is not written yet
+
+	waited time.Duration // in writes, for the last sent bytes
+	sent   int
+	slow   progress.Mark // when a writePiece of bytes has last taken slowWrite
 }
 
 const (
@@ -192,14 +212,27 @@ func (c *deadlineConn) Write(b []byte) (int, error) {
 			c.piece = append(c.piece, piece...)
 			piece, c.piece = c.piece, c.piece[:0]
 		}
-		if err := c.Conn.SetWriteDeadline(time.Now().Add(c.limit)); err != nil {
+		begun := time.Now()
+		if err := c.Conn.SetWriteDeadline(begun.Add(c.limit)); err != nil {
 			return 0, err
 		}
 		if _, err := c.Conn.Write(piece); err != nil {
 			return 0, err
 		}
+		c.measure(len(piece), time.Since(begun))
 	}
 	return written, nil
+}
+
+// measure adds up writes, because each small one is quick on a slow link too.
+func (c *deadlineConn) measure(n int, took time.Duration) {
+	c.sent, c.waited = c.sent+n, c.waited+took
+	if c.waited >= slowWrite {
+		c.slow.Touch()
+	}
+	if c.waited >= slowWrite || c.sent >= writePiece {
+		c.sent, c.waited = 0, 0
+	}
 }
 
 // yamuxLog logs the messages of yamux at the debug level, because each is followed by an error that

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/internal/pki"
+	"rcd/internal/progress"
 	"rcd/internal/socket"
 )
 
@@ -34,7 +35,7 @@ type Dialer struct {
 // Dial opens a connection of this type, except API. A rejection wraps an error of this package, and
 // a failed connect the error of the network, so that errors.Is(err, syscall.ECONNREFUSED) works. ctx
 // applies to the connect and the handshake, not to the connection. They also have timeouts of their
-// own, 10 s and 5 s.
+// own, 10 s and 5 s. Their steps are reported to ctx as progress.
 func (d *Dialer) Dial(ctx context.Context, address string, kind Type) (*Conn, error) {
 	self := d.Self()
 	err := self.check()
@@ -60,7 +61,7 @@ func (d *Dialer) Dial(ctx context.Context, address string, kind Type) (*Conn, er
 // address. It has a timeout of 10 s, because an http.Transport dials with a context that outlives
 // the request.
 func (d *Dialer) Connect(ctx context.Context, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if d.DialContext != nil {
 		return d.DialContext(ctx, "tcp", address)
@@ -81,6 +82,8 @@ func (d *Dialer) shake(ctx context.Context, raw net.Conn, kind Type, self Identi
 	config := d.TLS.Clone()
 	config.NextProtos = []string{types[kind]}
 	conn := &Conn{Conn: socket.Client(raw, config), raw: raw}
+	progress.Report(ctx)
+	defer conn.OnReceive(func() { progress.Report(ctx) })()
 	err := d.introduce(conn, kind, self)
 	if !stop() {
 		return nil, fmt.Errorf("handshake: %w", ctx.Err())
@@ -193,6 +196,9 @@ func (c *Conn) Peer() Identity { return c.peer }
 
 // ConnectionState makes net/http set Request.TLS.
 func (c *Conn) ConnectionState() tls.ConnectionState { return c.Conn.(*socket.TLS).ConnectionState() }
+
+// OnReceive implements progress.Source.
+func (c *Conn) OnReceive(f func()) (stop func()) { return c.Conn.(*socket.TLS).OnReceive(f) }
 
 // CloseWrite closes the connection for writing.
 func (c *Conn) CloseWrite() error { return c.Conn.(*socket.TLS).CloseWrite() }

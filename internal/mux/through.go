@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"rcd/internal/progress"
 )
 
 // An agent that cannot connect to the leader reaches it through a follower:
@@ -18,7 +20,7 @@ import (
 // bytes. In them, the agent and the leader run their usual handshake, with TLS of their own. So the
 // leader checks the agent as on a direct connection, and the follower cannot read or change the data.
 
-// forwardTimeout limits the connect of a follower to the leader. The agent waits longer.
+// forwardTimeout limits each step of the connect of a follower to the leader. The agent waits longer.
 const forwardTimeout = time.Second
 
 // ForwardedAddr is the remote address of an agent that is connected through a follower.
@@ -74,7 +76,7 @@ func awaitForward(ctx context.Context, outer *Conn) error {
 // one of the two connections or ctx ends. host is the address of the agent's host. The agent receives
 // the reason if the leader cannot be reached. Forward closes both connections.
 func (d *Dialer) Forward(ctx context.Context, agent net.Conn, host, leader string) error {
-	dialCtx, cancel := context.WithTimeout(ctx, forwardTimeout)
+	dialCtx, cancel := progress.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	onward, err := d.Dial(dialCtx, leader, FromFollower)
 	if err == nil {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"rcd/agent/config"
 	"rcd/client"
 	"rcd/controller"
+	"rcd/internal/dial"
 	"rcd/internal/pki"
 	"rcd/model"
 	"rcd/wire"
@@ -78,10 +78,16 @@ func (s *setup) isOwnCluster(ctx context.Context) bool {
 	if slices.Contains(s.pins, s.invitation.Pin) {
 		return true
 	}
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: handshakeTimeout}, Config: s.pins[0].Config()}
+	dialer := dial.Dialer{Timeout: handshakeTimeout}
 	for _, address := range s.invitation.Addresses {
-		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
-			_ = conn.Close()
+		conn, err := dialer.DialContext(ctx, "tcp", address)
+		if err != nil {
+			continue
+		}
+		_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // an error repeats in the handshake
+		err = tls.Client(conn, s.pins[0].Config()).HandshakeContext(ctx)
+		_ = conn.Close()
+		if err == nil {
 			return true
 		}
 	}
