@@ -21,6 +21,7 @@ import (
 	"rcd/api/internal/auth"
 	"rcd/api/internal/eventlog"
 	"rcd/api/internal/peer"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -451,19 +452,22 @@ func (s *server) streamInput(w http.ResponseWriter, r *http.Request, who Identit
 		}
 		return s.send(w, reply{status: http.StatusOK})
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), clientTimeout)
+	ctx, stop := progress.Signal(w, r)
+	defer stop()
+	ctx, cancel := progress.WithTimeout(ctx, clientTimeout)
 	defer cancel()
 	gone := refuse(wire.CodeNotFound, "the controller of this stream is not reachable; open a new stream at the last offset")
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || !slices.ContainsFunc(v.Members(), func(m *model.Member) bool { return m.ID == node }) {
 		return gone
 	}
-	deadline, _ := ctx.Deadline()
+	deadline := time.Now().Add(clientTimeout)
 	out, err := peer.ForwardRequest(ctx, http.MethodPost, r.URL.EscapedPath()+"?at="+strconv.FormatInt(at, 10), who, frames, deadline)
 	if err != nil {
 		return err
 	}
-	resp, err := s.backend.Forward(node).RoundTrip(out)
+	resp, err := progress.Ask(out, s.backend.Forward(node).RoundTrip)
+	stop()
 	if err != nil {
 		return gone
 	}

@@ -15,6 +15,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
 	"rcd/internal/compress"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -25,7 +26,7 @@ const (
 	// memory. They have slots of their own, so that an upload never delays a submit.
 	maxUploads = 128
 
-	// objectDeadline limits the transfer of one object. A laptop sends several at once over a slow link.
+	// objectDeadline limits each piece of an object. A laptop sends several at once over a slow link.
 	objectDeadline = 2 * time.Minute
 )
 
@@ -116,7 +117,7 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 		if s.internal {
 			return s.writeForwarded(w, r, c, try)
 		}
-		rep, err := s.retry(r.Context(), c, try)
+		rep, err := s.retry(w, r, c, try)
 		if errors.Is(err, error(errOutcomeUnknown)) {
 			return refuse(wire.CodeNotReady, "the leader failed during the upload; send the request again")
 		}
@@ -138,9 +139,11 @@ func bundleInPath(r *http.Request) string {
 // readObject is readBody for an object.
 func readObject(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(objectDeadline)) // not supported by recorders in tests
+	in, stop := arrivingBody(w, r, objectDeadline)
 	body := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), bundle.MaxObject)+bytes.MinRead))
-	if _, err := body.ReadFrom(io.LimitReader(r.Body, bundle.MaxObject+1)); err != nil {
+	_, err := body.ReadFrom(io.LimitReader(in, bundle.MaxObject+1))
+	stop()
+	if err != nil {
 		return nil, refuse(wire.CodeNotReady, "the request body is incomplete (%v); send it again", err)
 	}
 	if body.Len() > bundle.MaxObject {
@@ -340,9 +343,11 @@ func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.J
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
+	ctx, stop := progress.Signal(w, r) // the object may come from another controller
+	ctx, cancel := progress.WithTimeout(ctx, requestDeadline)
 	defer cancel()
 	object, err := bundles.BundleObject(ctx, job.OwnerKey(), id, sum)
+	stop()
 	if errors.Is(err, ErrNotInBundle) {
 		return refuse(wire.CodeNotFound, "the bundle of job %s has no object %s; see its manifest", job.ID(), sum)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	"rcd/internal/progress"
 	"rcd/raftnode"
 	"rcd/wire"
 )
@@ -21,9 +22,9 @@ type trackedWriter struct {
 	started bool
 }
 
-// WriteHeader writes the header and records that the response has started.
+// WriteHeader writes the header and records that the response has started, unless it only signals progress.
 func (a *trackedWriter) WriteHeader(status int) {
-	a.started = true
+	a.started = a.started || status != http.StatusProcessing
 	a.ResponseWriter.WriteHeader(status)
 }
 
@@ -54,7 +55,7 @@ type reply struct {
 	contentType string // with raw: a response of the leader, forwarded unchanged
 	raw         []byte
 
-	deadline time.Duration // to write it; 0: answerDeadline
+	deadline time.Duration // to write each answerPiece; 0: answerDeadline
 }
 
 func (s *server) send(w http.ResponseWriter, rep reply) error {
@@ -84,10 +85,14 @@ func (s *server) send(w http.ResponseWriter, rep reply) error {
 	}
 	w.Header().Set("Content-Length", strconv.Itoa(length))
 	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Now().Add(cmp.Or(rep.deadline, answerDeadline))) // not supported by recorders in tests
+	out := progress.Writer{W: w, Piece: answerPiece, Renew: func() error {
+		_ = control.SetWriteDeadline(time.Now().Add(cmp.Or(rep.deadline, answerDeadline))) // not supported by recorders in tests
+		return nil
+	}}
+	_ = out.Renew() // there may be no body
 	w.WriteHeader(rep.status)
 	for _, part := range parts {
-		if _, err = w.Write(part); err != nil {
+		if _, err = out.Write(part); err != nil {
 			break
 		}
 	}

@@ -35,7 +35,7 @@ const (
 	// headerDeadline limits the time to read the headers of a request.
 	headerDeadline = 10 * time.Second
 
-	// bodyDeadline limits the time to read the body of a request.
+	// bodyDeadline limits the time to read the body of a request; after authentication, each bodyPiece.
 	bodyDeadline = 10 * time.Second
 
 	// answerDeadline limits each write of a response, as in the ancestor.

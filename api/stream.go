@@ -169,7 +169,10 @@ func (s *server) openRemote(ctx, life context.Context, leader Leader, who Identi
 	}
 	opening, cancel := context.WithCancel(life)
 	unwatch := context.AfterFunc(ctx, cancel)
-	deadline, _ := ctx.Deadline()
+	deadline, fixed := ctx.Deadline()
+	if !fixed {
+		deadline = time.Now().Add(requestDeadline)
+	}
 	out, err := peer.ForwardRequest(opening, http.MethodGet, "/v1/jobs/"+want.job.ID()+route+query.Encode(), who, nil, deadline)
 	if err != nil {
 		return nil, err

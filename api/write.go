@@ -17,6 +17,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/codec"
 	"rcd/internal/ident"
+	"rcd/internal/progress"
 	"rcd/internal/textfile"
 	"rcd/model"
 	"rcd/raftnode"
@@ -121,7 +122,7 @@ func (s *server) write(route route) handler {
 		if s.internal {
 			return s.writeForwarded(w, r, c, try)
 		}
-		rep, err := s.retry(r.Context(), c, try)
+		rep, err := s.retry(w, r, c, try)
 		if errors.Is(err, error(errOutcomeUnknown)) {
 			w.Header().Set(wire.HeaderRequestID, c.key)
 			if c.generated {
@@ -142,10 +143,13 @@ func (s *server) write(route route) handler {
 	return h
 }
 
-// retry repeats a call until there is a response, its deadline has passed or life ends.
-func (s *server) retry(life context.Context, c *call, try func(context.Context, *call) (reply, error)) (reply, error) {
+// retry repeats a call until there is a response, its deadline has passed or r ends. An attempt that makes
+// progress continues after the deadline. Only that progress is written to w.
+func (s *server) retry(w http.ResponseWriter, r *http.Request, c *call, try func(context.Context, *call) (reply, error)) (reply, error) {
+	life, stop := progress.Signal(w, r)
+	defer stop()
 	deadline := time.Now().Add(requestDeadline)
-	ctx, cancel := context.WithDeadline(life, deadline)
+	ctx, cancel := progress.WithTimeout(life, requestDeadline)
 	defer cancel()
 	unknown := false // an earlier attempt may have had its effect
 	for {
@@ -179,7 +183,7 @@ func (s *server) retry(life context.Context, c *call, try func(context.Context, 
 			// outcome.
 			return reply{}, err
 		}
-		if !pause(ctx) {
+		if !pause(ctx) || !time.Now().Before(deadline) {
 			s.Logger.Debug("request timed out", "path", c.path, "unknown", unknown, "err", err)
 			if unknown {
 				return reply{}, errOutcomeUnknown
@@ -192,13 +196,16 @@ func (s *server) retry(life context.Context, c *call, try func(context.Context, 
 // writeForwarded executes the call once. If that fails, it reports to the forwarding controller
 // whether the call may have had its effect.
 func (s *server) writeForwarded(w http.ResponseWriter, r *http.Request, c *call, try func(context.Context, *call) (reply, error)) error {
-	ctx, cancel := peer.Deadline(r, requestDeadline)
+	life, stop := progress.Signal(w, r)
+	defer stop()
+	ctx, cancel := peer.Deadline(r.WithContext(life), requestDeadline)
 	defer cancel()
 	err := error(raftnode.ErrNotLeader)
 	var rep reply
 	if s.backend.Leader().Self {
 		rep, err = try(ctx, c)
 	}
+	stop()
 	if err != nil {
 		return s.peerError(w, err)
 	}
@@ -269,12 +276,13 @@ func numberIn(r *http.Request, name string) (int64, error) {
 // sending would see a closed connection instead of the response.
 const maxDrain = 16 << 20
 
-// readBody reads a body of at most maxBody bytes within bodyDeadline. After an
+// readBody reads a body of at most maxBody bytes, see arrivingBody. After an
 // error the connection's read deadline stays set.
 func readBody(w http.ResponseWriter, r *http.Request, maxBody int) ([]byte, error) {
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(bodyDeadline))
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(maxBody)+1))
+	in, stop := arrivingBody(w, r, bodyDeadline)
+	body, err := io.ReadAll(io.LimitReader(in, int64(maxBody)+1))
+	stop()
 	if err != nil {
 		return nil, badRequest("the request body is incomplete (%v); send it again", err)
 	}
@@ -335,7 +343,7 @@ const forwardGrace = 250 * time.Millisecond
 // forward sends a request to the leader and returns its response, also a refusal. It stops as soon
 // as the leader changes.
 func (s *server) forward(ctx context.Context, leader Leader, c *call, deadline time.Time) (reply, error) {
-	ctx, cancel := context.WithDeadline(ctx, deadline.Add(forwardGrace))
+	ctx, cancel := progress.WithTimeout(ctx, time.Until(deadline)+forwardGrace)
 	defer cancel()
 	ctx, done := whileLeader(ctx, leader, raftnode.ErrOutcomeUnknown)
 	defer done()
@@ -354,7 +362,7 @@ func (s *server) forward(ctx context.Context, leader Leader, c *call, deadline t
 	if c.queueSessionS > 0 {
 		r.Header.Set(wire.HeaderQueueSession, strconv.FormatInt(c.queueSessionS, 10))
 	}
-	resp, err := s.backend.Forward(leader.ID).RoundTrip(r)
+	resp, err := progress.Ask(r, s.backend.Forward(leader.ID).RoundTrip)
 	if err != nil {
 		return reply{}, err
 	}

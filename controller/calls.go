@@ -10,10 +10,11 @@ import (
 
 	"rcd/api"
 	"rcd/internal/mux"
+	"rcd/internal/progress"
 	"rcd/session"
 )
 
-// callDialTimeout limits the connect of a follower to the leader. Requests wait for it, and by then there may
+// callDialTimeout limits each step of the connect of a follower to the leader. Requests wait for it, and by then there may
 // be another leader.
 const callDialTimeout = time.Second
 
@@ -86,7 +87,7 @@ func (s *callSessions) dial(id string) (*session.CallSession, error) {
 		defer end()
 		c.awaitSuccessor(ofLeader, id)
 	})
-	ctx, cancel := context.WithTimeout(ofLeader, callDialTimeout)
+	ctx, cancel := progress.WithTimeout(ofLeader, callDialTimeout)
 	defer cancel()
 	conn, err := c.forwarding.dialer.Dial(ctx, c.node.Address(id), mux.Calls)
 	var calls *session.CallSession

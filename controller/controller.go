@@ -21,6 +21,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/internal/dial"
 	"rcd/internal/ident"
 	"rcd/internal/mux"
 	"rcd/internal/pki"
@@ -173,6 +174,9 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	config = config.withAddress(c.ports.streams.Addr())
 	c.hub = session.NewHub(config.NodeID, agents{c}, log)
 	dialer := &mux.Dialer{Self: identity.Self, TLS: keyring.Client(), DialContext: deps.DialContext, Check: identity.Check}
+	if dialer.DialContext == nil {
+		dialer.DialContext = new(dial.Dialer).DialContext
+	}
 	c.forwarding = newForwarding(dialer, limits)
 	c.peerClient = api.NewPeerClient(func(ctx context.Context, nodeID string) (net.Conn, error) {
 		return dialer.Dial(ctx, c.node.Address(nodeID), mux.Forward)

@@ -12,6 +12,7 @@ import (
 	"rcd/api"
 	"rcd/controller/copies"
 	"rcd/controller/internal/copying"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
@@ -425,7 +426,7 @@ func (o *output) fromPeers(ctx, opening context.Context, row *model.Job) error {
 		if m.ID == o.c.config.NodeID {
 			continue
 		}
-		dialing, cancel := context.WithTimeout(opening, copying.DialWithin)
+		dialing, cancel := progress.WithTimeout(opening, copying.DialWithin)
 		conn, err := o.c.peerClient.Copy(dialing, m.ID, want)
 		cancel()
 		if err != nil {

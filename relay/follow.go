@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -66,7 +67,7 @@ type FollowOptions struct {
 	// Notice, if set, is called for each failure and each resumption, alternately, in the goroutine
 	// that called Follow. It must not block.
 	Notice func(Notice)
-	// DialTimeout limits each call of dial; 0 means 5 s.
+	// DialTimeout limits each call of dial, from its last progress; 0 means 5 s.
 	DialTimeout time.Duration
 	// Input, if set, is called with the frames for attached clients: acks of input (FrameAck of
 	// StreamStdin), FrameEOF when the job accepts no further input, and FrameLive. It must not
@@ -127,7 +128,7 @@ type follower struct {
 
 // once opens and reads one connection.
 func (f *follower) once(ctx context.Context) (End, error) {
-	dialCtx, cancel := context.WithTimeout(ctx, f.opts.DialTimeout)
+	dialCtx, cancel := progress.WithTimeout(ctx, f.opts.DialTimeout)
 	conn, err := f.dial(dialCtx, f.next)
 	cancel()
 	f.linked = err == nil

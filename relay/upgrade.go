@@ -11,6 +11,8 @@ import (
 	"net/http/httptrace"
 	"strings"
 	"time"
+
+	"rcd/internal/progress"
 )
 
 // UpgradeProtocol is the name of the stream protocol in Upgrade headers of HTTP/1.1.
@@ -107,12 +109,12 @@ func DialUpgrade(ctx context.Context, request *http.Request, dial func(ctx conte
 // RequestUpgrade sends a copy of request with the upgrade to rc-stream/1, and returns the connection
 // after status 101, with the response for its headers. The response has no body. The connection may
 // have served other requests of transport; now the caller owns it. ctx limits only the opening and the
-// handshake (at most 10 s).
+// handshake (at most 10 s without progress).
 //
 // For any other status, the error is ErrNotUpgraded, and the response is returned with its body.
 // After any other error there is no response.
 func RequestUpgrade(ctx context.Context, request *http.Request, transport *http.Transport) (net.Conn, *http.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var conn net.Conn
 	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -111,10 +112,10 @@ func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (rel
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, peerDeadline)
+		ctx, cancel = progress.WithTimeout(ctx, peerDeadline)
 		defer cancel()
 	}
-	stream, cancel := context.WithCancelCause(context.Background())
+	stream, cancel := context.WithCancelCause(progress.Observe(context.Background(), func() { progress.Report(ctx) }))
 	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
 	conn, err := c.peer(nodeID).openCopy(stream, cancel, want)
 	if err != nil {
@@ -188,7 +189,7 @@ var errNotNeeded = errors.New("the connection is no longer needed")
 func limitDials(dial dialFunc) dialFunc {
 	running := make(chan struct{}, maxCopyDials)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, peerDeadline) // that of net/http outlives the request
+		ctx, cancel := progress.WithTimeout(ctx, peerDeadline) // that of net/http outlives the request
 		defer cancel()
 		select {
 		case running <- struct{}{}:

@@ -20,6 +20,7 @@ import (
 
 	"rcd/api/internal/auth"
 	"rcd/internal/compress"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
@@ -141,7 +142,11 @@ func (c *Client) peer(nodeID string) *peer {
 	p := c.peers[nodeID]
 	if p == nil {
 		dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, nodeID) }
-		p = &peer{transport: newTransport(dial, maxIdle), copies: newTransport(limitDials(dial), maxIdleCopies)}
+		// A handshake is no progress of a request that is retried until there is a leader.
+		unobserved := func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return c.dial(progress.Unobserved(ctx), nodeID)
+		}
+		p = &peer{transport: newTransport(unobserved, maxIdle), copies: newTransport(limitDials(dial), maxIdleCopies)}
 		p.compressing.Next = p.transport
 		c.peers[nodeID] = p
 	}
@@ -289,12 +294,12 @@ func Caller(h http.Header) (auth.Identity, bool) {
 }
 
 // Deadline returns the context of a request from another controller. It ends when that one stops
-// waiting, at the latest after left.
+// waiting, at the latest after left without progress.
 func Deadline(r *http.Request, left time.Duration) (context.Context, context.CancelFunc) {
 	if ms, err := strconv.ParseInt(r.Header.Get(headerDeadline), 10, 64); err == nil {
 		left = min(left, time.Duration(ms)*time.Millisecond)
 	}
-	return context.WithTimeout(r.Context(), left)
+	return progress.WithTimeout(r.Context(), left)
 }
 
 // ForwardRequest returns the request that forwards a client's request to the leader.

@@ -351,6 +351,7 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
+	r.Header.Del("Connection") // a recorder would take a signal of progress for the response
 	w := httptest.NewRecorder()
 	l.to.Handler(http.NotFoundHandler()).ServeHTTP(w, r)
 	return w.Result(), nil

@@ -13,6 +13,7 @@ import (
 	"rcd/api"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
+	"rcd/internal/progress"
 )
 
 const (
@@ -22,9 +23,9 @@ const (
 	repairWorkers = 2
 	maxTransfers  = 32
 
-	// fetchNextAfter is how long a controller may take for an object before the next one is asked too.
+	// fetchNextAfter is how long a controller may send nothing before the next one is asked too.
 	fetchNextAfter = time.Second
-	// fetchWithin limits the time for one object.
+	// fetchWithin limits the time without a byte of an object.
 	fetchWithin = 30 * time.Second
 )
 
@@ -65,13 +66,20 @@ func (k *Keeper) fetch(ctx context.Context, key store.Key, sum bundle.Sum, first
 	if i := slices.Index(nodes, first); i > 0 {
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchWithin)
+	var moved progress.Mark  // of this object
+	var asked *progress.Mark // of all objects from the controller that was asked last; nil after a failure
+	ctx, cancel := progress.WithTimeout(progress.Observe(ctx, moved.Touch), fetchWithin)
 	defer cancel()
 	arrived, failure := make(chan response[[]byte], len(nodes)), store.ErrMissing
 	for waiting := 0; waiting > 0 || len(nodes) > 0; {
 		var next <-chan time.Time
-		if len(nodes) > 0 {
+		if wait := untilNext(&moved, asked); wait > 0 {
+			next = time.After(wait)
+		} else if len(nodes) > 0 {
 			node := nodes[0]
+			asked = k.receivedFrom(node)
+			moved.Touch()
+			ctx := progress.Observe(ctx, asked.Touch)
 			nodes, waiting, next = nodes[1:], waiting+1, time.After(fetchNextAfter)
 			k.c.Spawn(func(context.Context) {
 				object, err := k.member(node).get(ctx, key, sum)
@@ -80,7 +88,7 @@ func (k *Keeper) fetch(ctx context.Context, key store.Key, sum bundle.Sum, first
 		}
 		select {
 		case r := <-arrived:
-			waiting--
+			waiting, asked = waiting-1, nil
 			switch {
 			case r.err == nil:
 				k.source.Store(&r.node)
@@ -98,10 +106,31 @@ func (k *Keeper) fetch(ctx context.Context, key store.Key, sum bundle.Sum, first
 	return nil, failure
 }
 
+// untilNext returns the time until fetch asks the next controller. Objects that share a slow link can pause
+// for seconds while the others move. But one connection alone may be dead, so that has a limit.
+func untilNext(object, controller *progress.Mark) time.Duration {
+	if controller == nil {
+		return 0
+	}
+	return max(object.Left(fetchNextAfter), min(controller.Left(fetchNextAfter), object.Left(fetchWithin/2)))
+}
+
+// receivedFrom returns when a controller has last sent bytes of any object.
+func (k *Keeper) receivedFrom(node string) *progress.Mark {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.received[node] == nil {
+		k.received[node] = new(progress.Mark)
+	}
+	return k.received[node]
+}
+
 // pull is the fetching of a bundle.
 type pull struct {
 	done chan struct{}
 	err  error // valid when done is closed; nil: the bundle is on the disk
+
+	moved progress.Mark
 }
 
 // startPull starts to fetch what is missing of a bundle, unless that is in progress.
@@ -114,7 +143,7 @@ func (k *Keeper) startPull(s *store.Store, n need, from string, workers int) *pu
 	}
 	p := &pull{done: make(chan struct{})}
 	if !k.c.Spawn(func(ctx context.Context) {
-		p.err = k.pull(ctx, s, n, from, workers)
+		p.err = k.pull(progress.Observe(ctx, p.moved.Touch), s, n, from, workers)
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		delete(k.pulls, key)

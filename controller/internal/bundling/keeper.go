@@ -20,6 +20,7 @@ import (
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
 	"rcd/internal/compress"
+	"rcd/internal/progress"
 	"rcd/model"
 )
 
@@ -102,6 +103,7 @@ type Keeper struct {
 	pulls  map[store.Key]*pull
 	// declined are the second copies for which this controller has no free room, with the reason.
 	declined map[store.Key]error
+	received map[string]*progress.Mark // see receivedFrom
 }
 
 // lease protects a bundle between its upload and the job that names it.
@@ -128,6 +130,7 @@ func New(c Controller, config Config) *Keeper {
 	k := &Keeper{
 		c: c, config: config, opening: semaphore.NewWeighted(1), transfers: semaphore.NewWeighted(maxTransfers),
 		leases: map[store.Key]lease{}, pulls: map[store.Key]*pull{}, evicting: semaphore.NewWeighted(1),
+		received: map[string]*progress.Mark{},
 	}
 	k.source.Store(new(string))
 	k.needed.Store(new([]need))

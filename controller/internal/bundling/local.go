@@ -7,6 +7,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
+	"rcd/internal/progress"
 )
 
 // member is a controller, as the steps of the leader and of repairs see it. Errors wrap those of package
@@ -18,7 +19,7 @@ type member interface {
 	// get returns store.ErrMissing unless the controller has the object, or knows that it is not listed.
 	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
 	// keep renews the lease of a bundle, and reports whether that is on the disk.
-	keep(ctx context.Context, key store.Key, o terms) (progress, error)
+	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
 	// plan is store.Store.Plan with the last copies as candidates.
@@ -34,8 +35,8 @@ type terms struct {
 	noLease bool
 }
 
-// progress is how much of a bundle a controller has.
-type progress struct {
+// keepState is how much of a bundle a controller has.
+type keepState struct {
 	Stored bool  `json:"stored"` // all of it survives a power cut
 	Have   int64 `json:"have"`   // as in store.State, like the next two
 	Total  int64 `json:"total"`
@@ -109,13 +110,13 @@ func (l local) get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, 
 	return object, err
 }
 
-func (l local) keep(ctx context.Context, key store.Key, o terms) (progress, error) {
+func (l local) keep(ctx context.Context, key store.Key, o terms) (keepState, error) {
 	s, err := l.k.open(ctx)
 	if err != nil {
-		return progress{}, err
+		return keepState{}, err
 	}
 	if _, known := s.State(key); !known && o.from == "" {
-		return progress{}, nil
+		return keepState{}, nil
 	}
 	if !o.noLease {
 		l.k.renew(key, o.after)
@@ -135,15 +136,18 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (progress, erro
 		case <-p.done:
 			stored, err = p.err == nil, p.err
 		case <-wait.C:
+			if p.moved.Left(storeWait) > 0 {
+				progress.Report(ctx) // Have counts only complete objects
+			}
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
 	}
 	if err != nil && !errors.Is(err, store.ErrMissing) {
-		return progress{}, err
+		return keepState{}, err
 	}
 	state, known := s.State(key)
-	return progress{Stored: stored && known && len(state.Missing) == 0, Have: state.Have, Total: state.Total, Bytes: state.Bytes}, nil
+	return keepState{Stored: stored && known && len(state.Missing) == 0, Have: state.Have, Total: state.Total, Bytes: state.Bytes}, nil
 }
 
 func (l local) count(ctx context.Context, keys []store.Key) ([]holding, error) {

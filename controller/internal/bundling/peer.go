@@ -16,6 +16,7 @@ import (
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
 	"rcd/internal/compress"
+	"rcd/internal/progress"
 )
 
 // Each method of member is a POST to pathPrefix and its name, with the parameters in the query. Controllers
@@ -76,14 +77,16 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+		ctx, stop := progress.Signal(w, r)
 		in, err := parseRequest(r.URL.Query())
 		if err == nil {
-			in.body, err = readBody(r.Header, r.Body, r.ContentLength)
+			in.body, err = readBody(r.Header, progress.Reader(r.Body, func(int) { progress.Report(ctx) }), r.ContentLength)
 		}
 		var out []byte
 		if err == nil {
-			out, err = serve(r.Context(), in)
+			out, err = serve(ctx, in)
 		}
+		stop()
 		if err == nil {
 			out = k.sent.PackResponse(w, r, out)
 			w.Header().Set("Content-Type", "application/octet-stream")
@@ -161,7 +164,7 @@ func (m remote) call(ctx context.Context, method string, in request) ([]byte, er
 	}
 	r.Header["Idempotency-Key"] = nil // net/http then repeats it if an idle connection was closed
 	m.fetched.AcceptIfSlow(r.Header)
-	resp, err := m.transport.RoundTrip(r)
+	resp, err := progress.Ask(r, m.transport.RoundTrip)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +198,7 @@ func (m remote) get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte,
 	return object, err
 }
 
-func (m remote) keep(ctx context.Context, key store.Key, o terms) (p progress, err error) {
+func (m remote) keep(ctx context.Context, key store.Key, o terms) (p keepState, err error) {
 	out, err := m.call(ctx, "keep", request{key: key, terms: o})
 	if err == nil {
 		err = json.Unmarshal(out, &p)
@@ -246,22 +249,23 @@ type response[T any] struct {
 }
 
 // askAll sends a request to controllers at once, and returns their responses as soon as enough reports true
-// for them, at the latest after within. The other requests then continue, so that a slow controller takes part
+// for them, or after within without progress. The other requests then continue, so that a slow controller takes part
 // without delaying the result. Those without a response are at the end, with an error.
 func askAll[T any](ctx context.Context, k *Keeper, nodes []string, within time.Duration,
 	ask func(context.Context, member) (T, error), enough func([]response[T]) bool,
 ) (all []response[T]) {
 	arrived := make(chan response[T], len(nodes))
+	ctx, cancel := progress.WithTimeout(ctx, within) // a call to the local disk may never return
+	defer cancel()
+	moved := func() { progress.Report(ctx) }
 	for _, node := range nodes {
 		k.c.Spawn(func(ctx context.Context) {
-			ctx, cancel := context.WithTimeout(ctx, within)
+			ctx, cancel := progress.WithTimeout(progress.Observe(ctx, moved), within)
 			defer cancel()
 			value, err := ask(ctx, k.member(node))
 			arrived <- response[T]{node, value, err}
 		})
 	}
-	ctx, cancel := context.WithTimeout(ctx, within) // a call to the local disk may never return
-	defer cancel()
 	for len(all) < len(nodes) && ctx.Err() == nil && (enough == nil || !enough(all)) {
 		select {
 		case r := <-arrived:

@@ -201,7 +201,7 @@ func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum)
 	all := k.keepOn(ctx, k.c.Voters(), keyOf(owner, id), terms{after: k.c.Table().LastJob()})
 	switch {
 	case isStored(all, len(all)):
-		return all[slices.IndexFunc(all, func(r response[progress]) bool { return r.value.Stored })].value.Bytes, nil
+		return all[slices.IndexFunc(all, func(r response[keepState]) bool { return r.value.Stored })].value.Bytes, nil
 	case ctx.Err() != nil:
 		return 0, ctx.Err()
 	}
@@ -209,14 +209,14 @@ func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum)
 }
 
 // keepOn calls keep on controllers, and returns when a majority of them has stored the bundle.
-func (k *Keeper) keepOn(ctx context.Context, nodes []string, key store.Key, o terms) []response[progress] {
+func (k *Keeper) keepOn(ctx context.Context, nodes []string, key store.Key, o terms) []response[keepState] {
 	return askAll(ctx, k, nodes, askWithin,
-		func(ctx context.Context, m member) (progress, error) { return m.keep(ctx, key, o) },
-		func(all []response[progress]) bool { return isStored(all, len(nodes)) })
+		func(ctx context.Context, m member) (keepState, error) { return m.keep(ctx, key, o) },
+		func(all []response[keepState]) bool { return isStored(all, len(nodes)) })
 }
 
 // isStored reports whether a majority of the voters has stored a bundle.
-func isStored(all []response[progress], voters int) bool {
+func isStored(all []response[keepState], voters int) bool {
 	n := 0
 	for _, r := range all {
 		if r.value.Stored {

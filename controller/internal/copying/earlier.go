@@ -9,6 +9,7 @@ import (
 	"rcd/api"
 	"rcd/controller/copies"
 	"rcd/internal/defect"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/scheduler"
@@ -63,7 +64,7 @@ func (k *Copier) servesAttempts(device string) bool {
 
 // readPart is ReadEarlier for one source.
 func readPart(ctx context.Context, from, to int64, sink relay.Sink, open func(context.Context) (relay.Conn, error)) (next int64) {
-	dialing, cancel := context.WithTimeout(ctx, DialWithin)
+	dialing, cancel := progress.WithTimeout(ctx, DialWithin)
 	conn, err := open(dialing)
 	cancel()
 	if err != nil {

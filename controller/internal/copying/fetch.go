@@ -11,6 +11,7 @@ import (
 	"rcd/api"
 	"rcd/controller/copies"
 	"rcd/internal/clock"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/relay"
 )
@@ -134,7 +135,7 @@ func (k *Copier) source(ctx context.Context, want api.CopyRequest, row *model.Jo
 		return nil, errNoSource
 	}
 	node := nodes[tries%len(nodes)]
-	ctx, cancel := context.WithTimeout(ctx, DialWithin)
+	ctx, cancel := progress.WithTimeout(ctx, DialWithin)
 	defer cancel()
 	if node == "" {
 		return k.c.OpenSpool(ctx, row, want.Offset, true)
@@ -145,7 +146,7 @@ func (k *Copier) source(ctx context.Context, want api.CopyRequest, row *model.Jo
 	return k.c.OpenCopy(ctx, node, want)
 }
 
-// DialWithin limits the time to open a connection to a host or a controller.
+// DialWithin limits the time without progress while a connection to a host or a controller is opened.
 const DialWithin = 5 * time.Second
 
 // pace limits the rate of copies.
