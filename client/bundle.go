@@ -14,6 +14,7 @@ import (
 	"rcd/internal/bundle"
 	"rcd/internal/clock"
 	"rcd/internal/compress"
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -62,7 +63,7 @@ type StoredBundle struct {
 const (
 	// objectsAtOnce is the number of concurrent requests of an upload, and of idle connections to a controller.
 	objectsAtOnce = 4
-	// objectTimeout limits the transfer of one object, as controllers do.
+	// objectTimeout limits the upload of an object without a sign of progress, as controllers do.
 	objectTimeout = 2 * time.Minute
 	// storeWait is how long a controller may wait for the others before it reports their progress.
 	storeWait = 3 * time.Second
@@ -102,8 +103,8 @@ func (c *Client) storeBundle(ctx context.Context, path, query string, source Bun
 	}
 }
 
-// pace is how long the transfer of an object has taken recently. On a slow link, a second attempt at another
-// controller would only take bandwidth from the first.
+// pace is how long the transfer of an object has taken recently. It delays second attempts where no progress
+// is visible: proxies and older controllers do not signal it.
 type pace struct{ took atomic.Int64 }
 
 // record halves an earlier time at most, because the sizes of objects differ.
@@ -133,7 +134,10 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	if err := u.sendAll(ctx, state.Missing); err != nil {
 		return uploadError(err)
 	}
-	for moved := time.Now(); !state.Stored; {
+	var moved progress.Mark
+	moved.Touch()
+	ctx = progress.Observe(ctx, moved.Touch)
+	for !state.Stored {
 		before, asked := state.PendingBytes, time.Now()
 		if state, _, err = fetch[wire.BundleState](ctx, u.c, u.call(http.MethodPost, "/"+u.id+"/store", nil, storeWait)); err != nil {
 			return uploadError(err)
@@ -142,10 +146,10 @@ func (u *bundleUpload) round(ctx context.Context) error {
 		switch {
 		case state.Stored:
 		case state.PendingBytes != before:
-			moved = time.Now()
-		case time.Since(moved) > u.c.longRetryTimeout:
+			moved.Touch()
+		case moved.Left(u.c.longRetryTimeout) == 0:
 			return &APIError{Status: http.StatusServiceUnavailable, Code: wire.CodeNotReady,
-				Message: fmt.Sprintf("the other controllers have fetched none of the files for %s, so no majority has them; see: rc status", short(time.Since(moved)))}
+				Message: fmt.Sprintf("the other controllers have fetched none of the files for %s, so no majority has them; see: rc status", short(u.c.longRetryTimeout))}
 		default:
 			if err := clock.Sleep(ctx, backoffMin-time.Since(asked)); err != nil {
 				return err
@@ -160,6 +164,7 @@ func (u *bundleUpload) call(method, path string, object []byte, waits time.Durat
 	r := &call{method: method, path: u.path + path + u.query, requestID: NewRequestID(), retryTimeout: u.c.longRetryTimeout, waits: waits}
 	if object != nil {
 		r.body, r.transfer = object, objectTimeout
+		r.object = true
 		r.headers = func(h http.Header) { h.Set("Content-Type", wire.ObjectMediaType) }
 	}
 	return r
@@ -245,7 +250,7 @@ func (c *Client) object(ctx context.Context, path, sum string) ([]byte, error) {
 	}
 	begun := time.Now()
 	a, err := c.answer(ctx, &call{
-		method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, waits: c.objectPace.allowance(),
+		method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, waits: c.objectPace.allowance(), object: true,
 		headers: c.downloads.AcceptIfSlow,
 		check: func(object []byte) error {
 			c.downloads.Count(len(object))

@@ -19,6 +19,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/compress"
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -46,6 +47,8 @@ type call struct {
 	waits time.Duration
 	// transfer is added to the timeout of each attempt, for a large body.
 	transfer time.Duration
+	// object is as in search.
+	object bool
 	// check, if not nil, returns an error for a response that another node must replace.
 	check func(body []byte) error
 	// enough is as in search.
@@ -140,7 +143,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 			return c.exchange(ctx, n, r, connected)
 		},
 		waiting: waiting, waitAfter: c.waitAfter() + r.waits,
-		settle: r.requestID != "", enough: r.enough,
+		settle: r.requestID != "", enough: r.enough, object: r.object,
 	}).run(ctx)
 	if by == nil {
 		return answer{}, c.outage(ctx, begun, failures, r)
@@ -235,17 +238,25 @@ func (r *response) Close() error {
 
 // open sends a request to one node. ctx limits the time until the response, life its body.
 func (c *Client) open(ctx, life context.Context, n *node, r *call, connected func()) (*response, error) {
-	limit := newDeadline(life, answerTimeout+r.waits+r.transfer)
+	idle := answerTimeout + r.waits + r.transfer
+	limit := newDeadline(life, idle)
 	tied := context.AfterFunc(ctx, func() { limit.cancel(context.Cause(ctx)) })
 	var written atomic.Bool
 	traced := httptrace.WithClientTrace(limit.ctx, &httptrace.ClientTrace{
-		GotConn:      func(httptrace.GotConnInfo) { connected() },
+		GotConn: func(got httptrace.GotConnInfo) {
+			limit.timer.Stop()
+			connected()
+			limit.timer.Reset(idle)
+			if ctx.Err() != nil {
+				_ = got.Conn.Close() // the transport would still begin to send
+			}
+		},
 		WroteHeaders: r.wrote(&written),
 	})
 	var resp *http.Response
 	req, err := c.request(traced, n, r)
 	if err == nil {
-		resp, err = c.http.Do(req)
+		resp, err = progress.Ask(req, c.http.Do)
 	}
 	if err == nil && (resp.StatusCode < 200 || resp.StatusCode >= 300) {
 		err = refusal(n, resp)
@@ -337,17 +348,17 @@ func refusal(n *node, resp *http.Response) error {
 	return &APIError{Status: resp.StatusCode, Code: code, Message: message, Node: n.label()}
 }
 
-// deadline ends a context with a timeoutError if it is not reset in time.
+// deadline ends a context with a timeoutError after a time without progress.
 type deadline struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	timer  *time.Timer
+	timer  *progress.Timer
 }
 
 func newDeadline(ctx context.Context, after time.Duration) *deadline {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return &deadline{ctx: ctx, cancel: cancel,
-		timer: time.AfterFunc(after, func() { cancel(&timeoutError{after}) })}
+	timer := progress.AfterFunc(after, func() { cancel(&timeoutError{after}) })
+	return &deadline{ctx: progress.Observe(ctx, timer.Touch), cancel: cancel, timer: timer}
 }
 
 func (d *deadline) stop() {
@@ -389,17 +400,14 @@ const (
 	// connectHedge: no connection yet. An address that drops packets must cost less than 300 ms;
 	// most networks connect in a tenth of this time.
 	connectHedge = 200 * time.Millisecond
-	// familyHedge: the same for the second IP version of one host name. Go's default of 300 ms
-	// would use all of the time above.
-	familyHedge = 100 * time.Millisecond
-	// readHedge: connected, but no response yet. A stopped process still accepts connections.
+	// readHedge: connected, but no byte moves. A stopped process still accepts connections.
 	readHedge = time.Second
 	// writeHedge is longer, because changes wait for a leader, and more requests would add load
 	// during an election.
 	writeHedge = 2 * time.Second
 )
 
-// Timeouts of one attempt at one node.
+// Timeouts of one attempt at one node. They count from its last progress.
 const (
 	connectTimeout = 3 * time.Second
 	// answerTimeout: a node can wait for a leader for 5 s before it responds.
@@ -429,11 +437,14 @@ const (
 type search[T any] struct {
 	nodes        []*node
 	monitor      *monitor      // if it finds a node silent, the next attempt begins at once; may be nil
-	hedge        time.Duration // delay between the connection and the next attempt
+	hedge        time.Duration // delay between the connection, or the last progress, and the next attempt
 	retryTimeout time.Duration
+	// object: the progress of other objects at the same node counts too. On a slow link, one of several
+	// connections can pause for seconds.
+	object bool
 
-	// try sends the request to one node, and calls connected when it is connected. It returns soon
-	// after its context ends.
+	// try sends the request to one node, and calls connected when it is connected. That call blocks
+	// while another attempt makes progress. try returns soon after its context ends.
 	try func(ctx context.Context, n *node, connected func()) (T, error)
 	// discard, if not nil, closes an unused second response.
 	discard func(T)
@@ -462,6 +473,53 @@ type nodeState struct {
 	failed   int // attempts
 	last     error
 	retryAt  time.Time
+	attempt  *attempt // the last one
+	held     bool     // it is connected, and waits for its turn
+	silent   bool     // the monitor has reported the node during it
+}
+
+// attempt is the progress of one request to a node.
+type attempt struct {
+	turn  chan struct{} // receives when the request may be sent; capacity 1
+	sent  progress.Mark
+	moved progress.Mark // after it was sent
+}
+
+// tryOnce runs an attempt, and calls connected when it has a connection.
+func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected func()) (T, error) {
+	var sent atomic.Bool
+	observed := progress.Observe(progress.Unobserved(ctx), func() {
+		if !sent.Load() {
+			return // a stopped process accepts connections too
+		}
+		a.moved.Touch()
+		if c.object {
+			n.objects.Touch()
+		}
+		progress.Report(ctx)
+	})
+	return c.try(observed, n, func() {
+		connected()
+		select {
+		case <-a.turn:
+			sent.Store(true)
+		case <-ctx.Done():
+		}
+	})
+}
+
+// untilIdle returns the time until no attempt has moved bytes for idle, or was sent within fresh.
+func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (left time.Duration) {
+	for i, s := range state {
+		if !s.inFlight || s.held || s.silent {
+			continue
+		}
+		left = max(left, s.attempt.sent.Left(fresh), s.attempt.moved.Left(idle))
+		if c.object {
+			left = max(left, c.nodes[i].objects.Left(idle))
+		}
+	}
+	return left
 }
 
 // available reports whether an attempt can begin.
@@ -499,6 +557,15 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 	state := make([]nodeState, len(c.nodes))
 	newest, ending := -1, false
 	favoured := -1 // the node for the next attempt, if it is available
+	send := func(at int) {
+		newest, state[at].held = at, false
+		state[at].attempt.sent.Touch()
+		select {
+		case state[at].attempt.turn <- struct{}{}:
+		case <-ctx.Done():
+		}
+		next.Reset(c.hedge)
+	}
 	for {
 		if ending && !anyInFlight(state) {
 			return answer, nil, c.failures(state), ErrUnreachable
@@ -507,15 +574,27 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 		case <-ctx.Done():
 			return answer, nil, c.failures(state), context.Cause(ctx)
 		case <-giveUp.C:
-			if !c.settle {
+			if left := c.untilIdle(state, 0, bodyTimeout); left > 0 {
+				giveUp.Reset(left)
+			} else if !c.settle {
 				return answer, nil, c.failures(state), ErrUnreachable
 			}
 			ending = true
 		case <-notice.C:
-			if c.waiting != nil {
+			if left := c.untilIdle(state, 0, c.waitAfter); left > 0 {
+				notice.Reset(left)
+			} else if c.waiting != nil {
 				c.waiting(c.failures(state))
 			}
 		case <-next.C:
+			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
+				next.Reset(left)
+				continue
+			}
+			if at := slices.IndexFunc(state, func(s nodeState) bool { return s.held }); at >= 0 {
+				send(at)
+				continue
+			}
 			if ending {
 				continue
 			}
@@ -530,21 +609,29 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				continue
 			}
 			newest = at
-			state[at].inFlight = true
+			a := &attempt{turn: make(chan struct{}, 1)}
+			state[at].inFlight, state[at].silent = true, false
+			state[at].attempt = a
 			next.Reset(connectHedge)
 			stop := c.monitor.onSilent(c.nodes[at], func(error) { report(silent, at) })
 			attempts.Go(func() {
-				answer, err := c.try(ctx, c.nodes[at], func() { report(connected, at) })
+				answer, err := c.tryOnce(ctx, c.nodes[at], a, func() { report(connected, at) })
 				stop()
 				results <- outcome[T]{at, answer, err}
 			})
 		case at := <-connected:
-			if at == newest {
-				next.Reset(c.hedge)
+			// On a distant link, several nodes connect. Only one gets the request.
+			state[at].held = true
+			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
+				next.Reset(left)
+			} else {
+				send(at)
 			}
 		case at := <-silent:
 			// The attempt continues, because the node may still respond.
-			if at == newest {
+			awaited := at == newest || c.untilIdle(state, c.hedge, c.hedge) > 0
+			state[at].silent = true
+			if awaited {
 				favoured = slices.Index(c.nodes, c.monitor.client.inOrder()[0])
 				next.Reset(0)
 			}
@@ -555,6 +642,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			if ctx.Err() != nil { // the error may be the cause of ctx, which is no response of this node
 				return answer, nil, c.failures(state), context.Cause(ctx)
 			}
+			awaited := r.at == newest || c.untilIdle(state, c.hedge, c.hedge) > 0
 			s := &state[r.at]
 			s.inFlight, s.last = false, r.err
 			s.failed++
@@ -572,7 +660,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				if everyFailed(state) && (noneCanWork(state) || c.enough != nil && c.enough(c.failures(state))) {
 					return answer, nil, c.failures(state), ErrUnreachable
 				}
-				if r.at == newest || !anyInFlight(state) {
+				if awaited || !anyInFlight(state) {
 					next.Reset(0)
 				}
 			}

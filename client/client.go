@@ -15,8 +15,10 @@ import (
 	"time"
 
 	"rcd/internal/compress"
+	"rcd/internal/dial"
 	"rcd/internal/ident"
 	"rcd/internal/pki"
+	"rcd/internal/progress"
 	"rcd/wire"
 )
 
@@ -60,7 +62,7 @@ type Options struct {
 	// token, if it has one, overrides it.
 	Submitter string
 
-	// Dial opens connections; nil means a net.Dialer. It must return soon after its context ends.
+	// Dial opens connections; nil means TCP. It must return soon after its context ends.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	// Notify, if not nil, receives notices for the user. Calls are not concurrent.
@@ -134,7 +136,7 @@ func New(o Options) (*Client, error) {
 		c.pinned = o.Pin.Follow(o.PinChanged)
 	}
 	if c.dial == nil {
-		c.dial = (&net.Dialer{Timeout: connectTimeout, FallbackDelay: familyHedge}).DialContext
+		c.dial = (&dial.Dialer{Timeout: connectTimeout}).DialContext
 	}
 	if c.retryTimeout <= 0 {
 		c.retryTimeout = DefaultRetryTimeout
@@ -178,6 +180,8 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 type node struct {
 	base string   // "http://host:port", without a final slash, or "unix:/path"
 	url  *url.URL // for requests
+
+	objects progress.Mark // when bytes of any object have last moved to or from it
 
 	mu   sync.Mutex
 	name string // node ID, "" until the node has responded

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 
+	"rcd/internal/progress"
 	"rcd/internal/socket"
 )
 
@@ -20,9 +21,11 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 		config = c.pinned.Clone()
 	}
 	config.NextProtos = []string{"http/1.1"}
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	progress.Report(ctx)
+	ctx, cancel := progress.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn := socket.Client(raw, config)
+	defer conn.OnReceive(func() { progress.Report(ctx) })()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, err
