@@ -233,7 +233,7 @@ func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
 func reportWords(body any) string {
 	switch b := body.(type) {
 	case *command.EpochBegin:
-		return "controller " + b.Node + " became leader"
+		return "controller " + b.Node + " became leader" + b.Failover.Clause("", 0)
 	case *command.AgentRegister:
 		return "the agent of " + b.Host + " registered"
 	case *command.JobStart:

@@ -164,13 +164,14 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 	before := t.NowMS()
 	t.meta.Now = max(t.meta.Now, min(max(wall, 0), math.MaxInt64/nsPerMS)*nsPerMS)
 	t.passOutage(t.NowMS() - before)
+	failover := b.Failover.Clause(t.meta.EpochNode, t.NowMS()-before)
 	t.meta.Term = t.raftTerm
 	t.meta.EpochNode = b.Node
 	t.meta.EpochIndex = t.atIndex
 	t.meta.EpochUptime = t.meta.Uptime
 	t.meta.Stamp = t.entry.Stamp
 	t.switchWebhooks(b.Webhooks)
-	t.emit(command.Event{Kind: command.EventEpoch, Reason: b.Node})
+	t.emit(command.Event{Kind: command.EventEpoch, Reason: b.Node, Failover: failover})
 	if b.Generation > max(t.meta.Recovered, 1) {
 		t.meta.Recovered = b.Generation
 		t.replaceLost(b.Generation, "controller "+b.Node+" was recovered without a majority")

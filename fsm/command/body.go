@@ -19,6 +19,8 @@ type EpochBegin struct {
 	Webhooks bool `cbor:"4,keyasint,omitempty"`
 	// Generation is that of the leader's identity, 0 if it is the first. rcd recover raises it.
 	Generation uint64 `cbor:"5,keyasint,omitempty"`
+	// Failover is nil below LevelServed.
+	Failover *Failover `cbor:"620,keyasint,omitempty"`
 }
 
 // AgentRegister registers a new agent process (instance) and its host.

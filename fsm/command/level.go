@@ -90,6 +90,9 @@ var additions = levelTable{
 	optionAt(levelNames, func(s *model.JobSpec) bool { return s.Name != "" }),
 	optionAt(LevelBundles, func(s *model.JobSpec) bool { return s.Bundle != nil }),
 
+	// Like the report of a host, this command must not be rejected.
+	reportAt(LevelServed, func(b *EpochBegin) bool { return b.Failover != nil }, func(b *EpochBegin) { b.Failover = nil }),
+
 	// The leader adds the slots when the level has risen, and the host sends its faults again.
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return len(b.Slots) > 0 }, func(b *AgentRegister) { b.Slots = nil }),
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return b.OnlySlots }, func(b *AgentRegister) { b.OnlySlots = false }),

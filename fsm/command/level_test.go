@@ -10,8 +10,8 @@ import (
 	"rcd/model"
 )
 
-// reports are the kinds that a host causes, and that Lower must fit to any cluster.
-var reports = []Kind{KindAgentRegister, KindJobStart, KindJobFinish, KindDeviceFault, KindRecover, KindLabelsReplace}
+// reports are the kinds that Lower must fit to any cluster: epoch.begin, and those that a host causes.
+var reports = []Kind{KindEpochBegin, KindAgentRegister, KindJobStart, KindJobFinish, KindDeviceFault, KindRecover, KindLabelsReplace}
 
 // kindLevels are the kinds that the base build does not have.
 var kindLevels = map[Kind]uint32{KindJobRequeue: 3, KindJobChange: 3, KindResultsSave: 4, KindResultsReport: 4,

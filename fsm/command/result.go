@@ -156,4 +156,5 @@ type Event struct {
 	Instance string
 	Reason   string
 	Service  string
+	Failover string // of EventEpoch: the result of Failover.Clause
 }

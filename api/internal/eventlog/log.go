@@ -68,7 +68,7 @@ type Record struct {
 	Reason    string
 	Service   string
 	End       string           // code of the end of the job
-	Words     string           // the same in words, why the job is killed, or its new time limit
+	Words     string           // the same in words, why the job is killed, its new time limit, or why an epoch began
 	Shown     *wire.DeviceView // the device after the entry, for events about one
 
 	before   model.DeviceState // of the device before the entry; ready if it is new, or has recovered
@@ -281,7 +281,7 @@ const (
 func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) *Record {
 	r := &Record{
 		ID: ID{e.Index, position}, Kind: e.Kind, Command: e.Command, AtMS: table.NowMS(), Term: e.Term,
-		Job: e.Job, Device: e.Device, Host: e.Host, Reason: e.Reason, Service: e.Service,
+		Job: e.Job, Device: e.Device, Host: e.Host, Reason: e.Reason, Service: e.Service, Words: e.Failover,
 	}
 	if job := table.Job(e.Job); job != nil {
 		r.State, r.Owner, r.Hold, r.HeldAfter = job.State.String(), job.Submitter, job.Hold, job.HeldAfter

@@ -148,7 +148,7 @@ func (r *Record) stateText() string {
 func (r *Record) Change() string {
 	switch r.Kind {
 	case command.EventEpoch:
-		return "controller " + r.Reason + " became leader"
+		return "controller " + r.Reason + " became leader" + r.Words
 	case command.EventGeneration:
 		return r.Reason
 	case command.EventDeviceState:

@@ -83,12 +83,21 @@ func WithEffects(entries []wire.RaftEntry) (rows []wire.RaftEntry) {
 			below.Kind, below.Summary = wire.KindDecision, e.Decision
 			rows = append(rows, below)
 		}
-		for _, text := range e.Effects {
+		for _, text := range effectRows(e) {
 			below.Kind, below.Summary = wire.KindEffect, text
 			rows = append(rows, below)
 		}
 	}
 	return rows
+}
+
+// effectRows returns the effects of an entry. The explanation of a new leader gets a row for each clause, because a
+// terminal with 80 columns would cut it off.
+func effectRows(e wire.RaftEntry) []string {
+	if e.Kind != "epoch.begin" || len(e.Effects) == 0 {
+		return e.Effects
+	}
+	return strings.Split(strings.NewReplacer("leader after ", "leader\nafter ", "; ", "\n").Replace(strings.Join(e.Effects, "\n")), "\n")
 }
 
 // EntryListing is the table of rc raft log.
