@@ -173,6 +173,9 @@ func (c *Controller) epochBegin(_ uint64, stamp time.Time) []byte {
 	if generation := c.identity.Self().Generation; generation > 1 {
 		body.Generation = generation
 	}
+	body.Failover = new(c.node.Failover())
+	// After a start, the lease table has only the level of its last snapshot.
+	command.Lower(body, max(c.machine.View().FeatureLevel(), c.identity.Level()))
 	encoded, err := command.Encode(command.Request{}, body)
 	if err != nil {
 		panic("controller: encode epoch.begin: " + err.Error())

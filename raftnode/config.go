@@ -71,6 +71,8 @@ type Config struct {
 	// TrailingLogs is the number of log entries that are kept behind a snapshot; 0 means 4096. A
 	// follower that is further behind gets the snapshot.
 	TrailingLogs uint64
+	// TieBreaker makes the node the last choice as a leader. If it leads, it hands over to another voter.
+	TieBreaker bool
 }
 
 // forMember returns the configuration for a node that may already be a member of a cluster, which is

@@ -69,12 +69,12 @@ func (r *instance) watchContact(ctx context.Context) {
 	}
 }
 
-// rank returns the number of other voters with a smaller ID, without the leader.
+// rank returns the number of other voters that precede this one as candidates, without the leader.
 func (r *instance) rank() (n int) {
 	_, leader := r.raft.LeaderWithID()
 	others, _ := r.otherVoters()
 	for _, id := range others {
-		if id != string(leader) && id < r.config.NodeID {
+		if id != string(leader) && r.transport.rivals.order(id, r.config.NodeID) < 0 {
 			n++
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"rcd/fsm/command"
 	"rcd/internal/clock"
 )
 
@@ -46,6 +46,8 @@ type Sighting struct {
 	Refused   bool // a new connection was refused, and there is no later term
 	LastTerm  uint64
 	LastIndex uint64
+	// TieBreaker is Config.TieBreaker of the voter.
+	TieBreaker bool
 }
 
 // forcer replaces a leader whose process has ended, without waiting for the election timeout.
@@ -94,6 +96,7 @@ func (f *forcer) consider(ctx context.Context, peer string) {
 	if !f.mayForce(peer, term) || !f.node.refuses(ctx, peer) {
 		return
 	}
+	r.transport.last.recordEnd(peer, command.ObservedRefused)
 	position, ok := f.agreement(ctx, peer, term)
 	if !ok {
 		return
@@ -128,7 +131,7 @@ func (f *forcer) mayForce(peer string, term uint64) bool {
 
 // agreement asks the other voters for confirmation. It returns the rank of this node among the
 // voters that confirm, including itself. They are sorted by the position of their logs, because a
-// voter rejects a candidate with a shorter log, then by ID.
+// voter rejects a candidate with a shorter log, then by candidate.compare.
 func (f *forcer) agreement(ctx context.Context, leader string, term uint64) (position int, ok bool) {
 	r, self := f.instance, f.node.config.NodeID
 	ctx, cancel := context.WithTimeout(ctx, sightingTimeout)
@@ -164,7 +167,8 @@ func (f *forcer) agreement(ctx context.Context, leader string, term uint64) (pos
 		return 0, false
 	}
 	slices.SortFunc(agreed, func(a, b vote) int {
-		return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), strings.Compare(a.id, b.id))
+		return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex),
+			candidate{a.id, a.TieBreaker}.compare(candidate{b.id, b.TieBreaker}))
 	})
 	return slices.IndexFunc(agreed, func(v vote) bool { return v.id == self }), true
 }
@@ -197,7 +201,7 @@ func (n *Node) refuses(ctx context.Context, peer string) bool {
 // requestRefused sends opRefused to a voter.
 func (n *Node) requestRefused(ctx context.Context, voter, leader string, term uint64) (Sighting, error) {
 	got, err := n.probes.ask(ctx, voter, probeRequest{Op: opRefused, Leader: leader, Term: term})
-	return Sighting{Refused: got.Refused, LastTerm: got.Term, LastIndex: got.Index}, err
+	return Sighting{Refused: got.Refused, LastTerm: got.Term, LastIndex: got.Index, TieBreaker: got.TieBreaker}, err
 }
 
 // sighting responds to opRefused of another voter, based on a new connection attempt.
@@ -205,6 +209,7 @@ func (n *Node) sighting(ctx context.Context, r *instance, leader string, term ui
 	if leader == n.config.NodeID || r.raft.CurrentTerm() > term || !n.refuses(ctx, leader) {
 		return Sighting{}
 	}
+	r.transport.last.recordEnd(leader, command.ObservedRefused)
 	r.waitLastEntries(ctx, leader)
 	saw := r.position()
 	saw.Refused = true
@@ -224,7 +229,8 @@ func (r *instance) waitLastEntries(ctx context.Context, leader string) {
 // position returns the position of this node's log.
 func (r *instance) position() Sighting {
 	return Sighting{
-		LastTerm:  max(r.counter("last_log_term"), r.counter("last_snapshot_term")),
-		LastIndex: r.raft.LastIndex(),
+		LastTerm:   max(r.counter("last_log_term"), r.counter("last_snapshot_term")),
+		LastIndex:  r.raft.LastIndex(),
+		TieBreaker: r.isTieBreaker(r.config.NodeID),
 	}
 }

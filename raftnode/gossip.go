@@ -37,6 +37,7 @@ type report struct {
 	Address     string `json:"address"` // HOST:PORT
 	Build       string `json:"build,omitempty"`
 	Rack        string `json:"rack,omitempty"`
+	TieBreaker  bool   `json:"tie_breaker,omitempty"`
 
 	received bool // by this process, not read from the file
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +29,8 @@ type instance struct {
 	resolve   func(id string) (string, error)
 	gaveUp    atomic.Pointer[GivenUp] // nil: never
 
+	isTieBreaker func(id string) bool
+
 	// ending ends when raft is shut down, and with it the wait for the disk.
 	ending context.Context
 	end    context.CancelFunc
@@ -51,6 +52,7 @@ func (n *Node) start() error {
 
 	r := &instance{
 		config: n.config, machine: n.machine, probes: n.probes, logger: n.logger, resolve: n.addressOf, closed: make(chan struct{}),
+		isTieBreaker: n.isTieBreaker,
 	}
 	r.abandon, r.giveUp = context.WithCancel(context.Background())
 	r.ending, r.end = context.WithCancel(context.Background())
@@ -59,7 +61,7 @@ func (n *Node) start() error {
 		listener: n.identity.Members(n.deps.Streams.Channel(mux.Raft)), dialer: n.deps.Dialer, resolve: n.addressOf, check: n.identity.member,
 		onLost: lost.connectionLost, onLater: n.haltRecovered, timeout: n.config.transportTimeout(), conns: map[*raftConn]struct{}{},
 	}
-	r.transport = newTransport(n.config.NodeID, n.identity.joinedAt(), s, n.config.transportTimeout(), n.config.heartbeat(), n.logger)
+	r.transport = newTransport(n.config.NodeID, n.identity.joinedAt(), s, n.config.transportTimeout(), n.config.heartbeat(), n.compareVoters, n.logger)
 	store := newRaftStore(n, r.ending, r.transport.appended.set)
 	r.transport.machine, r.transport.early, n.machine.early = n.machine, store.early, store.early
 	cache, err := raft.NewLogCache(logCacheEntries, store)
@@ -89,7 +91,7 @@ func (n *Node) start() error {
 		return r.servers(), string(leader)
 	})
 	r.lead = &leadership{
-		raft: r.raft, notify: notify, deps: &n.deps, resign: r.resign, abandon: r.abandon,
+		raft: r.raft, notify: notify, deps: &n.deps, resign: r.resign, abandon: r.abandon, self: n.config.NodeID, last: &r.transport.last,
 		logger: n.logger, duties: n.life.duties, changed: make(chan struct{}), signalled: r.signalled,
 	}
 	r.verifier = &verifier{instance: r}
@@ -97,7 +99,7 @@ func (n *Node) start() error {
 	dog := &watchdog{node: n, instance: r}
 	for _, run := range []func(context.Context){
 		r.lead.watchSignals, r.lead.run, lost.run, dog.run, r.watchContact, n.keepSnapshots, n.repairSnapshots, n.watchLeader, n.watchMembership,
-		n.gossip, n.keepReports,
+		n.gossip, n.keepReports, n.handOver,
 	} {
 		n.life.wait.Go(func() { run(n.life.ctx) })
 	}
@@ -172,43 +174,10 @@ func (r *instance) leader() Leader {
 	return l
 }
 
-// successorTimeout is how long a leader waits for a voter that can lead at once.
-const successorTimeout = 200 * time.Millisecond
-
-// transfer transfers leadership to a voter that can lead at once, or else to the one with the longest log.
-func (r *instance) transfer(ctx context.Context) error {
-	if id := r.findSuccessor(ctx); id != "" {
-		return r.transferTo(ctx, id)
-	}
-	return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
-}
-
 func (r *instance) transferTo(ctx context.Context, id string) error {
 	return r.awaitTransfer(ctx, func() raft.Future {
 		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
 	})
-}
-
-// findSuccessor returns the first other voter that has a working disk and has applied as much as this node,
-// or "". Such a voter receives new entries, and does not replay its log, which took 5 s with 50,000 jobs.
-func (r *instance) findSuccessor(ctx context.Context) string {
-	others, _ := r.otherVoters()
-	request := probeRequest{Op: opDisk, Index: r.machine.current()}
-	var asking sync.WaitGroup
-	ready := make(chan string, len(others))
-	ctx, cancel := context.WithTimeout(ctx, r.config.scaled(successorTimeout))
-	defer cancel()
-	for _, id := range others {
-		asking.Go(func() {
-			if _, err := r.probes.ask(ctx, id, request); err == nil {
-				ready <- id
-				cancel()
-			}
-		})
-	}
-	asking.Wait()
-	close(ready)
-	return <-ready
 }
 
 // awaitTransfer begins a transfer of leadership and waits for its end.

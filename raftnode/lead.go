@@ -48,6 +48,8 @@ type leadership struct {
 	raft   *raft.Raft
 	notify <-chan bool
 	deps   *Deps
+	self   string
+	last   *lastLeader
 	// resign ends leadership because the duties have failed.
 	resign    func(ctx context.Context, why error)
 	abandon   context.Context
@@ -129,6 +131,7 @@ func (l *leadership) run(stop context.Context) {
 func (l *leadership) lead(t *term) {
 	if epoch, ok := l.begin(t); ok {
 		l.logger.Info("leading", "term", epoch.Term, "index", epoch.BeginIndex)
+		l.last.recordContact(l.self, epoch.Term)
 		if err := l.serve(t.ctx, epoch); err != nil {
 			l.logger.Error("failed to run the duties of the leader, transferring leadership", "term", epoch.Term, "err", err)
 			l.resign(t.ctx, err)
@@ -185,6 +188,7 @@ func (l *leadership) serve(ctx context.Context, epoch Epoch) error {
 	group.Go(func() error { return duties(within, epoch) })
 	group.Go(func() error {
 		<-within.Done() // leadership is lost, or the duties have failed
+		l.last.recordEnd(l.self, command.ObservedStepDown)
 		l.update(func() { l.epoch, l.combiner = Epoch{}, nil })
 		c.close()
 		c.wait.Wait()

@@ -23,6 +23,8 @@ type Member struct {
 	Voter bool
 	Build string // as last reported by the controller; "" if unknown
 	Rack  string // the same; also "" if it has none
+	// TieBreaker is Config.TieBreaker, as last reported.
+	TieBreaker bool
 }
 
 // State is the state of a node.
@@ -89,7 +91,8 @@ func (n *Node) Members() []Member {
 		if string(s.ID) == n.config.NodeID {
 			last.Rack = n.Rack()
 		}
-		out = append(out, Member{ID: string(s.ID), Addr: addr, Voter: s.Suffrage == raft.Voter, Build: last.Build, Rack: last.Rack})
+		out = append(out, Member{ID: string(s.ID), Addr: addr, Voter: s.Suffrage == raft.Voter, Build: last.Build, Rack: last.Rack,
+			TieBreaker: n.isTieBreaker(string(s.ID))})
 	}
 	return out
 }

@@ -124,7 +124,7 @@ func Open(config Config, deps Deps) (*Node, error) {
 	}
 	n.life.ctx, n.life.cancel = context.WithCancel(context.Background())
 	n.life.closed = make(chan struct{})
-	self := report{Incarnation: deps.Identity.Self().Incarnation, Address: config.Address, Build: config.Build, Rack: config.Rack}
+	self := report{Incarnation: deps.Identity.Self().Incarnation, Address: config.Address, Build: config.Build, Rack: config.Rack, TieBreaker: config.TieBreaker}
 	if loopback(self.Address) && !loopback(deps.Streams.Channel(mux.Probe).Addr().String()) {
 		self.Address = "" // there was no network at the start, and the others keep the address that they know
 	}

@@ -14,11 +14,12 @@ import (
 //   - Each grants the pre-vote of the other, and then votes for itself.
 //   - The first is rejected because the second still has a leader, and the second because its log is shorter.
 //
-// So the node with the longer log, or else the smaller ID, denies the request of its rival and repeats its own.
+// So the node with the longer log, or else the first in order, denies the request of its rival and repeats its own.
 // Pre-votes change no state, so this cannot harm the safety of Raft. A node does it once for each rival and
 // term: if it cannot win, it delays the other one by one election at most.
 type rivals struct {
-	window time.Duration // in which a request belongs to the current election
+	window time.Duration         // in which a request belongs to the current election
+	order  func(a, b string) int // of two IDs; see candidate.compare
 
 	mu      sync.Mutex         // guards ballots, and denied in each
 	ballots map[string]*ballot // by peer
@@ -54,7 +55,7 @@ func (r *rivals) deny(theirs *raft.RequestPreVoteRequest) bool {
 	}
 	ours := &b.request
 	if cmp.Or(cmp.Compare(ours.LastLogTerm, theirs.LastLogTerm), cmp.Compare(ours.LastLogIndex, theirs.LastLogIndex),
-		cmp.Compare(string(theirs.ID), string(ours.ID))) < 0 {
+		r.order(string(theirs.ID), string(ours.ID))) < 0 {
 		return false
 	}
 	b.denied = true

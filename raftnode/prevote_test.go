@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ func TestOfTwoRivalsExactlyOneDeniesTheOtherOnce(t *testing.T) {
 		return &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}
 	}
 	after := func(ours *raft.RequestPreVoteRequest, peer []byte, window time.Duration) *rivals {
-		r := &rivals{window: window, ballots: map[string]*ballot{}}
+		r := &rivals{window: window, order: strings.Compare, ballots: map[string]*ballot{}}
 		r.open(string(peer), ours)
 		return r
 	}

@@ -51,8 +51,9 @@ type probeRequest struct {
 }
 
 type probeResponse struct {
-	Node    string `json:"node"`
-	Refusal string `json:"refusal,omitempty"` // error message; the next fields are empty then
+	Node       string `json:"node"`
+	TieBreaker bool   `json:"tie_breaker,omitempty"`
+	Refusal    string `json:"refusal,omitempty"` // error message; the next fields are empty then
 
 	// opState
 	List        []Peer `json:"list,omitempty"`
@@ -135,7 +136,7 @@ func (p *probes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	response := p.node.answer(ctx, peer, q)
-	response.Node = p.node.config.NodeID
+	response.Node, response.TieBreaker = p.node.config.NodeID, p.node.TieBreaker()
 	_ = json.NewEncoder(w).Encode(response)
 }
 

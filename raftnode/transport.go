@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"rcd/fsm/command"
 )
 
 // transport extends raft's network transport. It uses node IDs as addresses, records the terms of
@@ -25,6 +27,7 @@ type transport struct {
 	wait     sync.WaitGroup
 	appended *appended
 	rivals   rivals
+	last     lastLeader
 	early    *early // set before raft starts
 	machine  *machine
 	raft     atomic.Pointer[raft.Raft] // nil until it has started
@@ -50,8 +53,8 @@ type ack struct {
 }
 
 // newTransport returns the transport of a node. In configurations before joinedAt the node has no
-// vote; see withoutVote.
-func newTransport(self string, joinedAt uint64, s *streams, timeout, election time.Duration, logger *slog.Logger) *transport {
+// vote; see withoutVote. order is for rivals.
+func newTransport(self string, joinedAt uint64, s *streams, timeout, election time.Duration, order func(a, b string) int, logger *slog.Logger) *transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   idAddresses{},
 		Logger:                  raftLogger(logger),
@@ -65,7 +68,8 @@ func newTransport(self string, joinedAt uint64, s *streams, timeout, election ti
 	t := &transport{
 		NetworkTransport: inner, self: raft.ServerID(self), joinedAt: joinedAt, streams: s,
 		rpcs: make(chan raft.RPC), done: make(chan struct{}), acks: map[string]ack{}, appended: newAppended(),
-		rivals: rivals{window: election, ballots: map[string]*ballot{}},
+		rivals: rivals{window: election, ballots: map[string]*ballot{}, order: order},
+		last:   lastLeader{timeout: election, contact: time.Now()},
 	}
 	t.wait.Go(t.forward)
 	return t
@@ -93,7 +97,10 @@ func (t *transport) forward() {
 					rpc.Respond(&raft.RequestPreVoteResponse{Term: r.Term}, nil)
 					continue
 				}
+			case *raft.TimeoutNowRequest:
+				t.last.recordEnd(string(r.ID), command.ObservedTransfer)
 			case *raft.AppendEntriesRequest:
+				t.last.recordContact(string(r.ID), r.Term)
 				for _, entry := range r.Entries {
 					if entry.Type == raft.LogConfiguration && entry.Index < t.joinedAt {
 						entry.Data = withoutVote(t.self, entry.Data)
@@ -180,6 +187,9 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.rpcs }
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		a, ok := rpc.Command.(*raft.AppendEntriesRequest)
+		if ok {
+			t.last.recordContact(string(a.ID), a.Term)
+		}
 		if r := t.raft.Load(); ok && r != nil && r.State() == raft.Follower && a.Term <= r.CurrentTerm() {
 			handle(rpc)
 			return

@@ -1,0 +1,180 @@
+package raftnode
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/internal/clock"
+)
+
+const (
+	// successorTimeout is how long a leader waits for a voter that can lead at once.
+	successorTimeout = 200 * time.Millisecond
+
+	// handOverCheck is the interval at which a tie-breaker that leads looks for a successor. It also leads for at
+	// least this time, so that the requests that have waited for a leader complete.
+	handOverCheck = time.Second
+	// handOverPause is the minimum time between two hand-overs. Each begins a holdoff, and the successor may
+	// fail again.
+	handOverPause = 5 * time.Minute
+	// handOverRetry is the pause after a hand-over that has failed. It doubles up to handOverPause, because a
+	// leader accepts no changes during an attempt.
+	handOverRetry = 10 * time.Second
+	// takeOverTimeout is how long a successor may need for its election and its first heartbeat.
+	takeOverTimeout = 2 * time.Second
+)
+
+// TieBreaker reports whether this node is the last choice as a leader.
+func (n *Node) TieBreaker() bool { return n.reports.own().TieBreaker }
+
+// SetTieBreaker changes Config.TieBreaker. It does not wait until the other controllers have received it.
+func (n *Node) SetTieBreaker(on bool) {
+	n.reports.mu.Lock()
+	defer n.reports.mu.Unlock()
+	if n.reports.self.TieBreaker != on {
+		n.reports.self.TieBreaker = on
+		signal(n.reports.unsent)
+	}
+}
+
+// isTieBreaker reports whether a member has last reported that it is a tie-breaker.
+func (n *Node) isTieBreaker(id string) bool {
+	if id == n.config.NodeID {
+		return n.TieBreaker()
+	}
+	last, known := n.reported(id)
+	return known && last.TieBreaker
+}
+
+// candidate is a voter that could become the leader.
+type candidate struct {
+	id         string
+	tieBreaker bool
+}
+
+// compare sorts candidates with equal logs: tie-breakers last, and then by ID.
+func (a candidate) compare(b candidate) int {
+	switch {
+	case a.tieBreaker == b.tieBreaker:
+		return strings.Compare(a.id, b.id)
+	case a.tieBreaker:
+		return 1
+	}
+	return -1
+}
+
+// compareVoters is candidate.compare by the last reports of two voters.
+func (n *Node) compareVoters(a, b string) int {
+	return candidate{a, n.isTieBreaker(a)}.compare(candidate{b, n.isTieBreaker(b)})
+}
+
+// transfer transfers leadership to the best successor, or else to the voter with the longest log.
+func (r *instance) transfer(ctx context.Context) error {
+	found := r.findSuccessors(ctx, r.config.scaled(successorTimeout))
+	if found.ready != "" {
+		return r.transferTo(ctx, found.ready)
+	}
+	others, _ := r.otherVoters()
+	if found.slow != "" && slices.ContainsFunc(others, r.isTieBreaker) { // which raft might choose
+		if err := r.transferTo(ctx, found.slow); !errors.Is(err, ErrRefusedMember) {
+			return err
+		}
+	}
+	if found.tieBreaker != "" {
+		return r.transferTo(ctx, found.tieBreaker)
+	}
+	return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
+}
+
+// successors contains a voter of each kind, or "".
+type successors struct {
+	// ready has a working disk and has applied as much as this node. So it receives new entries, and does not
+	// replay its log, which took 5 s with 50,000 jobs.
+	ready string
+	// slow responds to heartbeats, but has not responded to the request in time.
+	slow string
+	// tieBreaker is like ready. The other two are no tie-breakers.
+	tieBreaker string
+}
+
+// findSuccessors asks the other voters, and returns as soon as one is ready.
+func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (found successors) {
+	others, _ := r.otherVoters()
+	request := probeRequest{Op: opDisk, Index: r.machine.current()}
+	var asking sync.WaitGroup
+	var mu sync.Mutex // guards found
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for _, id := range others {
+		asking.Go(func() {
+			response, err := r.probes.ask(ctx, id, request)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil && response.TieBreaker:
+				found.tieBreaker = id
+			case err == nil:
+				found.ready = cmp.Or(found.ready, id)
+				cancel()
+			case ctx.Err() != nil && !r.isTieBreaker(id) && r.responds(id):
+				found.slow = id
+			}
+		})
+	}
+	asking.Wait()
+	return found
+}
+
+// responds reports whether a follower has accepted a recent heartbeat of this leader.
+func (r *instance) responds(id string) bool {
+	return r.transport.ackedSince([]string{id}, r.raft.CurrentTerm(), time.Now().Add(-r.config.heartbeat())) > 0
+}
+
+// handOver transfers leadership while this node leads as a tie-breaker, until ctx ends.
+func (n *Node) handOver(ctx context.Context) {
+	r := n.running()
+	var notBefore time.Time
+	retry := handOverRetry
+	for clock.Tick(ctx, handOverCheck) == nil {
+		epoch, leads := n.Epoch()
+		if !leads || !n.TieBreaker() {
+			continue
+		}
+		if time.Now().Before(notBefore) || n.deps.Clock.Now().Sub(epoch.Started) < handOverCheck {
+			continue
+		}
+		to := r.findSuccessors(ctx, probeTimeout).ready
+		if to == "" {
+			continue
+		}
+		n.logger.Info("this controller is a tie-breaker, transferring leadership", "to", to)
+		// The error does not show who leads: a slow successor wins after raft's timeout, and another one can lose.
+		err := r.transferTo(ctx, to)
+		switch {
+		case !r.awaitOtherLeader(ctx):
+			n.logger.Warn("failed to transfer leadership", "to", to, "retry_in", retry, "err", err)
+			notBefore, retry = time.Now().Add(retry), min(2*retry, handOverPause)
+		case !r.transport.last.isFirst(epoch.Term): // the first leader only shows which node started first
+			notBefore, retry = time.Now().Add(handOverPause), handOverRetry
+		}
+	}
+}
+
+// awaitOtherLeader reports whether another node leads within takeOverTimeout.
+func (r *instance) awaitOtherLeader(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, r.config.scaled(takeOverTimeout))
+	defer cancel()
+	for {
+		if id := r.leader().ID; id != "" && id != r.config.NodeID {
+			return true
+		}
+		if clock.Sleep(ctx, commitTimeout) != nil {
+			return false
+		}
+	}
+}
