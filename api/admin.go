@@ -220,7 +220,7 @@ func (s *server) lead(ctx context.Context, c *call) (any, error) {
 			return nil, err
 		}
 	}
-	return wire.Leadership{Leader: s.NodeID}, nil
+	return wire.Leadership{Leader: s.NodeID, TieBreaker: s.isTieBreaker()}, nil
 }
 
 // removeMember removes a controller from the cluster, and then its row. The leader would delete the

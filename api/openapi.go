@@ -85,6 +85,7 @@ func (s *server) document() object {
 var responseHeaders = func() object {
 	headers := object{}
 	for _, h := range [][3]string{
+		{wire.HeaderTieBreaker, "integer", "1 if the controller is a tie-breaker and does not lead. Prefer another one for data."},
 		{wire.HeaderInstance, "string", "A UUID of the controller process, new at each start."},
 		{wire.HeaderNode, "string", "The controller that received the request."},
 		{wire.HeaderIndex, "integer", "The index of the last log entry that the response reflects."},

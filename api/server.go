@@ -73,7 +73,11 @@ type Config struct {
 	MaxConnections int
 	// Gateway serves the paths below wire.ServicePrefix; nil: they do not exist.
 	Gateway *Gateway
+	// TieBreaker reports whether this controller has lead: false; nil means false. It is called for each request.
+	TieBreaker func() bool
 }
+
+func (c *Config) isTieBreaker() bool { return c.TieBreaker != nil && c.TieBreaker() }
 
 // New returns the handler of the /v1 API for clients. It needs no cleanup. Requests end with their
 // contexts.
@@ -149,6 +153,9 @@ func (s *server) ServeHTTP(plain http.ResponseWriter, r *http.Request) {
 	w.Header().Set(wire.HeaderNode, s.NodeID)
 	if !s.internal {
 		peer.DropHeaders(r.Header)
+	}
+	if !s.internal && s.isTieBreaker() && !s.backend.Leader().Self {
+		w.Header().Set(wire.HeaderTieBreaker, "1")
 	}
 	defer func() {
 		p := recover()

@@ -52,6 +52,11 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out := wire.Status{Node: s.NodeID, Problems: []wire.Problem{}, Controllers: wire.QuorumOf(peers, "")}
 	out.Problems = append(out.Problems, controllerProblems(peers, out.Controllers)...)
 	out.Problems = append(out.Problems, s.followerProblems(ctx, peers)...)
+	for _, p := range peers {
+		if p.TieBreaker {
+			out.TieBreakers = append(out.TieBreakers, p.ID)
+		}
+	}
 
 	v, err := s.viewWithin(ctx, statusWithin, ReadOptions{Contacts: true})
 	if err != nil {

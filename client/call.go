@@ -149,7 +149,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 		return answer{}, c.outage(ctx, begun, failures, r)
 	}
 	if r.only == nil {
-		c.prefer(by)
+		c.preferResponder(by, failures)
 	}
 	c.learnLeader(a.header)
 	c.stale.record(by, a.header)

@@ -113,6 +113,8 @@ type Client struct {
 	first   int    // index of the preferred node
 	reached bool   // a node has responded before
 	leader  string // its ID in the last response that had one
+
+	lastResortUntil time.Time // see lastResortFor
 }
 
 // New returns a client without connecting. Call Close to close idle connections.
@@ -185,6 +187,8 @@ type node struct {
 
 	mu   sync.Mutex
 	name string // node ID, "" until the node has responded
+
+	tieBreaker bool // in its last response
 }
 
 // parseNode parses a URL or "host:port".
@@ -262,19 +266,19 @@ func (n *node) label() string {
 	return n.url.Host
 }
 
-// learnName stores the node ID from the header of a response.
+// learnName stores the node ID and the role from the header of a response.
 func (n *node) learnName(h http.Header) {
 	if name := h.Get(wire.HeaderNode); name != "" {
 		n.mu.Lock()
-		n.name = name
+		n.name, n.tieBreaker = name, h.Get(wire.HeaderTieBreaker) != ""
 		n.mu.Unlock()
 	}
 }
 
-// inOrder returns all nodes, starting with the preferred one and ending with the silent ones.
+// inOrder returns all nodes, starting with the preferred one and ending with the tie-breakers and the silent ones.
 func (c *Client) inOrder() []*node {
 	first := slices.Index(c.nodes, c.preferred())
-	return c.monitor.silentLast(slices.Concat(c.nodes[first:], c.nodes[:first]))
+	return c.monitor.silentLast(c.tieBreakersLast(slices.Concat(c.nodes[first:], c.nodes[:first])))
 }
 
 // preferred returns the preferred node.

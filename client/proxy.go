@@ -76,10 +76,10 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	for attempt := 1; ; attempt++ {
 		// A controller that runs is found first, because a request may wait for minutes.
-		if _, err := f.client.answer(r.Context(), &call{method: http.MethodGet, path: pathHealth, retryTimeout: f.client.retryTimeout}); err != nil {
+		n, err := f.client.findRunning(r.Context())
+		if err != nil {
 			return nil, err
 		}
-		n := f.client.inOrder()[0]
 		resp, err := f.send(r, n, repeatable)
 		if err == nil && (resp.StatusCode < http.StatusBadGateway || resp.StatusCode > http.StatusGatewayTimeout) {
 			return resp, nil

@@ -156,7 +156,7 @@ func (c *Client) RemoveMember(ctx context.Context, id string) (*wire.MemberRemov
 }
 
 // TransferLeadership makes a controller the leader and returns the leader; for admins. id "" means the
-// voter that has applied the most entries. It fails with cannot_lead if the controller has no vote,
+// voter that has applied the most entries, if possible no tie-breaker. It fails with cannot_lead if the controller has no vote,
 // replays its log or does not respond.
 func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leadership, error) {
 	peers, err := c.majority(ctx, "")
@@ -166,7 +166,10 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 	if id == "" {
 		var best wire.RaftPeer
 		for _, p := range peers {
-			if p.Voter && p.Reachable && !p.Leader && p.Halted == "" && (best.ID == "" || p.Applied > best.Applied) {
+			if !p.Voter || !p.Reachable || p.Leader || p.Halted != "" {
+				continue
+			}
+			if best.ID == "" || betterSuccessor(p, best) {
 				best = p
 			}
 		}
@@ -177,6 +180,13 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 		id = best.ID
 	}
 	return change[wire.Leadership](ctx, c, http.MethodPost, "/v1/members/"+url.PathEscape(id)+"/lead", nil)
+}
+
+func betterSuccessor(a, b wire.RaftPeer) bool {
+	if a.TieBreaker != b.TieBreaker {
+		return b.TieBreaker
+	}
+	return a.Applied > b.Applied
 }
 
 // AuditOptions selects changes.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -22,6 +23,7 @@ type reconnector struct {
 	lostAt   time.Time // since when there is no established connection; zero if there is one
 	lostErr  error     // why the last connection was lost; nil while it exists
 	moved    bool      // the connection ended because the leader changed
+	declined []*node   // tie-breakers whose first connection was closed, to try the others
 }
 
 // connect opens a connection with try. The retry timeout counts from the last established
@@ -48,7 +50,12 @@ func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx cont
 	case err != nil:
 		return conn, err
 	}
-	c.prefer(by)
+	c.preferResponder(by, failures)
+	if c.hasBetter(by) && !slices.Contains(r.declined, by) {
+		_ = conn.Close() // it was not used
+		r.declined = append(r.declined, by)
+		return connect(ctx, r, try)
+	}
 	r.at, r.linkedAt, r.lostErr = by, time.Now(), nil
 	return conn, nil
 }

@@ -126,14 +126,10 @@ func (t *ServiceTransport) choose(ctx context.Context, repeatable bool) (*node, 
 	t.mu.Lock()
 	n, age := t.trusted, time.Since(t.trustedAt)
 	t.mu.Unlock()
-	if n != nil && age < trustedFor && repeatable {
+	if n != nil && age < trustedFor && repeatable && !t.client.hasBetter(n) {
 		return n, nil
 	}
-	c := t.client
-	if _, err := c.answer(ctx, &call{method: http.MethodGet, path: pathHealth, retryTimeout: c.retryTimeout}); err != nil {
-		return nil, err
-	}
-	return c.inOrder()[0], nil
+	return t.client.findRunning(ctx)
 }
 
 func (t *ServiceTransport) trust(n *node) {

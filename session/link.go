@@ -155,7 +155,7 @@ func (l *Link) Run(ctx context.Context) {
 		if leader, from, ok := l.watches.take(); ok {
 			l.followAnnouncement(ctx, leader, from)
 		}
-		to := l.book.next()
+		to := l.book.avoidTieBreaker(l.book.next(), l.watches.down)
 		within, cancel := l.watches.until(ctx, to.Addr)
 		end := l.attempt(within, to)
 		cancel(nil)

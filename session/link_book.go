@@ -56,6 +56,8 @@ type addressBook struct {
 	// blocked contains the leaders that the agent reached only through a follower, with the error of the
 	// direct connection. They are first tried that way until a direct session has begun.
 	blocked map[string]error
+	// proposed contains the followers that have replaced a tie-breaker since the last welcome.
+	proposed []string
 }
 
 func newAddressBook(configured []string, known []wire.Controller) *addressBook {
@@ -134,6 +136,7 @@ func (b *addressBook) follow() int {
 // welcomed records a session with the leader. Through a follower, it returns why there is no direct one.
 func (b *addressBook) welcomed(r Route) error {
 	b.hops, b.returned = 0, [2]string{}
+	b.proposed = nil
 	defer clear(b.failures) // a controller that has failed until now may be the next leader
 	if r.Through == "" {
 		delete(b.blocked, r.Addr)

@@ -55,6 +55,8 @@ type Announcement struct {
 type Controller struct {
 	ID   string `cbor:"1,keyasint"`
 	Addr string `cbor:"2,keyasint"`
+	// TieBreaker: it has lead: false. Hosts prefer the others for data.
+	TieBreaker bool `cbor:"620,keyasint,omitempty"`
 }
 
 // JobPhase is the state of a job on its host.

@@ -485,6 +485,8 @@ const (
 	HeaderNode       = "Rc-Node"       // ID of the controller that received the request
 	HeaderStream     = "Rc-Stream"     // ID of a stream in a response body, for POST /v1/streams/{id}
 	HeaderRequestID  = "Idempotency-Key"
+	// HeaderTieBreaker is 1 if the controller has lead: false and does not lead. Use another one for data.
+	HeaderTieBreaker = "Rc-Tie-Breaker"
 )
 
 // StreamProtocol is the name of the stream protocol in Upgrade headers.

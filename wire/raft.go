@@ -97,6 +97,8 @@ type RaftPeer struct {
 	Build     string `json:"build"`            // its version, as last reported; "" if unknown
 	Halted    string `json:"halted,omitempty"` // why it has stopped permanently
 	Rack      string `json:"rack,omitempty"`   // as last reported; omitted if it has none
+	// TieBreaker: it has lead: false, as last reported.
+	TieBreaker bool `json:"tie_breaker,omitempty"`
 	// OtherCluster: it is not reachable, and a controller of another cluster responds at its address.
 	OtherCluster bool `json:"other_cluster,omitempty"`
 	// HeldLevel is the feature level at which its max_feature_level holds the cluster; 0 if it does not.
@@ -130,6 +132,8 @@ type MemberRemoved struct {
 // Leadership is the response to POST /v1/members/{id}/lead.
 type Leadership struct {
 	Leader string `json:"leader"`
+	// TieBreaker: it has lead: false, and will hand over.
+	TieBreaker bool `json:"tie_breaker,omitempty"`
 }
 
 // Quorum is the number of voters, how many of them are reachable, and how many must be.

@@ -14,6 +14,8 @@ type Status struct {
 	// has confirmed them.
 	AgeMS       int64  `json:"age_ms"`
 	Controllers Quorum `json:"controllers"`
+	// TieBreakers are the IDs of the controllers with lead: false.
+	TieBreakers []string `json:"tie_breakers,omitempty"`
 	// Racks is omitted if no controller and no host names a rack.
 	Racks *RackSurvival `json:"racks,omitempty"`
 	// Problems are the conditions that an operator should look at, the most important first.

@@ -1,0 +1,21 @@
+package session
+
+import (
+	"testing"
+
+	"rcd/wire"
+)
+
+func TestATieBreakerForwardsOnlyAfterTheOtherFollowers(t *testing.T) {
+	b := newAddressBook(nil, []wire.Controller{{Addr: "far", TieBreaker: true}, {Addr: "leader"}, {Addr: "down"}, {Addr: "near"}})
+	named := Route{Addr: "leader", Through: "far"}
+	for range 2 {
+		for _, through := range []string{"near", "far"} {
+			want := Route{Addr: "leader", Through: through}
+			if got := b.avoidTieBreaker(named, func(addr string) bool { return addr == "down" }); got != want {
+				t.Fatalf("the route is %s, want %s", got, want)
+			}
+		}
+		_ = b.welcomed(named) // it returns why the route is not direct
+	}
+}
