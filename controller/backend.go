@@ -192,7 +192,7 @@ func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	var wait sync.WaitGroup
 	for i, m := range members {
 		wait.Go(func() {
-			peer := wire.RaftPeer{Rack: m.Rack}
+			peer := wire.RaftPeer{Rack: m.Rack, TieBreaker: m.TieBreaker}
 			if m.ID == c.config.NodeID {
 				peer = c.Peer()
 			} else if response, err := c.peerClient.Peer(ctx, m.ID); err == nil {

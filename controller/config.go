@@ -59,6 +59,8 @@ type Config struct {
 	Backups     Backups
 	// MaxFeatureLevel, unless 0, prevents that the leader raises the feature level above it.
 	MaxFeatureLevel int
+	// TieBreaker makes the controller the last choice as a leader, and for the data of hosts and clients.
+	TieBreaker bool
 
 	created bool // this process has created the secret of a new cluster
 }

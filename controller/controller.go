@@ -188,6 +188,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.node, err = raftnode.Open(raftnode.Config{
 		NodeID: config.NodeID, Dir: config.DataDir, BootstrapExpect: config.BootstrapExpect, Join: config.Join,
 		JoinCluster: config.JoinCluster, Address: config.Advertise, Build: config.Version, Rack: config.Rack, Multiplier: config.RaftMultiplier,
+		TieBreaker: config.TieBreaker,
 	}, raftnode.Deps{
 		Identity: identity, Streams: c.ports.streams, Dialer: dialer,
 		StateMachine: table, EpochBegin: c.epochBegin, Clock: deps.Clock, OnApply: c.applied, OnLeader: c.leaderChanged, Logger: deps.Logger,
@@ -199,7 +200,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.node.Lead(c.lead)
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
-		Streams: new(api.Streams), MaxConnections: limits.Open,
+		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker,
 	})
 	log.Info("controller started", "listen", config.Listen, "version", config.Version)
 	return c, nil

@@ -41,11 +41,17 @@ func (p parts) Cluster() (id string, generation uint64) {
 
 func (p parts) Leader() api.Leader { return p.c.Leader() }
 
+// Members lists tie-breakers last, because data is fetched in this order.
 func (p parts) Members() (ids []string) {
+	var last []string
 	for _, m := range p.c.node.Members() {
-		ids = append(ids, m.ID)
+		if m.TieBreaker {
+			last = append(last, m.ID)
+		} else {
+			ids = append(ids, m.ID)
+		}
 	}
-	return ids
+	return append(ids, last...)
 }
 
 func (p parts) Attached(host string) bool { return p.c.hub.Attached(host) }

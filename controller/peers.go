@@ -116,7 +116,7 @@ func (c *Controller) Peer() wire.RaftPeer {
 	return wire.RaftPeer{
 		Halted: c.Halted(), ID: c.config.NodeID, Leader: c.Leader().Self, HTTP: cmp.Or(c.config.HTTP, c.config.PlainHTTP, c.config.Listen),
 		Build: c.config.Version, Reachable: true, LastLog: stats.LastIndex, Applied: c.machine.Index(), Term: stats.Term,
-		Rack: c.node.Rack(), HeldLevel: c.heldLevel(), Alarms: c.allAlarms(),
+		Rack: c.node.Rack(), TieBreaker: c.node.TieBreaker(), HeldLevel: c.heldLevel(), Alarms: c.allAlarms(),
 	}
 }
 

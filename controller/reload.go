@@ -1,7 +1,7 @@
 package controller
 
 // Reload applies the fields of a configuration that can change at run time: Tokens, EventsTokenInURL,
-// WebhookURL, WebhookSecret, WebhookFormat, HTTPCert, HTTPKey, OutputCopies, BundleSpace, Rack and MaxFeatureLevel. It ignores the
+// WebhookURL, WebhookSecret, WebhookFormat, HTTPCert, HTTPKey, OutputCopies, BundleSpace, Rack, TieBreaker and MaxFeatureLevel. It ignores the
 // others, which need a restart. If the configuration is invalid, it returns the reason and changes nothing.
 //
 // Connections with a removed token end within a second. If webhooks are enabled or disabled, a leader
@@ -26,5 +26,6 @@ func (c *Controller) Reload(config Config) error {
 	c.copier.SetLimit(config.OutputCopies)
 	c.bundles.SetLimit(config.bundleSpace())
 	c.node.SetRack(config.Rack)
+	c.node.SetTieBreaker(config.TieBreaker)
 	return nil
 }

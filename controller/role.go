@@ -55,7 +55,7 @@ func (c *Controller) Leader() api.Leader {
 func (c *Controller) controllers() []wire.Controller {
 	var all []wire.Controller
 	for _, m := range c.node.Members() {
-		all = append(all, wire.Controller{ID: m.ID, Addr: m.Addr})
+		all = append(all, wire.Controller{ID: m.ID, Addr: m.Addr, TieBreaker: m.TieBreaker})
 	}
 	if len(all) == 0 {
 		for _, p := range c.config.Join {

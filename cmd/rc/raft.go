@@ -51,11 +51,17 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return describe.Peers(wire.GroupByRack(peers)).Print(a.stdout, v.Output, peers, nil)
+	err = describe.Peers(wire.GroupByRack(peers)).Print(a.stdout, v.Output, peers, nil)
+	for _, p := range peers {
+		if p.TieBreaker && v.Output == table.FormatTable { // which has no room for it
+			a.logf("%s is a tie-breaker", p.ID)
+		}
+	}
+	return err
 }
 
 type raftTransferCmd struct {
-	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries."`
+	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries, if possible no tie-breaker."`
 	format
 }
 
@@ -63,6 +69,9 @@ func (v *raftTransferCmd) Run(a *app, c *client.Client) error {
 	done, err := c.TransferLeadership(a.ctx, v.ID)
 	if err != nil {
 		return err
+	}
+	if done.TieBreaker {
+		a.logf("%s will hand over again; to keep it, remove lead: false from its controller.yaml", done.Leader)
 	}
 	return v.show(a.stdout, done, done.Leader, func() error {
 		_, err := fmt.Fprintf(a.stdout, "%s is the leader\n", done.Leader)

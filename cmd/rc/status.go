@@ -59,6 +59,13 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 	if s.AgeMS > 0 {
 		topic("", fmt.Sprintf("%s has no leader; the devices and jobs below are as it last saw them %s ago", s.Node, human.Age(s.AgeMS/1000)))
 	}
+	for _, id := range s.TieBreakers {
+		if id == s.Leader {
+			topic("", id+" is a tie-breaker, and leads until it can hand over")
+		} else {
+			topic("", id+" is a tie-breaker")
+		}
+	}
 	if s.Racks != nil {
 		topic("racks", s.Racks.Message)
 	}

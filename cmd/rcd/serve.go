@@ -32,6 +32,7 @@ type serveCmd struct {
 	Data              string   `type:"path" placeholder:"DIR" help:"Directory for the log, snapshots and credentials of this controller. Default: /var/lib/rcd for root, else ~/.local/share/rcd."`
 	ID                string   `placeholder:"ID" help:"Permanent ID of this controller in the cluster, such as c1. Default: the host name at the first start."`
 	Rack              string   `reload:"" placeholder:"NAME" help:"Rack of this controller, such as r7. With racks, rc status shows whether the cluster survives the loss of one."`
+	Lead              bool     `default:"true" negatable:"" reload:"" help:"Let this controller lead like any other. With false, it is a tie-breaker: it votes and stores, but is the last choice as a leader and for data."`
 	Listen            string   `default:":7400" placeholder:"HOST:PORT" help:"Address for clients, agents and other controllers. Default: port 7400 on all addresses."`
 	Advertise         string   `placeholder:"HOST:PORT" help:"Address at which others reach this controller, if it differs from --listen."`
 	HTTP              string   `name:"http" placeholder:"HOST:PORT" help:"Additional address for clients only."`
@@ -151,6 +152,7 @@ func (c *serveCmd) config() (controller.Config, error) {
 	config := controller.Config{
 		NodeID:           c.ID,
 		Rack:             c.Rack,
+		TieBreaker:       !c.Lead,
 		DataDir:          c.Data,
 		Listen:           c.Listen,
 		HTTP:             c.HTTP,

@@ -110,6 +110,7 @@ func (s *setting) only() bool { return s.Hidden && s.Tag.Has("secret") }
 func (s *setting) text() string {
 	list, isList := s.Target.Interface().([]string)
 	switch {
+	case s.IsBool() && s.HasDefault: // false is a choice
 	case s.Target.IsZero() || isList && len(list) == 0:
 		return ""
 	case s.Tag.Has("secret"):

@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -28,7 +29,7 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 		{Heading: "VERSION", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Build }},
 		{Heading: "TERM", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Term) }},
 		{Heading: "STATE", In: table.NarrowOnly, Cell: peerState},
-		{Heading: "STATE", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return human.WithNote(peerState(p), p.Halted) }},
+		{Heading: "STATE", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return human.WithNote(peerState(p), cmp.Or(p.Halted, peerRole(p))) }},
 	}
 	if racks {
 		columns = slices.Insert(columns, 1, column{Heading: "RACK", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Rack }})
@@ -55,4 +56,11 @@ func peerState(p wire.RaftPeer) string {
 		return "other_cluster"
 	}
 	return "unreachable"
+}
+
+func peerRole(p wire.RaftPeer) string {
+	if p.TieBreaker {
+		return "tie-breaker"
+	}
+	return ""
 }
