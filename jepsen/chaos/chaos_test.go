@@ -56,7 +56,7 @@ const busy = validRate / 2
 
 // A valid run needs the whole machine, so scripts/tiers runs this test alone.
 func TestFaultsBreakNoLaw(t *testing.T) {
-	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: seed.Of(t), Controllers: 3, Faults: faults.All, Log: t.Logf})
+	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: seed.Of(t), Controllers: 3, Distant: true, Faults: faults.All, Log: t.Logf})
 	found := h.Check()
 	summary(h, found, t.Logf)
 	if h.Rate < busy && len(found) > 0 && !slices.ContainsFunc(found, func(v history.Violation) bool { return v.Law != 0 }) {

@@ -30,6 +30,7 @@ func main() {
 	length := flag.Duration("time", time.Minute, "how long to inject faults")
 	seed := flag.Uint64("seed", rand.Uint64N(1000), "seed of the choice of faults and operations")
 	controllers := flag.Int("controllers", 3, "number of controllers")
+	distant := flag.Bool("distant", true, "make c1 a tie-breaker behind a link of 20 Mbit/s and 20 ms")
 	nemesis := flag.String("nemesis", "", "kinds of faults, separated by commas (default: all)\n"+strings.Join(faults.Names(), " "))
 	dir := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct and hosts keep their boot ID")
 	rate := flag.Float64("rate", validRate, "operations per second before the first fault without which the run shows nothing")
@@ -60,7 +61,7 @@ func main() {
 		os.Exit(2)
 	}
 	p := newProgram(os.Stderr)
-	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Rate: *rate, Faults: kinds, Evidence: *report + ".logs", Scenario: scenario, Log: printLine}
+	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Distant: *distant, Rate: *rate, Faults: kinds, Evidence: *report + ".logs", Scenario: scenario, Log: printLine}
 	var h *history.History
 	var found []history.Violation
 	p.run(func() {

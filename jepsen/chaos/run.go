@@ -29,6 +29,7 @@ type options struct {
 	Time        time.Duration // of the faults
 	Seed        uint64
 	Controllers int
+	Distant     bool    // see e2e.Options; a Scenario ignores it
 	Rate        float64 // operations per second before the first fault that a valid run needs
 	Faults      []faults.Fault
 	Evidence    string // directory for the Raft data of a cluster that does not recover, or ""
@@ -88,7 +89,8 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if disks != nil {
 		hostDisks["box"] = size
 	}
-	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Slots: 1, Disks: hostDisks, Racks: racks, Proxied: true, Data: prepare})
+	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Slots: 1, Disks: hostDisks, Racks: racks, Proxied: true, Data: prepare,
+		Distant: o.Distant && o.Scenario == nil && o.Controllers > 1})
 	t.Cleanup(func() { // before the processes end
 		for _, disk := range disks {
 			disk.Thaw()
@@ -162,6 +164,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		return nil, fmt.Errorf("%w: %.0f operations per second before the first fault, and %.0f are needed; use a less busy machine", errVoid, rate, o.Rate)
 	}
 	l.injectFaults(target, o)
+	l.record(func(h *history.History) {
+		h.HostCallFaults, h.FollowerCallFaults = int(target.HostCalls.Load()), int(target.FollowerCalls.Load())
+	})
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")
 	}

@@ -64,6 +64,8 @@ type Options struct {
 	Labels map[string]string
 	// Proxied puts a Proxy in front of each port, so that it can be cut.
 	Proxied bool
+	// Distant makes the first controller a tie-breaker behind a slow link. It needs Proxied, and more controllers.
+	Distant bool
 	// Captured lets each Proxy keep the data for Proxy.Sent.
 	Captured bool
 	// Env is added to the environment of the controllers.
@@ -184,6 +186,10 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 			n.argv = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, o.Files), "sh"}, n.argv...)
 		}
 	}
+	if o.Distant {
+		c.Nodes[0].SetEnv("RCD_LEAD", "false")
+		c.moveAway(c.Nodes[0])
+	}
 	if o.Data != nil {
 		for _, n := range c.Nodes {
 			if err := os.Mkdir(n.DataDir, 0o700); err != nil {
@@ -196,6 +202,14 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Cleanup(c.stop)
 	for _, n := range c.Nodes {
 		n.Start(t)
+	}
+	if o.Distant {
+		c.Eventually("a hand-over", func() error {
+			if leader := c.Leader(); leader == c.Nodes[0] {
+				return fmt.Errorf("%s leads", leader.ID)
+			}
+			return nil
+		})
 	}
 	c.Agent = agent
 	c.agentConfig(o.Devices, o.Slots)

@@ -20,13 +20,14 @@ type Proxy struct {
 	target   string
 	captures bool
 	// sources returns the ID of the process that has opened each connection; nil: not known. It takes
-	// milliseconds, so it is called only while there is a fault.
+	// milliseconds, so it is called only while there is a fault, and for setDistance.
 	sources func([]net.Conn) []string
 	finding sync.Mutex // held during findSources
 
-	mu    sync.Mutex
-	shape func(Direction) Condition // nil: no fault
-	conns map[*link]bool
+	mu       sync.Mutex
+	shape    func(Direction) Condition // nil: no fault
+	distance func(Direction) Condition // see setDistance; may be nil
+	conns    map[*link]bool
 	// sent contains the first maxSent bytes after the first TLS record, for each connection and
 	// direction, if captures is set.
 	sent []*bytes.Buffer
@@ -44,6 +45,7 @@ type Direction struct {
 type Condition struct {
 	Drop  bool
 	Delay time.Duration // of each part of the data
+	Rate  *Rate         // nil: no limit
 }
 
 // link is one proxied connection.
@@ -193,7 +195,7 @@ func (p *Proxy) serve(near net.Conn) {
 	}
 	p.mu.Lock()
 	c.kind = kind
-	shaped := p.shape != nil
+	shaped := p.shape != nil || p.distance != nil && kind.Controllers()
 	p.mu.Unlock()
 	if shaped {
 		p.findSources()
@@ -251,9 +253,7 @@ func (p *Proxy) copy(c *link, from, to net.Conn, back bool) {
 			p.mu.Unlock()
 		}
 		now := p.conditionNow(c, back)
-		if now.Delay > 0 {
-			time.Sleep(now.Delay)
-		}
+		time.Sleep(p.transit(c, back, now, n))
 		if n > 0 && !now.Drop {
 			if _, err := to.Write(buffer[:n]); err != nil {
 				p.mu.Lock()

@@ -9,10 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"rcd/internal/mux"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/loopfs"
 	"rcd/wire"
@@ -27,6 +30,10 @@ type Target struct {
 	Disks map[string]*loopfs.FS
 	// SmallHost is the agent of a host whose disk can be filled, or nil.
 	SmallHost *e2e.Proc
+
+	// HostCalls and FollowerCalls count how often a fault has dropped or delayed data of services: between a host and
+	// the leader, and between a follower and the leader.
+	HostCalls, FollowerCalls atomic.Int64
 }
 
 // Effect is a fault that has begun.
@@ -79,6 +86,7 @@ var All = []Fault{
 	{"cut-rack", cutRack},
 	{"slow", func(t *Target) Effect { return t.shapeAll(0, 20*time.Millisecond) }},
 	{"lossy", func(t *Target) Effect { return t.shapeAll(0.01, time.Millisecond) }},
+	{"narrow", narrow},
 	KillAgent,
 	{"stop-agent", stopAgent},
 	{"restart-all", restartAll},
@@ -191,15 +199,40 @@ func (t *Target) shapeAll(lost float64, delay time.Duration) Effect {
 	})
 }
 
+// narrow limits each direction between two processes to 1 to 5 Mbit/s. All clients count as one process.
+func narrow(t *Target) Effect {
+	bits := 1_000_000 * (1 + t.Rand.Int64N(5))
+	var mu sync.Mutex // guards links
+	links := map[[2]string]*e2e.Rate{}
+	return t.shape("", func(from, to string) e2e.Condition {
+		mu.Lock()
+		defer mu.Unlock()
+		link := [2]string{from, to}
+		if links[link] == nil {
+			links[link] = &e2e.Rate{BitsPerSecond: bits}
+		}
+		return e2e.Condition{Rate: links[link]}
+	})
+}
+
 // shape sets the condition of the data from one process to another. An empty ID stands for clients.
 func (t *Target) shape(on string, condition func(from, to string) e2e.Condition) Effect {
 	proxied := slices.DeleteFunc(slices.Clone(t.Nodes), func(n *e2e.Node) bool { return n.Peers == nil })
 	for _, n := range proxied {
 		n.Peers.Shape(func(d e2e.Direction) e2e.Condition {
+			from, to := d.From, n.ID
 			if d.Return {
-				return condition(n.ID, d.From)
+				from, to = to, from
 			}
-			return condition(d.From, n.ID)
+			c := condition(from, to)
+			switch {
+			case c == e2e.Condition{}:
+			case d.Kind == mux.Services:
+				t.HostCalls.Add(1)
+			case d.Kind == mux.Calls:
+				t.FollowerCalls.Add(1)
+			}
+			return c
 		})
 	}
 	return Effect{On: on, Heal: func() {

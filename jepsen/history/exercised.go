@@ -52,6 +52,8 @@ func (h *History) Exercised() []Count {
 		{"masked copies of the secret", masked},
 		{"requests that a service has served", count(h.Calls, func(c Call) bool { return c.Status == http.StatusOK })},
 		{"requests that woke a service", count(h.Calls, func(c Call) bool { return c.Status == http.StatusOK && c.Asleep })},
+		{"drops and delays of the data of services between a host and the leader", h.HostCallFaults},
+		{"drops and delays of the data of services between a follower and the leader", h.FollowerCallFaults},
 		{"drains", h.drains(0, h.Length)},
 		{"full disks of a host", count(h.Faults, func(f Fault) bool { return f.DiskFull })},
 		{"jobs that a host refused or could not start", count(h.Jobs, func(j Job) bool { return j.Refusals > 0 || j.Code == "not_started" })},

@@ -46,6 +46,9 @@ type History struct {
 	Restored []Restored `json:"restored,omitempty"`
 	// Calls contains the requests to services.
 	Calls []Call `json:"calls,omitempty"`
+	// HostCallFaults and FollowerCallFaults are faults.Target.HostCalls and FollowerCalls.
+	HostCallFaults     int `json:"host_call_faults,omitempty"`
+	FollowerCallFaults int `json:"follower_call_faults,omitempty"`
 	// Leaks names each place in which the secret of the jobs was found.
 	Leaks []string `json:"leaks,omitempty"`
 	// Other contains problems that were found during the run.
