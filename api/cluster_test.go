@@ -69,6 +69,7 @@ type node struct {
 	after       atomic.Pointer[func() error] // called after the command was applied
 	read        atomic.Pointer[func() error]
 	detached    atomic.Bool
+	tieBreaker  atomic.Bool
 	panics      atomic.Bool             // on every call
 	beats       atomic.Pointer[uint64]  // the hold with the last heartbeat
 	seen        *atomic.Pointer[[]byte] // the last proposed command
@@ -123,6 +124,7 @@ func newCluster(t *testing.T, ids ...string) *cluster {
 		c.nodes[id] = n
 		config := Config{NodeID: id, Instance: "instance-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
 		serving.Go(func() { config.Access.Run(ctx) })
+		config.TieBreaker = n.tieBreaker.Load
 		withURL := config
 		withURL.EventsTokenInURL = func() bool { return true }
 		plain, inURL := observed(t, New(config, n)), observed(t, New(withURL, n))
