@@ -20,7 +20,7 @@ var text = bytes.Repeat([]byte("loss 0.25 step 1"), 1<<16)
 func TestCompressionFollowsTheRateOfTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Link
-		for _, phase := range []struct{ megabits, least, most int }{{5, 40, 40}, {10_000, 16, 17}, {1000, 0, 0}, {5, 39, 40}, {200, 40, 40}} {
+		for _, phase := range []struct{ megabits, least, most int }{{5, 40, 40}, {10_000, 16, 17}, {1000, 0, 0}, {5, 38, 40}, {200, 40, 40}} {
 			n := 0
 			for range 40 {
 				if _, packed := l.Pack(text); packed {

@@ -39,7 +39,7 @@ func UnpackBody(h http.Header, body []byte, limit int) ([]byte, error) {
 
 // AcceptIfSlow requests a compressed response on a slow link. Call Count for the object.
 func (l *Link) AcceptIfSlow(h http.Header) {
-	if l.Slow() {
+	if l.update(0, 0) < objectBurst {
 		Accept(h)
 	}
 }
@@ -98,7 +98,7 @@ func (t *Transport) pack(r *http.Request) *http.Request {
 	if !ok || !t.accepted.Load() || r.ContentLength != int64(len(object)) {
 		return nil
 	}
-	body, packed := t.link.Pack(object)
+	body, packed := t.link.packBelow(objectBurst, object)
 	if !packed {
 		return nil
 	}

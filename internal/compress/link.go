@@ -11,6 +11,10 @@ const (
 	// burst is how many bytes can pass at any rate on a slow link, because they only fill the
 	// buffers on the way.
 	burst = 16 << 20
+	// objectBurst is burst for a client that waits for a response to each object. Only a few are in transit.
+	objectBurst = 6 << 20
+	// capacity lets a fast link stay so while a disk stalls it for two seconds.
+	capacity = burst + 2*fastRate
 )
 
 // Link decides whether the files on one link are compressed. It is a leaky bucket: the bytes of files
@@ -25,30 +29,32 @@ type Link struct {
 	packing int // the blocks that are being compressed
 }
 
-// update adds to level and packing, and reports whether the link was slow before that.
-func (l *Link) update(bytes, packing int) (slow bool) {
+// update adds to level and packing, and returns the level before that.
+func (l *Link) update(bytes, packing int) (before float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	if l.packing == 0 {
 		l.level = max(0, l.level-now.Sub(l.updated).Seconds()*fastRate)
 	}
-	slow = l.level < burst
-	l.level = min(l.level+float64(bytes), 2*burst) // a fast link stays so during a short stall
+	before = l.level
+	l.level = min(l.level+float64(bytes), capacity)
 	l.packing += packing
 	l.updated = now
-	return slow
+	return before
 }
 
 // Slow reports whether the next block should be compressed.
-func (l *Link) Slow() bool { return l.update(0, 0) }
+func (l *Link) Slow() bool { return l.update(0, 0) < burst }
 
 // Count records bytes of files that travel without a call of Pack.
 func (l *Link) Count(bytes int) { l.update(bytes, 0) }
 
 // Pack returns what to send for a block: the block itself, or a smaller one for Unpack.
-func (l *Link) Pack(block []byte) (_ []byte, packed bool) {
-	if slow := l.update(len(block), 0); !slow || len(block) < minBlock {
+func (l *Link) Pack(block []byte) (_ []byte, packed bool) { return l.packBelow(burst, block) }
+
+func (l *Link) packBelow(level float64, block []byte) (_ []byte, packed bool) {
+	if before := l.update(len(block), 0); before >= level || len(block) < minBlock {
 		return block, false
 	}
 	l.update(0, 1)
