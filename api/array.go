@@ -160,7 +160,7 @@ func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (a
 	})
 	result, err := s.propose(ctx, c, &command.JobKill{
 		Job: number, Array: true, By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
-		Detached: !returned,
+		Detached: !returned, Reason: in.Reason,
 	})
 	if err != nil {
 		return nil, err

@@ -118,7 +118,7 @@ func (s *server) jobRoutes() []route {
 		}, {
 			pattern: "POST /v1/jobs/{id}/kill", role: model.RoleClient, write: change(s.kill),
 			summary: "Kill a job. A queued job is cancelled at once. A running job is stopped after the response; its state shows the result.",
-			request: wire.KillRequest{}, codes: ownedCodes(command.NotCancellable),
+			request: wire.KillRequest{}, codes: ownedCodes(command.NotCancellable, command.FeatureRefused),
 		}, {
 			pattern: "POST /v1/jobs/{id}/requeue", role: model.RoleClient, write: change(s.requeue),
 			summary: "Stop a job and queue it again with the same ID and output. It gets its grace signal after the response. A queued job stays as it is.",

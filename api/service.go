@@ -43,7 +43,7 @@ func (s *server) serviceRoutes() []route {
 		}, {
 			pattern: "POST /v1/services/{id}/stop", role: model.RoleClient, write: change(s.stopService),
 			summary: "Stop a service until its owner starts it. Its job finishes the open requests and ends after the response.",
-			request: wire.ServiceChange{}, optional: true, response: wire.Service{}, codes: ownedCodes(command.FeatureRefused),
+			request: wire.ServiceStopRequest{}, optional: true, response: wire.Service{}, codes: ownedCodes(command.FeatureRefused),
 		}, {
 			pattern: "DELETE /v1/services/{id}", role: model.RoleClient, write: change(s.removeService),
 			summary: "Stop a service, and delete it with its files and secrets.",
@@ -107,8 +107,8 @@ func (s *server) startService(ctx context.Context, c *call, in wire.ServiceChang
 	return s.changeService(ctx, c, &command.ServiceStart{ServiceRef: c.serviceRef(in)})
 }
 
-func (s *server) stopService(ctx context.Context, c *call, in wire.ServiceChange) (any, error) {
-	return s.changeService(ctx, c, &command.ServiceStop{ServiceRef: c.serviceRef(in)})
+func (s *server) stopService(ctx context.Context, c *call, in wire.ServiceStopRequest) (any, error) {
+	return s.changeService(ctx, c, &command.ServiceStop{ServiceRef: c.serviceRef(in.ServiceChange), Reason: in.Reason})
 }
 
 func (s *server) removeService(ctx context.Context, c *call, in wire.ServiceChange) (any, error) {

@@ -206,6 +206,7 @@ func (s *server) kill(ctx context.Context, c *call, in wire.KillRequest) (any, e
 	}
 	_, err = s.propose(ctx, c, &command.JobKill{
 		Job:      job.Number,
+		Reason:   in.Reason,
 		By:       submitterOf(c.who, in.Submitter),
 		Identity: c.who.Scope,
 		Admin:    c.who.Role == model.RoleAdmin,

@@ -144,7 +144,12 @@ func (c *Client) ArrayMembers(ctx context.Context, id string, o MembersOptions) 
 // It returns the array and does not wait for the end. Only the submitter and an admin can do this.
 // ErrNotCancellable means that all members have ended.
 func (c *Client) KillArray(ctx context.Context, id, submitter string) (*wire.Array, error) {
-	return change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(submitter, c.submitter)})
+	return c.KillArrayWith(ctx, id, KillOptions{Submitter: submitter})
+}
+
+// KillArrayWith is KillArray with options.
+func (c *Client) KillArrayWith(ctx context.Context, id string, o KillOptions) (*wire.Array, error) {
+	return change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason})
 }
 
 // QueueByArray is Queue with one entry for each array that has not ended, in place of its members. The limit

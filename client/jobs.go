@@ -286,7 +286,20 @@ func (c *Client) Jobs(ctx context.Context, o JobsOptions) ([]wire.Job, error) {
 // Kill cancels a queued job, or requests the end of a running one. It does not wait for the end.
 // Only the submitter of the job and an admin can do this. See ErrNotCancellable.
 func (c *Client) Kill(ctx context.Context, id, submitter string) error {
-	return c.change(ctx, http.MethodPost, jobPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(submitter, c.submitter)})
+	return c.KillWith(ctx, id, KillOptions{Submitter: submitter})
+}
+
+// KillOptions are the options of KillWith, KillArrayWith and StopServiceWith.
+type KillOptions struct {
+	Submitter string // "": Options.Submitter
+	// Reason is shown to the owner: one line of up to 256 bytes. A cluster below feature level 5
+	// rejects a request that has one.
+	Reason string
+}
+
+// KillWith is Kill with options.
+func (c *Client) KillWith(ctx context.Context, id string, o KillOptions) error {
+	return c.change(ctx, http.MethodPost, jobPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason})
 }
 
 // Used returns what a job has used: until its end or, while it runs, so far. It returns nil if nothing was

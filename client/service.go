@@ -75,7 +75,14 @@ func (c *Client) StartService(ctx context.Context, name, submitter string) (*wir
 // StopService stops a service until its owner starts it. It does not wait for the end of its job. Only the
 // owner and an admin can do this.
 func (c *Client) StopService(ctx context.Context, name, submitter string) (*wire.Service, error) {
-	return c.changeService(ctx, http.MethodPost, servicePath(name, "/stop"), submitter)
+	return c.StopServiceWith(ctx, name, KillOptions{Submitter: submitter})
+}
+
+// StopServiceWith is StopService with options.
+func (c *Client) StopServiceWith(ctx context.Context, name string, o KillOptions) (*wire.Service, error) {
+	in := wire.ServiceStopRequest{ServiceChange: wire.ServiceChange{Submitter: cmp.Or(o.Submitter, c.submitter)}, Reason: o.Reason}
+	service, err := change[wire.Service](ctx, c, http.MethodPost, servicePath(name, "/stop"), in)
+	return service, serviceError(err)
 }
 
 // RemoveService is StopService that also deletes the service, with its files and secrets.

@@ -118,7 +118,7 @@ func (t *txn) arrayKill(b *command.JobKill) outcome {
 	case s.Ended():
 		return reject(command.NotCancellable, "array %s has already ended (%s)", s.ID(), resultText(s))
 	}
-	by := killReason("killed", s.First, b.By, b.Admin)
+	by := killReason("killed", s.First, b.By, b.Admin) + quotedReason(b.Reason)
 	if s.Stopped == "" {
 		s.Stopped = by
 		t.arrays.put(s.Array)
@@ -131,7 +131,7 @@ func (t *txn) arrayKill(b *command.JobKill) outcome {
 			continue
 		}
 		if j.Template == nil {
-			by = killReason("killed", j, b.By, b.Admin)
+			by = killReason("killed", j, b.By, b.Admin) + quotedReason(b.Reason)
 		}
 		if kill := t.killJob(j, by, model.KillByUser, b.Detached).Kill; kill != command.KillCancelled && a.Kill != command.KillOrdered {
 			a.Kill = kill

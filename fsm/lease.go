@@ -107,6 +107,15 @@ func killReason(verb string, j *model.Job, by string, admin bool) string {
 	return verb + " by admin override (as " + by + ")"
 }
 
+// quotedReason returns what follows killReason if the user has given a reason. The quotes separate it
+// from the findings of the host. strconv.Quote would depend on the Unicode version of the build.
+func quotedReason(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return `: "` + reason + `"`
+}
+
 // flagKill records that a placed job is being killed, and with a hold the jobs inside it. The first
 // reason is kept, unless it would let the job return to the queue.
 func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Job {

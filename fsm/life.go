@@ -337,6 +337,9 @@ func (t *txn) addLateResult(j *model.Job, b *command.JobFinish) outcome {
 // on a host that is written off, it ends here, and the flag stays in case the host returns. A kill
 // of a hold includes the jobs inside.
 func (t *txn) jobKill(b *command.JobKill) outcome {
+	if err := model.CheckKillReason(b.Reason); err != nil {
+		return reject(command.BadRequest, "%v", err)
+	}
 	if b.Array {
 		return t.arrayKill(b)
 	}
@@ -353,7 +356,7 @@ func (t *txn) jobKill(b *command.JobKill) outcome {
 	if j.State.Terminal() {
 		return reject(command.NotCancellable, "job %s has already ended (%s)", j.ID(), j.State)
 	}
-	return t.killJob(j, killReason("killed", j, b.By, b.Admin), model.KillByUser, b.Detached)
+	return t.killJob(j, killReason("killed", j, b.By, b.Admin)+quotedReason(b.Reason), model.KillByUser, b.Detached)
 }
 
 // killJob ends a queued job at once, and a placed one through its host.

@@ -134,9 +134,12 @@ func (t *txn) serviceStart(b *command.ServiceStart) outcome {
 const askOwnerOrAdmin = "ask its owner or an administrator"
 
 func (t *txn) serviceStop(b *command.ServiceStop) outcome {
+	if err := model.CheckKillReason(b.Reason); err != nil {
+		return reject(command.BadRequest, "%v", err)
+	}
 	s, a := t.ownedService(b.ServiceRef, askOwnerOrAdmin)
 	if s != nil && s.State != model.ServiceStopped {
-		reason := serviceReason("stopped", s, b.ServiceRef)
+		reason := serviceReason("stopped", s, b.ServiceRef) + quotedReason(b.Reason)
 		t.endJobOf(s, "service "+s.Name+" "+reason, model.KillByUser)
 		t.enterState(*s, model.ServiceStopped, reason)
 	}

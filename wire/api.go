@@ -344,6 +344,7 @@ type Batch struct {
 // KillRequest is the body of POST /v1/jobs/{id}/kill.
 type KillRequest struct {
 	Submitter string `json:"submitter"`
+	Reason    string `json:"reason,omitempty"` // for the owner, in the message of the job; one line of up to 256 bytes
 }
 
 // Describe is the response to GET /v1/devices/{id}/describe. The sheet fields describe the usage

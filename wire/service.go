@@ -61,3 +61,9 @@ type ServiceList struct {
 type ServiceChange struct {
 	Submitter string `json:"submitter,omitempty"` // of the service; tokens with a name ignore it
 }
+
+// ServiceStopRequest is the body of POST /v1/services/{id}/stop.
+type ServiceStopRequest struct {
+	ServiceChange
+	Reason string `json:"reason,omitempty"` // as in KillRequest
+}

@@ -17,16 +17,24 @@ import (
 )
 
 type killCmd struct {
-	Jobs []string `arg:"" optional:"" name:"job" help:"Complete IDs of jobs or arrays."`
-	Mine bool     `help:"Stop all your jobs, holds, copies and services."`
-	Name string   `placeholder:"NAME" help:"Stop all your jobs and holds with this name; with --user, that submitter's instead."`
-	User string   `placeholder:"NAME" help:"Stop all jobs, holds, copies and services of this submitter (admin)."`
-	As   string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	Jobs   []string `arg:"" optional:"" name:"job" help:"Complete IDs of jobs or arrays."`
+	Mine   bool     `help:"Stop all your jobs, holds, copies and services."`
+	Name   string   `placeholder:"NAME" help:"Stop all your jobs and holds with this name; with --user, that submitter's instead."`
+	User   string   `placeholder:"NAME" help:"Stop all jobs, holds, copies and services of this submitter (admin)."`
+	Reason string   `placeholder:"TEXT" help:"Why you stop the jobs; their owner sees it."`
+	As     string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	resultFlag
+}
+
+func (v *killCmd) options(by string) client.KillOptions {
+	return client.KillOptions{Submitter: by, Reason: strings.TrimSpace(v.Reason)}
 }
 
 func (v *killCmd) Run(a *app, c *client.Client) error {
 	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != "" || v.Name != ""
+	if err := model.CheckKillReason(v.options(by).Reason); err != nil {
+		return &failure.Usage{Text: err.Error()}
+	}
 	switch {
 	case v.Name == "" && a.given("name"): // in a script, a variable without a value
 		return &failure.Usage{Text: "name is empty; leave it out, or give it a value"}
@@ -37,9 +45,9 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 	case !all && len(v.Jobs) == 0:
 		return &failure.Usage{Text: "no job given; add its ID, or use --mine for all your jobs"}
 	case len(v.Jobs) == 1 && describe.IsArrayID(v.Jobs[0]):
-		return a.reportArrayKill(c, v.Jobs[0], a.cluster(c).Kill(a.ctx, v.Jobs[0], by), false)
+		return a.reportArrayKill(c, v.Jobs[0], a.cluster(c).Kill(a.ctx, v.Jobs[0], v.options(by)), false)
 	case len(v.Jobs) == 1:
-		return a.reportKill(c, v.Jobs[0], c.Kill(a.ctx, v.Jobs[0], by))
+		return a.reportKill(c, v.Jobs[0], c.KillWith(a.ctx, v.Jobs[0], v.options(by)))
 	}
 	if all {
 		return v.ofOwner(a, c, by)
@@ -53,7 +61,7 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 
 // killAll stops v.Jobs, which have these rows.
 func (v *killCmd) killAll(a *app, c *client.Client, rows []wire.JobRow, by string) error {
-	results := a.cluster(c).KillAll(a.ctx, rows, v.Jobs, by)
+	results := a.cluster(c).KillAll(a.ctx, rows, v.Jobs, v.options(by))
 	if a.interrupted() {
 		return a.endInterrupted("interrupted; some jobs may not have been stopped", "Check: rc ps")
 	}

@@ -157,11 +157,11 @@ func (v *serviceTargets) each(a *app, change func(name, by string) error) error 
 type serviceStopCmd struct{ serviceTargets }
 
 func (v *serviceStopCmd) Run(a *app, c *client.Client) error {
-	return v.each(a, func(name, by string) error { return a.stopService(c, name, by) })
+	return v.each(a, func(name, by string) error { return a.stopService(c, name, client.KillOptions{Submitter: by}) })
 }
 
-func (a *app) stopService(c *client.Client, name, by string) error {
-	s, err := c.StopService(a.ctx, name, by)
+func (a *app) stopService(c *client.Client, name string, o client.KillOptions) error {
+	s, err := c.StopServiceWith(a.ctx, name, o)
 	switch {
 	case err != nil:
 		return err
@@ -212,5 +212,5 @@ func (v *killCmd) stopServices(a *app, cluster job.Cluster, owner, by string) (i
 		}
 		a.outcome = &outcome{}
 	}
-	return len(names), a.each(names, func(name string) error { return a.stopService(cluster.Client, name, by) })
+	return len(names), a.each(names, func(name string) error { return a.stopService(cluster.Client, name, v.options(by)) })
 }

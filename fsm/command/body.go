@@ -115,6 +115,8 @@ type JobKill struct {
 	Identity string `cbor:"5,keyasint,omitempty"`
 	// Array: Job is the number of an array, and the command is for all its members.
 	Array bool `cbor:"6,keyasint,omitempty"`
+	// Reason is for the owner of the job; see model.CheckKillReason.
+	Reason string `cbor:"635,keyasint,omitempty"`
 }
 
 // JobRequeue stops a job so that it returns to the queue. Its fields are as in JobKill.

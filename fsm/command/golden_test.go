@@ -83,6 +83,7 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Serves": 4, "Outcome.WasReady": 4, "Sweep.Services": 4, "ServiceSet.Share": 4, "ServiceSet.Evicted": 4,
 	"EpochBegin.Failover": 5,
 	"JobSpec.ResumeSaved": 5, "JobSpec.FromPaths": 5, "SourcePath.Array": 5, "Outcome.FetchFault": 5, "Outcome.Shutdown": 5, "FetchFault.Part": 5,
+	"JobKill.Reason": 5, "ServiceStop.Reason": 5,
 	"JobChange.StopWaiting": 5, "ResultsReport.Part": 5, "ResultsReport.Sizes": 5,
 	"ResultSizes.Files": 5, "ResultSizes.Bytes": 5, "ResultSizes.RestFiles": 5, "ResultSizes.RestBytes": 5,
 }

@@ -63,6 +63,8 @@ var additions = levelTable{
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
 	fieldAt(LevelServed, func(b *ServiceSet) bool { return b.Spec.ResumeSaved || len(b.Spec.FromPaths) > 0 }),
 	fieldAt(LevelServed, func(b *JobChange) bool { return b.StopWaiting }),
+	fieldAt(LevelServed, func(b *JobKill) bool { return b.Reason != "" }),
+	fieldAt(LevelServed, func(b *ServiceStop) bool { return b.Reason != "" }),
 	fieldAt(LevelServices, func(b *Sweep) bool { return len(b.Services) > 0 }),
 	fieldAt(LevelResults, func(b *JobChange) bool { return b.NoResults }),
 	fieldAt(LevelResults, func(b *JobChange) bool { return b.SetAtOnce || b.AtOnce != 0 }),

@@ -26,7 +26,10 @@ type ServiceRef struct {
 type ServiceStart struct{ ServiceRef }
 
 // ServiceStop ends the job of a service, and starts no other.
-type ServiceStop struct{ ServiceRef }
+type ServiceStop struct {
+	ServiceRef
+	Reason string `cbor:"636,keyasint,omitempty"` // as in JobKill
+}
 
 // ServiceRemove stops a service and deletes it.
 type ServiceRemove struct{ ServiceRef }

@@ -252,11 +252,11 @@ func ViewsOfArray(ctx context.Context, c *client.Client, id string) (views []*wi
 }
 
 // Kill requests the end of a job or of an array.
-func (c Cluster) Kill(ctx context.Context, id, submitter string) error {
+func (c Cluster) Kill(ctx context.Context, id string, o client.KillOptions) error {
 	if !describe.IsArrayID(id) {
-		return c.Client.Kill(ctx, id, submitter)
+		return c.Client.KillWith(ctx, id, o)
 	}
-	_, err := c.Client.KillArray(ctx, id, submitter)
+	_, err := c.Client.KillArrayWith(ctx, id, o)
 	return err
 }
 

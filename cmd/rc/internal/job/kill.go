@@ -110,7 +110,7 @@ func StopOrder(rows []wire.JobRow, names []string) [][]string {
 
 // KillAll requests the end of jobs in their StopOrder, and returns the result for each ID. After an outage
 // it sends no further requests, because a queued job may be left that would get the device of a running one.
-func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, submitter string) map[string]error {
+func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, o client.KillOptions) map[string]error {
 	var mu sync.Mutex // guards results and outage
 	results, outage := map[string]error{}, false
 	kill := func(id string) {
@@ -122,7 +122,7 @@ func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, 
 			err = &failure.State{Exit: failure.ExitUnreachable, Code: "unreachable",
 				Text: fmt.Sprintf("job %s was not stopped, because no controller responds; repeat the command", id)}
 		} else {
-			err = c.Kill(ctx, id, submitter)
+			err = c.Kill(ctx, id, o)
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -47,7 +47,7 @@ func TestRunningJobIsLeftIfAQueuedOneMayRemain(t *testing.T) {
 		killed.CompareAndSwap(false, strings.Contains(r.URL.Path, "j-1"))
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
-	results := Cluster{Client: c}.KillAll(t.Context(), []wire.JobRow{{ID: "j-2"}}, []string{"j-1", "j-2"}, "ann")
+	results := Cluster{Client: c}.KillAll(t.Context(), []wire.JobRow{{ID: "j-2"}}, []string{"j-1", "j-2"}, client.KillOptions{Submitter: "ann"})
 	if killed.Load() || failure.CodeOf(results["j-1"]) != failure.ExitUnreachable || failure.CodeOf(results["j-2"]) != failure.ExitUnreachable {
 		t.Errorf("request for j-1: %v, results %v", killed.Load(), results)
 	}

@@ -99,7 +99,7 @@ func (c *Call) scancel(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	results := cluster.KillAll(ctx, rows, ids, cluster.Config.Submitter)
+	results := cluster.KillAll(ctx, rows, ids, client.KillOptions{Submitter: cluster.Config.Submitter})
 	for _, id := range ids {
 		result := results[id]
 		if result == nil || errors.Is(result, client.ErrNotCancellable) || failure.HasCode(result, wire.CodeNotFound) {
