@@ -329,6 +329,7 @@ func (s *server) fleetRoutes() []route {
 			query: append([]parameter{
 				{"by", "user (the default) or host", ""},
 				{"since", "a time in RFC 3339, or a duration, such as 7d (default 30d); the report begins with that day in UTC", ""},
+				{"until", "a time or a duration, as for since, whose default is then 30 days earlier; the report has the days that begin before it", ""},
 				{"daily", "include the device time of each day", false},
 			}, staleParams...),
 			response: wire.Usage{},

@@ -3,12 +3,18 @@ package api
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"time"
 
 	"rcd/model"
 	"rcd/wire"
+)
+
+const (
+	usageDay           = 24 * time.Hour
+	defaultUsagePeriod = 30 * usageDay
 )
 
 // usage responds with the usage of each user or host. Hosts without jobs are included, because they
@@ -20,21 +26,28 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 	if !ok {
 		return nil, badRequest("by is %q; use user or host", name)
 	}
-	since, err := parseSince(cmp.Or(query.Get("since"), "30d"), v.now)
+	since, until, err := usagePeriod(query, v.now)
 	daily := query.bool("daily", false)
 	if err = cmp.Or(query.err, err); err != nil {
 		return nil, err
 	}
-	rows, fromMS := v.Usage(by, since.UnixMilli(), v.now.UnixMilli())
+	nowMS, untilMS := v.now.UnixMilli(), int64(math.MaxInt64)
+	if until != nil {
+		untilMS = until.UnixMilli()
+	}
+	rows, fromMS := v.UsageBetween(by, since.UnixMilli(), untilMS, nowMS)
+	fromMS = min(fromMS, untilMS) // the records can begin after the period
 	days := map[string][]int64{}
 	if daily {
-		days = v.DailyUsage(by, fromMS, v.now.UnixMilli())
+		days = v.DailyUsage(by, fromMS, nowMS)
 	}
-	capacity := v.Capacity(fromMS, v.now.UnixMilli())
+	capacity := v.CapacityBetween(fromMS, untilMS, nowMS)
 	if by == model.UsageByHost {
 		unused := maps.Clone(capacity.HostMS)
 		for _, a := range v.Agents() {
-			unused[a.Host] = 0
+			if untilMS > nowMS { // otherwise the host may have joined after the period
+				unused[a.Host] = 0
+			}
 		}
 		for _, u := range rows {
 			delete(unused, u.Name)
@@ -43,7 +56,7 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 			rows = append(rows, model.Usage{Name: host})
 		}
 	}
-	out := wire.Usage{From: wireTime(fromMS), To: wireTime(v.now.UnixMilli()), By: name, Rows: []wire.UsageRow{}}
+	out := wire.Usage{From: wireTime(fromMS), To: wireTime(min(nowMS, untilMS)), Until: until, By: name, Rows: []wire.UsageRow{}}
 	out.CapacityFrom = optionalTime(capacity.KnownFromMS)
 	var total model.Usage
 	for _, u := range rows {
@@ -52,7 +65,10 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 		if row.CapacitySeconds = capacity.TotalMS / 1000; by == model.UsageByHost {
 			row.CapacitySeconds = capacity.HostMS[u.Name] / 1000
 		}
-		for _, ms := range days[u.Name] {
+		for i, ms := range days[u.Name] {
+			if fromMS+int64(i)*usageDay.Milliseconds() >= untilMS {
+				break
+			}
 			row.DailySeconds = append(row.DailySeconds, ms/1000)
 		}
 		out.Rows = append(out.Rows, row)
@@ -60,6 +76,32 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 	out.Total = wireUsage(total)
 	out.Total.CapacitySeconds = capacity.TotalMS / 1000
 	return out, nil
+}
+
+// usagePeriod returns the period of a report. until is the start of a day in UTC, or nil for no end.
+func usagePeriod(q *query, now time.Time) (since time.Time, until *time.Time, err error) {
+	since = now.Add(-defaultUsagePeriod)
+	if text := q.Get("until"); text != "" {
+		end, err := parseSince(text, now)
+		if err != nil {
+			return since, nil, badRequest("until is %q; use a date such as 2026-04-01, or a duration such as 7d", text)
+		}
+		end = end.Add(usageDay - 1).Truncate(usageDay).UTC()
+		if end.Unix() <= 0 || end.Year() > 9999 { // JSON has no later times
+			return since, nil, badRequest("until is %q, which is out of range; check its year", text)
+		}
+		until = &end
+		if end.Before(now) {
+			since = end.Add(-defaultUsagePeriod)
+		}
+	}
+	if text := q.Get("since"); text != "" {
+		since, err = parseSince(text, now)
+	}
+	if err == nil && until != nil && !since.Before(*until) {
+		err = badRequest("until is not after since; use the first day that the report must not include")
+	}
+	return since, until, err
 }
 
 func wireUsage(u model.Usage) wire.UsageRow {

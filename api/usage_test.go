@@ -58,3 +58,34 @@ func TestUsageOfUsersAndHosts(t *testing.T) {
 		n.ask("GET", "/v1/usage?since=soon", "", 400)
 	})
 }
+
+func TestUsageOfAPastPeriodOmitsLaterDays(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		const day = 24 * 3600
+		n := withHardware(c)
+		c.advance(12*time.Hour - 250*time.Millisecond) // to March 2
+		n.submit(submitTrue)
+		c.advance(60 * time.Hour)
+		c.must(&command.AgentRegister{Host: "far", MachineID: "m", BootID: "b", Instance: "i", Devices: []model.DeviceSpec{{Name: "gpu0"}}})
+		c.advance(time.Hour)
+		report := func(query string) wire.Usage { return decode[wire.Usage](t, n.ask("GET", "/v1/usage?"+query, "", 200)) }
+		check := func() {
+			t.Helper()
+			for _, until := range []string{"2026-03-04", "2026-03-03T09:00:00Z", "1d"} {
+				got := report("by=host&daily=true&since=2026-03-02&until=" + until)
+				wantSame(t, got.Rows, []wire.UsageRow{{Name: "box", DeviceSeconds: 2 * day, CapacitySeconds: 4 * day, DailySeconds: []int64{day, day}}})
+				wantSame(t, []int64{got.Total.CapacitySeconds, got.To.Unix() - got.From.Unix()}, []int64{4 * day, 2 * day})
+			}
+		}
+		check()
+		c.finish(1, model.EndExited, 0, "")
+		check()
+		wantSame(t, report("until=2030-01-01").Rows, report("").Rows)
+		if got := report("by=host&until=2026-01-01"); len(got.Rows) != 0 || got.From.After(got.To) {
+			t.Errorf("before the first record: %+v", got)
+		}
+		for _, query := range []string{"until=soon", "until=9999-12-31T01:00:00Z", "since=2026-03-02&until=2026-03-02"} {
+			n.ask("GET", "/v1/usage?"+query, "", 400)
+		}
+	})
+}

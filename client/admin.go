@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -114,6 +115,20 @@ func (c *Client) SetQuota(ctx context.Context, user string, devices *int64) erro
 // includes the device time of each day.
 func (c *Client) Usage(ctx context.Context, by, since string, daily bool) (*wire.Usage, error) {
 	return get[wire.Usage](ctx, c, "/v1/usage?"+url.Values{"by": {by}, "since": {since}, "daily": {strconv.FormatBool(daily)}}.Encode())
+}
+
+// UsageBetween is Usage for the days that begin before until, which has the form of since. It fails
+// if the controller is too old for that. An empty until means no end.
+func (c *Client) UsageBetween(ctx context.Context, by, since, until string, daily bool) (*wire.Usage, error) {
+	if until == "" {
+		return c.Usage(ctx, by, since, daily)
+	}
+	query := url.Values{"by": {by}, "since": {since}, "until": {until}, "daily": {strconv.FormatBool(daily)}}
+	report, err := get[wire.Usage](ctx, c, "/v1/usage?"+query.Encode())
+	if err == nil && report.Until == nil {
+		return nil, errors.New("a controller has an older version of rcd, which ignores until; upgrade all controllers")
+	}
+	return report, err
 }
 
 // Members returns the feature level of the cluster and the version of each controller, as any

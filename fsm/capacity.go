@@ -1,6 +1,11 @@
 package fsm
 
-import "rcd/model"
+import (
+	"maps"
+	"slices"
+
+	"rcd/model"
+)
 
 // The capacity is the time for which devices have existed. The table of usage contains only the changes
 // of their number, so a host that does not change needs no rows. The capacity since a day follows from
@@ -71,6 +76,23 @@ func (v *View) Capacity(fromMS, nowMS int64) Capacity {
 			return Capacity{HostMS: map[string]int64{}, KnownFromMS: (u.Day + 1) * dayMS}
 		case model.UsageCapacity: // until the end of that day, the added devices count only in part
 			add(u.Name, u.DeviceMS-u.Devices*(u.Day+1-first)*dayMS)
+		}
+	}
+	return c
+}
+
+// CapacityBetween is Capacity until untilMS, which is the start of a day or after nowMS.
+func (v *View) CapacityBetween(fromMS, untilMS, nowMS int64) Capacity {
+	c := v.Capacity(fromMS, nowMS)
+	if c.KnownFromMS != 0 || untilMS > nowMS {
+		return c
+	}
+	later := v.Capacity(untilMS, nowMS)
+	c.TotalMS -= later.TotalMS
+	for _, host := range slices.Sorted(maps.Keys(later.HostMS)) {
+		c.HostMS[host] -= later.HostMS[host]
+		if c.HostMS[host] == 0 {
+			delete(c.HostMS, host)
 		}
 	}
 	return c

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"maps"
+	"math"
 	"math/bits"
 	"slices"
 	"time"
@@ -117,6 +118,11 @@ func portion(n, part, whole int64) int64 {
 // jobs that hold devices now. Its cost grows with the rows since that day and the leases. The
 // caller owns the slice.
 func (v *View) Usage(by model.UsageBy, sinceMS, nowMS int64) (rows []model.Usage, fromMS int64) {
+	return v.UsageBetween(by, sinceMS, math.MaxInt64, nowMS)
+}
+
+// UsageBetween is Usage for the days that begin before untilMS.
+func (v *View) UsageBetween(by model.UsageBy, sinceMS, untilMS, nowMS int64) (rows []model.Usage, fromMS int64) {
 	nowMS = max(nowMS, v.NowMS())
 	since, first := max(sinceMS, 0)/dayMS, nowMS/dayMS
 	if _, oldest, ok := v.usage.tree.Min(); ok {
@@ -124,7 +130,7 @@ func (v *View) Usage(by model.UsageBy, sinceMS, nowMS int64) (rows []model.Usage
 	}
 	totals := map[string]model.Usage{}
 	v.eachUsage(by, nowMS, since, func(u model.Usage, name string) {
-		if first = min(first, u.Day); u.Day < since {
+		if first = min(first, u.Day); u.Day < since || u.Day*dayMS >= untilMS {
 			return
 		}
 		sum := totals[name]

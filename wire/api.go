@@ -618,6 +618,8 @@ type Usage struct {
 	// CapacityFrom is the first day whose capacity is known, if that is after From. All
 	// CapacitySeconds are then 0.
 	CapacityFrom *time.Time `json:"capacity_from,omitempty"`
+	// Until is the parameter until, rounded up to the start of a day. Unlike To, it can be in the future.
+	Until *time.Time `json:"until,omitempty"`
 }
 
 // UsageRow is what the jobs of one user, or those on one host, have used. Jobs inside a hold count

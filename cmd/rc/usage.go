@@ -12,13 +12,17 @@ const formatCSV = "csv"
 
 type usageCmd struct {
 	Since  string `default:"30d" placeholder:"TIME" help:"Begin with the day of this time, or of this long ago, such as 7d (default: 30d)."`
+	Until  string `placeholder:"TIME" help:"End before this date, or with the day of this long ago (default: now)."`
 	By     string `default:"user" enum:"user,host" placeholder:"user|host" help:"Print a line for each user (the default) or for each host."`
 	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name,csv" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml, name or csv."`
 	staleFlag
 }
 
 func (v *usageCmd) Run(a *app, c *client.Client) error {
-	report, err := c.Usage(a.ctx, v.By, v.Since, false)
+	if v.Until != "" && !a.given("since") {
+		v.Since = "" // the controller counts back from the end
+	}
+	report, err := c.UsageBetween(a.ctx, v.By, v.Since, v.Until, false)
 	if err != nil {
 		return err
 	}
@@ -27,8 +31,14 @@ func (v *usageCmd) Run(a *app, c *client.Client) error {
 	case formatCSV:
 		return admin.UsageCSV(a.stdout, v.By, items)
 	case table.FormatTable, table.FormatText, table.FormatWide:
-		a.logf("usage from %s to %s", report.From.Format(time.DateTime), report.To.Format(time.DateTime+" UTC"))
-		if from := report.CapacityFrom; from != nil {
+		if report.Until != nil && report.From.Equal(*report.Until) {
+			a.logf("no usage is recorded before %s", report.Until.Format(time.DateOnly))
+		} else {
+			a.logf("usage from %s to %s", report.From.Format(time.DateTime), report.To.Format(time.DateTime+" UTC"))
+		}
+		if from := report.CapacityFrom; from != nil && report.Until != nil && !from.Before(*report.Until) {
+			a.logf("there are no percentages, because the capacity is recorded only from %s on", from.Format(time.DateOnly))
+		} else if from != nil {
 			a.logf("the capacity is recorded only from %s on; for percentages, use --since %[1]s", from.Format(time.DateOnly))
 		}
 		report.Total.Name = "TOTAL"
