@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,6 +76,9 @@ type Config struct {
 	Gateway *Gateway
 	// TieBreaker reports whether this controller has lead: false; nil means false. It is called for each request.
 	TieBreaker func() bool
+	// Addresses returns those of all controllers, for wire.HeaderControllers; it may be nil. It is
+	// called for each request, and must not block.
+	Addresses func() []string
 }
 
 func (c *Config) isTieBreaker() bool { return c.TieBreaker != nil && c.TieBreaker() }
@@ -229,11 +233,22 @@ func (s *server) handle(role model.Role, h handler, others ...model.Role) http.H
 				r, done = watched(s.Access, r, who)
 				defer done()
 			}
+			s.nameControllers(w, r)
 			err = h(w, r, who)
 		}
 		if err != nil {
 			s.fail(w, r, err)
 		}
+	}
+}
+
+// nameControllers sets wire.HeaderControllers. Without a leader, the list may be out of date.
+func (s *server) nameControllers(w http.ResponseWriter, r *http.Request) {
+	if s.Addresses == nil || s.internal || s.isCall(r) {
+		return
+	}
+	if s.backend.Leader().ID != "" {
+		w.Header().Set(wire.HeaderControllers, strings.Join(s.Addresses(), ","))
 	}
 }
 

@@ -154,6 +154,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 	c.learnLeader(a.header)
 	c.stale.record(by, a.header)
 	c.clock.record(r, a.header)
+	c.members.record(a.header)
 	if refused, ok := errors.AsType[*APIError](err); ok {
 		refused.RequestID = r.requestID
 	}

@@ -55,6 +55,11 @@ type Options struct {
 	// block.
 	PinChanged func(Pin)
 
+	// ControllersChanged, if not nil, receives the addresses of all controllers when a response names
+	// others than Controllers, or than in the last call. The client itself keeps using Controllers.
+	// Calls are not concurrent.
+	ControllersChanged func(addresses []string)
+
 	// Token is the bearer token of every request; may be empty.
 	Token string
 
@@ -106,6 +111,8 @@ type Client struct {
 
 	downloads compress.Link // of objects
 
+	members memberList
+
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
 
@@ -131,6 +138,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify, clock: o.Clock,
 		retryTimeout: cmp.Or(o.RetryTimeout, o.Patience), longRetryTimeout: cmp.Or(o.LongRetryTimeout, o.LongPatience),
 	}
+	c.members.known, c.members.changed = slices.Sorted(slices.Values(addresses)), o.ControllersChanged
 	if o.PinChanged == nil {
 		o.PinChanged = func(pki.Pin) {}
 	}

@@ -39,7 +39,7 @@ func Connect() (*Client, error) {
 
 // LoadOptions returns the options that Connect uses, for a program that changes some before New. context
 // selects a context as rc --context does; "" means the current one. An invalid file is an error, unless
-// RC_CONTROLLER selects the cluster. If the cluster replaces its CA, PinChanged updates the stored login.
+// RC_CONTROLLER selects the cluster. PinChanged and ControllersChanged update the stored login.
 func LoadOptions(context string) (Options, error) {
 	conf := login.Load(context, os.Getenv, identify)
 	if conf.FileErr != nil && conf.From.Controllers != "RC_CONTROLLER" && conf.From.Controllers != jobtoken.Env {
@@ -48,11 +48,10 @@ func LoadOptions(context string) (Options, error) {
 	if conf.Err != nil {
 		return Options{}, conf.Err
 	}
+	stored := login.NewUpdater(os.Getenv, conf.Pin)
 	return Options{
 		Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin, Submitter: conf.Submitter,
-		PinChanged: func(pin Pin) {
-			login.Update(os.Getenv, conf.Pin, func(c *login.Cluster) { c.CAPin = pin.String() })
-		},
+		PinChanged: stored.SetPin, ControllersChanged: stored.SetControllers,
 	}, nil
 }
 

@@ -119,12 +119,18 @@ func inMS(ages map[string]time.Duration) map[string]int64 {
 
 // Cluster implements api.Backend.
 func (c *Controller) Cluster() api.Cluster {
-	out := api.Cluster{ID: c.identity.Self().ClusterID, Addresses: []string{}}
+	out := api.Cluster{ID: c.identity.Self().ClusterID, Addresses: c.addresses()}
 	if credentials, err := loadCredentials(c.config); err == nil { // otherwise a new controller reports that the secret is too short
 		out.Secret, out.Links = credentials.Secret, credentials.Links
 	}
+	return out
+}
+
+// addresses returns those of all controllers. The result is never nil.
+func (c *Controller) addresses() []string {
+	out := []string{}
 	for _, m := range c.node.Members() {
-		out.Addresses = append(out.Addresses, m.Addr)
+		out = append(out, m.Addr)
 	}
 	return out
 }

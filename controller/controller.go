@@ -200,7 +200,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.node.Lead(c.lead)
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
-		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker,
+		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.addresses,
 	})
 	log.Info("controller started", "listen", config.Listen, "version", config.Version)
 	return c, nil

@@ -490,6 +490,10 @@ const (
 	HeaderTieBreaker = "Rc-Tie-Breaker"
 )
 
+// HeaderControllers has the addresses of all controllers, as HOST:PORT with commas between them. A
+// controller that knows a leader sends it to authenticated callers.
+const HeaderControllers = "Rc-Controllers"
+
 // StreamProtocol is the name of the stream protocol in Upgrade headers.
 const StreamProtocol = "rc-stream/1"
 

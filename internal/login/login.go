@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -334,7 +335,8 @@ func Update(env func(string) string, pin pki.Pin, change func(*Cluster)) {
 	for name, c := range logins.Contexts {
 		if c.CAPin == pin.String() {
 			change(&c)
-			logins.Contexts[name], changed = c, true
+			changed = changed || !reflect.DeepEqual(c, logins.Contexts[name])
+			logins.Contexts[name] = c
 		}
 	}
 	if changed {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"rcd/jepsen/addr"
 )
@@ -185,14 +184,10 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 		t.Errorf("the login has another pin than %s: %v", pin, err)
 	}
 
-	// A day later, c1 has another address than in the login.
-	before := time.Now().Add(-25 * time.Hour)
-	former := strings.Replace(string(logins), addrs[0], "127.0.0.1:1", 1)
-	if err := os.WriteFile(path, []byte(former), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	polling.True(t, "update of the login", func() bool { // rc does not wait long for it
-		if err := os.Chtimes(path, before, before); err != nil {
+	// One command updates a login that has both an old address and the old pin.
+	former := strings.Replace(string(first), addrs[0], "127.0.0.1:1", 1)
+	polling.True(t, "update of the login", func() bool { // not during an election
+		if err := os.WriteFile(path, []byte(former), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		devices := exec.Command(bin.RC, "devices")

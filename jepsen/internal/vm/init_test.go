@@ -171,7 +171,6 @@ func TestInitJoinsWithEachKindOfCode(t *testing.T) {
 
 	t.Log("the loss of the first controller")
 	box.until(`[ $(sudo rc raft peers -o json | grep -o '"voter": *true' | wc -l) = 3 ]`)
-	box.run("touch -d '2 days ago' .config/rc/logins.yaml") // rc updates its addresses once a day
 	box.want("rc run -d third:board0 -- uname -n", "third")
 	box.run("sudo systemctl stop rcd-serve")
 	box.wantJobOn("box", "rc-ann")

@@ -72,7 +72,8 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 		return nil, conf.Err
 	}
 	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
-	o.PinChanged = conf.updatePin
+	stored := login.NewUpdater(conf.Env, conf.Pin)
+	o.PinChanged, o.ControllersChanged = stored.SetPin, stored.SetControllers
 	if o.Clock == nil {
 		o.Clock = conf.Clock
 	}
@@ -96,12 +97,6 @@ func (conf Config) Owner(ctx context.Context, c *client.Client, claimed string) 
 	return human.FirstOf(who.Name, claimed), nil
 }
 
-// updatePin replaces a pin after the cluster has replaced its CA. With the old pin, rc would accept
-// controllers that were removed before.
-func (conf Config) updatePin(pin pki.Pin) {
-	login.Update(conf.Env, conf.Pin, func(c *login.Cluster) { c.CAPin = pin.String() })
-}
-
 const (
 	// addressesEvery is how often rc stores the present addresses of the controllers in its logins.
 	addressesEvery = 24 * time.Hour
@@ -109,8 +104,8 @@ const (
 	addressesTimeout = time.Second
 )
 
-// UpdateAddresses stores the present addresses of the controllers, because all may be replaced in the
-// course of time.
+// UpdateAddresses stores the present addresses of the controllers, for clusters that are too old to
+// send wire.HeaderControllers.
 func (conf Config) UpdateAddresses(ctx context.Context) {
 	path, now := login.LoginsPath(conf.Env), time.Now()
 	if info, err := os.Stat(path); err != nil || conf.Pin == (pki.Pin{}) || now.Sub(info.ModTime()) < addressesEvery {
