@@ -59,6 +59,9 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 		if err != nil {
 			return Identity{}, err
 		}
+		if v.LastJob() == 0 {
+			return Identity{}, errNotRestored
+		}
 		if j := v.Job(ref.Job); j == nil || j.State != model.JobAssigned || j.Lease != ref.Lease {
 			return admitJobIn(v.View, r, claimed)
 		}
@@ -67,6 +70,10 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 		}
 	}
 }
+
+// errNotRestored is an outage, which clients outlast: a cluster that never had a job has probably
+// replaced the lost one of the caller.
+var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot check the token of a job; try again after its backup is restored")
 
 var errJobToken = refuse(wire.CodeUnauthorized, "the token of the job is not valid: its attempt has ended, "+
 	"or it has started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)

@@ -228,3 +228,13 @@ func TestNoRequestStoresTheTokenOfAJob(t *testing.T) {
 		wantError(t, resp, raw, 400, wire.CodeBadRequest)
 	})
 }
+
+func TestANewClusterIsAnOutageForTheTokenOfAJob(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		token := jobtoken.Token{Job: 7, Lease: 7, Secret: strings.Repeat("A", 26), Addresses: []string{"c1:7400"}}
+		before, _ := c.nodes["c2"].do("GET", "/v1/jobs/j-7", token.Text(), "")
+		c.placeJobOfAnn()
+		after, _ := c.nodes["c2"].do("GET", "/v1/jobs/j-7", token.Text(), "")
+		wantSame(t, []int{before.StatusCode, after.StatusCode}, []int{503, 401})
+	})
+}

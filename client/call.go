@@ -143,7 +143,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 			return c.exchange(ctx, n, r, connected)
 		},
 		waiting: waiting, waitAfter: c.waitAfter() + r.waits,
-		settle: r.requestID != "", enough: r.enough, object: r.object,
+		settle: r.requestID != "", enough: r.enough, object: r.object, awaitRestore: c.awaitsRestore(),
 	}).run(ctx)
 	if by == nil {
 		return answer{}, c.outage(ctx, begun, failures, r)
@@ -459,6 +459,8 @@ type search[T any] struct {
 	// enough, if not nil, reports whether to stop retrying. It is called after each failure once
 	// all nodes have failed.
 	enough func(failures []Failure) bool
+	// awaitRestore: also retry nodes with the certificate of another cluster.
+	awaitRestore bool
 }
 
 // outcome is the result of one attempt.
@@ -658,7 +660,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				}
 				next.Reset(time.Until(pause))
 			default:
-				if everyFailed(state) && (noneCanWork(state) || c.enough != nil && c.enough(c.failures(state))) {
+				if everyFailed(state) && (c.noneCanWork(state) || c.enough != nil && c.enough(c.failures(state))) {
 					return answer, nil, c.failures(state), ErrUnreachable
 				}
 				if awaited || !anyInFlight(state) {
@@ -693,8 +695,8 @@ func everyFailed(state []nodeState) bool {
 }
 
 // noneCanWork reports whether a retry would fail at every node.
-func noneCanWork(state []nodeState) bool {
-	return !slices.ContainsFunc(state, func(s nodeState) bool { return remedyFor(s.last) == "" })
+func (c *search[T]) noneCanWork(state []nodeState) bool {
+	return !c.awaitRestore && !slices.ContainsFunc(state, func(s nodeState) bool { return remedyFor(s.last) == "" })
 }
 
 // untilRetry returns the time until a node is available again.

@@ -3,6 +3,7 @@ package client
 import (
 	"os"
 
+	"rcd/internal/jobtoken"
 	"rcd/internal/login"
 )
 
@@ -28,4 +29,12 @@ func JobOptions() (Options, error) {
 		return Options{}, conf.Err
 	}
 	return Options{Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin, Submitter: conf.Submitter}, nil
+}
+
+// awaitsRestore reports whether the certificate of another cluster is an outage, and not a mistake in the
+// configuration: the addresses and the pin are from an agent, or have worked before. A cluster that
+// replaces a lost one has its own certificate until the backup is restored.
+func (c *Client) awaitsRestore() bool {
+	_, ofJob := jobtoken.Parse(c.token)
+	return c.pinned != nil && (ofJob || c.everReached())
 }

@@ -42,7 +42,7 @@ func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx cont
 	conn, by, failures, err := (&search[T]{
 		nodes: c.inOrder(), monitor: c.monitor, hedge: readHedge, retryTimeout: retryTimeout,
 		try: try, discard: func(conn T) { conn.Close() },
-		waiting: waiting, waitAfter: c.waitAfter(),
+		waiting: waiting, waitAfter: c.waitAfter(), awaitRestore: c.awaitsRestore(),
 	}).run(ctx)
 	switch {
 	case by == nil:
