@@ -73,6 +73,9 @@ func (c *Controller) allAlarms() []wire.Alarm {
 	if alarm, ok := massSilenceAlarm(c.machine.View()); ok {
 		list = append(list, alarm)
 	}
+	if alarm, ok := c.refused.alarm(c.machine.View().ReplacedAt()); ok {
+		list = append(list, alarm)
+	}
 	slices.SortFunc(list, func(a, b wire.Alarm) int {
 		return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Code, b.Code))
 	})

@@ -64,6 +64,7 @@ type Controller struct {
 	opened    chan struct{} // closed when node is set
 
 	contacts hostContacts
+	refused  refusedHosts
 
 	ports      *ports
 	tokenInURL atomic.Bool  // Config.EventsTokenInURL
@@ -165,7 +166,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.access = api.NewAccess(tokens, c.machine.View, log)
 	c.spawn(func() { c.access.Run(c.life.ctx) })
 	c.ports, err = openPorts(config, deps, mux.Config{
-		Keyring: keyring, Agent: c.checkAgent,
+		Keyring: keyring, Agent: c.checkAgent, AgentRefused: c.agentRefused,
 		Self: identity.Self, ForAgents: c.identityForAgents, Check: identity.Check, Logger: log, Limiter: mux.NewLimiter(limits),
 	})
 	if err != nil {

@@ -216,6 +216,7 @@ func (c *Controller) checkAgent(host, token string) error {
 	case !who.ActsFor(host):
 		return fmt.Errorf("the token belongs to host %s; create one with rc token create --role agent --name %s", who.Name, host)
 	}
+	c.refused.remove(host)
 	return nil
 }
 

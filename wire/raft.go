@@ -73,6 +73,7 @@ const (
 	AlarmHostClocks       = "host_clocks_differ"  // the clock of a host differs from those of the controllers by more than 2 s
 	AlarmHostDisk         = "host_disk_low"       // the disk of a host is so full that it may delete results
 	AlarmDuplicateHost    = "duplicate_host"      // two running agents use the same host name
+	AlarmHostRefused      = "host_refused"        // the token of a host was lost with a lease table
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk
 	AlarmGaveUp           = "leadership_given_up" // a leader could not do its work

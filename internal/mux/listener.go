@@ -38,6 +38,8 @@ type Config struct {
 	// Agent checks the token of an agent, and returns an error for the operator if it is not valid
 	// for the host, or ErrNotServed if the agent should try again. nil rejects all agents.
 	Agent func(host, token string) error
+	// AgentRefused, unless nil, receives the identity that an agent with an invalid token has claimed.
+	AgentRefused func(Identity)
 	// Self returns the identity of the listener for each handshake. Required.
 	Self func() Identity
 	// ForAgents returns the identity that agents see; nil means Self.
@@ -249,6 +251,9 @@ func (l *Listener) admit(kind Type, h hello, state tls.ConnectionState) (*channe
 	} else if err := l.config.Agent(h.identity.NodeID, h.token); errors.Is(err, ErrNotServed) {
 		return nil, &refusal{statusNotServed, err.Error()}
 	} else if err != nil {
+		if l.config.AgentRefused != nil {
+			l.config.AgentRefused(h.identity)
+		}
 		return nil, &refusal{statusUnauthorized, err.Error()}
 	}
 	if r := mismatch(kind, h.identity, l.self(kind)); r != nil {

@@ -2,13 +2,16 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"rcd/client"
+	"rcd/wire"
 )
 
 // loseCluster replaces the only controller with an empty one that has a key. It returns a function that
@@ -66,4 +69,39 @@ srun echo third`, "-e", "err")
 			j.want("the output", j.file(""), "first\nsecond\nthird\n")
 		})
 	}
+}
+
+func TestAHostThatJoinedAfterTheBackupIsNamedAndJoinsAgain(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	backup, stop := filepath.Join(c.Dir, "rc.backup"), filepath.Join(c.SharedDir(), "stop")
+	c.MustRC("raft", "snapshot", "save", backup)
+	j := &joining{t: t, dir: t.TempDir()}
+	const invite = "token create --role agent --name late"
+	join := func() {
+		j.types("box", "rcd join "+c.MustRC(strings.Fields(invite)...), "--data", filepath.Join(j.dir, "box", "rcd"))
+	}
+	join()
+	agent := &Proc{ID: "late", argv: []string{bin.RCD, "agent", "--config", j.agentConfig()}, env: j.host("box"), logPath: filepath.Join(j.dir, "late.log")}
+	agent.Start(t)
+	defer agent.End(syscall.SIGTERM)
+	c.WaitReady(2)
+	id := strings.TrimSpace(c.MustRC("run", "--detach", "--max-runtime", "5m", "-d", "late:gpu0", "--", "sh", "-c", fmt.Sprintf(untilFile, stop)))
+	c.waitJob(id, "running")
+
+	c.loseCluster(c.Key)(backup)
+	status := func() string {
+		out, _, _ := c.exitOf("", "status", "-o", "json")
+		return out
+	}
+	polling.True(t, "the remedy in rc status", func() bool { return strings.Contains(status(), "rc "+invite) })
+	join()
+	agent.End(syscall.SIGTERM)
+	agent.Start(t)
+	c.waitJob(id, "running")
+	if out := status(); strings.Contains(out, wire.AlarmHostRefused) {
+		t.Errorf("the alarm remains: %s", out)
+	}
+	writeText(t, stop, "")
+	c.waitJob(id, "succeeded")
 }
