@@ -62,6 +62,7 @@ var audited = map[string]string{
 	"POST /v1/hosts/{id}/undrain":  "|admin||host.drain|box off|accepted",
 	"POST /v1/racks/{id}/drain":    "ann@box?|admin||host.drain|rack=r3|accepted",
 	"POST /v1/racks/{id}/undrain":  "|admin||host.drain|off rack=r3|accepted",
+	"PUT /v1/ca":                   "|admin||ca.rotate|pin=0123|accepted",
 	"POST /v1/ca/rotate":           "|admin||ca.rotate|pin=0123|accepted",
 	"DELETE /v1/members/{id}":      "|admin||member.remove|j-1|not_found",
 	"POST /v1/members/{id}/lead":   "- the lease table does not change; each term begins with the name of its leader",

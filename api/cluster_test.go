@@ -549,6 +549,12 @@ func (n *node) RotateCA(_ context.Context, record func(pin string) error) (wire.
 	return n.CA(), record(n.CA().Pin)
 }
 
+func (n *node) RotateCATo(ctx context.Context, _ string, record func(pin string) error) (wire.CA, error) {
+	ca, err := n.RotateCA(ctx, record)
+	ca.KeyStale = true
+	return ca, err
+}
+
 func (n *node) BackupHeader() fsm.BackupHeader {
 	return fsm.BackupHeader{Cluster: "cluster-1", Secret: clusterSecret, Node: n.id}
 }

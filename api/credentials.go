@@ -10,6 +10,7 @@ import (
 	"rcd/api/internal/auth"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/pki"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -118,6 +119,36 @@ func (s *server) rotateCA(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	}
 	return ca, nil
+}
+
+// KeyBackend is a Backend whose next secret can be chosen.
+type KeyBackend interface {
+	// RotateCATo is RotateCA with a given secret. With the present one, it completes a replacement
+	// that has failed.
+	RotateCATo(ctx context.Context, secret string, record func(pin string) error) (wire.CA, error)
+}
+
+// rotateCATo has its own route, because an older controller would ignore a body of rotateCA, and
+// create a secret.
+func (s *server) rotateCATo(ctx context.Context, c *call, in wire.CARequest) (any, error) {
+	backend, ok := s.backend.(KeyBackend)
+	if !ok {
+		return nil, badRequest("this controller cannot use a given key; omit it")
+	}
+	const create = "create a new one with: openssl rand -hex 32"
+	next, err := pki.NewAuthority(in.Secret)
+	if err != nil {
+		return nil, badRequest("%v; %s", err, create)
+	}
+	if now := s.backend.Cluster(); in.Secret != now.Secret && next.InLinks(now.Links) {
+		return nil, badRequest("the cluster has used this key before, so removed controllers may know it; %s", create)
+	}
+	var ca wire.CA
+	err = s.changeCA(ctx, c, func(record func(string) error) (err error) {
+		ca, err = backend.RotateCATo(ctx, in.Secret, record)
+		return err
+	})
+	return ca, err
 }
 
 // changeCA calls change, which replaces the certificate authority and records its pin in the log. The

@@ -120,6 +120,7 @@ POST   /v1/hosts/{id}/drain            role   role   role   role   role   role  
 POST   /v1/hosts/{id}/undrain          role   role   role   role   role   role   ok
 POST   /v1/racks/{id}/drain            role   role   role   role   role   role   ok
 POST   /v1/racks/{id}/undrain          role   role   role   role   role   role   ok
+PUT    /v1/ca                          role   role   role   role   role   role   ok
 POST   /v1/ca/rotate                   role   role   role   role   role   role   ok
 GET    /v1/explain                     ok     ok     ok     role   role   role   ok
 GET    /v1/state                       ok     ok     ok     role   role   role   ok

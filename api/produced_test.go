@@ -158,6 +158,8 @@ var unseen = map[string]string{
 	"GET /v1/leader 503":            "TestRequestsForTheLeaderHaveSlotsOfTheirOwn",
 	"GET /v1/leader 503 overloaded": "see above",
 
+	"PUT /v1/ca 409":                       "e2e: TestARotatedKeyAddsAController",
+	"PUT /v1/ca 409 member_silent":         "see above",
 	"POST /v1/ca/rotate 409":               "controller: TestCAIsReplacedWithoutAFailedRequest",
 	"POST /v1/ca/rotate 409 member_silent": "see above",
 

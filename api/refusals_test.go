@@ -60,6 +60,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			releaseResultsRoute:           `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,
 			"POST /v1/quotas":             `{"user":"ann","devices":4}`,
+			"PUT /v1/ca":                  `{"secret":"a new cluster key of sufficient length"}`,
 			"POST /v1/tokens":             `{"hash":"` + hashOf("new") + `","name":"ann","role":"client"}`,
 			"POST /v1/join":               `{"hash":"` + hashOf("new") + `"}`,
 			"POST /v1/backup/parts":       `{"upload":"a","number":0,"data":"AA=="}`,

@@ -245,6 +245,10 @@ func (s *server) fleetRoutes() []route {
 			summary:  "Replace the secret and the certificate authority of the cluster. All controllers must respond.",
 			response: wire.CA{}, codes: []command.Code{wire.CodeMemberSilent},
 		}, {
+			pattern: "PUT /v1/ca", role: model.RoleAdmin, write: change(s.rotateCATo), unlogged: true,
+			summary: "Replace the secret of the cluster with a given one, and with it the certificate authority. All controllers must respond.",
+			request: wire.CARequest{}, response: wire.CA{}, codes: []command.Code{wire.CodeMemberSilent},
+		}, {
 			pattern: "GET /v1/explain", role: model.RoleViewer, show: (*view).explain,
 			summary: "Explain where a job with a selector could run, or why a queued job waits.",
 			query: append([]parameter{

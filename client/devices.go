@@ -161,6 +161,16 @@ func (c *Client) RotateCA(ctx context.Context) (*wire.CA, error) {
 	return ca, err
 }
 
+// RotateCATo is RotateCA with a given cluster key, which has at least 32 characters. The cluster rejects
+// a key that it has replaced. With its present key, the CA stays the same.
+func (c *Client) RotateCATo(ctx context.Context, key string) (*wire.CA, error) {
+	ca, _, err := fetch[wire.CA](ctx, c, &call{
+		method: http.MethodPut, path: "/v1/ca", in: wire.CARequest{Secret: key},
+		requestID: NewRequestID(), retryTimeout: c.retryTimeout, waits: answerTimeout,
+	})
+	return ca, err
+}
+
 // Whoami returns the role and the name of the client's token.
 func (c *Client) Whoami(ctx context.Context) (*wire.Whoami, error) {
 	return get[wire.Whoami](ctx, c, "/v1/whoami")

@@ -124,6 +124,9 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		return nil, errors.Join(err, closeListeners(deps))
 	}
 	config = config.withCredentials(credentials)
+	if config.hasStaleKey(credentials.Secret) {
+		log.Warn("cluster_key (RCD_CLUSTER_KEY) is ignored and cannot add a controller, because the cluster has another secret; to set a key, run rc ca rotate --key-file FILE")
+	}
 	if err := credentials.checkCluster(identity, config.DataDir); err != nil {
 		return nil, errors.Join(err, closeListeners(deps))
 	}

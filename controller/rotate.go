@@ -25,6 +25,20 @@ func (c *Controller) RotateCA(ctx context.Context, record func(pin string) error
 	if c.nextSecret == "" {
 		c.nextSecret, c.nextLinks = rand.Text()+rand.Text(), nil
 	}
+	return c.rotateToNext(ctx, record)
+}
+
+// RotateCATo implements api.KeyBackend.
+func (c *Controller) RotateCATo(ctx context.Context, secret string, record func(pin string) error) (wire.CA, error) {
+	c.rotating.Lock()
+	defer c.rotating.Unlock()
+	c.nextSecret, c.nextLinks = secret, nil
+	defer func() { c.nextSecret = "" }() // also after a failure, RotateCA must create a new one
+	return c.rotateToNext(ctx, record)
+}
+
+// rotateToNext makes nextSecret the secret of the cluster. The caller holds rotating.
+func (c *Controller) rotateToNext(ctx context.Context, record func(pin string) error) (wire.CA, error) {
 	secret := c.nextSecret
 	next, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -44,8 +58,13 @@ func (c *Controller) RotateCA(ctx context.Context, record func(pin string) error
 		}
 	}
 	c.nextSecret = ""
-	return c.CA(), nil
+	ca := c.CA()
+	ca.KeyStale = c.config.hasStaleKey(secret)
+	return ca, nil
 }
+
+// hasStaleKey reports whether the configuration has a cluster key other than the secret in use.
+func (c Config) hasStaleKey(secret string) bool { return c.ClusterKey != "" && c.ClusterKey != secret }
 
 // CA returns the CA of the cluster.
 func (c *Controller) CA() wire.CA {

@@ -17,6 +17,7 @@ import (
 	"rcd/internal/clock"
 	"rcd/internal/ident"
 	"rcd/internal/mux"
+	"rcd/internal/pki"
 )
 
 // formInterval is the interval at which a node without a cluster contacts the others.
@@ -116,12 +117,15 @@ func (n *Node) survey(ctx context.Context) (incarnations map[string]string, ok, 
 	replies, errs := n.queryAll(ctx, probeRequest{Op: opState})
 	var waiting, belongs, differ []string
 	var running JoinCluster
+	stale := false
 	for _, p := range n.config.Join {
 		got, answered := replies[p.ID]
 		switch {
 		case p.ID == n.config.NodeID:
-		case !answered && errors.Is(errs[p.ID], mux.ErrUnauthorized):
+		case !answered && errors.Is(errs[p.ID], pki.ErrNotMember):
 			waiting = append(waiting, p.ID+" (it has a different RCD_CLUSTER_KEY)")
+		case !answered && errors.Is(errs[p.ID], mux.ErrUnauthorized):
+			stale = true // this node has accepted the certificate, so that CA is a successor of its own
 		case !answered:
 			waiting = append(waiting, p.ID)
 			n.logger.Debug("no response", "peer", p.ID, "err", errs[p.ID])
@@ -148,6 +152,10 @@ func (n *Node) survey(ctx context.Context) (incarnations map[string]string, ok, 
 			n.setDetail(strings.Join(belongs, ", ") + ", but this data directory is new: " + err.Error())
 		}
 		return nil, false, err == nil
+	case stale:
+		n.setDetail("the cluster_key (RCD_CLUSTER_KEY) of this controller is stale, because rc ca rotate has replaced it; " +
+			"set the present key, or choose a new one with rc ca rotate --key-file FILE, and restart this controller")
+		return nil, false, false
 	case len(differ) > 0:
 		n.setDetail("the join lists differ: " + strings.Join(differ, "; "))
 		return nil, false, false

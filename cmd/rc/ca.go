@@ -2,8 +2,11 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/textfile"
 	"rcd/wire"
 )
 
@@ -36,13 +39,51 @@ func (f format) printCA(a *app, ca *wire.CA, text string) error {
 	})
 }
 
-type caRotateCmd struct{ format }
+type caRotateCmd struct {
+	KeyFile string `placeholder:"FILE" help:"Use the cluster key in this file as the new secret; default: a random one."`
+	format
+}
 
 func (v *caRotateCmd) Run(a *app, c *client.Client) error {
+	if a.given("key-file") {
+		return v.toKey(a, c)
+	}
 	ca, err := c.RotateCA(a.ctx)
 	if err != nil {
 		return err
 	}
+	if ca.KeyStale {
+		a.logf("the cluster_key (RCD_CLUSTER_KEY) in your configuration is now stale, and cannot add a controller; to set a new key, run: rc ca rotate --key-file FILE")
+	}
+	return v.report(a, ca)
+}
+
+// toKey rotates to the key in KeyFile.
+func (v *caRotateCmd) toKey(a *app, c *client.Client) error {
+	data, err := textfile.Read(v.KeyFile)
+	if err != nil {
+		return &failure.Usage{Text: "--key-file: " + err.Error()}
+	}
+	key := strings.TrimSpace(string(data))
+	if strings.ContainsFunc(key, textfile.Blank) || strings.HasPrefix(key, "RCD_CLUSTER_KEY=") {
+		return &failure.Usage{Text: fmt.Sprintf("%q contains more than a key; write only the key into it", v.KeyFile)}
+	}
+	before, err := c.CA(a.ctx)
+	if err != nil {
+		return err
+	}
+	ca, err := c.RotateCATo(a.ctx, key)
+	if err != nil {
+		return err
+	}
+	if ca.Pin == before.Pin {
+		return v.printCA(a, ca, "the cluster already has this key, and keeps the CA with the pin "+ca.Pin+"\n")
+	}
+	a.logf("before you add a controller, update cluster_key (RCD_CLUSTER_KEY) and ca_pin (RC_CA_PIN) in your configuration")
+	return v.report(a, ca)
+}
+
+func (v *caRotateCmd) report(a *app, ca *wire.CA) error {
 	a.logf("agents would reject a cluster that is restored from an earlier backup; controllers with backup_dir write a new one now, otherwise run: rc raft snapshot save FILE")
 	return v.printCA(a, ca, "the cluster has a new CA with the pin "+ca.Pin+"\n")
 }

@@ -159,3 +159,11 @@ func (k *Keyring) certificate() (*tls.Certificate, error) {
 	k.cert, k.issued = cert, time.Now()
 	return cert, nil
 }
+
+// InLinks reports whether a is one of the authorities in the result of Keyring.Links.
+func (a *Authority) InLinks(links [][]byte) bool {
+	return slices.ContainsFunc(links, func(link []byte) bool {
+		cert, err := x509.ParseCertificate(link)
+		return err == nil && pinOf(cert) == a.Pin()
+	})
+}
