@@ -1,14 +1,21 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/pki"
+	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -89,8 +96,55 @@ type tokenRevokeCmd struct {
 }
 
 func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
+	tokens, err := c.Tokens(a.ctx)                      // afterwards, an ID has no name
+	if failure.CodeOf(err) == failure.ExitUnreachable { // the revocation reports other errors
+		return err
+	}
 	if err := c.RevokeToken(a.ctx, v.Token); err != nil {
 		return err
 	}
+	if i := slices.IndexFunc(tokens, v.revokesOwner); i >= 0 {
+		a.warnOfRemainingWork(a.cluster(c), tokens[i].Name)
+	}
 	return a.done("revoked %s", v.Token)
+}
+
+// revokesOwner reports whether the command revokes t, and t can have submitted jobs.
+func (v *tokenRevokeCmd) revokesOwner(t wire.Token) bool {
+	if t.ID != v.Token && t.Name != v.Token {
+		return false
+	}
+	return t.Uses == 0 && (t.Role == model.RoleClient.String() || t.Role == model.RoleAdmin.String())
+}
+
+// warnOfRemainingWork names the jobs and services of a user whose token was revoked.
+func (a *app) warnOfRemainingWork(cluster job.Cluster, user string) {
+	ctx, cancel := context.WithTimeout(a.ctx, job.CleanupTimeout)
+	defer cancel()
+	jobs, _, jobsErr := cluster.JobsOf(ctx, user, "")
+	services, servicesErr := cluster.StartedServicesOf(ctx, user, "")
+	kill := "rc kill --user " + textfmt.ShellWord(user)
+	if jobsErr != nil || servicesErr != nil { // the caller may have revoked its own token
+		a.logf("warning: could not check whether %s has jobs or services, which would continue. Stop them: %s", user, kill)
+		return
+	}
+	var work []string
+	if len(jobs) > 0 {
+		work = append(work, "running or queued jobs ("+firstNames(jobs)+")")
+	}
+	if len(services) > 0 {
+		work = append(work, "services ("+firstNames(services)+")")
+	}
+	if len(work) > 0 {
+		a.logf("warning: %s still has %s, which continue without the token. Stop them: %s", user, strings.Join(work, " and "), kill)
+	}
+}
+
+// firstNames returns the first names, and how many more there are.
+func firstNames(names []string) string {
+	const shown = 5
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }
