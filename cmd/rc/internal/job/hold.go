@@ -51,6 +51,8 @@ func (r *Tracker) WatchHold(untilRunning bool) error {
 	switch {
 	case err != nil && r.interrupted():
 		return r.Interrupt()
+	case err != nil && r.Session > 0:
+		return r.abort(failure.CodeOf(err), failure.Text(err), r.sessionEnd("hold")+". Check: rc describe "+id)
 	case err != nil:
 		return r.abort(failure.CodeOf(err), failure.Text(err),
 			fmt.Sprintf("hold %s continues without rc. Wait for its end: rc wait %s   Release: rc release %s", id, id, id))

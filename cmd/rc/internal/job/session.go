@@ -2,9 +2,11 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/human"
 )
 
 // The limits of --session-timeout, which the controllers also check, and its
@@ -23,6 +25,7 @@ const QueueSession = 10 * time.Minute
 // KeepQueued sends the heartbeats of a job that has a session only in the queue.
 // Most jobs leave the queue before the first one is due.
 func (r *Tracker) KeepQueued() (stop func()) {
+	r.keptQueued = true
 	id := r.Job.ID
 	return r.inBackground(r.ctx, QueueSession/3, func(ctx context.Context, c *client.Client) {
 		// The wait for the job reports errors.
@@ -44,4 +47,9 @@ func (r *Tracker) KeepSession() (stop func()) {
 			r.emit(SessionFailed{Name: job, Err: err, Session: r.Session})
 		}
 	})
+}
+
+// sessionEnd describes what happens to a job or hold with a session after rc has exited.
+func (r *Tracker) sessionEnd(kind string) string {
+	return fmt.Sprintf("%s %s will be stopped after %s without rc", kind, r.Job.ID, human.Duration(r.Session))
 }

@@ -11,7 +11,9 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
 	"rcd/filecopy"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -84,6 +86,7 @@ type Tracker struct {
 	Copies  bool      // the cluster cannot store Files, so the job waits for SendFiles
 
 	bundle          *wire.Bundle // Files, after they have been stored
+	keptQueued      bool         // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
 	again           *Again // see Repeat
@@ -122,8 +125,14 @@ func (r *Tracker) abort(code int, messages ...string) error {
 }
 
 // LeaveRunning returns how to follow and stop a job that continues without rc, with the exit code of
-// err. before are messages that precede it.
+// err. For a job with a session, it returns when the job stops. before are messages that precede it.
 func (r *Tracker) LeaveRunning(err error, why string, before ...string) error {
+	if r.Session > 0 {
+		return r.abort(failure.CodeOf(err), append(before, r.sessionEnd("job")+": "+why+". Check: rc describe "+r.Job.ID)...)
+	}
+	if r.keptQueued && r.Job.State == model.JobQueued.String() {
+		why += "; it is cancelled unless it starts within " + human.Duration(QueueSession)
+	}
 	return r.abort(failure.CodeOf(err), append(before,
 		fmt.Sprintf("job %s continues without rc: %s. Follow: %s   Stop: rc kill %s", r.Job.ID, why, r.FollowCommand(), r.Job.ID))...)
 }
