@@ -577,7 +577,12 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 		case <-ctx.Done():
 			return answer, nil, c.failures(state), context.Cause(ctx)
 		case <-giveUp.C:
-			if left := c.untilIdle(state, 0, bodyTimeout); left > 0 {
+			left := c.untilIdle(state, 0, bodyTimeout)
+			if left > 0 && !everyFailed(state) { // if this long transfer fails, another node can repeat it
+				giveUp.Reset(max(left, c.retryTimeout))
+				continue
+			}
+			if left > 0 {
 				giveUp.Reset(left)
 			} else if !c.settle {
 				return answer, nil, c.failures(state), ErrUnreachable
