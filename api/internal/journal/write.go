@@ -1,0 +1,168 @@
+package journal
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	// maxBytes limits all files together.
+	maxBytes = 256 << 20
+	// fileShare is the number of full files. A reader has one of them in memory.
+	fileShare = 128
+
+	suffix = ".log"
+)
+
+// Dir is the directory of a journal.
+type Dir struct {
+	Path string
+	// Log identifies the Raft log. The indexes in the files of another log mean other entries, so these
+	// files are never read, and are deleted first.
+	Log string
+}
+
+// file is a file of a journal. Its name is "FIRST-LOG.log".
+type file struct {
+	path  string
+	first uint64 // index of its first entry; 0: it belongs to another log
+	size  int64
+}
+
+// list returns the files, oldest first.
+func (d Dir) list() ([]file, error) {
+	entries, err := os.ReadDir(d.Path)
+	var files []file
+	for _, entry := range entries {
+		number, rest, _ := strings.Cut(entry.Name(), "-")
+		first, err := strconv.ParseUint(number, 10, 64)
+		if err != nil || !strings.HasSuffix(rest, suffix) {
+			continue
+		}
+		if rest != d.Log+suffix {
+			first = 0
+		}
+		if info, err := entry.Info(); err == nil { // otherwise it was deleted meanwhile
+			files = append(files, file{filepath.Join(d.Path, entry.Name()), first, info.Size()})
+		}
+	}
+	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.first, b.first) })
+	return files, err
+}
+
+// Writer appends to a journal, for one goroutine. After an error, open another one.
+//
+// It does not call fsync, which would compete with Raft for the disk. After a power cut, the controller
+// applies the entries since its last snapshot again, and so appends them again.
+type Writer struct {
+	dir   Dir
+	spare func() (int64, error)
+	limit int64
+
+	files   []file
+	sealed  bool // the next entry begins a file
+	last    uint64
+	pending bytes.Buffer // for the last file
+}
+
+// OpenWriter continues a journal after its last intact entry. spare returns the bytes that the disk has
+// above its reserve.
+func OpenWriter(dir Dir, spare func() (int64, error)) (*Writer, error) {
+	if err := os.Mkdir(dir.Path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	files, err := dir.list()
+	if err != nil {
+		return nil, err
+	}
+	w := &Writer{dir: dir, spare: spare, limit: maxBytes, files: files, sealed: true}
+	for i, f := range slices.Backward(files) {
+		if f.first == 0 {
+			break
+		}
+		data, err := os.ReadFile(f.path)
+		if err != nil {
+			return nil, err
+		}
+		if records := parse(data); len(records) > 0 {
+			w.last = records[len(records)-1].index
+			w.sealed = data[len(data)-1] != '\n' // a torn line would damage the next one
+			break
+		}
+		if err := os.Remove(f.path); err != nil {
+			return nil, err
+		}
+		w.files = files[:i]
+	}
+	return w, nil
+}
+
+// Last returns the index of the last entry, or 0.
+func (w *Writer) Last() uint64 { return w.last }
+
+// Append adds an entry, unless its index is not above Last. It may stay in memory until Flush.
+func (w *Writer) Append(e *Entry) error {
+	if e.Index <= w.last {
+		return nil
+	}
+	if w.sealed || w.files[len(w.files)-1].size+int64(w.pending.Len()) >= w.limit/fileShare {
+		if err := w.Flush(); err != nil {
+			return err
+		}
+		name := fmt.Sprintf("%012d-%s%s", e.Index, w.dir.Log, suffix)
+		w.files = append(w.files, file{path: filepath.Join(w.dir.Path, name), first: e.Index})
+		w.sealed = false
+	}
+	encode(&w.pending, e)
+	w.last = e.Index
+	return nil
+}
+
+// Flush writes the appended entries.
+func (w *Writer) Flush() error {
+	size := int64(w.pending.Len())
+	if size == 0 {
+		return nil
+	}
+	if err := w.makeRoom(size); err != nil {
+		return err
+	}
+	last := &w.files[len(w.files)-1]
+	f, err := os.OpenFile(last.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	last.size += size
+	_, err = w.pending.WriteTo(f)
+	return errors.Join(err, f.Close())
+}
+
+// errReserve means that a write would use the reserve of the disk.
+var errReserve = errors.New("the disk has no space above its reserve")
+
+// makeRoom deletes the oldest files until size more bytes are within the limit. A full disk deletes
+// nothing, because the files may explain it.
+func (w *Writer) makeRoom(size int64) error {
+	if spare, err := w.spare(); err != nil || spare < size {
+		return cmp.Or(err, errReserve)
+	}
+	for _, f := range w.files {
+		size += f.size
+	}
+	for size > w.limit && len(w.files) > 1 {
+		if err := os.Remove(w.files[0].path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		size -= w.files[0].size
+		w.files = w.files[1:]
+	}
+	return nil
+}
