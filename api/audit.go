@@ -2,21 +2,23 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
-	"rcd/api/internal/audit"
 	"rcd/api/internal/auth"
+	"rcd/api/internal/journal"
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/typed"
 	"rcd/model"
-	"rcd/raftnode/inspect"
 	"rcd/wire"
 )
 
@@ -28,39 +30,50 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, _ Identity) error
 	if err = cmp.Or(q.err, err); err != nil {
 		return err
 	}
-	applied := audit.LastApplied(s.backend.Decisions())
-	page, err := s.backend.RaftLog(max(index, 1), maxEntries)
+	walk, err := s.newLogWalk()
 	if err != nil {
 		return err
 	}
-	if page.Last == 0 && applied == 0 {
+	if walk.raft.Last == 0 && walk.applied == 0 {
 		return s.notInCluster(r.Context(), "no log to show")
 	}
-	oldest, err := s.backend.RaftLog(1, 2) // the first entry of a cluster has no time
-	if err != nil {
-		return err
+	out := wire.Audit{Node: s.NodeID, First: walk.earliest(walk.raft.First), From: firstTime(r.Context(), *walk)}
+	search := journal.Query{First: max(index, 1), Last: walk.applied, SinceMS: unixMS(since), Words: []journal.Word{journal.AnyChange}}
+	if who != "" {
+		search.Words = []journal.Word{journal.Value(who)}
 	}
-	out := wire.Audit{Node: s.NodeID, First: page.First, Next: max(index, applied+1), Changes: []wire.Change{}}
-	for _, entry := range oldest.Entries {
-		out.From = cmp.Or(out.From, logTime(entry.Appended))
-	}
-	for _, entry := range page.Entries {
-		if entry.Index > applied || len(out.Changes) >= maxEntries {
+	searched := 0
+	for entry := range walk.entries(r.Context(), search, walk.fromRaft(LogFilter{})) {
+		if searched == maxEntries || len(out.Changes) >= maxEntries {
 			break
 		}
-		out.Next = entry.Index + 1
-		if entry.Kind != inspect.Command || entry.Appended.Before(since) {
-			continue
-		}
-		for _, change := range s.changes(entry) {
-			if who == "" || change.Who == who {
+		searched++
+		for i, line := range entry.Lines {
+			if line.Change != nil && (who == "" || line.Change.Who == who) {
+				change := wire.Change(*line.Change)
+				change.Index, change.Position = entry.Index, i
+				change.Time, change.Action = entry.Time, line.Kind
 				out.Changes = append(out.Changes, change)
 			}
 		}
 	}
+	if walk.err != nil {
+		return walk.err
+	}
+	out.Next = walk.rest.First
+	out.Gaps = slices.DeleteFunc(walk.gaps, func(g wire.LogGap) bool { return g.OnlyEffects })
 	out.Changes = withRecords(out.Changes, auth.Table(s.Access), recordFilter{index: index, next: out.Next, since: since, who: who})
-	out.More = out.Next > index && out.Next <= applied
+	out.More = out.Next > index && out.Next <= walk.applied
 	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
+}
+
+// firstTime returns the time of the oldest entry, or "". It uses up its copy of the walk.
+func firstTime(ctx context.Context, walk logWalk) string {
+	timed := journal.Query{First: 1, Last: walk.raft.Last, SinceMS: 1} // the first entry of a cluster has no time
+	for entry := range walk.entries(ctx, timed, walk.fromRaft(LogFilter{})) {
+		return entry.Time
+	}
+	return ""
 }
 
 // parseSince returns the time that a duration before now, a time in RFC 3339 or a date in UTC means, or
@@ -84,34 +97,21 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return at, nil
 }
 
-// changes returns the commands of an applied entry that clients requested.
-func (s *server) changes(entry inspect.Entry) (changes []wire.Change) {
-	decoded, err := command.DecodeEntry(entry.Data)
-	if err != nil {
-		return nil // impossible, because the entry was applied
+// change describes the command of a client for the audit list.
+func (line logLine) change(table *fsm.View) *journal.Change {
+	decision := line.Decision
+	request := table.RequestFor(line.cmd.Request.Scope, line.cmd.Request.ID)
+	switch {
+	case decision == "" && request != nil:
+		decision = wire.DecisionRequestAccepted
+	case decision == "":
+		decision = wire.DecisionUnknown
 	}
-	for i, raw := range decoded.Commands {
-		cmd, err := command.Decode(raw)
-		if err != nil || cmd.Caller == (command.Caller{}) {
-			continue
-		}
-		decision := audit.About(s.backend.Decisions(), entry.Index, i)
-		request := auth.Table(s.Access).RequestFor(cmd.Request.Scope, cmd.Request.ID)
-		switch {
-		case decoded.Term != entry.Term:
-			decision = string(command.StaleEpoch)
-		case decision == "" && request != nil:
-			decision = wire.DecisionRequestAccepted
-		case decision == "":
-			decision = wire.DecisionUnknown
-		}
-		change := changeOf(cmd, entry.Index, i, entry.Appended, decision)
-		if cmd.Kind == command.KindJobEnqueue && request != nil && created[decision] {
-			change.Target = jobNames(request)
-		}
-		changes = append(changes, change)
+	change := changeOf(line.cmd, line.Index, line.Position, time.Time{}, decision)
+	if line.cmd.Kind == command.KindJobEnqueue && request != nil && created[decision] {
+		change.Target = jobNames(request)
 	}
-	return changes
+	return (*journal.Change)(&change)
 }
 
 // changeOf describes the command at a position of a log entry.
@@ -143,6 +143,9 @@ func jobNames(request *model.Request) string {
 		return model.ArrayID(request.Array)
 	}
 	jobs := request.Jobs
+	if len(jobs) == 0 { // the ID was used again, for another kind of request
+		return ""
+	}
 	if len(jobs) == 1 {
 		return model.JobID(jobs[0])
 	}

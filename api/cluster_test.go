@@ -85,6 +85,7 @@ type node struct {
 	through     map[string]string // ReadInfo.Through
 	events      *EventLog
 	decisions   Decisions
+	journal     *Journal
 	behind      uint64 // committed entries that are not applied here
 	disk        error  // of CheckDisk
 	// tokenInURL is Config.EventsTokenInURL.
@@ -123,6 +124,8 @@ func newCluster(t *testing.T, ids ...string) *cluster {
 		})
 		c.nodes[id] = n
 		config := Config{NodeID: id, Instance: "instance-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
+		n.journal = n.newJournal()
+		config.Journal = n.journal
 		serving.Go(func() { config.Access.Run(ctx) })
 		config.TieBreaker = n.tieBreaker.Load
 		withURL := config
@@ -189,6 +192,7 @@ func (c *cluster) apply(cmd []byte) (command.Result, uint64, error) {
 	for _, n := range c.nodes {
 		n.events.Applied(c.machine.View(), events)
 		n.decisions.Applied(c.index, results)
+		n.journal.Applied()
 	}
 	return results[0], c.index, nil
 }

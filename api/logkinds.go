@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/api/internal/eventlog"
+	"rcd/api/internal/journal"
 	"rcd/fsm/command"
 	"rcd/internal/nearest"
 	"rcd/raftnode/inspect"
@@ -56,15 +56,30 @@ func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
 
 // selectsEffect reports whether Kind selects the line that has this effect. With a job, a device or a
 // host, the effect must be about it: the end of one job can be the assignment of another.
-func (f LogFilter) selectsEffect(r *eventlog.Record) bool {
-	if f.about() && !f.event(r) {
+func (f LogFilter) selectsEffect(e journal.Event) bool {
+	if f.about() && !f.event(e) {
 		return false
 	}
 	switch f.Kind {
 	case wire.KindSchedule, wire.KindAllocate:
-		return r.Kind == command.EventJobPlaced
+		return e.Kind == journal.Placed
 	case wire.KindAutoRecover:
-		return r.Kind == command.EventDeviceRecovered
+		return e.Kind == journal.Recovered
 	}
-	return f.Kind == wire.KindEffect && r.Sentence() != ""
+	return f.Kind == wire.KindEffect && e.Text != ""
+}
+
+// kindWords returns words of which each entry that Kind selects has one, or nil.
+func (f LogFilter) kindWords() []journal.Word {
+	switch f.Kind {
+	case "", wire.KindEffect, wire.KindDecision:
+		return nil
+	case wire.KindEnqueue:
+		return []journal.Word{journal.KindPrefix(command.KindJobEnqueue.String())}
+	case wire.KindSchedule, wire.KindAllocate:
+		return []journal.Word{journal.EventOf(journal.Placed)}
+	case wire.KindAutoRecover:
+		return []journal.Word{journal.KindPrefix(command.KindRecover.String()), journal.EventOf(journal.Recovered)}
+	}
+	return []journal.Word{journal.KindPrefix(f.Kind)}
 }

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"reflect"
 	"slices"
 	"strconv"
 	"time"
 
-	"rcd/api/internal/audit"
-	"rcd/api/internal/eventlog"
+	"rcd/api/internal/journal"
 	"rcd/model"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
@@ -50,46 +48,40 @@ func (f *LogFilter) ParseSince(text string, now time.Time) (index uint64, err er
 // about reports whether the filter selects by job, device or host.
 func (f LogFilter) about() bool { return f.Job != 0 || f.Device != "" || f.Host != "" }
 
+// isJob reports whether an ID is that of the job.
+func (f LogFilter) isJob(id string) bool {
+	number, ok := model.ParseJobID(id)
+	return ok && number == f.Job
+}
+
 // event reports whether an event is about the job, device or host.
-func (f LogFilter) event(r *eventlog.Record) bool {
-	return f.Job != 0 && r.Job == f.Job || f.Device != "" && slices.Contains(r.Devices(), f.Device) || f.Host != "" && r.Host == f.Host
+func (f LogFilter) event(e journal.Event) bool {
+	return f.isJob(e.Job) || slices.Contains(e.Devices, f.Device) || f.Host != "" && e.Host == f.Host
 }
 
 // names reports whether a command names the job, device or host.
-func (f LogFilter) names(v reflect.Value) bool {
-	switch v.Kind() {
-	case reflect.Pointer, reflect.Interface:
-		return !v.IsNil() && f.names(v.Elem())
-	case reflect.Slice:
-		for i := range v.Len() {
-			if kind := v.Type().Elem().Kind(); (kind == reflect.Struct || kind == reflect.Pointer) && f.names(v.Index(i)) {
-				return true
-			}
-		}
-	case reflect.Struct:
-		for field, value := range v.Fields() {
-			switch field.Name {
-			case "Job", "Hold":
-				if f.Job != 0 && value.Uint() == f.Job {
-					return true
-				}
-			case "Device", "Pinned":
-				host, _ := model.SplitDeviceID(value.String())
-				if f.Device != "" && value.String() == f.Device || f.Host != "" && host == f.Host {
-					return true
-				}
-			case "Host":
-				if f.Host != "" && value.String() == f.Host {
-					return true
-				}
-			default:
-				if f.names(value) {
-					return true
-				}
-			}
+func (f LogFilter) names(line journal.Line) bool {
+	return slices.ContainsFunc(line.Jobs, f.isJob) || slices.Contains(line.Devices, f.Device) || slices.Contains(line.Hosts, f.Host)
+}
+
+// query selects at least the entries of a range in which the filter selects a line.
+func (f LogFilter) query(first, last uint64) journal.Query {
+	q := journal.Query{First: first, Last: last, SinceMS: unixMS(f.After)}
+	if f.Job != 0 {
+		q.Words = append(q.Words, journal.Value(model.JobID(f.Job)))
+	}
+	for _, name := range []string{f.Device, f.Host} {
+		if name != "" {
+			q.Words = append(q.Words, journal.Value(name))
 		}
 	}
-	return false
+	if !f.about() {
+		q.Words = f.kindWords()
+	}
+	if name := fmt.Sprint(q.Words); f.After.IsZero() && len(name) <= 2*maxSummary {
+		q.Name = name
+	}
+	return q
 }
 
 // maxEffects is the number of effects of a command after which those on jobs are only counted, except on
@@ -102,44 +94,38 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 	if entry.Appended.Before(f.After) {
 		return nil
 	}
-	var records []*eventlog.Record
-	applied := !entry.Uncommitted && entry.Kind == inspect.Command && entry.Index <= audit.LastApplied(decisions)
-	if applied {
-		records = eventlog.OfEntry(eventlog.All(events), entry.Index)
-	}
-	if f.NoRoutine && onlyRoutine(entry, records) {
-		return nil
-	}
-	lines := entryLines(entry)
-	var selected []wire.RaftEntry
-	for i, line := range lines {
-		wanted := !f.about() || line.cmd.Body != nil && f.names(reflect.ValueOf(line.cmd.Body))
-		if applied && line.Decision == "" {
-			line.Decision = audit.About(decisions, entry.Index, line.Position)
+	return f.lines(printRecent(entry, events, decisions, nil))
+}
+
+// lines returns the selected commands of an entry with their effects.
+func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry) {
+	for i, printed := range entry.Lines {
+		if printed.Routine && f.NoRoutine {
+			continue
 		}
-		ofKind, omitted := f.selectsCommand(line.RaftEntry), 0
-		var own []*eventlog.Record
-		for _, r := range records {
-			if r.Command != i && (i < len(lines)-1 || r.Command < i) {
+		line := wire.RaftEntry{
+			Index: entry.Index, Term: entry.Term, Time: entry.Time, Position: i, Committed: !entry.Uncommitted,
+			Kind: printed.Kind, Summary: printed.Summary, Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
+		}
+		wanted := !f.about() || f.names(printed)
+		ofKind, omitted := f.selectsCommand(line), 0
+		for _, e := range entry.Events {
+			if min(e.Command, len(entry.Lines)-1) != i {
 				continue
 			}
-			own = append(own, r)
-			if len(line.Effects) >= maxEffects && r.OfJobs() && (f.Job == 0 || r.Job != f.Job) {
+			if len(line.Effects) >= maxEffects && e.OfJobs && !f.isJob(e.Job) {
 				omitted++
-			} else if text := r.Effect(); text != "" {
-				line.Effects = append(line.Effects, text)
+			} else if e.Text != "" {
+				line.Effects = append(line.Effects, cmp.Or(e.Long, e.Text))
 			}
-			wanted = wanted || f.event(r)
-			ofKind = ofKind || f.selectsEffect(r)
+			wanted = wanted || f.event(e)
+			ofKind = ofKind || f.selectsEffect(e)
 		}
 		if omitted > 0 {
 			line.Effects = append(line.Effects, fmt.Sprintf("and %d more", omitted))
 		}
-		if !wanted || !ofKind {
-			continue
-		}
-		if line.Text, line.Routine = line.inWords(own); !line.Routine || !f.NoRoutine {
-			selected = append(selected, line.RaftEntry)
+		if wanted && ofKind {
+			selected = append(selected, line)
 		}
 	}
 	return selected

@@ -1,58 +1,52 @@
 package api
 
 import (
-	"net/http"
+	"context"
 	"slices"
 
-	"rcd/api/internal/eventlog"
 	"rcd/wire"
 )
 
-// Limits of a search for the newest lines of the log, in entries.
-const (
-	maxSearchedBack = 10_000
-	entriesAtOnce   = 200
-)
+// maxSearchedBack limits a search for the newest lines of the log, in decoded entries.
+const maxSearchedBack = 10_000
 
-// newestLog responds with the result of newestLines.
-func (s *server) newestLog(w http.ResponseWriter, r *http.Request, filter LogFilter, before uint64, n int) error {
-	out, err := s.newestLines(filter, before, n)
-	if err != nil {
-		return err
+// addNewest adds the last n lines of a filter before an index, or for 0 at the end of the log. An entry is
+// never split, so there can be more.
+func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFilter, before uint64, n int) {
+	if before == 0 || before > out.Last {
+		before = out.Last + 1
 	}
-	if out.Last == 0 {
-		return s.notInCluster(r.Context(), "no log to show")
+	q := filter.query(1, before-1)
+	q.Backward = true
+	searched := 0
+	for entry := range w.entries(ctx, q, w.fromRaft(filter)) {
+		if len(out.Entries) >= n || searched == maxSearchedBack {
+			out.More = true
+			break
+		}
+		searched++
+		out.Entries = slices.Insert(out.Entries, 0, filter.lines(entry)...)
 	}
-	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
+	out.Next = max(w.rest.Last+1, min(out.First, before))
 }
 
-// newestLines returns the last n lines of a filter before an index, or for 0 at the end of the log. An entry is
-// never split, so there can be more. Last is 0 if this controller has no log.
-func (s *server) newestLines(filter LogFilter, before uint64, n int) (wire.RaftLog, error) {
-	page, err := s.backend.RaftLog(0, 1)
-	if before == 0 || before > page.Last {
-		before = page.Last + 1
+// addPage adds the lines of n entries from an index on, or for 0 those of the last n. With a filter, it
+// searches a page, and 0 is the start of the log.
+func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
+	filtered := filter != LogFilter{}
+	if filtered {
+		n = maxEntries
+	} else if since == 0 {
+		since = out.Last - min(uint64(n), out.Last) + 1
 	}
-	out := wire.RaftLog{
-		Node: s.NodeID, Commit: page.Commit, First: page.First, Last: page.Last,
-		EffectsFrom: eventlog.Known(s.backend.Events()), Next: before, Entries: []wire.RaftEntry{},
-	}
-	first := max(page.First, 1)
-	for err == nil && out.Next > first && len(out.Entries) < n && before-out.Next < maxSearchedBack {
-		from := out.Next - min(entriesAtOnce, out.Next-first)
-		page, err = s.backend.RaftLog(from, int(out.Next-from))
-		for _, entry := range slices.Backward(page.Entries) {
-			if entry.Index >= out.Next { // the start of the log was deleted meanwhile
-				continue
-			}
-			if len(out.Entries) >= n {
-				from = entry.Index + 1
-				break
-			}
-			out.Entries = slices.Insert(out.Entries, 0, LogLines(entry, s.backend.Events(), s.backend.Decisions(), filter)...)
+	since = max(since, 1)
+	for entry := range w.entries(ctx, filter.query(since, out.Last), w.fromRaft(filter)) {
+		if n == 0 || filtered && len(out.Entries) >= maxEntries {
+			break
 		}
-		out.Next = from
+		n--
+		out.Entries = append(out.Entries, filter.lines(entry)...)
 	}
-	out.More = out.Next > first
-	return out, err
+	out.Next = max(since, min(w.rest.First, w.applied+1))
+	out.More = filtered && out.Next > since && out.Next <= w.applied
 }

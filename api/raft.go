@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"rcd/api/internal/audit"
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
@@ -57,35 +56,26 @@ func (s *server) raftLog(w http.ResponseWriter, r *http.Request, _ Identity) err
 	if err = cmp.Or(err, q.err); err != nil {
 		return err
 	}
-	if newest {
-		return s.newestLog(w, r, filter, since, n)
-	}
-	filtered := filter != LogFilter{}
-	if filtered { // search a page, from the start of the log
-		since, n = max(since, 1), maxEntries
-	}
-	applied := audit.LastApplied(s.backend.Decisions())
-	page, err := s.backend.RaftLog(since, n)
+	walk, err := s.newLogWalk()
 	if err != nil {
 		return err
 	}
-	if page.Last == 0 {
+	if walk.raft.Last == 0 {
 		return s.notInCluster(r.Context(), "no log to show")
 	}
 	out := wire.RaftLog{
-		Node: s.NodeID, Commit: page.Commit, First: page.First, Last: page.Last,
-		EffectsFrom: eventlog.Known(s.backend.Events()), Next: max(since, 1), Entries: []wire.RaftEntry{},
+		Node: s.NodeID, Commit: walk.raft.Commit, First: walk.earliest(walk.raft.First), Last: walk.raft.Last,
+		EffectsFrom: walk.earliest(eventlog.Known(s.backend.Events())), Entries: []wire.RaftEntry{},
 	}
-	for _, entry := range page.Entries {
-		if filtered && len(out.Entries) >= maxEntries {
-			break
-		}
-		if entry.Index <= applied {
-			out.Next = entry.Index + 1
-		}
-		out.Entries = append(out.Entries, LogLines(entry, s.backend.Events(), s.backend.Decisions(), filter)...)
+	if newest {
+		walk.addNewest(r.Context(), &out, filter, since, n)
+	} else {
+		walk.addPage(r.Context(), &out, filter, since, n)
 	}
-	out.More = filtered && out.Next > since && out.Next <= applied
+	if walk.err != nil {
+		return walk.err
+	}
+	out.Gaps = walk.gaps
 	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
 }
 
@@ -135,7 +125,7 @@ func entryLines(entry inspect.Entry) []logLine {
 	if line.Time == "" && decoded.Stamp != 0 {
 		line.Time = logTime(time.Unix(0, decoded.Stamp))
 	}
-	var lines []logLine
+	lines := make([]logLine, 0, len(decoded.Commands))
 	for i, raw := range decoded.Commands {
 		one := line
 		one.Position = i
@@ -151,7 +141,7 @@ func entryLines(entry inspect.Entry) []logLine {
 		}
 		lines = append(lines, one)
 	}
-	if lines == nil {
+	if len(lines) == 0 {
 		line.Summary = "no commands"
 		lines = []logLine{line}
 	}
@@ -178,15 +168,14 @@ func summary(cmd command.Command) string {
 
 // shownFields returns the fields of a struct that are set, as name=value.
 func shownFields(v reflect.Value) string {
-	var fields []string
-	for field, value := range v.Fields() {
-		empty := value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0 || value.Kind() == reflect.Map && value.Len() == 0
-		name := strings.ToLower(wordStart.ReplaceAllString(field.Name, "${1}_${2}")) // MaxRuntimeS: max_runtime_s
+	fields := make([]string, 0, 16) // on the stack
+	for i, field := range fieldsOf(v.Type()) {
+		value, name := v.Field(i), field.label
 		switch {
+		case isEmpty(value) && field.Name != "Value": // a setting can be 0
 		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
 		case field.Name == "Owner" && v.Type() == reflect.TypeFor[command.ResultsEvict](): // derived from an Identity
 		case field.Name == "TokenHash": // of no use to a reader
-		case empty && field.Name != "Value": // a setting can be 0
 		case field.Name == "Results", field.Name == "Evicted": // paths and hashes of results are only for their owner
 			fields = append(fields, fmt.Sprintf("%s=(%d values)", name, value.Len()))
 		case field.Name == "Bundle" && v.Type() == reflect.TypeFor[command.ResultsReport]():
@@ -205,6 +194,14 @@ func shownFields(v reflect.Value) string {
 	return strings.Join(fields, " ")
 }
 
+func isEmpty(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Slice, reflect.Map, reflect.String:
+		return v.Len() == 0
+	}
+	return v.IsZero()
+}
+
 // namesArray reports whether the field Job of a struct is the number of an array.
 func namesArray(v reflect.Value) bool {
 	array := v.FieldByName("Array")
@@ -216,12 +213,14 @@ var wordStart = regexp.MustCompile("([a-z])([A-Z])")
 // shown returns the value of the field with this name. Environments may contain secrets, so only
 // the number of variables is shown.
 func shown(name string, v reflect.Value) string {
-	switch value := v.Interface().(type) {
-	case fmt.Stringer:
+	// Unlike Interface, TypeAssert copies only a value that matches.
+	if value, ok := reflect.TypeAssert[fmt.Stringer](v); ok {
 		return value.String()
-	case []string:
+	}
+	if value, ok := reflect.TypeAssert[[]string](v); ok {
 		return strconv.Quote(oneLine(strings.Join(value, " "), maxShownText))
-	case []byte:
+	}
+	if value, ok := reflect.TypeAssert[[]byte](v); ok {
 		return fmt.Sprintf("%.4x", value) // enough to compare digests
 	}
 	switch v.Kind() {
@@ -233,8 +232,9 @@ func shown(name string, v reflect.Value) string {
 		return fmt.Sprintf("(%d values)", v.Len())
 	case reflect.Slice:
 		var list []string
-		for _, one := range v.Seq2() {
-			list = append(list, shown(name, one))
+		for i, size := 0, 0; i < v.Len() && size <= 2*maxSummary; i++ { // the line is cut before the rest
+			list = append(list, shown(name, v.Index(i)))
+			size += len(list[i]) + 1
 		}
 		return "[" + strings.Join(list, " ") + "]"
 	}
@@ -248,7 +248,11 @@ func shown(name string, v reflect.Value) string {
 	case "Body": // of a usage sheet
 		return fmt.Sprintf("(%d bytes)", v.Len())
 	}
-	text := oneLine(fmt.Sprint(v), maxShownText)
+	text, ok := reflect.TypeAssert[string](v)
+	if !ok {
+		text = fmt.Sprint(v)
+	}
+	text = oneLine(text, maxShownText)
 	if strings.ContainsAny(text, ` "`) {
 		return strconv.Quote(text)
 	}
@@ -258,6 +262,9 @@ func shown(name string, v reflect.Value) string {
 // oneLine returns text without control characters and with at most limit bytes, cut between
 // characters. A mark shows where it was cut.
 func oneLine(text string, limit int) string {
+	if printableASCII(text) {
+		return textfmt.Ellipsis(text, limit)
+	}
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 {
 			return ' '
@@ -265,4 +272,13 @@ func oneLine(text string, limit int) string {
 		return r
 	}, strings.ToValidUTF8(text, "?"))
 	return textfmt.Ellipsis(text, limit)
+}
+
+func printableASCII(text string) bool {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return false
+		}
+	}
+	return true
 }

@@ -402,7 +402,7 @@ func (s *server) edgeRoutes() []route {
 			response: wire.RemovalPreview{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/raft/log", role: model.RoleViewer, read: s.raftLog, local: true,
-			summary: "Show entries of the log of this controller and what they changed, without secrets. With a filter, each response searches 1000 entries.",
+			summary: "Show entries of the log of this controller and what they changed, without secrets. With a filter, each response searches a part of the log. gaps lists the missing entries.",
 			query: []parameter{
 				{"since", "index of the first entry (0: the last entries); or only entries after a time in RFC 3339, or within a duration, such as 2h or 7d", ""},
 				{"n", "without a filter: maximum number of entries, 1 to 1000 (default 20)", 0},
@@ -412,7 +412,7 @@ func (s *server) edgeRoutes() []route {
 				{"host", "only commands about this host, its devices and their jobs", ""},
 				{"kind", "only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover", ""},
 				{"routine", "false: omit routine commands, such as reports of labels", true},
-				{"newest", "search backwards, through up to 10000 entries, for the last n commands before index that the filters select", false},
+				{"newest", "search a part of the log backwards for the last n commands before index that the filters select", false},
 			},
 			response: wire.RaftLog{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {

@@ -79,6 +79,8 @@ type Config struct {
 	// Addresses returns those of all controllers, for wire.HeaderControllers; it may be nil. It is
 	// called for each request, and must not block.
 	Addresses func() []string
+	// Journal has the entries that are older than the Raft log; nil: there are none.
+	Journal *Journal
 }
 
 func (c *Config) isTieBreaker() bool { return c.TieBreaker != nil && c.TieBreaker() }

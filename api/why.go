@@ -2,13 +2,12 @@ package api
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
-	"reflect"
-	"slices"
 	"strings"
 
-	"rcd/api/internal/audit"
 	"rcd/api/internal/eventlog"
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -39,128 +38,36 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, _ Identity) error {
 			return err
 		}
 		out.State = v.deviceSentence(device)
-		s.addSteps(v, &out, LogFilter{Device: device.ID}, n)
+		if err := s.addSteps(r.Context(), v, &out, LogFilter{Device: device.ID}, n); err != nil {
+			return err
+		}
 		return s.send(w, v.reply(w, out))
+	}
+	if number, ok := model.ParseJobID(out.ID); ok && number <= v.LastJob() && v.Job(number) == nil {
+		if err := s.addSteps(r.Context(), v, &out, LogFilter{Job: number}, n); err != nil {
+			return err
+		}
+		if len(out.Steps) > 0 {
+			out.State = out.ID + " has ended, and is no longer in the list of jobs"
+			return s.send(w, v.reply(w, out))
+		}
+		if _, err := v.ResolveJob(out.ID); errors.Is(err, fsm.ErrNotFound) && len(out.Gaps) > 0 {
+			return refuse(wire.CodeNotFound, "no such job %q, and %s lacks %s; try another controller with --node, or list jobs with rc jobs",
+				out.ID, s.NodeID, out.Gaps[len(out.Gaps)-1])
+		}
 	}
 	job, err := v.job(out.ID)
 	if err != nil {
 		return err
 	}
 	out.ID, out.State = job.ID(), v.jobSentence(job)
-	s.addSteps(v, &out, LogFilter{Job: job.Number}, n)
+	if err := s.addSteps(r.Context(), v, &out, LogFilter{Job: job.Number}, n); err != nil {
+		return err
+	}
 	if !out.Complete {
 		out.Steps = append(rowSteps(job, out.Steps), out.Steps...)
 	}
 	return s.send(w, v.reply(w, out))
-}
-
-// addSteps adds the last n steps from the events of this controller.
-func (s *server) addSteps(v *view, out *wire.Why, about LogFilter, n int) {
-	log := s.backend.Events()
-	records := eventlog.All(log)
-	from := v.now.UTC()
-	if len(records) > 0 {
-		from = wireTime(records[0].AtMS)
-	}
-	out.Complete, out.Steps = eventlog.Known(log) == 1, []wire.WhyStep{}
-	last := uint64(0) // the entry of the previous event
-	for _, r := range slices.Backward(records) {
-		if r.ID.Index == last || !about.explains(r) {
-			continue
-		}
-		last = r.ID.Index
-		text := s.stepText(eventlog.OfEntry(records, last), about)
-		if text == "" {
-			continue
-		}
-		if len(out.Steps) == n {
-			out.Complete, from = false, out.Steps[n-1].Time
-			break
-		}
-		out.Steps = append(out.Steps, wire.WhyStep{Index: last, Time: wireTime(r.AtMS), Text: text})
-		out.Complete = out.Complete || r.Kind == command.EventJobQueued // the first event of a job
-	}
-	slices.Reverse(out.Steps)
-	if !out.Complete {
-		out.From = &from
-	}
-}
-
-// explains reports whether an event belongs to the history of the job or the device.
-func (f LogFilter) explains(r *eventlog.Record) bool {
-	if f.Job != 0 {
-		return r.Job == f.Job
-	}
-	switch r.Kind {
-	case command.EventHostDrained, command.EventHostUndrained, command.EventAgentRegistered:
-		host, _ := model.SplitDeviceID(f.Device)
-		return r.Host == host
-	case command.EventJobPlaced, command.EventJobAdopted, command.EventJobEnded, command.EventDeviceState, command.EventDeviceRecovered, command.EventRecoveryWithheld:
-		return f.event(r)
-	}
-	return false
-}
-
-// stepText describes what an entry changed about a job or a device, and who requested it.
-func (s *server) stepText(records []*eventlog.Record, about LogFilter) string {
-	var texts []string
-	commands := map[int]bool{}
-	for _, r := range records {
-		if !about.explains(r) && !about.freedBy(r, records) {
-			continue
-		}
-		commands[r.Command] = true
-		if text := r.Sentence(); text != "" {
-			texts = append(texts, text)
-		}
-	}
-	if by := s.requesters(records[0].ID.Index, about, commands); len(texts) > 0 && len(by) > 0 {
-		texts[len(texts)-1] += " (" + strings.Join(by, ", ") + ")"
-	}
-	return strings.Join(texts, "; ")
-}
-
-// freedBy reports whether an event is the end of the job that had a device before the job of the
-// filter got it in the same entry.
-func (f LogFilter) freedBy(r *eventlog.Record, records []*eventlog.Record) bool {
-	return f.Job != 0 && r.Kind == command.EventJobEnded && r.Host != "" && slices.ContainsFunc(records, func(placed *eventlog.Record) bool {
-		return placed.Job == f.Job && placed.Kind == command.EventJobPlaced &&
-			slices.ContainsFunc(placed.Devices(), func(id string) bool { return id != "" && slices.Contains(r.Devices(), id) })
-	})
-}
-
-// requestWords describes commands whose events do not contain who requested them.
-var requestWords = map[command.Kind]string{
-	command.KindJobChange:   "changed by ",
-	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
-}
-
-// requesters returns who requested the commands of an entry: those at the given positions, and those
-// that name the job or the device. It returns nothing if the log no longer contains the entry.
-func (s *server) requesters(index uint64, about LogFilter, positions map[int]bool) (by []string) {
-	page, err := s.backend.RaftLog(index, 1)
-	if err != nil || len(page.Entries) == 0 || page.Entries[0].Index != index {
-		return nil
-	}
-	entry, err := command.DecodeEntry(page.Entries[0].Data)
-	if err != nil {
-		return nil // impossible, because the entry was applied
-	}
-	for i, raw := range entry.Commands {
-		words := requestWords[command.KindOf(raw)]
-		if words == "" || audit.About(s.backend.Decisions(), index, i) != wire.DecisionAccepted {
-			continue
-		}
-		cmd, err := command.Decode(raw)
-		if err != nil || !positions[i] && !about.names(reflect.ValueOf(cmd.Body)) {
-			continue
-		}
-		if cmd.Caller != (command.Caller{}) {
-			_, claimed := targetOf(cmd)
-			by = append(by, words+cmp.Or(cmd.Caller.Name, claimed, "a token with the role "+cmd.Caller.Role.String()))
-		}
-	}
-	return by
 }
 
 // rowSteps returns the steps before the given ones that the row of a job contains.

@@ -50,6 +50,8 @@ type Controller struct {
 	notify     *notifier
 	events     *api.EventLog
 	decisions  api.Decisions
+	journal    *api.Journal
+	endJournal func() // set with node
 	peerClient *api.PeerClient
 	forwarding *forwarding
 	gateway    *api.Gateway
@@ -149,6 +151,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.bundles = bundling.New(parts{c}, bundling.Config{
 		NodeID: config.NodeID, DataDir: config.DataDir, Limit: config.bundleSpace(), Disk: deps.Disk, Logger: log,
 	})
+	c.journal = c.newJournal(deps.Disk)
 	c.webhooks = webhook.New(log, deps.WebhookPause)
 	c.webhooks.Configure(config.webhookReceiver())
 	c.tokenInURL.Store(config.EventsTokenInURL)
@@ -201,10 +204,12 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		return nil, err
 	}
 	close(c.opened)
+	c.endJournal = c.startJournal()
 	c.node.Lead(c.lead)
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.addresses,
+		Journal: c.journal,
 	})
 	log.Info("controller started", "listen", config.Listen, "version", config.Version)
 	return c, nil
@@ -290,6 +295,7 @@ func (c *Controller) Close() error {
 	c.life.mu.Unlock()
 	var errs []error
 	if c.node != nil {
+		c.endJournal()
 		errs = append(errs, c.node.Close())
 	}
 	c.life.cancel()
@@ -397,6 +403,7 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 	view := c.machine.View()
 	c.contacts.observeEntry(time.UnixMilli(view.NowMS()))
 	c.events.Applied(view, events)
+	c.journal.Applied()
 	if view.SendsWebhooks() {
 		c.webhooks.Changed()
 	}

@@ -198,12 +198,14 @@ type RaftLog struct {
 	Commit uint64 `json:"commit_index"`
 	First  uint64 `json:"first_index"` // oldest entry of this controller
 	Last   uint64 `json:"last_index"`
-	// EffectsFrom is the first index from which on effects are known.
+	// EffectsFrom is the first index from which on effects are known, except in Gaps.
 	EffectsFrom uint64 `json:"effects_from_index"`
 	// More: a list with filters continues at Next. Otherwise Next is the position of later entries.
 	More    bool        `json:"more"`
 	Next    uint64      `json:"next_index"`
 	Entries []RaftEntry `json:"entries"`
+	// Gaps are the missing entries in the part of the log that this page covers, oldest first.
+	Gaps []LogGap `json:"gaps,omitempty"`
 }
 
 // Why is the response to GET /v1/why/{id}: how a job or a device came into its state.
@@ -215,6 +217,8 @@ type Why struct {
 	Complete bool       `json:"complete"`
 	From     *time.Time `json:"from,omitempty"`
 	Steps    []WhyStep  `json:"steps"` // oldest first
+	// Gaps are the missing entries that may contain further steps, oldest first.
+	Gaps []LogGap `json:"gaps,omitempty"`
 }
 
 // WhyStep is what one entry of the log changed about a job or a device.
@@ -233,6 +237,8 @@ type Audit struct {
 	More    bool     `json:"more"`
 	Next    uint64   `json:"next_index"`
 	Changes []Change `json:"changes"` // oldest first
+	// Gaps are the missing entries in the part of the log that this page covers, oldest first.
+	Gaps []LogGap `json:"gaps,omitempty"`
 }
 
 // Change is a command in the log that a client requested.

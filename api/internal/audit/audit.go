@@ -86,3 +86,10 @@ func LastApplied(d *Decisions) uint64 {
 	defer d.mu.Unlock()
 	return d.last
 }
+
+// Known returns the first index from which on all decisions are known.
+func Known(d *Decisions) uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.known
+}

@@ -43,6 +43,7 @@ type Log struct {
 	bytes      int
 	dropped    ID     // no event after it is missing
 	last       uint64 // index of the last entry
+	latest     Batch
 	generation uint64
 	changed    chan struct{} // closed at the next event; nil if no reader waits
 	jobs       map[uint64]map[chan struct{}]struct{}
@@ -89,6 +90,7 @@ func (l *Log) Applied(table *fsm.View, events []command.Event) {
 	records := recordsOf(l.table.Swap(table), table, events, l.show)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.latest = Batch{Index: table.Index(), Previous: l.last, Records: records}
 	if table.Generation() != l.generation {
 		l.begin(table) // IDs of another generation are invalid
 		l.dropped = ID{table.Index(), -1}
@@ -100,12 +102,28 @@ func (l *Log) Applied(table *fsm.View, events []command.Event) {
 	l.records = append(l.records, records...)
 	for _, r := range records {
 		l.bytes += r.bytes
+		l.latest.Bytes += r.bytes
 		if r.Job != 0 {
 			wake(l.jobs[r.Job])
 		}
 	}
 	l.shrink()
 	l.announce()
+}
+
+// Batch contains all events of an entry, also those for which the log has no room.
+type Batch struct {
+	Index    uint64
+	Previous uint64 // index of the lease table before the entry
+	Records  []*Record
+	Bytes    int // approximate memory of Records
+}
+
+// Latest returns the events of the last call of Applied.
+func Latest(l *Log) Batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.latest
 }
 
 // Restored resets the log to a state that was restored from a snapshot.

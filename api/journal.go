@@ -1,0 +1,160 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"rcd/api/internal/eventlog"
+	"rcd/api/internal/journal"
+	"rcd/fsm"
+	"rcd/internal/clock"
+	"rcd/raftnode/inspect"
+)
+
+const (
+	// journalPause is the time between two writes, so that a busy controller writes in batches.
+	journalPause = 250 * time.Millisecond
+	// journalRetry is the pause after a failed write.
+	journalRetry = 5 * time.Second
+
+	// maxJournalBacklog limits the memory of the entries that wait for a slow disk, in bytes.
+	maxJournalBacklog = 64 << 20
+	// backlogEntryBytes is the approximate memory of such an entry without its events.
+	backlogEntryBytes = 64
+)
+
+// JournalConfig describes the files of a Journal, and the controller whose entries they get.
+type JournalConfig struct {
+	Dir   string
+	LogID string                // is new whenever the controller starts with an empty Raft log
+	Spare func() (int64, error) // returns the free bytes of the disk above its reserve
+
+	RaftLog   func(since uint64, n int) (LogPage, error) // see Backend
+	Table     func() *fsm.View
+	Events    *EventLog
+	Decisions *Decisions
+	Logger    *slog.Logger
+}
+
+// Journal keeps the entries that a controller applies in files, as they are printed and with their effects.
+// Entries that it cannot write become a gap, which the responses name.
+type Journal struct {
+	config JournalConfig
+	dir    journal.Dir
+	reader *journal.Reader
+	writer *journal.Writer // only for Run; nil at the start and after an error
+	wake   chan struct{}
+
+	mu      sync.Mutex // guards the fields below; never held during I/O
+	backlog []eventlog.Batch
+	bytes   int
+}
+
+// NewJournal returns a journal. It does not access the disk.
+func NewJournal(config JournalConfig) *Journal {
+	dir := journal.Dir{Path: config.Dir, Log: config.LogID}
+	return &Journal{config: config, dir: dir, reader: journal.NewReader(dir), wake: make(chan struct{}, 1)}
+}
+
+// Applied queues the entry that Events and Decisions have just recorded. It never blocks.
+func (j *Journal) Applied() {
+	batch := eventlog.Latest(j.config.Events)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.bytes < maxJournalBacklog {
+		j.backlog = append(j.backlog, batch)
+		j.bytes += backlogEntryBytes + batch.Bytes
+	}
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run writes the queued entries until ctx ends, and then once more.
+func (j *Journal) Run(ctx context.Context) {
+	failing := false
+	for {
+		select {
+		case <-j.wake:
+		case <-ctx.Done():
+		}
+		last := ctx.Err() != nil
+		err := j.writeBacklog()
+		switch {
+		case last:
+			return
+		case err != nil && !failing:
+			j.config.Logger.Warn("cannot write the journal, so rc raft log will have a gap; check the disk", "dir", j.dir.Path, "err", err)
+		case err == nil && failing:
+			j.config.Logger.Info("the journal is written again", "dir", j.dir.Path)
+		}
+		failing = err != nil
+		pause := journalPause
+		if failing {
+			pause = journalRetry
+		}
+		_ = clock.Sleep(ctx, pause) // the next round is the last
+	}
+}
+
+// writeBacklog empties the backlog, also if it fails.
+func (j *Journal) writeBacklog() (err error) {
+	j.mu.Lock()
+	backlog := j.backlog
+	j.backlog, j.bytes = nil, 0
+	j.mu.Unlock()
+	defer func() {
+		if p := recover(); p != nil { // all controllers print the same entry, so all would crash
+			err = fmt.Errorf("print an entry: %v", p)
+		}
+		if err != nil {
+			j.writer = nil
+		}
+	}()
+	if len(backlog) == 0 {
+		return nil
+	}
+	if j.writer == nil {
+		if j.writer, err = journal.OpenWriter(j.dir, j.config.Spare); err != nil {
+			return err
+		}
+	}
+	for len(backlog) > 0 && backlog[0].Index <= j.writer.Last() { // applied again after a restart
+		backlog = backlog[1:]
+	}
+	if err := j.appendEntries(backlog); err != nil {
+		return err
+	}
+	return j.writer.Flush()
+}
+
+// appendEntries appends the entries of a backlog, and Raft's own entries between them. It omits the entries
+// that a snapshot has replaced: their effects are unknown, and they may never have been committed.
+func (j *Journal) appendEntries(backlog []eventlog.Batch) error {
+	if len(backlog) == 0 {
+		return nil
+	}
+	all := journal.Query{First: backlog[0].Previous + 1, Last: backlog[len(backlog)-1].Index}
+	for entry, err := range raftEntries(j.config.RaftLog, all) {
+		if err != nil {
+			return err
+		}
+		for backlog[0].Index < entry.Index {
+			backlog = backlog[1:]
+		}
+		switch next := backlog[0]; {
+		case entry.Index == next.Index:
+			err = j.writer.Append(printEntry(entry, next.Records, j.config.Decisions, j.config.Table()))
+		case entry.Index > next.Previous && entry.Kind != inspect.Command:
+			err = j.writer.Append(printEntry(entry, nil, nil, nil))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package api
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/api/internal/audit"
+	"rcd/api/internal/eventlog"
+	"rcd/api/internal/journal"
+	"rcd/fsm"
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/raftnode/inspect"
+	"rcd/wire"
+)
+
+// printEntry returns all that rc raft log, rc why and rc audit show of an entry, without secrets. decisions
+// is nil unless the entry has commands and is applied. Without a table, the lines have no Change.
+func printEntry(entry inspect.Entry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
+	lines := entryLines(entry)
+	out := printEvents(entry.Index, records)
+	out.Term, out.Uncommitted = entry.Term, entry.Uncommitted
+	out.Time, out.AppendedMS = lines[0].Time, unixMS(entry.Appended)
+	own := make([][]*eventlog.Record, len(lines))
+	for _, r := range records {
+		if r.Command >= 0 {
+			i := min(r.Command, len(lines)-1)
+			own[i] = append(own[i], r)
+		}
+	}
+	out.Lines = make([]journal.Line, len(lines))
+	for i, line := range lines {
+		if decisions != nil && line.Decision == "" {
+			line.Decision = audit.About(decisions, entry.Index, i)
+		}
+		printed := &out.Lines[i]
+		*printed = journal.Line{Kind: line.Kind, Summary: line.Summary, Decision: line.Decision}
+		printed.Text, printed.Routine = line.inWords(own[i])
+		addNames(printed, reflect.ValueOf(line.cmd.Body))
+		if table == nil || line.cmd.Caller == (command.Caller{}) {
+			continue
+		}
+		printed.Change = line.change(table)
+		if words := requestWords[line.cmd.Kind]; words != "" && line.Decision == wire.DecisionAccepted {
+			printed.Requester = words + cmp.Or(printed.Change.Who, "a token with the role "+printed.Change.Role)
+		}
+	}
+	return out
+}
+
+// printRecent is printEntry with the events and decisions that are still in memory.
+func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, table *fsm.View) *journal.Entry {
+	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > audit.LastApplied(decisions) {
+		return printEntry(entry, nil, nil, table)
+	}
+	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
+}
+
+// unixMS returns 0 for the zero time.
+func unixMS(at time.Time) int64 { return max(at.UnixMilli(), 0) }
+
+// printedKinds contains the events that filters and histories distinguish.
+var printedKinds = map[command.EventKind]journal.EventKind{
+	command.EventJobQueued:        journal.Queued,
+	command.EventJobPlaced:        journal.Placed,
+	command.EventJobEnded:         journal.Ended,
+	command.EventDeviceRecovered:  journal.Recovered,
+	command.EventJobAdopted:       journal.DeviceChanged,
+	command.EventDeviceState:      journal.DeviceChanged,
+	command.EventRecoveryWithheld: journal.DeviceChanged,
+	command.EventHostDrained:      journal.HostChanged,
+	command.EventHostUndrained:    journal.HostChanged,
+	command.EventAgentRegistered:  journal.HostChanged,
+	command.EventGeneration:       journal.Generation,
+}
+
+// printEvents returns an entry with only its events.
+func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
+	out := &journal.Entry{Index: index, Events: make([]journal.Event, len(records))}
+	for i, r := range records {
+		e := bareEvent(r)
+		e.Text, e.OfJobs = r.Sentence(), r.OfJobs()
+		if len(e.Devices) > 1 {
+			e.Long = r.Effect()
+		}
+		out.Events[i], out.AtMS = e, r.AtMS
+	}
+	return out
+}
+
+// bareEvent returns what is needed to select an event.
+func bareEvent(r *eventlog.Record) journal.Event {
+	e := journal.Event{Kind: printedKinds[r.Kind], Host: r.Host, Command: r.Command}
+	if r.Job != 0 {
+		e.Job = model.JobID(r.Job)
+	}
+	if r.Device != "" {
+		e.Devices = r.Devices()
+	}
+	return e
+}
+
+// addNames adds the jobs, devices and hosts that a command names to its line.
+func addNames(line *journal.Line, v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		addNames(line, v.Elem())
+	case reflect.Slice:
+		if kind := v.Type().Elem().Kind(); kind == reflect.Struct || kind == reflect.Pointer {
+			for i := range v.Len() {
+				addNames(line, v.Index(i))
+			}
+		}
+	case reflect.Struct:
+		for i, field := range fieldsOf(v.Type()) {
+			if !field.mayName {
+				continue
+			}
+			switch value := v.Field(i); field.Name {
+			case "Job", "Hold":
+				if value.CanUint() && value.Uint() != 0 {
+					line.Jobs = append(line.Jobs, model.JobID(value.Uint()))
+				}
+			case "Device", "Pinned":
+				host, _ := model.SplitDeviceID(value.String())
+				line.Devices, line.Hosts = withName(line.Devices, value.String()), withName(line.Hosts, host)
+			case "Host":
+				line.Hosts = withName(line.Hosts, value.String())
+			default:
+				addNames(line, value)
+			}
+		}
+	}
+}
+
+// withName adds a name to a set. A rejected command can have a name of any length.
+func withName(names []string, name string) []string {
+	if name == "" || len(name) > maxSummary || slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
+}
+
+// printedField is a field of a command, or of a struct in it.
+type printedField struct {
+	Name      string
+	Anonymous bool
+	label     string // max_runtime_s for MaxRuntimeS
+	mayName   bool   // addNames must inspect it
+}
+
+// printedFields contains the results of fieldsOf by type, because each controller prints each command.
+var printedFields sync.Map
+
+func fieldsOf(t reflect.Type) []printedField {
+	if known, ok := printedFields.Load(t); ok {
+		return known.([]printedField)
+	}
+	var fields []printedField
+	for f := range t.Fields() {
+		inner := f.Type
+		for inner.Kind() == reflect.Slice || inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		fields = append(fields, printedField{
+			Name: f.Name, Anonymous: f.Anonymous, label: strings.ToLower(wordStart.ReplaceAllString(f.Name, "${1}_${2}")),
+			mayName: inner.Kind() == reflect.Struct || slices.Contains([]string{"Job", "Hold", "Device", "Pinned", "Host"}, f.Name),
+		})
+	}
+	printedFields.Store(t, fields)
+	return fields
+}

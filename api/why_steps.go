@@ -1,0 +1,161 @@
+package api
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+
+	"rcd/api/internal/auth"
+	"rcd/api/internal/eventlog"
+	"rcd/api/internal/journal"
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// addSteps sets the last n steps that this controller knows, and what is missing among them.
+func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about LogFilter, n int) error {
+	walk, _ := s.newLogWalk() // the steps do not need the Raft log
+	end, _ := eventlog.End(s.backend.Events())
+	out.Steps, out.From = []wire.WhyStep{}, nil
+	for entry := range walk.entries(ctx, about.historyQuery(end.Index), s.fromEvents(about)) {
+		if text := about.stepText(entry); text != "" {
+			if len(out.Steps) == n {
+				out.From = new(out.Steps[n-1].Time)
+				break
+			}
+			out.Steps = append(out.Steps, wire.WhyStep{Index: entry.Index, Time: wireTime(entry.AtMS), Text: text})
+		}
+		if slices.ContainsFunc(entry.Events, about.submits) {
+			break
+		}
+		if out.From == nil && slices.ContainsFunc(entry.Events, beginsGeneration) {
+			out.From = new(wireTime(entry.AtMS)) // earlier steps may have been in a lost log
+		}
+	}
+	slices.Reverse(out.Steps)
+	out.Gaps = walk.gaps
+	for _, gap := range out.Gaps {
+		until := v.now.UTC()
+		if gap.Until != nil {
+			until = *gap.Until
+		}
+		if out.From == nil || out.From.Before(until) {
+			out.From = &until
+		}
+	}
+	out.Complete = out.From == nil
+	return walk.err
+}
+
+// historyQuery selects the history of the job or the device up to an index, newest first.
+func (f LogFilter) historyQuery(last uint64) journal.Query {
+	q := f.query(1, last)
+	q.Backward, q.Name = true, "history "+q.Name
+	q.Words = append(q.Words, journal.EventOf(journal.Generation))
+	if host, _ := model.SplitDeviceID(f.Device); host != "" {
+		q.Words = append(q.Words, journal.HostEvent(host))
+	}
+	q.Match = func(entry *journal.Entry) bool { return slices.ContainsFunc(entry.Events, f.inHistory) }
+	return q
+}
+
+// fromEvents returns the events in memory as a source for a historyQuery.
+func (s *server) fromEvents(about LogFilter) spanSource {
+	records, known := eventlog.All(s.backend.Events()), eventlog.Known(s.backend.Events())
+	return func(q journal.Query) iter.Seq[journal.Span] {
+		return func(yield func(journal.Span) bool) {
+			rest := journal.Span{First: max(q.First, known), Last: q.Last}
+			for _, r := range slices.Backward(records) {
+				index := r.ID.Index
+				if index > rest.Last || index < q.First {
+					continue
+				}
+				rest.FirstMS = r.AtMS
+				if !about.inHistory(bareEvent(r)) {
+					continue
+				}
+				entry := s.printStep(index, eventlog.OfEntry(records, index))
+				if !yield(journal.Span{First: index, Last: rest.Last, FirstMS: r.AtMS, Entry: entry}) {
+					return
+				}
+				rest.Last = index - 1
+			}
+			if rest.First <= rest.Last {
+				yield(rest)
+			}
+		}
+	}
+}
+
+// printStep prints an applied entry. It has no lines if the Raft log no longer contains it.
+func (s *server) printStep(index uint64, records []*eventlog.Record) *journal.Entry {
+	page, err := s.backend.RaftLog(index, 1)
+	if err != nil || len(page.Entries) == 0 || page.Entries[0].Index != index {
+		return printEvents(index, records)
+	}
+	return printEntry(page.Entries[0], records, s.backend.Decisions(), auth.Table(s.Access))
+}
+
+func beginsGeneration(e journal.Event) bool { return e.Kind == journal.Generation }
+
+// submits reports whether an event is the first of the job.
+func (f LogFilter) submits(e journal.Event) bool { return e.Kind == journal.Queued && f.isJob(e.Job) }
+
+// inHistory reports whether addSteps needs the entry of an event.
+func (f LogFilter) inHistory(e journal.Event) bool { return f.explains(e) || beginsGeneration(e) }
+
+// explains reports whether an event is a step of the job or the device.
+func (f LogFilter) explains(e journal.Event) bool {
+	if f.Job != 0 {
+		return f.isJob(e.Job)
+	}
+	switch e.Kind {
+	case journal.HostChanged:
+		host, _ := model.SplitDeviceID(f.Device)
+		return e.Host == host
+	case journal.Placed, journal.Ended, journal.Recovered, journal.DeviceChanged:
+		return f.event(e)
+	}
+	return false
+}
+
+// requestWords describes commands whose events do not contain who requested them.
+var requestWords = map[command.Kind]string{
+	command.KindJobChange:   "changed by ",
+	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
+}
+
+// stepText describes what an entry changed about the job or the device, and who requested it.
+func (f LogFilter) stepText(entry *journal.Entry) string {
+	var texts, by []string
+	commands := map[int]bool{}
+	for _, e := range entry.Events {
+		if !f.explains(e) && !f.freedBy(e, entry.Events) {
+			continue
+		}
+		commands[e.Command] = true
+		if e.Text != "" {
+			texts = append(texts, e.Text)
+		}
+	}
+	for i, line := range entry.Lines {
+		if line.Requester != "" && (commands[i] || f.names(line)) {
+			by = append(by, line.Requester)
+		}
+	}
+	if len(texts) > 0 && len(by) > 0 {
+		texts[len(texts)-1] += " (" + strings.Join(by, ", ") + ")"
+	}
+	return strings.Join(texts, "; ")
+}
+
+// freedBy reports whether an event is the end of the job that had a device before the job of the
+// filter got it in the same entry.
+func (f LogFilter) freedBy(e journal.Event, events []journal.Event) bool {
+	return f.Job != 0 && e.Kind == journal.Ended && e.Host != "" && slices.ContainsFunc(events, func(placed journal.Event) bool {
+		return placed.Kind == journal.Placed && f.isJob(placed.Job) &&
+			slices.ContainsFunc(placed.Devices, func(id string) bool { return slices.Contains(e.Devices, id) })
+	})
+}
