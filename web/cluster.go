@@ -27,6 +27,7 @@ type clusterPage struct {
 	Hosts     []wire.Host // first those that are not ready
 	MoreHosts int
 	Log       []logLine // newest first
+	Gaps      []wire.LogGap
 	Kind      string
 	Routine   bool   // the log includes routine entries
 	Paged     bool   // the log does not begin with the newest entry
@@ -109,6 +110,7 @@ func (p *clusterPage) addLog(log *wire.RaftLog, before uint64, q url.Values) {
 		e.Text = cmp.Or(e.Text, strings.Join(e.Effects, "; "), e.Summary, e.Kind) // an older controller has no text
 		p.Log = append(p.Log, logLine{e, at})
 	}
+	p.Gaps = log.Gaps
 	if p.Paged = before != 0; log.More {
 		q.Set("before", strconv.FormatUint(log.Next, 10))
 		p.Older = "/cluster?" + q.Encode() + "#log"

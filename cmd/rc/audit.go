@@ -17,6 +17,8 @@ type auditCmd struct {
 func (v *auditCmd) Run(a *app, c *client.Client) error {
 	o := client.AuditOptions{Who: v.Who, Since: localSince(v.Since)}
 	begun := false
+	var gaps gapNotes
+	defer gaps.flush(a)
 	return printPages(a, admin.ChangeListing, v.Output, v.Follow, func() ([]wire.Change, bool, error) {
 		page, err := c.Audit(a.ctx, v.Node, o)
 		if err != nil {
@@ -29,6 +31,10 @@ func (v *auditCmd) Run(a *app, c *client.Client) error {
 			begun = true
 		}
 		o.Index = page.Next
+		gaps.add(page.Node, page.Gaps)
+		if v.Follow && !page.More {
+			gaps.flush(a)
+		}
 		return page.Changes, page.More, nil
 	})
 }

@@ -103,6 +103,8 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 	if v.All {
 		o.Since, o.N = cmp.Or(o.Since, "1"), followN
 	}
+	var gaps gapNotes
+	defer gaps.flush(a)
 	return printPages(a, admin.EntryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
 		page, err := c.RaftLog(a.ctx, v.Node, o)
 		if err != nil {
@@ -113,6 +115,10 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		}
 		behind := (v.Follow || v.All) && page.Next > o.Index && len(page.Entries) >= o.N
 		o.Index = page.Next
+		gaps.add(page.Node, page.Gaps)
+		if v.Follow && !page.More && !behind {
+			gaps.flush(a)
+		}
 		entries := page.Entries
 		if v.Follow || behind { // the next page repeats those that are not applied yet
 			entries = slices.DeleteFunc(entries, func(e wire.RaftEntry) bool { return e.Index >= page.Next })
@@ -129,7 +135,7 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 
 // noteMissing reports the entries that the list lacks, given its first page.
 func (v *raftLogCmd) noteMissing(a *app, page *wire.RaftLog) {
-	if wire.KindNeedsEffects(v.Kind) && page.EffectsFrom > max(page.First, 1) {
+	if len(page.Gaps) == 0 && wire.KindNeedsEffects(v.Kind) && page.EffectsFrom > max(page.First, 1) {
 		a.logf("%s knows the effects only from index %d on; older entries of this kind are missing", page.Node, page.EffectsFrom)
 	}
 	since, err := strconv.ParseUint(cmp.Or(v.Since, "0"), 10, 64)

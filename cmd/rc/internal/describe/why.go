@@ -12,6 +12,9 @@ import (
 	"rcd/wire"
 )
 
+// GapAdvice follows the gaps in the log of a controller.
+const GapAdvice = "another controller may know more: use --node with an ID from rc raft peers"
+
 // PrintWhy prints a state and its history. Long sentences continue on the next line.
 func PrintWhy(w io.Writer, why *wire.Why, wide bool) error {
 	cols := term.TextWidth(w)
@@ -26,7 +29,7 @@ func PrintWhy(w io.Writer, why *wire.Why, wide bool) error {
 	if len(why.Steps) > 0 || !why.Complete {
 		text.WriteString("\n")
 	}
-	noted := why.Complete || why.From == nil
+	noted := why.Complete || why.From == nil || len(why.Gaps) > 0
 	gone := func() {
 		if !noted {
 			paragraph("", fmt.Sprintf("%s shows all entries only since %s; older ones may be missing.", why.Node, human.FullTime(why.From)))
@@ -44,6 +47,13 @@ func PrintWhy(w io.Writer, why *wire.Why, wide bool) error {
 		paragraph(first, step.Text+".")
 	}
 	gone()
+	if len(why.Gaps) > 0 {
+		var gaps []string
+		for _, gap := range why.Gaps {
+			gaps = append(gaps, gap.String())
+		}
+		paragraph("", why.Node+" lacks "+strings.Join(gaps, " and ")+"; "+GapAdvice+".")
+	}
 	_, err := io.WriteString(w, text.String())
 	return err
 }
