@@ -165,6 +165,8 @@ func TestAControllerRestoredFromASnapshotReportsWhatIsMissing(t *testing.T) {
 				table = inner
 				return inner
 			}
+			// Otherwise the journal would have the decision, from its next write on.
+			deps.Disk = func(string) (size, free int64, err error) { return 100 << 30, 0, nil }
 		},
 	})
 	c := &cluster{t: t, nodes: nodes}

@@ -168,7 +168,13 @@ func (s *season) measure() {
 	add("quotas", len(view.Quotas()))
 	add("webhooks", view.WebhookCount())
 	files := 0
-	s.must(filepath.WalkDir(s.nodes[0].Dir(), func(string, fs.DirEntry, error) error { files++; return nil }))
+	s.must(filepath.WalkDir(s.nodes[0].Dir(), func(path string, _ fs.DirEntry, _ error) error {
+		if filepath.Base(path) == "journal" { // it needs more years to reach its limit, which has its own test
+			return fs.SkipDir
+		}
+		files++
+		return nil
+	}))
 	add("files", files)
 	var memory runtime.MemStats
 	runtime.GC()
