@@ -62,3 +62,16 @@ func TestTheClusterShowsMembersAndThenTheLogInSentences(t *testing.T) {
 		}
 	}
 }
+
+func TestEachHistoryNamesItsGaps(t *testing.T) {
+	bodies, gaps := lab(1, 1, 1), []wire.LogGap{{First: 4, Last: 9}}
+	bodies["/v1/raft/log"] = wire.RaftLog{Gaps: gaps}
+	bodies["/v1/why/j-1"] = wire.Why{Gaps: gaps}
+	bodies["/v1/why/box0:gpu0"] = wire.Why{Gaps: gaps}
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	for _, path := range []string{"/cluster", "/jobs/j-1", "/devices/box0:gpu0"} {
+		if text := b.wordsOf(path); !strings.Contains(text, gaps[0].String()) {
+			t.Errorf("%s does not name %s:\n%s", path, gaps[0], text)
+		}
+	}
+}

@@ -126,6 +126,7 @@ type devicePage struct {
 	Lanes                template.HTML
 	Out                  []wire.Period // the last times out of the pool, newest first
 	Steps                []wire.WhyStep
+	Gaps                 []wire.LogGap // among Steps
 	Groups               []deviceGroup // one, with this device
 	Free, MayHold, Admin bool
 }
@@ -143,7 +144,7 @@ func (v *visit) device() (any, error) {
 		return nil, err
 	}
 	if why, err := v.Why(v.ctx, "", id, 10); err == nil {
-		p.Steps = why.Steps
+		p.Steps, p.Gaps = why.Steps, why.Gaps
 	}
 	for _, d := range timeline.Devices {
 		for _, period := range slices.Backward(d.Periods) {

@@ -18,6 +18,7 @@ import (
 type jobPage struct {
 	*wire.JobView
 	Steps   []wire.WhyStep
+	Gaps    []wire.LogGap // among Steps
 	Hold    bool
 	Active  bool
 	Mine    bool // the person may stop it
@@ -105,7 +106,7 @@ func (v *visit) job() (any, error) {
 		func() error {
 			why, err := v.Why(v.ctx, "", j.ID, 20)
 			if err == nil {
-				p.Steps = why.Steps
+				p.Steps, p.Gaps = why.Steps, why.Gaps
 			}
 			return nil
 		},
