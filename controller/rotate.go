@@ -25,7 +25,7 @@ func (c *Controller) RotateCA(ctx context.Context, record func(pin string) error
 	if c.nextSecret == "" {
 		c.nextSecret, c.nextLinks = rand.Text()+rand.Text(), nil
 	}
-	return c.rotateToNext(ctx, record)
+	return c.rotateToNext(ctx, record, "rc ca rotate")
 }
 
 // RotateCATo implements api.KeyBackend.
@@ -34,11 +34,12 @@ func (c *Controller) RotateCATo(ctx context.Context, secret string, record func(
 	defer c.rotating.Unlock()
 	c.nextSecret, c.nextLinks = secret, nil
 	defer func() { c.nextSecret = "" }() // also after a failure, RotateCA must create a new one
-	return c.rotateToNext(ctx, record)
+	return c.rotateToNext(ctx, record, "rc ca rotate with the same --key-file")
 }
 
-// rotateToNext makes nextSecret the secret of the cluster. The caller holds rotating.
-func (c *Controller) rotateToNext(ctx context.Context, record func(pin string) error) (wire.CA, error) {
+// rotateToNext makes nextSecret the secret of the cluster. retry is the command that completes a partial
+// replacement. The caller holds rotating.
+func (c *Controller) rotateToNext(ctx context.Context, record func(pin string) error, retry string) (wire.CA, error) {
 	secret := c.nextSecret
 	next, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -54,7 +55,7 @@ func (c *Controller) rotateToNext(ctx context.Context, record func(pin string) e
 	}
 	for _, step := range []api.CAStep{api.UseCA, api.OnlyCA} {
 		if err := c.setCAs(ctx, api.SetCA{Step: step, Secret: secret, Links: c.nextLinks}); err != nil {
-			return wire.CA{}, fmt.Errorf("%w; the CA is replaced in part, and all controllers can still connect; run rc ca rotate again when they respond", err)
+			return wire.CA{}, fmt.Errorf("%w; the CA is replaced in part, and all controllers can still connect; run %s again when they respond", err, retry)
 		}
 	}
 	c.nextSecret = ""

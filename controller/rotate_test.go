@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -140,4 +141,15 @@ func TestCAIsReplacedAfterAPartialReplacement(t *testing.T) {
 	if len(pins) != 1 {
 		t.Errorf("the controllers use %d CAs", len(pins))
 	}
+}
+
+func TestAPartialReplacementWithAKeyAdvisesThatKey(t *testing.T) {
+	c := start(t)
+	polling.NoError(t, "the advice", func() error { // on a busy machine, the first step can fail
+		_, err := c.nodes[0].Controller.RotateCATo(t.Context(), strings.Repeat("k", 32), func(string) error { return c.nodes[1].Stop() })
+		if err == nil || !strings.Contains(err.Error(), "--key-file") {
+			return fmt.Errorf("%v, want an error with --key-file", err)
+		}
+		return nil
+	})
 }
