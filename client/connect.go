@@ -48,7 +48,7 @@ func LoadOptions(context string) (Options, error) {
 	if conf.Err != nil {
 		return Options{}, conf.Err
 	}
-	stored := login.NewUpdater(os.Getenv, conf.Pin)
+	stored := login.NewUpdater(os.Getenv, conf.Pin, conf.Controllers)
 	return Options{
 		Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin, Submitter: conf.Submitter,
 		PinChanged: stored.SetPin, ControllersChanged: stored.SetControllers,

@@ -72,7 +72,7 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 		return nil, conf.Err
 	}
 	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
-	stored := login.NewUpdater(conf.Env, conf.Pin)
+	stored := login.NewUpdater(conf.Env, conf.Pin, conf.Controllers)
 	o.PinChanged, o.ControllersChanged = stored.SetPin, stored.SetControllers
 	if o.Clock == nil {
 		o.Clock = conf.Clock
@@ -129,7 +129,7 @@ func (conf Config) UpdateAddresses(ctx context.Context) {
 	for _, p := range peers {
 		addresses = append(addresses, p.Address)
 	}
-	login.Update(conf.Env, conf.Pin, func(c *login.Cluster) { c.Controllers = addresses })
+	login.NewUpdater(conf.Env, conf.Pin, conf.Controllers).SetControllers(addresses)
 }
 
 // ReplaceFile replaces the content of a file. It follows links and keeps the mode,
