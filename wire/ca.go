@@ -1,0 +1,16 @@
+package wire
+
+// CA is the response to GET /v1/ca: the certificate authority of the cluster. Neither field is
+// secret.
+type CA struct {
+	Pin         string `json:"pin"`         // SHA-256 of the public key, in hexadecimal digits
+	Certificate string `json:"certificate"` // PEM
+	// KeyStale, after a replacement: the configuration of the leader has a cluster key that is not the
+	// secret of this CA, so it cannot add a controller.
+	KeyStale bool `json:"key_stale,omitempty"`
+}
+
+// CARequest is the body of PUT /v1/ca.
+type CARequest struct {
+	Secret string `json:"secret"` // the new cluster key, at least 32 characters
+}
