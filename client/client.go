@@ -70,6 +70,10 @@ type Options struct {
 	// Dial opens connections; nil means TCP. It must return soon after its context ends.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
+	// AddressFile, unless it is "", keeps the IP addresses of Controllers for later clients, which use them while
+	// name servers do not respond. It has no effect with Dial.
+	AddressFile string
+
 	// Notify, if not nil, receives notices for the user. Calls are not concurrent.
 	Notify func(Notice)
 
@@ -146,7 +150,7 @@ func New(o Options) (*Client, error) {
 		c.pinned = o.Pin.Follow(o.PinChanged)
 	}
 	if c.dial == nil {
-		c.dial = (&dial.Dialer{Timeout: connectTimeout}).DialContext
+		c.dial = (&dial.Dialer{Timeout: connectTimeout, File: o.AddressFile}).DialContext
 	}
 	if c.retryTimeout <= 0 {
 		c.retryTimeout = DefaultRetryTimeout

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -146,6 +147,7 @@ func (d *Dialer) save() {
 		text, _ := json.Marshal(d.known) // strings cannot fail
 		d.unsaved, d.saving = false, true
 		d.mu.Unlock()
+		_ = os.MkdirAll(filepath.Dir(d.File), 0o700)
 		_ = durable.WriteFile(d.File, text, 0o600)
 		d.mu.Lock()
 		d.saving = false

@@ -77,6 +77,10 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 	if o.Clock == nil {
 		o.Clock = conf.Clock
 	}
+	// Without a pin, the token could reach a machine that has since got such an address.
+	if cache, err := os.UserCacheDir(); err == nil && conf.Context != "" && conf.Pin != (pki.Pin{}) {
+		o.AddressFile = filepath.Join(cache, "rc", "addresses.json")
+	}
 	c, err := client.New(o)
 	if err != nil {
 		return nil, &failure.Usage{Text: conf.From.Controllers + ": " + err.Error(), Verb: "context"}
