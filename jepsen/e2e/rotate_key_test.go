@@ -11,9 +11,10 @@ import (
 func TestARotatedKeyAddsAController(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 2, Devices: 1})
-	if _, stderr, code := c.exitOf("", "ca", "rotate"); code != 0 || !strings.Contains(stderr, "--key-file") {
-		t.Errorf("exit code %d, want 0 and the remedy for the stale key: %s", code, stderr)
-	}
+	polling.True(t, "a rotation with the remedy for the stale key", func() bool { // refused while a member is silent
+		_, stderr, code := c.exitOf("", "ca", "rotate")
+		return code == 0 && strings.Contains(stderr, "--key-file")
+	})
 	added := c.Add()
 	polling.True(t, "the remedy in the log of the new controller", func() bool {
 		log, _ := os.ReadFile(added.logPath)
