@@ -109,7 +109,8 @@ func (b *bulkLink) serve(ctx context.Context, l *Link, to Route, term uint64, id
 	}
 	// For one more round trip, requests arrive that the leader has sent before it had this session. The
 	// dial has taken three.
-	defer time.AfterFunc(time.Since(begun)/2, func() { b.dialed(id) }).Stop()
+	settled := time.AfterFunc(time.Since(begun)/2, func() { b.dialed(id) })
+	defer settled.Stop()
 	return serveStreams(ctx, l, t)
 }
 
