@@ -291,6 +291,9 @@ type Device struct {
 	// HandOverAtMS is the uptime until which a device without a lease waits for the other hosts of its last job; 0: it
 	// does not.
 	HandOverAtMS int64 `cbor:"314,keyasint,omitempty"`
+	// Permanent: a service that has no time limit and never yields has the device, so no reservation counts
+	// on it. It is set from feature level 5 on.
+	Permanent bool `cbor:"655,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.

@@ -43,6 +43,7 @@ type slot struct {
 	inPool    bool
 	freeAtMS  int64 // see freeAt
 	hasVictim bool
+	permanent bool
 }
 
 // host is a host with at least one device.

@@ -226,7 +226,7 @@ func compareOptions(a, b option) int {
 }
 
 // firstReservation reserves the set that becomes free first for the first job that needs several devices
-// and could run if every device of the pool were free.
+// and could run if every device of the pool were free, except the permanent ones.
 func (o *oracle) firstReservation(jobs []*model.Job) *reserved {
 	for _, j := range jobs {
 		needs := needsOf(j)
@@ -234,7 +234,7 @@ func (o *oracle) firstReservation(jobs []*model.Job) *reserved {
 			continue
 		}
 		var options []option
-		for name, devices := range o.hosts(func(d *model.Device) bool { return d.InPool() && o.fits(j, d) }) {
+		for name, devices := range o.hosts(func(d *model.Device) bool { return d.InPool() && !d.Permanent && o.fits(j, d) }) {
 			if len(devices) < needs.perHost {
 				continue
 			}
@@ -528,6 +528,7 @@ func drawDevice(t *rapid.T, id int) *model.Device {
 	d.Drain = drawDrain(t)
 	if d.State == model.DeviceBusy {
 		d.Lease, d.FreeByMS = 1, drawEnd(t)
+		d.Permanent = d.FreeByMS == 0 && rapid.Bool().Draw(t, "permanent")
 	}
 	if d.State != model.DeviceReady {
 		d.Absent = rapid.IntRange(0, 3).Draw(t, "absent") == 0
@@ -624,9 +625,10 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 							continue // that is never ready
 						}
 						d.State = rapid.SampledFrom([]model.DeviceState{model.DeviceReady, model.DeviceReady, model.DeviceBusy, model.DeviceUnhealthy}).Draw(t, "state")
-						d.Lease, d.FreeByMS = 0, 0
+						d.Lease, d.FreeByMS, d.Permanent = 0, 0, false
 						if d.State == model.DeviceBusy {
 							d.Lease, d.FreeByMS = 1, drawEnd(t)
+							d.Permanent = d.FreeByMS == 0 && rapid.Bool().Draw(t, "permanent")
 						}
 						d.Drain = drawDrain(t)
 						o.put(&d)

@@ -76,6 +76,7 @@ func (f *fleet) setRow(slot int, d *model.Device) {
 	s := &f.slots[slot]
 	s.device, s.inPool = d, d != nil && d.InPool()
 	s.hasVictim = d != nil && d.Victim != nil
+	s.permanent = d != nil && d.Permanent
 	if d != nil {
 		s.freeAtMS = freeAt(d, false)
 	}

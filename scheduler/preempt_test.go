@@ -330,6 +330,7 @@ func TestPreemptsLikeTheOracle(t *testing.T) {
 		for id := range 12 {
 			d := drawDevice(t, id)
 			d.State, d.Lease, d.FreeByMS, d.Absent, d.Drain = model.DeviceReady, 0, 0, false, nil
+			d.Permanent = false
 			o.put(d)
 			s.PutDevice(d)
 		}

@@ -317,9 +317,9 @@ func (s *Scheduler) firstClaim(of func(*class, *band) (*lane, Turn)) claim {
 	}
 }
 
-// possible reports whether the jobs of a band could run if every device of the pool were free.
+// possible reports whether the jobs of a band could run if every device that they can reserve were free.
 func (s *Scheduler) possible(c *class, b *band) bool {
-	return s.fleet.enough(c.needs, func(slot int) bool { return s.couldUse(c, b, slot) })
+	return s.fleet.enough(c.needs, func(slot int) bool { return s.canReserve(c, b, slot) })
 }
 
 // enough reports whether enough hosts have enough devices that satisfy a condition.
@@ -344,6 +344,11 @@ func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
 // couldUse reports whether a device of the pool could run the jobs of a band when it is free.
 func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
 	return s.suits(c, b, slot) && (!c.restricted || !s.fleet.bars(&c.needs.only, slot) && !s.shuns(c, b, slot))
+}
+
+// canReserve is couldUse without the devices that never become free.
+func (s *Scheduler) canReserve(c *class, b *band, slot int) bool {
+	return !s.fleet.slots[slot].permanent && s.couldUse(c, b, slot)
 }
 
 // suits is couldUse without the restriction of the class.
@@ -383,7 +388,7 @@ func (s *Scheduler) rankOf(h *host) setRank {
 	ends := make([]int64, 0, 16) // on the stack
 	free, victims := 0, false
 	for _, slot := range h.slots {
-		if s.couldUse(r.class, r.band, slot) {
+		if s.canReserve(r.class, r.band, slot) {
 			victims = victims || s.fleet.slots[slot].hasVictim
 			at := s.reservedFreeAt(slot)
 			ends = append(ends, at)
@@ -441,7 +446,7 @@ func (s *Scheduler) reserveBest() {
 		var free, rest []int
 		for _, slot := range h.slots {
 			switch {
-			case !s.couldUse(r.class, r.band, slot):
+			case !s.canReserve(r.class, r.band, slot):
 			case r.binds() && s.vacancyOf(slot).at(s.nowMS) > r.untilMS:
 			case f.open.has(slot):
 				free = append(free, slot)

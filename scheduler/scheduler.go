@@ -265,7 +265,7 @@ func (s *Scheduler) PutDevice(d *model.Device) {
 // SetDeviceState is PutDevice for a change of the state only.
 func (s *Scheduler) SetDeviceState(d *model.Device) {
 	slot, was := s.fleet.setState(d)
-	if was.InPool() != d.InPool() {
+	if was.InPool() != d.InPool() || was.Permanent != d.Permanent {
 		s.reserve.poolChanged()
 	}
 	s.deviceChanged(slot, d.Free() || opens(was, d))

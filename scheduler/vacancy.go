@@ -40,7 +40,7 @@ func (s *Scheduler) vacancyOfHost(h *host) vacancy {
 	r := &s.reserve
 	earliest, latest := make([]int64, 0, 16), make([]int64, 0, 16) // on the stack
 	for _, slot := range h.slots {
-		if s.couldUse(r.class, r.band, slot) {
+		if s.canReserve(r.class, r.band, slot) {
 			v := s.vacancyOf(slot)
 			earliest, latest = append(earliest, v.earliestMS), append(latest, v.latestMS)
 		}
