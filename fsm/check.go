@@ -57,6 +57,7 @@ func (m *Machine) Check() error {
 		c.service(s)
 	}
 	c.preemption()
+	c.permanent()
 	c.waits()
 	c.indexes()
 	sched := newScheduler(v) // its results do not depend on earlier entries

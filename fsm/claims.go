@@ -57,6 +57,7 @@ func (t *txn) followClaim(old, now *model.Job) {
 		if d := t.devices.get(id); d != nil && d.ClaimedBy == now.Number { // it may have been retired
 			row := *d
 			row.ClaimedBy, row.ClaimedUntilMS = 0, 0
+			row.Permanent = false
 			t.putDevice(row)
 		}
 	}
@@ -65,6 +66,7 @@ func (t *txn) followClaim(old, now *model.Job) {
 		row := *t.mustDevice(id)
 		assert(row.ClaimedBy == 0, "a device has one claim")
 		row.ClaimedBy, row.ClaimedUntilMS = now.Number, untilMS
+		row.Permanent = now.HasKeptClaim() && t.isPermanent(now)
 		t.putDevice(row)
 	}
 }

@@ -47,14 +47,19 @@ func (t *txn) hostDrain(b *command.HostDrain) outcome {
 	return outcome{}
 }
 
-// preemptDrained preempts the background work on a drained host. Without a deadline it also replaces the jobs of
-// services, which would never end. For a host that goes down, see shutdown.go.
+// preemptDrained preempts the background work on a drained host. The jobs of services would never end: see
+// service_drain.go; below feature level 5, a drain without a deadline replaces them at once.
+// For a host that goes down, see shutdown.go.
 func (t *txn) preemptDrained(a *model.Agent) {
 	if shuttingDown(a) || t.meta.Feature < command.LevelResults {
 		return
 	}
 	for _, j := range t.LiveJobsOn(a.Host) {
 		j = t.mustJob(j.Number)
+		if j.Serves != nil && !j.Preemptible && t.meta.Feature >= command.LevelServed {
+			t.beginLeaving(j)
+			continue
+		}
 		endless := j.Serves != nil && a.DrainEndUptimeMS == 0
 		if (j.Preemptible || endless) && !j.KillRequested {
 			t.stopForDrain(j)

@@ -53,6 +53,11 @@ func (t *txn) endBy(j *model.Job) int64 {
 	if j.KeepS == 0 {
 		return 0
 	}
+	return t.limitEndMS(j)
+}
+
+// limitEndMS is endBy for any job that has its lease.
+func (t *txn) limitEndMS(j *model.Job) int64 {
 	freeByMS := t.mustDevice(j.Devices[0]).FreeByMS
 	if freeByMS == 0 {
 		return 0
@@ -93,11 +98,7 @@ func (t *txn) keep(j *model.Job, b *command.JobFinish, endByMS int64) {
 		t.putJob(failed)
 		return
 	}
-	t.meta.LastJob++
-	hold.Number, failed.KeptBy = t.meta.LastJob, t.meta.LastJob
-	t.putJob(failed)
-	t.emit(command.Event{Kind: command.EventJobQueued, Job: hold.Number})
-	t.claim(t.putJob(hold), failed.Devices)
+	hold.Number = t.putKeptHold(failed, hold)
 	if !t.meta.Webhooks {
 		return
 	}
@@ -107,6 +108,16 @@ func (t *txn) keep(j *model.Job, b *command.JobFinish, endByMS int64) {
 	} else {
 		t.dropWebhook()
 	}
+}
+
+// putKeptHold stores the hold of a failed job with its claim, and returns its number.
+func (t *txn) putKeptHold(failed, hold model.Job) uint64 {
+	t.meta.LastJob++
+	hold.Number, failed.KeptBy = t.meta.LastJob, t.meta.LastJob
+	t.putJob(failed)
+	t.emit(command.Event{Kind: command.EventJobQueued, Job: hold.Number})
+	t.claim(t.putJob(hold), failed.Devices)
+	return hold.Number
 }
 
 // holdAfter returns the row of the hold for a failed job, without a number. The jobs inside start as those
@@ -346,6 +357,10 @@ func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
 		return outcome{}
 	}
 	if mostS := longestLimitS(j, l.AcquiredUptimeMS); limitS > mostS {
+		if j.Serves != nil {
+			return reject(command.NotExtendable, "job %s has inherited the time limit of an earlier job of service %s; %slet the service queue again at that limit",
+				j.ID(), j.Serves.Service, lessOr(mostS-j.MaxRuntimeS))
+		}
 		return reject(command.NotExtendable, "%s %s has the devices of a failed job, and must end within the time limit of that; %squeue a new job",
 			j.Kind, j.ID(), lessOr(mostS-j.MaxRuntimeS))
 	}

@@ -143,6 +143,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		t.begin(l) // the host has reported the job, and the lease continues
 		l = t.mustLease(row.Lease)
 	}
+	t.finished = t.inheritanceOf(j)
 	endByMS, handOverAtMS := t.endBy(&row), t.handOverAtMS(j)
 	t.leaveLease(l, row.Number, func(t *txn, d *model.Device) {
 		updateState(t, d)

@@ -71,6 +71,7 @@ func (t *txn) featureRaise(b *command.FeatureRaise) outcome {
 	t.beginTurns(before)
 	t.beginQueueKeys(before)
 	t.sched = newScheduler(t.View) // the next pass considers everything
+	t.beginPermanent()
 	t.emit(command.Event{Kind: command.EventFeature, Reason: strconv.FormatUint(uint64(b.Level), 10)})
 	return outcome{}
 }

@@ -35,7 +35,7 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 		d := *t.mustDevice(id)
 		assert(d.Free() && d.Lease == 0 && d.Host == lease.Host, "only free devices of one host can be placed on")
 		d.State, d.Lease, d.HighestLease = model.DeviceBusy, lease.Number, lease.Number
-		d.Victim = newVictim(&job, t.UptimeMS())
+		d.Victim, d.Permanent = newVictim(&job, t.UptimeMS()), t.isPermanent(&job)
 		if byMS := t.freeBy(&job); byMS != 0 {
 			d.FreeByMS = byMS
 		}
@@ -137,6 +137,9 @@ func (t *txn) leaveLease(l *model.Lease, job uint64, after func(*txn, *model.Dev
 		d := *was
 		if last {
 			d.Lease, d.FreeByMS, d.Victim = 0, 0, nil
+		}
+		if i == 0 && d.ClaimedBy == 0 {
+			d.Permanent = false
 		}
 		after(t, &d)
 		t.putDevice(d)

@@ -37,11 +37,14 @@ func (t *txn) serviceSet(b *command.ServiceSet) outcome {
 	if a := t.acceptService(&row); a.Code != command.OK {
 		return a
 	}
+	var in inheritance
 	if old != nil {
+		in = t.inheritanceOfService(old)
+		t.allowCorrection(&row, old)
 		t.endJobOf(old, "service "+row.Name+" was set again", model.KillReplaced)
 		t.work.unread = append(t.work.unread, old.Spec.Sources()...)
 	}
-	return outcome{jobs: []uint64{t.startService(row, "").Job}}
+	return outcome{jobs: []uint64{t.startServiceWith(row, "", in).Job}}
 }
 
 // checkServiceOwner rejects a service whose name another user has, or for which there is no room. old is nil
@@ -230,7 +233,7 @@ func (c *checker) service(s *model.Service) {
 		c.found("service %s is %s, and restarts at %d", s.Name, s.State, s.RestartUptimeMS)
 	case s.SleptFor != 0 && s.State != model.ServiceSleeping && s.State != model.ServiceRestarting:
 		c.found("service %s is %s, and sleeps for job %d", s.Name, s.State, s.SleptFor)
-	case s.FailedStarts > model.MaxFailedStarts:
+	case s.FailedStarts > model.MaxFailedStarts && !s.Proven:
 		c.found("service %s has %d failed starts", s.Name, s.FailedStarts)
 	case len(s.Spec.SecretValues()) < len(s.Spec.Secrets):
 		c.found("service %s lacks the value of a secret", s.Name)

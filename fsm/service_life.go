@@ -6,6 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // The job of a service is ended by the same code as any other. putJob notes each change of it, and
@@ -17,6 +18,10 @@ const (
 	firstPauseMS   = secondMS
 	longestPauseMS = 5 * minuteMS
 	steadyMS       = 10 * minuteMS
+	// The failed starts of a specification that was once ready probably have an outside cause, such as a
+	// file server. Their pauses grow to longestRetryPauseMS, and it fails after longestFailingMS.
+	longestRetryPauseMS = hourMS
+	longestFailingMS    = dayMS
 	// longestYieldMS limits the wait of a woken service for jobs that do not end. It is twice the time that
 	// hosts give open requests.
 	longestYieldMS = 10 * minuteMS
@@ -45,6 +50,9 @@ func (t *txn) enterState(row model.Service, state model.ServiceState, reason str
 	if state != model.ServiceReady {
 		row.Listener = ""
 	}
+	if state == model.ServiceStopped {
+		row.Correctable, row.CorrectByMS = false, 0
+	}
 	s, _ := t.services.put(row)
 	text := state.String()
 	if reason != "" {
@@ -57,6 +65,17 @@ func (t *txn) enterState(row model.Service, state model.ServiceState, reason str
 // startService queues the next job of a service. The limits of the queue do not apply: a restart has no client
 // that could try again, and the number of services is limited.
 func (t *txn) startService(row model.Service, reason string) *model.Service {
+	var in inheritance
+	if t.HoldOf(&row) != nil {
+		in = t.inheritanceOfService(&row)
+		t.endJobOf(&row, "service "+row.Name+" starts again", model.KillReplaced)
+	}
+	return t.startServiceWith(row, reason, in)
+}
+
+// startServiceWith is startService for a job that takes over devices, if they fit.
+func (t *txn) startServiceWith(row model.Service, reason string, in inheritance) *model.Service {
+	t.creditReadiness(&row)
 	if row.Restored {
 		return t.enterState(row, model.ServiceStopped, stoppedByRestore)
 	}
@@ -73,16 +92,41 @@ func (t *txn) startService(row model.Service, reason string) *model.Service {
 	j := t.newJob(&spec, row.Identity)
 	j.AdminPriority = row.AdminPriority
 	j.Large = t.isLarge(&j, t.UptimeMS(), 0)
+	if row.SleptFor != 0 && t.meta.Feature >= command.LevelServed {
+		t.moveBeforeOwn(&j)
+	}
 	t.meta.LastJob++
 	j.Number = t.meta.LastJob
 	t.emit(command.Event{Kind: command.EventJobQueued, Job: j.Number})
-	t.putJob(j)
+	t.putHeir(j, in)
 	row.Job, row.WasReady = j.Number, false
+	row.Leaving = false
 	return t.enterState(row, model.ServiceStarting, reason)
 }
 
-// endJobOf cancels or kills the job of a service. The caller then changes the service.
+// moveBeforeOwn gives the new job of a woken service the place before the queued jobs of its owner, which may be
+// its callers. Jobs at a gate count, because they keep their places. It gets at least the priority of the first,
+// because with a lower one it would delay their turns.
+func (v *View) moveBeforeOwn(j *model.Job) {
+	first, party := j, scheduler.PartyOf(j)
+	for _, other := range v.jobsAt(&v.byState, int64(model.JobQueued)) {
+		if other.QueueAtMS <= first.QueueAtMS && other.Serves == nil && scheduler.PartyOf(other) == party {
+			first = other
+		}
+	}
+	if first == j {
+		return
+	}
+	j.Priority = max(j.Priority, first.Priority)
+	j.QueueAtMS = first.QueueAtMS - 1
+	j.QueuedUptimeMS -= v.queueKey(j.QueuedUptimeMS, j.Priority) - j.QueueAtMS
+}
+
+// endJobOf cancels or kills the job of a service, or releases its hold. The caller then changes the service.
 func (t *txn) endJobOf(s *model.Service, reason string, cause model.KillCause) {
+	if hold := t.HoldOf(s); hold != nil {
+		t.killJob(hold, reason, model.KillRelease, false)
+	}
 	if j := t.jobs.get(s.Job); j != nil && s.State.HasJob() && !j.State.Terminal() {
 		t.endServing(j, reason, cause)
 	}
@@ -173,9 +217,13 @@ func (t *txn) settleServices() bool {
 	changed := takeAll(&t.changedServing)
 	for _, number := range changed {
 		j := t.jobs.get(number)
+		if j == nil {
+			continue
+		}
+		t.updatePermanent(j)
 		if s := t.servedBy(j); s != nil {
 			t.followJob(*s, j)
-		} else if j != nil && !j.State.Terminal() && !j.KillRequested { // an attempt of a lost lease table
+		} else if !j.State.Terminal() && !j.KillRequested { // an attempt of a lost lease table
 			t.endServing(j, "it is no longer the job of service "+j.Serves.Service, model.KillReplaced)
 		}
 	}
@@ -205,35 +253,78 @@ func (t *txn) followEnd(s model.Service, j *model.Job) {
 	if j.State == model.JobSucceeded && !j.CutShort { // for a server, that is no success
 		reason = j.ID() + ": exited with code 0"
 	}
+	t.creditReadiness(&s)
 	switch {
 	case s.Restored:
 		t.enterState(s, model.ServiceStopped, stoppedByRestore)
-		return
 	case j.End == model.EndDependency || j.End == model.EndNoDevice: // the next one would end in the same way
 		t.enterState(s, model.ServiceFailed, reason)
-		return
 	case !s.WasReady:
-		s.FailedStarts++
+		t.followFailedStart(s, j, reason)
 	case j.End == model.EndTimedOut || j.CutShort:
 		s.Exits = 0
 		t.startService(s, reason)
-		return
-	case j.FinishedAtMS-j.StartedAtMS >= steadyMS:
-		s.Exits = 0
+	default:
+		t.followCrash(s, j, reason)
 	}
-	if s.FailedStarts >= model.MaxFailedStarts {
-		t.enterState(s, model.ServiceFailed, fmt.Sprintf("%d starts in a row never became ready; %s", s.FailedStarts, reason))
-		return
-	}
-	pauseMS := restartPauseMS(s.Exits)
-	s.Exits++
-	t.restartAfter(s, pauseMS, reason)
 }
 
-// restartPauseMS returns the pause of a service whose jobs have exited that often before.
-func restartPauseMS(exits uint32) int64 {
+// creditReadiness updates a service whose job is ending or has ended, if that was ready.
+func (v *View) creditReadiness(s *model.Service) {
+	if v.meta.Feature < command.LevelServed || !s.WasReady {
+		return
+	}
+	s.Proven, s.FailingSinceMS = true, 0
+	s.Correctable, s.CorrectByMS = false, 0
+	if v.isSteady(s) {
+		s.Exits = 0
+	}
+}
+
+// isSteady reports whether the job of a service has been ready for steadyMS.
+func (v *View) isSteady(s *model.Service) bool {
+	return s.State == model.ServiceReady && v.NowMS()-s.SinceMS >= steadyMS
+}
+
+// followCrash restarts a service whose job was ready. Unless it is in a crash loop, it keeps its devices.
+func (t *txn) followCrash(s model.Service, j *model.Job, reason string) {
+	if t.meta.Feature < command.LevelServed && j.FinishedAtMS-j.StartedAtMS >= steadyMS {
+		s.Exits = 0
+	}
+	in := t.inheritanceOfEnded(j)
+	if s.Exits > 0 || !t.canInherit(&s, in) {
+		t.pause(s, longestPauseMS, reason)
+		return
+	}
+	if !t.isSteady(&s) {
+		s.Exits++
+	}
+	t.startServiceWith(s, reason, in)
+}
+
+// followFailedStart changes a service whose job has ended without having been ready.
+func (t *txn) followFailedStart(s model.Service, j *model.Job, reason string) {
+	s.FailedStarts++
+	t.holdForCorrection(&s, j)
+	if s.Proven && s.FailedStarts == 1 {
+		s.FailingSinceMS = t.UptimeMS()
+	}
+	switch {
+	case s.Proven && t.UptimeMS()-s.FailingSinceMS < longestFailingMS:
+		t.pause(s, longestRetryPauseMS, reason)
+	case s.FailedStarts < model.MaxFailedStarts: // a proven one may have spent the time in the queue
+		t.pause(s, longestPauseMS, reason)
+	default:
+		t.enterState(s, model.ServiceFailed, fmt.Sprintf("%d starts in a row never became ready; %s", s.FailedStarts, reason))
+	}
+}
+
+// pause counts an exit, and restarts a service after a time that doubles with each, up to longestMS.
+func (t *txn) pause(s model.Service, longestMS int64, reason string) {
 	const enough = 20 // doublings to exceed the longest pause
-	return min(firstPauseMS<<min(exits, enough), longestPauseMS)
+	pauseMS := min(int64(firstPauseMS)<<min(s.Exits, enough), longestMS)
+	s.Exits++
+	t.restartAfter(s, pauseMS, reason)
 }
 
 // noteWasReady records that a job had become ready. A job that ends soon is in no sweep.

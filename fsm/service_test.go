@@ -158,6 +158,7 @@ func TestARestartIsNotLostToAFullQueue(t *testing.T) {
 	l.refused(command.QueueFull, serviceOf("other", selecting("vram")))
 	l.ok(configured("max_queued", 1))
 	l.ok(exited(j, "i1", 1))
+	l.failStart()
 	for l.one(submit(selecting("vram"))).Code == command.OK {
 	}
 	atMS, _ := l.m.View().SweepAtMS()
@@ -174,6 +175,9 @@ func TestThePauseOfAServiceIsShortAgainAfterItHasServed(t *testing.T) {
 		l.ok(unused(0, j))
 		l.advanceMS(servedMS)
 		l.ok(exited(j, "i1", 1))
+		if l.m.View().Service("llm").State == model.ServiceStarting {
+			return 0
+		}
 		s := l.wantService("llm", model.ServiceRestarting)
 		l.advanceMS(s.RestartAtMS - s.SinceMS)
 		l.ok(&command.Sweep{})
@@ -184,7 +188,7 @@ func TestThePauseOfAServiceIsShortAgainAfterItHasServed(t *testing.T) {
 		got = append(got, pauseAfter(secondMS))
 	}
 	got = append(got, pauseAfter(steadyMS))
-	if want := []int64{1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 1}; !slices.Equal(got, want) {
+	if want := []int64{0, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 0}; !slices.Equal(got, want) {
 		t.Errorf("the pauses are %v, want %v", got, want)
 	}
 }
@@ -252,6 +256,7 @@ func TestAServiceFailsIfItCanNeverStart(t *testing.T) {
 
 	j := l.serving(serviceOf("pinned", pinned("far:gpu0")))
 	l.ok(exited(j, "i1", 1))
+	l.ok(exited(l.job(j.Number+1), "i1", 1))
 	l.ok(&command.DeviceRetire{Device: "far:gpu0"})
 	l.advanceMS(minuteMS)
 	l.ok(&command.Sweep{})
@@ -287,7 +292,7 @@ func TestAfterARestoreOnlyServicesWithARunningJobContinue(t *testing.T) {
 	l := workHosts(t, "a", "b", "c")
 	runs, ended := l.serving(serviceOf("runs", pinned("a:gpu0"))), l.serving(serviceOf("ended", pinned("b:gpu0")))
 	l.ok(serviceOf("queued", pinned("a:gpu0")))
-	l.ok(exited(l.serving(serviceOf("restarts", pinned("c:gpu0"))), "i1", 1))
+	l.ok(exited(l.ok(serviceOf("restarts", pinned("c:gpu0"))).Jobs[0], "i1", 1))
 	backup := l.backup()
 	later := l.serving(serviceOf("later", pinned("c:gpu0")))
 
@@ -311,7 +316,7 @@ func TestAfterARestoreOnlyServicesWithARunningJobContinue(t *testing.T) {
 			t.Error("the job of a service that the table does not have keeps its device")
 		}
 		next.ok(exited(runs, "i1", 1))
-		next.wantService("runs", model.ServiceRestarting)
+		next.wantJob(next.wantService("runs", model.ServiceStarting).Job, model.JobAssigned)
 	}
 }
 

@@ -19,6 +19,7 @@ type deferred struct {
 	endedParents   []model.Dependency // jobs and arrays for settleAfter
 	work           deferredWork       // for settleWork
 	changedServing []uint64           // jobs for settleServices
+	finished       inheritance        // of the job that the command has finished, for settleServices
 	refusals       deferredRefusals   // for settleRefused
 	changedVictims []uint64           // leases for settleClaims
 	changedClaims  []uint64           // jobs for settleClaims
@@ -30,6 +31,7 @@ type deferred struct {
 func (t *txn) settleCommand() {
 	t.retryAll() // from here on, a job that has ended stays ended
 	t.settleEnds()
+	t.finished = inheritance{}
 }
 
 // settleEntry runs after the last command of an entry.
@@ -75,11 +77,15 @@ func (t *txn) schedule() {
 		t.settleEnds()
 	}
 	t.noteHosts()
+	t.moveLeaving()
 	t.placeQueued()
 
 	t.endNotPlaced()
 	t.settleDependents()
-	t.placeQueued() // a no-wait job may have had the reservation
+	t.placeQueued()       // a no-wait job may have had the reservation
+	for t.moveLeaving() { // the reservation may have left devices
+		t.placeQueued()
+	}
 
 	// A woken service queues last, so that it does not take the devices that it has just yielded.
 	for t.startWoken(); len(t.changedServing) > 0; t.startWoken() {

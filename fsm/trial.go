@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"rcd/model"
@@ -85,10 +86,15 @@ func (t *trial) isReady(id string) bool { return t.device(id).State == model.Dev
 
 // limitEnd returns the uptime at which a job that starts on devices has left them at the latest, or 0.
 func (t *trial) limitEnd(j model.Job, devices []string, startMS int64) int64 {
-	if setCeiling(t.v, &j, devices); j.MaxRuntimeS == 0 {
-		return 0
+	keptMS := int64(0)
+	if j.EndByMS != 0 {
+		keptMS = max(keptUntilMS(&j), startMS)
 	}
-	return startMS + occupationMS(&j)
+	if setCeiling(t.v, &j, devices); j.MaxRuntimeS == 0 {
+		return keptMS
+	}
+	endMS := startMS + occupationMS(&j)
+	return min(endMS, cmp.Or(keptMS, endMS))
 }
 
 func (t *trial) start(number uint64, devices []string, uptimeMS int64, pass trialPass) {
@@ -104,6 +110,7 @@ func (t *trial) start(number uint64, devices []string, uptimeMS int64, pass tria
 	}
 	t.update(devices, func(d *model.Device) {
 		d.State, d.Lease, d.FreeByMS, d.Victim = model.DeviceBusy, l.Number, endMS, victim
+		d.Permanent = endMS == 0 && t.v.isPermanent(j)
 	})
 }
 
@@ -133,6 +140,8 @@ func (t *trial) free(l *model.Lease) {
 		}
 		if d.ClaimedBy != 0 {
 			t.freed = append(t.freed, d.ClaimedBy)
+		} else {
+			d.Permanent = false
 		}
 	})
 }

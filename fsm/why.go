@@ -274,6 +274,10 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 	default:
 		r.Message = fmt.Sprintf("%s, and the most that are %s is %d (%s)", need, available, now, on)
 	}
+	if i := slices.IndexFunc(s.busy, func(c candidate) bool { return c.device.Permanent }); i >= 0 {
+		d := s.busy[i].device
+		r.Message += fmt.Sprintf("; it cannot reserve %s, because service %s has no time limit and never yields", d.ID, v.nextUser(d).Serves.Service)
+	}
 	return r, true
 }
 
@@ -338,7 +342,7 @@ func tooLongMessage(s *survey) string {
 }
 
 // firstToFree returns the held device that is likely to become free first. If no job has a time limit, that is
-// the device of a service that yields.
+// the device of a service that yields, or else one that is not permanent.
 func (v *View) firstToFree(held []candidate) candidate {
 	if held[0].freeMS != 0 || v.services.len() == 0 {
 		return held[0]
@@ -352,7 +356,7 @@ func (v *View) firstToFree(held []candidate) candidate {
 			return c
 		}
 	}
-	return held[0]
+	return held[max(slices.IndexFunc(held, func(c candidate) bool { return !c.device.Permanent }), 0)]
 }
 
 func (v *View) busy(held []candidate, nowMS int64) WaitReason {
@@ -368,6 +372,8 @@ func (v *View) busy(held []candidate, nowMS int64) WaitReason {
 		holder += ", which is past its time limit"
 	case service != nil && service.Spec.Serves.YieldAfterMS > 0:
 		holder += " of service " + service.Name + ", which yields after " + roughly(service.Spec.Serves.YieldAfterMS) + " without a request"
+	case service != nil && example.device.Permanent:
+		holder += " of service " + service.Name + ", which has no time limit and never yields"
 	case v.leases.get(example.device.Lease).Preemptible:
 		holder += ", which is preemptible"
 	case first.LatestEndMS == 0:

@@ -19,6 +19,7 @@ func (s *JobSpec) checkKeep() error {
 // Takeover belongs to a job that gets the devices of the hold of a failed job without queueing. The job loses
 // it when it loses its claim, or returns to the queue.
 type Takeover struct {
+	// Hold is the hold. For the job of a service, it can also be an earlier job of that service.
 	Hold uint64 `cbor:"1,keyasint"`
 	// NoWait: the job ends if it loses its claim.
 	NoWait bool `cbor:"2,keyasint,omitempty"`

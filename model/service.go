@@ -19,7 +19,8 @@ const (
 	MaxServices       = 1000
 	MaxServicesOfUser = 20
 	MaxShare          = 100 // names in Service.Share
-	// MaxFailedStarts is the number of starts in a row that never became ready, after which a service has failed.
+	// MaxFailedStarts is the number of starts in a row that never became ready, after which a service has failed,
+	// unless it is Proven.
 	MaxFailedStarts = 5
 
 	maxReadyPath = 1024 // bytes
@@ -59,6 +60,19 @@ type Service struct {
 	Restored bool `cbor:"16,keyasint,omitempty"`
 	// AdminPriority is that of each of its jobs.
 	AdminPriority bool `cbor:"17,keyasint,omitempty"`
+
+	// The rest is set from feature level 5 on.
+
+	// Proven: an earlier job with this specification has been ready.
+	Proven bool `cbor:"650,keyasint,omitempty"`
+	// FailingSinceMS is the uptime at which the first of the FailedStarts of a proven service has ended.
+	FailingSinceMS int64 `cbor:"651,keyasint,omitempty"`
+	// Correctable: the specification has replaced a ready one, so its failed starts keep the devices until
+	// the uptime CorrectByMS, which is 0 before the first of them.
+	Correctable bool  `cbor:"652,keyasint,omitempty"`
+	CorrectByMS int64 `cbor:"653,keyasint,omitempty"`
+	// Leaving: its job still runs on a drained host.
+	Leaving bool `cbor:"654,keyasint,omitempty"`
 }
 
 // OwnedBy reports whether a caller owns the service, by the rule of Job.OwnedBy.

@@ -1,6 +1,10 @@
 package scheduler
 
-import "rcd/model"
+import (
+	"math"
+
+	"rcd/model"
+)
 
 // Among returns the devices of one host that a job would use if it had to choose from ids, sorted; nil if too
 // few of them match. It ignores their state, the queue and pauses. The selector of the job must be valid.
@@ -20,6 +24,25 @@ func (s *Scheduler) Among(j *model.Job, ids []string) []string {
 	}
 	var chosen []string
 	for _, slot := range s.fleet.byRank(s.pick(slots, j.PerHost())) {
+		chosen = append(chosen, s.fleet.slots[slot].device.ID)
+	}
+	return chosen
+}
+
+// Choose returns the free devices that a job outside of the queue could get at the uptime nowMS without delaying
+// the reservation, sorted; or nil. A pass that was pending stays so. The selector of the job must be valid.
+func (s *Scheduler) Choose(j *model.Job, nowMS int64) (chosen []string) {
+	if s.fleet.free.empty() {
+		return nil
+	}
+	s.nowMS = nowMS
+	if s.PendingAt(nowMS) {
+		s.updateReservation()
+		s.reserve.reordered = true // the pass must still settle the promise
+	}
+	c := newClass(s.newTarget(j), s.classNeeds(j), s.users.of(j.Submitter))
+	last := Turn{Key: math.MaxInt64}
+	for _, slot := range s.choose(c, &band{edge: s.bandEdge(Runtime(j))}, last) {
 		chosen = append(chosen, s.fleet.slots[slot].device.ID)
 	}
 	return chosen

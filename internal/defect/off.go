@@ -24,6 +24,7 @@ const (
 	From     = false // start a job without the results of its sources
 	Own      = false // start an attempt on another host without the results of the earlier ones
 	Secret   = false // mask no secret
+	Restart  = false // queue the next job of a service instead of keeping its devices
 )
 
 // Noise differs between the processes of a build with defects.

@@ -36,5 +36,6 @@ var (
 	From     = law == "from"
 	Own      = law == "own"
 	Secret   = law == "secret"
+	Restart  = law == "restart"
 	Noise    = int64(os.Getpid())
 )

@@ -613,6 +613,7 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 			l.search("the job "+j.ID, text)
 		}
 		job.KeptBy, job.NotKept, job.Inherits = j.KeptBy, j.NotKept, cmp.Or(j.HeldAfter, j.TakesOver)
+		job.Serves = j.Service != ""
 		job.Files, job.Noted = l.foundFiles(j.ID), notedAttempts(j)
 		if j.FinishedAt != nil {
 			job.Finished = j.FinishedAt.Sub(l.start)

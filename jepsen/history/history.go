@@ -255,6 +255,7 @@ type Job struct {
 	NotKept string `json:"not_kept,omitempty"`
 	// Inherits is the failed job whose devices this hold keeps, or the hold that this job has taken over.
 	Inherits string `json:"inherits,omitempty"`
+	Serves   bool   `json:"serves,omitempty"` // it is the job of a service
 	// Files are the checksums of the files that its process found in its directory, by path.
 	Files map[string]string `json:"files,omitempty"`
 	// Noted are the attempts, from 1, that have a note about their files.

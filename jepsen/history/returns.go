@@ -95,6 +95,9 @@ func checkKept(h *History) (found []Violation) {
 		if !known || j.Lease == 0 || before.Lease == 0 {
 			continue
 		}
+		if j.Serves || before.Serves { // services keep devices by other rules, which the simulator checks
+			continue
+		}
 		failed := before
 		if earlier, ok := jobs[before.Inherits]; ok && before.KeptBy == "" { // before is the hold
 			failed = earlier
@@ -121,7 +124,7 @@ func (h *History) Returns() (preemptions, requeues, holds, takeovers int) {
 		if j.KeptBy != "" {
 			holds++
 		}
-		if j.Inherits != "" {
+		if j.Inherits != "" && !j.Serves {
 			takeovers++
 		}
 	}
