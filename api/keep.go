@@ -1,6 +1,9 @@
 package api
 
 import (
+	"cmp"
+	"time"
+
 	"rcd/model"
 	"rcd/wire"
 )
@@ -10,8 +13,29 @@ func addKept(out *wire.Job, j *model.Job) {
 	if out.NotKept = j.NotKept; j.Takeover != nil {
 		out.TakesOver = model.JobID(j.Takeover.Hold)
 	}
-	if j.EndByMS != 0 { // such a row was queued only once, at its submit
-		out.EndBy = optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
+	out.EndBy = endBy(j)
+}
+
+// endBy returns Job.EndByMS as a time, or nil. Such a row was queued only once, at its submit.
+func endBy(j *model.Job) *time.Time {
+	if j.EndByMS == 0 {
+		return nil
+	}
+	return optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
+}
+
+// addKeptOfService sets the fields about how long a service keeps its devices. j is its newest job.
+func (v *view) addKeptOfService(out *wire.Service, s *model.Service, j *model.Job) {
+	if s.State.HasJob() {
+		out.EndBy = endBy(j)
+	}
+	if hold := v.HoldOf(s); hold != nil {
+		out.KeptBy = hold.ID()
+		out.KeptUntil = optionalTime(cmp.Or(hold.StartedAtMS, hold.SubmittedAtMS) + hold.MaxRuntimeS*1000)
+	}
+	if s.Leaving {
+		out.Warnings = append(out.Warnings, "host "+j.Host+
+			" is drained; the service moves when devices are free elsewhere, and queues at the deadline or when only services are left there")
 	}
 }
 

@@ -191,6 +191,7 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 		return out
 	}
 	out.JobState = job.State.String()
+	v.addKeptOfService(&out, s, job)
 	if !job.State.Active() {
 		return out
 	}

@@ -164,7 +164,7 @@ type Job struct {
 	// jobs that repeat this one, oldest first; only GET /v1/jobs/{id} has them. Both need feature level 4.
 	Repeats    string   `json:"repeats,omitempty"`
 	RepeatedBy []string `json:"repeated_by,omitempty"`
-	// TakesOver is the hold whose devices the job gets without queueing, because it repeats the failed job.
+	// TakesOver is the hold of a failed job, or the earlier job of a service, whose devices the job gets without queueing.
 	TakesOver string `json:"takes_over,omitempty"`
 	// EndBy is when the time limit of the failed job would have ended, in its hold and in a job with TakesOver.
 	// Their limits are cut to end by then.

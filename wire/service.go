@@ -41,6 +41,11 @@ type Service struct {
 	JobState string `json:"job_state,omitempty"`
 	// Devices are those that this job holds now.
 	Devices []string `json:"devices,omitempty"`
+	// EndBy is the end of the time limit that this job has inherited with the devices of an earlier one.
+	EndBy *time.Time `json:"end_by,omitempty"`
+	// KeptBy is the hold that keeps the devices after a failed start, until KeptUntil.
+	KeptBy    string     `json:"kept_by,omitempty"`
+	KeptUntil *time.Time `json:"kept_until,omitempty"`
 	// Listener is the address and port on which the program listens on its host, for its owner and administrators.
 	Listener string `json:"listener,omitempty"`
 	// FailedStarts counts the last starts in a row that never became ready.

@@ -106,6 +106,9 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		d = cluster.DescribeService(a.ctx, s)
 	}
 	err = v.show(a.stdout, d, s.Name, func() error {
+		if text := describe.ServiceKeeps(s); text != "" {
+			a.logf("%s", text)
+		}
 		if describe.ServiceOff(s) {
 			return nil
 		}

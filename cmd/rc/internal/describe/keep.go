@@ -32,3 +32,14 @@ func takeoverText(job *wire.Job) string {
 	}
 	return job.TakesOver + "; the job must end by " + human.FullTime(job.EndBy)
 }
+
+// ServiceKeeps returns how long a service keeps the devices of an earlier job, or "" if there is no such end.
+func ServiceKeeps(s *wire.Service) string {
+	switch {
+	case s.KeptBy != "":
+		return "hold " + s.KeptBy + " keeps its devices until " + human.FullTime(s.KeptUntil) + ", for a corrected rc service set"
+	case s.EndBy != nil:
+		return "job " + s.Job + " inherits the devices and the time limit of an earlier job; by " + human.FullTime(s.EndBy) + " the service queues again"
+	}
+	return ""
+}

@@ -123,6 +123,7 @@ func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 		{"since", human.Ago(&s.Since, now)},
 		{"job", human.WithNote(s.Job, s.JobState)},
 		{"waiting", waiting},
+		{"kept", ServiceKeeps(s)},
 		{"device", Ranges(strings.Join(s.Devices, ","))},
 		{"listens on", s.Listener},
 		{"failed starts", failed},
