@@ -108,15 +108,24 @@ func TestEachDefectIsFound(t *testing.T) {
 // An entry of an earlier epoch needs a leader that loses and regains leadership between encoding
 // the entry and passing it to Raft. No fault of a process is that precise, but the simulator is.
 func TestTheSimulatorFindsASkippedEpochCheck(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "sim-epoch") // the name selects the defect
+	wantSimulatorFinds(t, "epoch", "law 4: proposed in term", "-test.run=TestLawsHoldUnderRandomFaults", "-sim.seeds=20")
+}
+
+func TestTheSimulatorFindsAServiceThatLosesItsDevices(t *testing.T) {
+	wantSimulatorFinds(t, "restart", "has not kept the devices", "-test.run=TestLawsHoldWithServices")
+}
+
+// wantSimulatorFinds runs the tests of the simulator with a defect. They must fail with a text.
+func wantSimulatorFinds(t *testing.T, defect, text string, args ...string) {
+	program := filepath.Join(t.TempDir(), "sim-"+defect) // the name selects the defect
 	compile := exec.Command("go", "test", "-c", "-tags", "defect", "-o", program, "rcd/jepsen/sim")
 	compile.Env = append(os.Environ(), "CGO_ENABLED=0") // shares compiled packages with e2e.Build
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	out, err := exec.Command(program, "-test.run=TestLawsHoldUnderRandomFaults", "-sim.seeds=20").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "law 4: proposed in term") {
-		t.Errorf("nothing shows that law 4 is broken: %v\n%s", err, out)
+	out, err := exec.Command(program, args...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), text) {
+		t.Errorf("the output lacks %q: %v\n%s", text, err, out)
 	}
 }
 

@@ -45,6 +45,7 @@ type checker struct {
 	stopped      map[uint64]bool      // leases whose job was stopped to return to the queue
 	retries      map[uint64]uint32    // that a job has used
 	endBy        map[uint64]int64     // for a job with kept devices, the uptime at which the limit of the failed job ends
+	correctBy    map[string]int64     // by service that was set while ready: the uptime until which holds keep its devices, or 0
 
 	programs   map[model.JobRef]*run // that have started in a directory
 	counted    []*run                // those whose start an entry has recorded
@@ -62,7 +63,7 @@ func newChecker(w *World) *checker {
 		granted: map[uint64]time.Duration{}, beats: map[uint64]beat{}, aging: model.DefaultSettings().AgingMS, gone: map[string]bool{},
 		returns: map[string][]int64{}, wroteOff: map[string]int64{}, registered: map[string]int64{}, selectors: map[string]selector.Selector{},
 		preemptAfter: 10 * time.Minute, maxKeepS: 30 * 60, placed: map[uint64]placement{}, stopped: map[uint64]bool{},
-		retries: map[uint64]uint32{}, endBy: map[uint64]int64{},
+		retries: map[uint64]uint32{}, endBy: map[uint64]int64{}, correctBy: map[string]int64{},
 		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, oldAgents: map[string]bool{}, listedAt: map[string]uint64{},
 		protocols: map[string]int{},
 	}

@@ -25,7 +25,7 @@ func (c *clients) repeatFailed() {
 	}
 	c.w.after(c.w.between(time.Second, 8*time.Second), c.repeatFailed)
 	for _, hold := range live(c.w.checker.last) {
-		if hold.HeldAfter == 0 || c.w.rng.IntN(3) > 0 {
+		if hold.HeldAfter == 0 || c.w.checker.rows[hold.HeldAfter].Serves != nil || c.w.rng.IntN(3) > 0 {
 			continue
 		}
 		s := c.w.checker.specs[c.w.checker.rows[hold.HeldAfter].Note]
@@ -68,8 +68,12 @@ func (s *step) programFailed(j *model.Job) bool {
 
 // newKeptHold checks a hold that no client has submitted.
 func (s *step) newKeptHold(hold *model.Job) {
-	s.w.count("devices kept")
 	failed := s.rows[hold.HeldAfter]
+	if failed.Serves != nil {
+		s.newServiceHold(hold, failed)
+		return
+	}
+	s.w.count("devices kept")
 	keepS := s.specs[failed.Note].KeepS
 	switch {
 	case keepS == 0 || !s.programFailed(failed):

@@ -32,10 +32,11 @@ func (c *clients) useServices() {
 	who := command.ServiceRef{Name: oneOf(c.w, "chat", "embed"), By: "ann"}
 	switch s, n := v.Service(who.Name), c.w.rng.IntN(20); {
 	case v.FeatureLevel() < command.LevelServices:
-	case s == nil || n == 0:
+	case s == nil || n == 0 || n > 16 && s.State == model.ServiceReady:
 		c.send(&command.ServiceSet{Spec: model.JobSpec{
 			Command: []string{oneOf(c.w, "work", endless, endless)}, Submitter: who.By, Selector: "vram>=16G", Priority: model.MaxPriority,
-			Serves: &model.Serves{Service: who.Name, YieldAfterMS: oneOf(c.w, 0, yieldAfter.Milliseconds())},
+			MaxRuntimeS: oneOf[int64](c.w, 0, 0, 90),
+			Serves:      &model.Serves{Service: who.Name, YieldAfterMS: oneOf(c.w, 0, yieldAfter.Milliseconds())},
 		}})
 	case n == 1:
 		c.send(&command.ServiceStop{ServiceRef: who})
@@ -62,6 +63,7 @@ func (h *host) services() (all []model.ServiceReport) {
 
 // services checks that a service has at most one job that is not ending, and is ready only if that has loaded.
 func (s *step) services() {
+	s.serviceRestarts()
 	var serving []string
 	for _, j := range live(s.now) {
 		if j.Serves == nil || j.KillRequested {

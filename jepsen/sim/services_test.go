@@ -11,7 +11,7 @@ func TestLawsHoldWithServices(t *testing.T) {
 	total := Counts{}
 	for run := range uint64(*serviceRuns) {
 		seed := 15 * (run + 1) // a new cluster with the highest level; see newCluster and followsResults
-		counts, err := Run(Options{Seed: seed, Steps: 100, services: true})
+		counts, err := Run(Options{Seed: seed, Steps: 100, services: true, served: run%3 > 0})
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -19,7 +19,10 @@ func TestLawsHoldWithServices(t *testing.T) {
 			total[name] += n
 		}
 	}
-	for _, name := range []string{"service ready", "service restarting", "service sleeping", "service.wake", "service replaced on a silent host"} {
+	for _, name := range []string{
+		"service ready", "service restarting", "service sleeping", "service.wake", "service replaced on a silent host",
+		"service kept its devices", "service held its devices", "service moved",
+	} {
 		if total[name] == 0 {
 			t.Errorf("never happened: %s", name)
 		}

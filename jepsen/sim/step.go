@@ -194,7 +194,8 @@ func (s *step) newJob(j *model.Job) {
 		s.newKeptHold(j)
 		return
 	}
-	if j.Serves != nil { // see services
+	if j.Serves != nil {
+		s.newServingJob(j)
 		return
 	}
 	if j.Rank > 0 { // of a job on several hosts
