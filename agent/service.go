@@ -16,6 +16,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/record"
 	"rcd/agent/shim"
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/session"
 	"rcd/wire"
@@ -25,8 +26,10 @@ import (
 // kill until the open requests are finished.
 
 var (
-	_ session.ServiceHandler  = (*agent)(nil)
-	_ session.ServiceReporter = (*agent)(nil)
+	_ session.ServiceHandler   = (*agent)(nil)
+	_ session.ServiceReporter  = (*agent)(nil)
+	_ session.ServiceWatcher   = (*agent)(nil)
+	_ session.ResponseObserver = (*serving.Request)(nil)
 )
 
 const (
@@ -114,6 +117,7 @@ func (a *agent) watchService(j *job, started time.Time) (stop func()) {
 	wait.Go(func() {
 		err := j.service.Watch(ctx, serving.Watcher{
 			Started: started, Timeout: a.loadTimeout, Log: a.log.With("job", j.job), Ready: a.factsChanged,
+			Monitors:  func() bool { return a.featureLevel.Load() >= command.LevelServed },
 			Processes: func() (map[int]bool, error) { return proc.Members([]proc.Target{membersOf(j.handle)}) },
 		})
 		if err != nil {
@@ -239,6 +243,25 @@ func (a *agent) Services() (all []model.ServiceReport) {
 		}
 	}
 	slices.SortFunc(all, func(x, y model.ServiceReport) int { return cmp.Compare(x.Job, y.Job) })
+	return all
+}
+
+// SetFeatureLevel implements session.ServiceWatcher.
+func (a *agent) SetFeatureLevel(level uint32) { a.featureLevel.Store(level) }
+
+// Unready implements session.ServiceWatcher.
+func (a *agent) Unready() (all []wire.UnreadyJob) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.outcome != nil || j.service == nil {
+			continue
+		}
+		if cause, failing := j.service.Unready(); cause != "" {
+			all = append(all, wire.UnreadyJob{JobRef: model.JobRef{Job: j.job, Lease: j.lease}, Cause: cause, FailingMS: failing.Milliseconds()})
+		}
+	}
+	slices.SortFunc(all, func(x, y wire.UnreadyJob) int { return cmp.Compare(x.Job, y.Job) })
 	return all
 }
 

@@ -179,6 +179,8 @@ type ReadInfo struct {
 	// Clocks contains the clocks of hosts minus the median of those of the controllers, if they differ by 0.1 s
 	// or more. It is as old as Contacts.
 	Clocks map[string]time.Duration
+	// Services contains the activity of services by their names. It is as old as Contacts.
+	Services map[string]ServiceActivity
 	// ContactsAge is the age of the leader's report in Contacts: 0 unless Stale, negative if this
 	// process has received no report from a leader.
 	ContactsAge time.Duration

@@ -23,11 +23,11 @@ func (s *server) serviceRoutes() []route {
 	}
 	return []route{
 		{
-			pattern: "GET /v1/services", role: model.RoleViewer, show: (*view).listServices, changes: servicesInterest,
+			pattern: "GET /v1/services", role: model.RoleViewer, show: (*view).listServices, contacts: true, changes: servicesInterest,
 			summary: "List the services by name.",
 			query:   waitParams, response: wire.ServiceList{},
 		}, {
-			pattern: "GET /v1/services/{id}", role: model.RoleViewer, show: (*view).showService, changes: serviceInterest,
+			pattern: "GET /v1/services/{id}", role: model.RoleViewer, show: (*view).showService, contacts: true, changes: serviceInterest,
 			summary: "Show one service by its name. Every controller serves its program at " + wire.ServicePrefix + "NAME/.",
 			query:   waitParams, response: wire.Service{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
@@ -180,6 +180,7 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 		Ready: s.Spec.Serves.Ready, YieldAfterSeconds: s.Spec.Serves.YieldAfterMS / 1000, Share: s.Share,
 		FailedStarts: int(s.FailedStarts),
 	}
+	v.addActivity(&out, who, s)
 	if s.State == model.ServiceRestarting {
 		out.RestartAt = optionalTime(s.RestartAtMS)
 	}

@@ -79,6 +79,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.awayProblems()...)
 	out.Problems = append(out.Problems, v.evictionProblems()...)
 	out.Problems = append(out.Problems, v.slotsProblem()...)
+	out.Problems = append(out.Problems, v.serviceProblems()...)
 	racks, placement := survival(peers, hostRacks(v.View))
 	out.Racks, out.Problems = racks, append(out.Problems, placement...)
 	out.Problems = append(out.Problems, v.rackNameProblems(peers)...)

@@ -24,6 +24,9 @@ func (a agents) Role() (session.Role, <-chan struct{}) { return a.c.role.Get() }
 // Index implements session.Backend.
 func (a agents) Index() uint64 { return a.c.machine.Index() }
 
+// FeatureLevel implements session.LevelBackend.
+func (a agents) FeatureLevel() uint32 { return a.c.FeatureLevel() }
+
 // Controllers implements session.Backend.
 func (a agents) Controllers() []wire.Controller { return a.c.controllers() }
 

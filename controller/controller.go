@@ -71,7 +71,9 @@ type Controller struct {
 	ports      *ports
 	tokenInURL atomic.Bool  // Config.EventsTokenInURL
 	maxLevel   atomic.Int64 // Config.MaxFeatureLevel
-	backups    backupState
+
+	activity atomic.Pointer[map[string]api.ServiceActivity] // the last report of a leader; nil: none yet
+	backups  backupState
 	// rotating is held by RotateCA, settingCA by SetCA.
 	rotating, settingCA sync.Mutex
 	nextSecret          string              // guarded by rotating, like nextLinks; of a replacement that has failed

@@ -157,7 +157,7 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	}
 	emit(metricFirstWait, max(wait, 0).Seconds())
 	c.silentRackMetrics(view, emit)
-	serviceMetrics(view, emit)
+	c.serviceMetrics(view, emit)
 	ages, _ := c.contactAges(view)
 	for host, age := range ages {
 		emit(metricContact, age.Seconds(), host)

@@ -194,6 +194,8 @@ type Outcome struct {
 	FetchFault *FetchFault `cbor:"516,keyasint,omitempty"`
 	// Shutdown: an orderly shutdown of the host has ended the job.
 	Shutdown bool `cbor:"560,keyasint,omitempty"`
+	// UnreadyMS is how long the job of a service has failed its probes after it had become ready.
+	UnreadyMS int64 `cbor:"670,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -107,7 +107,7 @@ const (
 	KillDrained        KillCause = 15 // the deadline of a drain, for a job that cannot return to the queue
 	KillSleep          KillCause = 16 // its service sleeps, because another job waits for the devices
 	KillReplaced       KillCause = 17 // its service has a newer job
-	KillNotReady       KillCause = 18 // the program of a service has not become ready in time
+	KillNotReady       KillCause = 18 // the program of a service has not become ready in time, or has failed its probes
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.

@@ -62,6 +62,7 @@ type hostEntry struct {
 	reported      []wire.ReportedJob
 	idle          []model.IdleJob // nil before the first heartbeat of a session
 	services      []model.ServiceReport
+	unready       []wire.UnreadyJob
 	lowDisk       *wire.LowDisk
 	clock         [3]time.Duration // see Contact.Clock: as measured by the last heartbeats, newest last
 }
@@ -79,6 +80,7 @@ type Contact struct {
 	Reported      []wire.ReportedJob
 	Idle          []model.IdleJob       // as in the last heartbeat of the session
 	Services      []model.ServiceReport // as in the last heartbeat of the session
+	Unready       []wire.UnreadyJob     // as in the last heartbeat of the session
 	LowDisk       *wire.LowDisk         // as in the last heartbeat
 	// Clock is the clock of the host minus that of this machine, or 0 if it is not known yet. The time that a
 	// heartbeat needs makes it smaller, so it is the highest of three.
@@ -109,7 +111,7 @@ func (h *Hub) Contacts() []Contact {
 	defer h.mu.Unlock()
 	contacts := make([]Contact, 0, len(h.hosts))
 	for _, e := range h.hosts {
-		c := Contact{Host: e.host, Instance: e.instance, Reported: e.reported, Idle: e.idle, Services: e.services, LowDisk: e.lowDisk, Clock: slices.Max(e.clock[:]), LastContact: e.lastContact}
+		c := Contact{Host: e.host, Instance: e.instance, Reported: e.reported, Idle: e.idle, Services: e.services, Unready: e.unready, LowDisk: e.lowDisk, Clock: slices.Max(e.clock[:]), LastContact: e.lastContact}
 		if e.control != nil {
 			c.Attached, c.AttachedSince, c.Through = true, e.attachedSince, e.control.through
 		} else {
@@ -208,11 +210,11 @@ func (h *Hub) recordContact(s *controlSession, hb *wire.Heartbeat) {
 	e.lastContact = time.Now()
 	if hb != nil {
 		e.reported, e.idle, e.lowDisk = hb.Jobs, hb.Idle, hb.LowDisk
-		e.services = hb.Services
+		e.services, e.unready = hb.Services, hb.Unready
 		e.clock = [3]time.Duration{e.clock[1], e.clock[2], time.UnixMilli(hb.WallMS).Sub(e.lastContact)}
 	} else {
 		e.reported, e.idle = s.hello.Jobs, nil
-		e.services = nil
+		e.services, e.unready = nil, nil
 	}
 }
 

@@ -146,6 +146,9 @@ func (p *programs) read(conn *programConn) {
 					acknowledge(conn.Conn)
 				}
 			}
+			if observer, ok := call.AdmittedRequest.(ResponseObserver); ok {
+				observer.Responded()
+			}
 			if call.writeFrame(frameData, buffer[:frameHeader+n]) != nil {
 				if next := p.receiver(conn, true); next != nil {
 					abort(next.stream)

@@ -202,6 +202,9 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 		return &attemptResult{refused: msg.Refused}, nil
 	case msg.HeartbeatAck != nil:
 		s.controllers(msg.HeartbeatAck.Controllers)
+		if handler, ok := s.link.handler.(ServiceWatcher); ok && s.welcomed {
+			handler.SetFeatureLevel(msg.HeartbeatAck.Level)
+		}
 		if msg.HeartbeatAck.Prove {
 			select {
 			case s.tasks <- task{prove: true, at: time.Now(), index: msg.HeartbeatAck.Index}:
@@ -349,6 +352,9 @@ func (s *linkSession) heartbeat() error {
 	beat := wire.Heartbeat{Seq: s.beat, Jobs: s.link.handler.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: s.link.handler.Idle()}
 	if handler, ok := s.link.handler.(DiskHandler); ok {
 		beat.LowDisk = handler.LowDisk()
+	}
+	if handler, ok := s.link.handler.(ServiceWatcher); ok {
+		beat.Unready = handler.Unready()
 	}
 	if beat.Services = s.serviceReports(); s.welcomed {
 		s.ready = beat.Services

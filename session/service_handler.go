@@ -31,3 +31,9 @@ type AdmittedRequest interface {
 	// End is called once, when the leader has read the whole response, or the request was cut.
 	End()
 }
+
+// ResponseObserver is an AdmittedRequest that distinguishes the bytes of the program from those of the caller.
+type ResponseObserver interface {
+	// Responded is called after Used whenever bytes of the response pass.
+	Responded()
+}

@@ -4,12 +4,33 @@ import (
 	"slices"
 
 	"rcd/model"
+	"rcd/wire"
 )
 
 // ServiceReporter is a Handler that reports with each heartbeat the jobs of services that have become ready,
 // sorted by job. It must not block.
 type ServiceReporter interface {
 	Services() []model.ServiceReport
+}
+
+// ServiceWatcher is a Handler that probes the programs of services. Its methods must not block.
+type ServiceWatcher interface {
+	// SetFeatureLevel receives wire.HeartbeatAck.Level of the leader.
+	SetFeatureLevel(level uint32)
+	// Unready returns wire.Heartbeat.Unready.
+	Unready() []wire.UnreadyJob
+}
+
+// LevelBackend is a Backend that reports the feature level of the cluster to hosts. It must not block.
+type LevelBackend interface {
+	FeatureLevel() uint32
+}
+
+func (h *Hub) featureLevel() uint32 {
+	if backend, ok := h.backend.(LevelBackend); ok {
+		return backend.FeatureLevel()
+	}
+	return 0
 }
 
 // serviceReports returns the reports for a heartbeat.

@@ -162,6 +162,16 @@ type Heartbeat struct {
 	LowDisk *LowDisk `cbor:"5,keyasint,omitempty"`
 	// Services contains the jobs of services that have become ready, sorted by job.
 	Services []model.ServiceReport `cbor:"417,keyasint,omitempty"`
+	// Unready contains the jobs of services that have loaded or failed their probes for some time, sorted by job.
+	Unready []UnreadyJob `cbor:"671,keyasint,omitempty"`
+}
+
+// UnreadyJob is the job of a service whose program is not ready.
+type UnreadyJob struct {
+	model.JobRef
+	Cause string `cbor:"3,keyasint"` // for display
+	// FailingMS is how long a program that was ready has failed its probes; 0: it loads.
+	FailingMS int64 `cbor:"4,keyasint,omitempty"`
 }
 
 // HeartbeatAck is the response to a heartbeat.
@@ -172,6 +182,8 @@ type HeartbeatAck struct {
 	// Prove requests another hello in this session, because a new proof may end the quarantine of a
 	// device.
 	Prove bool `cbor:"4,keyasint,omitempty"`
+	// Level is the feature level of the cluster; 0 from a build that does not report it.
+	Level uint32 `cbor:"672,keyasint,omitempty"`
 }
 
 // OrderKind is the kind of an order to an agent.

@@ -48,6 +48,10 @@ type Service struct {
 	KeptUntil *time.Time `json:"kept_until,omitempty"`
 	// Listener is the address and port on which the program listens on its host, for its owner and administrators.
 	Listener string `json:"listener,omitempty"`
+	// Loading is why its running job has not become ready yet, for its owner and administrators.
+	Loading string `json:"loading,omitempty"`
+	// Unready is why a program that was ready has failed its probes for a minute or more.
+	Unready string `json:"unready,omitempty"`
 	// FailedStarts counts the last starts in a row that never became ready.
 	FailedStarts int `json:"failed_starts,omitempty"`
 	// RestartAt is when the next job is submitted, in the state restarting.

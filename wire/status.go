@@ -93,12 +93,15 @@ const (
 	ProblemNoRedundancy = "no_redundancy"
 	// ProblemRackNames: hosts or controllers have nearly equal names of racks.
 	ProblemRackNames = "rack_names_similar"
+	// ProblemServiceUnready: the program of a service fails its probes.
+	ProblemServiceUnready = "service_unready"
 )
 
 // Minor reports whether the problem does not affect the health of the cluster.
 func (p Problem) Minor() bool {
 	switch p.Code {
-	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames:
+	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames,
+		ProblemServiceUnready:
 		return true
 	}
 	return false

@@ -112,6 +112,18 @@ groups:
           summary: One of ten jobs waits for more than four hours.
           description: Run `rc usage` to see who uses the devices.
 
+  - name: rc services
+    rules:
+      - alert: RcServiceDown
+        # It counts minutes, because a service in a crash loop is ready now and then.
+        expr: >-
+          count_over_time((max by (service)
+          (rc_service_state{state=~"starting|restarting|failed"} or rc_service_unready_seconds > 0))[15m:1m]) >= 10
+        labels: {severity: warning}
+        annotations:
+          summary: Service {{ $labels.service }} was down for {{ $value }} of the last 15 minutes.
+          description: Run `rc service show {{ $labels.service }}`, which shows the cause and the owner.
+
   - name: rc device hosts
     rules:
       - alert: RcAgentWithoutLeader

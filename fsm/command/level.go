@@ -108,6 +108,7 @@ var additions = levelTable{
 
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.Shutdown }, func(b *JobFinish) { b.Shutdown = false }),
+	reportAt(LevelServed, func(b *JobFinish) bool { return b.UnreadyMS != 0 }, func(b *JobFinish) { b.UnreadyMS = 0 }),
 	reportAt(LevelServices, func(b *JobFinish) bool { return b.WasReady }, func(b *JobFinish) { b.WasReady = false }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Prepared != nil }, func(b *JobFinish) { b.Prepared = nil }),
 	reportAt(LevelResults, func(b *JobFinish) bool { return b.Refusal != model.RefusalNone }, func(b *JobFinish) { b.Refusal = model.RefusalNone }),

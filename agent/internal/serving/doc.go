@@ -4,5 +4,5 @@
 // It must never connect to a socket of a process outside of the job, or admit a request before the
 // program is ready or after Close.
 //
-// Start with Program in program.go, then ready.go and requests.go.
+// Start with Program in program.go, then ready.go, health.go and requests.go.
 package serving

@@ -27,15 +27,17 @@ type stored struct {
 
 // Program is the program of one job of a service. Its methods may be called concurrently.
 type Program struct {
-	path    string
-	created time.Time    // the origin of clock
-	lastUse atomic.Int64 // by clock
+	path         string
+	created      time.Time    // the origin of clock
+	lastUse      atomic.Int64 // by clock
+	lastResponse atomic.Int64 // by clock: the last bytes for a caller; 0: none
 
 	mu      sync.Mutex // guards the fields below
 	stored  stored     // Serves and Port never change
 	socket  *tunnel.Socket
 	loading error // why socket is nil
 	closed  bool
+	health  health
 	open    map[*Request]struct{}
 	changed chan struct{} // closed and replaced when socket or closed changes, and after Close when open does
 }

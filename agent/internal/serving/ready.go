@@ -26,7 +26,11 @@ const (
 	otherPortsEvery = 10 * time.Second
 )
 
-var errNotStarted = errors.New("its process has not started")
+var (
+	errNotStarted = errors.New("its process has not started")
+	errPortClosed = errors.New("it has closed its port")
+	errTimedOut   = errors.New("timed out")
+)
 
 // Watcher has the parameters of Watch.
 type Watcher struct {
@@ -34,11 +38,12 @@ type Watcher struct {
 	Started   time.Time                    // when the job's process started
 	Timeout   time.Duration                // for loading
 	Ready     func()                       // called each time that the program has become ready
+	Monitors  func() bool                  // reports whether a program that was ready must keep passing probes
 	Log       *slog.Logger
 }
 
-// Watch probes the program until it is ready, and again whenever it has closed its socket. It returns nil
-// when ctx ends, or an error for the owner if the program has not become ready in time.
+// Watch probes the program. It returns nil when ctx ends, or an error for the owner if the program has not
+// become ready in time, or has failed its probes for too long since.
 func (p *Program) Watch(ctx context.Context, w Watcher) error {
 	since := w.Started
 	if p.Listener() != "" {
@@ -53,13 +58,12 @@ func (p *Program) Watch(ctx context.Context, w Watcher) error {
 			w.Log.Warn("failed to store that a service is ready", "err", err)
 		}
 		w.Ready()
-		for socket.Open() {
-			if !sleep(ctx, lastPause) {
-				return nil
-			}
+		err = p.monitor(ctx, w, socket.Open, func() error { return get(ctx, socket, p.stored.Serves.Ready) })
+		if err != nil || ctx.Err() != nil {
+			return err
 		}
 		since = time.Now()
-		p.setLoading(errors.New("it has closed its port"))
+		p.setLoading(errPortClosed)
 	}
 }
 
@@ -70,13 +74,14 @@ func (p *Program) awaitReady(ctx context.Context, w Watcher, since time.Time) (*
 	for {
 		socket, err := p.probe(ctx, w)
 		pause := firstPause
+		cause := errPortClosed // all users see it, so it names no port
 		switch {
 		case ctx.Err() != nil:
 			return nil, nil
 		case err == nil:
 			return socket, nil
 		case socket != nil:
-			pause = requestPause
+			pause, cause = requestPause, err
 		case errors.Is(err, tunnel.ErrForeignListener):
 			err = fmt.Errorf("port %d belongs to a process outside of the job", p.Port())
 		case errors.Is(err, tunnel.ErrNoListener):
@@ -86,6 +91,11 @@ func (p *Program) awaitReady(ctx context.Context, w Watcher, since time.Time) (*
 			err = fmt.Errorf("it does not listen on port %d%s", p.Port(), hint)
 		}
 		p.setLoading(err)
+		if p.Listener() != "" && w.Monitors() {
+			if err := p.recordProbe(cause); err != nil {
+				return nil, err
+			}
+		}
 		loaded := time.Since(since)
 		if loaded >= w.Timeout {
 			return nil, fmt.Errorf("the program was not ready after %s: %w", model.FormatDuration(w.Timeout), err)
@@ -119,14 +129,17 @@ func (p *Program) probe(ctx context.Context, w Watcher) (*tunnel.Socket, error) 
 	p.mu.Lock()
 	path, known := p.stored.Serves.Ready, p.stored.Socket == socket.ID()
 	p.mu.Unlock()
-	if path == "" || known { // after a restart of the agent, or the exit of one of several workers
+	if known { // after a restart of the agent, or the exit of one of several workers
 		return socket, nil
 	}
 	return socket, get(ctx, socket, path)
 }
 
-// get returns nil if a request for a path gets a status of 2xx. It follows no redirect.
+// get returns nil if a request for a path gets a status of 2xx, or the path is "". It follows no redirect.
 func get(ctx context.Context, socket *tunnel.Socket, path string) error {
+	if path == "" {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	// Ollama and Jupyter refuse other names.
@@ -142,6 +155,9 @@ func get(ctx context.Context, socket *tunnel.Socket, path string) error {
 	// Callers see these errors, so they have no query and nothing that the program has sent.
 	path, _, _ = strings.Cut(path, "?")
 	response, err := transport.RoundTrip(request)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("GET %s %w", path, errTimedOut)
+	}
 	if err != nil {
 		return fmt.Errorf("GET %s got no HTTP response", path)
 	}
@@ -156,6 +172,9 @@ func get(ctx context.Context, socket *tunnel.Socket, path string) error {
 func (p *Program) setReady(socket *tunnel.Socket) error {
 	p.mu.Lock()
 	fresh := p.stored.Socket != socket.ID()
+	if fresh {
+		p.health.pass(p.clock())
+	}
 	if p.stored.Listener == "" {
 		p.lastUse.Store(p.clock())
 	}

@@ -19,6 +19,7 @@ type Request struct {
 	program *Program
 	socket  *tunnel.Socket
 	probe   bool
+	opened  int64 // by Program.clock
 
 	lastUse    atomic.Int64 // by Program.clock
 	responding atomic.Bool
@@ -43,7 +44,7 @@ func (p *Program) Admit(ctx context.Context, probe bool) (*Request, error) {
 	case p.socket == nil:
 		return nil, fmt.Errorf("the program is loading: %w", p.loading)
 	}
-	r := &Request{program: p, socket: p.socket, probe: probe}
+	r := &Request{program: p, socket: p.socket, probe: probe, opened: p.clock()}
 	r.Used()
 	p.open[r] = struct{}{}
 	return r, nil
@@ -73,6 +74,13 @@ func (r *Request) Responding() {
 	r.responding.Store(true)
 }
 
+// Responded records that bytes of the response have passed.
+func (r *Request) Responded() {
+	if !r.probe {
+		r.program.lastResponse.Store(r.lastUse.Load())
+	}
+}
+
 // End closes the request.
 func (r *Request) End() {
 	if r.computes() { // it was a use until now
@@ -82,6 +90,9 @@ func (r *Request) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.open, r)
+	if r.computes() && p.health.abandoned <= p.lastResponse.Load() {
+		p.health.abandoned = r.opened
+	}
 	if p.closed && len(p.open) == 0 {
 		p.notify()
 	}

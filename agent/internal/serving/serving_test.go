@@ -62,6 +62,7 @@ func watcher(pids ...int) Watcher {
 	return Watcher{
 		Processes: func() (map[int]bool, error) { return job, nil },
 		Started:   time.Now(), Timeout: time.Hour, Ready: func() {}, Log: slog.New(slog.DiscardHandler),
+		Monitors: func() bool { return false },
 	}
 }
 

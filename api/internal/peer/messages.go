@@ -84,8 +84,18 @@ type ContactAnswer struct {
 	Through map[string]string `json:"through,omitempty"`
 	// HostClocksMS is api.ReadInfo.Clocks, if ContactMS is requested.
 	HostClocksMS map[string]int64 `json:"host_clocks_ms,omitempty"`
+	// Services is api.ReadInfo.Services, if ContactMS is requested.
+	Services map[string]ServiceActivity `json:"services,omitempty"`
 	// NonVoters contains what each controller without a vote waits for.
 	NonVoters map[string]string `json:"non_voters,omitempty"`
+}
+
+// ServiceActivity is what the leader knows about a service besides the lease table.
+type ServiceActivity struct {
+	Job uint64 `json:"job"` // the newest job of the service at that time
+	// Cause and FailingMS are as in wire.UnreadyJob, if the host has reported that job.
+	Cause     string `json:"cause,omitempty"`
+	FailingMS int64  `json:"failing_ms,omitempty"`
 }
 
 // PeerClock is the clock of one controller, as the offset in milliseconds from the clock of the

@@ -35,6 +35,8 @@ func ServiceOff(s *wire.Service) bool {
 // ServiceState returns the state of a service, and for one that starts, what its job does.
 func ServiceState(s *wire.Service) string {
 	switch {
+	case s.Unready != "":
+		return s.State + " (probes fail)"
 	case !ServiceIs(s, model.ServiceStarting):
 		return s.State
 	case s.JobState == model.JobQueued.String():
@@ -124,6 +126,7 @@ func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 		{"job", human.WithNote(s.Job, s.JobState)},
 		{"waiting", waiting},
 		{"kept", ServiceKeeps(s)},
+		{"not ready", s.Loading},
 		{"device", Ranges(strings.Join(s.Devices, ","))},
 		{"listens on", s.Listener},
 		{"failed starts", failed},

@@ -137,8 +137,9 @@ type serviceStart struct {
 
 	job     string // the newest job of the service
 	queue   queueReporter
-	loading bool // that job has started
-	pausing bool // that job has ended, and the pause was reported
+	loading bool   // that job has started
+	cause   string // the last wire.Service.Loading that was reported
+	pausing bool   // that job has ended, and the pause was reported
 	// stopOutput waits up to a time for the end of the output of that job, and then stops reading it; nil if it is not read.
 	stopOutput func(time.Duration)
 }
@@ -172,6 +173,9 @@ func (t *serviceStart) report(ctx context.Context, s *wire.Service) {
 		}
 		t.emit(ServiceNote{fmt.Sprintf("job %s assigned to %s; waiting until %s", s.Job, describe.Ranges(strings.Join(s.Devices, ",")), until)})
 		t.readOutput(ctx)
+	case s.Loading != "" && s.Loading != t.cause:
+		t.cause = s.Loading
+		t.emit(ServiceNote{"the program is not ready yet: " + s.Loading})
 	}
 }
 

@@ -1,0 +1,49 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"rcd/api/internal/peer"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// ServiceActivity is what the leader knows about a service besides the lease table.
+type ServiceActivity = peer.ServiceActivity
+
+// activityOf returns the activity of a service, unless it is from the time of another job.
+func (v *view) activityOf(s *model.Service) ServiceActivity {
+	if a := v.info.Services[s.Name]; a.Job == s.Job {
+		return a
+	}
+	return ServiceActivity{}
+}
+
+// addActivity adds the activity of a service to its public form.
+func (v *view) addActivity(out *wire.Service, who Identity, s *model.Service) {
+	a := v.activityOf(s)
+	if a.FailingMS > 0 {
+		out.Unready = a.Cause
+		out.Warnings = append(out.Warnings, "the program "+unreadyText(a))
+	} else if who.Role == model.RoleAdmin || s.OwnedBy(who.Scope, "") { // it names ports
+		out.Loading = a.Cause
+	}
+}
+
+func unreadyText(a ServiceActivity) string {
+	failing := (time.Duration(a.FailingMS) * time.Millisecond).Truncate(time.Minute)
+	return fmt.Sprintf("has not been ready for %s: %s; after 5m, a new job replaces %s", model.FormatDuration(failing), a.Cause, model.JobID(a.Job))
+}
+
+// serviceProblems lists the services whose programs fail their probes.
+func (v *view) serviceProblems() (out []wire.Problem) {
+	for _, s := range v.Services() {
+		if a := v.activityOf(s); a.FailingMS > 0 {
+			out = append(out, wire.Problem{
+				Code: wire.ProblemServiceUnready, Message: "service " + s.Name + " " + unreadyText(a), Command: "rc service show " + s.Name,
+			})
+		}
+	}
+	return out
+}

@@ -1,0 +1,45 @@
+package controller
+
+import (
+	"rcd/api"
+	"rcd/fsm"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// serviceActivity returns api.ReadInfo.Services. Without leadership, this is the last report of a leader. Do not
+// change the map.
+func (c *Controller) serviceActivity(view *fsm.View) map[string]api.ServiceActivity {
+	if !c.Leader().Self {
+		if last := c.activity.Load(); last != nil {
+			return *last
+		}
+		return nil
+	}
+	services := view.Services()
+	if len(services) == 0 {
+		return nil
+	}
+	unready, all := c.unreadyJobs(view), map[string]api.ServiceActivity{}
+	for _, s := range services {
+		a := api.ServiceActivity{Job: s.Job}
+		if r := unready[s.Job]; s.State.HasJob() {
+			a.Cause, a.FailingMS = textfmt.Ellipsis(r.Cause, wire.MaxLastLine), r.FailingMS
+		}
+		all[s.Name] = a
+	}
+	return all
+}
+
+// unreadyJobs returns the reports of attached hosts about their own jobs, by job.
+func (c *Controller) unreadyJobs(view *fsm.View) map[uint64]wire.UnreadyJob {
+	reports := map[uint64]wire.UnreadyJob{}
+	for _, h := range c.hub.Contacts() {
+		for _, r := range h.Unready {
+			if j := view.Job(r.Job); h.Attached && j != nil && j.Host == h.Host && j.Lease == r.Lease {
+				reports[r.Job] = r
+			}
+		}
+	}
+	return reports
+}
