@@ -12,6 +12,11 @@ import (
 // ServiceActivity is what the leader knows about a service besides the lease table.
 type ServiceActivity = peer.ServiceActivity
 
+// LastUse returns wire.Service.LastRequest on the leader, or nil. now is the cluster time.
+func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
+	return g.inner.LastUse(s, now)
+}
+
 // activityOf returns the activity of a service, unless it is from the time of another job.
 func (v *view) activityOf(s *model.Service) ServiceActivity {
 	if a := v.info.Services[s.Name]; a.Job == s.Job {
@@ -28,6 +33,9 @@ func (v *view) addActivity(out *wire.Service, who Identity, s *model.Service) {
 		out.Warnings = append(out.Warnings, "the program "+unreadyText(a))
 	} else if who.Role == model.RoleAdmin || s.OwnedBy(who.Scope, "") { // it names ports
 		out.Loading = a.Cause
+	}
+	if s.OwnedBy(who.Scope, "") {
+		out.LastRequest = a.LastRequest
 	}
 }
 

@@ -22,7 +22,7 @@ func (c *Controller) serviceActivity(view *fsm.View) map[string]api.ServiceActiv
 	}
 	unready, all := c.unreadyJobs(view), map[string]api.ServiceActivity{}
 	for _, s := range services {
-		a := api.ServiceActivity{Job: s.Job}
+		a := api.ServiceActivity{Job: s.Job, LastRequest: c.gateway.LastUse(s, c.now(view))}
 		if r := unready[s.Job]; s.State.HasJob() {
 			a.Cause, a.FailingMS = textfmt.Ellipsis(r.Cause, wire.MaxLastLine), r.FailingMS
 		}

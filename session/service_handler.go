@@ -14,7 +14,7 @@ type ServiceHandler interface {
 	// is within a second. After an error, the program receives nothing of the request, and the leader
 	// tries again with this job or the next. The caller sees the error if the time for that runs out.
 	//
-	// A probe is a request for model.Serves.Ready, which is no use of the service. AdmitRequest is
+	// A probe is a request for model.Serves.Ready or metrics, which is no use of the service. AdmitRequest is
 	// called for each request, concurrently, so it must be cheap.
 	AdmitRequest(ctx context.Context, job model.JobRef, probe bool) (AdmittedRequest, error)
 }

@@ -52,6 +52,9 @@ type Service struct {
 	Loading string `json:"loading,omitempty"`
 	// Unready is why a program that was ready has failed its probes for a minute or more.
 	Unready string `json:"unready,omitempty"`
+	// LastRequest is the last request that has counted as use or has woken it, for its owner. A new leader
+	// does not know earlier ones.
+	LastRequest *ServiceUse `json:"last_request,omitempty"`
 	// FailedStarts counts the last starts in a row that never became ready.
 	FailedStarts int `json:"failed_starts,omitempty"`
 	// RestartAt is when the next job is submitted, in the state restarting.
@@ -59,6 +62,13 @@ type Service struct {
 	Warnings  []string   `json:"warnings,omitempty"`
 	// SharedHosts is as in Job, and only in the response to a request that starts it.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
+}
+
+// ServiceUse describes a request for a service.
+type ServiceUse struct {
+	At     time.Time `json:"at"`               // when it arrived
+	Caller string    `json:"caller,omitempty"` // the name of its token, if that has one
+	Path   string    `json:"path,omitempty"`   // the first 200 bytes, without the query
 }
 
 // ServiceList is the response to GET /v1/services.

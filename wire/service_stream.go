@@ -7,7 +7,7 @@ import "rcd/model"
 type ServiceCall struct {
 	Service string        `cbor:"1,keyasint"`
 	Caller  ServiceCaller `cbor:"2,keyasint"`
-	// Probe: the request is for model.Serves.Ready.
+	// Probe: the request is for model.Serves.Ready or for metrics, and is no use of the service.
 	Probe bool `cbor:"3,keyasint,omitempty"`
 	// Length is the size of the whole request, if it follows at once. With 0, the request follows its admission.
 	Length int `cbor:"4,keyasint,omitempty"`
@@ -15,6 +15,8 @@ type ServiceCall struct {
 	WaitMS int64 `cbor:"5,keyasint,omitempty"`
 	// Job is the job that the leader has chosen; only for the host.
 	Job model.JobRef `cbor:"6,keyasint"`
+	// Path is the start of the escaped path, without the query; only for the leader.
+	Path string `cbor:"673,keyasint,omitempty"`
 }
 
 // ServiceCaller identifies the token of a request for a service.

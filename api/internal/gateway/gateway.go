@@ -52,6 +52,7 @@ type Gateway struct {
 	routed   *fair.Slots // one slot for each request of the cluster, on the leader
 	wakes    singleflight.Group
 	counts   counts
+	uses     uses
 }
 
 // New returns a gateway whose clients use at most this number of connections, or with 0 any number.
@@ -59,7 +60,7 @@ func New(cluster Cluster, connections int, logger *slog.Logger) *Gateway {
 	return &Gateway{
 		cluster: cluster, log: logger, proxyLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		received: fair.NewSlots(maxOpen, connections), routed: fair.NewSlots(maxOpen, 0),
-		counts: counts{of: map[string]*Count{}},
+		counts: counts{of: map[string]*Count{}}, uses: uses{last: map[string]use{}},
 	}
 }
 

@@ -113,7 +113,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	if whole != nil {
 		x.client.Header().Del("Connection") // the API closes a connection whose request it has not read
 	}
-	call := wire.ServiceCall{Service: x.Service.Name, Caller: x.Caller, Probe: x.isProbe(r)}
+	call := wire.ServiceCall{Service: x.Service.Name, Caller: x.Caller, Probe: x.isProbe(r), Path: x.Path[:min(len(x.Path), shownPath)]}
 	if x.stream, x.done, err = x.gateway.connect(r.Context(), call, whole); err != nil {
 		return nil, err
 	}
@@ -224,11 +224,11 @@ func (x *exchange) close() {
 	}
 }
 
-// isProbe reports whether a request only checks that the program is ready. The root is the page of many programs.
+// isProbe reports whether a request only monitors the program. The root is the page of many programs.
 func (x *exchange) isProbe(r *http.Request) bool {
 	ready := x.Service.Spec.Serves.Ready
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-	return reads && cmp.Or(ready, "/") != "/" && r.URL.RequestURI() == ready
+	return reads && (isMetrics(x.Path) || cmp.Or(ready, "/") != "/" && r.URL.RequestURI() == ready)
 }
 
 // headLimit limits the bytes of a response until its body begins.

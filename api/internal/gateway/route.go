@@ -130,11 +130,12 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 		table := g.cluster.Table()
 		s, refused := Permitted(table, call.Service, call.Caller)
 		if refused == nil {
-			refused = outOfService(s)
+			refused = cmp.Or(outOfService(s), refuseScrape(s, call))
 		}
 		if refused != nil {
 			return nil, nil, refused
 		}
+		g.uses.record(table, s, call, began)
 		var why error // nil: the table has the reason
 		if s.State == model.ServiceSleeping {
 			why = g.wake(ctx, s.Name)
@@ -182,6 +183,7 @@ func (g *Gateway) send(ctx context.Context, job *model.Job, call wire.ServiceCal
 		return nil, fmt.Errorf("its host %s is not connected", job.Host)
 	}
 	call.Job, call.WaitMS = model.JobRef{Job: job.Number, Lease: job.Lease}, 0
+	call.Path = ""
 	return calls.Call(ctx, call, whole)
 }
 

@@ -96,6 +96,8 @@ type ServiceActivity struct {
 	// Cause and FailingMS are as in wire.UnreadyJob, if the host has reported that job.
 	Cause     string `json:"cause,omitempty"`
 	FailingMS int64  `json:"failing_ms,omitempty"`
+	// LastRequest is as in wire.Service.
+	LastRequest *wire.ServiceUse `json:"last_request,omitempty"`
 }
 
 // PeerClock is the clock of one controller, as the offset in milliseconds from the clock of the

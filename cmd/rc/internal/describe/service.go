@@ -97,6 +97,13 @@ func yieldAfter(s *wire.Service) string {
 	return human.Duration(time.Duration(s.YieldAfterSeconds) * time.Second)
 }
 
+func lastRequest(r *wire.ServiceUse, now time.Time) string {
+	if r == nil {
+		return ""
+	}
+	return human.WithNote(human.Ago(&r.At, now)+" by "+human.FirstOf(r.Caller, "a token without a name"), r.Path)
+}
+
 // PrintService prints the details of a service, one line for each value that is set.
 func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 	s := &d.Service
@@ -122,6 +129,7 @@ func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 		{"image", s.Image},
 		{"ready when", ready},
 		{"yields", yields},
+		{"last request", lastRequest(s.LastRequest, now)},
 		{"since", human.Ago(&s.Since, now)},
 		{"job", human.WithNote(s.Job, s.JobState)},
 		{"waiting", waiting},
