@@ -84,6 +84,7 @@ var audited = map[string]string{
 	"POST /v1/services/{id}/start": "- see above",
 	"POST /v1/services/{id}/stop":  "- see above",
 	"DELETE /v1/services/{id}":     "- see above",
+	changeServiceRoute:             "- see above",
 	"POST /v1/raft/snapshot":       "- the lease table does not change",
 	"POST /v1/backup/parts":        "- see the next route",
 	"POST /v1/backup/restore":      "|admin||backup.restore|upload=a parts=1|restore_refused",

@@ -143,6 +143,8 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return "requested to start service " + b.Name, b.By
 	case *command.ServiceStop:
 		return "requested to stop service " + b.Name, b.By
+	case *command.ServiceChange:
+		return "changed service " + b.Name, b.By
 	case *command.ServiceRemove:
 		return "removed service " + b.Name, b.By
 	case *command.ServiceWake:

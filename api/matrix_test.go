@@ -90,6 +90,7 @@ GET    /v1/services                    ok     ok     ok     role   role   role  
 GET    /v1/services/{id}               ok     ok     ok     role   role   role   ok
 PUT    /v1/services/{id}               ok     owner  role   role   role   role   owner
 POST   /v1/services/{id}/start         ok     owner  role   role   role   role   owner
+POST   /v1/services/{id}/change        ok     owner  role   role   role   role   owner
 POST   /v1/services/{id}/stop          ok     owner  role   role   role   role   ok
 DELETE /v1/services/{id}               ok     owner  role   role   role   role   ok
 POST   /v1/bundles                     ok     ok     role   role   role   role   ok
@@ -310,6 +311,7 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 	}
 	if strings.HasPrefix(a.path, "/v1/services") {
 		c.allowServices()
+		c.allowServiceChanges()
 		a.renew = func() { n.setService("rc_ann", "qwen", "") }
 		a.renew()
 	}

@@ -51,6 +51,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/jobs:batch":         `{"jobs":[` + submitTrue + `]}`,
 			"POST /v1/arrays/{id}/again":  `{"job":{"submitter":"ann@box"}}`,
 			setServiceRoute:               `{"job":` + submitTrue + `}`,
+			changeServiceRoute:            `{"submitter":"ann@box","share":["bob"]}`,
 			"POST /v1/arrays":             arrayOf(submitTrue),
 			"POST /v1/jobs/{id}/extend":   `{"submitter":"ann@box","max_runtime_seconds":900}`,
 			"POST /v1/jobs/{id}/change":   `{"submitter":"ann@box","name":"new"}`,

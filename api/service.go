@@ -41,6 +41,10 @@ func (s *server) serviceRoutes() []route {
 			summary: "Start your service, unless it has a job. It becomes ready after the response.",
 			request: wire.ServiceChange{}, optional: true, response: wire.Service{}, codes: startCodes(),
 		}, {
+			pattern: "POST /v1/services/{id}/change", role: model.RoleClient, write: change(s.changeServiceOptions),
+			summary: "Change who can call your service, or when it sleeps. Its job continues.",
+			request: wire.ServiceChangeRequest{}, response: wire.Service{}, codes: ownedCodes(command.FeatureRefused),
+		}, {
 			pattern: "POST /v1/services/{id}/stop", role: model.RoleClient, write: change(s.stopService),
 			summary: "Stop a service until its owner starts it. Its job finishes the open requests and ends after the response.",
 			request: wire.ServiceStopRequest{}, optional: true, response: wire.Service{}, codes: ownedCodes(command.FeatureRefused),
@@ -82,9 +86,10 @@ func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest
 
 // serviceSpec converts a body to the valid specification of the jobs of a service.
 func (c *call) serviceSpec(in wire.ServiceRequest) (model.JobSpec, error) {
+	if err := checkYieldAfter(in.YieldAfterSeconds); err != nil {
+		return model.JobSpec{}, err
+	}
 	switch {
-	case in.YieldAfterSeconds < 0 || in.YieldAfterSeconds > model.MaxDurationS:
-		return model.JobSpec{}, badRequest("yield_after_seconds is %d; use 0 to %d", in.YieldAfterSeconds, model.MaxDurationS)
 	case in.Job.IdempotencyKey != "":
 		return model.JobSpec{}, badRequest("a service has no idempotency_key; use the header %s", wire.HeaderRequestID)
 	case !c.startBy.IsZero() || c.queueSessionS > 0:
@@ -101,6 +106,32 @@ func (c *call) serviceSpec(in wire.ServiceRequest) (model.JobSpec, error) {
 	}
 	spec.NormalizeDurations()
 	return spec, specRefusal(err)
+}
+
+func checkYieldAfter(seconds int64) error {
+	if seconds < 0 || seconds > model.MaxDurationS {
+		return badRequest("yield_after_seconds is %d; use 0 to %d", seconds, model.MaxDurationS)
+	}
+	return nil
+}
+
+func (s *server) changeServiceOptions(ctx context.Context, c *call, in wire.ServiceChangeRequest) (_ any, err error) {
+	body := &command.ServiceChange{ServiceRef: c.serviceRef(in.ServiceChange), SetShare: in.Share != nil, SetYieldAfter: in.YieldAfterSeconds != nil}
+	if !body.SetShare && !body.SetYieldAfter {
+		return nil, badRequest("the request changes nothing; give share or yield_after_seconds")
+	}
+	if body.SetShare {
+		if body.Share, err = model.CleanShare(*in.Share); err != nil {
+			return nil, badRequest("%v", err)
+		}
+	}
+	if body.SetYieldAfter {
+		if err := checkYieldAfter(*in.YieldAfterSeconds); err != nil {
+			return nil, err
+		}
+		body.YieldAfterMS = *in.YieldAfterSeconds * 1000
+	}
+	return s.changeService(ctx, c, body)
 }
 
 func (s *server) startService(ctx context.Context, c *call, in wire.ServiceChange) (any, error) {

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	setServiceRoute = "PUT /v1/services/{id}"
-	qwenPath        = "/v1/services/qwen"
+	setServiceRoute    = "PUT /v1/services/{id}"
+	changeServiceRoute = "POST /v1/services/{id}/change"
+	qwenPath           = "/v1/services/qwen"
 )
 
 func (c *cluster) allowServices() {
@@ -25,6 +26,12 @@ func (c *cluster) allowServices() {
 	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelServices})
 	c.must(&command.FeatureRaise{Level: command.LevelServices})
 	c.register()
+}
+
+func (c *cluster) allowServiceChanges() {
+	c.t.Helper()
+	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelServed})
+	c.must(&command.FeatureRaise{Level: command.LevelServed})
 }
 
 // withServices runs a test through a follower.
@@ -128,6 +135,7 @@ func TestAReadOfAServiceWaitsForItsChange(t *testing.T) {
 
 func TestChangesOfServicesAreAudited(t *testing.T) {
 	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		c.allowServiceChanges()
 		var got []string
 		for _, r := range (&server{}).serviceRoutes() {
 			if method, path, body, _ := sample(r); r.write != nil {
@@ -138,6 +146,7 @@ func TestChangesOfServicesAreAudited(t *testing.T) {
 		}
 		wantSame(t, got, []string{
 			"ann@box?|client||service.set|qwen|accepted", "ann@box?|client||service.start|qwen|accepted",
+			"ann@box?|client||service.change|qwen set_share share=\"bob\"|accepted",
 			"ann@box?|client||service.stop|qwen|accepted", "ann@box?|client||service.remove|qwen|accepted",
 		})
 	})

@@ -72,6 +72,29 @@ func (c *Client) StartService(ctx context.Context, name, submitter string) (*wir
 	return c.changeService(ctx, http.MethodPost, servicePath(name, "/start"), submitter)
 }
 
+// ServiceChanges are the options of ServiceOptions that need no restart. One that is nil stays as it is.
+type ServiceChanges struct {
+	Share      *[]string // replaces all names
+	YieldAfter *time.Duration
+	Submitter  string // "" for that of the client
+}
+
+// ChangeService changes options of a service while its job continues. Only its owner can do this.
+func (c *Client) ChangeService(ctx context.Context, name string, o ServiceChanges) (*wire.Service, error) {
+	in := wire.ServiceChangeRequest{ServiceChange: wire.ServiceChange{Submitter: cmp.Or(o.Submitter, c.submitter)}}
+	if o.Share != nil {
+		in.Share = new(append([]string{}, *o.Share...)) // null would change nothing
+	}
+	if o.YieldAfter != nil {
+		in.YieldAfterSeconds = new(seconds(*o.YieldAfter))
+	}
+	service, err := change[wire.Service](ctx, c, http.MethodPost, servicePath(name, "/change"), in)
+	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
+		old.Message = "a controller has an older version of rcd, which cannot change a service; upgrade all controllers, or use rc service set"
+	}
+	return service, err
+}
+
 // StopService stops a service until its owner starts it. It does not wait for the end of its job. Only the
 // owner and an admin can do this.
 func (c *Client) StopService(ctx context.Context, name, submitter string) (*wire.Service, error) {

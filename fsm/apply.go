@@ -142,6 +142,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.serviceStart(b)
 	case *command.ServiceStop:
 		return t.serviceStop(b)
+	case *command.ServiceChange:
+		return t.serviceChange(b)
 	case *command.ServiceRemove:
 		return t.serviceRemove(b)
 	case *command.ServiceWake:

@@ -193,6 +193,8 @@ func namedService(body any) string {
 		return b.Name
 	case *command.ServiceStop:
 		return b.Name
+	case *command.ServiceChange:
+		return b.Name
 	case *command.ServiceRemove:
 		return b.Name
 	case *command.ServiceWake:

@@ -48,6 +48,8 @@ func (s *stream) serviceBody() any {
 		return pick[any](s, &command.ServiceStop{ServiceRef: who}, &command.ServiceRemove{ServiceRef: who}, &command.JobKill{Job: j.Number, Admin: true})
 	case n < 4:
 		return &command.ServiceStart{ServiceRef: who}
+	case n == 4 && v.FeatureLevel() >= command.LevelServed:
+		return yieldingAfter(who.Name, pick[int64](s, 0, minuteMS, minuteMS))
 	case n < 7:
 		return &command.ServiceWake{Name: who.Name}
 	case j.State == model.JobAssigned:

@@ -81,6 +81,13 @@ type ServiceChange struct {
 	Submitter string `json:"submitter,omitempty"` // of the service; tokens with a name ignore it
 }
 
+// ServiceChangeRequest is the body of POST /v1/services/{id}/change. An option that is absent stays as it is.
+type ServiceChangeRequest struct {
+	ServiceChange
+	Share             *[]string `json:"share,omitempty"`               // replaces all names; empty: only the owner
+	YieldAfterSeconds *int64    `json:"yield_after_seconds,omitempty"` // see ServiceRequest
+}
+
 // ServiceStopRequest is the body of POST /v1/services/{id}/stop.
 type ServiceStopRequest struct {
 	ServiceChange

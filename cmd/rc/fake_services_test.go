@@ -50,6 +50,11 @@ func (c *controller) serveServices(mux *http.ServeMux) {
 		s.next = []string{"ready"}
 	}))
 	mux.HandleFunc("POST /v1/services/{name}/stop", f.change(func(s *fakeService) { s.State, s.Reason, s.next = "stopped", "", nil }))
+	mux.HandleFunc("POST /v1/services/{name}/change", func(w http.ResponseWriter, r *http.Request) {
+		f.change(func(s *fakeService) {
+			_ = json.NewDecoder(r.Body).Decode(&wire.ServiceChangeRequest{Share: &s.Share, YieldAfterSeconds: &s.YieldAfterSeconds})
+		})(w, r)
+	})
 	mux.HandleFunc("DELETE /v1/services/{name}", f.change(func(s *fakeService) { delete(f.all, s.Name) }))
 }
 

@@ -22,7 +22,7 @@ import (
 var forService = map[string]string{
 	"logs": "logs", "log": "logs", "why": "why", "forward": "forward", "port-forward": "forward",
 	"status": "service show", "describe": "service show", "inspect": "service show", "get": "service show",
-	"kill": "service stop", "delete": "service rm", "remove": "service rm",
+	"kill": "service stop", "delete": "service rm", "remove": "service rm", "share": "service change",
 }
 
 // otherCommand returns the message for words that the parser has left and that another command accepts, or "".

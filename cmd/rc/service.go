@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -16,12 +18,38 @@ import (
 )
 
 type serviceCmd struct {
-	Set   serviceSetCmd   `cmd:"" help:"Create a service or replace its job, and start it."`
-	List  serviceListCmd  `cmd:"" help:"List the services."`
-	Show  serviceShowCmd  `cmd:"" help:"Show the details of a service."`
-	Stop  serviceStopCmd  `cmd:"" help:"Stop a service until its owner starts it."`
-	Start serviceStartCmd `cmd:"" help:"Start a service that is stopped, has failed or sleeps."`
-	Rm    serviceRmCmd    `cmd:"" help:"Stop a service and delete it, with its files and secrets."`
+	Set    serviceSetCmd    `cmd:"" help:"Create a service or replace its job, and start it."`
+	Change serviceChangeCmd `cmd:"" help:"Change --share or --yield-after without a restart."`
+	List   serviceListCmd   `cmd:"" help:"List the services."`
+	Show   serviceShowCmd   `cmd:"" help:"Show the details of a service."`
+	Stop   serviceStopCmd   `cmd:"" help:"Stop a service until its owner starts it."`
+	Start  serviceStartCmd  `cmd:"" help:"Start a service that is stopped, has failed or sleeps."`
+	Rm     serviceRmCmd     `cmd:"" help:"Stop a service and delete it, with its files and secrets."`
+}
+
+type serviceChangeCmd struct {
+	Service    string        `arg:"" help:"Name of your service."`
+	Share      []string      `placeholder:"NAME" help:"Let only these users call it besides you, e.g. ann,bob, or all; '': no other user."`
+	YieldAfter time.Duration `placeholder:"D" help:"After this time without a request, sleep when a queued job could use the GPUs; 0: never."`
+	As         string        `placeholder:"NAME" help:"Owner of the service, instead of RC_SUBMITTER."`
+	resultFlag
+}
+
+func (v *serviceChangeCmd) Run(a *app, c *client.Client) error {
+	if err := cmp.Or(checkServiceNames(v.Service), job.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
+		return err
+	}
+	o := client.ServiceChanges{
+		Share: ifGiven(a, "share", v.Share), YieldAfter: ifGiven(a, "yield-after", v.YieldAfter), Submitter: human.FirstOf(v.As, a.conf.Submitter),
+	}
+	if o.Share == nil && o.YieldAfter == nil {
+		return &failure.Usage{Text: "nothing to change; give --share or --yield-after, or use rc service set for other options"}
+	}
+	s, err := c.ChangeService(a.ctx, v.Service, o)
+	if err != nil {
+		return err
+	}
+	return a.done("%s", describe.ServiceOptions(s))
 }
 
 type serviceListCmd struct {

@@ -55,6 +55,8 @@ const (
 
 	KindResultsRelease Kind = 53
 	KindResultsEvict   Kind = 54
+
+	KindServiceChange Kind = 55
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -140,6 +142,8 @@ func (k Kind) String() string {
 		return "service.stop"
 	case KindServiceRemove:
 		return "service.remove"
+	case KindServiceChange:
+		return "service.change"
 	case KindServiceWake:
 		return "service.wake"
 	case KindResultsRelease:
@@ -230,6 +234,8 @@ func newBody(k Kind) any {
 		return new(ServiceStop)
 	case KindServiceRemove:
 		return new(ServiceRemove)
+	case KindServiceChange:
+		return new(ServiceChange)
 	case KindServiceWake:
 		return new(ServiceWake)
 	case KindResultsRelease:
@@ -320,6 +326,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindServiceStop, true
 	case *ServiceRemove:
 		return KindServiceRemove, true
+	case *ServiceChange:
+		return KindServiceChange, true
 	case *ServiceWake:
 		return KindServiceWake, true
 	case *ResultsRelease:

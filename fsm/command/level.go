@@ -59,6 +59,7 @@ var additions = levelTable{
 	kindAt[ServiceWake](LevelServices),
 	kindAt[ResultsRelease](LevelServed),
 	kindAt[ResultsEvict](LevelServed),
+	kindAt[ServiceChange](LevelServed),
 
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
 	fieldAt(LevelServed, func(b *ServiceSet) bool { return b.Spec.ResumeSaved || len(b.Spec.FromPaths) > 0 }),

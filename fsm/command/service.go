@@ -25,6 +25,15 @@ type ServiceRef struct {
 // ServiceStart queues a job for a service that has none. Only its owner can request it.
 type ServiceStart struct{ ServiceRef }
 
+// ServiceChange sets options of a service without a new job. Only its owner can request it.
+type ServiceChange struct {
+	ServiceRef
+	SetShare      bool     `cbor:"5,keyasint"`
+	Share         []string `cbor:"6,keyasint"` // as in ServiceSet
+	SetYieldAfter bool     `cbor:"7,keyasint"`
+	YieldAfterMS  int64    `cbor:"8,keyasint"` // as in model.Serves
+}
+
 // ServiceStop ends the job of a service, and starts no other.
 type ServiceStop struct {
 	ServiceRef

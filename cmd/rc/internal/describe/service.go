@@ -97,6 +97,15 @@ func yieldAfter(s *wire.Service) string {
 	return human.Duration(time.Duration(s.YieldAfterSeconds) * time.Second)
 }
 
+// ServiceOptions describes the options of a service that rc service change sets.
+func ServiceOptions(s *wire.Service) string {
+	yields := "has no --yield-after"
+	if after := yieldAfter(s); after != "" {
+		yields = "yields after " + after
+	}
+	return fmt.Sprintf("service %s is shared with %s, and %s", s.Name, human.FirstOf(strings.Join(s.Share, ", "), "no other user"), yields)
+}
+
 func lastRequest(r *wire.ServiceUse, now time.Time) string {
 	if r == nil {
 		return ""

@@ -1,0 +1,30 @@
+package api
+
+import (
+	"fmt"
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/wire"
+)
+
+func TestAChangeKeepsTheJobAndTheOtherOptions(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		const path = qwenPath + "/change"
+		n.setService(clientToken, "qwen", `"yield_after_seconds":600,`)
+		c.start(1)
+		c.reportReady(1, "127.0.0.1:20001")
+		c.allowServiceChanges()
+		for _, body := range []string{`{}`, `{"share":["all","bob"]}`, `{"yield_after_seconds":-1}`} {
+			n.refuses(wire.CodeBadRequest, "POST", path, clientToken, body)
+		}
+		for _, step := range [][2]string{
+			{`{"share":["eve","bob"]}`, "[bob eve] 600"}, {`{"yield_after_seconds":0}`, "[bob eve] 0"}, {`{"share":[]}`, "[] 0"},
+		} {
+			s := fetchAs[wire.Service](n, clientToken, "POST", path, step[0])
+			wantSame(t, fmt.Sprintf("%s %s %v %d", s.State, s.Job, s.Share, s.YieldAfterSeconds), "ready j-1 "+step[1])
+		}
+		n.wants(200, "PUT", qwenPath, clientToken, serviceWith(submitAfter(`"preemptible":true`)))
+		n.refuses(wire.CodeBadRequest, "POST", path, clientToken, `{"yield_after_seconds":60}`)
+	})
+}
