@@ -28,7 +28,7 @@ func (s *server) againRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/again", role: model.RoleClient, write: change(s.again), submits: true,
-			summary: "Submit your job again, with its files and options and the given changes. An administrator cannot do this for others.",
+			summary: "Submit your job again, with its files and options and the given changes. The job of a service sets that service back. An administrator cannot do this for others.",
 			request: wire.AgainRequest{}, optional: true, status: http.StatusCreated, response: wire.Job{}, codes: codes(wire.CodeNoDevice),
 		}, {
 			pattern: "POST /v1/arrays/{id}/again", role: model.RoleClient, write: change(s.againArray), submits: true,
@@ -55,6 +55,13 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 			return wireJob(c.who, earlier), nil
 		}
 		return nil, err
+	}
+	if job.Serves != nil {
+		if c.queueSessionS > 0 { // an older rc, which would kill the job at Ctrl-C
+			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to set the service back", job.ID(), job.Serves.Service)
+		}
+		answer, err := s.setBack(ctx, c, v, job.Serves, in)
+		return answer, explainGone(err, c.target, &by)
 	}
 	if job.Template != nil {
 		member := *job
@@ -155,8 +162,6 @@ func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 		return badRequest("%s is a hold, which runs no command; take another one with rc hold", job.ID())
 	case job.Kind == model.KindCopy:
 		return badRequest("%s is a copy of files, which needs its client; repeat the rc cp", job.ID())
-	case job.Serves != nil:
-		return badRequest("%s is a job of the service %s; start that with rc service start %[2]s, or change it with rc service set", job.ID(), job.Serves.Service)
 	case job.OwnProgram():
 		return badRequest("%s is a connection of rc ssh or rc forward; repeat that command", job.ID())
 	case job.Stdio != model.StdioLogs && by.Stdio == nil:

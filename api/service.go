@@ -58,7 +58,50 @@ func (s *server) serviceRoutes() []route {
 
 // setService creates or replaces a service. A known request ID returns its current row.
 func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest) (any, error) {
-	spec, err := c.serviceSpec(in)
+	body, err := s.serviceSet(ctx, c, c.target, in)
+	if err != nil {
+		return nil, err
+	}
+	before, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	if err != nil {
+		return nil, err
+	}
+	out, err := s.changeService(ctx, c, body)
+	if old := before.Service(c.target); old != nil && old.WasReady && model.JobID(old.Job) != out.Job {
+		out.Replaces = model.JobID(old.Job)
+	}
+	return out, err
+}
+
+// setBack sets a service as one of its jobs had it, and returns the new job. in is the submit of that job.
+// The list of callers stays, because the owner may have removed one since.
+func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Serves, in wire.SubmitRequest) (any, error) {
+	request := wire.ServiceRequest{Job: in, Ready: serves.Ready, YieldAfterSeconds: serves.YieldAfterMS / 1000}
+	if current := v.Service(serves.Service); current != nil {
+		request.Share = current.Share
+	}
+	body, err := s.serviceSet(ctx, c, serves.Service, request)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.propose(ctx, c, body); err != nil {
+		return nil, err
+	}
+	if v, err = s.viewOnce(ctx, ReadOptions{Stale: true}); err != nil { // this controller has applied the change
+		return nil, err
+	}
+	job, err := v.exactJob(model.JobID(v.submittedBy(c)))
+	if err != nil {
+		return nil, err
+	}
+	out := wireJob(c.who, job)
+	out.SharedHosts = s.sharedHosts(ctx, job)
+	return out, nil
+}
+
+// serviceSet checks a request, and returns its command when its files are stored.
+func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.ServiceRequest) (*command.ServiceSet, error) {
+	spec, err := c.serviceSpec(name, in)
 	if err != nil {
 		return nil, err
 	}
@@ -81,11 +124,11 @@ func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest
 	if err := s.findEvicted(ctx, c.who, job); err != nil {
 		return nil, err
 	}
-	return s.changeService(ctx, c, &command.ServiceSet{Spec: job.Jobs[0], Identity: c.who.Scope, Share: share, Evicted: job.Evicted})
+	return &command.ServiceSet{Spec: job.Jobs[0], Identity: c.who.Scope, Share: share, Evicted: job.Evicted}, nil
 }
 
 // serviceSpec converts a body to the valid specification of the jobs of a service.
-func (c *call) serviceSpec(in wire.ServiceRequest) (model.JobSpec, error) {
+func (c *call) serviceSpec(name string, in wire.ServiceRequest) (model.JobSpec, error) {
 	if err := checkYieldAfter(in.YieldAfterSeconds); err != nil {
 		return model.JobSpec{}, err
 	}
@@ -95,13 +138,13 @@ func (c *call) serviceSpec(in wire.ServiceRequest) (model.JobSpec, error) {
 	case !c.startBy.IsZero() || c.queueSessionS > 0:
 		return model.JobSpec{}, badRequest("a service waits until it gets its devices; omit the headers %s and %s", wire.HeaderStartWithin, wire.HeaderQueueSession)
 	}
-	if err := model.CheckServiceName(c.target); err != nil {
+	if err := model.CheckServiceName(name); err != nil {
 		return model.JobSpec{}, badRequest("%v", err)
 	}
-	in.Job.Name, in.Job.Submitter = cmp.Or(in.Job.Name, c.target), submitterOf(c.who, in.Job.Submitter)
+	in.Job.Name, in.Job.Submitter = cmp.Or(in.Job.Name, name), submitterOf(c.who, in.Job.Submitter)
 	spec, err := in.Job.Spec()
 	if err == nil {
-		spec.Serves = &model.Serves{Service: c.target, Ready: in.Ready, YieldAfterMS: in.YieldAfterSeconds * 1000}
+		spec.Serves = &model.Serves{Service: name, Ready: in.Ready, YieldAfterMS: in.YieldAfterSeconds * 1000}
 		err = spec.Validate()
 	}
 	spec.NormalizeDurations()
@@ -152,17 +195,17 @@ func (c *call) serviceRef(in wire.ServiceChange) command.ServiceRef {
 }
 
 // changeService proposes a command, and returns the service in the path of the call.
-func (s *server) changeService(ctx context.Context, c *call, body any) (any, error) {
+func (s *server) changeService(ctx context.Context, c *call, body any) (wire.Service, error) {
 	if _, err := s.propose(ctx, c, body); err != nil {
-		return nil, err
+		return wire.Service{}, err
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the change
 	if err != nil {
-		return nil, err
+		return wire.Service{}, err
 	}
 	service, err := v.service(c.target)
 	if err != nil {
-		return nil, err
+		return wire.Service{}, err
 	}
 	out := v.wireService(c.who, service)
 	if job := v.Job(service.Job); job != nil && !job.State.Terminal() && service.State.HasJob() && len(job.Secrets) > 0 {

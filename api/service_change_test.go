@@ -28,3 +28,27 @@ func TestAChangeKeepsTheJobAndTheOtherOptions(t *testing.T) {
 		n.refuses(wire.CodeBadRequest, "POST", path, clientToken, `{"yield_after_seconds":60}`)
 	})
 }
+
+func TestAnOldJobSetsItsServiceBack(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		const path, body = "/v1/jobs/j-1/again", `{"submitter":"ann@box"}`
+		c.allowServiceChanges()
+		n.setService(clientToken, "qwen", `"ready":"/health","yield_after_seconds":600,"share":["eve"],`)
+		c.start(1)
+		c.reportReady(1, "127.0.0.1:20001")
+		wantSame(t, n.setService(clientToken, "qwen", `"ready":"/helth",`).Replaces, "j-1")
+		wantSame(t, n.setService(clientToken, "qwen", `"ready":"/heath","share":["bob"],`).Replaces, "")
+
+		n.refuses(command.NotJobOwner, "POST", path, adminToken, body)
+		n.refuses(wire.CodeBadRequest, "POST", path, clientToken, `{"submitter":"ann@box","retries":2}`)
+		for range 2 {
+			wantSame(t, fetchAs[wire.Job](n, clientToken, "POST", path, body, "Idempotency-Key", "once").ID, "j-4")
+		}
+		s := n.shownService()
+		wantSame(t, fmt.Sprintln(s.Job, s.Ready, s.YieldAfterSeconds, s.Share), "j-4 /health 600 [bob]\n")
+
+		n.wants(200, "DELETE", qwenPath, clientToken, "")
+		n.setService(adminToken, "qwen", "")
+		n.refuses(command.NotJobOwner, "POST", path, clientToken, body)
+	})
+}

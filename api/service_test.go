@@ -100,13 +100,8 @@ func TestAServiceShowsEachStateWithItsJob(t *testing.T) {
 		if text := n.refuses(wire.CodeNotFound, "GET", "/v1/services/qwne", viewerToken, ""); !strings.Contains(text, `"qwen"`) {
 			t.Errorf("no advice for a typing error: %s", text)
 		}
-		for _, text := range []string{
-			n.refuses(wire.CodeNotFound, "POST", "/v1/jobs/qwen/kill", clientToken, "{}"),
-			n.refuses(wire.CodeBadRequest, "POST", "/v1/jobs/j-2/again", clientToken, `{"submitter":"ann@box"}`),
-		} {
-			if !strings.Contains(text, "rc service") {
-				t.Errorf("no next step for a service: %s", text)
-			}
+		if text := n.refuses(wire.CodeNotFound, "POST", "/v1/jobs/qwen/kill", clientToken, "{}"); !strings.Contains(text, "rc service") {
+			t.Errorf("no next step for a service: %s", text)
 		}
 		n.wants(200, "DELETE", qwenPath, clientToken, "")
 		for _, request := range []string{"GET ", "POST /start", "POST /stop", "DELETE "} {

@@ -55,6 +55,8 @@ type Service struct {
 	// LastRequest is the last request that has counted as use or has woken it, for its owner. A new leader
 	// does not know earlier ones.
 	LastRequest *ServiceUse `json:"last_request,omitempty"`
+	// Replaces is the job of the version before, if that had become ready; only in the response to a PUT.
+	Replaces string `json:"replaces,omitempty"`
 	// FailedStarts counts the last starts in a row that never became ready.
 	FailedStarts int `json:"failed_starts,omitempty"`
 	// RestartAt is when the next job is submitted, in the state restarting.

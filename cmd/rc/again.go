@@ -189,6 +189,9 @@ func (v *againCmd) Run(a *app) error {
 		defer r.meter.close()
 		r.Progress = r.meter.update
 	}
+	if earlier.Service != "" {
+		return v.setBack(r, earlier.Service, r.Complete(o))
+	}
 	if o = r.Complete(o); !v.Detach && r.Session == 0 && r.Members == nil {
 		o.QueueSession = job.QueueSession
 	}

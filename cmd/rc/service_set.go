@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/table"
 )
 
 type serviceSetCmd struct {
@@ -68,13 +70,17 @@ var notForServices = []struct{ flag, reason string }{
 	{"explain", "only rc run explains where a job could start; use rc run --explain with the same flags"},
 }
 
-func (v *serviceSetCmd) check(a *app) error {
+func (a *app) checkServiceFlags() error {
 	for _, refused := range notForServices {
 		if a.given(refused.flag) {
 			return &failure.Usage{Text: "--" + refused.flag + " is not possible, because " + refused.reason}
 		}
 	}
-	if err := cmp.Or(checkServiceNames(v.Service), job.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
+	return nil
+}
+
+func (v *serviceSetCmd) check(a *app) error {
+	if err := cmp.Or(a.checkServiceFlags(), checkServiceNames(v.Service), job.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
 		return err
 	}
 	if a.given("share") && len(v.Share) == 0 || a.given("ready") && v.Ready == "" { // in a script, a variable without a value
@@ -118,5 +124,30 @@ func (v *serviceRun) run(r *runner, o client.SubmitOptions) error {
 	if r.meter != nil {
 		r.meter.close() // the output of the job is not a message
 	}
+	if old := v.Result.Replaces; old != "" && !table.IsData(v.Output) {
+		r.app.logf("this replaces %s. To set the service back: rc again %[1]s", old)
+	}
 	return v.await(r.app, r.Client, v.Result)
+}
+
+// setBack is rc again for the job of a service. It waits and prints as rc service set does.
+func (v *againCmd) setBack(r *runner, name string, o client.SubmitOptions) error {
+	a := r.app
+	if err := a.checkServiceFlags(); err != nil {
+		return err
+	}
+	r.Service = &job.ServiceSetup{Name: name}
+	if err := r.Submit(o); err != nil {
+		return err
+	}
+	if r.meter != nil {
+		r.meter.close()
+	}
+	s, err := r.Client.Service(a.ctx, name)
+	if err != nil {
+		return err
+	}
+	a.logf("set back to %s; %s", v.Job, describe.ServiceOptions(s))
+	a.outcome = nil // the service replaces the final object
+	return startFlags{Detach: v.Detach, format: format{Output: v.Output}}.await(a, r.Client, s)
 }

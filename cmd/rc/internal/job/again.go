@@ -149,7 +149,7 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	} else {
 		job, err = r.Client.Again(ctx, r.again.ID, c)
 	}
-	if err == nil && !r.interrupted() {
+	if err == nil && !r.interrupted() && r.Service == nil {
 		r.reportRelated(ctx, job)
 	}
 	switch {

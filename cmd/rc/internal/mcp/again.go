@@ -84,6 +84,8 @@ func (in AgainArgs) changes() (*job.Again, error) {
 func (in AgainArgs) check(earlier *wire.Job) error {
 	switch {
 	case earlier.Kind != model.KindJob.String(): // the controllers name the reason
+	case earlier.Service != "":
+		return &failure.Usage{Text: "job " + earlier.ID + " belongs to service " + earlier.Service + "; to set that back, run in a shell: rc again " + earlier.ID}
 	case earlier.Stdio != "":
 		return &failure.Usage{Text: "job " + earlier.ID + " had a terminal or read stdin, and its input is not stored; use the tool run"}
 	case earlier.MaxRuntimeSeconds == 0 && in.MaxRuntime == "" && in.In == "" && (earlier.Hold == "" || in.Device+in.Select != "" || in.GPUs != nil):
