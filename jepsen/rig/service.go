@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/session"
+	"rcd/wire"
 )
 
 // program is the program of all simulated jobs of services on a host. It is guarded by Host.mu.
@@ -17,6 +19,9 @@ type program struct {
 	dial func(context.Context) (net.Conn, error) // nil while it loads
 	used time.Time
 	open int
+
+	unready []wire.UnreadyJob
+	level   uint32
 }
 
 // Serve makes the simulated jobs of services ready. dial connects to their program. With nil, they load.
@@ -45,6 +50,30 @@ func (h *Host) Services() (ready []model.ServiceReport) {
 	}
 	slices.SortFunc(ready, func(a, b model.ServiceReport) int { return cmp.Compare(a.Job, b.Job) })
 	return ready
+}
+
+// SetUnready sets the result of Unready.
+func (h *Host) SetUnready(reports ...wire.UnreadyJob) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.program.unready = reports
+}
+
+// Unready implements session.ServiceWatcher. Like an agent, it depends on the feature level.
+func (h *Host) Unready() []wire.UnreadyJob {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.program.level < command.LevelServed {
+		return nil
+	}
+	return h.program.unready
+}
+
+// SetFeatureLevel implements session.ServiceWatcher.
+func (h *Host) SetFeatureLevel(level uint32) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.program.level = level
 }
 
 // AdmitRequest implements session.ServiceHandler.
