@@ -125,6 +125,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	}
 	if b.WasReady {
 		t.noteWasReady(j)
+		t.discountUnready(j, b.UnreadyMS)
 	}
 	row := *t.endJob(t.withUnreportedRun(j, b), e)
 	if defect.Digest {

@@ -64,6 +64,16 @@ func (t *txn) applyReady(reports []model.ServiceReport, holdoffOver bool) {
 	}
 }
 
+// discountUnready removes the time of failed probes from the readiness of a service whose job ends in this
+// command. Otherwise an engine that always dies after five minutes would never be in a crash loop.
+func (t *txn) discountUnready(j *model.Job, unreadyMS int64) {
+	if s := t.servedBy(j); s != nil && s.State == model.ServiceReady && unreadyMS > 0 {
+		row := *s
+		row.SinceMS += min(unreadyMS, t.NowMS()-s.SinceMS)
+		t.services.put(row)
+	}
+}
+
 // addUnused adds the jobs of services that have had no request for their Serves.YieldAfterMS.
 func (v *View) addUnused(due []idleJob, reports []model.ServiceReport, uptimeMS int64) []idleJob {
 	for _, r := range reports {
