@@ -83,6 +83,7 @@ type node struct {
 	contacts    map[string]time.Duration // for stale reads
 	contactsAge time.Duration
 	through     map[string]string // ReadInfo.Through
+	activity    map[string]ServiceActivity
 	events      *EventLog
 	decisions   Decisions
 	journal     *Journal
@@ -411,6 +412,7 @@ func (n *node) Read(_ context.Context, o ReadOptions) (*fsm.View, ReadInfo, erro
 	}
 	if o.Contacts {
 		info.Contacts, info.Through = map[string]time.Duration{"box": 1500 * time.Millisecond}, n.through
+		info.Services = n.activity
 		info.Clocks = map[string]time.Duration{"box": 700 * time.Millisecond}
 	}
 	if o.Contacts && o.Stale {

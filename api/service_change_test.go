@@ -15,6 +15,7 @@ func TestAChangeKeepsTheJobAndTheOtherOptions(t *testing.T) {
 		c.start(1)
 		c.reportReady(1, "127.0.0.1:20001")
 		c.allowServiceChanges()
+		n.refuses(wire.CodeNotFound, "POST", "/v1/services/other/change", clientToken, `{"share":[]}`)
 		for _, body := range []string{`{}`, `{"share":["all","bob"]}`, `{"yield_after_seconds":-1}`} {
 			n.refuses(wire.CodeBadRequest, "POST", path, clientToken, body)
 		}
