@@ -47,6 +47,9 @@ func (s *server) ready(ctx context.Context) (wire.Ready, error) {
 	if err := s.ifHalted(); err != nil {
 		return wire.Ready{}, err
 	}
+	if s.Gateway != nil && s.Gateway.inner.Stopping() {
+		return wire.Ready{}, refuse(wire.CodeNotReady, "controller %s is stopping; use another controller", s.NodeID)
+	}
 	leader := s.backend.Leader().ID
 	if leader == "" {
 		return wire.Ready{}, s.noLeader(ctx)

@@ -51,6 +51,9 @@ func (g *Gateway) ServeFollower(ctx context.Context, conn net.Conn) error {
 	return g.inner.ServeFollower(ctx, conn)
 }
 
+// Finish prepares a planned stop. It refuses new requests, and waits a few seconds for the open ones.
+func (g *Gateway) Finish() { g.inner.Finish() }
+
 // Count calls open for each service that has had a request on this controller, and ended for each of its results.
 func (g *Gateway) Count(open func(service string, n int64), ended func(service, result string, n int64)) {
 	for service, count := range g.inner.Counts() {

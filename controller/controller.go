@@ -272,13 +272,14 @@ func (c *Controller) logHalt(ctx context.Context) {
 	}
 }
 
-// Run serves until ctx ends, then transfers leadership and closes. If the controller fails, for
-// example because a listener fails, Run returns the reason. A controller that has halted keeps
-// running to report the reason.
+// Run serves until ctx ends. It then waits a few seconds for open requests for services, transfers
+// leadership and closes. If the controller fails, for example because a listener fails, Run returns
+// the reason. A controller that has halted keeps running to report the reason.
 func (c *Controller) Run(ctx context.Context) error {
 	var failed error
 	select {
 	case <-ctx.Done():
+		c.gateway.Finish()
 	case failed = <-c.life.failed:
 	}
 	return errors.Join(failed, c.Close())

@@ -210,7 +210,7 @@ func (in *IncomingCall) refuse(r wire.ServiceRefusal) {
 
 // Relay serves the request of a follower, on the leader. connect returns the admitted request on the host,
 // or an error as CallSession.Call does. Its context ends when the follower closes the stream. Relay
-// returns when the request has ended.
+// sends Whole unless connect has, and returns when the request has ended.
 func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context) (*CallStream, error)) {
 	ctx, cancel := context.WithCancel(ctx)
 	connected := make(chan *CallStream, 1)
@@ -241,9 +241,14 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	if err != nil {
 		return
 	}
-	connected <- host
 	defer abort(host.stream)
 	defer context.AfterFunc(ctx, func() { abort(host.stream); abort(in.stream) })()
+	if in.Whole != nil && !host.whole {
+		connected <- nil            // the host would pass keepConnection to the program
+		_, _ = host.Write(in.Whole) // an error repeats in the read
+	} else {
+		connected <- host
+	}
 	head := host.header[:]
 	if host.left == 0 { // no payload follows, and the follower waits for this frame
 		if _, err := in.stream.Write(head); err != nil {

@@ -32,6 +32,8 @@ type ServiceRefusal struct {
 	Message string `cbor:"2,keyasint"`
 	// RetryAfterS is the time after which the same request may succeed; 0: it needs a person.
 	RetryAfterS int64 `cbor:"3,keyasint,omitempty"`
+	// Stopping, with CodeNoLeader: the controller finishes its open requests, and then gives up leadership.
+	Stopping bool `cbor:"690,keyasint,omitempty"`
 }
 
 func (r *ServiceRefusal) Error() string { return r.Message }

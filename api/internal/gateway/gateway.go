@@ -6,6 +6,7 @@ import (
 	"log"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -53,6 +54,9 @@ type Gateway struct {
 	wakes    singleflight.Group
 	counts   counts
 	uses     uses
+
+	open     atomic.Int64 // the slots in use of received and routed
+	stopping atomic.Bool  // see Finish
 }
 
 // New returns a gateway whose clients use at most this number of connections, or with 0 any number.

@@ -49,6 +49,8 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 		return errTooMany
 	}
 	defer g.received.Release(to.Caller.Scope)
+	g.open.Add(1)
+	defer g.open.Add(-1)
 	path, err := url.PathUnescape(to.Path)
 	if err != nil {
 		return refusal(wire.CodeBadRequest, 0, "the path is invalid (%v); escape it", err)

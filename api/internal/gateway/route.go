@@ -50,8 +50,11 @@ func early(s *model.Service, whole []byte) []byte {
 // nil if it is too large for that. The error is a *wire.ServiceRefusal, wraps session.ErrCallCut, or is
 // that of ctx.
 func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []byte) (stream *session.CallStream, done func(), err error) {
-	began := time.Now()
+	began, patience := time.Now(), leaderWait
 	for lost := began; ; {
+		if g.Stopping() {
+			return nil, nil, errStopping
+		}
 		attempt := time.Now()
 		call.WaitMS = (maxWait - attempt.Sub(began)).Milliseconds()
 		done = func() {}
@@ -67,10 +70,14 @@ func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []by
 		if err == nil || errors.Is(err, session.ErrCallCut) || isRefusal && refused.Code != wire.CodeNoLeader {
 			return stream, done, err
 		}
+		if isRefusal && refused.Stopping {
+			patience = stopTimeout + leaderWait
+			whole = nil // the connection to that leader is about to end, see early
+		}
 		if time.Since(attempt) > failedConnect { // it has waited on the former leader
 			lost = time.Now()
 		}
-		if time.Since(lost) >= leaderWait || time.Since(began) >= maxWait {
+		if time.Since(lost) >= patience || time.Since(began) >= maxWait {
 			g.log.Debug("no leader for a request", "service", call.Service, "err", err)
 			return nil, nil, errNoLeader
 		}
@@ -111,19 +118,26 @@ func (g *Gateway) route(ctx context.Context, call wire.ServiceCall, whole []byte
 	return g.routeAs(ctx, call, func(s *model.Service) []byte { return early(s, whole) })
 }
 
-// routeAs waits until the job of a service admits a request. whole returns what is sent with each attempt.
+// routeAs waits until the job of a service admits a request. whole returns what is sent with the first attempt.
 // Without an error, the caller must call done after the request.
 func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func(*model.Service) []byte) (_ *session.CallStream, done func(), err error) {
 	if !g.routed.Acquire(call.Caller.Scope) {
 		return nil, nil, errTooMany
 	}
-	release := func() { g.routed.Release(call.Caller.Scope) }
+	g.open.Add(1)
+	release := func() {
+		g.routed.Release(call.Caller.Scope)
+		g.open.Add(-1)
+	}
 	defer func() {
 		if err != nil {
 			release()
 		}
 	}()
 	for began := time.Now(); ; {
+		if g.Stopping() {
+			return nil, nil, errStopping
+		}
 		if _, self := g.cluster.Leader(); !self {
 			return nil, nil, errNoLeader
 		}
@@ -144,6 +158,7 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 			if stream, why = g.send(ctx, job, call, whole(s)); why == nil {
 				return stream, release, nil
 			}
+			whole = func(*model.Service) []byte { return nil } // its agent may be stopping, see early
 		}
 		if errors.Is(why, session.ErrCallCut) {
 			return nil, nil, why

@@ -1,0 +1,38 @@
+package gateway
+
+import (
+	"time"
+
+	"rcd/wire"
+)
+
+const (
+	// stopTimeout is how long open requests delay the planned stop of a controller. It is short, because no
+	// service gets a new request while the leader waits.
+	stopTimeout = 5 * time.Second
+	// stopPoll is the interval at which Finish counts them.
+	stopPoll = 50 * time.Millisecond
+)
+
+var errStopping = &wire.ServiceRefusal{
+	Code: wire.CodeNoLeader, RetryAfterS: 1, Stopping: true,
+	Message: "this controller is stopping, so the request was not sent; use another controller, or try again in a few seconds",
+}
+
+// Finish refuses all requests that no host has admitted yet, and waits a few seconds for the others.
+func (g *Gateway) Finish() {
+	g.stopping.Store(true) // a request is counted before it reads this, so none is missed
+	if g.open.Load() == 0 {
+		return
+	}
+	for began := time.Now(); g.open.Load() > 0; time.Sleep(stopPoll) {
+		if time.Since(began) >= stopTimeout {
+			g.log.Warn("the stop of this controller cuts open requests for services", "waited", stopTimeout)
+			return
+		}
+	}
+	time.Sleep(stopPoll) // net/http writes the end of a response after its handler has returned
+}
+
+// Stopping reports whether Finish was called.
+func (g *Gateway) Stopping() bool { return g.stopping.Load() }
