@@ -78,8 +78,11 @@ func (s *server) serveCall(w http.ResponseWriter, r *http.Request) {
 	if to.Token = r.Header.Get(wire.ForwardTokenHeader); to.Token != "" {
 		to.Forwarded = true
 		r.Header.Set("Authorization", "Bearer "+to.Token)
+	} else if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && token != "" {
+		to.Token = token
 	} else {
-		_, to.Token, _ = strings.Cut(r.Header.Get("Authorization"), " ")
+		to.Token = r.Header.Get(wire.APIKeyHeader)
+		r.Header.Set("Authorization", "Bearer "+to.Token)
 	}
 	s.handle(model.RoleViewer, func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		if r.Header.Del("Authorization"); to.Forwarded && ofProgram != nil {

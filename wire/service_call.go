@@ -10,6 +10,8 @@ const (
 	ForwardTokenHeader = "Rc-Service-Token"
 	// ForwardHostHeader, with ForwardTokenHeader, is the Host that the program receives.
 	ForwardHostHeader = "Rc-Service-Host"
+	// APIKeyHeader contains the token of a request without a bearer token, as the SDKs of Anthropic send it.
+	APIKeyHeader = "X-Api-Key"
 	// ServiceErrorHeader contains the code of an error of rc, as opposed to a response of the program.
 	// The body is that of an error of the API. Unless the code is CodeRequestCut, the program has not
 	// received the request.

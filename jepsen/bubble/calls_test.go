@@ -171,7 +171,7 @@ func TestOnlyPermittedTokensCallAServiceAndNoCredentialReachesIt(t *testing.T) {
 				a := s.get(n, token, "m/echo//a%2Fb/../c?x=1;y", wire.CallerHeader, "root", "Rc_caller", "root", "Connection", wire.CallerHeader,
 					"Cookie", "rc_token="+token, "X-Api-Key", token, "X-Forwarded-For", "forged")
 				got := a.seen(t)
-				if got.URI != "/echo//a%2Fb/../c?x=1;y" || got.Host != "localhost" || got.Header.Get(wire.CallerHeader) != name {
+				if got.URI != "/echo//a%2Fb/../c?x=1;y" || got.Host != "localhost:80" || got.Header.Get(wire.CallerHeader) != name {
 					t.Errorf("request of %s: %+v", name, got)
 				}
 				if strings.Contains(a.body, token) || strings.Contains(a.body, "root") || strings.Contains(a.body, "forged") {

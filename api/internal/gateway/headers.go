@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	// programHost is the Host that a program receives. Ollama and Jupyter refuse other names on loopback.
+	// programHost is the name in the Host that a program receives. Ollama and Jupyter refuse other names on loopback.
 	programHost = "localhost"
 	// dashboardCookie begins the cookie in which the dashboard keeps a token.
 	dashboardCookie = "rc_token="
@@ -28,7 +29,7 @@ var originHeaders = []string{
 func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 	out := p.Out
 	out.URL = &url.URL{Path: x.path, RawPath: x.Path, RawQuery: p.In.URL.RawQuery, ForceQuery: p.In.URL.ForceQuery}
-	out.Host, out.Trailer = programHost, nil
+	out.Host, out.Trailer = x.host(), nil
 	out.Header.Del("Expect") // this controller responds to it
 	for name, values := range out.Header {
 		if isOwn(name) || slices.ContainsFunc(values, x.isToken) { // some clients send their key twice
@@ -44,17 +45,43 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 	expectsBody := out.Method == http.MethodPost || out.Method == http.MethodPut || out.Method == http.MethodPatch
 	out.Close = out.ContentLength != 0 && !expectsBody
 	if x.Forwarded {
-		out.Host = cmp.Or(p.In.Header.Get(wire.ForwardHostHeader), programHost)
+		out.Host = cmp.Or(p.In.Header.Get(wire.ForwardHostHeader), out.Host)
 		removeDashboardCookie(out.Header)
 		return
 	}
 	out.Header.Del("Authorization")
 	out.Header.Del("Cookie") // a response sets none, so all are those of the controller's host
+	x.keyed = slices.ContainsFunc(p.In.Header[wire.APIKeyHeader], x.isToken)
+	if isSameOrigin(p.In) { // Tornado and others compare it with Host
+		out.Header.Set("Origin", "http://"+out.Host)
+	}
 	p.SetXForwarded()
 	if p.In.Header.Get("X-Forwarded-Proto") == "https" { // a proxy before the controller has provided TLS
 		out.Header.Set("X-Forwarded-Proto", "https")
 	}
 	out.Header.Set("X-Forwarded-Prefix", wire.ServicePrefix+x.Service.Name)
+}
+
+// host returns the Host for the program. The MCP SDK for Python requires a port in it. That of the program is
+// unknown until it is ready.
+func (x *exchange) host() string {
+	_, port, _ := net.SplitHostPort(x.Service.Listener)
+	return programHost + ":" + cmp.Or(port, "80")
+}
+
+// isSameOrigin reports whether the Origin of a request is the address to which the client has sent it. It ignores
+// the scheme, because some WebSocket clients always write http. A proxy may have removed the port from Host.
+func isSameOrigin(r *http.Request) bool {
+	text := r.Header.Get("Origin")
+	if text == "" {
+		return false
+	}
+	origin, err := url.Parse(text)
+	if err != nil || origin.Host == "" {
+		return false
+	}
+	host := cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
+	return strings.EqualFold(host, origin.Host) || strings.EqualFold(host, origin.Hostname())
 }
 
 func (x *exchange) isToken(value string) bool { return strings.TrimPrefix(value, "Bearer ") == x.Token }
@@ -102,7 +129,15 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 	h.Add("Content-Security-Policy", "sandbox")
 	h.Set("X-Content-Type-Options", "nosniff")
 	if location := h.Get("Location"); location != "" {
-		h.Set("Location", belowPrefix(location, response.Request, wire.ServicePrefix+x.Service.Name))
+		prefix := wire.ServicePrefix + x.Service.Name
+		location = belowPrefix(location, response.Request, prefix)
+		if x.keyed && !strings.HasPrefix(location, prefix) {
+			location = "" // clients omit only Authorization when they follow it to another host
+		}
+		h.Set("Location", location)
+	}
+	if x.keyed {
+		h.Add("Vary", wire.APIKeyHeader) // caches treat only Authorization as a credential
 	}
 	return nil
 }

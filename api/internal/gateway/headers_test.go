@@ -14,7 +14,7 @@ func rewritten(forwarded bool, header http.Header) (*exchange, *http.Request) {
 	in := httptest.NewRequest(http.MethodGet, "http://gpu-1:7400/s/m/a/b", nil)
 	in.Header = header
 	x := &exchange{client: httptest.NewRecorder(), path: "/a/b"}
-	x.Request = Request{Service: &model.Service{Name: "m"}, Path: "/a/b", Token: "secret", Forwarded: forwarded}
+	x.Request = Request{Service: &model.Service{Name: "m", Listener: "127.0.0.1:20001"}, Path: "/a/b", Token: "secret", Forwarded: forwarded}
 	out := in.Clone(in.Context())
 	x.rewriteRequest(&httputil.ProxyRequest{In: in, Out: out})
 	return x, out
@@ -54,6 +54,25 @@ func TestARedirectCannotSendTheCallersTokenToTheAPI(t *testing.T) {
 	}
 }
 
+func TestARedirectCannotSendAnAPIKeyToAnotherHost(t *testing.T) {
+	for location, want := range map[string]string{"http://localhost:20001/x": "/s/m/x", "https://example.com/x": "", "//example.com/x": ""} {
+		x, out := rewritten(false, http.Header{"X-Api-Key": {"secret"}})
+		h := http.Header{"Location": {location}}
+		if err := x.rewriteResponse(&http.Response{Header: h, Request: out}); err != nil || h.Get("Location") != want || h.Get("Vary") != "X-Api-Key" {
+			t.Errorf("%s: want the location %q and Vary, got %v, error %v", location, want, h, err)
+		}
+	}
+}
+
+func TestHostAlwaysHasAPort(t *testing.T) {
+	for listener, want := range map[string]string{"127.0.0.1:20001": "localhost:20001", "[::]:20002": "localhost:20002", "": "localhost:80"} {
+		x := exchange{Request: Request{Service: &model.Service{Listener: listener}}}
+		if got := x.host(); got != want {
+			t.Errorf("listener %q: got %q, want %q", listener, got, want)
+		}
+	}
+}
+
 func TestAProgramCannotInstructNginx(t *testing.T) {
 	for _, forwarded := range []bool{false, true} {
 		h := responded(t, forwarded, http.Header{"X-Accel-Redirect": {"/s/other/"}, "X-Accel-Buffering": {"yes"}})
@@ -74,6 +93,12 @@ func TestHeadersForTheProgram(t *testing.T) {
 		{false, "X-Auth-Token", "secret", ""},
 		{true, "Authorization", "Bearer secret", ""},
 		{true, "Authorization", "Bearer of-jupyter", "Bearer of-jupyter"},
+		{false, "X-Api-Key", "of-the-program", "of-the-program"},
+		{false, "Origin", "https://GPU-1:7400", "http://localhost:20001"},
+		{false, "Origin", "http://gpu-1:7400", "http://localhost:20001"},
+		{false, "Origin", "https://gpu-1:8000", "https://gpu-1:8000"},
+		{false, "Origin", "null", "null"},
+		{true, "Origin", "http://gpu-1:7400", "http://gpu-1:7400"},
 		{false, "X-Forwarded-Proto", "https", "https"},
 		{false, "X-Forwarded-Proto", "other", "http"},
 	} {

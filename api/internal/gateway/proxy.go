@@ -90,6 +90,7 @@ type exchange struct {
 	proxy   httputil.ReverseProxy
 	client  http.ResponseWriter
 	path    string // Request.Path without escapes
+	keyed   bool   // the client has sent its token in wire.APIKeyHeader
 
 	stream  *session.CallStream // nil before the admission
 	done    func()

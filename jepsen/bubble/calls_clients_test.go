@@ -1,0 +1,24 @@
+package bubble
+
+import (
+	"strings"
+	"testing"
+
+	"rcd/client"
+	"rcd/wire"
+)
+
+func TestAnAPIKeyIsTheTokenOnlyWithoutABearerToken(t *testing.T) {
+	withService(t, client.ServiceOptions{}, func(t *testing.T, s *served) {
+		n := s.ways()[1]
+		a := s.get(n, "", "m/echo", wire.APIKeyHeader, s.ann)
+		if got := a.seen(t); got.Header.Get(wire.CallerHeader) != "ann" || strings.Contains(a.body, s.ann) {
+			t.Errorf("want the caller ann without her token, got %+v", got)
+		}
+		if got := s.get(n, s.ann, "m/echo", wire.APIKeyHeader, "own").seen(t); got.Header.Get(wire.APIKeyHeader) != "own" {
+			t.Errorf("the program has not received its own key: %+v", got)
+		}
+		s.get(n, "", "m/echo", wire.APIKeyHeader, "wrong").refused(t, 401, wire.CodeUnauthorized, "")
+		s.get(n, "wrong", "m/echo", wire.APIKeyHeader, s.ann).refused(t, 401, wire.CodeUnauthorized, "")
+	})
+}
