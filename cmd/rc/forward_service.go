@@ -12,9 +12,10 @@ import (
 
 // serviceAccess is how to use a service through rc forward.
 type serviceAccess struct {
-	Address string `json:"address"` // for a browser, once
-	URL     string `json:"url"`
-	Token   string `json:"token"` // for programs
+	Address  string `json:"address"` // for a browser, once
+	URL      string `json:"url"`
+	Token    string `json:"token"`     // for programs
+	TokenURL string `json:"token_url"` // for programs that can send no token
 }
 
 // service serves a service on this machine, until Ctrl-C or its removal.
@@ -46,9 +47,10 @@ func (v *forwardCmd) service(a *app) error {
 	proxy := &forward.Service{Name: name, Transport: transport, Filter: ui.DropOwnCookies, Logf: a.logf}
 	gate := ui.NewServiceGate(proxy, a.reportSignIn(l))
 	code, token := gate.Access()
-	out := serviceAccess{Address: l.SignInURL(code), URL: l.URL(), Token: token}
+	out := serviceAccess{Address: l.SignInURL(code), URL: l.URL(), Token: token, TokenURL: l.URL() + "/" + token}
 	err = v.show(a.stdout, out, out.Address, func() error {
-		_, err := fmt.Fprintf(a.stdout, "Open in a browser: %s\nFor other programs: %s with the bearer token %s\n", out.Address, out.URL, out.Token)
+		_, err := fmt.Fprintf(a.stdout, "Open in a browser: %s\nFor other programs: %s with the bearer token %s\nIf they take no token: %s\n",
+			out.Address, out.URL, out.Token, out.TokenURL)
 		return err
 	})
 	if err != nil {

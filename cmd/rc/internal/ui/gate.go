@@ -20,6 +20,7 @@ type Gate struct {
 	next     http.Handler
 	command  string            // that has opened the port, for messages
 	token    string            // for programs
+	service  bool              // see NewServiceGate
 	cookie   http.Cookie       // of browsers that have signed in
 	signedIn func(code string) // called with the next code
 
@@ -94,6 +95,9 @@ func (g *Gate) signIn(w http.ResponseWriter, r *http.Request, code string) {
 
 // knows reports whether a request has the token or the cookie.
 func (g *Gate) knows(r *http.Request) bool {
+	if g.service && (g.inPath(r) || equal(r.Header.Get(wire.APIKeyHeader), g.token)) {
+		return true
+	}
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	cookie, err := r.Cookie(g.cookie.Name)
 	return equal(token, g.token) || err == nil && equal(cookie.Value, g.cookie.Value)

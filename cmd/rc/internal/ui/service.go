@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,14 +13,21 @@ const dashboardCookie = "rc_token"
 
 // NewServiceGate returns a gate for a program that must not learn the secrets of rc. next receives requests
 // without the token of the gate and without the cookies of rc. Other credentials pass.
+//
+// It also accepts its token as an API key, and as the first segment of the path: the command ollama can set no
+// header, and its address cannot have a password.
 func NewServiceGate(next http.Handler, signedIn func(code string)) *Gate {
 	g := NewGate(nil, signedIn)
-	g.command = "rc forward"
+	g.command, g.service = "rc forward", true
 	g.next = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.Clone(r.Context())
-		keep(r.Header, "Authorization", slices.DeleteFunc(r.Header["Authorization"], func(value string) bool {
-			return strings.Contains(value, g.token)
-		}))
+		if g.inPath(r) {
+			r.URL.Path = cmp.Or(strings.TrimPrefix(r.URL.Path, "/"+g.token), "/")
+			r.URL.RawPath = strings.TrimPrefix(r.URL.RawPath, "/"+g.token)
+		}
+		for name, values := range r.Header { // Referer can have it, too
+			keep(r.Header, name, slices.DeleteFunc(values, func(value string) bool { return strings.Contains(value, g.token) }))
+		}
 		// Request.Cookies would drop values that browsers send, such as JSON.
 		var others []string
 		for _, line := range r.Header["Cookie"] {
@@ -36,6 +44,12 @@ func NewServiceGate(next http.Handler, signedIn func(code string)) *Gate {
 		next.ServeHTTP(w, r)
 	})
 	return g
+}
+
+// inPath reports whether the path of a request begins with the token.
+func (g *Gate) inPath(r *http.Request) bool {
+	first, _, _ := strings.Cut(strings.TrimPrefix(r.URL.EscapedPath(), "/"), "/")
+	return equal(first, g.token)
 }
 
 // DropOwnCookies removes from the header of a response what would replace a cookie of rc.

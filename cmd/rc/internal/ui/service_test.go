@@ -12,12 +12,20 @@ import (
 func TestAProgramGetsItsOwnCredentialsAndNoneOfRc(t *testing.T) {
 	g := NewServiceGate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, "%s %q %q", r.URL, r.Header["Authorization"], r.Header["Cookie"])
+		_, _ = fmt.Fprint(w, r.Header["X-Api-Key"], r.Header["Referer"])
 	}), func(string) {})
 	cookie := "Cookie: " + g.cookie.Name + "=" + g.cookie.Value
 	first, _ := g.Access()
 	for _, test := range []struct{ name, path, headers, want string }{
 		{"no credentials", "/", "Authorization: token of-jupyter", "rc forward has printed"},
 		{"program", "/", "Authorization: Bearer " + g.token, `/ [] []`},
+		{"API key", "/", "X-Api-Key: " + g.token, `/ [] [][] []`},
+		{"wrong API key", "/", "X-Api-Key: own", "rc forward has printed"},
+		{"API key of the program", "/", "X-Api-Key: own|Authorization: Bearer " + g.token, `/ [] [][own] []`},
+		{"token in the path", "/" + g.token + "/a%2Fb?c", "Authorization: own|Referer: /" + g.token, `/a%2Fb?c ["own"] [][] []`},
+		{"token as the path", "/" + g.token, "", `/ [] []`},
+		{"wrong token in the path", "/" + g.token + "x/", "", "rc forward has printed"},
+		{"token in the path of another page", "/" + g.token + "/", "Origin: http://127.0.0.1:1", "refuses"},
 		{"browser", "/", cookie + "|Authorization: token of-jupyter", `/ ["token of-jupyter"] []`},
 		{"cookies", "/", cookie + `; a={"b": 1}; rc_token=secret|Cookie: rc_ui_OTHER=secret;_xsrf=2`, `/ [] ["a={\"b\": 1}; _xsrf=2"]`},
 		{"form without a referrer", "/", cookie + "|Origin: null|Sec-Fetch-Site: same-origin", `/ [] []`},
@@ -36,7 +44,7 @@ func TestAProgramGetsItsOwnCredentialsAndNoneOfRc(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		g.ServeHTTP(w, r)
-		if !strings.Contains(w.Body.String(), test.want) {
+		if !strings.Contains(w.Body.String(), test.want) || strings.Contains(w.Body.String(), g.token) {
 			t.Errorf("%s: %s, want %s", test.name, w.Body, test.want)
 		}
 	}
