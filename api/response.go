@@ -127,14 +127,16 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		refused = refuse(wire.CodeStoreError,
 			"controller %s failed to process the request (%v); retry on another controller", s.NodeID, err)
 	}
-	if s.isCall(r) {
-		w.Header().Set(wire.ServiceErrorHeader, refused.code)
-	}
 	if refused.status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.Header().Set("Connection", "close") // so that each guess costs a connection
 	}
-	_ = s.send(w, reply{status: refused.status, body: wire.Error{Code: refused.code, Message: refused.message}})
+	body := wire.Error{Code: refused.code, Message: refused.message}
+	if s.isCall(r) {
+		_ = s.sendCallError(w, r, refused.status, body)
+		return
+	}
+	_ = s.send(w, reply{status: refused.status, body: body})
 }
 
 // Messages that several routes use.

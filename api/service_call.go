@@ -95,7 +95,7 @@ func (s *server) serveCall(w http.ResponseWriter, r *http.Request) {
 		if revoked, ok := errors.AsType[*refusal](context.Cause(r.Context())); ok && refused.Code != wire.CodeRequestCut {
 			return revoked
 		}
-		return s.refuseCall(w, refused)
+		return s.refuseCall(w, r, refused)
 	}, model.RoleCaller)(w, r)
 }
 
@@ -129,13 +129,18 @@ var callStatuses = map[string]int{
 }
 
 // refuseCall sends an error of the gateway. It has Retry-After only if waiting can help.
-func (s *server) refuseCall(w http.ResponseWriter, refused *wire.ServiceRefusal) error {
-	w.Header().Set(wire.ServiceErrorHeader, refused.Code)
+func (s *server) refuseCall(w http.ResponseWriter, r *http.Request, refused *wire.ServiceRefusal) error {
 	w.Header()["Retry-After"] = nil
 	if refused.RetryAfterS > 0 {
 		w.Header().Set("Retry-After", strconv.FormatInt(refused.RetryAfterS, 10))
 	}
-	return s.send(w, reply{status: cmp.Or(callStatuses[refused.Code], statusOf(refused.Code)), body: wire.Error{Code: refused.Code, Message: refused.Message}})
+	return s.sendCallError(w, r, cmp.Or(callStatuses[refused.Code], statusOf(refused.Code)), wire.Error{Code: refused.Code, Message: refused.Message})
+}
+
+// sendCallError sends an error of rc in place of the response of a program.
+func (s *server) sendCallError(w http.ResponseWriter, r *http.Request, status int, e wire.Error) error {
+	w.Header().Set(wire.ServiceErrorHeader, e.Code)
+	return s.send(w, reply{status: status, raw: e.ServiceBody(r.UserAgent()), contentType: "application/json"})
 }
 
 // gatewayCluster implements gateway.Cluster.

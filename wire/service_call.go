@@ -1,5 +1,10 @@
 package wire
 
+import (
+	"encoding/json"
+	"strings"
+)
+
 // Headers of requests below ServicePrefix. The program of a service neither receives nor sets a header
 // that begins with "Rc-", except that it receives CallerHeader.
 const (
@@ -13,7 +18,7 @@ const (
 	// APIKeyHeader contains the token of a request without a bearer token, as the SDKs of Anthropic send it.
 	APIKeyHeader = "X-Api-Key"
 	// ServiceErrorHeader contains the code of an error of rc, as opposed to a response of the program.
-	// The body is that of an error of the API. Unless the code is CodeRequestCut, the program has not
+	// The body is Error.ServiceBody. Unless the code is CodeRequestCut, the program has not
 	// received the request.
 	ServiceErrorHeader = "Rc-Error"
 )
@@ -25,3 +30,21 @@ const (
 	// CodeRequestCut (502): there is no valid response, and the program may have received the request.
 	CodeRequestCut = "request_cut"
 )
+
+// ServiceBody returns the JSON of an error for the caller of a service, with a newline. It is that of the API,
+// except that "error" is an object for the Go client of OpenAI, which reports neither status nor message otherwise.
+func (e Error) ServiceBody(userAgent string) []byte {
+	type details struct {
+		Type    string `json:"type"`
+		Code    string `json:"code"`
+		Message string `json:"message"`
+	}
+	body, _ := json.Marshal(e) // both forms have only text
+	if strings.HasPrefix(userAgent, "OpenAI/Go") {
+		body, _ = json.Marshal(struct {
+			Error   details `json:"error"`
+			Message string  `json:"message"`
+		}{details{e.Code, e.Code, e.Message}, e.Message})
+	}
+	return append(body, '\n')
+}

@@ -22,3 +22,20 @@ func TestAnAPIKeyIsTheTokenOnlyWithoutABearerToken(t *testing.T) {
 		s.get(n, "wrong", "m/echo", wire.APIKeyHeader, s.ann).refused(t, 401, wire.CodeUnauthorized, "")
 	})
 }
+
+func TestOnlyTheGoClientOfOpenAIGetsErrorsAsObjects(t *testing.T) {
+	withService(t, client.ServiceOptions{}, func(t *testing.T, s *served) {
+		_, err := s.rc.StopService(t.Context(), "m", "root")
+		must(t, err)
+		for agent, form := range map[string]string{
+			"OpenAI/Go 3.1.0":     `{"error":{"type":"CODE","code":"CODE","message":"`,
+			"OpenAI/Python 2.1.0": `{"error":"CODE","message":"`,
+		} {
+			check := func(token string, status int, code string) {
+				s.get(s.leader(), token, "m/echo", "User-Agent", agent).refused(t, status, code, strings.ReplaceAll(form, "CODE", code))
+			}
+			check("wrong", 401, wire.CodeUnauthorized)
+			check(s.ann, 503, wire.CodeServiceUnavailable)
+		}
+	})
+}

@@ -112,6 +112,7 @@ func TestAServiceIsForwardedAcrossItsRestartsAndShownToAgentsAndMetrics(t *testi
 	owner := startLocalPort(t, c, AdminToken, "forward", "echo")
 	c.MustRC("service", "stop", "echo")
 	contains("a program", caller.get(t, "/"), "503 ", `"service_unavailable"`)
+	contains("the Go client of OpenAI", caller.get(t, "/", "User-Agent", "OpenAI/Go 3"), "503 ", `"code":"service_unavailable"`)
 	contains("a browser", caller.get(t, "/", "Accept", "text/html"), "503 ", "This page reloads")
 	c.MustRC("service", "start", "echo")
 	contains("a request after the restart", caller.get(t, "/"), "200 [own=1] j-2 ")

@@ -58,6 +58,15 @@ func TestTheClientOfOpenAIStreamsFromAService(t *testing.T) {
 			t.Errorf("at %s, the client has printed %q, want %q", n.ID, got, want)
 		}
 	}
+
+	s.MustRC("service", "stop", "model")
+	for key, want := range map[string]string{"wrong": "401 unauthorized: the token", token: `503 service_unavailable: service "model"`} {
+		cmd := exec.CommandContext(t.Context(), client, "one")
+		cmd.Env = []string{"OPENAI_BASE_URL=https://" + s.Nodes[0].Addr + "/s/model/v1", "OPENAI_API_KEY=" + key, "SSL_CERT_FILE=" + ca}
+		if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), want) {
+			t.Errorf("the client has printed %q, want %q; error %v", out, want, err)
+		}
+	}
 }
 
 func TestAServiceSurvivesItsAgentAndTheLeader(t *testing.T) {

@@ -79,7 +79,8 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // inspect filters a response of the program, and reports an error of a controller.
 func (s *Service) inspect(resp *http.Response) error {
-	if resp.Header.Get(wire.ServiceErrorHeader) == "" {
+	code := resp.Header.Get(wire.ServiceErrorHeader)
+	if code == "" {
 		s.report("")
 		s.Filter(resp.Header)
 		return nil
@@ -88,10 +89,10 @@ func (s *Service) inspect(resp *http.Response) error {
 	if err := errors.Join(err, resp.Body.Close()); err != nil {
 		return err
 	}
-	var refusal wire.Error
+	var refusal struct{ Message string }       // the type of "error" depends on the client
 	if json.Unmarshal(body, &refusal) == nil { // the response to HEAD has no body
 		s.report(refusal.Message)
-		body = errorBody(resp.Request, resp.Header, resp.StatusCode, refusal)
+		body = errorBody(resp.Request, resp.Header, resp.StatusCode, wire.Error{Code: code, Message: refusal.Message})
 		resp.Header.Set("Content-Length", strconv.Itoa(len(body)))
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(body))
@@ -120,8 +121,7 @@ func errorBody(r *http.Request, h http.Header, status int, e wire.Error) []byte 
 	h.Set("X-Content-Type-Options", "nosniff")
 	if r.Method != http.MethodGet || !strings.Contains(r.Header.Get("Accept"), "text/html") {
 		h.Set("Content-Type", "application/json")
-		body, _ := json.Marshal(e) // it has only text
-		return append(body, '\n')
+		return e.ServiceBody(r.UserAgent())
 	}
 	h.Set("Content-Type", "text/plain; charset=utf-8")
 	if status != http.StatusServiceUnavailable {

@@ -3,7 +3,6 @@ package ui
 import (
 	"crypto/rand"
 	"crypto/subtle"
-	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -51,13 +50,13 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	code := r.URL.Query().Get("code")
 	switch {
 	case !isLoopback(r.Host):
-		forbid(w, http.StatusForbidden, wire.CodeForbidden, g.command+" accepts only 127.0.0.1, localhost and [::1]; use one of them in the address")
+		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, g.command+" accepts only 127.0.0.1, localhost and [::1]; use one of them in the address")
 	case r.Method == http.MethodGet && r.URL.Path == "/" && code != "" && (g.issued(code) || !g.knows(r)):
 		g.signIn(w, r, code)
 	case !sameOrigin(r):
-		forbid(w, http.StatusForbidden, wire.CodeForbidden, g.command+" refuses requests of other web pages")
+		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, g.command+" refuses requests of other web pages")
 	case !g.knows(r):
-		forbid(w, http.StatusUnauthorized, wire.CodeUnauthorized, "open the address that "+g.command+" has printed, or use the printed token")
+		forbid(w, r, http.StatusUnauthorized, wire.CodeUnauthorized, "open the address that "+g.command+" has printed, or use the printed token")
 	default:
 		g.next.ServeHTTP(w, r)
 	}
@@ -81,7 +80,7 @@ func (g *Gate) signIn(w http.ResponseWriter, r *http.Request, code string) {
 	}
 	g.mu.Unlock()
 	if !valid && !g.knows(r) {
-		forbid(w, http.StatusForbidden, wire.CodeForbidden, "this address was already used; "+g.command+" has printed another one")
+		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, "this address was already used; "+g.command+" has printed another one")
 		return
 	}
 	http.SetCookie(w, &g.cookie)
@@ -126,8 +125,8 @@ func sameOrigin(r *http.Request) bool {
 }
 
 // forbid sends an error in the format of the API.
-func forbid(w http.ResponseWriter, status int, code, message string) {
+func forbid(w http.ResponseWriter, r *http.Request, status int, code, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(wire.Error{Code: code, Message: message})
+	_, _ = w.Write(wire.Error{Code: code, Message: message}.ServiceBody(r.UserAgent()))
 }

@@ -18,6 +18,7 @@ func TestAProgramGetsItsOwnCredentialsAndNoneOfRc(t *testing.T) {
 	first, _ := g.Access()
 	for _, test := range []struct{ name, path, headers, want string }{
 		{"no credentials", "/", "Authorization: token of-jupyter", "rc forward has printed"},
+		{"client of OpenAI", "/", "User-Agent: OpenAI/Go 3", `{"error":{"type":"unauthorized"`},
 		{"program", "/", "Authorization: Bearer " + g.token, `/ [] []`},
 		{"API key", "/", "X-Api-Key: " + g.token, `/ [] [][] []`},
 		{"wrong API key", "/", "X-Api-Key: own", "rc forward has printed"},

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -22,6 +23,9 @@ func main() {
 		for _, choice := range stream.Current().Choices {
 			fmt.Println(choice.Delta.Content)
 		}
+	}
+	if refused, ok := errors.AsType[*openai.Error](stream.Err()); ok {
+		log.Fatalf("%d %s: %s", refused.StatusCode, refused.Code, refused.Message)
 	}
 	if err := stream.Err(); err != nil {
 		log.Fatal(err)
