@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strconv"
@@ -119,7 +120,37 @@ func (s *server) call(w http.ResponseWriter, r *http.Request, who Identity, to g
 			return refused, nil
 		}
 	}
-	return s.Gateway.inner.Serve(w, r, to), nil
+	refused = s.Gateway.inner.Serve(w, r, to)
+	if caller := auth.Job(who); caller != nil && refused != nil && refused.Code == wire.CodeServiceUnavailable {
+		if device := s.heldByCaller(r.Context(), name, *caller); device != "" {
+			explained := *refused
+			explained.Message += fmt.Sprintf(", or run the caller with --no-gpu: the calling job %s itself has %s, which the service could use",
+				model.JobID(caller.Job), device)
+			return &explained, nil
+		}
+	}
+	return refused, nil
+}
+
+// heldByCaller returns a device of the calling job for which the job of a service waits, or "".
+func (s *server) heldByCaller(ctx context.Context, name string, caller model.JobRef) string {
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	if err != nil || v.Service(name) == nil {
+		return ""
+	}
+	if job := v.Job(caller.Job); job == nil || job.NoGPU {
+		return ""
+	}
+	e, err := v.ExplainJob(v.Service(name).Job, v.forecasts.of(v), v.now.UnixMilli())
+	if err != nil { // it is not queued
+		return ""
+	}
+	for _, id := range e.Tolerating {
+		if v.Device(id).Lease == caller.Lease {
+			return id
+		}
+	}
+	return ""
 }
 
 // callStatuses contains the codes that no route of the API has.

@@ -2,9 +2,11 @@ package bubble
 
 import (
 	"strings"
+	"sync"
 	"testing"
 
 	"rcd/client"
+	"rcd/internal/jobtoken"
 	"rcd/wire"
 )
 
@@ -37,5 +39,33 @@ func TestOnlyTheGoClientOfOpenAIGetsErrorsAsObjects(t *testing.T) {
 			check("wrong", 401, wire.CodeUnauthorized)
 			check(s.ann, 503, wire.CodeServiceUnavailable)
 		}
+	})
+}
+
+func TestAJobLearnsThatItHasTheDeviceOfTheServiceThatItCalls(t *testing.T) {
+	withService(t, client.ServiceOptions{Share: []string{"all"}}, func(t *testing.T, s *served) {
+		_, err := s.rc.StopService(t.Context(), "m", "root")
+		must(t, err)
+		token := jobtoken.Token{Secret: strings.Repeat("A", 26)}
+		s.box.SetTokenHash(token.Hash())
+		blocker, other := s.run("box:gpu0"), s.run("box:gpu1")
+		_, err = s.client("c1", s.ann).StartService(t.Context(), "m", "ann")
+		must(t, err)
+		var requests sync.WaitGroup
+		for _, job := range s.box.Jobs() {
+			if job.Job != blocker && job.Job != other {
+				continue
+			}
+			token.Job, token.Lease = job.Job, job.Lease
+			text, follower := token.Text(), s.ways()[1]
+			requests.Go(func() {
+				a := s.get(follower, text, "m/echo")
+				a.refused(t, 503, wire.CodeServiceUnavailable, "is queued")
+				if got, want := strings.Contains(a.body, "itself has box:gpu"), job.Job == blocker; got != want {
+					t.Errorf("job %d is named as the cause: %v, want %v: %s", job.Job, got, want, a.body)
+				}
+			})
+		}
+		requests.Wait()
 	})
 }

@@ -49,6 +49,7 @@ type Host struct {
 	facts     wire.Facts
 	faults    []model.Fault
 	program   program
+	tokenHash string // see SetTokenHash
 }
 
 type hostJob struct {
@@ -267,7 +268,7 @@ func (h *Host) reported() []wire.ReportedJob {
 		if j.acked {
 			continue
 		}
-		r := wire.ReportedJob{Job: n, Lease: j.start.Lease, Phase: wire.PhaseRunning, MaxRuntimeS: j.start.MaxRuntimeS, MasterPort: 20000}
+		r := wire.ReportedJob{Job: n, Lease: j.start.Lease, Phase: wire.PhaseRunning, MaxRuntimeS: j.start.MaxRuntimeS, MasterPort: 20000, TokenHash: h.tokenHash}
 		if j.outcome != nil {
 			r.Phase, r.MaxRuntimeS = wire.PhaseEnded, 0
 		} else if h.starting {

@@ -3,6 +3,7 @@ package rig
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"net"
 	"slices"
@@ -30,6 +31,13 @@ func (h *Host) Serve(dial func(context.Context) (net.Conn, error)) {
 	defer h.mu.Unlock()
 	h.program.dial, h.program.used = dial, time.Now()
 	h.notify()
+}
+
+// SetTokenHash sets the hash of the token with which the jobs that start from now on can call services.
+func (h *Host) SetTokenHash(hash []byte) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.tokenHash = hex.EncodeToString(hash)
 }
 
 // OpenRequests returns the number of requests that are admitted and have not ended.
