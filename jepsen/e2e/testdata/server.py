@@ -43,6 +43,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         if exists("loading"):
             return self.respond(503, "loading")
+        if exists("dead-" + os.environ["RC_JOB_ID"]):
+            return self.respond(503, "the engine is dead")
         if self.path == "/silent":
             self.begin_stream()
             self.chunk("open\n")
