@@ -134,6 +134,9 @@ func (a *app) newestNamed(name string) string {
 	owner, _ := a.conf.Owner(ctx, c, a.conf.Submitter)
 	for _, submitter := range []string{owner, ""} {
 		jobs, _ := c.Jobs(ctx, client.JobsOptions{Name: name, Submitter: submitter, Limit: 1})
+		if len(jobs) > 0 && jobs[0].Service == name && a.verb == "forward" { // the service was removed
+			return ""
+		}
 		if len(jobs) > 0 && jobs[0].Name == name {
 			return cmp.Or(jobs[0].Array, jobs[0].ID)
 		}
