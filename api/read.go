@@ -283,6 +283,9 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 		SharedAccount: v.sharesAccount(job),
 	}
 	out.Job.RepeatedBy = v.repeatedBy(model.Dependency{Job: job.FirstRank()})
+	if failed := v.failedJobOf(job); failed != job {
+		out.Job.HeldFor = serviceOf(failed)
+	}
 	if job.Hosts > 1 {
 		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(v.Ranks(job)))
 	}

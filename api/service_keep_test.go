@@ -25,5 +25,8 @@ func TestAServiceShowsHowLongItKeepsItsDevices(t *testing.T) {
 		if s := n.shownService(); s.KeptBy != "j-3" || s.KeptUntil == nil || s.KeptUntil.Sub(s.Since) != 5*time.Minute {
 			t.Errorf("%q keeps its device until %v, want j-3 for five minutes after %v", s.KeptBy, s.KeptUntil, s.Since)
 		}
+		for id, want := range map[string]string{"j-2": "", "j-3": "qwen"} {
+			wantSame(t, fetchAs[wire.JobView](n, clientToken, "GET", "/v1/jobs/"+id, "").Job.HeldFor, want)
+		}
 	})
 }

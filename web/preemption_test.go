@@ -62,6 +62,7 @@ func TestPagesLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 		{ID: "j-4", State: "running", Kind: "hold", HeldAfter: "j-3", EndBy: at(time.Hour)},
 		{ID: "j-5", State: "running", KeepSeconds: 900, TakesOver: "j-4"},
 		{ID: "j-6", State: "failed", KeepSeconds: 900, NotKept: "its host is drained"},
+		{ID: "j-7", State: "running", Kind: "hold", HeldAfter: "j-3", HeldFor: "llm"},
 	} {
 		bodies["/v1/jobs/"+job.ID] = wire.JobView{Job: job}
 	}
@@ -70,5 +71,6 @@ func TestPagesLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 		"/jobs/j-4": {"Kept after j-3", "rc again j-3", "must end by"},
 		"/jobs/j-5": {"Took over j-4", "kept for 15 min"},
 		"/jobs/j-6": {"not kept: its host is drained"},
+		"/jobs/j-7": {"rc service set llm", "!rc again"},
 	})
 }

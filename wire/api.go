@@ -158,6 +158,8 @@ type Job struct {
 	// the failed job.
 	KeptBy    string `json:"kept_by,omitempty"`
 	HeldAfter string `json:"held_after,omitempty"`
+	// HeldFor is the service of that failed job, whose next job gets the devices; only GET /v1/jobs/{id} has it.
+	HeldFor string `json:"held_for,omitempty"`
 	// NotKept says why the devices of a failed job with KeepSeconds have not become a hold.
 	NotKept string `json:"not_kept,omitempty"`
 	// Repeats is the job or array that this job repeats; a member has it in its Array. RepeatedBy are the last ten

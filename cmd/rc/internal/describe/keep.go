@@ -11,6 +11,8 @@ import (
 // keepText returns the part that a job or a hold has in keeping the devices of a failed job, or "".
 func keepText(job *wire.Job) string {
 	switch {
+	case job.HeldFor != "" && !client.Terminal(job):
+		return "the devices of " + job.HeldAfter + ", for a corrected rc service set " + job.HeldFor
 	case job.HeldAfter != "" && job.EndBy != nil && !client.Terminal(job):
 		return "for rc again " + job.HeldAfter + ", whose job must end by " + human.FullTime(job.EndBy)
 	case job.HeldAfter != "":

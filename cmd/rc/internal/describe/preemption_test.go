@@ -120,6 +120,7 @@ func TestDetailsLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 		{wire.Job{State: "failed", KeepSeconds: 900, KeptBy: "j-2"}, []string{"hold j-2", "!15m"}},
 		{wire.Job{State: "failed", KeepSeconds: 900, NotKept: "its host is drained"}, []string{"its host is drained"}},
 		{wire.Job{State: "running", Kind: KindHold, HeldAfter: "j-1", EndBy: &end}, []string{"rc again j-1", "2030-01-02"}},
+		{wire.Job{State: "running", Kind: KindHold, HeldAfter: "j-1", HeldFor: "llm", EndBy: &end}, []string{"rc service set llm", "!rc again"}},
 		{wire.Job{State: "killed", Kind: KindHold, HeldAfter: "j-1", EndBy: &end}, []string{"j-1", "!rc again", "!2030"}},
 		{wire.Job{State: "running", TakesOver: "j-2", EndBy: &end}, []string{"took over j-2", "2030-01-02"}},
 		{wire.Job{State: "succeeded", TakesOver: "j-2", EndBy: &end}, []string{"took over j-2", "!2030"}},

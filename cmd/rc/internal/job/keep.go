@@ -37,6 +37,9 @@ type AfterKept struct {
 }
 
 func (e AfterKept) String() string {
+	if name := e.Failed.Service; name != "" {
+		return fmt.Sprintf("A corrected rc service set %s gets them. Release: rc service stop %[1]s", name)
+	}
 	label, flags := "Repeat", ""
 	if describe.CanResume(e.Failed) {
 		flags = " --resume"

@@ -17,6 +17,8 @@ func keptText(j *wire.Job) string {
 		return ". Its devices were not kept: " + j.NotKept
 	case j.KeptBy == "":
 		return ""
+	case j.Service != "":
+		return ". Its devices went to hold " + j.KeptBy + ", for a corrected rc service set " + j.Service
 	}
 	return fmt.Sprintf(". Its devices went to hold %s, for up to %s after its end. %s",
 		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second), keptCalls(j.KeptBy, j.ID, describe.CanResume(j)))

@@ -139,6 +139,8 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 func nextSteps(view *wire.JobView, resume bool) string {
 	job := &view.Job
 	switch {
+	case job.HeldFor != "" && job.State == "running":
+		return "In a shell, a corrected rc service set " + job.HeldFor + " gets its devices without queueing"
 	case job.HeldAfter != "" && job.State == "running":
 		return keptCalls(job.ID, job.HeldAfter, resume)
 	case job.Kind == describe.KindHold && job.State == "running":
