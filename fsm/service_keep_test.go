@@ -192,6 +192,11 @@ func TestAMistypedSetKeepsTheDevicesForFiveMinutes(t *testing.T) {
 		l.failStart()
 		l.wantJob(waiting.Number, model.JobAssigned)
 	})
+	t.Run("extended", func(t *testing.T) {
+		l, _ := mistyped(t)
+		hold := l.running(l.m.View().HoldOf(l.m.View().Service("llm")))
+		l.refused(command.NotExtendable, extend(hold, 600))
+	})
 	t.Run("removed", func(t *testing.T) {
 		l, waiting := mistyped(t)
 		l.ok(&command.ServiceRemove{ServiceRef: annsService("llm")})
