@@ -60,6 +60,9 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 		if c.queueSessionS > 0 { // an older rc, which would kill the job at Ctrl-C
 			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to set the service back", job.ID(), job.Serves.Service)
 		}
+		if by.Priority == nil {
+			in.Priority -= int(job.AddedPriority)
+		}
 		answer, err := s.setBack(ctx, c, v, job.Serves, in)
 		return answer, explainGone(err, c.target, &by)
 	}

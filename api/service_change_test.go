@@ -3,8 +3,10 @@ package api
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"rcd/fsm/command"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -51,5 +53,27 @@ func TestAnOldJobSetsItsServiceBack(t *testing.T) {
 		n.wants(200, "DELETE", qwenPath, clientToken, "")
 		n.setService(adminToken, "qwen", "")
 		n.refuses(command.NotJobOwner, "POST", path, clientToken, body)
+	})
+}
+
+func TestAWokenJobSetsItsServiceBackWithoutItsAddedPriority(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		c.allowServiceChanges()
+		n.setService(clientToken, "qwen", `"yield_after_seconds":1,`)
+		c.start(1)
+		c.reportReady(1, "127.0.0.1:20001")
+		for range 2 {
+			n.wants(201, "POST", "/v1/jobs", clientToken, submitAfter(`"priority":3`))
+		}
+		c.advance(time.Minute)
+		c.must(&command.Sweep{EpochMS: 3_600_000, Services: []model.ServiceReport{{JobRef: c.ref(1), Listener: "127.0.0.1:20001", IdleMS: 60_000}}})
+		wantSame(t, n.shownService().State, "sleeping")
+		c.finish(1, model.EndExited, 0, "")
+		c.must(&command.ServiceWake{Name: "qwen"})
+		woken := fetchAs[wire.JobView](n, clientToken, "GET", "/v1/jobs/j-4", "").Job
+		again := fetchAs[wire.Job](n, clientToken, "POST", "/v1/jobs/j-4/again", `{"submitter":"ann@box"}`)
+		if woken.Priority != 3 || again.Priority != 0 {
+			t.Errorf("the woken job has the priority %d and the next %d, want 3 and 0", woken.Priority, again.Priority)
+		}
 	})
 }

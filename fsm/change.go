@@ -213,7 +213,7 @@ func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 // notePriority stores whether the new priority of a job is from an administrator.
 func (t *txn) notePriority(row *model.Job, b *command.JobChange) {
 	if b.Priority != nil && t.meta.Feature >= levelQueue {
-		row.AdminPriority = b.Admin
+		row.AdminPriority, row.AddedPriority = b.Admin, 0
 	}
 }
 

@@ -117,7 +117,8 @@ func (v *View) moveBeforeOwn(j *model.Job) {
 	if first == j {
 		return
 	}
-	j.Priority = max(j.Priority, first.Priority)
+	j.AddedPriority = max(first.Priority-j.Priority, 0)
+	j.Priority += j.AddedPriority
 	j.QueueAtMS = first.QueueAtMS - 1
 	j.QueuedUptimeMS -= v.queueKey(j.QueuedUptimeMS, j.Priority) - j.QueueAtMS
 }

@@ -108,6 +108,8 @@ type Job struct {
 	Large bool `cbor:"310,keyasint,omitempty"`
 	// AdminPriority: an administrator has set its priority, so Settings.MaxPriority does not apply.
 	AdminPriority bool `cbor:"311,keyasint,omitempty"`
+	// AddedPriority is the part of Priority that the job of a woken service has from another job of its owner.
+	AddedPriority int8 `cbor:"656,keyasint,omitempty"`
 	// Gates are those at which a queued job waits. When the last one opens, QueuedAtMS is set again.
 	Gates Gates `cbor:"130,keyasint,omitempty"`
 	// Requeues and Preemptions are the parts of Attempt that have used no retry. Requeues is at most MaxRequeues.
