@@ -60,6 +60,10 @@ func (t *txn) preemptDrained(a *model.Agent) {
 			t.beginLeaving(j)
 			continue
 		}
+		if t.keptService(j) != "" && !j.KillRequested {
+			t.killJob(j, "host "+a.Host+" is drained", model.KillRelease, false)
+			continue
+		}
 		endless := j.Serves != nil && a.DrainEndUptimeMS == 0
 		if (j.Preemptible || endless) && !j.KillRequested {
 			t.stopForDrain(j)

@@ -348,9 +348,9 @@ func (t *txn) spareMS(l *model.Lease) int64 {
 // checkKeptExtension rejects a longer time limit that the failed job, whose devices a hold or job has got, or
 // the setting does not allow.
 func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
-	if failed := t.jobs.get(j.HeldAfter); failed != nil && failed.Serves != nil {
+	if service := t.keptService(j); service != "" {
 		return reject(command.NotExtendable, "hold %s keeps the devices of service %s for at most %s; correct the service with rc service set",
-			j.ID(), failed.Serves.Service, model.Seconds(correctionMS/secondMS))
+			j.ID(), service, model.Seconds(correctionMS/secondMS))
 	}
 	if mostS := t.settings.MaxKeep() / secondMS; j.HeldAfter != 0 && limitS > mostS {
 		return reject(command.NotExtendable, "devices are kept for at most %s in total (max_keep_ms); %scontinue with rc again %s",

@@ -149,6 +149,14 @@ func (v *View) HoldOf(s *model.Service) *model.Job {
 	return nil
 }
 
+// keptService returns the name of the service whose devices a hold keeps, or "".
+func (v *View) keptService(hold *model.Job) string {
+	if failed := v.jobs.get(hold.HeldAfter); failed != nil && failed.Serves != nil {
+		return failed.Serves.Service
+	}
+	return ""
+}
+
 // isPermanent returns model.Device.Permanent for the devices of a job that is placed or takes them over.
 func (v *View) isPermanent(j *model.Job) bool {
 	if v.meta.Feature < command.LevelServed || j.Serves == nil || j.KillRequested {

@@ -197,6 +197,13 @@ func TestAMistypedSetKeepsTheDevicesForFiveMinutes(t *testing.T) {
 		hold := l.running(l.m.View().HoldOf(l.m.View().Service("llm")))
 		l.refused(command.NotExtendable, extend(hold, 600))
 	})
+	t.Run("drained", func(t *testing.T) {
+		l, _ := mistyped(t)
+		l.ok(&command.HostDrain{Host: "box"})
+		if hold := l.m.View().HoldOf(l.m.View().Service("llm")); hold != nil {
+			t.Errorf("%s keeps the devices of a drained host", hold.ID())
+		}
+	})
 	t.Run("removed", func(t *testing.T) {
 		l, waiting := mistyped(t)
 		l.ok(&command.ServiceRemove{ServiceRef: annsService("llm")})
