@@ -52,10 +52,12 @@ func TestAJobLearnsThatItHasTheDeviceOfTheServiceThatItCalls(t *testing.T) {
 		_, err = s.client("c1", s.ann).StartService(t.Context(), "m", "ann")
 		must(t, err)
 		var requests sync.WaitGroup
+		callers := 0
 		for _, job := range s.box.Jobs() {
 			if job.Job != blocker && job.Job != other {
 				continue
 			}
+			callers++
 			token.Job, token.Lease = job.Job, job.Lease
 			text, follower := token.Text(), s.ways()[1]
 			requests.Go(func() {
@@ -67,5 +69,8 @@ func TestAJobLearnsThatItHasTheDeviceOfTheServiceThatItCalls(t *testing.T) {
 			})
 		}
 		requests.Wait()
+		if callers != 2 {
+			t.Errorf("%d jobs have called, want 2", callers)
+		}
 	})
 }
