@@ -15,13 +15,11 @@ import (
 func endsUnseen(t *testing.T, then func(a *agent)) (next *agent) {
 	t.Helper()
 	config, dir, notes := verifying(t)
-	ctx, cancel := context.WithCancel(context.Background())
 	a := newTestAgent(t, config)
-	a.ctx = ctx
 	a.Order(context.Background(), order(wire.OrderStart, 1, 10, sh("until [ -e "+filepath.Join(notes, "go")+" ]; do sleep 0.01; done")...))
 	await.True(t, "running", func() bool { p, _ := a.phase(key{1, 10}); return p == wire.PhaseRunning })
 	then(a)
-	a.close(cancel)
+	a.close(a.stop)
 	executableFile(t, filepath.Join(notes, "go"), "")
 	await.True(t, "ended", func() bool {
 		all, err := shims(a.config.DataDir)
