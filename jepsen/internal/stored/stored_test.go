@@ -356,8 +356,9 @@ func (o *opened) compareLastingTokens(old []wire.Token) {
 // testLogin: rc finds and trusts the cluster, and is the same user.
 func (o *opened) testLogin() {
 	o.startControllers()
-	for args, old := range o.old.Login {
-		compare(o.t, "rc "+args, o.moved.Replace(old), o.ann(strings.Fields(args)...))
+	// "context list" comes first, because each request updates the addresses in the login.
+	for _, args := range slices.Sorted(maps.Keys(o.old.Login)) {
+		compare(o.t, "rc "+args, o.moved.Replace(o.old.Login[args]), o.ann(strings.Fields(args)...))
 	}
 	o.ann("kill", o.old.Jobs.Queued) // only its owner may
 	o.waitJob(o.old.Jobs.Queued, "killed")
