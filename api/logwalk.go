@@ -50,7 +50,7 @@ func raftEntries(read func(since uint64, n int) (LogPage, error), q journal.Quer
 	}
 }
 
-// logWalk is one pass through what a controller knows of the log. It reads the newest entries from the Raft
+// logWalk is one pass through what a controller has of the log. It reads the newest entries from the Raft
 // log and from memory, and older ones from the journal. The former also fill the gaps of the journal.
 type logWalk struct {
 	s       *server

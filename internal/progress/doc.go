@@ -1,4 +1,4 @@
-// Package progress tells a slow peer from a dead one. Code that receives bytes calls Report with its
+// Package progress distinguishes a slow peer from a dead one. Code that receives bytes calls Report with its
 // context. Timeouts and second attempts further up the call count from the last report.
 //
 // The sender of a request cannot see its progress, because socket buffers accept megabytes at once. So
