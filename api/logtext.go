@@ -186,6 +186,10 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 			return "removed the quota of " + user, ""
 		}
 		return "set the quota of " + user + " to " + textfmt.Count(int(b.Devices), "device"), ""
+	case *command.GroupSet:
+		return "set group " + b.Name, ""
+	case *command.GroupRemove:
+		return "removed group " + b.Name, ""
 	case *command.TokenCreate:
 		what := "token"
 		if b.Join {

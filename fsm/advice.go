@@ -45,13 +45,19 @@ type AdviceLimits struct {
 	NeverPreemptible bool
 }
 
-// Advise returns advice for a job that would be submitted at nowMS in cluster time, the earliest start first.
-// The selector must be valid. It runs some tens of forecasts at most, each with MaxForecast jobs at most.
+// Advise is AdviseFor a submitter who is in no group.
 func (v *View) Advise(spec model.JobSpec, limits AdviceLimits, nowMS int64) []Advice {
+	return v.AdviseFor("", spec, limits, nowMS)
+}
+
+// AdviseFor returns advice for a job that would be submitted at nowMS in cluster time with a token of this scope,
+// the earliest start first. The selector must be valid. It runs some tens of forecasts at most, each with
+// MaxForecast jobs at most.
+func (v *View) AdviseFor(identity string, spec model.JobSpec, limits AdviceLimits, nowMS int64) []Advice {
 	if v.afterGate(spec.After) != 0 {
 		return nil
 	}
-	return v.advise(v.hypothetical(spec, nowMS), limits, nowMS)
+	return v.advise(v.hypothetical(identity, spec, nowMS), limits, nowMS)
 }
 
 // AdviseJob is Advise for a job of the lease table. There is none unless it competes for devices.

@@ -124,6 +124,10 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.webhooksSent(b)
 	case *command.QuotaSet:
 		return t.quotaSet(b)
+	case *command.GroupSet:
+		return t.groupSet(b)
+	case *command.GroupRemove:
+		return t.groupRemove(b)
 	case *command.TokenCreate:
 		return t.tokenCreate(b)
 	case *command.TokenExchange:

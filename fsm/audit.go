@@ -7,14 +7,14 @@ import (
 )
 
 // The log is compacted after a few thousand entries. So from levelAudit on, the lease table keeps the
-// changes of tokens, settings, quotas and controllers.
+// changes of tokens, settings, quotas, groups and controllers.
 const (
 	levelAudit      = 4
 	auditDays       = 90
 	maxAuditRecords = 10_000
 )
 
-// AuditRecord is an accepted change of tokens, settings, quotas or controllers.
+// AuditRecord is an accepted change of tokens, settings, quotas, groups or controllers.
 type AuditRecord struct {
 	Number uint64 `cbor:"375,keyasint"` // increases with each record
 	// Index is that of the log entry; 0: the entry was in the log of a lost cluster.
@@ -71,7 +71,7 @@ func (v *View) auditedBody(c command.Command) any {
 			return nil // any user could displace all records by repeating an exchange
 		}
 		return &command.TokenExchange{}
-	case *command.TokenRevoke, *command.ConfigSet, *command.QuotaSet, *command.CARotate, *command.BackupRestore:
+	case *command.TokenRevoke, *command.ConfigSet, *command.QuotaSet, *command.GroupSet, *command.GroupRemove, *command.CARotate, *command.BackupRestore:
 		return b
 	}
 	return nil

@@ -63,8 +63,9 @@ const (
 	tableTurns    tableID = 16
 	tableAudit    tableID = 17
 	tableServices tableID = 18
+	tableGroups   tableID = 19
 
-	lastTable = tableServices
+	lastTable = tableGroups
 )
 
 // rowSum returns the share of one row in the digest.

@@ -32,9 +32,9 @@ type ExplainedDevice struct {
 }
 
 // hypothetical returns the row of a job that would be submitted at nowMS.
-func (v *View) hypothetical(spec model.JobSpec, nowMS int64) *model.Job {
+func (v *View) hypothetical(identity string, spec model.JobSpec, nowMS int64) *model.Job {
 	spec.SelectHosts()
-	j := &model.Job{Number: forecastJob, JobSpec: spec, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
+	j := &model.Job{Number: forecastJob, JobSpec: spec, Identity: identity, State: model.JobQueued, RuntimeRequested: spec.MaxRuntimeS > 0}
 	j.QueueAtMS = v.queueKey(v.uptimeAt(nowMS), spec.Priority)
 	j.Large = v.isLarge(j, v.uptimeAt(nowMS), 0)
 	var n need
@@ -44,9 +44,15 @@ func (v *View) hypothetical(spec model.JobSpec, nowMS int64) *model.Job {
 	return j
 }
 
-// Explain describes a hypothetical job, submitted at nowMS. The error is a *selector.Error.
+// Explain is ExplainFor a submitter who is in no group.
 func (v *View) Explain(spec model.JobSpec, nowMS int64) (Explanation, error) {
-	j := v.hypothetical(spec, nowMS)
+	return v.ExplainFor("", spec, nowMS)
+}
+
+// ExplainFor describes a hypothetical job, submitted at nowMS with a token of this scope. The error is a
+// *selector.Error.
+func (v *View) ExplainFor(identity string, spec model.JobSpec, nowMS int64) (Explanation, error) {
+	j := v.hypothetical(identity, spec, nowMS)
 	if j.Pinned == "" {
 		if _, err := v.parseNewSelector(j.Selector); err != nil {
 			return Explanation{}, err

@@ -68,12 +68,26 @@ func (t *txn) featureRaise(b *command.FeatureRaise) outcome {
 	before := t.meta.Feature
 	t.meta.Feature = b.Level
 	t.beginCapacity(before)
-	t.beginTurns(before)
+	t.beginDefaults(before)
 	t.beginQueueKeys(before)
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	t.beginPermanent()
 	t.emit(command.Event{Kind: command.EventFeature, Reason: strconv.FormatUint(uint64(b.Level), 10)})
 	return outcome{}
+}
+
+// beginDefaults switches on the settings that an upgraded cluster lacks, if this one is new: it has left the
+// first feature level, and has had no host and no job.
+func (t *txn) beginDefaults(before uint32) {
+	if before != firstLevel || t.meta.LastJob != 0 || t.agents.len() != 0 {
+		return
+	}
+	if t.meta.Feature >= levelTurns {
+		t.settings.FairTurns = true
+	}
+	if t.meta.Feature >= command.LevelGroups {
+		t.settings.SkipFullGPUs, t.settings.SmallestFirst = true, true
+	}
 }
 
 // MemberChanges returns the commands that record the controllers in the Raft configuration. Members

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"rcd/fsm/command"
 	"rcd/model"
 )
@@ -11,20 +13,26 @@ const (
 	maxQuotaDevices = 1_000_000
 )
 
-// quotaSet sets or removes the quota of one user.
+// quotaSet sets or removes the soft quota and the hard limit of one user.
 func (t *txn) quotaSet(b *command.QuotaSet) outcome {
-	q := model.Quota{User: b.User, Devices: b.Devices}
-	known := t.quotas.get(q.User) != nil
+	old := t.quotas.get(b.User)
+	none := model.Quota{User: b.User, NoDevices: true}
+	was := *cmp.Or(old, &none)
+	q := changedQuota(was, b)
 	switch {
 	case q.User == "" || badName(q.User):
 		return reject(command.BadRequest, "the user of a quota needs 1 to %d bytes without control characters; use * for all users without a quota of their own", model.MaxNameBytes)
-	case b.Off && !known:
+	case q == was && b.MaxOff && b.KeepDevices:
+		return reject(command.NotFound, "user %q has no hard limit; see: rc quota", short(q.User))
+	case q == was && (b.Off || old == nil) && !b.SetMax:
 		return reject(command.NotFound, "user %q has no quota; see: rc quota", short(q.User))
-	case b.Off:
+	case q == none:
 		t.quotas.remove(q.User)
 	case q.Devices < 0 || q.Devices > maxQuotaDevices:
 		return reject(command.BadRequest, "a quota cannot have %d devices; use 0 to %d", q.Devices, maxQuotaDevices)
-	case !known && t.quotas.len() >= maxQuotas:
+	case q.Max < 0 || q.Max > maxQuotaDevices:
+		return reject(command.BadRequest, "a hard limit cannot have %d devices; use 0 to %d", q.Max, maxQuotaDevices)
+	case old == nil && t.quotas.len() >= maxQuotas:
 		return reject(command.LimitExceeded, "there are already %d quotas; remove some with rc quota unset, or set one for all users", maxQuotas)
 	default:
 		t.quotas.put(q)
@@ -34,12 +42,39 @@ func (t *txn) quotaSet(b *command.QuotaSet) outcome {
 	return outcome{}
 }
 
+func changedQuota(q model.Quota, b *command.QuotaSet) model.Quota {
+	switch {
+	case b.KeepDevices:
+	case b.Off:
+		q.Devices, q.NoDevices = 0, true
+	default:
+		q.Devices, q.NoDevices = b.Devices, false
+	}
+	switch {
+	case b.MaxOff:
+		q.Max, q.HasMax = 0, false
+	case b.SetMax:
+		q.Max, q.HasMax = b.Max, true
+	}
+	return q
+}
+
 // Quota returns how many devices a user can lease before jobs of other users have precedence. ok is
 // false if there is no limit.
 func (v *View) Quota(user string) (devices int64, ok bool) {
 	for _, name := range [...]string{user, model.EveryUser} {
-		if q := v.quotas.get(name); q != nil {
+		if q := v.quotas.get(name); q != nil && !q.NoDevices {
 			return q.Devices, true
+		}
+	}
+	return 0, false
+}
+
+// HardLimit is Quota for the most common devices that a user can have.
+func (v *View) HardLimit(user string) (devices int64, ok bool) {
+	for _, name := range [...]string{user, model.EveryUser} {
+		if q := v.quotas.get(name); q != nil && q.HasMax {
+			return q.Max, true
 		}
 	}
 	return 0, false

@@ -42,7 +42,7 @@ func TestAPreviewFollowsTheLimitOfPriorities(t *testing.T) {
 	l.advanceMS(hourMS)
 	l.ok(&command.Sweep{})
 	v, s := l.m.View(), withPriority(gpus(1, 0, hourS), model.MaxPriority)
-	j := v.hypothetical(s, v.NowMS())
+	j := v.hypothetical("", s, v.NowMS())
 	preview, ahead := v.Forecast(v.NowMS(), j).StartOf(j).AtMS, v.aheadInTurns(j, anyJob).count
 	if want := l.expectedStart(l.queued(s)); preview != want || ahead != 1 {
 		t.Errorf("the preview has the start %d and %d jobs ahead, want %d and 1", preview, ahead, want)

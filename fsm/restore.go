@@ -75,7 +75,7 @@ func (t *txn) backupRestore(b *command.BackupRestore) outcome {
 	return outcome{}
 }
 
-// restoreDeleted restores the settings, the quotas and the deleted history of this cluster. The rest of
+// restoreDeleted restores the settings, quotas, groups and deleted history of this cluster. The rest of
 // the current lease table is newer than the backup, and describes what hosts, jobs and tokens really
 // are: a revoked token stays revoked, a job that has ended does not run again, and a job that was
 // submitted since continues.
@@ -89,6 +89,14 @@ func (t *txn) restoreDeleted(backup *View) {
 	for _, q := range backup.Quotas() {
 		t.quotas.put(*q)
 	}
+	t.changeGroups(func() {
+		for _, g := range t.Groups() {
+			t.groups.remove(g.Name)
+		}
+		for _, g := range backup.Groups() {
+			t.groups.put(*g)
+		}
+	})
 	for _, j := range backup.jobs.scan {
 		if j.State.Terminal() && t.jobs.get(j.Number) == nil && j.Number <= t.meta.LastJob && j.Lease <= t.meta.LastLease && !t.hidesSuccess(backup, j) {
 			row := *j

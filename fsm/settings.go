@@ -96,10 +96,16 @@ var settingRules = []setting{
 		"tokens and join codes (`limit_exceeded`)"},
 	{"preempt_after_ms", 0, dayMS, func(s *model.Settings) *int64 { return &s.PreemptAfterMS }, nil,
 		"a job with `--preemptible` runs at least this long before it is stopped for another"},
+	{"private_output", 0, 1, nil, func(s *model.Settings) *bool { return &s.PrivateOutput },
+		"1: only its owner and the users who share a group with the owner can read the output of a job; commands stay public"},
 	{"request_min_age_ms", 15 * minuteMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.RequestMinAgeMS }, nil,
 		"request IDs are stored for at least this time"},
 	{"retain_disconnected_jobs", 0, 1, nil, func(s *model.Settings) *bool { return &s.RetainDisconnected },
 		"0 marks jobs on a silent host as `lost` after `write_off_after_ms`, instead of `lost_after_ms`"},
+	{"skip_full_gpus", 0, 1, nil, func(s *model.Settings) *bool { return &s.SkipFullGPUs },
+		"1: jobs wait instead of getting a GPU of which processes outside rc hold more than half; 0: it is chosen last, as in a cluster that was upgraded"},
+	{"smallest_first", 0, 1, nil, func(s *model.Settings) *bool { return &s.SmallestFirst },
+		"1: a job gets the matching GPU with the least memory, and a set gets equal cards; 0: sizes do not count, as in a cluster that was upgraded"},
 	{"unknown_after_ms", secondMS, hourMS, func(s *model.Settings) *int64 { return &s.UnknownAfterMS }, nil,
 		"a device is `unknown` this long after its agent has disconnected"},
 	{"unknown_silence_ms", 5 * secondMS, hourMS, func(s *model.Settings) *int64 { return &s.UnknownSilenceMS }, nil,
@@ -126,6 +132,9 @@ func (r *setting) level() uint32 {
 	}
 	if r.name == "keep_results_ms" {
 		return command.LevelServed
+	}
+	if r.name == "private_output" || r.name == "skip_full_gpus" || r.name == "smallest_first" {
+		return command.LevelGroups
 	}
 	if r.name == "max_priority" {
 		return levelQueue
@@ -188,7 +197,7 @@ func SettingValue(s model.Settings, name string) (int64, bool) {
 // SettingDefault returns the value of a setting in a new cluster, or 0 if it does not exist.
 func SettingDefault(name string) int64 {
 	s := model.DefaultSettings()
-	s.FairTurns = true // see beginTurns
+	s.FairTurns, s.SkipFullGPUs, s.SmallestFirst = true, true, true // see beginDefaults
 	value, _ := SettingValue(s, name)
 	return value
 }

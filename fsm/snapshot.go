@@ -217,5 +217,6 @@ func (v *View) finish(digest []byte) (_ *View, s *scheduler.Scheduler, err error
 	}()
 	v.linkMembers()
 	v.buildIndexes()
+	v.indexGroups()
 	return v, rebuildScheduler(v), nil
 }

@@ -139,14 +139,6 @@ func (t *txn) settleTurns() {
 // reviewTurns makes settleTurns examine all rows, after jobs were deleted.
 func (t *txn) reviewTurns() { t.leaving = append(t.leaving, t.turns.tree.Keys()...) }
 
-// beginTurns switches fair turns on in a new cluster, which has left the feature level before for that of
-// turns, and has had no host and no job.
-func (t *txn) beginTurns(before uint32) {
-	if before == firstLevel && t.meta.Feature >= levelTurns && t.meta.LastJob == 0 && t.agents.len() == 0 {
-		t.settings.FairTurns = true
-	}
-}
-
 // adjustTurns is called after the settings have changed.
 func (t *txn) adjustTurns(was *model.Settings) {
 	switch on := t.settings.FairTurns; {

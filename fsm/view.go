@@ -30,6 +30,9 @@ type View struct {
 	turns    table[string, model.Turn] // by user
 	audit    table[uint64, AuditRecord]
 	services table[string, model.Service] // by name
+	groups   table[string, model.Group]   // by name
+
+	groupOf map[string]*model.Group // by host; replaced as a whole, and never iterated
 
 	queue       index[scheduler.Order] // queued jobs, unless they are in lines
 	gated       index[scheduler.Order] // queued jobs at a gate, which are not in queue
@@ -165,6 +168,7 @@ func emptyView() *View {
 		arrays:   newTable(tableArrays, func(a *model.Array) uint64 { return a.Number }),
 		audit:    newTable(tableAudit, func(r *AuditRecord) uint64 { return r.Number }),
 		services: newTable(tableServices, func(s *model.Service) string { return s.Name }),
+		groups:   newTable(tableGroups, func(g *model.Group) string { return g.Name }),
 	}
 	v.jobs.stored = storedJob
 	for _, x := range v.indexes() {
@@ -179,7 +183,7 @@ func (v *View) Reservation() *scheduler.Reservation { return v.reservation }
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {
-	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services}
+	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups}
 }
 
 // indexes lists every index.

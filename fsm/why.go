@@ -35,6 +35,12 @@ const (
 	WaitReserved WaitCode = "reserved"
 	// WaitQuota: the submitter holds as many devices as the quota allows, so other jobs come first.
 	WaitQuota WaitCode = "over_quota"
+	// WaitLimit: the job would exceed the hard limit of its submitter, or is behind a job that would.
+	WaitLimit WaitCode = "at_max"
+	// WaitGroup: matching hosts belong to a group of which the submitter is no member.
+	WaitGroup WaitCode = "host_of_group"
+	// WaitDeviceFull: processes outside rc have filled matching GPUs.
+	WaitDeviceFull WaitCode = "device_full"
 	// WaitHostOutdated: the agents of matching devices do not support an option of the job.
 	WaitHostOutdated WaitCode = "host_outdated"
 	// WaitRetrying: the job starts again when it has ended on all of its hosts.

@@ -67,16 +67,28 @@ const (
 	// UsedOutsideLabel names the process that uses a GPU without a lease, such as "python (pid 4711)".
 	// Other GPUs lack it.
 	UsedOutsideLabel = "used_outside"
+	// FullLabel is like UsedOutsideLabel, while such processes have more than half of the memory of a GPU.
+	FullLabel = "rcd_full"
 	// SharesLabel lists the resources whose shares the host enforces, such as "cpu+memory+pids", or is
 	// SharesNone.
 	SharesLabel = "shares"
 	SharesNone  = "none"
 )
 
+// Full reports whether processes outside rc leave too little memory for the next job. That is not known
+// during the lease of an ordinary job or a hold, whose owner may have started them.
+func (d *Device) Full() bool {
+	if d.Lease != 0 && d.Victim == nil {
+		return false
+	}
+	_, full := find(d.Detected, FullLabel)
+	return full
+}
+
 // GPULabels returns the labels that agents detect for a GPU. No slot has them.
 func GPULabels() []string {
 	return []string{
 		"vram", "vram_free", "vendor", "model", "driver", "cuda", "uuid", "pci", "numa", "compute_cap", "ecc", "power_limit", "unified_memory", "gfx",
-		NVLinkLabel, MIGLabel, ProfileLabel, UsedOutsideLabel,
+		NVLinkLabel, MIGLabel, ProfileLabel, UsedOutsideLabel, FullLabel,
 	}
 }

@@ -149,6 +149,8 @@ type Job struct {
 	KeepsAll bool `cbor:"514,keyasint,omitempty"`
 	// Repeats is set from feature level 4 on, if the job was submitted with rc again. All jobs of that submit have the same.
 	Repeats *Repeat `cbor:"406,keyasint,omitempty"`
+	// OnOwnHost is that of its last lease.
+	OnOwnHost bool `cbor:"704,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.
@@ -223,6 +225,8 @@ type Lease struct {
 	Begun            bool     `cbor:"11,keyasint"` // the host has reported the start of a job
 	// Preemptible is that of its first job.
 	Preemptible bool `cbor:"211,keyasint,omitempty"`
+	// OnOwnHost: when it began, its host belonged to a group of its holder. So it counts for no hard limit.
+	OnOwnHost bool `cbor:"703,keyasint,omitempty"`
 }
 
 // Label is a property of a device.
@@ -434,10 +438,15 @@ type Webhook struct {
 // EveryUser is the User of the quota that applies to all users without one of their own.
 const EveryUser = "*"
 
-// Quota is how many devices a user can lease before jobs of other users have precedence.
+// Quota has the soft quota of a user, the hard limit, or both. Each falls back to that of EveryUser.
 type Quota struct {
-	User    string `cbor:"1,keyasint"` // submitter of the jobs, or EveryUser
-	Devices int64  `cbor:"2,keyasint"`
+	User string `cbor:"1,keyasint"` // submitter of the jobs, or EveryUser
+	// Devices is how many the user can lease before jobs of other users have precedence, unless NoDevices.
+	Devices   int64 `cbor:"2,keyasint"`
+	NoDevices bool  `cbor:"700,keyasint,omitempty"`
+	// Max is the most common devices that the user can have, if HasMax.
+	Max    int64 `cbor:"701,keyasint,omitempty"`
+	HasMax bool  `cbor:"702,keyasint,omitempty"`
 }
 
 // Request is an accepted command with a request ID.

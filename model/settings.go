@@ -64,6 +64,13 @@ type Settings struct {
 
 	// KeepResultsMS is how long the controllers keep results after the end of their job; 0: the default. Use KeepResults.
 	KeepResultsMS int64 `cbor:"517,keyasint,omitempty"`
+
+	// SkipFullGPUs: jobs wait instead of getting a device that is Device.Full. SmallestFirst: a job gets the GPU
+	// with the least memory. A new cluster switches both on, like FairTurns.
+	SkipFullGPUs  bool `cbor:"705,keyasint,omitempty"`
+	SmallestFirst bool `cbor:"706,keyasint,omitempty"`
+	// PrivateOutput: only its owner and the users who share a group with the owner can read the output of a job.
+	PrivateOutput bool `cbor:"707,keyasint,omitempty"`
 }
 
 // Defaults of the settings that DefaultSettings cannot contain, as for BundleLimits.

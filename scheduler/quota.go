@@ -100,7 +100,7 @@ func (c *class) excess() int64 { return c.user.used + int64(c.needs.counted()) -
 func quotaOf(quotas []*model.Quota, user string) (devices int64, ok bool) {
 	for _, name := range [...]string{user, model.EveryUser} {
 		i, found := slices.BinarySearchFunc(quotas, name, func(q *model.Quota, name string) int { return strings.Compare(q.User, name) })
-		if found {
+		if found && !quotas[i].NoDevices {
 			return quotas[i].Devices, true
 		}
 	}

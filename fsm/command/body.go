@@ -199,11 +199,17 @@ type ConfigSet struct {
 	Settings []Setting `cbor:"1,keyasint"`
 }
 
-// QuotaSet sets or removes the quota of one user.
+// QuotaSet sets or removes the soft quota of one user, the hard limit, or both.
 type QuotaSet struct {
 	User    string `cbor:"1,keyasint"` // or model.EveryUser
 	Devices int64  `cbor:"2,keyasint"`
-	Off     bool   `cbor:"3,keyasint"` // remove it
+	Off     bool   `cbor:"3,keyasint"` // remove the soft quota
+	// KeepDevices: the soft quota stays as it is, whatever Devices and Off are.
+	KeepDevices bool `cbor:"710,keyasint,omitempty"`
+	// SetMax sets the hard limit to Max, and MaxOff removes it. Without these, it stays as it is.
+	SetMax bool  `cbor:"711,keyasint,omitempty"`
+	Max    int64 `cbor:"712,keyasint,omitempty"`
+	MaxOff bool  `cbor:"713,keyasint,omitempty"`
 }
 
 // LeaseRelease ends a lease early.

@@ -57,6 +57,9 @@ const (
 	KindResultsEvict   Kind = 54
 
 	KindServiceChange Kind = 55
+
+	KindGroupSet    Kind = 56
+	KindGroupRemove Kind = 57
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -150,6 +153,10 @@ func (k Kind) String() string {
 		return "results.release"
 	case KindResultsEvict:
 		return "results.evict"
+	case KindGroupSet:
+		return "group.set"
+	case KindGroupRemove:
+		return "group.remove"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
@@ -242,6 +249,10 @@ func newBody(k Kind) any {
 		return new(ResultsRelease)
 	case KindResultsEvict:
 		return new(ResultsEvict)
+	case KindGroupSet:
+		return new(GroupSet)
+	case KindGroupRemove:
+		return new(GroupRemove)
 	}
 	return nil
 }
@@ -334,6 +345,10 @@ func kindOf(body any) (Kind, bool) {
 		return KindResultsRelease, true
 	case *ResultsEvict:
 		return KindResultsEvict, true
+	case *GroupSet:
+		return KindGroupSet, true
+	case *GroupRemove:
+		return KindGroupRemove, true
 	}
 	return 0, false
 }

@@ -60,7 +60,10 @@ var additions = levelTable{
 	kindAt[ResultsRelease](LevelServed),
 	kindAt[ResultsEvict](LevelServed),
 	kindAt[ServiceChange](LevelServed),
+	kindAt[GroupSet](LevelGroups),
+	kindAt[GroupRemove](LevelGroups),
 
+	fieldAt(LevelGroups, func(b *QuotaSet) bool { return b.KeepDevices || b.SetMax || b.Max != 0 || b.MaxOff }),
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
 	fieldAt(LevelServed, func(b *ServiceSet) bool { return b.Spec.ResumeSaved || len(b.Spec.FromPaths) > 0 }),
 	fieldAt(LevelServed, func(b *JobChange) bool { return b.StopWaiting }),

@@ -58,6 +58,8 @@ const (
 	NoResults         Code = "no_results"            // the job has no directory, or model.JobSpec.NoResults
 	SourceGone        Code = "source_gone"           // the results of a source no longer exist, or cannot be used
 	UploadNotWanted   Code = "upload_not_wanted"     // the attempt is not the last one, or its results are not needed
+	HostOfGroup       Code = "host_of_group"         // the host belongs to a group, and the caller is no member or it is in another one
+	AboveMax          Code = "above_max"             // the job needs more common devices than its owner can ever have
 )
 
 // Result is the result of one command, the same on every replica. It reflects the state after the

@@ -1,0 +1,20 @@
+package command
+
+// LevelGroups is the feature level at which the lease table has groups and hard limits.
+const LevelGroups = 5
+
+// GroupSet creates a group or changes it. A part whose Set field is false stays as it is.
+type GroupSet struct {
+	Name       string   `cbor:"1,keyasint"`
+	SetMembers bool     `cbor:"2,keyasint"`
+	Members    []string `cbor:"3,keyasint"` // names of tokens, in any order
+	SetHosts   bool     `cbor:"4,keyasint"`
+	Hosts      []string `cbor:"5,keyasint"` // in any order
+	SetGuests  bool     `cbor:"6,keyasint"`
+	NoGuests   bool     `cbor:"7,keyasint"`
+}
+
+// GroupRemove deletes a group. Its hosts become common.
+type GroupRemove struct {
+	Name string `cbor:"1,keyasint"`
+}

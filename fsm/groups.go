@@ -1,0 +1,131 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// This file has the table of groups and its commands. access.go applies it to jobs.
+
+// Group returns the group with a name, or nil.
+func (v *View) Group(name string) *model.Group { return v.groups.get(name) }
+
+// Groups returns all groups, sorted by name. The caller owns the slice.
+func (v *View) Groups() []*model.Group { return v.groups.all() }
+
+// GroupOf returns the group that owns a host, or nil if the host is common.
+func (v *View) GroupOf(host string) *model.Group { return v.groupOf[host] }
+
+// ShareGroup reports whether two accounts, as model.Job.Account returns them, are members of one group.
+func (v *View) ShareGroup(a, b string) bool {
+	for _, g := range v.groups.scan {
+		if g.Has(a) && g.Has(b) {
+			return true
+		}
+	}
+	return false
+}
+
+// indexGroups builds groupOf from the rows.
+func (v *View) indexGroups() {
+	v.groupOf = map[string]*model.Group{}
+	for _, g := range v.groups.scan {
+		for _, host := range g.Hosts {
+			v.groupOf[host] = g
+		}
+	}
+}
+
+// groupSet creates a group, or changes the parts that the command names.
+func (t *txn) groupSet(b *command.GroupSet) outcome {
+	g := model.Group{Name: b.Name}
+	if old := t.groups.get(b.Name); old != nil {
+		g = *old
+	} else if t.groups.len() >= model.MaxGroups {
+		return reject(command.LimitExceeded, "there are already %d groups, which is the limit; remove one with: rc group rm NAME", model.MaxGroups)
+	}
+	if b.SetMembers {
+		g.Members = slices.Compact(slices.Sorted(slices.Values(b.Members)))
+	}
+	if b.SetHosts {
+		g.Hosts = slices.Compact(slices.Sorted(slices.Values(b.Hosts)))
+	}
+	if b.SetGuests {
+		g.NoGuests = b.NoGuests
+	}
+	if a := t.checkGroup(&g); a.Code != command.OK {
+		return a
+	}
+	t.changeGroups(func() { t.groups.put(g) })
+	t.emit(command.Event{Kind: command.EventSettings})
+	return outcome{}
+}
+
+// maxGroupName is the length of the name of a group in bytes.
+const maxGroupName = 64
+
+// isGroupName reports whether a name can stand in a path and in a command without quotes.
+func isGroupName(name string) bool {
+	const first = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+	return name != "" && len(name) <= maxGroupName && strings.Contains(first, name[:1]) && strings.Trim(name, first+"._-") == ""
+}
+
+func (v *View) checkGroup(g *model.Group) outcome {
+	switch {
+	case !isGroupName(g.Name):
+		return reject(command.BadRequest, "invalid name %q for a group; use up to %d letters, digits, and . _ - after the first", short(g.Name), maxGroupName)
+	case len(g.Members) > model.MaxGroupMembers || len(g.Hosts) > model.MaxGroupHosts:
+		return reject(command.LimitExceeded, "a group can have at most %d members and %d hosts; use several groups", model.MaxGroupMembers, model.MaxGroupHosts)
+	}
+	for _, name := range g.Members {
+		if badTokenName(name) || name == model.EveryUser {
+			return reject(command.BadRequest, "%q cannot be a member; use the names of tokens, see: rc token list", short(name))
+		}
+	}
+	for _, host := range g.Hosts {
+		if v.agents.get(host) == nil && !isFutureHost(host) {
+			return reject(command.BadRequest, "%q is not the name of a host; see: rc hosts", short(host))
+		}
+		if other := v.GroupOf(host); other != nil && other.Name != g.Name {
+			return reject(command.HostOfGroup, "host %s belongs to group %s; remove it there first, see: rc group", host, other.Name)
+		}
+	}
+	return outcome{}
+}
+
+// isFutureHost reports whether a host that has not joined may have a name. A device or a pattern is a mistake.
+func isFutureHost(name string) bool {
+	return name != "" && !badName(name) && !strings.ContainsAny(name, ":*") && !strings.ContainsFunc(name, unicode.IsSpace)
+}
+
+func (t *txn) groupRemove(b *command.GroupRemove) outcome {
+	if t.groups.get(b.Name) == nil {
+		return reject(command.NotFound, "no such group %q; see: rc group", short(b.Name))
+	}
+	t.changeGroups(func() { t.groups.remove(b.Name) })
+	t.emit(command.Event{Kind: command.EventSettings})
+	return outcome{}
+}
+
+// changeGroups runs a function that changes the table of groups.
+func (t *txn) changeGroups(change func()) {
+	change()
+	t.indexGroups()
+}
+
+// Foreign returns the active jobs and holds on the hosts of a group that could not start there now, by
+// host and number. The caller owns the slice.
+func (v *View) Foreign(g *model.Group) (jobs []*model.Job) {
+	for _, host := range g.Hosts {
+		for _, j := range v.LiveJobsOn(host) {
+			if j.Hold == 0 && j.Kind != model.KindCopy && g.AccessOf(j) == model.AccessNone {
+				jobs = append(jobs, j)
+			}
+		}
+	}
+	return jobs
+}

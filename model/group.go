@@ -1,0 +1,56 @@
+package model
+
+import "slices"
+
+// Limits of groups.
+const (
+	MaxGroups       = 256
+	MaxGroupMembers = 1000
+	MaxGroupHosts   = 1000
+)
+
+// Group is a row of the table of groups: people, and the hosts that they own. A host is in at most one
+// group. A host in none is common.
+type Group struct {
+	Name    string   `cbor:"1,keyasint"`
+	Members []string `cbor:"2,keyasint"` // names of tokens, sorted
+	Hosts   []string `cbor:"3,keyasint"` // sorted; they need not have joined
+	// NoGuests: other users cannot run preemptible jobs on the hosts either.
+	NoGuests bool `cbor:"4,keyasint"`
+}
+
+// Has reports whether an account, as Job.Account returns it, is a member. g can be nil.
+func (g *Group) Has(account string) bool {
+	if g == nil {
+		return false
+	}
+	_, found := slices.BinarySearch(g.Members, account)
+	return found
+}
+
+// Access is how a job can use a host. A job prefers the lower values.
+type Access uint8
+
+// The kinds of access.
+const (
+	AccessOwn      Access = iota // the host belongs to a group of the job's owner
+	AccessCommon                 // it belongs to no group
+	AccessBorrowed               // it belongs to another group, which lends it to this job
+	AccessNone                   // the job cannot use it
+)
+
+// AccessOf returns how a job can use the hosts of the group, or a common host if g is nil.
+func (g *Group) AccessOf(j *Job) Access {
+	switch {
+	case g == nil:
+		return AccessCommon
+	case g.Has(j.Account()):
+		return AccessOwn
+	case !g.NoGuests && j.MayBorrow():
+		return AccessBorrowed
+	}
+	return AccessNone
+}
+
+// MayBorrow reports whether a job can be a guest on the hosts of a group.
+func (s *JobSpec) MayBorrow() bool { return s.Preemptible && s.Serves == nil && s.KeepS == 0 }
