@@ -167,36 +167,6 @@ func settingValue(name, text string) (int64, error) {
 	return n, nil
 }
 
-// setQuota sets or removes the quota of a user.
-func (s *server) setQuota(ctx context.Context, c *call, in wire.QuotaRequest) (any, error) {
-	body := &command.QuotaSet{User: in.User, Off: in.Devices == nil}
-	if in.Devices != nil {
-		body.Devices = *in.Devices
-	}
-	_, err := s.propose(ctx, c, body)
-	return nil, err
-}
-
-func (v *view) listQuotas(*http.Request, Identity) (any, error) {
-	rows := map[string]wire.Quota{}
-	for _, q := range v.Quotas() {
-		rows[q.User] = wire.Quota{QuotaRequest: wire.QuotaRequest{User: q.User, Devices: &q.Devices}}
-	}
-	for _, l := range v.Leases() {
-		if l.Preemptible || slices.ContainsFunc(l.Devices, model.IsSlot) {
-			continue
-		}
-		row := rows[l.Holder]
-		row.User, row.InUse = l.Holder, row.InUse+int64(len(l.Devices))
-		rows[l.Holder] = row
-	}
-	out := make([]wire.Quota, 0, len(rows))
-	for _, user := range slices.Sorted(maps.Keys(rows)) {
-		out = append(out, rows[user])
-	}
-	return out, nil
-}
-
 // members lists the controllers and the feature levels that they support.
 func (v *view) members(*http.Request, Identity) (any, error) {
 	out := wire.Members{FeatureLevel: v.FeatureLevel(), Generation: v.Generation(), Members: []wire.Member{}}

@@ -168,6 +168,12 @@ func targetOf(cmd command.Command) (target, claimed string) {
 		}
 		return oneLine(strings.Join(settings, " "), maxSummary), ""
 	}
+	if b, ok := cmd.Body.(*command.GroupSet); ok {
+		return groupTarget(b), ""
+	}
+	if b, ok := cmd.Body.(*command.QuotaSet); ok && (b.SetMax || b.MaxOff) {
+		return oneLine(limitTarget(b), maxSummary), ""
+	}
 	body := reflect.New(reflect.TypeOf(cmd.Body).Elem()).Elem()
 	body.Set(reflect.ValueOf(cmd.Body).Elem())
 	if by := body.FieldByName("By"); by.IsValid() {

@@ -70,6 +70,8 @@ var audited = map[string]string{
 	"POST /v1/tokens":              "|admin||token.create|ann role=client|accepted",
 	"DELETE /v1/tokens/{id}":       "|admin||token.revoke|j-1|not_found",
 	"POST /v1/quotas":              "|admin||quota.set|ann devices=4|accepted",
+	"PATCH /v1/groups/{id}":        "|admin||group.set|vision members=ann|accepted",
+	"DELETE /v1/groups/{id}":       "|admin||group.remove|vision|not_found",
 	"PATCH /v1/settings":           "|admin||config.set|aging_ms=1|accepted",
 	beginRoute:                     "- not in the log",
 	putRoute:                       "- not in the log",

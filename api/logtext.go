@@ -178,16 +178,9 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		}
 		return "set " + strings.Join(settings, ", "), ""
 	case *command.QuotaSet:
-		user := b.User
-		if user == model.EveryUser {
-			user = "every user"
-		}
-		if b.Off {
-			return "removed the quota of " + user, ""
-		}
-		return "set the quota of " + user + " to " + textfmt.Count(int(b.Devices), "device"), ""
+		return quotaText(b), ""
 	case *command.GroupSet:
-		return "set group " + b.Name, ""
+		return "set group " + groupTarget(b), ""
 	case *command.GroupRemove:
 		return "removed group " + b.Name, ""
 	case *command.TokenCreate:

@@ -137,6 +137,9 @@ GET    /v1/settings                    ok     ok     ok     role   role   role  
 PATCH  /v1/settings                    role   role   role   role   role   role   ok
 GET    /v1/quotas                      ok     ok     ok     role   role   role   ok
 POST   /v1/quotas                      role   role   role   role   role   role   ok
+GET    /v1/groups                      ok     ok     ok     role   role   role   ok
+PATCH  /v1/groups/{id}                 role   role   role   role   role   role   ok
+DELETE /v1/groups/{id}                 role   role   role   role   role   role   ok
 GET    /v1/usage                       ok     ok     ok     role   role   role   ok
 GET    /v1/members                     ok     ok     ok     role   role   role   ok
 DELETE /v1/members/{id}                role   role   role   role   role   role   ok
@@ -314,6 +317,10 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		c.allowServiceChanges()
 		a.renew = func() { n.setService("rc_ann", "qwen", "") }
 		a.renew()
+	}
+	if strings.HasPrefix(a.path, "/v1/groups") {
+		c.allowGroups()
+		c.must(&command.GroupSet{Name: "vision"})
 	}
 	switch r.pattern {
 	case "POST /v1/jobs/{id}/again":

@@ -33,6 +33,8 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "r3"
 	case strings.HasPrefix(path, "/v1/services"):
 		id = "qwen"
+	case strings.HasPrefix(path, "/v1/groups"):
+		id = "vision"
 	case path == "/v1/explain":
 		path += "?selector=rack"
 	case strings.HasPrefix(path, "/v1/bundles"):
@@ -61,6 +63,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			releaseResultsRoute:           `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,
 			"POST /v1/quotas":             `{"user":"ann","devices":4}`,
+			"PATCH /v1/groups/{id}":       `{"members":["ann"]}`,
 			"PUT /v1/ca":                  `{"secret":"a new cluster key of sufficient length"}`,
 			"POST /v1/tokens":             `{"hash":"` + hashOf("new") + `","name":"ann","role":"client"}`,
 			"POST /v1/join":               `{"hash":"` + hashOf("new") + `"}`,
@@ -198,6 +201,9 @@ func (c *cluster) credential(r route) string {
 	}
 	if strings.HasSuffix(r.pattern, "/again") {
 		return clientToken // only for the owner
+	}
+	if strings.HasPrefix(r.pattern, "PATCH /v1/groups") || strings.HasPrefix(r.pattern, "DELETE /v1/groups") {
+		c.allowGroups()
 	}
 	switch r.pattern {
 	case saveRoute, awaitSaveRoute:

@@ -80,7 +80,7 @@ var (
 // routes lists all routes.
 func (s *server) routes() []route {
 	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.resultsRoutes(), s.uploadRoutes(),
-		s.servedRoutes(), s.releaseRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.backupRoutes(), s.edgeRoutes())
+		s.servedRoutes(), s.releaseRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.groupRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {
@@ -322,11 +322,11 @@ func (s *server) fleetRoutes() []route {
 			codes: []command.Code{command.UnknownSetting, command.SettingRefused},
 		}, {
 			pattern: "GET /v1/quotas", role: model.RoleViewer, show: (*view).listQuotas,
-			summary: "List the quotas, and the devices that each user has now.", query: staleParams, response: []wire.Quota{},
+			summary: "List the soft quotas and hard limits, and the devices that each user has now.", query: staleParams, response: []wire.Quota{},
 		}, {
 			pattern: "POST /v1/quotas", role: model.RoleAdmin, write: change(s.setQuota),
-			summary: "Set the quota of a user. Without devices, remove it.",
-			request: wire.QuotaRequest{}, codes: []command.Code{command.LimitExceeded, wire.CodeNotFound},
+			summary: "Set or remove the soft quota or the hard limit of a user. The other one stays. With only user, remove the soft quota.",
+			request: wire.QuotaChange{}, codes: []command.Code{command.LimitExceeded, wire.CodeNotFound, command.FeatureRefused},
 		}, {
 			pattern: "GET /v1/usage", role: model.RoleViewer, show: (*view).usage,
 			summary: "Show how much device time each user or host has used, how long jobs have waited in the queue, and how many were lost.",

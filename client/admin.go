@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -105,9 +106,34 @@ func (c *Client) Quotas(ctx context.Context) ([]wire.Quota, error) {
 	return *list, nil
 }
 
-// SetQuota sets the quota of a user, or removes it if devices is nil; for admins.
+// SetQuota sets the soft quota of a user, or removes it if devices is nil; for admins. The hard limit stays.
 func (c *Client) SetQuota(ctx context.Context, user string, devices *int64) error {
 	return c.change(ctx, http.MethodPost, "/v1/quotas", wire.QuotaRequest{User: user, Devices: devices})
+}
+
+// ChangeQuota sets or removes the soft quota of a user, the hard limit, or both; for admins. Below feature
+// level 5, a cluster has no hard limits. A change of one is then refused and changes nothing, except that
+// the removal of both removes the soft quota.
+func (c *Client) ChangeQuota(ctx context.Context, in wire.QuotaChange) error {
+	if in.Max == nil && !in.UnsetMax {
+		if in.Devices == nil && !in.UnsetDevices || in.Devices != nil && in.UnsetDevices {
+			return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest, Message: "set or remove the soft quota, the hard limit, or both"}
+		}
+		return c.SetQuota(ctx, in.User, in.Devices)
+	}
+	// An old controller may ignore the new fields, and then remove the soft quota. From this level on, there is none.
+	members, err := get[wire.Members](ctx, c, "/v1/members")
+	switch {
+	case err != nil:
+		return err
+	case members.FeatureLevel >= wire.LevelGroups:
+		return c.change(ctx, http.MethodPost, "/v1/quotas", in)
+	case in.UnsetDevices && in.Max == nil:
+		return c.SetQuota(ctx, in.User, nil)
+	}
+	return &APIError{Status: http.StatusConflict, Code: codeFeatureRefused, Message: fmt.Sprintf(
+		"hard limits need feature level %d and the cluster has %d, so nothing was changed; complete the upgrade, see: rc version",
+		wire.LevelGroups, members.FeatureLevel)}
 }
 
 // Usage returns the usage of each user, or with by = "host" of each host, since a time in RFC 3339 or

@@ -108,6 +108,7 @@ const (
 	codeNotCancellable = "not_cancellable"
 	codeHoldEnded      = "hold_ended"
 	codeHoldWaiting    = "hold_waiting"
+	codeFeatureRefused = "feature_not_supported"
 )
 
 // codeUnknownRoute is the code for a request that the controller does not support. It does not mean

@@ -592,21 +592,6 @@ type Settings struct {
 	Defaults map[string]int64 `json:"defaults"`
 }
 
-// QuotaRequest is the body of POST /v1/quotas.
-type QuotaRequest struct {
-	User string `json:"user"` // submitter of the jobs, or "*" for all users without a quota of their own
-	// Devices is how many devices the user can lease before jobs of other users have precedence. In a
-	// request, omitted: remove the quota.
-	Devices *int64 `json:"devices,omitempty"`
-}
-
-// Quota is an element of the response to GET /v1/quotas: a quota, or a user without a quota who has
-// devices now.
-type Quota struct {
-	QuotaRequest
-	InUse int64 `json:"in_use"` // devices that the user has now
-}
-
 // Usage is the response to GET /v1/usage.
 type Usage struct {
 	From  time.Time  `json:"from"` // the start of a day, not before the first record
@@ -719,6 +704,9 @@ const (
 	WaitSet            = "too_few_free"
 	WaitReserved       = "reserved"
 	WaitQuota          = "over_quota"
+	WaitLimit          = "at_max"
+	WaitGroup          = "host_of_group"
+	WaitDeviceFull     = "device_full"
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"

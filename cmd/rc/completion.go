@@ -264,6 +264,15 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 		for _, h := range hosts {
 			list = append(list, candidate{h.Name, string(h.State)})
 		}
+	case "hosts":
+		if node.Parent.Name == "group" {
+			return a.hostListCandidates(c, current)
+		}
+	case "group":
+		groups, _ := c.Groups(a.ctx)
+		for _, g := range groups {
+			list = append(list, candidate{g.Name, strings.Join(g.Members, ", ")})
+		}
 	case "node":
 		peers, _ := c.RaftPeers(a.ctx, "")
 		for _, p := range peers {
@@ -275,6 +284,18 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 		}
 		if all, err := c.Settings(a.ctx); err == nil {
 			return words(slices.Sorted(maps.Keys(all.Settings))...)
+		}
+	}
+	return list
+}
+
+// hostListCandidates completes the last name of a list of hosts.
+func (a *app) hostListCandidates(c *client.Client, current string) (list []candidate) {
+	before := current[:strings.LastIndex(current, ",")+1]
+	hosts, _ := c.Hosts(a.ctx)
+	for _, h := range hosts {
+		if !slices.Contains(strings.Split(before, ","), h.Name) {
+			list = append(list, candidate{before + h.Name, string(h.State)})
 		}
 	}
 	return list

@@ -66,7 +66,8 @@ type cli struct {
 	Clear    clearCmd    `cmd:"" group:"Administer" help:"Return a quarantined device to service (admin)."`
 	Retire   retireCmd   `cmd:"" group:"Administer" help:"Remove a device, or a dead host, from the cluster (admin)."`
 	Settings settingsCmd `cmd:"" group:"Administer" help:"Show the cluster settings, or change one (admin)."`
-	Quota    quotaCmd    `cmd:"" group:"Administer" help:"Show the quotas of users, or change them (admin)."`
+	Quota    quotaCmd    `cmd:"" group:"Administer" help:"Show quotas and hard limits, or change them (admin)."`
+	Group    groupCmd    `cmd:"" group:"Administer" help:"Show the teams that own hosts, or change them (admin)."`
 	Token    tokenCmd    `cmd:"" group:"Administer" help:"Create, list and revoke tokens (admin)."`
 	Audit    auditCmd    `cmd:"" group:"Administer" help:"List who changed what, and when (admin)."`
 	Raft     raftCmd     `cmd:"" group:"Administer" help:"Inspect the controllers and the replicated log."`

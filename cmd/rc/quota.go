@@ -1,14 +1,20 @@
 package main
 
 import (
+	"fmt"
+	"strings"
+
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/textfmt"
+	"rcd/wire"
 )
 
 type quotaCmd struct {
-	List  quotaListCmd  `cmd:"" default:"withargs" help:"List the quotas and the devices in use."`
-	Set   quotaSetCmd   `cmd:"" help:"Set the quota of a user (admin)."`
-	Unset quotaUnsetCmd `cmd:"" help:"Remove the quota of a user (admin)."`
+	List  quotaListCmd  `cmd:"" default:"withargs" help:"List the quotas, the hard limits and the devices in use."`
+	Set   quotaSetCmd   `cmd:"" help:"Set the soft quota or the hard limit of a user (admin)."`
+	Unset quotaUnsetCmd `cmd:"" help:"Remove the soft quota and the hard limit of a user (admin)."`
 }
 
 type quotaListCmd struct {
@@ -25,26 +31,50 @@ func (v *quotaListCmd) Run(a *app, c *client.Client) error {
 }
 
 type quotaSetCmd struct {
-	User    string `arg:"" help:"Submitter of the jobs, or '*' for all users without a quota of their own."`
-	Devices int64  `required:"" placeholder:"N" help:"Number of devices, from 0."`
+	User    string `arg:"" help:"Submitter of the jobs, or '*' for all users without a value of their own."`
+	Devices *int64 `placeholder:"N" help:"Soft quota: above this number of devices, jobs of other users come first."`
+	Max     *int64 `placeholder:"N" help:"Hard limit: the user never has more common devices, except for preemptible jobs."`
 	resultFlag
 }
 
-func (v *quotaSetCmd) Run(a *app, c *client.Client) error {
-	if err := c.SetQuota(a.ctx, v.User, &v.Devices); err != nil {
+func (v *quotaSetCmd) Run(a *app) error {
+	if v.Devices == nil && v.Max == nil {
+		return &failure.Usage{Text: "nothing to set; use --devices N for a soft quota, --max N for a hard limit, or both"}
+	}
+	c, err := a.client()
+	if err != nil {
 		return err
 	}
-	return a.done("quota of %s: %d devices", v.User, v.Devices)
+	if err := c.ChangeQuota(a.ctx, wire.QuotaChange{QuotaRequest: wire.QuotaRequest{User: v.User, Devices: v.Devices, Max: v.Max}}); err != nil {
+		return err
+	}
+	var parts []string
+	if v.Devices != nil {
+		parts = append(parts, fmt.Sprintf("quota of %s: %d devices", v.User, *v.Devices))
+	}
+	if v.Max != nil {
+		parts = append(parts, fmt.Sprintf("hard limit of %s: %s", v.User, textfmt.Count(int(*v.Max), "device")))
+	}
+	return a.done("%s", strings.Join(parts, "; "))
 }
 
 type quotaUnsetCmd struct {
-	User string `arg:"" help:"Submitter of the jobs, or '*'."`
+	User    string `arg:"" help:"Submitter of the jobs, or '*'."`
+	Devices bool   `help:"Remove only the soft quota."`
+	Max     bool   `help:"Remove only the hard limit."`
 	resultFlag
 }
 
 func (v *quotaUnsetCmd) Run(a *app, c *client.Client) error {
-	if err := c.SetQuota(a.ctx, v.User, nil); err != nil {
+	change := wire.QuotaChange{QuotaRequest: wire.QuotaRequest{User: v.User}, UnsetDevices: v.Devices || !v.Max, UnsetMax: v.Max || !v.Devices}
+	if err := c.ChangeQuota(a.ctx, change); err != nil {
 		return err
+	}
+	switch {
+	case !change.UnsetMax:
+		return a.done("removed the soft quota of %s", v.User)
+	case !change.UnsetDevices:
+		return a.done("removed the hard limit of %s", v.User)
 	}
 	return a.done("removed the quota of %s", v.User)
 }

@@ -106,7 +106,7 @@ func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
 	if lost {
 		v.explainLost(a, info, view)
 	} else {
-		a.logf("settings, quotas and deleted history return to those of %s; jobs, hosts and tokens stay as they are", info.SavedAt.Format(time.RFC3339))
+		a.logf("settings, quotas, groups and deleted history return to those of %s; jobs, hosts and tokens stay as they are", info.SavedAt.Format(time.RFC3339))
 	}
 	if !v.Yes {
 		return &failure.Usage{Text: "this restores " + v.File + "; add --yes to confirm"}

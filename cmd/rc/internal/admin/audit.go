@@ -18,7 +18,8 @@ var changeWords = map[string]string{
 	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
 	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
 	"config.set": "set", "member.put": "add controller", "member.remove": "remove controller", "ca.rotate": "replace CA",
-	"quota.set": "set quota", "backup.restore": "restore backup", "files.ready": "finish files of", "results.save": "save results of",
+	"quota.set": "set quota", "group.set": "set group", "group.remove": "remove group",
+	"backup.restore": "restore backup", "files.ready": "finish files of", "results.save": "save results of",
 }
 
 // submitWords describes the submits that users do not know as such, by the kind of their job.
@@ -26,7 +27,7 @@ var submitWords = map[string]string{"hold": "hold", "copy": "copy files"}
 
 // AuditReach returns the messages that explain how far back the first page of rc audit is complete.
 func AuditReach(page *wire.Audit) []string {
-	const recorded = "only changes of tokens, settings, quotas and controllers are listed"
+	const recorded = "only changes of tokens, settings, quotas, groups and controllers are listed"
 	if page.From == "" { // the controller has received a snapshot, and no entry since
 		return []string{fmt.Sprintf("the log of %s is empty, so %s", page.Node, recorded)}
 	}

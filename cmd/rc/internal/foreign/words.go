@@ -33,7 +33,7 @@ var Commands = []Entry{
 	{"", "debug", "use rc exec --tty"},
 	{"", "history", "use rc jobs"},
 	{"", "sreport sshare", "use rc usage"},
-	{"", "sacctmgr", "use rc quota for limits, or rc token for users"},
+	{"", "sacctmgr", "use rc quota for limits, rc group for teams, or rc token for users"},
 	{"", "inspect show sstat seff", "use rc describe"},
 	{"", "top stats", "use rc describe for what a job uses, or rc devices"},
 	{"", "sdiag info cluster-info", "use rc status"},

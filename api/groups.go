@@ -1,0 +1,161 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+func (s *server) groupRoutes() []route {
+	return []route{
+		{
+			pattern: "GET /v1/groups", role: model.RoleViewer, show: (*view).listGroups,
+			summary: "List the groups by name, with their members, their hosts, and the foreign jobs that remain on these.",
+			query:   staleParams, response: []wire.Group{},
+		}, {
+			pattern: "PATCH /v1/groups/{id}", role: model.RoleAdmin, write: change(s.setGroup), large: true,
+			summary: "Create a group with this name, or change the fields in the body. No running job is stopped.",
+			request: wire.GroupRequest{}, response: wire.Group{},
+			codes: []command.Code{command.HostOfGroup, command.LimitExceeded, command.FeatureRefused},
+		}, {
+			pattern: "DELETE /v1/groups/{id}", role: model.RoleAdmin, write: s.removeGroup,
+			summary:  "Remove a group. Its hosts become common.",
+			response: wire.GroupRemoved{}, codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
+		},
+	}
+}
+
+// viewWithGroups returns the lease table, or a refusal that names a feature if the level is below that of
+// groups and hard limits.
+func (s *server) viewWithGroups(ctx context.Context, feature string) (*view, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	if v.FeatureLevel() < command.LevelGroups {
+		return nil, refuse(string(command.FeatureRefused), "%s need feature level %d and the cluster has %d; %s",
+			feature, command.LevelGroups, v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers, see: rc version"))
+	}
+	return v, nil
+}
+
+// setGroup creates or changes a group, and responds with its current state.
+func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (any, error) {
+	if !slices.Contains([]wire.Guests{"", wire.GuestsPreemptible, wire.GuestsNone}, in.Guests) {
+		return nil, badRequest("guests is %q; use %s or %s", oneLine(string(in.Guests), maxShownText), wire.GuestsPreemptible, wire.GuestsNone)
+	}
+	body := &command.GroupSet{Name: c.target, SetGuests: in.Guests != "", NoGuests: in.Guests == wire.GuestsNone}
+	if in.Members != nil {
+		body.SetMembers, body.Members = true, *in.Members
+	}
+	if in.Hosts != nil {
+		body.SetHosts, body.Hosts = true, *in.Hosts
+	}
+	if _, err := s.viewWithGroups(ctx, "groups"); err != nil {
+		return nil, err
+	}
+	if _, err := s.propose(ctx, c, body); err != nil {
+		return nil, err
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the change
+	if err != nil {
+		return nil, err
+	}
+	// Another request may have removed it since.
+	return v.groupView(cmp.Or(v.Group(c.target), &model.Group{Name: c.target}), v.submitters(c.who)), nil
+}
+
+func (s *server) removeGroup(ctx context.Context, c *call) (any, error) {
+	before, err := s.viewWithGroups(ctx, "groups")
+	if err != nil {
+		return nil, err
+	}
+	out := wire.GroupRemoved{Removed: c.target}
+	if g := before.Group(c.target); g != nil {
+		out.Hosts = g.Hosts
+	}
+	_, err = s.propose(ctx, c, &command.GroupRemove{Name: c.target})
+	return out, err
+}
+
+func (v *view) listGroups(_ *http.Request, who Identity) (any, error) {
+	out := []wire.Group{}
+	submitters := v.submitters(who)
+	for _, g := range v.Groups() {
+		out = append(out, v.groupView(g, submitters))
+	}
+	return out, nil
+}
+
+// submitters returns the names of the tokens and join codes for people, or nil if who cannot list tokens.
+func (v *view) submitters(who Identity) map[string]bool {
+	if who.Role != model.RoleAdmin {
+		return nil
+	}
+	names := map[string]bool{who.Name: true} // the administrator of a controller's machine needs no token
+	for _, t := range v.Tokens() {
+		if t.Role == model.RoleClient || t.Role == model.RoleAdmin {
+			names[t.Name] = true
+		}
+	}
+	return names
+}
+
+// groupView describes a group. With nil submitters, it does not reveal who has a token.
+func (v *view) groupView(g *model.Group, submitters map[string]bool) wire.Group {
+	out := wire.Group{Name: g.Name, Members: append([]string{}, g.Members...), Hosts: append([]string{}, g.Hosts...), Guests: guestsOf(g.NoGuests)}
+	for _, host := range g.Hosts {
+		if v.Agent(host) == nil {
+			out.NotJoined = append(out.NotJoined, host)
+		}
+	}
+	for _, name := range g.Members {
+		if submitters != nil && !submitters[name] {
+			out.WithoutToken = append(out.WithoutToken, name)
+		}
+	}
+	for _, j := range v.Foreign(g) {
+		out.Foreign = append(out.Foreign, v.foreignJob(j))
+	}
+	return out
+}
+
+func guestsOf(none bool) wire.Guests {
+	if none {
+		return wire.GuestsNone
+	}
+	return wire.GuestsPreemptible
+}
+
+func (v *view) foreignJob(j *model.Job) wire.ForeignJob {
+	out := wire.ForeignJob{ID: j.ID(), Kind: j.Kind.String(), Submitter: j.Submitter, Host: j.Host, Preemptible: j.Preemptible}
+	if j.Serves != nil {
+		out.Service, out.YieldAfterSeconds = j.Serves.Service, j.Serves.YieldAfterMS/1000
+	}
+	if j.MaxRuntimeS > 0 {
+		out.EndsBy = optionalTime(cmp.Or(j.StartedAtMS, v.now.UnixMilli()) + j.MaxRuntimeS*1000)
+	}
+	return out
+}
+
+// groupTarget names the group of a command and what the command sets. The lists come last, because a long
+// line is cut.
+func groupTarget(b *command.GroupSet) string {
+	text := b.Name
+	if b.SetGuests {
+		text += " guests=" + string(guestsOf(b.NoGuests))
+	}
+	if b.SetHosts {
+		text += " hosts=" + cmp.Or(strings.Join(b.Hosts, ","), `""`)
+	}
+	if b.SetMembers {
+		text += " members=" + cmp.Or(strings.Join(b.Members, ","), `""`)
+	}
+	return oneLine(text, maxSummary)
+}

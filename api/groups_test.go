@@ -1,0 +1,161 @@
+package api
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const visionPath = "/v1/groups/vision"
+
+func (c *cluster) allowGroups() {
+	c.t.Helper()
+	c.must(&command.MemberPut{ID: "c1", Supports: wire.LevelGroups})
+	c.must(&command.FeatureRaise{Level: command.LevelGroups})
+}
+
+// withGroups runs a test through a follower. ann and bob have the tokens rc_ann and rc_bob.
+func withGroups(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.allowServices()
+		c.allowGroups()
+		c.token("rc_ann", "ann", model.RoleClient, 0)
+		c.token("rc_bob", "bob", model.RoleClient, 0)
+		f(t, c, c.nodes["c2"])
+	})
+}
+
+func (n *node) setGroup(body string) wire.Group {
+	n.cluster.t.Helper()
+	return fetchAs[wire.Group](n, adminToken, "PATCH", visionPath, body)
+}
+
+func TestAChangeOfAGroupKeepsOmittedFields(t *testing.T) {
+	withGroups(t, func(t *testing.T, c *cluster, n *node) {
+		for _, step := range []struct{ body, want string }{
+			{`{"members":["bbo","ann"],"hosts":["new","box"]}`, "[ann bbo] [box new] preemptible [new] [bbo]"},
+			{`{"guests":"none"}`, "[ann bbo] [box new] none [new] [bbo]"},
+			{`{"members":["bob"]}`, "[bob] [box new] none [new] []"},
+			{`{"hosts":[],"guests":"preemptible"}`, "[bob] [] preemptible [] []"},
+		} {
+			g := n.setGroup(step.body)
+			if got := fmt.Sprint(g.Members, g.Hosts, " ", g.Guests, " ", g.NotJoined, g.WithoutToken); got != step.want {
+				t.Errorf("after %s: %s, want %s", step.body, got, step.want)
+			}
+		}
+		n.setGroup(`{"members":["eve"],"hosts":["box"]}`)
+		want := []wire.Group{{Name: "vision", Members: []string{"eve"}, Hosts: []string{"box"}, Guests: wire.GuestsPreemptible}}
+		if got := fetchAs[[]wire.Group](n, viewerToken, "GET", "/v1/groups", ""); !reflect.DeepEqual(got, want) {
+			t.Errorf("a viewer gets %+v, want %+v, which does not show who has a token", got, want)
+		}
+		if got := fetchAs[wire.GroupRemoved](n, adminToken, "DELETE", visionPath, ""); !slices.Equal(got.Hosts, []string{"box"}) {
+			t.Errorf("removal: %+v, want the host box", got)
+		}
+		resp, raw := n.do("DELETE", visionPath, adminToken, "")
+		wantError(t, resp, raw, 404, wire.CodeNotFound)
+	})
+}
+
+func TestInvalidGroupsAreRefused(t *testing.T) {
+	withGroups(t, func(t *testing.T, c *cluster, n *node) {
+		n.setGroup(`{"hosts":["box"]}`)
+		before := c.machine.View().Groups()
+		resp, raw := n.do("PATCH", "/v1/groups/speech", adminToken, `{"hosts":["box"]}`)
+		wantError(t, resp, raw, 403, string(command.HostOfGroup))
+		resp, raw = n.do("PATCH", visionPath, adminToken, `{"guests":"all"}`)
+		wantError(t, resp, raw, 400, wire.CodeBadRequest)
+		var names []string
+		for i := range model.MaxGroupMembers + 1 {
+			names = append(names, fmt.Sprintf(`"user%d"`, i))
+		}
+		resp, raw = n.do("PATCH", visionPath, adminToken, `{"members":[`+strings.Join(names, ",")+`]}`)
+		wantError(t, resp, raw, 400, string(command.LimitExceeded))
+		if after := c.machine.View().Groups(); !reflect.DeepEqual(before, after) {
+			t.Errorf("the groups have changed to %+v", after)
+		}
+	})
+}
+
+func TestAGroupListsTheForeignJobsThatRemain(t *testing.T) {
+	withGroups(t, func(t *testing.T, c *cluster, n *node) {
+		n.submitAs("rc_ann", `{"device_id":"box:gpu0","command":["true"],"preemptible":true,"max_runtime_seconds":600}`)
+		fetchAs[wire.Service](n, "rc_bob", "PUT", qwenPath, `{"job":`+submitTrue+`,"yield_after_seconds":900}`)
+		c.start(1)
+		service := wire.ForeignJob{ID: "j-2", Kind: "job", Submitter: "bob", Host: "box", Service: "qwen", YieldAfterSeconds: 900}
+		if got := n.setGroup(`{"hosts":["box"]}`).Foreign; !reflect.DeepEqual(got, []wire.ForeignJob{service}) {
+			t.Errorf("with guests: %+v, want %+v", got, service)
+		}
+		got := n.setGroup(`{"members":["bob"],"guests":"none"}`).Foreign
+		end := time.UnixMilli(c.job(1).StartedAtMS).Add(10 * time.Minute)
+		if len(got) != 1 || got[0].ID != "j-1" || !got[0].Preemptible || got[0].EndsBy == nil || got[0].EndsBy.Sub(end).Abs() > time.Second {
+			t.Errorf("without guests: %+v, want j-1 until %s", got, end)
+		}
+	})
+}
+
+func TestGroupsAndHardLimitsNeedTheirFeatureLevel(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		c.must(&command.QuotaSet{User: "ann", Devices: 4})
+		for _, r := range [][3]string{
+			{"PATCH", visionPath, `{"members":["ann"]}`}, {"DELETE", visionPath, ""},
+			{"POST", "/v1/quotas", `{"user":"ann","max":1}`}, {"POST", "/v1/quotas", `{"user":"ann","unset_max":true}`},
+		} {
+			resp, raw := n.do(r[0], r[1], adminToken, r[2])
+			wantError(t, resp, raw, 409, string(command.FeatureRefused))
+		}
+		if devices, _ := c.machine.View().Quota("ann"); devices != 4 {
+			t.Errorf("the soft quota is %d, want 4", devices)
+		}
+	})
+}
+
+func TestTheSoftQuotaAndTheHardLimitAreIndependent(t *testing.T) {
+	withGroups(t, func(t *testing.T, c *cluster, n *node) {
+		n.submitAs("rc_ann", submitHold)
+		for _, step := range []struct{ body, want string }{
+			{`"max":0`, `"max":0,"in_use":1,"counted":1`},
+			{`"devices":4`, `"devices":4,"max":0,"in_use":1,"counted":1`},
+			{`"max":8`, `"devices":4,"max":8,"in_use":1,"counted":1`},
+			{`"devices":null`, `"max":8,"in_use":1,"counted":1`},
+			{`"devices":2,"max":3`, `"devices":2,"max":3,"in_use":1,"counted":1`},
+			{`"unset_max":true`, `"devices":2,"in_use":1`},
+			{`"unset_devices":true,"max":5`, `"max":5,"in_use":1,"counted":1`},
+			{`"unset_devices":true,"unset_max":true`, `"in_use":1`},
+		} {
+			resp, raw := n.do("POST", "/v1/quotas", adminToken, `{"user":"ann",`+step.body+`}`)
+			_, list := n.do("GET", "/v1/quotas", viewerToken, "")
+			if want := `[{"user":"ann",` + step.want + `}]`; strings.TrimSpace(list) != want {
+				t.Errorf("after %s (%d %s): %s, want %s", step.body, resp.StatusCode, raw, list, want)
+			}
+		}
+		resp, raw := n.do("POST", "/v1/quotas", adminToken, `{"user":"ann","max":1,"unset_max":true}`)
+		wantError(t, resp, raw, 400, wire.CodeBadRequest)
+	})
+}
+
+func TestTheLogAndTheAuditShowWhatWasSet(t *testing.T) {
+	for _, row := range []struct {
+		body         any
+		text, target string
+	}{
+		{&command.QuotaSet{User: "ann", KeepDevices: true, SetMax: true}, "set the hard limit of ann to 0 devices", "ann max=0"},
+		{&command.QuotaSet{User: "ann", Off: true, MaxOff: true}, "removed the quota of ann, and removed the hard limit of ann", "ann devices=off max=off"},
+		{&command.GroupSet{Name: "v", SetGuests: true, SetHosts: true}, `set group v guests=preemptible hosts=""`, `v guests=preemptible hosts=""`},
+		{&command.GroupSet{Name: "v", SetMembers: true, Members: []string{"a", "b"}}, "set group v members=a,b", "v members=a,b"},
+		{&command.GroupRemove{Name: "v"}, "removed group v", "v"},
+	} {
+		text, _ := requestedBy(row.body, nil)
+		target, _ := targetOf(command.Command{Body: row.body})
+		if text != row.text || target != row.target {
+			t.Errorf("%+v: %q and %q, want %q and %q", row.body, text, target, row.text, row.target)
+		}
+	}
+}

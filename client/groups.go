@@ -1,0 +1,53 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"rcd/wire"
+)
+
+// Groups returns the groups by name. A controller of an older version has none.
+func (c *Client) Groups(ctx context.Context) ([]wire.Group, error) {
+	list, err := get[[]wire.Group](ctx, c, "/v1/groups")
+	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
+		return []wire.Group{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return *list, nil
+}
+
+// SetGroup creates a group or changes the given fields, and returns it; for admins. No running job is stopped.
+func (c *Client) SetGroup(ctx context.Context, name string, in wire.GroupRequest) (*wire.Group, error) {
+	// A nil list would be sent as null, which changes nothing.
+	if in.Members != nil && *in.Members == nil {
+		in.Members = &[]string{}
+	}
+	if in.Hosts != nil && *in.Hosts == nil {
+		in.Hosts = &[]string{}
+	}
+	return changeGroup[wire.Group](ctx, c, http.MethodPatch, name, in)
+}
+
+// RemoveGroup removes a group, so that its hosts become common; for admins.
+func (c *Client) RemoveGroup(ctx context.Context, name string) (*wire.GroupRemoved, error) {
+	return changeGroup[wire.GroupRemoved](ctx, c, http.MethodDelete, name, nil)
+}
+
+func changeGroup[T any](ctx context.Context, c *Client, method, name string, in any) (*T, error) {
+	path := "/v1/groups/" + url.PathEscape(name)
+	if checkPath(path) != nil {
+		return nil, &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest, Message: fmt.Sprintf("invalid name %q for a group; see: rc group", name)}
+	}
+	out, err := change[T](ctx, c, method, path, in)
+	if old, ok := errors.AsType[*APIError](err); ok && (old.Code == codeUnknownRoute || old.Status == http.StatusMethodNotAllowed) {
+		old.Status, old.Code = http.StatusConflict, codeFeatureRefused
+		old.Message = "a controller has an older version of rcd, which has no groups; upgrade all controllers, see: rc version"
+	}
+	return out, err
+}

@@ -1,0 +1,64 @@
+package client
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"testing"
+
+	"rcd/wire"
+)
+
+// The oldest controllers ignore max, and would take the rest of the request for a removal.
+func TestNoHardLimitIsSentToAnOlderCluster(t *testing.T) {
+	ann := wire.QuotaRequest{User: "ann"}
+	for _, row := range []struct {
+		change     wire.QuotaChange
+		older, now string // the body that is sent; "": none
+	}{
+		{wire.QuotaChange{QuotaRequest: wire.QuotaRequest{User: "ann", Max: new(int64(0))}}, "", `{"user":"ann","max":0}`},
+		{wire.QuotaChange{QuotaRequest: wire.QuotaRequest{User: "ann", Devices: new(int64(2))}}, `{"user":"ann","devices":2}`, `{"user":"ann","devices":2}`},
+		{wire.QuotaChange{QuotaRequest: ann, UnsetMax: true}, "", `{"user":"ann","unset_max":true}`},
+		{wire.QuotaChange{QuotaRequest: ann, UnsetDevices: true}, `{"user":"ann"}`, `{"user":"ann"}`},
+		{wire.QuotaChange{QuotaRequest: ann, UnsetDevices: true, UnsetMax: true}, `{"user":"ann"}`, `{"user":"ann","unset_devices":true,"unset_max":true}`},
+		{wire.QuotaChange{QuotaRequest: ann}, "", ""},
+	} {
+		for members, want := range map[string]string{`{"feature_level":4}`: row.older, `{"feature_level":5}`: row.now} {
+			bubble(t, func(t *testing.T, n *network) {
+				var sent []byte
+				n.serve(t, "a:1", "c1", func(w http.ResponseWriter, r *http.Request) {
+					if r.Method == http.MethodGet {
+						_, _ = io.WriteString(w, members)
+						return
+					}
+					sent, _ = io.ReadAll(r.Body)
+				})
+				c, _ := n.client(t, Options{})
+				if err := c.ChangeQuota(t.Context(), row.change); string(sent) != want || (err != nil) != (want == "") {
+					t.Errorf("%+v with %s: sent %q, error %v; want %q", row.change, members, sent, err, want)
+				}
+			})
+		}
+	}
+}
+
+func TestAnOlderControllerHasNoGroups(t *testing.T) {
+	bubble(t, func(t *testing.T, n *network) {
+		var sent []byte
+		n.serve(t, "a:1", "c1", func(w http.ResponseWriter, r *http.Request) {
+			sent, _ = io.ReadAll(r.Body)
+			http.NotFound(w, r)
+		})
+		c, _ := n.client(t, Options{})
+		if groups, err := c.Groups(t.Context()); err != nil || len(groups) != 0 {
+			t.Errorf("groups %v, error %v; want none", groups, err)
+		}
+		_, err := c.SetGroup(t.Context(), "vision", wire.GroupRequest{Hosts: new([]string)})
+		if refused, ok := errors.AsType[*APIError](err); !ok || refused.Code != codeFeatureRefused {
+			t.Errorf("error %v, want %s", err, codeFeatureRefused)
+		}
+		if want := `{"hosts":[]}`; string(sent) != want {
+			t.Errorf("sent %s, want %s", sent, want)
+		}
+	})
+}

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/wire"
+)
+
+type groupCmd struct {
+	List groupListCmd `cmd:"" default:"withargs" help:"List the groups, or show one."`
+	Set  groupSetCmd  `cmd:"" help:"Create a group, or change it (admin)."`
+	Rm   groupRmCmd   `cmd:"" help:"Remove a group, so that its hosts become common (admin)."`
+}
+
+type groupListCmd struct {
+	Group string `arg:"" optional:"" help:"Show this group, with the foreign jobs on its hosts."`
+	format
+	staleFlag
+}
+
+func (v *groupListCmd) Run(a *app, c *client.Client) error {
+	groups, err := c.Groups(a.ctx)
+	if err != nil {
+		return err
+	}
+	if v.Group == "" {
+		return admin.GroupListing.Print(a.stdout, v.Output, groups, nil)
+	}
+	at := slices.IndexFunc(groups, func(g wire.Group) bool { return g.Name == v.Group })
+	if at < 0 {
+		return failure.NotFound(fmt.Sprintf("no such group %q; see: rc group", v.Group))
+	}
+	return a.showGroup(v.format, &groups[at])
+}
+
+func (a *app) showGroup(f format, g *wire.Group) error {
+	return f.show(a.stdout, g, g.Name, func() error { return admin.PrintGroup(a.stdout, g, a.now()) })
+}
+
+type groupSetCmd struct {
+	Group   string       `arg:"" help:"Name of the group."`
+	Members *string      `placeholder:"NAMES" help:"All its members: names of tokens, separated by commas."`
+	Hosts   *string      `placeholder:"HOSTS" help:"All its hosts, separated by commas. They need not have joined."`
+	Guests  *wire.Guests `enum:"preemptible,none" placeholder:"RULE" help:"What others can run on the hosts: preemptible (in a new group) or none."`
+	format
+}
+
+func (v *groupSetCmd) Run(a *app) error {
+	if v.Members == nil && v.Hosts == nil && v.Guests == nil {
+		return &failure.Usage{Text: "nothing to set; use --members, --hosts or --guests"}
+	}
+	in := wire.GroupRequest{Members: namesIn(v.Members), Hosts: namesIn(v.Hosts)}
+	if v.Guests != nil {
+		in.Guests = *v.Guests
+	}
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	g, err := c.SetGroup(a.ctx, v.Group, in)
+	if err != nil {
+		return err
+	}
+	return a.showGroup(v.format, g)
+}
+
+// namesIn splits the value of a flag at commas. It returns nil if the flag was omitted.
+func namesIn(flag *string) *[]string {
+	if flag == nil {
+		return nil
+	}
+	names := []string{}
+	for name := range strings.SplitSeq(*flag, ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			names = append(names, name)
+		}
+	}
+	return &names
+}
+
+type groupRmCmd struct {
+	Group string `arg:"" help:"Name of the group."`
+	resultFlag
+}
+
+func (v *groupRmCmd) Run(a *app, c *client.Client) error {
+	removed, err := c.RemoveGroup(a.ctx, v.Group)
+	if err != nil {
+		return err
+	}
+	if len(removed.Hosts) == 0 {
+		return a.done("removed group %s", v.Group)
+	}
+	return a.done("removed group %s; its hosts are now common, so all users can use them: %s", v.Group, strings.Join(removed.Hosts, ", "))
+}

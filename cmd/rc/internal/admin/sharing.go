@@ -1,0 +1,145 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// QuotaListing is the table of rc quota list. It has the columns of hard limits only if there is one.
+func QuotaListing(list []wire.Quota) table.Listing[wire.Quota] {
+	var shared wire.Quota
+	if i := slices.IndexFunc(list, func(q wire.Quota) bool { return q.User == model.EveryUser }); i >= 0 {
+		shared = list[i]
+	}
+	columns := []table.Column[wire.Quota]{
+		{Heading: "USER", In: table.AllTables, Cell: func(q wire.Quota) string { return q.User }},
+		{Heading: "DEVICES", In: table.AllTables, Cell: func(q wire.Quota) string { return limitText(q.Devices, shared.Devices) }},
+		{Heading: "IN USE", In: table.AllTables, Cell: func(q wire.Quota) string {
+			if q.User == model.EveryUser {
+				return ""
+			}
+			return strconv.FormatInt(q.InUse, 10)
+		}},
+	}
+	if slices.ContainsFunc(list, func(q wire.Quota) bool { return q.Max != nil }) {
+		columns = append(columns, []table.Column[wire.Quota]{
+			{Heading: "MAX", In: table.AllTables, Cell: func(q wire.Quota) string { return limitText(q.Max, shared.Max) }},
+			{Heading: "COUNTS FOR MAX", In: table.AllTables, Cell: func(q wire.Quota) string {
+				if q.Counted == nil {
+					return ""
+				}
+				return strconv.FormatInt(*q.Counted, 10)
+			}},
+		}...)
+	}
+	return table.Listing[wire.Quota]{Name: func(q wire.Quota) string { return q.User }, Columns: columns}
+}
+
+// limitText returns the value of a user, or else that of all users.
+func limitText(own, shared *int64) string {
+	switch {
+	case own != nil:
+		return strconv.FormatInt(*own, 10)
+	case shared != nil:
+		return strconv.FormatInt(*shared, 10) + " (*)"
+	}
+	return "unlimited"
+}
+
+// GroupListing is the table of rc group list.
+var GroupListing = table.Listing[wire.Group]{
+	Name: func(g wire.Group) string { return g.Name },
+	Columns: []table.Column[wire.Group]{
+		{Heading: "GROUP", In: table.AllTables, Cell: func(g wire.Group) string { return g.Name }},
+		{Heading: "GUESTS", In: table.AllTables, Cell: func(g wire.Group) string { return string(g.Guests) }},
+		{Heading: "FOREIGN", In: table.AllTables, OmitEmpty: true, Cell: func(g wire.Group) string {
+			if len(g.Foreign) == 0 {
+				return ""
+			}
+			return textfmt.Count(len(g.Foreign), "job")
+		}},
+		{Heading: "HOSTS", In: table.AllTables, Cell: func(g wire.Group) string { return strings.Join(g.Hosts, ",") }},
+		{Heading: "MEMBERS", In: table.AllTables, Cell: func(g wire.Group) string { return strings.Join(g.Members, ",") }},
+	},
+	Short: func(g wire.Group) (map[string]string, string) {
+		return map[string]string{"HOSTS": strconv.Itoa(len(g.Hosts)), "MEMBERS": strconv.Itoa(len(g.Members))},
+			"hosts: " + listText(g.Hosts) + "; members: " + listText(g.Members)
+	},
+}
+
+func listText(names []string) string { return cmp.Or(human.Clean(strings.Join(names, ", ")), "none") }
+
+// PrintGroup prints one group, the names in it that may be mistakes, and its foreign jobs.
+func PrintGroup(w io.Writer, g *wire.Group, now time.Time) error {
+	guests := "preemptible: others can run only preemptible jobs on the hosts"
+	if g.Guests == wire.GuestsNone {
+		guests = "none: others can run nothing on the hosts"
+	}
+	table.PrintWrapped(w, "group    ", human.Clean(g.Name))
+	table.PrintWrapped(w, "members  ", listText(g.Members))
+	table.PrintWrapped(w, "hosts    ", listText(g.Hosts))
+	table.PrintWrapped(w, "guests   ", guests)
+	for _, note := range groupNotes(g) {
+		table.PrintWrapped(w, "note     ", note)
+	}
+	if len(g.Foreign) == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprint(w, "\nThese foreign jobs continue, but cannot be extended or start here again:\n"); err != nil {
+		return err
+	}
+	for _, j := range g.Foreign {
+		table.PrintWrapped(w, "  ", human.Clean(foreignText(j, now)))
+		stop := "rc kill " + j.ID
+		if j.Service != "" {
+			stop = "rc service stop " + j.Service
+		}
+		if _, err := fmt.Fprintf(w, "    End it now: %s\n", human.Clean(stop)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func groupNotes(g *wire.Group) (notes []string) {
+	if len(g.NotJoined) > 0 {
+		notes = append(notes, "not in the cluster yet: "+listText(g.NotJoined)+"; check the spelling with: rc hosts")
+	}
+	if len(g.WithoutToken) > 0 {
+		notes = append(notes, "without a token: "+listText(g.WithoutToken)+"; check the spelling with: rc token list")
+	}
+	if len(g.Members) == 0 && len(g.Hosts) > 0 {
+		notes = append(notes, "the group has no members, so no user can run an ordinary job on its hosts")
+	}
+	return notes
+}
+
+// foreignText describes a foreign job and what ends it.
+func foreignText(j wire.ForeignJob, now time.Time) string {
+	what := j.Kind + " " + j.ID
+	if j.Service != "" {
+		what = "service " + j.Service + " (" + j.ID + ")"
+	}
+	var ends []string
+	if j.EndsBy != nil {
+		ends = append(ends, "reaches its time limit in "+human.Duration(j.EndsBy.Sub(now)))
+	}
+	if j.Preemptible {
+		ends = append(ends, "is stopped when a member needs its devices")
+	}
+	if j.YieldAfterSeconds > 0 {
+		ends = append(ends, "sleeps for a job of a member after "+model.FormatDuration(time.Duration(j.YieldAfterSeconds)*time.Second)+" without a request")
+	}
+	return fmt.Sprintf("%s of %s on %s %s", what, j.Submitter, j.Host, cmp.Or(strings.Join(ends, ", or "), "has no time limit"))
+}
