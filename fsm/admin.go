@@ -110,6 +110,9 @@ func (t *txn) setSettings(next model.Settings) {
 	was := t.settings
 	t.settings = next
 	t.adjustTurns(&was)
+	if was.SkipFullGPUs != next.SkipFullGPUs || was.SmallestFirst != next.SmallestFirst {
+		t.sched = newScheduler(t.View)
+	}
 	if was.AgingMS != next.AgingMS {
 		t.rekeyQueue()
 	}

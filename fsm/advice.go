@@ -79,7 +79,7 @@ type adviser struct {
 	v     *View
 	job   *model.Job
 	nowMS int64
-	// others are the first jobs of the queue and the one with the reservation, without job. No other job can
+	// others are the first jobs of the queue and the decisive ones, without job. No other job can
 	// start now (law 6), so they decide exactly whether a variant starts at once.
 	others []*model.Job
 	// limited: the queue is longer. beyond: job is not among its first ones, and lastBeyond: a new job with its
@@ -132,8 +132,10 @@ func (v *View) newAdviser(j *model.Job, nowMS int64) *adviser {
 	if a.limited {
 		a.lastBeyond = !v.amongFirst(a.variant(Advice{}, nowMS), last)
 		a.beyond = !has(j.Number) && (j.Number != forecastJob || a.lastBeyond)
-		if r := v.reservation; r != nil && !has(r.Job) {
-			a.others = append(a.others, v.jobs.get(r.Job))
+		for _, number := range v.decisive(j) {
+			if !has(number) {
+				a.others = append(a.others, v.jobs.get(number))
+			}
 		}
 	}
 	a.others = slices.DeleteFunc(a.others, func(other *model.Job) bool { return other.Number == j.Number })
@@ -143,7 +145,7 @@ func (v *View) newAdviser(j *model.Job, nowMS int64) *adviser {
 // canSubmitAgain reports whether there can be advice for a new job in place of this one.
 func (a *adviser) canSubmitAgain() bool {
 	// The devices that are reserved for the job could go to one that the forecast does not have.
-	unsure := a.limited && a.v.reservation != nil && a.v.reservation.Job == a.job.Number
+	unsure := a.limited && slices.Contains(a.v.decisive(a.job), a.job.Number)
 	// A new job would not have its children, nor the output and the directory of its earlier attempts.
 	needed := a.job.Phase().RanBefore || a.v.dependents.any(model.Dependency{Job: a.job.Number})
 	return !unsure && !needed && !a.job.InArray() && a.job.FilesHost == ""

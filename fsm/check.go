@@ -63,7 +63,8 @@ func (m *Machine) Check() error {
 	sched := newScheduler(v) // its results do not depend on earlier entries
 	c.placements(sched)
 	c.turns(sched)
-	if is, want := fmt.Sprintf("%+v", v.reservation), fmt.Sprintf("%+v", sched.Reservation()); is != want {
+	c.limits(m.sched, sched)
+	if is, want := fmt.Sprintf("%+v %+v", v.reservation, v.further), fmt.Sprintf("%+v %+v", sched.Reservation(), sched.FurtherReservations()); is != want {
 		c.found("the reservation is %s, computed from the rows %s", is, want)
 	}
 	c.digest()

@@ -134,7 +134,16 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 		return t.checkCopy(s, identity)
 	case s.Hold != 0:
 		return t.checkInside(s, identity)
-	case s.Pinned != "":
+	}
+	if a := t.checkDevices(s); a.Code != command.OK {
+		return a
+	}
+	return t.checkAccess(s, identity)
+}
+
+// checkDevices rejects a job for the queue that the registered devices cannot run.
+func (t *txn) checkDevices(s *model.JobSpec) outcome {
+	if s.Pinned != "" {
 		return t.checkPinned(s)
 	}
 	if a := t.checkSelector(s.Selector, s.MaxRuntimeS); a.Code != command.OK {

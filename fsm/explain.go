@@ -94,7 +94,7 @@ func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 		}
 		matching = append(matching, d)
 		e.Matching = append(e.Matching, id)
-		if d.Free() {
+		if d.Free() && v.accessOf(j, d.Host) != model.AccessNone && (j.Pinned != "" || !v.IsFull(d)) {
 			e.Free = append(e.Free, id)
 		}
 		if scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) {

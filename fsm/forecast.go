@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"container/heap"
+	"slices"
 
 	"rcd/model"
 	"rcd/scheduler"
@@ -20,6 +21,7 @@ type Forecast struct {
 	victims  []*model.Job     // those that the extra job would preempt at once
 	limited  bool             // the queue was too long
 	fetching bool             // a fetch has taken longer than the time limit of its job
+	barred   bool             // groups, hard limits or full GPUs can keep a job from devices
 	last     uint64           // the newest job
 }
 
@@ -48,6 +50,8 @@ func (f *Forecast) StartOf(j *model.Job) Start {
 		return Start{Note: "the job was submitted after the latest estimate"}
 	case f.limited:
 		return Start{Note: "there are too many jobs ahead for an estimate"}
+	case f.barred:
+		return Start{Note: "it cannot get the devices that it needs at present, or they are used by jobs without a time limit"}
 	case f.fetching:
 		return Start{Note: "devices that it needs are out of the pool, or used by jobs that still fetch their files or have no time limit"}
 	}
@@ -84,6 +88,7 @@ func (h *releases) Pop() any {
 func (v *View) Forecast(nowMS int64, extra *model.Job) *Forecast {
 	t := v.newForecaster(nowMS)
 	f := &Forecast{starts: t.starts, stops: t.stops, last: v.meta.LastJob, fetching: t.fetching}
+	f.barred = v.groups.len() > 0 || t.sched.HasLimits() || slices.ContainsFunc(v.devices.all(), v.IsFull)
 	var last *model.Job
 	claimants := t.waiting
 	for j := range v.Queued() {

@@ -189,6 +189,8 @@ func (t *txn) adoptLease(host string, refs []model.JobRef, devices []string) {
 		jobs, lease.Jobs = append(jobs, row), append(lease.Jobs, ref.Job)
 	}
 	lease.Kind, lease.Note, lease.Preemptible = jobs[0].Kind, jobs[0].Note, jobs[0].Preemptible
+	lease.OnOwnHost = t.accessOf(&jobs[0], host) == model.AccessOwn
+	jobs[0].OnOwnHost = lease.OnOwnHost
 	t.leases.put(lease)
 	t.use(&lease, 1)
 	for _, id := range devices {

@@ -111,12 +111,6 @@ func (t *txn) groupRemove(b *command.GroupRemove) outcome {
 	return outcome{}
 }
 
-// changeGroups runs a function that changes the table of groups.
-func (t *txn) changeGroups(change func()) {
-	change()
-	t.indexGroups()
-}
-
 // Foreign returns the active jobs and holds on the hosts of a group that could not start there now, by
 // host and number. The caller owns the slice.
 func (v *View) Foreign(g *model.Group) (jobs []*model.Job) {

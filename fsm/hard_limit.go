@@ -1,12 +1,85 @@
 package fsm
 
-// Counted returns how many devices count for the hard limit of each user who has some. The caller owns the map.
+import (
+	"maps"
+
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// A device counts for the hard limit of at most one user: the holder of its lease, or else the owner of its claim.
+// So a takeover and the job before it count once. The rule for the queue is in package scheduler.
+
+// limitOf returns the hard limit for which a job counts.
+func (v *View) limitOf(j *model.Job) (devices int64, limited bool) {
+	if j.Preemptible || scheduler.NeedsSlot(j) {
+		return 0, false
+	}
+	return v.HardLimit(j.Submitter)
+}
+
+// chargeOf returns for whom a device counts.
+func (v *View) chargeOf(d *model.Device) scheduler.Charge {
+	if c := v.chargeOfLease(d); c.User != "" {
+		return c
+	}
+	return v.chargeFor(v.jobs.get(d.ClaimedBy), d)
+}
+
+func (v *View) chargeOfLease(d *model.Device) scheduler.Charge {
+	l := v.leases.get(d.Lease)
+	if l == nil || l.Preemptible || l.OnOwnHost || d.IsSlot() {
+		return scheduler.Charge{}
+	}
+	if j := v.jobs.get(l.Jobs[0]); j != nil && j.Serves != nil {
+		return scheduler.ChargeOf(j)
+	}
+	return scheduler.Charge{User: l.Holder}
+}
+
+// chargeFor returns for whom a device would count if a job, which can be nil, got it now.
+func (v *View) chargeFor(j *model.Job, d *model.Device) scheduler.Charge {
+	if j == nil || j.Preemptible || d.IsSlot() || v.accessOf(j, d.Host) == model.AccessOwn {
+		return scheduler.Charge{}
+	}
+	return scheduler.ChargeOf(j)
+}
+
+// talliesOf adds up the charges of the users that satisfy a condition.
+func (v *View) talliesOf(counts func(user string) bool) map[string]*scheduler.Tally {
+	all := map[string]*scheduler.Tally{}
+	for _, d := range v.devices.scan {
+		c := v.chargeOf(d)
+		if c.User == "" || !counts(c.User) {
+			continue
+		}
+		if all[c.User] == nil {
+			all[c.User] = new(scheduler.Tally)
+		}
+		all[c.User].Add(c, 1)
+	}
+	return all
+}
+
+// Counted returns how many devices count for the hard limit of each user who has some, whether there is a limit
+// or not. It omits those of the promise. The caller owns the map.
 func (v *View) Counted() map[string]int64 {
 	counted := map[string]int64{}
+	tallies := v.talliesOf(func(string) bool { return true })
 	for _, d := range v.devices.scan {
-		if l := v.leases.get(d.Lease); l != nil && !l.Preemptible && !l.OnOwnHost && !d.IsSlot() {
-			counted[l.Holder]++
+		if user := v.chargeOf(d).User; user != "" {
+			counted[user] = tallies[user].Devices()
 		}
 	}
 	return counted
+}
+
+// limits verifies what the scheduler has counted and published against one that was built from the rows.
+func (c *checker) limits(is, want *scheduler.Scheduler) {
+	if !maps.Equal(is.Charges(), want.Charges()) {
+		c.found("the scheduler counts %v for hard limits, computed from the rows %v", is.Charges(), want.Charges())
+	}
+	if !maps.Equal(c.v.firstAtLimit, want.FirstAtLimit()) {
+		c.found("the jobs %v hold back others at a hard limit, computed from the rows %v", c.v.firstAtLimit, want.FirstAtLimit())
+	}
 }

@@ -144,7 +144,7 @@ func (v *View) idleEnds(due []idleJob, uptimeMS int64) (ends []idleEnd) {
 	ended := make([]bool, len(due))
 	for _, job := range due {
 		for _, j := range v.Ranks(job.Job) {
-			t.free(v.leases.get(j.Lease))
+			t.freeCounted(v.leases.get(j.Lease)) // no job ends for one that waits for a limit
 		}
 		needs := func(waiting *model.Job, devices []string) {
 			for _, id := range devices {

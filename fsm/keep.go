@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -94,7 +95,7 @@ func (t *txn) keep(j *model.Job, b *command.JobFinish, endByMS int64) {
 	}
 	failed := *t.mustJob(j.Number)
 	hold := t.holdAfter(&failed, endByMS)
-	if failed.NotKept = t.whyNotKept(&hold); failed.NotKept != "" {
+	if failed.NotKept = t.whyNotKept(&hold, &failed); failed.NotKept != "" {
 		t.putJob(failed)
 		return
 	}
@@ -140,7 +141,7 @@ func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
 }
 
 // whyNotKept returns why a hold cannot be created, or "".
-func (t *txn) whyNotKept(hold *model.Job) string {
+func (t *txn) whyNotKept(hold, failed *model.Job) string {
 	switch {
 	case t.settings.MaxKeep() < secondMS:
 		return "max_keep_ms is 0"
@@ -149,7 +150,7 @@ func (t *txn) whyNotKept(hold *model.Job) string {
 	case t.meta.Feature >= command.LevelResults && t.keptHoldsOf(hold.Submitter) >= MaxKeptHolds:
 		return fmt.Sprintf("its owner already had %d holds of failed jobs, which is the limit", MaxKeptHolds)
 	}
-	return t.whyUnavailable(hold.PinnedDevices(), 0)
+	return cmp.Or(t.whyUnavailable(failed.Devices, 0), t.whyNoTakeover(hold, failed, failed.Devices))
 }
 
 // keptHoldsOf returns the number of holds of failed jobs of a user that are not ending.
@@ -230,6 +231,9 @@ func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job,
 		return nil, nil
 	}
 	if t.meta.Feature >= levelRefusals && t.mustDevice(devices[0]).Lacks()&j.Needs() != 0 {
+		return nil, nil
+	}
+	if t.whyNoTakeover(j, hold, devices) != "" {
 		return nil, nil
 	}
 	return hold, devices

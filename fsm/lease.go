@@ -151,6 +151,9 @@ func (t *txn) leaseExtend(b *command.LeaseExtend) outcome {
 	if j == nil {
 		return a
 	}
+	if a := t.checkForeignExtension(j); a.Code != command.OK {
+		return a
+	}
 	switch {
 	case j.State.Terminal():
 		return reject(command.NotExtendable, "job %s has already ended (%s); submit it again", j.ID(), j.State)
@@ -244,5 +247,11 @@ func (t *txn) tolerated(j *model.Job, runtimeS int64) outcome {
 	}
 	s := j.JobSpec
 	s.MaxRuntimeS = runtimeS
-	return t.checkSet(&s)
+	if a := t.checkSet(&s); a.Code != command.OK {
+		return a
+	}
+	if t.checkAccess(&j.JobSpec, j.Identity).Code != command.OK { // the runtime is not the cause
+		return outcome{}
+	}
+	return t.checkAccess(&s, j.Identity)
 }

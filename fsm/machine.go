@@ -60,7 +60,7 @@ func New(options Options) *Machine {
 // load replaces the state by v and its scheduler. The machine owns both from then on.
 func (m *Machine) load(v *View, sched *scheduler.Scheduler) {
 	v.seal(&m.hash)
-	v.reservation = sched.Reservation()
+	v.publishPass(sched)
 	m.work, m.sched = v, sched
 	m.view.Store(v.clone())
 }
@@ -81,12 +81,23 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Abilities = v.meta.Feature >= levelRefusals
 	s.Promises = v.meta.Feature >= levelQueue
 	s.Invisible = v.meta.Feature >= levelQueue
+	s.Further = v.meta.Feature >= command.LevelGroups
+	s.UseGroups(v.Groups())
+	if v.settings.SkipFullGPUs {
+		s.SkipFull()
+	}
+	if v.settings.SmallestFirst {
+		s.UseSizes()
+	}
 	s.PriorityCap = capAt(v.settings.PriorityLimit())
 	s.Promise(v.meta.Promised)
 	s.PreemptAfterMS = v.settings.PreemptAfter()
 	v.loadTurns(s)
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
+		if s.HasLimits() {
+			s.Charge(d.ID, v.chargeOf(d))
+		}
 	}
 	for number, a := range v.arrays.scan {
 		s.Shun(number, a.AvoidedHosts(), nil)

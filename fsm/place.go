@@ -27,6 +27,7 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 		Kind: job.Kind, Holder: job.Submitter, Note: job.Note, Host: t.mustDevice(devices[0]).Host,
 		AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term, Preemptible: job.Preemptible,
 	}
+	lease.OnOwnHost = t.accessOf(&job, lease.Host) == model.AccessOwn
 	t.leases.put(lease)
 	t.use(&lease, 1)
 	setCeiling(t.View, &job, devices)
@@ -82,6 +83,7 @@ func (t *txn) delayEnd(l *model.Lease, byMS int64) {
 func (t *txn) assign(job model.Job, l *model.Lease) {
 	job.State = model.JobAssigned
 	job.Devices, job.Host, job.Lease, job.PlacedTerm = l.Devices, l.Host, l.Number, l.Term
+	job.OnOwnHost = l.OnOwnHost
 	t.chooseDirectory(&job)
 	t.putJob(job)
 	t.emit(command.Event{Kind: command.EventJobPlaced, Job: job.Number, Lease: l.Number, Host: l.Host, Device: job.Device()})

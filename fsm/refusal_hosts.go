@@ -19,7 +19,8 @@ type hostRequest struct {
 	perHost, hosts   int
 	runtimeS         int64
 	needs            model.Ability
-	fetches          bool
+	fetches, borrows bool
+	account          string
 }
 
 // hostCache has the results of findHosts while no device changes, so that the members of an array share one. It is
@@ -45,7 +46,7 @@ func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache ho
 	if len(causes) >= model.MaxRefusals {
 		return listCauses(fmt.Sprintf("refused by %d hosts", len(causes)), causes)
 	}
-	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs(), j.FetchFrom() != ""}
+	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs(), j.FetchFrom() != "", j.MayBorrow(), j.Account()}
 	found := cache[request]
 	if found == nil {
 		found = v.findHosts(j, inPool)
@@ -83,7 +84,9 @@ func (v *View) findHosts(j *model.Job, inPool func(*model.Device) bool) *foundHo
 		if len(devices) < j.PerHost() {
 			continue
 		}
-		if cause := whyUnable(j, devices, inPool); cause != "" {
+		if v.accessOf(j, host) == model.AccessNone {
+			found.unable = append(found.unable, hostCause{host, "it belongs to group " + v.GroupOf(host).Name})
+		} else if cause := whyUnable(j, devices, inPool); cause != "" {
 			found.unable = append(found.unable, hostCause{host, cause})
 		} else {
 			found.able = append(found.able, host)
@@ -180,12 +183,21 @@ func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) strin
 
 // barredHosts are the hosts in the pool with matching devices that a job does not get, by kind of reason.
 type barredHosts struct {
-	refused, unable, shunned []hostCause
+	refused, unable, shunned, foreign []hostCause
+	lent                              bool // one of foreign has guests
 }
 
 // bar records why a job does not get a device at present, and returns false if it can get it.
 func (v *View) bar(s *survey, d *model.Device) bool {
 	j := s.job
+	if g := v.GroupOf(d.Host); g.AccessOf(j) == model.AccessNone {
+		cause := "group " + g.Name
+		if g.NoGuests {
+			cause += ", without guests"
+		}
+		s.barred.foreign, s.barred.lent = appendHost(s.barred.foreign, d.Host, cause), s.barred.lent || !g.NoGuests
+		return true
+	}
 	if r := j.RefusalOf(d.Host); r != nil {
 		s.barred.refused = appendHost(s.barred.refused, d.Host, r.Text())
 		return true
@@ -206,7 +218,7 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 }
 
 // reasons returns a reason for each kind.
-func (b *barredHosts) reasons() (reasons []WaitReason) {
+func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 	if len(b.refused) > 0 {
 		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses("it avoids "+hostsThat(b.refused, "has", "have")+" refused it", b.refused)})
 	}
@@ -215,6 +227,9 @@ func (b *barredHosts) reasons() (reasons []WaitReason) {
 	}
 	if len(b.shunned) > 0 {
 		reasons = append(reasons, WaitReason{Code: WaitHostAvoided, Message: showCauses("its array avoids "+textfmt.Count(len(b.shunned), "host"), b.shunned)})
+	}
+	if len(b.foreign) > 0 {
+		reasons = append(reasons, groupReason(j, b.foreign, b.lent))
 	}
 	return reasons
 }

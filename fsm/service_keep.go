@@ -70,7 +70,7 @@ func (t *txn) inheritedDevices(j model.Job, in inheritance) []string {
 	}
 	devices := slices.DeleteFunc(slices.Clone(in.devices), func(id string) bool { return !t.mayKeep(&j, id) })
 	switch {
-	case len(devices) < j.PerHost():
+	case len(devices) < j.PerHost() || t.whyNoTakeover(&j, t.jobs.get(in.from), devices[:j.PerHost()]) != "":
 		return nil
 	case j.Pinned != "":
 		return devices

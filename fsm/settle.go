@@ -96,7 +96,7 @@ func (t *txn) schedule() {
 
 func (t *txn) placeQueued() {
 	t.runPasses()
-	t.reservation = t.sched.Reservation()
+	t.publishPass(t.sched)
 }
 
 // runPasses runs the scheduler until no job can start, claim devices or signal its victims.

@@ -59,7 +59,7 @@ func (v *View) FullSlots() (waiting []*model.Job, full []*model.Device) {
 func (v *View) slotsIfFull(j *model.Job, slots []*model.Device) (ids []string) {
 	suits := v.suitable(j)
 	for _, d := range slots {
-		if !d.InPool() || !suits(d) || !scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) {
+		if !d.InPool() || !suits(d) || v.accessOf(j, d.Host) == model.AccessNone || !scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) {
 			continue
 		}
 		if d.Lease == 0 {

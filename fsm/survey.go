@@ -32,6 +32,8 @@ type survey struct {
 	unmet           []string // some label keys that currently prevent a match
 	outdated        []string // hosts with a matching device in the pool whose agent is too old for the job
 	barred          barredHosts
+	full            []candidate  // would be free or could be claimed; see View.IsFull
+	limit           []WaitReason // that of the hard limit, if it applies
 }
 
 // usable returns the devices that match now and allow the runtime. The caller owns the slice.
@@ -87,6 +89,7 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 			return c.paused
 		})
 	}
+	v.applyLimit(&s)
 	slices.Sort(s.unmet)
 	s.unmet = slices.Compact(s.unmet)
 	slices.Sort(s.outdated)
@@ -149,6 +152,9 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 	switch c := (candidate{device: d, freeMS: v.freeFor(s, d, nowMS)}); {
 	case !d.InPool():
 		s.out = append(s.out, c)
+	case s.job.Pinned == "" && v.IsFull(d):
+		c.freeMS = 0
+		s.full = append(s.full, c)
 	case d.Free():
 		s.free = append(s.free, c)
 	default:

@@ -14,12 +14,14 @@ type trial struct {
 	sched   *scheduler.Scheduler
 	jobs    map[uint64]*model.Job    // that are still queued; never iterated
 	changed map[string]*model.Device // rows that differ from those of v; never iterated
+	holders map[uint64]*model.Job    // of the leases that it has begun; never iterated
 	leases  uint64                   // the last number of one
 	freed   []uint64                 // jobs of whose claim a device has lost its lease since the last pass
 }
 
 func newTrial(v *View) *trial {
-	return &trial{v: v, sched: newFleet(v), jobs: map[uint64]*model.Job{}, changed: map[string]*model.Device{}, leases: v.meta.LastLease}
+	return &trial{v: v, sched: newFleet(v), jobs: map[uint64]*model.Job{}, changed: map[string]*model.Device{},
+		holders: map[uint64]*model.Job{}, leases: v.meta.LastLease}
 }
 
 // add adds a job that is in the queue or has a claim.
@@ -58,7 +60,24 @@ func (t *trial) update(devices []string, change func(*model.Device)) {
 		change(&d)
 		t.changed[id] = &d
 		t.sched.SetDeviceState(&d)
+		if t.sched.HasLimits() {
+			t.sched.Charge(id, t.chargeOf(&d))
+		}
 	}
+}
+
+// chargeOf is View.chargeOf with the leases and claims of the trial.
+func (t *trial) chargeOf(d *model.Device) scheduler.Charge {
+	claimant := cmp.Or(t.jobs[d.ClaimedBy], t.v.jobs.get(d.ClaimedBy))
+	return cmp.Or(t.v.chargeOfLease(d), t.v.chargeFor(t.holders[d.Lease], d), t.v.chargeFor(claimant, d))
+}
+
+// freeCounted is free, except that the devices still count for the hard limit of their holder.
+func (t *trial) freeCounted(l *model.Lease) {
+	for _, id := range l.Devices {
+		t.sched.Charge("\x00"+id, t.chargeOf(t.device(id)))
+	}
+	t.free(l)
 }
 
 // trialPass receives what a pass does. Each function may be nil.
@@ -101,6 +120,7 @@ func (t *trial) start(number uint64, devices []string, uptimeMS int64, pass tria
 	j := t.remove(number)
 	t.leases++
 	l := &model.Lease{Number: t.leases, Devices: devices, Jobs: []uint64{number}, Holder: j.Submitter, Preemptible: j.Preemptible}
+	t.holders[l.Number] = j
 	party, n := scheduler.PartyOfLease(l)
 	t.sched.Use(party, n)
 	t.sched.SetSince(party, uptimeMS)
@@ -123,6 +143,7 @@ func (t *trial) claim(number uint64, devices []string, uptimeMS int64, pass tria
 	t.sched.Use(scheduler.PartyOf(j), len(devices))
 	t.sched.SetSince(scheduler.PartyOf(j), uptimeMS)
 	untilMS := t.limitEnd(*j, devices, startMS)
+	t.jobs[number] = j // for chargeOf
 	t.update(devices, func(d *model.Device) { d.ClaimedBy, d.ClaimedUntilMS = number, untilMS })
 	t.add(j)
 }

@@ -133,6 +133,9 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	default:
 		t.sched.SetDeviceState(now)
 	}
+	if t.sched.HasLimits() {
+		t.sched.Charge(now.ID, t.chargeOf(now))
+	}
 	if old == nil || old.State != now.State || old.Reason != now.Reason || old.Detail != now.Detail || old.Suspect != now.Suspect ||
 		!old.Drain.Equal(now.Drain) {
 		t.emit(command.Event{Kind: command.EventDeviceState, Device: now.ID, Host: now.Host, Lease: now.Lease, Reason: now.Reason.String()})

@@ -75,7 +75,9 @@ type View struct {
 
 	marks []mark // newest last, not replicated; see Machine.DigestAt
 
-	reservation *scheduler.Reservation // of devices for the first job that needs several; nil: none
+	reservation  *scheduler.Reservation // of devices for the first job that needs several; nil: none
+	further      []scheduler.Reservation
+	firstAtLimit map[string]scheduler.Order // see scheduler.Scheduler.FirstAtLimit
 }
 
 // metaRow contains the state that is not in a table.
@@ -180,6 +182,14 @@ func emptyView() *View {
 // Reservation returns the devices that are reserved for the first queued job that needs several, or
 // nil. The caller must not modify it.
 func (v *View) Reservation() *scheduler.Reservation { return v.reservation }
+
+// FurtherReservations returns those for other hosts, which are no promise. The caller must not modify them.
+func (v *View) FurtherReservations() []scheduler.Reservation { return v.further }
+
+// publishPass stores what readers need to know of the last pass of a scheduler.
+func (v *View) publishPass(s *scheduler.Scheduler) {
+	v.reservation, v.further, v.firstAtLimit = s.Reservation(), s.FurtherReservations(), s.FirstAtLimit()
+}
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {

@@ -147,6 +147,11 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 	if reasons := v.beforeCompeting(s.job); reasons != nil {
 		return reasons
 	}
+	if host := s.job.BoundTo(); host != "" && v.accessOf(s.job, host) == model.AccessNone {
+		bound := v.boundReason(s.job)
+		bound.Message = v.ownedText(host) + ", which does not admit this job, but " + bound.Message
+		return []WaitReason{bound}
+	}
 	if s.job.BoundTo() != "" {
 		return append([]WaitReason{v.boundReason(s.job)}, v.deviceReasons(s, nowMS)...)
 	}
@@ -155,8 +160,12 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 
 // deviceReasons returns why a job that competes for devices gets none now.
 func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
+	reasons := slices.Clone(s.limit)
+	if len(s.full) > 0 {
+		reasons = append(reasons, v.fullReason(s.full, nowMS))
+	}
 	if len(s.free)+len(s.busy)+len(s.out) == 0 {
-		reasons := s.barred.reasons()
+		reasons = append(reasons, s.barred.reasons(s.job)...)
 		if len(s.outdated) > 0 {
 			reasons = append(reasons, outdated(s.job, s.outdated))
 		}
@@ -169,7 +178,6 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		}
 		return []WaitReason{r}
 	}
-	var reasons []WaitReason
 	if s.job.Preemptible {
 		reasons = append(reasons, preemptibleReason)
 	}
@@ -189,7 +197,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	if len(s.outdated) > 0 {
 		reasons = append(reasons, outdated(s.job, s.outdated))
 	}
-	reasons = append(reasons, s.barred.reasons()...)
+	reasons = append(reasons, s.barred.reasons(s.job)...)
 	var devices []*model.Device
 	for _, c := range s.usable() {
 		devices = append(devices, c.device)
@@ -299,13 +307,14 @@ func (v *View) reserved(s *survey, nowMS int64) (WaitReason, bool) {
 	}
 	r := WaitReason{Code: WaitReserved}
 	r.Devices, r.More = v.waitDevices(open, nowMS)
-	r.Message = fmt.Sprintf("%s is reserved for job %s, which needs several devices", r.Devices[0].Device, model.JobID(v.reservation.Job))
+	reservation := v.reservationOf(r.Devices[0].Device)
+	r.Message = fmt.Sprintf("%s is reserved for job %s, which needs several devices", r.Devices[0].Device, model.JobID(reservation.Job))
 	if host := s.job.FetchFrom(); host != "" {
 		r.Message += "; this job cannot use it meanwhile, because no time limit covers the fetch of its files from host " + host
 		return r, true
 	}
-	limit := scheduler.LongestLimit(v.reservation.UntilMS - v.uptimeAt(nowMS))
-	if v.reservation.UntilMS == 0 && v.meta.Feature >= levelFill {
+	limit := scheduler.LongestLimit(reservation.UntilMS - v.uptimeAt(nowMS))
+	if reservation.UntilMS == 0 && v.meta.Feature >= levelFill {
 		limit = scheduler.FillS
 	}
 	if limit > 0 {

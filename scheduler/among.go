@@ -42,7 +42,7 @@ func (s *Scheduler) Choose(j *model.Job, nowMS int64) (chosen []string) {
 	}
 	c := newClass(s.newTarget(j), s.classNeeds(j), s.users.of(j.Submitter))
 	last := Turn{Key: math.MaxInt64}
-	for _, slot := range s.choose(c, &band{edge: s.bandEdge(Runtime(j))}, last) {
+	for _, slot := range s.choose(c, &band{edge: s.bandEdge(Runtime(j)), own: s.ownNeeded(c, OrderOf(j))}, last) {
 		chosen = append(chosen, s.fleet.slots[slot].device.ID)
 	}
 	return chosen

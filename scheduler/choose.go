@@ -10,7 +10,7 @@ import (
 // choose returns the slots of the free devices on which the first job of a band would start now, or
 // nil if it must wait. head is the place of the job in the queue.
 func (s *Scheduler) choose(c *class, b *band, head Turn) []int {
-	r := request{class: c, band: b, later: s.holds(c, head)}
+	r := s.newRequest(c, b, head)
 	if s.Invisible && c.needs.role == claimant {
 		if j := s.claimants[c.needs.job]; s.waitsForClaim(j) {
 			return s.chooseNoWorse(&r, j)
@@ -41,18 +41,26 @@ func (s *Scheduler) chooseFor(r *request) []int {
 	if c.needs.role == claimant {
 		return s.chooseAgain(r)
 	}
-	return s.set(r)
+	return s.bestFit(r, s.set)
 }
 
 // request is a job that could start now.
 type request struct {
 	class  *class
 	band   *band
+	head   Turn
 	later  bool   // it must not delay the reservation
 	except string // a host that it does not get, or ""
 	source string // see chooseAtSource; otherwise ""
 	// amongOpen: it can get all open devices, not only free ones. byOpen: they count as free for the order of hosts.
 	amongOpen, byOpen bool
+	narrowing         *narrowing // see bestFit; otherwise nil
+	// hurried: it has a deadline, so among victims the time counts before the rules of fit.go.
+	hurried bool
+}
+
+func (s *Scheduler) newRequest(c *class, b *band, head Turn) request {
+	return request{class: c, band: b, head: head, later: s.holds(c, head)}
 }
 
 // pool returns the devices that the job can get.
@@ -79,12 +87,22 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 	if r.class.restricted && s.excludes(r, slot) {
 		return false
 	}
-	ceiling := s.fleet.slots[slot].ceiling
+	f := &s.fleet
+	if f.isFullFor(r.class.target, slot) || f.exceeds(r.class, r.band, f.slots[slot].host) {
+		return false
+	}
+	if r.narrowing != nil && !r.narrowing.admits(f, r.class, slot) {
+		return false
+	}
+	ceiling := f.slots[slot].ceiling
 	if !r.band.toleratedBy(ceiling) || s.avoids(r.class, r.band, slot) {
 		return false
 	}
 	if r.class.needs.promised {
 		return s.keepsPromise(slot, startMS)
+	}
+	if s.reserve.furtherSlots.has(slot) {
+		return !s.delaysFurther(r, slot, startMS)
 	}
 	if !r.later || !s.reserve.slots.has(slot) {
 		return true
@@ -92,7 +110,7 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 	if r.class.needs.only.source != "" {
 		return false
 	}
-	if s.endsInTime(r.band, ceiling, startMS) {
+	if s.endsBy(r.band, ceiling, startMS, s.reserve.untilMS) {
 		return true
 	}
 	return r.class.needs.role == background && s.reserve.binds() && s.stopsInTime(startMS)
@@ -117,7 +135,7 @@ func (s *Scheduler) best(r *request) int {
 		found = s.bestOpen(r)
 	} else {
 		for n := range t.matched.both(f.free) {
-			if s.usable(r, n) && (found < 0 || f.better(n, found)) {
+			if s.usable(r, n) && (found < 0 || f.better(r.class, n, found)) {
 				found = n
 			}
 		}
@@ -125,13 +143,14 @@ func (s *Scheduler) best(r *request) int {
 	if found < 0 || !f.free.has(found) {
 		return found
 	}
-	return f.sameNode(found, func(n int) bool { return t.matched.has(n) && s.usable(r, n) })
+	size := f.slots[found].card.size
+	return f.sameNode(found, func(n int) bool { return t.matched.has(n) && f.slots[n].card.size == size && s.usable(r, n) })
 }
 
-func (f *fleet) better(n, than int) bool {
+func (f *fleet) better(c *class, n, than int) bool {
 	a, b := &f.slots[n], &f.slots[than]
-	if a.cost != b.cost {
-		return a.cost < b.cost
+	if x, y := f.costFor(c, n), f.costFor(c, than); x != y {
+		return x < y
 	}
 	if a.host.free != b.host.free {
 		return a.host.free < b.host.free
@@ -257,6 +276,9 @@ func (s *Scheduler) set(r *request) []int {
 			o.slots = slices.DeleteFunc(o.slots, func(n int) bool { return f.slots[n].cost >= suspectCost })
 		}
 		options = append(options, o)
+	}
+	if needs.hosts > 1 {
+		options = f.keepAllowed(r, options)
 	}
 	if len(options) < needs.hosts {
 		return nil

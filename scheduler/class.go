@@ -35,6 +35,7 @@ type needs struct {
 	priority       int8        // with Scheduler.Promises
 	large          bool        // see Scheduler.isLarge
 	promised       bool        // the only job has the promise
+	service        string      // of its jobs, if their owner has a hard limit
 }
 
 func needsOf(j *model.Job) needs {
@@ -78,7 +79,8 @@ func (t *target) find(n needs, u *user) (int, bool) {
 	return slices.BinarySearchFunc(t.classes, n, func(c *class, n needs) int {
 		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts),
 			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()), c.needs.only.compare(n.only),
-			cmp.Compare(c.needs.priority, n.priority), compareBools(c.needs.large, n.large), compareBools(c.needs.promised, n.promised))
+			cmp.Compare(c.needs.priority, n.priority), compareBools(c.needs.large, n.large), compareBools(c.needs.promised, n.promised),
+			cmp.Compare(c.needs.service, n.service))
 	})
 }
 
@@ -109,9 +111,15 @@ type band struct {
 	lanes []lane // by the name of the owner, none empty
 
 	// possible is whether the jobs could run if every device of the pool were free, as of a version of
-	// the pool. See reservation.
+	// the pool, and ownHosts on how many hosts of their owner's groups. See examine.
 	possible bool
+	ownHosts int
 	version  uint64
+	// own is how many hosts of the first job must be of its owner's groups, because of a hard limit.
+	own int
+	// hosts is the result of hostsOf.
+	hosts    bitset
+	hostsKey hostsKey
 	// choice is the result of hasChoice, as of another version.
 	choice        bool
 	choiceVersion uint64
@@ -261,6 +269,7 @@ func (s *Scheduler) addEdge(ceiling int64) {
 		for _, c := range t.classes {
 			bands := c.bands
 			c.bands, c.jobs = nil, 0
+			s.limitChanged(c.user)
 			for _, b := range bands {
 				for p := range b.all {
 					c.add(p, s.bandEdge(p.runtime))

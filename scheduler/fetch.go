@@ -29,7 +29,9 @@ func (s *Scheduler) chooseAtSource(c *class, b *band, head Turn) []int {
 	if c.needs.role == claimant && c.needs.hosts > 1 { // its other hosts could be worse than its claim
 		return nil
 	}
-	slots := s.chooseOn(&request{class: c, band: b, later: s.holds(c, head), source: source})
+	r := s.newRequest(c, b, head)
+	r.source = source
+	slots := s.chooseOn(&r)
 	if !slices.ContainsFunc(slots, func(slot int) bool { return s.fleet.slots[slot].device.Host == source }) {
 		return nil
 	}

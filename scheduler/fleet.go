@@ -21,7 +21,11 @@ type fleet struct {
 	hosts  btree.Map[string, *host]
 	known  labels
 
-	rackKeys bool // see Scheduler.UseRackKeys
+	rackKeys bool        // see Scheduler.UseRackKeys
+	skipFull bool        // see Scheduler.SkipFull
+	sizes    bool        // see Scheduler.UseSizes
+	cards    []cardSlots // with sizes; sorted, none empty
+	groups   groups
 
 	yielding bitset         // slots of the devices that an ordinary job can claim, and that are not free
 	open     bitset         // these and the free ones
@@ -38,18 +42,21 @@ type slot struct {
 	link    string        // its NVLink island, or ""; see addHardware
 	lacks   model.Ability
 	fetches bool // its agent has model.ProtocolServed
+	card    card
 
 	// Copies from the row, because a reservation that moves to another job reads them for all devices.
 	inPool    bool
 	freeAtMS  int64 // see freeAt
 	hasVictim bool
 	permanent bool
+	full      bool // see isFull
 }
 
 // host is a host with at least one device.
 type host struct {
 	name  string
 	rack  string // see model.RackOf
+	group int    // 1 + its index in groups.all; 0: it is common
 	slots []int  // by device ID
 	free  int    // number of free devices
 	open  int    // number of open ones
@@ -91,7 +98,7 @@ func (f *fleet) add(d *model.Device) int {
 	}
 	h, ok := f.hosts.Get(name)
 	if !ok {
-		h = &host{name: name}
+		h = &host{name: name, group: f.groups.ofHost[d.Host]}
 		f.hosts.Set(h.name, h)
 	}
 	f.slots[n] = slot{host: h}
@@ -159,6 +166,9 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	if hardware {
 		s.addHardware()
 	}
+	if f.sizes {
+		f.setCard(n, f.cardOf(n))
+	}
 	if _, has := d.Label(model.RackLabel); has || s.host.rack != "" {
 		f.updateRack(s.host)
 	}
@@ -184,6 +194,7 @@ func (f *fleet) remove(id string) {
 		f.known.drop(n, v)
 	}
 	f.setRow(n, nil)
+	f.setCard(n, card{})
 	h := f.slots[n].host
 	h.slots = slices.DeleteFunc(h.slots, func(slot int) bool { return slot == n })
 	f.updateRack(h)
@@ -236,6 +247,16 @@ func (b *bitset) set(i int, on bool) {
 		(*b)[i/64] |= 1 << (i % 64)
 	} else {
 		(*b)[i/64] &^= 1 << (i % 64)
+	}
+}
+
+// add adds the numbers of the other set.
+func (b *bitset) add(other bitset) {
+	for len(*b) < len(other) {
+		*b = append(*b, 0)
+	}
+	for w, word := range other {
+		(*b)[w] |= word
 	}
 }
 

@@ -44,6 +44,11 @@ func (f *fleet) keepWhole(t *target) {
 
 // HostsForJob is HostsFor for a job with a valid selector. It omits the slices that the job cannot get.
 func (s *Scheduler) HostsForJob(spec *model.JobSpec) (hosts, most int) {
+	return s.hostsFor(s.keptTarget(spec), spec.MaxRuntimeS, spec.PerHost())
+}
+
+// keptTarget returns the target of a job with a valid selector that is about to be queued.
+func (s *Scheduler) keptTarget(spec *model.JobSpec) *target {
 	j := &model.Job{JobSpec: *spec}
 	t, ok := s.targetOf(j)
 	if !ok {
@@ -51,7 +56,7 @@ func (s *Scheduler) HostsForJob(spec *model.JobSpec) (hosts, most int) {
 		s.targets.Set(t.text, t)
 		s.retire(t) // kept for the job
 	}
-	return s.hostsFor(t, spec.MaxRuntimeS, spec.PerHost())
+	return t
 }
 
 // addHardware reads the labels that order a device, after its cost was set.

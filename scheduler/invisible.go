@@ -41,7 +41,8 @@ func (s *Scheduler) priceOf(slots ...int) claimPrice {
 // chooseOpen returns the devices that the first job of a lane would get if all open ones were free. It returns nil
 // if there are none, or if their victims would stop too late for the job or for the reservation.
 func (s *Scheduler) chooseOpen(c *class, b *band, l *lane, head Turn) []int {
-	r := request{class: c, band: b, later: s.holds(c, head), amongOpen: true, byOpen: true}
+	r := s.newRequest(c, b, head)
+	r.amongOpen, r.byOpen = true, true
 	slots := s.chooseOn(&r)
 	p := s.priceOf(slots...)
 	if p.victims == 0 {
@@ -65,7 +66,7 @@ func (s *Scheduler) bestOpen(r *request) int {
 		d := &f.slots[n]
 		order := -1
 		if found >= 0 {
-			order = cmp.Or(cmp.Compare(d.cost, f.slots[found].cost), cmp.Compare(d.host.open, f.slots[found].host.open))
+			order = cmp.Or(cmp.Compare(f.costFor(r.class, n), f.costFor(r.class, found)), cmp.Compare(d.host.open, f.slots[found].host.open))
 		}
 		if order > 0 {
 			continue
@@ -158,7 +159,7 @@ func (s *Scheduler) chooseNoWorse(r *request, j *model.Job) []int {
 	}
 	r.byOpen = true
 	slots := s.chooseOn(r)
-	if slots != nil && len(own) == len(slots) && s.worse(slots, f.byRank(own)) {
+	if slots != nil && len(own) == len(slots) && s.worse(r, slots, f.byRank(own)) {
 		slots = nil
 	}
 	for _, slot := range own {
@@ -168,15 +169,18 @@ func (s *Scheduler) chooseNoWorse(r *request, j *model.Job) []int {
 }
 
 // worse reports whether a job would prefer other devices to these.
-func (s *Scheduler) worse(slots, than []int) bool {
+func (s *Scheduler) worse(r *request, slots, than []int) bool {
 	f := &s.fleet
 	if len(slots) == 1 {
 		a, b := &f.slots[slots[0]], &f.slots[than[0]]
-		return cmp.Or(cmp.Compare(a.cost, b.cost), cmp.Compare(a.host.open, b.host.open)) > 0
+		return cmp.Or(cmp.Compare(f.costFor(r.class, slots[0]), f.costFor(r.class, than[0])), cmp.Compare(a.host.open, b.host.open)) > 0
 	}
 	a, b := f.scoreOn(slots), f.scoreOn(than)
 	if health := a.compareHealth(b); health != 0 {
 		return health > 0
+	}
+	if kind := f.fitOf(r, slots).compareKind(f.fitOf(r, than)); kind != 0 {
+		return kind > 0
 	}
 	if inOne := f.inOneRack(slots); inOne != f.inOneRack(than) {
 		return !inOne

@@ -172,7 +172,7 @@ func (s *Scheduler) chooseOrClaim(c *class, b *band, l *lane, head Turn, claims 
 	if slots := s.choose(c, b, head); slots != nil || !claims {
 		return slots
 	}
-	return s.chooseClaim(c, b, head)
+	return s.chooseClaim(c, b, l, head)
 }
 
 // exhausted reports whether no device of a band with several lanes is open. It saves a search of the lanes.
@@ -183,7 +183,7 @@ func (s *Scheduler) exhausted(c *class, b *band) bool {
 // Pending reports whether there were changes since the last pass.
 func (s *Scheduler) Pending() bool {
 	r := &s.reserve
-	return s.changed() || r.stale || len(r.moved) > 0 || r.reordered && r.class != nil
+	return s.changed() || r.stale || len(s.limits.stale) > 0 || len(r.moved) > 0 || r.reordered && r.class != nil
 }
 
 // PendingAt is Pending, and also reports whether the time up to the uptime nowMS may have changed a promise.

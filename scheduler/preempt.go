@@ -77,6 +77,7 @@ func (f *fleet) setRow(slot int, d *model.Device) {
 	s.device, s.inPool = d, d != nil && d.InPool()
 	s.hasVictim = d != nil && d.Victim != nil
 	s.permanent = d != nil && d.Permanent
+	s.full = f.isFull(d)
 	if d != nil {
 		s.freeAtMS = freeAt(d, false)
 	}
@@ -110,7 +111,7 @@ func (s *Scheduler) chooseAgain(r *request) []int {
 			f.setFree(slot, true)
 		}
 	}
-	slots := s.set(r)
+	slots := s.bestFit(r, s.set)
 	for _, slot := range own {
 		f.setFree(slot, false)
 	}
@@ -133,7 +134,7 @@ func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	slot, known := s.fleet.slot(device)
 	t, _ := s.targetOf(j)
 	only := s.classNeeds(j).only
-	return known && (j.Pinned != "" || t.matched.has(slot)) && !s.fleet.bars(&only, slot)
+	return known && (j.Pinned != "" || t.matched.has(slot)) && !s.fleet.bars(&only, slot) && !s.fleet.isFullFor(t, slot)
 }
 
 // signalAt returns the earliest uptime at which the job on an open device can be signalled.
@@ -162,11 +163,12 @@ func (s *Scheduler) claimable(r *request, slot int, signalMS int64) bool {
 func (f *fleet) flawed(slot int) bool { return f.slots[slot].cost >= outsideCost }
 
 // chooseClaim returns the open devices that the first job of a band claims, or nil. Too few are free.
-// The best set has no flawed device, then the victims that can be signalled first, then the least loss.
-func (s *Scheduler) chooseClaim(c *class, b *band, head Turn) []int {
-	r := &request{class: c, band: b, later: s.holds(c, head)}
+// The best set has no flawed device, then the best fit, then the victims that can be signalled first, then the least loss.
+func (s *Scheduler) chooseClaim(c *class, b *band, l *lane, head Turn) []int {
+	r := s.newRequest(c, b, head)
+	r.hurried = l.startByMS != 0
 	if c.needs.devices() == 1 {
-		if slot := s.bestVictim(r); slot >= 0 {
+		if slot := s.bestVictim(&r); slot >= 0 {
 			return []int{slot}
 		}
 		return nil
@@ -174,8 +176,13 @@ func (s *Scheduler) chooseClaim(c *class, b *band, head Turn) []int {
 	if !c.target.matched.meets(s.fleet.yielding) {
 		return nil
 	}
+	return s.bestFit(&r, s.claimSet)
+}
+
+// claimSet is chooseClaim for a job that needs several devices.
+func (s *Scheduler) claimSet(r *request) []int {
 	hosts := s.openHosts(r)
-	if len(hosts) < c.needs.hosts {
+	if len(hosts) < r.class.needs.hosts {
 		return nil
 	}
 	if slots := s.earliestSet(r, hosts, false); slots != nil {
@@ -194,14 +201,17 @@ func (s *Scheduler) bestVictim(r *request) int {
 		}
 		return slot
 	}
-	found, least := -1, [5]int64{}
+	found, least := -1, [6]int64{}
 	for slot := range t.matched.both(f.yielding) {
 		d := &f.slots[slot]
-		key := [5]int64{0, s.signalAt(slot), s.loss(d.device.Victim), int64(d.cost), int64(d.rank)}
+		key := [6]int64{0, 0, s.signalAt(slot), s.loss(d.device.Victim), int64(d.cost), int64(d.rank)}
 		if f.flawed(slot) {
 			key[0] = 1
 		}
-		if (found < 0 || slices.Compare(key[:], least[:]) < 0) && s.claimable(r, slot, key[1]) {
+		if !r.hurried {
+			key[1] = f.fitFor(r.class, slot)
+		}
+		if (found < 0 || slices.Compare(key[:], least[:]) < 0) && s.claimable(r, slot, key[2]) {
 			found, least = slot, key
 		}
 	}
@@ -264,8 +274,11 @@ func (s *Scheduler) earliestSet(r *request, hosts [][]int, withFlawed bool) []in
 				options = append(options, usable)
 			}
 		}
-		if len(options) >= needs.hosts {
-			return s.cheapestSet(options, needs)
+		if len(options) < needs.hosts {
+			continue
+		}
+		if slots := s.cheapestSet(r, options); slots != nil {
+			return slots
 		}
 	}
 	return nil
@@ -278,22 +291,34 @@ type cover struct {
 }
 
 // cheapestSet returns the devices with the least loss, on one host after the other. A victim on several hosts
-// counts for the first of them. Each option has enough devices.
-func (s *Scheduler) cheapestSet(options [][]int, needs needs) (chosen []int) {
-	f := &s.fleet
+// counts for the first of them. Each option has enough devices. It returns nil if too few are within the job's budget.
+func (s *Scheduler) cheapestSet(r *request, options [][]int) (chosen []int) {
+	f, needs := &s.fleet, r.class.needs
+	hosts := make([]*host, len(options))
+	for i, slots := range options {
+		hosts[i] = f.slots[slots[0]].host
+	}
+	budget := f.budgetOf(r, hosts)
 	var taken []uint64 // victims that also run on other hosts
 	var covers []cover
 	for range needs.hosts {
 		for i := len(covers); i < len(options); i++ {
 			covers = append(covers, s.cheapestCover(options[i], needs.perHost, taken))
 		}
-		best := 0
-		for i := range options {
-			a, b := f.slots[options[i][0]].host, f.slots[options[best][0]].host
-			if cmp.Or(cmp.Compare(covers[i].loss, covers[best].loss), cmp.Compare(a.open, b.open)) < 0 {
+		best := -1
+		for i, h := range hosts {
+			if !budget.allows(f.groups.access(&needs.only, h)) {
+				continue
+			}
+			if best < 0 || cmp.Or(cmp.Compare(covers[i].loss, covers[best].loss), cmp.Compare(h.open, hosts[best].open)) < 0 {
 				best = i
 			}
 		}
+		if best < 0 {
+			return nil
+		}
+		budget.spend(f.groups.access(&needs.only, hosts[best]))
+		hosts = slices.Delete(hosts, best, best+1)
 		slots := f.byRank(covers[best].slots)
 		chosen = append(chosen, s.complete(slots, options[best], needs.perHost)...)
 		options, covers = slices.Delete(options, best, best+1), slices.Delete(covers, best, best+1)

@@ -1,6 +1,10 @@
 package scheduler
 
-import "slices"
+import (
+	"slices"
+
+	"rcd/model"
+)
 
 // With Scheduler.Promises, the reservation that a pass leaves is a promise, unless its job is over its quota, or
 // earlier jobs still wait for its devices. From then on only a job with a higher priority can delay that job. It moves to
@@ -28,11 +32,9 @@ func (s *Scheduler) promisedClaim() claim {
 	}
 	c := s.reserve.sets[i]
 	b := c.bands[0]
-	if b.version != s.reserve.version {
-		b.possible, b.version = s.possible(c, b), s.reserve.version
-	}
+	s.examine(c, b)
 	promised := claim{class: c, band: b, lane: &b.lanes[0]}
-	if !b.possible {
+	if !b.canReserve() {
 		s.setPromise(promised, false)
 		return claim{}
 	}
@@ -112,6 +114,10 @@ func (s *Scheduler) isBefore(c *class, reserved bitset) bool {
 			return false
 		}
 		for slot := range reserved.all {
+			h := s.fleet.slots[slot].host
+			if s.fleet.exceeds(c, b, h) || s.fleet.groups.access(&c.needs.only, h) == model.AccessNone {
+				continue
+			}
 			if c.target.pinned != nil || s.couldUse(c, b, slot) {
 				return true
 			}

@@ -19,6 +19,7 @@ type user struct {
 	quota   int64
 	used    int64    // devices under live leases
 	classes []*class // with queued jobs
+	limit   *limit   // nil without a hard limit
 }
 
 func newUsers(quotas []*model.Quota) users { return users{quotas: quotas, known: map[string]*user{}} }
@@ -30,8 +31,13 @@ func (u *users) of(name string) *user {
 	}
 	known, ok := u.known[name]
 	if !ok {
-		if quota, limited := quotaOf(u.quotas, name); limited {
+		quota, soft := quotaOf(u.quotas, name)
+		hard := quotaWith(u.quotas, name, hasMax)
+		if soft || hard != nil {
 			known = &user{name: name, quota: quota}
+		}
+		if hard != nil {
+			known.limit = &limit{max: hard.Max}
 		}
 		u.known[name] = known
 	}
@@ -96,13 +102,23 @@ func (s *Scheduler) over(c *class) bool {
 // excess returns by how many devices the next job of a class that is over its quota exceeds it.
 func (c *class) excess() int64 { return c.user.used + int64(c.needs.counted()) - c.user.quota }
 
-// quotaOf returns the quota of a user. quotas is sorted by user.
+// quotaOf returns the soft quota of a user, or unlimited. quotas is sorted by user.
 func quotaOf(quotas []*model.Quota, user string) (devices int64, ok bool) {
+	if q := quotaWith(quotas, user, func(q *model.Quota) bool { return !q.NoDevices }); q != nil {
+		return q.Devices, true
+	}
+	return unlimited, false
+}
+
+func hasMax(q *model.Quota) bool { return q.HasMax }
+
+// quotaWith returns the row of a user if it has a value, else that of every user if that has it, or nil.
+func quotaWith(quotas []*model.Quota, user string, has func(*model.Quota) bool) *model.Quota {
 	for _, name := range [...]string{user, model.EveryUser} {
 		i, found := slices.BinarySearchFunc(quotas, name, func(q *model.Quota, name string) int { return strings.Compare(q.User, name) })
-		if found && !quotas[i].NoDevices {
-			return quotas[i].Devices, true
+		if found && has(quotas[i]) {
+			return quotas[i]
 		}
 	}
-	return 0, false
+	return nil
 }

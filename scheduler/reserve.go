@@ -66,6 +66,10 @@ type reservation struct {
 	validMS   int64
 	claimByMS int64 // Scheduler.claimByMS when the set was computed
 
+	firstHost    *host // of the set
+	further      []further
+	furtherSlots bitset // those of all of them
+
 	moved []*host // hosts whose rank must be computed again
 
 	sets    []*class // classes whose jobs need several devices
@@ -80,6 +84,7 @@ type setRank struct {
 	host    string // "" for a host without enough devices
 	untilMS int64
 	free    int // devices that are free, or with Scheduler.FillUnknown will be at a known time
+	victims bool
 	// For a host with victims, untilMS is set by firstHosts: to openMS, or for a promise to a time in vacant.
 	openMS int64
 	vacant vacancy
@@ -109,6 +114,7 @@ func (r *reservation) hostChanged(h *host) {
 
 // queueChanged updates the reservation after a job was added to a class or removed from it.
 func (s *Scheduler) queueChanged(c *class) {
+	s.limitChanged(c.user)
 	if c.needs.devices() == 1 || !c.needs.role.competes() {
 		return
 	}
@@ -123,8 +129,7 @@ func (s *Scheduler) queueChanged(c *class) {
 }
 
 // holds reports whether a job must not delay the reservation: it is behind the one with the
-// reservation, or over its quota. A job that is over its quota itself holds back only the later ones
-// that exceed theirs at least as much, so that no device is kept for a job that others always pass.
+// reservation, or over its quota.
 func (s *Scheduler) holds(c *class, job Turn) bool {
 	r := &s.reserve
 	switch {
@@ -136,29 +141,49 @@ func (s *Scheduler) holds(c *class, job Turn) bool {
 		return c != r.class && (c.needs.role == background || !s.outranks(c, job))
 	case c.needs.role == background: // an ordinary job may get the devices in this entry, when the no-wait job has ended
 		return r.class.needs.role == noWait
-	case r.over:
-		return r.turn.Before(job) && s.over(c) && c.excess() >= r.class.excess()
 	}
-	return r.turn.Before(job) || s.over(c)
+	return s.isBehind(c, job, &claim{class: r.class, over: r.over, turn: r.turn})
 }
 
-// endsInTime reports whether the jobs of a band, started at an uptime on a device with this ceiling, have left
-// it when the reserved set becomes free.
-func (s *Scheduler) endsInTime(b *band, ceilingS, startMS int64) bool {
+// isBehind is holds for an ordinary job and a reservation that is no promise. If its job is over its quota, it holds
+// back only the later ones that exceed theirs at least as much, so that no device is kept for a job that others always pass.
+func (s *Scheduler) isBehind(c *class, job Turn, reserving *claim) bool {
+	if reserving.over {
+		return reserving.turn.Before(job) && s.over(c) && c.excess() >= reserving.class.excess()
+	}
+	return reserving.turn.Before(job) || s.over(c)
+}
+
+// endsBy reports whether the jobs of a band, started at an uptime on a device with this ceiling, have left
+// it when a reserved set becomes free.
+func (s *Scheduler) endsBy(b *band, ceilingS, startMS, untilMS int64) bool {
 	limitS := cmp.Or(b.edge, ceilingS) // a job without a limit gets the ceiling
 	if limitS == 0 {
 		return false
 	}
 	step := roundUp(limitS)
-	if s.reserve.untilMS == unlimited {
+	if untilMS == unlimited {
 		return s.FillUnknown && step <= FillS
 	}
-	return step != unlimited && startMS+OccupationMS(step) <= s.reserve.untilMS
+	return step != unlimited && startMS+OccupationMS(step) <= untilMS
 }
 
-// updateReservation computes the reservation again after changes. The next pass considers the
+// updateReservation computes the hard limits and the reservations again after changes. The next pass considers the
 // devices that are no longer reserved, or reserved for longer.
 func (s *Scheduler) updateReservation() {
+	r := &s.reserve
+	for again := true; again; again = len(s.limits.stale) > 0 { // the devices of a promise count for a limit
+		s.updateLimits()
+		changed := r.stale || r.reordered || len(r.moved) > 0 || r.expiredAt(s.nowMS)
+		s.updateFirst()
+		if changed {
+			s.updateFurther()
+		}
+	}
+}
+
+// updateFirst is updateReservation for the first reservation.
+func (s *Scheduler) updateFirst() {
 	r := &s.reserve
 	was := *r
 	if r.stale {
@@ -256,6 +281,8 @@ func (s *Scheduler) firstSet() claim {
 		if c := s.promisedClaim(); c.class != nil {
 			return c
 		}
+		s.countPromise(promisedDevices{})
+		s.updateLimits()
 	}
 	if s.turns.keeper != nil { // then the lanes of other users rarely matter
 		if c := s.firstClaim(s.keptLane); c.class != nil && !c.over {
@@ -266,11 +293,16 @@ func (s *Scheduler) firstSet() claim {
 		if l, turn := s.keptLane(c, b); l != nil {
 			return l, turn
 		}
-		if c.needs.large {
-			return b.oldest()
-		}
-		return s.turns.first(b)
+		return s.reservingLane(c, b)
 	})
+}
+
+// reservingLane returns the lane of a band whose job is the first for a reservation.
+func (s *Scheduler) reservingLane(c *class, b *band) (*lane, Turn) {
+	if c.needs.large {
+		return b.oldest()
+	}
+	return s.turns.first(b)
 }
 
 // keptLane returns the lane of a band that begins with the kept job or an earlier one of its owner, or nil.
@@ -298,7 +330,7 @@ func (s *Scheduler) firstClaim(of func(*class, *band) (*lane, Turn)) claim {
 				continue
 			}
 			for _, b := range c.bands {
-				if b.version == r.version && !b.possible {
+				if b.version == r.version && !b.canReserve() {
 					continue
 				}
 				l, turn := of(c, b)
@@ -313,18 +345,32 @@ func (s *Scheduler) firstClaim(of func(*class, *band) (*lane, Turn)) claim {
 		if first.class == nil || first.band.version == r.version {
 			return first
 		}
-		first.band.possible, first.band.version = s.possible(first.class, first.band), r.version
+		s.examine(first.class, first.band)
 	}
 }
 
-// possible reports whether the jobs of a band could run if every device that they can reserve were free.
-func (s *Scheduler) possible(c *class, b *band) bool {
-	return s.fleet.enough(c.needs, func(slot int) bool { return s.canReserve(c, b, slot) })
+// examine finds out whether the jobs of a band could run if every device that they can reserve were free.
+func (s *Scheduler) examine(c *class, b *band) {
+	if b.version == s.reserve.version {
+		return
+	}
+	f := &s.fleet
+	b.possible, b.version = f.enough(c.needs, func(slot int) bool { return s.canReserve(c, b, slot) }), s.reserve.version
+	if c.isLimited() && len(f.groups.all) > 0 {
+		b.ownHosts = f.countHosts(c.needs, func(slot int) bool { return f.owns(c, f.slots[slot].host) && s.canReserve(c, b, slot) })
+	}
 }
+
+// canReserve reports whether the first job of a band that was examined could run within its owner's hard limit.
+func (b *band) canReserve() bool { return b.possible && b.own <= b.ownHosts }
 
 // enough reports whether enough hosts have enough devices that satisfy a condition.
 func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
-	hosts := 0
+	return f.countHosts(needs, counts) == needs.hosts
+}
+
+// countHosts returns how many hosts have enough devices that satisfy a condition, up to the number that a job needs.
+func (f *fleet) countHosts(needs needs, counts func(slot int) bool) (hosts int) {
 	for _, h := range f.hosts.Scan {
 		n := 0
 		for _, slot := range h.slots {
@@ -334,11 +380,11 @@ func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
 		}
 		if n >= needs.perHost {
 			if hosts++; hosts == needs.hosts {
-				return true
+				break
 			}
 		}
 	}
-	return false
+	return hosts
 }
 
 // couldUse reports whether a device of the pool could run the jobs of a band when it is free.
@@ -354,7 +400,7 @@ func (s *Scheduler) canReserve(c *class, b *band, slot int) bool {
 // suits is couldUse without the restriction of the class.
 func (s *Scheduler) suits(c *class, b *band, slot int) bool {
 	d := &s.fleet.slots[slot]
-	return c.target.matched.has(slot) && d.inPool && b.toleratedBy(d.ceiling)
+	return c.target.matched.has(slot) && d.inPool && b.toleratedBy(d.ceiling) && !s.fleet.isFullFor(c.target, slot)
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if
@@ -373,10 +419,10 @@ func freeAt(d *model.Device, avoided bool) int64 {
 	return at
 }
 
-// reservedFreeAt is freeAt for the job with the reservation.
-func (s *Scheduler) reservedFreeAt(slot int) int64 {
+// freeFor is freeAt for the jobs of a band.
+func (s *Scheduler) freeFor(c *class, b *band, slot int) int64 {
 	d := &s.fleet.slots[slot]
-	if s.avoids(s.reserve.class, s.reserve.band, slot) {
+	if s.avoids(c, b, slot) {
 		return freeAt(d.device, true)
 	}
 	return d.freeAtMS
@@ -384,32 +430,49 @@ func (s *Scheduler) reservedFreeAt(slot int) int64 {
 
 // rankOf returns the rank of a host for the job with the reservation.
 func (s *Scheduler) rankOf(h *host) setRank {
-	r := &s.reserve
+	rank := s.rankFor(s.reserve.class, s.reserve.band, h)
+	if rank.victims && s.Promises {
+		rank.openMS, rank.vacant = rank.untilMS, s.vacancyOfHost(h)
+	}
+	return rank
+}
+
+// rankFor returns the rank of a host for the jobs of a band, without the time to stop victims.
+func (s *Scheduler) rankFor(c *class, b *band, h *host) setRank {
 	ends := make([]int64, 0, 16) // on the stack
 	free, victims := 0, false
 	for _, slot := range h.slots {
-		if s.canReserve(r.class, r.band, slot) {
+		if s.canReserve(c, b, slot) {
 			victims = victims || s.fleet.slots[slot].hasVictim
-			at := s.reservedFreeAt(slot)
+			at := s.freeFor(c, b, slot)
 			ends = append(ends, at)
 			if at == 0 || s.FillUnknown && at != unlimited { // else jobs that fill the set would move the reservation
 				free++
 			}
 		}
 	}
-	if len(ends) < r.class.needs.perHost {
+	if len(ends) < c.needs.perHost {
 		return setRank{}
 	}
 	slices.Sort(ends)
-	rank := setRank{host: h.name, untilMS: ends[r.class.needs.perHost-1], free: free}
-	if victims && s.Promises {
-		rank.openMS, rank.vacant = rank.untilMS, s.vacancyOfHost(h)
-	}
-	return rank
+	return setRank{host: h.name, untilMS: ends[c.needs.perHost-1], free: free, victims: victims}
 }
 
-// firstHosts returns the n hosts with the lowest ranks.
-func (s *Scheduler) firstHosts(n int) []*host {
+// reservedHosts returns the hosts with the lowest ranks that the job with the reservation can have within its limit.
+func (s *Scheduler) reservedHosts() []*host {
+	c, own := s.reserve.class, s.reserve.band.own
+	if own == 0 {
+		return s.firstHosts(c.needs.hosts, nil)
+	}
+	hosts := s.firstHosts(own, func(h *host) bool { return !s.fleet.owns(c, h) })
+	if own == c.needs.hosts {
+		return hosts
+	}
+	return append(hosts, s.firstHosts(c.needs.hosts-own, func(h *host) bool { return slices.Contains(hosts, h) })...)
+}
+
+// firstHosts returns the n hosts with the lowest ranks, except those that satisfy a condition, which can be nil.
+func (s *Scheduler) firstHosts(n int, except func(*host) bool) []*host {
 	first := make([]*host, 0, n+1)
 	for _, h := range s.fleet.hosts.Scan {
 		if h.rank.vacant.latestMS != 0 {
@@ -419,6 +482,9 @@ func (s *Scheduler) firstHosts(n int) []*host {
 			}
 		}
 		if h.rank.host == "" || len(first) == n && !h.rank.less(first[n-1].rank) {
+			continue
+		}
+		if except != nil && except(h) {
 			continue
 		}
 		i, _ := slices.BinarySearchFunc(first, h, func(a, b *host) int {
@@ -434,38 +500,17 @@ func (s *Scheduler) firstHosts(n int) []*host {
 
 // reserveBest reserves the devices of the first hosts.
 func (s *Scheduler) reserveBest() {
-	r, f := &s.reserve, &s.fleet
-	needs := r.class.needs
+	r := &s.reserve
 	r.shown = &Reservation{Job: r.job.head.Number, Tentative: s.Promises && !r.binds(), Promise: r.binds()}
-	hosts := s.firstHosts(needs.hosts)
+	hosts := s.reservedHosts()
 	for _, h := range hosts {
 		r.untilMS = max(r.untilMS, h.rank.untilMS)
 	}
-	r.validMS = s.validUntil(hosts)
+	r.validMS, r.firstHost = s.validUntil(hosts), hosts[0]
+	s.countPromise(s.promisedOn(hosts))
+	inTime := func(slot int) bool { return !r.binds() || s.vacancyOf(slot).at(s.nowMS) <= r.untilMS }
 	for _, h := range hosts {
-		var free, rest []int
-		for _, slot := range h.slots {
-			switch {
-			case !s.canReserve(r.class, r.band, slot):
-			case r.binds() && s.vacancyOf(slot).at(s.nowMS) > r.untilMS:
-			case f.open.has(slot):
-				free = append(free, slot)
-			default:
-				rest = append(rest, slot)
-			}
-		}
-		if len(free) > needs.perHost {
-			free = s.pick(free, needs.perHost)
-		}
-		for _, slot := range free {
-			r.slots.set(slot, true)
-		}
-		slices.SortStableFunc(rest, func(a, b int) int {
-			return cmp.Compare(s.reservedFreeAt(a), s.reservedFreeAt(b))
-		})
-		for _, slot := range append(free, rest...)[:needs.perHost] {
-			r.shown.Devices = append(r.shown.Devices, f.slots[slot].device.ID)
-		}
+		r.shown.Devices = append(r.shown.Devices, s.reserveOn(r.class, r.band, h, &r.slots, inTime)...)
 	}
 	slices.Sort(r.shown.Devices)
 	if r.untilMS != unlimited {
@@ -473,10 +518,39 @@ func (s *Scheduler) reserveBest() {
 	}
 }
 
+// reserveOn returns the devices of a host that the first job of a band reserves, among those that satisfy a
+// condition. It adds the open ones to a set.
+func (s *Scheduler) reserveOn(c *class, b *band, h *host, open *bitset, counts func(slot int) bool) (ids []string) {
+	f := &s.fleet
+	var free, rest []int
+	for _, slot := range h.slots {
+		switch {
+		case !s.canReserve(c, b, slot) || !counts(slot):
+		case f.open.has(slot):
+			free = append(free, slot)
+		default:
+			rest = append(rest, slot)
+		}
+	}
+	if len(free) > c.needs.perHost {
+		free = s.pick(free, c.needs.perHost)
+	}
+	for _, slot := range free {
+		open.set(slot, true)
+	}
+	slices.SortStableFunc(rest, func(x, y int) int { return cmp.Compare(s.freeFor(c, b, x), s.freeFor(c, b, y)) })
+	for _, slot := range append(free, rest...)[:c.needs.perHost] {
+		ids = append(ids, f.slots[slot].device.ID)
+	}
+	return ids
+}
+
 // Reservation returns the reservation after the last pass, or nil. The caller must not modify it.
 func (s *Scheduler) Reservation() *Reservation { return s.reserve.shown }
 
-// WaitsForHosts reports whether an ordinary job on several hosts is queued.
+// WaitsForHosts reports whether an ordinary job on several hosts is queued, other than one that certainly waits for a limit.
 func (s *Scheduler) WaitsForHosts() bool {
-	return slices.ContainsFunc(s.reserve.sets, func(c *class) bool { return c.needs.hosts > 1 })
+	return slices.ContainsFunc(s.reserve.sets, func(c *class) bool {
+		return c.needs.hosts > 1 && (!c.isLimited() || len(s.fleet.groups.all) > 0 || ownFor(c.needs, s.roomOf(c)) == 0)
+	})
 }

@@ -10,7 +10,8 @@ import (
 
 // A job does not get every device that matches. In the order of their strength:
 //
-//   - It never gets a host that has refused it, lacks an ability that it needs, or cannot fetch its files (bars).
+//   - It never gets a host that has refused it, lacks an ability that it needs, cannot fetch its files, or belongs
+//     to a group that does not admit it (bars).
 //   - A member of an array waits for other hosts instead of one on which the program or directory is missing,
 //     unless the pool has no other (shuns).
 //   - A job that is retried gets the host that has failed only if it cannot start on another one now.
@@ -24,6 +25,8 @@ type restriction struct {
 	array     uint64 // a key of Scheduler.shunned, or 0
 	failed    string // model.Job.FailedHost
 	source    string // model.Job.FetchFrom; see fetch.go
+	groups    string // a byte for each group, which is 1 if the owner is a member; see groups.go
+	borrows   bool   // model.JobSpec.MayBorrow, if there are groups
 }
 
 // separator is not part of the name of any host.
@@ -34,7 +37,7 @@ func (a restriction) compare(b restriction) int {
 		return 0
 	}
 	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array),
-		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source))
+		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source), cmp.Compare(a.groups, b.groups), compareBools(a.borrows, b.borrows))
 }
 
 // classNeeds is needsOf with what depends on the rules of the scheduler.
@@ -47,7 +50,11 @@ func (s *Scheduler) classNeeds(j *model.Job) needs {
 	if s.Invisible && n.role == claimant {
 		n.job = j.Number
 	}
+	if j.Serves != nil && s.users.of(j.Submitter).isLimited() {
+		n.service = j.Serves.Service
+	}
 	n.only.source = j.FetchFrom()
+	s.fleet.groups.restrict(&n.only, j)
 	if !s.Abilities {
 		return n
 	}
@@ -69,7 +76,7 @@ func SameRestriction(a, b *model.Job) bool {
 // bars reports whether the jobs with a restriction never get a device.
 func (f *fleet) bars(only *restriction, slot int) bool {
 	d := &f.slots[slot]
-	if only.source != "" && !d.fetches {
+	if only.source != "" && !d.fetches || f.groups.access(only, d.host) == model.AccessNone {
 		return true
 	}
 	return only.abilities&d.lacks != 0 || only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)

@@ -87,6 +87,8 @@ type Scheduler struct {
 	Promises bool
 	// Invisible: the rules of invisible.go apply. Set it before the first job.
 	Invisible bool
+	// Further: the rules of further.go apply. Set it before the first pass.
+	Further bool
 	// PriorityCap returns what a priority counts against other users; nil: all of it. Set it before the first job.
 	PriorityCap func(*model.Job) int8
 	// PreemptAfterMS is model.Settings.PreemptAfter. Call Recheck after a change.
@@ -99,6 +101,7 @@ type Scheduler struct {
 	queued  int
 	edges   []int64 // of bands, ascending: the steps of limits and the different ceilings
 	users   users
+	limits  limits
 	turns   turns
 	reserve reservation
 	nowMS   int64 // uptime of the last pass
@@ -119,7 +122,9 @@ type Scheduler struct {
 
 // New returns an empty scheduler. quotas are sorted by user and must not change.
 func New(quotas []*model.Quota) *Scheduler {
-	return &Scheduler{edges: slices.Clone(steps[:]), users: newUsers(quotas), claimants: map[uint64]*model.Job{}}
+	s := &Scheduler{edges: slices.Clone(steps[:]), users: newUsers(quotas), claimants: map[uint64]*model.Job{}}
+	s.limits = limits{exist: slices.ContainsFunc(quotas, hasMax), charges: map[string]Charge{}}
+	return s
 }
 
 // Queued returns the number of queued jobs without a claim.
@@ -265,11 +270,12 @@ func (s *Scheduler) PutDevice(d *model.Device) {
 // SetDeviceState is PutDevice for a change of the state only.
 func (s *Scheduler) SetDeviceState(d *model.Device) {
 	slot, was := s.fleet.setState(d)
-	if was.InPool() != d.InPool() || was.Permanent != d.Permanent {
+	full := s.fleet.slots[slot].full
+	if was.InPool() != d.InPool() || was.Permanent != d.Permanent || s.fleet.isFull(was) != full {
 		s.reserve.poolChanged()
 	}
 	s.deviceChanged(slot, d.Free() || opens(was, d))
-	if !d.InPool() {
+	if !d.InPool() || full {
 		s.notePaused()
 	}
 }
@@ -331,6 +337,8 @@ func (s *Scheduler) Placeable(j *model.Job, nowMS int64) bool {
 	if o == nil && s.turns.on {
 		o = &owner{Standing: Standing{SinceMS: nowMS}}
 	}
+	s.updateLimits()
+	b.own = s.ownNeeded(c, OrderOf(j))
 	return s.choose(c, b, s.turns.of(o, OrderOf(j), s.rankingOf(j))) != nil
 }
 
@@ -343,6 +351,7 @@ func (s *Scheduler) RemoveDevice(id string) {
 	s.reserve.hostChanged(s.fleet.slots[slot].host)
 	s.reserve.poolChanged()
 	s.fleet.remove(id)
+	s.Charge(id, Charge{})
 	s.claimsStale = len(s.claiming) > 0
 	s.targets.Scan(func(_ string, t *target) bool {
 		t.stale = t.stale || t.stable.has(slot)

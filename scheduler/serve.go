@@ -99,16 +99,21 @@ func (s *Scheduler) HostsFor(text string, runtimeS int64, perHost int) (hosts, m
 
 func (s *Scheduler) hostsFor(t *target, runtimeS int64, perHost int) (hosts, most int) {
 	for _, h := range s.fleet.hosts.Scan {
-		n := 0
-		for _, slot := range h.slots {
-			if t.stable.has(slot) && runtimeS <= allowedBy(s.fleet.slots[slot].device) {
-				n++
-			}
-		}
+		n := s.stableOn(h, t, runtimeS)
 		most = max(most, n)
 		if n >= perHost {
 			hosts++
 		}
 	}
 	return hosts, most
+}
+
+// stableOn returns how many devices of a host match a target at some load, and allow a runtime.
+func (s *Scheduler) stableOn(h *host, t *target, runtimeS int64) (n int) {
+	for _, slot := range h.slots {
+		if t.stable.has(slot) && runtimeS <= allowedBy(s.fleet.slots[slot].device) {
+			n++
+		}
+	}
+	return n
 }

@@ -23,7 +23,7 @@ func (v vacancy) at(nowMS int64) int64 {
 // vacancyOf returns the vacancy of a device for the job with the reservation. The victim of a claim counts too,
 // because the claimant may start elsewhere.
 func (s *Scheduler) vacancyOf(slot int) vacancy {
-	openMS, d := s.reservedFreeAt(slot), s.fleet.slots[slot].device
+	openMS, d := s.freeFor(s.reserve.class, s.reserve.band, slot), s.fleet.slots[slot].device
 	if d.Victim == nil {
 		return vacancy{openMS, openMS}
 	}

@@ -79,3 +79,19 @@ func (s Selector) Exact() Selector {
 	s.all = conditionsOf(s.terms)
 	return s
 }
+
+// CardGiB returns the size in the name of a card whose memory is this value, in whole GiB; 0 if it is no
+// size. v can be nil.
+func (v *Value) CardGiB() int64 {
+	if v == nil {
+		return 0
+	}
+	reported, ok := v.operand.bytes()
+	if !ok {
+		return 0
+	}
+	if reported%gibibyte == 0 && v.operand.inGiB() {
+		return reported / gibibyte
+	}
+	return nominalBytes(reported) / gibibyte
+}
