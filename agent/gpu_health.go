@@ -76,9 +76,13 @@ func (a *agent) gpuSources() (sources []facts.Source) {
 			a.health.SetModels(labels)
 			return labels, err
 		}
+		a.full.firstRead = make(chan struct{})
+		read := sync.OnceFunc(func() { close(a.full.firstRead) })
 		outside := func(ctx context.Context) (facts.Labels, error) {
+			defer read()
 			select {
 			case <-bound:
+				defer a.publishFull()
 				return a.health.Outside(ctx)
 			case <-ctx.Done():
 				return nil, ctx.Err()
@@ -187,6 +191,7 @@ func (a *agent) gpuChecks() []check {
 				return f
 			},
 		},
+		a.fullCheck(watched),
 		{
 			name: "errors of the GPU", applies: watched,
 			inspect: func(ctx context.Context, j *job, o model.Outcome) finding {

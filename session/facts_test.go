@@ -183,6 +183,38 @@ func TestFactsAreRepeatedUntilTheyAreAcked(t *testing.T) {
 	})
 }
 
+func TestAnOutcomeWaitsUntilTheLeaderKnowsOfAFullGPU(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		c1 := w.node("c1")
+		w.lead(c1, 5)
+		c1.want(want(1, 10, model.JobAssigned))
+		c1.want(want(2, 11, model.JobAssigned))
+		h := newHost()
+		w.agent("i1", h, "c1")
+		within(t, time.Second, "started", func() bool { return h.orderCount() == 2 })
+		full := func(cpus string) wire.Facts {
+			f := facts(cpus, "")
+			f.Labels[0].Labels = append(f.Labels[0].Labels, model.KV{Key: model.FullLabel, Value: "python"})
+			return f
+		}
+		c1.change(func() { c1.table.failing = true })
+		h.setFacts(full("8"))
+		h.end(model.Outcome{JobRef: model.JobRef{Job: 1, Lease: 10}})
+		time.Sleep(time.Minute)
+		if h.pending() != 1 {
+			t.Fatal("the job has ended before the label was stored")
+		}
+		c1.change(func() { c1.table.failing = false })
+		within(t, 11*time.Second, "label stored", func() bool { return c1.holds(full("8")) })
+		within(t, 100*time.Millisecond, "acked", func() bool { return h.pending() == 0 })
+
+		c1.change(func() { c1.table.failing = true })
+		h.setFacts(full("16"))
+		h.end(model.Outcome{JobRef: model.JobRef{Job: 2, Lease: 11}})
+		within(t, time.Second, "acked before another label", func() bool { return h.pending() == 0 })
+	})
+}
+
 func TestRejectedFactsAreNotRepeatedBeforeTheyChange(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c1 := w.node("c1")

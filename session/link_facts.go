@@ -27,15 +27,23 @@ type FactBook struct {
 	confirmed map[factKey]string // acknowledged by the leader
 	sent      map[factKey]string // in the unacknowledged message; may be nil
 	settled   *wire.Facts        // facts that are all confirmed; may be nil
-	seq       uint64
-	at        time.Time // when it was sent
+	// full are the devices that have model.FullLabel in the lease table, whatever becomes of the unacknowledged
+	// message. sentFull have it in that message.
+	full     map[string]bool
+	sentFull []string
+	seq      uint64
+	at       time.Time // when it was sent
 }
 
 // Start starts a session. If the digest of the leader matches the facts of the host, nothing needs
 // to be sent.
 func (b *FactBook) Start(held wire.Facts, digest []byte) {
 	b.confirmed, b.sent, b.settled = map[factKey]string{}, nil, nil
+	b.full = map[string]bool{}
 	if bytes.Equal(held.Digest(), digest) {
+		for _, d := range held.Labels {
+			b.full[d.Name] = isFull(d)
+		}
 		for _, item := range items(held) {
 			b.confirmed[item.key] = item.text
 		}
@@ -77,6 +85,14 @@ func (b *FactBook) Next(held wire.Facts, now time.Time) *wire.Facts {
 		b.settled = cloneFacts(held)
 		return nil
 	}
+	b.sentFull = nil
+	for _, d := range out.Labels {
+		if isFull(d) {
+			b.sentFull = append(b.sentFull, d.Name)
+		} else {
+			delete(b.full, d.Name)
+		}
+	}
 	b.seq++
 	out.Seq, b.sent, b.at = b.seq, sent, now
 	return &out
@@ -90,8 +106,20 @@ func (b *FactBook) Acked(seq uint64) bool {
 	for k, text := range b.sent {
 		b.confirmed[k] = text
 	}
+	for _, name := range b.sentFull {
+		b.full[name] = true
+	}
 	b.sent = nil
 	return true
+}
+
+// lacksFull reports whether a device is full, and the leader has not acknowledged that yet.
+func (b *FactBook) lacksFull(held wire.Facts) bool {
+	return slices.ContainsFunc(held.Labels, func(d model.DeviceLabels) bool { return !b.full[d.Name] && isFull(d) })
+}
+
+func isFull(d model.DeviceLabels) bool {
+	return slices.ContainsFunc(d.Labels, func(l model.KV) bool { return l.Key == model.FullLabel })
 }
 
 func sameFacts(a, b wire.Facts) bool {
@@ -134,15 +162,16 @@ func items(f wire.Facts) []item {
 }
 
 // sendFacts sends the facts that the leader does not have yet.
-func (s *linkSession) sendFacts() error {
-	msg := s.facts.Next(s.link.handler.Facts(), time.Now())
+func (s *linkSession) sendFacts(held wire.Facts) error {
+	msg := s.facts.Next(held, time.Now())
 	if msg == nil {
 		return nil
 	}
 	return s.out.send(wire.AgentMessage{Facts: msg})
 }
 
-// factsAcked processes the response of the leader and sends the next facts.
+// factsAcked processes the response of the leader and sends the next facts, and the outcomes that have
+// waited for these.
 func (s *linkSession) factsAcked(ack wire.FactsAck) error {
 	if !s.facts.Acked(ack.Seq) {
 		return nil
@@ -150,7 +179,7 @@ func (s *linkSession) factsAcked(ack wire.FactsAck) error {
 	if ack.Code != "" {
 		s.link.log.Warn("the leader rejected labels or usage sheets of this host; they are sent again after a change", "code", ack.Code, "message", ack.Message)
 	}
-	return s.sendFacts()
+	return s.report(false)
 }
 
 // faultState is the state of a fault in this session.

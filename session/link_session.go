@@ -386,6 +386,10 @@ func (s *linkSession) report(all bool) error {
 	}
 	s.started = started
 	now := time.Now()
+	held := s.link.handler.Facts() // after the outcomes, so that it has what their checks have found
+	if s.facts.lacksFull(held) {
+		outcomes = nil // the entry of an outcome would give the full GPU to the next job
+	}
 	sent := map[jobKey]time.Time{}
 	for _, o := range outcomes {
 		k := jobKey{o.Job, o.Lease}
@@ -406,5 +410,5 @@ func (s *linkSession) report(all bool) error {
 	if err := s.sendFaults(now); err != nil {
 		return err
 	}
-	return s.sendFacts()
+	return s.sendFacts(held)
 }

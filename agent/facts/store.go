@@ -39,7 +39,7 @@ type Store struct {
 	lists   map[string][]model.KV        // labels, sorted by key
 	bodies  map[string]string            // sheets by device, "" is the host; missing: not readable
 	noticed map[string]string            // the last logged notice about each sheet
-	pinned  map[string]map[string]string // see Pin
+	pinned  map[string]Labels            // see Pin
 	excess  bool                         // a device has more labels than are published
 }
 
@@ -55,7 +55,7 @@ type sourceState struct {
 // returns the directory of the usage sheets; nil: there are none. If two sources have the same key,
 // the later source has priority.
 func New(devices []string, sources []Source, sheets func() string, log *slog.Logger, changed func()) *Store {
-	s := &Store{devices: devices, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]map[string]string{}}
+	s := &Store{devices: devices, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]Labels{}}
 	for _, source := range sources {
 		s.sources = append(s.sources, &sourceState{Source: source, labels: source.Last})
 	}
@@ -85,6 +85,11 @@ func (s *Store) Run(ctx context.Context) {
 func (s *Store) Await(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
+	s.AwaitLabels(ctx)
+}
+
+// AwaitLabels returns once labels are published, which is at most 10 seconds after the start of Run.
+func (s *Store) AwaitLabels(ctx context.Context) {
 	select {
 	case <-s.ready:
 	case <-ctx.Done():
@@ -108,9 +113,17 @@ func (s *Store) update(source *sourceState, labels Labels, err error) {
 // Pin replaces a named group of labels that the host and all devices have, however many the sources return.
 // It reports whether they have changed.
 func (s *Store) Pin(group string, labels map[string]string) (changed bool) {
+	if len(labels) == 0 {
+		return s.PinByDevice(group, nil)
+	}
+	return s.PinByDevice(group, Labels{"": labels})
+}
+
+// PinByDevice is Pin for labels that only some devices have.
+func (s *Store) PinByDevice(group string, labels Labels) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if maps.Equal(s.pinned[group], labels) {
+	if maps.EqualFunc(s.pinned[group], labels, maps.Equal[map[string]string, map[string]string]) {
 		return false
 	}
 	s.pinned[group] = labels
@@ -159,7 +172,8 @@ func (s *Store) merged() map[string]map[string]string {
 	for _, device := range slices.Concat([]string{""}, s.devices) {
 		set := map[string]string{}
 		for _, labels := range s.pinned {
-			maps.Copy(set, labels)
+			maps.Copy(set, labels[""])
+			maps.Copy(set, labels[device])
 		}
 		for _, source := range s.sources {
 			labels := map[string]string{}

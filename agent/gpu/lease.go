@@ -126,7 +126,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	s := h.of(device)
 	l := s.lease
 	h.mu.Unlock()
-	holders := h.holders(device)
+	holders, begun := h.holders(device), time.Now()
 	use, err := h.lib.Use(ctx, h.devices.UUID(device))
 	var sightings map[int]sighting
 	if err == nil {
@@ -171,7 +171,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	}
 	l.Seen = seen
 	h.meterMemory(device, use, seen)
-	s.outside.update(use, l, active && !begins || l.Dirty, s.busy)
+	s.outside.update(use, begun, l, active && !begins || l.Dirty, s.busy)
 	h.meterOutside(device, use, seen, wsl)
 	if left = l.leftovers(use, wsl); left == "" && !active && s.lease != nil {
 		s.lease = nil

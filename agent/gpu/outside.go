@@ -32,6 +32,8 @@ const (
 	changeEvery = time.Minute
 )
 
+const unknownProcess = "an unknown process"
+
 // outsider is a substantial use of a GPU without a lease; zero: there is none.
 type outsider struct {
 	name  string // of the largest process
@@ -64,11 +66,12 @@ type outside struct {
 	now   outsider  // in the last read
 	shown outsider  // in the label
 	paid  time.Time // when the changes so far are within the rate of changeEvery
+	full  fullness
 }
 
-// update takes the result of a read. active: l has not ended, or has left something. busy is the number
-// of the latest reads in which the GPU computed without a lease.
-func (o *outside) update(use probe.Use, l *lease, active bool, busy int) {
+// update takes the result of a read that has begun at a time. active: l has not ended, or has left something.
+// busy is the number of the latest reads in which the GPU computed without a lease.
+func (o *outside) update(use probe.Use, begun time.Time, l *lease, active bool, busy int) {
 	hidden := unowned(use)
 	if active {
 		hidden = min(hidden, l.Unowned) // the rest may be the job's
@@ -79,6 +82,10 @@ func (o *outside) update(use probe.Use, l *lease, active bool, busy int) {
 	})
 	o.now = findOutsider(others, hidden, use.TotalBytes, !active && busy >= busyReads)
 
+	if o.full.update(o.full.filler(use, l, others, hidden), begun) {
+		o.shown = o.now // the labels change anyway, and must not contradict each other
+	}
+
 	now := time.Now()
 	appears := o.shown == outsider{}
 	if o.now.resembles(o.shown) || !appears && o.paid.Sub(now) > (changeBurst-1)*changeEvery {
@@ -88,6 +95,7 @@ func (o *outside) update(use probe.Use, l *lease, active bool, busy int) {
 		o.paid = now
 	}
 	o.shown, o.paid = o.now, o.paid.Add(changeEvery)
+	o.full.rename()
 }
 
 // findOutsider returns the use of a GPU with total bytes by processes, and by hidden bytes without a
@@ -102,13 +110,13 @@ func findOutsider(processes []probe.Process, hidden, total uint64, busy bool) ou
 		}
 	}
 	filled := total > 0 && sum >= max(total/outsideParts, outsideBytes)
-	found := outsider{name: cmp.Or(printable(largest.Command), "an unknown process"), pid: largest.PID, bytes: largest.UsedBytes}
+	found := outsider{name: cmp.Or(printable(largest.Command), unknownProcess), pid: largest.PID, bytes: largest.UsedBytes}
 	switch {
 	case largest.UsedBytes >= outsideBytes:
 	case filled && largest.UsedBytes == 0: // the driver does not report the memory of each process
 		found.bytes = hidden
 	case filled && hidden > sum/2:
-		found = outsider{name: "an unknown process", bytes: hidden}
+		found = outsider{name: unknownProcess, bytes: hidden}
 	case !filled && (!busy || largest.PID == 0):
 		return outsider{}
 	}
