@@ -289,7 +289,7 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 			return errOverloaded
 		}
 		defer s.readers.Release(who.Scope)
-		if n := s.addLastLines(r, who, rows, out.Members); n < len(rows) {
+		if n := s.addLastLines(r, v, who, rows, out.Members); n < len(rows) {
 			out.Members, out.NextCursor = out.Members[:n], rows[n].ID()
 		}
 	}

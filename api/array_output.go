@@ -28,14 +28,14 @@ const (
 
 // addLastLines sets the last lines of the members of rows, in order, until the time is up. It returns how many
 // members are complete, at least one of any.
-func (s *server) addLastLines(r *http.Request, who Identity, rows []*model.Job, members []wire.ArrayMember) (n int) {
+func (s *server) addLastLines(r *http.Request, v *view, who Identity, rows []*model.Job, members []wire.ArrayMember) (n int) {
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	begun, slots := time.Now(), make(chan struct{}, lastLineReaders)
 	for i, job := range rows {
 		switch {
 		case !mayHaveOutput(job):
-		case job.Stdio.Attached() || checkStream(who, job, "", false) != nil:
+		case job.Stdio.Attached() || v.checkStream(who, job, "", false) != nil:
 			members[i].LastLineMissing = true
 		default:
 			slots <- struct{}{}

@@ -76,7 +76,7 @@ func (s *server) parseAttach(r *http.Request, who Identity) (output, error) {
 // attachTo returns the request for an attached stream. See checkStream for who can use it.
 func attachTo(v *view, job *model.Job, who Identity, submitter string, open wire.StreamOpen) (output, error) {
 	writes := open.TakeOver || open.Writer > 0
-	if err := checkStream(who, job, submitter, writes); err != nil {
+	if err := v.checkStream(who, job, submitter, writes); err != nil {
 		return output{}, err
 	}
 	switch {

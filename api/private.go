@@ -13,11 +13,23 @@ func private(job *model.Job) bool {
 	return job.Stdio.Attached() || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
 }
 
+// mayRead reports whether a caller can read the output of a job of another user.
+func (v *view) mayRead(who Identity, job *model.Job) bool {
+	switch {
+	case private(job):
+		return false
+	case !v.Settings().PrivateOutput:
+		return true
+	}
+	// A name that is only claimed, and that of a token for viewers or hosts, is no account.
+	return who.Scope == model.UserScope(who.Name) && v.ShareGroup(who.Name, job.Account())
+}
+
 // checkStream refuses a caller who may not read the output of a job or, with writes, send its input.
 // Every route to either calls it. Unlike checkOwner, it makes no exception for administrators, because
 // input runs in the account of the owner. Without a submitter, the token alone decides.
-func checkStream(who Identity, job *model.Job, submitter string, writes bool) error {
-	if !writes && !private(job) || job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
+func (v *view) checkStream(who Identity, job *model.Job, submitter string, writes bool) error {
+	if job.OwnedBy(who.Scope, submitterOf(who, submitter)) || !writes && v.mayRead(who, job) {
 		return nil
 	}
 	action, next := "read its output", "ask them for it"
@@ -30,5 +42,9 @@ func checkStream(who Identity, job *model.Job, submitter string, writes bool) er
 	case job.Account() == "":
 		next = "if that is you, use the token that submitted it"
 	}
-	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can %s; %s", job.ID(), job.Submitter, action, next)
+	allowed := "its owner"
+	if !writes && !private(job) {
+		allowed, action = "its owner and those who share a group with them", action+" (setting private_output)"
+	}
+	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only %s can %s; %s", job.ID(), job.Submitter, allowed, action, next)
 }

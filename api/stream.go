@@ -60,7 +60,7 @@ func (s *server) parseOutput(r *http.Request, who Identity) (output, error) {
 		return output{}, refuse(wire.CodeLogsNotStored,
 			"%s has an attached %s, so its output is not stored; use rc attach", job.ID(), job.Stdio)
 	}
-	if err := checkStream(who, job, "", false); err != nil {
+	if err := v.checkStream(who, job, "", false); err != nil {
 		return output{}, err
 	}
 	if job.State.Terminal() && job.OutputKnown && uint64(offset) > job.OutputLength {

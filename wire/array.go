@@ -129,7 +129,7 @@ type ArrayMember struct {
 	// LastLine is the last line of its output that is not blank, on request. It has at most MaxLastLine
 	// bytes and no control characters. Of a line that was redrawn, it is the last state.
 	LastLine string `json:"last_line,omitempty"`
-	// LastLineMissing: the output is no longer stored, or the controller could not read it in time.
+	// LastLineMissing: the output is private or no longer stored, or the controller could not read it in time.
 	LastLineMissing bool `json:"last_line_missing,omitempty"`
 }
 

@@ -63,9 +63,12 @@ func Busy(text string) error {
 	return &State{Exit: exitBusy, Code: wire.CodeNoDevice, Text: text}
 }
 
+// CodeNotOwner is the code of a request that only the owner of a job can make.
+const CodeNotOwner = "not_job_owner"
+
 // Forbidden means that an object belongs to another submitter.
 func Forbidden(text string) error {
-	return &State{Exit: exitForbidden, Code: "not_job_owner", Text: text, hint: Hints[exitForbidden]}
+	return &State{Exit: exitForbidden, Code: CodeNotOwner, Text: text, hint: Hints[exitForbidden]}
 }
 
 // Result is an error, or the result of a job or a change, as one line of JSON. With -o json and -o jsonl,

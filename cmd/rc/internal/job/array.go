@@ -207,7 +207,7 @@ func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOp
 	if err == nil {
 		return
 	}
-	ofAll := errors.As(err, new(*client.OutputError)) || term.BrokenPipe(err) || failure.HasCode(err, wire.CodeBadRequest)
+	ofAll := errors.As(err, new(*client.OutputError)) || term.BrokenPipe(err) || failure.HasCode(err, wire.CodeBadRequest, failure.CodeNotOwner)
 	if ofAll || ctx.Err() != nil {
 		l.cancel(err)
 		return

@@ -100,6 +100,10 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
 	text, err := t.read(ctx, job.ID, in)
+	if failure.HasCode(err, failure.CodeNotOwner) {
+		a.Message += "\nIts output is private: " + failure.Text(err)
+		return a, nil
+	}
 	if err != nil {
 		a.Message += fmt.Sprintf("\nIts output could not be read: %s. Try again: %s", failure.Text(err), next("output", `"job":%q,"offset":%d`, job.ID, in.Offset))
 		return a, nil
