@@ -18,5 +18,6 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.FromPaths, start.ResumeSaved = nil, false
 	start.Workdir = nil
 	start.Serves = nil
+	start.ConfinedBy = ""
 	return start
 }

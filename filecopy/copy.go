@@ -222,6 +222,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 	ctx, stop := l.guard(ctx, 0)
 	o := Options{Note: func(line string) { _ = l.send(kindNote, []byte(line[:min(len(line), maxNote)])) }}
 	o.normalize()
+	confined, isConfined := files.(*confinedFiles)
 	var r request
 	err := l.expect(kindRequest, &r, o.Note)
 	switch {
@@ -230,6 +231,8 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		err = fmt.Errorf("rc and rcd have different versions (protocol %d and %d); install the same version", r.Version, version)
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
+	case r.Operation == opPush && isConfined:
+		err = confined.noUpload()
 	case deleted.refuses(&r):
 		err = deleted.refusal()
 	case r.Operation == opResults:

@@ -1,11 +1,13 @@
 package fsm
 
 import (
+	"slices"
 	"strings"
 
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/model/selector"
+	"rcd/scheduler"
 )
 
 // A copy transfers files between its client and a host. It has a lease like every other job, so that
@@ -15,7 +17,8 @@ import (
 // maxCopies is the limit of copies on one host. A few of them use all of its network or disk.
 const maxCopies = 32
 
-// checkCopy rejects a copy whose host is not in contact, and one of another user's job.
+// checkCopy rejects a copy whose host is not in contact or is closed to the submitter, and one of another
+// user's job.
 func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 	if s.Of == 0 {
 		if a := t.checkPinned(s); a.Code != command.OK {
@@ -37,10 +40,44 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 		}
 	}
 	host := t.hostOfCopy(s)
+	if a := t.checkGuestCopy(&model.Job{JobSpec: *s, Identity: identity}, host); a.Code != command.OK {
+		return a
+	}
 	if a := t.agents.get(host); a == nil || a.Silent {
 		return reject(command.HostSilent, "host %s is not in contact, so no files can be copied; try again when it is back, see: rc devices", host)
 	}
 	return outcome{}
+}
+
+// confinedBy returns model.Job.ConfinedBy for a copy on a host.
+func (v *View) confinedBy(row *model.Job, host string) string {
+	if g := v.GroupOf(host); g != nil && g.NoGuests && !g.Has(row.Account()) {
+		return g.Name
+	}
+	return ""
+}
+
+// checkGuestCopy rejects a copy on the host of a group without guests, unless it is one of a member, or the host
+// can limit it to a download of the files of a job. The direction is known only to the host.
+func (v *View) checkGuestCopy(row *model.Job, host string) outcome {
+	group := v.confinedBy(row, host)
+	if group == "" {
+		return outcome{}
+	}
+	const closed = "host %s belongs to group %s, which has no guests, "
+	switch of := v.jobs.get(row.Of); {
+	case of == nil:
+		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp JOB:PATH .", host, group)
+	case of.AwaitsFiles() && !of.State.Terminal():
+		return reject(command.HostOfGroup, closed+"so job %s cannot get its files; submit it for another host, after: rc kill %[3]s", host, group, of.ID())
+	case !slices.ContainsFunc(v.DevicesOn(host), confinesCopies):
+		return reject(command.HostOfGroup, closed+"and its rcd is too old to limit a copy to the files of job %s; ask its operator to upgrade it", host, group, of.ID())
+	}
+	return outcome{}
+}
+
+func confinesCopies(d *model.Device) bool {
+	return !d.Absent && scheduler.ProtocolOf(d) >= model.ProtocolConfined
 }
 
 // hostOfCopy returns the host of a copy whose job has been checked, if it names one.
@@ -102,6 +139,7 @@ func (t *txn) placeCopy(row model.Job) {
 		Number: t.meta.LastLease, Jobs: []uint64{row.Number}, Kind: row.Kind, Holder: row.Submitter, Note: row.Note,
 		Host: t.hostOfCopy(&row.JobSpec), AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term,
 	}
+	row.ConfinedBy = t.confinedBy(&row, l.Host)
 	if of := t.jobs.get(row.Of); of != nil {
 		row.Pinned = strings.Join(t.filesOf(of).Devices, ",")
 		row.Cwd, row.ClientCwd, row.Files = of.Cwd, of.ClientCwd, of.HasDirectory()

@@ -151,6 +151,9 @@ type Job struct {
 	Repeats *Repeat `cbor:"406,keyasint,omitempty"`
 	// OnOwnHost is that of its last lease.
 	OnOwnHost bool `cbor:"704,keyasint,omitempty"`
+	// ConfinedBy is the group without guests that owns the host of a copy, if the submitter is no member. Such
+	// a copy can only download the files of its job.
+	ConfinedBy string `cbor:"720,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.

@@ -55,7 +55,10 @@ var killUnsupported = model.Kill{Reason: "the agent of its host is too old for a
 // supported returns the desired jobs of an agent with this protocol version. Those that it does not support
 // are killed before they start. It does not change desired.
 func supported(desired []Desired, protocol int) []Desired {
-	old := func(d *Desired) bool { return d.Start.HostProtocol() > protocol && !d.KillRequested }
+	old := func(d *Desired) bool {
+		unconfined := d.Start.ConfinedBy != "" && protocol < model.ProtocolConfined
+		return (d.Start.HostProtocol() > protocol || unconfined) && !d.KillRequested
+	}
 	if !slices.ContainsFunc(desired, func(d Desired) bool { return old(&d) }) {
 		return desired
 	}

@@ -65,6 +65,7 @@ func DesiredJobs(view JobTable, host string, term uint64, age time.Duration) (al
 			Start:   wire.StartJob{JobRef: model.JobRef{Job: j.Number, Lease: j.Lease}, Devices: j.Devices, JobSpec: specForHost(j), Account: j.Account(), Rank: j.Rank, Attempt: j.Attempt, OutputStart: j.OutputStart},
 		}
 		d.Start.HeldAfter = j.HeldAfter
+		d.Start.ConfinedBy = j.ConfinedBy
 		d.Start.Identity = j.Identity
 		d.Start.LostAttempt = j.LostAttempt()
 		d.Start.Workdir = workdirOf(view, j)

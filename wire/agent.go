@@ -250,6 +250,8 @@ type StartJob struct {
 	// PrepareOnly: the host makes the directory, and starts the program after an order without this field. It
 	// needs model.ProtocolServed.
 	PrepareOnly bool `cbor:"561,keyasint,omitempty"`
+	// ConfinedBy is as in model.Job. It needs model.ProtocolConfined.
+	ConfinedBy string `cbor:"721,keyasint,omitempty"`
 }
 
 // OrderAck is the response to an order. Code is empty if the order was accepted.

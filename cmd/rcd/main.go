@@ -90,6 +90,9 @@ func main() {
 	if len(os.Args) == 3 && os.Args[1] == cuda.Command {
 		os.Exit(cuda.Main(os.Args[2]))
 	}
+	if len(os.Args) >= 4 && os.Args[1] == filecopy.ConfinedCommand {
+		os.Exit(filecopy.MainConfined(os.Args[2], os.Args[3:]))
+	}
 	if len(os.Args) == 2 {
 		switch os.Args[1] {
 		case "copy":
