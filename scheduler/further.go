@@ -9,6 +9,10 @@ import (
 // With Scheduler.Further, jobs for unrelated hardware have reservations beside the first one. Such a job can use no
 // host that an earlier reserving job could use, so the reservations never compete. Its start must be known: otherwise
 // the devices of every team would stand idle for jobs without a time limit. It is no promise, and nothing of it is stored.
+//
+// Turns alone would let small jobs pass it for days. So like a promise, it holds back the jobs of its priority that need
+// one device, whatever their turn. But while an older job that has the earlier turn waits for its devices, it holds back only those behind it: otherwise a
+// stream of sets would starve that job.
 
 // further is such a reservation.
 type further struct {
@@ -17,6 +21,7 @@ type further struct {
 	untilMS int64
 	slots   bitset // open devices of the set
 	devices []string
+	binds   bool // it holds back jobs with one device whatever their turn
 }
 
 // FurtherReservations returns the reservations beside Reservation after the last pass, in the order of their jobs.
@@ -136,20 +141,41 @@ func (s *Scheduler) reserveFurther(c claim, hosts bitset) (f further, known bool
 		f.devices = append(f.devices, s.reserveOn(c.class, c.band, h.host, &f.slots, func(int) bool { return true })...)
 		if missing--; missing == 0 {
 			slices.Sort(f.devices)
+			f.binds = !c.over && !f.slots.empty() && !s.olderWaits(&f, c.lane.head)
 			return f, true
 		}
 	}
 	return further{}, false
 }
 
+// olderWaits reports whether a job with one device has an earlier place and turn than that of a reservation, and
+// could use one of its devices.
+func (s *Scheduler) olderWaits(f *further, place Order) bool {
+	return s.waitsFor(f.devices, func(b *band) bool {
+		return slices.ContainsFunc(b.lanes, func(l lane) bool {
+			return l.head.Less(place) && s.turns.of(l.owner, l.head, l.ranking).Before(f.turn)
+		})
+	})
+}
+
+// holdsFurther is holds for a further reservation.
+func (s *Scheduler) holdsFurther(f *further, c *class, job Turn) bool {
+	switch {
+	case c.needs.role == background || job.Number == f.job:
+		return false
+	case c.needs.role == claimant:
+		return true
+	case f.binds && c.needs.devices() == 1 && c.needs.priority <= f.class.needs.priority:
+		return true
+	}
+	return s.isBehind(c, job, &f.claim)
+}
+
 // delaysFurther reports whether a job that gets a device at an uptime delays a further reservation, and must not.
 func (s *Scheduler) delaysFurther(r *request, slot int, startMS int64) bool {
 	all := s.reserve.further
 	f := &all[slices.IndexFunc(all, func(f further) bool { return f.slots.has(slot) })]
-	switch {
-	case r.class.needs.role == background:
-		return false
-	case r.class.needs.role != claimant && !s.isBehind(r.class, r.head, &f.claim):
+	if !s.holdsFurther(f, r.class, r.head) {
 		return false
 	}
 	return r.class.needs.only.source != "" || !s.endsBy(r.band, s.fleet.slots[slot].ceiling, startMS, f.untilMS)

@@ -39,6 +39,8 @@ type oracle struct {
 	amongOpen, byOpen bool   // see request
 	claimant          uint64 // the job whose claim counts as open
 	source            string // see atSource
+
+	teams *teams // nil: its rules do not apply
 }
 
 type placement struct {
@@ -210,7 +212,7 @@ func (o *oracle) claims() (all []*model.Job) {
 type reserved struct {
 	job     *model.Job
 	free    []*model.Device
-	all     []*model.Device // if none is free
+	all     []*model.Device
 	untilMS int64
 }
 
@@ -249,19 +251,21 @@ func (o *oracle) firstReservation(jobs []*model.Job) *reserved {
 			slices.Sort(ends)
 			options = append(options, option{name, devices, []int64{ends[needs.perHost-1], -int64(len(free))}})
 		}
-		if len(options) < needs.hosts {
+		slices.SortFunc(options, compareOptions)
+		if options = o.allowedOptions(j, options); len(options) < needs.hosts {
 			continue
 		}
-		slices.SortFunc(options, compareOptions)
 		r := &reserved{job: j}
 		for _, each := range options[:needs.hosts] {
 			r.untilMS = max(r.untilMS, each.first[0])
 		}
 		for _, each := range options[:needs.hosts] {
 			devices := slices.DeleteFunc(each.devices, func(d *model.Device) bool { return j.Number == o.promised && o.vacantAt(j, d) > r.untilMS })
-			r.free = append(r.free, o.held(j, devices)...)
+			held := o.held(j, devices)
+			r.free = append(r.free, held...)
+			devices = slices.DeleteFunc(devices, func(d *model.Device) bool { return slices.Contains(held, d) })
 			slices.SortStableFunc(devices, func(a, b *model.Device) int { return cmp.Compare(freeAt(a, o.rests(j, a)), freeAt(b, o.rests(j, b))) })
-			r.all = append(r.all, devices[:needs.perHost]...)
+			r.all = append(r.all, append(held, devices...)[:needs.perHost]...)
 		}
 		return r
 	}
@@ -303,6 +307,8 @@ func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int6
 	switch {
 	case r != nil && j.Number == o.promised:
 		return o.stopsTooLate(d, r, startMS)
+	case o.delaysFurther(j, d, startMS):
+		return true
 	case r == nil || !slices.Contains(r.free, d) || o.inTime(j, d, startMS, r.untilMS):
 		return false
 	case j.Preempts != nil:
@@ -319,6 +325,9 @@ func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int6
 
 // free returns the devices on which a job can start now, or nil.
 func (o *oracle) free(j *model.Job, r *reserved) []*model.Device {
+	if o.teams != nil {
+		return o.bestSet(j, r)
+	}
 	needs := needsOf(j)
 	usable := func(d *model.Device) bool {
 		if o.source != "" && (d.Suspect != "" || needs.hosts == 1 && d.Host != o.source) {
@@ -473,7 +482,7 @@ func (o *oracle) fits(j *model.Job, d *model.Device) bool {
 	if d.MaxRuntimeS > 0 && j.RuntimeRequested && j.MaxRuntimeS > d.MaxRuntimeS {
 		return false
 	}
-	if tooOld(j, d) {
+	if tooOld(j, d) || !o.admits(j, d) {
 		return false
 	}
 	if j.Pinned != "" {

@@ -36,6 +36,12 @@ func (o *oracle) startsElsewhere(r *reserved) (*model.Job, []*model.Device) {
 		without.byOpen, without.claimant = waits, j.Number
 		devices := without.free(j, r)
 		claim := slices.DeleteFunc(slices.Clone(o.devices), func(d *model.Device) bool { return d.ClaimedBy != j.Number })
+		if o.teams != nil { // of two sets with the same preference, it may take either
+			if devices != nil && o.preference(j, devices)[0] == 0 && slices.Compare(o.preference(j, devices), o.preference(j, claim)) < 0 {
+				return j, devices
+			}
+			continue
+		}
 		if devices != nil && (!waits || slices.Compare(without.quality(devices), without.quality(claim)) <= 0) {
 			return j, devices
 		}
@@ -60,7 +66,7 @@ func (o *oracle) openSets(j *model.Job) (sets [][]*model.Device) {
 		}
 		sets = append(sets, combined...)
 	}
-	return sets
+	return slices.DeleteFunc(sets, func(set []*model.Device) bool { return !o.withinLimit(j, set...) })
 }
 
 // claimable returns every set that a job could claim, the best first.
@@ -137,6 +143,7 @@ func (p *preemption) change(which func(*model.Device) bool, to func(*model.Devic
 			p.s.SetDeviceState(&row)
 		}
 	}
+	p.charge()
 }
 
 // count adds the devices of a job to those of its party, or subtracts them.
@@ -184,6 +191,7 @@ func (p *preemption) claim(j *model.Job, ids []string) {
 	})
 	p.claimants = append(p.claimants, &row)
 	p.s.Add(&row)
+	p.charge()
 }
 
 func idsOf(devices []*model.Device) (ids []string) {

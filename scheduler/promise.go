@@ -82,39 +82,50 @@ func (s *Scheduler) settlePromise() bool {
 }
 
 // waitsBefore reports whether a job with one device is before the reservation, and could use one of its devices.
-func (s *Scheduler) waitsBefore() (found bool) {
-	r := &s.reserve
+func (s *Scheduler) waitsBefore() bool {
+	return s.waitsFor(s.reserve.shown.Devices, func(b *band) bool {
+		_, turn := s.turns.first(b)
+		return turn.Before(s.reserve.turn)
+	})
+}
+
+// waitsFor reports whether ordinary jobs with one device, within their quota, could use one of some devices, and
+// their band satisfies a condition.
+func (s *Scheduler) waitsFor(devices []string, counts func(*band) bool) (found bool) {
 	var reserved bitset
-	before := func(t *target) bool {
-		return slices.ContainsFunc(t.classes, func(c *class) bool { return s.isBefore(c, reserved) })
+	waits := func(t *target) bool {
+		return slices.ContainsFunc(t.classes, func(c *class) bool { return s.classWaitsFor(c, reserved, counts) })
 	}
-	for _, id := range r.shown.Devices {
+	for _, id := range devices {
 		slot, _ := s.fleet.slot(id)
 		reserved.set(slot, true)
 	}
-	for _, id := range r.shown.Devices {
-		if t, ok := s.pinned.Get(id); ok && before(t) {
+	for _, id := range devices {
+		if t, ok := s.pinned.Get(id); ok && waits(t) {
 			return true
 		}
 	}
 	s.targets.Scan(func(_ string, t *target) bool {
-		found = t.jobs > 0 && t.matched.meets(reserved) && before(t)
+		found = t.jobs > 0 && t.matched.meets(reserved) && waits(t)
 		return !found
 	})
 	return found
 }
 
-// isBefore is waitsBefore for one class. A job that names its device counts even if it could not use that now.
-func (s *Scheduler) isBefore(c *class, reserved bitset) bool {
+// classWaitsFor is waitsFor for one class. A job that names its device counts even if it could not use that now.
+func (s *Scheduler) classWaitsFor(c *class, reserved bitset, counts func(*band) bool) bool {
 	if c.needs.role != ordinary || c.needs.devices() > 1 || s.over(c) {
 		return false
 	}
 	return slices.ContainsFunc(c.bands, func(b *band) bool {
-		if _, turn := s.turns.first(b); !turn.Before(s.reserve.turn) {
+		if !counts(b) {
 			return false
 		}
 		for slot := range reserved.all {
 			h := s.fleet.slots[slot].host
+			if c.target.pinned != nil && c.target.pinned[0] != s.fleet.slots[slot].device.ID {
+				continue
+			}
 			if s.fleet.exceeds(c, b, h) || s.fleet.groups.access(&c.needs.only, h) == model.AccessNone {
 				continue
 			}

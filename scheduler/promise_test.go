@@ -61,13 +61,17 @@ func (o *oracle) skipsTurns(j *model.Job) bool {
 }
 
 // reservation returns that of the job with the promise, for as long as that could run, or else of the first job.
-func (o *oracle) reservation() *reserved {
+func (o *oracle) reservation() (r *reserved) {
+	defer func() { o.reserveFurther(r) }()
+	o.applyLimits(nil)
 	if i := slices.IndexFunc(o.jobs, func(j *model.Job) bool { return j.Number == o.promised }); i >= 0 {
 		if r := o.firstReservation(o.jobs[i : i+1]); r != nil {
+			o.applyLimits(r)
 			return r
 		}
 	}
 	o.promised = 0
+	o.applyLimits(nil)
 	return o.firstReservation(o.claims())
 }
 
@@ -114,7 +118,7 @@ func (o *oracle) settlePromise(r *reserved) bool {
 	}
 	waitsBefore := func(j *model.Job) bool {
 		single := roleOf(j) == ordinary && needsOf(j).devices() == 1 && !o.over(j)
-		return single && o.ahead(j, r.job) && slices.ContainsFunc(r.all, func(d *model.Device) bool { return j.Pinned == d.ID || o.fits(j, d) })
+		return single && o.ahead(j, r.job) && o.couldUseOne(j, r.all)
 	}
 	if o.promised == 0 && len(r.free) == 0 && slices.ContainsFunc(o.jobs, waitsBefore) {
 		return false

@@ -115,6 +115,7 @@ func (r *reservation) hostChanged(h *host) {
 // queueChanged updates the reservation after a job was added to a class or removed from it.
 func (s *Scheduler) queueChanged(c *class) {
 	s.limitChanged(c.user)
+	s.reserve.reordered = s.reserve.reordered || len(s.reserve.further) > 0 // see olderWaits
 	if c.needs.devices() == 1 || !c.needs.role.competes() {
 		return
 	}
