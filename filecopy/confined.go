@@ -1,17 +1,26 @@
 package filecopy
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rcd/internal/room"
 )
 
 // ConfinedCommand is the command of rcd for a copy that can only download the files of a job. Its arguments are
 // the group that owns the host, and the directories of the job.
 const ConfinedCommand = "copy-confined"
+
+// ServeConfined is Serve that accepts no Push, and sends only what is in dirs. group is for messages.
+func ServeConfined(ctx context.Context, conn io.ReadWriteCloser, group string, dirs []string) error {
+	return serve(ctx, conn, confine(hostFiles(), group, dirs), deletion(room.DeletedFromEnv()))
+}
 
 // confinedFiles is a fileSystem that has only what is in some directories. It checks the names that a client
 // sends, and the targets of links. All other paths are below one of these, where os.Root confines them.

@@ -33,7 +33,7 @@ func confinedHost(t *testing.T) string {
 func copyConfined(t *testing.T, dir, way, from, to string, o Options) error {
 	here, there := net.Pipe()
 	served := make(chan error, 1)
-	go func() { served <- serve(t.Context(), there, confine(hostFiles(), "vision", []string{dir}), deletion{}) }()
+	go func() { served <- ServeConfined(t.Context(), there, "vision", []string{dir}) }()
 	_, err := both[way](t.Context(), here, from, to, o)
 	<-served
 	return err

@@ -4,28 +4,26 @@ package filecopy
 
 import (
 	"context"
+	"io"
 	"os"
 	"syscall"
-
-	"rcd/internal/room"
 )
 
 // Main is the command "rcd copy": Serve on stdin and stdout. The agent starts it as the user of a job.
 // It returns the exit code.
-func Main() int { return serveStdio(hostFiles()) }
+func Main() int { return serveStdio(Serve) }
 
-// MainConfined is Main for ConfinedCommand. It accepts no Push, and sends only what is in dirs. group is for
-// messages.
+// MainConfined is Main with ServeConfined, for ConfinedCommand.
 func MainConfined(group string, dirs []string) int {
-	return serveStdio(confine(hostFiles(), group, dirs))
+	return serveStdio(func(ctx context.Context, conn io.ReadWriteCloser) error { return ServeConfined(ctx, conn, group, dirs) })
 }
 
-func serveStdio(files fileSystem) int {
+func serveStdio(handle func(context.Context, io.ReadWriteCloser) error) int {
 	_ = syscall.SetNonblock(syscall.Stdin, true) // makes Close end a waiting Read
 	widen(syscall.Stdin)
 	widen(syscall.Stdout)
 	conn := stdio{os.NewFile(uintptr(syscall.Stdin), "stdin"), os.Stdout}
-	if err := serve(context.Background(), conn, files, deletion(room.DeletedFromEnv())); err != nil {
+	if err := handle(context.Background(), conn); err != nil {
 		return 1 // the client has received the message
 	}
 	return 0
