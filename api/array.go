@@ -22,7 +22,7 @@ func (s *server) arrayRoutes() []route {
 			request: wire.ArrayRequest{}, status: http.StatusCreated, response: wire.Array{},
 			codes: []command.Code{command.ArrayTooLarge, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice,
 				command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
-				command.NotFound, command.NotJobOwner, command.NoResults, command.SourceGone, command.LimitExceeded,
+				command.NotFound, command.NotJobOwner, command.NoResults, command.SourceGone, command.LimitExceeded, command.HostOfGroup, command.AboveMax,
 				command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady},
 		}, {
 			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest,

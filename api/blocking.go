@@ -238,6 +238,6 @@ func deviceInterest(v *view, r *http.Request) (interest, error) {
 		return interest{}, err
 	}
 	return interest{settle: listSettle, related: func(r *eventlog.Record) bool {
-		return r.Device == device.ID || r.Host != "" && r.Host == device.Host
+		return r.Device == device.ID || r.Host != "" && r.Host == device.Host || r.Kind == command.EventSettings
 	}}, nil
 }

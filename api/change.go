@@ -10,7 +10,8 @@ import (
 
 // changeRoutes are the routes that change the options of queued jobs.
 func (s *server) changeRoutes() []route {
-	codes := ownedCodes(command.NotChangeable, command.PriorityOutOfRange, command.RuntimeAboveLimit, command.NoMatchingDevice, command.FeatureRefused)
+	codes := ownedCodes(command.NotChangeable, command.PriorityOutOfRange, command.RuntimeAboveLimit, command.NoMatchingDevice, command.FeatureRefused,
+		command.HostOfGroup, command.AboveMax)
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/change", role: model.RoleClient, write: change(s.changeQueued),

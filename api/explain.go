@@ -182,13 +182,13 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	if err := v.resolveModels(&spec); err != nil {
 		return nil, err
 	}
-	e, err := v.Explain(spec, v.now.UnixMilli())
+	e, err := v.ExplainFor(who.Scope, spec, v.now.UnixMilli())
 	if err != nil { // an invalid selector is the only possible error
 		return nil, refuse(string(command.BadSelector), "%v", err)
 	}
-	out := v.wireExplain(e)
+	out := v.wireExplain(e, &model.Job{JobSpec: spec, Identity: who.Scope})
 	out.Selector, out.MaxRuntimeSeconds = text, runtime
-	v.addAdvice(&out, advice, func() []fsm.Advice { return v.Advise(spec, advice.limits, v.now.UnixMilli()) })
+	v.addAdvice(&out, advice, func() []fsm.Advice { return v.AdviseFor(who.Scope, spec, advice.limits, v.now.UnixMilli()) })
 	return out, nil
 }
 
@@ -204,7 +204,7 @@ func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := v.wireExplain(e)
+	out := v.wireExplain(e, job)
 	v.setSince(out.Reasons, job)
 	out.JobID, out.Selector, out.DeviceID = job.ID(), model.WithoutProtocol(job.Selector), job.Pinned
 	if job.RuntimeRequested {
@@ -214,7 +214,7 @@ func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
 	return out, nil
 }
 
-func (v *view) wireExplain(e fsm.Explanation) wire.Explain {
+func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
 	out := wire.Explain{
 		Matching:      append([]string{}, e.Matching...),
 		Free:          append([]string{}, e.Free...),
@@ -224,6 +224,15 @@ func (v *view) wireExplain(e fsm.Explanation) wire.Explain {
 		MoreDevices:   e.More,
 		Reasons:       wireReasons(e.Reasons),
 		ExpectedStart: v.wireStart(e.Start),
+	}
+	for _, id := range e.Matching {
+		switch d := v.Device(id); {
+		case d == nil:
+		case v.GroupOf(d.Host).AccessOf(job) == model.AccessNone:
+			out.Foreign = append(out.Foreign, id)
+		case v.IsFull(d) && job.Pinned == "":
+			out.Full = append(out.Full, id)
+		}
 	}
 	for _, d := range e.Devices {
 		one := wire.ExplainedDevice{WaitDevice: wireWaitDevice(d.WaitDevice), CeilingSeconds: d.CeilingS, Tolerates: d.Tolerates}

@@ -126,6 +126,26 @@ func (v *view) groupView(g *model.Group, submitters map[string]bool) wire.Group 
 	return out
 }
 
+// groupName returns the name of the group that owns a host, or "".
+func (v *view) groupName(host string) string {
+	if g := v.GroupOf(host); g != nil {
+		return g.Name
+	}
+	return ""
+}
+
+// accountOf returns the name under which a caller can be a member, or "".
+func accountOf(who Identity) string {
+	return (&model.Job{Identity: who.Scope, JobSpec: model.JobSpec{Submitter: who.Name}}).Account()
+}
+
+// isForeign reports whether a host belongs to a group of which the caller is no member. No host is foreign to a
+// viewer, who cannot submit jobs.
+func (v *view) isForeign(host string, who Identity) bool {
+	g := v.GroupOf(host)
+	return g != nil && who.Role != model.RoleViewer && !g.Has(accountOf(who))
+}
+
 func guestsOf(none bool) wire.Guests {
 	if none {
 		return wire.GuestsNone

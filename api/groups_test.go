@@ -159,3 +159,103 @@ func TestTheLogAndTheAuditShowWhatWasSet(t *testing.T) {
 		}
 	}
 }
+
+func TestDevicesOfAGroupAreForeignToOtherUsers(t *testing.T) {
+	withGroups(t, func(t *testing.T, c *cluster, n *node) {
+		for id, n := range c.nodes {
+			n.peer = &wire.RaftPeer{ID: id, Voter: true}
+		}
+		n.submitAs("rc_ann", `{"device_id":"box:gpu0","command":["true"]}`) // it has a time limit
+		c.start(1)
+		n.setGroup(`{"members":["ann"],"hosts":["box"]}`)
+		for token, foreign := range map[string]bool{"rc_ann": false, viewerToken: false, "rc_bob": true, adminToken: true} {
+			d := fetchAs[[]wire.DeviceView](n, token, "GET", "/v1/devices", "")[1]
+			described := fetchAs[wire.Describe](n, token, "GET", "/v1/devices/box:gpu1/describe", "")
+			if d.Group != "vision" || d.Foreign != foreign || described.Foreign != foreign {
+				t.Errorf("%s: %+v and %+v, want foreign: %t", token, d, described.DeviceView, foreign)
+			}
+			s := fetchAs[wire.Status](n, token, "GET", "/v1/status", "")
+			if s.Devices.Free != 1 || (s.Devices.Foreign == 1) != foreign || (s.NextFree == nil) != foreign {
+				t.Errorf("%s: %+v, next %+v, want foreign: %t", token, s.Devices, s.NextFree, foreign)
+			}
+		}
+		for _, row := range []struct {
+			token, query string
+			foreign      int
+		}{{"rc_ann", "", 0}, {"rc_bob", "", 2}, {"rc_bob", "&preemptible=true", 0}, {clientToken, "&submitter=ann", 2}} {
+			e := fetchAs[wire.Explain](n, row.token, "GET", "/v1/explain?selector=cpus"+row.query, "")
+			if len(e.Foreign) != row.foreign || (len(e.Free) == 0) != (row.foreign > 0) {
+				t.Errorf("%+v: %+v", row, e)
+			}
+		}
+		if h := fetchAs[[]wire.Host](n, viewerToken, "GET", "/v1/hosts", "")[0]; h.Group != "vision" {
+			t.Errorf("the host has the group %q, want vision", h.Group)
+		}
+	})
+}
+
+// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid has the host far, which allows a minute and gets no
+// jobs. ann can use it, but not box.
+func TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid(t *testing.T) {
+	for code, changes := range map[command.Code][]any{
+		command.HostOfGroup: {&command.GroupSet{Name: "speech", SetHosts: true, Hosts: []string{"box"}}},
+		command.AboveMax: {
+			&command.GroupSet{Name: "vision", SetHosts: true, Hosts: []string{"far"}, SetMembers: true, Members: []string{"ann"}},
+			&command.QuotaSet{User: "*", KeepDevices: true, SetMax: true},
+		},
+	} {
+		withGroups(t, func(t *testing.T, c *cluster, n *node) {
+			const short = `{"selector":"cpus","command":["true"],"max_runtime_seconds":30}`
+			c.must(&command.AgentRegister{
+				Host: "far", MachineID: "far", BootID: "boot", Instance: "agent-2", Protocol: c.protocol, Proof: model.Proof{SurvivorsChecked: true},
+				Devices: []model.DeviceSpec{{Name: "gpu0", MaxRuntimeS: 60, Declared: []model.KV{{Key: "cpus", Value: "8"}}}},
+			})
+			c.must(&command.HostDrain{Host: "box"})
+			c.must(&command.HostDrain{Host: "far"})
+			n.submitAs("rc_ann", short)
+			n.wants(201, "POST", "/v1/arrays", "rc_ann", rangeOf(short, 2))
+			n.wants(200, "PUT", qwenPath, "rc_ann", serviceWith(submitTrue))
+			n.wants(200, "POST", qwenPath+"/stop", "rc_ann", "")
+			for _, change := range changes {
+				c.must(change)
+			}
+			const longer = `{"max_runtime_seconds":600}`
+			for path, body := range map[string]string{
+				"/v1/jobs": submitTrue, "/v1/jobs:batch": `{"jobs":[` + submitTrue + `]}`, "/v1/arrays": arrayOf(submitTrue),
+				"/v1/jobs/j-1/again": longer, "/v1/arrays/a-2/again": `{"job":` + longer + `}`,
+				"/v1/jobs/j-1/extend": longer, "/v1/jobs/j-1/change": longer, "/v1/arrays/a-2/change": longer, qwenPath + "/start": "",
+			} {
+				resp, raw := n.do("POST", path, "rc_ann", body)
+				wantError(t, resp, raw, 403, string(code))
+			}
+			n.refuses(code, "PUT", qwenPath, "rc_ann", serviceWith(submitTrue))
+		})
+	}
+}
+
+func TestRowsAndExplanationsShowWhoWaitsForTheHardLimit(t *testing.T) {
+	withGroups(t, func(t *testing.T, c *cluster, n *node) {
+		const job = `{"selector":"cpus","command":["true"]}`
+		c.must(&command.QuotaSet{User: "*", KeepDevices: true, SetMax: true, Max: 1})
+		for range 3 {
+			n.submitAs("rc_ann", job)
+		}
+		for token, want := range map[string]bool{"rc_ann": true, "rc_bob": false} {
+			if raw := n.wants(200, "GET", "/v1/explain?selector=cpus", token, ""); strings.Contains(raw, wire.WaitLimit) != want {
+				t.Errorf("%s: %s, want the limit: %t", token, raw, want)
+			}
+		}
+		n.submitAs("rc_bob", job)
+		n.submit(submitTrue)
+		n.submitAs("rc_ann", `{"selector":"cpus","command":["true"],"preemptible":true}`)
+		var got []string
+		for _, row := range fetchAs[wire.JobRows](n, viewerToken, "GET", "/v1/ps", "").Rows {
+			if row.AtMax {
+				got = append(got, row.ID)
+			}
+		}
+		if want := []string{"j-2", "j-3"}; !slices.Equal(got, want) {
+			t.Errorf("%v wait for the limit, want %v", got, want)
+		}
+	})
+}

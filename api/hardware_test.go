@@ -84,6 +84,37 @@ func TestAGPUThatIsUsedOutsideIsReadyButNotCountedAsFree(t *testing.T) {
 	})
 }
 
+func TestAGPUIsShownAsFullOnlyIfJobsSkipIt(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := withHardware(c)
+		c.allowGroups()
+		const process = "python (pid 4711)"
+		c.must(&command.AgentRegister{Host: "box", MachineID: "machine", BootID: "boot", Instance: "agent-1", Proof: model.Proof{SurvivorsChecked: true}, Devices: []model.DeviceSpec{
+			{Name: "gpu0", Detected: []model.KV{{Key: model.FullLabel, Value: process}}}, {Name: "gpu1"},
+		}})
+		for full, setting := range []string{`{"skip_full_gpus":0}`, `{"skip_full_gpus":1}`} {
+			n.ask("PATCH", "/v1/settings", setting, 200)
+			if d := decode[[]wire.DeviceView](t, n.ask("GET", "/v1/devices", "", 200))[0]; d.Device.State != "ready" || d.UsedOutside != process || d.Full != (full == 1) {
+				t.Errorf("%s: %+v", setting, d)
+			}
+			if d := decode[wire.Describe](t, n.ask("GET", "/v1/devices/box:gpu0/describe", "", 200)); d.Full != (full == 1) {
+				t.Errorf("%s: %+v", setting, d)
+			}
+			s := decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200))
+			p := problemWith(s, wire.ProblemUsedOutside)
+			if s.Devices != (wire.DeviceCounts{Total: 2, Free: 1, UsedOutside: 1, Full: full}) || strings.Count(p.Message, "full") != full {
+				t.Errorf("%s: %+v", setting, s)
+			}
+			if h := decode[[]wire.Host](t, n.ask("GET", "/v1/hosts", "", 200))[0]; len(h.UsedOutside) != 1 || h.UsedOutside[0].Full != (full == 1) {
+				t.Errorf("%s: %+v", setting, h)
+			}
+			if e := decode[wire.Explain](t, n.ask("GET", "/v1/explain?selector=!none", "", 200)); len(e.Full) != full || len(e.Free) != 2-full {
+				t.Errorf("%s: %+v", setting, e)
+			}
+		}
+	})
+}
+
 func problemWith(s wire.Status, code string) wire.Problem {
 	for _, p := range s.Problems {
 		if p.Code == code {

@@ -20,7 +20,7 @@ func (v *view) listHosts(*http.Request, Identity) (any, error) {
 
 func (v *view) hostView(a *model.Agent) wire.Host {
 	contact := v.lastContactOf(a.Host)
-	out := wire.Host{Name: a.Host, Rack: v.RackOf(a.Host), LastContactAt: contact.UTC().Truncate(time.Second), Through: v.info.Through[a.Host], ClockMS: v.info.Clocks[a.Host].Milliseconds(), Devices: []string{}, Jobs: []string{}, Drain: v.drainOf(a.Host, a.Drain), Version: v.agentVersion(a.Host)}
+	out := wire.Host{Name: a.Host, Rack: v.RackOf(a.Host), Group: v.groupName(a.Host), LastContactAt: contact.UTC().Truncate(time.Second), Through: v.info.Through[a.Host], ClockMS: v.info.Clocks[a.Host].Milliseconds(), Devices: []string{}, Jobs: []string{}, Drain: v.drainOf(a.Host, a.Drain), Version: v.agentVersion(a.Host)}
 	for _, d := range v.DevicesOn(a.Host) {
 		if !d.Absent {
 			if !d.IsSlot() {
@@ -33,7 +33,7 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 				out.Accounts = append(out.Accounts, kind)
 			}
 			if process := usedOutside(d); process != "" {
-				out.UsedOutside = append(out.UsedOutside, wire.OutsideUse{DeviceID: d.ID, Process: process})
+				out.UsedOutside = append(out.UsedOutside, wire.OutsideUse{DeviceID: d.ID, Process: process, Full: v.IsFull(d)})
 			}
 		}
 	}

@@ -125,6 +125,7 @@ type psBody struct {
 	started  map[uint64][]*model.Job // the members with devices, by array
 	queue    abridger
 	forecast *fsm.Forecast // nil until a row needs it
+	limits   limitWaits
 }
 
 // rowsInPart is the number of rows that are encoded at once. Brief ones have about 100 bytes.
@@ -167,7 +168,7 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	default:
 		row = new(b.queue.wireJob(j)).Row(detail)
 	}
-	row.QueuePlace = at.Place
+	row.QueuePlace, row.AtMax = at.Place, at.Position > 0 && b.limits.includes(b.v, j)
 	if at.Position > 0 && at.Position <= fsm.MaxForecast || len(j.Claim) > 0 {
 		if b.forecast == nil {
 			b.forecast = b.v.forecasts.of(b.v)

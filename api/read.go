@@ -292,7 +292,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 	return out, nil
 }
 
-func (v *view) listDevices(r *http.Request, _ Identity) (any, error) {
+func (v *view) listDevices(r *http.Request, who Identity) (any, error) {
 	query := queryOf(r)
 	q := wire.DeviceQuery{
 		Slots: query.bool("slots", false), Prefix: query.Get("prefix"), Use: wire.DeviceUse(strings.ToLower(query.Get("use"))),
@@ -315,6 +315,7 @@ func (v *view) listDevices(r *http.Request, _ Identity) (any, error) {
 			continue
 		}
 		if one := v.deviceView(d); q.Selects(&one) {
+			one.Foreign = v.isForeign(d.Host, who)
 			out = append(out, one)
 		}
 		if len(out) == q.Limit {
@@ -452,6 +453,7 @@ func (v *view) describe(r *http.Request, who Identity) (any, error) {
 		return nil, err
 	}
 	about := v.deviceView(device)
+	about.Foreign = v.isForeign(device.Host, who)
 	jobs := v.Jobs(fsm.JobFilter{Limit: recentJobs + 1, Device: id})
 	out := wire.Describe{
 		DeviceView:      about,

@@ -229,6 +229,7 @@ var statuses = map[command.Code]int{
 	command.InvalidJoinCode: http.StatusUnauthorized,
 	wire.CodeForbidden:      http.StatusForbidden,
 	command.NotJobOwner:     http.StatusForbidden,
+	command.AboveMax:        http.StatusForbidden,
 	command.HostOfGroup:     http.StatusForbidden,
 	wire.CodeNotFound:       http.StatusNotFound,
 	command.DeviceNotFound:  http.StatusNotFound,

@@ -128,7 +128,7 @@ func (s *server) jobRoutes() []route {
 			pattern: "POST /v1/jobs/{id}/extend", role: model.RoleClient, write: change(s.extend),
 			summary: "Increase the maximum runtime of a job, up to the limit of its device.",
 			request: wire.ExtendRequest{}, response: wire.Job{},
-			codes: ownedCodes(command.NotExtendable, command.RuntimeAboveLimit),
+			codes: ownedCodes(command.NotExtendable, command.RuntimeAboveLimit, command.HostOfGroup, command.AboveMax),
 		}, {
 			pattern: "POST /v1/jobs/{id}/files", role: model.RoleClient, write: change(s.files),
 			summary: "Report that the files of a job that was submitted with files are complete on its host, so that it starts.",
@@ -259,7 +259,7 @@ func (s *server) fleetRoutes() []route {
 				{"no_gpu", "it runs in a slot without a GPU; the selector is then optional", false},
 				{"memory_bytes", "memory that its host must have", uint64(0)},
 				{"cpus", "number of CPUs that its host must have", 0},
-				{"submitter", "its submitter, for the quota; tokens with a name ignore it", ""},
+				{"submitter", "its submitter, for the quota and the hard limit; tokens with a name ignore it", ""},
 				{"priority", "its priority, -10 to 10 (default 0)", 0},
 				{"after", "jobs and arrays that must succeed before it starts, separated by commas", ""},
 				{"after_any", "jobs and arrays that must end before it starts, separated by commas", ""},
@@ -458,7 +458,7 @@ func (s *server) edgeRoutes() []route {
 // enqueueCodes are the codes with which the lease table rejects a job.
 func enqueueCodes(more command.Code) []command.Code {
 	return []command.Code{more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
-		command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
+		command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors, command.HostOfGroup, command.AboveMax,
 		command.NotFound, command.NotJobOwner, command.HoldEnded, command.HoldWaiting, command.HoldFull,
 		command.HostSilent, command.NoHost, command.CopiesFull, command.NoResults, command.SourceGone, command.LimitExceeded, command.FeatureRefused,
 		wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady}

@@ -39,7 +39,7 @@ const (
 )
 
 // status reports the condition of the cluster. Every controller can respond, also without a leader.
-func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) error {
+func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) error {
 	ctx, cancel := context.WithTimeout(r.Context(), statusWithin)
 	defer cancel()
 	// A controller without power uses up all of its time, and the leader must still be asked then.
@@ -87,7 +87,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	out.Problems = append(out.Problems, v.versionProblems(peers)...)
 	out.Problems = append(out.Problems, v.heldLevelProblem(peers)...)
 	out.Problems = append(out.Problems, v.restoreProblem()...)
-	v.countDevices(&out)
+	v.countDevices(&out, who)
 	out.Services = v.countServices()
 	out.Ended, out.Changes = v.endedSince(recentHistory), v.changesSince(s.backend.Events(), v.now.Add(-recentHistory))
 	if out.Health == "" {
@@ -289,26 +289,37 @@ func returnNote(devices int) string {
 	return "; it returns by itself when the cause is gone"
 }
 
-// outsideProblems lists the devices without a job that processes outside rc use, one problem for each host.
+// outsideProblems lists the devices without a job that processes outside rc use, for each host the full ones
+// and then the others.
 func (v *view) outsideProblems() (out []wire.Problem) {
 	for _, a := range v.Agents() {
-		var ids, processes []string
-		for _, d := range v.DevicesOn(a.Host) {
-			if process := usedOutside(d); process != "" && d.Free() {
-				ids = append(ids, d.ID)
-				if len(processes) < maxNamed && !slices.Contains(processes, process) {
-					processes = append(processes, process)
-				}
-			}
-		}
-		if ids != nil {
-			out = append(out, wire.Problem{
-				Code: wire.ProblemUsedOutside, Command: "rc describe " + ids[0], Devices: ids,
-				Message: areNamed(ids) + " used outside rc by " + strings.Join(processes, ", "),
-			})
-		}
+		out = append(out, v.outsideProblem(a.Host, true)...)
+		out = append(out, v.outsideProblem(a.Host, false)...)
 	}
 	return out
+}
+
+func (v *view) outsideProblem(host string, full bool) []wire.Problem {
+	var ids, processes []string
+	for _, d := range v.DevicesOn(host) {
+		if process := usedOutside(d); process != "" && d.Free() && v.IsFull(d) == full {
+			ids = append(ids, d.ID)
+			if len(processes) < maxNamed && !slices.Contains(processes, process) {
+				processes = append(processes, process)
+			}
+		}
+	}
+	if ids == nil {
+		return nil
+	}
+	text := areNamed(ids)
+	if full {
+		text += " full:"
+	}
+	return []wire.Problem{{
+		Code: wire.ProblemUsedOutside, Command: "rc describe " + ids[0], Devices: ids,
+		Message: text + " used outside rc by " + strings.Join(processes, ", "),
+	}}
 }
 
 // slotsProblem reports the full slots for which jobs wait. The counts of devices omit slots.
@@ -411,7 +422,10 @@ func firstNamed(names []string) string {
 
 // CountDevices counts the devices by what a job can expect of them.
 func CountDevices(table *fsm.View) (n wire.DeviceCounts) {
-	v := &view{View: table}
+	return (&view{View: table}).deviceCounts(Identity{Role: model.RoleViewer})
+}
+
+func (v *view) deviceCounts(who Identity) (n wire.DeviceCounts) {
 	for _, d := range v.Devices() {
 		n.Total++
 		switch {
@@ -432,8 +446,14 @@ func CountDevices(table *fsm.View) (n wire.DeviceCounts) {
 			n.Claimed++
 		case usedOutside(d) != "":
 			n.UsedOutside++
+			if v.IsFull(d) {
+				n.Full++
+			}
 		default:
 			n.Free++
+			if v.isForeign(d.Host, who) {
+				n.Foreign++
+			}
 		}
 	}
 	return n
@@ -444,13 +464,16 @@ func outOfService(d *model.Device) bool {
 }
 
 // countDevices counts the devices, and finds when the next one becomes free.
-func (v *view) countDevices(out *wire.Status) {
-	out.Devices = CountDevices(v.View)
+func (v *view) countDevices(out *wire.Status, who Identity) {
+	out.Devices = v.deviceCounts(who)
 	uptime := v.UptimeMS() + max(v.now.UnixMilli()-v.NowMS(), 0)
 	var next *model.Device
 	var nextMS int64
 	for _, d := range v.Devices() {
 		if outOfService(d) || d.Lease == 0 || d.Drain != nil || d.ClaimedBy != 0 {
+			continue
+		}
+		if v.IsFull(d) || v.isForeign(d.Host, who) {
 			continue
 		}
 		if freeMS := v.ExpectedFreeMS(d, uptime); freeMS != 0 && (next == nil || freeMS < nextMS) {

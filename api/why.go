@@ -136,6 +136,12 @@ func (v *view) deviceSentence(device *model.Device) string {
 	if d.UsedOutside != "" {
 		text += "; it is used outside rc by " + d.UsedOutside
 	}
+	if d.Full {
+		text += ", and is full, so only a job that names it gets it"
+	}
+	if d.Group != "" {
+		text += "; its host belongs to group " + d.Group
+	}
 	if d.JobID != "" {
 		text += "; " + d.JobID + " of " + d.Holder + " holds it"
 	}

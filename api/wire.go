@@ -243,6 +243,11 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 	if r := v.Reservation(); r != nil && !r.Tentative && slices.Contains(r.Devices, d.ID) {
 		out.ReservedFor = model.JobID(r.Job)
 	}
+	for _, r := range v.FurtherReservations() {
+		if slices.Contains(r.Devices, d.ID) {
+			out.ReservedFor = model.JobID(r.Job)
+		}
+	}
 	if d.ClaimedBy != 0 {
 		out.ClaimedFor = model.JobID(d.ClaimedBy)
 	}
@@ -251,7 +256,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		out.QuarantineReason = cmp.Or(d.Detail, out.QuarantineCategory)
 		out.ReturnsByItself = v.returnsByItself(d)
 	}
-	out.UsedOutside = usedOutside(d)
+	out.UsedOutside, out.Full, out.Group = usedOutside(d), v.IsFull(d), v.groupName(d.Host)
 	if labels := out.Device.Labels; len(labels) > 0 {
 		oldest := slices.MinFunc(labels, func(a, b wire.Label) int { return a.UpdatedAt.Compare(b.UpdatedAt) })
 		age := v.seconds(oldest.UpdatedAt)
@@ -282,6 +287,9 @@ func (v *view) returnsByItself(d *model.Device) bool {
 // usedOutside returns the process that uses a device without a lease, or "".
 func usedOutside(d *model.Device) string {
 	process, _ := d.Label(model.UsedOutsideLabel)
+	if process == "" && d.Full() {
+		process, _ = d.Label(model.FullLabel)
+	}
 	return process
 }
 

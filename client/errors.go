@@ -33,8 +33,8 @@ var (
 	// ErrNotFound: no such job, device or controller.
 	ErrNotFound = errors.New("not found")
 
-	// ErrForbidden: the token is missing, unknown or has the wrong role, or the job belongs to
-	// another submitter.
+	// ErrForbidden: the token is missing, unknown or has the wrong role, the job belongs to
+	// another submitter, or a group or a hard limit forbids it.
 	ErrForbidden = errors.New("not allowed")
 
 	// ErrUnreachable: no controller responded. OutageError.Unknown reports whether a change may

@@ -35,6 +35,7 @@ var (
 var (
 	metricDevices     = metrics.Gauge("rc_devices", "Devices by what a new job can expect of them.", "state")
 	metricPreemptible = metrics.Gauge("rc_devices_preemptible", "Busy devices whose job is preemptible.")
+	metricFull        = metrics.Gauge("rc_devices_full", "Devices that are used outside rc and full, so that jobs wait instead of getting them.")
 	metricJobs        = metrics.Gauge("rc_jobs", "Jobs that have not ended.", "state")
 	metricSurvives    = metrics.Gauge("rc_survives_rack_loss", "1 if the cluster survives the loss of any one rack now, 0 if not; absent if that is not known.")
 	metricLeases      = metrics.Gauge("rc_leases", "Live leases.")
@@ -143,6 +144,7 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricDevices, float64(devices.UsedOutside), "used_outside")
 	emit(metricDevices, float64(devices.Claimed), "claimed")
 	emit(metricPreemptible, float64(devices.Preemptible))
+	emit(metricFull, float64(devices.Full))
 	emit(metricDevices, float64(devices.Drained), "drained")
 	emit(metricDevices, float64(devices.OutOfService), "out_of_service")
 	emit(metricJobs, float64(counts.Queued), "queued")

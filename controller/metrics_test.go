@@ -140,7 +140,7 @@ func TestMetricsShowBackgroundWorkAndCountNoReturnAsAnEnd(t *testing.T) {
 	submit(client.SubmitOptions{DeviceID: "box:gpu0", Preemptible: true})
 	c.waitRunning(1)
 	submit(client.SubmitOptions{DeviceID: "box:gpu0,box:gpu1"})
-	want("rc_devices_preemptible 1", `rc_devices{state="claimed"} 1`, `rc_devices{state="free"} 0`, "rc_queue_wait_seconds_count 0")
+	want("rc_devices_preemptible 1", "rc_devices_full 0", `rc_devices{state="claimed"} 1`, `rc_devices{state="free"} 0`, "rc_queue_wait_seconds_count 0")
 
 	if _, err := c.rc.SetSettings(t.Context(), map[string]any{"preempt_after_ms": 0}); err != nil {
 		t.Fatal(err)

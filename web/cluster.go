@@ -26,6 +26,7 @@ type clusterPage struct {
 	Racks     bool        // a controller has a rack; Members is grouped by them
 	Hosts     []wire.Host // first those that are not ready
 	MoreHosts int
+	Groups    []wire.Group
 	Log       []logLine // newest first
 	Gaps      []wire.LogGap
 	Kind      string
@@ -77,11 +78,15 @@ func (v *visit) cluster() (any, error) {
 			return nil
 		},
 		into(v, &p.Hosts, v.Hosts),
+		into(v, &p.Groups, v.Groups),
 	)
 	p.addMembers(peers, builds)
 	p.addLog(log, before, q)
 	return p, nil
 }
+
+// Joined reports whether a host of a group is in the cluster, and so has a page.
+func (clusterPage) Joined(g wire.Group, host string) bool { return !slices.Contains(g.NotJoined, host) }
 
 // addMembers adds the controllers, and selects the hosts.
 func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string) {

@@ -33,6 +33,7 @@ type devicesPage struct {
 	Racks       []rackGroup
 	HasRacks    bool
 	Free, Total int
+	Foreign     int // those of Free on the hosts of other groups
 	Text        string
 	OnlyFree    bool
 	MayHold     bool
@@ -64,7 +65,10 @@ func (v *visit) devices() (any, error) {
 			if free {
 				p.Free++
 			}
-			if (free || !p.OnlyFree) && matches(&d, p.Text) {
+			if free && d.Foreign {
+				p.Foreign++
+			}
+			if (free && !d.Foreign || !p.OnlyFree) && matches(&d, p.Text) {
 				h.Devices = append(h.Devices, d)
 			}
 		}
@@ -82,11 +86,11 @@ func (v *visit) devices() (any, error) {
 }
 
 func isFree(d *wire.DeviceView) bool {
-	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && d.ClaimedFor == "" && !d.AwaitsRanks
+	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && d.ClaimedFor == "" && !d.AwaitsRanks && !d.Full
 }
 
 func matches(d *wire.DeviceView, text string) bool {
-	words := []string{d.Device.ID, d.Holder, d.JobID, d.Kind, d.Reason, d.QuarantineReason}
+	words := []string{d.Device.ID, d.Holder, d.JobID, d.Kind, d.Reason, d.QuarantineReason, d.Group}
 	for _, l := range d.Device.Labels {
 		words = append(words, l.Key+"="+l.Value)
 	}
@@ -153,7 +157,7 @@ func (v *visit) device() (any, error) {
 			}
 		}
 	}
-	p.Free, p.Device.Labels = isFree(&p.DeviceView), p.Labels
+	p.Free, p.Device.Labels = isFree(&p.DeviceView) && !p.Foreign, p.Labels
 	only := []wire.DeviceView{p.DeviceView}
 	p.Groups = v.activityOf(only, timeline).groupsOf(only, v.now())
 	if timeline, err = v.Timeline(v.ctx, "24h", id); err != nil {

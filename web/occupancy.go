@@ -33,6 +33,7 @@ const (
 	deviceSilent     deviceState = "no contact"
 	deviceDrained    deviceState = "drained"
 	deviceOutside    deviceState = "used outside rc"
+	deviceFull       deviceState = "full"
 )
 
 func stateOfDevice(d *wire.DeviceView) deviceState {
@@ -51,6 +52,8 @@ func stateOfDevice(d *wire.DeviceView) deviceState {
 		return deviceDrained
 	case d.ClaimedFor != "" || d.AwaitsRanks:
 		return deviceClaimed
+	case d.Full:
+		return deviceFull
 	case d.UsedOutside != "":
 		return deviceOutside
 	}
@@ -91,6 +94,10 @@ func occupancyOf(d *wire.DeviceView) occupancy {
 		o.Cause = d.QuarantineReason
 	case o.State == deviceOutside:
 		o.Process = d.UsedOutside
+	case o.State == deviceFull:
+		o.Cause = "used outside rc by " + d.UsedOutside
+	case o.State == deviceFree && d.Foreign:
+		o.Cause = "for members of group " + d.Group
 	case o.State == deviceFree && d.Suspect != "":
 		o.Cause = "used only if no other device is free: " + d.Suspect
 	}

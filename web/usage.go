@@ -15,6 +15,9 @@ type userPage struct {
 	Jobs  []jobRow
 	Quota *int64
 	InUse int64
+	// Max is the hard limit, or nil, and Counted the devices that count for it.
+	Max     *int64
+	Counted int64
 }
 
 func (v *visit) user() (any, error) {
@@ -42,6 +45,12 @@ func (v *visit) user() (any, error) {
 	for _, q := range quotas {
 		if q.Devices != nil && (q.User == name || q.User == "*" && p.Quota == nil) {
 			p.Quota = q.Devices
+		}
+		if q.Max != nil && (q.User == name || q.User == "*" && p.Max == nil) {
+			p.Max = q.Max
+		}
+		if q.User == name && q.Counted != nil {
+			p.Counted = *q.Counted
 		}
 		if q.User == name {
 			p.InUse = q.InUse

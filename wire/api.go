@@ -254,6 +254,12 @@ type DeviceView struct {
 	// UsedOutside is the process that uses the GPU without a lease. The state does not change, and the
 	// device is used only if no other is free.
 	UsedOutside string `json:"used_outside,omitempty"`
+	// Full: processes outside rc hold more than half of its memory, so only a job that names it gets it. The
+	// state does not change, and UsedOutside is set.
+	Full  bool   `json:"full,omitempty"`
+	Group string `json:"group,omitempty"` // that owns its host
+	// Foreign: the caller can submit jobs, but is no member of Group. GET /v1/state does not set it.
+	Foreign bool `json:"foreign,omitempty"`
 }
 
 // Drain describes the drain of a host. No new jobs are placed on the host.
@@ -739,39 +745,4 @@ type WaitDevice struct {
 	// PastLimit: the job has exceeded its limit but not ended yet.
 	LatestEnd *time.Time `json:"latest_end,omitempty"`
 	PastLimit bool       `json:"past_limit,omitempty"`
-}
-
-// Explain is the response to GET /v1/explain.
-type Explain struct {
-	Selector   string   `json:"selector"`
-	Matching   []string `json:"matching"`
-	Free       []string `json:"free"`
-	QueueDepth int      `json:"queue_depth"`
-
-	JobID             string `json:"job_id,omitempty"`    // the queued job in the request, if any
-	DeviceID          string `json:"device_id,omitempty"` // the device that the job is pinned to
-	MaxRuntimeSeconds int64  `json:"max_runtime_seconds,omitempty"`
-	// Tolerating lists the matching devices that allow the runtime.
-	Tolerating []string `json:"tolerating"`
-	// Devices lists the matching devices in the order in which they become available; MoreDevices
-	// counts the others.
-	Devices       []ExplainedDevice `json:"devices"`
-	MoreDevices   int               `json:"more_devices,omitempty"`
-	Reasons       []WaitReason      `json:"reasons,omitempty"` // empty: the job would start at once
-	ExpectedStart ExpectedStart     `json:"expected_start"`
-	// Advice lists at most two other options with which the job would start much sooner, if it was requested.
-	Advice []Advice `json:"advice,omitempty"`
-}
-
-// ExplainedDevice is a matching device with its runtime limit.
-type ExplainedDevice struct {
-	WaitDevice
-	CeilingSeconds int64 `json:"ceiling_seconds,omitempty"`
-	Tolerates      bool  `json:"tolerates"`
-	// Preemptible: its job is stopped when an ordinary job needs the device.
-	Preemptible bool `json:"preemptible,omitempty"`
-	// ClaimedFor is the queued job that gets the device next.
-	ClaimedFor string `json:"claimed_for,omitempty"`
-	// UsedOutside is the process that uses the GPU without a lease.
-	UsedOutside string `json:"used_outside,omitempty"`
 }

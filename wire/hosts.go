@@ -5,7 +5,8 @@ import "time"
 // Host is a device host, an element of the response to GET /v1/hosts.
 type Host struct {
 	Name          string    `json:"name"`
-	Rack          string    `json:"rack,omitempty"` // the label rack of its devices
+	Rack          string    `json:"rack,omitempty"`  // the label rack of its devices
+	Group         string    `json:"group,omitempty"` // that owns it; omitted for a common host
 	State         HostState `json:"state"`
 	Version       string    `json:"version"` // of its agent; "" if the host has no device or an older agent
 	LastContactAt time.Time `json:"last_contact_at"`
@@ -34,7 +35,8 @@ type Host struct {
 // OutsideUse is the use of a GPU by a process without a lease.
 type OutsideUse struct {
 	DeviceID string `json:"device_id"`
-	Process  string `json:"process"` // such as "python (pid 4711)"
+	Process  string `json:"process"`        // such as "python (pid 4711)"
+	Full     bool   `json:"full,omitempty"` // as in DeviceView
 }
 
 // HostState is the state of a device host.

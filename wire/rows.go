@@ -43,6 +43,9 @@ type JobRow struct {
 	Gates     []string   `json:"gates,omitempty"`
 	After     []string   `json:"after,omitempty"` // After and AfterAny of a job at a gate
 
+	// AtMax: the job waits for the hard limit of its submitter. In a long queue, only the reasons of the job may show that.
+	AtMax bool `json:"at_max,omitempty"`
+
 	Preemptible bool        `json:"preemptible,omitempty"`
 	Preemption  *Preemption `json:"preemption,omitempty"`
 	Preemptions int         `json:"preemptions,omitempty"`
@@ -153,7 +156,7 @@ func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	row := JobRow{
 		ID: a.ID, Submitter: a.Submitter, Command: a.Command, Name: a.Name, Array: a,
 		QueuePlace: first.QueuePlace, ExpectedStart: first.ExpectedStart, Gates: first.Gates, After: first.After,
-		Preemptible: first.Preemptible,
+		Preemptible: first.Preemptible, AtMax: first.AtMax,
 	}
 	if a.State != ArrayQueued {
 		row.State = string(a.State)

@@ -119,9 +119,13 @@ type DeviceCounts struct {
 	UsedOutside int `json:"used_outside,omitempty"`
 	Preemptible int `json:"preemptible,omitempty"` // busy, with a preemptible job
 	Claimed     int `json:"claimed,omitempty"`     // would be free, but are kept for a job that waits for others
+	// Full are those of UsedOutside that only a job that names them gets.
+	Full int `json:"full,omitempty"`
+	// Foreign are those of Free whose hosts belong to a group of which the caller is no member.
+	Foreign int `json:"foreign,omitempty"`
 }
 
-// NextFree is the busy device that becomes free first.
+// NextFree is the busy device that becomes free first, unless it is foreign to the caller.
 type NextFree struct {
 	DeviceID string    `json:"device_id"`
 	By       time.Time `json:"by"` // the latest time

@@ -152,8 +152,13 @@ func (v *whoamiCmd) Run(a *app, c *client.Client) error {
 		return v.printToken(a)
 	}
 	submitter := human.FirstOf(who.Name, a.conf.Submitter)
-	return v.show(a.stdout, map[string]string{"role": who.Role, "submitter": submitter}, submitter, func() error {
-		return table.PrintDetails(a.stdout, [][2]string{{"role", who.Role}, {"submitter", submitter}})
+	shown := map[string]any{"role": who.Role, "submitter": submitter}
+	groups := a.groupsOf(c, who)
+	if len(groups) > 0 {
+		shown["groups"] = groups
+	}
+	return v.show(a.stdout, shown, submitter, func() error {
+		return table.PrintDetails(a.stdout, [][2]string{{"role", who.Role}, {"submitter", submitter}, {"groups", strings.Join(groups, ", ")}})
 	})
 }
 

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -97,4 +100,23 @@ func (v *groupRmCmd) Run(a *app, c *client.Client) error {
 		return a.done("removed group %s", v.Group)
 	}
 	return a.done("removed group %s; its hosts are now common, so all users can use them: %s", v.Group, strings.Join(removed.Hosts, ", "))
+}
+
+// groupsWithin limits the wait for the groups in rc whoami, which also works without a leader.
+const groupsWithin = 2 * time.Second
+
+// groupsOf returns the names of the groups of a person, or nil if they cannot be read.
+func (a *app) groupsOf(c *client.Client, who *wire.Whoami) (names []string) {
+	if who.Name == "" || who.Role != model.RoleClient.String() && who.Role != model.RoleAdmin.String() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(a.ctx, groupsWithin)
+	defer cancel()
+	groups, _ := c.Groups(ctx)
+	for _, g := range groups {
+		if slices.Contains(g.Members, who.Name) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
 }

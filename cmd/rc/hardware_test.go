@@ -126,6 +126,24 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 	wantTexts(t, agent, []string{"0 of 1 free, 1 used outside rc", outsider}, "free:")
 }
 
+func TestAFullGPUIsShownWithItsProcessAndItsGroup(t *testing.T) {
+	d := wire.DeviceView{Device: wire.Device{ID: "box:gpu0", State: "ready"}, UsedOutside: outsider, Full: true, Group: "vision"}
+	hosts := []wire.Host{{Name: "box", Group: d.Group, State: wire.HostReady, UsedOutside: []wire.OutsideUse{{DeviceID: d.Device.ID, Process: outsider, Full: true}}}}
+	for _, show := range []func(io.Writer) error{
+		func(w io.Writer) error { return describe.DeviceListing.Table(w, []wire.DeviceView{d}, false) },
+		func(w io.Writer) error {
+			return describe.PrintDevice(w, &wire.Describe{DeviceView: d}, time.Now(), false)
+		},
+		func(w io.Writer) error { return describe.HostListing(time.Now(), hosts).Table(w, hosts, false) },
+	} {
+		wantTexts(t, shownAs(t, false, show), []string{"full", outsider, d.Group}, "no other device is free")
+	}
+	e := &wire.Explain{Matching: []string{"box:gpu0", "far:gpu0"}, Full: []string{"box:gpu0"}, Foreign: []string{"far:gpu0"}}
+	wantTexts(t, shownAs(t, false, func(w io.Writer) error { return describe.PrintExplanation(w, e) }), []string{"0/2; 1 full; 1 on hosts of other groups"})
+	status := &wire.Status{Devices: wire.DeviceCounts{Total: 5, Free: 2, Foreign: 2, UsedOutside: 3, Full: 1}, NextFree: &wire.NextFree{DeviceID: "far:gpu0"}}
+	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"2 of 5 free (2 on hosts of other groups), 1 full, 2 used outside rc", "far:gpu0"})
+}
+
 func TestADeviceThatReturnsByItselfNeedsNoClear(t *testing.T) {
 	d := wire.Describe{DeviceView: wire.DeviceView{Device: wire.Device{ID: "box:gpu0", State: "unhealthy"}, QuarantineCategory: "fault", QuarantineReason: "in use", ReturnsByItself: true}}
 	wantTexts(t, shownAs(t, true, func(w io.Writer) error { return describe.PrintDevice(w, &d, time.Now(), false) }), []string{"returns by itself"}, "rc clear")

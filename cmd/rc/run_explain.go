@@ -67,6 +67,12 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	for _, id := range describe.FreeButUsedOutside(e) {
 		states[id] = "used outside rc"
 	}
+	for _, id := range e.Full {
+		states[id] = "full"
+	}
+	for _, id := range e.Foreign {
+		states[id] = "of another group"
+	}
 	fmt.Fprintf(r.app.stdout, "selector: %s\nmatching (%d):\n", human.FirstOf(e.Selector, "any slot"), len(e.Matching))
 	state := func(i int) string { return human.FirstOf(states[e.Matching[i]], "busy") }
 	if term.OnTerminal(r.app.stdout) {

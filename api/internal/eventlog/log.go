@@ -534,6 +534,8 @@ func (r *Record) OfDevices() bool {
 	switch r.Kind {
 	case command.EventJobPlaced, command.EventLeaseEnded, command.EventAgentRegistered, command.EventResults: // a drain shows uploads
 		return true
+	case command.EventSettings: // groups, and which GPUs count as full
+		return true
 	}
 	return eventKinds[r.Kind].topic == wire.EventDevices
 }

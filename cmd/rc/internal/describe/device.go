@@ -35,7 +35,18 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		_, _ = fmt.Fprintf(w, "suspect: %s\nused only if no other device is free, and for 5 minutes not by the user whose job has failed, until a job succeeds; to reset: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
 	}
 	if d.UsedOutside != "" {
-		_, _ = fmt.Fprintf(w, "%s\nit gets a job only if no other device is free\n", human.Clean(OutsideNote(d.UsedOutside, human.Whole)))
+		rule := "it gets a job only if no other device is free"
+		if d.Full {
+			rule = "over half of its memory is in use, so it gets only jobs that name it with -d"
+		}
+		_, _ = fmt.Fprintf(w, "%s\n%s\n", human.Clean(OutsideNote(d.UsedOutside, human.Whole)), rule)
+	}
+	if d.Group != "" {
+		others := ""
+		if d.Foreign {
+			others = " (you are no member)"
+		}
+		_, _ = fmt.Fprintf(w, "its host belongs to group %s%s; see: rc group\n", human.Clean(d.Group), others)
 	}
 	if d.Account == string(model.AccountShared) {
 		_, _ = fmt.Fprintln(w, "its jobs share one account, and can read each other's variables and files")

@@ -36,6 +36,7 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Whole)) }},
 		{Heading: "MODEL", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceModel},
 		{Heading: "VRAM", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceMemory},
+		{Heading: "GROUP", In: table.AllTables, OmitEmpty: true, Cell: func(d wire.DeviceView) string { return d.Group }},
 		{Heading: "HOLDER", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, human.Brief(d.Reason)) }},
 		{Heading: "HOLDER", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, d.Reason) }},
 		{Heading: "ELAPSED", In: table.AllTables, Cell: func(d wire.DeviceView) string { return elapsed(d) }},
@@ -47,7 +48,16 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 }
 
 // deviceState returns the state of a device for people, to whom "ready" means free.
-func deviceState(d wire.DeviceView) string { return claimedState(d.Device.State, d.ClaimedFor) }
+func deviceState(d wire.DeviceView) string {
+	state := claimedState(d.Device.State, d.ClaimedFor)
+	if d.Full && state == model.DeviceReady.String() {
+		return stateFull
+	}
+	return state
+}
+
+// stateFull replaces the state ready of a full GPU.
+const stateFull = "full"
 
 func claimedState(state, claimedFor string) string {
 	if claimedFor != "" && state == model.DeviceReady.String() {

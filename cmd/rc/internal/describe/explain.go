@@ -19,6 +19,12 @@ func PrintExplanation(w io.Writer, e *wire.Explain) error {
 	if outside > 0 {
 		free += fmt.Sprintf(", and %d used outside rc", outside)
 	}
+	if len(e.Full) > 0 {
+		free += fmt.Sprintf("; %d full", len(e.Full))
+	}
+	if len(e.Foreign) > 0 {
+		free += fmt.Sprintf("; %d on hosts of other groups", len(e.Foreign))
+	}
 	if _, err := fmt.Fprintf(w, "free: %s\nqueue depth: %d\n", free, e.QueueDepth); err != nil || e.Tolerating == nil {
 		return err // from a controller of the ancestor
 	}

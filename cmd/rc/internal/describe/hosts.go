@@ -31,8 +31,10 @@ func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
 		if offset := time.Duration(h.ClockMS) * time.Millisecond; offset.Abs() >= clockShown {
 			notes = append(notes, fmt.Sprintf("clock %+.1f s", offset.Seconds()))
 		}
-		if len(h.UsedOutside) > 0 {
-			notes = append(notes, outsideOfHost(h.UsedOutside, show))
+		for _, full := range []bool{true, false} {
+			if note := outsideOfHost(h.UsedOutside, full, show); note != "" {
+				notes = append(notes, note)
+			}
 		}
 		return strings.Join(notes, ", ")
 	}
@@ -51,6 +53,7 @@ func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
 		State: func(h wire.Host) string { return string(h.State) },
 		Columns: []table.Column[wire.Host]{
 			{Heading: "HOST", In: table.AllTables, Cell: func(h wire.Host) string { return h.Name }},
+			{Heading: "GROUP", In: table.AllTables, OmitEmpty: true, Cell: func(h wire.Host) string { return h.Group }},
 			{Heading: "STATE", In: table.NarrowOnly, Cell: func(h wire.Host) string { return state(h, human.Brief) }},
 			{Heading: "STATE", In: table.WideOnly, Cell: func(h wire.Host) string { return state(h, human.Whole) }},
 			{Heading: "LAST CONTACT", In: table.AllTables, Cell: func(h wire.Host) string { return human.Ago(&h.LastContactAt, now) }},
@@ -88,14 +91,25 @@ func sharesText(h wire.Host) string {
 	return h.Shares
 }
 
-// outsideOfHost describes the devices of a host that processes without a lease use; show is brief or whole.
-func outsideOfHost(uses []wire.OutsideUse, show func(string) string) string {
+// outsideOfHost describes the full or the other devices of a host that processes without a lease use, or returns "";
+// show is brief or whole.
+func outsideOfHost(uses []wire.OutsideUse, full bool, show func(string) string) string {
 	var names, processes []string
 	for _, use := range uses {
+		if use.Full != full {
+			continue
+		}
 		_, name := model.SplitDeviceID(use.DeviceID)
 		if names = append(names, name); !slices.Contains(processes, use.Process) {
 			processes = append(processes, use.Process)
 		}
 	}
-	return textfmt.DeviceRanges(names) + " " + OutsideNote(strings.Join(processes, ", "), show)
+	if names == nil {
+		return ""
+	}
+	text := textfmt.DeviceRanges(names)
+	if full {
+		text += " " + stateFull + ":"
+	}
+	return text + " " + OutsideNote(strings.Join(processes, ", "), show)
 }

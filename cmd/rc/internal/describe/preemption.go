@@ -52,6 +52,9 @@ func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	case r.Preemptible:
 		notes = append(notes, preemptible)
 	}
+	if r.AtMax {
+		notes = append(notes, "at hard limit")
+	}
 	if r.BoundTo != "" {
 		notes = append(notes, "bound to "+r.BoundTo)
 	} else if r.FetchFrom != "" {

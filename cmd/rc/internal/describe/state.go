@@ -235,8 +235,14 @@ func WhyItWaits(reasons []wire.WaitReason) string {
 		} else if r.Code == wire.WaitBehind {
 			text += fmt.Sprintf(", and %d jobs are ahead", r.JobsAhead)
 		}
-		if slices.Contains([]string{wire.WaitHostOutdated, wire.WaitBound, wire.WaitHostUnable}, r.Code) {
+		if slices.Contains([]string{wire.WaitHostOutdated, wire.WaitBound, wire.WaitHostUnable, wire.WaitLimit}, r.Code) {
 			text += ", and " + strings.TrimSuffix(human.Clean(r.Message), ".")
+		}
+		if r.Code == wire.WaitGroup && reasons[0].Code != wire.WaitLimit {
+			text += ", and other hosts belong to groups (rc group)"
+		}
+		if r.Code == wire.WaitDeviceBusy && reasons[0].Code == wire.WaitDeviceFull {
+			text += "; the others are busy"
 		}
 		if len(r.Devices) > 0 && r.Devices[0].Suspect != "" {
 			text += fmt.Sprintf(", and %s is not used because it is suspect (rc describe %[1]s)", r.Devices[0].DeviceID)

@@ -29,6 +29,9 @@ func ClusterLine(s *wire.Status) string {
 func DeviceLine(s *wire.Status, now time.Time) string {
 	d := s.Devices
 	text := fmt.Sprintf("%d of %d free", d.Free, d.Total)
+	if d.Foreign > 0 {
+		text += fmt.Sprintf(" (%d on hosts of other groups)", d.Foreign)
+	}
 	inUse := "in use"
 	if d.Idle > 0 {
 		inUse += fmt.Sprintf(" (%d idle)", d.Idle)
@@ -39,7 +42,7 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 	for _, other := range []struct {
 		n    int
 		text string
-	}{{d.Busy, inUse}, {d.Claimed, "claimed"}, {d.UsedOutside, "used outside rc"}, {d.Drained, "drained"}, {d.OutOfService, "out of service"}} {
+	}{{d.Busy, inUse}, {d.Claimed, "claimed"}, {d.Full, stateFull}, {d.UsedOutside - d.Full, "used outside rc"}, {d.Drained, "drained"}, {d.OutOfService, "out of service"}} {
 		if other.n > 0 {
 			text += fmt.Sprintf(", %d %s", other.n, other.text)
 		}
@@ -47,7 +50,7 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 	if s.Queued > 0 {
 		text += fmt.Sprintf("; %s in the queue", textfmt.Count(s.Queued, "job"))
 	}
-	if next := s.NextFree; next != nil && d.Free == 0 {
+	if next := s.NextFree; next != nil && d.Free == d.Foreign {
 		text += fmt.Sprintf("; %s is free %s at the latest", next.DeviceID, AtTheLatest(next.By, now))
 	}
 	return text

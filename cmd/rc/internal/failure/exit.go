@@ -35,7 +35,7 @@ var ExitCodes = []struct {
 	{ExitNotFound, "not found: no such job, device, controller, context or setting; no source for `cp`; no device matches the selector; the hold has ended"},
 	{ExitUnreachable, "no controller responds, or the cluster has no leader; the message states whether a change may have taken effect"},
 	{exitBusy, "busy: with `--no-wait`, no device is free or the hold is still queued; or the queue is full"},
-	{exitForbidden, "not allowed: the token is unknown or has the wrong role, or the job belongs to another submitter"},
+	{exitForbidden, "not allowed: the token is unknown or has the wrong role, the job belongs to another submitter, the hosts belong to another group, or the job is larger than your hard limit"},
 	{ExitDeadline, "timeout: the time of `--timeout` has passed; `cp`: no data was transferred for that time (default 5m)"},
 	{ExitFailed, "any other error, for example a device in the wrong state; or output is missing: stdout is full or closed, or part of the job's output no longer exists"},
 	{exitNotStarted, "the program of the job could not be started (no permission, no such directory, or the host does not have the device)"},

@@ -170,7 +170,7 @@ func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) erro
 func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) error {
 	e, err := r.Client.Explain(ctx, client.ExplainOptions{
 		Selector: o.Selector, MaxRuntime: o.MaxRuntime, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter,
-		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
+		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Preemptible: o.Preemptible,
 	})
 	switch {
 	case err != nil:

@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // CheckLimit returns an error for a time limit that is too short; 0 means no limit.
@@ -132,7 +133,9 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 	switch {
 	case errors.Is(err, client.ErrNoDevice):
 		busy := r.Target + " is busy"
-		switch {
+		switch limit := r.limitReason(o); {
+		case limit != "":
+			busy = limit
 		case o.Count > 1 || o.Hosts > 1:
 			busy = "there are not " + r.Target + " free"
 		case o.NoGPU && o.DeviceID == "":
@@ -157,6 +160,28 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 		return failure.NotFound(fmt.Sprintf("no device matches %s; those whose host has docker or podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
 	}
 	return err
+}
+
+// limitReason returns why the hard limit keeps a job from starting now, or "" if it does not or that is not known.
+func (r *Tracker) limitReason(o client.SubmitOptions) string {
+	if o.Preemptible || o.NoGPU {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, usedTimeout)
+	defer cancel()
+	options := client.ExplainOptions{Selector: o.Selector, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter}
+	if o.DeviceID != "" { // an explanation needs a selector, and the limit is the same for all common hosts
+		ids := strings.Split(o.DeviceID, ",")
+		if d, err := r.Client.Describe(ctx, ids[0]); err != nil || d.Group != "" {
+			return ""
+		}
+		options.Selector, options.Count = describe.GPULabel, len(ids)
+	}
+	e, err := r.Client.Explain(ctx, options)
+	if err != nil || len(e.Reasons) == 0 || e.Reasons[0].Code != wire.WaitLimit {
+		return ""
+	}
+	return e.Reasons[0].Message
 }
 
 // undoSubmit handles a submit that was interrupted (why is "") or failed for the

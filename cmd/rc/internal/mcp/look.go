@@ -150,10 +150,18 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	fmt.Fprintln(w, "devices:", describe.DeviceLine(all, t.Now()))
 	var free, outside []string
 	for _, d := range o.Free {
-		free = append(free, human.WithNote(d.Device.ID, memoryOf(d.Device)))
+		note := memoryOf(d.Device)
+		if d.Foreign {
+			note = strings.TrimPrefix(note+", belongs to group "+d.Group, ", ")
+		}
+		free = append(free, human.WithNote(d.Device.ID, note))
 	}
 	for _, d := range o.Outside {
-		outside = append(outside, d.Device.ID+" by "+human.Brief(d.UsedOutside))
+		name := d.Device.ID
+		if d.Full {
+			name += " (full)"
+		}
+		outside = append(outside, name+" by "+human.Brief(d.UsedOutside))
 	}
 	printFirst(w, "free:", free, all.Devices.Free)
 	printFirst(w, "used outside rc:", outside, all.Devices.UsedOutside)

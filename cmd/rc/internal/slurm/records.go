@@ -105,6 +105,9 @@ func partitionOf(selector string) string {
 func recordOfView(view *wire.JobView) jobRecord {
 	j := &view.Job
 	r := recordOf(j, view.QueuePosition == 1)
+	if waitsForLimit(view) {
+		r.reason = reasonLimit
+	}
 	for i := 1; i < len(view.Ranks) && r.hosts != nil; i++ {
 		r.hosts = append(r.hosts, view.Ranks[i].Host())
 	}
@@ -168,6 +171,9 @@ func memberRecords(ctx context.Context, api *client.Client, ref jobRef) (records
 		j.ID, j.State, j.ExitCode, j.Code, j.Origin = m.JobID, m.State, m.ExitCode, m.Code, m.Origin
 		j.DeviceID, j.StartedAt, j.FinishedAt = m.DeviceID, m.StartedAt, m.FinishedAt
 		r := recordOf(&j, view.QueuePosition == 1)
+		if r.state == statePending && waitsForLimit(view) {
+			r.reason = reasonLimit
+		}
 		r.array, r.task, r.atOnce, r.picked = ref.number, memberTask(&list.Array, m), list.Array.AtOnce, ref.tasks != nil
 		records = append(records, r)
 	}
@@ -197,7 +203,11 @@ func listRecords(ctx context.Context, api *client.Client, q wire.RowQuery) ([]jo
 		case isArray || row.Hosts > 1 && !waits:
 			parts, refs = append(parts, nil), append(refs, jobRef{number: number})
 		default:
-			parts = append(parts, []jobRecord{recordOf(jobOfRow(row), row.QueuePlace == 1)})
+			r := recordOf(jobOfRow(row), row.QueuePlace == 1)
+			if row.AtMax {
+				r.reason = reasonLimit
+			}
+			parts = append(parts, []jobRecord{r})
 		}
 		listed[number] = true
 	}

@@ -106,6 +106,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 	defer cancel()
 	e, err := cluster.Track(ctx, cluster.Config.Submitter).Explain(client.ExplainOptions{
 		Selector: o.Selector, Count: o.Count, Hosts: o.Hosts, NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, MaxRuntime: o.MaxRuntime,
+		Preemptible: o.Preemptible,
 	})
 	if err != nil {
 		c.logf("could not check the request with the cluster: %s", failure.Text(err))

@@ -94,6 +94,13 @@ const (
 	reasonFirst  = "Resources"
 )
 
+// reasonLimit is the reason of a job that waits for the hard limit of its owner.
+const reasonLimit = "QOSMaxGRESPerUser"
+
+func waitsForLimit(view *wire.JobView) bool {
+	return view.Waiting != nil && slices.ContainsFunc(view.Waiting.Reasons, func(r wire.WaitReason) bool { return r.Code == wire.WaitLimit })
+}
+
 func waitReason(gates []string) string {
 	switch {
 	case slices.Contains(gates, "after"):

@@ -299,7 +299,7 @@ const (
 // stateColours are the colours of the states of jobs and devices.
 var stateColours = map[string]string{
 	"ready": green, "succeeded": green, "busy": cyan, "running": cyan, "assigned": cyan, "claimed": cyan,
-	"queued": yellow, "unknown": yellow, "draining": yellow, "drained": yellow, "unreachable": red, "unhealthy": red, "failed": red, "killed": red, "lost": red, "timed out": red,
+	"queued": yellow, "full": yellow, "unknown": yellow, "draining": yellow, "drained": yellow, "unreachable": red, "unhealthy": red, "failed": red, "killed": red, "lost": red, "timed out": red,
 }
 
 func (p *Page) paint(text, colour string) string {

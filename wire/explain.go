@@ -1,0 +1,40 @@
+package wire
+
+// Explain is the response to GET /v1/explain.
+type Explain struct {
+	Selector   string   `json:"selector"`
+	Matching   []string `json:"matching"`
+	Free       []string `json:"free"`
+	QueueDepth int      `json:"queue_depth"`
+
+	JobID             string `json:"job_id,omitempty"`    // the queued job in the request, if any
+	DeviceID          string `json:"device_id,omitempty"` // the device that the job is pinned to
+	MaxRuntimeSeconds int64  `json:"max_runtime_seconds,omitempty"`
+	// Tolerating lists the matching devices that allow the runtime.
+	Tolerating []string `json:"tolerating"`
+	// Full and Foreign list the matching devices that the job cannot get, because processes outside rc have filled
+	// them, or because their hosts belong to another group. They are not in Free.
+	Full    []string `json:"full,omitempty"`
+	Foreign []string `json:"foreign,omitempty"`
+	// Devices lists the matching devices in the order in which they become available; MoreDevices
+	// counts the others.
+	Devices       []ExplainedDevice `json:"devices"`
+	MoreDevices   int               `json:"more_devices,omitempty"`
+	Reasons       []WaitReason      `json:"reasons,omitempty"` // empty: the job would start at once
+	ExpectedStart ExpectedStart     `json:"expected_start"`
+	// Advice lists at most two other options with which the job would start much sooner, if it was requested.
+	Advice []Advice `json:"advice,omitempty"`
+}
+
+// ExplainedDevice is a matching device with its runtime limit.
+type ExplainedDevice struct {
+	WaitDevice
+	CeilingSeconds int64 `json:"ceiling_seconds,omitempty"`
+	Tolerates      bool  `json:"tolerates"`
+	// Preemptible: its job is stopped when an ordinary job needs the device.
+	Preemptible bool `json:"preemptible,omitempty"`
+	// ClaimedFor is the queued job that gets the device next.
+	ClaimedFor string `json:"claimed_for,omitempty"`
+	// UsedOutside is the process that uses the GPU without a lease.
+	UsedOutside string `json:"used_outside,omitempty"`
+}
