@@ -136,7 +136,7 @@ func (v *View) shun(s *survey) {
 	on := map[string]int{} // never iterated
 	hasOther := slices.ContainsFunc(slices.Concat(s.free, s.busy), func(c candidate) bool {
 		on[c.device.Host]++
-		return on[c.device.Host] >= s.job.PerHost() && !avoided(c)
+		return on[c.device.Host] >= s.job.PerHost() && !avoided(c) && !v.isAboveMax(s.job, c.device.Host)
 	})
 	if !hasOther {
 		return

@@ -18,6 +18,12 @@ func (v *View) limitOf(j *model.Job) (devices int64, limited bool) {
 	return v.HardLimit(j.Submitter)
 }
 
+// isAboveMax reports whether the hard limit never lets a job start on a host.
+func (v *View) isAboveMax(j *model.Job, host string) bool {
+	most, limited := v.limitOf(j)
+	return limited && int64(j.PerHost()) > most && v.accessOf(j, host) == model.AccessCommon
+}
+
 // chargeOf returns for whom a device counts.
 func (v *View) chargeOf(d *model.Device) scheduler.Charge {
 	if c := v.chargeOfLease(d); c.User != "" {

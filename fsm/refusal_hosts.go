@@ -15,12 +15,12 @@ import (
 
 // hostRequest is all that decides which hosts could run a job, apart from its refusals.
 type hostRequest struct {
-	pinned, selector string
-	perHost, hosts   int
-	runtimeS         int64
-	needs            model.Ability
-	fetches, borrows bool
-	account          string
+	pinned, selector              string
+	perHost, hosts                int
+	runtimeS                      int64
+	needs                         model.Ability
+	fetches, preemptible, borrows bool
+	submitter, account            string
 }
 
 // hostCache has the results of findHosts while no device changes, so that the members of an array share one. It is
@@ -46,7 +46,8 @@ func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache ho
 	if len(causes) >= model.MaxRefusals {
 		return listCauses(fmt.Sprintf("refused by %d hosts", len(causes)), causes)
 	}
-	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs(), j.FetchFrom() != "", j.MayBorrow(), j.Account()}
+	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), scheduler.Runtime(j), j.Needs(),
+		j.FetchFrom() != "", j.Preemptible, j.MayBorrow(), j.Submitter, j.Account()}
 	found := cache[request]
 	if found == nil {
 		found = v.findHosts(j, inPool)
@@ -86,6 +87,8 @@ func (v *View) findHosts(j *model.Job, inPool func(*model.Device) bool) *foundHo
 		}
 		if v.accessOf(j, host) == model.AccessNone {
 			found.unable = append(found.unable, hostCause{host, "it belongs to group " + v.GroupOf(host).Name})
+		} else if v.isAboveMax(j, host) {
+			found.unable = append(found.unable, hostCause{host, "the job is above its owner's hard limit there"})
 		} else if cause := whyUnable(j, devices, inPool); cause != "" {
 			found.unable = append(found.unable, hostCause{host, cause})
 		} else {

@@ -34,7 +34,7 @@ func groupReason(j *model.Job, foreign []hostCause, lent bool) WaitReason {
 	if lent && j.Serves == nil && j.KeepS == 0 && couldBePreemptible(&j.JobSpec) {
 		text += "; a job with --preemptible can be a guest"
 	}
-	return WaitReason{Code: WaitGroup, Message: text}
+	return WaitReason{Code: WaitGroup, Message: text + "; see: rc group"}
 }
 
 // promisedTo returns how many common devices the promise adds to those of a user, unless it is that of a job.
@@ -67,6 +67,9 @@ func (v *View) applyLimit(s *survey) {
 	own := scheduler.OwnHostsNeeded(hosts, perHost, max(most-held.Devices()-promised, 0)+replaced)
 	text := fmt.Sprintf("%s holds %s and the hard limit is %d", shown(j.Submitter), textfmt.Count(int(held.Devices()+promised), "common device"), most)
 
+	if own > 0 && held.Devices()+promised < most {
+		text = fmt.Sprintf("it needs %d devices, %s", hosts*perHost, text)
+	}
 	first, exists := v.firstAtLimit[j.Submitter]
 	switch services := held.InServices() - replaced; {
 	case own == 0 && (!exists || !first.Less(scheduler.OrderOf(j)) || j.Serves != nil || j.FirstRank() == v.meta.Promised):
@@ -77,9 +80,6 @@ func (v *View) applyLimit(s *survey) {
 		text += fmt.Sprintf("; that includes %d that are reserved for %s", promised, model.JobID(v.reservation.Job))
 	case services > 0 && int64(hosts*perHost) > most-services:
 		text += fmt.Sprintf("; services have %d of them, and do not yield to this job", services)
-	}
-	if hosts*perHost > 1 && held.Devices()+promised < most && first.Number == j.FirstRank() {
-		text += fmt.Sprintf("; the job needs %d", hosts*perHost)
 	}
 	if own == hosts {
 		s.free, s.busy, s.out = slices.DeleteFunc(s.free, isCommon), slices.DeleteFunc(s.busy, isCommon), slices.DeleteFunc(s.out, isCommon)

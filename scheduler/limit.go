@@ -303,6 +303,16 @@ func (f *fleet) exceeds(c *class, b *band, h *host) bool {
 	return b.own == c.needs.hosts && !f.owns(c, h)
 }
 
+// enoughWithinMax is fleet.enough for a job whose owner holds nothing else.
+func (s *Scheduler) enoughWithinMax(c *class, counts func(slot int) bool) bool {
+	f := &s.fleet
+	if !c.isLimited() {
+		return f.enough(c.needs, counts)
+	}
+	own := f.countHosts(c.needs, func(slot int) bool { return f.owns(c, f.slots[slot].host) && counts(slot) })
+	return own >= ownFor(c.needs, c.user.limit.max) && f.enough(c.needs, counts)
+}
+
 // FirstAtLimit returns, for each user after the last pass, the place of the job that waits for the hard limit and
 // holds back later ones. The map never changes.
 func (s *Scheduler) FirstAtLimit() map[string]Order { return s.limits.first }

@@ -103,7 +103,7 @@ func (s *Scheduler) hasOtherHost(c *class, b *band) bool {
 		other := func(slot int) bool {
 			return s.suits(c, b, slot) && !s.fleet.bars(&c.needs.only, slot) && !s.isShunned(c, slot)
 		}
-		b.other, b.otherVersion = s.fleet.enough(c.needs, other), s.reserve.version
+		b.other, b.otherVersion = s.enoughWithinMax(c, other), s.reserve.version
 	}
 	return b.other
 }

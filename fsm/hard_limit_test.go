@@ -1,0 +1,219 @@
+package fsm
+
+import (
+	"slices"
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+func atMost(devices int64) *command.QuotaSet {
+	return &command.QuotaSet{User: model.EveryUser, KeepDevices: true, SetMax: true, Max: devices}
+}
+
+// withLimit returns a cluster with hosts of four GPUs, and a hard limit for every user.
+func withLimit(t *testing.T, devices int64, hosts ...string) *log {
+	l := latest(began(t))
+	for _, host := range hosts {
+		r := withGPUs(host, 4)
+		r.Protocol = model.ProtocolServices
+		l.ok(r)
+	}
+	l.ok(atMost(devices))
+	return l
+}
+
+func (l *log) wantCounted(devices int64) {
+	l.tb.Helper()
+	if got := l.m.View().Counted()["ann"]; got != devices {
+		l.tb.Fatalf("%d devices count for ann, want %d", got, devices)
+	}
+}
+
+func (l *log) finish(j *model.Job) {
+	l.tb.Helper()
+	l.ok(exited(l.job(j.Number), "i1", 0))
+}
+
+func TestTheSoftQuotaAndTheHardLimitAreIndependent(t *testing.T) {
+	l := withLimit(t, 16)
+	expect := func(soft, hard int64) {
+		t.Helper()
+		gotSoft, _ := l.m.View().Quota("ann")
+		if gotHard, _ := l.m.View().HardLimit("ann"); gotSoft != soft || gotHard != hard {
+			t.Errorf("ann has %d and %d, want %d and %d", gotSoft, gotHard, soft, hard)
+		}
+	}
+	l.ok(&command.QuotaSet{User: model.EveryUser, Devices: 2})
+	expect(2, 16)
+	l.ok(&command.QuotaSet{User: "ann", KeepDevices: true, SetMax: true, Max: 8})
+	expect(2, 8)
+	l.ok(&command.QuotaSet{User: "ann", Devices: 4})
+	expect(4, 8)
+	l.ok(&command.QuotaSet{User: "ann", Off: true})
+	expect(2, 8)
+	l.refused(command.NotFound, &command.QuotaSet{User: "ann", Off: true})
+	l.refused(command.BadRequest, atMost(-1))
+	l.ok(&command.QuotaSet{User: "ann", KeepDevices: true, MaxOff: true})
+	if expect(2, 16); len(l.m.View().Quotas()) != 1 {
+		t.Error("an empty row is left")
+	}
+}
+
+func TestOnePassStaysWithinTheHardLimit(t *testing.T) {
+	l := withLimit(t, 2, "a", "b")
+	jobs := l.ok(submit(slices.Repeat([]model.JobSpec{gpus(1, 0, 3600)}, 4)...)).Jobs
+	l.wantCounted(2)
+	w := l.waiting(jobs[2].Number)
+	wantCodes(t, w.reasons, WaitLimit)
+	if wantWords(t, w.reasons[0].Message, "limit is 2", "--preemptible"); w.start.After != jobs[0].Number {
+		t.Errorf("it is expected to start after job %d, want %d", w.start.After, jobs[0].Number)
+	}
+	if advice := l.m.View().AdviseJob(l.queued(gpus(1, 0, 0)), AdviceLimits{}, l.m.View().NowMS()); len(advice) != 1 || !advice[0].Preemptible {
+		t.Errorf("the advice is %+v", advice)
+	}
+	exempt := gpus(4, 0, 0)
+	exempt.Preemptible = true
+	l.wantJob(l.queued(exempt).Number, model.JobAssigned)
+
+	l.ok(atMost(1))
+	l.wantCounted(2)
+	l.finish(jobs[0])
+	l.wantCounted(1)
+	l.finish(jobs[1])
+	l.wantJob(jobs[2].Number, model.JobAssigned)
+}
+
+func TestAJobThatCanNeverFitIsRefused(t *testing.T) {
+	l := withLimit(t, 2, "a", "b", "c")
+	for _, s := range []model.JobSpec{gpus(3, 0, 0), gpus(2, 2, 0), holdOf("a:g0,a:g1,a:g2", 60)} {
+		l.refused(command.AboveMax, submit(s))
+	}
+	l.refused(command.AboveMax, llm(gpus(3, 0, 0)))
+	l.ok(vision("c"))
+	if r := l.loggedIn(submit(gpus(2, 3, 0))); r.Code != command.AboveMax {
+		t.Errorf("two common hosts: %q", r.Code)
+	}
+	l.submitted(gpus(2, 2, 0))
+	l.wantCounted(2)
+}
+
+func TestAJobAtTheLimitReservesNothingAndEndsNoJob(t *testing.T) {
+	l := withLimit(t, 4, "a", "b")
+	own := l.serving(serviceOf("own", pinned("a:g0")))
+	other := l.serving(serviceOf("other", ofBob(pinned("b:g0"))))
+	l.occupy("b:g1", "b:g2", "b:g3")
+	j := l.queued(gpus(4, 0, 0))
+	l.advanceMS(hourMS)
+	l.ok(unused(hourMS, own, other))
+	l.wantService("own", model.ServiceReady)
+	l.wantService("other", model.ServiceReady)
+	if l.wantClaim(j); l.m.View().Reservation() != nil {
+		t.Errorf("it has reserved %+v", l.m.View().Reservation())
+	}
+	wantWords(t, l.waiting(j.Number).reason(t, WaitLimit).Message, "services")
+	l.wantJob(l.queued(gpus(1, 0, 0)).Number, model.JobAssigned) // it does not fit beside the service
+}
+
+func TestAJobAtTheLimitHoldsBackLaterOnesOfItsOwner(t *testing.T) {
+	l := withLimit(t, 4, "a", "b")
+	first := l.queued(gpus(2, 0, 3600))
+	large, small := l.queued(gpus(3, 0, 0)), l.queued(gpus(1, 0, 60))
+	wantWords(t, l.waiting(small.Number).reason(t, WaitLimit).Message, large.ID())
+	l.wantJob(l.queued(ofBob(gpus(1, 0, 0))).Number, model.JobAssigned)
+	l.wantJob(l.ok(llm(gpus(1, 0, 0))).Jobs[0].Number, model.JobAssigned)
+	l.finish(first)
+	l.wantJob(large.Number, model.JobAssigned)
+	l.wantJob(small.Number, model.JobQueued)
+}
+
+func TestAPromisedJobAndAClaimCountAsHeld(t *testing.T) {
+	l := withLimit(t, 4, "a")
+	blocker := l.queued(ofBob(gpus(1, 0, 3600)))
+	large := l.queued(gpus(4, 0, 0))
+	l.wantPromise(large)
+	short := l.queued(gpus(1, 0, 60))
+	wantWords(t, l.waiting(short.Number).reason(t, WaitLimit).Message, "reserved for "+large.ID())
+	l.finish(blocker)
+	l.wantJob(large.Number, model.JobAssigned)
+
+	l = withLimit(t, 1, "a")
+	l.occupy("a:g0", "a:g1", "a:g2", "a:g3")
+	jobs := l.ok(submit(gpus(1, 0, 0), gpus(1, 0, 0))).Jobs
+	l.wantClaim(jobs[0], "a:g0")
+	l.wantClaim(jobs[1])
+}
+
+func TestASuccessorAndItsPredecessorCountOnce(t *testing.T) {
+	l := withLimit(t, 1, "a", "b")
+	hold := l.fail(l.running(l.queued(keeping())))
+	waiting := l.queued(gpus(1, 0, 0))
+	l.takeOver(hold)
+	l.wantJob(waiting.Number, model.JobQueued)
+
+	l = withLimit(t, 1, "a", "b")
+	l.serving(llm(gpus(1, 0, 0)))
+	waiting = l.queued(gpus(1, 0, 0))
+	l.ok(&command.HostDrain{Host: "a"})
+	moved := l.wantOn(l.llmJob(model.JobAssigned), "b:g0")
+	l.wantCounted(1)
+	l.endKilled()
+	l.ok(&command.HostDrain{Host: "a", Off: true})
+	l.running(moved)
+	l.advanceMS(2 * minuteMS)
+	l.ok(&command.Sweep{EpochMS: hourMS, Silent: []command.AgentSilence{{Host: "b", Instance: "i1", SilenceMS: 2 * minuteMS}}})
+	l.wantOn(l.llmJob(model.JobAssigned), "a:g0")
+	l.wantJob(waiting.Number, model.JobQueued)
+
+	l.ok(atMost(0))
+	l.crashAfter(0, steadyMS)
+	l.wantOn(l.llmJob(model.JobAssigned), "a:g0")
+}
+
+func TestAtTheLimitAMemberUsesClaimsAndReservesTheHostsOfTheGroup(t *testing.T) {
+	l := withLimit(t, 1, "a", "own")
+	l.ok(vision("own"))
+	l.submitted(pinned("a:g0"))
+	l.occupy("own:g3")
+	first := l.wantOn(l.submitted(forS(pinned("own:g0"), 3600)), "own:g0")
+	claimant := l.submitted(gpus(3, 0, 3600))
+	l.wantClaim(claimant, "own:g1", "own:g2", "own:g3")
+	large := l.submitted(gpus(4, 0, 0))
+	l.wantPromise(large)
+	l.stopVictims()
+	l.wantCounted(1)
+
+	l.ok(&command.GroupRemove{Name: "vision"})
+	l.wantCounted(1) // as the leases have recorded
+	l.finish(first)
+	wantCodes(t, l.waiting(large.Number).reasons, WaitLimit)
+}
+
+func TestATakeoverBeginsToCountOnlyWithinTheLimit(t *testing.T) {
+	l := withLimit(t, 1, "a", "own")
+	l.ok(vision("own"))
+	j := l.running(l.submitted(keeping()))
+	l.submitted(pinned("a:g0"))
+	l.ok(vision())
+	l.ok(exited(j, "i1", 1))
+	wantWords(t, l.job(j.Number).NotKept, "hard limit")
+}
+
+func TestAJobDoesNotWaitForAHostThatItsLimitNeverAllows(t *testing.T) {
+	l := withLimit(t, 0, "a", "own")
+	l.ok(vision("own"))
+	refused := l.submitted(gpus(1, 0, 0))
+	b := exited(refused, "i1", -1)
+	b.End, b.Refusal = model.EndStartFailed, model.RefusalAccount
+	l.ok(b)
+	wantWords(t, l.wantJob(refused.Number, model.JobFailed).EndReason, "hard limit")
+
+	members := l.loggedIn(&command.JobEnqueue{Jobs: []model.JobSpec{gpus(4, 0, 0)}, Each: []model.Axis{{Name: "n", Values: []string{"1", "2", "3", "4"}}}}).Array
+	for i := range uint64(model.MaxMissing) {
+		b := exited(l.job(members.Number+i), "i1", -1)
+		b.End, b.CwdMissing = model.EndStartFailed, true
+		l.ok(b)
+	}
+	l.wantJob(members.Number+model.MaxMissing, model.JobAssigned)
+}
