@@ -209,6 +209,8 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 		return words(strings.Split(v.Enum, ",")...)
 	case v.Name == "state":
 		return words("queued", "assigned", "running", "succeeded", "failed", "killed", "lost")
+	case v.Name == "guests":
+		return words(string(wire.GuestsPreemptible), string(wire.GuestsNone))
 	case v.Name == "profile":
 		dir, _ := os.Getwd() // a directory that was deleted has no profiles
 		return words(append(project.Profiles(dir), project.NoProfile)...)

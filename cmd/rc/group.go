@@ -46,10 +46,10 @@ func (a *app) showGroup(f format, g *wire.Group) error {
 }
 
 type groupSetCmd struct {
-	Group   string       `arg:"" help:"Name of the group."`
-	Members *string      `placeholder:"NAMES" help:"All its members: names of tokens, separated by commas."`
-	Hosts   *string      `placeholder:"HOSTS" help:"All its hosts, separated by commas. They need not have joined."`
-	Guests  *wire.Guests `enum:"preemptible,none" placeholder:"RULE" help:"What others can run on the hosts: preemptible (in a new group) or none."`
+	Group   string  `arg:"" help:"Name of the group."`
+	Members *string `placeholder:"NAMES" help:"All its members: names of tokens, separated by commas."`
+	Hosts   *string `placeholder:"HOSTS" help:"All its hosts, separated by commas. They need not have joined."`
+	Guests  *string `placeholder:"RULE" help:"What others can run on the hosts: preemptible (in a new group) or none."`
 	format
 }
 
@@ -59,7 +59,9 @@ func (v *groupSetCmd) Run(a *app) error {
 	}
 	in := wire.GroupRequest{Members: namesIn(v.Members), Hosts: namesIn(v.Hosts)}
 	if v.Guests != nil {
-		in.Guests = *v.Guests
+		if in.Guests = wire.Guests(*v.Guests); in.Guests != wire.GuestsPreemptible && in.Guests != wire.GuestsNone {
+			return &failure.Usage{Text: fmt.Sprintf("--guests is %q; use preemptible or none", *v.Guests)}
+		}
 	}
 	c, err := a.client()
 	if err != nil {
