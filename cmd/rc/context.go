@@ -143,6 +143,13 @@ type whoamiCmd struct {
 	format
 }
 
+// whoamiOutput is what rc whoami prints for programs.
+type whoamiOutput struct {
+	Role      string   `json:"role"`
+	Submitter string   `json:"submitter"`
+	Groups    []string `json:"groups,omitempty"`
+}
+
 func (v *whoamiCmd) Run(a *app, c *client.Client) error {
 	who, err := c.Whoami(a.ctx)
 	if err != nil {
@@ -152,11 +159,8 @@ func (v *whoamiCmd) Run(a *app, c *client.Client) error {
 		return v.printToken(a)
 	}
 	submitter := human.FirstOf(who.Name, a.conf.Submitter)
-	shown := map[string]any{"role": who.Role, "submitter": submitter}
 	groups := a.groupsOf(c, who)
-	if len(groups) > 0 {
-		shown["groups"] = groups
-	}
+	shown := whoamiOutput{Role: who.Role, Submitter: submitter, Groups: groups}
 	return v.show(a.stdout, shown, submitter, func() error {
 		return table.PrintDetails(a.stdout, [][2]string{{"role", who.Role}, {"submitter", submitter}, {"groups", strings.Join(groups, ", ")}})
 	})
