@@ -183,7 +183,8 @@ func emptyView() *View {
 // nil. The caller must not modify it.
 func (v *View) Reservation() *scheduler.Reservation { return v.reservation }
 
-// FurtherReservations returns those for other hosts, which are no promise. The caller must not modify them.
+// FurtherReservations returns those for other hosts that keep a free or preemptible device. They are no promise. The
+// caller must not modify them.
 func (v *View) FurtherReservations() []scheduler.Reservation { return v.further }
 
 // publishPass stores what readers need to know of the last pass of a scheduler.

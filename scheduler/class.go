@@ -69,6 +69,10 @@ type class struct {
 	dirty  bool    // listed in Scheduler.dirty
 
 	restricted bool // needs.only is not zero; it is read for each free device
+
+	// hosts is the result of hostsOf, as of a version of the pool.
+	hosts        bitset
+	hostsVersion uint64
 }
 
 func newClass(t *target, n needs, u *user) *class {
@@ -117,9 +121,6 @@ type band struct {
 	version  uint64
 	// own is how many hosts of the first job must be of its owner's groups, because of a hard limit.
 	own int
-	// hosts is the result of hostsOf.
-	hosts    bitset
-	hostsKey hostsKey
 	// choice is the result of hasChoice, as of another version.
 	choice        bool
 	choiceVersion uint64

@@ -260,6 +260,13 @@ func (b *bitset) add(other bitset) {
 	}
 }
 
+// addAll adds numbers.
+func (b *bitset) addAll(numbers iter.Seq[int]) {
+	for i := range numbers {
+		b.set(i, true)
+	}
+}
+
 // keep removes all numbers that are not in the other set.
 func (b bitset) keep(other bitset) {
 	for w := range b {

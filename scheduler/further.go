@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"iter"
 	"slices"
 
 	"rcd/model"
@@ -24,7 +25,8 @@ type further struct {
 	binds   bool // it holds back jobs with one device whatever their turn
 }
 
-// FurtherReservations returns the reservations beside Reservation after the last pass, in the order of their jobs.
+// FurtherReservations returns the reservations beside Reservation after the last pass that have a free
+// or preemptible device, in the order of their jobs.
 func (s *Scheduler) FurtherReservations() (all []Reservation) {
 	for _, f := range s.reserve.further {
 		all = append(all, Reservation{Job: f.job, Devices: f.devices, UntilMS: max(f.untilMS, 1), Tentative: true})
@@ -32,54 +34,99 @@ func (s *Scheduler) FurtherReservations() (all []Reservation) {
 	return all
 }
 
-// updateFurther computes these reservations again, after the first one.
+// updateFurther computes these reservations again, after the first one. It omits those without an open device,
+// which hold back no job. So a full cluster costs nothing.
 func (s *Scheduler) updateFurther() {
 	r := &s.reserve
 	for slot := range r.furtherSlots.all {
 		s.noteFree(slot)
 	}
 	r.further, r.furtherSlots = nil, nil
-	candidates := s.unrelatedClaims()
+	if !s.Further || r.class == nil {
+		return
+	}
+	candidates := s.claimsOf(s.setsAround(s.openElsewhere()))
 	if len(candidates) == 0 {
 		return
 	}
-	taken := slices.Clone(s.hostsOf(r.class, r.band))
+	var taken bitset
+	taken.addAll(s.reservableHosts(r.class, r.band, s.hostsOf(r.class)))
 	for _, c := range candidates {
-		hosts := s.hostsOf(c.class, c.band)
-		if hosts.meets(taken) {
+		if s.canReserveOne(c.class, c.band, taken) {
 			continue
 		}
-		if f, known := s.reserveFurther(c, hosts); known {
+		f, known := s.reserveFurther(c)
+		if !known {
+			continue
+		}
+		taken.addAll(s.reservableHosts(c.class, c.band, s.hostsOf(c.class)))
+		if !f.slots.empty() {
+			f.binds = !c.over && !s.olderWaits(&f, c.lane.head)
 			r.further = append(r.further, f)
 			r.furtherSlots.add(f.slots)
-			taken.add(hosts)
 		}
 	}
 }
 
-// unrelatedClaims returns the first job of each band that could get a reservation, in the order in which they would.
-// It omits those that could use the first reserved host, which in most clusters are all.
-func (s *Scheduler) unrelatedClaims() (all []claim) {
-	r := &s.reserve
-	if !s.Further || r.class == nil {
+// In this file, a set of hosts has the first slot of each.
+
+// openElsewhere returns the hosts with an open device that the job with the first reservation cannot use.
+func (s *Scheduler) openElsewhere() (hosts bitset) {
+	r, f := &s.reserve, &s.fleet
+	inSlots := slices.ContainsFunc(r.sets, func(c *class) bool { return c.needs.slot })
+	var last *host
+	for slot := range f.open.all {
+		h := f.slots[slot].host
+		if h != last && (inSlots || !f.slots[slot].device.IsSlot()) && !s.canReserveHost(r.class, r.band, h) {
+			hosts.set(h.slots[0], true)
+		}
+		last = h
+	}
+	return hosts
+}
+
+// setsAround returns the classes whose jobs could reserve on some hosts, or keep those jobs from it. It changes the set.
+func (s *Scheduler) setsAround(hosts bitset) (found []*class) {
+	if hosts == nil {
 		return nil
 	}
-	for _, c := range r.sets {
-		if c.needs.role != ordinary {
+	rest := slices.Clone(s.reserve.sets)
+	for was := -1; was != len(found); {
+		was = len(found)
+		rest = slices.DeleteFunc(rest, func(c *class) bool {
+			if c.needs.role != ordinary || !s.hostsOf(c).meets(hosts) {
+				return false
+			}
+			found = append(found, c)
+			hosts.add(s.hostsOf(c))
+			return true
+		})
+	}
+	return found
+}
+
+// claimsOf returns the first job of each band of some classes, in the order in which they would get a reservation.
+func (s *Scheduler) claimsOf(classes []*class) (all []claim) {
+	for _, c := range classes {
+		if s.hasNoKnownStart(c) {
 			continue
 		}
 		for _, b := range c.bands {
-			if s.canReserveHost(c, b, r.firstHost) {
-				continue
-			}
-			if s.examine(c, b); b.canReserve() {
-				l, turn := s.reservingLane(c, b)
-				all = append(all, claim{class: c, band: b, lane: l, over: s.over(c), turn: turn})
-			}
+			l, turn := s.reservingLane(c, b)
+			all = append(all, claim{class: c, band: b, lane: l, over: s.over(c), turn: turn})
 		}
 	}
 	slices.SortFunc(all, func(a, b claim) int { return compareBools(b.less(&a), a.less(&b)) })
 	return all
+}
+
+// hasNoKnownStart reports whether that is certain for all bands of a class, to save the search for each. Pauses and
+// avoided hosts can be worse for a short job, which has more choices.
+func (s *Scheduler) hasNoKnownStart(c *class) bool {
+	if len(c.bands) == 1 || !s.fleet.paused.empty() || c.needs.only.array != 0 {
+		return false
+	}
+	return len(s.rankedHosts(c, &band{})) < c.needs.hosts
 }
 
 // canReserveHost reports whether a host has enough devices that the first job of a band can reserve.
@@ -98,37 +145,56 @@ func (s *Scheduler) canReserveHost(c *class, b *band, h *host) bool {
 	return false
 }
 
-// hostsOf returns the hosts for which canReserveHost holds, each as its first slot. The caller must not modify the set.
-func (s *Scheduler) hostsOf(c *class, b *band) bitset {
-	key := hostsKey{s.reserve.version, b.own}
-	if b.hostsKey != key {
-		b.hosts, b.hostsKey = nil, key
-		for _, h := range s.fleet.hosts.Scan {
-			b.hosts.set(h.slots[0], s.canReserveHost(c, b, h))
+// hostsOf returns the hosts that match a class and admit its jobs. The caller must not modify the set.
+func (s *Scheduler) hostsOf(c *class) bitset {
+	if c.hostsVersion != s.reserve.version {
+		c.hosts, c.hostsVersion = nil, s.reserve.version
+		for slot := range c.target.matched.all {
+			if h := s.fleet.slots[slot].host; s.fleet.groups.access(&c.needs.only, h) != model.AccessNone {
+				c.hosts.set(h.slots[0], true)
+			}
 		}
 	}
-	return b.hosts
+	return c.hosts
 }
 
-// hostsKey is what band.hosts depends on.
-type hostsKey struct {
-	version uint64
-	own     int
-}
-
-// reserveFurther returns the set among some hosts that becomes free first for a job, if that time is known.
-func (s *Scheduler) reserveFurther(c claim, hosts bitset) (f further, known bool) {
-	type rankedHost struct {
-		*host
-		rank setRank
+// reservableHosts yields the hosts of a set for which canReserveHost holds.
+func (s *Scheduler) reservableHosts(c *class, b *band, among bitset) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for slot := range s.hostsOf(c).both(among) {
+			if s.canReserveHost(c, b, s.fleet.slots[slot].host) && !yield(slot) {
+				return
+			}
+		}
 	}
-	var ranked []rankedHost
-	for slot := range hosts.all {
+}
+
+func (s *Scheduler) canReserveOne(c *class, b *band, among bitset) bool {
+	for range s.reservableHosts(c, b, among) {
+		return true
+	}
+	return false
+}
+
+type rankedHost struct {
+	*host
+	rank setRank
+}
+
+// rankedHosts returns the hosts on which enough devices are free for the jobs of a band at a known time.
+func (s *Scheduler) rankedHosts(c *class, b *band) (ranked []rankedHost) {
+	for slot := range s.hostsOf(c).all {
 		h := s.fleet.slots[slot].host
-		if rank := s.rankFor(c.class, c.band, h); rank.untilMS != unlimited {
+		if rank := s.rankFor(c, b, h); rank.host != "" && rank.untilMS != unlimited {
 			ranked = append(ranked, rankedHost{h, rank})
 		}
 	}
+	return ranked
+}
+
+// reserveFurther returns the set that becomes free first for a job, if that time is known.
+func (s *Scheduler) reserveFurther(c claim) (f further, known bool) {
+	ranked := s.rankedHosts(c.class, c.band)
 	slices.SortFunc(ranked, func(a, b rankedHost) int { return compareBools(b.rank.less(a.rank), a.rank.less(b.rank)) })
 	f = further{claim: c, job: c.lane.head.Number}
 	f.turn, f.lane = s.turns.of(c.lane.owner, c.lane.head, c.lane.ranking), nil
@@ -141,7 +207,6 @@ func (s *Scheduler) reserveFurther(c claim, hosts bitset) (f further, known bool
 		f.devices = append(f.devices, s.reserveOn(c.class, c.band, h.host, &f.slots, func(int) bool { return true })...)
 		if missing--; missing == 0 {
 			slices.Sort(f.devices)
-			f.binds = !c.over && !f.slots.empty() && !s.olderWaits(&f, c.lane.head)
 			return f, true
 		}
 	}

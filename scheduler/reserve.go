@@ -66,7 +66,6 @@ type reservation struct {
 	validMS   int64
 	claimByMS int64 // Scheduler.claimByMS when the set was computed
 
-	firstHost    *host // of the set
 	further      []further
 	furtherSlots bitset // those of all of them
 
@@ -507,7 +506,7 @@ func (s *Scheduler) reserveBest() {
 	for _, h := range hosts {
 		r.untilMS = max(r.untilMS, h.rank.untilMS)
 	}
-	r.validMS, r.firstHost = s.validUntil(hosts), hosts[0]
+	r.validMS = s.validUntil(hosts)
 	s.countPromise(s.promisedOn(hosts))
 	inTime := func(slot int) bool { return !r.binds() || s.vacancyOf(slot).at(s.nowMS) <= r.untilMS }
 	for _, h := range hosts {

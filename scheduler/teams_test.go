@@ -313,8 +313,10 @@ func (p *preemption) compareReservations() {
 		want = append(want, r.job.Number)
 	}
 	for _, r := range p.teams.further {
-		want = append(want, r.job.Number)
-		p.seen["further reservation"]++
+		if len(r.free) > 0 {
+			want = append(want, r.job.Number)
+			p.seen["further reservation"]++
+		}
 	}
 	if r := p.s.Reservation(); r != nil {
 		got = append(got, r.Job)
