@@ -54,6 +54,9 @@ type checker struct {
 	protocols  map[string]int        // of the registered agents
 	listedAt   map[string]uint64     // the index of the last keep list of a host that was checked
 	lastOldJob uint64                // the last one submitted below the level of results
+
+	rules        rules
+	commonLeases map[uint64]uint64 // the first job of each lease that began on no host of its holder
 }
 
 func newChecker(w *World) *checker {
@@ -65,7 +68,7 @@ func newChecker(w *World) *checker {
 		preemptAfter: 10 * time.Minute, maxKeepS: 30 * 60, placed: map[uint64]placement{}, stopped: map[uint64]bool{},
 		retries: map[uint64]uint32{}, endBy: map[uint64]int64{}, correctBy: map[string]int64{},
 		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, oldAgents: map[string]bool{}, listedAt: map[string]uint64{},
-		protocols: map[string]int{},
+		protocols: map[string]int{}, rules: rules{teams: map[string]team{}, max: map[string]int64{}}, commonLeases: map[uint64]uint64{},
 	}
 }
 
@@ -417,15 +420,16 @@ func (w *World) unfinished() string {
 	v := w.checker.last
 	left := v.Active()
 	for j := range v.Queued() {
-		enough, on := 0, map[string]int{}
+		var hosts []string
+		on := map[string]int{}
 		for _, d := range v.Devices() {
 			if !d.Absent && w.checker.canUse(j, d) {
 				if on[d.Host]++; on[d.Host] == j.PerHost() {
-					enough++
+					hosts = append(hosts, d.Host)
 				}
 			}
 		}
-		if enough >= int(max(j.Hosts, 1)) {
+		if w.checker.rules.fitsAlone(j, hosts) {
 			left = append(left, j)
 		}
 	}

@@ -132,6 +132,9 @@ func (c *clients) request(body any) *request {
 	id := fmt.Sprintf("r-%d", len(c.requests))
 	digest := sha256.Sum256([]byte(id))
 	r.Request = command.Request{Scope: oneOf(c.w, "user-0", "user-1"), ID: id, Digest: digest[:], Strict: c.w.rng.IntN(2) == 0}
+	if len(specs) > 0 {
+		r.Scope = c.scopeOf(specs[0].Submitter, r.Scope)
+	}
 	for i, spec := range specs {
 		spec.Note = fmt.Sprintf("%s.%d", id, i)
 		c.w.checker.specs[spec.Note] = withImplied(*spec)

@@ -18,7 +18,7 @@
 // reports.
 //
 // Start with Run in sim.go, then checker.go and step.go for the laws, with arrays.go, after.go,
-// turns.go, returns.go, keep.go, results_check.go and served_check.go; node.go and leader.go replace
+// turns.go, returns.go, keep.go and the files that end in _check.go; node.go and leader.go replace
 // raftnode and controller, session.go the connections, and host.go, stops.go, directories.go and
 // served.go the agent.
 package sim

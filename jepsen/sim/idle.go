@@ -67,7 +67,7 @@ func (s *step) idleJob(was, is *model.Job) {
 		}
 		for _, v := range []*fsm.View{s.old, s.now} {
 			for waiting := range v.Queued() {
-				waits = waits || slices.ContainsFunc(j.Devices, func(id string) bool { return s.canUse(waiting, s.now.Device(id)) })
+				waits = waits || slices.ContainsFunc(j.Devices, func(id string) bool { return s.mayDemand(v, waiting, s.now.Device(id)) })
 			}
 		}
 	}

@@ -103,7 +103,7 @@ func (s *step) notKept(j *model.Job) {
 	endMS := s.limitEndMS(j)
 	late := endMS != 0 && (endMS-s.now.UptimeMS() < enoughToKeepMS+startAllowanceMS || j.PlacedTerm != s.entry.term || j.Takeover != nil)
 	full := s.now.FeatureLevel() >= command.LevelResults && keptHolds(s.old, j.Submitter) >= mostKeptHolds
-	if !late && !full && s.maxKeepS > 0 && s.available(j.Devices) {
+	if !late && !full && s.mayInherit(j) && s.maxKeepS > 0 && s.available(j.Devices) {
 		s.fail("job %d has failed, and its devices are not kept: %s", j.Number, j.NotKept)
 	}
 }
@@ -135,6 +135,9 @@ func (s *step) newTakeover(j *model.Job) {
 	lasts := hold != nil && !hold.State.Terminal() && !hold.KillRequested
 	if j.Takeover == nil {
 		tooLong := func(id string) bool { return exceeds(s.now.Device(id), j.MaxRuntimeS) }
+		if lasts && !s.mayInherit(s.now.Job(repeats)) {
+			return
+		}
 		if lasts && !j.State.Terminal() && len(s.commands) == 1 && s.wantsKept(j, s.now.Job(repeats)) && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
 			s.fail("job %d queues, although hold %d keeps devices for it", j.Number, hold.Number)
 		}

@@ -94,6 +94,11 @@ const (
 	QuirkMachineDropsSaves   Quirk = "the version of rc save is not recorded"
 	QuirkMachineNoWait       Quirk = "jobs do not wait for the files of a silent host"
 	QuirkMachineNoFetchFault Quirk = "a failed fetch counts as any other failure of a host"
+	QuirkMachineAllMembers   Quirk = "every user is a member of each group"
+	QuirkMachineAllGuests    Quirk = "every group has guests"
+	QuirkMachineOneMore      Quirk = "a hard limit allows one device more"
+	QuirkMachineOneLess      Quirk = "a hard limit allows one device less"
+	QuirkMachineDropsMax     Quirk = "a soft quota removes the hard limit"
 )
 
 func (w *World) broken(q Quirk) bool { return w.options.Quirk == q }
@@ -287,6 +292,19 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 	case *command.JobRequeue:
 		if j := view.Job(b.Job); quirk == QuirkMachineInPlace && j != nil && b.By == j.Submitter {
 			b.By, b.Identity, b.Admin = "root", "root", true
+		}
+	case *command.GroupSet:
+		b.NoGuests = b.NoGuests && quirk != QuirkMachineAllGuests
+		if quirk == QuirkMachineAllMembers {
+			b.Members = []string{"ann", "bob"}
+		}
+	case *command.QuotaSet:
+		b.MaxOff = b.MaxOff || !b.KeepDevices && quirk == QuirkMachineDropsMax
+		if quirk == QuirkMachineOneMore {
+			b.Max++
+		}
+		if quirk == QuirkMachineOneLess && b.Max > 1 {
+			b.Max--
 		}
 	case *command.JobStart:
 		if quirk == QuirkMachineNoNotes && b.Prepared != nil {

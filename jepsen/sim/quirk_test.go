@@ -8,7 +8,7 @@ import (
 // TestCheckerDetectsEachQuirk breaks one part at a time. If no run failed, the checker would prove
 // nothing.
 func TestCheckerDetectsEachQuirk(t *testing.T) {
-	wantDetected(t, false, []detection{
+	wantDetected(t, Options{}, []detection{
 		{QuirkNoFence, 4000, "law 3"},
 		{QuirkForgetOutcome, 200, "law 9"},
 		{QuirkAdmitInVerdict, 4000, "law"},
@@ -68,7 +68,7 @@ func TestCheckerDetectsEachQuirk(t *testing.T) {
 }
 
 func TestCheckerDetectsEachQuirkWithServedResults(t *testing.T) {
-	wantDetected(t, true, []detection{
+	wantDetected(t, Options{served: true}, []detection{
 		{QuirkFetchNoRest, 500, "wrote under lease"},
 		{QuirkReleasePaths, 500, "the controllers lack some of its files"},
 		{QuirkReleaseUnrecorded, 500, "its owner is not told"},
@@ -81,17 +81,28 @@ func TestCheckerDetectsEachQuirkWithServedResults(t *testing.T) {
 	})
 }
 
+func TestCheckerDetectsEachQuirkWithGroups(t *testing.T) {
+	wantDetected(t, withGroups, []detection{
+		{QuirkMachineAllMembers, 200, "records an own host"},
+		{QuirkMachineAllGuests, 200, "which belong to another group"},
+		{QuirkMachineOneMore, 200, "common devices; the limit is"},
+		{QuirkMachineOneLess, 200, "may use the free device"},
+		{QuirkMachineDropsMax, 200, "common devices; the limit is"},
+	})
+}
+
 type detection struct {
 	quirk Quirk
 	seeds int    // at most so many seeds are needed to detect it
 	want  string // text that the error must contain
 }
 
-func wantDetected(t *testing.T, served bool, quirks []detection) {
+func wantDetected(t *testing.T, o Options, quirks []detection) {
 	for _, q := range quirks {
 		t.Run(string(q.quirk), func(t *testing.T) {
 			seen := false
-			sweepSeeds(t, *firstFlag, q.seeds, Options{Quirk: q.quirk, served: served}, func(seed uint64, err error) bool {
+			o.Quirk = q.quirk
+			sweepSeeds(t, *firstFlag, q.seeds, o, func(seed uint64, err error) bool {
 				if !strings.Contains(err.Error(), q.want) {
 					return seen
 				}

@@ -54,7 +54,7 @@ func (s *step) oneRack(j *model.Job) {
 			if slices.ContainsFunc(devices, func(d *model.Device) bool { return d.Suspect != "" }) || a.Host == j.FailedHost {
 				continue
 			}
-			usable := slices.DeleteFunc(devices, func(d *model.Device) bool { return !d.Free() || !s.canUse(j, d) })
+			usable := slices.DeleteFunc(devices, func(d *model.Device) bool { return !d.Free() || !s.canUse(j, d) || !s.asSuitable(j, d) })
 			if own[a.Host] || len(usable) >= j.PerHost() {
 				hosts++
 			}
@@ -63,4 +63,21 @@ func (s *step) oneRack(j *model.Job) {
 			s.fail("job %d spans racks, but %d hosts of rack %s could run it", j.Number, hosts, r.Name)
 		}
 	}
+}
+
+// asSuitable reports whether a device is no worse than each one that a job has got, by the owner of its host and by
+// its memory. Both count before racks.
+func (s *step) asSuitable(j *model.Job, d *model.Device) bool {
+	memory, _ := d.Label("vram")
+	for _, rank := range s.now.Ranks(j) {
+		if s.rules.distance(j, d.Host) > s.rules.distance(j, rank.Host) {
+			return false
+		}
+		for _, id := range rank.Devices {
+			if got, _ := s.now.Device(id).Label("vram"); got != memory && s.now.Settings().SmallestFirst {
+				return false
+			}
+		}
+	}
+	return true
 }

@@ -179,7 +179,10 @@ func (s *step) refusedEnd(was, is *model.Job) (inQueue bool) {
 		return inQueue
 	}
 	s.w.count("job failed without a host")
-	if len(is.RefusedBy) < mostRefusals && s.hostsLeft(is) >= int(max(is.Hosts, 1)) || len(is.RefusedBy) == 0 {
+	left := filter(s.hostsLeft(is), func(host string) bool { // a job that has ended no longer names the host of its files
+		return scheduler.CanFetch(s.now.DevicesOn(host)[0], was)
+	})
+	if len(is.RefusedBy) < mostRefusals && s.rules.fitsAlone(is, left) || len(is.RefusedBy) == 0 {
 		s.fail("job %d fails after a refusal instead of waiting for another host: %s", is.Number, is.EndReason)
 	}
 	for _, r := range is.RefusedBy {
@@ -196,13 +199,13 @@ func (s *step) endedBefore(j *model.Job) bool {
 	return len(ranks) < int(j.Hosts) || slices.ContainsFunc(ranks, func(other *model.Job) bool { return other.State.Terminal() })
 }
 
-// hostsLeft counts the hosts in the pool that could run a job.
-func (s *step) hostsLeft(j *model.Job) (hosts int) {
+// hostsLeft returns the hosts in the pool that could run a job.
+func (s *step) hostsLeft(j *model.Job) (hosts []string) {
 	on := map[string]int{}
 	for _, d := range s.now.Devices() {
 		if d.InPool() && s.canUse(j, d) && scheduler.Supports(d, &j.JobSpec) {
 			if on[d.Host]++; on[d.Host] == j.PerHost() {
-				hosts++
+				hosts = append(hosts, d.Host)
 			}
 		}
 	}
@@ -225,6 +228,6 @@ func (x *checker) shunned(v *fsm.View, j *model.Job, d *model.Device) bool {
 			return false
 		}
 		on[e.Host]++
-		return on[e.Host] == j.PerHost()
+		return on[e.Host] == j.PerHost() && x.rules.fitsAlone(j, []string{e.Host})
 	})
 }

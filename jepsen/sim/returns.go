@@ -412,6 +412,9 @@ func (s *step) claimFails(was, is *model.Job) bool {
 			if d == nil || !d.InPool() || !s.canUse(is, d) {
 				return true
 			}
+			if _, limited := s.rules.limitOf(is); limited && s.rulesBefore.owns(is, d.Host) && !s.rules.owns(is, d.Host) {
+				return true // the claim would begin to count
+			}
 			l := s.now.Lease(d.Lease)
 			return l != nil && slices.ContainsFunc(s.now.Ranks(s.now.Job(l.Jobs[0])), silent)
 		})

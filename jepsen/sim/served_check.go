@@ -194,7 +194,7 @@ func (s *step) lastResort(was, is *model.Job) {
 	s.w.count("last resort")
 	refused := *is
 	refused.RefusedBy = append(slices.Clone(was.RefusedBy), model.HostRefusal{Host: was.Host})
-	if len(s.commands) == 1 && is.Hosts <= 1 && s.hostsLeft(&refused) > 0 {
+	if len(s.commands) == 1 && is.Hosts <= 1 && s.rules.fitsAlone(&refused, s.hostsLeft(&refused)) {
 		s.fail("hosts may delete last copies for job %d, although another one may have room", is.Number)
 	}
 }

@@ -30,10 +30,13 @@ func (c *clients) useServices() {
 		return
 	}
 	who := command.ServiceRef{Name: oneOf(c.w, "chat", "embed"), By: "ann"}
+	if c.w.options.groups && who.Name == "chat" { // the owner of the other is no member
+		who.Identity = model.UserScope(who.By)
+	}
 	switch s, n := v.Service(who.Name), c.w.rng.IntN(20); {
 	case v.FeatureLevel() < command.LevelServices:
 	case s == nil || n == 0 || n > 16 && s.State == model.ServiceReady:
-		c.send(&command.ServiceSet{Spec: model.JobSpec{
+		c.send(&command.ServiceSet{Identity: who.Identity, Spec: model.JobSpec{
 			Command: []string{oneOf(c.w, "work", endless, endless)}, Submitter: who.By, Selector: "vram>=16G", Priority: model.MaxPriority,
 			MaxRuntimeS: oneOf[int64](c.w, 0, 0, 90),
 			Serves:      &model.Serves{Service: who.Name, YieldAfterMS: oneOf(c.w, 0, yieldAfter.Milliseconds())},
@@ -114,7 +117,7 @@ func (s *step) servingJob(was, is *model.Job) {
 func (s *step) wanted(j *model.Job) bool {
 	for _, v := range []*fsm.View{s.old, s.now} {
 		for waiting := range v.Queued() {
-			if !waiting.Preemptible && slices.ContainsFunc(j.Devices, func(id string) bool { return s.canUse(waiting, s.now.Device(id)) }) {
+			if !waiting.Preemptible && slices.ContainsFunc(j.Devices, func(id string) bool { return s.mayDemand(v, waiting, s.now.Device(id)) }) {
 				return true
 			}
 		}

@@ -26,6 +26,7 @@ type Options struct {
 
 	services bool // clients also use services
 	served   bool // the controllers reach command.LevelServed
+	groups   bool // the operator also sets groups and hard limits; needs served
 }
 
 // Counts contains how often each fault and each effect occurred. A command counts under its kind
@@ -126,6 +127,10 @@ func (w *World) boot() {
 	w.clients.setIdleAfter()
 	for _, h := range w.hosts {
 		h.boot()
+	}
+	if w.options.groups {
+		w.clients.changeGroup()
+		w.clients.changeLimit()
 	}
 	w.after(time.Second, w.operator.round)
 	w.after(time.Second, w.clients.copyAwaited)

@@ -10,8 +10,6 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/model/selector"
-	"rcd/scheduler"
 )
 
 // step is one entry with the state before and after it, as the checker sees it.
@@ -26,6 +24,9 @@ type step struct {
 	// reordered: the entry changes a claim, or lets a job return or pass the queue.
 	reordered bool
 	preempts  bool // it signals a victim
+	// The groups and limits before the entry, and after each command.
+	rulesBefore rules
+	rulesAfter  []rules
 }
 
 func (s *step) fail(format string, args ...any) {
@@ -37,7 +38,9 @@ func (s *step) check() {
 	s.epoch()
 	s.recordArrays()
 	s.recordStops()
+	s.recordRules()
 	s.jobs()
+	s.groups()
 	s.work()
 	s.services()
 	s.claims()
@@ -707,7 +710,7 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 		if s.queuedAfterPass(j) {
 			continue
 		}
-		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) {
+		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) && !s.mayWaitForLimit(j, d) {
 			s.fail("job %d got %s, but job %d is ahead of it and could use it", got.Number, d.ID, j.Number)
 		}
 	}
@@ -723,52 +726,6 @@ func (s *step) before(a, b *model.Job) bool {
 	}
 	ka, kb := a.QueuedUptimeMS-int64(a.Priority)*s.aging, b.QueuedUptimeMS-int64(b.Priority)*s.aging
 	return ka < kb || ka == kb && a.Number < b.Number
-}
-
-// canHave reports whether the scheduler may place a job on a free device: the job can use it and
-// the host is not drained. A device that is paused for its submitter is allowed only if the job names
-// it, or if too few healthy devices match.
-func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
-	if d.Drain != nil || !x.canUse(j, d) || x.shunned(v, j, d) {
-		return false
-	}
-	healthy := func(e *model.Device) bool {
-		return (e.State == model.DeviceReady || e.State == model.DeviceBusy) && !e.Absent && e.Drain == nil && e.Suspect == "" && x.canUse(j, e) && !x.shunned(v, j, e)
-	}
-	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
-		return true
-	}
-	on, hosts := map[string]int{}, 0
-	for _, e := range v.Devices() {
-		if healthy(e) {
-			if on[e.Host]++; on[e.Host] == j.PerHost() {
-				hosts++
-			}
-		}
-	}
-	return hosts < int(max(j.Hosts, 1))
-}
-
-// canUse reports whether a job could run on a device if it were free.
-func (x *checker) canUse(j *model.Job, d *model.Device) bool {
-	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) || j.BoundTo() != "" && j.BoundTo() != d.Host {
-		return false
-	}
-	if barred(j, d) || !scheduler.CanFetch(d, j) {
-		return false
-	}
-	if j.Pinned != "" {
-		return slices.Contains(j.PinnedDevices(), d.ID)
-	}
-	parsed, known := x.selectors[j.Selector]
-	if !known {
-		var err error
-		if parsed, err = selector.Parse(j.Selector); err != nil {
-			x.w.fail("the selector %q of a job does not parse: %v", j.Selector, err)
-		}
-		x.selectors[j.Selector] = parsed
-	}
-	return parsed.Match(d.Label)
 }
 
 // cluster checks the member table against the true state, and the checkpoints against the digests

@@ -1,0 +1,63 @@
+package sim
+
+import (
+	"slices"
+
+	"rcd/fsm"
+	"rcd/model"
+	"rcd/model/selector"
+	"rcd/scheduler"
+)
+
+// This file decides for all checks which devices a job can get.
+
+// canHave reports whether the scheduler may place a job on a free device: the job can use it and
+// the host is not drained. A device that is paused for its submitter is allowed only if the job names
+// it, or if too few healthy devices match.
+func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
+	if d.Drain != nil || !x.canUse(j, d) || x.shunned(v, j, d) {
+		return false
+	}
+	healthy := func(e *model.Device) bool {
+		return (e.State == model.DeviceReady || e.State == model.DeviceBusy) && !e.Absent && e.Drain == nil && e.Suspect == "" && x.canUse(j, e) && !x.shunned(v, j, e)
+	}
+	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
+		return true
+	}
+	on, hosts := map[string]int{}, 0
+	for _, e := range v.Devices() {
+		if healthy(e) {
+			if on[e.Host]++; on[e.Host] == j.PerHost() {
+				hosts++
+			}
+		}
+	}
+	return hosts < int(max(j.Hosts, 1))
+}
+
+// canUse reports whether a job could run on a device if it were free.
+func (x *checker) canUse(j *model.Job, d *model.Device) bool {
+	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) || j.BoundTo() != "" && j.BoundTo() != d.Host {
+		return false
+	}
+	if barred(j, d) || !scheduler.CanFetch(d, j) {
+		return false
+	}
+	return x.matches(j, d) && (j.Kind == model.KindCopy || x.rules.admits(j, d.Host))
+}
+
+// matches reports whether a job names a device, or its selector does.
+func (x *checker) matches(j *model.Job, d *model.Device) bool {
+	if j.Pinned != "" {
+		return slices.Contains(j.PinnedDevices(), d.ID)
+	}
+	parsed, known := x.selectors[j.Selector]
+	if !known {
+		var err error
+		if parsed, err = selector.Parse(j.Selector); err != nil {
+			x.w.fail("the selector %q of a job does not parse: %v", j.Selector, err)
+		}
+		x.selectors[j.Selector] = parsed
+	}
+	return parsed.Match(d.Label)
+}
