@@ -60,7 +60,8 @@ type Options struct {
 	Slots int
 	// Host is the name of the first host; "": box.
 	Host string
-	// Labels are further labels of the devices of a host, by its name, such as "a: 1, b: 2".
+	// Labels are further labels of the devices of a host, by its name, such as "a: 1, b: 2". They have
+	// 80G unless the text starts with "vram:".
 	Labels map[string]string
 	// Proxied puts a Proxy in front of each port, so that it can be cut.
 	Proxied bool
@@ -365,6 +366,9 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 
 // labelsOf returns the labels of the devices of a host.
 func (c *Cluster) labelsOf(host string) string {
+	if strings.HasPrefix(c.labels[host], "vram:") {
+		return c.labels[host]
+	}
 	return strings.TrimSuffix("vram: 80G, "+c.labels[host], ", ")
 }
 
