@@ -3,6 +3,7 @@ package scheduler
 import (
 	"iter"
 
+	"rcd/internal/defect"
 	"rcd/model"
 )
 
@@ -56,7 +57,7 @@ func (g *groups) access(only *restriction, h *host) model.Access {
 	switch {
 	case h.group == 0:
 		return model.AccessCommon
-	case only.groups[h.group-1] != 0:
+	case only.groups[h.group-1] != 0 || defect.Group:
 		return model.AccessOwn
 	case only.borrows && !g.all[h.group-1].NoGuests:
 		return model.AccessBorrowed

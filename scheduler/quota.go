@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/defect"
 	"rcd/model"
 )
 
@@ -38,6 +39,9 @@ func (u *users) of(name string) *user {
 		}
 		if hard != nil {
 			known.limit = &limit{max: hard.Max}
+			if defect.Max {
+				known.limit.max++
+			}
 		}
 		u.known[name] = known
 	}

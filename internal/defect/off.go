@@ -25,6 +25,8 @@ const (
 	Own      = false // start an attempt on another host without the results of the earlier ones
 	Secret   = false // mask no secret
 	Restart  = false // queue the next job of a service instead of keeping its devices
+	Group    = false // let each user use the hosts of a group
+	Max      = false // allow one device more than a hard limit
 )
 
 // Noise differs between the processes of a build with defects.

@@ -37,5 +37,7 @@ var (
 	Own      = law == "own"
 	Secret   = law == "secret"
 	Restart  = law == "restart"
+	Group    = law == "group"
+	Max      = law == "max"
 	Noise    = int64(os.Getpid())
 )

@@ -48,6 +48,8 @@ var scenarios = []scenario{
 	}},
 	{defect: "secret", law: 8, text: "the secret", inject: work},
 	{defect: "queue", law: 6, inject: work},
+	{defect: "group", law: 6, text: "belongs to a group", task: "outsider", inject: rounds("outsider", 4)},
+	{defect: "max", law: 6, text: "has a hard limit", task: "member", inject: rounds("member", 2)},
 	{defect: "exit", law: 9, inject: work},
 	{defect: "rejected", law: 10, task: "hold", inject: func(l *load, _ *faults.Target) {
 		l.until(func() (enough bool) {

@@ -122,7 +122,7 @@ func (d *drillSite) must(err error) {
 
 // connect creates the client. One client accepts only one cluster.
 func (d *drillSite) connect() {
-	api, err := (&load{c: d.Cluster}).client(d.Rand)
+	api, err := (&load{c: d.Cluster}).client(d.Rand, e2e.AdminToken)
 	d.must(err)
 	d.T.Cleanup(api.Close)
 	d.api = api

@@ -70,6 +70,8 @@ var tasks = []task{
 	{"ranks", 1, (*load).ranks},
 	{"slurm", 1, (*load).slurm},
 	{"service", 1, (*load).service},
+	{"member", 1, (*load).member},
+	{"outsider", 1, (*load).outsider},
 }
 
 // user is one client.
@@ -105,6 +107,10 @@ func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (
 	if err := os.WriteFile(filepath.Join(l.locks, "job.sh"), []byte(batchScript), 0o644); err != nil {
 		return nil, err
 	}
+	var memberToken string
+	if o.usesGroup() {
+		memberToken = l.setUpGroup()
+	}
 	first, ok := l.readOnce(c.Nodes[0])
 	if !ok {
 		return nil, errors.New("the state of the cluster could not be read")
@@ -124,12 +130,19 @@ func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (
 		if s := o.Scenario; s != nil && s.task != "" && s.task != t.name {
 			continue
 		}
+		token := e2e.AdminToken
+		switch {
+		case !o.usesGroup() && (t.name == "member" || t.name == "outsider"):
+			continue
+		case t.name == "member":
+			token = memberToken
+		}
 		for range t.clients {
 			u := &user{number: number, rand: rand.New(rand.NewPCG(o.Seed, uint64(number)))}
 			number++
 			var err error
-			if u.api, err = l.client(u.rand); err == nil {
-				u.second, err = l.client(u.rand)
+			if u.api, err = l.client(u.rand, token); err == nil {
+				u.second, err = l.client(u.rand, token)
 			}
 			if err != nil {
 				return nil, err
@@ -150,7 +163,7 @@ func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (
 }
 
 // client returns a client that uses TLS and knows all controllers, in a random order.
-func (l *load) client(r *rand.Rand) (*client.Client, error) {
+func (l *load) client(r *rand.Rand, token string) (*client.Client, error) {
 	var addrs []string
 	for _, n := range l.c.Nodes {
 		addrs = append(addrs, n.Addr)
@@ -160,7 +173,7 @@ func (l *load) client(r *rand.Rand) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(client.Options{Controllers: addrs, Pin: pin, Token: e2e.AdminToken})
+	return client.New(client.Options{Controllers: addrs, Pin: pin, Token: token})
 }
 
 func (l *load) stopped() bool {
@@ -293,6 +306,9 @@ func leaseNumber(id string) uint64 {
 func (l *load) hold(u *user) bool {
 	devices, who := l.devices(), u.submitter()
 	device := devices[u.rand.IntN(len(devices))]
+	if strings.HasPrefix(device, groupHost+":") {
+		return false
+	}
 	// Each rejected request stays in the lease table as a finished job. With too many of them, the
 	// snapshots of an hour do not fit on the disks of the controllers.
 	if !l.seenFree(device) && u.rand.IntN(50) > 0 {
@@ -598,7 +614,7 @@ func (l *load) uses() (all []history.Use, err error) {
 func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job, err error) {
 	all = []history.Job{}
 	err = api.EachJob(ctx, client.JobsOptions{Limit: 200}, func(j *wire.Job) bool {
-		job := history.Job{ID: j.ID, Mark: markOf(j), State: j.State, Code: j.Code, Exit: j.ExitCode, Hosts: j.Hosts, Rank: j.Rank, Lease: leaseNumber(j.Lease), Ended: client.Terminal(j)}
+		job := history.Job{ID: j.ID, Mark: markOf(j), User: j.Submitter, State: j.State, Code: j.Code, Exit: j.ExitCode, Hosts: j.Hosts, Rank: j.Rank, Lease: leaseNumber(j.Lease), Ended: client.Terminal(j)}
 		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" {
 			job.Devices = []string{j.DeviceID}
 		}

@@ -39,7 +39,8 @@ type options struct {
 }
 
 const (
-	// racks is the number of racks. Each has a device host with two devices, and one or two controllers.
+	// racks is the number of racks. Each has a device host with two devices, and one or two controllers. The first also
+	// has groupHost.
 	racks = 3
 	// scenarioHosts is the number of device hosts for a scenario. Some defects show only while jobs wait.
 	scenarioHosts = 2
@@ -102,6 +103,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	}
 	for i := 1; i < hosts; i++ {
 		c.AddHost(fmt.Sprintf("host%d", i+1), 2*(i+1))
+	}
+	if o.usesGroup() {
+		c.AddHost(groupHost, 2*(hosts+1))
 	}
 	settings := map[string]int64{
 		"holdoff_ms":       10_000, // the shortest one
@@ -324,7 +328,7 @@ func (l *load) final() (err error) {
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), progressLimit)
 	defer cancel()
-	api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, 0)))
+	api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, 0)), e2e.AdminToken)
 	if err != nil {
 		return err
 	}
@@ -372,7 +376,7 @@ func (l *load) readOldOutput() error {
 	readers, ctx := errgroup.WithContext(l.ctx)
 	for first := range oldReaders {
 		readers.Go(func() error {
-			api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, uint64(first))))
+			api, err := l.client(rand.New(rand.NewPCG(l.h.Seed, uint64(first))), e2e.AdminToken)
 			if err != nil {
 				return err
 			}

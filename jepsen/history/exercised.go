@@ -59,6 +59,7 @@ func (h *History) Exercised() []Count {
 		{"jobs that a host refused or could not start", count(h.Jobs, func(j Job) bool { return j.Refusals > 0 || j.Code == "not_started" })},
 		{"jobs in a later attempt than that of a restored backup", len(h.Restored)},
 	}
+	counts = append(counts, h.groupCounts()...)
 	if n := count(h.OldOutputs, h.lostEarlierAttempt); n > 0 {
 		counts = append(counts, Count{"outputs that have since lost an earlier attempt with its host", n})
 	}

@@ -20,6 +20,9 @@ type History struct {
 	Racks map[string]string `json:"racks,omitempty"`
 	// Quotas are numbers of devices by user. They do not change during the run.
 	Quotas map[string]int `json:"quotas,omitempty"`
+	// Limits are the hard limits by user. They do not change, and neither does the Group.
+	Limits map[string]int `json:"limits,omitempty"`
+	Group  Group          `json:"group,omitzero"`
 
 	Faults  []Fault  `json:"faults"`
 	Submits []Submit `json:"submits"`
@@ -230,6 +233,7 @@ type Digest struct {
 type Job struct {
 	ID      string   `json:"id"`
 	Mark    string   `json:"mark"`
+	User    string   `json:"user,omitempty"`
 	State   string   `json:"state"`
 	Code    string   `json:"code,omitempty"`
 	Exit    *int     `json:"exit,omitempty"`
@@ -325,6 +329,8 @@ var Checkers = []struct {
 	{"queue", checkQueue},
 	{"jobs on several hosts", checkRanks},
 	{"quotas", checkQuotas},
+	{"hard limits", checkLimits},
+	{"hosts of a group", checkGroup},
 	{"silent hosts", checkSilence},
 	{"holdoff", checkHoldoff},
 	{"outages", checkOutages},

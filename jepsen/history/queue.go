@@ -48,6 +48,9 @@ func (h *History) needlessWait(r Read) string {
 		free := r.where(func(d Device) bool {
 			open := d.Usable || d.Claimable && !w.Preemptible && !promised
 			allowed := d.Reserved == "" || d.Reserved == w.Job || w.Preemptible && startUnknown && !w.Fetches
+			if !h.mayGet(r, w, d) {
+				return false
+			}
 			return open && allowed && (w.Device == "" || w.Device == d.ID) && !h.mayAvoid(r, w, hostOf(d.ID))
 		})
 		if !w.Claims && w.fits(free) && !h.behindHiddenReservation(r, i) {
@@ -161,6 +164,9 @@ func checkQuotas(h *History) []Violation {
 			}
 			for _, w := range r.Waiting {
 				if w.Claims || h.mayAvoid(r, w, host[first.Job]) { // it does not compete for the device
+					continue
+				}
+				if _, limited := h.Limits[w.User]; limited { // it may have been at its limit by then
 					continue
 				}
 				if _, limited := h.Quotas[w.User]; !limited && !w.Preemptible && w.anyDevice() && lease[w.Job] > lease[first.Job] && !unordered(r, lease[first.Job]) {
