@@ -106,6 +106,9 @@ func (w *limitWaits) includes(v *view, j *model.Job) bool {
 	}
 	if w.known == nil {
 		*w = limitWaits{counted: v.Counted(), reached: map[string]bool{}, known: map[limitShape]bool{}}
+		if r := v.Reservation(); r != nil && r.Promise {
+			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // at most these count
+		}
 	}
 	shape := limitShape{
 		user: j.Submitter, selector: j.Selector, pinned: j.Pinned, perHost: max(j.PerHost(), len(j.PinnedDevices())), hosts: int(max(j.Hosts, 1)),

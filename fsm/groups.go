@@ -61,7 +61,7 @@ func (t *txn) groupSet(b *command.GroupSet) outcome {
 		return a
 	}
 	t.changeGroups(func() { t.groups.put(g) })
-	t.emit(command.Event{Kind: command.EventSettings})
+	t.emit(command.Event{Kind: command.EventSettings, Reason: "group " + g.Name + " was set"})
 	return outcome{}
 }
 
@@ -107,7 +107,7 @@ func (t *txn) groupRemove(b *command.GroupRemove) outcome {
 		return reject(command.NotFound, "no such group %q; see: rc group", short(b.Name))
 	}
 	t.changeGroups(func() { t.groups.remove(b.Name) })
-	t.emit(command.Event{Kind: command.EventSettings})
+	t.emit(command.Event{Kind: command.EventSettings, Reason: "group " + b.Name + " was removed"})
 	return outcome{}
 }
 

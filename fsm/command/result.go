@@ -113,7 +113,7 @@ const (
 	EventDeviceState                           // Device, Host, Reason: state, reason, detail, suspicion or drain changed
 	EventDeviceRecovered                       // Device, Host, Reason of the quarantine
 	EventLabels                                // Device, Host
-	EventSettings                              //
+	EventSettings                              // Reason, for a group
 	EventInvariant                             // Reason: the invariant that the entry broke
 	EventJobExtended                           // Job, Lease, Host
 	EventSheets                                // Host

@@ -86,7 +86,7 @@ func (r *Record) sentence(list func(ids []string) string) string {
 	case command.EventSheets:
 		return "the usage sheets of " + r.Host + " changed"
 	case command.EventSettings:
-		return "the settings changed"
+		return cmp.Or(r.Reason, "the settings changed")
 	case command.EventFeature:
 		return "the feature level is now " + r.Reason
 	case command.EventMembers:
