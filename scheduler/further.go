@@ -61,10 +61,20 @@ func (s *Scheduler) updateFurther() {
 		}
 		taken.addAll(s.reservableHosts(c.class, c.band, s.hostsOf(c.class)))
 		if !f.slots.empty() {
-			f.binds = !c.over && !s.olderWaits(&f, c.lane.head)
+			hasWaited := f.untilMS != 0 || slices.Contains(r.furtherJobs, f.job) // a set that is free by chance goes by turns
+			f.binds = hasWaited && !c.over && !s.olderWaits(&f, c.lane.head)
 			r.further = append(r.further, f)
 			r.furtherSlots.add(f.slots)
 		}
+	}
+}
+
+// settleFurther runs when no job can start. What it notes follows from the rows then, so it need not be stored.
+func (s *Scheduler) settleFurther() {
+	r := &s.reserve
+	r.furtherJobs = r.furtherJobs[:0]
+	for _, f := range r.further {
+		r.furtherJobs = append(r.furtherJobs, f.job)
 	}
 }
 

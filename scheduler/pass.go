@@ -92,6 +92,7 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 			continue
 		}
 		if slots == nil {
+			s.settleFurther()
 			return
 		}
 		job := first.head.Number
@@ -245,6 +246,7 @@ func (s *Scheduler) Next(nowMS int64) (job uint64, devices []string) {
 	heap.Init(&queue)
 	first, slots := s.next(&queue, true)
 	if slots == nil {
+		s.settleFurther()
 		return 0, nil
 	}
 	for _, slot := range slots {

@@ -67,7 +67,8 @@ type reservation struct {
 	claimByMS int64 // Scheduler.claimByMS when the set was computed
 
 	further      []further
-	furtherSlots bitset // those of all of them
+	furtherSlots bitset   // those of all of them
+	furtherJobs  []uint64 // those that had one after the last pass
 
 	moved []*host // hosts whose rank must be computed again
 

@@ -21,6 +21,7 @@ type teams struct {
 	// common is how many common devices each queued job may get, as of the last call of oracle.reservation.
 	common  map[uint64]int64
 	further []*reserved
+	waited  []uint64 // the jobs that kept devices with a reservation after the last pass
 }
 
 func (o *oracle) access(j *model.Job, d *model.Device) model.Access {
@@ -181,6 +182,7 @@ func (o *oracle) delaysFurther(j *model.Job, d *model.Device, startMS int64) boo
 		return true
 	case o.over(r.job):
 		return o.over(j) && o.ahead(r.job, j) && o.excess(j) >= o.excess(r.job)
+	case r.untilMS == 0 && !slices.Contains(o.teams.waited, r.job.Number):
 	case needsOf(j).devices() == 1 && o.priority(j) <= o.priority(r.job) && !slices.ContainsFunc(o.jobs, older):
 		return true
 	}
@@ -312,9 +314,10 @@ func (p *preemption) compareReservations() {
 	if r := p.reservation(); r != nil {
 		want = append(want, r.job.Number)
 	}
+	p.teams.waited = nil
 	for _, r := range p.teams.further {
 		if len(r.free) > 0 {
-			want = append(want, r.job.Number)
+			want, p.teams.waited = append(want, r.job.Number), append(p.teams.waited, r.job.Number)
 			p.seen["further reservation"]++
 		}
 	}
