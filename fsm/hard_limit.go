@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"maps"
+	"slices"
 
 	"rcd/model"
 	"rcd/scheduler"
@@ -85,7 +86,7 @@ func (c *checker) limits(is, want *scheduler.Scheduler) {
 	if !maps.Equal(is.Charges(), want.Charges()) {
 		c.found("the scheduler counts %v for hard limits, computed from the rows %v", is.Charges(), want.Charges())
 	}
-	if !maps.Equal(c.v.firstAtLimit, want.FirstAtLimit()) {
-		c.found("the jobs %v hold back others at a hard limit, computed from the rows %v", c.v.firstAtLimit, want.FirstAtLimit())
+	if !maps.Equal(c.v.inLine, want.InLine()) || !slices.Equal(c.v.meta.InLine, want.JobsInLine()) {
+		c.found("the jobs %v (%v) hold back others at a hard limit, computed from the rows %v", c.v.inLine, c.v.meta.InLine, want.InLine())
 	}
 }

@@ -187,7 +187,7 @@ func TestAtTheLimitAMemberUsesClaimsAndReservesTheHostsOfTheGroup(t *testing.T) 
 	l.ok(&command.GroupRemove{Name: "vision"})
 	l.wantCounted(1) // as the leases have recorded
 	l.finish(first)
-	wantCodes(t, l.waiting(large.Number).reasons, WaitLimit)
+	wantWords(t, l.waiting(large.Number).reason(t, WaitLimit).Message, "more than the hard limit")
 }
 
 func TestATakeoverBeginsToCountOnlyWithinTheLimit(t *testing.T) {
@@ -216,4 +216,62 @@ func TestAJobDoesNotWaitForAHostThatItsLimitNeverAllows(t *testing.T) {
 		l.ok(b)
 	}
 	l.wantJob(members.Number+model.MaxMissing, model.JobAssigned)
+}
+
+func TestAJobThatHasWaitedForTheLimitKeepsItsRoom(t *testing.T) {
+	l := withLimit(t, 2, "a", "b")
+	other := l.queued(ofBob(pinned("a:g0")))
+	old := l.queued(pinned("a:g0"))
+	later := l.ok(submit(slices.Repeat([]model.JobSpec{gpus(1, 0, 0)}, 4)...)).Jobs
+	l.m = restored(t, l.m)
+	l.finish(later[0])
+	wantWords(t, l.waiting(later[2].Number).reason(t, WaitLimit).Message, old.ID())
+	l.finish(later[1])
+	l.wantCounted(1)
+	l.finish(other)
+	l.wantOn(old, "a:g0")
+}
+
+func TestAServiceGetsRoomBeforeTheJobsOfItsOwner(t *testing.T) {
+	l := withLimit(t, 1, "a")
+	sweep := l.ok(submit(slices.Repeat([]model.JobSpec{gpus(1, 0, 0)}, 3)...)).Jobs
+	l.ok(llm(gpus(1, 0, 0)))
+	l.finish(sweep[0])
+	l.llmJob(model.JobAssigned)
+}
+
+func TestOnlyTwoJobsOfAServiceCountOnce(t *testing.T) {
+	l := withLimit(t, 1, "a")
+	l.serving(llm(pinned("a:g0")))
+	l.serving(llm(pinned("a:g1")))
+	l.ok(llm(pinned("a:g2")))
+	l.llmJob(model.JobQueued)
+	l.endKilled()
+	l.llmJob(model.JobAssigned)
+}
+
+func TestJobsThatCannotStartHideNoneThatCould(t *testing.T) {
+	l := withLimit(t, 1, "a")
+	l.ok(configured("fair_turns", 0))
+	service := l.serving(serviceOf("llm", submittedBy("eve", pinned("a:g0"))))
+	l.queued(gpus(1, 0, 0))
+	l.check = false
+	l.ok(submit(slices.Repeat([]model.JobSpec{gpus(1, 0, 0)}, maxIdleCandidates)...))
+	j := l.queued(ofBob(pinned("a:g0")))
+	wantCodes(t, l.waiting(j.Number).reasons, WaitDeviceBusy)
+	l.advanceMS(hourMS)
+	l.ok(unused(hourMS, service))
+	l.wantService("llm", model.ServiceSleeping)
+}
+
+func TestAJobKeepsNoRoomOnceItsHostIsDrained(t *testing.T) {
+	l := withLimit(t, 2, "a", "b")
+	l.queued(ofBob(pinned("a:g1")))
+	l.serving(llm(pinned("a:g0")))
+	l.queued(pinned("b:g0"))
+	l.queued(pinned("a:g3"))
+	l.ok(&command.HostDrain{Host: "a"})
+	if got := l.m.View().meta.InLine; len(got) > 0 {
+		t.Errorf("%v keep room, and cannot start", got)
+	}
 }

@@ -137,7 +137,7 @@ func (v *View) idleEnds(due []idleJob, uptimeMS int64) (ends []idleEnd) {
 	t.addFor(devices)
 	for _, l := range v.leases.scan { // jobs that are being killed leave their devices anyway
 		if len(l.Devices) > 0 && v.jobs.get(l.Jobs[0]).KillRequested {
-			t.free(l)
+			t.freeCounted(l)
 		}
 	}
 	t.place(uptimeMS, trialPass{})
@@ -183,12 +183,24 @@ func (t *trial) addFor(devices []*model.Device) {
 		}
 		return matches[j.Selector]
 	}
+	// Jobs that a group or a limit keeps from the devices must not displace all others. The rest of a kind could not
+	// start there either.
+	type kind struct {
+		submitter, target string
+		perHost           int
+		hosts             uint32
+		runtimeS          int64
+	}
+	added, thins := map[kind]int{}, t.v.groups.len() > 0 || t.sched.HasLimits() // never iterated
 	for j := range t.v.Queued() {
+		k := kind{j.Submitter, targetKey(j), j.PerHost(), j.Hosts, scheduler.Runtime(j)}
 		ends := j.NoWait || j.StartByMS != 0 && j.StartByMS <= t.v.UptimeMS() // with the entry that is being applied
 		switch {
 		case len(t.jobs) == maxIdleCandidates, j.Preemptible: // those are last, and no job ends for them
 			return
-		case !ends && (j.PerHost() > 1 || j.Hosts > 1 || match(j)):
+		case thins && added[k] > len(devices) && !slices.Contains(t.v.meta.InLine, j.Number) && j.Number != t.v.meta.Promised:
+		case !ends && (j.PerHost() > 1 || j.Hosts > 1 || match(j) || slices.Contains(t.v.meta.InLine, j.Number)):
+			added[k]++
 			t.add(j)
 		}
 	}

@@ -307,15 +307,61 @@ func (v *View) usingOneOf(devices []*model.Device) func(*lineKey) bool {
 	}
 }
 
+// competingOn is usingOneOf without the jobs that a group or a hard limit keeps from the devices, unlike a job.
+func (v *View) competingOn(devices []*model.Device, j *model.Job) func(*lineKey) bool {
+	var groups []*model.Group
+	byGroup := map[*model.Group][]*model.Device{} // never iterated
+	for _, d := range devices {
+		g := v.GroupOf(d.Host)
+		if byGroup[g] == nil {
+			groups = append(groups, g)
+		}
+		byGroup[g] = append(byGroup[g], d)
+	}
+	uses := make([]func(*lineKey) bool, len(groups))
+	for i, g := range groups {
+		uses[i] = v.usingOneOf(byGroup[g])
+	}
+	return func(k *lineKey) bool {
+		for i, g := range groups {
+			if uses[i](k) && v.competesOn(g, k.party, j) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+// aheadInOrder counts some of the jobs before one, without fair_turns.
+func (v *View) aheadInOrder(j *model.Job, counts func(*lineKey) bool) (ahead int) {
+	for other := range v.Queued() {
+		k := lineKeyOf(other)
+		if !k.order.Less(scheduler.OrderOf(j)) {
+			break
+		}
+		if counts(&k) {
+			ahead++
+		}
+	}
+	return ahead
+}
+
 // behindOn returns the reason of a job behind others that could use one of the devices, if there are any.
 func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool) {
+	barriers, counts := v.groups.len()+len(v.inLine) > 0, v.usingOneOf(devices)
+	if barriers {
+		counts = v.competingOn(devices, j)
+	}
 	if !v.settings.FairTurns {
-		ahead := v.depthOn(devices, scheduler.OrderOf(j))
+		ahead := v.depthOn(devices, scheduler.OrderOf(j)) // needs no scan
+		if barriers {
+			ahead = v.aheadInOrder(j, counts)
+		}
 		r := behind(ahead)
-		r.Message += priorityNote(v.higherInQueue(j, v.usingOneOf(devices)), j)
+		r.Message += priorityNote(v.higherInQueue(j, counts), j)
 		return r, ahead > 0
 	}
-	ahead := v.aheadInTurns(j, v.usingOneOf(devices))
+	ahead := v.aheadInTurns(j, counts)
 	r := behind(ahead.count)
 	r.Message += priorityNote(ahead.higher, j)
 	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {

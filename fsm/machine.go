@@ -93,6 +93,11 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Promise(v.meta.Promised)
 	s.PreemptAfterMS = v.settings.PreemptAfter()
 	v.loadTurns(s)
+	for _, number := range v.meta.InLine {
+		if j := v.jobs.get(number); j != nil { // an earlier command of the entry may have deleted it
+			s.KeepInLine(j)
+		}
+	}
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
 		if s.HasLimits() {

@@ -126,7 +126,7 @@ func (t *txn) mayLeave(party string) {
 func (t *txn) settleTurns() {
 	kept := t.sched.Kept()
 	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = kept.Job, kept.SinceMS, kept.Devices
-	t.meta.Promised = t.sched.Promised()
+	t.meta.Promised, t.meta.InLine = t.sched.Promised(), t.sched.JobsInLine()
 	for _, party := range t.leaving {
 		if row := t.turns.get(party); row != nil && row.Devices == 0 && t.queuedOf(party) == 0 {
 			t.turns.remove(party)

@@ -75,9 +75,9 @@ type View struct {
 
 	marks []mark // newest last, not replicated; see Machine.DigestAt
 
-	reservation  *scheduler.Reservation // of devices for the first job that needs several; nil: none
-	further      []scheduler.Reservation
-	firstAtLimit map[string]scheduler.Order // see scheduler.Scheduler.FirstAtLimit
+	reservation *scheduler.Reservation // of devices for the first job that needs several; nil: none
+	further     []scheduler.Reservation
+	inLine      map[string]scheduler.NextInLine // by user
 }
 
 // metaRow contains the state that is not in a table.
@@ -125,6 +125,8 @@ type metaRow struct {
 	RestoreGates bool `cbor:"281,keyasint,omitempty"`
 	// Promised is scheduler.Scheduler.Promised.
 	Promised uint64 `cbor:"313,keyasint,omitempty"`
+	// InLine are the jobs of scheduler.Scheduler.InLine, sorted.
+	InLine []uint64 `cbor:"708,keyasint,omitempty"`
 }
 
 // featureLevel is the highest feature level that this build supports. A new cluster starts at
@@ -189,7 +191,7 @@ func (v *View) FurtherReservations() []scheduler.Reservation { return v.further 
 
 // publishPass stores what readers need to know of the last pass of a scheduler.
 func (v *View) publishPass(s *scheduler.Scheduler) {
-	v.reservation, v.further, v.firstAtLimit = s.Reservation(), s.FurtherReservations(), s.FirstAtLimit()
+	v.reservation, v.further, v.inLine = s.Reservation(), s.FurtherReservations(), s.InLine()
 }
 
 // tables lists every table, in the order of snapshots and of their IDs.

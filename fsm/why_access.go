@@ -31,7 +31,7 @@ func (v *View) fullReason(full []candidate, nowMS int64) WaitReason {
 // groupReason returns the reason of a job that cannot use matching hosts of groups.
 func groupReason(j *model.Job, foreign []hostCause, lent bool) WaitReason {
 	text := showCauses("it cannot use "+textfmt.Count(len(foreign), "host")+" of other groups", foreign)
-	if lent && j.Serves == nil && j.KeepS == 0 && couldBePreemptible(&j.JobSpec) {
+	if lent && j.Serves == nil && couldBePreemptible(&j.JobSpec) {
 		text += "; a job with --preemptible can be a guest"
 	}
 	return WaitReason{Code: WaitGroup, Message: text + "; see: rc group"}
@@ -52,6 +52,26 @@ func (v *View) promisedTo(j *model.Job, held *scheduler.Tally) (devices int64) {
 	return with.Devices() - held.Devices()
 }
 
+// keptFrom returns the job of the same owner for which a job must leave room, or the zero value.
+func (v *View) keptFrom(j *model.Job) scheduler.NextInLine {
+	next := v.inLine[j.Submitter]
+	if j.Serves != nil || j.FirstRank() == v.meta.Promised || !next.Place.Less(scheduler.Order{At: j.QueueAtMS, Number: j.FirstRank()}) {
+		return scheduler.NextInLine{}
+	}
+	return next
+}
+
+// competesOn reports whether the queued jobs of a party may get the hosts of a group, which can be nil, before a job.
+// It takes a name for a member, and a user with a job in line for one at the limit.
+func (v *View) competesOn(g *model.Group, party string, j *model.Job) bool {
+	user, _ := scheduler.UserOf(party)
+	if g != nil {
+		return g.Has(user) || scheduler.IsBackground(party) && !g.NoGuests
+	}
+	_, atLimit := v.inLine[party]
+	return !atLimit || user == j.Submitter
+}
+
 // applyLimit sets the reason of a job whose hard limit keeps it from common devices, and removes these if it can
 // get none. It must agree with package scheduler.
 func (v *View) applyLimit(s *survey) {
@@ -62,23 +82,28 @@ func (v *View) applyLimit(s *survey) {
 		return
 	}
 	held := cmp.Or(v.talliesOf(func(user string) bool { return user == j.Submitter })[j.Submitter], new(scheduler.Tally))
-	promised, replaced := v.promisedTo(j, held), held.OfService(scheduler.ChargeOf(j).Service)
+	service := scheduler.ChargeOf(j).Service
+	promised := v.promisedTo(j, held)
+	room := max(most-held.Devices()-promised, 0) + held.Replaced(service)
 	hosts, perHost := int(max(j.Hosts, 1)), max(j.PerHost(), len(j.PinnedDevices()))
-	own := scheduler.OwnHostsNeeded(hosts, perHost, max(most-held.Devices()-promised, 0)+replaced)
-	text := fmt.Sprintf("%s holds %s and the hard limit is %d", shown(j.Submitter), textfmt.Count(int(held.Devices()+promised), "common device"), most)
-
-	if own > 0 && held.Devices()+promised < most {
-		text = fmt.Sprintf("it needs %d devices, %s", hosts*perHost, text)
-	}
-	first, exists := v.firstAtLimit[j.Submitter]
-	switch services := held.InServices() - replaced; {
-	case own == 0 && (!exists || !first.Less(scheduler.OrderOf(j)) || j.Serves != nil || j.FirstRank() == v.meta.Promised):
+	size, kept := int64(hosts*perHost), v.keptFrom(j)
+	own := scheduler.OwnHostsNeeded(hosts, perHost, room-kept.Devices)
+	if own == 0 {
 		return
-	case own == 0:
-		own, text = hosts, fmt.Sprintf("it is behind %s of the same user, which waits for the hard limit: %s", model.JobID(first.Number), text)
+	}
+	text := fmt.Sprintf("%s holds %s and the hard limit is %d", shown(j.Submitter), textfmt.Count(int(held.Devices()+promised), "common device"), most)
+	if size > 1 {
+		text = fmt.Sprintf("it needs %d devices, %s", size, text)
+	}
+	switch services := held.InServices() - held.OfService(service); {
+	case size > most:
+		text = fmt.Sprintf("it needs %s, which is more than the hard limit of %s (%d); request fewer, or ask an administrator",
+			textfmt.Count(int(size), "device"), shown(j.Submitter), most)
+	case size <= room:
+		text += fmt.Sprintf("; %s of the same user has waited for the limit, and gets the rest first", model.JobID(kept.Job))
 	case promised > 0:
 		text += fmt.Sprintf("; that includes %d that are reserved for %s", promised, model.JobID(v.reservation.Job))
-	case services > 0 && int64(hosts*perHost) > most-services:
+	case size > most-services:
 		text += fmt.Sprintf("; services have %d of them, and do not yield to this job", services)
 	}
 	if own == hosts {
@@ -112,8 +137,8 @@ func (v *View) decisive(j *model.Job) (jobs []uint64) {
 	for _, r := range v.further {
 		jobs = append(jobs, r.Job)
 	}
-	if first, ok := v.firstAtLimit[j.Submitter]; ok && !slices.Contains(jobs, first.Number) {
-		jobs = append(jobs, first.Number)
+	if next, ok := v.inLine[j.Submitter]; ok && !slices.Contains(jobs, next.Job) {
+		jobs = append(jobs, next.Job)
 	}
 	return jobs
 }

@@ -56,4 +56,4 @@ func (g *Group) AccessOf(j *Job) Access {
 }
 
 // MayBorrow reports whether a job can be a guest on the hosts of a group.
-func (s *JobSpec) MayBorrow() bool { return s.Preemptible && s.Serves == nil && s.KeepS == 0 }
+func (s *JobSpec) MayBorrow() bool { return s.Preemptible && s.Serves == nil }

@@ -17,7 +17,7 @@ type target struct {
 	selector selector.Selector // if pinned is nil
 	host     string            // only its devices match, see boundTo; "": any
 	whole    bool              // slices of GPUs do not match, see NeedsWhole
-	matched  bitset            // slots of matching devices; unused for one named device
+	matched  bitset            // slots of matching devices; for one named device, only examine updates it
 	stable   bitset            // like matched, without the terms on volatile labels
 	allows   int64             // longest runtime that a device allows, in any state; see Serves
 	stale    bool              // allows must be computed again

@@ -218,7 +218,7 @@ func (f *fleet) openCards(t *target) (cards []card) {
 
 // reaches returns the kinds of access that the jobs of a class may have, the best first.
 func (f *fleet) reaches(c *class) (all []model.Access) {
-	if slices.Contains([]byte(c.needs.only.groups), 1) {
+	if c.needs.only.isMember() {
 		all = append(all, model.AccessOwn)
 	}
 	all = append(all, model.AccessCommon)

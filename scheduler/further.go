@@ -43,6 +43,7 @@ func (s *Scheduler) updateFurther() {
 	}
 	r.further, r.furtherSlots = nil, nil
 	if !s.Further || r.class == nil {
+		r.furtherJobs = nil // no pass may follow
 		return
 	}
 	candidates := s.claimsOf(s.setsAround(s.openElsewhere()))

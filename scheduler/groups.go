@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"iter"
+	"strings"
 
 	"rcd/internal/defect"
 	"rcd/model"
@@ -51,6 +52,9 @@ func (g *groups) restrict(only *restriction, j *model.Job) {
 		only.groups, only.borrows = g.memberships(j.Account()), j.MayBorrow()
 	}
 }
+
+// isMember reports whether the owners of the jobs with a restriction are in any group.
+func (a *restriction) isMember() bool { return strings.Contains(a.groups, "\x01") }
 
 // access is model.Group.AccessOf for the jobs with a restriction.
 func (g *groups) access(only *restriction, h *host) model.Access {

@@ -1,7 +1,9 @@
 package scheduler
 
 import (
+	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"rcd/model"
@@ -14,7 +16,7 @@ import (
 // Charge says for whom a device counts. The zero value is no user.
 type Charge struct {
 	User string
-	// Service and Job are set for the job of a service. Of the jobs of one service, only the largest counts.
+	// Service and Job are set for the job of a service. While a service has two jobs, only the larger counts.
 	Service string
 	Job     uint64
 }
@@ -70,20 +72,51 @@ func (t *Tally) InServices() (devices int64) {
 }
 
 // OfService returns the part of Devices that one service has.
-func (t *Tally) OfService(name string) (devices int64) {
+func (t *Tally) OfService(name string) int64 {
+	jobs, all, least := t.jobsOf(name)
+	if jobs == 2 {
+		return all - least
+	}
+	return all
+}
+
+// Replaced returns how many devices the next job of a service can get without adding to Devices. It is negative if
+// that job would be the third, so that all count.
+func (t *Tally) Replaced(name string) int64 {
+	switch jobs, _, least := t.jobsOf(name); jobs {
+	case 1:
+		return least
+	case 2:
+		return -least
+	}
+	return 0
+}
+
+// jobsOf returns the number of jobs of a service, their devices, and those of the smallest.
+func (t *Tally) jobsOf(service string) (jobs int, all, least int64) {
 	for _, j := range t.services {
-		if j.Service == name {
-			devices = max(devices, j.devices)
+		if j.Service == service {
+			jobs, all, least = jobs+1, all+j.devices, min(cmp.Or(least, j.devices), j.devices)
 		}
 	}
-	return devices
+	return jobs, all, least
+}
+
+// NextInLine is the first job of a user that waits for the hard limit. It keeps room for itself from then on, also
+// while it waits for devices: otherwise later jobs would take the room whenever those are busy.
+type NextInLine struct {
+	Job     uint64
+	Place   Order // it holds back the jobs behind this; for a service, all
+	Devices int64 // the common ones that it needs
 }
 
 // limit is the state of a user with a hard limit.
 type limit struct {
 	Tally
 	max   int64
-	stale bool // listed in limits.stale
+	next  NextInLine // zero: none
+	was   uint64     // its job after the last pass
+	stale bool       // listed in limits.stale
 }
 
 // limits is the state of all hard limits.
@@ -93,7 +126,9 @@ type limits struct {
 	stale   []*user           // users whose bands must be computed again
 	version uint64            // reservation.version at the last update
 	promise promisedDevices
-	first   map[string]Order // see FirstAtLimit; replaced as a whole, and never iterated
+	moved   []*user               // users whose limit.next may differ from that of the last pass
+	shown   map[string]NextInLine // see InLine; replaced as a whole, and never iterated
+	jobs    []uint64              // those of shown, sorted; replaced as a whole
 }
 
 // promisedDevices are the common devices of the promise, which count as held. The zero value is none.
@@ -161,15 +196,15 @@ func (s *Scheduler) roomOf(c *class) int64 {
 	l := c.user.limit
 	room := l.max - l.Devices()
 	if p := s.limits.promise; p.user == c.user && !c.needs.promised {
-		room -= max(p.devices-l.OfService(p.service), 0)
+		room -= max(p.devices-l.Replaced(p.service), 0)
 	}
 	return max(room, 0) + s.countedFor(c)
 }
 
 // countedFor returns the devices that count already, and that the next job of a class would replace.
 func (s *Scheduler) countedFor(c *class) (devices int64) {
-	if c.needs.service != "" {
-		return c.user.limit.OfService(c.needs.service)
+	if c.needs.service != "" && c.needs.role != claimant {
+		return c.user.limit.Replaced(c.needs.service)
 	}
 	if j := s.claimants[c.needs.job]; j != nil {
 		for _, id := range j.Claim {
@@ -183,83 +218,107 @@ func (s *Scheduler) countedFor(c *class) (devices int64) {
 
 // OwnHostsNeeded returns how many hosts of a job must be its owner's own, so that it gets at most room common devices.
 func OwnHostsNeeded(hosts, perHost int, room int64) int {
-	return hosts - int(min(room/int64(perHost), int64(hosts)))
+	return hosts - int(min(max(room, 0)/int64(perHost), int64(hosts)))
 }
 
 func ownFor(n needs, room int64) int { return OwnHostsNeeded(n.hosts, n.perHost, room) }
 
 // ownNeeded returns band.own for a job of a class at a place.
 func (s *Scheduler) ownNeeded(c *class, job Order) int {
-	switch {
-	case !c.isLimited():
+	if !c.isLimited() {
 		return 0
-	case s.isHeldBack(c, job):
-		return c.needs.hosts
 	}
-	return ownFor(c.needs, s.roomOf(c))
-}
-
-// isHeldBack reports whether a job must leave the room to an earlier one of its owner.
-func (s *Scheduler) isHeldBack(c *class, job Order) bool {
-	first, exists := s.limits.first[c.user.name]
+	room, next := s.roomOf(c), c.user.limit.next
 	exempt := c.needs.service != "" || c.needs.role == claimant || c.needs.promised
-	return !exempt && exists && first.Less(job)
+	if !exempt && next.Place.Less(job) {
+		room -= next.Devices
+	}
+	return ownFor(c.needs, room)
 }
 
-// firstAtLimit returns the place for FirstAtLimit, or the zero one. A job that its owner's services leave too little room would
-// hold back the others for ever. A job with one device waits only if there is no room for any.
-func (s *Scheduler) firstAtLimit(u *user) (first Order) {
+// nextOf returns limit.next. A job that its owner's services leave too little room would hold back the others for ever.
+func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 	for _, c := range u.classes {
-		if !c.isLimited() || c.needs.role != ordinary || c.needs.devices() == 1 {
+		if !c.isLimited() || c.needs.role != ordinary || c.needs.promised {
 			continue
 		}
 		now := ownFor(c.needs, s.roomOf(c))
 		atBest := ownFor(c.needs, max(u.limit.max-u.limit.InServices(), 0)+s.countedFor(c))
 		for _, b := range c.bands {
-			head := b.lanes[0].head
-			if now == atBest || first.Number != 0 && first.Less(head) {
+			place := b.lanes[0].head // the jobs of a class with a user are in one lane
+			if c.needs.service != "" {
+				place.At = math.MinInt64
+			}
+			least := now
+			if place.Number == u.limit.was {
+				least = c.needs.hosts
+			}
+			if least == atBest || next.Job != 0 && next.Place.Less(place) {
 				continue
 			}
-			if s.examine(c, b); b.possible && atBest <= b.ownHosts && b.ownHosts < now {
-				first = head
+			if s.examine(c, b); b.possible && atBest <= b.ownHosts && b.ownHosts < least {
+				common := int64((c.needs.hosts - b.ownHosts) * c.needs.perHost)
+				next = NextInLine{place.Number, place, max(common-s.countedFor(c), 0)}
 			}
 		}
 	}
-	return first
+	return next
+}
+
+// limitsPending reports whether updateLimits or settleLimits has work.
+func (s *Scheduler) limitsPending() bool {
+	return len(s.limits.stale)+len(s.limits.moved) > 0 || s.limits.exist && s.limits.version != s.reserve.version
 }
 
 // updateLimits computes band.own again for the users whose devices, jobs or possible hosts have changed.
 func (s *Scheduler) updateLimits() {
-	r := &s.reserve
-	if s.limits.exist && s.limits.version != r.version {
-		s.limits.version = r.version
-		for _, c := range r.sets {
-			s.limitChanged(c.user)
+	if s.limits.exist && s.limits.version != s.reserve.version {
+		s.limits.version = s.reserve.version
+		changed := func(_ string, t *target) bool {
+			for _, c := range t.classes {
+				s.limitChanged(c.user)
+			}
+			return true
 		}
+		s.targets.Scan(changed)
+		s.pinned.Scan(changed)
 	}
 	for _, u := range s.limits.stale {
 		u.limit.stale = false
-		s.limits.setFirst(u.name, s.firstAtLimit(u))
+		s.setNext(u, s.nextOf(u))
 		for _, c := range u.classes {
 			for _, b := range c.bands {
-				s.setOwn(c, b, s.ownNeeded(c, b.lanes[0].head)) // the jobs of a class with a user are in one lane
+				s.setOwn(c, b, s.ownNeeded(c, b.lanes[0].head))
 			}
 		}
 	}
 	s.limits.stale = s.limits.stale[:0]
 }
 
-func (l *limits) setFirst(user string, job Order) {
-	if l.first[user] == job {
+func (s *Scheduler) setNext(u *user, next NextInLine) {
+	if u.limit.next != next {
+		u.limit.next = next
+		s.limits.moved = append(s.limits.moved, u)
+	}
+}
+
+// settleLimits runs when no job can start.
+func (s *Scheduler) settleLimits() {
+	if len(s.limits.moved) == 0 {
 		return
 	}
-	first := map[string]Order{}
-	maps.Copy(first, l.first)
-	first[user] = job
-	if job.Number == 0 {
-		delete(first, user)
+	shown := map[string]NextInLine{}
+	maps.Copy(shown, s.limits.shown)
+	jobs := slices.Clone(s.limits.jobs)
+	for _, u := range s.limits.moved {
+		jobs = slices.DeleteFunc(jobs, func(job uint64) bool { return job == u.limit.was })
+		delete(shown, u.name)
+		if u.limit.was = u.limit.next.Job; u.limit.was != 0 {
+			shown[u.name], jobs = u.limit.next, append(jobs, u.limit.was)
+		}
 	}
-	l.first = first
+	slices.Sort(jobs)
+	s.limits.shown, s.limits.jobs, s.limits.moved = shown, jobs, nil
 }
 
 func (s *Scheduler) setOwn(c *class, b *band, own int) {
@@ -313,9 +372,20 @@ func (s *Scheduler) enoughWithinMax(c *class, counts func(slot int) bool) bool {
 	return own >= ownFor(c.needs, c.user.limit.max) && f.enough(c.needs, counts)
 }
 
-// FirstAtLimit returns, for each user after the last pass, the place of the job that waits for the hard limit and
-// holds back later ones. The map never changes.
-func (s *Scheduler) FirstAtLimit() map[string]Order { return s.limits.first }
+// InLine returns the job of each user that has one, after the last pass. The map never changes.
+func (s *Scheduler) InLine() map[string]NextInLine { return s.limits.shown }
+
+// JobsInLine returns the sorted jobs of InLine. The slice never changes.
+func (s *Scheduler) JobsInLine() []uint64 { return s.limits.jobs }
+
+// KeepInLine continues after a pass that has left a job in InLine. Call it before the first pass.
+func (s *Scheduler) KeepInLine(j *model.Job) {
+	if u := s.users.of(j.Submitter); u.isLimited() {
+		u.limit.was = j.Number
+		s.limits.moved = append(s.limits.moved, u)
+		s.limitChanged(u)
+	}
+}
 
 // Charges returns those of the users with a limit, by key. The caller must not modify the map.
 func (s *Scheduler) Charges() map[string]Charge { return s.limits.charges }

@@ -78,14 +78,20 @@ func (o *oracle) takeTurn(job *model.Job, devices []*model.Device, take func()) 
 	}
 }
 
-// first returns the next job that starts or claims devices, and these.
-func (o *oracle) first() (*model.Job, []*model.Device) {
+// keptReservation is reservation, and notes its job.
+func (o *oracle) keptReservation() *reserved {
 	r := o.reservation()
 	if r == nil || !o.turns || o.promised != 0 {
 		o.kept = Kept{}
 	} else if r.job.Number != o.kept.Job {
 		o.kept = Kept{r.job.Number, o.standing(r.job.Submitter)}
 	}
+	return r
+}
+
+// first returns the next job that starts or claims devices, and these.
+func (o *oracle) first() (*model.Job, []*model.Device) {
+	r := o.keptReservation()
 	if j, devices := o.startsElsewhere(r); j != nil {
 		return j, devices
 	}

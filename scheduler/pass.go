@@ -92,7 +92,7 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 			continue
 		}
 		if slots == nil {
-			s.settleFurther()
+			s.settle()
 			return
 		}
 		job := first.head.Number
@@ -116,6 +116,12 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 			s.passKept(slots)
 		}
 	}
+}
+
+// settle notes what the next pass must know of the end of this one.
+func (s *Scheduler) settle() {
+	s.settleLimits()
+	s.settleFurther()
 }
 
 // refresh computes the precedence of the candidates again if jobs have moved forward. next notices only
@@ -184,7 +190,7 @@ func (s *Scheduler) exhausted(c *class, b *band) bool {
 // Pending reports whether there were changes since the last pass.
 func (s *Scheduler) Pending() bool {
 	r := &s.reserve
-	return s.changed() || r.stale || len(s.limits.stale) > 0 || len(r.moved) > 0 || r.reordered && r.class != nil
+	return s.changed() || r.stale || s.limitsPending() || len(r.moved) > 0 || r.reordered && r.class != nil
 }
 
 // PendingAt is Pending, and also reports whether the time up to the uptime nowMS may have changed a promise.
@@ -246,7 +252,7 @@ func (s *Scheduler) Next(nowMS int64) (job uint64, devices []string) {
 	heap.Init(&queue)
 	first, slots := s.next(&queue, true)
 	if slots == nil {
-		s.settleFurther()
+		s.settle()
 		return 0, nil
 	}
 	for _, slot := range slots {

@@ -356,8 +356,14 @@ func (s *Scheduler) examine(c *class, b *band) {
 		return
 	}
 	f := &s.fleet
+	if len(c.target.pinned) == 1 { // no change of a device updates such a target
+		c.target.matched = nil
+		if slot, ok := f.slot(c.target.pinned[0]); ok {
+			c.target.matched.set(slot, true)
+		}
+	}
 	b.possible, b.version = f.enough(c.needs, func(slot int) bool { return s.canReserve(c, b, slot) }), s.reserve.version
-	if c.isLimited() && len(f.groups.all) > 0 {
+	if c.isLimited() && c.needs.only.isMember() {
 		b.ownHosts = f.countHosts(c.needs, func(slot int) bool { return f.owns(c, f.slots[slot].host) && s.canReserve(c, b, slot) })
 	}
 }
@@ -552,6 +558,6 @@ func (s *Scheduler) Reservation() *Reservation { return s.reserve.shown }
 // WaitsForHosts reports whether an ordinary job on several hosts is queued, other than one that certainly waits for a limit.
 func (s *Scheduler) WaitsForHosts() bool {
 	return slices.ContainsFunc(s.reserve.sets, func(c *class) bool {
-		return c.needs.hosts > 1 && (!c.isLimited() || len(s.fleet.groups.all) > 0 || ownFor(c.needs, s.roomOf(c)) == 0)
+		return c.needs.hosts > 1 && (!c.isLimited() || c.needs.only.isMember() || ownFor(c.needs, s.roomOf(c)) == 0)
 	})
 }

@@ -19,9 +19,11 @@ type teams struct {
 	groups  []*model.Group
 	holders map[uint64]*model.Job // by lease
 	// common is how many common devices each queued job may get, as of the last call of oracle.reservation.
-	common  map[uint64]int64
-	further []*reserved
-	waited  []uint64 // the jobs that kept devices with a reservation after the last pass
+	common        map[uint64]int64
+	next, wasNext map[string]*model.Job      // see NextInLine; as of that call, and of the last pass
+	edge          func(runtimeS int64) int64 // of bands
+	further       []*reserved
+	waited        []uint64 // the jobs that kept devices with a reservation after the last pass
 }
 
 func (o *oracle) access(j *model.Job, d *model.Device) model.Access {
@@ -97,21 +99,42 @@ func (o *oracle) applyLimits(promise *reserved) {
 	o.teams.common = map[uint64]int64{}
 	couldRun := func(j *model.Job, room int64) bool {
 		o.teams.common[j.Number] = room
-		return o.firstReservation([]*model.Job{j}) != nil
+		names, hosts := o.reservableHosts(j), needsOf(j).hosts
+		own := len(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return o.access(j, &model.Device{Host: name}) != model.AccessOwn }))
+		return len(names) >= hosts && int64((hosts-own)*needsOf(j).perHost) <= room
 	}
-	var waiting []*model.Job
-	for _, j := range o.jobs {
-		if q := quotaWith(o.quotas, j.Submitter, hasMax); q != nil && roleOf(j) == ordinary && couldRun(j, q.Max) && !couldRun(j, o.roomFor(j, promise)) {
-			waiting = append(waiting, j)
+	o.teams.next = map[string]*model.Job{}
+	kept := map[string]int64{} // by that job
+	for _, j := range slices.SortedFunc(slices.Values(o.jobs), func(a, b *model.Job) int {
+		return compareBools(OrderOf(b).Less(OrderOf(a)), OrderOf(a).Less(OrderOf(b)))
+	}) {
+		q := quotaWith(o.quotas, j.Submitter, hasMax)
+		if q == nil || roleOf(j) != ordinary || j.Number == o.promised || o.teams.next[j.Submitter] != nil {
+			continue
+		}
+		needed := int64(0)
+		for needed <= q.Max && !couldRun(j, needed) {
+			needed++
+		}
+		if needed > 0 && needed <= q.Max && (needed > o.roomFor(j, promise) || o.teams.wasNext[j.Submitter] == j && o.isFirstOfItsKind(j)) {
+			o.teams.next[j.Submitter], kept[j.Submitter] = j, needed
 		}
 	}
 	for _, j := range slices.Concat(o.jobs, o.claimants) {
 		o.teams.common[j.Number] = o.roomFor(j, promise)
-		earlier := func(k *model.Job) bool { return sameParty(k, j) && OrderOf(k).Less(OrderOf(j)) }
-		if j.Preempts == nil && j.Number != o.promised && slices.ContainsFunc(waiting, earlier) {
-			o.teams.common[j.Number] = 0
+		if next := o.teams.next[j.Submitter]; next != nil && j.Preempts == nil && j.Number != o.promised && OrderOf(next).Less(OrderOf(j)) {
+			o.teams.common[j.Number] = max(o.roomFor(j, promise)-kept[j.Submitter], 0)
 		}
 	}
+}
+
+// isFirstOfItsKind reports whether the owner of a job has no earlier one with the same request.
+func (o *oracle) isFirstOfItsKind(j *model.Job) bool {
+	return !slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
+		same := k.Submitter == j.Submitter && k.Pinned == j.Pinned && k.Selector == j.Selector && needsOf(k) == needsOf(j)
+		same = same && k.Priority == j.Priority && k.Large == j.Large && k.Number != o.promised
+		return same && o.teams.edge(Runtime(k)) == o.teams.edge(Runtime(j)) && OrderOf(k).Less(OrderOf(j))
+	})
 }
 
 // allowedOptions removes the later hosts that would exceed the limit of a job.
@@ -276,12 +299,15 @@ func (p *preemption) teamsPass() {
 	}
 	decide := func(take func(*model.Job, []string)) func(uint64, []string) {
 		return func(number uint64, ids []string) {
-			j, _ := p.first()
 			if i := slices.IndexFunc(p.claimants, func(k *model.Job) bool { return k.Number == number }); i >= 0 {
+				if p.keptReservation(); p.promised != p.s.Promised() { // first would go on to the promise if the sets are equal
+					p.first()
+				}
 				p.checkElsewhere(p.claimants[i], ids)
 				take(p.claimants[i], ids)
 				return
 			}
+			j, _ := p.first()
 			if j == nil || j.Number != number {
 				p.t.Fatalf("job %d got %v, want %+v", number, ids, j)
 			}
@@ -330,7 +356,11 @@ func (p *preemption) compareReservations() {
 	if !slices.Equal(got, want) || p.s.Promised() != p.promised || p.s.Pending() {
 		p.t.Fatalf("the jobs %v have reservations and %d the promise, want %v and %d", got, p.s.Promised(), want, p.promised)
 	}
-	if len(p.s.FirstAtLimit()) > 0 {
+	p.teams.wasNext = p.teams.next
+	if !maps.EqualFunc(p.s.InLine(), p.teams.next, func(is NextInLine, j *model.Job) bool { return is.Job == j.Number }) {
+		p.t.Fatalf("%v are next in line, want %v", p.s.InLine(), p.teams.next)
+	}
+	if len(p.teams.next) > 0 {
 		p.seen["holds back"]++
 	}
 }
@@ -416,7 +446,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		}
 		s := New(quotas)
 		o := &oracle{quotas: quotas, used: map[string]int64{}, since: map[string]int64{}, fill: true, gpus: true, large: true, turns: true, promises: true}
-		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: drawGroups(t), holders: map[uint64]*model.Job{}}
+		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: drawGroups(t), holders: map[uint64]*model.Job{}, edge: s.bandEdge}
 		s.FillUnknown, s.Hardware, s.LastResort, s.Racks, s.LargeJobs, s.Further, s.Units = true, true, true, true, true, true, true
 		s.PreemptAfterMS = o.afterMS
 		s.TakeTurns(o.agingMS, Kept{})

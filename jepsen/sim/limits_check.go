@@ -74,9 +74,9 @@ func (x *checker) shares(v *fsm.View, user string) map[uint64]share {
 	return shares
 }
 
-// counted returns the number of devices in shares. A device counts once, and a service with its largest job.
+// counted returns the number of devices in shares. A device counts once, and so do the two jobs of a service.
 func counted(shares map[uint64]share) int {
-	devices, services := map[string]bool{}, map[string][]string{}
+	devices, services := map[string]bool{}, map[string][]int{}
 	for _, s := range shares {
 		if s.job.Serves == nil {
 			for _, id := range s.devices {
@@ -87,16 +87,20 @@ func counted(shares map[uint64]share) int {
 	for _, number := range slices.Sorted(maps.Keys(shares)) {
 		s := shares[number]
 		further := filter(s.devices, func(id string) bool { return !devices[id] })
-		if s.job.Serves != nil && len(further) >= len(services[s.job.Serves.Service]) {
-			services[s.job.Serves.Service] = further
+		if s.job.Serves != nil && len(further) > 0 {
+			services[s.job.Serves.Service] = append(services[s.job.Serves.Service], len(further))
 		}
-	}
-	for _, largest := range services {
-		for _, id := range largest {
+		for _, id := range further {
 			devices[id] = true
 		}
 	}
-	return len(devices)
+	n := len(devices)
+	for _, jobs := range services {
+		if len(jobs) == 2 {
+			n -= slices.Min(jobs)
+		}
+	}
+	return n
 }
 
 // describe lists shares for a failure.
@@ -224,14 +228,16 @@ func (r rules) exceeded(others map[uint64]share, j *model.Job, devices int) bool
 		return false
 	}
 	has := counted(others)
-	maps.DeleteFunc(others, func(number uint64, s share) bool {
-		return number == j.Number || sameService(s.job, j)
-	})
-	return counted(others)+devices > max(limit, has) // it may replace what counts already
+	next := share{job: j}
+	for i := range devices {
+		next.devices = append(next.devices, fmt.Sprint("next", i))
+	}
+	others[j.Number] = next
+	return counted(others) > max(limit, has) // it may replace what counts already
 }
 
-// mayWaitForLimit reports whether the limit can keep a job from a free device: it would exceed the limit, or an
-// earlier job of its owner would, which could fit later.
+// mayWaitForLimit reports whether the limit can keep a job from a free device: it would exceed the limit, alone or
+// together with an earlier job or a service of its owner, which could fit later.
 func (s *step) mayWaitForLimit(j *model.Job, d *model.Device) bool {
 	limit, limited := s.rules.limitOf(j)
 	if !limited || s.rules.owns(j, d.Host) {
@@ -241,22 +247,27 @@ func (s *step) mayWaitForLimit(j *model.Job, d *model.Device) bool {
 		return true
 	}
 	return j.Serves == nil && slices.ContainsFunc(slices.Collect(s.now.Queued()), func(earlier *model.Job) bool {
-		if earlier.Submitter != j.Submitter || !s.before(earlier, j) {
+		if earlier.Submitter != j.Submitter || earlier.Serves == nil && !s.before(earlier, j) {
 			return false
 		}
-		return earlier.PerHost() <= limit && s.exceedsLimit(s.now, earlier, sizeOf(earlier))
+		return earlier.PerHost() <= limit && s.exceedsLimit(s.now, earlier, sizeOf(earlier)+1)
 	})
 }
 
-// mayDemand reports whether a queued job is a reason to end an idle job on a device. Jobs of its owner that are
-// being killed do not count for the limit.
+// mayDemand reports whether a queued job is a reason to end an idle job on a device.
 func (s *step) mayDemand(v *fsm.View, j *model.Job, d *model.Device) bool {
-	staying := s.shares(v, j.Submitter)
-	maps.DeleteFunc(staying, func(number uint64, _ share) bool {
-		was := s.old.Job(number)
-		return was != nil && was.KillRequested
+	return s.canUse(j, d) && (s.rules.owns(j, d.Host) || !s.exceedsLimit(v, j, j.PerHost()))
+}
+
+// hasEndedReservation reports whether a job has taken the room of a set of its owner, which may have had the
+// reservation during the pass.
+func (s *step) hasEndedReservation(got *model.Job) bool {
+	return slices.ContainsFunc(slices.Collect(s.now.Queued()), func(j *model.Job) bool {
+		if j.Submitter != got.Submitter || sizeOf(j) == 1 {
+			return false
+		}
+		return s.exceedsLimit(s.now, j, sizeOf(j)) && !s.exceedsLimit(s.old, j, sizeOf(j))
 	})
-	return s.canUse(j, d) && (s.rules.owns(j, d.Host) || !s.rules.exceeded(staying, j, j.PerHost()))
 }
 
 // fitsAlone reports whether a job could run on some of these hosts if its owner had no other job.

@@ -700,7 +700,7 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
 	}
 	s.noBackfill(got, d)
-	if s.old.Reservation() != nil || s.now.Reservation() != nil {
+	if s.old.Reservation() != nil || s.now.Reservation() != nil || s.hasEndedReservation(got) {
 		return // short jobs may pass others; the oracle of package scheduler checks that
 	}
 	if got.Rank > 0 && s.now.Settings().FairTurns {
