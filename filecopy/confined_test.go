@@ -32,8 +32,11 @@ func confinedHost(t *testing.T) string {
 
 func copyConfined(t *testing.T, dir, way, from, to string, o Options) error {
 	here, there := net.Pipe()
-	served := make(chan error, 1)
-	go func() { served <- ServeConfined(t.Context(), there, "vision", []string{dir}) }()
+	served := make(chan struct{})
+	go func() {
+		defer close(served)
+		_ = ServeConfined(t.Context(), there, "vision", []string{dir}) // its client gets the same error
+	}()
 	_, err := both[way](t.Context(), here, from, to, o)
 	<-served
 	return err
