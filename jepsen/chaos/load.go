@@ -623,6 +623,8 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 		for _, a := range j.EarlierAttempts {
 			if a.Code != "host_lost" {
 				job.Reported = append(job.Reported, a.Number)
+			} else {
+				job.Lost++
 			}
 		}
 		if text, err := json.Marshal(j); err == nil {

@@ -183,7 +183,11 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	for limit := time.After(progressLimit); ; {
 		select {
 		case <-finished:
-			return &l.h, l.collect(t, bin)
+			err := l.collect(t, bin)
+			if err == nil && o.Time >= fullTime && len(o.Faults) == len(faults.All) {
+				l.h.Other = append(l.h.Other, unexercised(l.h.Exercised())...)
+			}
+			return &l.h, err
 		case <-time.After(time.Second):
 			l.clearSuspects()
 		case <-limit:
@@ -229,7 +233,11 @@ func configure(c *e2e.Cluster, settings map[string]int64) error {
 func (l *load) injectFaults(t *faults.Target, o options) {
 	begin := time.Now()
 	var next []faults.Fault
-	for time.Since(begin) < o.Time && l.ctx.Err() == nil {
+	for losses := 0; time.Since(begin) < o.Time && l.ctx.Err() == nil; {
+		if o.long() && time.Since(begin) >= time.Duration(losses)*lossEvery {
+			losses++
+			l.loseAttempts(t, losses)
+		}
 		if len(next) == 0 {
 			if o.long() {
 				l.loseHost(t)

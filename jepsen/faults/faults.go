@@ -262,6 +262,18 @@ func killAgent(t *Target) Effect {
 	return Effect{On: hostName(id), Silent: true, Heal: func() { p.Start(t.T) }}
 }
 
+// PowerOff returns the loss of power of one device host.
+func PowerOff(host string) Fault {
+	return Fault{"power-off", func(t *Target) Effect {
+		p := t.Hosts[slices.IndexFunc(t.Hosts, func(p *e2e.Proc) bool { return hostName(p.ID) == host })]
+		t.PowerOff(p)
+		return Effect{On: host, Silent: true, PowerOff: true, Heal: func() {
+			p.Start(t.T)
+			t.WaitHosts()
+		}}
+	}}
+}
+
 func stopAgent(t *Target) Effect {
 	p, id := t.host()
 	p.Signal(syscall.SIGSTOP)

@@ -12,6 +12,9 @@ type Count struct {
 	N    int
 }
 
+// LostAttempts is the Count.What of the attempts that were lost with their host, and followed by another.
+const LostAttempts = "lost attempts of jobs that ran again"
+
 // Exercised returns the counts of all features.
 func (h *History) Exercised() []Count {
 	submitted, runs := h.submitted(), h.runs()
@@ -25,6 +28,10 @@ func (h *History) Exercised() []Count {
 	masked := 0
 	for _, o := range h.Outputs {
 		masked += o.Masked
+	}
+	lost := 0
+	for _, j := range h.Jobs {
+		lost += j.Lost
 	}
 	counts := []Count{
 		{"jobs whose files were compared with those of their submit", h.FileComparisons()},
@@ -40,6 +47,7 @@ func (h *History) Exercised() []Count {
 		{"jobs that were retried", ran(func(j Job, _ *Submit) bool {
 			return slices.ContainsFunc(runs[j.ID].records, func(u Use) bool { return u.Attempt > 1+j.Requeues+j.Preemptions+j.Refusals+j.Unfetched })
 		})},
+		{LostAttempts, lost},
 		{"holds of failed jobs", holds},
 		{"takeovers of such holds", takeovers},
 		{"attempts that continued the counter of an earlier one", continued},

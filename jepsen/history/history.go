@@ -252,6 +252,8 @@ type Job struct {
 	Unfetched int `json:"unfetched,omitempty"`
 	// Reported are the earlier attempts whose end their host has reported, as far as the job still lists them.
 	Reported []int `json:"reported,omitempty"`
+	// Lost counts the other ones, which were lost with their host.
+	Lost int `json:"lost,omitempty"`
 	// Member: it belongs to an array.
 	Member bool `json:"member,omitempty"`
 	// KeptBy is the hold of its devices after its failure, and NotKept why there is none.
