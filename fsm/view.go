@@ -189,7 +189,7 @@ func (v *View) Reservation() *scheduler.Reservation { return v.reservation }
 // caller must not modify them.
 func (v *View) FurtherReservations() []scheduler.Reservation { return v.further }
 
-// publishPass stores what readers need to know of the last pass of a scheduler.
+// publishPass stores what readers need from the last pass of a scheduler.
 func (v *View) publishPass(s *scheduler.Scheduler) {
 	v.reservation, v.further, v.inLine = s.Reservation(), s.FurtherReservations(), s.InLine()
 }

@@ -13,7 +13,7 @@ import (
 // each band: how many of the hosts of its first job must be the owner's own (band.own). That is 0 within the
 // limit, and all of them at the limit. Only rows of feature level 5 have a limit, so these rules need no switch.
 
-// Charge says for whom a device counts. The zero value is no user.
+// Charge is the user for whom a device counts. The zero value is no user.
 type Charge struct {
 	User string
 	// Service and Job are set for the job of a service. While a service has two jobs, only the larger counts.
@@ -236,7 +236,7 @@ func (s *Scheduler) ownNeeded(c *class, job Order) int {
 	return ownFor(c.needs, room)
 }
 
-// nextOf returns limit.next. A job that its owner's services leave too little room would hold back the others for ever.
+// nextOf returns limit.next. A job that its owner's services leave too little room would hold back the others permanently.
 func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 	for _, c := range u.classes {
 		if !c.isLimited() || c.needs.role != ordinary || c.needs.promised {

@@ -118,7 +118,7 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 	}
 }
 
-// settle notes what the next pass must know of the end of this one.
+// settle stores what the next pass needs from the end of this one.
 func (s *Scheduler) settle() {
 	s.settleLimits()
 	s.settleFurther()
