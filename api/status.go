@@ -473,7 +473,7 @@ func (v *view) countDevices(out *wire.Status, who Identity) {
 		if outOfService(d) || d.Lease == 0 || d.Drain != nil || d.ClaimedBy != 0 {
 			continue
 		}
-		if v.IsFull(d) || v.isForeign(d.Host, who) {
+		if v.IsFull(d) || v.isForeign(d.Host, who) || v.reservedFor(d) != "" {
 			continue
 		}
 		if freeMS := v.ExpectedFreeMS(d, uptime); freeMS != 0 && (next == nil || freeMS < nextMS) {

@@ -240,14 +240,7 @@ func (v *view) deviceView(d *model.Device) wire.DeviceView {
 		AwaitsRanks:         d.HandOverAtMS != 0,
 		Drain:               v.drainOf(d.Host, d.Drain),
 	}
-	if r := v.Reservation(); r != nil && !r.Tentative && slices.Contains(r.Devices, d.ID) {
-		out.ReservedFor = model.JobID(r.Job)
-	}
-	for _, r := range v.FurtherReservations() {
-		if slices.Contains(r.Devices, d.ID) {
-			out.ReservedFor = model.JobID(r.Job)
-		}
-	}
+	out.ReservedFor = v.reservedFor(d)
 	if d.ClaimedBy != 0 {
 		out.ClaimedFor = model.JobID(d.ClaimedBy)
 	}
@@ -319,4 +312,17 @@ func (v *view) deviceViews(devices []*model.Device) []wire.DeviceView {
 		out = append(out, v.deviceView(d))
 	}
 	return out
+}
+
+// reservedFor returns the ID of the job whose reservation of a device is shown, or "".
+func (v *view) reservedFor(d *model.Device) (id string) {
+	if r := v.Reservation(); r != nil && !r.Tentative && slices.Contains(r.Devices, d.ID) {
+		id = model.JobID(r.Job)
+	}
+	for _, r := range v.FurtherReservations() {
+		if slices.Contains(r.Devices, d.ID) {
+			id = model.JobID(r.Job)
+		}
+	}
+	return id
 }

@@ -1,9 +1,12 @@
 package web
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"regexp"
+	"strconv"
 	"sync"
 	"time"
 
@@ -29,15 +32,42 @@ type arrayPage struct {
 	Deleted bool            // the history no longer has all members
 	// The addresses of other pages, or "".
 	First, Previous, Next, Last string
+
+	Columns    []column
+	Unsorted   bool   // not all last lines could be read for the order
+	sort       string // the key of a column
+	descending bool
 }
 
 func (v *visit) array() (any, error) {
 	id, q := v.r.PathValue("id"), v.r.URL.Query()
-	p := arrayPage{Result: wire.ArrayState(q.Get("result"))}
-	o := client.MembersOptions{Result: p.Result, Cursor: q.Get("cursor"), Limit: membersOnPage, LastLines: true}
+	p := &arrayPage{Result: wire.ArrayState(q.Get("result")), sort: cmp.Or(q.Get("sort"), byJob), descending: q.Get("order") == "desc"}
+	var err error
+	if p.sort == byJob && !p.descending {
+		err = v.readByID(p, id, q.Get("cursor"))
+	} else {
+		from, _ := strconv.Atoi(q.Get("from"))
+		err = v.readSorted(p, id, from)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a := &p.Array
+	v.title, p.Mine = a.ID, v.mine(&wire.Job{Submitter: a.Submitter}) && !v.stale
+	p.addColumns()
+	if a.Queued > 0 { // the page is useful without it
+		if next, err := v.ArrayMembers(v.ctx, id, client.MembersOptions{Result: wire.ArrayQueued, Limit: 1}); err == nil && len(next.Members) > 0 {
+			p.Waiting, _ = v.JobView(v.ctx, next.Members[0].JobID)
+		}
+	}
+	return p, nil
+}
+
+// readByID reads the page of members that begins at a cursor.
+func (v *visit) readByID(p *arrayPage, id, cursor string) (err error) {
+	o := client.MembersOptions{Result: p.Result, Cursor: cursor, Limit: membersOnPage, LastLines: true}
 	ctx, cancel := context.WithTimeout(v.ctx, lastLinesTimeout)
 	defer cancel()
-	var err error
 	if p.ArrayMembers, err = v.ArrayMembers(ctx, id, o); err != nil && ctx.Err() != nil {
 		o.LastLines = false
 		if p.ArrayMembers, err = v.ArrayMembers(v.ctx, id, o); err == nil {
@@ -47,18 +77,45 @@ func (v *visit) array() (any, error) {
 		}
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	a := &p.Array
-	v.title, p.Mine = a.ID, v.mine(&wire.Job{Submitter: a.Submitter}) && !v.stale
-	p.Deleted = o.Cursor == "" && p.NextCursor == "" && len(p.Members) < selected(a, p.Result)
-	p.addLinks(o.Cursor)
-	if a.Queued > 0 { // the page is useful without it
-		if next, err := v.ArrayMembers(v.ctx, id, client.MembersOptions{Result: wire.ArrayQueued, Limit: 1}); err == nil && len(next.Members) > 0 {
-			p.Waiting, _ = v.JobView(v.ctx, next.Members[0].JobID)
+	p.Deleted = cursor == "" && p.NextCursor == "" && len(p.Members) < selected(&p.Array, p.Result)
+	p.addLinks(cursor)
+	return nil
+}
+
+// address returns the address of the first page with the same filter and order, and with one parameter
+// replaced. An empty value removes it.
+func (p *arrayPage) address(name, value string) string {
+	q := url.Values{"result": {string(p.Result)}}
+	if p.sort != byJob {
+		q.Set("sort", p.sort)
+	}
+	if p.descending {
+		q.Set("order", "desc")
+	}
+	q.Set(name, value)
+	maps.DeleteFunc(q, func(_ string, values []string) bool { return values[0] == "" })
+	return (&url.URL{Path: pathOf("arrays", p.Array.ID), RawQuery: q.Encode()}).String()
+}
+
+// Filtered returns the address of the members with a result, or of all for "".
+func (p *arrayPage) Filtered(result wire.ArrayState) string {
+	return p.address("result", string(result))
+}
+
+// addColumns sets the headings of the table.
+func (p *arrayPage) addColumns() {
+	p.Columns = columnsOf(&p.Array)
+	for i := range p.Columns {
+		c, order := &p.Columns[i], ""
+		if c.Key == p.sort && p.descending {
+			c.Sorted = "descending"
+		} else if c.Key == p.sort {
+			c.Sorted, order = "ascending", "desc"
 		}
+		c.Link = (&arrayPage{ArrayMembers: p.ArrayMembers, Result: p.Result, sort: c.Key}).address("order", order)
 	}
-	return p, nil
 }
 
 // selected returns the number of members with a result, or of all for "".
@@ -72,16 +129,7 @@ func selected(a *wire.Array, result wire.ArrayState) int {
 // addLinks sets the addresses of the pages around the one at a cursor. Without a filter, the IDs are consecutive, so
 // that the previous and the last page are known.
 func (p *arrayPage) addLinks(cursor string) {
-	link := func(cursor string) string {
-		q := url.Values{}
-		if p.Result != "" {
-			q.Set("result", string(p.Result))
-		}
-		if cursor != "" {
-			q.Set("cursor", cursor)
-		}
-		return (&url.URL{Path: pathOf("arrays", p.Array.ID), RawQuery: q.Encode()}).String()
-	}
+	link := func(cursor string) string { return p.address("cursor", cursor) }
 	first, _ := model.ParseArrayID(p.Array.ID)
 	if at, _ := model.ParseJobID(cursor); at > first {
 		if p.First = link(""); p.Result == "" && at > first+membersOnPage {

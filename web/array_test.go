@@ -2,11 +2,16 @@ package web
 
 import (
 	"fmt"
+	"html"
+	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -36,7 +41,7 @@ func TestAnArrayHasAPageToWhichItsLineAndItsMembersLink(t *testing.T) {
 	b := open(t, labWithArray(), false)
 	for path, wants := range map[string][]string{
 		"/arrays/a-1?cursor=j-401": {
-			`<th scope="col">seed</th>`, `&lt;b&gt;7\u202e`, "failed with exit code 3", "1 min", "&lt;script&gt;loss 0.25", "not available", "all 2 GPUs are busy",
+			`>seed</a></th>`, `&lt;b&gt;7\u202e`, "failed with exit code 3", "1 min", "&lt;script&gt;loss 0.25", "not available", "all 2 GPUs are busy",
 			"9998 queued", "data-poll", `href="/arrays/a-1">First`, `cursor=j-201">Previous`, `cursor=j-601">Next`, `cursor=j-9801">Last`,
 		},
 		"/arrays/a-1?result=failed": {`aria-current="true">1 failed`, `href="/arrays/a-1?cursor=j-601&amp;result=failed">Next`},
@@ -83,6 +88,85 @@ func TestAnArrayIsOneRowInListsOfJobs(t *testing.T) {
 		_, page := b.get(path)
 		if got := [2]int{strings.Count(page, "1 failed, 1 running, 9998 queued"), strings.Count(page, `href="/jobs/j-`)}; got != want {
 			t.Errorf("%s has %v rows, want %v", path, got, want)
+		}
+	}
+}
+
+func TestCellsAreSortedWithNumbersAsNumbers(t *testing.T) {
+	for _, want := range [][]string{
+		{"-inf", "-10", "-2", "-1e-4", "0", "3e-5", "1e-4", "0.001", ".5", "2", "10", "1E3", "inf", "adam", "nan", "SGD"},
+		{"18446744073709551614", "18446744073709551615"},
+		{"7b", "13b", "70b"},
+		{"node-2:gpu9", "node-2:gpu10", "node-10:gpu0"},
+		{"loss -3", "loss -0.5", "loss 9e-3", "loss 0.01", "loss 0.25", "loss 0.3", "loss=-2", "loss=-1"},
+	} {
+		members := []wire.ArrayMember{{Values: []string{""}}}
+		for _, cell := range slices.Backward(want) {
+			members = append(members, wire.ArrayMember{Values: []string{cell}})
+		}
+		for _, descending := range []bool{false, true} {
+			var got []string
+			for _, i := range sortedBy(members, columnsOf(&wire.Array{Axes: []string{"x"}})[1], descending) {
+				got = append(got, members[i].Values[0])
+			}
+			if !slices.Equal(got, append(want, "")) {
+				t.Errorf("descending %t: %q, want %q and the empty cell", descending, got, want)
+			}
+			slices.Reverse(want)
+		}
+	}
+}
+
+func TestTheOrderOfAnArrayHoldsAcrossPagesAndFilters(t *testing.T) {
+	const size = 450
+	api := labWithArray()
+	api.bodies["/v1/arrays/a-1/members"] = func(q url.Values) any {
+		list := wire.ArrayMembers{Array: wire.Array{ID: "a-1", Axes: []string{"result"}, Size: size, Failed: size}}
+		from, _ := model.ParseJobID(q.Get("cursor"))
+		for n := max(int(from), 1); n <= size; n++ {
+			m := wire.ArrayMember{
+				JobID: fmt.Sprint("j-", n), Values: []string{fmt.Sprint(n*7%size - 100)}, Result: wire.ArrayFailed,
+				DeviceID: fmt.Sprint("box:gpu", n%12), StartedAt: &now, DurationMS: int64(size - n),
+			}
+			if strconv.Itoa(len(list.Members)) == q.Get("limit") {
+				list.NextCursor = m.JobID
+				break
+			}
+			if q.Has("last_line") {
+				m.LastLine = fmt.Sprintf("loss %de-3", (n+50)%size)
+			}
+			list.Members = append(list.Members, m)
+		}
+		return list
+	}
+	b := open(t, api, false)
+	_, page := b.get("/arrays/a-1")
+	for _, step := range []struct{ link, first, with string }{
+		{"result", "j-450", "loss 50e-3"}, // the value -100
+		{"Next", "j-350", "loss 400e-3"},
+		{"450 failed", "j-450", `aria-sort="ascending"`},
+		{"result", "j-257", `aria-sort="descending"`},
+		{"Last", "j-7", "loss 57e-3"},
+		{"Device", "j-12", `href="/devices/box:gpu0"`},
+		{"Device", "j-11", ""},
+		{"Duration", "j-450", ""},
+		{"Last line", "j-400", "loss 0e-3"},
+		{"Job", "j-1", ""},
+		{"Job", "j-450", ""},
+	} {
+		link := regexp.MustCompile(`href="([^"]*)"[^>]*>` + step.link + `</a>`).FindStringSubmatch(page)
+		if link == nil {
+			t.Fatalf("no link %q in\n%s", step.link, page)
+		}
+		_, page = b.get(html.UnescapeString(link[1]))
+		first := regexp.MustCompile(`href="/jobs/(j-\d+)"`).FindStringSubmatch(page)
+		if first == nil || first[1] != step.first || !strings.Contains(page, step.with) || strings.Contains(page, "not available") {
+			t.Fatalf("%s begins with %q, want %s, %q and all last lines", link[1], first, step.first, step.with)
+		}
+	}
+	for _, query := range []string{"sort=none", "sort=device&from=-1", "sort=device&from=9999"} {
+		if status, page := b.get("/arrays/a-1?" + query); status != 200 || !strings.Contains(page, `href="/jobs/j-`) {
+			t.Errorf("%s: status %d, want a page with jobs", query, status)
 		}
 	}
 }

@@ -86,7 +86,12 @@ func (v *visit) devices() (any, error) {
 }
 
 func isFree(d *wire.DeviceView) bool {
-	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && d.ClaimedFor == "" && !d.AwaitsRanks && !d.Full
+	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && !isPromised(d) && !d.Full
+}
+
+// isPromised reports whether a device is kept or reserved for a queued job.
+func isPromised(d *wire.DeviceView) bool {
+	return d.ClaimedFor != "" || d.AwaitsRanks || d.ReservedFor != ""
 }
 
 func matches(d *wire.DeviceView, text string) bool {
@@ -132,6 +137,7 @@ type devicePage struct {
 	Steps                []wire.WhyStep
 	Gaps                 []wire.LogGap // among Steps
 	Groups               []deviceGroup // one, with this device
+	Jobs                 []jobRow
 	Free, MayHold, Admin bool
 }
 
@@ -158,6 +164,9 @@ func (v *visit) device() (any, error) {
 		}
 	}
 	p.Free, p.Device.Labels = isFree(&p.DeviceView) && !p.Foreign, p.Labels
+	for i := range p.RecentJobs {
+		p.Jobs = addRow(p.Jobs, jobRow{Job: &p.RecentJobs[i], AtLeast: true}, client.JobsOptions{})
+	}
 	only := []wire.DeviceView{p.DeviceView}
 	p.Groups = v.activityOf(only, timeline).groupsOf(only, v.now())
 	if timeline, err = v.Timeline(v.ctx, "24h", id); err != nil {

@@ -177,3 +177,24 @@ func TestEachButtonThatEndsSomethingAsks(t *testing.T) {
 		}
 	}
 }
+
+func TestAReservedDeviceIsNotOfferedAsFree(t *testing.T) {
+	bodies := lab(1, 2, 2)
+	views, status := bodies["/v1/devices"].([]wire.DeviceView), bodies["/v1/status"].(wire.Status)
+	views[1] = wire.DeviceView{Device: wire.Device{ID: "box0:gpu1", Host: "box0", Name: "gpu1", State: "ready"}, ReservedFor: "j-2"}
+	status.Devices.Free = 1
+	bodies["/v1/status"], bodies["/v1/devices/box0:gpu1/describe"] = status, wire.Describe{DeviceView: views[1]}
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	for _, test := range []struct{ path, want, offer string }{
+		{"/", "0 of 2 devices free", "take one now"},
+		{"/", "1 reserved", "take one now"},
+		{"/devices", "reserved</b> for", ">free</b>"},
+		{"/devices?free=1", "0 of 2 devices free", "gpu1"},
+		{"/devices/box0:gpu1", "Reserved for", "Take it"},
+		{"/holds/new", "any free GPU", "box0:gpu1"},
+	} {
+		if _, page := b.get(test.path); !strings.Contains(page, test.want) || strings.Contains(page, test.offer) {
+			t.Errorf("%s: want %q and not %q in\n%s", test.path, test.want, test.offer, page)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"html/template"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"rcd/client"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -19,6 +21,8 @@ const (
 	jobsOnPage = 50
 	// searchedJobs limits the jobs that a search for a text reads, newest first.
 	searchedJobs = 2000
+	// maxJobsInResponse is the highest limit that the API accepts.
+	maxJobsInResponse = 200
 )
 
 // jobsPage is a list of jobs, newest first.
@@ -34,19 +38,61 @@ type jobsPage struct {
 type jobRow struct {
 	Job   *wire.Job
 	Array *wire.ListedArray
+	// Earlier is the number of older jobs of the same service for which the row stands, and All the address
+	// of a list with each of them. With AtLeast, the next page may have more.
+	Earlier int
+	AtLeast bool
+	All     string
 }
 
-// listJobs returns a page of jobs, and the cursor of the next one.
+// addRow appends a row, unless an earlier one has a job of the same service. A list of the jobs with one name has
+// a row for each, because the row of a service links to it.
+func addRow(rows []jobRow, row jobRow, o client.JobsOptions) []jobRow {
+	j := row.Job
+	if j.Service == "" || j.Kind != model.KindJob.String() || o.Name != "" {
+		return append(rows, row)
+	}
+	at := slices.IndexFunc(rows, func(r jobRow) bool {
+		return r.All != "" && r.Job.Service == j.Service && r.Job.Submitter == j.Submitter
+	})
+	if at < 0 {
+		row.All = "/jobs?" + url.Values{"name": {cmp.Or(j.Name, j.Service)}, "submitter": {j.Submitter}}.Encode()
+		return append(rows, row)
+	}
+	if shown := rows[at].Job; j.Rank < shown.Rank && j.SubmittedAt.Equal(shown.SubmittedAt) {
+		rows[at].Job = j // a lower rank of the same job
+	} else if j.Rank == 0 {
+		rows[at].Earlier++
+	}
+	return rows
+}
+
+// listJobs returns a page of jobs, and the cursor of the next one. It reads on while the restarts of services
+// leave most of the page empty.
 func (v *visit) listJobs(ctx context.Context, o client.JobsOptions) (rows []jobRow, next string, err error) {
 	o.ByArray = o.Device == "" // the row of an array would not show what has run on the device
-	list, _, err := v.JobsSince(ctx, o, client.Since{})
-	if err != nil {
-		return nil, "", err
+	for read := 0; ; {
+		list, _, err := v.JobsSince(ctx, o, client.Since{})
+		if err != nil {
+			return nil, "", err
+		}
+		before := len(rows)
+		for i := range list.Jobs {
+			rows = addRow(rows, jobRow{Job: &list.Jobs[i], Array: list.ArrayOf(&list.Jobs[i])}, o)
+		}
+		read += len(list.Jobs)
+		folded := len(rows)-before < len(list.Jobs)
+		if o.Cursor = list.NextCursor; o.Cursor == "" || !folded || len(rows) >= jobsOnPage/2 || read >= searchedJobs {
+			break
+		}
+		if len(rows) == before {
+			o.Limit = maxJobsInResponse
+		}
 	}
-	for i := range list.Jobs {
-		rows = append(rows, jobRow{&list.Jobs[i], list.ArrayOf(&list.Jobs[i])})
+	for i := range rows {
+		rows[i].AtLeast = o.Cursor != ""
 	}
-	return rows, list.NextCursor, nil
+	return rows, o.Cursor, nil
 }
 
 func (v *visit) jobs() (any, error) {
@@ -75,17 +121,17 @@ func (v *visit) findText(p *jobsPage, o client.JobsOptions) error {
 	text := strings.ToLower(p.Text)
 	isIn := func(fields ...string) bool { return strings.Contains(strings.ToLower(strings.Join(fields, " ")), text) }
 	read, folded := 0, map[string]bool{} // by the ID of each array that was searched
-	o.Limit = 200
+	o.Limit = maxJobsInResponse
 	return v.EachJob(v.ctx, o, func(j *wire.Job) bool {
 		if _, searched := folded[j.Array]; !searched && j.Array != "" && o.Device == "" {
 			first, err := v.ArrayMembers(v.ctx, j.Array, client.MembersOptions{Limit: 1})
 			folded[j.Array] = err == nil && len(first.Members) > 0 && isIn(j.Array, first.Array.Name, first.Array.Submitter, wholeWords(first.Array.Command))
 			if folded[j.Array] {
-				p.Jobs = append(p.Jobs, jobRow{j, &wire.ListedArray{Array: first.Array, StartedAt: first.Members[0].StartedAt}})
+				p.Jobs = append(p.Jobs, jobRow{Job: j, Array: &wire.ListedArray{Array: first.Array, StartedAt: first.Members[0].StartedAt}})
 			}
 		}
 		if !folded[j.Array] && isIn(j.ID, j.Name, j.Submitter, j.DeviceID, j.Reason, j.Image, commandText(j)) {
-			p.Jobs = append(p.Jobs, jobRow{Job: j})
+			p.Jobs = addRow(p.Jobs, jobRow{Job: j}, o)
 		}
 		read++
 		p.Partial = read >= searchedJobs

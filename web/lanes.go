@@ -168,12 +168,12 @@ func (d *drawing) at(t time.Time) float64 {
 	return min(max(100*t.Sub(d.t.From).Seconds()/max(d.t.To.Sub(d.t.From).Seconds(), 1), 0), 100)
 }
 
-// ticksOf returns about eight times at full hours or days.
+// ticksOf returns about eight times at round minutes, hours or days.
 func ticksOf(t *wire.Timeline) (ticks []time.Time) {
 	step := 24 * time.Hour
-	for _, hours := range []time.Duration{1, 2, 3, 4, 6, 12} {
-		if t.To.Sub(t.From)/(hours*time.Hour) <= 9 {
-			step = hours * time.Hour
+	for _, minutes := range []time.Duration{10, 60, 2 * 60, 3 * 60, 4 * 60, 6 * 60, 12 * 60} {
+		if t.To.Sub(t.From)/(minutes*time.Minute) <= 9 {
+			step = minutes * time.Minute
 			break
 		}
 	}

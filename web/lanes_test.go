@@ -114,3 +114,12 @@ func TestTheOverviewOfAThousandDevicesIsBounded(t *testing.T) {
 	}
 	t.Logf("%d bytes", len(page))
 }
+
+func TestTheTimelineOfAnHourHasMinutesAndLittleFuture(t *testing.T) {
+	bodies := lab(1, 1, 1)
+	bodies["/v1/timeline"] = wire.Timeline{From: *at(-time.Hour), Now: now, To: *at(4 * time.Hour), Devices: []wire.DeviceTimeline{{DeviceID: "box0:gpu0"}}}
+	_, page := open(t, &fakeAPI{bodies: bodies}, false).get("/?back=1h")
+	if !strings.Contains(page, `aria-current="true">1h<`) || !strings.Contains(page, `x="75.00%" y="12">now`) || strings.Count(page, "data-time=") < 7 {
+		t.Errorf("want the choice 1h, the present at 75 %% and a time every ten minutes in\n%s", page)
+	}
+}

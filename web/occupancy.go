@@ -27,6 +27,7 @@ const (
 	deviceFree       deviceState = "free"
 	deviceBusy       deviceState = "busy"
 	deviceClaimed    deviceState = "claimed"
+	deviceReserved   deviceState = "reserved"
 	deviceHeld       deviceState = "held"
 	deviceOut        deviceState = "out of the pool"
 	deviceUndeclared deviceState = "not declared by its host"
@@ -56,6 +57,8 @@ func stateOfDevice(d *wire.DeviceView) deviceState {
 		return deviceFull
 	case d.UsedOutside != "":
 		return deviceOutside
+	case d.ReservedFor != "":
+		return deviceReserved
 	}
 	return deviceFree
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/client"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -35,6 +36,7 @@ type overviewPage struct {
 	Events    []happening
 	Longest   *time.Time // when the ordinary job that waits longest was queued
 	MayHold   bool
+	Reserved  int // devices without a job that are reserved; Status does not count them as free
 
 	Services     []wire.Service // the first ones that are not stopped
 	MoreServices int
@@ -65,7 +67,7 @@ type happening struct {
 
 func (v *visit) overview() (any, error) {
 	v.title = "Overview"
-	p := overviewPage{Choices: []string{"6h", "12h", "24h"}, Back: cmp.Or(v.r.URL.Query().Get("back"), "12h")}
+	p := overviewPage{Choices: []string{"1h", "6h", "12h", "24h"}, Back: cmp.Or(v.r.URL.Query().Get("back"), "12h")}
 	var timeline *wire.Timeline
 	var today *wire.Usage
 	err := inParallel(
@@ -78,6 +80,9 @@ func (v *visit) overview() (any, error) {
 			return nil
 		},
 	)
+	if err == nil {
+		err = v.omitReserved(&p)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -103,8 +108,42 @@ func (v *visit) overview() (any, error) {
 		}
 	}
 	p.Events = recent(p.Status, timeline)
+	limitFuture(timeline)
 	p.Lanes = lanes(timeline, v.name)
 	return p, nil
+}
+
+// limitFuture ends a timeline of up to an hour after a third of that time, so that the past has most of the width.
+func limitFuture(t *wire.Timeline) {
+	past := t.Now.Sub(t.From)
+	if past <= 0 || past > time.Hour {
+		return
+	}
+	t.To = t.Now.Add(past / 3)
+	for i := range t.Devices {
+		d := &t.Devices[i]
+		d.Periods = slices.DeleteFunc(d.Periods, func(p wire.Period) bool { return !p.Start.Before(t.To) })
+	}
+}
+
+// omitReserved removes the reserved devices from the free ones of the summary, and counts them.
+func (v *visit) omitReserved(p *overviewPage) error {
+	counts := &p.Status.Devices
+	if counts.Free == 0 || p.Queue.Total == 0 {
+		return nil
+	}
+	free, _, err := v.SelectDevices(v.ctx, wire.DeviceQuery{Use: wire.UseFree}, client.Since{})
+	counts.Free, counts.Foreign = 0, 0
+	for _, d := range free {
+		if d.ReservedFor != "" {
+			p.Reserved++
+			continue
+		}
+		if counts.Free++; d.Foreign {
+			counts.Foreign++
+		}
+	}
+	return err
 }
 
 // causeOf returns the first problem that is not minor, and how many follow.

@@ -14,6 +14,7 @@ const servicesOnOverview = 8
 // servicePage shows one service.
 type servicePage struct {
 	Service *wire.Service
+	URL     string        // for callers, or "" if only its path is known
 	Waiting *wire.Waiting // why its job is queued, or nil
 	// LastLines is the end of the output of a job that has not become ready, for the owner.
 	LastLines template.HTML
@@ -33,7 +34,7 @@ func (v *visit) service() (any, error) {
 	}
 	v.title = s.Name
 	owner := v.name == s.Owner && (v.admin() || v.me.Role == model.RoleClient.String())
-	p := servicePage{Service: s}
+	p := servicePage{Service: s, URL: v.addressOf(s)}
 	if !v.stale {
 		p.MayStart = owner && (isOff(s) || s.State == model.ServiceSleeping.String())
 		p.MayRemove = owner || v.admin()
@@ -49,6 +50,17 @@ func (v *visit) service() (any, error) {
 		}
 	}
 	return p, nil
+}
+
+// addressOf returns the address at which programs call a service, or "".
+func (v *visit) addressOf(s *wire.Service) string {
+	switch {
+	case v.serviceURL != nil:
+		return v.serviceURL(s)
+	case usesHTTPS(v.r):
+		return "https://" + v.r.Host + s.Path
+	}
+	return "http://" + v.r.Host + s.Path
 }
 
 // isOff reports whether a service runs again only after a start by its owner.

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -78,5 +80,35 @@ func TestACallerCannotUseTheDashboard(t *testing.T) {
 	}
 	if status, _ := b.get("/"); status != 401 {
 		t.Errorf("after the sign-in, a page has the status %d, want 401 for a browser without a cookie", status)
+	}
+}
+
+func TestThePageOfAServiceHasTheAddressForCallers(t *testing.T) {
+	b := open(t, serviceLab(wire.Whoami{Role: "viewer"}), false)
+	if _, page := b.get("/services/qwen"); !strings.Contains(page, ">"+b.url+"/s/qwen/<") {
+		t.Errorf("the page lacks the address at %s:\n%s", b.url, page)
+	}
+}
+
+func TestTheRestartsOfAServiceAreOneRowAmongTheJobs(t *testing.T) {
+	api := serviceLab(wire.Whoami{Role: "viewer"})
+	api.bodies["/v1/jobs"] = func(q url.Values) any {
+		var list wire.JobList
+		n, _ := strconv.Atoi(cmp.Or(q.Get("cursor"), "301"))
+		for ; n > 0 && strconv.Itoa(len(list.Jobs)) != q.Get("limit"); n-- {
+			list.Jobs = append(list.Jobs, wire.Job{ID: "j-" + strconv.Itoa(n), Kind: "job", Submitter: "ann", Name: "qwen", Service: "qwen"})
+		}
+		if list.NextCursor = strconv.Itoa(n); n == 0 {
+			list.Jobs[len(list.Jobs)-1].Service, list.NextCursor = "", ""
+		}
+		return list
+	}
+	b := open(t, api, false)
+	const all = `href="/jobs?name=qwen&amp;submitter=ann">and 299 earlier jobs`
+	for path, rows := range map[string]int{"/jobs": 2, "/users/ann": 2, "/jobs?q=qwen": 2, "/jobs?name=qwen&submitter=ann": jobsOnPage} {
+		_, page := b.get(path)
+		if got := strings.Count(page, `href="/jobs/j-`); got != rows || !strings.Contains(page, "/jobs/j-301") || strings.Contains(page, all) != (rows == 2) {
+			t.Errorf("%s has %d rows, want %d:\n%s", path, got, rows, page)
+		}
 	}
 }

@@ -49,6 +49,9 @@ type Config struct {
 	// Submitter is the person for tokens without a name; may be "".
 	Submitter string
 	Logger    *slog.Logger
+	// ServiceURL returns the address at which programs call a service, or "" if it is not known. If it is
+	// nil, services are at the origin of the dashboard.
+	ServiceURL func(*wire.Service) string
 }
 
 // New returns the handler of the dashboard. It serves the paths for which IsAPI returns false.
@@ -140,6 +143,8 @@ type visit struct {
 	now   func() time.Time // of the cluster
 	stale bool             // the page shows the last known state
 	title string
+
+	serviceURL func(*wire.Service) string // see Config
 }
 
 // page is a template and the function that returns its data. It sets the title.
@@ -171,7 +176,7 @@ func (d *dashboard) visitOf(ctx context.Context, r *http.Request, stale bool) (*
 	if err != nil {
 		return nil, err
 	}
-	v := &visit{Client: c, ctx: ctx, r: r, now: d.clock.Now, stale: stale}
+	v := &visit{Client: c, ctx: ctx, r: r, now: d.clock.Now, stale: stale, serviceURL: d.ServiceURL}
 	who, err := identify(ctx, c)
 	if err != nil {
 		c.Close()

@@ -39,6 +39,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(body)
 	}
 	body, known := f.bodies[r.URL.Path]
+	if byQuery, ok := body.(func(url.Values) any); ok {
+		body = byQuery(r.URL.Query())
+	}
 	switch {
 	case r.Header.Get("Authorization") != "Bearer "+token:
 		send(401, wire.Error{Code: wire.CodeUnauthorized, Message: "the token is invalid"})

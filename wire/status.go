@@ -125,7 +125,7 @@ type DeviceCounts struct {
 	Foreign int `json:"foreign,omitempty"`
 }
 
-// NextFree is the busy device that becomes free first, unless it is foreign to the caller.
+// NextFree is the busy device that becomes free first, unless it is reserved, or foreign to the caller.
 type NextFree struct {
 	DeviceID string    `json:"device_id"`
 	By       time.Time `json:"by"` // the latest time

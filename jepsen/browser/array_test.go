@@ -37,11 +37,15 @@ func TestAPersonWatchesAndStopsAnArrayOfTenThousand(t *testing.T) {
 	b.click(`#arrays a[href="/arrays/` + id + `"]`)
 	b.waits("the last lines", "#members", "10%|#")
 	b.readable("array")
+	b.click(`#members th a[href$="sort=each.lr"]`)
+	b.waitsFor("the lowest value first", `document.querySelector("#members [aria-sort=ascending]")?.textContent == "lr"`)
+	b.waits("the lowest value first", `#members tbody [data-label="lr"]`, "1e-4")
 
 	if err := os.WriteFile(proceed, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	b.waits("a line that changes without an event", "#members", "50%|##")
+	b.waits("the order after the refresh", `#members tbody tr:nth-child(2) [data-label="lr"]`, "1e-4")
 	b.click(`#array summary.danger`)
 	b.click(`#array button.danger`)
 	b.waits("the end of the array", "#members .segmented", "9994 cancelled")
