@@ -21,7 +21,7 @@ import (
 )
 
 type againCmd struct {
-	Job    string `arg:"" help:"Complete ID of a job or an array of yours."`
+	Job    string `arg:"" help:"Complete ID of a job or an array of yours; last: your newest job or array."`
 	Failed bool   `help:"Of an array: only the jobs that did not succeed."`
 	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, in place of the earlier files."`
 	Resume bool   `help:"Start with the results of the earlier job, such as its checkpoints."`

@@ -230,7 +230,7 @@ func (r *runner) attach() error {
 }
 
 type logsCmd struct {
-	Job    string `arg:"" help:"ID of a job or an array, a unique prefix of at least 3 characters, or a service."`
+	Job    string `arg:"" help:"ID of a job or an array, a unique prefix of at least 3 characters, or a service; last: your newest job or array."`
 	Follow bool   `short:"f" help:"Follow the output until the job has ended."`
 	Tail   *int   `placeholder:"N" help:"Begin with the last N lines. Only these are transferred."`
 	Since  string `placeholder:"TIME" help:"Begin with what was written since this time, or within this duration, such as 10m."`

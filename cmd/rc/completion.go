@@ -229,9 +229,12 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 	if err != nil {
 		return nil
 	}
+	if current != "" && acceptsLast(node.Path()) && v == node.Positional[0] {
+		list = []candidate{{lastWord, "your newest job or array"}} // not among the IDs, whose common prefix the shell inserts
+	}
 	switch v.Name {
 	case "job", "jobs":
-		return slices.Concat(a.arrayCandidates(c, node.Name), a.jobCandidates(c, node.Name), a.serviceCandidates(c, node))
+		return slices.Concat(list, a.arrayCandidates(c, node.Name), a.jobCandidates(c, node.Name), a.serviceCandidates(c, node))
 	case "service":
 		return a.serviceCandidates(c, node)
 	case "after", "after-any": // also those that have ended

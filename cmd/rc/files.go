@@ -10,7 +10,7 @@ import (
 )
 
 type filesCmd struct {
-	Job   string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job."`
+	Job   string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job; last: your newest job or array."`
 	Path  string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
 	Saved bool   `help:"List the version of the job's last rc save."`
 	As    string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`

@@ -96,6 +96,7 @@ var fixtures = map[string]string{
 {"index":4121,"term":7,"time":"2026-01-02T03:04:07.000Z","kind":"job.kill","summary":"job=j-41 by=ann@box","position":0,"committed":true,"decision":"accepted","effects":["j-41 of ann@box is to end: killed by ann@box"]}]}`,
 	"/v1/raft/log?4122": `{"node":"c1","commit_index":4121,"first_index":4000,"last_index":4121,"effects_from_index":4100,"more":false,"next_index":4122,"entries":[]}`,
 
+	"/v1/why/j-4": `{"id":"j-4","state":"j-4 of ann@box has failed","node":"c1","complete":true,"steps":[]}`,
 	"/v1/why/j-41": `{"id":"j-41","state":"j-41 of ann@box is running on box:gpu0","node":"c1","complete":false,"from":"2026-01-02T03:03:00Z","steps":[
 {"time":"2026-01-01T22:04:05Z","text":"ann@box submitted j-41"},
 {"index":4118,"time":"2026-01-02T03:04:05Z","text":"j-40 of bob@far ended: failed with exit code 3; j-41 of ann@box was assigned to box:gpu0"},

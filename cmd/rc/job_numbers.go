@@ -71,7 +71,7 @@ func isJobNumber(word string) bool {
 	return ok
 }
 
-// expandNumbers replaces the numbers that stand for jobs in the parsed command line by their IDs.
+// expandNumbers replaces the numbers that stand for jobs in the parsed command line, and lastWord, by their IDs.
 func (a *app) expandNumbers() error {
 	n := &numbers{app: a}
 	defer n.close()
@@ -82,7 +82,7 @@ func (a *app) expandNumbers() error {
 			}
 		}
 	}
-	return nil
+	return n.expandLast()
 }
 
 // numbers turns numbers into IDs. It contacts the cluster only for a number that can have two meanings.

@@ -12,7 +12,7 @@ import (
 )
 
 type whyCmd struct {
-	Device string `arg:"" help:"ID of a device, a job or an array, a unique prefix of at least 3 characters, or a service."`
+	Device string `arg:"" help:"ID of a device, a job or an array, a unique prefix of at least 3 characters, or a service; last: your newest job or array."`
 	N      int    `name:"limit" short:"n" default:"20" help:"Maximum number of entries, 1 to 100: the last ones."`
 	nodeFlag
 	format
@@ -29,13 +29,20 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	}
 	e := &wire.Explain{}
 	var fetch *wire.Fetch
+	var last describe.LastOutput
 	if describe.JobID.MatchString(why.ID) && v.Node == "" && v.Output != table.FormatName {
 		e = job.AdviceFor(a.ctx, c, client.ExplainOptions{JobID: why.ID})
 		fetch = job.FetchOf(a.ctx, c, why.ID)
+		if !a.stale {
+			last = a.cluster(c).LastOutputOf(a.ctx, why.ID)
+		}
 	}
-	return v.show(a.stdout, describe.AdvisedWhy{Why: why, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
+	return v.show(a.stdout, describe.AdvisedWhy{Why: why, LastOutput: last, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
 		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {
 			return err
+		}
+		if last.LastLine != "" {
+			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nAll output: rc logs %s\n", last.Text(why.ID), why.ID)
 		}
 		if fetch != nil {
 			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", job.Fetching{JobID: why.ID, Fetch: fetch})

@@ -21,6 +21,7 @@ func PrintAdvice(w io.Writer, e *wire.Explain, countFlag string) error {
 // AdvisedWhy is the object that rc why prints.
 type AdvisedWhy struct {
 	*wire.Why
+	LastOutput
 	Fetch  *wire.Fetch   `json:"fetch,omitempty"`
 	Advice []wire.Advice `json:"advice,omitempty"`
 }

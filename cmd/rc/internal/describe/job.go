@@ -27,12 +27,27 @@ const MaxInside = 20
 // JobDescription contains the details of a job or a hold.
 type JobDescription struct {
 	wire.JobView
+	LastOutput
 	Fetch *wire.Fetch `json:"fetch,omitempty"`
 	// Inside contains the jobs of a hold, newest first: all that have not ended,
 	// and the last maxInside that have.
 	Inside []wire.Job `json:"inside,omitempty"`
 	// MoreInside is the number of ended jobs that Inside omits.
 	MoreInside int `json:"more_inside,omitempty"`
+}
+
+// LastOutput is the last line of a job that has failed, for those who may read it.
+type LastOutput struct {
+	LastLine   string `json:"last_line,omitempty"`    // as in wire.ArrayMember
+	LastLineOf string `json:"last_line_of,omitempty"` // the ID of the job, or of its rank that has failed first
+}
+
+// Text returns the line for the description of a job, with the ID of another rank that has written it.
+func (l LastOutput) Text(id string) string {
+	if l.LastLine == "" || l.LastLineOf == id {
+		return human.Clean(l.LastLine)
+	}
+	return human.Clean(l.LastLineOf + ": " + l.LastLine)
 }
 
 // usedRows returns the details about what a job has used, and the conditions of the GPUs on all its hosts.
@@ -79,6 +94,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	}
 	table.PrintWrapped(w, job.ID+"  ", EndText(job))
 	err := table.PrintDetails(w, slices.Concat([][2]string{
+		{"last line", d.Text(job.ID)},
 		{"name", job.Name},
 		{"service", job.Service},
 		{"kind", human.WithNote(job.Kind, job.Reason)},

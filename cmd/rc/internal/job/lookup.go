@@ -179,7 +179,7 @@ func jobsInside(ctx context.Context, c *client.Client, hold *wire.Job) (inside [
 const pageSize = 200
 
 // DescribeJob returns the details of a job, given as for ResolveJob. With used, it asks its host what
-// it has used, and how large its results are.
+// it has used, how large its results are, and after a failure for its last line.
 func (c Cluster) DescribeJob(ctx context.Context, id string, used bool) (*describe.JobDescription, error) {
 	view, err := c.ResolveJob(ctx, id)
 	if err != nil {
@@ -190,6 +190,7 @@ func (c Cluster) DescribeJob(ctx context.Context, id string, used bool) (*descri
 		d.Fetch = FetchOf(ctx, c.Client, d.Job.ID)
 	}
 	if used {
+		d.LastOutput = c.LastOutput(ctx, view)
 		d.Job.Used = usedByJob(ctx, c.Client, &d.Job)
 		ctx, cancel := context.WithTimeout(ctx, usedTimeout)
 		defer cancel()

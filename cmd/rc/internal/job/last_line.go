@@ -1,0 +1,62 @@
+package job
+
+import (
+	"context"
+	"slices"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// searchedBytes is how much of the end of an output is kept for its last line.
+const searchedBytes = 64 << 10
+
+// outputEnd keeps the last searchedBytes that were written.
+type outputEnd []byte
+
+func (e *outputEnd) Write(data []byte) (int, error) {
+	*e = append(*e, data...)
+	*e = (*e)[max(len(*e)-searchedBytes, 0):]
+	return len(data), nil
+}
+
+// LastOutput returns the last line of a job that has failed. On several hosts, it is that of the rank that has
+// failed first. It is empty for other jobs, and if the controller refuses the output or does not send its end
+// within outputWait.
+func (c Cluster) LastOutput(ctx context.Context, view *wire.JobView) describe.LastOutput {
+	failed, j := model.JobFailed.String(), &view.Job
+	if j.State != failed {
+		return describe.LastOutput{}
+	}
+	if i := slices.IndexFunc(view.Ranks, func(r wire.Job) bool { return r.State == failed && !r.AfterOtherRank }); i >= 0 && j.Rank == 0 {
+		j = &view.Ranks[i]
+	}
+	if j.StartedAt == nil || j.Stdio == model.StdioPipe.String() {
+		return describe.LastOutput{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, outputWait)
+	defer cancel()
+	var end outputEnd
+	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(lastLines)}); err != nil {
+		return describe.LastOutput{} // what has arrived may not be the end
+	}
+	line, _ := textfmt.LastLine(string(end))
+	if line == "" {
+		return describe.LastOutput{}
+	}
+	return describe.LastOutput{LastLine: textfmt.Ellipsis(line, wire.MaxLastLine-len("…")), LastLineOf: j.ID}
+}
+
+// LastOutputOf is LastOutput for the complete ID of a job.
+func (c Cluster) LastOutputOf(ctx context.Context, id string) describe.LastOutput {
+	ctx, cancel := context.WithTimeout(ctx, outputWait)
+	defer cancel()
+	view, err := c.Client.JobView(ctx, id)
+	if err != nil || view.Job.ID != id { // the log can explain a job that was deleted
+		return describe.LastOutput{}
+	}
+	return c.LastOutput(ctx, view)
+}
