@@ -26,7 +26,7 @@ func TestThePagesOfServicesAreReadableAndTheirButtonsWork(t *testing.T) {
 	b.waits("the fifth failed start", "#service .state", "failed")
 	b.readsAll("services-", map[string]string{
 		"overview": "/", "list": "/services", "ready": "/services/qwen", "failed": "/services/broken",
-		"queued": "/services/embeddings-of-the-speech-team-version-02", "first-job": "/jobs/j-1",
+		"queued": "/services/embeddings-of-the-speech-team-version-02", "first-job": "/jobs/j-1", "jobs": "/jobs",
 	})
 
 	b.do(chromedp.Navigate(b.origin + "/services/qwen"))
