@@ -72,7 +72,7 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 			continue
 		}
 		if q.ByArray && j.InArray() {
-			if j.State.Active() {
+			if j.State.Active() || queued && len(j.Claim) > 0 {
 				body.started[j.Array] = append(body.started[j.Array], j)
 			}
 			if joined[j.Array] {
@@ -122,7 +122,7 @@ type psBody struct {
 	query    wire.RowQuery
 	listed   []fsm.Listed
 	more     int
-	started  map[uint64][]*model.Job // the members with devices, by array
+	started  map[uint64][]*model.Job // the members with devices or a claim, by array
 	queue    abridger
 	forecast *fsm.Forecast // nil until a row needs it
 	limits   limitWaits
@@ -170,10 +170,7 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	}
 	row.QueuePlace, row.AtMax = at.Place, at.Position > 0 && b.limits.includes(b.v, j)
 	if at.Position > 0 && at.Position <= fsm.MaxForecast || len(j.Claim) > 0 {
-		if b.forecast == nil {
-			b.forecast = b.v.forecasts.of(b.v)
-		}
-		if start := b.forecast.StartOf(j); start.AtMS != 0 || detail == wire.RowsFull {
+		if start := b.forecasted().StartOf(j); start.AtMS != 0 || detail == wire.RowsFull {
 			row.ExpectedStart = new(b.v.wireStart(start))
 		}
 	}
@@ -182,10 +179,22 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	}
 	var started []wire.JobRow
 	for _, m := range b.started[j.Array] {
+		if !m.State.Active() {
+			started = append(started, wire.JobRow{Claim: m.Claim, ExpectedStart: new(b.v.wireStart(b.forecasted().StartOf(m)))})
+			continue
+		}
 		started = append(started, wire.JobRow{DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS)})
 	}
 	first := row // so that only the rows of arrays are on the heap
 	return new(wireArray(b.v.Array(j.Array))).Row(&first, started, detail)
+}
+
+// forecasted returns the forecast, which it computes at the first call.
+func (b *psBody) forecasted() *fsm.Forecast {
+	if b.forecast == nil {
+		b.forecast = b.v.forecasts.of(b.v)
+	}
+	return b.forecast
 }
 
 // queuedRow returns the row of a job in the queue that has no template. It equals that of wireJob, whose other

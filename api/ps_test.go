@@ -190,3 +190,20 @@ func TestDevicesAreSelectedByTheController(t *testing.T) {
 		}
 	})
 }
+
+func TestAnArrayIsExpectedToStartWithItsMemberThatPreempts(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		n.submit(`{"submitter":"bob","device_id":"box:gpu1","command":["fill"],"preemptible":true}`)
+		c.start(1)
+		n.submitArray(rangeOf(`{"submitter":"ann","device_id":"box:gpu1","command":["train","{seed}"],"max_runtime_seconds":7200}`, 3))
+		state := fetchAs[wire.State](n, clientToken, "GET", "/v1/state", "")
+		for source, rows := range map[string][]wire.JobRow{
+			"/v1/ps":    fetchAs[wire.JobRows](n, clientToken, "GET", "/v1/ps?by_array=true", "").Rows,
+			"/v1/state": state.Rows(wire.RowQuery{ByArray: true}).Rows,
+		} {
+			if array := rows[1]; array.DeviceID != "" || array.ExpectedStart == nil || array.ExpectedStart.After != "j-1" {
+				t.Errorf("%s: the array is on %q and starts %+v, want no device and a start after j-1", source, array.DeviceID, array.ExpectedStart)
+			}
+		}
+	})
+}

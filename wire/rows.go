@@ -151,7 +151,7 @@ func (j *Job) Row(detail RowDetail) JobRow {
 }
 
 // Row returns the row that stands for an array. first is the row of its first member in the list, and started
-// are those of its members with devices.
+// are those of its members with devices or with a Claim on devices.
 func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	row := JobRow{
 		ID: a.ID, Submitter: a.Submitter, Command: a.Command, Name: a.Name, Array: a,
@@ -164,15 +164,30 @@ func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	if detail == RowsWide {
 		row.SubmittedAt = &a.SubmittedAt
 	}
-	devices := make([]string, len(started))
+	devices := make([]string, 0, len(started))
 	for i := range started {
-		devices[i] = started[i].DeviceID
+		if len(started[i].Claim) > 0 {
+			// Such a member is listed after the queue, but usually starts before it.
+			if first.State == "" && startsBefore(started[i].ExpectedStart, row.ExpectedStart) {
+				row.ExpectedStart = started[i].ExpectedStart
+			}
+			continue
+		}
+		devices = append(devices, started[i].DeviceID)
 		if at := started[i].StartedAt; at != nil && (row.StartedAt == nil || at.Before(*row.StartedAt)) {
 			row.StartedAt = at
 		}
 	}
 	row.DeviceID = strings.Join(devices, ",")
 	return row
+}
+
+// startsBefore reports whether a is known, and b is later or unknown. Both may be nil.
+func startsBefore(a, b *ExpectedStart) bool {
+	if a == nil || a.Latest == nil {
+		return false
+	}
+	return b == nil || b.Latest == nil || a.Latest.Before(*b.Latest)
 }
 
 // Rows returns the response to GET /v1/ps for a state, for controllers without that route. The rows share
@@ -188,6 +203,11 @@ func (s *State) Rows(q RowQuery) *JobRows {
 	for i := range s.Jobs {
 		if j := &s.Jobs[i]; arrays[j.Array] != nil && q.selects(j, false) {
 			started[j.Array] = append(started[j.Array], j.Row(RowsBrief))
+		}
+	}
+	for i := range s.Queued {
+		if j := &s.Queued[i]; len(j.Claim) > 0 && arrays[j.Array] != nil && q.selects(j, true) {
+			started[j.Array] = append(started[j.Array], JobRow{Claim: j.Claim, ExpectedStart: new(s.ExpectedStarts[j.ID])})
 		}
 	}
 	out := &JobRows{Rows: []JobRow{}}
