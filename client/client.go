@@ -300,6 +300,10 @@ func (c *Client) preferred() *node {
 	return c.nodes[c.first]
 }
 
+// Controller returns the address of the controller that gets the next request, as a URL without a path or
+// as "unix:/path". After a call has succeeded, that is a controller that responds.
+func (c *Client) Controller() string { return c.preferred().base }
+
 // prefer makes n the preferred node.
 func (c *Client) prefer(n *node) {
 	i := slices.Index(c.nodes, n)

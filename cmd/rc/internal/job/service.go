@@ -90,13 +90,10 @@ func (c Cluster) WhyService(ctx context.Context, node string, s *wire.Service, l
 	return why, err
 }
 
-// ServiceURL returns the URL of a service at the first controller of the configuration, or "" for a socket.
+// ServiceURL returns the URL of a service at the controller that has responded, because the first one of the
+// configuration may be down or removed. It is "" if there are only sockets.
 func (c Cluster) ServiceURL(s *wire.Service) string {
-	addresses := c.Config.Controllers
-	if len(addresses) == 0 {
-		addresses = []string{client.DefaultController}
-	}
-	for _, address := range addresses {
+	for _, address := range append([]string{c.Client.Controller()}, c.Config.Controllers...) {
 		switch address = strings.TrimRight(strings.TrimSpace(address), "/"); {
 		case strings.HasPrefix(address, "unix:"):
 		case strings.Contains(address, "://"):
