@@ -86,6 +86,7 @@ func TestCopyReadsFromTheControllersWhatNoHostProvides(t *testing.T) {
 		t.Errorf("the final object does not say that the version is not final: %s", out)
 	}
 	c.copies(t, 125, []string{"host far was retired, and the controllers have no results"}, "", unstored+":f")
+	c.says(t, 125, []string{"host far was retired"}, "files", unstored)
 }
 
 func TestCopyFetchesAllRanksAndTheLastAttempt(t *testing.T) {

@@ -90,7 +90,7 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 		return err
 	}
 	l.Files = nil
-	why, elsewhere := whyNotOnHost(rank, err), "the controllers do not have them"
+	why, elsewhere := whyNotOnHost(ctx, c, rank, err), "the controllers do not have them"
 	if s := describe.StoredVersion(rank); s != nil {
 		switch missing, err := l.addStoredRank(ctx, c, rank); {
 		case errors.Is(err, client.ErrBundleLost):
@@ -124,16 +124,24 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 }
 
 // whyNotOnHost explains an error of addHost.
-func whyNotOnHost(rank *wire.Job, err error) string {
+func whyNotOnHost(ctx context.Context, c *client.Client, rank *wire.Job, err error) string {
 	switch {
 	case errors.Is(err, filecopy.ErrOldHost):
 		return fmt.Sprintf("rcd on host %s is too old to list results; upgrade it, or copy the files with: rc cp %s:. DIR", hostOf(rank), rank.ID)
+	case failure.HasCode(err, codeHostSilent) && isRetired(ctx, c, hostOf(rank)):
+		return fmt.Sprintf("host %s was retired", hostOf(rank))
 	case failure.HasCode(err, codeHostSilent):
 		return fmt.Sprintf("host %s is not in contact; try again when it is back, see: rc hosts", hostOf(rank))
 	case errors.Is(err, filecopy.ErrDeleted):
 		return err.Error()
 	}
 	return fmt.Sprintf("the request to host %s has failed: %s", hostOf(rank), failure.Of(err).Message)
+}
+
+// isRetired reports whether the cluster no longer has a host; false if that is not known.
+func isRetired(ctx context.Context, c *client.Client, host string) bool {
+	hosts, err := c.Hosts(ctx)
+	return err == nil && !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host })
 }
 
 // codeHostSilent is a code of package fsm, which rc does not import.
