@@ -84,6 +84,7 @@ func (v *caRotateCmd) toKey(a *app, c *client.Client) error {
 }
 
 func (v *caRotateCmd) report(a *app, ca *wire.CA) error {
+	a.logf("callers of services and other programs that trust the old certificate need the new one; get it with: rc ca show")
 	a.logf("agents would reject a cluster that is restored from an earlier backup; controllers with backup_dir write a new one now, otherwise run: rc raft snapshot save FILE")
 	return v.printCA(a, ca, "the cluster has a new CA with the pin "+ca.Pin+"\n")
 }
