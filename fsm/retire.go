@@ -68,7 +68,7 @@ func (t *txn) retireHost(host string) outcome {
 		return reject(command.NotFound, "no such host %q; see: rc devices", short(host))
 	}
 	if !a.Silent {
-		return reject(command.DeviceBusy, "the agent of %q is in contact and would register its devices again; stop it first", host)
+		return reject(command.DeviceBusy, "the agent of %q is in contact and would register its devices again; stop it, and try again a few seconds later", host)
 	}
 	leases := t.LeasesOn(host)
 	if len(leases) > 0 && !t.outOfReach(host) {
