@@ -97,6 +97,18 @@ func (v *View) startDue(j *model.Job) (uptimeMS int64) {
 	return uptimeMS
 }
 
+// anyGPU is the selector that clients send if the user has named no device.
+const anyGPU = "vram"
+
+// requestedOfHost describes the devices that a job needs on each host, without a selector that the user has not written.
+func requestedOfHost(s *model.JobSpec) string {
+	selector := model.WithoutProtocol(s.Selector)
+	if selector == anyGPU {
+		return textfmt.Count(s.PerHost(), "GPU")
+	}
+	return fmt.Sprintf("%s that match %q", textfmt.Count(s.PerHost(), "device"), short(selector))
+}
+
 // checkSet rejects a job that needs more devices or hosts than there are.
 func (t *txn) checkSet(s *model.JobSpec) outcome {
 	perHost, hosts := s.PerHost(), int(max(s.Hosts, 1))
@@ -115,12 +127,12 @@ func (t *txn) checkSet(s *model.JobSpec) outcome {
 		return reject(command.NoMatchingDevice, "too few whole GPUs match %q (the most on one host is %d), and programs cannot connect MIG slices; request fewer, or select slices with mig=on",
 			short(model.WithoutProtocol(s.Selector)), most)
 	case enough > 0:
-		return reject(command.NoMatchingDevice, "the job needs %s with %s that match %q, and the cluster has %d; request fewer hosts or devices",
-			textfmt.Count(hosts, "host"), textfmt.Count(perHost, "device"), short(model.WithoutProtocol(s.Selector)), enough)
+		return reject(command.NoMatchingDevice, "the job needs %s with %s, and the cluster has %d; request fewer hosts or devices",
+			textfmt.Count(hosts, "host"), requestedOfHost(s), enough)
 	case s.Kind == model.KindHold:
-		return reject(command.NoMatchingDevice, "no host has %s that match %q; the most on one host is %d; request fewer", textfmt.Count(perHost, "device"), short(model.WithoutProtocol(s.Selector)), most)
+		return reject(command.NoMatchingDevice, "no host has %s; the most on one host is %d; request fewer", requestedOfHost(s), most)
 	default:
-		return reject(command.NoMatchingDevice, "no host has %s that match %q; the most on one host is %d; request fewer, or use several hosts", textfmt.Count(perHost, "device"), short(model.WithoutProtocol(s.Selector)), most)
+		return reject(command.NoMatchingDevice, "no host has %s; the most on one host is %d; request fewer, or use several hosts", requestedOfHost(s), most)
 	}
 	return outcome{}
 }
