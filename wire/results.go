@@ -42,6 +42,30 @@ type Work struct {
 	AwaySince *time.Time `json:"away_since,omitempty"`
 }
 
+// LacksRest reports whether the controllers lack the last state of the rest. w can be nil.
+func (w *Work) LacksRest() bool {
+	if w == nil {
+		return false
+	}
+	if w.Rest != nil && (w.Rest.Complete || w.Rest.Files > 0) {
+		return !w.Rest.Complete
+	}
+	return w.Sizes != nil && w.Sizes.RestFiles > 0
+}
+
+// StoredVersion describes what the controllers have, which may be only the rest; nil: nothing. w can be nil.
+func (w *Work) StoredVersion() *StoredResults {
+	switch {
+	case w == nil:
+		return nil
+	case w.Stored != nil || w.Rest == nil || w.Rest.Files == 0:
+		return w.Stored
+	}
+	rest := *w.Rest
+	rest.Complete = false
+	return &rest
+}
+
 // StoredResults describes results on the controllers. On several hosts, Files and Bytes are sums over the ranks.
 type StoredResults struct {
 	Files   int64     `json:"files"`

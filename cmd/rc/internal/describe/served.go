@@ -17,12 +17,7 @@ import (
 func HasRest(w *wire.Work) bool { return w != nil && w.Sizes != nil && w.Sizes.RestFiles > 0 }
 
 // LacksRest reports whether the controllers lack the last state of the rest. w can be nil.
-func LacksRest(w *wire.Work) bool {
-	if w != nil && w.Rest != nil && (w.Rest.Complete || w.Rest.Files > 0) {
-		return !w.Rest.Complete
-	}
-	return HasRest(w)
-}
+func LacksRest(w *wire.Work) bool { return w.LacksRest() }
 
 // MissingRest describes what the controllers lack of the rest, or returns "".
 func MissingRest(w *wire.Work) string {
@@ -36,18 +31,7 @@ func MissingRest(w *wire.Work) string {
 }
 
 // StoredVersion describes what the controllers have of a job, which may be only its rest; nil: nothing.
-func StoredVersion(job *wire.Job) *wire.StoredResults {
-	w := job.Work
-	switch {
-	case w == nil:
-		return nil
-	case w.Stored != nil || w.Rest == nil || w.Rest.Files == 0:
-		return w.Stored
-	}
-	rest := *w.Rest
-	rest.Complete = false
-	return &rest
-}
+func StoredVersion(job *wire.Job) *wire.StoredResults { return job.Work.StoredVersion() }
 
 // Size returns a text such as "3 files, 1.2 MB".
 func Size(files, bytes int64) string {

@@ -1,4 +1,4 @@
-package stored
+package resultfs
 
 import (
 	"context"
