@@ -1,0 +1,114 @@
+package filecopy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// Errors of PullFile.
+var (
+	// ErrNotFile means that the source is a directory.
+	ErrNotFile = errors.New("the source is not a file")
+	// ErrChanged means that the file was written or replaced while it was read. A log that only grows is not.
+	ErrChanged = errors.New("the file has changed while it was read")
+)
+
+// PullFile is Pull for one file, without a disk. It calls open with the size, and writes the contents to its result.
+// The last bytes are written only after the whole file is verified, so a reader that knows the size notices every
+// failure. It uses only Silence of the options, and closes conn.
+//
+// The error can be that of open or its writer, or as for Pull, or match ErrNotFile and ErrChanged.
+func PullFile(ctx context.Context, conn io.ReadWriteCloser, from string, o Options, open func(size int64) (io.Writer, error)) error {
+	l := newLink(conn)
+	_, stop := l.guard(ctx, o.Silence)
+	err := requestFile(l, from)
+	if err == nil {
+		err = receiveOneFile(l, open)
+	}
+	if err == nil {
+		err = l.sendValue(kindDone, done{Revision: revision})
+	}
+	l.close(err)
+	return stop(err)
+}
+
+func ignoreNote(string) {}
+
+func requestFile(l *link, from string) error {
+	l.acceptPacked()
+	if err := l.sendValue(kindRequest, pullRequest(from, Options{})); err != nil {
+		return err
+	}
+	var list []entry
+	if err := l.expect(kindEntries, &list, ignoreNote); err != nil {
+		return err
+	}
+	if len(list) != 1 || list[0].Type != typeFile {
+		return ErrNotFile
+	}
+	if err := l.expect(kindListed, &listed{}, ignoreNote); err != nil {
+		return err
+	}
+	return l.sendValue(kindWant, want{})
+}
+
+func receiveOneFile(l *link, open func(size int64) (io.Writer, error)) error {
+	var (
+		out  io.Writer // nil until the file begins
+		left int64
+		held []byte // the last block
+		sum  = newChecksum(false)
+	)
+	for {
+		k, body, err := l.receive(ignoreNote)
+		if err != nil {
+			return err
+		}
+		switch {
+		case k == kindBegin && out == nil:
+			var b begin
+			if err := decode(body, &b); err != nil {
+				return err
+			}
+			left = b.Size
+			out, err = open(b.Size)
+		case k == kindData && out != nil && int64(len(body)) <= left:
+			sum.Write(body)
+			if left -= int64(len(body)); left == 0 {
+				held = append(held, body...)
+			} else {
+				_, err = out.Write(body)
+			}
+		case k == kindEnd:
+			if err := checkEnd(body, out != nil && left == 0, sum.Sum(nil)); err != nil {
+				return err
+			}
+			_, err = out.Write(held)
+			return err
+		default:
+			err = fmt.Errorf("%w: type %d in a file", errMessage, k)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// checkEnd returns nil if the message that ends a file confirms what has arrived.
+func checkEnd(body []byte, complete bool, sum []byte) error {
+	var e end
+	switch err := decode(body, &e); {
+	case err != nil:
+		return err
+	case e.Problem == problemChanged, e.Problem == problemVanished:
+		return ErrChanged
+	case e.Problem != problemNone:
+		return errors.New("the host cannot read the file")
+	case !complete || !bytes.Equal(e.Sum, sum):
+		return fmt.Errorf("%w: the file differs from its checksum", errMessage)
+	}
+	return nil
+}
