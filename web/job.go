@@ -30,6 +30,9 @@ type jobPage struct {
 	Outputs []outputPanel
 	// MoreOutputs is the number of hosts after those of Outputs.
 	MoreOutputs int
+	Owner       bool // the person may read its results and repeat it
+	HasResults  bool
+	Again       repeat
 }
 
 // outputPanel shows the output of a job on one host.
@@ -38,6 +41,7 @@ type outputPanel struct {
 	Suffix  string        // of the IDs of its elements; "" for the first panel
 	Lines   template.HTML // the last ones
 	Missing string        // why there are none
+	Closed  bool          // there will be none for this person
 }
 
 const (
@@ -53,14 +57,23 @@ func outputPanels(view *wire.JobView) (panels []outputPanel, more int) {
 	if view.Job.Rank > 0 || len(view.Ranks) == 0 {
 		return []outputPanel{{Job: &view.Job}}, 0
 	}
-	for i := range min(len(view.Ranks), hostsWithOutput) {
-		panel := outputPanel{Job: &view.Ranks[i]}
+	ranks := view.Ranks
+	// The traceback is in the output of the rank that has failed first.
+	if i := slices.IndexFunc(ranks, failedByItself); i > 0 {
+		ranks = slices.Concat(ranks[i:i+1], ranks[:i], ranks[i+1:])
+	}
+	for i := range min(len(ranks), hostsWithOutput) {
+		panel := outputPanel{Job: &ranks[i]}
 		if i > 0 {
 			panel.Suffix = "-" + strconv.Itoa(i)
 		}
 		panels = append(panels, panel)
 	}
 	return panels, len(view.Ranks) - len(panels)
+}
+
+func failedByItself(rank wire.Job) bool {
+	return rank.State == model.JobFailed.String() && !rank.AfterOtherRank
 }
 
 // advice returns with which other options a job would start sooner, if it waits for devices.
@@ -98,7 +111,14 @@ func (v *visit) job() (any, error) {
 		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)/time.Second), j.MaxRuntimeSeconds)
 	}
 	p.Outputs, p.MoreOutputs = outputPanels(view)
+	p.Owner, p.HasResults = v.owns(j), hasResults(j)
 	_ = inParallel( // the page is useful without them
+		func() error {
+			if p.Owner {
+				p.Again = v.repeatOf(view)
+			}
+			return nil
+		},
 		func() error {
 			p.Advice = v.advice(j)
 			return nil
@@ -122,7 +142,7 @@ func (v *visit) job() (any, error) {
 			var reading sync.WaitGroup
 			for i := range p.Outputs {
 				panel := &p.Outputs[i]
-				reading.Go(func() { panel.Lines, panel.Missing = v.tail(panel.Job) })
+				reading.Go(func() { *panel = v.output(*panel) })
 			}
 			reading.Wait()
 			return nil

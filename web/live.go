@@ -230,8 +230,16 @@ func (s *screen) options(lines int) client.StreamOptions {
 
 // tail returns the last lines of the output of a job, or why there are none.
 func (v *visit) tail(j *wire.Job) (template.HTML, string) {
+	p := v.output(outputPanel{Job: j})
+	return p.Lines, p.Missing
+}
+
+// output returns a panel with the last lines of its job, or with why there are none.
+func (v *visit) output(p outputPanel) outputPanel {
+	j := p.Job
 	if j.StartedAt == nil {
-		return "", "The job has not started."
+		p.Missing, p.Closed = "The job has not started.", client.Terminal(j) && len(j.EarlierAttempts) == 0
+		return p
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, tailTimeout)
 	defer cancel()
@@ -242,15 +250,18 @@ func (v *visit) tail(j *wire.Job) (template.HTML, string) {
 	refused, isRefusal := errors.AsType[*client.APIError](err)
 	switch {
 	case isRefusal && refused.Code == wire.CodeLogsNotStored:
-		return "", "The job has a terminal or a pipe, so its output is not stored. To see it: rc attach " + j.ID
+		p.Missing, p.Closed = "The job has a terminal or a pipe, so its output is not stored.", true
+		if v.owns(j) && !client.Terminal(j) {
+			p.Missing += " To see it: rc attach " + j.ID
+		}
 	case isRefusal:
-		return "", refused.Message
+		p.Missing, p.Closed = refused.Message, refused.Code == codeNotOwner
+	default:
+		if p.Lines = s.html(); p.Lines == "" && err != nil {
+			p.Missing = "The host does not respond, so the output is not available now."
+		}
 	}
-	out := s.html()
-	if out == "" && err != nil {
-		return "", "The host does not respond, so the output is not available now."
-	}
-	return out, ""
+	return p
 }
 
 // liveOutput sends the output of a job as it arrives. It begins with the last lines, also after a reconnect:

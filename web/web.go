@@ -73,6 +73,8 @@ func New(config Config) http.Handler {
 		"/{anything...}": {"", func(*visit) (any, error) { return nil, errNoPage }},
 		"/search":        {"", (*visit).search},
 
+		"/jobs/{id}/results": {"files.html", (*visit).files},
+
 		"/services":        {"services.html", (*visit).services},
 		"/services/{name}": {"service.html", (*visit).service},
 	} {
@@ -96,6 +98,8 @@ func New(config Config) http.Handler {
 	}
 	d.mux.HandleFunc("GET /jobs/{id}/live", d.live((*visit).liveOutput))
 	d.mux.HandleFunc("GET /jobs/{id}/output", d.download)
+	d.mux.HandleFunc("GET /jobs/{id}/results/download", d.result((*visit).sendDownload))
+	d.mux.HandleFunc("GET /jobs/{id}/results/picture", d.result((*visit).sendPicture))
 	d.mux.HandleFunc("GET /jobs/{id}/gpus", d.gpus)
 	d.mux.HandleFunc("GET /live", d.live((*visit).liveEvents))
 	d.mux.HandleFunc("GET /static/{file}", asset)

@@ -52,7 +52,7 @@ func TestAPersonWatchesAndStopsAnArrayOfTenThousand(t *testing.T) {
 	b.click(`#members a[href$="result=failed"]`)
 	b.waitsFor("the members that have failed", `document.querySelectorAll("#members tbody tr").length == 2`)
 	b.click(`#members tbody a`)
-	b.waits("the values on the page of a member", "#job .facts", "seed=1")
-	b.click(`#job a[href="/arrays/` + id + `"]`)
+	b.waits("the values on the page of a member", "#facts", "seed=1")
+	b.click(`#facts a[href="/arrays/` + id + `"]`)
 	b.waits("the array again", "#array .state", "failed")
 }

@@ -15,7 +15,7 @@ const leadOf = (page) => Date.parse(page.body.dataset.now) - Date.now() || 0;
 let lead = leadOf(document);
 
 /** Shows the times in the time zone of the browser, and ages by the time of the cluster. */
-function showTimes(root = document) {
+export function showTimes(root = document) {
   const now = Date.now() + lead;
   for (const el of root.querySelectorAll("time[data-show]")) {
     const at = new Date(el.dateTime);

@@ -1,0 +1,86 @@
+package web
+
+import (
+	"strconv"
+	"strings"
+
+	"rcd/client"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// repeat is how the owner runs a job again.
+type repeat struct {
+	Label   string
+	Command string   // "": rc again refuses the job
+	Resume  string   // the command that also brings its results, or ""
+	Notes   []string // what the commands need
+}
+
+// repeatOf returns the commands with the flags without which rc again would refuse the job.
+func (v *visit) repeatOf(view *wire.JobView) repeat {
+	j := &view.Job
+	if j.Rank > 0 && len(view.Ranks) > 0 {
+		j = &view.Ranks[0]
+	}
+	if j.Kind != model.KindJob.String() || j.Hold != "" && (&model.JobSpec{Hold: 1, Command: j.Command}).OwnProgram() {
+		return repeat{}
+	}
+	r := repeat{Label: "Run it again", Command: "rc again " + j.ID}
+	switch {
+	case j.Service != "":
+		r.Label = "Set the service back to this job"
+	case j.Array != "":
+		r.Label = "Run it again, as a single job"
+	}
+	if j.Hold != "" && v.hasEnded(j.Hold) {
+		r.Command += sameDevices(j)
+	}
+	if j.Files {
+		r.Command += " --sync ."
+		r.Notes = append(r.Notes, "Run this in the directory that you sent, because the cluster has not stored its files.")
+	} else if j.Bundle != nil && j.Service == "" {
+		r.Notes = append(r.Notes, "It gets the same files. To send changed code, add --sync DIR.")
+	}
+	if j.Stdio != "" && j.Stdio != model.StdioTTY.String() {
+		r.Command += " -n"
+		r.Notes = append(r.Notes, "Its input is not stored. To give it input, omit -n and redirect stdin.")
+	}
+	if len(j.Secrets) > 0 {
+		r.Notes = append(r.Notes, "Your environment must have "+strings.Join(j.Secrets, ", ")+".")
+	}
+	if canResume(j) {
+		r.Resume = r.Command + " --resume"
+	}
+	return r
+}
+
+// hasEnded reports whether a job has ended, or has left the history.
+func (v *visit) hasEnded(id string) bool {
+	view, err := v.JobView(v.ctx, id)
+	return err != nil || client.Terminal(&view.Job)
+}
+
+// sameDevices returns the flag that requests as many devices as a job had.
+func sameDevices(j *wire.Job) string {
+	ids := deviceIDs(j)
+	switch {
+	case j.NoGPU:
+		return " --gpus 0"
+	case len(ids) == 1:
+		return " --device " + textfmt.ShellWord(ids[0])
+	}
+	return " --gpus " + strconv.Itoa(max(len(ids), 1))
+}
+
+// canResume reports whether a job has stopped early, and has left results for rc again --resume.
+func canResume(j *wire.Job) bool {
+	if !client.Terminal(j) || j.State == model.JobSucceeded.String() || !hasResults(j) {
+		return false
+	}
+	if j.NoResults || j.Files || j.Service != "" || j.Hold != "" {
+		return false
+	}
+	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)
+}

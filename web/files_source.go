@@ -1,0 +1,277 @@
+package web
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/bundle/resultlist"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file reads the results of a job on one host, as rc files and rc cp do. It writes nothing to a disk. Each
+// request to a host is a copy, and so several entries of the Raft log.
+
+const (
+	// maxHostList limits the list of a host in bytes. It has room for about 100,000 files.
+	maxHostList = 8 << 20
+	// hostPatience limits the wait for that list. It leaves a page the time to read the stored results instead.
+	hostPatience = 6 * time.Second
+
+	// These are codes of package fsm, which the dashboard does not import.
+	codeNotOwner   = "not_job_owner"
+	codeHostSilent = "host_silent"
+)
+
+var errTooLarge = errors.New("too large")
+
+// owns reports whether the person can be the owner of a job. The controllers also compare the tokens, and only those
+// if the person has no name. Unlike mine, it makes no exception for administrators.
+func (v *visit) owns(j *wire.Job) bool {
+	return (v.admin() || v.me.Role == model.RoleClient.String()) && (v.name == "" || v.name == j.Submitter)
+}
+
+// hasResults reports whether a job has run in a directory of its own.
+func hasResults(j *wire.Job) bool {
+	hasDirectory := j.Bundle != nil || j.Files || len(j.Results)+len(j.From) > 0 || j.Resume != ""
+	return hasDirectory && j.Work != nil && len(j.Work.Hosts) > 0
+}
+
+// refusal returns an error that a page shows with a status.
+func refusal(status int, format string, args ...any) error {
+	return &client.APIError{Status: status, Message: fmt.Sprintf(format, args...)}
+}
+
+func hasCode(err error, code string) bool {
+	refused, ok := errors.AsType[*client.APIError](err)
+	return ok && refused.Code == code
+}
+
+// resultSource has the results of one rank.
+type resultSource struct {
+	*client.Client
+	job   *wire.Job
+	ranks []wire.Job
+}
+
+// resultSource returns the source and the path that a request names, if the person owns the job.
+func (v *visit) resultSource() (*resultSource, string, error) {
+	view, err := v.JobView(v.ctx, v.r.PathValue("id"))
+	if err != nil {
+		return nil, "", err
+	}
+	j := &view.Job
+	if i := slices.IndexFunc(view.Ranks, func(rank wire.Job) bool { return rank.ID == j.ID }); i >= 0 {
+		j = &view.Ranks[i]
+	}
+	name := v.r.URL.Query().Get("path")
+	if name == "" {
+		name = "."
+	}
+	switch {
+	case !v.owns(j):
+		return nil, "", refusal(http.StatusForbidden, "Job %s belongs to %s, and only its owner can read its results.", j.ID, j.Submitter)
+	case !hasResults(j):
+		return nil, "", refusal(http.StatusNotFound, "%s has no results. A job has them once it has started with --sync or --results.", j.ID)
+	case !fs.ValidPath(strings.ToValidUTF8(name, "?")) || strings.Contains(name, "\x00"):
+		return nil, "", refusal(http.StatusBadRequest, "%.100q is not a path in the directory of the job.", name)
+	}
+	return &resultSource{v.Client, j, view.Ranks}, name, nil
+}
+
+func (s *resultSource) host() string { return strings.Join(s.job.Work.Hosts, ", ") }
+
+// resultFile is a file or a link.
+type resultFile struct {
+	bundle.Entry
+	stored bool // on the controllers; otherwise on the host
+}
+
+// list returns the files at or below a path in their order, and why some may be missing or old.
+func (s *resultSource) list(ctx context.Context, name string) (files []resultFile, warning string, err error) {
+	add := func(e bundle.Entry, isStored bool) {
+		if e.Type != bundle.Dir && (name == "." || bundle.Within(string(e.Path), name)) {
+			files = append(files, resultFile{e, isStored})
+		}
+	}
+	addStored := func() bool {
+		results, err := s.openStored(ctx)
+		if err == nil {
+			for e := range results.List(name) {
+				add(e, true)
+			}
+		}
+		return err == nil
+	}
+	version := s.job.Work.StoredVersion()
+	final := version != nil && version.Complete && s.job.KeptBy == "" // the owner can change a kept directory
+	hasStored := final && addStored()
+	if hasStored && !s.job.Work.LacksRest() {
+		return files, "", nil
+	}
+	switch err := s.listHost(ctx, func(e bundle.Entry) { add(e, false) }); {
+	case err == nil:
+	case hasCode(err, codeNotOwner):
+		return nil, "", err
+	case errors.Is(err, errTooLarge):
+		warning = "The job has too many files, so some are missing here. List all with: rc files " + s.job.ID
+	case hasStored:
+		warning = "Files outside of --results are missing or older. " + s.whyNotOnHost(err)
+	case version != nil && !final && addStored():
+		warning = "These are the stored results, and later changes are missing. " + s.whyNotOnHost(err)
+	case s.job.Work.Unsaved == model.UnsavedEvicted.String():
+		warning = "The controllers have deleted the last copy of the results, because unfinished jobs needed their room. Run the job again to get them."
+	default:
+		warning = "The controllers have no copy of the results. " + s.whyNotOnHost(err)
+	}
+	slices.SortStableFunc(files, func(a, b resultFile) int { return bundle.ComparePaths(a.Path, b.Path) })
+	return slices.CompactFunc(files, func(a, b resultFile) bool { return bytes.Equal(a.Path, b.Path) }), warning, nil
+}
+
+// whyNotOnHost explains the error of a request to the host, with the next step.
+func (s *resultSource) whyNotOnHost(err error) string {
+	switch {
+	case errors.Is(err, filecopy.ErrDeleted):
+		return fmt.Sprintf("Host %s has deleted the directory of the job. Run the job again to get its files.", s.host())
+	case errors.Is(err, filecopy.ErrOldHost):
+		return fmt.Sprintf("rcd on host %s is too old to list results. Copy them with: rc cp %s:. %[2]s", s.host(), s.job.ID)
+	case hasCode(err, codeHostSilent), errors.Is(err, filecopy.ErrSilent), errors.Is(err, context.DeadlineExceeded):
+		return fmt.Sprintf("Host %s does not respond. Try again when it is back; rc hosts shows its state.", s.host())
+	}
+	return fmt.Sprintf("The request to host %s has failed: %s. Try again, or use: rc files %s", s.host(), client.Why(err), s.job.ID)
+}
+
+func (s *resultSource) openStored(ctx context.Context) (*resultfs.Results, error) {
+	results, err := s.openVersion(ctx, s.AllStoredResults)
+	if errors.Is(err, client.ErrBundleLost) && s.job.Work.Rest != nil && s.job.Work.Stored != nil { // the rest can expire first
+		return s.openVersion(ctx, s.StoredResults)
+	}
+	return results, err
+}
+
+func (s *resultSource) openVersion(ctx context.Context, parts func(context.Context, string) (model.Layer, error)) (*resultfs.Results, error) {
+	layer, err := parts(ctx, s.job.ID)
+	if err != nil {
+		return nil, err
+	}
+	var sources []resultfs.Source
+	for _, part := range layer.Parts {
+		if part.Bundle != "" && part.Job == s.job.ID {
+			fetch := func(ctx context.Context, sum string) ([]byte, error) {
+				return s.ResultsObject(ctx, s.job.ID, part, sum)
+			}
+			sources = append(sources, resultfs.Source{Bundle: part.Bundle, Fetch: fetch})
+		}
+	}
+	return resultfs.Open(ctx, sources)
+}
+
+// onHost runs one copy on the host. After an error, it ends the copy without waiting for a host that may be gone.
+func (s *resultSource) onHost(ctx context.Context, run func(io.ReadWriteCloser) error) error {
+	opened, err := s.OpenCopy(ctx, client.CopyOptions{JobID: s.job.ID, Submitter: s.job.Submitter})
+	if err != nil {
+		return err
+	}
+	if err = run(opened); err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = opened.Abandon(ctx) // it may have ended
+	}
+	return err
+}
+
+// listHost calls each for the results in the directory of the job. With errTooLarge, it has done so for the first ones.
+func (s *resultSource) listHost(ctx context.Context, each func(bundle.Entry)) error {
+	ctx, cancel := context.WithTimeout(ctx, hostPatience)
+	defer cancel()
+	list := boundedBuffer{limit: maxHostList}
+	err := s.onHost(ctx, func(conn io.ReadWriteCloser) error {
+		return filecopy.ListResults(ctx, conn, &list, filecopy.Options{})
+	})
+	if err != nil && !errors.Is(err, errTooLarge) {
+		return err
+	}
+	if _, cut := resultlist.Read(bytes.NewReader(list.data), each); err == nil {
+		return cut
+	}
+	return err
+}
+
+// boundedBuffer collects up to limit bytes, and then fails with errTooLarge.
+type boundedBuffer struct {
+	data  []byte
+	limit int
+}
+
+func (b *boundedBuffer) Write(p []byte) (int, error) {
+	if len(b.data)+len(p) > b.limit {
+		return 0, errTooLarge
+	}
+	b.data = append(b.data, p...)
+	return len(p), nil
+}
+
+// send calls open with the size of a file, and writes the file to its result. It fails with errTooLarge before that
+// if the file has more than limit bytes.
+func (s *resultSource) send(ctx context.Context, name string, isStored bool, limit int64, open func(size int64) io.Writer) error {
+	checked := func(size int64) (io.Writer, error) {
+		if size > limit {
+			return nil, errTooLarge
+		}
+		return open(size), nil
+	}
+	if !isStored {
+		return s.onHost(ctx, func(conn io.ReadWriteCloser) error {
+			// A browser that is slow, but within writeTimeout, also keeps the host silent.
+			return filecopy.PullFile(ctx, conn, s.pathOnHost(name), filecopy.Options{Silence: writeTimeout}, checked)
+		})
+	}
+	results, err := s.openStored(ctx)
+	if err != nil {
+		return err
+	}
+	info, err := results.Stat(name)
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		return filecopy.ErrNotFile
+	}
+	file, err := results.Open(name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	out, err := checked(info.Size())
+	if err == nil {
+		_, err = io.Copy(out, file)
+	}
+	return err
+}
+
+// read is send into memory.
+func (s *resultSource) read(ctx context.Context, name string, isStored bool, limit int64) ([]byte, error) {
+	var data bytes.Buffer
+	err := s.send(ctx, name, isStored, limit, func(int64) io.Writer { return &data })
+	return data.Bytes(), err
+}
+
+// pathOnHost returns the path of a result for a copy, which starts in the --cwd of the job.
+func (s *resultSource) pathOnHost(name string) string {
+	if s.job.Cwd != "" {
+		return s.job.Directory + "/" + name
+	}
+	return "./" + name
+}
