@@ -250,7 +250,7 @@ func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 				place.At = math.MinInt64
 			}
 			least := now
-			if place.Number == u.limit.was {
+			if place.Number == u.limit.was && c.leadsItsStep(b) {
 				least = c.needs.hosts
 			}
 			if least == atBest || next.Job != 0 && next.Place.Less(place) {
@@ -263,6 +263,14 @@ func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 		}
 	}
 	return next
+}
+
+// leadsItsStep reports whether the first job of a band is also the first of its class with that step. Being first in
+// the band is not enough for a stored decision: a restored scheduler lacks the edges of ceilings that no device has any more.
+func (c *class) leadsItsStep(b *band) bool {
+	return !slices.ContainsFunc(c.bands, func(other *band) bool {
+		return roundUp(other.edge) == roundUp(b.edge) && other.lanes[0].head.Less(b.lanes[0].head)
+	})
 }
 
 // limitsPending reports whether updateLimits or settleLimits has work.

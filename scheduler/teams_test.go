@@ -20,8 +20,7 @@ type teams struct {
 	holders map[uint64]*model.Job // by lease
 	// common is how many common devices each queued job may get, as of the last call of oracle.reservation.
 	common        map[uint64]int64
-	next, wasNext map[string]*model.Job      // see NextInLine; as of that call, and of the last pass
-	edge          func(runtimeS int64) int64 // of bands
+	next, wasNext map[string]*model.Job // see NextInLine; as of that call, and of the last pass
 	further       []*reserved
 	waited        []uint64 // the jobs that kept devices with a reservation after the last pass
 }
@@ -133,7 +132,7 @@ func (o *oracle) isFirstOfItsKind(j *model.Job) bool {
 	return !slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
 		same := k.Submitter == j.Submitter && k.Pinned == j.Pinned && k.Selector == j.Selector && needsOf(k) == needsOf(j)
 		same = same && k.Priority == j.Priority && k.Large == j.Large && k.Number != o.promised
-		return same && o.teams.edge(Runtime(k)) == o.teams.edge(Runtime(j)) && OrderOf(k).Less(OrderOf(j))
+		return same && roundUp(Runtime(k)) == roundUp(Runtime(j)) && OrderOf(k).Less(OrderOf(j))
 	})
 }
 
@@ -446,7 +445,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		}
 		s := New(quotas)
 		o := &oracle{quotas: quotas, used: map[string]int64{}, since: map[string]int64{}, fill: true, gpus: true, large: true, turns: true, promises: true}
-		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: drawGroups(t), holders: map[uint64]*model.Job{}, edge: s.bandEdge}
+		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: drawGroups(t), holders: map[uint64]*model.Job{}}
 		s.FillUnknown, s.Hardware, s.LastResort, s.Racks, s.LargeJobs, s.Further, s.Units = true, true, true, true, true, true, true
 		s.PreemptAfterMS = o.afterMS
 		s.TakeTurns(o.agingMS, Kept{})
