@@ -61,7 +61,7 @@ func (a *app) reportSignIn(l ui.Listener) func(code string) {
 func (a *app) dashboard(c *client.Client) http.Handler {
 	proxy := c.Proxy()
 	pages := web.New(web.Config{
-		Submitter: a.conf.Submitter, Logger: slog.New(slog.DiscardHandler), ServiceURL: a.cluster(nil).ServiceURL,
+		Submitter: a.conf.Submitter, Logger: slog.New(slog.DiscardHandler), ServiceURL: a.cluster(c).ServiceURL,
 		Connect: func(_ *http.Request, o client.Options) (*client.Client, error) { return a.conf.NewClient(o) },
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -69,6 +69,14 @@ func TestUiServesABrowserAndOtherPrograms(t *testing.T) {
 	if text := get(first, state, 200); !strings.Contains(text, "j-41") {
 		t.Errorf("state %s", text)
 	}
+	program = exec.Command("rc", "service", "set", "qwen", "--detach", "-d", "box:gpu0", "--", "serve", "{port}")
+	program.Env = p.Env
+	if out, err := program.CombinedOutput(); err != nil {
+		t.Fatalf("rc service set: %s, %v", out, err)
+	}
+	if text := get(first, access.Controller+"/services/qwen", 200); !strings.Contains(text, p.controller.URL+"/s/qwen/") {
+		t.Errorf("the page of a service lacks its address at the controller: %s", text)
+	}
 	get(first, access.Address, 200) // reloaded
 	get(second, access.Address, 403)
 	_, next, _ := strings.Cut(stderr(), "address for another one: ")
