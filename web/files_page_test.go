@@ -1,7 +1,9 @@
 package web
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"html"
 	"log/slog"
 	"maps"
@@ -141,6 +143,33 @@ func TestOnlyTheOwnerGetsResultsAndTheCommandThatRepeats(t *testing.T) {
 	}
 }
 
+func TestAPageOfAnotherOriginStartsNoCopy(t *testing.T) {
+	a, b := withResults(t, nil)
+	a.job.Work.Stored = nil
+	for _, site := range []string{"cross-site", "same-site", "same-origin"} {
+		for _, route := range []string{"", "/download", "/picture"} {
+			request, err := http.NewRequest(http.MethodGet, b.url+"/jobs/j-3/results"+route+"?path=loss.png", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.Header.Set("Sec-Fetch-Site", site)
+			b.read(b.http.Do(request))
+			if copies := a.copies.Swap(0); (copies > 0) != (site == "same-origin") {
+				t.Errorf("%s has started %d copies for %s", request.URL, copies, site)
+			}
+		}
+	}
+}
+
+func TestTheCommandThatCopiesAResultStartsWhereRcCpDoes(t *testing.T) {
+	for cwd, want := range map[string]string{"": "out/a", "src/x": "../../out/a", "/home/ann": "/data/j-3/out/a", "image:/app": "out/a"} {
+		s := resultSource{job: &wire.Job{ID: "j-3", Cwd: cwd, Directory: "/data/j-3"}}
+		if got := s.copyCommand("out/a"); got != "rc cp j-3:"+want+" ." {
+			t.Errorf("with the working directory %q: %s", cwd, got)
+		}
+	}
+}
+
 func TestResultsOfAHostThatIsAwayHaveANextStep(t *testing.T) {
 	a, b := withResults(t, map[string]string{"score": "0.93"})
 	a.job.State, a.job.Work.Stored.Complete = "running", false
@@ -178,6 +207,38 @@ func TestListsAndPreviewsAreBounded(t *testing.T) {
 	}
 }
 
+func TestAPictureWithTooManyPixelsIsNotSent(t *testing.T) {
+	const webP, n = "RIFF\x00\x00\x00\x00WEBPVP8", "\x00\x00\x00\x00" // n is the length of a chunk
+	header := "IHDR\x00\x00\x27\x10\x00\x00\x27\x10\x08\x00\x00\x00\x00"
+	files := map[string]string{ // each has 10,000 by 10,000
+		"png":      pngStart + "\x00\x00\x00\x0d" + header + string(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE([]byte(header)))),
+		"gif":      "GIF89a\x10\x27\x10\x27\x00\x00\x00",
+		"jpeg":     "\xff\xd8\xff\xc0\x00\x0b\x08\x27\x10\x27\x10\x01\x01\x11\x00\xff\xda\x00\x08",
+		"lossy":    webP + " " + n + "\x00\x00\x00\x9d\x01\x2a\x10\x27\x10\x27",
+		"lossless": webP + "L" + n + "\x2f\x0f\xe7\xc3\x09",
+		"extended": webP + "X" + n + n + "\x0f\x27\x00\x0f\x27\x00",
+	}
+	_, b := withResults(t, files)
+	for name, data := range files {
+		if got := pixelsOf(http.DetectContentType([]byte(data)), []byte(data)); got != 100_000_000 {
+			t.Errorf("%s has %d pixels", name, got)
+		}
+		b.shows("/jobs/j-3/results/picture?stored&path="+name, 413, "rc cp")
+	}
+}
+
+func TestAStoredListThatIsTooLongIsNotRead(t *testing.T) {
+	a, b := withResults(t, nil)
+	list := bundle.Ref{Sum: bundle.SumOf(nil), Size: bundle.MaxObject}
+	manifest := bundle.Manifest{Lists: slices.Repeat([]bundle.Ref{list}, maxList/bundle.MaxObject+1)}.Encode()
+	sum := bundle.SumOf(manifest).String()
+	a.objects[sum], a.bodies["/v1/jobs/j-3/results"] = manifest, model.Layer{Parts: []model.LayerPart{{Job: "j-3", Bundle: sum}}}
+	b.shows("/jobs/j-3/results", 200, "too many files", "rc files j-3")
+	b.shows("/jobs/j-3/results/download?stored&path=a", 413, "rc cp j-3:a .")
+	delete(a.bodies, "/v1/jobs/j-3/results")
+	b.shows("/jobs/j-3/results", 200, "cannot be read now", "!no copy")
+}
+
 func TestTheCommandThatRepeatsAJobHasTheFlagsThatItNeeds(t *testing.T) {
 	a, b := withResults(t, map[string]string{"score": "1"})
 	failed := *a.job
@@ -207,7 +268,7 @@ func TestThePageOfAJobBeginsWithTheOutputOfTheRankThatFailed(t *testing.T) {
 	}
 	bodies["/v1/jobs/j-3"] = wire.JobView{Job: ranks[0], Ranks: ranks}
 	_, rest := open(t, &fakeAPI{bodies: bodies}, false).get("/jobs/j-3")
-	for _, text := range []string{"exit code 1", "Output of j-4", "Output of j-3", "<dt>Submitter", "More facts", "HOME"} {
+	for _, text := range []string{"exit code 1", `id="output-host-1"`, "Output of j-4", `id="output-host"`, "Output of j-3", "<dt>Submitter", "More facts", "HOME"} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, text); !found {
 			t.Fatalf("%q is missing, or too early", text)

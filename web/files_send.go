@@ -15,7 +15,9 @@ import (
 
 	"rcd/client"
 	"rcd/filecopy"
+	"rcd/internal/bundle/resultfs"
 	"rcd/internal/textfmt"
+	"rcd/model"
 )
 
 // A job chooses the names and the contents of its results, and they are sent from the origin of the dashboard. So no
@@ -26,6 +28,8 @@ const (
 	maxDownload = 2 << 30
 	// maxPicture limits a picture, which is in memory while it is sent.
 	maxPicture = 8 << 20
+	// maxPixels limits what a browser unpacks without a click. A small file can have billions.
+	maxPixels = 50_000_000
 )
 
 var pictureTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp"}
@@ -74,6 +78,9 @@ func (v *visit) sendPicture(w http.ResponseWriter, s *resultSource, name string)
 	if !slices.Contains(pictureTypes, kind) {
 		return refusal(http.StatusUnsupportedMediaType, "%.100q is not a picture in PNG, JPEG, GIF or WebP. Download it instead.", name)
 	}
+	if pixelsOf(kind, data) > maxPixels {
+		return errTooLarge
+	}
 	_, _ = beginFile(w, name, kind, int64(len(data))).Write(data) // the browser is gone if this fails
 	return nil
 }
@@ -105,7 +112,7 @@ func (s *resultSource) explain(err error, name string, isStored bool) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errTooLarge):
+	case errors.Is(err, errTooLarge), errors.Is(err, resultfs.ErrLongList):
 		return refusal(http.StatusRequestEntityTooLarge, "%.100q is too large for the dashboard. Copy it with: %s", name, s.copyCommand(name))
 	case errors.Is(err, filecopy.ErrNotFile):
 		return refusal(http.StatusBadRequest, "%.100q is a directory. Copy it with: %s", name, s.copyCommand(name))
@@ -123,9 +130,12 @@ func (s *resultSource) explain(err error, name string, isStored bool) error {
 
 // copyCommand returns the command that copies a result to the current directory.
 func (s *resultSource) copyCommand(name string) string {
-	if cwd := path.Clean(cmp.Or(s.job.Cwd, ".")); cwd != "." { // rc cp starts there
+	switch cwd := path.Clean(cmp.Or(s.job.Cwd, ".")); { // rc cp starts there, unless it is in an image
+	case path.IsAbs(cwd):
+		name = s.pathOnHost(name)
+	case cwd != "." && !model.InImage(cwd):
 		name = strings.Repeat("../", strings.Count(cwd, "/")+1) + name
-	} else if strings.HasPrefix(name, "~") || strings.HasPrefix(name, "@") {
+	case strings.HasPrefix(name, "~"), strings.HasPrefix(name, "@"):
 		name = "./" + name
 	}
 	return "rc cp " + textfmt.ShellWord(s.job.ID+":"+name) + " ."

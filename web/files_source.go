@@ -25,9 +25,9 @@ import (
 // request to a host is a copy, and so several entries of the Raft log.
 
 const (
-	// maxHostList limits the list of a host in bytes. It has room for about 100,000 files.
-	maxHostList = 8 << 20
-	// hostPatience limits the wait for that list. It leaves a page the time to read the stored results instead.
+	// maxList limits a list of results in bytes, which is in memory. It has room for about 100,000 files.
+	maxList = 8 << 20
+	// hostPatience limits the wait for the list of a host. It leaves a page the time to read the stored results instead.
 	hostPatience = 6 * time.Second
 
 	// These are codes of package fsm, which the dashboard does not import.
@@ -68,6 +68,11 @@ type resultSource struct {
 
 // resultSource returns the source and the path that a request names, if the person owns the job.
 func (v *visit) resultSource() (*resultSource, string, error) {
+	// A page of another origin must not start copies. Browsers send the cookie for its links, and from the same site
+	// also for its pictures.
+	if site := v.r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+		return nil, "", redirect(pathOf("jobs", v.r.PathValue("id")))
+	}
 	view, err := v.JobView(v.ctx, v.r.PathValue("id"))
 	if err != nil {
 		return nil, "", err
@@ -106,14 +111,15 @@ func (s *resultSource) list(ctx context.Context, name string) (files []resultFil
 			files = append(files, resultFile{e, isStored})
 		}
 	}
+	var storedErr error
 	addStored := func() bool {
-		results, err := s.openStored(ctx)
-		if err == nil {
+		var results *resultfs.Results
+		if results, storedErr = s.openStored(ctx); storedErr == nil {
 			for e := range results.List(name) {
 				add(e, true)
 			}
 		}
-		return err == nil
+		return storedErr == nil
 	}
 	version := s.job.Work.StoredVersion()
 	final := version != nil && version.Complete && s.job.KeptBy == "" // the owner can change a kept directory
@@ -133,6 +139,10 @@ func (s *resultSource) list(ctx context.Context, name string) (files []resultFil
 		warning = "These are the stored results, and later changes are missing. " + s.whyNotOnHost(err)
 	case s.job.Work.Unsaved == model.UnsavedEvicted.String():
 		warning = "The controllers have deleted the last copy of the results, because unfinished jobs needed their room. Run the job again to get them."
+	case errors.Is(storedErr, resultfs.ErrLongList):
+		warning = "The job has too many files for the dashboard. List them with: rc files " + s.job.ID
+	case storedErr != nil && !errors.Is(storedErr, client.ErrBundleLost):
+		warning = "The stored results cannot be read now. " + s.whyNotOnHost(err)
 	default:
 		warning = "The controllers have no copy of the results. " + s.whyNotOnHost(err)
 	}
@@ -172,7 +182,7 @@ func (s *resultSource) openVersion(ctx context.Context, parts func(context.Conte
 			fetch := func(ctx context.Context, sum string) ([]byte, error) {
 				return s.ResultsObject(ctx, s.job.ID, part, sum)
 			}
-			sources = append(sources, resultfs.Source{Bundle: part.Bundle, Fetch: fetch})
+			sources = append(sources, resultfs.Source{Bundle: part.Bundle, Fetch: fetch, MaxList: maxList})
 		}
 	}
 	return resultfs.Open(ctx, sources)
@@ -196,7 +206,7 @@ func (s *resultSource) onHost(ctx context.Context, run func(io.ReadWriteCloser) 
 func (s *resultSource) listHost(ctx context.Context, each func(bundle.Entry)) error {
 	ctx, cancel := context.WithTimeout(ctx, hostPatience)
 	defer cancel()
-	list := boundedBuffer{limit: maxHostList}
+	list := boundedBuffer{limit: maxList}
 	err := s.onHost(ctx, func(conn io.ReadWriteCloser) error {
 		return filecopy.ListResults(ctx, conn, &list, filecopy.Options{})
 	})

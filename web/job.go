@@ -38,7 +38,7 @@ type jobPage struct {
 // outputPanel shows the output of a job on one host.
 type outputPanel struct {
 	Job     *wire.Job
-	Suffix  string        // of the IDs of its elements; "" for the first panel
+	Suffix  string        // of the IDs of its elements; "" for rank 0, and for a single panel
 	Lines   template.HTML // the last ones
 	Missing string        // why there are none
 	Closed  bool          // there will be none for this person
@@ -64,8 +64,8 @@ func outputPanels(view *wire.JobView) (panels []outputPanel, more int) {
 	}
 	for i := range min(len(ranks), hostsWithOutput) {
 		panel := outputPanel{Job: &ranks[i]}
-		if i > 0 {
-			panel.Suffix = "-" + strconv.Itoa(i)
+		if rank := ranks[i].Rank; rank > 0 { // not the position, which changes while a page is open
+			panel.Suffix = "-" + strconv.Itoa(rank)
 		}
 		panels = append(panels, panel)
 	}

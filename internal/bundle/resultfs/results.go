@@ -3,6 +3,7 @@ package resultfs
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"io/fs"
 	"iter"
@@ -20,7 +21,12 @@ import (
 type Source struct {
 	Bundle string // the sum of its manifest
 	Fetch  func(ctx context.Context, sum string) ([]byte, error)
+	// MaxList limits its list of files in bytes, unless it is 0.
+	MaxList int64
 }
+
+// ErrLongList means that a list exceeds Source.MaxList.
+var ErrLongList = errors.New("the list of the results is too long")
 
 // Results is one version of the results of a job, as a file system whose root is the directory of the job. Names
 // need not be UTF-8. Links are followed, but one that leads out of the root is broken. FileInfo.Sys returns a
@@ -52,6 +58,13 @@ func Open(ctx context.Context, sources []Source) (*Results, error) {
 		manifest, err := bundle.DecodeManifest(object)
 		if err != nil {
 			return nil, err
+		}
+		var size int64
+		for _, list := range manifest.Lists {
+			size += list.Size
+		}
+		if source.MaxList > 0 && size > source.MaxList {
+			return nil, ErrLongList
 		}
 		r.parts = append(r.parts, newPart(manifest.Data, fetch))
 		lists = append(lists, unpack.Part{Manifest: manifest, Source: func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {
