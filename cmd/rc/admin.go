@@ -96,7 +96,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 		if v.Output != "" {
 			listAll = ""
 		}
-		listed := a.warnOfUnstored(c, d.Device.Host, listAll)
+		listed := a.warnOfUnstored(c, d.Device.Host, listAll, false)
 		if unsaved := d.Drain.Pending().Unsaved; len(unsaved) > 0 && !listed {
 			a.logf("warning: the results of %s are only on host %s; keep its disk, and see: rc describe %s", strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
 		}
@@ -120,13 +120,13 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 }
 
 // warnOfUnstored names the results that only this host has, and reports whether the controller has listed them.
-// listAll is as in admin.UnstoredLines.
-func (a *app) warnOfUnstored(c *client.Client, host, listAll string) bool {
+// listAll and retiring are as in admin.UnstoredLines.
+func (a *app) warnOfUnstored(c *client.Client, host, listAll string, retiring bool) bool {
 	var lines []string
 	list, err := admin.Unstored(a.ctx, c, host)
 	switch {
 	case len(list) > 0:
-		lines = admin.UnstoredLines(host, list, listAll)
+		lines = admin.UnstoredLines(host, list, listAll, retiring)
 	case err == nil, errors.Is(err, client.ErrNotFound), failure.HasCode(err, "http_404"): // also an older controller
 	default:
 		lines = []string{fmt.Sprintf("warning: cannot list the results that only host %s has: %s", host, failure.Text(err))}
@@ -240,7 +240,7 @@ func (v *retireCmd) Run(a *app, c *client.Client) error {
 		host = admin.HostLeavingWith(a.ctx, c, v.Device)
 	}
 	if host != "" {
-		a.warnOfUnstored(c, host, "")
+		a.warnOfUnstored(c, host, "", v.Yes)
 	}
 	if !v.Yes {
 		return refuse("this removes " + human.FirstOf(v.Device, v.Host) + " from the cluster and ends its jobs; add --yes to confirm")

@@ -59,7 +59,8 @@ func measured(ctx context.Context, c *client.Client, host string, u wire.Unstore
 }
 
 // UnstoredLines describes a list of Unstored that is not empty. With a command that prints all, it can be shortened.
-func UnstoredLines(host string, list []wire.UnstoredResults, listAll string) []string {
+// retiring: the host is about to leave the cluster, so rc cannot copy them any more.
+func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, retiring bool) []string {
 	lines := []string{fmt.Sprintf("warning: results of %s are only on host %s:", textfmt.Count(len(list), "job"), host)}
 	for i, u := range list {
 		if i == shownUnstored && listAll != "" {
@@ -78,6 +79,9 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string) []s
 			line += ", needed by an unfinished job"
 		}
 		lines = append(lines, line)
+	}
+	if retiring {
+		return append(lines, "they stay on its disk, and rc describe names the directory of each job")
 	}
 	if slices.ContainsFunc(list, func(u wire.UnstoredResults) bool { return u.Needed }) {
 		lines = append(lines, "jobs can get these files only while the agent of "+host+" runs")
