@@ -23,6 +23,8 @@ const (
 	leastLost = 20
 	// lossEvery is the time between two losses. Each takes about two attempts.
 	lossEvery = time.Minute
+	// One of writeOffEvery losses lasts writeOffTime, so that the jobs continue elsewhere without their files.
+	writeOffEvery, writeOffTime = 4, 28 * time.Second
 	// lossJobs are submitted for each, with lossSteps of 0.1 s.
 	lossJobs, lossSteps = 4, 30
 	// lossClient is the number of the first of their clients.
@@ -44,7 +46,7 @@ func (l *load) loseAttempts(t *faults.Target, round int) {
 		l.wait.Go(func() {
 			defer api.Close()
 			kind, o := "background", l.resumable(u, lossSteps)
-			if i%2 == 0 {
+			if i%2 == 0 || round%writeOffEvery == 1 {
 				kind, o = "counter", l.counting(u, u.submitter(), lossSteps)
 				o.Results = []string{"out"}
 			}
@@ -62,10 +64,15 @@ func (l *load) loseAttempts(t *faults.Target, round int) {
 		defer mu.Unlock()
 		return slices.Contains(ids, id)
 	})
-	if host != "" {
-		l.inject(t, faults.PowerOff(host), time.Second)
-		l.awaitControllers()
+	if host == "" {
+		return
 	}
+	off := time.Second
+	if round%writeOffEvery == 1 {
+		off = writeOffTime
+	}
+	l.inject(t, faults.PowerOff(host), off)
+	l.awaitControllers()
 }
 
 // awaitBusiestHost returns a host on which two of some jobs run or, after a while, one. It returns "" if none does.

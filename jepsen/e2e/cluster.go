@@ -282,6 +282,12 @@ func (c *Cluster) Remove(n *Node) {
 func (c *Cluster) Replace(n *Node) {
 	c.t.Helper()
 	c.UntilRC("raft", "remove", n.ID)
+	c.Rejoin(n)
+}
+
+// Rejoin is Replace for a controller that has been removed.
+func (c *Cluster) Rejoin(n *Node) {
+	c.t.Helper()
 	files, err := os.ReadDir(n.DataDir) // the directory can be a mount point
 	for _, f := range files {
 		// After rc ca rotate, a new controller needs this file, from rcd join or as a copy.

@@ -358,7 +358,8 @@ func wipeFollower(t *Target) Effect {
 		return errors.New("all are still copying")
 	})
 	n.End(syscall.SIGKILL)
-	return Effect{On: n.ID, Heal: func() { t.Replace(n) }}
+	t.UntilRC("raft", "remove", n.ID) // it can take long, and is part of the fault
+	return Effect{On: n.ID, Heal: func() { t.Rejoin(n) }}
 }
 
 // hasCopies reports whether a controller has copied all output, except for that of the last jobs.
