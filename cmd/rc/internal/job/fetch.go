@@ -285,9 +285,23 @@ func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOpt
 		}
 		return side{err: f.markAway(host, away)}
 	case err != nil:
-		return side{err: opened.Explain(ctx, err)}
+		return side{err: f.orAway(ctx, host, opened.Explain(ctx, err))}
 	}
 	return side{offer: offer, copy: opened, attempt: lastStarted(rank)}
+}
+
+// orAway returns the error of a copy, or why its host is away if that is the cause. The controllers can end the copy
+// of a silent host before awaitAway notices the silence.
+func (f *fetcher) orAway(ctx context.Context, host string, err error) error {
+	_, fromHost := errors.AsType[*filecopy.RemoteError](err)
+	if _, begun := errors.AsType[*client.CopyError](err); !begun || fromHost {
+		return err
+	}
+	hosts, _ := f.Client.Hosts(ctx) // without them, the error stays
+	if !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable }) {
+		return err
+	}
+	return f.markAway(host, &hostAway{host: host, state: "is not in contact"})
 }
 
 // awaitAway returns an error if a host loses contact before it has started a copy, or has not started it after
