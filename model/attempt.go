@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // MaxAttempts is the number of earlier attempts that a job keeps: the last ones.
 const MaxAttempts = 5
@@ -48,8 +51,10 @@ func (j *Job) LostAttempt() uint32 {
 
 // EndText returns how the attempt ended, in the words of Job.EndText.
 func (a *Attempt) EndText() string {
+	// A host words its reason without knowing that the job returns to the queue.
+	reason := strings.NewReplacer("; submit the job again", "", ", then submit the job again", "").Replace(a.EndReason)
 	job := Job{
-		State: a.End.State(a.ExitCode), End: a.End, EndReason: a.EndReason, Origin: a.Origin, ExitCode: a.ExitCode, Signal: a.Signal,
+		State: a.End.State(a.ExitCode), End: a.End, EndReason: reason, Origin: a.Origin, ExitCode: a.ExitCode, Signal: a.Signal,
 		KillRequested: a.Kill.Reason != "", KillBy: a.Kill.Reason, KillCause: a.Kill.Cause,
 	}
 	return job.EndText()

@@ -82,3 +82,14 @@ func TestEndsWithoutACodeFollowFromTheState(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAttemptOfAJobThatContinuesAdvisesNoNewSubmit(t *testing.T) {
+	for reason, want := range map[string]string{
+		"the host was restarted; submit the job again":        "lost: the host was restarted",
+		"see shim.log for details, then submit the job again": "lost: see shim.log for details",
+	} {
+		if got := (&Attempt{End: EndSupervisorDied, EndReason: reason}).EndText(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
