@@ -114,7 +114,7 @@ func PrintGroup(w io.Writer, g *wire.Group, now time.Time) error {
 
 func groupNotes(g *wire.Group) (notes []string) {
 	if len(g.NotJoined) > 0 {
-		notes = append(notes, "not in the cluster yet: "+listText(g.NotJoined)+"; check the spelling with: rc hosts")
+		notes = append(notes, "not joined, or retired: "+listText(g.NotJoined)+"; check the spelling with: rc hosts")
 	}
 	if len(g.WithoutToken) > 0 {
 		notes = append(notes, "without a token: "+listText(g.WithoutToken)+"; check the spelling with: rc token list")
