@@ -120,3 +120,16 @@ func TestARackIsDrainedAsAWhole(t *testing.T) {
 		}
 	})
 }
+
+func TestStatusDoesNotOfferToRetireAHostInMaintenance(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := withHardware(c)
+		withRack(c, "r1", "a", "b", "c")
+		c.must(&command.HostDrain{Host: "a", Reason: "new driver"})
+		silence(c, time.Minute, "a")
+		p := wantStatus(t, n, wire.Degraded, wire.ProblemHostSilent).Problems[0]
+		if strings.Contains(p.Message+p.Command, "retire") || !strings.Contains(p.Message, "new driver") {
+			t.Errorf("%+v", p)
+		}
+	})
+}

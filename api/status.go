@@ -211,10 +211,11 @@ func (v *view) hostProblems() (out []wire.Problem) {
 		if n := len(v.LiveJobsOn(a.Host)); n > 0 {
 			text += fmt.Sprintf("; %s may still run there", textfmt.Count(n, "job"))
 		}
-		out = append(out, wire.Problem{
-			Code: wire.ProblemHostSilent, Message: text + "; check the host and its network, or retire it if it will not return",
-			Command: "rc retire --host " + a.Host, Since: &since, Host: a.Host,
-		})
+		next, command := "; check the host and its network, or retire it if it will not return", "rc retire --host "+a.Host
+		if a.Drain != nil && !a.Drain.Shutdown { // an operator is working on it
+			next, command = "; "+eventlog.WithReason("it is drained", a.Drain.Reason), "rc hosts"
+		}
+		out = append(out, wire.Problem{Code: wire.ProblemHostSilent, Message: text + next, Command: command, Since: &since, Host: a.Host})
 	}
 	return out
 }
