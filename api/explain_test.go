@@ -174,8 +174,12 @@ func TestAReservationIsShown(t *testing.T) {
 		if d := decode[wire.Describe](t, n.ask("GET", "/v1/devices/box:gpu1/describe", "", 200)); d.ReservedFor != large.ID {
 			t.Errorf("%+v", d)
 		}
-		if next := decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200)).NextFree; next != nil {
+		status := decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200))
+		if next := status.NextFree; next != nil {
 			t.Errorf("the reserved %s is the next free device", next.DeviceID)
+		}
+		if d := status.Devices; d.Reserved != 1 {
+			t.Errorf("%+v, want one reserved device", d)
 		}
 		if e := state.ExpectedStarts[large.ID]; e.After != held.ID || e.Latest == nil || state.ExpectedStarts[later.ID].After != large.ID {
 			t.Errorf("%+v", state.ExpectedStarts)

@@ -454,6 +454,8 @@ func (v *view) deviceCounts(who Identity) (n wire.DeviceCounts) {
 			n.Free++
 			if v.isForeign(d.Host, who) {
 				n.Foreign++
+			} else if v.reservedFor(d) != "" {
+				n.Reserved++
 			}
 		}
 	}

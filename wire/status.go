@@ -123,6 +123,8 @@ type DeviceCounts struct {
 	Full int `json:"full,omitempty"`
 	// Foreign are those of Free whose hosts belong to a group of which the caller is no member.
 	Foreign int `json:"foreign,omitempty"`
+	// Reserved are those of Free, and not of Foreign, that are reserved for a waiting job.
+	Reserved int `json:"reserved,omitempty"`
 }
 
 // NextFree is the busy device that becomes free first, unless it is reserved, or foreign to the caller.

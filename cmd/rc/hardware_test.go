@@ -142,6 +142,11 @@ func TestAFullGPUIsShownWithItsProcessAndItsGroup(t *testing.T) {
 	wantTexts(t, shownAs(t, false, func(w io.Writer) error { return describe.PrintExplanation(w, e) }), []string{"0/2; 1 full; 1 on hosts of other groups"})
 	status := &wire.Status{Devices: wire.DeviceCounts{Total: 5, Free: 2, Foreign: 2, UsedOutside: 3, Full: 1}, NextFree: &wire.NextFree{DeviceID: "far:gpu0"}}
 	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"2 of 5 free (2 on hosts of other groups), 1 full, 2 used outside rc", "far:gpu0"})
+	status.Devices.Foreign, status.Devices.Reserved = 1, 1
+	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"2 of 5 free (1 reserved, 1 on hosts of other groups)", "far:gpu0"})
+	wantTexts(t, shownAs(t, false, func(w io.Writer) error {
+		return (&mcp.Tools{Now: time.Now}).PrintStatus(w, status, &mcp.Overview{Free: []wire.DeviceView{{ReservedFor: "j-7"}}})
+	}), []string{"reserved for j-7"})
 }
 
 func TestADeviceThatReturnsByItselfNeedsNoClear(t *testing.T) {

@@ -29,9 +29,14 @@ func ClusterLine(s *wire.Status) string {
 func DeviceLine(s *wire.Status, now time.Time) string {
 	d := s.Devices
 	text := fmt.Sprintf("%d of %d free", d.Free, d.Total)
-	if d.Foreign > 0 {
-		text += fmt.Sprintf(" (%d on hosts of other groups)", d.Foreign)
+	var taken []string
+	if d.Reserved > 0 {
+		taken = append(taken, fmt.Sprintf("%d reserved", d.Reserved))
 	}
+	if d.Foreign > 0 {
+		taken = append(taken, fmt.Sprintf("%d on hosts of other groups", d.Foreign))
+	}
+	text = withNotes(text, taken)
 	inUse := "in use"
 	if d.Idle > 0 {
 		inUse += fmt.Sprintf(" (%d idle)", d.Idle)
@@ -50,7 +55,7 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 	if s.Queued > 0 {
 		text += fmt.Sprintf("; %s in the queue", textfmt.Count(s.Queued, "job"))
 	}
-	if next := s.NextFree; next != nil && d.Free == d.Foreign {
+	if next := s.NextFree; next != nil && d.Free == d.Foreign+d.Reserved {
 		text += fmt.Sprintf("; %s is free %s at the latest", next.DeviceID, AtTheLatest(next.By, now))
 	}
 	return text

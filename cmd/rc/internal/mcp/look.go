@@ -154,6 +154,9 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 		if d.Foreign {
 			note = strings.TrimPrefix(note+", belongs to group "+d.Group, ", ")
 		}
+		if d.ReservedFor != "" {
+			note = strings.TrimPrefix(note+", reserved for "+d.ReservedFor, ", ")
+		}
 		free = append(free, human.WithNote(d.Device.ID, note))
 	}
 	for _, d := range o.Outside {
