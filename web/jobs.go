@@ -46,9 +46,12 @@ type jobRow struct {
 }
 
 // addRow appends a row, unless an earlier one has a job of the same service. A list of the jobs with one name has
-// a row for each, because the row of a service links to it.
+// a row for each, because the row of a service links to it. As in rc jobs, copies and connections have none.
 func addRow(rows []jobRow, row jobRow, o client.JobsOptions) []jobRow {
 	j := row.Job
+	if j.Kind == model.KindCopy.String() || j.Hold != "" && slices.Equal(j.Command, model.ForwardCommand) {
+		return rows
+	}
 	if j.Service == "" || j.Kind != model.KindJob.String() || o.Name != "" {
 		return append(rows, row)
 	}
@@ -67,8 +70,8 @@ func addRow(rows []jobRow, row jobRow, o client.JobsOptions) []jobRow {
 	return rows
 }
 
-// listJobs returns a page of jobs, and the cursor of the next one. It reads on while the restarts of services
-// leave most of the page empty.
+// listJobs returns a page of jobs, and the cursor of the next one. It reads on while copies and the restarts of
+// services leave most of the page empty.
 func (v *visit) listJobs(ctx context.Context, o client.JobsOptions) (rows []jobRow, next string, err error) {
 	o.ByArray = o.Device == "" // the row of an array would not show what has run on the device
 	for read := 0; ; {
