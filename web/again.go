@@ -82,5 +82,8 @@ func canResume(j *wire.Job) bool {
 	if j.NoResults || j.Files || j.Service != "" || j.Hold != "" {
 		return false
 	}
+	if there := j.Work.OnHosts; j.Work.Stored == nil && there != nil && there.State == wire.ResultsCounted && there.Files == 0 && !there.AtLeast {
+		return false
+	}
 	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)
 }

@@ -275,3 +275,17 @@ func TestThePageOfAJobBeginsWithTheOutputOfTheRankThatFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobThatHasWrittenNothingIsNotOfferedToResume(t *testing.T) {
+	a, b := withResults(t, nil)
+	a.job.Work.Stored = nil
+	for size, want := range map[wire.HostResults]string{
+		{State: wire.ResultsCounted}:                "!--resume",
+		{State: wire.ResultsCounted, Files: 1}:      "--resume",
+		{State: wire.ResultsCounted, AtLeast: true}: "--resume",
+		{State: wire.ResultsUnknown}:                "--resume",
+	} {
+		a.bodies["/v1/jobs/j-3/results/size"] = size
+		b.shows("/jobs/j-3", 200, want)
+	}
+}

@@ -114,12 +114,6 @@ func (v *visit) job() (any, error) {
 	p.Owner, p.HasResults = v.owns(j), hasResults(j)
 	_ = inParallel( // the page is useful without them
 		func() error {
-			if p.Owner {
-				p.Again = v.repeatOf(view)
-			}
-			return nil
-		},
-		func() error {
 			p.Advice = v.advice(j)
 			return nil
 		},
@@ -157,5 +151,8 @@ func (v *visit) job() (any, error) {
 			return nil
 		},
 	)
+	if p.Owner {
+		p.Again = v.repeatOf(view) // needs the size of the results
+	}
 	return p, nil
 }
