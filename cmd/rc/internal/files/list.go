@@ -121,7 +121,8 @@ func Of(ctx context.Context, c *client.Client, jobs Resolver, id string, q Query
 	return OfJob(ctx, c, view, q)
 }
 
-// OfJob lists the results of a job on all its hosts. It is an error if a path other than "." has none.
+// OfJob lists the results of a job on all its hosts, or those of a later rank. It is an error if a path other than
+// "." has none.
 func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
 	l, err := ofJob(ctx, c, view, q)
 	if err != nil {

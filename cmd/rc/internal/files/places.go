@@ -27,11 +27,13 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 	// The owner can change the directory in a kept hold, after the upload.
 	if s := describe.StoredVersion(&view.Job); s != nil && s.Complete && !l.needsRest(&view.Job) && view.Job.KeptBy == "" {
 		// If the controllers have evicted them, or the job has started again, its hosts have them.
-		if err := l.addStored(ctx, stored.All{Client: c}, s); err == nil || affectsAll(err) {
+		if err := l.addStored(ctx, stored.All{Client: c}, s, namedRanks(view)...); err == nil || affectsAll(err) {
 			return err
 		}
 	}
-	ranks := slices.DeleteFunc(slices.Clone(view.Ranks), func(rank wire.Job) bool { return !hasRun(&rank) })
+	ranks := slices.DeleteFunc(slices.Clone(view.Ranks), func(rank wire.Job) bool {
+		return !hasRun(&rank) || view.Job.Rank > 0 && rank.ID != view.Job.ID
+	})
 	if len(ranks) == 0 {
 		ranks = []wire.Job{view.Job}
 	}
@@ -45,6 +47,14 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 	return err
 }
 
+// namedRanks returns the ranks for addStored. As in rc cp, the ID of a later rank names only its own files.
+func namedRanks(view *wire.JobView) []string {
+	if view.Job.Rank > 0 {
+		return []string{view.Job.ID}
+	}
+	return nil
+}
+
 // needsRest reports whether the list can have files outside of --results that the controllers lack.
 func (l *List) needsRest(job *wire.Job) bool {
 	return describe.LacksRest(job.Work) && !slices.ContainsFunc(job.Results, func(p string) bool { return bundle.Within(l.path, p) })
@@ -55,7 +65,7 @@ func (l *List) addSaved(ctx context.Context, c *client.Client, view *wire.JobVie
 	if err := failure.CheckSaved(&view.Job); err != nil {
 		return &unlisted{err, sharedWarning{l.ID, err.Error()}}
 	}
-	return l.addStored(ctx, stored.Saved{Client: c}, view.Job.Work.Saved)
+	return l.addStored(ctx, stored.Saved{Client: c}, view.Job.Work.Saved, namedRanks(view)...)
 }
 
 // addStoredRank adds all that the controllers have of a rank. It describes what they lack outside of --results.
