@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -168,6 +169,9 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 	}
 	if len(req.Command) == 3 && req.Command[0] == "bash" { // from rc mcp
 		req.Command = strings.Fields(req.Command[2])
+	}
+	if slices.Equal(req.Command, []string{"rc", "slurm", "batch", "srun"}) { // its command is in its name
+		req.Command = strings.Fields(req.Name)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

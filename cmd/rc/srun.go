@@ -18,6 +18,7 @@ func followSrun(ctx context.Context, f *slurm.Foreground) error {
 	r.detachAfter = detachTimeout
 	o := f.Prepare(r.Tracker)
 	if f.Terminal {
+		f.SetStderr(currentStderr{a})
 		flags := runCmd{jobFlags: jobFlags{Command: o.Command}}
 		if err := flags.setTerminal(a, o.Env); err != nil {
 			return err
@@ -34,3 +35,8 @@ func followSrun(ctx context.Context, f *slurm.Foreground) error {
 	a.endLoop(code)
 	return failure.Exit(code)
 }
+
+// currentStderr writes to the stderr of an app, which is replaced while the terminal is in raw mode.
+type currentStderr struct{ app *app }
+
+func (w currentStderr) Write(p []byte) (int, error) { return w.app.stderr.Write(p) }

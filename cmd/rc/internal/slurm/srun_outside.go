@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path"
 	"slices"
@@ -26,6 +27,8 @@ type Foreground struct {
 	Quiet    bool // print nothing about the wait in the queue
 	// Submit submits the job with a tracker of Cluster.
 	Submit func(context.Context, *job.Tracker, client.SubmitOptions) error
+	// SetStderr redirects the messages of srun, such as those about its connection. Call it before Submit.
+	SetStderr func(io.Writer)
 }
 
 // Prepare sets the session, the input and the events of the tracker of the job, and returns the options for Submit.
@@ -161,7 +164,10 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 		}
 		return err
 	}
-	return follow(ctx, &Foreground{Cluster: cluster, Options: o, Terminal: r.Terminal, Stdin: step.ReadsStdin(), Quiet: step.Quiet, Submit: submit})
+	return follow(ctx, &Foreground{
+		Cluster: cluster, Options: o, Terminal: r.Terminal, Stdin: step.ReadsStdin(), Quiet: step.Quiet, Submit: submit,
+		SetStderr: func(w io.Writer) { c.Stderr = w },
+	})
 }
 
 // submission returns the job, before its size is chosen.
