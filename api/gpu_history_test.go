@@ -3,6 +3,7 @@ package api
 import (
 	"net"
 	"reflect"
+	"strings"
 	"testing"
 
 	"rcd/model"
@@ -40,6 +41,8 @@ func TestTheHistoryOfGPUsComesFromTheHostOrHasAReason(t *testing.T) {
 				t.Helper()
 				if got := read(id); got.Missing != want || got.Message == "" || got.GPUs == nil || len(got.GPUs) > 0 {
 					t.Errorf("%s: %+v, want %s", id, got, want)
+				} else if host := c.job(1).Host; host != "" && strings.HasPrefix(got.Message, host) {
+					t.Errorf("%s: the dashboard would show the name of the host with a capital: %s", id, got.Message)
 				}
 			}
 			c.nodes["c1"].submit(submitTrue)
