@@ -39,6 +39,8 @@ func (b *tab) readable(name string) {
 	if _, err := chromedp.Call(b.ctx, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true}); err != nil {
 		b.Fatal(err)
 	}
+	// After a redirect by the page, its text can be there before its style sheet.
+	b.waitsFor("the style sheet", `document.readyState === "complete"`)
 	report := func(view string, faults []string) {
 		b.Helper()
 		if len(faults) > 0 {
