@@ -114,6 +114,9 @@ func TestALaterFailureOfARankIsMarked(t *testing.T) {
 		if ranks := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-1", "", 200)).Ranks; !ranks[0].AfterOtherRank || ranks[1].AfterOtherRank {
 			t.Errorf("%+v", ranks)
 		}
+		if why, _ := n.reasons("j-1"); !strings.Contains(why.State, "rank 1 (j-2) ended first: failed with exit code 1") {
+			t.Errorf("why: %s", why.State)
+		}
 	})
 }
 

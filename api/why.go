@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -94,7 +95,7 @@ func (v *view) jobSentence(job *model.Job) string {
 	phase := job.Phase()
 	switch {
 	case phase.Step == model.StepEnded:
-		return text + " ended: " + job.EndText()
+		return text + " ended: " + job.EndText() + v.firstFailureText(job)
 	case phase.Queued():
 		var reasons []string
 		if waiting := v.waiting(job); waiting != nil {
@@ -112,6 +113,19 @@ func (v *view) jobSentence(job *model.Job) string {
 		return text + "; it is being stopped"
 	}
 	return text + v.preemptionText(job)
+}
+
+// firstFailureText returns how the rank ended whose failure has ended this one, or "".
+func (v *view) firstFailureText(job *model.Job) string {
+	if !job.AfterOtherRank() {
+		return ""
+	}
+	for _, r := range v.Ranks(job) {
+		if r.State == model.JobFailed && !r.AfterOtherRank() {
+			return fmt.Sprintf("; rank %d (%s) ended first: %s", r.Rank, r.ID(), r.EndText())
+		}
+	}
+	return ""
 }
 
 // deviceSentence describes the present state of a device.
