@@ -79,12 +79,13 @@ func TestAServiceSurvivesItsAgentAndTheLeader(t *testing.T) {
 		open := s.begin(n, name)
 		fault()
 		began := time.Now()
+		_, cut := open() // until the controller notices the loss, it sends new requests the same way
 		if p := s.who(n); p != first {
 			t.Errorf("after the kill of the %s, %+v responds, want %+v", name, p, first)
 		}
 		t.Logf("after the kill of the %s, a new request took %s", name, time.Since(began).Round(time.Millisecond))
-		if _, err := open(); err == nil || s.arrivals(name) != 1 {
-			t.Errorf("the open request has arrived %d times, and ended with %v", s.arrivals(name), err)
+		if cut == nil || s.arrivals(name) != 1 {
+			t.Errorf("the open request has arrived %d times, and ended with %v", s.arrivals(name), cut)
 		}
 	}
 	survives("agent", s.followers()[0], func() {
