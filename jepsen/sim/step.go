@@ -430,7 +430,7 @@ func (s *step) neverOrdered(lease uint64) bool {
 		return false
 	}
 	was, is := s.old.Job(l.Jobs[0]), s.now.Job(l.Jobs[0])
-	return was.Rank > 0 && is != nil && is.Attempt == was.Attempt && is.Lease == 0
+	return was.Rank > 0 && is != nil && is.Attempt == was.Attempt && is.Lease != lease // it can have the next one already
 }
 
 // devices checks laws 1 and 7 for every changed device.
