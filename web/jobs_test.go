@@ -38,3 +38,12 @@ func TestListsOfJobsLeaveOutCopiesAndConnections(t *testing.T) {
 		b.shows(path, 200, `href="/jobs/j-1"`, `href="/jobs/j-2"`, `!href="/jobs/j-3"`, `!href="/jobs/j-120"`)
 	}
 }
+
+func TestADeviceWithOnlyConnectionsAmongItsLastJobsIsNotCalledUnused(t *testing.T) {
+	api := &fakeAPI{bodies: lab(1, 1, 1)}
+	const path = "/v1/devices/box0:gpu0/describe"
+	device := api.bodies[path].(wire.Describe)
+	device.RecentJobs = []wire.Job{{ID: "j-3", Kind: "job", Hold: "j-1", Command: model.ForwardCommand}}
+	api.bodies[path] = device
+	open(t, api, false).shows("/devices/box0:gpu0", 200, "all jobs", "!No job has used it")
+}
