@@ -52,7 +52,8 @@ func (j *Job) LostAttempt() uint32 {
 // EndText returns how the attempt ended, in the words of Job.EndText.
 func (a *Attempt) EndText() string {
 	// A host words its reason without knowing that the job returns to the queue.
-	reason := strings.NewReplacer("; submit the job again", "", ", then submit the job again", "").Replace(a.EndReason)
+	const advice = " submit the job again"
+	reason := strings.NewReplacer(";"+advice, "", ", then"+advice, "", ", and"+advice, "").Replace(a.EndReason)
 	job := Job{
 		State: a.End.State(a.ExitCode), End: a.End, EndReason: reason, Origin: a.Origin, ExitCode: a.ExitCode, Signal: a.Signal,
 		KillRequested: a.Kill.Reason != "", KillBy: a.Kill.Reason, KillCause: a.Kill.Cause,

@@ -85,6 +85,7 @@ func TestEndsWithoutACodeFollowFromTheState(t *testing.T) {
 
 func TestAnAttemptOfAJobThatContinuesAdvisesNoNewSubmit(t *testing.T) {
 	for reason, want := range map[string]string{
+		"rename the file, and submit the job again":           "lost: rename the file",
 		"the host was restarted; submit the job again":        "lost: the host was restarted",
 		"see shim.log for details, then submit the job again": "lost: see shim.log for details",
 	} {
