@@ -121,7 +121,7 @@ func (v *view) firstFailureText(job *model.Job) string {
 		return ""
 	}
 	for _, r := range v.Ranks(job) {
-		if r.State == model.JobFailed && !r.AfterOtherRank() {
+		if r.State.Terminal() && r.State != model.JobSucceeded && !r.AfterOtherRank() {
 			return fmt.Sprintf("; rank %d (%s) ended first: %s", r.Rank, r.ID(), r.EndText())
 		}
 	}
