@@ -83,7 +83,7 @@ func TestAServiceSurvivesItsAgentAndTheLeader(t *testing.T) {
 		if p := s.who(n); p != first {
 			t.Errorf("after the kill of the %s, %+v responds, want %+v", name, p, first)
 		}
-		t.Logf("after the kill of the %s, a new request took %s", name, time.Since(began).Round(time.Millisecond))
+		t.Logf("after the kill of the %s, the next response came in %s", name, time.Since(began).Round(time.Millisecond))
 		if cut == nil || s.arrivals(name) != 1 {
 			t.Errorf("the open request has arrived %d times, and ended with %v", s.arrivals(name), cut)
 		}
