@@ -78,7 +78,7 @@ func TestDevicesShowTheDrainOfTheirHost(t *testing.T) {
 			t.Errorf("describe: %+v", d)
 		}
 		view := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-1", "", 200))
-		if r := view.Waiting.Reasons; r[0].Message != "box is drained (new fans)" || r[0].Devices[0].Drain == nil {
+		if r := view.Waiting.Reasons; r[0].Message != "box is being drained (new fans)" || r[0].Devices[0].Drain == nil {
 			t.Errorf("waiting: %+v", r)
 		}
 		n.ask("POST", "/v1/hosts/box/undrain", "", 200)

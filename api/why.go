@@ -142,10 +142,8 @@ func (v *view) deviceSentence(device *model.Device) string {
 		text += ", because its host no longer declares it"
 	case d.Device.State == model.DeviceUnknown.String():
 		text += ", because there is no contact with its host"
-	case d.Drain != nil && len(v.LeasesOn(device.Host)) > 0:
-		text += ", and gets no jobs, because its host is being drained"
 	case d.Drain != nil:
-		text += ", and gets no jobs, because its host is drained"
+		text += ", and gets no jobs, because its host is being drained"
 	case d.Suspect != "":
 		text += ", and is used only if no other device is free: " + d.Suspect
 	}

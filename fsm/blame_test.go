@@ -152,7 +152,7 @@ func TestAJobThatWaitsForACheckNeedsNoAdministrator(t *testing.T) {
 	l := latest(sets(t))
 	l.ok(&command.DeviceFault{Device: "a:g0", Detail: "no fabric", Check: model.CheckDriver})
 	d := l.m.View().waitDevice(candidate{device: l.device("a:g0")}, 0)
-	if text := l.m.View().outMessage(&d); !strings.Contains(text, "no fabric") || strings.Contains(text, "administrator") {
+	if text := outMessage(&d); !strings.Contains(text, "no fabric") || strings.Contains(text, "administrator") {
 		t.Error(text)
 	}
 }

@@ -404,7 +404,7 @@ func (v *View) busy(held []candidate, nowMS int64) WaitReason {
 func (v *View) outOfPool(out []candidate, nowMS int64) WaitReason {
 	r := WaitReason{Code: WaitDeviceOut}
 	r.Devices, r.More = v.waitDevices(out, nowMS)
-	r.Message = v.outMessage(&r.Devices[0])
+	r.Message = outMessage(&r.Devices[0])
 	if len(out) > 1 {
 		r.Message = fmt.Sprintf("%d matching devices cannot be used now; %s", len(out), r.Message)
 	}
@@ -412,7 +412,7 @@ func (v *View) outOfPool(out []candidate, nowMS int64) WaitReason {
 }
 
 // outMessage returns why a device is out of the pool or paused.
-func (v *View) outMessage(d *WaitDevice) string {
+func outMessage(d *WaitDevice) string {
 	switch {
 	case d.Suspect != "":
 		return fmt.Sprintf("%s is suspect (%s) and not used for up to %s; to use it now: rc clear %s", d.Device, shown(d.Suspect), model.Seconds(suspectPauseMS/secondMS), d.Device)
@@ -424,14 +424,10 @@ func (v *View) outMessage(d *WaitDevice) string {
 		return d.Device + " is in quarantine (" + withDetail(d) + ") until its host reports that no process is left, or an administrator clears it"
 	case d.Drain != nil:
 		host, _ := model.SplitDeviceID(d.Device)
-		text := host + " is drained"
-		if len(v.LeasesOn(host)) > 0 {
-			text = host + " is being drained"
+		if d.Drain.Reason == "" {
+			return host + " is being drained"
 		}
-		if d.Drain.Reason != "" {
-			text += " (" + shown(d.Drain.Reason) + ")"
-		}
-		return text
+		return host + " is being drained (" + shown(d.Drain.Reason) + ")"
 	case d.Absent:
 		return d.Device + " is no longer declared by its host"
 	}
