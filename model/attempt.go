@@ -49,11 +49,12 @@ func (j *Job) LostAttempt() uint32 {
 	return 0
 }
 
+// withoutSubmitAdvice corrects the reason of a host, which does not know that the job returns to the queue.
+var withoutSubmitAdvice = strings.NewReplacer("; submit the job again", "", ", then submit the job again", "", ", and submit the job again", "")
+
 // EndText returns how the attempt ended, in the words of Job.EndText.
 func (a *Attempt) EndText() string {
-	// A host words its reason without knowing that the job returns to the queue.
-	const advice = " submit the job again"
-	reason := strings.NewReplacer(";"+advice, "", ", then"+advice, "", ", and"+advice, "").Replace(a.EndReason)
+	reason := withoutSubmitAdvice.Replace(a.EndReason)
 	job := Job{
 		State: a.End.State(a.ExitCode), End: a.End, EndReason: reason, Origin: a.Origin, ExitCode: a.ExitCode, Signal: a.Signal,
 		KillRequested: a.Kill.Reason != "", KillBy: a.Kill.Reason, KillCause: a.Kill.Cause,
