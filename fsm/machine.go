@@ -98,6 +98,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 			s.KeepInLine(j)
 		}
 	}
+	s.Grow(v.devices.len())
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
 		if s.HasLimits() {

@@ -66,6 +66,9 @@ type host struct {
 
 // find returns the index of a device in byID, or where it belongs.
 func (f *fleet) find(id string) (int, bool) {
+	if n := len(f.byID); n > 0 && f.slots[f.byID[n-1]].device.ID < id {
+		return n, false // a new scheduler gets its devices in this order
+	}
 	return slices.BinarySearchFunc(f.byID, id, func(slot int, id string) int {
 		return strings.Compare(f.slots[slot].device.ID, id)
 	})

@@ -242,6 +242,9 @@ func (s *Scheduler) recheck(c *class) {
 	}
 }
 
+// Grow allocates the memory for n more devices. It only saves time.
+func (s *Scheduler) Grow(n int) { s.fleet.slots = slices.Grow(s.fleet.slots, n) }
+
 // PutDevice adds or updates a device.
 func (s *Scheduler) PutDevice(d *model.Device) {
 	s.addEdge(d.MaxRuntimeS)
