@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"weak"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -19,24 +20,40 @@ const (
 	minBlock = 1 << 10
 )
 
-// encoders are used as streams. EncodeAll would share a channel between bubbles of synctest.
-var encoders = sync.Pool{New: func() any {
-	// The options are valid. Files and objects have checksums of their own.
-	e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(window), zstd.WithEncoderCRC(false))
-	return e
-}}
+// packer takes 4 MB. Its encoder is used as a stream, because EncodeAll would share a channel between bubbles of synctest.
+type packer struct {
+	encoder *zstd.Encoder
+	out     bytes.Buffer
+}
+
+// shared has one packer for all links, which is several times faster than a slow link. The reference is weak,
+// because most links are fast after their first blocks.
+var shared struct {
+	sync.Mutex
+	packer weak.Pointer[packer]
+}
 
 // encode returns block compressed and true, or unchanged if that is no smaller.
 func encode(block []byte) ([]byte, bool) {
-	e := encoders.Get().(*zstd.Encoder)
-	defer encoders.Put(e)
-	out := bytes.NewBuffer(make([]byte, 0, e.MaxEncodedSize(len(block))))
+	shared.Lock()
+	defer shared.Unlock()
+	p := shared.packer.Value()
+	if p == nil {
+		// The options are valid. Files and objects have checksums of their own.
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(window),
+			zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
+		p = &packer{encoder: e}
+		shared.packer = weak.Make(p)
+	}
+	e, out := p.encoder, &p.out
+	out.Reset()
+	out.Grow(e.MaxEncodedSize(len(block)))
 	e.ResetContentSize(out, int64(len(block)))
 	_, err := e.Write(block)
 	if errors.Join(err, e.Close()) != nil || out.Len() >= len(block) {
 		return block, false
 	}
-	return out.Bytes(), true
+	return bytes.Clone(out.Bytes()), true
 }
 
 // Unpack returns the contents of a compressed block in new memory. It stops with an error when they

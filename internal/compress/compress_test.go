@@ -7,7 +7,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"runtime/debug"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,6 +54,34 @@ func TestRandomDataTravelsUnchanged(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(block)
 	if got, packed := new(Link).Pack(block); packed || !bytes.Equal(got, block) {
 		t.Errorf("%d random bytes became %d", len(block), len(got))
+	}
+}
+
+func TestSendersShareTheMemoryOfOneEncoder(t *testing.T) {
+	random := make([]byte, 1<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	first, _ := encode(text)
+	encode(random)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	var senders sync.WaitGroup
+	for range 8 {
+		senders.Go(func() {
+			encode(random)
+			encode(text[16:])
+		})
+	}
+	senders.Wait()
+	runtime.ReadMemStats(&after)
+	if n := after.TotalAlloc - before.TotalAlloc; n > 1<<20 {
+		t.Errorf("16 blocks have allocated %d bytes", n)
+	}
+	if got, err := Unpack(first, len(text)); err != nil || !bytes.Equal(got, text) {
+		t.Errorf("later blocks have changed the first one: %v", err)
+	}
+	if runtime.GC(); shared.packer.Value() != nil {
+		t.Error("an unused encoder keeps its memory")
 	}
 }
 
