@@ -121,18 +121,9 @@ func inMS(ages map[string]time.Duration) map[string]int64 {
 
 // Cluster implements api.Backend.
 func (c *Controller) Cluster() api.Cluster {
-	out := api.Cluster{ID: c.identity.Self().ClusterID, Addresses: c.addresses()}
+	out := api.Cluster{ID: c.identity.Self().ClusterID, Addresses: c.node.Addresses()}
 	if credentials, err := loadCredentials(c.config); err == nil { // otherwise a new controller reports that the secret is too short
 		out.Secret, out.Links = credentials.Secret, credentials.Links
-	}
-	return out
-}
-
-// addresses returns those of all controllers. The result is never nil.
-func (c *Controller) addresses() []string {
-	out := []string{}
-	for _, m := range c.node.Members() {
-		out = append(out, m.Addr)
 	}
 	return out
 }

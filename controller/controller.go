@@ -210,7 +210,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.node.Lead(c.lead)
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
-		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.addresses,
+		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
 		Journal: c.journal,
 	})
 	log.Info("controller started", "listen", config.Listen, "version", config.Version)

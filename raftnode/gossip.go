@@ -170,7 +170,7 @@ func (n *Node) reported(id string) (report, bool) {
 	n.reports.mu.Lock()
 	r, known := n.reports.byID[id]
 	n.reports.mu.Unlock()
-	return r, known && r.Incarnation == n.identity.members()[id]
+	return r, known && r.Incarnation == n.identity.incarnationOf(id)
 }
 
 // gossip exchanges reports with the other controllers until ctx ends or the node halts.

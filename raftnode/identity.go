@@ -231,6 +231,26 @@ func (id *Identity) members() map[string]string {
 	return members
 }
 
+// incarnationOf is members()[member] without the map, because each request of a client needs it.
+func (id *Identity) incarnationOf(member string) string {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	var servers []raft.Server
+	if id.configuration != nil {
+		servers, _ = id.configuration()
+	}
+	for _, s := range servers {
+		if string(s.ID) == member {
+			incarnation, _ := splitAddress(s.Address)
+			return cmp.Or(incarnation, id.rec.Members[member])
+		}
+	}
+	if len(servers) > 0 {
+		return ""
+	}
+	return id.rec.Members[member]
+}
+
 // follow makes the identity use the members in the raft configuration.
 func (id *Identity) follow(configuration func() (servers []raft.Server, leader string)) {
 	id.mu.Lock()

@@ -97,6 +97,20 @@ func (n *Node) Members() []Member {
 	return out
 }
 
+// Addresses returns the Addr of each of Members, in less time. The result is never nil.
+func (n *Node) Addresses() []string {
+	r := n.running()
+	if r == nil {
+		return []string{}
+	}
+	servers := r.servers()
+	out := make([]string, len(servers))
+	for i, s := range servers {
+		out[i], _ = n.addressOf(string(s.ID)) // the configuration contains one
+	}
+	return out
+}
+
 // TransferLeadership transfers leadership, if possible to a voter that does not replay its log. It
 // returns nil when this node is no longer the leader, and ErrNotLeader if it was not.
 func (n *Node) TransferLeadership(ctx context.Context) error {
