@@ -49,7 +49,7 @@ func (j *Job) LostAttempt() uint32 {
 	return 0
 }
 
-// withoutSubmitAdvice corrects the reason of a host, which does not know that the job returns to the queue.
+// withoutSubmitAdvice corrects the reason of a host, which does not know that the job is retried.
 var withoutSubmitAdvice = strings.NewReplacer("; submit the job again", "", ", then submit the job again", "", ", and submit the job again", "")
 
 // EndText returns how the attempt ended, in the words of Job.EndText.

@@ -20,14 +20,15 @@ const (
 	minBlock = 1 << 10
 )
 
-// packer takes 4 MB. Its encoder is used as a stream, because EncodeAll would share a channel between bubbles of synctest.
+// packer takes 4 MB. Its encoder is used as a stream, because EncodeAll would share a channel
+// between bubbles of synctest.
 type packer struct {
 	encoder *zstd.Encoder
 	out     bytes.Buffer
 }
 
-// shared has one packer for all links, which is several times faster than a slow link. The reference is weak,
-// because most links are fast after their first blocks.
+// shared has one packer for all links, which is several times faster than a slow link. The
+// reference is weak, because most links are fast after their first blocks.
 var shared struct {
 	sync.Mutex
 	packer weak.Pointer[packer]

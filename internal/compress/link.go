@@ -19,7 +19,7 @@ const (
 
 // Link decides whether the files on one link are compressed. It is a leaky bucket: the bytes of files
 // fill it, it drains at fastRate, and the link is slow while it holds less than burst. It does not
-// drain during compression, so that a slow CPU never looks like a slow link.
+// drain during compression or the wait for it, so that a busy CPU never looks like a slow link.
 //
 // The zero value is a slow link. It is safe for concurrent use.
 type Link struct {
