@@ -211,9 +211,22 @@ func (id *Identity) member(peer mux.Identity) error {
 	return nil
 }
 
-// members returns the incarnation of each member. The raft configuration contains those of the
-// controllers that have joined a running cluster; the others are stored in the file.
-func (id *Identity) members() map[string]string {
+// members returns the incarnation of each member.
+func (id *Identity) members() map[string]string { return maps.Collect(id.eachMember) }
+
+// incarnationOf is members()[member] without the map, because each request of a client needs it.
+func (id *Identity) incarnationOf(member string) string {
+	for name, incarnation := range id.eachMember {
+		if name == member {
+			return incarnation
+		}
+	}
+	return ""
+}
+
+// eachMember yields each member with its incarnation, under id.mu. The raft configuration contains
+// those of the controllers that have joined a running cluster; the others are stored in the file.
+func (id *Identity) eachMember(yield func(member, incarnation string) bool) {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	var servers []raft.Server
@@ -221,34 +234,14 @@ func (id *Identity) members() map[string]string {
 		servers, _ = id.configuration()
 	}
 	if len(servers) == 0 {
-		return maps.Clone(id.rec.Members)
+		maps.All(id.rec.Members)(yield)
 	}
-	members := map[string]string{}
 	for _, s := range servers {
 		incarnation, _ := splitAddress(s.Address)
-		members[string(s.ID)] = cmp.Or(incarnation, id.rec.Members[string(s.ID)])
-	}
-	return members
-}
-
-// incarnationOf is members()[member] without the map, because each request of a client needs it.
-func (id *Identity) incarnationOf(member string) string {
-	id.mu.Lock()
-	defer id.mu.Unlock()
-	var servers []raft.Server
-	if id.configuration != nil {
-		servers, _ = id.configuration()
-	}
-	for _, s := range servers {
-		if string(s.ID) == member {
-			incarnation, _ := splitAddress(s.Address)
-			return cmp.Or(incarnation, id.rec.Members[member])
+		if !yield(string(s.ID), cmp.Or(incarnation, id.rec.Members[string(s.ID)])) {
+			return
 		}
 	}
-	if len(servers) > 0 {
-		return ""
-	}
-	return id.rec.Members[member]
 }
 
 // follow makes the identity use the members in the raft configuration.
