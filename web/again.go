@@ -50,7 +50,7 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 	if len(j.Secrets) > 0 {
 		r.Notes = append(r.Notes, "Your environment must have "+strings.Join(j.Secrets, ", ")+".")
 	}
-	if canResume(j) {
+	if canResume(j) && !hasWrittenNothing(view.Job.Work) {
 		r.Resume = r.Command + " --resume"
 	}
 	return r
@@ -82,8 +82,13 @@ func canResume(j *wire.Job) bool {
 	if j.NoResults || j.Files || j.Service != "" || j.Hold != "" {
 		return false
 	}
-	if there := j.Work.OnHosts; j.Work.Stored == nil && there != nil && there.State == wire.ResultsCounted && there.Files == 0 && !there.AtLeast {
+	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)
+}
+
+// hasWrittenNothing reports whether the hosts of all ranks have counted no files, and none are stored.
+func hasWrittenNothing(w *wire.Work) bool {
+	if w == nil || w.Stored != nil || w.OnHosts == nil {
 		return false
 	}
-	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)
+	return w.OnHosts.State == wire.ResultsCounted && w.OnHosts.Files == 0 && !w.OnHosts.AtLeast
 }

@@ -279,13 +279,18 @@ func TestThePageOfAJobBeginsWithTheOutputOfTheRankThatFailed(t *testing.T) {
 func TestAJobThatHasWrittenNothingIsNotOfferedToResume(t *testing.T) {
 	a, b := withResults(t, nil)
 	a.job.Work.Stored = nil
+	second := *a.job
+	second.ID, second.Rank = "j-4", 1
+	a.bodies["/v1/jobs/j-4"] = wire.JobView{Job: second, Ranks: []wire.Job{*a.job, second}}
 	for size, want := range map[wire.HostResults]string{
 		{State: wire.ResultsCounted}:                "!--resume",
 		{State: wire.ResultsCounted, Files: 1}:      "--resume",
 		{State: wire.ResultsCounted, AtLeast: true}: "--resume",
 		{State: wire.ResultsUnknown}:                "--resume",
 	} {
-		a.bodies["/v1/jobs/j-3/results/size"] = size
-		b.shows("/jobs/j-3", 200, want)
+		for _, id := range []string{"j-3", "j-4"} {
+			a.bodies["/v1/jobs/"+id+"/results/size"] = size
+			b.shows("/jobs/"+id, 200, want)
+		}
 	}
 }
