@@ -101,23 +101,30 @@ func TestAnEventOfADeletedJobHasNoEmptyReason(t *testing.T) {
 }
 
 func TestALaterFailureOfARankIsMarked(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		c.must(&command.AgentRegister{
-			Host: "far", MachineID: "m", BootID: "b", Instance: "agent-1",
-			Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "rack", Value: "r4"}}}},
+	for end, want := range map[model.EndKind]string{
+		model.EndExited: "failed with exit code 1", model.EndSupervisorDied: "lost", model.EndIdle: "ended without output",
+	} {
+		inBubble(t, func(t *testing.T, c *cluster) {
+			c.must(&command.AgentRegister{
+				Host: "far", MachineID: "m", BootID: "b", Instance: "agent-1",
+				Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "rack", Value: "r4"}}}},
+			})
+			n := c.nodes["c2"]
+			n.submit(`{"submitter":"ann@box","command":["true"],"selector":"rack","hosts":2}`)
+			finish := func(job uint64, end model.EndKind) {
+				outcome := model.Outcome{JobRef: c.ref(job), End: end, ExitCode: new(int32(1))}
+				c.must(&command.JobFinish{Host: c.job(job).Host, Instance: "agent-1", Outcome: outcome})
+			}
+			finish(2, end)
+			finish(1, model.EndExited) // at the same time
+			if ranks := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-1", "", 200)).Ranks; !ranks[0].AfterOtherRank || ranks[1].AfterOtherRank {
+				t.Errorf("%+v", ranks)
+			}
+			if why, _ := n.reasons("j-1"); !strings.Contains(why.State, "rank 1 (j-2) ended first: "+want) {
+				t.Errorf("why: %s", why.State)
+			}
 		})
-		n := c.nodes["c2"]
-		n.submit(`{"submitter":"ann@box","command":["true"],"selector":"rack","hosts":2}`)
-		for _, job := range []uint64{2, 1} { // at the same time
-			c.must(&command.JobFinish{Host: c.job(job).Host, Instance: "agent-1", Outcome: model.Outcome{JobRef: c.ref(job), ExitCode: new(int32(1))}})
-		}
-		if ranks := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-1", "", 200)).Ranks; !ranks[0].AfterOtherRank || ranks[1].AfterOtherRank {
-			t.Errorf("%+v", ranks)
-		}
-		if why, _ := n.reasons("j-1"); !strings.Contains(why.State, "rank 1 (j-2) ended first: failed with exit code 1") {
-			t.Errorf("why: %s", why.State)
-		}
-	})
+	}
 }
 
 func TestTheAuditHasOneSubmitForAnyDeviceWithoutGPUs(t *testing.T) {
