@@ -22,7 +22,8 @@ type repeat struct {
 func (v *visit) repeatOf(view *wire.JobView) repeat {
 	j := &view.Job
 	if j.Rank > 0 && len(view.Ranks) > 0 {
-		j = &view.Ranks[0]
+		j = new(view.Ranks[0])
+		j.Work = view.Job.Work // only this one covers all ranks
 	}
 	if j.Kind != model.KindJob.String() || j.Hold != "" && (&model.JobSpec{Hold: 1, Command: j.Command}).OwnProgram() {
 		return repeat{}
@@ -50,7 +51,7 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 	if len(j.Secrets) > 0 {
 		r.Notes = append(r.Notes, "Your environment must have "+strings.Join(j.Secrets, ", ")+".")
 	}
-	if canResume(j) && !hasWrittenNothing(view.Job.Work) {
+	if canResume(j) {
 		r.Resume = r.Command + " --resume"
 	}
 	return r
@@ -82,13 +83,8 @@ func canResume(j *wire.Job) bool {
 	if j.NoResults || j.Files || j.Service != "" || j.Hold != "" {
 		return false
 	}
-	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)
-}
-
-// hasWrittenNothing reports whether the hosts of all ranks have counted no files, and none are stored.
-func hasWrittenNothing(w *wire.Work) bool {
-	if w == nil || w.Stored != nil || w.OnHosts == nil {
+	if there := j.Work.OnHosts; j.Work.Stored == nil && there != nil && there.State == wire.ResultsCounted && there.Files == 0 && !there.AtLeast {
 		return false
 	}
-	return w.OnHosts.State == wire.ResultsCounted && w.OnHosts.Files == 0 && !w.OnHosts.AtLeast
+	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)
 }

@@ -281,7 +281,9 @@ func TestAJobThatHasWrittenNothingIsNotOfferedToResume(t *testing.T) {
 	a.job.Work.Stored = nil
 	second := *a.job
 	second.ID, second.Rank = "j-4", 1
-	a.bodies["/v1/jobs/j-4"] = wire.JobView{Job: second, Ranks: []wire.Job{*a.job, second}}
+	first := *a.job
+	first.Work = &wire.Work{Hosts: []string{"box0"}, Sizes: &model.ResultSizes{}} // this rank has no files
+	a.bodies["/v1/jobs/j-4"] = wire.JobView{Job: second, Ranks: []wire.Job{first, second}}
 	for size, want := range map[wire.HostResults]string{
 		{State: wire.ResultsCounted}:                "!--resume",
 		{State: wire.ResultsCounted, Files: 1}:      "--resume",
