@@ -11,7 +11,7 @@
 // directory for each job.
 //
 // Several jobs can share one lease: a hold and the jobs that run inside it. See inside.go.
-// A job without a GPU has a slot in place of devices. See slots.go.
+// A job without a GPU has a slot in place of devices. See host_slots.go.
 // The job of a service gets a port and requests. See service.go.
 //
 // Hooks, verify scripts and probes run in package agent/script; scripts.go connects them with jobs.
@@ -20,7 +20,7 @@
 // None of these packages imports this one.
 //
 // The packages enginehealth, retention, streams and transfer below agent/internal work in the
-// background, each with its own state and lock; parts.go connects them with jobs. bundle.go makes the
+// background, each with its own state and lock; agent_parts.go connects them with jobs. files_bundle.go makes the
 // directory of a job. See DESIGN.md.
 //
 // drain_host.go implements `rcd agent drain`. Commands reach a running agent through control.go.

@@ -9,6 +9,6 @@
 // outcome is unknown.
 //
 // Start with Backend, then read New and routes.go (all routes with their OpenAPI description),
-// write.go (changes) and read.go. aliases.go names the parts below internal: the event log, the
+// write.go (changes) and read.go. server_aliases.go names the parts below internal: the event log, the
 // decisions for audits, token checks and the protocol between controllers.
 package api

@@ -252,8 +252,8 @@ func TestOnlyRegisterAddsRoutes(t *testing.T) {
 			return true
 		})
 	}
-	// peer_server.go adds the routes between controllers.
-	if want := map[string]int{"routes.go": 1, "peer_server.go": 2}; !maps.Equal(where, want) {
+	// routes_peers.go adds the routes between controllers.
+	if want := map[string]int{"routes.go": 1, "routes_peers.go": 2}; !maps.Equal(where, want) {
 		t.Errorf("routes are added to a mux in %v, want %v", where, want)
 	}
 }

@@ -49,7 +49,7 @@ func (t *txn) hostDrain(b *command.HostDrain) outcome {
 
 // preemptDrained preempts the background work on a drained host. The jobs of services would never end: see
 // service_drain.go; below feature level 5, a drain without a deadline replaces them at once.
-// For a host that goes down, see shutdown.go.
+// For a host that goes down, see host_shutdown.go.
 func (t *txn) preemptDrained(a *model.Agent) {
 	if shuttingDown(a) || t.meta.Feature < command.LevelResults {
 		return

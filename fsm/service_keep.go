@@ -12,7 +12,7 @@ import (
 )
 
 // From feature level 5 on, the next job of a service takes over the devices of the last one, with
-// the claims of keep.go. While the service has no job, a hold can keep them, as after --keep.
+// the claims of job_keep.go. While the service has no job, a hold can keep them, as after --keep.
 
 // correctionMS is the time in which the owner can correct a specification that has replaced a
 // ready one. It counts from the first failed start, because a model can load for longer.

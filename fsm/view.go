@@ -140,7 +140,7 @@ const (
 	levelBlame    = 3 // a job that its host has stopped is retried and makes no device suspect; Job.Earlier
 	levelChecks   = 3 // Device.NeedsProof
 	levelPause    = 3 // Device.FailedUsers, scheduler.Scheduler.LastResort
-	levelFair     = 3 // users share limits, see admit.go
+	levelFair     = 3 // users share limits, see submit_admit.go
 	levelGPUs     = 3 // scheduler.Scheduler.Hardware
 	levelUnits    = 3 // scheduler.Scheduler.Units; unknown units are rejected
 	levelCapacity = 3 // the changes of the capacity are recorded

@@ -77,7 +77,7 @@ var owners = map[string][]string{
 var pure = []string{"fsm", "fsm/command", "scheduler", "internal/textfmt", "internal/typed", "internal/fair"}
 
 // displayFiles are the prefixes of the files of fsm that only explain the state.
-var displayFiles = []string{"advice", "explain", "forecast", "listing", "survey", "why"}
+var displayFiles = []string{"explain", "forecast", "listing", "survey", "why"}
 
 // impureImports are packages, including their subpackages, that give access to a clock, randomness,
 // I/O or the environment. reflect and unsafe can bypass the other rules.

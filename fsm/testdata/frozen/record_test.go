@@ -1,7 +1,7 @@
 package fsm
 
 // scripts/freeze-logs compiles this file with the tests of a released commit, so it can use only
-// what all releases have. fsm/frozen_test.go describes the format that it writes.
+// what all releases have. fsm/apply_frozen_test.go describes the format that it writes.
 
 import (
 	"bytes"

@@ -9,7 +9,7 @@ import (
 )
 
 // What an attempt with model.Run.Served has written is on the controllers, or its host serves it. This file
-// finds the newest copy, and derives how a job waits for it. fallback.go has the directories of earlier attempts.
+// finds the newest copy, and derives how a job waits for it. results_fallback.go has the directories of earlier attempts.
 
 var bothParts = [...]model.Part{model.PartPaths, model.PartRest}
 

@@ -12,7 +12,7 @@ import (
 )
 
 // A job that a host has refused returns to its place in the queue, and the scheduler keeps it from the hosts in
-// its RefusedBy. It fails when no host is left (refusal_hosts.go), at once or later in the queue. A job that is
+// its RefusedBy. It fails when no host is left (job_refusal_hosts.go), at once or later in the queue. A job that is
 // bound to a host has no other, so it forgets the refusal after a while instead.
 
 // levelRefusals is the feature level at which hosts refuse jobs and lack abilities, and retries prefer other hosts.

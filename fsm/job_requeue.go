@@ -7,7 +7,7 @@ import (
 )
 
 // A job returns to the queue without using a retry after a stop, which is a kill whose cause Returns, and
-// with JobSpec.Requeue at its time limit. It takes the path of a retry (end.go), so no other command sees
+// with JobSpec.Requeue at its time limit. It takes the path of a retry (job_end.go), so no other command sees
 // it as ended.
 
 // jobRequeue stops a placed job on all its hosts, so that it returns to the queue. It changes nothing for a

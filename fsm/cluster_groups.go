@@ -9,7 +9,7 @@ import (
 	"rcd/model"
 )
 
-// This file has the table of groups and its commands. access.go applies it to jobs.
+// This file has the table of groups and its commands. queue_access.go applies it to jobs.
 
 // Group returns the group with a name, or nil.
 func (v *View) Group(name string) *model.Group { return v.groups.get(name) }

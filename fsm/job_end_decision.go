@@ -71,7 +71,7 @@ const (
 	fateRetried        // uses one of JobSpec.Retries
 	fateRequeued       // counts in Job.Requeues
 	fatePreempted      // counts in Job.Preemptions, which has no limit
-	fateRefused        // counts in Job.Refusals; see refusal.go
+	fateRefused        // counts in Job.Refusals; see job_refusal.go
 	fateUnfetched      // counts in Job.Unfetched
 )
 

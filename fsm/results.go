@@ -10,7 +10,7 @@ import (
 
 // This file records what happens to the results of a job: the start and the end of a program, and the
 // reports of its host. Whether an upload is wanted follows from the row (model.Job.WantsUpload).
-// work_wait.go derives from this how queued jobs wait.
+// results_wait.go derives from this how queued jobs wait.
 
 // followsWork reports whether the row of a job gets a model.Work.
 func (v *View) followsWork(j *model.Job) bool {
