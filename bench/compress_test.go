@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/base"
 	"rcd/jepsen/addr"
-	"rcd/jepsen/base"
 	"rcd/jepsen/e2e"
 )
 

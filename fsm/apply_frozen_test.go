@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/jepsen/base"
+	"rcd/internal/base"
 )
 
 // frozenFolder has a file for each released commit, which scripts/freeze-logs has written with the

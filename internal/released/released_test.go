@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/jepsen/base"
+	"rcd/internal/base"
 )
 
 func TestProgramsOfReleasedCommitsKeepWorking(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // Variable is the environment variable with the directory of what was built in advance.

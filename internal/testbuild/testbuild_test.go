@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestOnlyTheSameVariantReplacesABuild(t *testing.T) {

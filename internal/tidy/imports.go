@@ -9,6 +9,9 @@ import (
 
 // checkImports checks the imports of a package against the layers and the owners.
 func checkImports(r *report, name string, files []file) {
+	if below(name, "internal") {
+		checkInternalImports(r, name, files)
+	}
 	if isBeside(name) {
 		return
 	}
@@ -25,12 +28,25 @@ func checkImports(r *report, name string, files []file) {
 				why = whyNotOwner(path, name, f.test)
 			} else if own != name { // else an external test of the package itself
 				why = whyNotLayer(own, layer, f.test)
-				if why == "" && !f.test && below(name, "internal") && !below(own, "internal") {
-					why = "internal/ imports only from internal/"
-				}
 			}
 			if why != "" {
 				r.at(spec.Pos(), "%s may not import %s: %s", name, path, why)
+			}
+		}
+	}
+}
+
+// checkInternalImports checks that a package of the top-level internal/ imports only from there,
+// whether or not it has a layer. If it has one, its tests can also import from lower layers.
+func checkInternalImports(r *report, name string, files []file) {
+	for _, f := range files {
+		for _, spec := range f.syntax.Imports {
+			own, ok := strings.CutPrefix(importPath(spec), "rcd/")
+			if !ok || below(own, "internal") {
+				continue
+			}
+			if !f.test || isBeside(name) || isBeside(own) {
+				r.at(spec.Pos(), "%s may not import rcd/%s: internal/ imports only from internal/", name, own)
 			}
 		}
 	}

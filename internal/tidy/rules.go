@@ -29,10 +29,10 @@ var layers = map[string]int{
 	"cmd/rc/internal/slurm/layout": 0, "internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0, "internal/script": 0, "internal/fair": 0, "internal/hostenv": 0, "internal/jobtoken": 0, "internal/mask": 0, "internal/progress": 0, "internal/lastline": 0, "deploy/systemd": 0,
 }
 
-// beside contains packages outside the layers, including their subpackages. They can import
-// anything, and only tests can import them.
+// beside contains packages outside the layers, including their subpackages. Only tests can
+// import them. They can import anything, except that those in internal/ must stay within it.
 var beside = []string{"docs", "deploy/monitoring", "jepsen", "bench", "internal/tidy", "scripts",
-	"internal/amdtree", "internal/nonzero", "internal/released", "internal/sandbox", "internal/seed", "internal/slurm", "internal/testbuild", "internal/tiers"}
+	"internal/amdtree", "internal/base", "internal/exe", "internal/nonzero", "internal/released", "internal/sandbox", "internal/seed", "internal/slurm", "internal/testbuild", "internal/tiers"}
 
 // anyone and testsOnly are values of owners that stand for all packages.
 const (

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/base"
+	"rcd/internal/exe"
 	"rcd/internal/testbuild"
-	"rcd/jepsen/base"
-	"rcd/jepsen/exe"
 )
 
 // A workspace is the temporary directory with everything that was built.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/internal/exe"
 	"rcd/internal/testbuild"
-	"rcd/jepsen/exe"
 )
 
 func TestEachPackageWithHeavyTestsSkipsThem(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/jepsen/base"
+	"rcd/internal/base"
 	"rcd/jepsen/exe"
 )
 

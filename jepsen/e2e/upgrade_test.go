@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/jepsen/base"
+	"rcd/internal/base"
 	"rcd/jepsen/exe"
 	"rcd/wire"
 )

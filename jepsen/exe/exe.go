@@ -1,32 +1,10 @@
-// Package exe writes programs that a test then runs.
+// Package exe writes programs that a test then runs. It forwards to rcd/internal/exe.
 package exe
 
-import (
-	"errors"
-	"os"
-	"syscall"
-)
+import "rcd/internal/exe"
 
-// Write writes a program that every user can run. It replaces an older one as a package manager does:
-// running processes keep the old file.
-func Write(path, content string) error {
-	next := path + ".new"
-	return errors.Join(write(next, content), os.Chmod(next, 0o755), os.Rename(next, path))
-}
+// Write is exe.Write of rcd/internal/exe.
+func Write(path, content string) error { return exe.Write(path, content) }
 
-// write writes a file while no other goroutine starts a process. That process would inherit the open
-// file, and the kernel does not run a program that is open for writing ("text file busy").
-func write(path, content string) error {
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	return os.WriteFile(path, []byte(content), 0o600)
-}
-
-// Copy copies a program. See Write.
-func Copy(from, to string) error {
-	content, err := os.ReadFile(from)
-	if err != nil {
-		return err
-	}
-	return Write(to, string(content))
-}
+// Copy is exe.Copy of rcd/internal/exe.
+func Copy(from, to string) error { return exe.Copy(from, to) }

@@ -18,8 +18,8 @@ import (
 
 	"rcd/agent/state"
 	"rcd/internal/await"
+	"rcd/internal/base"
 	"rcd/internal/pki"
-	"rcd/jepsen/base"
 	"rcd/jepsen/e2e"
 	"rcd/model"
 	"rcd/raftnode/inspect"

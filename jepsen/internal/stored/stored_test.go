@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"rcd/agent/state"
-	"rcd/jepsen/base"
+	"rcd/internal/base"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/exe"
 	"rcd/model"

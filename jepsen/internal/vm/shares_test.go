@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/jepsen/base"
+	"rcd/internal/base"
 	"rcd/wire"
 )
 

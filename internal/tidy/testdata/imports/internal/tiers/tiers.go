@@ -1,0 +1,7 @@
+// Package tiers is outside the layers, but in internal.
+package tiers
+
+import (
+	_ "rcd/internal/mux"
+	_ "rcd/jepsen/sim" // want "only from internal/"
+)
