@@ -88,20 +88,19 @@ var variants = []struct {
 // build builds the test programs of a tier, and the programs that its tests run. It keeps what an
 // earlier tier has built.
 func (w workspace) build(ctx context.Context, t tier, runs []run) error {
+	if t == fuzzing {
+		if err := w.buildFuzzers(ctx, runs); err != nil {
+			return err
+		}
+		return w.buildVariants(quick) // a TestMain can need them
+	}
 	for _, race := range []bool{false, true} {
 		if err := w.buildTests(ctx, runs, race); err != nil {
 			return err
 		}
 	}
-	if err := w.buildFuzzers(ctx, runs); err != nil {
+	if err := w.buildVariants(t); err != nil {
 		return err
-	}
-	for _, v := range variants {
-		if path := filepath.Join(w.builds(), testbuild.Name(v.pkg, v.flags...)); v.tier <= t && !exists(path) {
-			if err := testbuild.Program(path, v.pkg, v.flags...); err != nil {
-				return err
-			}
-		}
 	}
 	if t == quick {
 		return nil
@@ -110,6 +109,17 @@ func (w workspace) build(ctx context.Context, t tier, runs []run) error {
 		return err
 	}
 	return buildOldCommits(t)
+}
+
+func (w workspace) buildVariants(t tier) error {
+	for _, v := range variants {
+		if path := filepath.Join(w.builds(), testbuild.Name(v.pkg, v.flags...)); v.tier <= t && !exists(path) {
+			if err := testbuild.Program(path, v.pkg, v.flags...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // linked is the directory in which test programs stay between runs. The cache of Go has no linked tests, but
@@ -122,7 +132,7 @@ func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error 
 		batch, packages := map[string]run{}, []string{}
 		for _, r := range runs {
 			name := filepath.Base(w.program(r))
-			if _, taken := batch[name]; r.race == race && !r.fuzz && !taken && !exists(w.program(r)) {
+			if _, taken := batch[name]; r.race == race && !taken && !exists(w.program(r)) {
 				batch[name], packages = r, append(packages, module+r.pkg)
 			}
 		}
@@ -154,7 +164,7 @@ func linkOrCopy(from, to string) error {
 // package at a time.
 func (w workspace) buildFuzzers(ctx context.Context, runs []run) error {
 	for _, r := range runs {
-		if r.fuzz && !exists(w.program(r)) {
+		if !exists(w.program(r)) {
 			if _, err := goCommand(ctx, false, "test", "-c", "-vet=off", "-fuzz=.", "-o", w.program(r), module+r.pkg); err != nil {
 				return err
 			}

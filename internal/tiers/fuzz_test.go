@@ -1,6 +1,7 @@
 package tiers
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,7 +9,8 @@ import (
 )
 
 func TestEachFuzzTargetRunsForAMinute(t *testing.T) {
-	runs := fuzzRuns(catalog{"a": {{name: "TestOne"}, {name: "FuzzOne"}, {name: "FuzzOneMore"}}, "b": {{name: "FuzzOne"}}})
+	tests := catalog{"a": {{name: "TestOne"}, {name: "FuzzOne"}, {name: "FuzzOneMore"}}, "b": {{name: "FuzzOne"}}}
+	runs := new(plan).runs(fuzzing, tests, false)
 	var got []string
 	for _, r := range runs {
 		cmd, err := executor{workspace: workspace{dir: "/w"}}.command(t.Context(), r)
@@ -24,6 +26,31 @@ func TestEachFuzzTargetRunsForAMinute(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestFuzzingRunsOnlyOnRequest(t *testing.T) {
+	some := parts{{1, 2}}
+	for _, c := range []struct {
+		options options
+		want    string
+	}{
+		{options{}, "[quick]"},
+		{options{only: true}, "[quick]"},
+		{options{full: true}, "[quick full]"},
+		{options{full: true, only: true}, "[full]"},
+		{options{long: true}, "[quick full long]"},
+		{options{parts: some}, "[long]"},
+		{options{fuzz: true}, "[fuzz]"},
+		{options{fuzz: true, parts: some}, "[fuzz]"},
+		{options{fuzz: true, long: true}, "[quick full long fuzz]"},
+		{options{fuzz: true, long: true, only: true}, "[long fuzz]"},
+		{options{fuzz: true, long: true, parts: some}, "[]"},
+	} {
+		got, err := c.options.tiers()
+		if fmt.Sprint(got) != c.want || (err != nil) != (c.want == "[]") {
+			t.Errorf("%+v: %v, error %v; want %s", c.options, got, err, c.want)
+		}
 	}
 }
 

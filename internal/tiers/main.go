@@ -20,36 +20,64 @@ var out = log.New(os.Stdout, "", 0)
 
 // options are the arguments of ./scripts/test.
 type options struct {
-	first, last tier
-	slowest     int
-	parts       parts
+	full, long, fuzz, only bool
+	slowest                int
+	parts                  parts
+}
+
+// tiers returns the tiers that the options request, in the order in which they run.
+func (o options) tiers() ([]tier, error) {
+	if o.parts != nil {
+		switch {
+		case o.fuzz && o.long:
+			return nil, errors.New("--long and --fuzz each number their parts; use --parts with one of them")
+		case o.fuzz:
+			return []tier{fuzzing}, nil
+		}
+		return []tier{long}, nil
+	}
+	var tiers []tier
+	switch {
+	case o.long:
+		tiers = []tier{quick, full, long}
+	case o.full:
+		tiers = []tier{quick, full}
+	case o.fuzz:
+		return []tier{fuzzing}, nil
+	default:
+		tiers = []tier{quick}
+	}
+	if o.only {
+		tiers = tiers[len(tiers)-1:]
+	}
+	if o.fuzz {
+		tiers = append(tiers, fuzzing)
+	}
+	return tiers, nil
 }
 
 // Main runs ./scripts/test with the arguments of the process. It exits if a test fails.
 func Main() {
-	flags := flag.NewFlagSet("./scripts/test", flag.ExitOnError)
-	withFull := flags.Bool("full", false, "also run the second tier: all other repeatable tests")
-	withLong := flags.Bool("long", false, "run all three tiers; the third searches for bugs with new seeds")
-	only := flags.Bool("only", false, "with --full or --long: leave out the tiers above it")
-	slowest := flags.Int("slowest", 0, "list the `N` slowest tests of each tier")
 	var o options
-	flags.Func("parts", "run only these `parts` of the long tier, such as 3,7-12", o.parts.set)
+	flags := flag.NewFlagSet("./scripts/test", flag.ExitOnError)
+	flags.BoolVar(&o.full, "full", false, "also run the second tier: all other repeatable tests")
+	flags.BoolVar(&o.long, "long", false, "run all three tiers; the third searches for bugs with new seeds")
+	flags.BoolVar(&o.fuzz, "fuzz", false, "give each fuzz target a minute of new inputs")
+	flags.BoolVar(&o.only, "only", false, "with --full or --long: leave out the tiers above it")
+	flags.IntVar(&o.slowest, "slowest", 0, "list the `N` slowest tests of each tier")
+	flags.Func("parts", "run only these `parts` of the long tier or of --fuzz, such as 3,7-12", o.parts.set)
 	_ = flags.Parse(os.Args[1:]) // exits on an error
 	if flags.NArg() > 0 {
 		out.Printf("scripts/test: unexpected argument %q; to test one package, run go test ./PACKAGE", flags.Arg(0))
 		os.Exit(2)
 	}
-	o.slowest = *slowest
-	if *withLong || o.parts != nil {
-		o.last = long
-	} else if *withFull {
-		o.last = full
-	}
-	if *only || o.parts != nil {
-		o.first = o.last
+	tiers, err := o.tiers()
+	if err != nil {
+		out.Printf("scripts/test: %v", err)
+		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := runTiers(ctx, o)
+	err = runTiers(ctx, tiers, o)
 	stop()
 	if errors.Is(err, errFailed) {
 		os.Exit(1)
@@ -62,7 +90,7 @@ func Main() {
 var errFailed = errors.New("tests failed")
 
 // runTiers runs the tiers in order, also after a failed test.
-func runTiers(ctx context.Context, o options) (err error) {
+func runTiers(ctx context.Context, tiers []tier, o options) (err error) {
 	p, err := readPlan(planFile)
 	if err != nil {
 		return err
@@ -88,11 +116,11 @@ func runTiers(ctx context.Context, o options) (err error) {
 		return err
 	}
 	ok := true
-	for t := o.first; t <= o.last; t++ {
+	for _, t := range tiers {
 		begun := time.Now()
 		runs := p.runs(t, tests, w.race)
-		if t == long {
-			if runs, err = o.parts.choose(append(runs, fuzzRuns(tests)...)); err != nil {
+		if t.searches() {
+			if runs, err = o.parts.choose(runs); err != nil {
 				return err
 			}
 		}
@@ -123,7 +151,7 @@ func runTier(ctx context.Context, w workspace, t tier, runs []run) ([]result, er
 	}
 	seed := seedOf(t)
 	out.Printf("== %s: built in %s; run the tests with RC_SEED=%s", t, time.Since(begun).Round(time.Second), seed)
-	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t == long}
+	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t.searches()}
 	results, err := e.runAll(ctx, runs)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted in the tier %s", t)
@@ -131,9 +159,9 @@ func runTier(ctx context.Context, w workspace, t tier, runs []run) ([]result, er
 	return results, err
 }
 
-// seedOf returns the seed of a tier. Only the last one has new seeds, or that of the user.
+// seedOf returns the seed of a tier. Only a search has new seeds, or that of the user.
 func seedOf(t tier) string {
-	if t != long {
+	if !t.searches() {
 		return "1"
 	}
 	if seed := os.Getenv("RC_SEED"); seed != "" {

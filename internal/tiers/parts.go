@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// parts are the ranges of --parts. The long tier takes hours, so it can be run in pieces.
+// parts are the ranges of --parts. A search for bugs takes hours, so it can be run in pieces.
 type parts []struct{ first, last int }
 
 // set reads a list such as 3,7-12.
@@ -38,7 +38,7 @@ func (p parts) choose(runs []run) (chosen []run, err error) {
 	}
 	for _, r := range p {
 		if r.last > len(runs) {
-			return nil, fmt.Errorf("there is no part %d; the long tier has %d", r.last, len(runs))
+			return nil, fmt.Errorf("there is no part %d; the last one is %d", r.last, len(runs))
 		}
 		chosen = append(chosen, runs[r.first-1:r.last]...)
 	}

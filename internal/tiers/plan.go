@@ -18,11 +18,16 @@ const (
 	quick tier = iota
 	full
 	long
+	fuzzing // new inputs for each fuzz target; scripts/tiers assigns nothing to it
 )
 
-var tierNames = []string{quick: "quick", full: "full", long: "long"}
+var tierNames = []string{quick: "quick", full: "full", long: "long", fuzzing: "fuzz"}
 
 func (t tier) String() string { return tierNames[t] }
+
+// searches reports whether the tier searches for bugs. It then has a new seed, and numbered parts
+// that run one at a time.
+func (t tier) searches() bool { return t >= long }
 
 // planFile is the path of the plan, from the root of the project.
 const planFile = "scripts/tiers"
@@ -64,7 +69,7 @@ type run struct {
 	mode
 	race, nice bool
 	fuzz       bool   // its only test is a fuzz target, which gets new inputs
-	part       string // in the long tier, its number and that of all runs, such as 7/120
+	part       string // in a tier that searches, its number and that of all runs, such as 7/60
 }
 
 // An entry is a line of a list, with its indented continuations.
@@ -103,7 +108,7 @@ func readPlan(path string) (*plan, error) {
 	p := new(plan)
 	for _, e := range entries {
 		first := e.words[0]
-		switch t := slices.Index(tierNames, first); {
+		switch t := slices.Index(tierNames[:fuzzing], first); {
 		case len(e.words) < 2:
 			return nil, fmt.Errorf("%s: a package is missing after %q", e.place, first)
 		case first == "race":
@@ -214,6 +219,9 @@ func (p *plan) quickRule(pkg string, t test) *rule {
 // runs returns the runs of a tier. Packages that the tier names are first, in the order of the file.
 // Without the race detector, the tests of the tier run without it.
 func (p *plan) runs(t tier, tests catalog, hasRace bool) []run {
+	if t == fuzzing {
+		return fuzzRuns(tests)
+	}
 	var runs []run
 	for _, pkg := range p.order(t, tests) {
 		shared := run{pkg: pkg, race: hasRace && t == full && slices.Contains(p.raced, pkg), nice: slices.Contains(p.nice, pkg)}
