@@ -52,11 +52,11 @@ func runIn(t *testing.T, bin e2e.Binaries, o options) (h *history.History) {
 
 // busy is the number of operations per second below which the machine is too busy to require progress within a time. The laws
 // hold there, too.
-const busy = validRate / 2
+const busy = 15
 
 // A valid run needs the whole machine, so scripts/tiers runs this test alone.
 func TestFaultsBreakNoLaw(t *testing.T) {
-	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Seed: seed.Of(t), Controllers: 3, Distant: true, Faults: faults.All, Log: t.Logf})
+	h := runIn(t, build(t, "-tags", "defect"), options{Time: *length, Overtime: defaultOvertime, Seed: seed.Of(t), Controllers: 3, Distant: true, Faults: faults.All, Log: t.Logf})
 	found := h.Check()
 	summary(h, found, t.Logf)
 	if h.Rate < busy && len(found) > 0 && !slices.ContainsFunc(found, func(v history.Violation) bool { return v.Law != 0 }) {
@@ -65,8 +65,8 @@ func TestFaultsBreakNoLaw(t *testing.T) {
 	if len(found) > 0 {
 		t.Fatalf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed %d --time %v", len(found), seed.Of(t), *length)
 	}
-	if h.Rate < validRate {
-		t.Skipf("the run is void: %.0f operations per second, and %d are needed", h.Rate, validRate)
+	if len(h.Lacks) > 0 {
+		t.Errorf("the run has exercised too little: %q", h.Lacks)
 	}
 }
 

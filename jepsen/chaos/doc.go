@@ -5,7 +5,8 @@
 //
 // With --keep, it keeps the history, which --check can check again after a change of the checkers.
 //
-// It exits with 1 if a law of DESIGN.md was broken, and with 2 if the run shows nothing.
+// It exits with 1 if a law of DESIGN.md was broken, and with 2 if the run shows nothing. That is the case if it
+// has exercised too little even after --overtime.
 //
 // Its second command measures how long clients and hosts notice the loss of a leader:
 //

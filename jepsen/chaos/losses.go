@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -9,7 +8,6 @@ import (
 
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
-	"rcd/jepsen/history"
 	"rcd/model"
 )
 
@@ -17,10 +15,6 @@ import (
 // also switches off the host of longer jobs, at intervals.
 
 const (
-	// fullTime is the length from which a run with all kinds of faults must exercise each feature.
-	fullTime = 20 * time.Minute
-	// leastLost is the number of attempts that such a run must lose.
-	leastLost = 20
 	// lossEvery is the time between two losses. Each takes about two attempts.
 	lossEvery = time.Minute
 	// One of writeOffEvery losses lasts writeOffTime, so that the jobs continue elsewhere without their files.
@@ -93,18 +87,4 @@ func (l *load) awaitBusiestHost(counts func(job string) bool) string {
 		}
 	}
 	return ""
-}
-
-// unexercised returns what a run of fullTime has failed to exercise.
-func unexercised(counts []history.Count) (found []history.Violation) {
-	for _, c := range counts {
-		least := 1
-		if c.What == history.LostAttempts {
-			least = leastLost
-		}
-		if c.N < least {
-			found = append(found, history.Violation{Text: fmt.Sprintf("the run had %d %s, and needs at least %d", c.N, c.What, least)})
-		}
-	}
-	return found
 }

@@ -27,13 +27,14 @@ func main() {
 		fmt.Fprintln(os.Stderr, "       go run ./jepsen/chaos failover [flags]  measure the loss of leaders")
 		flag.PrintDefaults()
 	}
-	length := flag.Duration("time", time.Minute, "how long to inject faults")
+	length := flag.Duration("time", time.Minute, "how long to inject faults at least")
+	overtime := flag.Duration("overtime", defaultOvertime, "how much longer to inject faults at most, until the run has exercised enough")
 	seed := flag.Uint64("seed", rand.Uint64N(1000), "seed of the choice of faults and operations")
 	controllers := flag.Int("controllers", 3, "number of controllers")
 	distant := flag.Bool("distant", true, "make c1 a tie-breaker behind a link of 20 Mbit/s and 20 ms")
 	nemesis := flag.String("nemesis", "", "kinds of faults, separated by commas (default: all)\n"+strings.Join(faults.Names(), " "))
 	dir := flag.String("bin", "", "directory with rc and rcd to use, instead of building them; without -tags defect, clocks are always correct and hosts keep their boot ID")
-	rate := flag.Float64("rate", validRate, "operations per second before the first fault without which the run shows nothing")
+	rate := flag.Float64("rate", 0, "also call the run void below this number of operations per second before the first fault")
 	defect := flag.String("defect", "", "use programs that break a law, and faults that show it: "+defects())
 	report := flag.String("report", "chaos.html", "file for the report")
 	keep := flag.Bool("keep", false, "keep the logs and history.json beside the report, also if no law was broken")
@@ -61,7 +62,7 @@ func main() {
 		os.Exit(2)
 	}
 	p := newProgram(os.Stderr)
-	o := options{Time: *length, Seed: *seed, Controllers: *controllers, Distant: *distant, Rate: *rate, Faults: kinds, Evidence: *report + ".logs", Scenario: scenario, Log: printLine}
+	o := options{Time: *length, Overtime: *overtime, Seed: *seed, Controllers: *controllers, Distant: *distant, Rate: *rate, Faults: kinds, Evidence: *report + ".logs", Scenario: scenario, Log: printLine}
 	var h *history.History
 	var found []history.Violation
 	p.run(func() {
@@ -133,7 +134,13 @@ func conclude(h *history.History, found []history.Violation, report string) int 
 		return 2
 	}
 	printLine("see %s", report)
-	return min(len(found), 1)
+	switch {
+	case len(found) > 0:
+		return 1
+	case len(h.Lacks) > 0:
+		return 2
+	}
+	return 0
 }
 
 // summary prints the result.
@@ -173,7 +180,14 @@ func summary(h *history.History, found []history.Violation, log func(string, ...
 			log("  %9.3f s to %9.3f s  %s", s.From.Seconds(), s.To.Seconds(), s.Text)
 		}
 	}
-	if len(found) == 0 {
+	for _, lack := range h.Lacks {
+		log("too little was exercised: %s", lack)
+	}
+	switch {
+	case len(found) > 0:
+	case len(h.Lacks) > 0:
+		log("%v; give it a longer --overtime", errVoid)
+	default:
 		log("no law was broken")
 	}
 }

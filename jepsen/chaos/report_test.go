@@ -58,12 +58,3 @@ func TestTheDrawingOfAnHourIsSmall(t *testing.T) {
 		t.Errorf("%d bars in a lane of width %d", bars, width)
 	}
 }
-
-func TestAFullRunFailsIfItHasExercisedTooLittle(t *testing.T) {
-	for lost, want := range map[int]int{leastLost - 1: 2, leastLost: 1} {
-		counts := []history.Count{{What: history.LostAttempts, N: lost}, {What: "drains", N: 1}, {What: "requeues"}}
-		if found := unexercised(counts); len(found) != want {
-			t.Errorf("with %d lost attempts: %+v, want %d errors", lost, found, want)
-		}
-	}
-}

@@ -27,10 +27,11 @@ import (
 // options are those of a run.
 type options struct {
 	Time        time.Duration // of the faults
+	Overtime    time.Duration // how much longer they can last, until the run has exercised enough
 	Seed        uint64
 	Controllers int
 	Distant     bool    // see e2e.Options; a Scenario ignores it
-	Rate        float64 // operations per second before the first fault that a valid run needs
+	Rate        float64 // operations per second before the first fault below which the run is void, or 0
 	Faults      []faults.Fault
 	Evidence    string // directory for the Raft data of a cluster that does not recover, or ""
 	// Scenario replaces the random faults for a build with a defect, unless nil.
@@ -49,8 +50,6 @@ const (
 	// diskPerMinute is added for each minute of a run. In a minute, the output copies grow by 6 MiB and
 	// 1,500 inodes, and the lease table by 1 MiB. The log and three snapshots can also contain a backup.
 	diskPerMinute = 40
-	// validRate is the number of operations per second before the first fault below which a run is void.
-	validRate = 30
 	// oldReaders is the number of clients that read old output at the end.
 	oldReaders = 8
 	// warmUp is how long the cluster is used before the first fault.
@@ -165,12 +164,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	o.Log("%.0f operations per second before the first fault", rate)
 	l.record(func(h *history.History) { h.Rate = rate })
 	if rate < o.Rate {
-		return nil, fmt.Errorf("%w: %.0f operations per second before the first fault, and %.0f are needed; use a less busy machine", errVoid, rate, o.Rate)
+		return nil, fmt.Errorf("%w: %.0f operations per second before the first fault, and --rate requires %.0f; leave it out, or use a less busy machine", errVoid, rate, o.Rate)
 	}
 	l.injectFaults(target, o)
-	l.record(func(h *history.History) {
-		h.HostCallFaults, h.FollowerCallFaults = int(target.HostCalls.Load()), int(target.FollowerCalls.Load())
-	})
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")
 	}
@@ -184,8 +180,8 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		select {
 		case <-finished:
 			err := l.collect(t, bin)
-			if err == nil && o.Time >= fullTime && len(o.Faults) == len(faults.All) {
-				l.h.Other = append(l.h.Other, unexercised(l.h.Exercised())...)
+			if err == nil {
+				l.h.Lacks = o.lacks(&l.h)
 			}
 			return &l.h, err
 		case <-time.After(time.Second):
@@ -229,11 +225,13 @@ func configure(c *e2e.Cluster, settings map[string]int64) error {
 	return nil
 }
 
-// injectFaults begins and heals faults until the time is over. Each kind occurs before any occurs again.
+// injectFaults begins and heals faults until the time is over and the run has exercised enough.
+// Each kind occurs before any occurs again.
 func (l *load) injectFaults(t *faults.Target, o options) {
 	begin := time.Now()
 	var next []faults.Fault
-	for losses := 0; time.Since(begin) < o.Time && l.ctx.Err() == nil; {
+	needs := func() ([]need, error) { return l.needsNow(o) }
+	for losses := 0; l.ctx.Err() == nil && o.continues(time.Since(begin), needs); {
 		if o.long() && time.Since(begin) >= time.Duration(losses)*lossEvery {
 			losses++
 			l.loseAttempts(t, losses)
@@ -248,10 +246,17 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 		}
 		fault := next[0]
 		if next = next[1:]; !fault.Possible(t) {
+			l.pause(100 * time.Millisecond) // --nemesis may name no other
 			continue
 		}
 		length := time.Second + time.Duration(t.Rand.IntN(7000))*time.Millisecond
-		l.inject(t, fault, min(length, max(o.Time-time.Since(begin), time.Second)))
+		if left := o.Time - time.Since(begin); left > 0 {
+			length = min(length, max(left, time.Second))
+		}
+		l.inject(t, fault, length)
+		l.record(func(h *history.History) {
+			h.HostCallFaults, h.FollowerCallFaults = int(t.HostCalls.Load()), int(t.FollowerCalls.Load())
+		})
 		l.awaitControllers()
 		l.clearSuspects()
 		l.pause(time.Second)

@@ -15,8 +15,15 @@ type Count struct {
 // LostAttempts is the Count.What of the attempts that were lost with their host, and followed by another.
 const LostAttempts = "lost attempts of jobs that ran again"
 
+// RestoredAttempts is the Count.What of the jobs that a drill restores, after the last fault.
+const RestoredAttempts = "jobs in a later attempt than that of a restored backup"
+
 // Exercised returns the counts of all features.
-func (h *History) Exercised() []Count {
+func (h *History) Exercised() []Count { return slices.Concat(h.ExercisedByKind()) }
+
+// ExercisedByKind returns the counts of Exercised in two lists. The clients exercise the common
+// features all the time. The rare ones need a certain fault, or luck.
+func (h *History) ExercisedByKind() (common, rare []Count) {
 	submitted, runs := h.submitted(), h.runs()
 	ran := func(match func(Job, *Submit) bool) int {
 		return count(h.Jobs, func(j Job) bool {
@@ -33,17 +40,24 @@ func (h *History) Exercised() []Count {
 	for _, j := range h.Jobs {
 		lost += j.Lost
 	}
-	counts := []Count{
+	common = []Count{
 		{"jobs whose files were compared with those of their submit", h.FileComparisons()},
 		{"members of arrays that ran", ran(func(j Job, _ *Submit) bool { return j.Member })},
 		{"steps that started after their parents", ran(func(_ Job, s *Submit) bool { return len(s.parents()) > 0 })},
-		{"steps with the results of an array", ran(func(_ Job, s *Submit) bool { return len(s.Members) > 0 })},
-		{"steps that were cancelled with a parent", count(h.Jobs, func(j Job) bool { return j.Code == "dependency_failed" })},
 		{"jobs in slots", ran(func(j Job, _ *Submit) bool { return len(j.Devices) > 0 && strings.Contains(j.Devices[0], "/") })},
 		{"jobs of sbatch", ran(func(_ Job, s *Submit) bool { return s.Kind == "slurm" })},
 		{"preemptions", preemptions},
-		{"jobs on several hosts that were preempted", ran(func(j Job, _ *Submit) bool { return j.Rank == 1 && j.Preemptions > 0 })},
 		{"requeues", requeues},
+		{"outputs of several attempts", count(h.Outputs, func(o Output) bool {
+			return len(o.Records) > 0 && o.Records[0].Attempt < o.Records[len(o.Records)-1].Attempt
+		})},
+		{"masked copies of the secret", masked},
+		{"requests that a service has served", count(h.Calls, func(c Call) bool { return c.Status == http.StatusOK })},
+	}
+	rare = []Count{
+		{"steps with the results of an array", ran(func(_ Job, s *Submit) bool { return len(s.Members) > 0 })},
+		{"steps that were cancelled with a parent", count(h.Jobs, func(j Job) bool { return j.Code == "dependency_failed" })},
+		{"jobs on several hosts that were preempted", ran(func(j Job, _ *Submit) bool { return j.Rank == 1 && j.Preemptions > 0 })},
 		{"jobs that were retried", ran(func(j Job, _ *Submit) bool {
 			return slices.ContainsFunc(runs[j.ID].records, func(u Use) bool { return u.Attempt > 1+j.Requeues+j.Preemptions+j.Refusals+j.Unfetched })
 		})},
@@ -54,24 +68,19 @@ func (h *History) Exercised() []Count {
 		{"steps that continued the counter of their sources", read},
 		{"calls of rc save", saves},
 		{"jobs with a note about their results", count(h.Jobs, func(j Job) bool { return len(j.Noted) > 0 })},
-		{"outputs of several attempts", count(h.Outputs, func(o Output) bool {
-			return len(o.Records) > 0 && o.Records[0].Attempt < o.Records[len(o.Records)-1].Attempt
-		})},
-		{"masked copies of the secret", masked},
-		{"requests that a service has served", count(h.Calls, func(c Call) bool { return c.Status == http.StatusOK })},
 		{"requests that woke a service", count(h.Calls, func(c Call) bool { return c.Status == http.StatusOK && c.Asleep })},
 		{"drops and delays of the data of services between a host and the leader", h.HostCallFaults},
 		{"drops and delays of the data of services between a follower and the leader", h.FollowerCallFaults},
 		{"drains", h.drains(0, h.Length)},
 		{"full disks of a host", count(h.Faults, func(f Fault) bool { return f.DiskFull })},
 		{"jobs that a host refused or could not start", count(h.Jobs, func(j Job) bool { return j.Refusals > 0 || j.Code == "not_started" })},
-		{"jobs in a later attempt than that of a restored backup", len(h.Restored)},
+		{RestoredAttempts, len(h.Restored)},
 	}
-	counts = append(counts, h.groupCounts()...)
+	rare = append(rare, h.groupCounts()...)
 	if n := count(h.OldOutputs, h.lostEarlierAttempt); n > 0 {
-		counts = append(counts, Count{"outputs that have since lost an earlier attempt with its host", n})
+		rare = append(rare, Count{"outputs that have since lost an earlier attempt with its host", n})
 	}
-	return counts
+	return common, rare
 }
 
 func count[T any](all []T, match func(T) bool) (n int) {

@@ -54,6 +54,8 @@ type History struct {
 	FollowerCallFaults int `json:"follower_call_faults,omitempty"`
 	// Leaks names each place in which the secret of the jobs was found.
 	Leaks []string `json:"leaks,omitempty"`
+	// Lacks describes each feature that the run has exercised too little. With one, the run is void.
+	Lacks []string `json:"lacks,omitempty"`
 	// Other contains problems that were found during the run.
 	Other []Violation `json:"other,omitempty"`
 }
