@@ -72,7 +72,7 @@ func (w *writer) leavePipeline(name string) {
 	p.Blocker = w.submit("run", device, "--priority", "5", "--", "sleep", "3600")
 	w.ann("requeue", p.Bound)
 	w.waitJob(p.Blocker, "running")
-	poll.True(w.t, "the failed upload of "+p.Bound, func() bool { return isBound(w.job(p.Bound)) })
+	poll.True(w.t, "the failed upload of "+p.Bound, func() bool { return needsItsHost(w.job(p.Bound)) })
 
 	w.Pipelines = append(w.Pipelines, p)
 }
@@ -81,8 +81,10 @@ func hasStoredResults(j wire.Job) bool {
 	return j.Work != nil && j.Work.Stored != nil && j.Work.Stored.Complete
 }
 
-func isBound(j wire.Job) bool {
-	return j.Work != nil && j.Work.BoundTo == agentDir && j.Work.Unsaved == "too_large"
+// needsItsHost reports whether only the host has the results of a job. The job is bound to that host,
+// or from feature level 5 on fetches them from there.
+func needsItsHost(j wire.Job) bool {
+	return isServed(j) || j.Work != nil && j.Work.BoundTo == agentDir && j.Work.Unsaved == "too_large"
 }
 
 func (s *site) service(name string) wire.Service {
@@ -108,7 +110,7 @@ func (o *opened) expectPipelines() {
 		o.expectJob(p.Source, "succeeded", "with stored results", hasStoredResults)
 		o.expectJob(p.Reader, "queued", "a reader of "+p.Source, func(j wire.Job) bool { return slices.Contains(j.From, p.Source) })
 		o.expectJob(p.Secret, "queued", "with a secret", func(j wire.Job) bool { return slices.Contains(j.Secrets, "KEY") })
-		o.expectJob(p.Bound, "queued", "bound", isBound)
+		o.expectJob(p.Bound, "queued", "without stored results", needsItsHost)
 		if service := o.service(p.Name); service.State != "sleeping" || service.Job != p.Server {
 			o.t.Errorf("the service is not sleeping after %s: %+v", p.Server, service)
 		}
@@ -135,12 +137,12 @@ func (o *opened) isSource(id string) bool {
 
 // expectStillBound requires that no bound job starts on a free device of another host.
 func (o *opened) expectStillBound() {
-	if len(o.old.Pipelines) == 0 {
+	if o.oldLevel() != command.LevelResults { // later jobs are served; see useTeams
 		return
 	}
 	o.runOnNewHost("for_snapshot: 1", "for_log: 1")
 	for _, p := range o.old.Pipelines {
-		o.expectJob(p.Bound, "queued", "bound", isBound)
+		o.expectJob(p.Bound, "queued", "without stored results", needsItsHost)
 	}
 }
 

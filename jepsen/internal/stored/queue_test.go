@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"rcd/wire"
 )
 
 // queueByUser returns a response with its queued jobs grouped by user. The time since a backup counts as waiting,
-// so it changes the turns of users. The order of the jobs of each user stays.
+// so it changes the turns of users. The order of the jobs of each user stays, except that a job with served results
+// comes last: it waits for its host, which a new cluster lacks.
 func queueByUser(t *testing.T, path, response string) string {
 	t.Helper()
 	field, ok := map[string]string{"/v1/state": "queued", "/v1/queue": "jobs"}[path]
@@ -16,12 +19,12 @@ func queueByUser(t *testing.T, path, response string) string {
 		return response
 	}
 	user := func(element json.RawMessage) string {
-		job := decode[struct {
-			Submitter string
-			Job       json.RawMessage
-		}](t, string(element))
 		if field == "jobs" {
-			return decode[struct{ Submitter string }](t, string(job.Job)).Submitter
+			element = decode[struct{ Job json.RawMessage }](t, string(element)).Job
+		}
+		job := decode[wire.Job](t, string(element))
+		if isServed(job) {
+			return job.Submitter + " without a host"
 		}
 		return job.Submitter
 	}

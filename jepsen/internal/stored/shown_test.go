@@ -43,6 +43,8 @@ type shown struct {
 
 	Unfinished []unfinished `json:"unfinished,omitempty"` // from feature level 3 on
 	Pipelines  []pipeline   `json:"pipelines,omitempty"`  // from feature level 4 on
+	Teams      []team       `json:"teams,omitempty"`      // from feature level 5 on
+	Journal    string       `json:"journal,omitempty"`    // the response to journalPath, from feature level 5 on
 }
 
 type exchange struct {

@@ -130,7 +130,9 @@ func (o *opened) testControllers() {
 		o.compareOutput()
 		o.expectUnfinished()
 		o.expectPipelines()
+		o.expectTeams()
 	}
+	o.expectJournal()
 	for id, old := range o.old.Webhooks {
 		poll.True(o.t, "the webhook "+id, func() bool { return o.webhooks.received()[id] != "" })
 		compare(o.t, "webhook "+id, old, o.webhooks.received()[id])
@@ -251,6 +253,7 @@ func (o *opened) testAgent() {
 	if text, err := os.ReadFile(o.path("result")); string(text) != "uploaded and changed\n" {
 		o.t.Errorf("the file of %s contains %q: %v", jobs.Synced, text, err)
 	}
+	o.useTeams()
 	o.runNewJob("box:gpu0")
 	if log := o.log(agentDir); strings.Contains(log, "level=ERROR") {
 		o.t.Errorf("the agent has logged an error:\n%s", log)
@@ -337,9 +340,10 @@ func (o *opened) testBackup() {
 		case path == "/v1/hosts": // they have not registered with the new cluster
 			compare(o.t, path, old, o.get(path), "state")
 		default:
-			compare(o.t, path, queueByUser(o.t, path, old), queueByUser(o.t, path, o.get(path)), "device.state", "waiting", "expected_starts", "queue_position")
+			compare(o.t, path, queueByUser(o.t, path, o.withoutHosts(path, old)), queueByUser(o.t, path, o.get(path)), "device.state", "waiting", "expected_starts", "queue_position")
 		}
 	}
+	o.expectWaitsForFiles()
 	o.runOnNewHost()
 }
 

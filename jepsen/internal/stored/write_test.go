@@ -46,6 +46,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.startJobs()
 	w.leaveUnfinished("snapshot", "box:gpu5", "box:gpu6")
 	w.leavePipeline("snapshot")
+	w.leaveTeam("snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
 	w.fillLog("a snapshot", 8200, func() bool { return w.status().LastSnapshot > 0 })
@@ -54,6 +55,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.configure("2h")
 	w.endJobs()
 	w.leavePipeline("log")
+	w.leaveTeam("log")
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
 	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
 	w.leaveWork()
@@ -64,6 +66,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	})
 	w.admin("raft", "snapshot", "save", backupFile)
 
+	w.showJournal()
 	w.showRunning()
 	for _, id := range slices.Backward(controllers) {
 		w.stop(id, syscall.SIGTERM)
@@ -267,6 +270,9 @@ func (w *writer) showRunning() {
 	}
 	for _, p := range w.Pipelines {
 		paths = append(paths, "/v1/services/"+p.Name)
+	}
+	if len(w.Teams) > 0 {
+		paths = append(paths, "/v1/groups")
 	}
 	w.API = map[string]string{}
 	for _, path := range paths {
