@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -39,8 +40,8 @@ func (s *server) viewWithGroups(ctx context.Context, feature string) (*view, err
 		return nil, err
 	}
 	if v.FeatureLevel() < command.LevelGroups {
-		return nil, refuse(string(command.FeatureRefused), "%s need feature level %d and the cluster has %d; %s",
-			feature, command.LevelGroups, v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers, see: rc version"))
+		return nil, refuse(string(command.FeatureRefused), "%s need %s and the cluster has %d; %s",
+			feature, version.OfLevel(command.LevelGroups), v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers, see: rc version"))
 	}
 	return v, nil
 }

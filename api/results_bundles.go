@@ -16,6 +16,7 @@ import (
 	"rcd/internal/bundle"
 	"rcd/internal/compress"
 	"rcd/internal/progress"
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -218,7 +219,7 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 		}
 	}
 	if held := s.heldLevel(ctx); held != "" {
-		return nil, refuse(wire.CodeBundleUnsupported, "the cluster stores files only from feature level %d: %s", command.LevelBundles, held)
+		return nil, refuse(wire.CodeBundleUnsupported, "the cluster stores files only from %s: %s", version.OfLevel(command.LevelBundles), held)
 	}
 	return nil, errBundleUnsupported
 }

@@ -11,6 +11,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -35,7 +36,7 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 	}
 	bundles, ok := s.backend.(LastCopyBackend)
 	if !ok || v.FeatureLevel() < command.LevelServed {
-		return nil, refuse(string(command.FeatureRefused), "last copies need feature level %d; complete the upgrade, see: rc version", command.LevelServed)
+		return nil, refuse(string(command.FeatureRefused), "last copies need %s; complete the upgrade, see: rc version", version.OfLevel(command.LevelServed))
 	}
 	release := &command.ResultsRelease{JobRef: model.JobRef{Lease: in.Lease}, Rest: in.Rest}
 	release.Job, _ = model.ParseJobID(c.target)

@@ -382,7 +382,7 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 }
 
 // hasProtocolBelow reports whether the agent of a host has an older protocol than least. Only that
-// distinguishes builds from source, which all have the version "dev".
+// distinguishes builds from source, which have the same version if their commit is unknown.
 func (v *view) hasProtocolBelow(host string, least int) bool {
 	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool {
 		text, _ := d.Label(model.ProtocolLabel)

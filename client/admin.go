@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -132,8 +133,8 @@ func (c *Client) ChangeQuota(ctx context.Context, in wire.QuotaChange) error {
 		return c.SetQuota(ctx, in.User, nil)
 	}
 	return &APIError{Status: http.StatusConflict, Code: codeFeatureRefused, Message: fmt.Sprintf(
-		"hard limits need feature level %d and the cluster has %d, so nothing was changed; complete the upgrade, see: rc version",
-		wire.LevelGroups, members.FeatureLevel)}
+		"hard limits need %s and the cluster has %d, so nothing was changed; complete the upgrade, see: rc version",
+		version.OfLevel(wire.LevelGroups), members.FeatureLevel)}
 }
 
 // Usage returns the usage of each user, or with by = "host" of each host, since a time in RFC 3339 or

@@ -8,6 +8,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -69,7 +70,7 @@ func (c *Controller) checkCommand(cmd []byte, levelOf func(body any) uint32) (co
 	}
 	if need := levelOf(decoded.Body); need > has {
 		return command.Result{Code: command.FeatureRefused, Message: fmt.Sprintf(
-			"this request needs feature level %d and the cluster has %d", need, has)}, nil
+			"this request needs %s and the cluster has %d", version.OfLevel(need), has)}, nil
 	}
 	return command.Result{}, nil
 }

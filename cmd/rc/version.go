@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-	"runtime/debug"
 	"text/tabwriter"
 	"time"
 
 	"rcd/cmd/rc/internal/human"
+	builds "rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -78,24 +78,12 @@ func (v *versionCmd) cluster(a *app) (_ *wire.Members, held string, _ error) {
 var version string
 
 func ownVersion() clientVersion {
-	v := clientVersion{Version: human.FirstOf(version, "(devel)"), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		v.Version = human.FirstOf(version, info.Main.Version, v.Version)
-		for _, setting := range info.Settings {
-			if setting.Key == "vcs.revision" {
-				v.Revision = setting.Value
-			}
-		}
-	}
-	return v
+	b := builds.Own(version)
+	return clientVersion{Version: b.Number, Revision: b.Commit, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 }
 
 func printVersions(w io.Writer, all versions) error {
-	revision := ""
-	if all.Client.Revision != "" {
-		revision = " " + all.Client.Revision
-	}
-	fmt.Fprintf(w, "rc %s%s %s %s\n", all.Client.Version, revision, all.Client.Go, all.Client.Platform)
+	fmt.Fprintf(w, "rc %s %s %s\n", builds.Own(version), all.Client.Go, all.Client.Platform)
 	if all.Cluster == nil {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/alecthomas/kong"
@@ -21,26 +20,14 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/sdnotify"
 	"rcd/internal/typedflag"
+	builds "rcd/internal/version"
 )
 
-// version is set by -ldflags "-X main.version=…".
-var version = "dev"
+// version is set by scripts/release, with -ldflags "-X main.version=…".
+var version string
 
-// build returns the version and the commit, such as dev+794d2ba12345. A build outside of a clone has no
-// commit.
-func build() string {
-	info, _ := debug.ReadBuildInfo()
-	text, changed := version, ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision":
-			text += "+" + s.Value[:min(len(s.Value), 12)]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			changed = ".modified"
-		}
-	}
-	return text + changed
-}
+// build returns the version and the commit, such as 0.6.0-dev+794d2ba1.
+func build() string { return builds.Own(version).String() }
 
 type cli struct {
 	Init    initCmd    `cmd:"" group:"Set up:" help:"Install rc on this machine, and create or join a cluster."`

@@ -13,7 +13,7 @@ import (
 )
 
 // nextVersion is that of the packages in docs/operate/maintenance.md.
-const nextVersion = "1.1.0"
+const nextVersion = "0.7.0"
 
 func packageFile(name, version, arch string) string {
 	return fmt.Sprintf("%s_%s_%s.deb", name, version, arch)
@@ -36,7 +36,7 @@ func checkPackages(t *testing.T, dist, archive, arch string) {
 		if line := fmt.Sprintf("%x  %s\n", sha256.Sum256(read(dist, file)), file); !strings.Contains(sums(t, dist), line) {
 			t.Errorf("SHA256SUMS does not contain %q", line)
 		}
-		want := fmt.Sprintf("Package: %s\nVersion: %s\nArchitecture: %s\n%s", name, version, arch, relation)
+		want := fmt.Sprintf("Package: %s\nVersion: 1:%s\nArchitecture: %s\n%s", name, version, arch, relation)
 		if got := run(t, dist, "dpkg-deb", "--field", file, "Package", "Version", "Architecture", "Depends", "Conflicts"); got != want {
 			t.Errorf("%s has the fields\n%s\nwant\n%s", file, got, want)
 		}
@@ -70,7 +70,7 @@ func checkPackages(t *testing.T, dist, archive, arch string) {
 func (m *machine) repack() {
 	m.site.t.Helper()
 	for _, name := range []string{"rc-client", "rcd"} {
-		m.must(fmt.Sprintf("dpkg-deb --raw-extract /release/%s /tmp/next\nsed -i 's/^Version:.*/Version: %s/' /tmp/next/DEBIAN/control\n"+
+		m.must(fmt.Sprintf("dpkg-deb --raw-extract /release/%s /tmp/next\nsed -i 's/^Version:.*/Version: 1:%s/' /tmp/next/DEBIAN/control\n"+
 			"dpkg-deb -Znone --build /tmp/next /disk/%[3]s\nln -s /disk/%[3]s .\nrm -r /tmp/next",
 			packageFile(name, version, runtime.GOARCH), nextVersion, packageFile(name, nextVersion, runtime.GOARCH)))
 	}

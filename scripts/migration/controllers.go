@@ -144,7 +144,7 @@ func (s *source) rows() (fsm.Rows, error) {
 	}
 	old.Settings.Settings = model.DefaultSettings() // for those that were added
 	if err := export(&old, &s.entries, "table", s.snapshot); err != nil {
-		return fsm.Rows{}, fmt.Errorf("read %q as a controller of commit e8ce90ec: %w; leave it out if it is damaged", s.dir, err)
+		return fsm.Rows{}, fmt.Errorf("read %q as a controller of version 0.1.0: %w; leave it out if it is damaged", s.dir, err)
 	}
 	rows := old.Rows
 	rows.Index, rows.Settings = s.index, old.Settings.Settings

@@ -92,7 +92,7 @@ func migrateAgent(to, old string) (string, error) {
 		} // by directory
 	}
 	if err := export(&host, nil, "agent", old); err != nil {
-		return "", fmt.Errorf("read %q as an agent of commit e8ce90ec: %w", old, err)
+		return "", fmt.Errorf("read %q as an agent of version 0.1.0: %w", old, err)
 	}
 	if err := os.MkdirAll(filepath.Join(to, "jobs"), 0o700); err != nil {
 		return "", err

@@ -1,4 +1,4 @@
-// Package firstformat recognises the data directories of commit e8ce90ec, which need scripts/migrate.
+// Package firstformat recognises the data directories of version 0.1.0, which need scripts/migrate.
 // They have no version of their own, so it checks for what all later builds write. It never writes to them.
 package firstformat
 
@@ -13,6 +13,7 @@ import (
 	"rcd/controller/offline"
 	"rcd/fsm/command"
 	"rcd/internal/codec"
+	"rcd/internal/version"
 	"rcd/raftnode"
 	"rcd/raftnode/inspect"
 )
@@ -21,7 +22,7 @@ import (
 // rcd dev. A missing or damaged directory is not an error.
 func Check(dir string) error {
 	if ofController(dir) || ofAgent(dir) || len(find(dir, "dev.json")) > 0 && ofController(filepath.Join(dir, "c1")) {
-		return fmt.Errorf("%s contains data of commit e8ce90ec, which is not damaged and was not changed; keep it, and convert it with scripts/migrate (see docs/reference/upgrades.md)", dir)
+		return fmt.Errorf("%s contains data of version %s, which is not damaged and was not changed; keep it, and convert it with scripts/migrate (see docs/reference/upgrades.md)", dir, version.First)
 	}
 	return nil
 }
