@@ -51,3 +51,24 @@ func (a *agent) sendResultsSize(ctx context.Context, conn net.Conn, directory ui
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 	_ = wire.WriteFrame(conn, wire.HostResultsFrame(size)) // the reader may be gone
 }
+
+// mayReturn reports whether the lease table may return a job to the queue without a retry. The caller holds mu.
+func (j *job) mayReturn(o model.Outcome) bool {
+	if j.hold != 0 || j.killing.Reason != "" {
+		return j.hold == 0 && j.killing.Cause.Returns()
+	}
+	return j.handle != nil && j.handle.Spec().Requeue && (o.Warned || o.End == model.EndTimedOut)
+}
+
+// keepFiles keeps the directory of a job that may return to the queue, and reports whether it does. It waits
+// for the file system.
+func (a *agent) keepFiles(j *job, o model.Outcome) bool {
+	a.mu.Lock()
+	returns := j.mayReturn(o)
+	a.mu.Unlock()
+	if returns {
+		a.files.Returns(j.ownFiles())
+		a.wakeFiles() // syncs the files for the next attempt
+	}
+	return returns
+}

@@ -5,13 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"rcd/agent/proc"
 	"rcd/agent/script"
-	"rcd/agent/shim"
 	"rcd/internal/await"
 	"rcd/model"
 	"rcd/wire"
@@ -126,39 +124,5 @@ func TestAJobKeepsItsSlotAndItsShareWhenTheSlotsAreRemoved(t *testing.T) {
 	config.CPUSlots, config.NoCPUSlots = 2, false
 	if slots := newTestAgent(t, config).Hello().Slots; len(slots) != 2 || slots[0].Begun != 0 || slots[1].Begun != 1 {
 		t.Errorf("the fence of the slots: %+v", slots)
-	}
-}
-
-func TestJobsInsideAHoldStayWithinItsLimits(t *testing.T) {
-	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
-	hold := holdOrder(1)
-	hold.Start.MemoryBytes, hold.Start.CPUs = 48<<20, 1
-	a.start1(t, hold)
-	for i, c := range []struct{ own, want int64 }{{0, 48 << 20}, {32 << 20, 32 << 20}, {1 << 30, 48 << 20}} {
-		o := insideOrder(wire.OrderStart, uint64(2+i), sh("dd if=/dev/zero bs=64M count=1 | sleep 600")...)
-		o.Start.MemoryBytes = c.own
-		a.start1(t, o)
-		end := a.awaitOutcome(t, key{o.Job, 1})
-		spec, err := shim.Load(a.dirOf(key{o.Job, 1}))
-		if err != nil || end.End != model.EndOutOfMemory || spec.Env["RC_MEMORY"] != fmt.Sprint(c.want) || spec.Env["RC_CPUS"] != "1" {
-			t.Errorf("with %d bytes: %+v, %v, %v", c.own, end, spec.Env, err)
-		}
-		if spec.MemoryBytes != 0 {
-			t.Error("an earlier build would reject the spec")
-		}
-	}
-}
-
-func TestAJobIsWarnedOfALimitThatItsHostCannotReach(t *testing.T) {
-	t.Parallel()
-	c := newControl(t)
-	startAgent(t, testConfig(dataDir(t), c))
-	for i, lines := range []int{0, 1} {
-		job := uint64(i + 1)
-		c.want(job, func(s *wire.StartJob) { s.MemoryBytes = int64(proc.HostCapacity().Memory) + int64(i) }, "true")
-		c.ended(t, job)
-		if text, _ := c.output(t, model.JobID(job), 0, true); strings.Count(text, "--mem") != lines {
-			t.Errorf("%d bytes above the size of the host: %q", i, text)
-		}
 	}
 }

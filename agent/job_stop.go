@@ -156,31 +156,17 @@ func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
 	return o, true, nil
 }
 
-// mayReturn reports whether the lease table may return a job to the queue without a retry. The caller holds mu.
-func (j *job) mayReturn(o model.Outcome) bool {
-	if j.hold != 0 || j.killing.Reason != "" {
-		return j.hold == 0 && j.killing.Cause.Returns()
-	}
-	return j.handle != nil && j.handle.Spec().Requeue && (o.Warned || o.End == model.EndTimedOut)
-}
-
-// keepFiles keeps the directory of a job that may return to the queue, and reports whether it does. It waits
-// for the file system.
-func (a *agent) keepFiles(j *job, o model.Outcome) bool {
-	a.mu.Lock()
-	returns := j.mayReturn(o)
-	a.mu.Unlock()
-	if returns {
-		a.files.Returns(j.ownFiles())
-		a.wakeFiles() // syncs the files for the next attempt
-	}
-	return returns
-}
-
 // lossWarnings returns a line for a job whose previous attempt was lost. It stands where that output ends.
 func lossWarnings(start wire.StartJob) []string {
 	if start.LostAttempt == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("attempt %d was lost; the end of its output may be missing", start.LostAttempt)}
+}
+
+// killNow is kill for a caller that does not hold mu.
+func (a *agent) killNow(j *job, kill model.Kill) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.kill(j, kill)
 }

@@ -131,13 +131,6 @@ func (a *agent) watchService(j *job, started time.Time) (stop func()) {
 	}
 }
 
-// killNow is kill for a caller that does not hold mu.
-func (a *agent) killNow(j *job, kill model.Kill) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.kill(j, kill)
-}
-
 // stopBeforeLimit kills a job shortly before its time limit, at which its shim would cut the open requests.
 // A job with a grace signal gets that instead.
 func (a *agent) stopBeforeLimit(ctx context.Context, j *job) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"rcd/fsm/command"
 	"rcd/internal/version"
@@ -163,20 +162,4 @@ func (v *view) foreignJob(j *model.Job) wire.ForeignJob {
 		out.EndsBy = optionalTime(cmp.Or(j.StartedAtMS, v.now.UnixMilli()) + j.MaxRuntimeS*1000)
 	}
 	return out
-}
-
-// groupTarget names the group of a command and what the command sets. The lists come last, because a long
-// line is cut.
-func groupTarget(b *command.GroupSet) string {
-	text := b.Name
-	if b.SetGuests {
-		text += " guests=" + string(guestsOf(b.NoGuests))
-	}
-	if b.SetHosts {
-		text += " hosts=" + cmp.Or(strings.Join(b.Hosts, ","), `""`)
-	}
-	if b.SetMembers {
-		text += " members=" + cmp.Or(strings.Join(b.Members, ","), `""`)
-	}
-	return oneLine(text, maxSummary)
 }

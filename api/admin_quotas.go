@@ -2,16 +2,11 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
-	"reflect"
 	"slices"
-	"strings"
 
-	"rcd/fsm"
 	"rcd/fsm/command"
-	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -79,87 +74,4 @@ func (v *view) listQuotas(*http.Request, Identity) (any, error) {
 		out = append(out, row)
 	}
 	return out, nil
-}
-
-// maxLimitWaits limits the jobs of one list whose reasons are computed. Each costs a scan of the devices.
-const maxLimitWaits = 100
-
-// limitWaits finds the jobs of a list that wait for a hard limit. The zero value is ready for use.
-type limitWaits struct {
-	counted map[string]int64
-	reached map[string]bool // by user: an earlier job waits for the limit, and can hold back later ones
-	known   map[limitShape]bool
-}
-
-// limitShape is what jobs of one user have in common that wait for the limit alike.
-type limitShape struct {
-	user, selector, pinned string
-	perHost, hosts         int
-	service, behind        bool
-}
-
-// includes reports whether a queued job waits for its owner's hard limit. Call it in the order of the queue.
-func (w *limitWaits) includes(v *view, j *model.Job) bool {
-	most, limited := v.HardLimit(j.Submitter)
-	if !limited || j.Preemptible || j.NoGPU || j.Gates != 0 {
-		return false
-	}
-	if w.known == nil {
-		*w = limitWaits{counted: v.Counted(), reached: map[string]bool{}, known: map[limitShape]bool{}}
-		if r := v.Reservation(); r != nil && r.Promise {
-			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // at most these count
-		}
-	}
-	shape := limitShape{
-		user: j.Submitter, selector: j.Selector, pinned: j.Pinned, perHost: max(j.PerHost(), len(j.PinnedDevices())), hosts: int(max(j.Hosts, 1)),
-		service: j.Serves != nil, behind: w.reached[j.Submitter],
-	}
-	if !shape.behind && w.counted[j.Submitter]+int64(shape.hosts*shape.perHost) <= most {
-		return false
-	}
-	waits, known := w.known[shape]
-	if !known && len(w.known) < maxLimitWaits {
-		waits = slices.ContainsFunc(v.WaitingAt(j.Number, v.now.UnixMilli()), func(r fsm.WaitReason) bool { return r.Code == fsm.WaitLimit })
-		w.known[shape], w.reached[j.Submitter] = waits, waits || shape.behind
-	}
-	return waits
-}
-
-// quotaText describes a command in words.
-func quotaText(b *command.QuotaSet) string {
-	user := b.User
-	if user == model.EveryUser {
-		user = "every user"
-	}
-	var parts []string
-	switch {
-	case b.KeepDevices:
-	case b.Off:
-		parts = append(parts, "removed the quota of "+user)
-	default:
-		parts = append(parts, "set the quota of "+user+" to "+textfmt.Count(int(b.Devices), "device"))
-	}
-	switch {
-	case b.MaxOff:
-		parts = append(parts, "removed the hard limit of "+user)
-	case b.SetMax:
-		parts = append(parts, "set the hard limit of "+user+" to "+textfmt.Count(int(b.Max), "device"))
-	}
-	return strings.Join(parts, ", and ")
-}
-
-// limitTarget describes a command that changes a hard limit, for the audit.
-func limitTarget(b *command.QuotaSet) string {
-	text := shown("User", reflect.ValueOf(b.User))
-	switch {
-	case b.KeepDevices:
-	case b.Off:
-		text += " devices=off"
-	default:
-		text += fmt.Sprintf(" devices=%d", b.Devices)
-	}
-	if b.MaxOff {
-		return text + " max=off"
-	}
-	return text + fmt.Sprintf(" max=%d", b.Max)
 }

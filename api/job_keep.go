@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"time"
 
 	"rcd/model"
@@ -22,21 +21,6 @@ func endBy(j *model.Job) *time.Time {
 		return nil
 	}
 	return optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
-}
-
-// addKeptOfService sets the fields about how long a service keeps its devices. j is its newest job.
-func (v *view) addKeptOfService(out *wire.Service, s *model.Service, j *model.Job) {
-	if s.State.HasJob() {
-		out.EndBy = endBy(j)
-	}
-	if hold := v.HoldOf(s); hold != nil {
-		out.KeptBy = hold.ID()
-		out.KeptUntil = optionalTime(cmp.Or(hold.StartedAtMS, hold.SubmittedAtMS) + hold.MaxRuntimeS*1000)
-	}
-	if s.Leaving {
-		out.Warnings = append(out.Warnings, "host "+j.Host+
-			" is drained; the service moves when devices are free elsewhere, and queues at the deadline or when only services are left there")
-	}
 }
 
 // failedJobOf returns the failed job in place of the hold that keeps its devices, and any other job itself.

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -299,4 +300,59 @@ func entryWords(entry inspect.Entry) (text string, routine bool) {
 		return "the leader waited for the earlier entries", true
 	}
 	return "an entry without readable commands", false
+}
+
+// quotaText describes a command in words.
+func quotaText(b *command.QuotaSet) string {
+	user := b.User
+	if user == model.EveryUser {
+		user = "every user"
+	}
+	var parts []string
+	switch {
+	case b.KeepDevices:
+	case b.Off:
+		parts = append(parts, "removed the quota of "+user)
+	default:
+		parts = append(parts, "set the quota of "+user+" to "+textfmt.Count(int(b.Devices), "device"))
+	}
+	switch {
+	case b.MaxOff:
+		parts = append(parts, "removed the hard limit of "+user)
+	case b.SetMax:
+		parts = append(parts, "set the hard limit of "+user+" to "+textfmt.Count(int(b.Max), "device"))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// limitTarget describes a command that changes a hard limit, for the audit.
+func limitTarget(b *command.QuotaSet) string {
+	text := shown("User", reflect.ValueOf(b.User))
+	switch {
+	case b.KeepDevices:
+	case b.Off:
+		text += " devices=off"
+	default:
+		text += fmt.Sprintf(" devices=%d", b.Devices)
+	}
+	if b.MaxOff {
+		return text + " max=off"
+	}
+	return text + fmt.Sprintf(" max=%d", b.Max)
+}
+
+// groupTarget names the group of a command and what the command sets. The lists come last, because a long
+// line is cut.
+func groupTarget(b *command.GroupSet) string {
+	text := b.Name
+	if b.SetGuests {
+		text += " guests=" + string(guestsOf(b.NoGuests))
+	}
+	if b.SetHosts {
+		text += " hosts=" + cmp.Or(strings.Join(b.Hosts, ","), `""`)
+	}
+	if b.SetMembers {
+		text += " members=" + cmp.Or(strings.Join(b.Members, ","), `""`)
+	}
+	return oneLine(text, maxSummary)
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"rcd/internal/bundle"
 	"rcd/model"
@@ -136,4 +138,26 @@ func (v *view) hasExpired(j *model.Job, onlyRest bool) bool {
 		keptMS = bundle.Kept.Milliseconds()
 	}
 	return v.now.UnixMilli() > j.FinishedAtMS+keptMS
+}
+
+// evictionShown is how long a status reports that a last copy was evicted.
+const evictionShown = 7 * 24 * time.Hour
+
+// evictionProblems lists the jobs whose last copies were evicted, one problem for each user.
+func (v *view) evictionProblems() (out []wire.Problem) {
+	byUser := map[string][]*model.Job{}
+	for _, j := range slices.Backward(v.EvictedSince(v.now.Add(-evictionShown).UnixMilli())) {
+		byUser[j.Submitter] = append(byUser[j.Submitter], j)
+	}
+	for _, user := range slices.Sorted(maps.Keys(byUser)) {
+		var ids []string
+		for _, j := range byUser[user] {
+			ids = append(ids, j.ID())
+		}
+		out = append(out, wire.Problem{
+			Code: wire.ProblemEvicted, Since: optionalTime(byUser[user][0].Work.EvictedAtMS), Command: "rc describe " + ids[0],
+			Message: fmt.Sprintf("the controllers have deleted results of %s that no host has, to make room for unfinished jobs: %s affected", user, areNamed(ids)),
+		})
+	}
+	return out
 }

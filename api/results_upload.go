@@ -259,3 +259,22 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 	}
 	return size, bundleError(err)
 }
+
+// isNeededUpload reports whether the upload of an accepted request may take the room of last copies.
+func (s *server) isNeededUpload(ctx context.Context, r *http.Request) bool {
+	number, ofJob := model.ParseJobID(r.PathValue("id"))
+	if !ofJob {
+		return true // the files of a submit
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	return err == nil && needsUpload(v.Job(number))
+}
+
+// needsUpload reports whether an unfinished job needs the upload that is due for a job, which can be nil. The rest
+// is stored only if it fits, and a reader can get served results from their host.
+func needsUpload(j *model.Job) bool {
+	if j == nil || j.Work == nil || j.WantsRest() {
+		return false
+	}
+	return !j.State.Terminal() || j.Work.Read && !j.Work.Run.Served
+}

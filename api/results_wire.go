@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/fsm"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -134,4 +135,28 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 		out.Until = &until
 	}
 	return &out
+}
+
+// notesOf returns the notes of a rank. The one about an eviction is derived from the row.
+func notesOf(w *model.Work) (notes []wire.WorkNote) {
+	for _, n := range w.Notes {
+		notes = append(notes, wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.Text()})
+	}
+	if w.EvictedAtMS != 0 {
+		notes = append(notes, wire.WorkNote{Attempt: w.Run.Attempt, At: wireTime(w.EvictedAtMS), Message: fsm.EvictionText(w)})
+	}
+	return notes
+}
+
+// applyKeep corrects the times in a result of wireWork, which knows only the default of keep_results_ms.
+func (v *view) applyKeep(w *wire.Work) *wire.Work {
+	if w == nil {
+		return nil
+	}
+	for _, version := range []*wire.StoredResults{w.Stored, w.Rest, w.Saved} {
+		if version != nil && version.Until != nil {
+			*version.Until = version.Until.Add(time.Duration(v.KeepResultsMS())*time.Millisecond - model.DefaultKeepResults)
+		}
+	}
+	return w
 }

@@ -315,3 +315,18 @@ func serviceInterest(v *view, r *http.Request) (interest, error) {
 	}
 	return interest{job: s.Job, related: ofService}, nil
 }
+
+// addKeptOfService sets the fields about how long a service keeps its devices. j is its newest job.
+func (v *view) addKeptOfService(out *wire.Service, s *model.Service, j *model.Job) {
+	if s.State.HasJob() {
+		out.EndBy = endBy(j)
+	}
+	if hold := v.HoldOf(s); hold != nil {
+		out.KeptBy = hold.ID()
+		out.KeptUntil = optionalTime(cmp.Or(hold.StartedAtMS, hold.SubmittedAtMS) + hold.MaxRuntimeS*1000)
+	}
+	if s.Leaving {
+		out.Warnings = append(out.Warnings, "host "+j.Host+
+			" is drained; the service moves when devices are free elsewhere, and queues at the deadline or when only services are left there")
+	}
+}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,17 +14,6 @@ import (
 	"rcd/model"
 	"rcd/wire"
 )
-
-// drainRack is drain for all hosts of a rack, in one command.
-func (s *server) drainRack(ctx context.Context, c *call, in wire.DrainRequest) (any, error) {
-	return s.proposeDrain(ctx, c, in, &command.HostDrain{Rack: c.target})
-}
-
-// undrainRack is undrain for all hosts of a rack.
-func (s *server) undrainRack(ctx context.Context, c *call) (any, error) {
-	_, err := s.propose(ctx, c, &command.HostDrain{Rack: c.target, Off: true})
-	return nil, err
-}
 
 // groupByRack marks the problems that the loss of a rack causes as parts of one for that rack, which comes
 // first. A single silent host counts as a rack only together with a controller.

@@ -398,3 +398,8 @@ func (c *checker) kept(j *model.Job) {
 		}
 	}
 }
+
+// takesOver reports whether a job has got the devices that were kept after the failure of another.
+func takesOver(j, failed *model.Job) bool {
+	return j.Takeover != nil && j.Takeover.Hold == failed.KeptBy
+}

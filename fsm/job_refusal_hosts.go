@@ -243,29 +243,3 @@ func hostsThat(hosts []hostCause, singular, plural string) string {
 	}
 	return fmt.Sprintf("%d hosts that %s", len(hosts), plural)
 }
-
-// UnableHost is a host with the abilities that it lacks.
-type UnableHost struct {
-	Host        string
-	Inabilities []model.Inability
-}
-
-// Inabilities returns what a host has reported that it cannot do at present. The caller owns the slice.
-func (v *View) Inabilities(host string) []model.Inability {
-	for _, d := range v.DevicesOn(host) {
-		if !d.Absent {
-			return d.Inabilities()
-		}
-	}
-	return nil
-}
-
-// UnableHosts returns the hosts in contact that lack an ability, by name. The caller owns the slice.
-func (v *View) UnableHosts() (hosts []UnableHost) {
-	for host, a := range v.agents.scan {
-		if all := v.Inabilities(host); len(all) > 0 && !a.Silent {
-			hosts = append(hosts, UnableHost{host, all})
-		}
-	}
-	return hosts
-}

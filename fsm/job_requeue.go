@@ -95,26 +95,6 @@ func startsNoMore(s *model.ArraySummary) bool {
 	return s.Stopped != "" || s.MaxFails > 0 && s.Failed >= s.MaxFails
 }
 
-// strictLevelMS is what a level of priority is worth without aging: more than any uptime.
-const strictLevelMS = 1 << 44
-
-// queueKey returns Job.QueueAtMS. From command.LevelRequeue on, jobs of one priority are in the order of their
-// waiting also without aging, because that of their numbers would keep a requeued job in front.
-func (v *View) queueKey(queuedUptimeMS int64, priority int8) int64 {
-	agingMS := v.settings.AgingMS
-	if agingMS == 0 && v.meta.Feature >= command.LevelRequeue {
-		agingMS = strictLevelMS
-	}
-	return scheduler.KeyAt(queuedUptimeMS, priority, agingMS)
-}
-
-// beginQueueKeys updates the keys of the jobs that were queued at an earlier feature level.
-func (t *txn) beginQueueKeys(before uint32) {
-	if t.settings.AgingMS == 0 && before < command.LevelRequeue && t.meta.Feature >= command.LevelRequeue {
-		t.rekeyQueue()
-	}
-}
-
 // attemptCause returns why a job runs again, for its owner.
 func attemptCause(j *model.Job) string {
 	if len(j.Earlier) > 0 {

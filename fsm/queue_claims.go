@@ -1,9 +1,9 @@
 package fsm
 
 import (
+	"iter"
 	"slices"
 
-	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -155,14 +155,18 @@ func (c *checker) claimed(d *model.Device) {
 	}
 }
 
-// stopMS returns the longest time from the signal to a job until its devices are free.
-func (v *View) stopMS(j *model.Job) int64 { return v.stopGraceMS(j) + scheduler.EndAllowanceMS }
-
-// stopGraceMS returns how long a victim can run after its grace signal. Hosts send a default one if it has none.
-func (v *View) stopGraceMS(victim *model.Job) int64 {
-	if _, chosen := victim.Env[model.GraceSignalEnv]; chosen || v.FeatureLevel() < command.LevelResults {
-		return victim.StopGrace().Milliseconds()
+// ClaimantsFirst yields the jobs with a claim, which start next, and then the others of a list of queued jobs.
+func (v *View) ClaimantsFirst(queued iter.Seq[*model.Job]) iter.Seq[*model.Job] {
+	return func(yield func(*model.Job) bool) {
+		for j := range v.claimants {
+			if !yield(j) {
+				return
+			}
+		}
+		for j := range queued {
+			if len(j.Claim) == 0 && !yield(j) {
+				return
+			}
+		}
 	}
-	g, _ := model.ParseGraceSignal(model.DefaultGraceSignal)
-	return g.Before.Milliseconds()
 }

@@ -2,14 +2,13 @@ package fsm
 
 import (
 	"container/heap"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/tidwall/btree"
 
-	"rcd/internal/textfmt"
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -245,30 +244,6 @@ func (v *View) outranks(k, other *lineKey) bool {
 	return sameKind && v.rankingOf(k).Priority > v.rankingOf(other).Priority
 }
 
-// higherInQueue is jobsAhead.higher without fair_turns. It reads at most MaxForecast jobs.
-func (v *View) higherInQueue(j *model.Job, counts func(*lineKey) bool) lineKey {
-	job, read := lineKeyOf(j), 0
-	for other := range v.Queued() {
-		k := lineKeyOf(other)
-		if read++; read > MaxForecast || !k.order.Less(job.order) {
-			break
-		}
-		if v.outranks(&k, &job) && counts(&k) {
-			return k
-		}
-	}
-	return lineKey{}
-}
-
-// priorityNote returns the end of the reason of a job behind one with a higher priority, or "" for the zero key.
-func priorityNote(higher lineKey, j *model.Job) string {
-	if higher == (lineKey{}) {
-		return ""
-	}
-	user, _ := scheduler.UserOf(higher.party)
-	return fmt.Sprintf("; %s of %s has priority %d, and this job %d", model.JobID(higher.order.Number), shown(user), higher.priority, j.Priority)
-}
-
 func anyJob(*lineKey) bool { return true }
 
 // positionInTurns is QueuePosition for a queued job.
@@ -281,111 +256,6 @@ func (v *View) positionInTurns(j *model.Job) int {
 	}).count + 1
 }
 
-// usingOneOf returns a function that reports whether a job could run on one of the devices now.
-func (v *View) usingOneOf(devices []*model.Device) func(*lineKey) bool {
-	of := scheduler.DevicesOf(devices)
-	ids, selectors := map[string]bool{}, map[string]bool{} // never iterated
-	for _, d := range devices {
-		ids[d.ID] = true
-	}
-	return func(k *lineKey) bool {
-		if k.pinned {
-			for id := range strings.SplitSeq(k.target, ",") {
-				if ids[id] {
-					return true
-				}
-			}
-			return false
-		}
-		matches, known := selectors[k.target]
-		if !known {
-			parsed, err := v.parseSelector(k.target)
-			matches = err == nil && of.AnyMatch(parsed)
-			selectors[k.target] = matches
-		}
-		return matches
-	}
-}
-
-// competingOn is usingOneOf without the jobs that a group or a hard limit keeps from the devices, unlike a job.
-func (v *View) competingOn(devices []*model.Device, j *model.Job) func(*lineKey) bool {
-	var groups []*model.Group
-	byGroup := map[*model.Group][]*model.Device{} // never iterated
-	for _, d := range devices {
-		g := v.GroupOf(d.Host)
-		if byGroup[g] == nil {
-			groups = append(groups, g)
-		}
-		byGroup[g] = append(byGroup[g], d)
-	}
-	uses := make([]func(*lineKey) bool, len(groups))
-	for i, g := range groups {
-		uses[i] = v.usingOneOf(byGroup[g])
-	}
-	return func(k *lineKey) bool {
-		for i, g := range groups {
-			if uses[i](k) && v.competesOn(g, k.party, j) {
-				return true
-			}
-		}
-		return false
-	}
-}
-
-// aheadInOrder counts some of the jobs before one, without fair_turns.
-func (v *View) aheadInOrder(j *model.Job, counts func(*lineKey) bool) (ahead int) {
-	for other := range v.Queued() {
-		k := lineKeyOf(other)
-		if !k.order.Less(scheduler.OrderOf(j)) {
-			break
-		}
-		if counts(&k) {
-			ahead++
-		}
-	}
-	return ahead
-}
-
-// behindOn returns the reason of a job behind others that could use one of the devices, if there are any.
-func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool) {
-	barriers, counts := v.groups.len()+len(v.inLine) > 0, v.usingOneOf(devices)
-	if barriers {
-		counts = v.competingOn(devices, j)
-	}
-	if !v.settings.FairTurns {
-		ahead := v.depthOn(devices, scheduler.OrderOf(j)) // needs no scan
-		if barriers {
-			ahead = v.aheadInOrder(j, counts)
-		}
-		r := behind(ahead)
-		r.Message += priorityNote(v.higherInQueue(j, counts), j)
-		return r, ahead > 0
-	}
-	ahead := v.aheadInTurns(j, counts)
-	r := behind(ahead.count)
-	r.Message += priorityNote(ahead.higher, j)
-	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {
-		own, _ := v.Standing(scheduler.PartyOf(j))
-		other, _ := v.Standing(first.party)
-		user, slots := scheduler.UserOf(first.party)
-		unit := "device"
-		if slots {
-			unit = "slot"
-		}
-		cause := "has started a job since this one was submitted"
-		switch {
-		case own.Devices > other.Devices:
-			cause = "holds " + textfmt.Count(int(own.Devices-other.Devices), unit) + " more"
-		case ahead.own > 0:
-			cause = "has earlier jobs in the queue"
-		case v.settings.AgingMS == 0 || own.SinceMS <= j.QueuedUptimeMS:
-			cause = "has had a turn more recently, or has earlier jobs in the queue"
-		}
-		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), shown(user), shown(j.Submitter), cause)
-	}
-	return r, ahead.count > 0
-}
-
 // amongFirst reports whether a job that is not queued would be before the last of the first MaxForecast
 // jobs of the queue.
 func (v *View) amongFirst(j, last *model.Job) bool {
@@ -393,4 +263,24 @@ func (v *View) amongFirst(j, last *model.Job) bool {
 		return v.aheadInTurns(j, anyJob).count < MaxForecast
 	}
 	return scheduler.OrderOf(j).Less(scheduler.OrderOf(last))
+}
+
+// strictLevelMS is what a level of priority is worth without aging: more than any uptime.
+const strictLevelMS = 1 << 44
+
+// queueKey returns Job.QueueAtMS. From command.LevelRequeue on, jobs of one priority are in the order of their
+// waiting also without aging, because that of their numbers would keep a requeued job in front.
+func (v *View) queueKey(queuedUptimeMS int64, priority int8) int64 {
+	agingMS := v.settings.AgingMS
+	if agingMS == 0 && v.meta.Feature >= command.LevelRequeue {
+		agingMS = strictLevelMS
+	}
+	return scheduler.KeyAt(queuedUptimeMS, priority, agingMS)
+}
+
+// beginQueueKeys updates the keys of the jobs that were queued at an earlier feature level.
+func (t *txn) beginQueueKeys(before uint32) {
+	if t.settings.AgingMS == 0 && before < command.LevelRequeue && t.meta.Feature >= command.LevelRequeue {
+		t.rekeyQueue()
+	}
 }

@@ -298,3 +298,15 @@ func (c *checker) preemption() {
 		}
 	}
 }
+
+// stopMS returns the longest time from the signal to a job until its devices are free.
+func (v *View) stopMS(j *model.Job) int64 { return v.stopGraceMS(j) + scheduler.EndAllowanceMS }
+
+// stopGraceMS returns how long a victim can run after its grace signal. Hosts send a default one if it has none.
+func (v *View) stopGraceMS(victim *model.Job) int64 {
+	if _, chosen := victim.Env[model.GraceSignalEnv]; chosen || v.FeatureLevel() < command.LevelResults {
+		return victim.StopGrace().Milliseconds()
+	}
+	g, _ := model.ParseGraceSignal(model.DefaultGraceSignal)
+	return g.Before.Milliseconds()
+}

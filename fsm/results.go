@@ -332,3 +332,14 @@ func storedBundle(j *model.Job) *model.Bundle {
 	}
 	return j.Work.Stored.Bundle
 }
+
+// maxDirectory limits model.Job.Directory, in bytes. A part of a path would be wrong, so a longer one is
+// not stored.
+const maxDirectory = 1024
+
+// setDirectory records where the host has put the files of a job.
+func setDirectory(row *model.Job, reported string) {
+	if reported != "" && len(reported) <= maxDirectory && row.Kind == model.KindJob {
+		row.Directory = reported
+	}
+}

@@ -316,11 +316,6 @@ func sourcesOfReader(j *model.Job) []model.Dependency {
 	return j.Sources()
 }
 
-// takesOver reports whether a job has got the devices that were kept after the failure of another.
-func takesOver(j, failed *model.Job) bool {
-	return j.Takeover != nil && j.Takeover.Hold == failed.KeptBy
-}
-
 // MayRead reports whether the host of a job may fetch the results of another: one of its ranks or sources.
 func (v *View) MayRead(reader, source *model.Job) bool {
 	if reader.FirstRank() == source.FirstRank() {

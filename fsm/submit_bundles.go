@@ -63,14 +63,3 @@ func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
 	}
 	return reject(command.BundleUnsupported, "hosts that the job needs have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")
 }
-
-// maxDirectory limits model.Job.Directory, in bytes. A part of a path would be wrong, so a longer one is
-// not stored.
-const maxDirectory = 1024
-
-// setDirectory records where the host has put the files of a job.
-func setDirectory(row *model.Job, reported string) {
-	if reported != "" && len(reported) <= maxDirectory && row.Kind == model.KindJob {
-		row.Directory = reported
-	}
-}

@@ -166,3 +166,48 @@ func (t *forecaster) endRun(number uint64) {
 	t.trial.add(&j)
 	t.returned[number] = true
 }
+
+// showPromise moves the start of the job with the promise to the promised time. It may start earlier in the
+// forecast, but other jobs can still use the time in between.
+func (t *forecaster) showPromise() {
+	r := t.v.reservation
+	if r == nil || !r.Promise || r.UntilMS == 0 {
+		return
+	}
+	start, ok := t.starts[r.Job]
+	earlyMS := r.UntilMS + t.offsetMS - start.AtMS
+	if !ok || earlyMS <= 0 {
+		return
+	}
+	start.AtMS += earlyMS
+	if start.EndMS != 0 {
+		start.EndMS += earlyMS
+	}
+	t.starts[r.Job] = start
+}
+
+// vacateBefore signals the first preemptible job that is due for the promise before an uptime, and moves the time
+// to then. It reports whether there is one.
+func (t *forecaster) vacateBefore(limitMS int64) bool {
+	r := t.sched.Reservation()
+	if r == nil {
+		return false
+	}
+	var first *backgroundRun
+	for _, id := range r.Devices {
+		d := t.device(id)
+		if d.Victim == nil || t.runs[d.Victim.Job] == nil {
+			continue
+		}
+		run := t.runs[d.Victim.Job]
+		if atMS := t.v.vacateAtMS(r, d); atMS != 0 && atMS < limitMS && !run.stopping {
+			first, limitMS = run, atMS
+		}
+	}
+	if first == nil {
+		return false
+	}
+	t.uptimeMS = max(t.uptimeMS, limitMS)
+	t.stop(first, r.Job)
+	return true
+}

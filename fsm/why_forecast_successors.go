@@ -154,3 +154,25 @@ func (t *forecaster) addSuccessor(j *model.Job) {
 		t.returned[j.Number] = true
 	}
 }
+
+// joinRanks makes one release of those of the ranks of a job that have the same time.
+func (v *View) joinRanks(ends releases) (joined releases) {
+	at := map[release]int{} // the index in joined, by the time and the first rank; never iterated
+	for _, end := range ends {
+		j := v.jobs.get(end.job)
+		if v.meta.Feature < levelQueue || j == nil || j.Hosts <= 1 || j.Preemptible {
+			joined = append(joined, end)
+			continue
+		}
+		key := release{atMS: end.atMS, job: j.FirstRank()}
+		i, found := at[key]
+		if !found {
+			at[key], joined = len(joined), append(joined, end)
+			continue
+		}
+		all := *joined[i].lease
+		all.Devices = slices.Concat(all.Devices, end.lease.Devices)
+		joined[i].lease = &all
+	}
+	return joined
+}

@@ -74,22 +74,6 @@ func wouldPreempt(victims []*model.Job) WaitReason {
 	return WaitReason{Code: WaitClaim, Message: "it would start when these preemptible jobs have stopped: " + jobList(victims)}
 }
 
-// ClaimantsFirst yields the jobs with a claim, which start next, and then the others of a list of queued jobs.
-func (v *View) ClaimantsFirst(queued iter.Seq[*model.Job]) iter.Seq[*model.Job] {
-	return func(yield func(*model.Job) bool) {
-		for j := range v.claimants {
-			if !yield(j) {
-				return
-			}
-		}
-		for j := range queued {
-			if len(j.Claim) == 0 && !yield(j) {
-				return
-			}
-		}
-	}
-}
-
 // ReturnedSince yields the jobs with an earlier attempt that ended at or after a time in cluster time, the
 // latest first.
 func (v *View) ReturnedSince(fromMS int64) iter.Seq[*model.Job] {

@@ -1,0 +1,40 @@
+package api
+
+import (
+	"fmt"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+func wireInabilities(all []model.Inability) (out []wire.Inability) {
+	for _, n := range all {
+		out = append(out, wire.Inability{Ability: n.Ability.String(), Detail: n.Detail, Remedy: n.Remedy})
+	}
+	return out
+}
+
+// unableProblems lists what hosts in contact cannot do. Hosts with the same cause share a problem.
+func (v *view) unableProblems() (out []wire.Problem) {
+	hosts := map[wire.Inability][]string{}
+	var causes []wire.Inability // in the order of the hosts
+	for _, h := range v.UnableHosts() {
+		for _, n := range wireInabilities(h.Inabilities) {
+			if hosts[n] == nil {
+				causes = append(causes, n)
+			}
+			hosts[n] = append(hosts[n], h.Host)
+		}
+	}
+	for _, n := range causes {
+		names := hosts[n]
+		p := wire.Problem{Code: wire.ProblemHostUnable, Command: "rc hosts", ReturnsByItself: true}
+		subject := "hosts " + firstNamed(names) + " get"
+		if len(names) == 1 {
+			subject, p.Host = "host "+names[0]+" gets", names[0]
+		}
+		p.Message = fmt.Sprintf("%s no %s: %s%s", subject, n.Jobs(), n.Text(), returnNote(len(names)))
+		out = append(out, p)
+	}
+	return out
+}

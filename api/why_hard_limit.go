@@ -1,0 +1,52 @@
+package api
+
+import (
+	"slices"
+
+	"rcd/fsm"
+	"rcd/model"
+)
+
+// maxLimitWaits limits the jobs of one list whose reasons are computed. Each costs a scan of the devices.
+const maxLimitWaits = 100
+
+// limitWaits finds the jobs of a list that wait for a hard limit. The zero value is ready for use.
+type limitWaits struct {
+	counted map[string]int64
+	reached map[string]bool // by user: an earlier job waits for the limit, and can hold back later ones
+	known   map[limitShape]bool
+}
+
+// limitShape is what jobs of one user have in common that wait for the limit alike.
+type limitShape struct {
+	user, selector, pinned string
+	perHost, hosts         int
+	service, behind        bool
+}
+
+// includes reports whether a queued job waits for its owner's hard limit. Call it in the order of the queue.
+func (w *limitWaits) includes(v *view, j *model.Job) bool {
+	most, limited := v.HardLimit(j.Submitter)
+	if !limited || j.Preemptible || j.NoGPU || j.Gates != 0 {
+		return false
+	}
+	if w.known == nil {
+		*w = limitWaits{counted: v.Counted(), reached: map[string]bool{}, known: map[limitShape]bool{}}
+		if r := v.Reservation(); r != nil && r.Promise {
+			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // at most these count
+		}
+	}
+	shape := limitShape{
+		user: j.Submitter, selector: j.Selector, pinned: j.Pinned, perHost: max(j.PerHost(), len(j.PinnedDevices())), hosts: int(max(j.Hosts, 1)),
+		service: j.Serves != nil, behind: w.reached[j.Submitter],
+	}
+	if !shape.behind && w.counted[j.Submitter]+int64(shape.hosts*shape.perHost) <= most {
+		return false
+	}
+	waits, known := w.known[shape]
+	if !known && len(w.known) < maxLimitWaits {
+		waits = slices.ContainsFunc(v.WaitingAt(j.Number, v.now.UnixMilli()), func(r fsm.WaitReason) bool { return r.Code == fsm.WaitLimit })
+		w.known[shape], w.reached[j.Submitter] = waits, waits || shape.behind
+	}
+	return waits
+}

@@ -1,0 +1,129 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/model/selector"
+)
+
+// hostSize is the memory and the CPUs of a host. A value that it has not reported is 0.
+type hostSize struct {
+	host         string
+	memory, cpus int64
+}
+
+func sizeOf(d *model.Device) hostSize {
+	number := func(key string) int64 {
+		text, _ := d.Label(key)
+		n, _ := strconv.ParseInt(text, 10, 64) // 0 if the label is missing
+		return n
+	}
+	return hostSize{d.Host, number(model.MemoryLabel), number(model.CPUsLabel)}
+}
+
+func (h hostSize) suits(s *model.JobSpec) bool {
+	return h.memory >= s.MemoryBytes && h.cpus >= int64(s.CPUs)
+}
+
+// describe returns the values of the size that a job asks for, such as "64G of memory and 16 CPUs".
+func (h hostSize) describe(s *model.JobSpec) string {
+	var parts []string
+	if s.MemoryBytes != 0 {
+		parts = append(parts, model.FormatMemory(h.memory)+" of memory")
+	}
+	if s.CPUs != 0 {
+		parts = append(parts, textfmt.Count(int(h.cpus), "CPU"))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// wanted returns the memory and the CPUs that a job asks for, in words.
+func wanted(s *model.JobSpec) string {
+	return hostSize{memory: s.MemoryBytes, cpus: int64(s.CPUs)}.describe(s)
+}
+
+// checkHostSize rejects a job whose device is on a host with too little memory or too few CPUs.
+func (t *txn) checkHostSize(device string, s *model.JobSpec) outcome {
+	d := t.devices.get(device)
+	if d == nil || sizeOf(d).suits(s) {
+		return outcome{}
+	}
+	return reject(command.NoMatchingDevice, "the job needs %s, and host %s has %s; request less, or use another host", wanted(s), d.Host, sizeOf(d).describe(s))
+}
+
+// checkRequirementsInside rejects a job that asks for what its hold cannot give it.
+func (t *txn) checkRequirementsInside(s *model.JobSpec, h *model.Job) outcome {
+	switch {
+	case s.NoGPU && model.CountDevices(h.Devices) > 0:
+		return reject(command.BadRequest, "a job inside %s %s gets its devices; omit --gpus 0, or run the job outside", h.Kind, h.ID())
+	case h.MemoryBytes != 0 && s.MemoryBytes > h.MemoryBytes:
+		return reject(command.BadRequest, "%s %s is limited to %s of memory; request less", h.Kind, h.ID(), model.FormatMemory(h.MemoryBytes))
+	}
+	return t.checkHostSize(h.Devices[0], s)
+}
+
+// blameRequirements replaces the message of a job for which too few devices match, if the cause is that it
+// asks for a slot, for memory or for CPUs.
+func (t *txn) blameRequirements(s *model.JobSpec, a outcome) outcome {
+	if a.Code != command.NoMatchingDevice || !s.HasRequirements() {
+		return a
+	}
+	if text := t.unmetRequirement(s); text != "" {
+		a.Message = text
+	} else if s.PerHost() > 1 || s.Hosts > 1 {
+		a.Message = "among the hosts with " + wanted(s) + ", " + a.Message
+	}
+	return a
+}
+
+// unmetRequirement returns why no host meets the requirements of a job with a valid selector, or "" if one
+// does or they are not the cause.
+func (v *View) unmetRequirement(s *model.JobSpec) string {
+	if !s.HasRequirements() || s.Selector == "" {
+		return ""
+	}
+	submitted := model.WithoutProtocol(s.Selector)
+	anySize := model.JobSpec{Selector: submitted, NoGPU: s.NoGPU}
+	anySize.SelectHosts()
+	parsed, err := v.parseSelector(anySize.Selector)
+	if err != nil {
+		return ""
+	}
+	largest, suits := v.largestHost(parsed, s)
+	switch {
+	case suits, largest.host == "" && !s.NoGPU:
+		return ""
+	case largest.host != "":
+		return fmt.Sprintf("no matching host has %s; the largest is %s with %s; request less", wanted(s), largest.host, largest.describe(s))
+	case v.meta.Feature < command.LevelSlots:
+		return fmt.Sprintf("jobs without a GPU need feature level %d; upgrade all controllers", command.LevelSlots)
+	case !slices.ContainsFunc(v.Slots(), func(d *model.Device) bool { return !d.Absent }):
+		return "no host has slots for jobs without a GPU; set cpu_slots in agent.yaml of a host and restart its agent, or run the job on a device"
+	}
+	return fmt.Sprintf("no host with slots matches %q; see: rc devices --slots", short(submitted))
+}
+
+// largestHost returns the largest host with a matching device, or whether one suits the job. Hosts are
+// compared by their memory if none has enough, and else by their CPUs.
+func (v *View) largestHost(sel selector.Selector, s *model.JobSpec) (largest hostSize, suits bool) {
+	for _, d := range v.devices.scan {
+		if d.Absent || !sel.MatchStable(d.Label) {
+			continue
+		}
+		h := sizeOf(d)
+		if h.suits(s) {
+			return h, true
+		}
+		memory, most := min(h.memory, s.MemoryBytes), min(largest.memory, s.MemoryBytes)
+		if largest.host == "" || memory > most || memory == most && h.cpus > largest.cpus {
+			largest = h
+		}
+	}
+	return largest, false
+}

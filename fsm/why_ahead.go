@@ -1,0 +1,139 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/scheduler"
+)
+
+// higherInQueue is jobsAhead.higher without fair_turns. It reads at most MaxForecast jobs.
+func (v *View) higherInQueue(j *model.Job, counts func(*lineKey) bool) lineKey {
+	job, read := lineKeyOf(j), 0
+	for other := range v.Queued() {
+		k := lineKeyOf(other)
+		if read++; read > MaxForecast || !k.order.Less(job.order) {
+			break
+		}
+		if v.outranks(&k, &job) && counts(&k) {
+			return k
+		}
+	}
+	return lineKey{}
+}
+
+// priorityNote returns the end of the reason of a job behind one with a higher priority, or "" for the zero key.
+func priorityNote(higher lineKey, j *model.Job) string {
+	if higher == (lineKey{}) {
+		return ""
+	}
+	user, _ := scheduler.UserOf(higher.party)
+	return fmt.Sprintf("; %s of %s has priority %d, and this job %d", model.JobID(higher.order.Number), shown(user), higher.priority, j.Priority)
+}
+
+// usingOneOf returns a function that reports whether a job could run on one of the devices now.
+func (v *View) usingOneOf(devices []*model.Device) func(*lineKey) bool {
+	of := scheduler.DevicesOf(devices)
+	ids, selectors := map[string]bool{}, map[string]bool{} // never iterated
+	for _, d := range devices {
+		ids[d.ID] = true
+	}
+	return func(k *lineKey) bool {
+		if k.pinned {
+			for id := range strings.SplitSeq(k.target, ",") {
+				if ids[id] {
+					return true
+				}
+			}
+			return false
+		}
+		matches, known := selectors[k.target]
+		if !known {
+			parsed, err := v.parseSelector(k.target)
+			matches = err == nil && of.AnyMatch(parsed)
+			selectors[k.target] = matches
+		}
+		return matches
+	}
+}
+
+// competingOn is usingOneOf without the jobs that a group or a hard limit keeps from the devices, unlike a job.
+func (v *View) competingOn(devices []*model.Device, j *model.Job) func(*lineKey) bool {
+	var groups []*model.Group
+	byGroup := map[*model.Group][]*model.Device{} // never iterated
+	for _, d := range devices {
+		g := v.GroupOf(d.Host)
+		if byGroup[g] == nil {
+			groups = append(groups, g)
+		}
+		byGroup[g] = append(byGroup[g], d)
+	}
+	uses := make([]func(*lineKey) bool, len(groups))
+	for i, g := range groups {
+		uses[i] = v.usingOneOf(byGroup[g])
+	}
+	return func(k *lineKey) bool {
+		for i, g := range groups {
+			if uses[i](k) && v.competesOn(g, k.party, j) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+// aheadInOrder counts some of the jobs before one, without fair_turns.
+func (v *View) aheadInOrder(j *model.Job, counts func(*lineKey) bool) (ahead int) {
+	for other := range v.Queued() {
+		k := lineKeyOf(other)
+		if !k.order.Less(scheduler.OrderOf(j)) {
+			break
+		}
+		if counts(&k) {
+			ahead++
+		}
+	}
+	return ahead
+}
+
+// behindOn returns the reason of a job behind others that could use one of the devices, if there are any.
+func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool) {
+	barriers, counts := v.groups.len()+len(v.inLine) > 0, v.usingOneOf(devices)
+	if barriers {
+		counts = v.competingOn(devices, j)
+	}
+	if !v.settings.FairTurns {
+		ahead := v.depthOn(devices, scheduler.OrderOf(j)) // needs no scan
+		if barriers {
+			ahead = v.aheadInOrder(j, counts)
+		}
+		r := behind(ahead)
+		r.Message += priorityNote(v.higherInQueue(j, counts), j)
+		return r, ahead > 0
+	}
+	ahead := v.aheadInTurns(j, counts)
+	r := behind(ahead.count)
+	r.Message += priorityNote(ahead.higher, j)
+	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {
+		own, _ := v.Standing(scheduler.PartyOf(j))
+		other, _ := v.Standing(first.party)
+		user, slots := scheduler.UserOf(first.party)
+		unit := "device"
+		if slots {
+			unit = "slot"
+		}
+		cause := "has started a job since this one was submitted"
+		switch {
+		case own.Devices > other.Devices:
+			cause = "holds " + textfmt.Count(int(own.Devices-other.Devices), unit) + " more"
+		case ahead.own > 0:
+			cause = "has earlier jobs in the queue"
+		case v.settings.AgingMS == 0 || own.SinceMS <= j.QueuedUptimeMS:
+			cause = "has had a turn more recently, or has earlier jobs in the queue"
+		}
+		r.Message += fmt.Sprintf("; users take turns, and %s of %s goes first because %s %s", model.JobID(first.order.Number), shown(user), shown(j.Submitter), cause)
+	}
+	return r, ahead.count > 0
+}
