@@ -20,11 +20,12 @@
 // None of these packages imports this one.
 //
 // The packages enginehealth, retention, streams and transfer below agent/internal work in the
-// background, each with its own state and lock; agent_parts.go connects them with jobs. files_bundle.go makes the
-// directory of a job. See DESIGN.md.
+// background, each with its own state and lock; agent_parts.go connects them with jobs.
+// files_bundle.go makes the directory of a job. See DESIGN.md.
 //
 // drain_host.go implements `rcd agent drain`. Commands reach a running agent through control.go.
 // The configuration is in package agent/config; reload.go applies a changed one.
 //
 // Start with agent.go, then handler.go (orders of the leader) and run.go (the life of a job).
+// DESIGN.md lists the topics of the files.
 package agent

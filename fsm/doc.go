@@ -11,4 +11,5 @@
 // View, which readers can keep. To undo an entry, the machine restores the last View.
 //
 // Start with Machine in machine.go, then apply.go; check.go lists the laws.
+// DESIGN.md lists the topics of the files.
 package fsm

@@ -4,5 +4,6 @@
 //
 // It must never have exceptions for single files. If a rule must be broken, change the rule.
 //
-// Start with the tables in rules.go; check.go runs the rules.
+// Start with the tables in rules.go; check.go runs the rules. topics_test.go compares the files of
+// the large packages with the topics on their design pages.
 package tidy
