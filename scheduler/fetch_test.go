@@ -3,16 +3,10 @@ package scheduler
 import (
 	"slices"
 
-	"pgregory.net/rapid"
-
 	"rcd/model"
 )
 
 // This file has the rules of feature level 5 for the oracle.
-
-func drawSource(t *rapid.T) *model.Work {
-	return &model.Work{FetchFrom: rapid.SampledFrom([]string{"", "", "", "", "h0", "h1", "h2"}).Draw(t, "source")}
-}
 
 // tooOld reports whether a job needs served files, and the agent of a device cannot fetch them.
 func tooOld(j *model.Job, d *model.Device) bool {

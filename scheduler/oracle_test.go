@@ -2,13 +2,13 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"rcd/jepsen/draw"
 	"rcd/model"
 	"rcd/model/selector"
 )
@@ -528,76 +528,6 @@ func spare(j *model.Job, d *model.Device) int {
 	return len(keys)
 }
 
-var keys = []string{"a", "b", "c", "d", "m_free"}
-
-func drawDevice(t *rapid.T, id int) *model.Device {
-	host := fmt.Sprint("h", id/4)
-	d := &model.Device{ID: fmt.Sprintf("%s:%02d", host, id), Host: host, Name: fmt.Sprint(id)}
-	d.State = rapid.SampledFrom([]model.DeviceState{model.DeviceReady, model.DeviceReady, model.DeviceBusy, model.DeviceUnknown}).Draw(t, "state")
-	d.MaxRuntimeS = rapid.SampledFrom([]int64{0, 0, 0, 100, 200, 300}).Draw(t, "ceiling")
-	d.Suspect = rapid.SampledFrom([]string{"", "", "", "why"}).Draw(t, "suspect")
-	if d.Suspect != "" {
-		d.PauseEndUptimeMS = rapid.SampledFrom([]int64{0, 300_000}).Draw(t, "pause end")
-		d.FailedUsers = rapid.SampledFrom([][]string{nil, {"ann"}, {"ben"}, {"ann", "cid"}}).Draw(t, "failed users")
-	}
-	d.Drain = drawDrain(t)
-	if d.State == model.DeviceBusy {
-		d.Lease, d.FreeByMS = 1, drawEnd(t)
-		d.Permanent = d.FreeByMS == 0 && rapid.Bool().Draw(t, "permanent")
-	}
-	if d.State != model.DeviceReady {
-		d.Absent = rapid.IntRange(0, 3).Draw(t, "absent") == 0
-	}
-	for _, k := range keys {
-		if rapid.Bool().Draw(t, "declared") {
-			d.Declared = append(d.Declared, model.Label{Key: k, Value: rapid.SampledFrom([]string{"1", "2"}).Draw(t, "value")})
-		}
-		if rapid.IntRange(0, 3).Draw(t, "detected") == 0 {
-			d.Detected = append(d.Detected, model.Label{Key: k, Value: "3"})
-		}
-	}
-	if mode := rapid.SampledFrom([]string{"", "", "off", "on"}).Draw(t, "mig"); mode != "" {
-		d.Detected = append(d.Detected, model.Label{Key: "mig", Value: mode})
-	}
-	if rack := rapid.SampledFrom([]string{"", "r1", "r1", "r2"}).Draw(t, "rack"); rack != "" {
-		d.Declared = append(d.Declared, model.Label{Key: model.RackLabel, Value: rack})
-	}
-	d.Detected = append(d.Detected, model.Label{Key: model.ProtocolLabel, Value: rapid.SampledFrom([]string{"7", "7", "7", "6"}).Draw(t, "protocol")})
-	return d
-}
-
-func drawDrain(t *rapid.T) *model.Drain {
-	return rapid.SampledFrom([]*model.Drain{nil, nil, nil, nil, {}}).Draw(t, "drain")
-}
-
-func drawEnd(t *rapid.T) int64 {
-	return rapid.SampledFrom([]int64{0, 50_000, 100_000, 200_000, 400_000, 800_000}).Draw(t, "free by")
-}
-
-func drawJob(t *rapid.T, number uint64) *model.Job {
-	j := &model.Job{Number: number, QueueAtMS: int64(rapid.IntRange(0, 5).Draw(t, "at"))}
-	j.Submitter = rapid.SampledFrom([]string{"ann", "ben", "cid"}).Draw(t, "submitter")
-	switch rapid.IntRange(0, 5).Draw(t, "target") {
-	case 0:
-		id := rapid.IntRange(0, 12).Draw(t, "device")
-		j.Pinned = fmt.Sprintf("h%d:%02d", id/4, id)
-	case 1:
-		id := 4*rapid.IntRange(0, 2).Draw(t, "host") + rapid.IntRange(0, 1).Draw(t, "device")
-		j.Pinned, j.Count = fmt.Sprintf("h%d:%02d,h%[1]d:%02[3]d", id/4, id, id+2), 2
-	case 2:
-		j.Count = uint32(rapid.IntRange(1, 4).Draw(t, "count"))
-		j.Hosts = uint32(rapid.IntRange(0, 3).Draw(t, "hosts"))
-		fallthrough
-	default:
-		j.Selector = rapid.SampledFrom([]string{"a", "a>=2", "a=1", "b,c", "!d", "a in (1,3)", "c!=2", "d>=1,!a", "a,m_free>=2", "!zz", "mig=on"}).Draw(t, "selector")
-	}
-	if rapid.Bool().Draw(t, "asks") {
-		j.RuntimeRequested, j.MaxRuntimeS = true, rapid.SampledFrom([]int64{5, 50, 100, 110, 200, 250, 300, 301, 400, 3600, 3601, 1e6}).Draw(t, "runtime")
-	}
-	j.Work = drawSource(t)
-	return j
-}
-
 // TestPlacesLikeAFullPass makes random changes, several between two passes, and compares every pass
 // with that of the oracle.
 func TestPlacesLikeAFullPass(t *testing.T) {
@@ -622,12 +552,12 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 			for range rapid.IntRange(1, 6).Draw(t, "changes") {
 				switch rapid.IntRange(0, 7).Draw(t, "change") {
 				case 0:
-					d := drawDevice(t, rapid.IntRange(0, 11).Draw(t, "id"))
+					d := draw.Device(t, rapid.IntRange(0, 11).Draw(t, "id"))
 					o.put(d)
 					s.PutDevice(d)
 				case 1, 2, 3:
 					number++
-					j := drawJob(t, number)
+					j := draw.Job(t, number)
 					if o.turns {
 						o.drawPlace(t, j)
 					}
@@ -642,10 +572,10 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 						d.State = rapid.SampledFrom([]model.DeviceState{model.DeviceReady, model.DeviceReady, model.DeviceBusy, model.DeviceUnhealthy}).Draw(t, "state")
 						d.Lease, d.FreeByMS, d.Permanent = 0, 0, false
 						if d.State == model.DeviceBusy {
-							d.Lease, d.FreeByMS = 1, drawEnd(t)
+							d.Lease, d.FreeByMS = 1, draw.End(t)
 							d.Permanent = d.FreeByMS == 0 && rapid.Bool().Draw(t, "permanent")
 						}
-						d.Drain = drawDrain(t)
+						d.Drain = draw.Drain(t)
 						o.put(&d)
 						s.SetDeviceState(&d)
 					}
@@ -679,11 +609,11 @@ func TestRacksAreChosenLikeTheOracleDoes(t *testing.T) {
 		s.FillUnknown, s.Hardware, s.LastResort, s.Racks = true, true, true, true
 		for number := range uint64(6) {
 			for range 12 {
-				d := drawDevice(t, 2*rapid.IntRange(0, 15).Draw(t, "id"))
+				d := draw.Device(t, 2*rapid.IntRange(0, 15).Draw(t, "id"))
 				o.put(d)
 				s.PutDevice(d)
 			}
-			j := drawJob(t, number+1)
+			j := draw.Job(t, number+1)
 			j.Pinned, j.Selector, j.Count, j.Hosts = "", "!zz", 1, rapid.Uint32Range(2, 3).Draw(t, "hosts")
 			o.jobs = append(o.jobs, j)
 			s.Add(j)

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"rcd/jepsen/draw"
 	"rcd/model"
 )
 
@@ -282,7 +283,7 @@ func (p *preemption) pass() {
 
 func (p *preemption) submit(number uint64) {
 	t := p.t
-	j := drawJob(t, number)
+	j := draw.Job(t, number)
 	if j.Pinned == "" && rapid.Bool().Draw(t, "any device") {
 		j.Selector = "!zz"
 	}
@@ -336,7 +337,7 @@ func TestPreemptsLikeTheOracle(t *testing.T) {
 		o.drawRules(t)
 		o.configure(s)
 		for id := range 12 {
-			d := drawDevice(t, id)
+			d := draw.Device(t, id)
 			d.State, d.Lease, d.FreeByMS, d.Absent, d.Drain = model.DeviceReady, 0, 0, false, nil
 			d.Permanent = false
 			o.put(d)
@@ -356,7 +357,7 @@ func TestPreemptsLikeTheOracle(t *testing.T) {
 				case change == 6 && len(queued) > 0:
 					p.dequeue(queued[rapid.IntRange(0, len(queued)-1).Draw(t, "which")])
 				case change == 7:
-					id, drain := o.devices[rapid.IntRange(0, 11).Draw(t, "which")].ID, drawDrain(t)
+					id, drain := o.devices[rapid.IntRange(0, 11).Draw(t, "which")].ID, draw.Drain(t)
 					p.change(func(d *model.Device) bool { return d.ID == id && d.ClaimedBy == 0 }, func(d *model.Device) { d.Drain = drain })
 				}
 			}

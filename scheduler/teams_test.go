@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"rcd/jepsen/draw"
 	"rcd/model"
 )
 
@@ -381,33 +382,6 @@ func (p *preemption) charge() {
 	}
 }
 
-func drawGroups(t *rapid.T) []*model.Group {
-	groups := map[string]*model.Group{}
-	for i := range 4 {
-		name := rapid.SampledFrom([]string{"", "", "ann", "ben"}).Draw(t, "owner")
-		if name == "" {
-			continue
-		}
-		groups[name] = cmp.Or(groups[name], &model.Group{Name: name, Members: []string{name}, NoGuests: rapid.IntRange(0, 3).Draw(t, "guests") == 0})
-		groups[name].Hosts = append(groups[name].Hosts, fmt.Sprint("h", i))
-	}
-	return slices.SortedFunc(maps.Values(groups), func(a, b *model.Group) int { return cmp.Compare(a.Name, b.Name) })
-}
-
-func drawCard(t *rapid.T, id int) *model.Device {
-	d := drawDevice(t, id)
-	d.State, d.Lease, d.FreeByMS, d.Absent, d.Drain, d.Permanent = model.DeviceReady, 0, 0, false, nil, false
-	if rapid.IntRange(0, 2).Draw(t, "healthy") > 0 {
-		d.Suspect, d.PauseEndUptimeMS, d.FailedUsers = "", 0, nil
-	}
-	kind := rapid.SampledFrom([][2]string{{"A10", "23028M"}, {"4090", "24564M"}, {"H100", "81559M"}, {"H100", "81559M"}, {"T400", "4096M"}, {}}).Draw(t, "card")
-	if kind[0] != "" {
-		d.Declared = append(d.Declared, model.Label{Key: "model", Value: kind[0]}, model.Label{Key: "vram", Value: kind[1]})
-		slices.SortFunc(d.Declared, func(a, b model.Label) int { return cmp.Compare(a.Key, b.Key) })
-	}
-	return d
-}
-
 // toggleFull fills a device, or empties it.
 func (p *preemption) toggleFull(d model.Device) {
 	was := len(d.Detected)
@@ -422,7 +396,7 @@ func (p *preemption) toggleFull(d model.Device) {
 
 func (p *preemption) submitForTeam(number uint64) {
 	t := p.t
-	j := drawJob(t, number)
+	j := draw.Job(t, number)
 	if j.Pinned == "" {
 		j.Selector = rapid.SampledFrom([]string{"!zz", "!zz", "!zz", "vram>=40G", "a"}).Draw(t, "selector")
 		j.Count = rapid.SampledFrom([]uint32{1, 1, 2, 2, 3}).Draw(t, "count")
@@ -445,7 +419,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		}
 		s := New(quotas)
 		o := &oracle{quotas: quotas, used: map[string]int64{}, since: map[string]int64{}, fill: true, gpus: true, large: true, turns: true, promises: true}
-		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: drawGroups(t), holders: map[uint64]*model.Job{}}
+		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: draw.Groups(t), holders: map[uint64]*model.Job{}}
 		s.FillUnknown, s.Hardware, s.LastResort, s.Racks, s.LargeJobs, s.Further, s.Units = true, true, true, true, true, true, true
 		s.PreemptAfterMS = o.afterMS
 		s.TakeTurns(o.agingMS, Kept{})
@@ -454,7 +428,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		s.SkipFull()
 		o.configure(s)
 		for id := range 16 {
-			d := drawCard(t, id)
+			d := draw.Card(t, id)
 			o.put(d)
 			s.PutDevice(d)
 		}
