@@ -230,7 +230,7 @@ func writeEvent(out *bytes.Buffer, event wire.Event) error {
 // eventDevice returns a device as events show it.
 func eventDevice(table *fsm.View, device *model.Device) wire.DeviceView {
 	v := &view{View: table, now: time.UnixMilli(table.NowMS())}
-	shown := v.deviceView(device)
+	shown := v.deviceView(device, anyViewer)
 	if agent := table.Agent(device.Host); agent != nil && !agent.Silent {
 		// Rows do not contain every heartbeat, and controllers have received different ones. A
 		// host that is not marked as silent was in contact.

@@ -225,19 +225,24 @@ func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
 		Reasons:       wireReasons(e.Reasons),
 		ExpectedStart: v.wireStart(e.Start),
 	}
+	out.Availability = make(map[string]wire.Availability, len(e.Matching))
 	for _, id := range e.Matching {
-		switch d := v.Device(id); {
-		case d == nil:
-		case v.GroupOf(d.Host).AccessOf(job) == model.AccessNone:
+		d := v.Device(id)
+		if d == nil {
+			continue
+		}
+		summary := v.deviceSummary(d, v.GroupOf(d.Host).AccessOf(job) == model.AccessNone)
+		out.Availability[id] = summary.Availability
+		if summary.Foreign {
 			out.Foreign = append(out.Foreign, id)
-		case v.IsFull(d) && job.Pinned == "":
+		} else if summary.Full && job.Pinned == "" {
 			out.Full = append(out.Full, id)
 		}
 	}
 	for _, d := range e.Devices {
 		one := wire.ExplainedDevice{WaitDevice: wireWaitDevice(d.WaitDevice), CeilingSeconds: d.CeilingS, Tolerates: d.Tolerates}
 		if row := v.Device(d.Device); row != nil {
-			one.UsedOutside = usedOutside(row)
+			one.UsedOutside, one.ReservedFor = usedOutside(row), v.reservedFor(row)
 			if l := v.Lease(row.Lease); l != nil {
 				one.Preemptible = l.Preemptible
 			}

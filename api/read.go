@@ -314,8 +314,7 @@ func (v *view) listDevices(r *http.Request, who Identity) (any, error) {
 		if d.IsSlot() != q.Slots || !q.SelectsID(d.ID) || q.Use != "" && d.Lease != 0 {
 			continue
 		}
-		if one := v.deviceView(d); q.Selects(&one) {
-			one.Foreign = v.isForeign(d.Host, who)
+		if one := v.deviceView(d, who); q.Selects(&one) {
 			out = append(out, one)
 		}
 		if len(out) == q.Limit {
@@ -452,8 +451,7 @@ func (v *view) describe(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	about := v.deviceView(device)
-	about.Foreign = v.isForeign(device.Host, who)
+	about := v.deviceView(device, who)
 	jobs := v.Jobs(fsm.JobFilter{Limit: recentJobs + 1, Device: id})
 	out := wire.Describe{
 		DeviceView:      about,

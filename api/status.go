@@ -423,47 +423,25 @@ func firstNamed(names []string) string {
 
 // CountDevices counts the devices by what a job can expect of them.
 func CountDevices(table *fsm.View) (n wire.DeviceCounts) {
-	return (&view{View: table}).deviceCounts(Identity{Role: model.RoleViewer})
+	return (&view{View: table}).deviceCounts(anyViewer)
 }
 
 func (v *view) deviceCounts(who Identity) (n wire.DeviceCounts) {
 	for _, d := range v.Devices() {
-		n.Total++
-		switch {
-		case outOfService(d):
-			n.OutOfService++
-		case d.Lease != 0:
-			n.Busy++
-			l := v.Lease(d.Lease)
-			if j := v.holderOf(l); j != nil && j.Idle != nil {
-				n.Idle++
-			}
-			if l.Preemptible {
-				n.Preemptible++
-			}
-		case d.Drain != nil:
-			n.Drained++
-		case d.ClaimedBy != 0 || d.HandOverAtMS != 0:
-			n.Claimed++
-		case usedOutside(d) != "":
-			n.UsedOutside++
-			if v.IsFull(d) {
-				n.Full++
-			}
-		default:
-			n.Free++
-			if v.isForeign(d.Host, who) {
-				n.Foreign++
-			} else if v.reservedFor(d) != "" {
-				n.Reserved++
-			}
+		a := v.deviceSummary(d, v.isForeign(d.Host, who)).Availability
+		n.Add(a)
+		if a != wire.DeviceBusy {
+			continue
+		}
+		l := v.Lease(d.Lease)
+		if j := v.holderOf(l); j != nil && j.Idle != nil {
+			n.Idle++
+		}
+		if l.Preemptible {
+			n.Preemptible++
 		}
 	}
 	return n
-}
-
-func outOfService(d *model.Device) bool {
-	return d.State == model.DeviceUnhealthy || d.State == model.DeviceUnknown
 }
 
 // countDevices counts the devices, and finds when the next one becomes free.
@@ -473,10 +451,12 @@ func (v *view) countDevices(out *wire.Status, who Identity) {
 	var next *model.Device
 	var nextMS int64
 	for _, d := range v.Devices() {
-		if outOfService(d) || d.Lease == 0 || d.Drain != nil || d.ClaimedBy != 0 {
+		if d.State != model.DeviceBusy {
 			continue
 		}
-		if v.IsFull(d) || v.isForeign(d.Host, who) || v.reservedFor(d) != "" {
+		after := v.deviceSummary(d, v.isForeign(d.Host, who))
+		after.Device.State, after.UsedOutside, after.Availability = model.DeviceReady.String(), "", ""
+		if wire.AvailabilityOf(&after) != wire.DeviceFree {
 			continue
 		}
 		if freeMS := v.ExpectedFreeMS(d, uptime); freeMS != 0 && (next == nil || freeMS < nextMS) {

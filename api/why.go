@@ -22,7 +22,7 @@ const (
 )
 
 // why lists the changes that led to the present state of a job or a device.
-func (s *server) why(w http.ResponseWriter, r *http.Request, _ Identity) error {
+func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error {
 	q := queryOf(r)
 	n := int(q.int("n", 1, maxSteps, defaultSteps))
 	if q.err != nil {
@@ -38,7 +38,7 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, _ Identity) error {
 		if err != nil {
 			return err
 		}
-		out.State = v.deviceSentence(device)
+		out.State = v.deviceSentence(device, who)
 		if err := s.addSteps(r.Context(), v, &out, LogFilter{Device: device.ID}, n); err != nil {
 			return err
 		}
@@ -129,28 +129,37 @@ func (v *view) firstFailureText(job *model.Job) string {
 }
 
 // deviceSentence describes the present state of a device.
-func (v *view) deviceSentence(device *model.Device) string {
-	d := v.deviceView(device)
-	text := device.ID + " is " + d.Device.State
+func (v *view) deviceSentence(device *model.Device, who Identity) string {
+	d := v.deviceView(device, who)
+	text := device.ID + " is " + d.Availability.Text()
 	switch {
-	case d.QuarantineReason != "":
-		text = device.ID + " is out of service: " + d.QuarantineReason
+	case d.Availability == wire.DeviceQuarantined:
+		text += ": " + d.QuarantineReason
 		if d.ReturnsByItself {
 			text += returnNote(1)
 		}
 	case d.NotDeclared:
-		text += ", because its host no longer declares it"
-	case d.Device.State == model.DeviceUnknown.String():
-		text += ", because there is no contact with its host"
+		text += "; its host no longer declares it"
+	case d.Availability == wire.DeviceNoContact:
+		text += ", because its host does not respond"
+	case d.Availability == wire.DeviceDrained:
+		text += ", so it gets no jobs"
 	case d.Drain != nil:
-		text += ", and gets no jobs, because its host is being drained"
-	case d.Suspect != "":
-		text += ", and is used only if no other device is free: " + d.Suspect
+		text += ", and gets no further jobs, because its host is being drained"
+	case d.Availability == wire.DeviceFull:
+		text += ", so only a job that names it gets it"
+	case d.Availability == wire.DeviceUsedOutside:
+		text += " by " + d.UsedOutside
+	case d.Availability == wire.DeviceReserved:
+		text += " for " + d.ReservedFor + ", which needs several devices"
 	}
-	if d.UsedOutside != "" {
+	if d.Suspect != "" && device.InPool() {
+		text += "; it is used only if no other device is free: " + d.Suspect
+	}
+	if d.UsedOutside != "" && d.Availability != wire.DeviceUsedOutside {
 		text += "; it is used outside rc by " + d.UsedOutside
 	}
-	if d.Full {
+	if d.Full && d.Availability != wire.DeviceFull {
 		text += ", and is full, so only a job that names it gets it"
 	}
 	if d.Group != "" {
@@ -164,6 +173,9 @@ func (v *view) deviceSentence(device *model.Device) string {
 	}
 	if d.ClaimedFor != "" {
 		text += "; it is kept for " + d.ClaimedFor
+	}
+	if d.ReservedFor != "" && d.Availability != wire.DeviceReserved {
+		text += "; it is reserved for " + d.ReservedFor
 	}
 	if a := v.Agent(device.Host); d.QuarantineReason != "" && a != nil && a.ManualClear && !a.Silent {
 		text += "; its host is in contact and requires a manual return"

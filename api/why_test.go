@@ -100,7 +100,7 @@ func TestWhyADeviceHasItsState(t *testing.T) {
 		}
 		c.request("f4", "root", &command.HostDrain{Host: "box", Reason: "new fans"})
 		why, text = n.reasons("box:gpu1")
-		if !strings.HasSuffix(text, "host box is being drained: new fans (requested by root)\n") || !strings.Contains(why.State, "is being drained") {
+		if !strings.HasSuffix(text, "host box is being drained: new fans (requested by root)\n") || !strings.HasPrefix(why.State, "box:gpu1 is drained") {
 			t.Errorf("%+v, steps\n%s", why, text)
 		}
 	})

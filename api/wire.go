@@ -221,35 +221,42 @@ func wireLabels(d *model.Device) []wire.Label {
 	return labels
 }
 
-// deviceView returns the public form of a device.
-func (v *view) deviceView(d *model.Device) wire.DeviceView {
-	contact := v.lastContactOf(d.Host)
+// deviceSummary returns the availability of a device and the fields that it follows from. These are cheap, even
+// for all devices. foreign: the host does not admit the caller.
+func (v *view) deviceSummary(d *model.Device, foreign bool) wire.DeviceView {
 	out := wire.DeviceView{
-		Device: wire.Device{
-			ID:              d.ID,
-			Host:            d.Host,
-			Name:            d.Name,
-			WorkerID:        workerID(d.Host),
-			State:           d.State.String(),
-			LastHeartbeatAt: contact.UTC().Truncate(time.Second),
-			Labels:          wireLabels(d),
-		},
-		HeartbeatAgeSeconds: v.seconds(contact),
-		NotDeclared:         d.Absent,
-		Suspect:             d.Suspect,
-		AwaitsRanks:         d.HandOverAtMS != 0,
-		Drain:               v.drainOf(d.Host, d.Drain),
+		Device:      wire.Device{ID: d.ID, Host: d.Host, Name: d.Name, State: d.State.String()},
+		NotDeclared: d.Absent,
+		Drain:       wireDrain(d.Drain),
+		ReservedFor: v.reservedFor(d),
+		AwaitsRanks: d.HandOverAtMS != 0,
+		UsedOutside: usedOutside(d),
+		Full:        v.IsFull(d),
+		Foreign:     foreign,
 	}
-	out.ReservedFor = v.reservedFor(d)
 	if d.ClaimedBy != 0 {
 		out.ClaimedFor = model.JobID(d.ClaimedBy)
 	}
+	out.Availability = wire.AvailabilityOf(&out)
+	return out
+}
+
+// anyViewer is a caller for whom no host is foreign.
+var anyViewer = Identity{Role: model.RoleViewer}
+
+// deviceView returns the public form of a device for a caller.
+func (v *view) deviceView(d *model.Device, who Identity) wire.DeviceView {
+	contact := v.lastContactOf(d.Host)
+	out := v.deviceSummary(d, v.isForeign(d.Host, who))
+	out.Device.WorkerID, out.Device.Labels = workerID(d.Host), wireLabels(d)
+	out.Device.LastHeartbeatAt, out.HeartbeatAgeSeconds = contact.UTC().Truncate(time.Second), v.seconds(contact)
+	out.Suspect, out.Group = d.Suspect, v.groupName(d.Host)
+	out.Drain = v.drainOf(d.Host, d.Drain)
 	if d.State == model.DeviceUnhealthy {
 		out.QuarantineCategory = d.Reason.String()
 		out.QuarantineReason = cmp.Or(d.Detail, out.QuarantineCategory)
 		out.ReturnsByItself = v.returnsByItself(d)
 	}
-	out.UsedOutside, out.Full, out.Group = usedOutside(d), v.IsFull(d), v.groupName(d.Host)
 	if labels := out.Device.Labels; len(labels) > 0 {
 		oldest := slices.MinFunc(labels, func(a, b wire.Label) int { return a.UpdatedAt.Compare(b.UpdatedAt) })
 		age := v.seconds(oldest.UpdatedAt)
@@ -309,7 +316,7 @@ func wireDrain(d *model.Drain) *wire.Drain {
 func (v *view) deviceViews(devices []*model.Device) []wire.DeviceView {
 	out := []wire.DeviceView{}
 	for _, d := range devices {
-		out = append(out, v.deviceView(d))
+		out = append(out, v.deviceView(d, anyViewer))
 	}
 	return out
 }

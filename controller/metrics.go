@@ -34,6 +34,7 @@ var (
 // The metrics of the cluster. Only the leader has them, so that sums are correct and no value is old.
 var (
 	metricDevices     = metrics.Gauge("rc_devices", "Devices by what a new job can expect of them.", "state")
+	metricAvailable   = metrics.Gauge("rc_devices_by_availability", "Devices by what a person can expect of them, as rc devices shows it.", "availability")
 	metricPreemptible = metrics.Gauge("rc_devices_preemptible", "Busy devices whose job is preemptible.")
 	metricFull        = metrics.Gauge("rc_devices_full", "Devices that are used outside rc and full, so that jobs wait instead of getting them.")
 	metricJobs        = metrics.Gauge("rc_jobs", "Jobs that have not ended.", "state")
@@ -147,6 +148,11 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricFull, float64(devices.Full))
 	emit(metricDevices, float64(devices.Drained), "drained")
 	emit(metricDevices, float64(devices.OutOfService), "out_of_service")
+	for _, a := range wire.Availabilities() {
+		if a != wire.DeviceForeign { // it depends on the caller
+			emit(metricAvailable, float64(devices.Of(a)), string(a))
+		}
+	}
 	emit(metricJobs, float64(counts.Queued), "queued")
 	emit(metricJobs, float64(counts.Active), "active")
 	emit(metricLeases, float64(counts.Leases))

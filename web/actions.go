@@ -20,7 +20,7 @@ func (v *visit) newHold() (any, error) {
 	p := newHoldPage{Device: v.r.URL.Query().Get("device"), Request: client.NewRequestID()}
 	devices, err := v.Devices(v.ctx)
 	for _, d := range devices {
-		if isFree(&d) && !d.Foreign || d.Device.ID == p.Device {
+		if canTake(&d) || d.Device.ID == p.Device {
 			p.Free = append(p.Free, d.Device.ID)
 		}
 	}

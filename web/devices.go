@@ -33,7 +33,7 @@ type devicesPage struct {
 	Racks       []rackGroup
 	HasRacks    bool
 	Free, Total int
-	Foreign     int // those of Free on the hosts of other groups
+	Foreign     int // those that would be free, but are for other groups
 	Text        string
 	OnlyFree    bool
 	MayHold     bool
@@ -61,14 +61,14 @@ func (v *visit) devices() (any, error) {
 		h.Devices = nil
 		for _, d := range all {
 			p.Total++
-			free := isFree(&d) && d.UsedOutside == ""
-			if free {
+			a := wire.AvailabilityOf(&d)
+			if a == wire.DeviceFree {
 				p.Free++
 			}
-			if free && d.Foreign {
+			if a == wire.DeviceForeign {
 				p.Foreign++
 			}
-			if (free && !d.Foreign || !p.OnlyFree) && matches(&d, p.Text) {
+			if (a == wire.DeviceFree || !p.OnlyFree) && matches(&d, p.Text) {
 				h.Devices = append(h.Devices, d)
 			}
 		}
@@ -85,13 +85,10 @@ func (v *visit) devices() (any, error) {
 	return p, nil
 }
 
-func isFree(d *wire.DeviceView) bool {
-	return d.Device.State == "ready" && d.Drain == nil && !d.NotDeclared && !isPromised(d) && !d.Full
-}
-
-// isPromised reports whether a device is kept or reserved for a queued job.
-func isPromised(d *wire.DeviceView) bool {
-	return d.ClaimedFor != "" || d.AwaitsRanks || d.ReservedFor != ""
+// canTake reports whether the dashboard offers a hold on a device.
+func canTake(d *wire.DeviceView) bool {
+	a := wire.AvailabilityOf(d)
+	return a == wire.DeviceFree || a == wire.DeviceUsedOutside && !d.Foreign && d.ReservedFor == ""
 }
 
 func matches(d *wire.DeviceView, text string) bool {
@@ -163,7 +160,7 @@ func (v *visit) device() (any, error) {
 			}
 		}
 	}
-	p.Free, p.Device.Labels = isFree(&p.DeviceView) && !p.Foreign, p.Labels
+	p.Free, p.Device.Labels = canTake(&p.DeviceView), p.Labels
 	for i := range p.RecentJobs {
 		p.Jobs = addRow(p.Jobs, jobRow{Job: &p.RecentJobs[i], AtLeast: true}, client.JobsOptions{})
 	}

@@ -78,14 +78,14 @@ func TestDevicesShowModelMemoryUseAndEnd(t *testing.T) {
 	end := "ann j-1 for 2 h, ends by " + at(3*time.Hour).Format("15:04 MST") + " pretrain torchrun"
 	host := []string{
 		"12 × NVIDIA H100, 79.6 GiB", end + " gpu0 97 % busy 60.0 GiB of 80.0 GiB gpu1 79.6 GiB gpu2",
-		"bo j-3 for 1 h, no time limit idle for 1 h hold profiling the loader gpu8 0 % busy", "out of the pool XID 79 gpu9 free gpu10 gpu11",
+		"bo j-3 for 1 h, no time limit idle for 1 h hold profiling the loader gpu8 0 % busy", "out of service XID 79 gpu9 free gpu10 gpu11",
 	}
 	b := open(t, &fakeAPI{bodies: busyNode()}, false)
 	b.reads(map[string][]string{
 		"/devices": host, "/hosts/node": host,
 		"/devices/node:gpu0":   {"busy " + end, "Model NVIDIA H100 Memory 60.0 GiB of 80.0 GiB Use 97 % busy"},
-		"/devices/node:gpu8":   {"node:gpu8 held", "Use 0 % busy"},
-		"/devices/node:gpu9":   {"node:gpu9 out of the pool", "Memory 79.6 GiB", "fan for 2 h"},
+		"/devices/node:gpu8":   {"node:gpu8 busy", "Use 0 % busy"},
+		"/devices/node:gpu9":   {"node:gpu9 out of service", "Memory 79.6 GiB", "fan for 2 h"},
 		"/devices?q=PROFILING": {"gpu8", "!gpu0"},
 	})
 	if n := strings.Count(b.wordsOf("/devices"), "j-1"); n != 1 {

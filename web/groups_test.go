@@ -26,8 +26,8 @@ func TestPagesShowGroupsAndOfferNoForeignOrFullGPU(t *testing.T) {
 	}
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	for path, c := range map[string]struct{ wanted, unwanted []string }{
-		"/":                  {[]string{"1 full", "other groups"}, []string{"/holds/new"}},
-		"/devices":           {[]string{"1 of 2 devices free (1 on", ">full<", process, ">group vision<", "members of group vision"}, nil},
+		"/":                  {[]string{"1 full", "1 for another group"}, []string{"/holds/new"}},
+		"/devices":           {[]string{"0 of 2 devices free, 1 for another group", ">full<", process, ">group vision<", "members of group vision"}, nil},
 		"/devices?free=1":    {nil, []string{"/hosts/box"}},
 		"/devices/box0:gpu0": {[]string{">full<", process}, []string{"/holds/new"}},
 		"/devices/box1:gpu0": {[]string{"vision"}, []string{"/holds/new"}},

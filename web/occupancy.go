@@ -20,67 +20,10 @@ const (
 	sampleTimeout  = time.Second // for all of them
 )
 
-// deviceState is what a person can expect of a device.
-type deviceState string
-
-const (
-	deviceFree       deviceState = "free"
-	deviceBusy       deviceState = "busy"
-	deviceClaimed    deviceState = "claimed"
-	deviceReserved   deviceState = "reserved"
-	deviceHeld       deviceState = "held"
-	deviceOut        deviceState = "out of the pool"
-	deviceUndeclared deviceState = "not declared by its host"
-	deviceSilent     deviceState = "no contact"
-	deviceDrained    deviceState = "drained"
-	deviceOutside    deviceState = "used outside rc"
-	deviceFull       deviceState = "full"
-)
-
-func stateOfDevice(d *wire.DeviceView) deviceState {
-	switch {
-	case d.QuarantineReason != "":
-		return deviceOut
-	case d.NotDeclared:
-		return deviceUndeclared
-	case d.Device.State == "unknown":
-		return deviceSilent
-	case d.JobID != "" && d.Kind == "hold":
-		return deviceHeld
-	case d.JobID != "" || d.Device.State != "ready":
-		return deviceBusy
-	case d.Drain != nil:
-		return deviceDrained
-	case d.ClaimedFor != "" || d.AwaitsRanks:
-		return deviceClaimed
-	case d.Full:
-		return deviceFull
-	case d.UsedOutside != "":
-		return deviceOutside
-	case d.ReservedFor != "":
-		return deviceReserved
-	}
-	return deviceFree
-}
-
-// Class returns the class that has the colours of the state.
-func (s deviceState) Class() string {
-	switch s {
-	case deviceFree:
-		return "good"
-	case deviceBusy:
-		return "job"
-	case deviceHeld:
-		return "hold"
-	case deviceOut:
-		return "bad"
-	}
-	return "warn"
-}
-
 // occupancy is what neighbouring devices of a host have in common, so that a job with eight GPUs is shown once.
 type occupancy struct {
-	State       deviceState
+	State       wire.Availability
+	Held        bool   // its job is a hold
 	Cause       string // of the state, unless that is a job
 	Process     string // that uses the device outside rc
 	JobID       string
@@ -89,22 +32,39 @@ type occupancy struct {
 }
 
 func occupancyOf(d *wire.DeviceView) occupancy {
-	o := occupancy{State: stateOfDevice(d), JobID: d.JobID, ReservedFor: d.ReservedFor, ClaimedFor: d.ClaimedFor}
+	o := occupancy{State: wire.AvailabilityOf(d), Held: d.Kind == "hold", JobID: d.JobID, ReservedFor: d.ReservedFor, ClaimedFor: d.ClaimedFor}
 	switch {
-	case o.State == deviceOut && d.ReturnsByItself:
+	case o.State == wire.DeviceQuarantined && d.ReturnsByItself:
 		o.Cause = d.QuarantineReason + " (returns by itself)"
-	case o.State == deviceOut:
+	case o.State == wire.DeviceQuarantined:
 		o.Cause = d.QuarantineReason
-	case o.State == deviceOutside:
+	case d.NotDeclared:
+		o.Cause = "its host no longer declares it"
+	case o.State == wire.DeviceUsedOutside:
 		o.Process = d.UsedOutside
-	case o.State == deviceFull:
+	case o.State == wire.DeviceFull:
 		o.Cause = "used outside rc by " + d.UsedOutside
-	case o.State == deviceFree && d.Foreign:
-		o.Cause = "for members of group " + d.Group
-	case o.State == deviceFree && d.Suspect != "":
+	case o.State == wire.DeviceForeign:
+		o.Cause = "only for members of group " + d.Group
+	case o.State == wire.DeviceFree && d.Suspect != "":
 		o.Cause = "used only if no other device is free: " + d.Suspect
 	}
 	return o
+}
+
+// Class returns the class that has the colours of the state.
+func (o occupancy) Class() string {
+	switch {
+	case o.State == wire.DeviceFree:
+		return "good"
+	case o.State == wire.DeviceBusy && o.Held:
+		return "hold"
+	case o.State == wire.DeviceBusy:
+		return "job"
+	case o.State == wire.DeviceQuarantined:
+		return "bad"
+	}
+	return "warn"
 }
 
 // deviceGroup is neighbouring devices with the same occupancy.

@@ -36,7 +36,7 @@ type overviewPage struct {
 	Events    []happening
 	Longest   *time.Time // when the ordinary job that waits longest was queued
 	MayHold   bool
-	Reserved  int // devices without a job that are reserved; Status does not count them as free
+	Free      int // devices
 
 	Services     []wire.Service // the first ones that are not stopped
 	MoreServices int
@@ -81,11 +81,12 @@ func (v *visit) overview() (any, error) {
 		},
 	)
 	if err == nil {
-		err = v.omitReserved(&p)
+		err = v.countReserved(&p)
 	}
 	if err != nil {
 		return nil, err
 	}
+	p.Free = p.Status.Devices.Of(wire.DeviceFree)
 	p.Today, p.Spare = today.Total, max(p.Status.Controllers.Reachable-p.Status.Controllers.Needed, 0)
 	next := slices.Clone(p.Queue.Jobs)
 	for _, a := range p.Queue.Arrays {
@@ -126,23 +127,18 @@ func limitFuture(t *wire.Timeline) {
 	}
 }
 
-// omitReserved removes the reserved devices from the free ones of the summary, and counts them.
-func (v *visit) omitReserved(p *overviewPage) error {
+// countReserved counts the reserved devices, which older controllers count only as free.
+func (v *visit) countReserved(p *overviewPage) error {
 	counts := &p.Status.Devices
-	if counts.Free == 0 || p.Queue.Total == 0 {
+	if counts.Reserved > 0 || counts.Free == 0 || p.Queue.Total == 0 {
 		return nil
 	}
 	free, _, err := v.SelectDevices(v.ctx, wire.DeviceQuery{Use: wire.UseFree}, client.Since{})
-	counts.Free, counts.Foreign = 0, 0
+	var listed wire.DeviceCounts
 	for _, d := range free {
-		if d.ReservedFor != "" {
-			p.Reserved++
-			continue
-		}
-		if counts.Free++; d.Foreign {
-			counts.Foreign++
-		}
+		listed.Add(wire.AvailabilityOf(&d))
 	}
+	counts.Free, counts.Foreign, counts.Reserved = listed.Free, listed.Foreign, listed.Reserved
 	return err
 }
 

@@ -47,7 +47,7 @@ func TestPagesShowVictimsClaimsAndBackgroundHours(t *testing.T) {
 	bob := wire.UsageRow{Name: "bob", DeviceSeconds: 5 * 3600, BackgroundSeconds: 3 * 3600, Jobs: 2, BackgroundJobs: 2, Preemptions: 4}
 	bodies["/v1/usage"] = wire.Usage{By: "user", From: now, Total: bob, Rows: []wire.UsageRow{bob}}
 	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
-		"/":         {"1 in use (1 preemptible), 1 claimed", "!longest wait"},
+		"/":         {"1 busy (1 preemptible), 1 claimed", "!longest wait"},
 		"/jobs":     {"being preempted for j-2", "preempted 2 times, requeued 3 times"},
 		"/jobs/j-1": {"being preempted for j-2", "preempted 2 times", "Stop", "!Extend"},
 		"/devices":  {"0 of 2 devices free", "being preempted for j-2", "claimed, kept for j-2"},

@@ -193,7 +193,7 @@ func TestEveryPageShowsItsDataAndEscapesIt(t *testing.T) {
 		"/jobs/j-1":          {"python train.py", "HOME", "Stop j-1", "ann submitted j-1", "Ends by", `id="gpus" hidden`},
 		"/jobs/j-2":          {"Why it waits", "Starts by", "The job has not started."},
 		"/devices":           {"box1", "XID 79"},
-		"/devices/box0:gpu0": {"vram", "Out of the pool: XID 79", "Return to the pool"},
+		"/devices/box0:gpu0": {"vram", "Out of service: XID 79", "Return to the pool"},
 		"/hosts/box0":        {"Drain box0"},
 		"/users/ann":         {"2.0", "Median wait", "1 of 4"},
 		"/usage":             {"device hours since", "Device hours of each day"},

@@ -260,6 +260,8 @@ type DeviceView struct {
 	Group string `json:"group,omitempty"` // that owns its host
 	// Foreign: the caller can submit jobs, but is no member of Group. GET /v1/state does not set it.
 	Foreign bool `json:"foreign,omitempty"`
+	// Availability sums up the other fields. Older controllers omit it, so read it with AvailabilityOf.
+	Availability Availability `json:"availability,omitempty"`
 }
 
 // Drain describes the drain of a host. No new jobs are placed on the host.

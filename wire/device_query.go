@@ -35,6 +35,5 @@ func (q *DeviceQuery) Selects(d *DeviceView) bool {
 	if q.Use == "" {
 		return q.SelectsID(d.Device.ID)
 	}
-	unleased := d.Device.State == model.DeviceReady.String() && d.JobID == "" && d.Drain == nil && d.ClaimedFor == "" && !d.AwaitsRanks
-	return unleased && (d.UsedOutside != "") == (q.Use == UseOutside) && q.SelectsID(d.Device.ID)
+	return AvailabilityOf(d).use() == q.Use && q.SelectsID(d.Device.ID)
 }

@@ -16,6 +16,9 @@ type Explain struct {
 	// them, or because their hosts belong to another group. They are not in Free.
 	Full    []string `json:"full,omitempty"`
 	Foreign []string `json:"foreign,omitempty"`
+	// Availability has each matching device by its ID. A device is foreign if this job cannot get its host.
+	// Unlike Free, it tells reserved devices from free ones. Older controllers omit it.
+	Availability map[string]Availability `json:"availability,omitempty"`
 	// Devices lists the matching devices in the order in which they become available; MoreDevices
 	// counts the others.
 	Devices       []ExplainedDevice `json:"devices"`
@@ -35,6 +38,8 @@ type ExplainedDevice struct {
 	Preemptible bool `json:"preemptible,omitempty"`
 	// ClaimedFor is the queued job that gets the device next.
 	ClaimedFor string `json:"claimed_for,omitempty"`
+	// ReservedFor is the queued job that needs several devices and for which this one is reserved.
+	ReservedFor string `json:"reserved_for,omitempty"`
 	// UsedOutside is the process that uses the GPU without a lease.
 	UsedOutside string `json:"used_outside,omitempty"`
 }

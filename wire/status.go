@@ -125,6 +125,9 @@ type DeviceCounts struct {
 	Foreign int `json:"foreign,omitempty"`
 	// Reserved are those of Free, and not of Foreign, that are reserved for a waiting job.
 	Reserved int `json:"reserved,omitempty"`
+	// NoContact and Undeclared are those of OutOfService with these values of Availability.
+	NoContact  int `json:"no_contact,omitempty"`
+	Undeclared int `json:"undeclared,omitempty"`
 }
 
 // NextFree is the busy device that becomes free first, unless it is reserved, or foreign to the caller.

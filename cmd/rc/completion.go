@@ -247,7 +247,7 @@ func (a *app) values(node *kong.Node, v *kong.Value, current string) (list []can
 		// Twice as many, because those that need quotes or are in the line are left out.
 		devices, _, _ := c.SelectDevices(a.ctx, wire.DeviceQuery{Prefix: current, Limit: 2 * maxCandidates}, client.Since{})
 		for _, d := range devices {
-			list = append(list, candidate{d.Device.ID, human.WithNote(d.Device.State, d.Holder)})
+			list = append(list, candidate{d.Device.ID, human.WithNote(wire.AvailabilityOf(&d).Text(), d.Holder)})
 		}
 		if node.Name == "describe" || node.Name == "why" {
 			list = slices.Concat(list, a.arrayCandidates(c, node.Name), a.jobCandidates(c, node.Name), a.serviceCandidates(c, node))

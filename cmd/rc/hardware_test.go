@@ -108,7 +108,8 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 	hosts := []wire.Host{{Name: "workstation-of-ann", State: wire.HostReady, LastContactAt: time.Now(), UsedOutside: []wire.OutsideUse{{DeviceID: d.Device.ID, Process: outsider}}}}
 	explained := &wire.Explain{
 		Matching: []string{d.Device.ID}, Free: []string{d.Device.ID}, Tolerating: []string{},
-		Devices: []wire.ExplainedDevice{{WaitDevice: wire.WaitDevice{DeviceID: d.Device.ID, State: "ready"}, Tolerates: true, UsedOutside: outsider}},
+		Availability: map[string]wire.Availability{d.Device.ID: wire.DeviceUsedOutside},
+		Devices:      []wire.ExplainedDevice{{WaitDevice: wire.WaitDevice{DeviceID: d.Device.ID, State: "ready"}, Tolerates: true, UsedOutside: outsider}},
 	}
 	for _, show := range []func(io.Writer) error{
 		func(w io.Writer) error { return describe.DeviceListing.Table(w, []wire.DeviceView{d}, false) },
@@ -139,14 +140,15 @@ func TestAFullGPUIsShownWithItsProcessAndItsGroup(t *testing.T) {
 		wantTexts(t, shownAs(t, false, show), []string{"full", outsider, d.Group}, "no other device is free")
 	}
 	e := &wire.Explain{Matching: []string{"box:gpu0", "far:gpu0"}, Full: []string{"box:gpu0"}, Foreign: []string{"far:gpu0"}}
-	wantTexts(t, shownAs(t, false, func(w io.Writer) error { return describe.PrintExplanation(w, e) }), []string{"0/2; 1 full; 1 on hosts of other groups"})
+	e.Availability = map[string]wire.Availability{"box:gpu0": wire.DeviceFull, "far:gpu0": wire.DeviceForeign}
+	wantTexts(t, shownAs(t, false, func(w io.Writer) error { return describe.PrintExplanation(w, e) }), []string{"0/2, 1 for another group, 1 full"})
 	status := &wire.Status{Devices: wire.DeviceCounts{Total: 5, Free: 2, Foreign: 2, UsedOutside: 3, Full: 1}, NextFree: &wire.NextFree{DeviceID: "far:gpu0"}}
-	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"2 of 5 free (2 on hosts of other groups), 1 full, 2 used outside rc", "far:gpu0"})
+	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"0 of 5 free, 2 for another group, 1 full, 2 used outside rc", "far:gpu0"})
 	status.Devices.Foreign, status.Devices.Reserved = 1, 1
-	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"2 of 5 free (1 reserved, 1 on hosts of other groups)", "far:gpu0"})
+	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"0 of 5 free, 1 reserved, 1 for another group", "far:gpu0"})
 	wantTexts(t, shownAs(t, false, func(w io.Writer) error {
-		return (&mcp.Tools{Now: time.Now}).PrintStatus(w, status, &mcp.Overview{Free: []wire.DeviceView{{ReservedFor: "j-7"}}})
-	}), []string{"reserved for j-7"})
+		return (&mcp.Tools{Now: time.Now}).PrintStatus(w, status, &mcp.Overview{Free: []wire.DeviceView{{Device: d.Device, ReservedFor: "j-7"}}})
+	}), []string{"reserved: box:gpu0 (for j-7)"}, "free:")
 }
 
 func TestADeviceThatReturnsByItselfNeedsNoClear(t *testing.T) {

@@ -60,21 +60,8 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	} else if e == nil {
 		return nil
 	}
-	states := map[string]string{}
-	for _, id := range e.Free {
-		states[id] = "free"
-	}
-	for _, id := range describe.FreeButUsedOutside(e) {
-		states[id] = "used outside rc"
-	}
-	for _, id := range e.Full {
-		states[id] = "full"
-	}
-	for _, id := range e.Foreign {
-		states[id] = "of another group"
-	}
 	fmt.Fprintf(r.app.stdout, "selector: %s\nmatching (%d):\n", human.FirstOf(e.Selector, "any slot"), len(e.Matching))
-	state := func(i int) string { return human.FirstOf(states[e.Matching[i]], "busy") }
+	state := func(i int) string { return e.Availability[e.Matching[i]].Text() }
 	if term.OnTerminal(r.app.stdout) {
 		rows := describe.ByText(e.Matching, state)
 		for i := range rows {

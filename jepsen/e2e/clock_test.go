@@ -75,7 +75,7 @@ func TestHostWithAClockOf1970JoinsAndRunsJobs(t *testing.T) {
 		cmd := exec.Command(bin.RC, "devices")
 		cmd.Env = j.host("c1")
 		out, _ := cmd.Output()
-		return strings.Contains(string(out), "ready")
+		return strings.Contains(string(out), "free")
 	})
 	j.types("c1", "rc run -d box:gpu0 --max-runtime 1h -- echo hello")
 	if !strings.HasSuffix(j.text.String(), "\nhello\n\n") {

@@ -164,7 +164,7 @@ func TestAutomationGuideFormsCluster(t *testing.T) {
 	}
 	polling.True(t, "two devices of the guide", func() bool {
 		out, err := rc("devices")
-		return err == nil && bytes.Count(out, []byte("ready")) == 2
+		return err == nil && bytes.Count(out, []byte("free")) == 2
 	})
 	if out, err := rc("run", "--select", "vram>=40G", "--", "true"); err != nil {
 		t.Errorf("rc run: %v\n%s", err, out)

@@ -61,7 +61,7 @@ func TestDrainedHostFinishesJobAcrossUpgrade(t *testing.T) {
 	if !strings.Contains(text, "timed out; remaining jobs: j-1") {
 		t.Errorf("it does not name the job:\n%s", text)
 	}
-	if out := c.MustRC("devices", "-o", "wide"); strings.Count(out, "(drained: new fans)") != 2 {
+	if out := c.MustRC("devices", "-o", "wide"); !strings.Contains(out, "busy (drained: new fans)") || !strings.Contains(out, "drained (new fans)") {
 		t.Errorf("the devices are\n%s", out)
 	}
 

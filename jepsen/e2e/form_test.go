@@ -146,7 +146,7 @@ func TestAgentWithWrongTokenIsRejected(t *testing.T) {
 		return nil
 	})
 	c.Eventually("an unknown device", func() error {
-		if out := c.MustRC("devices"); !strings.Contains(out, "unknown") {
+		if out := c.MustRC("devices"); !strings.Contains(out, "without contact") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil

@@ -158,7 +158,7 @@ func TestHostsAndPeopleJoinWithCodes(t *testing.T) {
 		cmd := exec.Command(bin.RC, "devices")
 		cmd.Env = j.host("laptop")
 		out, _ := cmd.Output()
-		return strings.Contains(string(out), "ready")
+		return strings.Contains(string(out), "free")
 	})
 	j.types("laptop", "rc devices")
 	j.types("laptop", "rc run -d box:gpu0 -- echo hello")

@@ -259,7 +259,7 @@ func TestOutputAndExitCodeSurviveStoppedLeader(t *testing.T) {
 	old.Signal(syscall.SIGCONT)
 	p.waitOutput()
 	p.finish(t, 2) // rc may have been reading from the node that was stopped
-	if out := c.MustRC("devices"); strings.Contains(out, "unhealthy") {
+	if out := c.MustRC("devices"); strings.Contains(out, "out of service") {
 		t.Errorf("a leader that was resumed changed a device:\n%s", out)
 	}
 }
@@ -301,7 +301,7 @@ func TestOutputAndExitCodeSurviveCutAgentLink(t *testing.T) {
 	}
 	p.waitOutput()
 	p.finish(t, 0)
-	if out := c.MustRC("devices"); strings.Contains(out, "unhealthy") {
+	if out := c.MustRC("devices"); strings.Contains(out, "out of service") {
 		t.Errorf("a cut of 20 s put a device into quarantine:\n%s", out)
 	}
 }

@@ -112,7 +112,7 @@ func (c *composed) ready() {
 	c.t.Helper()
 	polling.NoError(c.t, "two devices that are ready", func() error {
 		out, err := c.exec("c1", "rc", "devices")
-		if err == nil && strings.Count(out, " ready ") != 2 {
+		if err == nil && strings.Count(out, " free ") != 2 {
 			err = errors.New(out)
 		}
 		return err

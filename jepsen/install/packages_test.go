@@ -113,7 +113,7 @@ type waitingJob struct {
 
 func (m *machine) startWaitingJob() waitingJob {
 	m.site.t.Helper()
-	m.awaitOutput("rc devices", " ready ")
+	m.awaitOutput("rc devices -o json", `"state": "ready"`) // the table differs between the versions
 	j := waitingJob{m: m}
 	j.id = strings.Fields(m.must(`rc run --detach --no-stdin -- sh -c 'echo before; echo $$ > pid; until [ -e /tmp/end ]; do sleep 0.2; done; echo after; exit 7'`))[0]
 	m.awaitOutput("grep . ~rc-root/pid", "")

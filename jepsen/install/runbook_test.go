@@ -158,7 +158,7 @@ func TestRunbooks(t *testing.T) {
 	setup.follow(deviceHosts, c1, box)
 	s.open(firstCluster, "--name box", "--name far").follow("Add a host with checks", c1, far, far, far, far, c1, c1, far)
 	c1.voters(3)
-	c1.awaitOutput("rc devices", "far:gpu1 ready")
+	c1.awaitOutput("rc devices", "far:gpu1 free")
 	setup.follow("4. Run a job", c1)
 	setup.complete()
 	printer := strings.Fields(c1.must("rc run --detach --no-stdin -d far:gpu1 -- sh -c 'i=0; until [ -e /tmp/end ]; do i=$((i+1)); echo line $i; sleep 0.5; done'"))[0]
@@ -177,7 +177,7 @@ func TestRunbooks(t *testing.T) {
 		c1.powerOn()
 		box.powerOn()
 		c1.voters(3)
-		c1.awaitOutput("rc devices", "box:gpu0 ready")
+		c1.awaitOutput("rc devices", "box:gpu0 free")
 	})
 	part("proxy", func() { // TestRcWorksThroughNginx has the configuration of nginx
 		s.open(firstCluster, "10.0.0.1", c1.address.String()).follow("nginx", c1)
@@ -342,7 +342,7 @@ func (s *site) moveHost(c1 *machine) {
 	setup.follow(firstController, old)
 	g.follow("1. Start the new cluster", old) // for the address without encryption
 	setup.follow(deviceHosts, old, moved)
-	old.awaitOutput("rc devices", "moved:gpu1 ready")
+	old.awaitOutput("rc devices", "moved:gpu1 free")
 
 	g.follow("", c1)
 	g.follow("1. Start the new cluster", c1)

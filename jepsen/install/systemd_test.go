@@ -23,7 +23,7 @@ func TestSystemdRestartsTheAgentAndNotItsJobs(t *testing.T) {
 		t.Helper()
 		m.awaitOutput("rc devices", " "+state+" ")
 	}
-	device("ready")
+	device("free")
 
 	job := strings.Fields(m.must(`rc run --detach --no-stdin -- sh -c 'echo $$ > pid; exec sleep 1000'`))[0]
 	var pid string

@@ -138,7 +138,7 @@ func TestRunReportsADisturbanceOnAnyOfItsHosts(t *testing.T) {
 	h := Start(t, calm, Options{})
 	addHost(h, hot)
 	h.Eventually("both hosts", func() error {
-		if out := h.MustRC("devices"); strings.Count(out, "ready") < 2 {
+		if out := h.MustRC("devices"); strings.Count(out, "free") < 2 {
 			return errors.New(out)
 		}
 		return nil

@@ -25,6 +25,9 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 	if text := claimText(&d.DeviceView, now); text != "" {
 		_, _ = fmt.Fprintln(w, text)
 	}
+	if d.ReservedFor != "" {
+		_, _ = fmt.Fprintf(w, "reserved for %s, which needs several devices\n", human.Clean(d.ReservedFor))
+	}
 	if d.Drain != nil {
 		_, _ = fmt.Fprintf(w, "%s\nno new jobs start on its host; resume with: rc undrain %s\n", human.Clean(DrainNote(d.Drain, human.Whole)), d.Device.Host)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -21,10 +20,13 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 	Short: func(d wire.DeviceView) (map[string]string, string) {
 		d.QuarantineReason = cause(d.QuarantineReason)
 		state := deviceState(d)
-		if d.Preemptible && d.ClaimedFor == "" && state == model.DeviceBusy.String() {
+		if d.Preemptible && d.ClaimedFor == "" && wire.AvailabilityOf(&d) == wire.DeviceBusy {
 			state, d.Preemptible = preemptible, false // see shortState
 		}
 		notes := []string{StateNote(d, human.Whole)}
+		if notes[0] == state {
+			notes[0] = ""
+		}
 		if d.Reason != "" {
 			notes = append(notes, "hold: "+d.Reason)
 		}
@@ -32,8 +34,8 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 	},
 	Columns: []table.Column[wire.DeviceView]{
 		{Heading: "DEVICE", In: table.AllTables, Cell: func(d wire.DeviceView) string { return d.Device.ID }},
-		{Heading: "STATE", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Brief)) }},
-		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(deviceState(d), StateNote(d, human.Whole)) }},
+		{Heading: "STATE", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return stateWithNote(d, human.Brief) }},
+		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return stateWithNote(d, human.Whole) }},
 		{Heading: "MODEL", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceModel},
 		{Heading: "VRAM", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceMemory},
 		{Heading: "GROUP", In: table.AllTables, OmitEmpty: true, Cell: func(d wire.DeviceView) string { return d.Group }},
@@ -47,23 +49,26 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 	},
 }
 
-// deviceState returns the state of a device for people, to whom "ready" means free.
-func deviceState(d wire.DeviceView) string {
-	state := claimedState(d.Device.State, d.ClaimedFor)
-	if d.Full && state == model.DeviceReady.String() {
-		return stateFull
-	}
-	return state
+func deviceState(d wire.DeviceView) string { return wire.AvailabilityOf(&d).Text() }
+
+// stateWithNote returns the state with its note, which does not repeat it: "reserved (for j-4)".
+func stateWithNote(d wire.DeviceView, show func(string) string) string {
+	state := deviceState(d)
+	return human.WithNote(state, strings.Join(withoutWord(state, stateNotes(d, show)), ", "))
 }
 
-// stateFull replaces the state ready of a full GPU.
-const stateFull = "full"
-
-func claimedState(state, claimedFor string) string {
-	if claimedFor != "" && state == model.DeviceReady.String() {
-		return "claimed"
+// withoutWord removes a state from the beginning of the first note.
+func withoutWord(state string, notes []string) []string {
+	if len(notes) == 0 {
+		return nil
 	}
-	return state
+	if notes[0] == state {
+		return notes[1:]
+	}
+	if rest, found := strings.CutPrefix(notes[0], state); found && strings.ContainsAny(rest[:1], ": ") {
+		notes[0] = strings.TrimLeft(rest, ": ")
+	}
+	return notes
 }
 
 // elapsed returns how long a device has been held, "" if it is free.
@@ -92,7 +97,10 @@ func labels(all []wire.Label) string {
 
 // StateNote returns why a device is not used, or used last; show is brief or whole.
 func StateNote(d wire.DeviceView, show func(string) string) string {
-	var notes []string
+	return strings.Join(stateNotes(d, show), ", ")
+}
+
+func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 	switch {
 	case d.ReturnsByItself:
 		notes = append(notes, "returns by itself: "+show(d.QuarantineReason))
@@ -121,7 +129,11 @@ func StateNote(d wire.DeviceView, show func(string) string) string {
 		notes = append(notes, "suspect: "+show(d.Suspect))
 	}
 	if d.HeartbeatAgeSeconds > silentAfterSeconds {
-		notes = append(notes, "no contact "+human.Age(d.HeartbeatAgeSeconds))
+		silence := "no contact "
+		if a := wire.AvailabilityOf(&d); a == wire.DeviceNoContact {
+			silence = a.Text() + " for "
+		}
+		notes = append(notes, silence+human.Age(d.HeartbeatAgeSeconds))
 	}
-	return strings.Join(notes, ", ")
+	return notes
 }

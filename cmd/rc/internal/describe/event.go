@@ -32,7 +32,7 @@ func EventLine(e client.Event) string {
 		for i, d := range devices {
 			ids[i] = d.Device.ID
 		}
-		state := func(i int) string { return human.WithNote(deviceState(devices[i]), StateNote(devices[i], human.Whole)) }
+		state := func(i int) string { return stateWithNote(devices[i], human.Whole) }
 		for _, row := range ByText(ids, state) {
 			text += "  " + human.Clean(row[0]+" "+row[1])
 		}

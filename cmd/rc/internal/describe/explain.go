@@ -3,7 +3,6 @@ package describe
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -12,19 +11,13 @@ import (
 	"rcd/wire"
 )
 
-// PrintExplanation prints everything except for the list of all matching devices.
+// PrintExplanation prints everything except for the list of all matching devices. e must have Availability.
 func PrintExplanation(w io.Writer, e *wire.Explain) error {
-	outside := len(FreeButUsedOutside(e))
-	free := fmt.Sprintf("%d/%d", len(e.Free)-outside, len(e.Matching))
-	if outside > 0 {
-		free += fmt.Sprintf(", and %d used outside rc", outside)
+	var n wire.DeviceCounts
+	for _, id := range e.Matching {
+		n.Add(e.Availability[id])
 	}
-	if len(e.Full) > 0 {
-		free += fmt.Sprintf("; %d full", len(e.Full))
-	}
-	if len(e.Foreign) > 0 {
-		free += fmt.Sprintf("; %d on hosts of other groups", len(e.Foreign))
-	}
+	free := strings.Join(append([]string{fmt.Sprintf("%d/%d", n.Of(wire.DeviceFree), n.Total)}, n.Unavailable()...), ", ")
 	if _, err := fmt.Fprintf(w, "free: %s\nqueue depth: %d\n", free, e.QueueDepth); err != nil || e.Tolerating == nil {
 		return err // from a controller of the ancestor
 	}
@@ -41,16 +34,6 @@ func PrintExplanation(w io.Writer, e *wire.Explain) error {
 	return nil
 }
 
-// FreeButUsedOutside returns the IDs of the free devices that processes without a lease use.
-func FreeButUsedOutside(e *wire.Explain) (ids []string) {
-	for _, d := range e.Devices {
-		if d.UsedOutside != "" && slices.Contains(e.Free, d.DeviceID) {
-			ids = append(ids, d.DeviceID)
-		}
-	}
-	return ids
-}
-
 func explainDevices(w io.Writer, e *wire.Explain) error {
 	if len(e.Devices) == 0 {
 		return nil
@@ -63,7 +46,8 @@ func explainDevices(w io.Writer, e *wire.Explain) error {
 	}
 	for _, row := range ByText(ids, func(i int) string {
 		d := e.Devices[i]
-		return claimedState(d.State, d.ClaimedFor) + "\t" + human.Clean(human.FirstOf(deviceNote(d), "-"))
+		state := e.Availability[d.DeviceID].Text()
+		return state + "\t" + human.Clean(human.FirstOf(strings.Join(withoutWord(state, deviceNotes(d)), "; "), "-"))
 	}) {
 		_, _ = fmt.Fprintf(t, "  %s\t%s\n", row[0], row[1])
 	}
@@ -76,9 +60,8 @@ func explainDevices(w io.Writer, e *wire.Explain) error {
 	return nil
 }
 
-// deviceNote returns why a device is not available.
-func deviceNote(d wire.ExplainedDevice) string {
-	var notes []string
+// deviceNotes returns why a device is not available.
+func deviceNotes(d wire.ExplainedDevice) (notes []string) {
 	if d.JobID != "" {
 		note := fmt.Sprintf("held by %s with %s", human.WithNote(d.Holder, d.Reason), d.JobID)
 		if d.Preemptible {
@@ -96,6 +79,9 @@ func deviceNote(d wire.ExplainedDevice) string {
 	}
 	if d.ClaimedFor != "" {
 		notes = append(notes, "kept for "+d.ClaimedFor)
+	}
+	if d.ReservedFor != "" {
+		notes = append(notes, "reserved for "+d.ReservedFor)
 	}
 	if d.QuarantineReason != "" {
 		notes = append(notes, human.WithNote(d.QuarantineReason, d.Detail))
@@ -115,7 +101,7 @@ func deviceNote(d wire.ExplainedDevice) string {
 	if !d.Tolerates {
 		notes = append(notes, "allows "+human.Duration(time.Duration(d.CeilingSeconds)*time.Second)+" at most")
 	}
-	return strings.Join(notes, "; ")
+	return notes
 }
 
 func wouldStart(e *wire.Explain) string {

@@ -109,7 +109,7 @@ func outsideOfHost(uses []wire.OutsideUse, full bool, show func(string) string) 
 	}
 	text := textfmt.DeviceRanges(names)
 	if full {
-		text += " " + stateFull + ":"
+		text += " " + wire.DeviceFull.Text() + ":"
 	}
 	return text + " " + OutsideNote(strings.Join(processes, ", "), show)
 }

@@ -79,7 +79,7 @@ func TestAClaimedDeviceNeverLooksFree(t *testing.T) {
 	e := &wire.Explain{Tolerating: []string{}, Devices: []wire.ExplainedDevice{
 		{WaitDevice: wire.WaitDevice{DeviceID: "box:gpu0", State: "ready"}, Tolerates: true, ClaimedFor: "j-9"},
 		{WaitDevice: wire.WaitDevice{DeviceID: "box:gpu1", State: "busy", JobID: "j-1"}, Tolerates: true, Preemptible: true},
-	}}
+	}, Availability: map[string]wire.Availability{"box:gpu0": wire.DeviceClaimed, "box:gpu1": wire.DeviceBusy}}
 	for _, err := range []error{
 		err, DeviceListing.Table(&list, []wire.DeviceView{idle}, false), PrintDevice(&one, &wire.Describe{DeviceView: idle}, time.Now(), false), PrintExplanation(&explained, e),
 	} {
@@ -90,11 +90,11 @@ func TestAClaimedDeviceNeverLooksFree(t *testing.T) {
 	var event client.Event
 	event.Payload = payload
 	for _, text := range []string{list.String(), one.String(), explained.String(), EventLine(event)} {
-		hasAll(t, text, "box:gpu0 claimed", "kept for j-9", "!ready")
+		hasAll(t, text, "box:gpu0 claimed", "kept for j-9", "!ready", "!gpu0 free")
 	}
 	hasAll(t, explained.String(), "j-1 (preemptible)")
 	status := &wire.Status{Devices: wire.DeviceCounts{Total: 4, Busy: 3, Idle: 1, Preemptible: 2, Claimed: 1}}
-	hasAll(t, DeviceLine(status, time.Now()), "0 of 4 free, 3 in use (1 idle, 2 preemptible), 1 claimed")
+	hasAll(t, DeviceLine(status, time.Now()), "0 of 4 free, 3 busy (1 idle, 2 preemptible), 1 claimed")
 }
 
 func TestADeviceShowsWhetherItsJobHasTheSignal(t *testing.T) {

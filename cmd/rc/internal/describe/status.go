@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"rcd/cmd/rc/internal/human"
@@ -28,34 +29,11 @@ func ClusterLine(s *wire.Status) string {
 // DeviceLine returns whether a device is free, and when the next one is.
 func DeviceLine(s *wire.Status, now time.Time) string {
 	d := s.Devices
-	text := fmt.Sprintf("%d of %d free", d.Free, d.Total)
-	var taken []string
-	if d.Reserved > 0 {
-		taken = append(taken, fmt.Sprintf("%d reserved", d.Reserved))
-	}
-	if d.Foreign > 0 {
-		taken = append(taken, fmt.Sprintf("%d on hosts of other groups", d.Foreign))
-	}
-	text = withNotes(text, taken)
-	inUse := "in use"
-	if d.Idle > 0 {
-		inUse += fmt.Sprintf(" (%d idle)", d.Idle)
-	}
-	if d.Preemptible > 0 {
-		inUse = withNotes(inUse, []string{fmt.Sprintf("%d preemptible", d.Preemptible)})
-	}
-	for _, other := range []struct {
-		n    int
-		text string
-	}{{d.Busy, inUse}, {d.Claimed, "claimed"}, {d.Full, stateFull}, {d.UsedOutside - d.Full, "used outside rc"}, {d.Drained, "drained"}, {d.OutOfService, "out of service"}} {
-		if other.n > 0 {
-			text += fmt.Sprintf(", %d %s", other.n, other.text)
-		}
-	}
+	text := strings.Join(append([]string{fmt.Sprintf("%d of %d free", d.Of(wire.DeviceFree), d.Total)}, d.Unavailable()...), ", ")
 	if s.Queued > 0 {
 		text += fmt.Sprintf("; %s in the queue", textfmt.Count(s.Queued, "job"))
 	}
-	if next := s.NextFree; next != nil && d.Free == d.Foreign+d.Reserved {
+	if next := s.NextFree; next != nil && d.Of(wire.DeviceFree) == 0 {
 		text += fmt.Sprintf("; %s is free %s at the latest", next.DeviceID, AtTheLatest(next.By, now))
 	}
 	return text

@@ -57,7 +57,7 @@ func (t *Tools) Status(ctx context.Context, in StatusArgs, _ func(string)) (*Ans
 	if err != nil {
 		return nil, err
 	}
-	o, err := t.readOverview(ctx)
+	o, err := t.readOverview(ctx, all.Devices)
 	if err != nil {
 		return nil, err
 	}
@@ -75,9 +75,9 @@ type Overview struct {
 	Others        wire.JobRows // the beginning of their queue
 }
 
-func (t *Tools) readOverview(ctx context.Context) (*Overview, error) {
-	// One more than is listed shows whether there are more.
-	free, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseFree, Limit: maxQueue + 1}, client.Since{})
+func (t *Tools) readOverview(ctx context.Context, n wire.DeviceCounts) (*Overview, error) {
+	// One more than is listed shows whether there are more. UseFree also selects reserved and foreign devices.
+	free, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseFree, Limit: maxQueue + 1 + n.Reserved + n.Foreign}, client.Since{})
 	if err != nil {
 		return nil, err
 	}
@@ -148,26 +148,22 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 		fmt.Fprintln(w, "cluster:", describe.ClusterLine(all))
 	}
 	fmt.Fprintln(w, "devices:", describe.DeviceLine(all, t.Now()))
-	var free, outside []string
-	for _, d := range o.Free {
-		note := memoryOf(d.Device)
-		if d.Foreign {
-			note = strings.TrimPrefix(note+", belongs to group "+d.Group, ", ")
+	listed := map[wire.Availability][]string{}
+	for _, d := range slices.Concat(o.Free, o.Outside) {
+		a, note := wire.AvailabilityOf(&d), memoryOf(d.Device)
+		switch a {
+		case wire.DeviceForeign:
+			note += ", belongs to group " + d.Group
+		case wire.DeviceReserved:
+			note += ", for " + d.ReservedFor
+		case wire.DeviceFull, wire.DeviceUsedOutside:
+			note = "by " + human.Brief(d.UsedOutside)
 		}
-		if d.ReservedFor != "" {
-			note = strings.TrimPrefix(note+", reserved for "+d.ReservedFor, ", ")
-		}
-		free = append(free, human.WithNote(d.Device.ID, note))
+		listed[a] = append(listed[a], human.WithNote(d.Device.ID, strings.TrimPrefix(note, ", ")))
 	}
-	for _, d := range o.Outside {
-		name := d.Device.ID
-		if d.Full {
-			name += " (full)"
-		}
-		outside = append(outside, name+" by "+human.Brief(d.UsedOutside))
+	for _, a := range wire.Availabilities() {
+		printFirst(w, a.Text()+":", listed[a], all.Devices.Of(a))
 	}
-	printFirst(w, "free:", free, all.Devices.Free)
-	printFirst(w, "used outside rc:", outside, all.Devices.UsedOutside)
 	mine, others := describe.ShownRows(o.Mine.Rows, table.FormatTable), describe.ShownRows(o.Others.Rows, table.FormatTable)
 	list := describe.PsListing(t.Now())
 	if len(mine) == 0 {

@@ -300,6 +300,7 @@ const (
 var stateColours = map[string]string{
 	"ready": green, "succeeded": green, "busy": cyan, "running": cyan, "assigned": cyan, "claimed": cyan,
 	"queued": yellow, "full": yellow, "unknown": yellow, "draining": yellow, "drained": yellow, "unreachable": red, "unhealthy": red, "failed": red, "killed": red, "lost": red, "timed out": red,
+	"free": green, "reserved": cyan, "for another group": yellow, "used outside rc": yellow, "without contact": yellow, "undeclared": yellow, "out of service": red,
 }
 
 func (p *Page) paint(text, colour string) string {

@@ -1,0 +1,177 @@
+package wire
+
+import (
+	"fmt"
+	"strings"
+
+	"rcd/model"
+)
+
+// Availability is what a person can expect of a device. Later versions may add values.
+type Availability string
+
+// A device has the first of these that applies.
+const (
+	DeviceQuarantined Availability = "quarantined"
+	DeviceUndeclared  Availability = "undeclared" // see DeviceView.NotDeclared
+	DeviceNoContact   Availability = "no_contact" // with its host; a job may still run on it
+	DeviceBusy        Availability = "busy"
+	DeviceDrained     Availability = "drained"
+	DeviceClaimed     Availability = "claimed"      // see DeviceView.ClaimedFor and AwaitsRanks
+	DeviceFull        Availability = "full"         // see DeviceView.Full
+	DeviceUsedOutside Availability = "used_outside" // see DeviceView.UsedOutside
+	DeviceForeign     Availability = "foreign"      // see DeviceView.Foreign
+	DeviceReserved    Availability = "reserved"     // see DeviceView.ReservedFor
+	DeviceFree        Availability = "free"
+)
+
+// Availabilities returns all values, in the order in which a summary names them.
+func Availabilities() []Availability {
+	return []Availability{
+		DeviceFree, DeviceBusy, DeviceReserved, DeviceClaimed, DeviceForeign, DeviceFull, DeviceUsedOutside,
+		DeviceDrained, DeviceNoContact, DeviceUndeclared, DeviceQuarantined,
+	}
+}
+
+// AvailabilityOf returns what a person can expect of a device. It is the only function that decides this.
+// A controller calls it to set DeviceView.Availability. A client gets that value, or for an older
+// controller the result of the same rules.
+func AvailabilityOf(d *DeviceView) Availability {
+	silent := d.Device.State == model.DeviceUnknown.String()
+	switch {
+	case d.Availability != "":
+		return d.Availability
+	case d.Device.State == model.DeviceUnhealthy.String():
+		return DeviceQuarantined
+	case silent && d.NotDeclared:
+		return DeviceUndeclared
+	case silent:
+		return DeviceNoContact
+	case d.Device.State != model.DeviceReady.String() || d.JobID != "":
+		return DeviceBusy
+	case d.Drain != nil:
+		return DeviceDrained
+	case d.ClaimedFor != "" || d.AwaitsRanks:
+		return DeviceClaimed
+	case d.Full:
+		return DeviceFull
+	case d.UsedOutside != "":
+		return DeviceUsedOutside
+	case d.Foreign:
+		return DeviceForeign
+	case d.ReservedFor != "":
+		return DeviceReserved
+	}
+	return DeviceFree
+}
+
+// Text returns the words for people. They can follow "it is", or a number.
+func (a Availability) Text() string {
+	switch a {
+	case DeviceQuarantined:
+		return "out of service"
+	case DeviceNoContact:
+		return "without contact"
+	case DeviceUsedOutside:
+		return "used outside rc"
+	case DeviceForeign:
+		return "for another group"
+	}
+	return strings.ReplaceAll(string(a), "_", " ")
+}
+
+// use returns the value of DeviceQuery.Use that selects the availability, or "".
+func (a Availability) use() DeviceUse {
+	switch a {
+	case DeviceFree, DeviceReserved, DeviceForeign:
+		return UseFree
+	case DeviceUsedOutside, DeviceFull:
+		return UseOutside
+	}
+	return ""
+}
+
+// Add counts a device.
+func (n *DeviceCounts) Add(a Availability) {
+	n.Total++
+	switch a.use() {
+	case UseFree:
+		n.Free++
+	case UseOutside:
+		n.UsedOutside++
+	}
+	switch a {
+	case DeviceQuarantined:
+		n.OutOfService++
+	case DeviceUndeclared:
+		n.OutOfService++
+		n.Undeclared++
+	case DeviceNoContact:
+		n.OutOfService++
+		n.NoContact++
+	case DeviceBusy:
+		n.Busy++
+	case DeviceDrained:
+		n.Drained++
+	case DeviceClaimed:
+		n.Claimed++
+	case DeviceFull:
+		n.Full++
+	case DeviceForeign:
+		n.Foreign++
+	case DeviceReserved:
+		n.Reserved++
+	}
+}
+
+// Of returns the number of devices with an availability. Unlike the fields, these numbers do not overlap.
+// An older controller counts all of OutOfService as DeviceQuarantined, whose text is true for each of them.
+func (n DeviceCounts) Of(a Availability) int {
+	switch a {
+	case DeviceQuarantined:
+		return n.OutOfService - n.Undeclared - n.NoContact
+	case DeviceUndeclared:
+		return n.Undeclared
+	case DeviceNoContact:
+		return n.NoContact
+	case DeviceBusy:
+		return n.Busy
+	case DeviceDrained:
+		return n.Drained
+	case DeviceClaimed:
+		return n.Claimed
+	case DeviceFull:
+		return n.Full
+	case DeviceUsedOutside:
+		return n.UsedOutside - n.Full
+	case DeviceForeign:
+		return n.Foreign
+	case DeviceReserved:
+		return n.Reserved
+	case DeviceFree:
+		return n.Free - n.Foreign - n.Reserved
+	}
+	return 0
+}
+
+// Unavailable returns how many devices are not free, and why, such as "3 busy (1 idle)" and "1 drained".
+func (n DeviceCounts) Unavailable() (parts []string) {
+	for _, a := range Availabilities() {
+		if a == DeviceFree || n.Of(a) == 0 {
+			continue
+		}
+		part := fmt.Sprintf("%d %s", n.Of(a), a.Text())
+		var notes []string
+		if a == DeviceBusy && n.Idle > 0 {
+			notes = append(notes, fmt.Sprintf("%d idle", n.Idle))
+		}
+		if a == DeviceBusy && n.Preemptible > 0 {
+			notes = append(notes, fmt.Sprintf("%d preemptible", n.Preemptible))
+		}
+		if notes != nil {
+			part += " (" + strings.Join(notes, ", ") + ")"
+		}
+		parts = append(parts, part)
+	}
+	return parts
+}
