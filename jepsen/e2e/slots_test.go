@@ -33,7 +33,7 @@ func TestJobsWithoutAGPURunWhileAllGPUsAreHeld(t *testing.T) {
 		{line: "cp dev:cpu/0:" + files + "/data " + files + "/copy", want: "6 B"},
 		{line: "drain dev --detach", want: "on cpu/0"},
 		{line: "drain dev --deadline 0s -o name", want: "dev:gpu0\n"},
-		{line: "why dev:cpu/0", want: "dev:cpu/0 is free"},
+		{line: "why dev:cpu/0", want: "dev:cpu/0 is drained"},
 	} {
 		out, err := d.rc(strings.Fields(step.line)...)
 		if (err != nil) != step.fails || !strings.Contains(out, step.want) || strings.Contains(out, "has no GPU") {
