@@ -25,7 +25,7 @@ func venvWarnings(ordered, prepared wire.StartJob) []string {
 	if slices.Contains(filepath.SplitList(prepared.Env["PATH"]), filepath.Join(ordered.ClientVenv, "bin")) {
 		return nil // the agent was started in it
 	}
-	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; see "Bring your Python environment" in the manual`}
+	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; to install your packages there, see "A virtual environment" in docs/run/python.md`}
 }
 
 // pythonTools are common programs of a Python environment, besides Python.
