@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,7 +165,7 @@ func run() int {
 	if err != nil {
 		return a.fail(&failure.Usage{Text: a.parseError(err)})
 	}
-	if err := checkValues(parsed); err != nil {
+	if err := cmp.Or(checkValues(parsed), a.checkSwitches()); err != nil {
 		return a.fail(err)
 	}
 	a.conf = config.Load(c.ContextName, a.env, a.stderr)
@@ -225,7 +226,9 @@ func (a *app) program(parsed []string) ([]string, error) {
 	case a.command != nil && strings.Trim(parsed[0], "0123456789") == "" && a.given("no-stdin"): // srun -n 4
 		return nil, &failure.Usage{Text: "-n means --no-stdin and takes no number; use --gpus or --hosts for a larger job"}
 	case a.command != nil:
-		return slices.Concat(parsed, []string{"--"}, a.command), nil
+		command := slices.Concat(parsed, []string{"--"}, a.command)
+		a.showEarlyCommand(parsed, command)
+		return command, nil
 	}
 	return parsed, nil
 }
