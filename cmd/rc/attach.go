@@ -19,7 +19,7 @@ import (
 )
 
 type attachCmd struct {
-	Job      string `arg:"" help:"Job ID, or a unique prefix of at least 3 characters."`
+	Job      string `arg:"" help:"Job ID, or a unique prefix of at least 3 characters; last: your newest job."`
 	Merge    bool   `help:"Print the stderr of the job to stdout, in the original order."`
 	TakeOver bool   `help:"Control the terminal of the job, in place of the client that controls it now."`
 	As       string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`

@@ -88,7 +88,8 @@ func (a *app) expandNumbers() error {
 // numbers turns numbers into IDs. It contacts the cluster only for a number that can have two meanings.
 type numbers struct {
 	app    *app
-	client *client.Client // nil before connect
+	client *client.Client  // nil before connect
+	newest map[bool]string // the results of idOfLast, by whether holds count
 }
 
 func (n *numbers) connect() (err error) {
@@ -180,9 +181,6 @@ func (n *numbers) beginsDevice(prefix string) (bool, error) {
 func (n *numbers) expandPaths(paths []*string) error {
 	push := false
 	for i, path := range paths {
-		if i == len(paths)-1 && !push {
-			break
-		}
 		if _, err := os.Lstat(*path); err == nil && i < len(paths)-1 {
 			push = true
 			continue
@@ -195,9 +193,15 @@ func (n *numbers) expandPaths(paths []*string) error {
 		if err != nil {
 			return err
 		}
-		if !host {
-			*path = "j-" + *path
+		if host {
+			continue
 		}
+		if i == len(paths)-1 && !push { // such as 12:30.log, unless rc cp must refuse it as a path of that job
+			if j, err := n.client.Job(n.app.ctx, "j-"+number); err != nil || j.ID != "j-"+number {
+				continue
+			}
+		}
+		*path = "j-" + *path
 	}
 	return nil
 }

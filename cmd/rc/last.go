@@ -2,72 +2,158 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 
+	"github.com/alecthomas/kong"
+
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 )
 
 // lastWord stands for the newest job or array of the user.
 const lastWord = "last"
 
-// acceptsLast reports whether lastWord can be the job of a command. Commands that stop or change a job need its ID.
+// acceptsLast reports whether lastWord can be the first argument of a command.
 func acceptsLast(verb string) bool {
-	return slices.Contains([]string{"logs", "why", "describe", "files", "wait", "again"}, verb)
+	return slices.Contains([]string{"logs", "why", "describe", "files", "fetch", "wait", "again", "attach", "exec", "ssh", "forward", "jobs"}, verb)
 }
 
-// expandLast replaces lastWord in the first argument of the command by an ID.
+// changesJob reports whether a command stops or changes a job. It needs the ID, because the user may have
+// submitted another job meanwhile.
+func changesJob(verb string) bool {
+	return slices.Contains([]string{"kill", "release", "change", "extend", "requeue"}, verb)
+}
+
+// entersJob reports whether an argument or a flag names a hold or a job to work in.
+func entersJob(v *kong.Value) bool { return slices.Contains([]string{"hold", "in", "target"}, v.Name) }
+
+// expandLast replaces lastWord in the arguments and flags of the command by an ID.
 func (n *numbers) expandLast() error {
-	a, id := n.app, ""
-	if !acceptsLast(a.verb) {
-		return nil
-	}
-	for _, word := range wordsIn(a.line.Selected().Positional[0]) {
-		if *word != lastWord && (a.verb != "files" || !strings.HasPrefix(*word, lastWord+":")) {
-			continue
-		}
-		if id == "" {
-			var err error
-			if id, err = n.idOfLast(); err != nil {
+	for _, step := range n.app.line.Path {
+		for _, v := range valuesIn(step) {
+			if err := n.expandLastIn(v); err != nil {
 				return err
 			}
 		}
-		*word = id + strings.TrimPrefix(*word, lastWord)
 	}
 	return nil
 }
 
-// idOfLast returns the ID that lastWord stands for, or lastWord itself if it names something else.
-func (n *numbers) idOfLast() (string, error) {
+func (n *numbers) expandLastIn(v *kong.Value) error {
+	a, words := n.app, wordsIn(v)
+	switch {
+	case v.Flag != nil && jobUseOf(a.verb, v) == noJob, v.Flag == nil && v.Position > 0:
+		return nil
+	case v.Flag != nil, changesJob(a.verb), a.verb == "cp":
+	case !acceptsLast(a.verb), a.verb == "ssh" && a.given("ttl"): // with --ttl, it is a device
+		return nil
+	case a.verb == "fetch": // paths follow
+		words = words[:min(len(words), 1)]
+	}
+	hasPath := v.Name == "from" || v.Flag == nil && slices.Contains([]string{"files", "fetch", "cp"}, a.verb)
+	for i, word := range words {
+		parts := []string{*word}
+		if v.Flag != nil {
+			parts = strings.Split(*word, ",")
+		}
+		for j, part := range parts {
+			path, found := strings.CutPrefix(strings.TrimLeft(part, " "), lastWord)
+			if !found || path != "" && (!hasPath || path[0] != ':') {
+				continue
+			}
+			if a.verb == "cp" && isLocalPath(part, i < len(words)-1) {
+				continue
+			}
+			id, err := n.idOfLast(v)
+			if err != nil {
+				return err
+			}
+			parts[j] = id + path
+		}
+		*word = strings.Join(parts, ",")
+	}
+	return nil
+}
+
+// isLocalPath reports whether a path of rc cp that begins with lastWord is on this machine.
+func isLocalPath(path string, source bool) bool {
+	_, err := os.Lstat(path)
+	return path == lastWord || source && err == nil
+}
+
+// idOfLast returns the ID that lastWord stands for in an argument or a flag, or lastWord itself if it names
+// something else.
+func (n *numbers) idOfLast(v *kong.Value) (string, error) {
+	a := n.app
+	holds := entersJob(v) || a.verb == "release" || a.verb == "extend"
 	if err := n.connect(); err != nil {
 		return "", err
 	}
-	if taken, err := n.lastIsTaken(); taken || err != nil {
+	if taken, err := n.lastIsTaken(v); taken || err != nil {
 		return lastWord, err
 	}
-	a, as := n.app, ""
+	if id := n.newest[holds]; id != "" {
+		return id, nil
+	}
+	as := ""
 	for _, flag := range a.line.Flags() {
 		if flag.Name == "as" {
 			as = flag.Target.String()
 		}
 	}
-	id, err := a.cluster(n.client).Newest(a.ctx, as)
-	if err == nil && a.verb != "why" && a.verb != "describe" { // their output begins with the ID
+	find := a.cluster(n.client).Newest
+	if holds {
+		find = a.cluster(n.client).NewestOrHold
+	}
+	id, err := find(a.ctx, as)
+	switch {
+	case err != nil:
+		return "", err
+	case changesJob(a.verb):
+		return "", a.needsID(id)
+	case a.verb != "why" && a.verb != "describe": // their output begins with the ID
 		a.logf("%s is %s", lastWord, id)
 	}
-	return id, err
+	if n.newest == nil {
+		n.newest = map[bool]string{}
+	}
+	n.newest[holds] = id
+	if entersJob(v) || a.verb == "attach" {
+		return id, job.NoArray(id)
+	}
+	return id, nil
 }
 
-// lastIsTaken reports whether the command accepts lastWord as the name of a service or the prefix of a device.
-func (n *numbers) lastIsTaken() (bool, error) {
-	switch n.app.verb {
-	case "why", "describe":
-		if device, err := n.beginsDevice(lastWord); device || err != nil {
+// needsID returns the error of a command that would stop or change the job with an ID.
+func (a *app) needsID(id string) error {
+	args := slices.Clone(a.args)
+	if at := slices.Index(args, lastWord); at >= 0 {
+		args[at] = id
+	}
+	return failure.NotFound(fmt.Sprintf("%q cannot stop or change a job; your newest is %s. Name it: rc %s", lastWord, id, human.WholeCommand(args)))
+}
+
+// lastIsTaken reports whether an argument or a flag accepts lastWord as the name of a host or a service, or as the
+// prefix of a device, and there is one.
+func (n *numbers) lastIsTaken(v *kong.Value) (bool, error) {
+	verb, prefix := n.app.verb, ""
+	switch {
+	case verb == "why", verb == "describe":
+		prefix = lastWord
+	case verb == "cp", entersJob(v):
+		prefix = lastWord + ":"
+	}
+	if prefix != "" {
+		if device, err := n.beginsDevice(prefix); device || err != nil {
 			return device, err
 		}
-	case "logs":
-	default:
+	}
+	if !slices.Contains([]string{"why", "describe", "logs", "forward"}, verb) {
 		return false, nil
 	}
 	_, err := n.client.Service(n.app.ctx, lastWord)

@@ -20,6 +20,15 @@ const firstJobs = 50
 // submitter, unless it is "". It skips holds, copies, the jobs of services, and commands that only look into
 // other work.
 func (c Cluster) Newest(ctx context.Context, as string) (string, error) {
+	return c.newest(ctx, as, false)
+}
+
+// NewestOrHold is Newest, except that a hold that has not ended counts, in place of the commands inside holds.
+func (c Cluster) NewestOrHold(ctx context.Context, as string) (string, error) {
+	return c.newest(ctx, as, true)
+}
+
+func (c Cluster) newest(ctx context.Context, as string, holds bool) (string, error) {
 	owner, err := c.Config.Owner(ctx, c.Client, cmp.Or(as, c.Config.Submitter))
 	if err != nil {
 		return "", err
@@ -31,7 +40,11 @@ func (c Cluster) Newest(ctx context.Context, as string) (string, error) {
 	var holdErr error
 	skipped := map[string]bool{} // holds and jobs whose commands do not count
 	err = c.Client.EachJob(ctx, client.JobsOptions{Submitter: owner, Limit: firstJobs}, func(j *wire.Job) bool {
-		if !isWork(j) || skipped[j.Hold] {
+		if holds && j.Kind == describe.KindHold && j.HeldAfter == "" && j.Service == "" && !client.Terminal(j) {
+			newest = j
+			return false
+		}
+		if !isWork(j) || skipped[j.Hold] || holds && j.Hold != "" {
 			return true
 		}
 		if j.Hold != "" {
