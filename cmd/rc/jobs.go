@@ -124,48 +124,23 @@ func (v *extendCmd) Run(a *app, c *client.Client) error {
 		return &failure.Usage{Text: "the time to add must be above 0; a limit cannot be reduced"}
 	}
 	return a.each(v.Jobs, func(id string) error {
-		if err := job.NoArray(id); err != nil {
+		extended, text, err := a.cluster(c).Extend(a.ctx, id, human.FirstOf(v.As, a.conf.Submitter), func(j *wire.Job) (time.Duration, error) {
+			if v.To == "" {
+				return job.LimitPlus(j, by), nil
+			}
+			return v.newLimit(j)
+		})
+		if err != nil {
 			return err
 		}
-		return v.extend(a, c, id, by)
+		a.follow(func() *wire.Job { return extended })
+		a.logf("%s", text)
+		return nil
 	})
 }
 
-func (v *extendCmd) extend(a *app, c *client.Client, id string, by time.Duration) error {
-	job, err := c.Job(a.ctx, id)
-	if err != nil {
-		return err
-	}
-	if job.ID != id { // reads accept a prefix of an ID
-		return failure.NotFound(fmt.Sprintf("no such job %q; use the complete ID that rc jobs shows", id))
-	}
-	limit := time.Duration(0) // keep it
-	if by > 0 || v.To != "" {
-		if limit, err = v.newLimit(job, by); err != nil {
-			return err
-		}
-	}
-	if job, err = c.Extend(a.ctx, job.ID, human.FirstOf(v.As, a.conf.Submitter), limit); err != nil {
-		return err
-	}
-	a.follow(func() *wire.Job { return job })
-	if limit == 0 {
-		a.logf("%s %s continues; the time for which its GPUs may be idle starts again", job.Kind, job.ID)
-		return nil
-	}
-	text := fmt.Sprintf("the time limit of job %s is now %s", job.ID, human.Duration(time.Duration(job.MaxRuntimeSeconds)*time.Second))
-	if end := describe.LatestEnd(job); !end.IsZero() {
-		text += "; it ends at " + human.LocalTime(end)
-	}
-	a.logf("%s", text)
-	return nil
-}
-
-// newLimit returns the requested time limit, counted from the start of the job.
-func (v *extendCmd) newLimit(job *wire.Job, by time.Duration) (time.Duration, error) {
-	if v.To == "" {
-		return time.Duration(job.MaxRuntimeSeconds)*time.Second + by, nil
-	}
+// newLimit returns the time limit of --to, counted from the start of the job.
+func (v *extendCmd) newLimit(job *wire.Job) (time.Duration, error) {
 	if d, err := typed.DurationNotTime(v.To); err == nil && d > 0 {
 		return d, nil
 	} else if errors.Is(err, typed.ErrAmbiguous) {

@@ -1,9 +1,12 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
+	"image"
+	"image/png"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -172,4 +175,40 @@ func TestCodingAgentFollowsItsJobThroughKilledLeader(t *testing.T) {
 		t.Error(err)
 	}
 	c.state(hold.Job, "killed")
+}
+
+func TestCodingAgentExtendsItsJobAndSeesItsPlot(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	a := startAgentWith(t, append(c.Env(ClientToken), "XDG_CACHE_HOME="+t.TempDir()))
+	var plot bytes.Buffer
+	project := t.TempDir()
+	if err := png.Encode(&plot, image.NewGray(image.Rect(0, 0, 40, 30))); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(project, "template"), plot.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	hold := a.must("is running", "hold", `{"reason":"test","ttl":"1h"}`)
+	a.must("1h30m", "extend", `{"job":%q,"by":"30m"}`, hold.Job)
+	for _, by := range []string{"", "0", "-5m", "soon"} {
+		if r, err := a.call(t.Context(), "extend", `{"job":%q,"by":%q}`, hold.Job, by); err == nil {
+			t.Errorf("extend by %q: %+v", by, r)
+		}
+	}
+	a.must("", "stop", `{"job":%q}`, hold.Job)
+
+	const command = "cp template loss.png; (cat template; head -c 4000000 /dev/zero) > large.png"
+	job := a.must("succeeded", "run", `{"command":%q,"sync":%q,"max_runtime":"1h"}`, command, project).Job
+	result, err := a.CallTool(t.Context(), &mcp.CallToolParams{Name: "files", Arguments: json.RawMessage(`{"job":"` + job + `","path":"loss.png","read":true}`)})
+	if err != nil || len(result.Content) != 2 {
+		t.Fatalf("%+v, %v; want a text and a picture", result, err)
+	}
+	if got, ok := result.Content[1].(*mcp.ImageContent); !ok || got.MIMEType != "image/png" || !bytes.Equal(got.Data, plot.Bytes()) {
+		t.Errorf("the picture is %+v", result.Content[1])
+	}
+	if r, err := a.call(t.Context(), "files", `{"job":%q,"path":"large.png","read":true}`, job); err == nil {
+		t.Errorf("a picture above the limit: %+v", r)
+	}
 }

@@ -3,10 +3,12 @@ package mcp
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/wire"
 )
 
 // ChangeArgs are the arguments of the tool change. Those that are missing keep their value.
@@ -41,5 +43,28 @@ func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Ans
 		a = answerFor(changed)
 	}
 	a.Message = text + ". Wait for it: " + next("output", `"job":%q,"wait":30`, in.Job)
+	return a, nil
+}
+
+// ExtendArgs are the arguments of the tool extend.
+type ExtendArgs struct {
+	Job string `json:"job" jsonschema:"Complete ID of a job or a hold of yours."`
+	By  string `json:"by" jsonschema:"Time to add to its limit, such as 30m."`
+}
+
+// Extend adds time to the limit of a job or a hold.
+func (t *Tools) Extend(ctx context.Context, in ExtendArgs, _ func(string)) (*Answer, error) {
+	by, err := timeArg("by", in.By)
+	if err := cmp.Or(err, job.CheckLimit("by", by)); err != nil {
+		return nil, err
+	}
+	extended, text, err := t.cluster(nil).Extend(ctx, in.Job, t.conf.Submitter, func(j *wire.Job) (time.Duration, error) {
+		return job.LimitPlus(j, by), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	a := answerFor(extended)
+	a.Message = text
 	return a, nil
 }

@@ -21,11 +21,11 @@ import (
 type FilesArgs struct {
 	Job   string `json:"job" jsonschema:"ID of a job or an array of yours."`
 	Path  string `json:"path,omitempty" jsonschema:"Only this file or directory, such as out."`
-	Read  bool   `json:"read,omitempty" jsonschema:"Return the text of the file at path, up to 50000 bytes."`
+	Read  bool   `json:"read,omitempty" jsonschema:"Return the file at path: a text of up to 50000 bytes, or a picture (PNG, JPEG, GIF, WebP) of up to 3.5 MB."`
 	Saved bool   `json:"saved,omitempty" jsonschema:"Of its last rc save."`
 }
 
-// Files lists the results of a job or an array, or returns the text of one.
+// Files lists the results of a job or an array, or returns one that is a text or a picture.
 func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answer, error) {
 	path, err := files.CleanPath(in.Path)
 	switch {
@@ -69,12 +69,12 @@ func (t *Tools) showFiles(a *Answer, list *files.List) error {
 		a.Message += fmt.Sprintf(". Only the first %d are listed; narrow the list with path", strings.Count(a.Output, "\n")-1)
 	}
 	if len(list.Files) > 0 {
-		a.Message += ". Read a small text: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID)
+		a.Message += ". Read a small text or a picture: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID)
 	}
 	return nil
 }
 
-// readFile puts the text of the file at path into an answer. list has what is at or below it.
+// readFile puts the file at path into an answer. list has what is at or below it.
 func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.List, path string) error {
 	if len(list.Files) == 0 { // so it is incomplete
 		return errors.New(strings.Join(list.ShortWarnings(), "; "))
@@ -87,16 +87,26 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
 	}
 	fetch := "in a shell, fetch it with: " + list.CopyCommand(f)
-	data, err := f.Read(ctx, owner, maxOutput)
+	data, err := f.Read(ctx, owner, maxPicture)
 	switch {
 	case errors.Is(err, files.ErrTooLarge):
-		return fmt.Errorf("%q has more than %d bytes; %s", path, maxOutput, fetch)
+		return fmt.Errorf("%q has more than %d bytes, the limit for a picture; a text can have %d; %s", path, maxPicture, maxOutput, fetch)
 	case err != nil:
 		return err
-	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):
-		return fmt.Errorf("%q is not text in UTF-8; %s", path, fetch)
 	}
 	a.Message = fmt.Sprintf("%s of job %s has %s", files.Quoted(path), list.ID, textfmt.Count(len(data), "byte"))
-	a.Output = textfmt.Lines(string(data))
+	a.picture, err = pictureOf(data)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%q %v; %s", path, err, fetch)
+	case a.picture != nil:
+		a.Message += ", and is attached as a picture"
+	case len(data) > maxOutput:
+		return fmt.Errorf("%q has more than %d bytes; %s", path, maxOutput, fetch)
+	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):
+		return fmt.Errorf("%q is not text in UTF-8, and no picture in PNG, JPEG, GIF or WebP; %s", path, fetch)
+	default:
+		a.Output = textfmt.Lines(string(data))
+	}
 	return nil
 }

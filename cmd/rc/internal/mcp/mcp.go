@@ -61,7 +61,8 @@ type Answer struct {
 	CutShort   bool   `json:"cut_short,omitempty" jsonschema:"it exited after the signal of its time limit, so its work may be incomplete"`
 	NextOffset int64  `json:"next_offset,omitempty" jsonschema:"offset of the output that follows"`
 
-	lists bool // the message lists all jobs of the user
+	lists   bool     // the message lists all jobs of the user
+	picture *picture // follows the text; or nil
 }
 
 // text returns the answer for clients that show only text.

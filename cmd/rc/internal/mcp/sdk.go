@@ -26,8 +26,9 @@ func newServer(t *Tools, version string) *mcp.Server {
 	add(server, t, "run", "Run a command on a device. Waits for a free device and for the end of the command, but only for some time: then the job continues, and the result contains its ID.", runs, t.Run)
 	add(server, t, "again", "Run a job or an array of yours again, with the same files and options except those that you give. Waits like run.", runs, t.Again)
 	add(server, t, "change", "Change the time limit, the priority or the name of a queued job or array of yours. It keeps its place in the queue.", changes, t.Change)
+	add(server, t, "extend", "Add time to the limit of a job or a hold of yours, before it ends.", reserves, t.Extend)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
-	add(server, t, "files", "List the files that a job of yours has written in its directory, or read a small text file among them.", reads, t.Files)
+	add(server, t, "files", "List the files that a job of yours has written in its directory, or read a small text file or look at a picture among them.", reads, t.Files)
 	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
 	add(server, t, "requeue", "Stop a running job of yours, or those of an array, and queue it again behind the jobs that wait, with the same ID and output.", restarts, t.Requeue)
 	add(server, t, "stop", "Stop a job or an array, or release a hold and stop the jobs inside.", ends, t.Stop)
@@ -61,7 +62,11 @@ func add[In any](server *mcp.Server, t *Tools, name, help string, effects mcp.To
 		if err != nil {
 			return nil, nil, err
 		}
-		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: a.text()}}}, a, nil
+		content := []mcp.Content{&mcp.TextContent{Text: a.text()}}
+		if a.picture != nil {
+			content = append(content, &mcp.ImageContent{Data: a.picture.data, MIMEType: a.picture.mediaType})
+		}
+		return &mcp.CallToolResult{Content: content}, a, nil
 	})
 }
 
