@@ -29,6 +29,11 @@ type Options struct {
 	More []string
 	// Patterns makes Pull expand *, ?, [a-z] and {a,b} like a shell, in sources that do not exist.
 	Patterns bool
+	// Guard, if not nil, protects local files from a Pull.
+	Guard Guard
+	// Out, if not nil, receives the contents of the sources of a Pull, one after the other, in place of the
+	// destination. If one is a directory, Pull writes nothing and fails with ErrNotFile.
+	Out io.Writer
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
 	// Progress and Note, if not nil, receive the progress and messages for the user. Calls can be
@@ -163,10 +168,13 @@ func resultOf(list []entry, d done) Result {
 
 // Pull is Push in the other direction. The error can also match ErrOldHost.
 func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
+	if o.Out != nil {
+		return pullOut(ctx, conn, from, o)
+	}
 	o.normalize()
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, o.Silence)
-	r := &receiver{link: l, to: to, name: nameOf(from), confine: o.ConfineLinks, note: o.Note, report: o.Progress}
+	r := &receiver{link: l, to: to, name: nameOf(from), confine: o.ConfineLinks, guard: o.Guard, note: o.Note, report: o.Progress}
 	r.sources = append([]string{from}, o.More...)
 	ask := pullRequest(from, o)
 	r.selects = ask.selects()

@@ -238,6 +238,9 @@ func (r *receiver) commit(in *incoming, sum []byte) error {
 	if err != nil {
 		return err
 	}
+	if in.spared {
+		return r.discard(in, dir)
+	}
 	if in.small {
 		return r.writeSmall(dir, name, mode, modified)
 	}

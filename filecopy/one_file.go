@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Errors of PullFile.
@@ -33,6 +34,47 @@ func PullFile(ctx context.Context, conn io.ReadWriteCloser, from string, o Optio
 	}
 	l.close(err)
 	return stop(err)
+}
+
+// pullOut is Pull with Options.Out.
+func pullOut(ctx context.Context, conn io.ReadWriteCloser, from string, o Options) (Result, error) {
+	offer, err := Request(ctx, conn, from, o)
+	if err != nil {
+		return Result{}, err
+	}
+	l := offer.link
+	_, stop := l.guard(ctx, o.Silence)
+	result, err := writeFiles(offer, o.Out)
+	if err == nil {
+		err = l.sendValue(kindDone, done{Revision: revision})
+	}
+	l.close(err)
+	return result, stop(err)
+}
+
+// writeFiles requests the files of an offer one by one, and writes them to out.
+func writeFiles(offer *Offer, out io.Writer) (Result, error) {
+	result, first := Result{Unread: offer.listed.Unread}, 0
+	if offer.list[0].Several {
+		first = 1
+	}
+	if slices.ContainsFunc(offer.list[first:], func(e entry) bool { return e.Type != typeFile }) {
+		return result, ErrNotFile
+	}
+	for i := first; i < len(offer.list); i++ {
+		if err := offer.link.sendValue(kindWant, want{Index: i}); err != nil {
+			return result, err
+		}
+		err := receiveOneFile(offer.link, func(size int64) (io.Writer, error) {
+			result.Bytes += size
+			return out, nil
+		})
+		if err != nil {
+			return result, err
+		}
+		result.Files, result.Sent = result.Files+1, result.Bytes
+	}
+	return result, nil
 }
 
 func ignoreNote(string) {}

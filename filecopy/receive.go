@@ -38,6 +38,7 @@ type receiver struct {
 	selects bool     // the other side finds the names of the sources
 	onHost  bool     // it serves a Push
 	cache   *cache   // or nil
+	guard   Guard    // or nil
 	note    func(string)
 	report  func(Progress)
 
@@ -83,6 +84,7 @@ type incoming struct {
 	at       int64
 	begin    begin
 	small    bool // its data is collected in memory
+	spared   bool // it is only compared, see spare
 }
 
 // run receives everything and moves it to the destination.
@@ -244,6 +246,8 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 		return err
 	}
 	switch {
+	case r.guarded(i, e, dir, name, there):
+		return r.spare(ctx, i, e, dir, name, there)
 	case e.Type == typeDir:
 		r.made[string(e.Path)] = there == nil
 		return r.makeDir(e, dir, name, there)
@@ -310,7 +314,7 @@ func makeLink(dir *os.Root, name string, there fs.FileInfo, to string) error {
 // compareFile requests a file if it differs. Like rsync, it compares size and time.
 func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
 	mode := fs.FileMode(e.Mode)
-	if there != nil && there.Mode().IsRegular() && there.Size() == e.Size && there.ModTime().UnixNano()/timeUnit == e.Modified/timeUnit {
+	if there != nil && sameSizeAndTime(e, there) {
 		r.settle(e.Size, 0)
 		if there.Mode().Perm() != mode {
 			return r.optional(dir.Chmod(name, mode))
@@ -328,6 +332,10 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 		}
 	}
 	return r.request(ctx, in, func() error { return r.keep(ctx, in, dir, name, there) })
+}
+
+func sameSizeAndTime(e *entry, there fs.FileInfo) bool {
+	return there.Mode().IsRegular() && there.Size() == e.Size && there.ModTime().UnixNano()/timeUnit == e.Modified/timeUnit
 }
 
 // request requests a file when the sender accepts another request. It calls prepare before, unless

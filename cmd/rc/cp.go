@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +23,7 @@ import (
 )
 
 type cpCmd struct {
-	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH, HOST:PATH or HOST:NAME:PATH on a device host."`
+	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH, HOST:PATH or HOST:NAME:PATH on a device host. The destination - is stdout."`
 	Dereference  bool          `short:"L" help:"Copy what links point to, instead of the links."`
 	Saved        bool          `help:"Copy from the version of the job's last rc save."`
 	As           string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
@@ -38,8 +37,15 @@ func (v *cpCmd) Run(a *app) error {
 	if v.Timeout < 0 || v.Timeout > 0 && v.Timeout < time.Second {
 		return &failure.Usage{Text: "--timeout must be at least 1s", Verb: "cp"}
 	}
+	prints := job.IsStdout(v.Paths[len(v.Paths)-1])
+	switch {
+	case prints && a.outcome != nil:
+		a.outcome.onStderr = true
+	case prints && table.IsData(v.Output):
+		return &failure.Usage{Text: "-o " + v.Output + " and the file would both be printed to stdout; use -o json, whose object goes to stderr", Verb: "cp"}
+	}
 	// Before the client, which prints its notices through the meter.
-	show := newMeter(a, v.Quiet || a.outcome != nil)
+	show := newMeter(a, v.Quiet || a.outcome != nil || prints)
 	defer show.close()
 	connect := sync.OnceValues(a.client)
 	devices := sync.OnceValues(func() ([]wire.DeviceView, error) {
@@ -60,6 +66,9 @@ func (v *cpCmd) Run(a *app) error {
 		}
 	}}
 	base.Progress, base.FollowLinks = show.update, v.Dereference
+	if prints {
+		base.Out = a.stdout
+	}
 	copies, err := job.PlanCopies(paths, base, func(id string) bool {
 		all, _ := devices() // the copy reports the same error
 		return slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == id })
@@ -76,23 +85,30 @@ func (v *cpCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	for i := range copies {
+		copies[i].Submitter = submitter
+	}
+	run := a.cluster(c).Copy
+	if v.Saved {
+		run = a.cluster(c).CopySaved
+	}
 	own := job.NewDirectoryOfJob(copies)
 	begun := time.Now()
-	id, result, err := job.RunCopies(a.ctx, func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
-		o.Submitter = submitter
-		if v.Saved {
-			return a.cluster(c).CopySaved(ctx, o)
-		}
-		return a.cluster(c).Copy(ctx, o)
-	}, copies)
+	id, result, err := job.RunCopies(a.ctx, a.cluster(c).KeepingEdits(run), copies)
 	took := time.Since(begun)
 	show.close()
 	// Also after an error, because the command that continues the copy finds the directory.
 	if own != "" && worktree.MarkFetched(own) == nil && !v.Quiet && a.outcome == nil {
 		a.logf("--sync leaves out %s, unless you rename it", own)
 	}
+	if out, ok := a.stdout.(*table.Output); ok && out.Failure() != nil {
+		return out.Failure() // the end of the copy is only its consequence
+	}
 	if err != nil {
 		return copyFailed(a, err)
+	}
+	if prints {
+		result.Path = "-"
 	}
 	o := copies[len(copies)-1]
 	summary := failure.CopySummary{JobID: id, DeviceID: o.DeviceID, Destination: result.Path, Bytes: result.Bytes,
@@ -102,14 +118,14 @@ func (v *cpCmd) Run(a *app) error {
 		local = o.From
 		result.Path = cmp.Or(o.DeviceID, o.JobID) + ":" + result.Path
 	}
-	if table.IsData(v.Output) && v.Output != table.FormatName && len(v.Paths) == 2 {
+	if table.IsData(v.Output) && v.Output != table.FormatName && len(v.Paths) == 2 && !prints {
 		summary.SHA256 = filecopy.Checksum(a.ctx, local)
 	}
 	if a.outcome != nil {
 		a.outcome.copySummary = &summary
 		a.outcome.copy = &failure.Copied{Destination: result.Path, Files: result.Files, Bytes: result.Bytes, Sent: result.Sent, Unread: result.Unread, Seconds: took.Seconds()}
 	}
-	if !v.Quiet {
+	if !v.Quiet && !prints {
 		a.logf("copied to %s: %s", human.Clean(result.Path), describe.CopiedText(result, took))
 	}
 	warning, err := job.CheckCopy(result, v.Paths, v.OutsideLinks)
@@ -140,6 +156,8 @@ func copyFailed(a *app, err error) error {
 	case errors.Is(err, filecopy.ErrSilent):
 		a.report(failure.Result{Code: failure.CodeDeadline, Message: err.Error(), Hint: next})
 		return failure.Exit(failure.ExitDeadline)
+	case errors.Is(err, filecopy.ErrNotFile):
+		return &failure.Usage{Text: "a source is a directory, and only files can be printed; name its files, or a directory as the destination", Verb: "cp"}
 	case errors.Is(err, filecopy.ErrNotFound):
 		return failure.NotFound(err.Error())
 	case begun != nil && filecopy.IsDisconnect(err):

@@ -59,7 +59,7 @@ func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 }
 
 // NameDevices returns the paths of rc cp with each HOST:PATH replaced by that path on the first device of the host.
-// A source that exists on this machine stays local, and so does the destination of a source on a host.
+// A source that exists on this machine stays local. The destination of a source on a host is refused if it names a host.
 func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]string, error) {
 	paths = slices.Clone(paths)
 	isRemote := func(arg string) bool {
@@ -69,7 +69,7 @@ func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]s
 	pull := false
 	for i, arg := range paths {
 		source := i < len(paths)-1
-		if source && exists(arg) || !source && pull {
+		if source && exists(arg) {
 			continue
 		}
 		host, path, ok := strings.Cut(arg, ":")
@@ -77,6 +77,10 @@ func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]s
 			all, err := devices()
 			if err != nil {
 				return nil, err
+			}
+			login := host[strings.LastIndex(host, "@")+1:] // USER@HOST, as for scp
+			if !source && pull && slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == login }) {
+				return nil, betweenHosts(arg)
 			}
 			first := slices.IndexFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == host })
 			// The ID of a device lacks the colon at its end, and is not meant as the name of a file.
@@ -88,6 +92,14 @@ func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]s
 	}
 	return paths, nil
 }
+
+func betweenHosts(destination string) error {
+	text := fmt.Sprintf("the source and the destination are both on hosts; copy the files to this machine and then to the host, or write %s for a local file", textfmt.ShellWord("./"+destination))
+	return &failure.Usage{Text: text, Verb: "cp"}
+}
+
+// IsStdout reports whether the destination of rc cp stands for stdout. "./-" names a file.
+func IsStdout(destination string) bool { return destination == "-" || destination == "/dev/stdout" }
 
 // PlanCopies returns the copies for the paths of rc cp, of which the last is the destination: one to
 // a host, or one for each job or device with sources. base has their other options. The error is a
@@ -110,6 +122,12 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 		}
 		o := base
 		switch {
+		case pull && push:
+			return nil, betweenHosts(destination)
+		case push && source == "-" && !exists(source):
+			return nil, refuse("stdin cannot be a source; write it to a file first, or pipe it into rc exec")
+		case pull && base.Out != nil && from.Job != "" && IsSyncPath(from.Path):
+			return nil, refuse(fmt.Sprintf("%s is a directory, and only files can be printed; name a new directory as the destination", source))
 		case pull == push:
 			return nil, refuse("exactly one path must be on a device host: JOB:PATH, HOST:PATH or HOST:NAME:PATH (see rc hosts; write ./ before a local path with colons); several sources must all be local, or all on hosts")
 		case pull && from.Job != "" && IsSyncPath(from.Path) && len(sources) > 1:

@@ -46,6 +46,9 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	stored := make([][]string, len(members))
 	var work sync.WaitGroup
 	slots := make(chan struct{}, parallelCopies)
+	if o.Out != nil { // the files of the members must not mix
+		slots = make(chan struct{}, 1)
+	}
 	for i, m := range members {
 		if slots <- struct{}{}; ctx.Err() != nil {
 			break

@@ -1,0 +1,171 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// The directory of a job has the files of its submit. A copy of it into the submitted directory would undo what the
+// user has edited since.
+
+// maxKeptNames limits the files that the note about kept edits names.
+const maxKeptNames = 20
+
+// KeepingEdits returns run, except that a copy from a job into the directory from which this machine has submitted it
+// replaces no different local file by one of the submit. It names these files in a note.
+func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
+	return func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+		if o.Push || o.Out != nil || o.JobID == "" || describe.IsArrayID(o.JobID) || IsSyncPath(o.From) || !exists(o.To) {
+			return run(ctx, o)
+		}
+		job, err := c.submittedAs(ctx, o.JobID)
+		if err != nil {
+			return "", filecopy.Result{}, err
+		}
+		if !returnsToOrigin(job, o) {
+			return run(ctx, o)
+		}
+		edits := &editGuard{job: job, submitted: sync.OnceValue(func() map[submittedFile]bool { return c.submittedFiles(ctx, job, o.Submitter) })}
+		o.Guard = edits
+		id, result, err := run(ctx, o)
+		if note := edits.note(); note != "" {
+			o.Note(note)
+		}
+		return id, result, err
+	}
+}
+
+// submittedAs returns the job whose submit has sent the files of a job, a rank or a kept hold.
+func (c Cluster) submittedAs(ctx context.Context, id string) (*wire.Job, error) {
+	view, err := c.Client.JobView(ctx, id)
+	switch {
+	case err != nil:
+		return nil, err
+	case view.Job.HeldAfter != "":
+		if failed, err := c.Client.Job(ctx, view.Job.HeldAfter); err == nil { // it may have left the history
+			return failed, nil
+		}
+	case len(view.Ranks) > 0:
+		return &view.Ranks[0], nil
+	}
+	return &view.Job, nil
+}
+
+// returnsToOrigin reports whether the destination of a copy is the submitted directory, or a subdirectory of it
+// that contains a source in the job. Any other subdirectory has only copies, such as those of an earlier job.
+func returnsToOrigin(job *wire.Job, o client.CopyOptions) bool {
+	top := originOf(job).Sync
+	destination, err := os.Stat(o.To)
+	if top == "" || err != nil {
+		return false
+	}
+	isDestination := func(dir string) bool {
+		info, err := os.Stat(filepath.Join(top, filepath.FromSlash(dir)))
+		return err == nil && os.SameFile(info, destination)
+	}
+	names, _ := storedNames(job, o)
+	for _, name := range names {
+		for dir := path.Clean(name); filepath.IsLocal(dir) && dir != "."; dir = path.Dir(dir) {
+			if isDestination(dir) {
+				return destination.IsDir()
+			}
+		}
+	}
+	return isDestination(".")
+}
+
+// submittedFile identifies a file or a link of a submit, in whichever directory a copy puts it. Hosts keep the
+// time, and a job that writes the file changes it.
+type submittedFile struct {
+	name, target   string
+	size, modified int64 // 0 for a link
+}
+
+// submittedFiles returns the files of the submit of a job, or nil if the controllers do not have them.
+func (c Cluster) submittedFiles(ctx context.Context, job *wire.Job, submitter string) map[submittedFile]bool {
+	if job.Bundle == nil {
+		return nil
+	}
+	owner, err := c.Config.NewClient(client.Options{Submitter: submitter})
+	if err != nil {
+		return nil
+	}
+	defer owner.Close()
+	fetch := func(ctx context.Context, sum string) ([]byte, error) { return owner.BundleObject(ctx, job.ID, sum) }
+	tree, err := resultfs.Open(ctx, []resultfs.Source{{Bundle: job.Bundle.ID, Fetch: fetch}})
+	if err != nil {
+		return nil
+	}
+	files := map[submittedFile]bool{}
+	for e := range tree.List(".") {
+		name := path.Base(string(e.Path))
+		switch e.Type {
+		case bundle.Link:
+			files[submittedFile{name: name, target: string(e.Target)}] = true
+		case bundle.File:
+			files[submittedFile{name: name, size: e.Size, modified: e.Modified}] = true
+			whole := time.Unix(0, e.Modified).Truncate(time.Second) // all that some file systems keep
+			files[submittedFile{name: name, size: e.Size, modified: whole.UnixNano()}] = true
+		}
+	}
+	return files
+}
+
+// editGuard is the filecopy.Guard of KeepingEdits.
+type editGuard struct {
+	job       *wire.Job
+	submitted func() map[submittedFile]bool
+
+	mu   sync.Mutex // guards kept
+	kept []string
+}
+
+// Protects reports whether a file is one of the submit. Unchanged alone would include the checkpoints with which the
+// job has started, and miss a script after chmod. It decides only if the list of the submit is gone.
+func (g *editGuard) Protects(a filecopy.Arrival) bool {
+	files := g.submitted()
+	switch {
+	case files == nil:
+		return a.Unchanged || a.Target == "" && a.Modified.Before(g.job.SubmittedAt)
+	case a.Target != "":
+		return files[submittedFile{name: a.Name, target: a.Target}]
+	}
+	return files[submittedFile{name: a.Name, size: a.Size, modified: a.Modified.UnixNano()}]
+}
+
+// Kept records a file for the note.
+func (g *editGuard) Kept(path string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.kept = append(g.kept, textfmt.ShellWord(path))
+}
+
+// note returns a line that names the kept files, or "".
+func (g *editGuard) note() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.kept) == 0 {
+		return ""
+	}
+	slices.Sort(g.kept)
+	names := strings.Join(g.kept[:min(len(g.kept), maxKeptNames)], ", ")
+	if more := len(g.kept) - maxKeptNames; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return fmt.Sprintf("kept your %s, because %s has only the submitted version; to replace a file, name it as the source", names, g.job.ID)
+}

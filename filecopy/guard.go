@@ -1,0 +1,99 @@
+package filecopy
+
+import (
+	"context"
+	"crypto/sha256"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// Guard protects local files from a Pull. It is asked only about files and links that the other side has found in
+// a directory or by a pattern, and not about a source that the user has named. Calls can be concurrent.
+type Guard interface {
+	// Protects reports whether a file of the other side must not replace a different local one.
+	Protects(Arrival) bool
+	// Kept receives the path of each local file that has stayed for this reason. It must not block.
+	Kept(path string)
+}
+
+// Arrival is a file or a link of the other side, whose name is taken at the destination.
+type Arrival struct {
+	Name     string    // without its directory
+	Size     int64     // of a file
+	Modified time.Time // of a file
+	Target   string    // of a link
+	// Unchanged: the job has started with it, and has not changed it. Older hosts never report that.
+	Unchanged bool
+}
+
+// guarded reports whether the entry with index i must not replace what the destination has under its name.
+func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.FileInfo) bool {
+	if r.guard == nil || there == nil || e.Type == typeDir {
+		return false
+	}
+	source := string(e.Path)
+	if i == 0 { // the only file; it has a Name if a pattern has matched it
+		source = string(e.Name)
+	}
+	isSource := i == 0 || len(r.sources) > 1
+	if source == "" || isSource && slices.ContainsFunc(r.sources, func(from string) bool { return nameOf(from) == source }) {
+		return false
+	}
+	if e.Type == typeLink {
+		if to, err := dir.Readlink(name); err == nil && to == string(e.Target) {
+			return false
+		}
+	} else if sameSizeAndTime(e, there) && permissions(there)|addedMode == e.Mode {
+		return false
+	}
+	return r.guard.Protects(Arrival{Name: path.Base(source), Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
+}
+
+// spare leaves a guarded file as it is. If it may have the contents of the entry, the other side compares its
+// checksum, so that a file with another time is not reported as different.
+func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
+	if e.Type != typeFile || !there.Mode().IsRegular() || there.Size() != e.Size {
+		r.settle(e.Size, 0)
+		r.kept(e)
+		return nil
+	}
+	if e.Size == 0 || sameSizeAndTime(e, there) {
+		r.settle(e.Size, 0)
+		return nil
+	}
+	f, err := dir.Open(name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	in := &incoming{entry: e, want: want{Index: i}, sum: sha256.New(), spared: true}
+	if in.want.From, err = readInto(in.sum, f, e.Size, r.buf, func() error { return r.working(ctx) }); err != nil {
+		return err
+	}
+	in.want.Sum = in.sum.Sum(nil)
+	return r.request(ctx, in, nil)
+}
+
+// discard ends the request of spare. The other side has sent data only if the files differ.
+func (r *receiver) discard(in *incoming, dir *os.Root) error {
+	if in.begin.From == 0 || in.begin.From < in.begin.Size {
+		r.kept(in.entry)
+	}
+	if in.part == nil {
+		return nil
+	}
+	return dir.Remove(in.part.name)
+}
+
+func (r *receiver) kept(e *entry) {
+	r.leaveOut(e)
+	if r.target.file != "" {
+		r.guard.Kept(r.target.path)
+		return
+	}
+	r.guard.Kept(filepath.Join(r.target.path, filepath.FromSlash(string(e.Path))))
+}
