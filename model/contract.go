@@ -119,6 +119,9 @@ type JobSpec struct {
 	Secrets []string `cbor:"355,keyasint,omitempty"`
 	// Serves is set for the job of a service. Only the lease table submits such jobs.
 	Serves *Serves `cbor:"415,keyasint,omitempty"`
+	// Merge: stdout and stderr are one pipe, which keeps their order, and the output is stored as stdout. A host
+	// may ignore it, so readers must still expect both streams.
+	Merge bool `cbor:"800,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.

@@ -52,6 +52,7 @@ const (
 	optResumeSaved
 	optSecrets
 	optServes
+	optMerge
 )
 
 func (o option) when(set bool) option {
@@ -110,6 +111,7 @@ func (s *JobSpec) options() option {
 		optResumeSaved.when(s.ResumeSaved) |
 		optSecrets.when(len(s.Secrets) > 0) |
 		optServes.when(s.Serves != nil) |
+		optMerge.when(s.Merge) |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -149,7 +151,7 @@ const notAService = "only a job with devices of its own can be a service"
 var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf | optsOfResults | optsOfSources |
 			optServes, // which selects serviceOptions
 	}
@@ -161,6 +163,7 @@ var (
 			{optHosts, "a service runs on one host; omit --hosts"},
 			{optHold | optOf, "a service waits for devices of its own, and cannot run inside a hold or a job; omit --in"},
 			{optStdio, "a service has no terminal and reads no input; omit --tty and the stdio mode"},
+			{optMerge, "a service keeps stdout and stderr apart; omit --merge"},
 			{optKeep, "a service starts again after a failure, so its devices are not kept; omit --keep"},
 			{optAfter, "a service waits for no job, except for the results of --from; omit --after and --after-any"},
 			{optSession | optSessionQueue, "a service continues without its client; omit --session"},
@@ -173,7 +176,7 @@ var (
 		},
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf | optsOfResults,
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf | optsOfResults,
 		refuses: []refusal{
 			{optServes, notAService},
 			{optsOfSources, "a job inside a hold starts at once, and cannot wait for results; omit from and resume, and copy the files with rc cp"},
@@ -193,7 +196,7 @@ var (
 			{optServes, notAService},
 			{optsOfResults | optsOfSources, "a hold runs no command and has no results; omit results, no_results, from and resume"},
 			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
-			{optsOfProcess | optStdio, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
+			{optsOfProcess | optStdio | optMerge, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
 			{optsOfEnd, "a hold is never queued again, preempted or kept; omit requeue, preemptible and keep"},
 		},
@@ -204,7 +207,7 @@ var (
 		refuses: []refusal{
 			{optServes, notAService},
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
-			{optsOfProcess | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
+			{optsOfProcess | optMerge | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
 			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},

@@ -14,7 +14,7 @@ func TestEachFieldOfASpecIsSentChangedOrWithheld(t *testing.T) {
 		"Kind", "Pinned", "Selector", "Cwd", "Submitter", "ClientKey", "Priority", "MaxRuntimeS", "IdleTimeoutS", "Stdio", "Note",
 		"NoWait", "Hold", "SessionS", "StartWithinMS", "SessionQueue", "ClientCwd", "ClientVenv", "Count", "Hosts", "Of", "Files",
 		"Image", "Mounts", "Entrypoint", "NoEntrypoint", "Pull", "Notify", "Bundle", "Name", "NoGPU", "MemoryBytes", "CPUs",
-		"Requeue", "Preemptible", "KeepS", "Results", "NoResults", "From", "FromPaths", "Resume", "ResumeSaved", "Secrets", "Serves",
+		"Requeue", "Preemptible", "KeepS", "Results", "NoResults", "From", "FromPaths", "Resume", "ResumeSaved", "Secrets", "Serves", "Merge",
 	}
 	changed := map[string]any{
 		"Command": []string{"train", "0.1"},

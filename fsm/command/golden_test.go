@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = LevelServed
+const lastLevel = LevelMerge
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -88,6 +88,7 @@ var fieldLevels = map[string]uint32{
 	"JobKill.Reason": 5, "ServiceStop.Reason": 5,
 	"JobChange.StopWaiting": 5, "ResultsReport.Part": 5, "ResultsReport.Sizes": 5,
 	"ResultSizes.Files": 5, "ResultSizes.Bytes": 5, "ResultSizes.RestFiles": 5, "ResultSizes.RestBytes": 5,
+	"JobSpec.Merge": 6,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

@@ -45,6 +45,9 @@ const levelTables = 4
 // LevelRepeats is the feature level at which jobs record what they repeat.
 const LevelRepeats = 4
 
+// LevelMerge is the feature level at which a job can have one pipe for stdout and stderr.
+const LevelMerge = 6
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -63,6 +66,7 @@ var additions = levelTable{
 	kindAt[GroupSet](LevelGroups),
 	kindAt[GroupRemove](LevelGroups),
 
+	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),
 	fieldAt(LevelGroups, func(b *QuotaSet) bool { return b.KeepDevices || b.SetMax || b.Max != 0 || b.MaxOff }),
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
 	fieldAt(LevelServed, func(b *ServiceSet) bool { return b.Spec.ResumeSaved || len(b.Spec.FromPaths) > 0 }),
@@ -85,6 +89,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelMerge, func(s *model.JobSpec) bool { return s.Merge }),
 	optionAt(LevelServed, func(s *model.JobSpec) bool { return s.ResumeSaved || len(s.FromPaths) > 0 }),
 	optionAt(LevelResults, func(s *model.JobSpec) bool { return s.UsesResults() || s.NoResults }),
 	optionAt(LevelServices, func(s *model.JobSpec) bool { return s.Serves != nil }),
