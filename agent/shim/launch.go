@@ -168,7 +168,7 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
 			_ = proc.Readable(program)
 		}
-		if s, err = openStreams(spec.Stdio, size); err != nil {
+		if s, err = openStreams(spec, size); err != nil {
 			return hostError{err}
 		}
 		s.keepTerminalAcrossUsers(spec, size)

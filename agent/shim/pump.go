@@ -34,7 +34,8 @@ type pump struct {
 	last  atomic.Int64 // time of the last output, or of the end of the last pause, since began
 	held  atomic.Bool  // output is being written, or the job is paused because its output is not read
 
-	pipes [2]int // stdout, stderr; -1 when closed
+	pipes    [2]int // stdout, stderr; -1 when closed
+	arrivals *arrivals
 	// masks remove the tokens of jobs from stored output, which other users can read. Many scripts print
 	// their environment.
 	masks [2]jobtoken.Mask
@@ -67,6 +68,7 @@ func (p *pump) hide(values *mask.Set) { p.secrets = [2]mask.Stream{values.Stream
 // start starts to read the streams of a running job.
 func (p *pump) start(job streams) {
 	p.began, p.pipes = time.Now(), [2]int{job.stdout, job.stderr}
+	p.arrivals = job.arrivals
 	go p.run()
 }
 
@@ -100,6 +102,7 @@ func (p *pump) wake() {
 // run reads until both pipes have ended, or until finish.
 func (p *pump) run() {
 	defer close(p.done)
+	defer p.arrivals.close()
 	room := make([]byte, pumpChunk)
 	finishing := false // finish was called
 	var left [2]int    // how much each pipe can contain that was written before
@@ -126,7 +129,11 @@ func (p *pump) run() {
 		if finishing && ready == 0 {
 			break
 		}
-		for i := range p.pipes {
+		first := 0
+		if fds[0].Revents != 0 && fds[1].Revents != 0 {
+			first = p.arrivals.first()
+		}
+		for _, i := range [2]int{first, 1 - first} {
 			if fds[i].Revents == 0 {
 				continue
 			}
@@ -202,6 +209,7 @@ func (p *pump) read(i int, room []byte) int {
 		p.end(i)
 		return 0
 	}
+	p.arrivals.consumed(i)
 	p.hold(true) // until the next poll
 	if p.readers != nil {
 		p.store(spool.Stream(i+1), room[:n])

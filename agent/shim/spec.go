@@ -86,6 +86,9 @@ type Spec struct {
 
 	// ContainerOptions are further options of the engine for Container.
 	ContainerOptions []string `cbor:"-"`
+
+	// OnePipe: the job's stderr is the pipe of its stdout. An earlier shim ignores it, and opens two.
+	OnePipe bool `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }

@@ -14,10 +14,12 @@ import (
 // streams are both sides of a job's standard streams, -1 for a missing one. They are raw file
 // descriptors: os.Pipe would make the job's side non-blocking, which programs do not expect.
 type streams struct {
-	jobs []int // the job's stdin, stdout and stderr; closed here after the start
+	jobs []int // the job's stdin, and its one or two pipes for output; closed here after the start
 
 	stdin          int // for the job's input; non-blocking
-	stdout, stderr int // for the job's output; a terminal has only stdout
+	stdout, stderr int // for the job's output; a terminal or a single pipe has only stdout
+	// arrivals is nil unless there are two pipes for output.
+	arrivals *arrivals
 	// peer keeps the job's side of a terminal open until all processes have ended. Otherwise the
 	// terminal would end when a job closes it temporarily.
 	peer int
@@ -26,16 +28,16 @@ type streams struct {
 }
 
 // openStreams opens the streams of a job. size is that of its terminal.
-func openStreams(stdio model.Stdio, size Size) (streams, error) {
+func openStreams(spec Spec, size Size) (streams, error) {
 	s := streams{stdin: -1, stdout: -1, stderr: -1, peer: -1, covered: -1}
 	var err error
-	switch stdio {
+	switch spec.Stdio {
 	case model.StdioTTY:
 		err = s.terminal(size)
 	case model.StdioPipe, model.StdioStdin:
-		err = s.pipes(s.inputPipe)
+		err = s.pipes(s.inputPipe, spec.OnePipe)
 	default:
-		err = s.pipes(s.noInput)
+		err = s.pipes(s.noInput, spec.OnePipe)
 	}
 	if err != nil {
 		s.closeJobs()
@@ -55,18 +57,26 @@ func (s *streams) terminal(size Size) (err error) {
 	return nil
 }
 
-func (s *streams) pipes(input func() error) error {
+func (s *streams) pipes(input func() error, onePipe bool) error {
 	if err := input(); err != nil {
 		return err
 	}
-	for _, ours := range []*int{&s.stdout, &s.stderr} {
-		pipe, err := jobPipe()
-		if err != nil {
-			return err
-		}
+	if err := s.outputPipe(&s.stdout); err != nil || onePipe {
+		return err
+	}
+	if err := s.outputPipe(&s.stderr); err != nil {
+		return err
+	}
+	s.arrivals = watchArrivals(s.stdout, s.stderr)
+	return nil
+}
+
+func (s *streams) outputPipe(ours *int) error {
+	pipe, err := jobPipe()
+	if err == nil {
 		*ours, s.jobs = pipe[0], append(s.jobs, pipe[1])
 	}
-	return nil
+	return err
 }
 
 // jobPipe creates a pipe that the job can open by a name such as /dev/stderr, also after it has changed
@@ -106,11 +116,7 @@ func (s *streams) files() []uintptr {
 		fd := uintptr(s.peer)
 		return []uintptr{fd, fd, fd}
 	}
-	var files []uintptr
-	for _, fd := range s.jobs {
-		files = append(files, uintptr(fd))
-	}
-	return files
+	return []uintptr{uintptr(s.jobs[0]), uintptr(s.jobs[1]), uintptr(s.jobs[len(s.jobs)-1])}
 }
 
 // attributes returns the attributes of the main process: a new session, its controlling terminal,
@@ -135,6 +141,7 @@ func (s *streams) closeOurs() {
 	for _, fd := range []*int{&s.stdin, &s.stdout, &s.stderr} {
 		shut(fd)
 	}
+	s.arrivals.close()
 	s.hangUp()
 }
 

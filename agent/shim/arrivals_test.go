@@ -1,0 +1,87 @@
+package shim
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/spool"
+	poll "rcd/internal/await"
+	"rcd/model"
+)
+
+func TestPipesAreReadInTheOrderInWhichTheyBecameReady(t *testing.T) {
+	// Each digit is written to the descriptor with that number. The first write blocks the pump, so that both
+	// pipes are ready when it continues.
+	for _, order := range []string{"112", "121", "212", "221"} {
+		dir := t.TempDir()
+		writer, err := spool.Create(dir, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := openStreams(Spec{}, Size{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := newBoard()
+		p, err := newPump(writer, b, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.mu.Lock()
+		p.start(s)
+		for _, digit := range []byte(order) {
+			if _, err := unix.Write(int(s.files()[digit-'0']), []byte{digit}); err != nil {
+				t.Fatal(err)
+			}
+			poll.True(t, "the first read", p.held.Load)
+		}
+		s.closeJobs()
+		b.mu.Unlock()
+		p.finish()
+		if err := writer.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if got := spooled(t, dir, len(order)); got != order {
+			t.Errorf("stored %s, want %s", got, order)
+		}
+	}
+}
+
+// spooled returns the first bytes of a spool, of both streams.
+func spooled(t *testing.T, dir string, size int) (all string) {
+	t.Helper()
+	r, err := spool.Open(dir, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = r.Close() }()
+	for len(all) < size {
+		record, err := r.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		all += string(record.Data)
+	}
+	return all
+}
+
+func TestOnePipeKeepsTheExactOrder(t *testing.T) {
+	const lines = 2000
+	var want strings.Builder
+	for i := range lines {
+		fmt.Fprintln(&want, i)
+	}
+	for _, stdio := range []model.Stdio{model.StdioLogs, model.StdioPipe, model.StdioStdin} {
+		cfg := on(t, stdio, acting(t, fmt.Sprint("alternate ", lines)))
+		cfg.Spec.OnePipe = true
+		h := start(t, cfg)
+		wantEnd(t, await(t, h), model.EndExited, 0, "")
+		if _, stdout, stderr := output(t, h); stdout != want.String() || stderr != "" {
+			t.Errorf("stdio %q: stdout begins with %.40q, and stderr with %.40q", stdio, stdout, stderr)
+		}
+	}
+}
