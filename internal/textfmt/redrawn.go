@@ -1,0 +1,153 @@
+package textfmt
+
+import (
+	"bytes"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+	"unicode"
+)
+
+// A program redraws a line, such as a progress bar, with a carriage return and a new state.
+
+// blank reports whether a terminal shows nothing of a state.
+func blank(state string) bool { return strings.TrimSpace(printed(state)) == "" }
+
+// TrimBars returns an output without the progress bars at its end, and without the blank lines around them.
+// An output whose last line is no bar stays as it is.
+func TrimBars(output string) string {
+	for rest := output; rest != ""; {
+		at := strings.LastIndexByte(rest, '\n')
+		line := strings.TrimRight(rest[at+1:], "\r")
+		rest = rest[:max(at, 0)]
+		if isBar(line) {
+			output = rest
+		} else if !blank(line) {
+			break
+		}
+	}
+	return output
+}
+
+var (
+	// progress matches a percentage, a count such as 3/10, or the rate of tqdm.
+	progress = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\d ?%|\d/\d|it/s|s/it|B/s`) })
+	// behindTqdm matches text that was printed behind the times with which a bar of tqdm ends.
+	behindTqdm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\[\d+:\d\d.*\][^\]]*[^\]\s]\s*$`) })
+)
+
+// isBar reports whether a line ends as a progress bar. A message that has replaced a bar is none.
+func isBar(line string) bool {
+	at := strings.LastIndexByte(line, '\r')
+	if at < 0 {
+		return false
+	}
+	last := printed(line[at+1:])
+	previous := line[strings.LastIndexByte(line[:at], '\r')+1 : at]
+	switch {
+	case strings.TrimSpace(last) == "": // it was erased
+		return true
+	case previous != "" && blank(previous): // it was erased for a message, as by tqdm.write
+		return false
+	case behindTqdm().MatchString(last):
+		return false
+	}
+	return progress().MatchString(last) || previous != "" && letters(printed(previous)) == letters(last)
+}
+
+// letters returns what stays the same in the states of a counter.
+func letters(state string) string {
+	return strings.Join(strings.FieldsFunc(state, func(r rune) bool { return !unicode.IsLetter(r) }), "")
+}
+
+// maxState limits the memory for a line without an end, in bytes. A longer state is written as it is.
+const maxState = 64 << 10
+
+// Compactor writes only the last state of each line to W. Call Finish at the end. It is not safe for
+// concurrent use.
+type Compactor struct {
+	W io.Writer
+
+	shown    []byte // the last state that a carriage return has ended
+	state    []byte // what follows it
+	returned bool   // the line has had a carriage return
+	written  bool   // a part of the line has been written
+	finished bool
+}
+
+// Write writes the lines that p completes.
+func (c *Compactor) Write(p []byte) (int, error) {
+	if c.finished {
+		return c.W.Write(p)
+	}
+	var out []byte
+	for rest := p; len(rest) > 0; {
+		at := bytes.IndexAny(rest, "\r\n")
+		if at < 0 {
+			c.state = append(c.state, rest...)
+			break
+		}
+		c.state = append(c.state, rest[:at]...)
+		if rest[at] == '\n' {
+			out = append(c.appendLine(out), '\n')
+			c.written = false
+		} else {
+			out = c.endState(out)
+		}
+		rest = rest[at+1:]
+	}
+	if len(c.shown)+len(c.state) > maxState {
+		out = c.appendLine(out)
+	}
+	if len(out) == 0 {
+		return len(p), nil
+	}
+	_, err := c.W.Write(out)
+	return len(p), err
+}
+
+// endState handles a carriage return.
+func (c *Compactor) endState(out []byte) []byte {
+	// A state that moves the cursor up, as nested bars do, is on another row than the next one.
+	movesUp := bytes.Contains(c.state, []byte("\x1b[A")) || bytes.Contains(c.state, []byte("\x1b[1A"))
+	if movesUp || c.written {
+		out = append(c.appendLine(out), '\r')
+		c.written = false
+		return out
+	}
+	c.replace()
+	c.returned = true
+	return out
+}
+
+// replace makes the current state the shown one. One that neither prints nor erases leaves that visible.
+func (c *Compactor) replace() {
+	if len(c.shown) > 0 && (bytes.IndexByte(c.state, 'K') >= 0 || printed(string(c.state)) != "") {
+		c.shown = c.shown[:0]
+	}
+	c.shown, c.state = append(c.shown, c.state...), c.state[:0]
+}
+
+// appendLine moves the last state of the line to out, with a carriage return if it ends with one.
+func (c *Compactor) appendLine(out []byte) []byte {
+	endsWithReturn := c.returned && len(c.state) == 0
+	c.replace()
+	out = append(out, c.shown...)
+	if endsWithReturn {
+		out = append(out, '\r')
+	}
+	c.shown, c.returned, c.written = c.shown[:0], false, true
+	return out
+}
+
+// Finish writes a last line without an end. Later output is written as it is.
+func (c *Compactor) Finish() error {
+	c.finished = true
+	out := c.appendLine(nil)
+	if len(out) == 0 {
+		return nil
+	}
+	_, err := c.W.Write(out)
+	return err
+}
