@@ -19,6 +19,9 @@ import (
 const (
 	// lastLineBytes is how much of the end of an output is searched for its last line.
 	lastLineBytes = 8 << 10
+	// resultLineBytes is how far the search goes back for a line before a progress bar. tqdm writes that much
+	// in about an hour.
+	resultLineBytes = 4 << 20
 	// lastLinesWithin is the time after which no further output is opened. Clients repeat a read at another
 	// controller after 1 s. An output that is open has searchTimeout.
 	lastLinesWithin = 400 * time.Millisecond
@@ -68,28 +71,52 @@ func (s *server) lastLine(r *http.Request, who Identity, job *model.Job) (string
 	r = r.WithContext(ctx)
 	if job.State.Terminal() && job.OutputKnown {
 		length := int64(job.OutputLength)
-		if end, _ := s.readEnd(r, who, job, length, length); end.next == length {
-			return end.line(), true
+		end, _ := s.readEnd(r, who, job, lastLineBytes, length, length)
+		if end.next != length {
+			return "", false
 		}
-		return "", false
+		if job.State == model.JobSucceeded {
+			end = s.beforeBars(r, who, job, end)
+		}
+		return end.line(), true
 	}
 	near := s.backend.Copied(job)
-	end, complete := s.readEnd(r, who, job, near, near+searchStep)
+	end, complete := s.readEnd(r, who, job, lastLineBytes, near, near+searchStep)
 	if end.next == near+searchStep { // the copy is far behind, or there is none
 		search, err := s.newSearch(r, who, output{job: job})
 		if err != nil {
 			return "", false
 		}
-		end, complete = s.readEnd(r, who, job, search.near, search.end)
+		end, complete = s.readEnd(r, who, job, lastLineBytes, search.near, search.end)
 	}
 	return end.line(), len(end.bytes) > 0 || complete && !job.State.Terminal() // the host of a lost job may have had output
 }
 
-// readEnd reads the existing output of a job from lastLineBytes before near, up to limit. It reports whether it
+// beforeBars returns the end of a complete output without the progress bars that follow its last other line. It
+// returns last, the end with them, if it finds no such line.
+func (s *server) beforeBars(r *http.Request, who Identity, job *model.Job, last *outputEnd) *outputEnd {
+	for end := last; end.next == last.next; {
+		text := string(end.bytes)
+		rest := textfmt.TrimBars(text)
+		line, first := textfmt.LastLine(rest)
+		switch {
+		case len(rest) == len(text) && line != "":
+			return end
+		case line != "" && (!first || !end.cut): // a line that is cut may be the end of a bar
+			return &outputEnd{bytes: end.bytes[:len(rest)], cut: end.cut}
+		case !end.cut || end.size >= resultLineBytes:
+			return last
+		}
+		end, _ = s.readEnd(r, who, job, 8*end.size, last.next, last.next)
+	}
+	return last
+}
+
+// readEnd reads the existing output of a job from size bytes before near, up to limit. It reports whether it
 // has reached its end or the limit.
-func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, near, limit int64) (*outputEnd, bool) {
-	from := max(near-lastLineBytes, 0)
-	end := &outputEnd{next: from, cut: from > 0}
+func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, size int, near, limit int64) (*outputEnd, bool) {
+	from := max(near-int64(size), 0)
+	end := &outputEnd{size: size, next: from, cut: from > 0}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	// A local source needs no stream with its buffers.
@@ -117,6 +144,7 @@ func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, near, li
 
 // outputEnd contains the last bytes of the data that was added.
 type outputEnd struct {
+	size   int // limits bytes
 	bytes  []byte
 	next   int64 // offset after bytes
 	cut    bool  // the output does not begin with bytes
@@ -133,8 +161,8 @@ func (e *outputEnd) add(data relay.Data) {
 		e.bytes = append(e.bytes, '\n')
 	}
 	e.bytes, e.next, e.stream = append(e.bytes, data.Bytes...), data.Offset+int64(len(data.Bytes)), data.Stream
-	if extra := len(e.bytes) - lastLineBytes; extra > 0 {
-		e.bytes, e.cut = append(e.bytes[:0], e.bytes[extra:]...), true
+	if extra := len(e.bytes) - e.size; extra > 0 {
+		e.bytes, e.cut = e.bytes[extra:], true
 	}
 }
 

@@ -46,7 +46,7 @@ type AgainOptions struct {
 
 	// These never have the value of the earlier job.
 	After, AfterAny       []string
-	NoWait                bool
+	NoWait, Merge         bool
 	Session, QueueSession time.Duration
 	StartBy               time.Time
 	RequestID             string
@@ -87,7 +87,7 @@ func (c *Client) AgainArray(ctx context.Context, id string, o AgainOptions, a Ag
 
 func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 	return &call{
-		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession}.headers,
+		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge}.headers,
 		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
 	}
 }

@@ -100,6 +100,8 @@ type SubmitOptions struct {
 	// StartBy is the time after which the job must not start, even if this client has ended; zero:
 	// no limit.
 	StartBy time.Time
+	// Merge requests one pipe for stdout and stderr, see wire.HeaderMerge. It may differ in a repeated request.
+	Merge bool
 
 	// RequestID identifies this submit, so that retries have one effect, also from another process;
 	// "" creates a new ID. A different request with the same ID is rejected (422).
@@ -135,13 +137,13 @@ const AnyGPU = "vram"
 
 // SubmitAll submits several jobs, all or none, and returns them in the order of the options. requestID
 // identifies the whole request; "" creates a new ID. The options must not set RequestID,
-// IdempotencyKey, NoWait, StartBy or QueueSession. Retries and errors are those of Submit.
+// IdempotencyKey, NoWait, StartBy, QueueSession or Merge. Retries and errors are those of Submit.
 func (c *Client) SubmitAll(ctx context.Context, jobs []SubmitOptions, requestID string) ([]wire.Job, error) {
 	var in wire.BatchRequest
 	for i, o := range jobs {
-		if o.RequestID != "" || !o.StartBy.IsZero() || o.QueueSession != 0 {
+		if o.RequestID != "" || !o.StartBy.IsZero() || o.QueueSession != 0 || o.Merge {
 			return nil, &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
-				Message: fmt.Sprintf("job %d sets RequestID, StartBy or QueueSession, which only Submit supports", i+1)}
+				Message: fmt.Sprintf("job %d sets RequestID, StartBy, QueueSession or Merge, which only Submit supports", i+1)}
 		}
 		o.Submitter = cmp.Or(o.Submitter, c.submitter)
 		if err := o.check(); err != nil {
@@ -221,6 +223,9 @@ func (o SubmitOptions) headers(h http.Header) {
 	}
 	if o.QueueSession > 0 {
 		h.Set(wire.HeaderQueueSession, strconv.FormatInt(seconds(o.QueueSession), 10))
+	}
+	if o.Merge {
+		h.Set(wire.HeaderMerge, "1")
 	}
 }
 

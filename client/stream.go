@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -126,19 +127,46 @@ type LogsOptions struct {
 	Since string
 	// Zone, if not nil, puts the time at which it was written in front of each line, in this time zone.
 	Zone *time.Location
+	// SeparateStreams begins a new line where the output changes between stdout and stderr inside a line.
+	SeparateStreams bool
+	// Compact writes only the last state of each line that was redrawn, such as a progress bar. With Follow,
+	// this applies to the output that exists now, and later output is written as it arrives.
+	Compact bool
 }
 
 // LogsWith is Logs for a part of the output, or with times.
 func (c *Client) LogsWith(ctx context.Context, id string, out io.Writer, o LogsOptions) error {
+	compactor := &textfmt.Compactor{W: out}
+	if o.Compact {
+		out = compactor
+	}
 	text := &relay.Text{W: out, Zone: o.Zone}
+	errText := text
+	if o.SeparateStreams {
+		errText = &relay.Text{Zone: o.Zone}
+		text.W, errText.W = textfmt.SeparateStreams(out, out)
+	}
 	missing := false
-	s := &stream{reconnector: reconnector{client: c}, id: id, stored: !o.Follow, begin: partOf(o.Tail, o.Since), write: func(ctx context.Context, record relay.Record) error {
-		if _, gap := record.(relay.Gap); gap {
+	write := func(ctx context.Context, record relay.Record) error {
+		switch r := record.(type) {
+		case relay.Gap:
 			missing = true
+		case relay.Data:
+			if r.Stream == wire.StreamStderr {
+				return errText.Take(ctx, record)
+			}
 		}
 		return text.Take(ctx, record)
-	}}
-	_, end, err := s.follow(ctx, 0)
+	}
+	s := &stream{reconnector: reconnector{client: c}, id: id, stored: !o.Follow || o.Compact, begin: partOf(o.Tail, o.Since), write: write}
+	next, end, err := s.follow(ctx, 0)
+	if failed := compactor.Finish(); failed != nil && err == nil {
+		err = &OutputError{Err: failed}
+	}
+	if err == nil && o.Follow && o.Compact && !end.Complete {
+		s = &stream{reconnector: reconnector{client: c}, id: id, write: write}
+		_, end, err = s.follow(ctx, next)
+	}
 	if err != nil {
 		return err
 	}

@@ -474,6 +474,9 @@ const (
 	// HeaderQueueSession is the maximum silence of the client while the job is queued, in seconds.
 	// After that, the job is cancelled.
 	HeaderQueueSession = "Rc-Queue-Session-Seconds"
+	// HeaderMerge is 1 to request one pipe for the stdout and stderr of the submitted jobs, which keeps their
+	// order. Their output is then stored as stdout. Where that is not possible, a job has two without an error.
+	HeaderMerge = "Rc-Merge"
 )
 
 // Headers of responses.
