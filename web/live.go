@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/websocket"
 
 	"rcd/client"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -222,8 +223,9 @@ func (s *screen) html() template.HTML {
 
 // options returns how to read the output of a job into the screen, from the last lines on.
 func (s *screen) options(lines int) client.StreamOptions {
-	return client.StreamOptions{Stdout: s, Stderr: s, Tail: &lines, Gap: func(g client.Gap) error {
-		_, err := s.Write([]byte(g.Line()))
+	stdout, stderr := textfmt.SeparateStreams(s, s)
+	return client.StreamOptions{Stdout: stdout, Stderr: stderr, Tail: &lines, Gap: func(g client.Gap) error {
+		_, err := stdout.Write([]byte(g.Line()))
 		return err
 	}}
 }

@@ -332,6 +332,17 @@ func BenchmarkOverview(b *testing.B) {
 	}
 }
 
+func TestAResultDoesNotContinueAProgressBar(t *testing.T) {
+	s := newScreen()
+	o := s.options(lastLines)
+	_, _ = o.Stderr.Write([]byte("\r 10%"))
+	_, _ = o.Stdout.Write([]byte("accuracy 0.9\n"))
+	_, _ = o.Stderr.Write([]byte("\r 20%"))
+	if got, want := string(s.html()), " 10%\naccuracy 0.9\n 20%"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
 func TestOutputIsShownAsInATerminal(t *testing.T) {
 	s := newScreen()
 	for _, part := range []string{"\x1b[32mgreen\x1b[0m <b>\n", " 10%|#\r", " 20%|##\r", " 30%|###"} {
