@@ -58,7 +58,7 @@ type againCmd struct {
 	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time."`
 	NoWait    bool          `help:"Fail immediately if no device is free."`
 	NoStdin   bool          `short:"n" help:"Run a job that had a terminal or read stdin without them."`
-	Merge     bool          `help:"Print the stderr of the job to stdout, in the original order."`
+	Merge     bool          `help:"Give the job one pipe for stdout and stderr, which keeps their order, and print it to stdout."`
 	As        string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
 	RequestID string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
 	sessionFlags
@@ -82,8 +82,8 @@ func (v *againCmd) check(a *app) error {
 	switch isArray := describe.IsArrayID(v.Job); {
 	case !isArray && (v.Failed || v.Each != nil || v.AtOnce != 0 || v.MaxFails != 0 || v.Output == array.FormatCSV):
 		return refuse("--failed, --each, --at-once, --max-fails and -o csv require the ID of an array, such as a-12")
-	case isArray && (v.In != "" || v.Hosts > 1 || v.NoWait || v.Session || v.Merge):
-		return refuse("an array cannot have --in, --hosts, --no-wait, --session or --merge")
+	case isArray && (v.In != "" || v.Hosts > 1 || v.NoWait || v.Session):
+		return refuse("an array cannot have --in, --hosts, --no-wait or --session")
 	case v.Output == array.FormatCSV && v.Detach:
 		return refuse("-o csv is for the table at the end, which --detach does not print; use rc describe -o csv later")
 	case selects && (v.Device != "" || v.In != ""):
@@ -192,6 +192,7 @@ func (v *againCmd) Run(a *app) error {
 	if earlier.Service != "" {
 		return v.setBack(r, earlier.Service, r.Complete(o))
 	}
+	o.Merge = wantsOnePipe(v.Merge, !v.Detach && r.Members == nil)
 	if o = r.Complete(o); !v.Detach && r.Session == 0 && r.Members == nil {
 		o.QueueSession = job.QueueSession
 	}

@@ -58,8 +58,6 @@ func (v *runCmd) checkArray(a *app) error {
 		return refuse("--each cannot be combined with --no-wait; use --timeout to limit the time in the queue")
 	case v.Session:
 		return refuse("--each cannot be combined with --session; an array continues without rc, until rc kill")
-	case v.Merge:
-		return refuse("--each cannot be combined with --merge; rc prints only the last line of each job, and rc logs prints the rest")
 	case v.Output == array.FormatCSV && (v.Detach || v.Explain):
 		return refuse("-o csv is for the table at the end, which --detach and --explain do not print; use rc describe -o csv later")
 	case a.command != nil && len(v.Command) > 0 && !strings.HasPrefix(v.Command[0], "-"):
@@ -359,7 +357,7 @@ func (v *logsCmd) ofArray(a *app, c *client.Client) error {
 	if v.Rank != nil {
 		return &failure.Usage{Text: "an array has no ranks; for one of its jobs, give the ID that rc describe " + v.Job + " shows"}
 	}
-	err := a.cluster(c).LogsOfArray(a.ctx, v.Job, a.stdout, v.options())
+	err := a.cluster(c).LogsOfArray(a.ctx, v.Job, a.stdout, v.options(a))
 	if err != nil && a.interrupted() {
 		return a.stoppedWatching()
 	}

@@ -237,6 +237,7 @@ type logsCmd struct {
 	Rank   *int   `placeholder:"N" help:"Print only the output of this rank of a job on several hosts, from 0."`
 
 	Timestamps bool `help:"Print the time at which each line was written in front of it."`
+	Compact    bool `help:"Print only the last state of each redrawn line, such as a progress bar; the default with --tail on a terminal."`
 	staleFlag
 }
 
@@ -274,11 +275,11 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 	case v.Rank != nil && (*v.Rank < 0 || *v.Rank >= len(ids)):
 		return &failure.Usage{Text: fmt.Sprintf("job %s has no rank %d; use --rank 0 to %d", view.Job.ID, *v.Rank, len(ids)-1)}
 	case v.Rank != nil:
-		err = c.LogsWith(a.ctx, ids[*v.Rank], a.stdout, v.options())
+		err = c.LogsWith(a.ctx, ids[*v.Rank], a.stdout, v.options(a))
 	case len(ids) > 1:
-		err = job.LogsOfRanks(a.ctx, c, &view.Job, a.stdout, v.options())
+		err = job.LogsOfRanks(a.ctx, c, &view.Job, a.stdout, v.options(a))
 	default:
-		err = c.LogsWith(a.ctx, view.Job.ID, a.stdout, v.options())
+		err = c.LogsWith(a.ctx, view.Job.ID, a.stdout, v.options(a))
 	}
 	switch {
 	case err != nil && a.interrupted():
@@ -291,8 +292,11 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 }
 
 // options returns which output the flags select.
-func (v *logsCmd) options() client.LogsOptions {
+func (v *logsCmd) options(a *app) client.LogsOptions {
 	o := client.LogsOptions{Follow: v.Follow, Tail: v.Tail, Since: localSince(v.Since)}
+	onTerminal := term.OnTerminal(a.stdout)
+	o.Compact = v.Compact || onTerminal && v.Tail != nil && !a.given("compact")
+	o.SeparateStreams = onTerminal || o.Compact // else the next state of a bar would replace a line of stdout
 	if v.Timestamps {
 		o.Zone = time.Local
 	}

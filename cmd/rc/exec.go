@@ -29,12 +29,9 @@ func (r *runner) pipe() error {
 		return err
 	}
 	defer in.Close()
-	stderr := r.app.stderr
-	if r.merge {
-		stderr = r.app.stdout
-	}
+	stdout, stderr := term.JobOutput(r.app.stdout, r.app.stderr, r.merge)
 	_, end, err := r.Client.Attach(r.app.ctx, r.Job.ID, client.AttachOptions{
-		Stdout: r.app.stdout, Stderr: stderr, In: r.readStdin(in), Submitter: r.Submitter, Gap: r.Gap,
+		Stdout: stdout, Stderr: stderr, In: r.readStdin(in), Submitter: r.Submitter, Gap: r.Gap,
 	})
 	if errors.Is(err, client.ErrInputLost) {
 		r.stdinLost, err = err, nil

@@ -540,6 +540,10 @@ func (s *script) Next(ctx context.Context) (relay.Record, error) {
 			}
 			s.offset += int64(len(line))
 			return relay.Data{Offset: from, Stream: stream, Bytes: line, Times: []wire.Stamp{{Offset: from, MS: stepTime(s.at - 1)}}}, nil
+		case "bar": // a state of a progress bar
+			state := []byte("\r" + text)
+			s.offset += int64(len(state))
+			return relay.Data{Offset: from, Stream: wire.StreamStderr, Bytes: state}, nil
 		case "gap":
 			s.offset += int64(number(text))
 			return relay.Gap{From: from, To: s.offset, Cause: "spool bound"}, nil

@@ -25,7 +25,7 @@ import (
 type jobFlags struct {
 	TTY         bool          `help:"Run the command on a terminal; without a command, run a shell."`
 	NoStdin     bool          `short:"n" help:"Do not forward stdin; the command gets an empty stdin."`
-	Merge       bool          `help:"Print the stderr of the job to stdout, in the original order."`
+	Merge       bool          `help:"Give the job one pipe for stdout and stderr, which keeps their order, and print it to stdout."`
 	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
 	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
 	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Set the variables of a .env file; --env wins. Can be repeated."`
@@ -260,6 +260,7 @@ func (v *runCmd) Run(a *app) error {
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
 		Results: v.Results, NoResults: v.NoResults, From: v.From,
+		Merge: wantsOnePipe(v.Merge, !v.Detach && v.each == nil),
 	})
 	if !v.Detach && r.Session == 0 {
 		o.QueueSession = job.QueueSession
@@ -280,6 +281,12 @@ func (v *runCmd) Run(a *app) error {
 		return r.RunInside(v.In, v.NoWait, o, func(o client.SubmitOptions) error { return r.run(v.Detach, o) })
 	}
 	return r.run(v.Detach, o)
+}
+
+// wantsOnePipe reports whether to request one pipe for a job: with --merge, or if rc prints its stdout and stderr
+// to the same place anyway.
+func wantsOnePipe(merge, printsOutput bool) bool {
+	return merge || printsOutput && term.OneOutput()
 }
 
 // warnOfSbatch prints a warning if the script of the job has lines for Slurm, also with -o json.

@@ -71,7 +71,7 @@ func (v *runCmd) options() project.Options {
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
-		Priority: int(v.Priority), Notify: string(v.Notify),
+		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge,
 	}
 }
 
@@ -84,6 +84,7 @@ func (v *runCmd) setOptions(o project.Options) {
 	v.MaxRuntime, v.GraceSignal = o.MaxRuntime, graceSignal(o.GraceSignal)
 	v.endFlags = endFlags{Requeue: o.Requeue, Preemptible: o.Preemptible, Keep: o.Keep}
 	v.Priority, v.Notify = priority(o.Priority), recipients(o.Notify)
+	v.Merge = o.Merge
 }
 
 // explainsNothing reports whether --explain has only devices to show, which --in and --device name already.

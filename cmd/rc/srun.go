@@ -6,6 +6,7 @@ import (
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/slurm"
+	"rcd/cmd/rc/internal/term"
 )
 
 // followSrun runs the job of an srun outside of a job. As in Slurm, the job ends with srun.
@@ -17,6 +18,7 @@ func followSrun(ctx context.Context, f *slurm.Foreground) error {
 	r := a.runner(f.Cluster.Client, "")
 	r.detachAfter = detachTimeout
 	o := f.Prepare(r.Tracker)
+	o.Merge = term.OneOutput()
 	if f.Terminal {
 		f.SetStderr(currentStderr{a})
 		flags := runCmd{jobFlags: jobFlags{Command: o.Command}}

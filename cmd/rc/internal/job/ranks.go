@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/term"
 	"rcd/wire"
 )
 
@@ -102,8 +103,11 @@ func (r *Tracker) streamRanks(out, errOut io.Writer, merge bool) error {
 	err := eachRank(r.ctx, r.Job, func(ctx context.Context, rank int, id string) error {
 		stdout := &rankWriter{mu: &lines, out: out, rank: rank}
 		stderr := stdout
-		if !merge {
+		switch {
+		case !merge:
 			stderr = &rankWriter{mu: &lines, out: errOut, rank: rank}
+		case term.OnTerminal(out): // one stream does not continue a line of the other
+			stderr = &rankWriter{mu: &lines, out: out, rank: rank}
 		}
 		_, end, err := r.Client.Stream(ctx, id, client.StreamOptions{Stdout: stdout, Stderr: stderr, Gap: func(g client.Gap) error {
 			state.Lock()

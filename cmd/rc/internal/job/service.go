@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/clock"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -67,7 +68,7 @@ func (c Cluster) DescribeService(ctx context.Context, s *wire.Service) *describe
 		}
 	case s.JobState != "" && (describe.ServiceIs(s, model.ServiceFailed) || describe.ServiceIs(s, model.ServiceRestarting)):
 		var output bytes.Buffer
-		_ = c.Client.LogsWith(ctx, s.Job, &output, client.LogsOptions{Tail: new(lastLines)}) // only its owner can read them
+		_ = c.Client.LogsWith(ctx, s.Job, &output, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true}) // only its owner can read them
 		for line := range strings.Lines(output.String()) {
 			shown, _ := textfmt.LastLine(line) // as a terminal shows a line that was redrawn
 			d.LastLines = append(d.LastLines, textfmt.Ellipsis(shown, wire.MaxLastLine))
@@ -185,7 +186,7 @@ func (t *serviceStart) readOutput(ctx context.Context) {
 	done, c, id, out := make(chan struct{}), t.Client, t.job, &lineEnder{Writer: t.output}
 	go func() {
 		defer close(done)
-		_ = c.LogsWith(ctx, id, out, client.LogsOptions{Follow: true})
+		_ = c.LogsWith(ctx, id, out, client.LogsOptions{Follow: true, SeparateStreams: term.OnTerminal(out.Writer)})
 		if out.open {
 			_, _ = io.WriteString(out, "\n")
 		}

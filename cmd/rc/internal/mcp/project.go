@@ -78,7 +78,7 @@ func (p *plan) submitOptions(in RunArgs, place job.Placement) (client.SubmitOpti
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hosts: p.Hosts, Hold: in.In,
 		NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs,
 		MaxRuntime: p.MaxRuntime, Priority: p.Priority, After: in.After, AfterAny: in.AfterAny,
-		Retries: p.Retries, Requeue: p.Requeue, Preemptible: p.Preemptible, Keep: p.Keep,
+		Retries: p.Retries, Requeue: p.Requeue, Preemptible: p.Preemptible, Keep: p.Keep, Merge: p.Merge,
 	}))
 }
 

@@ -30,7 +30,7 @@ var excludes = map[trait][]trait{
 	"device":      {keySelect, keyGPUs, keyCount, keyHosts},
 	"tty":         {manyHosts, "requeue", "preemptible"},
 	stdin:         {"requeue", "preemptible"},
-	service:       {keyHosts, "retries", "requeue", "keep", keyResults},
+	service:       {keyHosts, "retries", "requeue", "keep", keyResults, "merge"},
 	"yield-after": {"preemptible"},
 	"each":        {manyHosts, "keep"},
 	"no-results":  {keyResults},

@@ -37,6 +37,7 @@ type Options struct {
 	Keep        time.Duration
 	Priority    int
 	Notify      string // names, separated by commas
+	Merge       bool
 }
 
 // The keys that the code names. Each key has the name of its flag.
@@ -85,6 +86,7 @@ var options = []option{
 	single("keep", func(o *Options) *time.Duration { return &o.Keep }, parseLimit, model.FormatDuration),
 	single("priority", func(o *Options) *int { return &o.Priority }, parsePriority, strconv.Itoa),
 	joined(keyNotify, func(o *Options) *string { return &o.Notify }, parseNotify),
+	single("merge", func(o *Options) *bool { return &o.Merge }, typed.Bool, strconv.FormatBool),
 }
 
 // Keys returns the keys of defaults and of a profile.

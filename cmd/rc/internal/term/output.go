@@ -1,0 +1,44 @@
+package term
+
+import (
+	"io"
+	"os"
+	"runtime"
+
+	"rcd/internal/textfmt"
+)
+
+// OneOutput reports whether stdout and stderr are the same terminal, file or pipe, so that no reader can tell
+// them apart. /dev/null does not count: whoever reads that job does so later, and may need both streams.
+func OneOutput() bool {
+	stdout, err := os.Stdout.Stat()
+	if err != nil {
+		return false
+	}
+	stderr, err := os.Stderr.Stat()
+	if err != nil || !os.SameFile(stdout, stderr) {
+		return false
+	}
+	// Not every system gives pipes and sockets an identity. They all look the same there.
+	switch stdout.Mode().Type() {
+	case 0:
+		return true
+	case os.ModeNamedPipe:
+		return runtime.GOOS != "windows"
+	case os.ModeSocket:
+		return runtime.GOOS == "linux"
+	}
+	return OnTerminal(os.Stdout) && OnTerminal(os.Stderr)
+}
+
+// JobOutput returns where the stdout and stderr of a job go; with merge, both go to stdout. If they share a
+// terminal, each change of the stream begins a new line. Files and pipes get the bytes of the job.
+func JobOutput(stdout, stderr io.Writer, merge bool) (io.Writer, io.Writer) {
+	if merge {
+		stderr = stdout
+	}
+	if OnTerminal(stdout) && OnTerminal(stderr) {
+		return textfmt.SeparateStreams(stdout, stderr)
+	}
+	return stdout, stderr
+}
