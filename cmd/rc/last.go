@@ -34,11 +34,18 @@ func entersJob(v *kong.Value) bool { return slices.Contains([]string{"hold", "in
 
 // expandLast replaces lastWord in the arguments and flags of the command by an ID.
 func (n *numbers) expandLast() error {
+	var values []*kong.Value
+	if arguments := n.app.line.Selected().Positional; len(arguments) > 0 {
+		values = append(values, arguments[0]) // the steps lack it if it has its default
+	}
 	for _, step := range n.app.line.Path {
-		for _, v := range valuesIn(step) {
-			if err := n.expandLastIn(v); err != nil {
-				return err
-			}
+		if step.Flag != nil {
+			values = append(values, step.Flag.Value)
+		}
+	}
+	for _, v := range values {
+		if err := n.expandLastIn(v); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -47,13 +54,11 @@ func (n *numbers) expandLast() error {
 func (n *numbers) expandLastIn(v *kong.Value) error {
 	a, words := n.app, wordsIn(v)
 	switch {
-	case v.Flag != nil && jobUseOf(a.verb, v) == noJob, v.Flag == nil && v.Position > 0:
+	case v.Flag != nil && jobUseOf(a.verb, v) == noJob:
 		return nil
 	case v.Flag != nil, changesJob(a.verb), a.verb == "cp":
 	case !acceptsLast(a.verb), a.verb == "ssh" && a.given("ttl"): // with --ttl, it is a device
 		return nil
-	case a.verb == "fetch": // paths follow
-		words = words[:min(len(words), 1)]
 	}
 	hasPath := v.Name == "from" || v.Flag == nil && slices.Contains([]string{"files", "fetch", "cp"}, a.verb)
 	for i, word := range words {
