@@ -14,7 +14,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/container"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/jepsen/image"
 	"rcd/model"
 	"rcd/wire"

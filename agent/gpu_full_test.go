@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/probe"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

@@ -17,7 +17,7 @@ import (
 	"rcd/agent/facts"
 	"rcd/agent/proc"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

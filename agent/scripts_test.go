@@ -17,7 +17,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/script"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // executableFile writes a shell script and returns its path.

@@ -16,7 +16,7 @@ import (
 	"rcd/agent/script"
 	"rcd/agent/state"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestTheExampleThatRequeuesItselfPausesAndGivesUp(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/exe"
 	"rcd/internal/tiers"
-	"rcd/jepsen/exe"
 )
 
 // TestMain runs the tests, or "rcd copy" for them.

@@ -3,7 +3,7 @@ package container
 import (
 	"bytes"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 
 	"errors"
 	"os"

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"rcd/agent/record"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // probeBench is a directory of probes whose runs are functions.

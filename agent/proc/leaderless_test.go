@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // leaderlessPart is a process whose first thread ends while others run. The kernel shows it as a

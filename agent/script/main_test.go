@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/exe"
 	"rcd/internal/tiers"
-	"rcd/jepsen/exe"
 )
 
 func TestMain(m *testing.M) { os.Exit(tiers.Run(m)) }

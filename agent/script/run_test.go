@@ -12,7 +12,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestAScriptThatTakesTooLongEndsWithAllItsProcesses(t *testing.T) {

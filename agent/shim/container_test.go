@@ -13,7 +13,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/internal/peruser"
 	poll "rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/jepsen/image"
 	"rcd/model"
 )

@@ -17,7 +17,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/jepsen/hangfs"
 	"rcd/model"
 )

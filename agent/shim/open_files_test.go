@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestAJobCanOpenManyFilesWhateverItsAgentInherited(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestAProgramNamedRCIsTheOneBesideRCDUnlessPATHHasOne(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

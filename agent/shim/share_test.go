@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	poll "rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	poll "rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 )
 

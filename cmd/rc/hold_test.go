@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/exe"
 	"rcd/jepsen/e2e"
-	"rcd/jepsen/exe"
 )
 
 func TestHangupReleasesAHoldWithASession(t *testing.T) {

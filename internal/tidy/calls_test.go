@@ -31,7 +31,7 @@ func TestOnlyProcSignalsByPid(t *testing.T) {
 	}
 }
 
-// Only jepsen/exe writes programs for tests: one that has just been written may be impossible to run.
+// Only internal/exe writes programs for tests: one that has just been written may be impossible to run.
 func TestProgramsOfTestsCanBeRun(t *testing.T) {
 	seen := 0
 	eachCall(t, ".", func(path, pkg, name string, call *ast.CallExpr) string {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"rcd/internal/exe"
 	"rcd/jepsen/e2e"
-	"rcd/jepsen/exe"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"
 )

@@ -17,7 +17,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // demo is scripts/demo with a command of its user.

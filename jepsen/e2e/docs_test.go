@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"rcd/docs"
+	"rcd/internal/exe"
 	"rcd/jepsen/addr"
-	"rcd/jepsen/exe"
 	"rcd/jepsen/image"
 )
 

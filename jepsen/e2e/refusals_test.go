@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/jepsen/image"
 )
 

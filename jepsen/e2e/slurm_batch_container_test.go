@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/jepsen/image"
 )
 

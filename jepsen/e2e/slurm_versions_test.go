@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"rcd/internal/base"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestScriptsAndStepsRunOnHostsOfTwoVersions(t *testing.T) {

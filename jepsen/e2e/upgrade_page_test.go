@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"rcd/internal/base"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/wire"
 )
 

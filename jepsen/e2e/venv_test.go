@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 func TestAHostReportsThatItIgnoresTheActivePythonEnvironment(t *testing.T) {

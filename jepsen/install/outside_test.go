@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"rcd/docs"
+	"rcd/internal/exe"
 	"rcd/jepsen/e2e"
-	"rcd/jepsen/exe"
 )
 
 // block returns the first code block of a page that contains a text.

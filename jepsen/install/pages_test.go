@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"rcd/docs"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // skipCompiler puts a go in PATH that writes empty files instead of rc and rcd, and a cross compiler.

@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"rcd/internal/await"
+	"rcd/internal/exe"
 	"rcd/internal/pki"
 	"rcd/jepsen/addr"
-	"rcd/jepsen/exe"
 	"rcd/wire"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"rcd/agent/gpu"
 	"rcd/internal/amdtree"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // printGPUs prints the variables for the GPUs of a job; "-" is one that is not set.

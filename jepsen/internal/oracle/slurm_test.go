@@ -10,10 +10,10 @@ import (
 	"sync"
 	"testing"
 
+	"rcd/internal/exe"
 	"rcd/internal/sandbox"
 	"rcd/internal/slurm"
 	"rcd/internal/tiers"
-	"rcd/jepsen/exe"
 )
 
 var record = flag.Bool("oracle.record", false, "write the output on real Slurm into the cases")

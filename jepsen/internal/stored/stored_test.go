@@ -18,8 +18,8 @@ import (
 
 	"rcd/agent/state"
 	"rcd/internal/base"
+	"rcd/internal/exe"
 	"rcd/jepsen/e2e"
-	"rcd/jepsen/exe"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -18,7 +18,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/await"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 	"rcd/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/probe"
 	"rcd/agent/proc"
-	"rcd/jepsen/exe"
+	"rcd/internal/exe"
 )
 
 // want fails unless a line has the status and contains the text, in its text or its fix.
