@@ -22,6 +22,8 @@ type Offer struct {
 	list   []entry
 	listed listed
 	failed bool
+	// selected has the paths that Select has left; nil: all.
+	selected map[string]bool
 }
 
 // Request starts a Pull, and returns when the other side has listed its files. After an error, which is as
@@ -91,6 +93,8 @@ func mergeLists(offers []*Offer) []offered {
 		name := string(o.list[0].Name)
 		for index, e := range o.list {
 			switch {
+			case o.selected != nil && !o.selected[string(e.Path)]:
+				continue
 			case several && name != "":
 				e.Path, e.Name = []byte(path.Join(name, string(e.Path))), nil
 			case several && index == 0:

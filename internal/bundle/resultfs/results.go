@@ -81,6 +81,13 @@ func Open(ctx context.Context, sources []Source) (*Results, error) {
 	return r, nil
 }
 
+// WithContext returns the same results, whose reads end with ctx instead. Use only one of the two at a time.
+func (r *Results) WithContext(ctx context.Context) *Results {
+	same := *r
+	same.ctx = ctx
+	return &same
+}
+
 // List yields the entry with a clean path and all entries below it, parents first; for "." all entries. It follows
 // no link, and yields nothing if there is no such entry.
 func (r *Results) List(name string) iter.Seq[bundle.Entry] {

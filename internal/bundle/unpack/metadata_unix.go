@@ -12,8 +12,8 @@ import (
 
 func (w *writer) setDirAccess(dir *os.File, e bundle.Entry) error { return w.setAccess(dir, e) }
 
-// setLinkTime is setTime for a link, which os.Root would follow.
-func setLinkTime(parent *os.Root, name string, modified int64) error {
+// SetLinkTime sets the time of a link in Unix nanoseconds, unless that is 0. os.Root would follow it.
+func SetLinkTime(parent *os.Root, name string, modified int64) error {
 	if modified == 0 {
 		return nil
 	}

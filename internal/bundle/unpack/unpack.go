@@ -136,7 +136,7 @@ func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) err
 				return err
 			}
 		}
-		return setLinkTime(parent, name, e.Modified)
+		return SetLinkTime(parent, name, e.Modified)
 	}
 	// O_EXCL does not follow a link. O_NONBLOCK saves the system calls with which package os sets it.
 	f, err := parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
