@@ -178,7 +178,7 @@ func (v *againCmd) Run(a *app) error {
 	}
 	earlier, o, err := r.Repeat(again)
 	if err == nil {
-		err = v.setInput(r, earlier, &again.Changes)
+		err = cmp.Or(v.setInput(r, earlier, &again.Changes), v.decideFetch(a, earlier))
 	}
 	if err != nil {
 		return err

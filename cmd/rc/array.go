@@ -174,13 +174,17 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	}
 	a.cluster(r.Client).ReportMembers(a.ctx, list)
 	a.reportEnd(r.Client, list)
+	code := failure.ExitOK
 	switch {
 	case a.stopped.Load():
-		return failure.Exit(failure.ExitInterrupted)
+		code = failure.ExitInterrupted
 	case array.TimedOut(list):
-		return failure.Exit(failure.ExitDeadline)
+		code = failure.ExitDeadline
 	case list.Array.State != wire.ArraySucceeded:
-		return failure.Exit(failure.ExitNoCode)
+		code = failure.ExitNoCode
+	}
+	if code = a.afterArray(r.Client, r.Submitter, list, code); code != failure.ExitOK {
+		return failure.Exit(code)
 	}
 	return nil
 }
@@ -301,7 +305,7 @@ func (a *app) reportArrayKill(c *client.Client, id string, err error, withOthers
 
 // waitForArrays waits until arrays have reached the state of --for, one after the other. It returns the exit
 // code, and those that have not reached it when ctx ends.
-func (v *waitCmd) waitForArrays(ctx context.Context, a *app, c *client.Client, arrays []string) (code int, late []failure.Result, err error) {
+func (v *waitCmd) waitForArrays(ctx context.Context, a *app, c *client.Client, arrays []string, arrived func(*wire.ArrayMembers)) (code int, late []failure.Result, err error) {
 	f, closeBar := a.follower(c)
 	defer closeBar()
 	f.Scheduled = v.For == forScheduled
@@ -319,7 +323,7 @@ func (v *waitCmd) waitForArrays(ctx context.Context, a *app, c *client.Client, a
 			continue
 		}
 		a.logf("%s", describe.ArrayText(now))
-		a.cluster(c).ReportArray(a.ctx, now)
+		arrived(a.cluster(c).ReportArray(a.ctx, now))
 		a.hint(a.cluster(c).ArraySyncHint(a.ctx, now))
 		of, err := f.ExitCode(a.ctx, now)
 		if err != nil {

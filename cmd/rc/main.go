@@ -33,6 +33,7 @@ type cli struct {
 	Run     runCmd     `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
 	Again   againCmd   `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
 	Wait    waitCmd    `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
+	Fetch   fetchCmd   `cmd:"" group:"Run" help:"Bring the files that a job has written to your directory."`
 	Change  changeCmd  `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`
 	Extend  extendCmd  `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
 	Requeue requeueCmd `cmd:"" group:"Run" help:"Stop a job and queue it again, with the same ID and output."`
@@ -103,6 +104,7 @@ type app struct {
 	args           []string         // the command line after rc, without command
 	stale          bool             // --stale was given
 	command        []string         // the words behind -- of a command that runs a program
+	fetches        bool             // --fetch: the results of a job are fetched at its end
 	outcome        *outcome         // for the final object of -o json; may be nil
 	// variableFiles is job.Tracker.VariableFiles.
 	variableFiles map[string]string

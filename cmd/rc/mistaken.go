@@ -108,7 +108,7 @@ func (a *app) nameAdvice() string {
 		return ""
 	}
 	text := fmt.Sprintf("%q is the name of a job, not an ID. List them: rc jobs --name %s", name, textfmt.ShellWord(name))
-	if !slices.Contains([]string{"logs", "describe", "why", "files", "wait"}, a.verb) {
+	if !slices.Contains([]string{"logs", "describe", "why", "files", "fetch", "wait"}, a.verb) {
 		return text // the user chooses which job to change
 	}
 	args := slices.Clone(a.args)

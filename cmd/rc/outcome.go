@@ -38,6 +38,7 @@ type outcome struct {
 	job         func() *wire.Job     // the last known state of the job; nil, or returns nil, without one
 	copy        *failure.Copied      // of rc cp; nil: nothing was copied
 	copySummary *failure.CopySummary // set with copy
+	fetched     *failure.Fetched     // nil: nothing was fetched
 
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
 	result   failure.Result // the last message or error
@@ -114,6 +115,7 @@ func (a *app) finish(code int) error {
 	if o.copy != nil {
 		f.JobID, f.Copy, f.CopySummary = o.copySummary.JobID, o.copy, o.copySummary
 	}
+	f.Fetch = o.fetched
 	w := a.stdout
 	if o.onStderr || code != failure.ExitOK {
 		w = a.stderr

@@ -1,9 +1,14 @@
 package main
 
 import (
+	"os"
+
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/project"
+	"rcd/wire"
 )
 
 // resultsFlags are the flags of rc run and rc again for the files that a job writes, and for those of other jobs.
@@ -11,11 +16,14 @@ type resultsFlags struct {
 	Results   []string `placeholder:"PATH" sep:"none" help:"Store this path of what the job writes in the cluster at its end. Can be repeated."`
 	NoResults bool     `help:"Never store what the job writes, not even when it returns to the queue."`
 	From      []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results; ID:PATH brings only that path. Can be repeated."`
+	Fetch     bool     `negatable:"" help:"When the job has ended, bring the files that it has written, as rc fetch does."`
 }
 
 const (
-	resultsAndNone = "--results cannot be combined with --no-results"
-	noWaitResults  = "--no-wait cannot be combined with --from or --resume, because the job must wait for the results; to limit the wait, use --timeout"
+	fetchAndDetach  = "--fetch cannot be combined with --detach; fetch later with rc wait --fetch ID, or rc fetch ID"
+	fetchNeedsFiles = "--fetch needs a job with a directory of its own; add --sync . or --results PATH"
+	resultsAndNone  = "--results cannot be combined with --no-results"
+	noWaitResults   = "--no-wait cannot be combined with --from or --resume, because the job must wait for the results; to limit the wait, use --timeout"
 )
 
 // parseResults checks the flags about results of rc run, and replaces their values by those for the API.
@@ -28,6 +36,10 @@ func (v *runCmd) parseResults() (err error) {
 		return refuse("--in cannot be combined with --from; jobs in a hold start at once, so copy the files with rc cp")
 	case v.From != nil && v.NoWait:
 		return refuse(noWaitResults)
+	case v.Fetch && v.Detach:
+		return refuse(fetchAndDetach)
+	case v.Fetch && v.Sync == "" && v.Results == nil && v.From == nil:
+		return refuse(fetchNeedsFiles)
 	}
 	if v.Results, err = job.ResultPaths("--results", v.Results); err != nil {
 		return err
@@ -53,10 +65,28 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 		return refuse("--saved chooses the version that --resume continues; add --resume")
 	case v.NoResults && c.Results != nil && len(*c.Results) > 0:
 		return refuse(resultsAndNone)
+	case v.Fetch && v.Detach:
+		return refuse(fetchAndDetach)
 	case waits && v.In != "":
 		return refuse("--in cannot be combined with --from or --resume; without --in, the job takes over the hold that --keep has made")
 	case waits && v.NoWait:
 		return refuse(noWaitResults)
+	}
+	return nil
+}
+
+// decideFetch sets a.fetches for the repeat of a job. Without a flag, the defaults of the project decide.
+func (v *againCmd) decideFetch(a *app, earlier *wire.Job) error {
+	hasFiles := describe.HasDirectory(earlier) || v.Sync != "" || v.Results != nil || v.From != nil
+	if v.Fetch && (!hasFiles || earlier.Service != "") {
+		return &failure.Usage{Text: fetchNeedsFiles}
+	}
+	a.fetches = v.Fetch
+	if !a.given("fetch") && !v.Detach && hasFiles {
+		dir, _ := os.Getwd()
+		defaults := project.Request{Dir: dir}
+		_, _, _ = defaults.Apply(a.conf) // rc run reports what is wrong with the file
+		a.fetches = defaults.Fetch
 	}
 	return nil
 }

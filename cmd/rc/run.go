@@ -225,6 +225,7 @@ func (v *runCmd) Run(a *app) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return r.Job })
+	a.fetches = v.Fetch
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	if v.project != nil {
 		r.Here = v.project.Here
@@ -404,7 +405,7 @@ func (r *runner) exit() error {
 	if r.app.stopped.Load() {
 		code = failure.ExitInterrupted
 	}
-	if code != failure.ExitOK {
+	if code = r.app.afterJob(r.Client, r.Submitter, job, code); code != failure.ExitOK {
 		return failure.Exit(code)
 	}
 	return nil
@@ -455,7 +456,11 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			return
 		}
 		switch e.(type) {
-		case job.Noted, job.ResultsKept, job.ArrayNote:
+		case job.ResultsKept, job.ArrayKept:
+			if a.outcome != nil || a.fetches {
+				return
+			}
+		case job.Noted, job.ArrayNote:
 			if a.outcome != nil {
 				return // the final object, or the table of an array, has the state of the results
 			}

@@ -34,6 +34,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 		Zero: slices.DeleteFunc(project.Keys(), func(key string) bool { return !a.given(key) }),
 		Cwd:  v.Cwd, Env: env, Secrets: v.Secret,
 		In: v.In != "", Device: v.Device != "", TTY: v.TTY, Each: v.Each != nil, NoResults: v.NoResults,
+		Detach: v.Detach, From: v.From != nil,
 		Service: v.service != nil, YieldAfter: v.service != nil && v.service.Options.YieldAfter > 0,
 		Stdin: !v.NoStdin && !v.Detach && v.Each == nil && term.StdinIsData(),
 	}
@@ -67,7 +68,7 @@ func (a *app) projectSecretFile(name string) string {
 // options returns the flags that are keys of the file.
 func (v *runCmd) options() project.Options {
 	return project.Options{
-		Sync: v.Sync, Results: v.Results, EnvFiles: v.EnvFile,
+		Sync: v.Sync, Results: v.Results, Fetch: v.Fetch, EnvFiles: v.EnvFile,
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
@@ -77,7 +78,7 @@ func (v *runCmd) options() project.Options {
 
 // setOptions is the reverse of options. The files with variables have been read.
 func (v *runCmd) setOptions(o project.Options) {
-	v.Sync, v.Results = o.Sync, o.Results
+	v.Sync, v.Results, v.Fetch = o.Sync, o.Results, o.Fetch
 	v.placementFlags = placementFlags{Select: o.Select, GPUs: gpuCount(o.GPUs), Count: amount(o.Count), Mem: memorySize(o.Memory), CPUs: amount(o.CPUs)}
 	v.Hosts, v.Retries = amount(o.Hosts), o.Retries
 	v.Image, v.Pull = o.Image, o.Pull

@@ -25,6 +25,7 @@ type waitCmd struct {
 	Mine    bool          `help:"Wait for all your jobs and arrays that have not ended."`
 	For     string        `default:"done" enum:"scheduled,done" placeholder:"WHAT" help:"What to wait for: scheduled (the job has a device) or done (it has ended)."`
 	Timeout time.Duration `placeholder:"D" help:"Stop waiting after this time and exit with 124."`
+	Fetch   bool          `help:"Then bring the files that the jobs have written, as rc fetch does."`
 	// Output is empty by default: rc wait prints only messages on stderr.
 	Output string `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the jobs at the end: table, wide, json, jsonl, yaml or name."`
 }
@@ -33,11 +34,14 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 	switch {
 	case v.Timeout < 0:
 		return &failure.Usage{Text: "--timeout cannot be negative"}
+	case v.Fetch && v.For == forScheduled:
+		return &failure.Usage{Text: "--fetch needs the end of the job; remove --for scheduled, or use rc fetch --watch"}
 	case v.Mine && len(v.Jobs) > 0:
 		return &failure.Usage{Text: "give either job IDs or --mine"}
 	case !v.Mine && len(v.Jobs) == 0:
 		return &failure.Usage{Text: "no job given; add its ID, or use --mine for all your jobs"}
 	}
+	a.fetches = v.Fetch
 	ctx := a.ctx
 	if v.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -73,7 +77,8 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	a.hintAfterWait(c, w.Seen)
-	code, lateArrays, err := v.waitForArrays(ctx, a, c, arrays)
+	var ended []*wire.ArrayMembers
+	code, lateArrays, err := v.waitForArrays(ctx, a, c, arrays, func(list *wire.ArrayMembers) { ended = append(ended, list) })
 	if err != nil && a.interrupted() {
 		return a.stoppedWatching()
 	} else if err != nil {
@@ -84,15 +89,39 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 			return err
 		}
 	}
-	if len(late) > 0 {
+	if code = max(code, w.ExitCode()); code != failure.ExitOK && (arrays != nil || v.Mine) {
+		code = failure.ExitNoCode
+	}
+	if code = v.afterAll(a, c, w.Seen, ended, code); len(late) > 0 {
 		return a.reportLate(late)
 	}
-	if code = max(code, w.ExitCode()); code != failure.ExitOK && (arrays != nil || v.Mine) {
-		return failure.Exit(failure.ExitNoCode)
-	} else if code != failure.ExitOK {
+	if code != failure.ExitOK {
 		return failure.Exit(code)
 	}
 	return nil
+}
+
+// afterAll calls afterJob and afterArray. Without --fetch, it does so only for a single one, because each
+// can wait for its host.
+func (v *waitCmd) afterAll(a *app, c *client.Client, jobs []*wire.JobView, arrays []*wire.ArrayMembers, code int) int {
+	if !v.Fetch && len(jobs)+len(arrays) > 1 {
+		return code
+	}
+	for _, view := range jobs {
+		if view == nil || a.interrupted() {
+			continue
+		}
+		if v.Fetch && !v.Mine && !describe.HasDirectory(&view.Job) {
+			a.logf("%s has no directory of its own, so there is nothing to fetch", describe.JobName(&view.Job))
+		}
+		code = a.afterJob(c, "", &view.Job, code)
+	}
+	for _, list := range arrays {
+		if !a.interrupted() {
+			code = a.afterArray(c, "", list, code)
+		}
+	}
+	return code
 }
 
 // ids returns the IDs to wait for.

@@ -40,7 +40,7 @@ func TestCommandsReportReplacedFilesOutsideOfTheOutput(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	c.AddHost("far", 1)
-	c.says(t, 3, []string{"rc cp j-1:out ."}, "run", "-n", "-d", "box:gpu0", "--results", "./out/", "--", "sh", "-c", "mkdir out; echo new > out/f; exit 3")
+	c.says(t, 3, []string{"rc fetch j-1"}, "run", "-n", "-d", "box:gpu0", "--results", "./out/", "--", "sh", "-c", "mkdir out; echo new > out/f; exit 3")
 
 	// The working directory comes from the source.
 	note := []string{"replaced 1 file"}
@@ -67,7 +67,7 @@ func TestCommandsReportReplacedFilesOutsideOfTheOutput(t *testing.T) {
 	if err := json.Unmarshal([]byte(stderr), &final); err != nil || len(final.Work.Notes) != 1 {
 		t.Errorf("the final object is %s, error %v; want one note", stderr, err)
 	}
-	c.says(t, 0, []string{"and 2 others", "Fetch: rc cp a-"}, append(from, "--results", "out", "--each", "n=1-3", "--", "touch", "g")...)
+	c.says(t, 0, []string{"and 2 others", "Fetch: rc fetch a-"}, append(from, "--results", "out", "--each", "n=1-3", "--", "touch", "g")...)
 
 	// rc mcp has the token of a client, and can repeat only the jobs of that token.
 	asClient := func(args ...string) string {
@@ -92,7 +92,9 @@ func TestTheHintFetchesResultsAndALinkGetsAWarning(t *testing.T) {
 	id := c.submit("run", "-n", "--detach", "--sync", dir, "--cwd", "src", "--results", "src/latest", "--results", "out", "--results", "unwritten",
 		"--", "sh", "-c", "echo 2 > ../out; ln -s code latest")
 	c.MustRC("run", "-n", "--from", id, "--", "true") // it waits for the upload
-	c.says(t, 0, []string{"Fetch: rc cp j-1:../ j-1 ", `"src/latest" is a link to "code"`}, "wait", id)
+	c.says(t, 0, []string{"Fetch: rc fetch j-1 ", `"src/latest" is a link to "code"`}, "wait", id)
+	c.MustRC("fetch", id)
+	wantTree(t, dir, "out=2 src/code=1 src/latest->code")
 	c.copies(t, 0, nil, "out=2 src/code=1 src/latest=1", id+":../")
 	if err := os.RemoveAll(c.Hosts[0].Path(c.job(id).Directory)); err != nil {
 		t.Fatal(err)

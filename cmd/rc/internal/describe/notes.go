@@ -1,18 +1,14 @@
 package describe
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"path"
 	"slices"
-	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -104,60 +100,8 @@ func ResultsAtEnd(job *wire.Job) string {
 	return "it has no results, because it wrote no file in " + human.WholeCommand(job.Results)
 }
 
-// FetchCommand returns the command that copies the results of a job with --results, or "" if none is known.
-func FetchCommand(job *wire.Job) string {
-	top, ok := topFromCwd(job)
-	if !ok && job.Directory == "" {
-		return ""
-	} else if !ok {
-		top = job.Directory + "/"
-	}
-	if name := onlyPath(job, top); name != "" {
-		return copyCommand(job.ID, name, ".")
-	}
-	return copyCommand(job.ID, top, job.ID)
-}
-
-// FetchArrayCommand is FetchCommand for the array of a member. allWrote: no member is known to be without results.
-func FetchArrayCommand(member *wire.Job, allWrote bool) string {
-	name, ok := topFromCwd(member)
-	if !ok {
-		return ""
-	}
-	if allWrote {
-		name = cmp.Or(onlyPath(member, name), name)
-	}
-	return copyCommand(member.Array, name, member.Array)
-}
-
-func copyCommand(id, name, to string) string {
-	return "rc cp " + textfmt.ShellWord(id+":"+cmp.Or(name, ".")) + " " + to
-}
-
-// topFromCwd returns the prefix that leads from where rc cp begins to the top of the directory of a job, unless
-// it begins outside.
-func topFromCwd(job *wire.Job) (prefix string, ok bool) {
-	cwd := path.Clean(job.Cwd)
-	switch first, _, _ := strings.Cut(cwd, "/"); {
-	case cwd == "." || model.InImage(job.Cwd):
-		return "", true
-	case first == "" || first == ".." || first == "~":
-		return "", false
-	}
-	return strings.Repeat("../", strings.Count(cwd, "/")+1), true
-}
-
-// onlyPath returns the path of --results as a source of rc cp, or "". Of several, the job may not have written
-// each, which would fail the copy.
-func onlyPath(job *wire.Job, top string) string {
-	if len(job.Results) != 1 || job.Results[0] == "." || strings.ContainsAny(job.Results[0], `*?[{\@~`) {
-		return ""
-	}
-	if below, ok := strings.CutPrefix(job.Results[0], path.Clean(job.Cwd)+"/"); ok {
-		return below
-	}
-	return top + job.Results[0]
-}
+// FetchCommand returns the command that brings the results of a job.
+func FetchCommand(job *wire.Job) string { return "rc fetch " + job.ID }
 
 // maxArrayNotes limits the lines of ArrayNotes.
 const maxArrayNotes = 5

@@ -46,24 +46,3 @@ func TestABoundJobShowsItsHost(t *testing.T) {
 		t.Errorf("the reason is %q, want the binding too", got)
 	}
 }
-
-func TestTheFetchCommandCanBePasted(t *testing.T) {
-	for _, tc := range []struct{ cwd, results, job, array string }{
-		{"", "out", "j-7:out .", "a-1:out a-1"},
-		{"", ".", "j-7:. j-7", "a-1:. a-1"},
-		{"", "out unwritten", "j-7:. j-7", "a-1:. a-1"},
-		{"", "out[1]", "j-7:. j-7", "a-1:. a-1"},
-		{"src", "src/out", "j-7:out .", "a-1:out a-1"},
-		{"src/a", "out", "j-7:../../out .", "a-1:../../out a-1"},
-		{"src", ".", "j-7:../ j-7", "a-1:../ a-1"},
-		{"/scratch", "out", "j-7:/data/j-7/out .", ""},
-	} {
-		job := &wire.Job{ID: "j-7", Array: "a-1", Directory: "/data/j-7", Cwd: tc.cwd, Results: strings.Fields(tc.results)}
-		if got, array := FetchCommand(job), FetchArrayCommand(job, true); got != "rc cp "+tc.job || strings.TrimPrefix(array, "rc cp ") != tc.array {
-			t.Errorf("%+v: got %q and %q", tc, got, array)
-		}
-	}
-	if got := FetchArrayCommand(&wire.Job{Array: "a-1", Results: []string{"out"}}, false); got != "rc cp a-1:. a-1" {
-		t.Errorf("got %q, want no path that a member lacks", got)
-	}
-}

@@ -103,6 +103,8 @@ type Result struct {
 	// Warnings are those of rc run about its files and its results, and the messages of rc cp.
 	Warnings []string `json:"warnings,omitempty"`
 
+	Fetch *Fetched `json:"fetch,omitempty"` // of rc fetch and --fetch
+
 	Copy *Copied `json:"copy,omitempty"` // of rc cp
 	*CopySummary
 }

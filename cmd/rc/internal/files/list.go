@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"path/filepath"
 	"slices"
@@ -32,6 +33,7 @@ type List struct {
 	Warnings   []string `json:"warnings,omitempty"`
 
 	path string    // as requested
+	only []string  // as in Query
 	job  *wire.Job // nil for an array
 	// shared has Warnings in words that do not differ between the members of an array.
 	shared []sharedWarning
@@ -52,15 +54,16 @@ type unlisted struct {
 
 func (e *unlisted) Unwrap() error { return e.error }
 
-// File is a file or a link. Directories are not listed.
+// File is a file or a link, or with Query.Directories a directory.
 type File struct {
 	JobID string `json:"job_id"`
 	Path  string `json:"path"` // from the top of the directory of the job, with slashes
 	// RawPath has the bytes of a path that is not UTF-8, which a string in JSON cannot have.
-	RawPath  []byte    `json:"raw_path,omitempty"`
-	Bytes    int64     `json:"bytes"`
-	Modified time.Time `json:"modified"`
-	Target   string    `json:"target,omitempty"` // of a link
+	RawPath  []byte      `json:"raw_path,omitempty"`
+	Bytes    int64       `json:"bytes"`
+	Modified time.Time   `json:"modified"`
+	Target   string      `json:"target,omitempty"` // of a link
+	Mode     fs.FileMode `json:"-"`                // its permissions, and fs.ModeDir
 	Place
 
 	received bool // as in bundle.Entry
@@ -76,13 +79,16 @@ type Place struct {
 	rank   *wire.Job       // with Host
 }
 
-// add adds an entry, unless it is a directory or outside of the path.
+// add adds an entry, unless it is outside of the paths.
 func (l *List) add(e bundle.Entry, at Place) {
 	name := string(e.Path)
-	if e.Type == bundle.Dir || l.path != "." && !bundle.Within(name, l.path) {
+	if !Covers([]string{l.path}, name) || len(l.only) > 0 && !Covers(l.only, name) {
 		return
 	}
 	f := File{JobID: l.ID, Path: name, Bytes: e.Size, Modified: time.Unix(0, e.Modified).UTC(), Target: string(e.Target), Place: at, received: e.Received}
+	if f.Mode = fs.FileMode(e.Mode).Perm(); e.Type == bundle.Dir {
+		f.Mode |= fs.ModeDir
+	}
 	if !utf8.ValidString(name) {
 		f.RawPath = e.Path
 	}
@@ -107,6 +113,10 @@ type Resolver interface {
 type Query struct {
 	Path  string // see CleanPath
 	Saved bool   // the version of the last rc save
+	// Only, unless it is empty, narrows the list to these clean paths, which need not exist.
+	Only        []string
+	Directories bool            // they are listed, too
+	Except      map[string]bool // the members of an array that are left out
 }
 
 // Of lists the results of the job or the array that a user has named.
@@ -128,7 +138,7 @@ func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	if err != nil {
 		return nil, err
 	}
-	return l.finish()
+	return l.finish(q)
 }
 
 func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
@@ -136,7 +146,7 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	l := &List{ID: job.ID, path: q.Path, job: job}
+	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job}
 	add := l.addJob
 	if q.Saved {
 		add = l.addSaved
@@ -160,16 +170,27 @@ func checkJob(job *wire.Job) error {
 	case hasRun(job):
 		return nil
 	case client.Terminal(job):
-		return failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID))
+		return notStarted{failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID))}
 	}
-	return failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results; see: rc why %[1]s", job.ID))
+	return notStarted{failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results; see: rc why %[1]s", job.ID))}
 }
+
+// notStarted is the error for a job or an array that has no results because no program has run.
+type notStarted struct{ error }
+
+func (e notStarted) Unwrap() error { return e.error }
+
+// IsNotStarted reports whether a list has failed because the job or array has not started.
+func IsNotStarted(err error) bool { return errors.As(err, new(notStarted)) }
 
 // hasRun reports whether the program of a job has started in any attempt. Older controllers report no Work.
 func hasRun(job *wire.Job) bool { return describe.LastHosts(job) != nil || job.StartedAt != nil }
 
 // finish completes a list, or returns the error for a path without results.
-func (l *List) finish() (*List, error) {
+func (l *List) finish(q Query) (*List, error) {
+	if !q.Directories {
+		l.Files = slices.DeleteFunc(l.Files, func(f File) bool { return f.Mode.IsDir() })
+	}
 	if len(l.Files) == 0 && l.path != "." && !l.Incomplete {
 		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; paths begin at the top of the job's directory, and are not patterns; list all: rc files %[1]s", l.ID, l.path))
 	}
@@ -206,13 +227,14 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 		return m.StartedAt == nil && (m.Work == nil || len(m.Work.Hosts) == 0)
 	})
 	if len(members) == 0 {
-		return nil, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id))
+		return nil, notStarted{failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id))}
 	}
 	l := &List{ID: id, path: q.Path}
 	if left := array.Array.Size - len(members); left > 0 {
 		text := fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id)
 		l.warn(text, sharedWarning{text: text})
 	}
+	members = slices.DeleteFunc(members, func(m wire.ArrayMember) bool { return q.Except[m.JobID] })
 	err = l.addEach(ctx, len(members), func(ctx context.Context, i int) (*List, error) {
 		view, err := c.JobView(ctx, members[i].JobID)
 		if err != nil {
@@ -223,7 +245,7 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 	if err != nil {
 		return nil, err
 	}
-	return l.finish()
+	return l.finish(q)
 }
 
 // parallel is how many jobs are listed at once: a small part of the 32 copies that a host allows for all users.
@@ -251,7 +273,7 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if !slices.Contains(failed, nil) {
+	if n > 0 && !slices.Contains(failed, nil) {
 		return failed[0]
 	}
 	for i, err := range failed {

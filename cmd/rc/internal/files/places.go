@@ -38,7 +38,7 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 		ranks = []wire.Job{view.Job}
 	}
 	err := l.addEach(ctx, len(ranks), func(ctx context.Context, i int) (*List, error) {
-		part := &List{ID: l.ID, path: l.path}
+		part := &List{ID: l.ID, path: l.path, only: l.only}
 		return part, part.addRank(ctx, c, &ranks[i])
 	})
 	if len(ranks) > 1 {
@@ -57,7 +57,8 @@ func namedRanks(view *wire.JobView) []string {
 
 // needsRest reports whether the list can have files outside of --results that the controllers lack.
 func (l *List) needsRest(job *wire.Job) bool {
-	return describe.LacksRest(job.Work) && !slices.ContainsFunc(job.Results, func(p string) bool { return bundle.Within(l.path, p) })
+	outside := func(name string) bool { return !Covers(job.Results, name) }
+	return describe.LacksRest(job.Work) && outside(l.path) && (len(l.only) == 0 || slices.ContainsFunc(l.only, outside))
 }
 
 // addSaved adds the version of the last rc save.
@@ -206,8 +207,7 @@ func lastEnd(job *wire.Job) time.Time {
 // ErrTooLarge means that a file is larger than the limit of Read.
 var ErrTooLarge = errors.New("the file is too large")
 
-// Read returns the contents of a file that is no link, if it has at most limit bytes. The context of its list must
-// not have ended.
+// Read returns the contents of a file that is no link, if it has at most limit bytes.
 func (f *File) Read(ctx context.Context, c *client.Client, limit int64) ([]byte, error) {
 	if f.Bytes > limit {
 		return nil, ErrTooLarge
@@ -215,7 +215,7 @@ func (f *File) Read(ctx context.Context, c *client.Client, limit int64) ([]byte,
 	if f.stored == nil {
 		return f.readOnHost(ctx, c, limit)
 	}
-	file, err := f.stored.Open(f.Path)
+	file, err := f.stored.WithContext(ctx).Open(f.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -231,10 +231,7 @@ func (f *File) readOnHost(ctx context.Context, c *client.Client, limit int64) ([
 	defer func() { _ = os.RemoveAll(dir) }()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	o := client.CopyOptions{JobID: f.rank.ID, From: "./" + f.Path, To: filepath.Join(dir, "file")}
-	if f.rank.Cwd != "" { // the copy starts there
-		o.From = f.rank.Directory + "/" + f.Path
-	}
+	o := client.CopyOptions{JobID: f.rank.ID, From: pathOnHost(f.rank, f.Path), To: filepath.Join(dir, "file")}
 	o.Progress = func(p filecopy.Progress) {
 		if max(p.Total, p.Done) > limit { // it has grown since the list
 			cancel(ErrTooLarge)

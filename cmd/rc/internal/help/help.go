@@ -171,7 +171,7 @@ var topics = []struct{ title, flags string }{
 	{"Devices", "device select gpus count hosts mem cpus in explain"},
 	{"Environment", "sync cwd env env-file secret unset"},
 	{"Project", "profile without"},
-	{"Results", "results no-results from resume saved"},
+	{"Results", "fetch results no-results from resume saved"},
 	{"Container", "image mount entrypoint pull"},
 	{"Time limits", "ttl max-runtime idle-timeout grace-signal detach-timeout session session-timeout"},
 	{"Waiting", "priority after after-any timeout no-wait request-id"},

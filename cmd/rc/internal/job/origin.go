@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/client"
 	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/textfmt"
@@ -21,6 +22,30 @@ import (
 type origin struct {
 	Sync    string                `json:"sync,omitempty"`    // absolute
 	Secrets map[string]secretFile `json:"secrets,omitempty"` // by name
+	// Dir is the working directory of a submit without Sync whose job has results.
+	Dir string `json:"dir,omitempty"`
+	// At is the time of the submit by the clock of this machine; zero for an rc of 0.5.0 or earlier.
+	At time.Time `json:"at,omitzero"`
+}
+
+// Place is where and when a job was submitted. It is the zero value if that was on another machine.
+type Place struct {
+	// Dir corresponds to the top of the job's directory. It is absolute, or "" if it no longer exists.
+	Dir       string
+	Submitted time.Time // by the clock of this machine
+}
+
+// PlaceOf returns the place of a job, or of its array.
+func PlaceOf(j *wire.Job) Place {
+	o := originOf(j)
+	p := Place{Dir: cmp.Or(o.Sync, o.Dir), Submitted: o.At}
+	if p.Dir != "" && p.Submitted.IsZero() {
+		p.Submitted = j.SubmittedAt
+	}
+	if info, err := os.Stat(p.Dir); err != nil || !info.IsDir() {
+		p.Dir = ""
+	}
+	return p
 }
 
 // secretFile is the file with variables from which a secret was read.
@@ -56,7 +81,10 @@ func originOf(j *wire.Job) (o origin) {
 // write stores an origin, and deletes the expired ones. After an error, rc only requests more flags.
 func (o origin) write(id string, submitted time.Time) {
 	path := originPath(id, submitted)
-	if path == "" || o.Sync == "" && len(o.Secrets) == 0 {
+	if path == "" || o.Sync+o.Dir == "" && len(o.Secrets) == 0 {
+		return
+	}
+	if exists(path) { // a request ID has returned an earlier job
 		return
 	}
 	data, err := json.Marshal(o)
@@ -73,12 +101,15 @@ func (o origin) write(id string, submitted time.Time) {
 	}
 }
 
-// recordOrigin runs after a submit with these secrets.
-func (r *Tracker) recordOrigin(secrets []string) {
-	r.origin = origin{Secrets: map[string]secretFile{}}
+// recordOrigin runs after a submit.
+func (r *Tracker) recordOrigin(o client.SubmitOptions) {
+	secrets := o.Secrets
+	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now()}
 	if r.again != nil {
-		r.origin.Sync, secrets = r.again.origin.Sync, r.again.secrets
+		r.origin.Sync, r.origin.Dir, secrets = r.again.origin.Sync, r.again.origin.Dir, r.again.secrets
 		maps.Copy(r.origin.Secrets, r.again.reread)
+	} else if r.Files == "" && usesResults(o) {
+		r.origin.Dir = realPath(".")
 	}
 	if r.Files != "" {
 		r.origin.Sync = realPath(r.Files)

@@ -149,16 +149,18 @@ func (c Cluster) ReportNotes(job *wire.Job) { new(noteReporter).update(c.emit, j
 type ResultsKept struct{ Job *wire.Job }
 
 func (e ResultsKept) String() string {
-	return fmt.Sprintf("job %s: %s. %s", e.Job.ID, describe.ResultsAtEnd(e.Job), fetchHint(e.Job.ID, describe.FetchCommand(e.Job)))
+	return fmt.Sprintf("job %s: %s. %s", e.Job.ID, describe.ResultsAtEnd(e.Job), fetchHint(e.Job.ID))
 }
 
-// fetchHint returns the commands for the results of a job or an array. fetch can be "".
-func fetchHint(id, fetch string) string {
-	if fetch == "" {
-		return "List: rc files " + id
-	}
-	return fmt.Sprintf("Fetch: %s   List: rc files %s", fetch, id)
+// ArrayKept means that the members of an array with --results have some.
+type ArrayKept struct{ ID string }
+
+func (e ArrayKept) String() string {
+	return fmt.Sprintf("the jobs of array %s have results. %s", e.ID, fetchHint(e.ID))
 }
+
+// fetchHint returns the commands for the results of a job or an array.
+func fetchHint(id string) string { return fmt.Sprintf("Fetch: rc fetch %s   List: rc files %[1]s", id) }
 
 // uploadWait is for how long after the end of a job rc waits for the upload of its results. That is enough for
 // small ones, and for most failures. The upload does not depend on rc.
@@ -233,8 +235,11 @@ type ArrayNote struct{ Text string }
 func (e ArrayNote) String() string { return e.Text }
 
 // ReportArray is ReportMembers for an array whose members were not read.
-func (c Cluster) ReportArray(ctx context.Context, a *wire.Array) {
-	c.ReportMembers(ctx, c.membersWithFiles(ctx, a))
+// It returns them as membersWithFiles does.
+func (c Cluster) ReportArray(ctx context.Context, a *wire.Array) *wire.ArrayMembers {
+	list := c.membersWithFiles(ctx, a)
+	c.ReportMembers(ctx, list)
+	return list
 }
 
 // membersWithFiles returns the members of an array. The list is empty if they have no directories, or cannot be read.
@@ -273,8 +278,7 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 		c.emit(Warning{Text: fmt.Sprintf("no job of array %s has results in %s", list.Array.ID, human.WholeCommand(member.Results))})
 		return
 	}
-	fetch := describe.FetchArrayCommand(member, !slices.ContainsFunc(list.Members, empty))
-	c.emit(ArrayNote{Text: fmt.Sprintf("the jobs of array %s have results. %s", list.Array.ID, fetchHint(list.Array.ID, fetch))})
+	c.emit(ArrayKept{ID: list.Array.ID})
 }
 
 // firstMember returns a member of an array, or nil if none can be read at once. The exit code must not depend on it.

@@ -35,7 +35,7 @@ func endedWith(w wire.Work) *wire.Job {
 }
 
 func TestTheEndOfAJobReportsWhatBecameOfItsResults(t *testing.T) {
-	const fetch = "rc cp j-7:out ."
+	const fetch = "rc fetch j-7"
 	for name, tc := range map[string]struct {
 		work           wire.Work
 		says           string

@@ -118,7 +118,7 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 		return r.explainRejection(o, err)
 	}
 	r.Job = job
-	r.recordOrigin(o.Secrets)
+	r.recordOrigin(o)
 	r.warnOfSharedAccount(job)
 	return nil
 }

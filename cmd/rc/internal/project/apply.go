@@ -35,6 +35,8 @@ type Request struct {
 
 	// In, Device, TTY, Each and NoResults are set if the job has this flag, and Stdin if it reads stdin.
 	In, Device, TTY, Each, NoResults, Stdin bool
+	// Detach and From are set if the job has this flag.
+	Detach, From bool
 	// Service is set for the job of a service, and YieldAfter if that has this flag.
 	Service, YieldAfter bool
 
@@ -208,6 +210,8 @@ func (m *merger) mergeOptions() {
 			continue
 		case o.key == keyPull && m.Image == "":
 			m.leaveOut(o, s, "no image")
+		case o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
+			m.leaveOut(o, s, "no sync")
 		case o.key == keyCount && m.Select == "" && decided[keySelect]: // else the submit names the mistake
 			m.leaveOut(o, s, "no select")
 		case o.key == keyGrace && hasKey(m.Env, model.GraceSignalEnv):
@@ -230,7 +234,7 @@ func (m *merger) claimsOfFlags() (have claims) {
 	for _, mode := range []struct {
 		name string
 		set  bool
-	}{{"in", m.In}, {"device", m.Device}, {"tty", m.TTY}, {"each", m.Each}, {"no-results", m.NoResults}, {"yield-after", m.YieldAfter}} {
+	}{{"in", m.In}, {"device", m.Device}, {"tty", m.TTY}, {"each", m.Each}, {"no-results", m.NoResults}, {"detach", m.Detach}, {"yield-after", m.YieldAfter}} {
 		if mode.set {
 			have.add(m.flag(mode.name), trait(mode.name))
 		}

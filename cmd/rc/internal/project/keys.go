@@ -21,6 +21,7 @@ import (
 type Options struct {
 	Sync        string
 	Results     []string
+	Fetch       bool
 	EnvFiles    []string
 	GPUs        int // or job.NoGPUs
 	Count       int
@@ -44,6 +45,7 @@ type Options struct {
 const (
 	keySync    = "sync"
 	keyResults = "results"
+	keyFetch   = "fetch"
 	keyEnv     = "env"
 	keyEnvFile = "env-file"
 	keySecret  = "secret"
@@ -69,6 +71,7 @@ type option struct {
 var options = []option{
 	single(keySync, func(o *Options) *string { return &o.Sync }, parseLocalPath, asText),
 	several(keyResults, func(o *Options) *[]string { return &o.Results }, parseResult),
+	single(keyFetch, func(o *Options) *bool { return &o.Fetch }, typed.Bool, strconv.FormatBool),
 	several(keyEnvFile, func(o *Options) *[]string { return &o.EnvFiles }, parseLocalPath),
 	single(keyGPUs, func(o *Options) *int { return &o.GPUs }, job.ParseGPUs, func(n int) string { return strconv.Itoa(max(n, 0)) }),
 	single(keyCount, func(o *Options) *int { return &o.Count }, job.ParseAmount, strconv.Itoa),

@@ -1,0 +1,233 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/array"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/term"
+	"rcd/filecopy"
+	"rcd/wire"
+)
+
+type fetchCmd struct {
+	Job   string   `arg:"" optional:"" default:"last" help:"ID of a job or an array of yours; by default last, your newest one."`
+	Paths []string `arg:"" optional:"" name:"path" help:"Fetch only these files and directories."`
+	Watch bool     `short:"w" help:"Fetch again and again, until the job has ended."`
+	Saved bool     `help:"Fetch the version of the job's last rc save."`
+	As    string   `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	resultFlag
+}
+
+// The pause of --watch grows from the first to the second, because each round is a copy in the history
+// of the cluster. TensorBoard reloads its page every 30 s.
+const (
+	minWatchPause = 2 * time.Second
+	maxWatchPause = 30 * time.Second
+)
+
+func (v *fetchCmd) Run(a *app) error {
+	if id, path, ok := strings.Cut(v.Job, ":"); ok { // as for rc cp
+		v.Job, v.Paths = id, append(v.Paths, path)
+	}
+	show := newMeter(a, a.outcome != nil) // before the client, which prints its notices through it
+	defer show.close()
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Submitter: v.As}))
+	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
+		return failure.NotFound(fmt.Sprintf("no such job %.100q; for a path, name the job first: rc fetch last %s", v.Job, human.WholeCommand([]string{v.Job})))
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	if v.Watch {
+		return a.fetchFailed(f.ID(), v.watch(a, c, f))
+	}
+	report, err := f.Run(a.ctx)
+	if a.reportFetch(report); report != nil && (err == nil || len(report.Written) > 0) {
+		a.logf("%s", report.Summary())
+	}
+	return a.fetchFailed(f.ID(), err)
+}
+
+// watch fetches until the job or array has ended, and then once more. It prints each message once.
+func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher) error {
+	begun, said := time.Now(), map[string]bool{}
+	isRepeated := func(line string) bool {
+		defer func() { said[line] = true }()
+		return said[line]
+	}
+	for round, pause := 0, time.Second/2; ; round++ {
+		ended := awaitEnd(a.ctx, c, f.ID(), pause)
+		report, err := f.Run(a.ctx)
+		if report != nil {
+			a.warnOfFetch(slices.DeleteFunc(report.Warnings, isRepeated), slices.DeleteFunc(report.Notes(), isRepeated))
+			a.addFetched(report)
+			if len(report.Written) > 0 || ended && err == nil {
+				a.logf("%s", report.Summary())
+			}
+		}
+		switch code := failure.CodeOf(err); {
+		case ended || a.interrupted():
+			return err
+		case err == nil, errors.Is(err, fetch.ErrAbsent), files.IsNotStarted(err):
+		case report == nil && !isPassing(code, v.Saved):
+			return err
+		case !isRepeated(failure.Text(err)):
+			a.warnOfFetch([]string{failure.Text(err) + "; trying again"}, nil)
+		}
+		if round == 0 {
+			a.logf("fetching until %s has ended; Ctrl-C stops only the fetch", f.ID())
+		}
+		pause = min(max(time.Since(begun)/10, minWatchPause), maxWatchPause)
+	}
+}
+
+// isPassing reports whether the cause of a list that has failed with an exit code can end while the job
+// runs: a host or the controllers are away, or the job has not called rc save yet.
+func isPassing(code int, saved bool) bool {
+	return code == failure.ExitFailed || code == failure.ExitUnreachable || code == failure.ExitNotFound && saved
+}
+
+// awaitEnd reports whether a job or an array ends within some time. Otherwise it returns after that time.
+func awaitEnd(ctx context.Context, c *client.Client, id string, within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var err error
+	if describe.IsArrayID(id) {
+		_, err = (&array.Follower{Client: c, Now: time.Now, Log: func(string, ...any) {}}).Wait(ctx, id)
+	} else {
+		_, err = c.WaitTerminal(ctx, id, 0)
+	}
+	if err != nil {
+		<-ctx.Done() // the fetch reports a lasting error
+	}
+	return err == nil
+}
+
+func (a *app) fetchOptions(show *meter, o fetch.Options) fetch.Options {
+	o.Progress = show.update
+	o.Note = func(line string) { a.warnOfFetch(nil, []string{line}) }
+	return o
+}
+
+// reportFetch prints all of a report but its summary. report may be nil.
+func (a *app) reportFetch(report *fetch.Report) {
+	if report != nil {
+		a.warnOfFetch(report.Warnings, report.Notes())
+		a.addFetched(report)
+	}
+}
+
+// warnOfFetch prints warnings and notes, or adds both to the warnings of the final object.
+func (a *app) warnOfFetch(warnings, notes []string) {
+	for i, line := range slices.Concat(warnings, notes) {
+		switch {
+		case a.outcome != nil:
+			a.outcome.warn(human.Clean(a.withScope(line)))
+		case i < len(warnings):
+			a.logf("warning: %s", line)
+		default:
+			a.logf("%s", line)
+		}
+	}
+}
+
+// addFetched puts a report into the final object, together with the earlier ones of --watch.
+func (a *app) addFetched(report *fetch.Report) {
+	if a.outcome == nil {
+		return
+	}
+	all := report.Fetched
+	if earlier := a.outcome.fetched; earlier != nil {
+		all.Written = slices.Concat(earlier.Written, all.Written)
+		slices.Sort(all.Written)
+		all.Written = append([]string{}, slices.Compact(all.Written)...) // not null in JSON
+		all.Bytes += earlier.Bytes
+		all.Sent += earlier.Sent
+		all.Beside = append(slices.DeleteFunc(earlier.Beside, func(b failure.Beside) bool { return slices.Contains(all.Beside, b) }), all.Beside...)
+	}
+	a.outcome.fetched = &all
+}
+
+// fetchFailed returns the error of a fetch, which may be nil, with the way to continue it.
+func (a *app) fetchFailed(id string, err error) error {
+	next := "Continue: rc fetch " + id
+	switch {
+	case err == nil:
+	case a.interrupted():
+		return a.endInterrupted("interrupted; the job is not affected", next)
+	case errors.Is(err, filecopy.ErrSilent):
+		a.report(failure.Result{Code: failure.CodeDeadline, Message: err.Error(), Hint: next})
+		return failure.Exit(failure.ExitDeadline)
+	}
+	return err
+}
+
+// fetchAtEnd is --fetch for a job or an array that has ended. It returns the exit code of rc for that
+// of the job.
+func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
+	a.choice.Store(nil) // Ctrl-C ends the copy
+	show := newMeter(a, a.outcome != nil)
+	defer show.close()
+	report, err := fetch.Run(a.ctx, a.cluster(c), id, a.fetchOptions(show, fetch.Options{Submitter: submitter, Limit: fetch.AutomaticLimit}))
+	if report != nil && len(report.Written) > 0 && a.outcome == nil {
+		a.logf("%s", report.Summary())
+	}
+	a.reportFetch(report)
+	failed := failure.ExitFailed
+	switch {
+	case err == nil || files.IsNotStarted(err):
+		return code
+	case a.interrupted():
+		a.warnOfFetch(nil, []string{"interrupted. Fetch the rest: rc fetch " + id})
+		failed = failure.ExitInterrupted
+	default:
+		a.warnOfFetch(nil, []string{fmt.Sprintf("could not fetch all results: %s. Try again: rc fetch %s", failure.Text(err), id)})
+	}
+	if code == failure.ExitOK {
+		return failed
+	}
+	return code
+}
+
+// afterJob fetches the results of a job that has ended, with --fetch. Otherwise it tells a person
+// about them. It returns the exit code as fetchAtEnd does.
+func (a *app) afterJob(c *client.Client, submitter string, j *wire.Job, code int) int {
+	switch {
+	case !describe.HasDirectory(j) || !client.Terminal(j):
+	case a.fetches:
+		return a.fetchAtEnd(c, submitter, j.ID, code)
+	case a.speaksToPerson():
+		a.hint(a.cluster(c).WroteText(a.ctx, j))
+	}
+	return code
+}
+
+// afterArray is afterJob for an array. The list can lack its members if they have no directories.
+func (a *app) afterArray(c *client.Client, submitter string, list *wire.ArrayMembers, code int) int {
+	switch {
+	case !slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return m.Work != nil }):
+	case a.fetches:
+		return a.fetchAtEnd(c, submitter, list.Array.ID, code)
+	case a.speaksToPerson():
+		a.hint(a.cluster(c).ArrayWroteText(a.ctx, list))
+	}
+	return code
+}
+
+func (a *app) speaksToPerson() bool { return !a.forPrograms && term.OnTerminal(a.stderr) }

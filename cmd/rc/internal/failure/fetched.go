@@ -1,0 +1,24 @@
+package failure
+
+// Fetched is the part of the final object about a fetch of results. Its paths begin in Directory,
+// and have slashes.
+type Fetched struct {
+	Directory string   `json:"directory,omitempty"` // absolute; omitted if there are no results
+	Written   []string `json:"written"`             // the files and links that have arrived
+	Bytes     int64    `json:"bytes"`               // their size
+	Sent      int64    `json:"sent"`                // the part of it that was transferred
+	Unchanged int      `json:"unchanged"`           // files that were here already
+	// Beside has the results that have another name, because a local file stays.
+	Beside []Beside `json:"beside,omitempty"`
+	// Postponed are the large files that --fetch has left in the cluster.
+	Postponed      int   `json:"postponed,omitempty"`
+	PostponedBytes int64 `json:"postponed_bytes,omitempty"`
+	Refused        int   `json:"refused,omitempty"` // files that rc never writes, as in .git
+	Missing        int   `json:"missing,omitempty"` // files that could not be copied
+}
+
+// Beside is a file or a directory of the results that was written under another name.
+type Beside struct {
+	Path string `json:"path"`
+	As   string `json:"as"`
+}

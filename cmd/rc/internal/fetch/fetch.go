@@ -1,0 +1,258 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/job"
+	"rcd/filecopy"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/worktree"
+	"rcd/wire"
+)
+
+const (
+	// AutomaticLimit is the size above which a fetch that the user has not typed brings only small files.
+	AutomaticLimit = 1 << 30
+	// smallFile is the size of such a file at most: plots, logs and metrics, but no checkpoint.
+	smallFile = 10 << 20
+)
+
+// Options are the options of a fetch. The zero value is valid.
+type Options struct {
+	// Paths are the files and directories to fetch, as the user has typed them. Without any, those of
+	// the job's --results are fetched, or else all results.
+	Paths []string
+	Saved bool // the version of the last rc save
+	// Limit, unless it is 0, is the size of the missing files above which only small ones are fetched.
+	Limit int64
+	// Here is the directory in which relative paths begin, and that gets j-12/ and a-12/. The default
+	// is the working directory.
+	Here string
+	// Submitter names the owner, for tokens that have no name; "" is that of the configuration.
+	Submitter string
+	// Progress and Note may be nil. They receive the progress of the copy, and why it waits. Calls can
+	// be concurrent.
+	Progress func(filecopy.Progress)
+	Note     func(line string)
+}
+
+// Fetcher fetches the results of one job or array, any number of times. It is not safe for
+// concurrent use.
+type Fetcher struct {
+	Options
+	id       string
+	job      *wire.Job      // the job, or a member of the array
+	owner    *client.Client // it sends the submitter
+	origin   job.Place
+	ledger   *ledger
+	complete map[string]bool // the members that were fetched after their end
+}
+
+// Run is one fetch of a new Fetcher.
+func Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Report, error) {
+	f, err := New(ctx, cluster, id, o)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.Run(ctx)
+}
+
+// New returns the fetcher of an array, or of a job with an ID or a unique prefix. The caller closes it.
+func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fetcher, err error) {
+	f = &Fetcher{Options: o, id: id, ledger: newLedger(), complete: map[string]bool{}}
+	if f.Progress == nil {
+		f.Progress = func(filecopy.Progress) {}
+	}
+	if f.Note == nil {
+		f.Note = func(string) {}
+	}
+	if f.Here, err = filepath.Abs(f.Here); err == nil {
+		f.Here, err = filepath.EvalSymlinks(f.Here)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if f.job, err = cluster.JobOrMember(ctx, id); err != nil {
+		return nil, err
+	}
+	if !f.isArray() {
+		f.id = f.job.ID
+	}
+	f.origin = job.PlaceOf(f.job)
+	if f.Submitter, err = cluster.Config.Owner(ctx, cluster.Client, cmp.Or(f.Submitter, cluster.Config.Submitter)); err != nil {
+		return nil, err
+	}
+	f.owner, err = cluster.Config.NewClient(client.Options{Submitter: f.Submitter})
+	return f, err
+}
+
+// Close releases the connections.
+func (f *Fetcher) Close() { f.owner.Close() }
+
+// ID returns the complete ID of the job or array.
+func (f *Fetcher) ID() string { return f.id }
+
+func (f *Fetcher) isArray() bool { return describe.IsArrayID(f.id) }
+
+// Run brings the results that differ from the local files. The report is nil only if nothing was
+// listed; otherwise an error means that some results are missing.
+func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
+	t := &transfer{Fetcher: f}
+	if err := t.list(ctx); err != nil {
+		return nil, err
+	}
+	if len(t.results) == 0 {
+		return t.report, t.err()
+	}
+	root, err := f.openDestination()
+	if err != nil {
+		return t.report, err
+	}
+	defer func() { _ = root.Close() }()
+	t.report.Directory = root.Name()
+	t.to = &destination{
+		root: root, submit: fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()), submitted: f.origin.Submitted,
+		sent:   sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) }),
+		ledger: f.ledger, dirs: map[string]string{}, created: map[string]bool{},
+	}
+	defer f.ledger.save()
+	if err := t.bring(ctx); err != nil {
+		return t.report, err
+	}
+	if err = t.err(); err == nil && t.members != nil && t.report.Postponed == 0 {
+		for _, m := range t.members.Members {
+			f.complete[m.JobID] = m.FinishedAt != nil
+		}
+	}
+	return t.report, err
+}
+
+// openDestination opens the directory of the submit, or else one with the name of the job or array.
+func (f *Fetcher) openDestination() (*os.Root, error) {
+	if f.origin.Dir != "" && !f.isArray() {
+		return os.OpenRoot(f.origin.Dir)
+	}
+	here, err := os.OpenRoot(f.Here)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = here.Close() }()
+	_, before := here.Lstat(f.id)
+	if err := makeRealDirectory(here, f.id, 0o777); err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(f.Here, f.id)
+	if before != nil { // else the user may have deleted the mark
+		if err := worktree.MarkFetched(dir); err != nil && !errors.Is(err, os.ErrExist) {
+			return nil, err
+		}
+	}
+	return os.OpenRoot(dir)
+}
+
+// sentFiles returns the files of --sync, or nil if the cluster does not have them.
+func (f *Fetcher) sentFiles(ctx context.Context) *resultfs.Results {
+	if f.job.Bundle == nil || f.isArray() {
+		return nil
+	}
+	object := func(ctx context.Context, sum string) ([]byte, error) { return f.owner.BundleObject(ctx, f.id, sum) }
+	sent, _ := resultfs.Open(ctx, []resultfs.Source{{Bundle: f.job.Bundle.ID, Fetch: object}})
+	return sent
+}
+
+// meanings returns the paths of the results for which a typed one can stand, the likelier first.
+// Inside the directory of the submit, that is the path at which the user expects the file.
+func (f *Fetcher) meanings(typed string) (paths []string, err error) {
+	local := typed
+	if !filepath.IsAbs(local) {
+		local = filepath.Join(f.Here, typed)
+	}
+	if below, err := filepath.Rel(f.origin.Dir, local); f.origin.Dir != "" && err == nil && filepath.IsLocal(below) {
+		paths = append(paths, filepath.ToSlash(below))
+	}
+	fromTop, err := files.CleanPath(typed)
+	if err == nil {
+		return append(paths, fromTop), nil
+	} else if paths != nil {
+		return paths, nil
+	}
+	return nil, err
+}
+
+// list sets the results and the report.
+func (t *transfer) list(ctx context.Context) error {
+	q := files.Query{Path: ".", Saved: t.Saved, Only: t.job.Results, Directories: true}
+	meanings := make([][]string, len(t.Paths))
+	for i, typed := range t.Paths {
+		var err error
+		if meanings[i], err = t.meanings(typed); err != nil {
+			return err
+		}
+	}
+	if len(t.Paths) > 0 {
+		q.Only = slices.Concat(meanings...)
+	}
+	list, err := t.query(ctx, q)
+	if err != nil {
+		return err
+	}
+	t.report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: t.id, Warnings: list.ShortWarnings(), none: list.Summary(), here: t.Here}
+	if len(list.Files) > 0 { // they may all be directories
+		t.report.none = t.id + " has written no files"
+	}
+	t.incomplete = list.Incomplete
+	var chosen []string
+	for i, paths := range meanings {
+		exists := func(p string) bool {
+			return slices.ContainsFunc(list.Files, func(f files.File) bool { return files.Covers([]string{p}, f.Path) })
+		}
+		if at := slices.IndexFunc(paths, exists); at >= 0 {
+			chosen = append(chosen, paths[at])
+		} else if len(t.complete) == 0 { // else a member that is left out may have it
+			t.absent = append(t.absent, t.Paths[i])
+		}
+	}
+	for _, f := range list.Files {
+		if len(t.Paths) > 0 && !files.Covers(chosen, f.Path) {
+			continue
+		}
+		if why := refusal(f.Path); why != "" {
+			t.report.refuse(f, why)
+		} else if t.isArray() {
+			t.results = append(t.results, &result{File: f, name: path.Join(f.JobID, f.Path)})
+		} else {
+			t.results = append(t.results, &result{File: f, name: f.Path})
+		}
+	}
+	return nil
+}
+
+func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err error) {
+	if !t.isArray() {
+		view, err := t.owner.JobView(ctx, t.id)
+		if err != nil {
+			return nil, err
+		}
+		t.ended = client.Terminal(&view.Job)
+		return files.OfJob(ctx, t.owner, view, q)
+	}
+	// Before the list, so that a member that has ended here is complete there.
+	if t.members, err = t.owner.ArrayMembers(ctx, t.id, client.MembersOptions{LastLines: true}); err != nil {
+		return nil, err
+	}
+	t.ended, q.Except = t.members.Array.Ended(), t.complete
+	return files.OfArray(ctx, t.owner, t.id, q)
+}

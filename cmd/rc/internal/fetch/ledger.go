@@ -1,0 +1,108 @@
+package fetch
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"rcd/internal/bundle"
+)
+
+// ledgerKept is how long the record of a directory stays after the last fetch into it.
+const ledgerKept = 365 * 24 * time.Hour
+
+// record describes the contents that rc has last fetched to a path.
+type record struct {
+	Contents string    `json:"contents"` // see contentsOf
+	Submit   string    `json:"submit"`   // see destination.submit
+	At       time.Time `json:"at"`       // by the clock of this machine
+}
+
+// records are those of one directory, by the quoted name, because JSON needs UTF-8.
+type records map[string]record
+
+// ledger remembers what rc has fetched, in one file of the user's cache for each directory. If a
+// record is lost, its file only counts as the user's work. So the ledger has no lock, and reports no
+// error.
+type ledger struct {
+	store   string             // the directory of the files; "": only memory
+	known   map[string]records // by absolute directory
+	unsaved map[string]records
+}
+
+func newLedger() *ledger {
+	l := &ledger{known: map[string]records{}, unsaved: map[string]records{}}
+	if cache, err := os.UserCacheDir(); err == nil {
+		l.store = filepath.Join(cache, "rc", "fetched")
+	}
+	return l
+}
+
+func (l *ledger) file(dir string) string {
+	return filepath.Join(l.store, bundle.SumOf([]byte(dir)).String()[:32])
+}
+
+func (l *ledger) read(dir string) records {
+	all := records{}
+	if data, err := os.ReadFile(l.file(dir)); l.store != "" && err == nil && json.Unmarshal(data, &all) != nil {
+		return records{}
+	}
+	return all
+}
+
+// get returns the record of an absolute path, or the zero value.
+func (l *ledger) get(path string) record {
+	dir, name := filepath.Split(path)
+	if r, ok := l.unsaved[dir][strconv.Quote(name)]; ok {
+		return r
+	}
+	if l.known[dir] == nil {
+		l.known[dir] = l.read(dir)
+	}
+	return l.known[dir][strconv.Quote(name)]
+}
+
+func (l *ledger) put(path string, r record) {
+	dir, name := filepath.Split(path)
+	if l.unsaved[dir] == nil {
+		l.unsaved[dir] = records{}
+	}
+	l.unsaved[dir][strconv.Quote(name)] = r
+}
+
+// save adds the new records to those that other processes have written meanwhile.
+func (l *ledger) save() {
+	clear(l.known)
+	if l.store == "" || len(l.unsaved) == 0 || os.MkdirAll(l.store, 0o700) != nil {
+		return
+	}
+	for dir, added := range l.unsaved {
+		all := l.read(dir)
+		maps.Copy(all, added)
+		if l.write(dir, all) {
+			delete(l.unsaved, dir)
+		}
+	}
+	files, _ := os.ReadDir(l.store)
+	for _, f := range files {
+		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > ledgerKept {
+			_ = os.Remove(filepath.Join(l.store, f.Name()))
+		}
+	}
+}
+
+func (l *ledger) write(dir string, all records) (written bool) {
+	f, err := os.CreateTemp(l.store, "new-")
+	if err != nil {
+		return false
+	}
+	err = json.NewEncoder(f).Encode(all)
+	if f.Close() != nil || err != nil || os.Rename(f.Name(), l.file(dir)) != nil {
+		_ = os.Remove(f.Name())
+		return false
+	}
+	return true
+}

@@ -1,0 +1,286 @@
+package fetch
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"rcd/cmd/rc/internal/files"
+	"rcd/internal/bundle/resultfs"
+)
+
+// destination is the local directory of a fetch.
+type destination struct {
+	root *os.Root // its name is absolute
+	// submit identifies the job or array among those of all clusters. submitted is by the clock of
+	// this machine, and zero if the submit came from another one.
+	submit    string
+	submitted time.Time
+	sent      func() *resultfs.Results // the files of --sync; it returns nil if they are not known
+	ledger    *ledger
+
+	dirs    map[string]string // the local path of each directory of the results that exists
+	created map[string]bool   // by local path
+}
+
+// result is an entry of the list of results.
+type result struct {
+	files.File
+	name    string // the path in the destination, unless something is in the way
+	earlier string // the path of a local file that may be an earlier version, or ""
+}
+
+// directory returns the local path for a directory of the results. If a file or a link has its name,
+// it is beside that. Without create, a missing one is fs.ErrNotExist.
+func (d *destination) directory(name, jobID string, create bool) (string, error) {
+	if local, known := d.dirs[name]; known || name == "." {
+		return path.Clean(local), nil
+	}
+	parent, err := d.directory(path.Dir(name), jobID, create)
+	if err != nil {
+		return "", err
+	}
+	for n := firstCandidate(name); ; n++ {
+		local := path.Join(parent, candidate(path.Base(name), jobID, n))
+		info, err := d.root.Lstat(local)
+		if errors.Is(err, fs.ErrNotExist) && create {
+			err = makeRealDirectory(d.root, local, 0o777)
+			d.created[local] = err == nil
+		} else if err == nil && !info.IsDir() {
+			continue
+		}
+		if err != nil {
+			return "", err
+		}
+		d.dirs[name] = local
+		return local, nil
+	}
+}
+
+func firstCandidate(name string) int {
+	if isReserved(path.Base(name)) {
+		return 1
+	}
+	return 0
+}
+
+// has reports whether an earlier fetch has brought a file or a link. Like rc cp, it compares size and
+// time. Otherwise it sets r.earlier.
+func (d *destination) has(r *result) bool {
+	parent, err := d.directory(path.Dir(r.name), r.JobID, false)
+	if err != nil {
+		return false
+	}
+	for n := firstCandidate(r.name); ; n++ {
+		local := path.Join(parent, candidate(path.Base(r.name), r.JobID, n))
+		info, err := d.root.Lstat(local)
+		switch {
+		case err != nil:
+			return false
+		case r.Target != "":
+			if target, _ := d.root.Readlink(local); filepath.ToSlash(target) == r.Target {
+				return true
+			}
+		case !info.Mode().IsRegular():
+		case info.Size() == r.Bytes && info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode):
+			return true
+		default:
+			r.earlier = local
+		}
+	}
+}
+
+// sameUse reports whether a local file can be run if the result can. A job may change nothing else.
+func sameUse(local, result fs.FileMode) bool {
+	return filepath.Separator != '/' || local&0o100 == result&0o100
+}
+
+// place moves a file or link from the stage to the first of its names that is free or may be replaced,
+// and returns that path.
+func (d *destination) place(r *result, staged string) (local string, err error) {
+	parent, err := d.directory(path.Dir(r.name), r.JobID, true)
+	if err != nil {
+		return "", err
+	}
+	arrived, err := d.contentsOf(staged, math.MaxInt64)
+	if err != nil {
+		return "", err
+	}
+	for n := firstCandidate(r.name); ; n++ {
+		local = path.Join(parent, candidate(path.Base(r.name), r.JobID, n))
+		if placed, err := d.tryPlace(r, staged, arrived, local); placed || err != nil {
+			return local, err
+		}
+	}
+}
+
+// tryPlace moves the staged entry, whose contents are arrived, to a path unless that has the user's work.
+func (d *destination) tryPlace(r *result, staged, arrived, local string) (placed bool, err error) {
+	absolute := filepath.Join(d.root.Name(), filepath.FromSlash(local))
+	next := record{Contents: arrived, Submit: d.submit, At: time.Now()}
+	move := d.move
+	before, err := d.root.Lstat(local)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if err == nil {
+		present, err := d.contentsOf(local, math.MaxInt64)
+		if err != nil {
+			return false, nil // what cannot be read stays
+		}
+		last := d.ledger.get(absolute)
+		fetched := last.Contents == present
+		switch {
+		case present == arrived && fetched:
+			next.At = last.At
+		case present == arrived:
+		case fetched && last.Submit == d.submit:
+			if start, _ := d.contentsOf(staged, before.Size()); start == present {
+				move = d.extend
+			}
+		case fetched && last.At.Before(d.submitted):
+		case !d.wasSent(r.Path, local, before):
+			return false, nil
+		}
+		if now, err := d.root.Lstat(local); err != nil || !os.SameFile(now, before) || !now.ModTime().Equal(before.ModTime()) {
+			return false, nil // it was saved while it was read
+		}
+	}
+	if err := move(staged, local); err != nil {
+		return false, err
+	}
+	d.ledger.put(absolute, next)
+	return true, nil
+}
+
+// contentsOf returns a text that identifies a link, or the first bytes of a regular file.
+func (d *destination) contentsOf(name string, first int64) (string, error) {
+	info, err := d.root.Lstat(name)
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.New()
+	switch info.Mode().Type() {
+	case fs.ModeSymlink:
+		target, err := d.root.Readlink(name)
+		return "link " + hex.EncodeToString([]byte(target)), err
+	case 0:
+		f, err := d.root.Open(name)
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = f.Close() }()
+		_, err = io.Copy(sum, io.LimitReader(f, first))
+		return hex.EncodeToString(sum.Sum(nil)), err
+	}
+	return "", fs.ErrInvalid
+}
+
+// wasSent reports whether a local file or link is what the job got under a name.
+func (d *destination) wasSent(name, local string, info fs.FileInfo) bool {
+	sent := d.sent()
+	if sent == nil || local != name {
+		return false
+	}
+	if !info.Mode().IsRegular() {
+		then, errThen := sent.ReadLink(name)
+		now, errNow := d.root.Readlink(local)
+		return errThen == nil && errNow == nil && then == filepath.ToSlash(now)
+	}
+	f, err := d.root.Open(local)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	equal, _ := sent.Equal(name, f, info.Size()) // in doubt, it stays
+	return equal
+}
+
+// move renames a staged entry. A directory of the destination can be on another disk.
+func (d *destination) move(staged, local string) error {
+	err := d.root.Rename(staged, local)
+	if !errors.Is(err, syscall.EXDEV) {
+		return err
+	}
+	part := path.Join(path.Dir(local), "."+d.submit+partSuffix)
+	_ = d.root.Remove(part) // of an interrupted fetch
+	if target, linkErr := d.root.Readlink(staged); linkErr == nil {
+		err = d.root.Symlink(target, part)
+	} else {
+		err = d.appendRest(staged, part, os.O_CREATE|os.O_EXCL)
+	}
+	if err != nil {
+		_ = d.root.Remove(part)
+		return err
+	}
+	return errors.Join(d.root.Rename(part, local), d.root.Remove(staged))
+}
+
+// extend appends to a file that has grown. TensorBoard and tail -f keep it open, and would not notice
+// a new file with its name.
+func (d *destination) extend(staged, local string) error {
+	if d.appendRest(staged, local, 0) != nil {
+		return d.move(staged, local)
+	}
+	return d.root.Remove(staged)
+}
+
+// appendRest completes a file with the rest of a staged one, and gives it the same mode and time.
+func (d *destination) appendRest(staged, local string, flags int) error {
+	from, err := d.root.Open(staged)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	info, err := from.Stat()
+	if err != nil {
+		return err
+	}
+	to, err := d.root.OpenFile(local, os.O_WRONLY|flags, 0o600)
+	if err != nil {
+		return err
+	}
+	end, err := to.Seek(0, io.SeekEnd)
+	if err == nil {
+		_, err = io.Copy(to, io.NewSectionReader(from, end, info.Size()-end))
+	}
+	if err := errors.Join(err, to.Close()); err != nil {
+		return err
+	}
+	// Some disks have neither, and the contents matter more.
+	_ = d.root.Chmod(local, info.Mode())
+	_ = d.root.Chtimes(local, time.Time{}, info.ModTime())
+	return nil
+}
+
+// finishDirectory gives a directory that this fetch has created the permissions of the job's. Its
+// time is that of its newest entry, so that ls -t orders checkpoints as the job wrote them.
+func (d *destination) finishDirectory(r *result) {
+	local := d.dirs[r.name]
+	info, err := d.root.Lstat(local)
+	if err != nil || !d.created[local] {
+		return
+	}
+	_ = d.root.Chmod(local, info.Mode()&fs.ModeSetgid|r.Mode.Perm()|0o700) // later fetches write there
+	dir, err := d.root.Open(local)
+	if err != nil {
+		return
+	}
+	defer func() { _ = dir.Close() }()
+	entries, _ := dir.Readdir(-1)
+	var newest time.Time
+	for _, e := range entries {
+		if e.ModTime().After(newest) {
+			newest = e.ModTime()
+		}
+	}
+	_ = d.root.Chtimes(local, time.Time{}, newest) // the zero time changes nothing
+}

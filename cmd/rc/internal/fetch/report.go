@@ -1,0 +1,154 @@
+package fetch
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+)
+
+// maxNamed limits the files that a message names.
+const maxNamed = 3
+
+// Report is what a fetch has done.
+type Report struct {
+	failure.Fetched
+	ID       string
+	Warnings []string // about the list and the copy
+
+	none    string             // why there are no results
+	here    string             // Options.Here
+	refused map[string]refused // by the reason
+}
+
+// refused are the files that are never written for one reason.
+type refused struct {
+	first string
+	count int
+}
+
+func (r *Report) refuse(f files.File, why string) {
+	if f.Mode.IsDir() {
+		return
+	}
+	if r.refused == nil {
+		r.refused = map[string]refused{}
+	}
+	same, seen := r.refused[why]
+	if !seen {
+		same.first = f.Path
+	}
+	same.count++
+	r.refused[why] = same
+	r.Refused++
+}
+
+func (r *Report) add(result *result, local string, info fs.FileInfo) {
+	r.Written = append(r.Written, local)
+	if info.Mode().IsRegular() {
+		r.Bytes += info.Size()
+	}
+	// The files of a directory that is beside its place count as one.
+	name := result.name
+	for name != local && path.Base(name) == path.Base(local) {
+		name, local = path.Dir(name), path.Dir(local)
+	}
+	if beside := (failure.Beside{Path: name, As: local}); name != local && (len(r.Beside) == 0 || r.Beside[len(r.Beside)-1] != beside) {
+		r.Beside = append(r.Beside, beside)
+	}
+}
+
+// Empty reports whether the job has no results that a fetch would bring.
+func (r *Report) Empty() bool {
+	return len(r.Written)+r.Unchanged+r.Postponed+r.Missing+r.Refused == 0
+}
+
+// Summary returns one line, such as "fetched 2 files (1.5 kB) from job j-12: loss.png, out/".
+func (r *Report) Summary() string {
+	subject := "job " + r.ID
+	if describe.IsArrayID(r.ID) {
+		subject = "array " + r.ID
+	}
+	switch {
+	case r.Empty():
+		return r.none
+	case len(r.Written) == 0 && r.Postponed+r.Missing+r.Refused == 0:
+		return fmt.Sprintf("the results of %s are already here (%s)", subject, textfmt.Count(r.Unchanged, "file"))
+	case len(r.Written) == 0:
+		return "fetched no files from " + subject
+	}
+	text := fmt.Sprintf("fetched %s (%s) from %s", textfmt.Count(len(r.Written), "file"), human.BytesText(r.Bytes), subject)
+	var tops []string
+	for _, name := range r.Written {
+		top := r.shown(name)
+		if len(r.Written) > maxNamed {
+			top = r.shownTop(name)
+		}
+		if len(tops) <= maxNamed && !slices.Contains(tops, top) {
+			tops = append(tops, top)
+		}
+	}
+	if len(tops) > maxNamed {
+		tops[maxNamed] = "…"
+	}
+	return text + ": " + strings.Join(tops, ", ")
+}
+
+// relative returns a path of the destination as the user would type it.
+func (r *Report) relative(name string) string {
+	local := filepath.Join(r.Directory, filepath.FromSlash(name))
+	if short, err := filepath.Rel(r.here, local); err == nil && len(short) < len(local) {
+		local = short
+	}
+	return filepath.ToSlash(local)
+}
+
+func (r *Report) shown(name string) string { return files.Quoted(r.relative(name)) }
+
+// shownTop is shown for the first directory of a path that is not above the user.
+func (r *Report) shownTop(name string) string {
+	for top := range len(name) + 1 {
+		if top > 0 && (top == len(name) || name[top] != '/') {
+			continue
+		}
+		if dir := r.relative(name[:top]); dir != "." && path.Base(dir) != ".." {
+			return files.Quoted(dir + "/")
+		}
+	}
+	return r.shown(name)
+}
+
+// Notes returns lines about the results that are not where a local run would have put them.
+func (r *Report) Notes() (lines []string) {
+	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
+		if isReserved(path.Base(b.Path)) {
+			lines = append(lines, fmt.Sprintf("rc never writes %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
+		} else {
+			lines = append(lines, fmt.Sprintf("kept your %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
+		}
+	}
+	if more := len(r.Beside) - maxNamed; more > 0 {
+		lines = append(lines, fmt.Sprintf("kept %s of yours in the same way", textfmt.Count(more, "more file")))
+	}
+	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
+		what := files.Quoted(r.refused[why].first)
+		if more := r.refused[why].count - 1; more > 0 {
+			what += fmt.Sprintf(" and %d more", more)
+		}
+		lines = append(lines, fmt.Sprintf("left out %s, because %s", what, why))
+	}
+	if r.Postponed > 0 {
+		lines = append(lines, fmt.Sprintf("left %s (%s) in the cluster. Fetch the rest: rc fetch %s",
+			textfmt.Count(r.Postponed, "large file"), human.BytesText(r.PostponedBytes), r.ID))
+	}
+	return lines
+}

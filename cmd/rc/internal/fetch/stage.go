@@ -1,0 +1,110 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"rcd/cmd/rc/internal/filelock"
+	"rcd/filecopy"
+	"rcd/internal/clock"
+)
+
+// lockPoll is how often a fetch checks whether another one of the same job has ended.
+const lockPoll = 100 * time.Millisecond
+
+// stage is the directory in the destination that collects the files of a fetch. It stays after an
+// interruption, so that the next fetch continues.
+type stage struct {
+	root *os.Root // the destination
+	name string   // in root
+	lock *os.File
+}
+
+// openStage waits until no other process fetches the job or array to root. It calls waiting once, if
+// there is one.
+func openStage(ctx context.Context, root *os.Root, id string, waiting func()) (*stage, error) {
+	s := &stage{root: root, name: "." + id + partSuffix}
+	for waited := false; ; waited = true {
+		if locked, err := s.tryLock(); err != nil {
+			return nil, err
+		} else if locked {
+			// Neither git nor --sync must pick up what an interrupted fetch leaves.
+			return s, root.WriteFile(path.Join(s.name, ".gitignore"), []byte("*\n"), 0o600)
+		}
+		if !waited {
+			waiting()
+		}
+		if err := clock.Sleep(ctx, lockPoll); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *stage) tryLock() (bool, error) {
+	if err := makeRealDirectory(s.root, s.name, 0o700); err != nil {
+		return false, err
+	}
+	name := path.Join(s.name, "lock")
+	f, err := s.root.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	if errors.Is(err, fs.ErrNotExist) { // the other process has just removed the stage
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	if filelock.Try(f) {
+		mine, errMine := f.Stat()
+		there, errThere := s.root.Lstat(name)
+		if errMine == nil && errThere == nil && os.SameFile(mine, there) {
+			s.lock = f
+			return true, nil
+		}
+	}
+	return false, f.Close()
+}
+
+// makeRealDirectory creates a directory, unless it exists. A link to one is an error.
+func makeRealDirectory(root *os.Root, name string, mode fs.FileMode) error {
+	err := root.Mkdir(name, mode)
+	if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if info, err := root.Lstat(name); err == nil && !info.IsDir() {
+		return fmt.Errorf("%q is a file or a link, and rc needs a directory with this name; rename it", filepath.Join(root.Name(), name))
+	}
+	return nil
+}
+
+// of returns the path in the destination under which a result of a job is collected.
+func (s *stage) of(jobID, name string) string { return path.Join(s.name, jobID, name) }
+
+// seed lets the copy of a result begin with the contents of a local file. A failure only costs time.
+func (s *stage) seed(r *result) {
+	earlier, err := s.root.Open(r.earlier)
+	if err != nil {
+		return
+	}
+	defer func() { _ = earlier.Close() }()
+	parent, name := path.Split(s.of(r.JobID, r.Path))
+	if _, err := s.root.Lstat(parent + name); err == nil || s.root.MkdirAll(parent, 0o700) != nil {
+		return
+	}
+	if dir, err := s.root.OpenRoot(parent); err == nil {
+		_ = filecopy.Seed(dir, name, r.Bytes, earlier)
+		_ = dir.Close()
+	}
+}
+
+// close releases the stage, and with remove deletes it.
+func (s *stage) close(remove bool) {
+	removed := remove && s.root.RemoveAll(s.name) == nil
+	_ = s.lock.Close()
+	if remove && !removed { // Windows deletes no open file
+		_ = s.root.RemoveAll(s.name)
+	}
+}

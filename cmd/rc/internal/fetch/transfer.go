@@ -1,0 +1,233 @@
+package fetch
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"rcd/cmd/rc/internal/array"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/filecopy"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// parallelJobs is how many members are copied at once: a small part of the 32 copies that a host
+// allows for all users.
+const parallelJobs = 4
+
+// membersFile has the table of an array.
+const membersFile = "members.csv"
+
+// ErrAbsent is wrapped by the error for a path at which the job has no results.
+var ErrAbsent = errors.New("no such result")
+
+// transfer is one run of a Fetcher.
+type transfer struct {
+	*Fetcher
+	report     *Report
+	results    []*result          // parents first
+	members    *wire.ArrayMembers // nil for a job
+	ended      bool               // before the list was made
+	incomplete bool               // the list lacks a host or a member
+	absent     []string           // the typed paths without results
+	to         *destination
+	stage      *stage
+
+	mu       sync.Mutex // guards the fields below
+	progress filecopy.Progress
+	notes    []string // of the copies
+	failed   error    // the first error of a copy or a file
+}
+
+// bring copies and places what the destination lacks. It returns an error only if that could not
+// begin, or ctx has ended.
+func (t *transfer) bring(ctx context.Context) (err error) {
+	wanted := t.choose()
+	if len(wanted) > 0 || t.members != nil {
+		t.stage, err = openStage(ctx, t.to.root, t.id, func() { t.Note("waiting for another fetch of " + t.id) })
+		if err != nil {
+			return err
+		}
+		defer func() { t.stage.close(t.failed == nil && ctx.Err() == nil) }()
+	}
+	t.pull(ctx, wanted)
+	for _, r := range wanted {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		t.place(r)
+	}
+	for _, r := range slices.Backward(t.results) {
+		if r.Mode.IsDir() {
+			_, err := t.to.directory(r.name, r.JobID, true)
+			t.failed = cmp.Or(t.failed, err)
+			t.to.finishDirectory(r)
+		}
+	}
+	if t.members != nil {
+		t.failed = cmp.Or(t.failed, t.placeTable())
+	}
+	return nil
+}
+
+// choose returns the files and links that this run brings.
+func (t *transfer) choose() (wanted []*result) {
+	var size int64
+	for _, r := range t.results {
+		if r.Mode.IsDir() {
+			continue
+		}
+		if t.to.has(r) {
+			t.report.Unchanged++
+			continue
+		}
+		wanted, size = append(wanted, r), size+r.Bytes
+	}
+	if t.Limit == 0 || size <= t.Limit {
+		return wanted
+	}
+	postponed, room := map[*result]bool{}, t.Limit
+	for _, r := range slices.SortedStableFunc(slices.Values(wanted), func(a, b *result) int { return cmp.Compare(a.Bytes, b.Bytes) }) {
+		if room -= r.Bytes; r.Bytes > smallFile || room < 0 {
+			postponed[r] = true
+			t.report.Postponed++
+			t.report.PostponedBytes += r.Bytes
+		}
+	}
+	return slices.DeleteFunc(wanted, func(r *result) bool { return postponed[r] })
+}
+
+// pull copies the regular files to the stage.
+func (t *transfer) pull(ctx context.Context, wanted []*result) {
+	byJob := map[string][]files.File{}
+	t.progress.Step = filecopy.StepCopying
+	for _, r := range wanted {
+		if r.Target != "" {
+			continue
+		}
+		byJob[r.JobID] = append(byJob[r.JobID], r.File)
+		t.progress.Total += r.Bytes
+		if r.earlier != "" && ctx.Err() == nil {
+			t.stage.seed(r)
+		}
+	}
+	var copies errgroup.Group
+	copies.SetLimit(parallelJobs)
+	for id, list := range byJob {
+		copies.Go(func() error {
+			var last filecopy.Progress
+			_, err := files.Pull(ctx, t.owner, t.Submitter, list, filepath.Join(t.to.root.Name(), t.stage.of(id, ".")), filecopy.Options{
+				Note:     t.note,
+				Progress: func(p filecopy.Progress) { t.advance(&last, p) },
+			})
+			return err
+		})
+	}
+	t.failed = copies.Wait()
+	t.report.Sent = t.progress.Sent
+}
+
+func (t *transfer) note(line string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.notes = append(t.notes, line)
+}
+
+// advance adds the progress of one copy since last.
+func (t *transfer) advance(last *filecopy.Progress, now filecopy.Progress) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.progress.Done += now.Done - last.Done
+	t.progress.Sent += now.Sent - last.Sent
+	*last = now
+	t.Progress(t.progress)
+}
+
+// place moves a result to the destination, and adds it to the report.
+func (t *transfer) place(r *result) {
+	staged := t.stage.of(r.JobID, r.Path)
+	if r.Target != "" {
+		staged = t.stage.of("", "link")
+		if err := t.stageLink(r, staged); err != nil {
+			t.report.Missing++
+			t.note(fmt.Sprintf("cannot create the link %s: %v", files.Quoted(r.name), errors.Unwrap(err)))
+			return
+		}
+	}
+	info, err := t.to.root.Lstat(staged)
+	if err != nil || info.IsDir() {
+		t.report.Missing++
+		return
+	}
+	local, err := t.to.place(r, staged)
+	if err != nil {
+		t.report.Missing++
+		t.failed = cmp.Or(t.failed, fmt.Errorf("write %s: %w", files.Quoted(r.name), err))
+		return
+	}
+	t.report.add(r, local, info)
+}
+
+func (t *transfer) stageLink(r *result, staged string) error {
+	_ = t.to.root.Remove(staged) // of an interrupted fetch
+	if err := t.to.root.Symlink(filepath.FromSlash(r.Target), staged); err != nil {
+		return err
+	}
+	if dir, err := t.to.root.OpenRoot(path.Dir(staged)); err == nil {
+		_ = unpack.SetLinkTime(dir, path.Base(staged), r.Modified.UnixNano()) // not each disk can
+		_ = dir.Close()
+	}
+	return nil
+}
+
+// placeTable writes the values and states of the members, under the rules for a result.
+func (t *transfer) placeTable() error {
+	var table bytes.Buffer
+	if err := array.Print(&table, array.FormatCSV, t.members); err != nil {
+		return err
+	}
+	r, staged := &result{File: files.File{JobID: t.id, Path: membersFile}, name: membersFile}, t.stage.of("", membersFile)
+	if err := t.to.root.WriteFile(staged, table.Bytes(), fs.FileMode(0o666)); err != nil {
+		return err
+	}
+	local, err := t.to.place(r, staged)
+	if err == nil && local != r.name {
+		t.report.Beside = append(t.report.Beside, failure.Beside{Path: r.name, As: local})
+	}
+	return err
+}
+
+// err returns why the fetch is not complete. A job that still runs may delete a file after the list.
+func (t *transfer) err() error {
+	if t.report.Missing > 0 {
+		t.report.Warnings = append(t.report.Warnings, t.notes...)
+	}
+	switch {
+	case t.failed != nil:
+		return t.failed
+	case t.incomplete:
+		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "some results could not be listed, so they were not fetched"}
+	case t.report.Missing > 0 && t.ended:
+		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: textfmt.Count(t.report.Missing, "file") + " could not be fetched"}
+	case t.absent != nil:
+		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern. List: rc files %[1]s", t.id, t.absent[0]))}
+	}
+	return nil
+}
+
+// absentError is an error for the user that also matches ErrAbsent.
+type absentError struct{ error }
+
+func (e *absentError) Unwrap() []error { return []error{e.error, ErrAbsent} }

@@ -1,0 +1,104 @@
+package files
+
+import (
+	"context"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/wire"
+)
+
+// source is where some files of a job are. One field is set.
+type source struct {
+	stored *stored.Results
+	rank   *wire.Job
+}
+
+// Pull copies regular files of one job into the directory to, each under its path and from where it
+// was listed. A file that has vanished since, or cannot be read, is left out with a note. It returns
+// the bytes that it has transferred, which is also all that it reports in o.Progress.
+func Pull(ctx context.Context, c *client.Client, submitter string, wanted []File, to string, o filecopy.Options) (sent int64, err error) {
+	bySource := map[source]map[string]bool{}
+	for _, f := range wanted {
+		from := source{f.stored, f.rank}
+		if bySource[from] == nil {
+			bySource[from] = map[string]bool{}
+		}
+		bySource[from][f.Path] = true
+	}
+	var done int64
+	report := o.Progress
+	o.Silence = client.DefaultCopySilence
+	o.Progress = func(p filecopy.Progress) { report(filecopy.Progress{Done: done + p.Done, Sent: sent + p.Sent}) }
+	for from, paths := range bySource {
+		result, err := from.pull(ctx, c, submitter, paths, to, o)
+		if done, sent = done+result.Bytes, sent+result.Sent; err != nil {
+			return sent, err
+		}
+	}
+	return sent, nil
+}
+
+func (s source) pull(ctx context.Context, c *client.Client, submitter string, paths map[string]bool, to string, o filecopy.Options) (filecopy.Result, error) {
+	dir := commonDirectory(paths) // a host lists all that is below the source
+	to = filepath.Join(to, filepath.FromSlash(dir))
+	if err := os.MkdirAll(to, 0o700); err != nil {
+		return filecopy.Result{}, err
+	}
+	pull := func(offer *filecopy.Offer, err error) (filecopy.Result, error) {
+		if err != nil {
+			return filecopy.Result{}, err
+		}
+		offer.Select(func(name string) bool { return paths[path.Join(dir, name)] })
+		return filecopy.PullOffers(ctx, []*filecopy.Offer{offer}, ".", to, o)
+	}
+	if s.stored != nil {
+		return pull(filecopy.RequestFS(ctx, s.stored.WithContext(ctx), "./"+dir+"/", o))
+	}
+	opened, err := c.OpenCopy(ctx, client.CopyOptions{JobID: s.rank.ID, Submitter: submitter, Note: o.Note})
+	if err != nil {
+		return filecopy.Result{}, err
+	}
+	result, err := pull(filecopy.Request(ctx, opened, pathOnHost(s.rank, dir)+"/", o))
+	if err != nil {
+		err = opened.Explain(ctx, err)
+	}
+	return result, err
+}
+
+// pathOnHost returns a path of the results as the source of a copy, which starts in the working directory.
+func pathOnHost(rank *wire.Job, name string) string {
+	if rank.Cwd != "" {
+		return rank.Directory + "/" + name
+	}
+	return "./" + name
+}
+
+// commonDirectory returns the deepest directory that contains all paths.
+func commonDirectory(paths map[string]bool) (dir string) {
+	for name := range paths {
+		if dir == "" {
+			dir = path.Dir(name)
+		}
+		for dir != "." && !strings.HasPrefix(name, dir+"/") {
+			dir = path.Dir(dir)
+		}
+	}
+	return dir
+}
+
+// Covers reports whether an entry is one of some clean paths, or below one.
+func Covers(paths []string, entry string) bool {
+	for _, p := range paths {
+		if p == "." || bundle.Within(entry, p) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,107 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+const (
+	// countWait is how long the end of a job waits for the size of its results.
+	countWait = 100 * time.Millisecond
+	// maxCounted limits the members of an array whose hosts are asked for it.
+	maxCounted = 32
+)
+
+// WroteText returns the line with which a job ends that has left files on its host, or "". A job with
+// --results has the line of ReportResults instead.
+func (c Cluster) WroteText(ctx context.Context, job *wire.Job) string {
+	if !client.Terminal(job) || !describe.HasDirectory(job) || describe.StoresAtEnd(job) {
+		return ""
+	}
+	return c.wroteText(ctx, "job "+job.ID, job.ID, []wire.Job{*job})
+}
+
+// ArrayWroteText is WroteText for an array.
+func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) string {
+	var ran []wire.Job
+	for _, m := range list.Members {
+		ran = append(ran, wire.Job{ID: m.JobID, Work: m.Work})
+	}
+	if !list.Array.Ended() || !slices.ContainsFunc(ran, hasRun) {
+		return ""
+	}
+	if member := c.firstMember(ctx, &list.Array); member == nil || len(member.Results) > 0 {
+		return ""
+	}
+	return c.wroteText(ctx, "array "+list.Array.ID, list.Array.ID, ran)
+}
+
+func hasRun(job wire.Job) bool { return len(describe.LastHosts(&job)) > 0 && !job.Work.Gone() }
+
+func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.Job) string {
+	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !hasRun(job) })
+	counted := jobs[:min(len(jobs), maxCounted)]
+	ctx, cancel := context.WithTimeout(ctx, countWait)
+	defer cancel()
+	var work sync.WaitGroup
+	for i := range counted {
+		counted[i].Work = new(*counted[i].Work)
+		work.Go(func() { _ = c.Client.AddResultsSize(ctx, &counted[i]) }) // then the size is unknown
+	}
+	work.Wait()
+	var files, bytes int64
+	exact := len(counted) == len(jobs)
+	for _, job := range counted {
+		switch w := job.Work; {
+		case w.Stored != nil && w.Stored.Complete:
+			files, bytes = files+w.Stored.Files, bytes+w.Stored.Bytes
+		case w.OnHosts != nil && w.OnHosts.State != wire.ResultsUnknown:
+			files, bytes = files+w.OnHosts.Files, bytes+w.OnHosts.Bytes
+			exact = exact && !w.OnHosts.AtLeast
+		default:
+			exact = false
+		}
+	}
+	what := fmt.Sprintf("%s (%s)", textfmt.Count(int(files), "file"), human.BytesText(bytes))
+	switch {
+	case files == 0 && exact:
+		return ""
+	case files == 0:
+		return fmt.Sprintf("%s may have written files. Fetch: rc fetch %s", subject, id)
+	case !exact:
+		what = "at least " + what
+	}
+	return fmt.Sprintf("%s wrote %s. Fetch: rc fetch %s", subject, what, id)
+}
+
+// JobOrMember returns the job with an ID or a unique prefix, or a member of the array with an ID.
+func (c Cluster) JobOrMember(ctx context.Context, id string) (*wire.Job, error) {
+	if !describe.IsArrayID(id) {
+		view, err := c.ResolveJob(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		return &view.Job, nil
+	}
+	if _, err := c.Client.Array(ctx, id); err != nil {
+		return nil, err
+	}
+	members, err := c.Client.Jobs(ctx, client.JobsOptions{Array: id, Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	if len(members) == 0 {
+		return nil, failure.NotFound(fmt.Sprintf("the jobs of array %s have left the history; see: rc describe %[1]s", id))
+	}
+	return &members[0], nil
+}

@@ -1,0 +1,192 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// treeOf describes the files and links below a directory, as in "out/score=1 out/latest->score".
+func treeOf(t *testing.T, dir string) string {
+	t.Helper()
+	var all []string
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		if target, err := os.Readlink(filepath.Join(dir, name)); err == nil {
+			all = append(all, name+"->"+target)
+		} else if text, err := os.ReadFile(filepath.Join(dir, name)); err == nil && len(text) > 20 {
+			all = append(all, name)
+		} else if err == nil {
+			all = append(all, name+"="+strings.TrimSpace(string(text)))
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(all, " ")
+}
+
+func wantTree(t *testing.T, dir, want string) {
+	t.Helper()
+	if got := treeOf(t, dir); got != want {
+		t.Errorf("the directory has\n%s\nwant\n%s", got, want)
+	}
+}
+
+// desk is a directory in which a user runs rc.
+type desk struct {
+	*Cluster
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func (c *Cluster) desk(t *testing.T) *desk { return &desk{Cluster: c, t: t, dir: t.TempDir()} }
+
+func (d *desk) write(name, text string) {
+	d.t.Helper()
+	path := filepath.Join(d.dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		d.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// rc requires an exit code, and a text in stderr. It returns stdout, or else stderr.
+func (d *desk) rc(code int, message string, args ...string) string {
+	d.t.Helper()
+	cmd, stdout, stderr := d.RC(d.t.Context(), args...)
+	cmd.Dir, cmd.Env = d.dir, append(cmd.Env, d.env...)
+	if _ = cmd.Run(); cmd.ProcessState.ExitCode() != code || !strings.Contains(stderr.String(), message) {
+		d.t.Fatalf("rc %q: %v, want exit code %d and %q:\n%s%s", args, cmd.ProcessState, code, message, stdout, stderr)
+	}
+	if stdout.Len() == 0 {
+		return stderr.String()
+	}
+	return strings.TrimSpace(stdout.String())
+}
+
+func TestFetchKeepsTheEditsOfTheAfternoon(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.write("exp/model.py", "morning")
+	d.write("exp/config", "morning")
+	d.write("exp/notes", "morning")
+	id := d.rc(0, "", "run", "--sync", ".", "--cwd", "exp", "--detach", "--", "sh", "-c",
+		"echo job > config; echo job > notes; mkdir -p out ../.git/hooks; echo 1 > out/score; echo x > ../.git/hooks/pre-commit; exit 3")
+	d.write("exp/model.py", "afternoon")
+	d.write("exp/notes", "afternoon")
+	if out := d.rc(3, "kept your exp/notes; the job's version is exp/notes."+id, "wait", "--fetch", id); !strings.Contains(out, "never writes into .git") {
+		t.Errorf("rc does not name what it has left out:\n%s", out)
+	}
+	all := "exp/config=job exp/model.py=afternoon exp/notes=afternoon exp/notes.j-1=job exp/out/score=1"
+	wantTree(t, d.dir, all)
+	d.rc(0, "already here", "fetch", id, "exp")
+	d.rc(3, `no results at "exp/model.py"`, "fetch", id, "exp/model.py")
+	d.rc(3, "rc fetch last exp", "fetch", "exp")
+
+	// In a subdirectory, a path is the one at which the file will be.
+	if err := os.RemoveAll(filepath.Join(d.dir, "exp/out")); err != nil {
+		t.Fatal(err)
+	}
+	below := &desk{Cluster: c, t: t, dir: filepath.Join(d.dir, "exp")}
+	var final struct{ Fetch struct{ Written []string } }
+	if err := json.Unmarshal([]byte(below.rc(0, "", "fetch", "last", "out", "-o", "json")), &final); err != nil || !slices.Equal(final.Fetch.Written, []string{"exp/out/score"}) {
+		t.Errorf("the final object has %+v, error %v", final, err)
+	}
+	wantTree(t, d.dir, all)
+
+	// Another machine does not know the directory.
+	other := c.desk(t)
+	other.env = []string{"XDG_CACHE_HOME=" + t.TempDir()}
+	other.rc(0, "j-1/exp/config", "fetch")
+	wantTree(t, other.dir, "j-1/.rc-fetched j-1/exp/config=job j-1/exp/notes=job j-1/exp/out/score=1")
+	if out := other.rc(0, "", "run", "--sync", ".", "--", "sh", "-c", "echo sent $(ls -A)"); out != "sent" {
+		t.Errorf("the next job has %q, want no files", out)
+	}
+}
+
+func TestFetchBringsArraysRanksAndStoredResults(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c.AddHost("far", 1)
+	d := c.desk(t)
+	d.write(".rc.yaml", "defaults: {sync: ., fetch: true}")
+	d.rc(1, "fetched 2 files", "run", "--results", "out", "--each", "n=1,2", "--", "sh", "-c", "echo {n} > out; touch scratch; [ {n} = 1 ]")
+	wantTree(t, d.dir, ".rc.yaml a-1/.rc-fetched a-1/j-1/out=1 a-1/j-2/out=2 a-1/members.csv")
+	if err := os.RemoveAll(filepath.Join(d.dir, "a-1")); err != nil {
+		t.Fatal(err)
+	}
+
+	d.rc(0, "fetched 2 files", "run", "--hosts", "2", "--", "sh", "-c", "echo $RC_JOB_ID | wc -l > rank$NODE_RANK; sleep 0.5")
+	wantTree(t, d.dir, ".rc.yaml rank0=1 rank1=1")
+
+	id := d.rc(0, "", "run", "--detach", "-d", "far:gpu0", "--results", "count", "--", "sh", "-c", "echo x >> count")
+	d.rc(0, "rc fetch "+id, "wait", id)
+	c.waitStored(true, id)
+	c.PowerOff(c.Hosts[1])
+	d.rc(0, "fetched 1 file", "fetch", id)
+	d.rc(0, "fetched 1 file", "again", id, "--sync", ".", "-d", "box:gpu0")
+	d.rc(0, "", "again", "last", "--sync", ".", "--no-fetch")
+	wantTree(t, d.dir, ".rc.yaml count=x\nx rank0=1 rank1=1")
+
+	d.rc(2, "rc wait --fetch", "run", "--fetch", "--detach", "--", "true")
+	d.rc(2, "--sync", "run", "--fetch", "--profile", "none", "--", "true")
+}
+
+func TestAutomaticFetchLeavesLargeFilesAndReportsAFailedCopy(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.rc(0, "Fetch the rest: rc fetch j-1", "run", "--sync", ".", "--fetch", "--", "sh", "-c", "truncate -s 1025M model.pt; echo 1 > score")
+	wantTree(t, d.dir, "score=1")
+
+	// A file has the name of the directory in which rc collects the results.
+	for _, code := range []struct{ job, rc int }{{0, 125}, {7, 7}} {
+		id := d.rc(0, "", "run", "--sync", ".", "--detach", "--", "sh", "-c", fmt.Sprint("echo 2 > score; exit ", code.job))
+		d.write("."+id+".rc-part", "")
+		d.rc(code.rc, "Try again: rc fetch "+id, "wait", "--fetch", id)
+	}
+}
+
+func TestWatchContinuesALogThroughTheLossOfTheLeader(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
+	d, signals := c.desk(t), c.SharedDir()
+	const first = 1 << 20
+	id := d.rc(0, "", "run", "--sync", ".", "--detach", "--", "sh", "-c", fmt.Sprintf("%s; mkdir runs; head -c %d /dev/urandom > new; mv new runs/events; touch other; %s; echo end >> runs/events",
+		waitForFile(signals+"/begin"), first, waitForFile(signals+"/end")))
+	cmd, stdout, stderr := c.RC(t.Context(), "fetch", id, "runs", "--watch", "-o", "json")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	touch(t, signals+"/begin")
+	var log *os.File
+	c.Eventually("the first part of the log", func() (err error) {
+		log, err = os.Open(filepath.Join(d.dir, "runs/events"))
+		return err
+	})
+	c.Leader().End(syscall.SIGKILL)
+	touch(t, signals+"/end")
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%v: %s", err, stderr)
+	}
+	end := make([]byte, 4)
+	if _, err := log.ReadAt(end, first); err != nil || string(end) != "end\n" || log.Close() != nil {
+		t.Errorf("the open log ends with %q, %v", end, err)
+	}
+	var final struct{ Fetch struct{ Sent int64 } }
+	if err := json.Unmarshal(stdout.Bytes(), &final); err != nil || final.Fetch.Sent != first+int64(len(end)) {
+		t.Errorf("want each byte once: %s, %v", stdout, err)
+	}
+	wantTree(t, d.dir, "runs/events")
+}
