@@ -274,6 +274,7 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 	if len(open) > len(s.free) {
 		available = "free or preemptible"
 	}
+	open, reserved := v.withoutReserved(open, s.job)
 	switch free, now, on := count(open); {
 	case pool < hosts && hosts > 1:
 		r.Message = fmt.Sprintf("%s; hosts with enough devices in the pool: %d", need, pool)
@@ -287,6 +288,9 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 		r.Message = need + ", and none is free"
 	default:
 		r.Message = fmt.Sprintf("%s, and the most that are %s is %d (%s)", need, available, now, on)
+	}
+	if reserved != "" && pool >= hosts {
+		r.Message += fmt.Sprintf("; %s is reserved for job %s", reserved, model.JobID(v.reservationOf(reserved).Job))
 	}
 	if i := slices.IndexFunc(s.busy, func(c candidate) bool { return c.device.Permanent }); i >= 0 {
 		d := s.busy[i].device

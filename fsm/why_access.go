@@ -129,6 +129,23 @@ func (v *View) reservationOf(device string) *scheduler.Reservation {
 	return v.reservation
 }
 
+// withoutReserved returns the devices that are not reserved for another job than j, and the ID of
+// the first other one, or "".
+func (v *View) withoutReserved(devices []candidate, j *model.Job) (rest []candidate, first string) {
+	for _, c := range devices {
+		r := v.reservationOf(c.device.ID)
+		switch {
+		case r == nil, r.Tentative, r.Job == j.Number, !slices.Contains(r.Devices, c.device.ID):
+			rest = append(rest, c)
+		case j.Preemptible && !r.Promise: // the reservation does not hold for it
+			rest = append(rest, c)
+		case first == "":
+			first = c.device.ID
+		}
+	}
+	return rest, first
+}
+
 // decisive returns the queued jobs that can keep a job from free devices.
 func (v *View) decisive(j *model.Job) (jobs []uint64) {
 	if v.reservation != nil {
