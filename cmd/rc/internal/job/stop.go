@@ -25,7 +25,7 @@ func (c Cluster) Release(ctx context.Context, id, submitter string, force bool) 
 			return nil, nil, err
 		}
 		if d.JobID == "" {
-			return nil, nil, failure.NotFound(id + " is free; list your jobs with rc ps --mine")
+			return nil, nil, failure.NotFound(id + " is " + wire.AvailabilityOf(&d).Text() + "; list your jobs with rc ps --mine")
 		}
 		id = d.JobID
 	}
