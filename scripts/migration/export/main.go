@@ -1,7 +1,7 @@
 //go:build firstformat
 
-// Command export prints data of commit e8ce90ec as JSON, and writes no file. scripts/migrate copies
-// the files of this directory into that commit and builds them there.
+// Command export prints data of version 0.1.0 as JSON, and writes no file. scripts/migrate copies
+// the files of this directory into its commit and builds them there.
 package main
 
 import (
