@@ -14,9 +14,10 @@ import (
 )
 
 func TestPipesAreReadInTheOrderInWhichTheyBecameReady(t *testing.T) {
-	// Each digit is written to the descriptor with that number. The first write blocks the pump, so that both
-	// pipes are ready when it continues.
-	for _, order := range []string{"112", "121", "212", "221"} {
+	// Each part is written to the descriptor whose number it begins with. The first write blocks the pump, so
+	// that both pipes are ready when it continues.
+	for _, parts := range []string{"1a 1b 2c", "1a 2b 1c", "2a 1b 2c", "2a 2b 1c", "2a 2b\nc 1d", "2\r50% 2\r100%\n 1result\n 2\r0%"} {
+		var order string
 		dir := t.TempDir()
 		writer, err := spool.Create(dir, 0)
 		if err != nil {
@@ -33,8 +34,9 @@ func TestPipesAreReadInTheOrderInWhichTheyBecameReady(t *testing.T) {
 		}
 		b.mu.Lock()
 		p.start(s)
-		for _, digit := range []byte(order) {
-			if _, err := unix.Write(int(s.files()[digit-'0']), []byte{digit}); err != nil {
+		for part := range strings.SplitSeq(parts, " ") {
+			order += part[1:]
+			if _, err := unix.Write(int(s.files()[part[0]-'0']), []byte(part[1:])); err != nil {
 				t.Fatal(err)
 			}
 			poll.True(t, "the first read", p.held.Load)
@@ -46,7 +48,7 @@ func TestPipesAreReadInTheOrderInWhichTheyBecameReady(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := spooled(t, dir, len(order)); got != order {
-			t.Errorf("stored %s, want %s", got, order)
+			t.Errorf("stored %q, want %q", got, order)
 		}
 	}
 }

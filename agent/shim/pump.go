@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -129,15 +130,12 @@ func (p *pump) run() {
 		if finishing && ready == 0 {
 			break
 		}
-		first := 0
-		if fds[0].Revents != 0 && fds[1].Revents != 0 {
-			first = p.arrivals.first()
-		}
-		for _, i := range [2]int{first, 1 - first} {
+		sizes := p.copyReady(fds[0].Revents != 0, fds[1].Revents != 0, room)
+		for i := range p.pipes {
 			if fds[i].Revents == 0 {
 				continue
 			}
-			left[i] -= p.read(i, room)
+			left[i] -= sizes[i]
 			if finishing && left[i] <= 0 { // a process outside the job still writes
 				p.end(i)
 			}
@@ -198,29 +196,66 @@ func (p *pump) hold(held bool) bool {
 	return held
 }
 
-// read copies the contents of one pipe to the spool and returns their size. A terminal without open files
-// ends with EIO.
-func (p *pump) read(i int, room []byte) int {
+// copyReady copies the contents of the pipes that are ready to the spool, in the order in which they became
+// ready, and returns their sizes.
+func (p *pump) copyReady(stdout, stderr bool, room []byte) (sizes [2]int) {
+	var bar []byte
+	if stdout && stderr && p.arrivals.first() == 1 {
+		b := p.read(1, room)
+		at := newBarAt(b)
+		sizes[1], bar, stderr = len(b), bytes.Clone(b[at:]), false
+		p.write(1, b[:at])
+	}
+	for i, ready := range [2]bool{stdout, stderr} {
+		if ready {
+			b := p.read(i, room)
+			sizes[i] = len(b)
+			p.write(i, b)
+		}
+	}
+	p.write(1, bar)
+	return sizes
+}
+
+// newBarAt returns where a progress bar begins after the last complete line of b, or len(b). A training loop
+// ends a bar, prints its result and begins the next bar, often before the pump gets a CPU. The pipes do not
+// tell where in b the result belongs, but it is hardly ever inside the new bar.
+func newBarAt(b []byte) int {
+	if at := bytes.LastIndexByte(b, '\n') + 1; at > 0 && at < len(b) && b[at] == '\r' {
+		return at
+	}
+	return len(b)
+}
+
+// read returns the contents of one pipe, in room. A terminal without open files ends with EIO.
+func (p *pump) read(i int, room []byte) []byte {
 	n, err := unix.Read(p.pipes[i], room)
 	if errors.Is(err, unix.EINTR) || errors.Is(err, unix.EAGAIN) {
-		return 0
+		return nil
 	}
 	if n <= 0 {
 		p.end(i)
-		return 0
+		return nil
 	}
 	p.arrivals.consumed(i)
+	return room[:n]
+}
+
+// write adds output of one pipe to the spool.
+func (p *pump) write(i int, b []byte) {
+	if len(b) == 0 {
+		return
+	}
 	p.hold(true) // until the next poll
 	if p.readers != nil {
-		p.store(spool.Stream(i+1), room[:n])
+		p.store(spool.Stream(i+1), b)
 	} else {
 		if defect.Output && p.last.Load() > 0 {
-			return n
+			return
 		}
-		p.append(i, p.secrets[i].Next(room[:n]))
+		p.append(i, p.secrets[i].Next(b))
 	}
 	p.board.grow(p.writer.Length())
-	return n
 }
 
 // store writes output that must not be dropped. While the disk rejects it, the job is paused and
