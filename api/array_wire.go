@@ -86,7 +86,7 @@ func (v *view) wireMember(j *model.Job) wire.ArrayMember {
 	end := v.now.UnixMilli()
 	if j.State.Terminal() {
 		out.Code, out.Message, end = j.EndCode().String(), j.EndText(), j.FinishedAtMS
-		out.CutShort = j.CutShort
+		out.CutShort, out.SetupFailed = j.CutShort, j.SetupFailed
 		if j.State != model.JobSucceeded {
 			out.Origin = j.Origin.String()
 		}
@@ -128,13 +128,13 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	}
 	if a.bytes <= maxRepeatedBytes {
 		out := wireJob(a.who, j)
-		a.bytes += len(out.Cwd) + len(j.Entrypoint) + textBytes(out.Command, out.EnvNames, out.Secrets, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
+		a.bytes += len(out.Cwd) + len(j.Entrypoint) + len(j.Setup) + textBytes(out.Command, out.EnvNames, out.Secrets, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
 			dependencyBytes*len(j.After)
 		return out
 	}
 	row := *j
 	row.Template, row.Env, row.Cwd, row.Mounts, row.Notify, row.After = nil, nil, "", nil, nil, nil
-	row.Secrets = nil
+	row.Secrets, row.Setup = nil, ""
 	if row.Entrypoint = textfmt.Ellipsis(j.Entrypoint, maxShownText); len(j.Command) > 0 {
 		row.Command = []string{textfmt.Ellipsis(j.Command[0], maxShownText), "…"}
 	}

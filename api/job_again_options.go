@@ -11,7 +11,7 @@ import (
 )
 
 // requestOf returns the submit of a job, without what belonged only to that one request: dependencies,
-// deadline, session, no_wait and key. It shares nothing that a submit changes with the row.
+// deadline, session, no_wait, rebuild and key. It shares nothing that a submit changes with the row.
 func requestOf(j *model.Job) wire.SubmitRequest {
 	in := wire.SubmitRequest{
 		Kind: j.Kind.String(), Name: j.Name, Reason: j.Note, Submitter: j.Submitter, Notify: j.Notify,
@@ -21,7 +21,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
 		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
-		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: j.NamedSources(),
+		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: j.NamedSources(), Setup: j.Setup,
 	}
 	_, in.AfterAny = model.DependencyIDs(j.From)
 	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
@@ -76,6 +76,8 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	override(&in.Mounts, by.Mounts)
 	override(&in.Notify, by.Notify)
 	override(&in.Stdio, by.Stdio)
+	override(&in.Setup, by.Setup)
+	in.Rebuild = by.Rebuild
 	if len(by.Command) > 0 {
 		in.Command = by.Command
 	}

@@ -250,7 +250,7 @@ func (v *view) showService(r *http.Request, who Identity) (any, error) {
 func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 	out := wire.Service{
 		Name: s.Name, Owner: s.Spec.Submitter, State: s.State.String(), Reason: s.Reason, Since: wireTime(s.SinceMS),
-		Path: wire.ServicePrefix + s.Name + "/", Command: append([]string{}, s.Spec.Command...), Image: s.Spec.Image,
+		Path: wire.ServicePrefix + s.Name + "/", Command: append([]string{}, s.Spec.Command...), Image: s.Spec.Image, Setup: s.Spec.Setup,
 		Ready: s.Spec.Serves.Ready, YieldAfterSeconds: s.Spec.Serves.YieldAfterMS / 1000, Share: s.Share,
 		FailedStarts: int(s.FailedStarts),
 	}

@@ -24,7 +24,7 @@ type AgainOptions struct {
 	Keep                    *time.Duration
 	Requeue, Preemptible    *bool
 	MemoryBytes             *int64
-	Image, Pull             *string
+	Image, Pull, Setup      *string
 	Entrypoint              *string // "": none, not that of the image
 	Mounts, Notify          *[]string
 	// Secrets are added to the earlier ones. Those keep no value: each must be in Env again, or in UnsetEnv.
@@ -47,6 +47,7 @@ type AgainOptions struct {
 	// These never have the value of the earlier job.
 	After, AfterAny       []string
 	NoWait, Merge         bool
+	Rebuild               bool
 	Session, QueueSession time.Duration
 	StartBy               time.Time
 	RequestID             string
@@ -95,7 +96,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 // check is SubmitOptions.check.
 func (o AgainOptions) check() error {
 	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
-	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Command: texts}.check()
+	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Command: texts}.check()
 }
 
 func valueOf[T any](p *T) (value T) {
@@ -127,5 +128,6 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: inSeconds(o.Keep),
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
 		Results: list(o.Results), NoResults: o.NoResults, From: list(o.From), Secrets: o.Secrets, Resume: o.Resume, ResumeSaved: o.ResumeSaved,
+		Setup: o.Setup, Rebuild: o.Rebuild,
 	}
 }

@@ -74,6 +74,10 @@ type SubmitOptions struct {
 	Files bool
 	// Bundle names the files with which the job starts, after StoreBundle. Cwd can then be one of their directories.
 	Bundle *wire.Bundle
+	// Setup are the commands that build the environment of the job from the files of Bundle, and Rebuild forces
+	// that build; see wire.SubmitRequest.
+	Setup   string
+	Rebuild bool
 	// Results narrows the results to these paths, and stores them also at the final end. NoResults never stores them.
 	Results   []string
 	NoResults bool
@@ -184,7 +188,7 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // check returns an error for text that is not UTF-8. JSON would silently change it, for example to
 // the name of another file.
 func (o SubmitOptions) check() error {
-	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From, o.Secrets)...)
+	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume, o.Setup}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From, o.Secrets)...)
 	for key, value := range o.Env {
 		if slices.Contains(o.Secrets, key) && !utf8.ValidString(value) {
 			return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
@@ -213,6 +217,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: seconds(o.Keep),
+		Setup: o.Setup, Rebuild: o.Rebuild,
 	}
 }
 

@@ -60,6 +60,7 @@ func joinRanks(view *wire.JobView) {
 	if i := slices.IndexFunc(view.Ranks, func(rank wire.Job) bool { return !Terminal(&rank) }); i >= 0 {
 		job.State, job.FinishedAt, job.ExitCode, job.KillReason, job.Origin = view.Ranks[i].State, nil, nil, "", ""
 		job.Code, job.Message, job.Signal = "", "", ""
+		job.SetupFailed = false
 		return
 	}
 	first := job
@@ -80,6 +81,7 @@ func joinRanks(view *wire.JobView) {
 	}
 	job.State, job.ExitCode, job.KillReason = first.State, first.ExitCode, reason
 	job.Origin, job.ProgramMissing, job.Code, job.Signal = first.Origin, first.ProgramMissing, first.Code, first.Signal
+	job.SetupFailed = first.SetupFailed
 }
 
 // causesOfRetries returns the attempts of a job, each replaced by that of the rank whose host or device

@@ -27,6 +27,7 @@ func (s *JobSpec) HostProtocol() int {
 		{ProtocolServed, len(s.FromPaths) > 0},
 		{ProtocolSecrets, len(s.Secrets) > 0},
 		{ProtocolServices, s.Serves != nil},
+		{ProtocolSetup, s.Setup != "" || s.Rebuild},
 	}
 	highest := 0
 	for _, o := range options {

@@ -19,6 +19,7 @@ var fieldProtocols = map[int][]string{
 	5: {"Entrypoint", "NoEntrypoint", "Pull", "MemoryBytes", "Requeue", "Preemptible", "KeepS"},
 	6: {"Results", "From", "Resume", "Secrets", "Serves"},
 	7: {"FromPaths"},
+	8: {"Setup", "Rebuild"},
 }
 
 func TestAJobNeedsTheHighestProtocolOfItsFields(t *testing.T) {

@@ -122,6 +122,10 @@ type JobSpec struct {
 	// Merge: stdout and stderr are one pipe, which keeps their order, and the output is stored as stdout. A host
 	// may ignore it, so readers must still expect both streams.
 	Merge bool `cbor:"800,keyasint,omitempty"`
+	// Setup are the commands for sh -e that build the environment in which the job runs, at most MaxSetupBytes;
+	// "": none. It needs a Bundle. Rebuild: the host builds the environment even if it has one that fits.
+	Setup   string `cbor:"830,keyasint,omitempty"`
+	Rebuild bool   `cbor:"831,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.
@@ -199,6 +203,9 @@ type Outcome struct {
 	Shutdown bool `cbor:"560,keyasint,omitempty"`
 	// UnreadyMS is how long the job of a service has failed its probes after it had become ready.
 	UnreadyMS int64 `cbor:"670,keyasint,omitempty"`
+	// SetupFailed is set with EndExited if the build of JobSpec.Setup has failed, so that the program has never
+	// started. ExitCode is that of the build. Reason has only details, because Job.EndText names the set-up.
+	SetupFailed bool `cbor:"832,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -208,7 +208,11 @@ func (j *Job) endAndReason() string {
 	switch end := j.EndCode(); end {
 	case EndExited:
 		if j.ExitCode != nil && *j.ExitCode != 0 {
-			return withDetail(fmt.Sprintf("failed with exit code %d", *j.ExitCode), j.exitDetail())
+			text := fmt.Sprintf("failed with exit code %d", *j.ExitCode)
+			if j.SetupFailed {
+				text = "set-up " + text
+			}
+			return withDetail(text, j.exitDetail())
 		}
 		return withDetail(j.State.String(), j.exitDetail())
 	case EndStartFailed:

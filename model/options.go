@@ -53,6 +53,8 @@ const (
 	optSecrets
 	optServes
 	optMerge
+	optSetup
+	optRebuild
 )
 
 func (o option) when(set bool) option {
@@ -112,6 +114,8 @@ func (s *JobSpec) options() option {
 		optSecrets.when(len(s.Secrets) > 0) |
 		optServes.when(s.Serves != nil) |
 		optMerge.when(s.Merge) |
+		optSetup.when(s.Setup != "") |
+		optRebuild.when(s.Rebuild) |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -140,6 +144,7 @@ const (
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
 	optsOfEnd       = optRequeue | optPreemptible | optKeep
 	optsOfResults   = optResults | optNoResults
+	optsOfSetup     = optSetup | optRebuild
 	optsOfSources   = optFrom | optFromPaths | optResume | optResumeSaved
 )
 
@@ -152,18 +157,19 @@ var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
-			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf | optsOfResults | optsOfSources |
+			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
 			optServes, // which selects serviceOptions
 	}
 	serviceOptions = kindOptions{
 		allows: optsOfAll&^optKind | optName | optsOfProcess | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optSelector | optCount |
-			optPriority | optPreemptible | optBundle | optNoResults | optsOfSources | optServes,
+			optPriority | optPreemptible | optBundle | optSetup | optNoResults | optsOfSources | optServes,
 		refuses: []refusal{
 			{optKind, "a service runs a command, and cannot be a hold or a copy; omit the kind"},
 			{optHosts, "a service runs on one host; omit --hosts"},
 			{optHold | optOf, "a service waits for devices of its own, and cannot run inside a hold or a job; omit --in"},
 			{optStdio, "a service has no terminal and reads no input; omit --tty and the stdio mode"},
 			{optMerge, "a service keeps stdout and stderr apart; omit --merge"},
+			{optRebuild, "each start of a service would build its environment again; omit --rebuild, and change the set-up to get a new one"},
 			{optKeep, "a service starts again after a failure, so its devices are not kept; omit --keep"},
 			{optAfter, "a service waits for no job, except for the results of --from; omit --after and --after-any"},
 			{optSession | optSessionQueue, "a service continues without its client; omit --session"},
@@ -176,7 +182,7 @@ var (
 		},
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optHold | optOf | optsOfResults,
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optsOfSetup | optHold | optOf | optsOfResults,
 		refuses: []refusal{
 			{optServes, notAService},
 			{optsOfSources, "a job inside a hold starts at once, and cannot wait for results; omit from and resume, and copy the files with rc cp"},
@@ -196,6 +202,7 @@ var (
 			{optServes, notAService},
 			{optsOfResults | optsOfSources, "a hold runs no command and has no results; omit results, no_results, from and resume"},
 			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
+			{optsOfSetup, "a hold runs no command and has no environment; give the set-up to a job inside it"},
 			{optsOfProcess | optStdio | optMerge, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
 			{optsOfEnd, "a hold is never queued again, preempted or kept; omit requeue, preemptible and keep"},
@@ -208,7 +215,7 @@ var (
 			{optServes, notAService},
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMerge | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfSetup | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

@@ -45,6 +45,8 @@ type Job struct {
 	CutShort bool `cbor:"270,keyasint,omitempty"`
 	// ProgramMissing: the host does not have the program, so ExitCode is -1.
 	ProgramMissing bool `cbor:"50,keyasint,omitempty"`
+	// SetupFailed: the job has failed in the build of its environment, and ExitCode is that of the build.
+	SetupFailed bool `cbor:"832,keyasint,omitempty"`
 	// GPU is how much the job has used its GPUs, as its host reported at the end; nil: not known.
 	GPU *GPUUse `cbor:"60,keyasint,omitempty"`
 	// Used is that of the outcome.

@@ -194,7 +194,7 @@ func (t *Template) ValidateOptions() (size int, err error) {
 	if size, err = CheckAxes(t.Each); err != nil {
 		return 0, err
 	}
-	return size, cmp.Or(t.Spec.checkMember(), t.checkPinned(size), t.checkExpansion())
+	return size, cmp.Or(t.Spec.checkMember(), CheckSetupOfArray(t.Spec.Setup, t.Each), t.checkPinned(size), t.checkExpansion())
 }
 
 // checkMember refuses the options that the members of an array cannot have.

@@ -26,6 +26,7 @@ type AgainRequest struct {
 	Entrypoint         *string           `json:"entrypoint,omitempty"` // "": none, not that of the image
 	Pull               *string           `json:"pull,omitempty"`
 	Notify             *[]string         `json:"notify,omitempty"`
+	Setup              *string           `json:"setup,omitempty"`
 	// Secrets are added to the earlier ones. Those keep no value: each must be in Env again, or in UnsetEnv.
 	Secrets []string `json:"secrets,omitempty"`
 	// Stdio must be given if the earlier job had a terminal or read its stdin, because input is not stored.
@@ -55,6 +56,7 @@ type AgainRequest struct {
 	After          []string `json:"after,omitempty"`
 	AfterAny       []string `json:"after_any,omitempty"`
 	NoWait         bool     `json:"no_wait,omitempty"`
+	Rebuild        bool     `json:"rebuild,omitempty"`
 	SessionSeconds int64    `json:"session_seconds,omitempty"`
 	// Resume starts the new job with the results of the earlier one, which must have ended.
 	Resume bool `json:"resume,omitempty"`

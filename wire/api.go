@@ -65,6 +65,12 @@ type Job struct {
 	// ProgramMissing is true if the host does not have the program of the job; ExitCode is then -1.
 	ProgramMissing bool `json:"program_missing,omitempty"`
 
+	Setup   string `json:"setup,omitempty"`   // see SubmitRequest
+	Rebuild bool   `json:"rebuild,omitempty"` // see SubmitRequest
+	// SetupFailed: the build of its environment has failed, so the program has never started. ExitCode is that of
+	// the build.
+	SetupFailed bool `json:"setup_failed,omitempty"`
+
 	Image  string   `json:"image,omitempty"`  // the container image in which it runs
 	Mounts []string `json:"mounts,omitempty"` // see SubmitRequest
 	// Entrypoint and Pull are as in SubmitRequest.
@@ -121,7 +127,7 @@ type Job struct {
 	ArrayIndex *int              `json:"array_index,omitempty"`
 	Each       map[string]string `json:"each,omitempty"`
 	// Abridged is only set in /v1/state and /v1/ps, for the queued members of arrays after 4 MiB of their text. Such a
-	// job has only the first word of its command, and no environment, values, directory, mounts, people or dependencies.
+	// job has only the first word of its command, and no environment, values, directory, mounts, set-up, people or dependencies.
 	Abridged bool `json:"abridged,omitempty"`
 
 	// EnvNames replaces Env for callers whose token is not that of the submitter. It contains only

@@ -118,6 +118,8 @@ type ArrayMember struct {
 	Message  string     `json:"message,omitempty"`
 	Origin   string     `json:"origin,omitempty"`
 	CutShort bool       `json:"cut_short,omitempty"`
+	// SetupFailed is as in Job.
+	SetupFailed bool `json:"setup_failed,omitempty"`
 
 	DeviceID   string     `json:"device_id,omitempty"`
 	StartedAt  *time.Time `json:"started_at,omitempty"`

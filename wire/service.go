@@ -32,6 +32,7 @@ type Service struct {
 
 	Command           []string `json:"command"`
 	Image             string   `json:"image,omitempty"`
+	Setup             string   `json:"setup,omitempty"`               // see SubmitRequest
 	Ready             string   `json:"ready,omitempty"`               // see ServiceRequest
 	YieldAfterSeconds int64    `json:"yield_after_seconds,omitempty"` // see ServiceRequest
 	Share             []string `json:"share,omitempty"`               // see ServiceRequest

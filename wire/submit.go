@@ -68,6 +68,12 @@ type SubmitRequest struct {
 	// Bundle names files that the submitter has stored with POST /v1/bundles. The job starts in a directory of
 	// its own with these files, on each of its hosts, and Cwd can be relative to it. It excludes Files.
 	Bundle *Bundle `json:"bundle,omitempty"`
+	// Setup are commands for sh -e that build the environment in which the job runs, in a copy of the files of Bundle.
+	// A host reuses the environment until the text, or a file that the build has read, changes. The text has at most
+	// 16 KiB, and all users can read it. CRLF becomes LF, and white space around it is removed.
+	Setup string `json:"setup,omitempty"`
+	// Rebuild builds the environment of Setup even if the host has one that fits. A service cannot have it.
+	Rebuild bool `json:"rebuild,omitempty"`
 	// Results narrows the results of the job to these paths of its directory, and stores them also at its final
 	// end. NoResults never stores them, not even when the job returns to the queue.
 	Results   []string `json:"results,omitempty"`
@@ -205,6 +211,8 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Resume:       resume,
 		FromPaths:    fromPaths,
 		ResumeSaved:  in.ResumeSaved,
+		Setup:        model.CleanSetup(in.Setup),
+		Rebuild:      in.Rebuild,
 	}, nil
 }
 

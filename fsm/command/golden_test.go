@@ -88,7 +88,7 @@ var fieldLevels = map[string]uint32{
 	"JobKill.Reason": 5, "ServiceStop.Reason": 5,
 	"JobChange.StopWaiting": 5, "ResultsReport.Part": 5, "ResultsReport.Sizes": 5,
 	"ResultSizes.Files": 5, "ResultSizes.Bytes": 5, "ResultSizes.RestFiles": 5, "ResultSizes.RestBytes": 5,
-	"JobSpec.Merge": 6,
+	"JobSpec.Merge": 6, "JobSpec.Setup": 6, "JobSpec.Rebuild": 6, "Outcome.SetupFailed": 6,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

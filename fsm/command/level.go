@@ -48,6 +48,9 @@ const LevelRepeats = 4
 // LevelMerge is the feature level at which a job can have one pipe for stdout and stderr.
 const LevelMerge = 6
 
+// levelSetup is the feature level at which a job can have a set-up.
+const levelSetup = 6
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -66,6 +69,7 @@ var additions = levelTable{
 	kindAt[GroupSet](LevelGroups),
 	kindAt[GroupRemove](LevelGroups),
 
+	fieldAt(levelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
 	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),
 	fieldAt(LevelGroups, func(b *QuotaSet) bool { return b.KeepDevices || b.SetMax || b.Max != 0 || b.MaxOff }),
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
@@ -89,6 +93,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(levelSetup, func(s *model.JobSpec) bool { return s.Setup != "" || s.Rebuild }),
 	optionAt(LevelMerge, func(s *model.JobSpec) bool { return s.Merge }),
 	optionAt(LevelServed, func(s *model.JobSpec) bool { return s.ResumeSaved || len(s.FromPaths) > 0 }),
 	optionAt(LevelResults, func(s *model.JobSpec) bool { return s.UsesResults() || s.NoResults }),
@@ -115,6 +120,7 @@ var additions = levelTable{
 	reportAt(LevelBundles, func(b *JobStart) bool { return b.Directory != "" }, func(b *JobStart) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
+	reportAt(levelSetup, func(b *JobFinish) bool { return b.SetupFailed }, func(b *JobFinish) { b.SetupFailed = false }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.Shutdown }, func(b *JobFinish) { b.Shutdown = false }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.UnreadyMS != 0 }, func(b *JobFinish) { b.UnreadyMS = 0 }),
