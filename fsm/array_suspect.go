@@ -24,14 +24,16 @@ func (v *View) failedSubmit(j *model.Job, device string) uint64 {
 
 // worksElsewhere reports whether a member of an array has succeeded on other devices, or runs there for longer
 // than a quick failure takes, and than those that have failed there. A member that has just started proves
-// nothing: an array that fails everywhere always has some.
+// nothing: an array that fails everywhere always has some. Neither does one that may still build its environment.
 func (v *View) worksElsewhere(array uint64, device string) bool {
 	for range v.membersElsewhere(array, model.JobSucceeded, device) {
 		return true
 	}
 	longest := int64(0)
 	for j := range v.membersElsewhere(array, model.JobRunning, device) {
-		longest = max(longest, v.NowMS()-j.StartedAtMS)
+		if j.Setup == "" {
+			longest = max(longest, v.NowMS()-j.StartedAtMS)
+		}
 	}
 	if longest < quickFailureMS {
 		return false

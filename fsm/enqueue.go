@@ -197,6 +197,8 @@ func (t *txn) checkProtocol(devices []string, s *model.JobSpec) outcome {
 	switch {
 	case d == nil || s.HostProtocol() == 0 || scheduler.Supports(d, s):
 		return outcome{}
+	case s.Setup != "":
+		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot run a set-up; upgrade it, or use another host", d.Host)
 	case len(s.Secrets) > 0:
 		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not mask secrets; upgrade it, or use another host", d.Host)
 	case s.Bundle != nil && !s.UsesResults() && s.Serves == nil:

@@ -33,6 +33,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 		row.RefusedBy = d.refusal.by
 	}
 	row.CutShort = d.cutShort
+	row.SetupFailed = d.setupFailed && d.end == model.EndExited && row.State == model.JobFailed // a stop can interrupt a build
 	if row.Lease != 0 {
 		row.Output = model.OutputPartial // until the host reports the length
 		t.endRun(&row)

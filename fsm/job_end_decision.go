@@ -27,6 +27,8 @@ type ending struct {
 	returned  bool // a lost lease table has already queued the job again
 	ranksDone bool // the caller ends the jobs on the other hosts
 
+	setupFailed bool // see model.Outcome.SetupFailed
+
 	refusal *refusal // nil unless its host has refused a job that can return to the queue
 	// unfetched: a source has not served its files, and the job can return to the queue.
 	unfetched bool
@@ -289,7 +291,7 @@ func (a attempt) deservesRetry(e ending) bool {
 	if e.end == model.EndKilled {
 		return e.byMachine() && a.level >= levelBlame
 	}
-	if e.state() != model.JobFailed {
+	if e.state() != model.JobFailed || e.setupFailed {
 		return false
 	}
 	// Programs that have lost contact with each other end with an error.

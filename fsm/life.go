@@ -195,6 +195,9 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 	if !quick || j.State != model.JobFailed || j.Kind != model.KindJob || j.Hold != 0 || j.KillRequested {
 		return
 	}
+	if j.SetupFailed { // its program has never used the device
+		return
+	}
 	if j.Takeover != nil { // its owner corrects a program whose first failure has counted
 		return
 	}
@@ -261,6 +264,7 @@ func (t *txn) endPauses() {
 func endingOf(b *command.JobFinish, j *model.Job) ending {
 	e := ending{end: b.End, reason: clip(b.Reason), origin: originOf(b.Origin), code: b.ExitCode, signal: b.Signal, inputRead: b.InputRead}
 	e.reported, e.warned = true, b.Warned
+	e.setupFailed = b.SetupFailed
 	switch b.End {
 	case model.EndKilled: // the host receives only some of the causes
 		if j.KillRequested {

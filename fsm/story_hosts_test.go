@@ -28,6 +28,9 @@ func parseRegister(p *player, w *words) (stepCommand, error) {
 	if w.flag("runs services") {
 		b.Protocol = model.ProtocolServices
 	}
+	if w.flag("builds environments") {
+		b.Protocol = model.ProtocolSetup
+	}
 	if b.Jobs, err = supervised(p, w); err != nil {
 		return stepCommand{}, err
 	}

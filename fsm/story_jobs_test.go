@@ -99,6 +99,8 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		spec.Kind, spec.Stdio = model.KindCopy, model.StdioPipe
 	case "files":
 		spec.Files = true
+	case "setup":
+		*spec = withSetup(*spec)
 	case "no-gpu":
 		spec.NoGPU = true
 	case "mem": // in G
@@ -232,6 +234,7 @@ func parseFinish(p *player, w *words) (stepCommand, error) {
 	}
 	b.OutputGap, b.Warned = w.flag("output has a gap"), w.flag("warned")
 	b.WasReady = w.flag("was ready")
+	b.SetupFailed = w.flag("in its setup")
 	if reason, ok := w.value("because"); ok {
 		b.Reason = reason
 	}

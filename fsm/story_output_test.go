@@ -384,6 +384,9 @@ func exitWords(j *model.Job) string {
 	if j.ExitCode != nil {
 		words = fmt.Sprintf("exit code %d", *j.ExitCode)
 	}
+	if j.SetupFailed {
+		words += " of its set-up"
+	}
 	if j.EndReason != "" {
 		words += " (" + j.EndReason + ")"
 	}

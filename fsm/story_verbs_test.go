@@ -25,6 +25,7 @@ import (
 //	submit ann vram after=j-1+a-2 after-any=j-5 timeout=10m -- report
 //	submit ann vram each=seed:0+1 only=1 at-once=2 max-fails=1 -- train {seed}      kill a-1 by ann
 //	submit bob vram preemptible -- sweep
+//	submit ann vram setup -- train       finish j-1 exit 1 (in its setup)
 //	allocate ann box:gpu0 -- probe
 //	start j-1           finish j-1 exit 0    kill j-1 by bob (admin, detached)
 //	requeue j-1 by ann (admin)          finish j-1 exit 0 (warned)      finish j-1 timed-out

@@ -58,7 +58,8 @@ func bundleName(j *model.Job) string { return j.OwnerKey() + "/" + j.Bundle.ID }
 // checkBundleHosts rejects a job with a bundle and a valid selector if it would wait for an upgrade of hosts.
 // Its client can copy the files instead, unless another option needs the upgrade anyway.
 func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
-	if s.Bundle == nil || s.UsesResults() || len(s.Secrets) > 0 || s.Serves != nil || t.sched.EnoughHostsSupport(s) {
+	needsUpgrade := s.UsesResults() || len(s.Secrets) > 0 || s.Serves != nil || s.Setup != ""
+	if s.Bundle == nil || needsUpgrade || t.sched.EnoughHostsSupport(s) {
 		return outcome{}
 	}
 	return reject(command.BundleUnsupported, "hosts that the job needs have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")

@@ -217,6 +217,9 @@ func outdated(j *model.Job, hosts []string) WaitReason {
 	if j.FetchFrom() != "" {
 		lacks = "fetch files from other hosts"
 	}
+	if j.Setup != "" {
+		lacks = "run a set-up"
+	}
 	r := WaitReason{Code: WaitHostOutdated, Message: "host " + hosts[0] + " has an older version of rcd, which does not " + lacks + "; upgrade it"}
 	if len(hosts) > 1 {
 		r.Message = fmt.Sprintf("%d hosts, such as %s, have an older version of rcd, which does not %s; upgrade them", len(hosts), hosts[0], lacks)
