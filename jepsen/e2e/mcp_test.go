@@ -212,3 +212,49 @@ func TestCodingAgentExtendsItsJobAndSeesItsPlot(t *testing.T) {
 		t.Errorf("a picture above the limit: %+v", r)
 	}
 }
+
+func TestCodingAgentFetchesResultsAndKeepsItsEdits(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	a := startAgentWith(t, append(c.Env(ClientToken), "XDG_CACHE_HOME="+t.TempDir()))
+	project, other := t.TempDir(), t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(project, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	has := func(want string, path ...string) {
+		t.Helper()
+		if got, err := os.ReadFile(filepath.Join(path...)); err != nil || string(got) != want {
+			t.Errorf("%s has %q, %v; want %q", filepath.Join(path...), got, err, want)
+		}
+	}
+	write("notes", "submitted\n")
+	job := a.must("fetch {", "run", `{"command":"echo 1 > score; echo job > notes","sync":%q,"max_runtime":"1h"}`, project).Job
+	write("notes", "edited\n")
+	a.must("kept your notes", "fetch", `{"job":%q}`, job)
+	has("1\n", project, "score")
+	has("edited\n", project, "notes")
+	if r, err := a.call(t.Context(), "fetch", `{"job":%q,"paths":"absent"}`, job); err == nil {
+		t.Errorf("a path without results: %+v", r)
+	}
+
+	// The tools that submit fetch after any end, also by the file of the project.
+	a.must("fetched 1 file", "again", `{"job":%q,"command":"echo 2 > score; exit 1","fetch":true}`, job)
+	has("2\n", project, "score")
+	write(".rc.yaml", "defaults:\n  fetch: true\n")
+	array := a.must("fetched", "run", `{"command":"echo {s} > score","each":["s=3,4"],"sync":%q,"max_runtime":"1h"}`, project).Job
+	has("3\n", project, array, "j"+array[1:], "score")
+	a.must("succeeded", "run", `{"command":"echo 5 > score","fetch":false,"sync":%q,"max_runtime":"1h"}`, project)
+	has("2\n", project, "score")
+
+	// Nothing is written to the directory of the server.
+	job = a.must("succeeded", "run", `{"command":"echo 6 > score","results":["score"],"max_runtime":"1h"}`).Job
+	for _, dir := range []string{"", "."} {
+		if r, err := a.call(t.Context(), "fetch", `{"job":%q,"dir":%q}`, job, dir); err == nil {
+			t.Errorf("dir %q: %+v", dir, r)
+		}
+	}
+	a.must("fetched 1 file", "fetch", `{"job":%q,"dir":%q}`, job, other)
+	has("6\n", other, job, "score")
+}

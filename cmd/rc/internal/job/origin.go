@@ -108,7 +108,7 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	if r.again != nil {
 		r.origin.Sync, r.origin.Dir, secrets = r.again.origin.Sync, r.again.origin.Dir, r.again.secrets
 		maps.Copy(r.origin.Secrets, r.again.reread)
-	} else if r.Files == "" && usesResults(o) {
+	} else if r.Files == "" && usesResults(o) && !r.Elsewhere {
 		r.origin.Dir = realPath(".")
 	}
 	if r.Files != "" {

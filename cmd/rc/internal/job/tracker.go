@@ -56,6 +56,9 @@ func (c Cluster) emit(e Event) {
 // Tracker submits one job or hold and follows it. It is not safe for concurrent use.
 type Tracker struct {
 	Cluster
+	// Elsewhere: the user does not work in the directory of this process, so results do not belong there.
+	Elsewhere bool
+
 	Submitter string
 	Target    string        // device ID, selector or hold, for messages
 	AnyGPU    bool          // the user has named no device

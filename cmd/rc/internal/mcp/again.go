@@ -38,6 +38,7 @@ type AgainArgs struct {
 	ContainerArgs
 	EndArgs
 	ResultOptions
+	FetchOption
 	WaitArgs
 	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
 }
@@ -130,6 +131,9 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	a, err := t.follow(ctx, o, wait, progress)
 	if err == nil {
 		a.Message += PlaceArgs{Select: in.Select}.warning() + batchWarning(RunArgs{Command: in.Command, Sync: in.Sync})
+	}
+	if err == nil && in.Fetch != nil && *in.Fetch {
+		t.addFetch(ctx, a, progress)
 	}
 	return a, err
 }

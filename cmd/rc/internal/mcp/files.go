@@ -47,7 +47,7 @@ func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answe
 	}
 	a := &Answer{Job: list.ID}
 	if in.Read {
-		err = readFile(ctx, owner, a, list, path)
+		err = readFile(ctx, owner, a, list, path, in.Saved)
 	} else {
 		err = t.showFiles(a, list)
 	}
@@ -75,7 +75,7 @@ func (t *Tools) showFiles(a *Answer, list *files.List) error {
 }
 
 // readFile puts the file at path into an answer. list has what is at or below it.
-func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.List, path string) error {
+func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.List, path string, saved bool) error {
 	if len(list.Files) == 0 { // so it is incomplete
 		return errors.New(strings.Join(list.ShortWarnings(), "; "))
 	}
@@ -86,7 +86,7 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	if f.Target != "" {
 		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
 	}
-	fetch := "in a shell, fetch it with: " + list.CopyCommand(f)
+	fetch := "bring it to this machine: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + "   In a shell: " + list.CopyCommand(f)
 	data, err := f.Read(ctx, owner, maxPicture)
 	switch {
 	case errors.Is(err, files.ErrTooLarge):
@@ -109,4 +109,11 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 		a.Output = textfmt.Lines(string(data))
 	}
 	return nil
+}
+
+func savedArgument(saved bool) string {
+	if saved {
+		return `,"saved":true`
+	}
+	return ""
 }

@@ -190,6 +190,7 @@ type RunArgs struct {
 	ArrayArgs
 	EndArgs
 	ResultOptions
+	FetchOption
 	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
 	AfterAny []string `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
 	WaitArgs
@@ -208,6 +209,9 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	}
 	if in.In == "" && p.MaxRuntime == 0 {
 		return nil, &failure.Usage{Text: `max_runtime is missing; add the time after which the job must end, such as "max_runtime":"1h"`}
+	}
+	if p.Fetch && in.Sync == "" {
+		return nil, &failure.Usage{Text: "fetch needs sync, whose directory gets the files; without it, call the tool fetch with dir afterwards"}
 	}
 	members, warnings, err := in.members()
 	if err != nil {
@@ -249,6 +253,9 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	a, err := t.follow(ctx, o, wait, progress)
 	if err == nil {
 		a.Message += PlaceArgs{Select: p.Select}.warning() + batchWarning(in) + warnings + p.lines()
+	}
+	if err == nil && p.Fetch {
+		t.addFetch(ctx, a, progress)
 	}
 	return a, err
 }

@@ -27,13 +27,14 @@ type Tools struct {
 	secrets secrets
 	work    sync.WaitGroup
 
-	mu     sync.Mutex
-	orders []*order // oldest first
+	mu        sync.Mutex
+	orders    []*order             // oldest first
+	downloads map[string]*download // by the arguments of the call, until one has returned its result
 }
 
 // New returns the tools, which end with ctx. The caller must close them.
 func New(ctx context.Context, conf config.Config, now func() time.Time) *Tools {
-	t := &Tools{conf: conf, Now: now}
+	t := &Tools{conf: conf, Now: now, downloads: map[string]*download{}}
 	t.ctx, t.end = context.WithCancelCause(ctx)
 	t.client, t.err = conf.NewClient(client.Options{})
 	return t
@@ -128,7 +129,9 @@ func (t *Tools) cluster(n *notes) job.Cluster {
 
 // track returns a tracker for a job of the user.
 func (t *Tools) track(ctx context.Context, n *notes) *job.Tracker {
-	return t.cluster(n).Track(ctx, t.conf.Submitter)
+	r := t.cluster(n).Track(ctx, t.conf.Submitter)
+	r.Elsewhere = true
+	return r
 }
 
 // notes contains what has happened to a job, for an answer. It is safe for concurrent use.

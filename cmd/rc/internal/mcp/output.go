@@ -148,8 +148,8 @@ func nextSteps(view *wire.JobView, resume bool) string {
 	case job.HeldAfter != "" && job.State == "running":
 		return keptCalls(job.ID, job.HeldAfter, resume)
 	case job.Kind == describe.KindHold && job.State == "running":
-		return fmt.Sprintf("Use it: %s   Release it when you are done: %s   In a shell, rc extend %s 1h extends it",
-			next("run", `"in":%q,"command":"…"`, job.ID), next("stop", `"job":%q`, job.ID), job.ID)
+		return fmt.Sprintf("Use it: %s   Release it when you are done: %s   Extend it: %s",
+			next("run", `"in":%q,"command":"…"`, job.ID), next("stop", `"job":%q`, job.ID), next("extend", `"job":%q,"by":"1h"`, job.ID))
 	case job.State == "queued":
 		text := ""
 		if view.Waiting == nil {
@@ -167,7 +167,7 @@ func nextSteps(view *wire.JobView, resume bool) string {
 	case job.Origin != "" && job.Origin != "job" && job.Origin != describe.OriginUser:
 		return "The program is not the cause; run it again"
 	case (job.Files || job.Bundle != nil) && job.StartedAt != nil:
-		return fmt.Sprintf("In a shell, rc cp %s:PATH . copies its files back", job.ID)
+		return "Bring back its files: " + next("fetch", `"job":%q`, job.ID)
 	}
 	return ""
 }

@@ -37,14 +37,14 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 		Dir: in.Sync, Profile: in.Profile, Without: in.Without, Env: in.Env, Tool: true, Listed: t.secrets.names,
 		In: in.In != "", Device: in.Device != "", Each: in.isArray(), NoResults: in.NoResults != nil && *in.NoResults,
 		Options: project.Options{
-			Sync: in.Sync, Results: in.Results, GPUs: in.GPUs, Select: in.Select, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,
+			Sync: in.Sync, Results: in.Results, Fetch: in.Fetch != nil && *in.Fetch, GPUs: in.GPUs, Select: in.Select, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,
 			MaxRuntime: maxRuntime, Requeue: end.Requeue, Preemptible: end.Preemptible, Keep: end.Keep,
 		},
 	}}
 	if in.NoGPU {
 		p.GPUs = job.NoGPUs
 	}
-	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != ""} {
+	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != "", "fetch": in.Fetch != nil} {
 		if given {
 			p.Zero = append(p.Zero, key)
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits for a command for some seconds; after that, it continues, and output reads on. For several commands on one device, use hold, then run with "in", then stop. For one command with many values, use run with "each". Stop what you no longer need, because others wait for it.
-The host does not have your local files: use "sync" with a directory. files lists and reads what a job wrote there. To copy results back, run in a shell: rc cp JOB:PATH .`
+The host does not have your local files: use "sync" with a directory. files lists and reads what a job wrote there, and shows its pictures. fetch brings those files to your directory, and never replaces your edits.`
 
 // Serve serves the tools until the client disconnects or t.ctx ends.
 func Serve(t *Tools, version string) error {
@@ -29,6 +29,7 @@ func newServer(t *Tools, version string) *mcp.Server {
 	add(server, t, "extend", "Add time to the limit of a job or a hold of yours, before it ends.", reserves, t.Extend)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
 	add(server, t, "files", "List the files that a job of yours has written in its directory, or read a small text file or look at a picture among them.", reads, t.Files)
+	add(server, t, "fetch", "Bring the files that a job or an array of yours has written to the directory of its sync, where a local run would have put them. A file that you have edited stays, and the result is written beside it.", changes, t.Fetch)
 	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
 	add(server, t, "requeue", "Stop a running job of yours, or those of an array, and queue it again behind the jobs that wait, with the same ID and output.", restarts, t.Requeue)
 	add(server, t, "stop", "Stop a job or an array, or release a hold and stop the jobs inside.", ends, t.Stop)
