@@ -76,12 +76,13 @@ type Overview struct {
 }
 
 func (t *Tools) readOverview(ctx context.Context, n wire.DeviceCounts) (*Overview, error) {
-	// One more than is listed shows whether there are more. UseFree also selects reserved and foreign devices.
+	// One more than is listed shows whether there are more. UseFree also selects reserved and foreign devices,
+	// and UseOutside also full ones, which have lists of their own.
 	free, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseFree, Limit: maxQueue + 1 + n.Reserved + n.Foreign}, client.Since{})
 	if err != nil {
 		return nil, err
 	}
-	outside, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseOutside, Limit: maxQueue + 1}, client.Since{})
+	outside, _, err := t.client.SelectDevices(ctx, wire.DeviceQuery{Use: wire.UseOutside, Limit: maxQueue + 1 + n.UsedOutside}, client.Since{})
 	if err != nil {
 		return nil, err
 	}
@@ -316,9 +317,9 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 	case d.Preemptible:
 		free = "its job is stopped for an ordinary job, after a minimum runtime"
 	case d.Kind == describe.KindHold && holder.EndBy != nil: // a job can take it over
-		free = "free " + describe.AtTheLatest(*holder.EndBy, t.Now()) + " at the latest"
+		free = "its hold ends " + describe.AtTheLatest(*holder.EndBy, t.Now()) + " at the latest"
 	case !end.IsZero():
-		free = "free " + describe.AtTheLatest(end, t.Now()) + " at the latest"
+		free = "its job ends " + describe.AtTheLatest(end, t.Now()) + " at the latest"
 	}
 	queue, err := t.client.Rows(ctx, wire.RowQuery{ForDevice: id, Limit: 1})
 	if err != nil {
