@@ -21,6 +21,9 @@ func TestAllRoutesAgreeOnWhatADeviceOffers(t *testing.T) {
 		c.request("drain", "root", &command.HostDrain{Host: "right"})
 		n.submit(ofAnn(`"device_id":"left:gpu0","command":["true"]`))
 		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"count":2`))
+		for _, name := range []string{"old", "new"} { // the host replaces its device
+			c.must(&command.AgentRegister{Host: "changed", Instance: name, MachineID: "changed", Devices: []model.DeviceSpec{{Name: name}}})
+		}
 		want := map[string]wire.Availability{
 			"left:gpu0": wire.DeviceBusy, "left:gpu1": wire.DeviceReserved, "right:gpu0": wire.DeviceDrained, "right:gpu1": wire.DeviceDrained,
 		}
@@ -40,8 +43,8 @@ func TestAllRoutesAgreeOnWhatADeviceOffers(t *testing.T) {
 				t.Errorf("%s is listed as %s, but %s", id, sent, why.State)
 			}
 		}
-		if counted := fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Devices; counted != listed {
-			t.Errorf("the status counts %+v, want %+v", counted, listed)
+		if counted := fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Devices; counted != listed || counted.Undeclared != 1 {
+			t.Errorf("the status counts %+v, want %+v with one undeclared device", counted, listed)
 		}
 	})
 }
