@@ -344,7 +344,7 @@ func selectorCandidates(devices []wire.DeviceView, current string) (list []candi
 func (a *app) jobCandidates(c *client.Client, verb string) (list []candidate) {
 	options, states := client.JobsOptions{Limit: maxCandidates}, []string{"running", "assigned", "queued"}
 	switch verb {
-	case "logs", "attach", "again", "files", "fetch":
+	case "logs", "attach", "again", "files", "fetch", "diff":
 		states = []string{""}
 	case "requeue":
 		states = []string{"running", "assigned"}

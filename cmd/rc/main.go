@@ -46,6 +46,7 @@ type cli struct {
 	Jobs     jobsCmd     `cmd:"" group:"Look" help:"List jobs, including finished ones, newest first."`
 	Logs     logsCmd     `cmd:"" group:"Look" help:"Print the output of a job."`
 	Files    filesCmd    `cmd:"" group:"Look" help:"List the results of a job: the files that it has written."`
+	Diff     diffCmd     `cmd:"" group:"Look" help:"Show what has changed between two jobs, or since a job."`
 	Devices  devicesCmd  `cmd:"" group:"Look" help:"List the devices and their holders."`
 	Hosts    hostsCmd    `cmd:"" group:"Look" help:"List the device hosts, their state and version."`
 	Describe describeCmd `cmd:"" group:"Look" help:"Show the details of a device or a job."`

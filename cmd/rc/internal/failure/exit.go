@@ -11,6 +11,7 @@ import (
 const (
 	ExitOK          = 0
 	ExitNoCode      = 1
+	ExitDiffers     = 1 // of rc diff, as of diff and kubectl diff
 	ExitUsage       = 2
 	ExitNotFound    = 3
 	ExitUnreachable = 69
@@ -30,7 +31,7 @@ var ExitCodes = []struct {
 	Meaning string
 }{
 	{ExitOK, "success"},
-	{ExitNoCode, "the job ended without an exit code (killed, lost, or cancelled before it started), or with a multiple of 256; `wait` for several jobs: not all succeeded"},
+	{ExitNoCode, "the job ended without an exit code (killed, lost, or cancelled before it started), or with a multiple of 256; `wait` for several jobs: not all succeeded; `diff`: there are differences"},
 	{ExitUsage, "invalid usage: an error in the command line, or a value that the controllers reject"},
 	{ExitNotFound, "not found: no such job, device, controller, context or setting; no source for `cp`; no device matches the selector; the hold has ended"},
 	{ExitUnreachable, "no controller responds, or the cluster has no leader; the message states whether a change may have taken effect"},
