@@ -137,7 +137,7 @@ func (r *runner) terminal(control control) (client.StreamEnd, error) {
 	a := r.app
 	stderr := a.stderr
 	defer func() { a.stderr = stderr }()
-	stdout := a.stdout
+	stdout := term.NotingRow(a.stdout)
 	options := client.AttachOptions{Submitter: r.Submitter, Gap: r.Gap}
 	onScreen := term.IsTerminal(int(os.Stdout.Fd()))
 	if control != controlNone {

@@ -244,6 +244,7 @@ func (m *meter) update(p filecopy.Progress) {
 	m.last = now
 	line := meterLine(p, now.Sub(m.begun))
 	if m.terminal {
+		term.EndRow(m.stderr)
 		fmt.Fprintf(m.stderr, "\r\x1b[K%s", line)
 		m.shown = true
 		return

@@ -316,6 +316,7 @@ func (a *app) logf(format string, args ...any) {
 		return
 	}
 	if term.OnTerminal(a.stderr) {
+		term.EndRow(a.stderr)
 		text = stepsBelow(text)
 	}
 	fmt.Fprintf(a.stderr, "rc: %s\n", text)

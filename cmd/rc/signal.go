@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -54,7 +53,7 @@ func (a *app) interruptible(parent context.Context) (ctx context.Context, stop f
 					continue
 				}
 				if received == syscall.SIGQUIT {
-					fmt.Fprintln(a.stderr) // after the ^\ that the terminal shows
+					term.NewRow(a.stderr) // after the ^\ that the terminal shows
 				}
 				cancel(job.ErrInterrupted)
 			case <-overdue:
@@ -123,12 +122,12 @@ func (r *runner) offerChoice() (end func()) {
 		switch pressed {
 		case 1:
 			notifyLeave(a.signals)
-			fmt.Fprintln(a.stderr) // after the ^C that the terminal shows
+			term.NewRow(a.stderr) // after the ^C that the terminal shows
 			a.logf("job %s is still running. Press Ctrl-C again to stop the job, or %s to leave it running", id, leaveKey)
 		case 2:
 			ctx, cancel := context.WithTimeout(a.ctx, job.CleanupTimeout)
 			defer cancel()
-			fmt.Fprintln(a.stderr)
+			term.NewRow(a.stderr)
 			a.logf("stopping job %s", id)
 			a.stopped.Store(true) // before the request, because the job can end before its response arrives
 			if err := r.Client.Kill(ctx, id, submitter); err != nil && !errors.Is(err, client.ErrNotCancellable) {

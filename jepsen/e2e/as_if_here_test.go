@@ -127,6 +127,15 @@ sys.exit(3)`,
 		})
 	}
 
+	t.Run("a last line without an end stays", func(t *testing.T) {
+		for _, flag := range []string{"--fetch", "--no-fetch", "--tty"} {
+			cmd, _, _ := c.RC(t.Context(), "run", "--sync", t.TempDir(), flag, "--", "sh", "-c", "printf 0.93; touch plot")
+			if shown, _ := onScreen(t, cmd); !strings.Contains(shown, "0.93\r\n") {
+				t.Errorf("with %s, the terminal shows %q", flag, shown)
+			}
+		}
+	})
+
 	t.Run("without --fetch, one line names the files", func(t *testing.T) {
 		for script, want := range map[string]bool{"echo 1 > a; echo 2 > b": true, "true": false} {
 			cmd, _, _ := c.RC(t.Context(), "run", "--sync", t.TempDir(), "--", "sh", "-c", script)

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"sync/atomic"
 
 	"rcd/internal/textfmt"
 )
@@ -38,7 +39,41 @@ func JobOutput(stdout, stderr io.Writer, merge bool) (io.Writer, io.Writer) {
 		stderr = stdout
 	}
 	if OnTerminal(stdout) && OnTerminal(stderr) {
-		return textfmt.SeparateStreams(stdout, stderr)
+		return textfmt.SeparateStreams(NotingRow(stdout), NotingRow(stderr))
 	}
-	return stdout, stderr
+	return NotingRow(stdout), NotingRow(stderr)
+}
+
+// rowOpen is set while the output of a job has left a line of the terminal unfinished.
+var rowOpen atomic.Bool
+
+// NotingRow returns a writer for the output of a job to w, which EndRow then knows about.
+func NotingRow(w io.Writer) io.Writer {
+	if !OnTerminal(w) {
+		return w
+	}
+	return rowNoter{w}
+}
+
+type rowNoter struct{ to io.Writer }
+
+func (w rowNoter) Write(p []byte) (int, error) {
+	if len(p) > 0 {
+		rowOpen.Store(p[len(p)-1] != '\n')
+	}
+	return w.to.Write(p)
+}
+
+// EndRow ends a line that a job has left unfinished, so that a message on the terminal w does not continue it,
+// and a line of progress does not erase it.
+func EndRow(w io.Writer) {
+	if rowOpen.Load() {
+		NewRow(w)
+	}
+}
+
+// NewRow begins a new line.
+func NewRow(w io.Writer) {
+	rowOpen.Store(false)
+	_, _ = io.WriteString(w, "\n")
 }
