@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -156,6 +157,41 @@ func TestAutomaticFetchLeavesLargeFilesAndReportsAFailedCopy(t *testing.T) {
 		d.write("."+id+".rc-part", "")
 		d.rc(code.rc, "Try again: rc fetch "+id, "wait", "--fetch", id)
 	}
+}
+
+func TestAnInterruptedFetchContinuesAfterOneOfOtherPaths(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.rc(0, "", "run", "--sync", ".", "--", "sh", "-c", "head -c 2M /dev/zero > model.pt; echo 1 > score; echo 2 > other")
+	const part = ".j-1.rc-part/j-1/.model.pt.rc-part"
+	d.write(part, strings.Repeat("\x00", 1<<20))
+	d.rc(0, "fetched 1 file", "fetch", "j-1", "score")
+	wantTree(t, d.dir, ".j-1.rc-part/.gitignore=* "+part+" .j-1.rc-part/lock= score=1")
+
+	// The test is a fetch that holds the lock, and brings a file.
+	lock, err := os.Open(filepath.Join(d.dir, ".j-1.rc-part/lock"))
+	if err != nil || syscall.Flock(int(lock.Fd()), syscall.LOCK_EX) != nil {
+		t.Fatalf("could not take the lock: %v", err)
+	}
+	aside := filepath.Join(t.TempDir(), "score")
+	if err := os.Rename(filepath.Join(d.dir, "score"), aside); err != nil {
+		t.Fatal(err)
+	}
+	cmd, _, stderr := c.RC(t.Context(), "fetch", "j-1", "model.pt", "score")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	c.Eventually("the wait for the lock", func() error {
+		if !strings.Contains(stderr.String(), "waiting for another fetch") {
+			return fmt.Errorf("rc has printed %q", stderr)
+		}
+		return nil
+	})
+	if err := errors.Join(os.Rename(aside, filepath.Join(d.dir, "score")), lock.Close(), cmd.Wait()); err != nil || !strings.Contains(stderr.String(), "fetched 1 file") {
+		t.Errorf("want only the file that is still missing: %s, %v", stderr, err)
+	}
+	wantTree(t, d.dir, "model.pt score=1")
 }
 
 func TestWatchContinuesALogThroughTheLossOfTheLeader(t *testing.T) {

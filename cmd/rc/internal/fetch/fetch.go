@@ -128,7 +128,6 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 		sent:   sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) }),
 		ledger: f.ledger, dirs: map[string]string{}, created: map[string]bool{},
 	}
-	defer f.ledger.save()
 	if err := t.bring(ctx); err != nil {
 		return t.report, err
 	}

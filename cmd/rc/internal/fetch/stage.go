@@ -100,8 +100,25 @@ func (s *stage) seed(r *result) {
 	}
 }
 
-// close releases the stage, and with remove deletes it.
-func (s *stage) close(remove bool) {
+// hasFiles reports whether the stage has collected anything with which a fetch could continue.
+func (s *stage) hasFiles() (found bool) {
+	_ = fs.WalkDir(s.root.FS(), s.name, func(name string, e fs.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() || path.Dir(name) == s.name {
+			return nil
+		}
+		if info, err := e.Info(); err == nil && info.Size() > 0 {
+			found = true
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
+}
+
+// close releases the stage and deletes it. With more, which means that some results are still to be
+// fetched, one with files stays.
+func (s *stage) close(more bool) {
+	remove := !more || !s.hasFiles()
 	removed := remove && s.root.RemoveAll(s.name) == nil
 	_ = s.lock.Close()
 	if remove && !removed { // Windows deletes no open file

@@ -56,11 +56,21 @@ type transfer struct {
 func (t *transfer) bring(ctx context.Context) (err error) {
 	wanted := t.choose()
 	if len(wanted) > 0 || t.members != nil {
-		t.stage, err = openStage(ctx, t.to.root, t.id, func() { t.Note("waiting for another fetch of " + t.id) })
+		waited := false
+		t.stage, err = openStage(ctx, t.to.root, t.id, func() {
+			waited = true
+			t.Note("waiting for another fetch of " + t.id)
+		})
 		if err != nil {
 			return err
 		}
-		defer func() { t.stage.close(t.failed == nil && ctx.Err() == nil) }()
+		defer func() {
+			t.ledger.save() // before a fetch that waits reads it
+			t.stage.close(t.failed != nil || ctx.Err() != nil || len(t.Paths) > 0 || t.report.Postponed > 0)
+		}()
+		if waited { // the other fetch has brought some
+			wanted = t.choose()
+		}
 	}
 	t.pull(ctx, wanted)
 	for _, r := range wanted {
@@ -85,6 +95,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 // choose returns the files and links that this run brings.
 func (t *transfer) choose() (wanted []*result) {
 	var size int64
+	t.report.Unchanged, t.report.Postponed, t.report.PostponedBytes = 0, 0, 0
 	for _, r := range t.results {
 		if r.Mode.IsDir() {
 			continue
