@@ -31,6 +31,9 @@ func (a *app) failed(err error) int {
 		for _, message := range aborted.Messages {
 			a.logf("%s", message)
 		}
+		if j := aborted.Job; a.fetches && a.outcome == nil && j != nil && !client.Terminal(j) {
+			a.logf("nothing was fetched. After its end: rc wait --fetch %s", j.ID)
+		}
 	}
 	var code failure.Exit
 	switch {

@@ -47,7 +47,7 @@ func (v *fetchCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Submitter: v.As}))
+	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Submitter: v.As, Repeats: v.Watch}))
 	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
 		return failure.NotFound(fmt.Sprintf("no such job %.100q; for a path, name the job first: rc fetch last %s", v.Job, human.WholeCommand([]string{v.Job})))
 	} else if err != nil {
@@ -55,13 +55,45 @@ func (v *fetchCmd) Run(a *app) error {
 	}
 	defer f.Close()
 	if v.Watch {
-		return a.fetchFailed(f.ID(), v.watch(a, c, f))
+		return v.failed(a, f.ID(), v.watch(a, c, f))
 	}
 	report, err := f.Run(a.ctx)
 	if a.reportFetch(report); report != nil && (err == nil || len(report.Written) > 0) {
 		a.logf("%s", report.Summary())
 	}
-	return a.fetchFailed(f.ID(), err)
+	return v.failed(a, f.ID(), err)
+}
+
+// failed returns the error of the fetch, which may be nil, with the way to continue it.
+func (v *fetchCmd) failed(a *app, id string, err error) error {
+	words := []string{id}
+	for _, path := range v.Paths {
+		if strings.HasPrefix(path, "-") {
+			path = "./" + path
+		}
+		words = append(words, path)
+	}
+	if v.Saved {
+		words = append(words, "--saved")
+	}
+	if v.Watch {
+		words = append(words, "--watch")
+	}
+	next := "Continue: rc fetch " + human.WholeCommand(words)
+	switch {
+	case err == nil:
+	case a.interrupted():
+		return a.endInterrupted("interrupted; the job is not affected", next)
+	case errors.Is(err, filecopy.ErrSilent):
+		a.report(failure.Result{Code: failure.CodeDeadline, Message: err.Error(), Hint: next})
+		return failure.Exit(failure.ExitDeadline)
+	case errors.Is(err, fetch.ErrFull), filecopy.IsDisconnect(err):
+		f := failure.Of(err)
+		f.Hint = next
+		a.report(f)
+		return failure.Exit(failure.CodeOf(err))
+	}
+	return err
 }
 
 // watch fetches until the job or array has ended, and then once more. It prints each message once.
@@ -164,20 +196,6 @@ func (a *app) addFetched(report *fetch.Report) {
 	a.outcome.fetched = &all
 }
 
-// fetchFailed returns the error of a fetch, which may be nil, with the way to continue it.
-func (a *app) fetchFailed(id string, err error) error {
-	next := "Continue: rc fetch " + id
-	switch {
-	case err == nil:
-	case a.interrupted():
-		return a.endInterrupted("interrupted; the job is not affected", next)
-	case errors.Is(err, filecopy.ErrSilent):
-		a.report(failure.Result{Code: failure.CodeDeadline, Message: err.Error(), Hint: next})
-		return failure.Exit(failure.ExitDeadline)
-	}
-	return err
-}
-
 // fetchAtEnd is --fetch for a job or an array that has ended. It returns the exit code of rc for that
 // of the job.
 func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
@@ -196,6 +214,8 @@ func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	case a.interrupted():
 		a.warnOfFetch(nil, []string{"interrupted. Fetch the rest: rc fetch " + id})
 		failed = failure.ExitInterrupted
+	case failure.Of(err).Code == failure.CodeNotOwner: // another attempt would fail, too
+		a.warnOfFetch(nil, []string{"could not fetch the results: " + failure.Text(err)})
 	default:
 		a.warnOfFetch(nil, []string{fmt.Sprintf("could not fetch all results: %s. Try again: rc fetch %s", failure.Text(err), id)})
 	}

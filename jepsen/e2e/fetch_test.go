@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -178,18 +181,33 @@ func TestAnInterruptedFetchContinuesAfterOneOfOtherPaths(t *testing.T) {
 	if err := os.Rename(filepath.Join(d.dir, "score"), aside); err != nil {
 		t.Fatal(err)
 	}
-	cmd, _, stderr := c.RC(t.Context(), "fetch", "j-1", "model.pt", "score")
-	if err := cmd.Start(); err != nil {
+	waiting := func(args ...string) (*exec.Cmd, func() string) {
+		cmd, _, _ := c.RC(t.Context(), args...)
+		cmd.Stderr = nil
+		pipe, err := cmd.StderrPipe()
+		if err != nil || cmd.Start() != nil {
+			t.Fatalf("could not start rc: %v", err)
+		}
+		said := bufio.NewReader(pipe)
+		if line, _ := said.ReadString('\n'); !strings.Contains(line, "waiting for another fetch") {
+			t.Fatalf("rc has printed %q, want that it waits", line)
+		}
+		return cmd, func() string {
+			rest, _ := io.ReadAll(said)
+			return fmt.Sprint(string(rest), cmd.Wait())
+		}
+	}
+	cmd, end := waiting("fetch", "j-1", "model.pt", "score")
+	_ = cmd.Process.Signal(syscall.SIGINT)
+	if said := end(); !strings.Contains(said, "Continue: rc fetch j-1 model.pt score\n") {
+		t.Errorf("want the same paths in the advice: %s", said)
+	}
+	_, end = waiting("fetch", "j-1", "model.pt", "score")
+	if err := errors.Join(os.Rename(aside, filepath.Join(d.dir, "score")), lock.Close()); err != nil {
 		t.Fatal(err)
 	}
-	c.Eventually("the wait for the lock", func() error {
-		if !strings.Contains(stderr.String(), "waiting for another fetch") {
-			return fmt.Errorf("rc has printed %q", stderr)
-		}
-		return nil
-	})
-	if err := errors.Join(os.Rename(aside, filepath.Join(d.dir, "score")), lock.Close(), cmd.Wait()); err != nil || !strings.Contains(stderr.String(), "fetched 1 file") {
-		t.Errorf("want only the file that is still missing: %s, %v", stderr, err)
+	if said := end(); !strings.Contains(said, "fetched 1 file") {
+		t.Errorf("want only the file that is still missing: %s", said)
 	}
 	wantTree(t, d.dir, "model.pt score=1")
 }

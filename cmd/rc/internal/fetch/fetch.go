@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -35,6 +36,8 @@ type Options struct {
 	// the job's --results are fetched, or else all results.
 	Paths []string
 	Saved bool // the version of the last rc save
+	// Repeats: the caller fetches until the end, so a queued member of an array is no reason for a warning.
+	Repeats bool
 	// Limit, unless it is 0, is the size of the missing files above which only small ones are fetched.
 	Limit int64
 	// Here is the directory in which relative paths begin, and that gets j-12/ and a-12/. The default
@@ -119,7 +122,7 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	}
 	root, err := f.openDestination()
 	if err != nil {
-		return t.report, err
+		return t.report, f.cannotWrite(f.Here, err)
 	}
 	defer func() { _ = root.Close() }()
 	t.report.Directory = root.Name()
@@ -137,6 +140,21 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 		}
 	}
 	return t.report, err
+}
+
+// ErrFull is wrapped by the error for a destination without room.
+var ErrFull = errors.New("the disk is full")
+
+// cannotWrite replaces an error of the local disk, which names a file of the stage, by one that names the
+// path that was meant, and a next step. Other errors, and nil, stay as they are.
+func (f *Fetcher) cannotWrite(local string, err error) error {
+	switch cause, _ := errors.AsType[syscall.Errno](err); cause {
+	case syscall.ENOSPC, syscall.EDQUOT:
+		return fmt.Errorf("cannot write to %q: %w; free some space, or name only the paths that you need", local, ErrFull)
+	case syscall.EROFS, syscall.EACCES:
+		return fmt.Errorf("cannot write to %q: %v; to put the files elsewhere, use rc cp %s:PATH DIR", local, cause, f.id)
+	}
+	return err
 }
 
 // openDestination opens the directory of the submit, or else one with the name of the job or array.
@@ -193,7 +211,7 @@ func (f *Fetcher) meanings(typed string) (paths []string, err error) {
 
 // list sets the results and the report.
 func (t *transfer) list(ctx context.Context) error {
-	q := files.Query{Path: ".", Saved: t.Saved, Only: t.job.Results, Directories: true}
+	q := files.Query{Path: ".", Saved: t.Saved, Only: t.job.Results, Directories: true, AwaitsQueued: t.Repeats}
 	meanings := make([][]string, len(t.Paths))
 	for i, typed := range t.Paths {
 		var err error
@@ -208,7 +226,7 @@ func (t *transfer) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: t.id, Warnings: list.ShortWarnings(), none: list.Summary(), here: t.Here}
+	t.report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: t.id, Warnings: list.ShortWarnings(), none: list.Summary(), ended: t.ended, here: t.Here}
 	if len(list.Files) > 0 { // they may all be directories
 		t.report.none = t.id + " has written no files"
 	}

@@ -2,11 +2,13 @@ package fetch
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -199,5 +201,15 @@ func TestALargeSentFileIsComparedWithoutADownload(t *testing.T) {
 	p.want("changed.j-1.pt=job same.pt=job")
 	if p.fetched > 6 {
 		t.Errorf("rc has read %d objects, want only the list and the ends of the files", p.fetched)
+	}
+}
+
+func TestAnErrorOfTheDiskNamesTheDestinationAndNotTheStage(t *testing.T) {
+	f := &Fetcher{id: "j-1"}
+	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EROFS} {
+		err := f.cannotWrite("/project", &fs.PathError{Op: "write", Path: ".j-1.rc-part/lock", Err: cause})
+		if text := err.Error(); !strings.Contains(text, "/project") || strings.Contains(text, partSuffix) || errors.Is(err, ErrFull) != (cause == syscall.ENOSPC) {
+			t.Errorf("after %q, the error is %q", cause, err)
+		}
 	}
 }

@@ -26,6 +26,7 @@ type Report struct {
 	Warnings []string // about the list and the copy
 
 	none    string             // why there are no results
+	ended   bool               // the job or array will write no more
 	here    string             // Options.Here
 	refused map[string]refused // by the reason
 }
@@ -78,10 +79,13 @@ func (r *Report) Summary() string {
 	if describe.IsArrayID(r.ID) {
 		subject = "array " + r.ID
 	}
+	if !r.ended {
+		subject = "unfinished " + subject
+	}
 	switch {
 	case r.Empty():
 		return r.none
-	case len(r.Written) == 0 && r.Postponed+r.Missing+r.Refused == 0:
+	case len(r.Written) == 0 && r.Postponed+r.Missing == 0 && r.Unchanged > 0:
 		return fmt.Sprintf("the results of %s are already here (%s)", subject, textfmt.Count(r.Unchanged, "file"))
 	case len(r.Written) == 0:
 		return "fetched no files from " + subject

@@ -62,7 +62,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 			t.Note("waiting for another fetch of " + t.id)
 		})
 		if err != nil {
-			return err
+			return t.cannotWrite(t.to.root.Name(), err)
 		}
 		defer func() {
 			t.ledger.save() // before a fetch that waits reads it
@@ -146,7 +146,7 @@ func (t *transfer) pull(ctx context.Context, wanted []*result) {
 			return err
 		})
 	}
-	t.failed = copies.Wait()
+	t.failed = t.cannotWrite(t.to.root.Name(), copies.Wait())
 	t.report.Sent = t.progress.Sent
 }
 
@@ -185,7 +185,7 @@ func (t *transfer) place(r *result) {
 	local, err := t.to.place(r, staged)
 	if err != nil {
 		t.report.Missing++
-		t.failed = cmp.Or(t.failed, fmt.Errorf("write %s: %w", files.Quoted(r.name), err))
+		t.failed = cmp.Or(t.failed, t.cannotWrite(filepath.Join(t.to.root.Name(), r.name), fmt.Errorf("write %s: %w", files.Quoted(r.name), err)))
 		return
 	}
 	t.report.add(r, local, info)

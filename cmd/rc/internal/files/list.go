@@ -117,6 +117,8 @@ type Query struct {
 	Only        []string
 	Directories bool            // they are listed, too
 	Except      map[string]bool // the members of an array that are left out
+	// AwaitsQueued: members that have not started cause no warning until their array has ended.
+	AwaitsQueued bool
 }
 
 // Of lists the results of the job or the array that a user has named.
@@ -230,7 +232,11 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 		return nil, notStarted{failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id))}
 	}
 	l := &List{ID: id, path: q.Path}
-	if left := array.Array.Size - len(members); left > 0 {
+	left := array.Array.Size - len(members)
+	if q.AwaitsQueued && !array.Array.Ended() {
+		left = 0
+	}
+	if left > 0 {
 		text := fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id)
 		l.warn(text, sharedWarning{text: text})
 	}
