@@ -59,6 +59,11 @@ func (a retentionHost) Records() ([]model.JobRef, error) {
 
 func (a retentionHost) Dir(r model.JobRef) string { return a.dirOf(key{r.Job, r.Lease}) }
 
+func (a retentionHost) IsCopy(r model.JobRef) bool {
+	spec, err := shim.Load(a.Dir(r))
+	return err == nil && spec.Kind == model.KindCopy
+}
+
 func (a retentionHost) Remove(r model.JobRef) error {
 	a.at(atRemoving)
 	return shim.RemoveDir(a.Dir(r))

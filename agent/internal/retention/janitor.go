@@ -20,6 +20,9 @@ const (
 	// filesDelay is how long a sweep of the directories of jobs waits, so that one serves many jobs. It
 	// lists all of them.
 	filesDelay = 10 * time.Second
+	// keptCopies limits the records of copies, which a client only reads to their end. Otherwise a night of
+	// rc fetch --watch would displace the output of all jobs. It is three times the copies that can run at once.
+	keptCopies = 100
 )
 
 // AckedFile in a record means that the leader has the outcome. Its mtime is the time of the ack.
@@ -31,6 +34,8 @@ type Host interface {
 	Records() ([]model.JobRef, error)
 	// Dir returns the path of a record.
 	Dir(model.JobRef) string
+	// IsCopy reports whether a record is that of a copy of files.
+	IsCopy(model.JobRef) bool
 	// Remove deletes a record.
 	Remove(model.JobRef) error
 	// Limits returns how many acked records may stay, and their total size. It must take no lock: it
@@ -56,6 +61,7 @@ type Janitor struct {
 	acked  map[model.JobRef]kept
 	order  []kept              // the values of acked, sorted by compare
 	bytes  int64               // their sum
+	copies []kept              // those of them that are copies, sorted in the same way
 	leases map[uint64][]uint64 // by job, sorted: those that may have a record, at least all acked ones
 	held   map[model.JobRef]int
 }
@@ -63,8 +69,9 @@ type Janitor struct {
 // kept describes the record of an acked job.
 type kept struct {
 	model.JobRef
-	at    time.Time
-	bytes int64
+	at     time.Time
+	bytes  int64
+	isCopy bool
 }
 
 func (r kept) compare(other kept) int {
@@ -129,12 +136,16 @@ func (g *Janitor) Add(k model.JobRef) {
 		return
 	}
 	g.host.MarkFiles(k.Job, info.ModTime())
-	r := kept{JobRef: k, at: info.ModTime(), bytes: state.Size(dir)}
+	r := kept{JobRef: k, at: info.ModTime(), bytes: state.Size(dir), isCopy: g.host.IsCopy(k)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.uncount(k)
 	i, _ := slices.BinarySearchFunc(g.order, r, kept.compare)
 	g.acked[k], g.order, g.bytes = r, slices.Insert(g.order, i, r), g.bytes+r.bytes
+	if r.isCopy {
+		i, _ := slices.BinarySearchFunc(g.copies, r, kept.compare)
+		g.copies = slices.Insert(g.copies, i, r)
+	}
 }
 
 // uncount exempts a record from the limits. The caller holds mu.
@@ -147,6 +158,9 @@ func (g *Janitor) uncount(k model.JobRef) {
 	copy(g.order[1:], g.order[:i]) // it is one of the oldest, so few are moved
 	g.order, g.bytes = g.order[1:], g.bytes-r.bytes
 	delete(g.acked, k)
+	if r.isCopy {
+		g.copies = slices.DeleteFunc(g.copies, func(c kept) bool { return c.JobRef == k })
+	}
 }
 
 // forget unregisters a record that does not exist.
@@ -225,7 +239,12 @@ func (g *Janitor) registered() map[model.JobRef]bool {
 
 // trim deletes the records that exceed the limits.
 func (g *Janitor) trim(ctx context.Context) {
-	for _, k := range g.excess() {
+	g.removeAll(ctx, g.excessCopies())
+	g.removeAll(ctx, g.excess())
+}
+
+func (g *Janitor) removeAll(ctx context.Context, keys []model.JobRef) {
+	for _, k := range keys {
 		if ctx.Err() != nil {
 			return
 		}
@@ -233,6 +252,18 @@ func (g *Janitor) trim(ctx context.Context) {
 			g.log.Warn("failed to remove the record of a job", "job", k.Job, "err", err)
 		}
 	}
+}
+
+// excessCopies returns the records of all but the newest copies.
+func (g *Janitor) excessCopies() (out []model.JobRef) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, r := range g.copies[:max(len(g.copies)-keptCopies, 0)] {
+		if g.held[r.JobRef] == 0 {
+			out = append(out, r.JobRef)
+		}
+	}
+	return out
 }
 
 // excess returns the records to delete, oldest first.

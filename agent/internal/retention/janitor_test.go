@@ -19,6 +19,7 @@ type fakeHost struct {
 	root    string
 	records int
 	bytes   int64
+	copies  map[model.JobRef]bool
 
 	marked map[uint64]time.Time
 	wakes  atomic.Int64
@@ -44,6 +45,7 @@ func (h *fakeHost) Dir(k model.JobRef) string {
 	return filepath.Join(h.root, fmt.Sprintf("%d-%d", k.Job, k.Lease))
 }
 
+func (h *fakeHost) IsCopy(k model.JobRef) bool          { return h.copies[k] }
 func (h *fakeHost) Remove(k model.JobRef) error         { return os.RemoveAll(h.Dir(k)) }
 func (h *fakeHost) Limits() (int, int64)                { return h.records, h.bytes }
 func (h *fakeHost) MarkFiles(job uint64, end time.Time) { h.marked[job] = end }
@@ -98,6 +100,23 @@ func TestTheOldestAcksAreRemovedUntilBothLimitsHold(t *testing.T) {
 	if all := g.registered(); len(all) != 2 {
 		t.Errorf("still in memory: %v", all)
 	}
+}
+
+func TestCopiesDoNotDisplaceTheRecordsOfJobs(t *testing.T) {
+	g, h := newJanitor(t, keptCopies+1, 1<<30)
+	h.copies = map[model.JobRef]bool{}
+	const first, last = 100, 100 + keptCopies + 5 // the job, and the newest copy
+	for n := uint64(first); n <= last; n++ {
+		h.copies[ref(n, n)] = n != first
+		keepRecord(t, h, ref(n, n), int64(n), 0)
+		g.Add(ref(n, n))
+		g.trim(t.Context())
+	}
+	want := []model.JobRef{ref(first, first)}
+	for n := uint64(last - keptCopies + 1); n <= last; n++ {
+		want = append(want, ref(n, n))
+	}
+	h.wantRecords(t, want...)
 }
 
 func TestTheJanitorFollowsRecordsThatAnOperatorHasChanged(t *testing.T) {
