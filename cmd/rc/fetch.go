@@ -55,7 +55,7 @@ func (v *fetchCmd) Run(a *app) error {
 	}
 	defer f.Close()
 	if v.Watch {
-		return v.failed(a, f.ID(), v.watch(a, c, f))
+		return v.failed(a, f.ID(), v.watch(a, c, f, show))
 	}
 	report, err := f.Run(a.ctx)
 	if a.reportFetch(report); report != nil && (err == nil || len(report.Written) > 0) {
@@ -97,7 +97,7 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 }
 
 // watch fetches until the job or array has ended, and then once more. It prints each message once.
-func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher) error {
+func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher, show *meter) error {
 	begun, said := time.Now(), map[string]bool{}
 	isRepeated := func(line string) bool {
 		defer func() { said[line] = true }()
@@ -105,6 +105,7 @@ func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher) error {
 	}
 	for round, pause := 0, time.Second/2; ; round++ {
 		ended := awaitEnd(a.ctx, c, f.ID(), pause)
+		show.nextCopy()
 		report, err := f.Run(a.ctx)
 		if report != nil {
 			a.warnOfFetch(slices.DeleteFunc(report.Warnings, isRepeated), slices.DeleteFunc(report.Notes(), isRepeated))
@@ -127,6 +128,14 @@ func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher) error {
 		}
 		pause = min(max(time.Since(begun)/10, minWatchPause), maxWatchPause)
 	}
+}
+
+// nextCopy begins the times of a meter anew, because a pause is no part of a copy.
+func (m *meter) nextCopy() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.clear()
+	m.last, m.begun = time.Now(), time.Now()
 }
 
 // isPassing reports whether the cause of a list that has failed with an exit code can end while the job

@@ -235,8 +235,8 @@ func TestCodingAgentFetchesResultsAndKeepsItsEdits(t *testing.T) {
 	a.must("kept your notes", "fetch", `{"job":%q}`, job)
 	has("1\n", project, "score")
 	has("edited\n", project, "notes")
-	if r, err := a.call(t.Context(), "fetch", `{"job":%q,"paths":"absent"}`, job); err == nil {
-		t.Errorf("a path without results: %+v", r)
+	if r, err := a.call(t.Context(), "fetch", `{"job":%q,"paths":["absent"]}`, job); err == nil || !strings.Contains(err.Error(), "no files at these paths") {
+		t.Errorf("a path without results: %+v, %v", r, err)
 	}
 
 	// The tools that submit fetch after any end, also by the file of the project.

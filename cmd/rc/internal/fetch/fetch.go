@@ -227,7 +227,9 @@ func (t *transfer) list(ctx context.Context) error {
 		return err
 	}
 	t.report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: t.id, Warnings: list.ShortWarnings(), none: list.Summary(), ended: t.ended, here: t.Here}
-	if len(list.Files) > 0 { // they may all be directories
+	if len(t.Paths) > 0 {
+		t.report.none = t.id + " has written no files at these paths"
+	} else if len(list.Files) > 0 { // they may all be directories
 		t.report.none = t.id + " has written no files"
 	}
 	t.incomplete = list.Incomplete
