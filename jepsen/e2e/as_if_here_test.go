@@ -138,10 +138,16 @@ sys.exit(3)`,
 
 	t.Run("without --fetch, one line names the files", func(t *testing.T) {
 		for script, want := range map[string]bool{"echo 1 > a; echo 2 > b": true, "true": false} {
-			cmd, _, _ := c.RC(t.Context(), "run", "--sync", t.TempDir(), "--", "sh", "-c", script)
-			shown, _ := onScreen(t, cmd)
+			var shown string
 			// A busy machine can need more than the time for which rc waits for the figures.
-			if !strings.Contains(shown, "may have written files") && strings.Contains(shown, "wrote 2 files (4 B)\r\n    Fetch: rc fetch j-") != want {
+			c.Eventually("a run whose figures arrive in time", func() error {
+				cmd, _, _ := c.RC(t.Context(), "run", "--sync", t.TempDir(), "--", "sh", "-c", script)
+				if shown, _ = onScreen(t, cmd); strings.Contains(shown, "may have written files") {
+					return fmt.Errorf("the terminal shows %q", shown)
+				}
+				return nil
+			})
+			if strings.Contains(shown, "wrote 2 files (4 B)\r\n    Fetch: rc fetch j-") != want {
 				t.Errorf("after %q, the terminal shows:\n%s", script, shown)
 			}
 		}
