@@ -153,13 +153,13 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	memory, cpus := query.int("memory_bytes", 0, math.MaxInt64, 0), query.int("cpus", 0, wire.MaxAmount, 0)
 	priority := query.int("priority", model.MinPriority, model.MaxPriority, 0)
 	preemptible, advice := query.bool("preemptible", false), adviceOf(query)
-	secrets := query.bool("secrets", false)
+	secrets, setup := query.bool("secrets", false), query.bool("setup", false)
 	if query.err != nil {
 		return nil, query.err
 	}
 	if id != "" {
-		if slices.ContainsFunc([]string{"max_runtime_seconds", "count", "hosts", "memory_bytes", "cpus", "preemptible", "secrets"}, query.Has) {
-			return nil, badRequest("max_runtime_seconds, count, hosts, memory_bytes, cpus, preemptible and secrets are not possible with job; omit them, or use selector")
+		if slices.ContainsFunc([]string{"max_runtime_seconds", "count", "hosts", "memory_bytes", "cpus", "preemptible", "secrets", "setup"}, query.Has) {
+			return nil, badRequest("max_runtime_seconds, count, hosts, memory_bytes, cpus, preemptible, secrets and setup are not possible with job; omit them, or use selector")
 		}
 		return v.explainJob(id, advice)
 	}
@@ -178,6 +178,9 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	}
 	if secrets {
 		spec.Secrets = []string{"any"} // the name does not affect where it runs
+	}
+	if setup {
+		spec.Setup = "any" // nor does the text
 	}
 	if err := v.resolveModels(&spec); err != nil {
 		return nil, err

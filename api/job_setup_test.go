@@ -65,3 +65,14 @@ func TestAServiceHasASetupButCannotRebuild(t *testing.T) {
 		wantSame(t, c.job(1).Setup, s.Setup)
 	})
 }
+
+func TestExplainKnowsThatASetupNeedsAnUpgradedHost(t *testing.T) {
+	withSetups(t, func(t *testing.T, c *cluster, n *node) {
+		c.protocol = model.ProtocolSetup - 1
+		c.register()
+		for query, want := range map[string]bool{"": false, "&setup=true": true} {
+			raw := n.wants(200, "GET", "/v1/explain?selector=rcd_protocol"+query, clientToken, "")
+			wantSame(t, strings.Contains(raw, "run a set-up"), want)
+		}
+	})
+}

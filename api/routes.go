@@ -265,6 +265,7 @@ func (s *server) fleetRoutes() []route {
 				{"after_any", "jobs and arrays that must end before it starts, separated by commas", ""},
 				{"preemptible", "it uses only idle devices", false},
 				{"secrets", "it has secrets, so it needs a host that masks them", false},
+				{"setup", "it has a set-up, so it needs a host that builds environments", false},
 				{"job", "ID of a queued job, instead of a selector", ""},
 			}, slices.Concat(adviceParams, staleParams)...),
 			response: wire.Explain{},

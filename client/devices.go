@@ -87,6 +87,7 @@ type ExplainOptions struct {
 	After, AfterAny string
 	Preemptible     bool
 	Secrets         bool // the job has some
+	Setup           bool // the job has one
 	// Advice requests wire.Explain.Advice. It has no time limit below MinRuntime, and with NeverPreemptible not
 	// that option.
 	Advice, NeverPreemptible bool
@@ -113,7 +114,7 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 	if o.Submitter != "" {
 		q.Set("submitter", o.Submitter)
 	}
-	for name, set := range map[string]bool{"no_gpu": o.NoGPU, "preemptible": o.Preemptible, "secrets": o.Secrets, "advice": o.Advice, "never_preemptible": o.NeverPreemptible} {
+	for name, set := range map[string]bool{"no_gpu": o.NoGPU, "preemptible": o.Preemptible, "secrets": o.Secrets, "setup": o.Setup, "advice": o.Advice, "never_preemptible": o.NeverPreemptible} {
 		if set {
 			q.Set(name, "true")
 		}
