@@ -26,6 +26,7 @@ type againCmd struct {
 	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, in place of the earlier files."`
 	Resume bool   `help:"Start with the results of the earlier job, such as its checkpoints."`
 	Saved  bool   `help:"With --resume: start with the version of its last rc save."`
+	setupFlags
 	resultsFlags
 
 	Device string `short:"d" placeholder:"DEV" help:"Use this device instead, or several separated by commas."`
@@ -131,7 +132,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 		Requeue: ifGiven(a, "requeue", v.Requeue), Preemptible: ifGiven(a, "preemptible", v.Preemptible), Keep: ifGiven(a, "keep", v.Keep),
 		MaxRuntime: ifGiven(a, "max-runtime", v.MaxRuntime), IdleTimeout: ifGiven(a, "idle-timeout", v.IdleTimeout),
 		Image: ifGiven(a, "image", v.Image), Mounts: ifGiven(a, "mount", slices.DeleteFunc(v.Mount, func(dir string) bool { return dir == "" })),
-		Entrypoint: v.Entrypoint, Pull: ifGiven(a, "pull", v.Pull),
+		Entrypoint: v.Entrypoint, Pull: ifGiven(a, "pull", v.Pull), Setup: ifGiven(a, "setup", v.Setup), Rebuild: v.Rebuild,
 		DeviceID: v.Device, Selector: v.Select, GPUs: ifGiven(a, "gpus", v.GPUs), Count: int(v.Count), Hosts: int(v.Hosts),
 		MemoryBytes: ifGiven(a, "mem", memory), CPUs: ifGiven(a, "cpus", v.CPUs),
 		NoWait: v.NoWait && v.In == "", RequestID: v.RequestID,

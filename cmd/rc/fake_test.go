@@ -280,6 +280,9 @@ func (j *fakeJob) finish() {
 	case code != nil && code[0] != "0":
 		n := number(code[0])
 		j.State, j.ExitCode, j.Message = "failed", &n, "failed with exit code "+code[0]
+		if j.SetupFailed = step(j.steps, "setup") != nil; j.SetupFailed {
+			j.Code, j.Message = "exited", "set-up "+j.Message
+		}
 	default:
 		zero := 0
 		j.State, j.ExitCode = "succeeded", &zero

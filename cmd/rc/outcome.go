@@ -134,7 +134,7 @@ var exitNames = map[int]string{
 func describeIn(f *failure.Result, job *wire.Job) {
 	f.JobID, f.State, f.ExitCode, f.Signal, f.Origin = job.ID, job.State, job.ExitCode, job.Signal, job.Origin
 	f.EarlierAttempts, f.Work = job.EarlierAttempts, job.Work
-	f.CutShort = job.CutShort
+	f.CutShort, f.SetupFailed = job.CutShort, job.SetupFailed
 	if !client.Terminal(job) {
 		return
 	}

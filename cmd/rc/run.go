@@ -55,6 +55,7 @@ type runCmd struct {
 	In      string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
 	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
 	Stale   bool   `help:"With --explain: use the last known state and print its age, also without a leader."`
+	setupFlags
 	projectFlags
 	jobFlags
 	resultsFlags
@@ -218,6 +219,9 @@ func (v *runCmd) Run(a *app) error {
 	if err := v.readEach(a, env); err != nil {
 		return err
 	}
+	if err := v.checkSetup(); err != nil {
+		return err
+	}
 	v.warnOfSbatch(a)
 	v.warnOfSelector(a)
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
@@ -260,7 +264,7 @@ func (v *runCmd) Run(a *app) error {
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
-		Results: v.Results, NoResults: v.NoResults, From: v.From,
+		Results: v.Results, NoResults: v.NoResults, From: v.From, Setup: v.Setup, Rebuild: v.Rebuild,
 		Merge: wantsOnePipe(v.Merge, !v.Detach && v.each == nil),
 	})
 	if !v.Detach && r.Session == 0 {
@@ -388,7 +392,7 @@ func (r *runner) exit() error {
 	if text := r.Disturbance(); text != "" {
 		r.app.logf("%s; see: rc describe %s", human.Clean(text), job.ID)
 	}
-	exited := job.Code == "" || job.Code == model.EndExited.String()
+	exited := (job.Code == "" || job.Code == model.EndExited.String()) && !job.SetupFailed
 	if !exited || job.ExitCode == nil || job.KillReason != "" || job.CutShort { // otherwise the exit code is enough
 		r.app.logf("job %s: %s", job.ID, describe.EndText(job))
 	}

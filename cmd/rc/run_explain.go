@@ -48,7 +48,7 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 		}
 		if all.Explain, err = r.Explain(client.ExplainOptions{
 			Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority),
-			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs), Preemptible: v.Preemptible, Secrets: len(v.Secret) > 0,
+			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs), Preemptible: v.Preemptible, Secrets: len(v.Secret) > 0, Setup: v.Setup != "",
 			Advice: v.each == nil, MinRuntime: job.MinRuntime(env), NeverPreemptible: v.Keep != 0 || v.TTY || !v.NoStdin && !v.Detach && term.StdinIsData(),
 		}); err != nil {
 			return err

@@ -68,7 +68,7 @@ func (a *app) projectSecretFile(name string) string {
 // options returns the flags that are keys of the file.
 func (v *runCmd) options() project.Options {
 	return project.Options{
-		Sync: v.Sync, Results: v.Results, Fetch: v.Fetch, EnvFiles: v.EnvFile,
+		Sync: v.Sync, Setup: v.Setup, Results: v.Results, Fetch: v.Fetch, EnvFiles: v.EnvFile,
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
@@ -85,7 +85,7 @@ func (v *runCmd) setOptions(o project.Options) {
 	v.MaxRuntime, v.GraceSignal = o.MaxRuntime, graceSignal(o.GraceSignal)
 	v.endFlags = endFlags{Requeue: o.Requeue, Preemptible: o.Preemptible, Keep: o.Keep}
 	v.Priority, v.Notify = priority(o.Priority), recipients(o.Notify)
-	v.Merge = o.Merge
+	v.Merge, v.Setup = o.Merge, o.Setup
 }
 
 // explainsNothing reports whether --explain has only devices to show, which --in and --device name already.

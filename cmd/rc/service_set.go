@@ -19,7 +19,8 @@ type serviceSetCmd struct {
 
 	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
-	Sync string `placeholder:"DIR" help:"Send a local directory as it is now, and start each job in a fresh copy of it."`
+	Sync  string `placeholder:"DIR" help:"Send a local directory as it is now, and start each job in a fresh copy of it."`
+	Setup string `placeholder:"COMMANDS" help:"Build an environment with these commands, once on each host, and run each job in it."`
 	projectFlags
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
 	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
@@ -46,9 +47,9 @@ type runOnlyFlags struct {
 	NoResults bool `hidden:""`
 	NoStdin   bool `hidden:"" short:"n"`
 
-	TTY, Session, Requeue, NoWait, Explain  bool     `hidden:""`
-	Hosts, In, Keep, Retries, Timeout, Name string   `hidden:""`
-	Each, After, AfterAny, Results          []string `hidden:"" sep:"none"`
+	TTY, Session, Requeue, NoWait, Explain, Rebuild bool     `hidden:""`
+	Hosts, In, Keep, Retries, Timeout, Name         string   `hidden:""`
+	Each, After, AfterAny, Results                  []string `hidden:"" sep:"none"`
 }
 
 // notForServices are the reasons why a service cannot have a flag of rc run.
@@ -67,6 +68,7 @@ var notForServices = []struct{ flag, reason string }{
 	{"no-wait", "a service stays in the queue until it has its devices; use --detach to return at once"},
 	{"results", "each start of a service has a fresh copy and stores nothing; write to a directory of the host"},
 	{"name", "the jobs of a service have its name; remove the flag"},
+	{"rebuild", "each start of a service would build again; first use rc run --rebuild with the same set-up and device, or change the set-up"},
 	{"explain", "only rc run explains where a job could start; use rc run --explain with the same flags"},
 }
 
@@ -94,7 +96,7 @@ func (v *serviceSetCmd) Run(a *app) error {
 		return err
 	}
 	run := &runCmd{
-		Device: v.Device, placementFlags: v.placementFlags, Sync: v.Sync, projectFlags: v.projectFlags,
+		Device: v.Device, placementFlags: v.placementFlags, Sync: v.Sync, setupFlags: setupFlags{Setup: v.Setup}, projectFlags: v.projectFlags,
 		jobFlags: jobFlags{
 			NoStdin: true, Cwd: v.Cwd, Env: v.Env, EnvFile: v.EnvFile, Secret: v.Secret, As: v.As,
 			MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, containerFlags: v.containerFlags, Command: v.Command,

@@ -55,6 +55,7 @@ type node struct {
 	items []*node // of a list, or the values of the keys
 	size  int     // number of nodes within it
 	quote rune    // that encloses a scalar, or 0
+	block bool    // the scalar follows | or >
 }
 
 // Document is a parsed file.
@@ -239,6 +240,7 @@ func (d *Document) convert(from ast.Node) (*node, error) {
 		return d.convert(from.Value)
 	case *ast.LiteralNode:
 		n.kind, n.text, n.value = text, from.Value.Value, from.Value.Value
+		n.block = true
 	case *ast.StringNode:
 		n.kind, n.text = text, from.Value
 		switch from.Token.Type {

@@ -101,3 +101,9 @@ func (d *Document) FollowsComma(key Value) bool {
 	}
 	return false
 }
+
+// IsFolded reports whether a text without quotes, | or > has several lines, which the parser has joined
+// with spaces.
+func (d *Document) IsFolded(v Value) bool {
+	return v.n.kind == text && v.n.quote == 0 && !v.n.block && !strings.Contains(d.text, v.n.text)
+}

@@ -70,6 +70,8 @@ func resultText(m member) string {
 	switch {
 	case m.Result != wire.ArrayFailed:
 		return string(m.Result)
+	case m.SetupFailed:
+		return "set-up failed"
 	case m.Code == model.EndExited.String() && m.ExitCode != nil:
 		return fmt.Sprintf("failed (%d)", *m.ExitCode)
 	}

@@ -93,3 +93,13 @@ func TestTheBarNeverWraps(t *testing.T) {
 		t.Errorf("half of the array: %q", line)
 	}
 }
+
+func TestTheTableNamesAFailedSetup(t *testing.T) {
+	list := failedMembers([]string{"seed"}, "no such package", []string{"A"}, []string{"B"})
+	list.Members[0].SetupFailed = true
+	for format, want := range map[string]string{table.FormatTable: "set-up failed", table.FormatJSON: "setup_failed"} {
+		if got := printed(t, format, list); strings.Count(got, want) != 1 {
+			t.Errorf("want %q once in:\n%s", want, got)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 				return cells, joinNotes(endBelow(&j), text)
 			case utf8.RuneCountInString(text) <= maxState:
 				return cells, holdBelow(&j, "")
-			case j.Code == model.EndExited.String() && j.KillReason == "" && !j.CutShort:
+			case j.Code == model.EndExited.String() && j.KillReason == "" && !j.CutShort && !j.SetupFailed:
 				text = "" // rc describe shows the exit code
 			case !client.Terminal(&j):
 				text = j.Reason

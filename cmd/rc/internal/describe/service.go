@@ -3,6 +3,7 @@ package describe
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -130,11 +131,12 @@ func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 		waiting = waitsFor(&JobDescription{JobView: wire.JobView{Waiting: d.Waiting}})
 	}
 	table.PrintWrapped(w, "", human.Clean(ServiceSentence(s, now)))
-	if err := table.PrintDetails(w, [][2]string{
+	if err := table.PrintDetails(w, slices.Concat([][2]string{
 		{"url", human.FirstOf(d.URL, s.Path)},
 		{"owner", s.Owner},
 		{"shared with", human.FirstOf(strings.Join(s.Share, ", "), "no other user")},
 		{"command", human.WholeCommand(s.Command)},
+	}, setupRows(s.Setup, false), [][2]string{
 		{"image", s.Image},
 		{"ready when", ready},
 		{"yields", yields},
@@ -147,7 +149,7 @@ func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 		{"device", Ranges(strings.Join(s.Devices, ","))},
 		{"listens on", s.Listener},
 		{"failed starts", failed},
-	}); err != nil {
+	})); err != nil {
 		return err
 	}
 	for _, warning := range s.Warnings {

@@ -82,6 +82,8 @@ type Result struct {
 	Signal   string `json:"signal,omitempty"`
 	Origin   string `json:"origin,omitempty"`
 	CutShort bool   `json:"cut_short,omitempty"`
+	// SetupFailed: ExitCode is that of the set-up, and the program has never started.
+	SetupFailed bool `json:"setup_failed,omitempty"`
 	// EarlierAttempts are those of a job that was retried.
 	EarlierAttempts []wire.Attempt `json:"earlier_attempts,omitempty"`
 	// Work has the state of the results of a job with a directory, and its notes.

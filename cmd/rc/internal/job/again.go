@@ -83,6 +83,9 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	}
 	o.Command, o.NoWait, o.RequestID = earlier.Command, a.Changes.NoWait, a.Changes.RequestID
 	o.Image, o.Entrypoint = earlier.Image, earlier.Entrypoint // they may stand for the command
+	if o.Setup = earlier.Setup; a.Changes.Setup != nil {
+		o.Setup = *a.Changes.Setup
+	}
 	if len(o.From) > 0 && a.Changes.From == nil && a.Changes.NoWait {
 		return nil, o, &failure.Usage{Text: fmt.Sprintf("%s starts with the results of %s, and must be able to wait for them; replace --no-wait by --timeout, or add --from ''", a.ID, o.From[0])}
 	}

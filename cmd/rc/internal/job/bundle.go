@@ -285,6 +285,8 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "of an array"
 	case r.Service != nil:
 		needs = "of a service"
+	case o.Setup != "":
+		needs = "with a set-up"
 	case hasSources(o):
 		needs = "that starts with the results of another"
 	case len(o.Results) > 0 && errors.Is(reason, client.ErrBundleUnsupported):

@@ -33,13 +33,19 @@ func (r *Tracker) warnOfScripts(o client.SubmitOptions) {
 		stdin = os.Stdin
 	}
 	var reported []string
-	for _, call := range script.Calls(command) {
-		for _, call.File = range r.withValues(call.File) {
-			if text := scriptWarning(call, dir, stdin); text != "" && !slices.Contains(reported, text) {
-				reported = append(reported, text)
-				r.emit(Warning{Text: text})
+	check := func(command []string, dir string, stdin *os.File) {
+		for _, call := range script.Calls(command) {
+			for _, call.File = range r.withValues(call.File) {
+				if text := scriptWarning(call, dir, stdin); text != "" && !slices.Contains(reported, text) {
+					reported = append(reported, text)
+					r.emit(Warning{Text: text})
+				}
 			}
 		}
+	}
+	check(command, dir, stdin)
+	if o.Setup != "" && r.Files != "" {
+		check([]string{"sh", "-c", o.Setup}, r.Files, nil)
 	}
 }
 

@@ -35,6 +35,7 @@ type AgainArgs struct {
 	MaxFails   *int              `json:"max_fails,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
 	After      []string          `json:"after,omitempty" jsonschema:"As in run. The earlier ones do not apply."`
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
+	SetupArgs
 	ContainerArgs
 	EndArgs
 	ResultOptions
@@ -55,6 +56,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		return nil, err
 	}
 	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs, Resume: in.Resume, ResumeSaved: in.Saved}
+	c.Setup, c.Rebuild = in.Setup, in.Rebuild
 	if strings.TrimSpace(in.Command) != "" {
 		c.Command = []string{"bash", "-c", in.Command}
 	}

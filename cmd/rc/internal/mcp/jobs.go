@@ -185,6 +185,7 @@ type RunArgs struct {
 	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in, unless .rc.yaml has it."`
+	SetupArgs
 	ProjectArgs
 	ContainerArgs
 	ArrayArgs
@@ -392,7 +393,7 @@ func timeArg(name, value string) (time.Duration, error) {
 
 // answerFor returns an answer with the state of a job.
 func answerFor(job *wire.Job) *Answer {
-	a := &Answer{Job: job.ID, State: job.State, Ended: client.Terminal(job), CutShort: job.CutShort}
+	a := &Answer{Job: job.ID, State: job.State, Ended: client.Terminal(job), CutShort: job.CutShort, SetupFailed: job.SetupFailed}
 	if job.Kind != describe.KindHold {
 		a.ExitCode, a.Origin = job.ExitCode, job.Origin
 	}

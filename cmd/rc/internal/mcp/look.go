@@ -278,7 +278,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		e, err := r.Explain(client.ExplainOptions{
 			Selector: place.Select, Count: place.Count, MaxRuntime: p.MaxRuntime, NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs, Advice: true,
 			Hosts: p.Hosts, Priority: p.Priority, Preemptible: p.Preemptible, NeverPreemptible: p.Keep != 0, MinRuntime: job.MinRuntime(p.env()),
-			Secrets: len(t.secrets.names) > 0,
+			Secrets: len(t.secrets.names) > 0, Setup: p.Setup != "",
 		})
 		if err != nil {
 			return nil, err

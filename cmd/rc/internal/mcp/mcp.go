@@ -52,15 +52,16 @@ func (t *Tools) Close() {
 // Answer is the result of a tool. Many clients show only these fields to the agent, and not the text
 // of the result, so they are complete.
 type Answer struct {
-	Message    string `json:"message" jsonschema:"what has happened, what is still running, and the next call"`
-	Output     string `json:"output,omitempty" jsonschema:"output of the job"`
-	Job        string `json:"job,omitempty" jsonschema:"ID of the job, hold or array"`
-	State      string `json:"state,omitempty" jsonschema:"queued, assigned, running, succeeded, failed, killed or lost; an array can be cancelled"`
-	Ended      bool   `json:"ended,omitempty" jsonschema:"whether the job has ended"`
-	ExitCode   *int   `json:"exit_code,omitempty"`
-	Origin     string `json:"origin,omitempty" jsonschema:"the side that ended a job that has not succeeded: job, user, device, host or agent"`
-	CutShort   bool   `json:"cut_short,omitempty" jsonschema:"it exited after the signal of its time limit, so its work may be incomplete"`
-	NextOffset int64  `json:"next_offset,omitempty" jsonschema:"offset of the output that follows"`
+	Message     string `json:"message" jsonschema:"what has happened, what is still running, and the next call"`
+	Output      string `json:"output,omitempty" jsonschema:"output of the job"`
+	Job         string `json:"job,omitempty" jsonschema:"ID of the job, hold or array"`
+	State       string `json:"state,omitempty" jsonschema:"queued, assigned, running, succeeded, failed, killed or lost; an array can be cancelled"`
+	Ended       bool   `json:"ended,omitempty" jsonschema:"whether the job has ended"`
+	ExitCode    *int   `json:"exit_code,omitempty"`
+	Origin      string `json:"origin,omitempty" jsonschema:"the side that ended a job that has not succeeded: job, user, device, host or agent"`
+	CutShort    bool   `json:"cut_short,omitempty" jsonschema:"it exited after the signal of its time limit, so its work may be incomplete"`
+	NextOffset  int64  `json:"next_offset,omitempty" jsonschema:"offset of the output that follows"`
+	SetupFailed bool   `json:"setup_failed,omitempty" jsonschema:"its setup has failed, so the command never started"`
 
 	lists   bool     // the message lists all jobs of the user
 	picture *picture // follows the text; or nil

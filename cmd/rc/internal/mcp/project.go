@@ -41,6 +41,9 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 			MaxRuntime: maxRuntime, Requeue: end.Requeue, Preemptible: end.Preemptible, Keep: end.Keep,
 		},
 	}}
+	if in.Setup != nil {
+		p.Setup, p.Zero = *in.Setup, append(p.Zero, "setup")
+	}
 	if in.NoGPU {
 		p.GPUs = job.NoGPUs
 	}
@@ -79,6 +82,7 @@ func (p *plan) submitOptions(in RunArgs, place job.Placement) (client.SubmitOpti
 		NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs,
 		MaxRuntime: p.MaxRuntime, Priority: p.Priority, After: in.After, AfterAny: in.AfterAny,
 		Retries: p.Retries, Requeue: p.Requeue, Preemptible: p.Preemptible, Keep: p.Keep, Merge: p.Merge,
+		Setup: p.Setup, Rebuild: in.Rebuild,
 	}))
 }
 

@@ -51,7 +51,7 @@ func (s *section) has(key string) bool {
 func parse(name string, data []byte) (*file, error) {
 	doc, err := yamlconf.Parse(name, bytes.TrimSuffix(data, []byte("\x1a"))) // copy of Windows appends it
 	if err != nil {
-		return nil, err
+		return nil, adviseBlock(err, data)
 	}
 	root, err := doc.Root()
 	if err != nil {
@@ -152,6 +152,11 @@ func isEmpty(v yamlconf.Value) bool {
 func (f *file) readItem(s *section, key string, item yamlconf.Value, inList bool) error {
 	if key == keyEnv && item.IsMapping() {
 		return f.eachPair(item, func(name, value yamlconf.Value) error { return f.readVariable(s, name, value) })
+	}
+	if key == keySetup {
+		if err := f.checkCommands(item); err != nil {
+			return err
+		}
 	}
 	text := strings.TrimFunc(item.Text(), textfile.Blank)
 	switch {

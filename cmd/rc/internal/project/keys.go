@@ -20,6 +20,7 @@ import (
 // Options are the values of the keys, except for the variables. A zero value means none.
 type Options struct {
 	Sync        string
+	Setup       string
 	Results     []string
 	Fetch       bool
 	EnvFiles    []string
@@ -44,6 +45,7 @@ type Options struct {
 // The keys that the code names. Each key has the name of its flag.
 const (
 	keySync    = "sync"
+	keySetup   = "setup"
 	keyResults = "results"
 	keyFetch   = "fetch"
 	keyEnv     = "env"
@@ -70,6 +72,7 @@ type option struct {
 
 var options = []option{
 	single(keySync, func(o *Options) *string { return &o.Sync }, parseLocalPath, asText),
+	lines(keySetup, func(o *Options) *string { return &o.Setup }, parseSetup),
 	several(keyResults, func(o *Options) *[]string { return &o.Results }, parseResult),
 	single(keyFetch, func(o *Options) *bool { return &o.Fetch }, typed.Bool, strconv.FormatBool),
 	several(keyEnvFile, func(o *Options) *[]string { return &o.EnvFiles }, parseLocalPath),
@@ -130,6 +133,13 @@ func joined(key string, field func(*Options) *string, parse func(string) (string
 		*field(o) = strings.Trim(*field(o)+","+value, ",")
 		return err
 	}
+	return result
+}
+
+// lines returns an option with one text, which the file can also have as a list of lines.
+func lines(key string, field func(*Options) *string, add func(o *Options, text string) error) option {
+	result := single(key, field, nil, asText)
+	result.list, result.parse = true, add
 	return result
 }
 

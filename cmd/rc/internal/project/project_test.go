@@ -59,6 +59,7 @@ func apply(t *testing.T, text string, r Request) (Request, *Report) {
 
 const everyKey = `defaults:
   sync: src
+  setup: pip install -e '.[train]'
   results: [out, ./logs/]
   fetch: True
   env: {A: no, B: 1.10, C: 007, D: "", E: größe}
@@ -82,7 +83,7 @@ profiles:
 `
 
 func TestEachEditorSavesTheSameOptions(t *testing.T) {
-	want := Options{Sync: "src", Fetch: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", Memory: 64 << 30, CPUs: 4,
+	want := Options{Sync: "src", Setup: "pip install -e '.[train]'", Fetch: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", Memory: 64 << 30, CPUs: 4,
 		Image: "pytorch/pytorch:2.10", Pull: "always", MaxRuntime: 90 * time.Minute, Retries: 10, Requeue: true, GraceSignal: "USR1@2m", Keep: 15 * time.Minute,
 		Priority: -3, Notify: "me,bob"}
 	wide := Options{Hosts: 2, Count: 2, Preemptible: true, GraceSignal: "TERM@30s", Notify: "me", Merge: true}

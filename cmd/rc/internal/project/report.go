@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -90,7 +91,7 @@ func (g *groups) format(layout string) (parts []string) {
 	return parts
 }
 
-// Line names the file, its image, each variable that it sends, and what is left out. It is never shortened.
+// Line names the file, its set-up, its image, each variable that it sends, and what is left out. It is never shortened.
 // The variables of the user's environment are last, so that many others cannot push them off the screen.
 func (r *Report) Line() string {
 	parts := []string{"using " + r.title()}
@@ -99,6 +100,8 @@ func (r *Report) Line() string {
 		switch {
 		case o.LeftOut != "":
 			left.add(o.LeftOut, o.Key)
+		case o.Key == keySetup && o.From != Flags && o.Value != "":
+			parts = append(parts, "set-up "+strconv.Quote(o.Value))
 		case o.Key == keyImage && o.From != Flags && o.Value != "":
 			parts = append(parts, "image "+o.Value)
 		}
@@ -139,7 +142,11 @@ func (r *Report) Print(w io.Writer) error {
 	}
 	_, _ = fmt.Fprintf(t, "project: %s\n", human.Clean(r.title()))
 	for _, o := range r.Options {
-		row(o.Key, o.Value, o.text(""))
+		lines := strings.Split(o.Value, "\n")
+		row(o.Key, lines[0], o.text(""))
+		for _, line := range slices.DeleteFunc(lines[1:], func(line string) bool { return line == "" }) {
+			row("", line, "")
+		}
 	}
 	if r.Cwd != "" {
 		row("cwd", r.Cwd, "current directory")

@@ -106,7 +106,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 	defer cancel()
 	e, err := cluster.Track(ctx, cluster.Config.Submitter).Explain(client.ExplainOptions{
 		Selector: o.Selector, Count: o.Count, Hosts: o.Hosts, NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, MaxRuntime: o.MaxRuntime,
-		Preemptible: o.Preemptible,
+		Preemptible: o.Preemptible, Setup: o.Setup != "",
 	})
 	if err != nil {
 		c.logf("could not check the request with the cluster: %s", failure.Text(err))
@@ -209,7 +209,7 @@ func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait b
 	case t.Array != nil && t.Array.CutShort > 0:
 		c.logf("%s", describe.ArrayText(t.Array))
 	case t.Array != nil:
-	case t.Job.CutShort, t.Job.Code != "" && t.Job.Code != model.EndExited.String():
+	case t.Job.CutShort, t.Job.SetupFailed, t.Job.Code != "" && t.Job.Code != model.EndExited.String():
 		c.logf("job %s: %s", number, describe.EndText(t.Job))
 	}
 	return failure.Exit(code)

@@ -29,6 +29,8 @@ func sbatchSubset() subset {
 	add(0, "open-mode", "MODE", "`append` to the output files, or `truncate` them")
 	add('D', "chdir", "DIR", "directory on the host; the default is your current one")
 	add(0, "sync", "DIR", "only in rc: send a directory, and start in a copy of it")
+	add(0, "setup", "COMMANDS", "only in rc: with `--sync`, build an environment with these commands, and run the script in it")
+	add(0, "rebuild", "", "only in rc: build that environment even if the host has one that fits")
 	add(0, "results", "PATH", "only in rc: store this path of the job's own directory at its end; can be repeated")
 	add(0, "no-results", "", "only in rc: never store the files that the job writes")
 	add(0, "from", "IDS", "only in rc: start after these jobs, with their results; can be repeated")

@@ -52,6 +52,8 @@ type submission struct {
 
 	retries    int
 	sync       string
+	setup      string
+	rebuild    bool
 	results    resultsRequest
 	image      string
 	mounts     []string
@@ -104,6 +106,7 @@ func (r *submission) translate(c *Call, s *sbatchSettings) error {
 	}
 	r.size = readSizeRequest(s)
 	r.results = readResultsRequest(s)
+	r.setSetup(s)
 	r.setNotify(s, c.getenv("RC_NOTIFY"))
 	r.setEnvironment(s, c.Environ)
 	if slices.Contains(s.ignored, "--overcommit") { // or srun would refuse more tasks than the job has CPUs
@@ -321,6 +324,7 @@ func (r *submission) submitOptions(userPath string) (client.SubmitOptions, error
 	if size := len(o.Env[runner.PayloadEnv]); size > maxPayloadBytes {
 		return o, r.tooLarge(size, "fit into a job")
 	}
+	r.addSetup(&o)
 	if r.shape.hosts > 1 {
 		o.Hosts = r.shape.hosts
 	}
@@ -428,6 +432,9 @@ func (r *submission) runLine() string {
 	}
 	if flag("--from", strings.Join(r.results.sources, ",")); r.results.none {
 		words = append(words, "--no-results")
+	}
+	if flag("--setup", r.setup); r.rebuild {
+		words = append(words, "--rebuild")
 	}
 	if flag("--sync", r.sync); r.Dir != "." {
 		flag("--cwd", r.Dir)

@@ -1,0 +1,49 @@
+package project
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+
+	"rcd/internal/textfile"
+	"rcd/internal/yamlconf"
+	"rcd/model"
+)
+
+// useBlock is the advice for commands in which YAML has found a syntax of its own.
+const useBlock = `write "setup: |", and the commands as they are on indented lines below it`
+
+// parseSetup adds a value of setup, or an item of its list, as further lines.
+func parseSetup(o *Options, text string) error {
+	if strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) && !strings.ContainsRune(" \t\n", r) }) {
+		return fmt.Errorf("%+.100q has a space that a shell does not know; type it again", text)
+	}
+	o.Setup = strings.TrimPrefix(o.Setup+"\n"+text, "\n")
+	return cmp.Or(refuseSwitch(text), model.CheckSetup(o.Setup))
+}
+
+// checkCommands refuses a value of setup that YAML has changed. It would join "pip install a" and
+// "pip install b" to a command that also installs the packages pip and install.
+func (f *file) checkCommands(item yamlconf.Value) error {
+	switch {
+	case item.IsMapping():
+		return errors.New("a colon makes this a mapping; " + useBlock)
+	case f.doc.IsFolded(item):
+		return errors.New("YAML joins these lines to one command; " + useBlock)
+	}
+	return nil
+}
+
+// adviseBlock completes a syntax error in the line of setup.
+func adviseBlock(err error, data []byte) error {
+	at, ok := errors.AsType[*yamlconf.Error](err)
+	text, _ := textfile.Decode(data) // without a text, there is no advice
+	lines := strings.Split(string(text), "\n")
+	if ok && at.Line > 0 && at.Line <= len(lines) && regexp.MustCompile(`^[^#]*\bsetup: `).MatchString(lines[at.Line-1]) {
+		at.What += "; for commands with quotes, colons or brackets, " + useBlock
+	}
+	return err
+}
