@@ -77,6 +77,7 @@ type cli struct {
 	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the certificate of the cluster, or its pin."`
 
 	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code."`
+	Init       initCmd       `cmd:"" group:"Set up" help:"Write the .rc.yaml of this project, with its set-up."`
 	Context    contextCmd    `cmd:"" group:"Set up" help:"List the configured clusters, and select one."`
 	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show the role of your token and your submitter name."`
 	Mcp        mcpCmd        `cmd:"" group:"Set up" help:"Give a coding agent tools to use the devices (MCP)."`

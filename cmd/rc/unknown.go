@@ -12,6 +12,9 @@ import (
 
 // parseError returns the message for a command line that the parser has rejected.
 func (a *app) parseError(err error) string {
+	if text := meansRcdInit(a.args); text != "" && a.verb == "init" {
+		return text
+	}
 	if rest := a.line.Path[len(a.line.Path)-1].Remainder(); len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
 		if text := a.otherCommand(rest); text != "" {
 			return text

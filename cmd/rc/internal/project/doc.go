@@ -7,4 +7,5 @@
 //
 // Start with Request.Apply in apply.go. find.go locates the file, file.go and keys.go parse it, fit.go has the
 // options that exclude each other, variables.go merges the variables, and report.go prints the result.
+// For rc init, create.go writes a file with the set-up from propose.go.
 package project

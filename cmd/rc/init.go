@@ -1,0 +1,73 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/project"
+)
+
+type initCmd struct {
+	resultFlag
+}
+
+// setsUpCluster is for those who mean the command of rcd with the same name.
+const setsUpCluster = "to create a cluster or to add this machine to one, use: sudo rcd init"
+
+// meansRcdInit returns the message for arguments of rc init that only rcd init has, or "". It does not
+// repeat them, because a join code is a secret.
+func meansRcdInit(args []string) string {
+	for _, arg := range args {
+		flag, _, _ := strings.Cut(arg, "=")
+		switch {
+		case strings.HasPrefix(arg, "rcj1_"):
+			return "rc init writes the " + project.FileName + " of a project, and takes no join code; for a machine, use sudo rcd init CODE, and for a person, rc login CODE"
+		case slices.Contains([]string{"--run-as", "--advertise", "--rack", "--dry-run"}, flag):
+			return "rc init writes the " + project.FileName + " of a project, and has no flag " + flag + "; " + setsUpCluster
+		}
+	}
+	return ""
+}
+
+func (v *initCmd) Run(a *app) error {
+	// In a shell of sudo, the variable names that shell.
+	if strings.Contains(a.env("SUDO_COMMAND")+" ", "rc init ") {
+		return &failure.Usage{Text: "rc init writes the " + project.FileName + " of a project, and needs no sudo; " + setsUpCluster}
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return fmt.Errorf("read the current directory: %w; change to your project", err)
+	}
+	place, err := project.FindPlace(dir)
+	if err != nil {
+		return err
+	}
+	if place.Home || !place.IsProject && a.conf.Err != nil {
+		return &failure.Usage{Text: "rc init writes the " + project.FileName + " of a project, and this directory is none; change to your project; " + setsUpCluster}
+	}
+	text, err := place.Propose(a.ctx)
+	if err != nil {
+		return err
+	}
+	if err = place.Create(text); err != nil && !errors.Is(err, project.ErrExists) {
+		return err
+	}
+	if a.outcome == nil {
+		if _, err := fmt.Fprint(a.stdout, text); err != nil {
+			return err
+		}
+	}
+	if err != nil {
+		return &failure.State{Exit: failure.ExitUsage, Code: "exists", Text: err.Error()}
+	}
+	if a.conf.Err != nil {
+		a.logf("wrote %s. You have no login yet; use rc login CODE; %s", place.Name(), setsUpCluster)
+	} else {
+		a.logf("wrote %s. Check what a job gets: rc run --explain", place.Name())
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/worktree"
+)
+
+// ErrExists means that the project already has a file, which was not changed.
+var ErrExists = errors.New("exists, and was not changed")
+
+// Place is the directory in which rc init creates the file.
+type Place struct {
+	// IsProject: it is in a repository, or has code or a list of packages.
+	IsProject bool
+	// Home: it is the home directory or the root of the file system, which no job should get as a whole.
+	Home bool
+
+	start, dir string // absolute, without links
+}
+
+// topFiles are the names that mark the top of a project, also inside a larger repository.
+var topFiles = slices.Concat([]string{FileName, pyprojectFile, setupFile, requirementsFile}, misnamed, condaFiles)
+
+// FindPlace returns the nearest top of a project from dir up to the root of its repository, or else that root.
+func FindPlace(dir string) (*Place, error) {
+	start, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return nil, err
+	}
+	p := &Place{start: start, dir: start}
+	for root := repositoryOf(start); p.dir != root && p.first(topFiles) == ""; {
+		p.dir = filepath.Dir(p.dir)
+	}
+	if isHome(p.dir) { // such as a repository of dotfiles
+		p.dir = start
+	}
+	p.Home = isHome(p.dir)
+	entries, _ := os.ReadDir(p.dir) // Propose reports the error
+	p.IsProject = p.first(topFiles) != "" || exists(filepath.Join(p.dir, ".git")) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return slices.Contains([]string{".py", ".ipynb", ".cu"}, filepath.Ext(e.Name())) || strings.HasPrefix(e.Name(), "requirements")
+	})
+	return p, nil
+}
+
+func isHome(dir string) bool {
+	home, _ := os.UserHomeDir() // without one, no directory equals it
+	if resolved, err := filepath.EvalSymlinks(home); err == nil && resolved == dir {
+		return true
+	}
+	return dir == filepath.Dir(dir)
+}
+
+// first returns the first of the names that the directory has, or "".
+func (p *Place) first(names []string) string {
+	for _, name := range names {
+		if exists(filepath.Join(p.dir, name)) {
+			return name
+		}
+	}
+	return ""
+}
+
+// Name returns the path of the file, relative to the directory in which the search has begun.
+func (p *Place) Name() string { return p.shown(FileName) }
+
+func (p *Place) shown(name string) string {
+	path, _ := below(p.start, filepath.Join(p.dir, name))
+	return path
+}
+
+// Propose returns the text of a file for the project. It considers only the files that a job would get.
+func (p *Place) Propose(ctx context.Context) (string, error) {
+	tree, err := worktree.List(ctx, p.dir)
+	if err != nil {
+		return "", err
+	}
+	files := sentFiles{dir: p.dir}
+	for _, e := range tree.Entries {
+		if !e.Mode.IsDir() {
+			files.names = append(files.names, e.Path)
+		}
+	}
+	setup, err := files.proposeSetup()
+	if err != nil {
+		return "", err
+	}
+	return `# The defaults of rc run in this project. See: rc help run
+defaults:
+  # Send this directory, without the files that git ignores.
+  sync: .
+  # Bring back the files that the job writes.
+  fetch: true
+  # Build an environment, once on each host, and again when its files change.
+` + setup.yaml(), nil
+}
+
+// Create writes the file. The error wraps ErrExists if there is one, also under one of the misnamed names.
+func (p *Place) Create(text string) error {
+	if name := p.first([]string{FileName}); name != "" {
+		return fmt.Errorf("%s %w; copy what you need from the proposal of rc init, or remove the file first", p.Name(), ErrExists)
+	}
+	if name := p.first(misnamed); name != "" {
+		return fmt.Errorf("%s %w; to use it, rename it to %s", p.shown(name), ErrExists, FileName)
+	}
+	path := filepath.Join(p.dir, FileName)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(text)
+	if err = errors.Join(err, file.Close()); err != nil {
+		_ = os.Remove(path) // half a file would stop the next rc init
+	}
+	return err
+}

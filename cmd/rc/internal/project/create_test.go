@@ -1,0 +1,119 @@
+package project
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"rcd/cmd/rc/internal/config"
+)
+
+func findPlace(t *testing.T, dir string) *Place {
+	t.Helper()
+	place, err := FindPlace(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return place
+}
+
+func TestTheProposedSetupFitsTheFiles(t *testing.T) {
+	const (
+		project = "[project]\nname = 'a'\ndependencies = ['torch']\n"
+		extras  = "[project.optional-dependencies]\ndev = []\ntrain = []\n\"a\\nsetup: b\" = []\n"
+		hatch   = "[build-system]\nbuild-backend = 'hatchling.build'\n"
+		poetry  = "[build-system]\nbuild-backend = 'poetry.core.masonry.api'\n[tool.poetry]\nname = 'a'\n"
+		script  = "from setuptools import setup\n"
+	)
+	for name, c := range map[string]struct {
+		names, pyproject, script string // the other files are empty
+		want                     string // the end of the set-up
+		note                     string
+	}{
+		"nothing":           {names: "train.py", note: "# setup: "},
+		"a list":            {names: "requirements.txt dev-requirements.txt", want: "pip install -r requirements.txt", note: "dev-requirements.txt"},
+		"a wanted list":     {names: "requirements.txt requirements_train.txt", want: "pip install -r requirements.txt -r requirements_train.txt"},
+		"a directory":       {names: "requirements/requirements.txt requirements/requirements-s3.txt", want: "pip install -r requirements/requirements.txt"},
+		"named lists":       {names: "requirements/docs.txt requirements/runtime.txt", want: "pip install -r requirements/runtime.txt"},
+		"the top is first":  {names: "requirements/requirements.txt requirements.txt", want: "pip install -r requirements.txt"},
+		"one for jobs":      {names: "requirements-cu12.txt requirements-dev.txt", want: "pip install -r requirements-cu12.txt"},
+		"no clear list":     {names: "requirements-cu11.txt requirements-cu12.txt docs/requirements.txt", note: "requirements-cu11.txt, requirements-cu12.txt\n"},
+		"extras":            {names: "a/b.py train.py tests/c.py", pyproject: project + extras, want: "pip install -e '.[train]'", note: ": dev\n"},
+		"from Windows":      {pyproject: "\ufeff" + strings.ReplaceAll(project+extras, "\n", "\r\n"), want: "pip install -e '.[train]'"},
+		"a back end":        {names: "a/b.py c/d.py", pyproject: hatch + project, want: "pip install -e ."},
+		"src":               {names: "configs/a.yaml src/a/b.py", pyproject: project, want: "pip install -e ."},
+		"listed packages":   {names: "a/b.py c/d.py", pyproject: project + "[tool.setuptools.packages.find]\ninclude = ['a']", want: "pip install -e ."},
+		"two directories":   {names: "a/b.py configs/c.yaml", pyproject: project + extras, want: "uv pip install -r pyproject.toml --extra train"},
+		"two modules":       {names: "model.py train.py", pyproject: project, want: "uv pip install -r pyproject.toml"},
+		"only tools":        {names: "requirements.txt", pyproject: "[tool.black]\nline-length = 100", want: "pip install -r requirements.txt"},
+		"both":              {names: "requirements.txt", script: script, want: "pip install -r requirements.txt\npip install -e ."},
+		"another setup.py":  {script: "import urllib.request"},
+		"extras of script":  {script: script + `setup(extras_require={"training": [], "gpu": []})`, want: "pip install -e '.[training,gpu]'"},
+		"an extension":      {script: script + "import torch\n", want: "pip install torch setuptools wheel\npip install --no-build-isolation -e ."},
+		"uv":                {names: "uv.lock requirements.txt", pyproject: project + extras, want: "pip install uv\nuv sync --frozen --inexact --extra train"},
+		"a lock is ignored": {names: "uv.lock .rcignore", pyproject: hatch + project, want: "pip install -e ."},
+		"Poetry":            {pyproject: poetry + "[tool.poetry.extras]\ntrain = []", want: "pip install -e '.[train]'"},
+		"Poetry's lock":     {names: "poetry.lock", pyproject: poetry, want: `poetry" install`},
+		"no package":        {pyproject: poetry + "package-mode = false", want: `poetry" install`},
+		"conda":             {names: "environment.yaml", script: script, want: `conda env create --prefix "$RC_ENV" --file environment.yaml`},
+		"conda or pip":      {names: "environment.yml requirements.txt", want: "pip install -r requirements.txt"},
+	} {
+		files := map[string]string{}
+		for file, content := range map[string]string{pyprojectFile: c.pyproject, setupFile: c.script} {
+			if content != "" {
+				files[file] = content
+			}
+		}
+		for file := range strings.FieldsSeq(c.names) {
+			files[file] = map[string]string{".rcignore": "uv.lock"}[file]
+		}
+		r := Request{Dir: tree(t, files)}
+		place := findPlace(t, r.Dir)
+		text, err := place.Propose(t.Context())
+		if err = errors.Join(err, place.Create(text)); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		_, warnings, err := r.Apply(config.Config{})
+		if err != nil || warnings != nil || r.Sync != r.Dir || !r.Fetch {
+			t.Fatalf("%s: %+v, %q, %v from:\n%s", name, r, warnings, err, text)
+		}
+		wholeCommand := r.Setup == c.want || !strings.HasPrefix(c.want, "pip") && c.want != ""
+		if !strings.HasSuffix(r.Setup, c.want) || !wholeCommand || !strings.Contains(text, c.note) {
+			t.Errorf("%s: want %q and the note %q in:\n%s", name, c.want, c.note, text)
+		}
+	}
+}
+
+func TestTheFileIsCreatedAtTheTopOfTheProject(t *testing.T) {
+	top := tree(t, map[string]string{
+		"repo/.git/": "", "repo/a/b/": "", "repo/own/pyproject.toml": "", "repo/own/c/": "", "plain/d/": "", "plain/train.py": "",
+		"home/.git/": "", "home/work/train.py": "",
+	})
+	for _, name := range []string{"HOME", "USERPROFILE"} {
+		t.Setenv(name, filepath.Join(top, "home"))
+	}
+	for dir, want := range map[string]Place{
+		"repo/a/b": {dir: "repo", IsProject: true}, "repo/own/c": {dir: "repo/own", IsProject: true},
+		"plain": {dir: "plain", IsProject: true}, "plain/d": {dir: "plain/d"},
+		"home": {dir: "home", IsProject: true, Home: true}, "home/work": {dir: "home/work", IsProject: true},
+	} {
+		want.start, want.dir = filepath.Join(top, dir), filepath.Join(top, want.dir)
+		if got := findPlace(t, want.start); *got != want {
+			t.Errorf("%s: got %+v, want %+v", dir, *got, want)
+		}
+	}
+}
+
+func TestNoFileIsOverwritten(t *testing.T) {
+	for name, content := range map[string]string{FileName: "own", ".rc.yml": "own", "link/" + FileName: "->../absent"} {
+		top := tree(t, map[string]string{name: content})
+		dir := filepath.Dir(filepath.Join(top, name))
+		err := findPlace(t, dir).Create("new")
+		written, _ := os.ReadFile(filepath.Join(dir, FileName)) // two cases have no such file
+		if !errors.Is(err, ErrExists) || string(written) == "new" {
+			t.Errorf("%s: %v, and the file has %q", name, err, written)
+		}
+	}
+}

@@ -1,0 +1,320 @@
+package project
+
+import (
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"rcd/internal/textfile"
+)
+
+// This file guesses the set-up of a project for rc init. No other part of rc knows a package manager.
+
+const (
+	pyprojectFile    = "pyproject.toml"
+	setupFile        = "setup.py"
+	requirementsFile = "requirements.txt"
+)
+
+var condaFiles = []string{"environment.yml", "environment.yaml"}
+
+// wantedParts are the extras and lists of requirements that a job on a GPU probably needs. Of each
+// group, the first one is used.
+var wantedParts = [][]string{{"train", "training"}, {"gpu", "cuda"}}
+
+// mainParts are the names of the list with the basic requirements; "" is requirements.txt.
+var mainParts = []string{"", "base", "main", "core", "common", "default", "runtime", "prod"}
+
+// developerParts are the names of lists that a job does not need.
+var developerParts = []string{"dev", "develop", "test", "tests", "doc", "docs", "lint", "ci"}
+
+var (
+	// plainName matches the names that need no quotes in a shell, and cannot end a comment.
+	plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\w[\w./-]*$`) })
+	// requirementsName matches a list of requirements. One of its groups is the name of the part.
+	requirementsName = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(?:requirements/)?(?:requirements[-_.]?([\w.-]*)|(\w[\w.-]*)[-_]requirements)\.txt$|^requirements/([\w.-]+)\.txt$`)
+	})
+	importsTorch = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^(import|from) torch\b`) })
+)
+
+// proposal is a set-up with the remarks for its reader.
+type proposal struct {
+	commands, notes []string
+}
+
+// maxNamed limits the names in a note, to keep the file short.
+const maxNamed = 6
+
+// noteOthers adds a note with the names that are not chosen.
+func (p *proposal) noteOthers(what string, all, chosen []string) {
+	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(chosen, name) })
+	if len(others) > maxNamed {
+		others = append(others[:maxNamed], "and more")
+	}
+	if len(others) > 0 {
+		p.notes = append(p.notes, what+" that are not installed: "+strings.Join(others, ", "))
+	}
+}
+
+// yaml returns the lines of the key setup.
+func (p *proposal) yaml() string {
+	var text strings.Builder
+	for _, note := range p.notes {
+		text.WriteString("  # " + note + "\n")
+	}
+	switch len(p.commands) {
+	case 0:
+		text.WriteString("  # Without it, the job uses the packages of its host. For example:\n  # setup: pip install torch\n")
+	case 1:
+		text.WriteString("  setup: " + p.commands[0] + "\n")
+	default:
+		text.WriteString("  setup: |\n    " + strings.Join(p.commands, "\n    ") + "\n")
+	}
+	return text.String()
+}
+
+// sentFiles are the files of a project that a job gets.
+type sentFiles struct {
+	dir   string
+	names []string // below dir, with slashes
+}
+
+func (f sentFiles) has(name string) bool { return slices.Contains(f.names, name) }
+
+// read returns the text of a file, or "" if the job does not get it.
+func (f sentFiles) read(name string) (string, error) {
+	if !f.has(name) {
+		return "", nil
+	}
+	path := filepath.Join(f.dir, name)
+	if err := checkRegular(path); err != nil {
+		return "", fmt.Errorf("%s %w", name, err)
+	}
+	data, err := textfile.Read(path)
+	return string(data), err
+}
+
+// pyproject is what matters of pyproject.toml. A nil pointer is a table that the file does not have.
+type pyproject struct {
+	Build *struct {
+		Backend  string   `toml:"build-backend"`
+		Requires []string `toml:"requires"`
+	} `toml:"build-system"`
+	Project *struct {
+		Dependencies []string            `toml:"dependencies"`
+		Extras       map[string][]string `toml:"optional-dependencies"`
+	} `toml:"project"`
+	Tool struct {
+		Setuptools *struct{} `toml:"setuptools"`
+		Flit       *struct{} `toml:"flit"`
+		UV         struct {
+			Package *bool `toml:"package"`
+		} `toml:"uv"`
+		Poetry *struct {
+			Package *bool               `toml:"package-mode"`
+			Extras  map[string][]string `toml:"extras"`
+		} `toml:"poetry"`
+	} `toml:"tool"`
+}
+
+// pythonProject is what the files at the top of a project declare.
+type pythonProject struct {
+	sentFiles
+	pyproject
+	script string // the text of setup.py
+}
+
+// proposeSetup returns the set-up for the files. A lock file comes first, because it has the exact versions.
+func (f sentFiles) proposeSetup() (*proposal, error) {
+	py, p := &pythonProject{sentFiles: f}, &proposal{}
+	text, err := f.read(pyprojectFile)
+	if err != nil {
+		return nil, err
+	}
+	if err := toml.Unmarshal([]byte(text), &py.pyproject); err != nil {
+		return nil, fmt.Errorf("read %s: %w; correct it, because pip cannot read it either", pyprojectFile, err)
+	}
+	if py.script, err = f.read(setupFile); err != nil {
+		return nil, err
+	}
+	lists := f.requirementLists()
+	conda := slices.IndexFunc(condaFiles, f.has)
+	declares := py.Project != nil && len(py.Project.Dependencies) > 0
+	switch {
+	case f.has("uv.lock") && py.Project != nil:
+		p.commands = []string{"pip install uv", "uv sync --frozen --inexact" + eachAfter(" --extra ", py.chooseExtras(p))}
+	case py.needsPoetry():
+		p.notes = append(p.notes, "Poetry gets an environment of its own, because it would replace its own packages.")
+		p.commands = []string{
+			`python -m venv "$RC_ENV/poetry"`, `"$RC_ENV/poetry/bin/pip" install poetry`,
+			`"$RC_ENV/poetry/bin/poetry" install` + eachAfter(" --extras ", py.chooseExtras(p)),
+		}
+	case conda >= 0 && len(lists) == 0 && !declares:
+		p.notes = append(p.notes, "The hosts, or the image, must have conda in their PATH.")
+		p.commands = []string{`rm -r "$RC_ENV"`, `conda env create --prefix "$RC_ENV" --file ` + condaFiles[conda]}
+	default:
+		p.installLists(lists)
+		if py.isInstallable() {
+			py.install(p)
+		} else if declares && len(p.commands) == 0 {
+			p.notes = append(p.notes, "pip cannot install this project, so uv installs only its dependencies.")
+			p.commands = []string{"pip install uv", "uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
+		}
+	}
+	return p, nil
+}
+
+func eachAfter(flag string, values []string) string {
+	return strings.Join(slices.Concat([]string{""}, values), flag)
+}
+
+// requirementList is a file for pip install -r.
+type requirementList struct {
+	file string
+	part string // such as dev for requirements-dev.txt
+}
+
+// requirementLists returns the lists at the top, and then those in requirements/.
+func (f sentFiles) requirementLists() (lists []requirementList) {
+	for _, name := range f.names {
+		if m := requirementsName().FindStringSubmatch(name); m != nil {
+			lists = append(lists, requirementList{name, strings.ToLower(m[1] + m[2] + m[3])})
+		}
+	}
+	slices.SortStableFunc(lists, func(a, b requirementList) int { return strings.Count(a.file, "/") - strings.Count(b.file, "/") })
+	return lists
+}
+
+// installLists adds the command for the basic list and the wanted ones, or for the only one that a job can need.
+func (p *proposal) installLists(lists []requirementList) {
+	var all, chosen, forJobs []string
+	for _, group := range slices.Concat([][]string{mainParts}, wantedParts) {
+		for _, part := range group {
+			if i := slices.IndexFunc(lists, func(l requirementList) bool { return l.part == part }); i >= 0 {
+				chosen = append(chosen, lists[i].file)
+				break
+			}
+		}
+	}
+	for _, l := range lists {
+		all = append(all, l.file)
+		if !slices.Contains(developerParts, l.part) {
+			forJobs = append(forJobs, l.file)
+		}
+	}
+	if chosen == nil && len(forJobs) == 1 {
+		chosen = forJobs
+	}
+	if chosen != nil {
+		p.commands = append(p.commands, "pip install"+eachAfter(" -r ", chosen))
+	}
+	p.noteOthers("Lists", all, chosen)
+}
+
+// needsPoetry reports whether pip would ignore the lock file of Poetry, or could not install the project.
+func (py *pythonProject) needsPoetry() bool {
+	poetry := py.Tool.Poetry
+	if py.has("poetry.lock") {
+		return poetry != nil || py.Project != nil
+	}
+	return poetry != nil && (isFalse(poetry.Package) || py.Build == nil && py.Project == nil)
+}
+
+func isFalse(value *bool) bool { return value != nil && !*value }
+
+// isInstallable reports whether pip install -e . can work. Many a pyproject.toml only configures tools.
+func (py *pythonProject) isInstallable() bool {
+	setuptools := py.Build == nil || py.Build.Backend == "" || strings.HasPrefix(py.Build.Backend, "setuptools")
+	switch {
+	case isFalse(py.Tool.UV.Package):
+		return false
+	case strings.Contains(py.script, "setuptools") || strings.Contains(py.script, "distutils") || strings.Contains(py.script, "skbuild"):
+		return true
+	case !setuptools:
+		return py.Project != nil || py.Tool.Poetry != nil || py.Tool.Flit != nil
+	case py.has("setup.cfg") && py.Build != nil:
+		return true
+	}
+	return py.Project != nil && (py.Tool.Setuptools != nil || py.hasOnePackage())
+}
+
+// Names that setuptools skips when it searches the top of a project for its code.
+var (
+	skippedDirectories = strings.Fields(`ci bin debian doc docs documentation manpages news newsfragments changelog test tests unit_test unit_tests
+		example examples scripts tools util utils python build dist venv env requirements tasks fabfile site_scons benchmark benchmarks exercise exercises htmlcov`)
+	skippedModules = strings.Fields(`setup conftest test tests example examples build toxfile noxfile pavement dodo tasks fabfile conanfile manage
+		benchmark benchmarks exercise exercises`)
+	identifier = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z]\w*$`) })
+)
+
+// hasOnePackage reports whether setuptools finds the code without a configuration. It refuses a project
+// with several directories at its top, or with none and several modules.
+func (py *pythonProject) hasOnePackage() bool {
+	packages, modules := map[string]bool{}, 0
+	for _, name := range py.names {
+		top, _, inDirectory := strings.Cut(name, "/")
+		module := strings.TrimSuffix(top, ".py")
+		switch {
+		case inDirectory && top == "src":
+			return true
+		case inDirectory && identifier().MatchString(top) && !slices.Contains(skippedDirectories, top):
+			packages[top] = true
+		case !inDirectory && path.Ext(top) == ".py" && identifier().MatchString(module) && !slices.Contains(skippedModules, module):
+			modules++
+		}
+	}
+	return len(packages) == 1 || len(packages) == 0 && modules <= 1
+}
+
+// install adds the commands that install the project itself. With -e, an edit of its code needs no build.
+func (py *pythonProject) install(p *proposal) {
+	target := "."
+	if extras := py.chooseExtras(p); extras != nil {
+		target = "'.[" + strings.Join(extras, ",") + "]'"
+	}
+	buildsWithTorch := py.Build != nil && slices.ContainsFunc(py.Build.Requires, func(name string) bool { return strings.HasPrefix(name, "torch") })
+	if importsTorch().MatchString(py.script) && !buildsWithTorch {
+		p.notes = append(p.notes, "setup.py imports torch, so the build must see the environment.")
+		p.commands = append(p.commands, "pip install torch setuptools wheel", "pip install --no-build-isolation -e "+target)
+		return
+	}
+	p.commands = append(p.commands, "pip install -e "+target)
+}
+
+// chooseExtras returns the wanted extras that the project has, and names the others in a note.
+func (py *pythonProject) chooseExtras(p *proposal) (chosen []string) {
+	var all []string
+	add := func(extras map[string][]string) {
+		for name := range extras {
+			if plainName().MatchString(name) {
+				all = append(all, name)
+			}
+		}
+	}
+	if py.Project != nil {
+		add(py.Project.Extras)
+	}
+	if py.Tool.Poetry != nil {
+		add(py.Tool.Poetry.Extras)
+	}
+	for _, group := range wantedParts {
+		if i := slices.IndexFunc(group, func(name string) bool { return slices.Contains(all, name) || py.scriptHasExtra(name) }); i >= 0 {
+			chosen = append(chosen, group[i])
+		}
+	}
+	slices.Sort(all)
+	p.noteOthers("Extras", slices.Compact(all), chosen)
+	return chosen
+}
+
+// scriptHasExtra reports whether setup.py seems to have an extra. pip only warns of one that does not exist.
+func (py *pythonProject) scriptHasExtra(name string) bool {
+	return strings.Contains(py.script, "extras_require") && regexp.MustCompile(`["']`+name+`["'](\s*:|\]\s*=)`).MatchString(py.script)
+}
