@@ -1,5 +1,3 @@
-// Package hostenv records which variables of a job are defaults of its host. Such a value, like the
-// name of a network interface, may be wrong on another host, so sbatch and srun do not pass it on.
 package hostenv
 
 import "net/url"

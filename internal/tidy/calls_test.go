@@ -38,7 +38,8 @@ func TestProgramsOfTestsCanBeRun(t *testing.T) {
 		if pkg != "os" || name != "WriteFile" {
 			return ""
 		}
-		if seen++; filepath.ToSlash(path) == "cmd/rc/internal/slurm/runner/private_linux.go" { // writes a script before its first fork
+		alone := []string{"cmd/rc/internal/slurm/runner/private_linux.go", "internal/setupenv/python.go"} // no goroutine forks while they write
+		if seen++; slices.Contains(alone, filepath.ToSlash(path)) {
 			return ""
 		}
 		if mode, ok := call.Args[2].(*ast.BasicLit); ok {

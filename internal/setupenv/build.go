@@ -1,0 +1,174 @@
+package setupenv
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/durable"
+)
+
+const (
+	// keptOutput is how much of the end of a failed build the other members of its array print.
+	keptOutput = 32 << 10
+	// backgroundWait is how long a build waits for a process that it has left running with its output.
+	backgroundWait = time.Second
+)
+
+// build builds an environment in a new directory, and removes that after a failure.
+func (j *job) build(dir string) (*built, error) {
+	reason, advice := j.why()
+	j.say("building the environment, because %s", reason)
+	for line := range strings.Lines(strings.TrimSpace(j.Text)) {
+		j.say("  %s", strings.TrimRight(line, "\n"))
+	}
+	begun := time.Now()
+	output := &tail{}
+	b, err := j.buildIn(dir, io.MultiWriter(j.stderr, output))
+	if err != nil {
+		_ = os.RemoveAll(dir) // first, because the disk may be full; the agent removes the rest
+		j.recordFailure(err, output.data)
+		return nil, err
+	}
+	j.say("built the environment in %v", time.Since(begun).Round(time.Second))
+	if advice != "" {
+		j.say("%s", advice)
+	}
+	return b, nil
+}
+
+func (j *job) buildIn(dir string, output io.Writer) (*built, error) {
+	p, err := copyProject(j.files, filepath.Join(dir, projectDir))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = p.root.Close() }()
+	b := &built{recipe: j.want, Submit: submitID(), name: filepath.Base(dir)}
+	env := filepath.Join(dir, envDir)
+	watcher := watch(p.root.Name(), p.dirs) // already now, because pyenv reads .python-version
+	if b.Virtual, err = makeEnvironment(env, p.root.Name(), j.Image != "", output); err == nil {
+		err = j.runText(env, p.root.Name(), output)
+	}
+	opened, unwatched := watcher.stop()
+	if err != nil {
+		return nil, err
+	}
+	if unwatched != nil {
+		j.say("cannot watch which files the set-up opens (%v), so a change in any of them causes a build", unwatched)
+	}
+	if err := p.finish(opened, b); err != nil {
+		return nil, err
+	}
+	if err := redirectEditables(env, p.root.Name()); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(makeReadOnly(env), makeReadOnly(p.root.Name()), syncDisk(dir)); err != nil {
+		return nil, err
+	}
+	b.At = time.Now()
+	if err := j.store.writeJSON(path.Join(b.name, builtFile), b); err != nil {
+		return nil, err
+	}
+	return b, durable.SyncDir(dir) // a record that a power cut has damaged does not count
+}
+
+// runText runs the commands of the set-up. They get no input, which belongs to the program.
+func (j *job) runText(env, project string, output io.Writer) error {
+	cmd := exec.Command("/bin/sh", "-ec", j.Text, "setup")
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = project, output, output, backgroundWait
+	// Unlike pip, uv leaves that to the first import, which cannot write.
+	cmd.Env = append([]string{"UV_COMPILE_BYTECODE=1"}, cmd.Environ()...)
+	for name, value := range activation(env) {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	err := cmd.Run()
+	if errors.Is(err, exec.ErrWaitDelay) {
+		return nil
+	}
+	exit, ran := errors.AsType[*exec.ExitError](err)
+	if !ran {
+		return err
+	}
+	code := exit.ExitCode()
+	if code < 0 {
+		code = exitSignalled + int(unix.SIGKILL)
+	}
+	return &failure{code, fmt.Sprintf("the set-up has failed (%v), so the program was not started", exit)}
+}
+
+// makeReadOnly keeps a job from changing by accident what other jobs use.
+func makeReadOnly(dir string) error {
+	return filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
+		if err != nil || info.Mode().Type() == fs.ModeSymlink || info.Mode()&0o222 == 0 {
+			return err
+		}
+		return os.Chmod(name, info.Mode()&^0o222)
+	})
+}
+
+// syncDisk needs one call for the tens of thousands of files of an environment.
+func syncDisk(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return os.NewSyscallError("sync", unix.Syncfs(int(f.Fd())))
+}
+
+// tail keeps the end of what is written to it: at least twice keptOutput, so that the secrets in the
+// second half are whole.
+type tail struct{ data []byte }
+
+func (t *tail) Write(p []byte) (int, error) {
+	if t.data = append(t.data, p...); len(t.data) > 4*keptOutput {
+		t.data = t.data[len(t.data)-2*keptOutput:]
+	}
+	return len(p), nil
+}
+
+// failedBuild lets the other members of an array fail at once, instead of repeating the build.
+type failedBuild struct {
+	failure
+	Job    string `json:"job"`
+	Output []byte `json:"output"`
+}
+
+func (j *job) failedFile() string { return j.want.key() + "." + submitID() + failedSuffix }
+
+// recordFailure records an error of the commands. A signal, such as that of a preemption, is none.
+func (j *job) recordFailure(err error, output []byte) {
+	f, ok := errors.AsType[*failure](err)
+	if !ok || f.Code > exitSignalled || submitID() == os.Getenv(jobIDEnv) || j.Hosts > 1 {
+		return
+	}
+	text := string(output)
+	for _, name := range j.Secrets {
+		if value := strings.TrimSpace(os.Getenv(name)); value != "" {
+			text = strings.ReplaceAll(text, value, strings.Repeat("*", len(value)))
+		}
+	}
+	record := failedBuild{*f, os.Getenv(jobIDEnv), []byte(text[max(len(text)-keptOutput, 0):])}
+	_ = j.store.writeJSON(j.failedFile(), record) // otherwise the next member builds again
+}
+
+// repeatFailure prints and returns the failure of a build for the same array, if there was one.
+func (j *job) repeatFailure() error {
+	var f failedBuild
+	if j.store.readJSON(j.failedFile(), &f) != nil {
+		return nil
+	}
+	j.say("job %s has tried to build the environment, with this output:", f.Job)
+	_, _ = j.stderr.Write(f.Output)
+	return &f.failure
+}

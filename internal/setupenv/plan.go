@@ -1,0 +1,35 @@
+package setupenv
+
+import "encoding/json"
+
+// Verb is the argument of the shim's program that makes it call Main with the following ones.
+const Verb = "setup"
+
+// Plan is what the host passes to Main. Other users of the host can read it, so it has no value of
+// a variable.
+type Plan struct {
+	Store string `json:"store" cbor:"1,keyasint"` // the directory of the owner's environments
+	Files string `json:"files" cbor:"2,keyasint"` // the directory of the job
+	// Text are the commands of the build. With "", the job runs inside another one and uses its
+	// environment, if that has one by then.
+	Text    string   `json:"text,omitempty" cbor:"3,keyasint,omitempty"`
+	Rebuild bool     `json:"rebuild,omitempty" cbor:"4,keyasint,omitempty"`
+	Lease   uint64   `json:"lease,omitempty" cbor:"5,keyasint,omitempty"`
+	GPU     string   `json:"gpu,omitempty" cbor:"6,keyasint,omitempty"`     // the architectures
+	Secrets []string `json:"secrets,omitempty" cbor:"7,keyasint,omitempty"` // their names
+	Image   string   `json:"image,omitempty" cbor:"8,keyasint,omitempty"`   // its ID; "": the host
+	// Hosts and Rank are those of a job on several hosts, whose programs start together.
+	Hosts uint32 `json:"hosts,omitempty" cbor:"9,keyasint,omitempty"`
+	Rank  uint32 `json:"rank,omitempty" cbor:"10,keyasint,omitempty"`
+	// Fallback is the program to run if the PATH lacks the command; "": none.
+	Fallback string `json:"fallback,omitempty" cbor:"11,keyasint,omitempty"`
+	// OnePipe makes stderr the pipe of stdout, which the host cannot do for a container.
+	OnePipe bool `json:"one_pipe,omitempty" cbor:"12,keyasint,omitempty"`
+}
+
+// Command returns the command line that runs another one in the environment. program is rcd, or
+// the shim alone.
+func (p Plan) Command(program string, command []string) []string {
+	text, _ := json.Marshal(p) // it has only texts and numbers
+	return append([]string{program, "shim", Verb, string(text)}, command...)
+}

@@ -1,0 +1,202 @@
+package setupenv
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// FindPython returns the Python in a list of directories like PATH, or "".
+func FindPython(path string) string {
+	for _, name := range []string{"python3", "python"} {
+		for _, dir := range filepath.SplitList(path) {
+			if found, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(dir) {
+				return found
+			}
+		}
+	}
+	return ""
+}
+
+// identifyPython returns a text that changes with the Python of the job. Running it would add 20 ms to
+// each start.
+func identifyPython() string {
+	program, _ := filepath.EvalSymlinks(FindPython(os.Getenv("PATH")))
+	info, err := os.Stat(program)
+	if err != nil || info.IsDir() {
+		return ""
+	}
+	return fmt.Sprint(program, " ", info.Size(), " ", info.ModTime().UnixNano())
+}
+
+// Python describes an installation.
+type Python struct {
+	Version  string   `json:"version"` // such as 3.11
+	HasVenv  bool     `json:"venv"`
+	HasPip   bool     `json:"pip"`
+	CanSeed  bool     `json:"ensurepip"` // it can put pip into a new environment
+	Packages []string `json:"packages"`  // directories
+	Scripts  []string `json:"scripts"`   // directories
+}
+
+const describePython = `import importlib.util, json, os, site, sys, sysconfig
+found = {name: importlib.util.find_spec(name) is not None for name in ("venv", "pip", "ensurepip")}
+print(json.dumps(dict(found, version="%d.%d" % sys.version_info[:2], packages=site.getsitepackages(),
+    scripts=[sysconfig.get_path("scripts"), os.path.dirname(sys.executable)])))`
+
+// Describe runs a Python in a directory, to learn what it has.
+func Describe(ctx context.Context, program, dir string) (p Python, err error) {
+	cmd := exec.CommandContext(ctx, program, "-I", "-c", describePython)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err == nil {
+		err = json.Unmarshal(out[bytes.LastIndexByte(bytes.TrimSpace(out), '\n')+1:], &p)
+	}
+	if err != nil {
+		return p, fmt.Errorf("%s does not run as Python 3: %w %s", program, err, strings.TrimSpace(stderr.String()))
+	}
+	return p, nil
+}
+
+// MissingPackage returns the package of Debian and Ubuntu that this Python needs for an environment
+// with pip, or "".
+func (p Python) MissingPackage() string {
+	if p.HasVenv && p.CanSeed {
+		return ""
+	}
+	return "python" + p.Version + "-venv"
+}
+
+// makeEnvironment creates the environment before the build, and reports whether it has a Python.
+func makeEnvironment(env, project string, inImage bool, output io.Writer) (virtual bool, err error) {
+	program := FindPython(os.Getenv("PATH"))
+	if program == "" {
+		return false, os.MkdirAll(filepath.Join(env, "bin"), 0o777)
+	}
+	p, err := Describe(context.Background(), program, project)
+	if err != nil {
+		return false, err
+	}
+	// Without -I, a module of the project could replace one of Python.
+	cmd := exec.Command(program, "-I", "-m", "venv", env)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = project, output, output
+	switch missing := p.MissingPackage(); {
+	case inImage && p.HasVenv && (p.HasPip || !p.CanSeed): // it has its own installer
+		cmd.Args = append(cmd.Args, "--without-pip")
+	case missing != "" && inImage:
+		return false, fmt.Errorf("the Python of the image cannot make a virtual environment; add the package %s to the image", missing)
+	case missing != "":
+		return false, fmt.Errorf("its Python cannot make a virtual environment with pip; ask an operator to install the package %s", missing)
+	}
+	if err := cmd.Run(); err != nil {
+		return false, fmt.Errorf("%s -m venv: %w", program, err)
+	}
+	if inImage {
+		err = p.shareWith(env)
+	}
+	return true, err
+}
+
+func sitePackages(env string) []string {
+	libs, _ := os.ReadDir(filepath.Join(env, "lib")) // an environment without Python has none
+	var all []string
+	for _, lib := range libs {
+		dir := filepath.Join(env, "lib", lib.Name(), "site-packages")
+		if info, err := os.Stat(dir); err == nil && info.IsDir() {
+			all = append(all, dir)
+		}
+	}
+	return all
+}
+
+// shareWith lets an environment use the packages of an image, behind its own. --system-site-packages
+// would skip those of a virtual environment of the image.
+func (p Python) shareWith(env string) error {
+	var lines strings.Builder
+	for _, dir := range p.Packages {
+		fmt.Fprintf(&lines, "import site; site.addsitedir(%s)\n", strconv.QuoteToASCII(dir))
+	}
+	for _, dir := range sitePackages(env) {
+		// The name sorts after those of editable installs, which must win over a package of the image.
+		if err := os.WriteFile(filepath.Join(dir, "zz_rc_image.pth"), []byte(lines.String()), 0o644); err != nil {
+			return err
+		}
+	}
+	// A script such as torchrun or pip names the Python of the image, which lacks the new packages.
+	for _, dir := range p.Scripts {
+		scripts, _ := os.ReadDir(dir) // it may not exist
+		for _, script := range scripts {
+			to := filepath.Join(env, "bin", script.Name())
+			body := pythonScript(filepath.Join(dir, script.Name()))
+			if _, err := os.Lstat(to); err == nil || body == nil {
+				continue
+			}
+			if err := os.WriteFile(to, append([]byte("#!"+filepath.Join(env, "bin", "python")+"\n"), body...), 0o755); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// maxScript is more than the size of a script that an installer generates for an entry point.
+const maxScript = 4 << 10
+
+// pythonScript returns such a script without its first line, or nil for any other file.
+func pythonScript(name string) []byte {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxScript {
+		return nil
+	}
+	text, _ := os.ReadFile(name)
+	first, body, _ := bytes.Cut(text, []byte("\n"))
+	if !bytes.HasPrefix(first, []byte("#!/")) || !strings.HasPrefix(filepath.Base(string(first)), "python") {
+		return nil
+	}
+	return body
+}
+
+// redirectHook runs at each start of Python, after the .pth files of editable installs. These name the
+// project of the build in sys.path, or in the tables of a finder of setuptools or of the package editables.
+const redirectHook = `import os, sys
+
+def redirect(old, new):
+    def move(path):
+        return new + path[len(old):] if path == old or path.startswith(old + "/") else path
+    sys.path[:] = map(move, sys.path)
+    for name, module in list(sys.modules.items()):
+        if name.startswith("__editable__"):
+            tables = getattr(module, "MAPPING", {}), getattr(module, "NAMESPACES", {})
+        elif name == "editables.redirector":
+            tables = (getattr(module.RedirectingFinder, "_redirections", {}),)
+        else:
+            continue
+        for table in tables:
+            for key, value in table.items():
+                table[key] = move(value) if isinstance(value, str) else [move(path) for path in value]
+
+def redirect_all(): # site can read a .pth file twice
+    if "RC_FILES" in os.environ:
+        redirect(%s, os.environ["RC_FILES"])
+`
+
+// redirectEditables makes the Python of an environment import the modules of the project from the
+// directory of each job.
+func redirectEditables(env, project string) error {
+	for _, dir := range sitePackages(env) {
+		if err := os.WriteFile(filepath.Join(dir, "_rc_files.py"), fmt.Appendf(nil, redirectHook, strconv.QuoteToASCII(project)), 0o644); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(dir, "zzz_rc_files.pth"), []byte("import _rc_files; _rc_files.redirect_all()\n"), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

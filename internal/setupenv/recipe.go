@@ -1,0 +1,151 @@
+package setupenv
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/internal/textfmt"
+)
+
+// recipe is what an environment depends on, besides the submitted files.
+type recipe struct {
+	Text      string            `json:"text"`
+	Image     string            `json:"image,omitempty"`
+	Python    string            `json:"python,omitempty"` // of the host; see identifyPython
+	GPU       string            `json:"gpu,omitempty"`
+	Variables map[string]string `json:"variables,omitempty"` // the sums of their values
+}
+
+const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
+
+func (j *job) recipe() recipe {
+	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Variables: map[string]string{}}
+	if j.Image == "" {
+		r.Python = identifyPython()
+	}
+	named := map[string]bool{}
+	for _, after := range strings.Split(j.Text, "$")[1:] {
+		after = strings.TrimPrefix(after, "{")
+		named[strings.TrimSuffix(after, strings.TrimLeft(after, nameCharacters))] = true
+	}
+	for _, pair := range os.Environ() {
+		name, value, _ := strings.Cut(pair, "=")
+		counts := strings.HasPrefix(name, "PIP_") || strings.HasPrefix(name, "UV_") || named[name]
+		if counts && !slices.Contains(j.Secrets, name) {
+			r.Variables[name] = sumOf([]byte(value))
+		}
+	}
+	return r
+}
+
+func sumOf(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:])
+}
+
+// key is short, because it is in the first line of each script of the environment.
+func (r recipe) key() string {
+	data, _ := json.Marshal(r) // it has only texts
+	return sumOf(data)[:16]
+}
+
+// built is the record of a build that has succeeded.
+type built struct {
+	recipe
+	Submit   string    `json:"submit"` // see submitID
+	At       time.Time `json:"at"`
+	Virtual  bool      `json:"virtual,omitempty"` // it has a Python
+	Inputs   []input   `json:"inputs,omitempty"`
+	Products []product `json:"products,omitempty"`
+
+	name string // in the store
+}
+
+// builds returns the records of the environments whose names begin with a prefix, the newest first.
+func (s *Store) builds(prefix string) (all []*built) {
+	for _, e := range s.list(".") {
+		b := &built{name: e.Name()}
+		if e.IsDir() && strings.HasPrefix(b.name, prefix) && s.readJSON(path.Join(b.name, builtFile), b) == nil {
+			all = append(all, b)
+		}
+	}
+	slices.SortFunc(all, func(a, b *built) int { return b.At.Compare(a.At) })
+	return all
+}
+
+// hasPython reports whether the interpreter of the environment, if any, still exists. Behind a
+// launcher such as pyenv's, it can go without a change of the recipe.
+func (b *built) hasPython(store string) bool {
+	_, err := os.Stat(filepath.Join(store, b.name, envDir, "bin", "python"))
+	return !b.Virtual || err == nil
+}
+
+// maxNamed limits the files and variables that a reason names.
+const maxNamed = 3
+
+func someOf(names []string) string {
+	if more := len(names) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// why returns the reason for a build, and advice or "".
+func (j *job) why() (reason, advice string) {
+	if j.Rebuild {
+		return "the job has --rebuild", ""
+	}
+	if same := j.store.builds(j.want.key()); len(same) > 0 {
+		return j.whyFiles(same)
+	}
+	all := j.store.builds("")
+	at := slices.IndexFunc(all, func(b *built) bool { return b.Text == j.Text })
+	if at < 0 {
+		return "this host has none for these commands", ""
+	}
+	switch last := all[at]; {
+	case last.Image != j.want.Image:
+		return "the image has changed", ""
+	case last.Python != j.want.Python:
+		return "the host's Python has changed", ""
+	case last.GPU != j.want.GPU:
+		return "the architecture of the GPU is " + cmp.Or(j.want.GPU, "none") + ", and was " + cmp.Or(last.GPU, "none"), ""
+	default:
+		both := maps.Clone(j.want.Variables)
+		maps.Copy(both, last.Variables)
+		maps.DeleteFunc(both, func(name, _ string) bool { return last.Variables[name] == j.want.Variables[name] })
+		return "of a change in $" + strings.ReplaceAll(someOf(slices.Sorted(maps.Keys(both))), ", ", ", $"), ""
+	}
+}
+
+// whyFiles is why for the build with the same recipe that comes nearest.
+func (j *job) whyFiles(builds []*built) (reason, advice string) {
+	changed := j.files.changedSince(builds[0])
+	for _, b := range builds[1:] {
+		if other := j.files.changedSince(b); len(other) < len(changed) {
+			changed = other
+		}
+	}
+	if len(changed) == 0 {
+		return "the Python of the last one is gone", ""
+	}
+	isCode := func(name string) bool { return path.Ext(name) == ".py" && path.Base(name) != "setup.py" }
+	if slices.ContainsFunc(changed, isCode) && !regexp.MustCompile(`\s(-e|--editable)\b`).MatchString(j.Text) {
+		advice = "the set-up reads your code, so each edit causes a build; install the project with -e, as in: pip install -e ."
+	}
+	for i, name := range changed {
+		changed[i] = textfmt.Line(name)
+	}
+	return "of a change in " + someOf(changed), advice
+}

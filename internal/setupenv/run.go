@@ -1,0 +1,274 @@
+package setupenv
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/hostenv"
+)
+
+// The exit codes of a program that cannot start, as in a shell.
+const (
+	exitNotStarted = 126
+	exitNotFound   = 127
+	exitSignalled  = 128
+)
+
+const (
+	// lockPoll is how often a job checks whether the build of another one has ended.
+	lockPoll = 50 * time.Millisecond
+	// remindEvery is the time between two lines of a job that waits. They also keep --idle-timeout away.
+	remindEvery = 30 * time.Second
+)
+
+// failure is an error with the exit code for the job.
+type failure struct {
+	Code int    `json:"code"`
+	Text string `json:"text"`
+}
+
+func (f *failure) Error() string { return f.Text }
+
+// Main runs the arguments that Plan.Command has put after Verb. It returns only after a failure,
+// with the exit code.
+func Main(args []string) int {
+	j := &job{stderr: os.Stderr}
+	if len(args) < 2 || json.Unmarshal([]byte(args[0]), &j.Plan) != nil {
+		j.say("the set-up must be started by rcd agent")
+		return exitNotStarted
+	}
+	if j.OnePipe {
+		_ = unix.Dup3(unix.Stdout, unix.Stderr, 0) // otherwise only the order is lost
+	}
+	// Go ignores these. As grace signals, they announce a stop, after which no program should begin.
+	warnings := make(chan os.Signal, 1)
+	signal.Notify(warnings, unix.SIGUSR1, unix.SIGUSR2)
+	go func() { os.Exit(exitSignalled + int((<-warnings).(syscall.Signal))) }()
+
+	err := j.run()
+	if err == nil {
+		err = j.exec(args[1:])
+	}
+	j.say("%v", err)
+	if f, ok := errors.AsType[*failure](err); ok {
+		return f.Code
+	}
+	return exitNotStarted
+}
+
+// job is the state of Main.
+type job struct {
+	Plan
+	stderr io.Writer
+	store  *Store
+	name   string // of its directory
+	files  *files
+	use    Use
+	want   recipe
+}
+
+func (j *job) say(format string, args ...any) {
+	_, _ = fmt.Fprintf(j.stderr, "rc: "+format+"\n", args...)
+}
+
+// run makes the environment that of this process.
+func (j *job) run() (err error) {
+	// Programs write resolved paths into an environment.
+	if j.Store, err = filepath.EvalSymlinks(j.Store); err != nil {
+		return err
+	}
+	if j.store, err = Open(j.Store); err != nil {
+		return err
+	}
+	defer j.store.Close()
+	j.name = filepath.Base(j.Files)
+	j.use = j.store.UseOf(j.name)
+	if j.Text == "" {
+		if j.use.Ready == 0 {
+			j.say("the set-up of the job has not completed, so this command runs without its environment")
+			return nil
+		}
+		return j.activate()
+	}
+	if err := j.prepare(); err != nil {
+		if errors.As(err, new(*failure)) {
+			return err
+		}
+		return fmt.Errorf("the set-up cannot run on this host: %w", err)
+	}
+	return cmp.Or(j.awaitRanks(), j.activate())
+}
+
+// prepare finds or builds the environment, and gives the job what its build has written.
+func (j *job) prepare() (err error) {
+	if j.files, err = openFiles(j.Files, j.store, j.use.Given); err != nil {
+		return err
+	}
+	defer j.files.close()
+	j.want = j.recipe()
+	b, err := j.find()
+	if b == nil && err == nil {
+		b, err = j.findOrBuild()
+	}
+	if err != nil {
+		return err
+	}
+	given, err := j.files.receive(b.Products, filepath.Join(j.Store, j.use.Environment, projectDir))
+	j.use.Given = given
+	if err == nil {
+		j.use.Ready = j.Lease
+	}
+	return cmp.Or(err, j.store.writeJSON(path.Join(jobsDir, j.name), j.use))
+}
+
+// find returns the newest build that fits and claims it, or nil.
+func (j *job) find() (*built, error) {
+	for _, b := range j.store.builds(j.want.key()) {
+		if j.Rebuild && b.Submit != submitID() || len(j.files.changedSince(b)) > 0 || !b.hasPython(j.Store) {
+			continue
+		}
+		err := j.claim(b.name, func() error {
+			_, err := j.store.root.Lstat(path.Join(b.name, builtFile))
+			return err
+		})
+		if !errors.Is(err, fs.ErrNotExist) { // else the agent has just deleted it
+			return b, err
+		}
+	}
+	return nil, nil
+}
+
+// claim keeps the agent from deleting an environment, if ensure succeeds.
+func (j *job) claim(name string, ensure func() error) error {
+	unlock, err := j.store.lock(unix.LOCK_SH)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := ensure(); err != nil {
+		return err
+	}
+	j.store.touch(name)
+	j.use.Environment, j.use.Ready = name, 0
+	return j.store.writeJSON(path.Join(jobsDir, j.name), j.use)
+}
+
+// findOrBuild waits for its turn, and builds unless another job has done so meanwhile.
+func (j *job) findOrBuild() (*built, error) {
+	turn, err := j.awaitTurn()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = turn.Close() }()
+	if b, err := j.find(); b != nil || err != nil {
+		return b, err
+	}
+	if err := j.repeatFailure(); err != nil {
+		return nil, err
+	}
+	name := j.want.key() + "-" + strings.ToLower(rand.Text()[:8])
+	if err := j.claim(name, func() error { return j.store.root.Mkdir(name, 0o700) }); err != nil {
+		return nil, err
+	}
+	return j.build(filepath.Join(j.Store, name))
+}
+
+// awaitTurn returns the locked file that lets this job build. The kernel releases it if the job is stopped.
+func (j *job) awaitTurn() (*os.File, error) {
+	name := j.want.key() + lockSuffix
+	f, err := j.store.open(name, os.O_RDWR|os.O_CREATE)
+	if err != nil {
+		return nil, err
+	}
+	var builder string
+	var said time.Time
+	for {
+		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		if err == nil {
+			_ = f.Truncate(0) // the name is only for messages
+			_, _ = f.WriteString(os.Getenv(jobIDEnv))
+			return f, nil
+		}
+		if !errors.Is(err, unix.EWOULDBLOCK) {
+			return nil, errors.Join(err, f.Close())
+		}
+		time.Sleep(lockPoll)
+		if now, _ := j.store.read(name); len(now) > 0 && (string(now) != builder || time.Since(said) > remindEvery) {
+			builder, said = string(now), time.Now()
+			j.say("waiting for job %s, which builds the environment; see: rc logs -f %[1]s", builder)
+		}
+	}
+}
+
+// The variables of a job that Main reads.
+const (
+	jobIDEnv = "RC_JOB_ID"
+	// submitEnv has the ID of the array, or else that of the job.
+	submitEnv = "RC_ARRAY_ID"
+)
+
+func submitID() string { return os.Getenv(submitEnv) }
+
+// activation returns the variables with which programs use the environment in a directory.
+func activation(dir string) map[string]string {
+	env := map[string]string{
+		hostenv.SetupEnv:         dir,
+		"UV_PROJECT_ENVIRONMENT": dir,
+		"PATH":                   filepath.Join(dir, "bin") + ":" + cmp.Or(os.Getenv("PATH"), "/usr/local/bin:/usr/bin:/bin"),
+	}
+	if _, err := os.Stat(filepath.Join(dir, "pyvenv.cfg")); err == nil {
+		env["VIRTUAL_ENV"] = dir
+	}
+	return env
+}
+
+func (j *job) activate() error {
+	env := activation(filepath.Join(j.Store, j.use.Environment, envDir))
+	env[hostenv.FilesEnv] = j.Files
+	if _, own := os.LookupEnv(noSyncEnv); !own {
+		env[noSyncEnv] = "1"
+	}
+	for name, value := range env {
+		if err := os.Setenv(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noSyncEnv keeps uv run from writing to the environment.
+const noSyncEnv = "UV_NO_SYNC"
+
+// exec replaces this process with the program of the job.
+func (j *job) exec(command []string) error {
+	program := command[0]
+	if !strings.Contains(program, "/") {
+		found, err := exec.LookPath(program)
+		if errors.Is(err, exec.ErrDot) { // the user has chosen the PATH
+			err = nil
+		}
+		if program = cmp.Or(found, j.Fallback); err != nil && j.Fallback == "" {
+			return &failure{exitNotFound, command[0] + ": command not found in the environment or in PATH; install it with --setup, or give its path"}
+		}
+	}
+	err := syscall.Exec(program, command, os.Environ())
+	if errors.Is(err, fs.ErrNotExist) {
+		return &failure{exitNotFound, command[0] + ": no such program, or no interpreter with the path in its first line"}
+	}
+	return &failure{exitNotStarted, fmt.Sprintf("cannot run %s: %v", command[0], err)}
+}
