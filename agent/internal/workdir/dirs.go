@@ -202,6 +202,8 @@ type origin struct {
 	RunBefore   lastRun `json:"run_before,omitzero"` // see Dirs.NotRun
 	KeepsAll    bool    `json:"keeps_all,omitempty"` // as in model.Job
 	Succeeded   bool    `json:"succeeded,omitempty"` // see Dirs.Succeeded
+	// Store is the name of the directory with the environment of --setup; "": the job has none.
+	Store string `json:"store,omitempty"`
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`

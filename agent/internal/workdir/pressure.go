@@ -184,6 +184,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	r := d.newRelief(ctx, disk)
 	goal := need.Plus(keep)
 	r.freeCache(ctx, goal)
+	r.freeEnvironments(ctx, goal, 0)
 	if r.helps(ctx, c, nil, r.lack(need.Plus(disk.Keeping(r.floor(ctx, c)).Reserve()))) { // otherwise the files do not fit anyway
 		r.freeSpare(ctx, goal)
 	}
@@ -241,7 +242,9 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
 	r.freeCache(ctx, wanted(disk))
+	r.freeEnvironments(ctx, wanted(disk), environmentSpared)
 	r.freeSpare(ctx, wanted(disk))
+	r.freeEnvironments(ctx, disk.HostReserve(), 0)
 	if !r.mustWait(ctx, disk.HostReserve(), claimAll) {
 		r.freeLastCopies(ctx, disk.HostReserve(), claimAll)
 	}

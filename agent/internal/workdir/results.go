@@ -102,6 +102,7 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 			return
 		}
 		defer closeBase()
+		base = addGiven(base, dir)
 		names := namesOf(dir)
 		asUser(ctx, dir, func(ctx context.Context, emit func(file)) error {
 			return walk(ctx, dir, &classifier{base: base, names: names, Selection: s, emit: func(f file) {

@@ -215,8 +215,8 @@ func (d *Dirs) isLeftover(path string) bool {
 	return strings.HasPrefix(filepath.Base(path), tempPrefix) && !d.busy[path]
 }
 
-// Sweep removes the directories of jobs that ended before a time, superseded ones, temporary files and old
-// bundles. It strips the directories that services have left, and syncs new directories. It can take minutes.
+// Sweep removes the directories of jobs that ended before a time, superseded ones, temporary files, and old
+// bundles and environments. It strips the directories that services have left, and syncs new directories. It can take minutes.
 func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	if err := d.syncForRetries(); err != nil {
 		d.Log.Warn("failed to sync the files of jobs", "err", err)
@@ -243,6 +243,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 			}
 		}
 	}
+	d.sweepStores(ctx)
 	if err := d.cache.Sweep(ctx); err != nil {
 		d.Log.Warn("failed to clean the cache of bundles", "err", err)
 	}

@@ -1,0 +1,208 @@
+package workdir
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/proc"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/room"
+	"rcd/internal/setupenv"
+	"rcd/model"
+)
+
+// Each owner has a store for the environments of --setup in each account, beside the directories of
+// the jobs. The jobs write it, and the agent only deletes from it.
+
+const (
+	storePrefix = "envs-"
+	// environmentSpared is how long an environment stays after its last use while the disk has its
+	// reserve. Otherwise each job on a disk that is always nine tenths full would build.
+	environmentSpared = 24 * time.Hour
+)
+
+// OpenStore returns the store for the job that is about to start in its directory. pristine: that
+// has only the files of the submit.
+func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool) (string, error) {
+	dir, uid := d.Path(j), -1
+	var user *proc.User
+	if j.User != nil {
+		uid, user = j.User.UID, &proc.User{UID: uint32(j.User.UID), GID: uint32(j.User.GID)}
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", j.Cluster, owner, uid))
+	path := filepath.Join(filepath.Dir(dir), fmt.Sprintf("%s%x", storePrefix, sum[:10]))
+	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	if err := chown(path, j.User); err != nil {
+		return "", err
+	}
+	d.updateOrigin(j.Number, func(o *origin) {
+		if o.Cluster == j.Cluster && *o != (origin{}) { // it has no origin in the other root
+			o.Store = filepath.Base(path)
+		}
+	})
+	var submitted [][]byte
+	if submit := d.cachedSubmit(dir); !pristine {
+		for e, err := range unpack.Entries(ctx, []unpack.Part{submit}) {
+			if err != nil { // the cache lacks the bundle, so all files count as submitted
+				submitted = nil
+				break
+			}
+			submitted = append(submitted, e.Path)
+		}
+	}
+	store, err := setupenv.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer store.Close()
+	return path, user.Do(func() error { return store.SetSubmitted(filepath.Base(dir), submitted) })
+}
+
+// StoreOf returns the store of the job of a directory, or "" if it has no --setup.
+func StoreOf(dir string) string {
+	if name := readOrigin(dir).Store; name != "" {
+		return filepath.Join(filepath.Dir(dir), name)
+	}
+	return ""
+}
+
+// UseOf returns which environment the job of a directory has, or the zero value.
+func UseOf(dir string) setupenv.Use {
+	store, err := setupenv.Open(StoreOf(dir))
+	if err != nil {
+		return setupenv.Use{}
+	}
+	defer store.Close()
+	return store.UseOf(model.JobID(numberOf(dir)))
+}
+
+// withGiven is a baseline that also counts what builds have given to the job as its inputs.
+type withGiven struct {
+	baseline
+	given submittedFiles
+}
+
+// addGiven returns the baseline of a directory, completed by what the set-up has added after it.
+func addGiven(base baseline, dir string) baseline {
+	use := UseOf(dir)
+	if len(use.Given) == 0 {
+		return base
+	}
+	both := &withGiven{baseline: base}
+	for _, s := range use.Given {
+		both.given.keys.add(submittedKey(s.Path, s.Size, s.Modified))
+	}
+	return both
+}
+
+func (b *withGiven) provenanceOf(path string, s stamp) provenance {
+	from := b.baseline.provenanceOf(path, s)
+	if s.mode&unix.S_IFMT == unix.S_IFDIR && from != written || b.given.provenanceOf(path, s) != input {
+		return from
+	}
+	return input
+}
+
+// eachStore calls do for the stores below some roots.
+func eachStore(roots []string, do func(path string, store *setupenv.Store)) {
+	for _, root := range roots {
+		files, _ := os.ReadDir(root) // as in list
+		for _, file := range files {
+			if !strings.HasPrefix(file.Name(), storePrefix) {
+				continue
+			}
+			path := filepath.Join(root, file.Name())
+			if store, err := setupenv.Open(path); err == nil {
+				do(path, store)
+				store.Close()
+			}
+		}
+	}
+}
+
+// runs reports whether a job or a hold has the directory with a name.
+func (d *Dirs) runs(name string) bool {
+	number, ok := model.ParseJobID(name)
+	return ok && d.InUse(number)
+}
+
+// removeEnvironments removes those that no job has used for some time, the oldest first, while more
+// returns true. Stopped builds go at any age. The caller holds removing.
+func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused time.Duration, more func() bool) {
+	type stored struct {
+		setupenv.Environment
+		store string
+	}
+	var all []stored
+	eachStore(roots, func(path string, store *setupenv.Store) {
+		for _, e := range store.Unused(d.runs) {
+			if !e.Built {
+				e.Used = time.Time{}
+			}
+			if time.Since(e.Used) >= unused {
+				all = append(all, stored{e, path})
+			}
+		}
+	})
+	slices.SortFunc(all, func(a, b stored) int { return a.Used.Compare(b.Used) })
+	for _, e := range all {
+		if ctx.Err() != nil || !more() {
+			return
+		}
+		d.removeEnvironment(e.store, e.Name)
+	}
+}
+
+func (d *Dirs) removeEnvironment(path, name string) {
+	store, err := setupenv.Open(path)
+	if err != nil {
+		return
+	}
+	defer store.Close()
+	temp, release := d.temporary(path)
+	defer release()
+	store.Withdraw(name, d.runs, func() {
+		if err = os.Rename(filepath.Join(path, name), temp); err != nil { // a full disk may have no room for a name
+			err = removeAll(filepath.Join(path, name))
+		}
+	})
+	if err = errors.Join(err, removeAll(temp)); err != nil {
+		d.Log.Warn("failed to remove an environment of --setup", "dir", filepath.Join(path, name), "err", err)
+	}
+}
+
+// freeEnvironments is removeEnvironments until the disk has that much free.
+func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused time.Duration) {
+	if r.short(goal) {
+		r.removeEnvironments(ctx, r.roots, unused, func() bool { return r.short(goal) })
+	}
+}
+
+// sweepStores removes old environments, and the records of jobs whose directories are gone. The caller
+// holds removing.
+func (d *Dirs) sweepStores(ctx context.Context) {
+	roots := d.Roots()
+	d.removeEnvironments(ctx, roots[:], cacheKept, func() bool { return true })
+	for _, root := range roots {
+		present := map[string]bool{}
+		for _, e := range d.list(root) {
+			present[model.JobID(numberOf(e.path))] = true
+		}
+		eachStore([]string{root}, func(_ string, store *setupenv.Store) {
+			exists := func(job string) bool { return present[job] || d.runs(job) || isDir(filepath.Join(root, job)) }
+			store.Forget(exists, time.Now().Add(-cacheKept))
+		})
+	}
+}

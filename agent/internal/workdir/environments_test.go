@@ -1,0 +1,60 @@
+package workdir
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// environment adds one of 3 units to the store of a job, which has last used it some time ago.
+func (h *host) environment(job uint64, name string, age time.Duration) string {
+	h.t.Helper()
+	store, err := h.OpenStore(h.t.Context(), Job{Cluster: "c", Number: job}, "ann", true)
+	dir := filepath.Join(store, name)
+	h.must(errors.Join(err, os.MkdirAll(dir+"/env", 0o700), os.WriteFile(dir+"/env/torch", contents(name, 3), 0o400), os.Chmod(dir+"/env", 0o500),
+		os.WriteFile(dir+"/built", nil, 0o600), os.Chtimes(dir, time.Time{}, time.Now().Add(-age)),
+		os.WriteFile(filepath.Join(store, "jobs", filepath.Base(h.dir(job))), []byte(`{"environment": "`+name+`"}`), 0o600)))
+	h.t.Cleanup(func() { _ = os.Chmod(dir+"/env", 0o700) })
+	return store
+}
+
+func (h *host) wantEnvironments(store, want string) {
+	h.t.Helper()
+	found, err := filepath.Glob(store + "/*/env")
+	h.must(err)
+	if got := strings.NewReplacer(store+"/", "", "/env", "").Replace(strings.Join(found, " ")); got != want {
+		h.t.Errorf("the environments are %q, want %q", got, want)
+	}
+}
+
+func TestEnvironmentsAreDeletedLikeCachesButNotInUse(t *testing.T) {
+	const gib, day = 1 << 30 / unit, 24 * time.Hour
+	h := newHost(t, 100*gib)
+	var store string
+	for job, e := range []struct {
+		name string
+		age  time.Duration
+	}{{"expired", 8 * day}, {"old", 2 * day}, {"recent", time.Hour}, {"running", 30 * day}} {
+		h.finish(uint64(job+1), "ann", 1, 1)
+		store = h.environment(uint64(job+1), e.name, e.age)
+	}
+	h.running.Store(uint64(4), true)
+	h.Sweep(t.Context(), time.Time{})
+	h.wantEnvironments(store, "old recent running")
+	h.squeeze(5 * gib)
+	h.wantEnvironments(store, "recent running")
+	h.squeeze(2*gib - 1)
+	h.wantEnvironments(store, "running")
+	h.wantFiles("j-1/result j-2/result j-3/result j-4/data j-4/result")
+
+	// The seven days begin at the end of a long job.
+	h.running.Clear()
+	h.Sweep(t.Context(), time.Now())
+	h.wantEnvironments(store, "running")
+	if left, _ := os.ReadDir(store + "/jobs"); len(left) > 0 {
+		t.Errorf("the record of %s has outlived its directory", left[0].Name())
+	}
+}
