@@ -144,7 +144,8 @@ func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
 	o = a.outcomeOf(j, j.handle)
 	stop := a.stopOf(j)
 	if stop.Reason == "" {
-		return o, true, nil
+		marked := markSetupFailed(j, &o)
+		return o, !marked, nil
 	}
 	if err := a.awaitInside(j, stop); err != nil {
 		return o, false, err

@@ -28,13 +28,15 @@ func (a *agent) newStandby() *shim.Standby {
 		failed(err)
 		return shim.NewStandby(a.deps.Exec)
 	}
-	// The file is replaced, not overwritten, because running shims use the earlier one.
-	if err := durable.Write(path, 0o700, func(w io.Writer) error {
+	// The file is replaced, not overwritten, because running shims use the earlier one. Containers
+	// run it for --setup, as the user of their job.
+	if err := durable.Write(path, 0o755, func(w io.Writer) error {
 		_, err := io.WriteString(w, a.deps.ShimProgram)
 		return err
 	}); err != nil {
 		failed(err)
 		return shim.NewStandby(a.deps.Exec)
 	}
+	a.shimAlone = path
 	return shim.NewStandbyOf(a.deps.Exec, path, failed)
 }

@@ -56,7 +56,12 @@ type Program struct {
 	Resources []string
 	// RC is a file of the host that the container gets as RCPath; "": none. No job may be able to choose it.
 	RC string
+	// Setup is the same for SetupPath.
+	Setup string
 }
+
+// SetupPath is where a container has Program.Setup.
+const SetupPath = "/.rc/setup"
 
 // RCPath is where a container has Program.RC.
 const RCPath = "/.rc/rc"
@@ -135,6 +140,9 @@ func (c Container) createArgs(p Program, envFile string, sources []string) []str
 	}
 	if p.RC != "" {
 		args = append(args, "--mount", fields("type=bind", "source="+p.RC, "target="+RCPath, "readonly"))
+	}
+	if p.Setup != "" {
+		args = append(args, "--mount", fields("type=bind", "source="+p.Setup, "target="+SetupPath, "readonly"))
 	}
 	if p.Input {
 		args = append(args, "--interactive")

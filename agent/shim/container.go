@@ -133,6 +133,9 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
 	f.offerRC(&p, image)
+	if f.Environment != nil {
+		f.Environment.enterContainer(&p, image)
+	}
 	if len(c.GPUs) > 0 {
 		avoidNUMACalls(p.Env, image)
 	}
@@ -218,6 +221,11 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 	}
 	if f.Directory != "" { // Cwd may be below it, or elsewhere
 		if err := add(f.Directory, false); err != nil {
+			return nil, err
+		}
+	}
+	if f.Environment != nil {
+		if err := add(f.Environment.Plan.Store, false); err != nil {
 			return nil, err
 		}
 	}
@@ -364,6 +372,9 @@ func startError(spec Spec, err error) error {
 func (s *supervisor) client() Spec {
 	spec := s.order.Spec
 	if spec.Container == nil {
+		if e := spec.Environment; e != nil {
+			spec.Command = e.Plan.Command(e.Program, spec.Command)
+		}
 		return spec
 	}
 	spec.Command = spec.Container.Client(s.program())

@@ -18,6 +18,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	"rcd/internal/codec"
+	"rcd/internal/setupenv"
 	"rcd/model"
 )
 
@@ -32,6 +33,9 @@ const (
 // Main is `rcd shim`. It waits for an order of the agent that started it, runs the job and returns
 // the exit status of the process: 0 if the job has a result or there was no order.
 func Main() int {
+	if len(os.Args) > 2 && os.Args[2] == setupenv.Verb {
+		return setupenv.Main(os.Args[3:])
+	}
 	unix.CloseOnExec(agentFD)
 	closeInherited()
 	// Do the slow work that needs no order first.

@@ -87,6 +87,9 @@ type Spec struct {
 	// ContainerOptions are further options of the engine for Container.
 	ContainerOptions []string `cbor:"-"`
 
+	// Environment is nil for a job without the environment of --setup.
+	Environment *Setup `cbor:"-"`
+
 	// OnePipe: the job's stderr is the pipe of its stdout. An earlier shim ignores it, and opens two.
 	OnePipe bool `cbor:"-"`
 }
