@@ -140,6 +140,7 @@ func (b *Batch) environment(host variables, hosts []string) variables {
 		}
 	}
 	defaults.Record(env)
+	hostenv.UseSetupOf(host, env, own[hostenv.SetupEnv])
 	env.setHostname()
 	delete(env, PayloadEnv)
 	delete(env, model.GraceSignalEnv) // it is not the signal of --signal, and rc run would use it for other jobs

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"rcd/internal/hostenv"
 )
 
 // ofTaskHost reports whether tasks get a variable from their own host, and never from srun.
@@ -36,6 +38,7 @@ func (s *stepStart) environment(host variables, bin string, localID int) variabl
 		}
 	}
 	env.useDefaultsOf(host)
+	hostenv.UseSetupOf(host, env, env[hostenv.SetupEnv])
 	env.setHostname()
 	if gpus := s.gpus(host); gpus != "" {
 		env["SLURM_STEP_GPUS"] = gpus
