@@ -24,9 +24,9 @@ type agentDoctorCmd struct {
 // Help is shown by rcd agent doctor --help.
 func (agentDoctorCmd) Help() string {
 	return `Checks the driver, the GPUs, their fabric, cgroups, the device filter, logind's
-RemoveIPC, the container engine, the disk, home directories, the memlock limit
-and CUDA. Each line is ok, or says what will not work and how to fix it. The
-exit code is 1 if a line is an error: then some devices cannot run jobs.
+RemoveIPC, the container engine, the disk, home directories, the memlock limit,
+CUDA and Python. Each line is ok, or says what will not work and how to fix it.
+The exit code is 1 if a line is an error: then some devices cannot run jobs.
 
 For CUDA, a process without privileges allocates memory on each free GPU, as a
 job would. GPUs that are leased or in use are skipped.

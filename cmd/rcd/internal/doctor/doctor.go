@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -77,7 +78,7 @@ func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 	})
 	line := h.cuda(ctx) // it has its own time limits, and must stop its processes before it returns
 	line.Check = "CUDA"
-	return append(lines, line)
+	return slices.Concat(lines, []Line{line}, runAll(ctx, []check{{"Python", h.python, "check the file system of python3"}}))
 }
 
 func newHost(ctx context.Context, c config.Config, lib probe.Library, root string) *host {
