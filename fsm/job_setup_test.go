@@ -69,6 +69,13 @@ func TestAStopDuringTheBuildIsNoFailedSetup(t *testing.T) {
 	if j = l.wantJob(j.Number, model.JobAssigned); j.SetupFailed || j.Attempt != 1 || j.Setup != s.Setup || !j.Rebuild {
 		t.Errorf("%+v", j)
 	}
+
+	l.ok(&command.JobKill{Job: l.running(j).Number, Admin: true})
+	b.JobRef = ref(j)
+	l.ok(b)
+	if l.wantJob(j.Number, model.JobKilled).SetupFailed {
+		t.Error("a kill counts as a failed set-up")
+	}
 }
 
 func TestAMemberThatMayStillBuildDoesNotShowThatItsArrayWorks(t *testing.T) {
