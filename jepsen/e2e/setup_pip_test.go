@@ -111,7 +111,9 @@ PyMODINIT_FUNC PyInit_fast(void) { return PyModule_Create(&module); }
 			"setup.py": "from setuptools import *\nsetup(name='demo', packages=['demo'], ext_modules=[Extension('demo.fast', ['fast.c'])])",
 		}, "demo/__init__.py", true},
 		"setup.py alone": {"pip install wheel && pip install -e .", map[string]string{"setup.py": "from setuptools import *\nsetup(name='demo', packages=['demo'])"}, "demo/__init__.py", true},
-		"flit":           {"pip install -e .", map[string]string{"pyproject.toml": pyproject(`"flit_core"`, "flit_core.buildapi", demoProject)}, "demo/__init__.py", true},
+		"flit": {"pip install -e .", map[string]string{ // it always reads __init__.py
+			"pyproject.toml": pyproject(`"flit_core"`, "flit_core.buildapi", demoProject), "demo/__init__.py": "from .model import value",
+		}, "demo/model.py", true},
 		"Poetry": {"pip install -e .", map[string]string{
 			"pyproject.toml": pyproject(`"poetry-core"`, "poetry.core.masonry.api", "[tool.poetry]\nname = \"demo\"\nversion = \"1\"\ndescription = \"d\"\nauthors = []\n"),
 		}, "demo/__init__.py", true},
