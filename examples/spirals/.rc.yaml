@@ -1,0 +1,8 @@
+# The flags that rc run uses in this directory.
+defaults:
+  sync: .                                 # start in a copy of this directory
+  setup: pip install -r requirements.txt  # once on each host, and again when that file changes
+  fetch: true                             # bring the checkpoint and the plot back
+profiles:
+  # rc run --profile long python train.py --steps 10000000
+  long: {max-runtime: 4h, grace-signal: USR1@5m, requeue: true, retries: 2}
