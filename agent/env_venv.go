@@ -12,7 +12,7 @@ import (
 // venvWarnings returns a line for a job that runs the host's Python although its client has an active environment,
 // because the host does not run jobs as their submitter. prepared is the order after prepareEnvironment.
 func venvWarnings(ordered, prepared wire.StartJob) []string {
-	if ordered.ClientVenv == "" || prepared.ClientVenv != "" {
+	if ordered.ClientVenv == "" || prepared.ClientVenv != "" || ordered.Setup != "" {
 		return nil
 	}
 	if _, ownPath := ordered.Env["PATH"]; ownPath || prepared.Image != "" || prepared.Hold != 0 {
@@ -25,7 +25,7 @@ func venvWarnings(ordered, prepared wire.StartJob) []string {
 	if slices.Contains(filepath.SplitList(prepared.Env["PATH"]), filepath.Join(ordered.ClientVenv, "bin")) {
 		return nil // the agent was started in it
 	}
-	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; to install your packages there, see "A virtual environment" in docs/run/python.md`}
+	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; to install your packages there, add --sync . and --setup 'pip install ...', or run rc init`}
 }
 
 // pythonTools are common programs of a Python environment, besides Python.
@@ -48,7 +48,7 @@ func pythonOf(command []string) string {
 			return ""
 		case isPython(call.File), filepath.Ext(call.File) == ".py":
 			return "the host's Python"
-		case isPython(next): // a wrapper, such as with-venv.sh of the manual
+		case isPython(next): // a wrapper, which may activate an environment
 		case call.File == script.Stdin: // also an interactive shell
 		case call.ByShell, call.File == "make", filepath.Ext(call.File) == ".sh", filepath.Dir(call.File) == "." && strings.HasPrefix(call.File, "./"):
 			return "the host's Python, unless it activates another"

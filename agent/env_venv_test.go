@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"strings"
 	"testing"
 
 	"rcd/model"
+	"rcd/wire"
 )
 
 func TestOnlyCommandsThatMayUseTheHostsPythonGetAWarning(t *testing.T) {
@@ -20,5 +22,17 @@ func TestOnlyCommandsThatMayUseTheHostsPythonGetAWarning(t *testing.T) {
 	}
 	if got := pythonOf(model.ShellCommand); got != "" {
 		t.Errorf("the shell of --tty: got %q, want no warning", got)
+	}
+}
+
+func TestTheWarningAdvisesASetupOnlyToAJobWithoutOne(t *testing.T) {
+	var ordered wire.StartJob
+	ordered.Command, ordered.ClientVenv = []string{"python", "train.py"}, "/venv"
+	if got := venvWarnings(ordered, wire.StartJob{}); len(got) != 1 || !strings.Contains(got[0], "--setup") {
+		t.Errorf("got %q, want a warning that names --setup", got)
+	}
+	ordered.Setup = "pip install -e ."
+	if got := venvWarnings(ordered, wire.StartJob{}); got != nil {
+		t.Errorf("got %q with a set-up, want no warning", got)
 	}
 }

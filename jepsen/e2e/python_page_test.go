@@ -4,14 +4,12 @@ import (
 	"archive/zip"
 	"bytes"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"rcd/agent/container"
@@ -81,77 +79,6 @@ func (c *Cluster) shell(t *testing.T, dir, token, commands string) (cmd *exec.Cm
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, stdout, stderr
 	cmd.Env = append(c.Env(token), "PATH="+filepath.Dir(bin.RC)+":"+os.Getenv("PATH"))
 	return cmd, stdout, stderr
-}
-
-func TestTheScriptOfThePythonPageBuildsEachEnvironmentOnce(t *testing.T) {
-	script, command := pythonSection(t, "A virtual environment")
-	const together = 3
-	c := Start(t, bin, Options{Controllers: 1, Devices: together})
-	home, wheels := c.Agent.TempDir(t), c.SharedDir()
-	writeWheel(t, wheels, "1.0")
-	writeWheel(t, wheels, "2.0")
-	command = strings.Replace(command, "rc run", "rc run --env PATH=/usr/bin:/bin --env HOME="+home, 1)
-	project := func(requirement string) string {
-		return filesIn(t, t.TempDir(), map[string]string{
-			"with-venv.sh": script, "train.py": printGreeting,
-			"requirements.txt": "--no-index\n--find-links " + wheels + "\n" + requirement + "\n",
-		})
-	}
-	// run returns how often the job has begun a build.
-	run := func(dir, want string) int {
-		cmd, stdout, stderr := c.shell(t, dir, ClientToken, command)
-		if err := cmd.Run(); (err != nil) != (want == "") || stdout.String() != want {
-			t.Errorf("got %q and %v, want %q\n%s", stdout, err, want, stderr)
-		}
-		return strings.Count(stderr.String(), "building "+home)
-	}
-
-	first := project("greeting==1.0")
-	var jobs sync.WaitGroup
-	builds := make([]int, together)
-	for i := range builds {
-		jobs.Go(func() { builds[i] = run(first, "1.0\n") })
-	}
-	jobs.Wait()
-	if builds[0]+builds[1]+builds[2] != 1 {
-		t.Errorf("jobs that started together built %v times, want once in all", builds)
-	}
-
-	// pip blocks at a constraint that is a FIFO, until the job is killed. It is not a part of the key.
-	pipe := filepath.Join(wheels, "more.txt")
-	if out, err := exec.Command("mkfifo", pipe).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	second, plain := project("greeting==2.0"), command
-	command = strings.Replace(plain, "rc run", "rc run --env PIP_CONSTRAINT="+pipe, 1)
-	jobs.Go(func() { run(second, "") })
-	writer, err := os.OpenFile(pipe, os.O_WRONLY, 0) // returns when pip has opened it
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.MustRC("kill", fmt.Sprint("j-", together+1))
-	jobs.Wait()
-	if err := errors.Join(writer.Close(), os.Remove(pipe)); err != nil {
-		t.Fatal(err)
-	}
-	command = plain
-	if n := run(second, "2.0\n"); n != 1 {
-		t.Errorf("after an interrupted build, the job built %d times, want once", n)
-	}
-	if n := run(first, "1.0\n"); n != 0 {
-		t.Errorf("with the earlier requirements, the job built %d times, want never", n)
-	}
-	run(project("greeting==3.0"), "") // pip fails, so the command must not run
-
-	nested := project("-r deps/base.in  # shared")
-	deps := filepath.Join(nested, "deps")
-	if err := os.Mkdir(deps, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for _, version := range []string{"1.0\n", "2.0\n"} {
-		filesIn(t, deps, map[string]string{"base.in": "\ufeff--constraint='my pins'\r\ngreeting\r\n", "my pins": "greeting==" + version})
-		run(nested, version)
-	}
 }
 
 // pythonFiles prints a tar archive with the shell and the Python of this machine, and with the directory wheels.
