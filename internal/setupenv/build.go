@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -99,11 +100,10 @@ func (j *job) runText(env, project string, output io.Writer) error {
 	if !ran {
 		return err
 	}
-	code := exit.ExitCode()
-	if code < 0 {
-		code = exitSignalled + int(unix.SIGKILL)
+	if !exit.Exited() {
+		return &failure{exitSignalled + int(unix.SIGKILL), fmt.Sprintf("the set-up has ended with %v", exit)}
 	}
-	return &failure{code, fmt.Sprintf("the set-up has failed (%v), so the program was not started", exit)}
+	return &failure{Code: exit.ExitCode()} // the job's end names the set-up, and its last line stays the real error
 }
 
 // makeReadOnly keeps a job from changing by accident what other jobs use.
@@ -111,6 +111,9 @@ func makeReadOnly(dir string) error {
 	return filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
 		if err != nil || info.Mode().Type() == fs.ModeSymlink || info.Mode()&0o222 == 0 {
 			return err
+		}
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && !info.IsDir() && stat.Nlink > 1 {
+			return nil // uv and conda link files of their caches, which may belong to another user
 		}
 		return os.Chmod(name, info.Mode()&^0o222)
 	})

@@ -39,7 +39,7 @@ const (
 // failure is an error with the exit code for the job.
 type failure struct {
 	Code int    `json:"code"`
-	Text string `json:"text"`
+	Text string `json:"text"` // "": the output has the cause
 }
 
 func (f *failure) Error() string { return f.Text }
@@ -64,7 +64,9 @@ func Main(args []string) int {
 	if err == nil {
 		err = j.exec(args[1:])
 	}
-	j.say("%v", err)
+	if err.Error() != "" {
+		j.say("%v", err)
+	}
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f.Code
 	}

@@ -108,6 +108,19 @@ func (h *host) want(cmd *exec.Cmd, stdout, reason string) {
 	}
 }
 
+func TestABuildLeavesTheModesOfLinkedFilesAndTheLastLineOfAFailure(t *testing.T) {
+	h := newHost(t)
+	cached := filepath.Join(h.dir, "cached")
+	must(t, os.WriteFile(cached, nil, 0o600))
+	h.want(h.command(Plan{Text: "ln " + cached + ` "$RC_ENV/"`}, nil, ":"), "", "built")
+	if info, err := os.Stat(cached); err != nil || info.Mode() != 0o600 {
+		t.Errorf("the file in the cache is %v, %v; want it unchanged", info, err)
+	}
+	if out, err := h.command(Plan{Text: "echo no such package; exit 3"}, nil, ":").CombinedOutput(); err == nil || !strings.HasSuffix(string(out), "\nno such package\n") {
+		t.Errorf("got %v and:\n%s", err, out)
+	}
+}
+
 func TestOnlyWhatABuildHasUsedCausesTheNext(t *testing.T) {
 	h := newHost(t)
 	p := Plan{Text: `cat list > "$RC_ENV/packages"; echo "${FLAVOUR}$TOKEN" >> "$RC_ENV/packages"; mv lib.py "$RC_ENV/"`, GPU: "8.0", Secrets: []string{"TOKEN", "PIP_TOKEN"}}
