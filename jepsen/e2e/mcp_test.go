@@ -247,6 +247,12 @@ func TestCodingAgentFetchesResultsAndKeepsItsEdits(t *testing.T) {
 	has("3\n", project, array, "j"+array[1:], "score")
 	a.must("succeeded", "run", `{"command":"echo 5 > score","fetch":false,"sync":%q,"max_runtime":"1h"}`, project)
 	has("2\n", project, "score")
+	if r := a.must("fetched 1 file", "again", `{"job":%q,"command":"echo 7 > seven"}`, job); strings.Contains(r.Message, "fetch ") {
+		t.Errorf("the answer advises the fetch that it has made: %s", r.Message)
+	}
+	has("7\n", project, "seven")
+	a.must("Bring back", "again", `{"job":%q,"command":"echo 8 > seven","fetch":false}`, job)
+	has("7\n", project, "seven")
 
 	// Nothing is written to the directory of the server.
 	job = a.must("succeeded", "run", `{"command":"echo 6 > score","results":["score"],"max_runtime":"1h"}`).Job

@@ -122,6 +122,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 		if err := in.check(earlier); err != nil {
 			return err
 		}
+		o.fetches = t.fetchesAgain(in, earlier)
 		if hold != nil {
 			r.Enter(hold, &request)
 		}
@@ -134,7 +135,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	if err == nil {
 		a.Message += PlaceArgs{Select: in.Select}.warning() + batchWarning(RunArgs{Command: in.Command, Sync: in.Sync})
 	}
-	if err == nil && in.Fetch != nil && *in.Fetch {
+	if err == nil && o.fetches {
 		t.addFetch(ctx, a, progress)
 	}
 	return a, err

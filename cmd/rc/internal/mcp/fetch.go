@@ -16,7 +16,9 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
+	"rcd/wire"
 )
 
 // FetchArgs are the arguments of the tool fetch.
@@ -146,6 +148,17 @@ func (d *download) answer() (*Answer, error) {
 		return nil, errors.New("not all results were fetched: " + failure.Text(d.err) + "; " + text)
 	}
 	return &Answer{Job: r.ID, Message: text}, nil
+}
+
+// fetchesAgain reports whether the tool again fetches. Without the argument, the defaults of the project decide.
+func (t *Tools) fetchesAgain(in AgainArgs, earlier *wire.Job) bool {
+	if in.Fetch != nil {
+		return *in.Fetch
+	}
+	dir := cmp.Or(in.Sync, job.PlaceOf(earlier).Dir)
+	defaults := project.Request{Dir: dir, Tool: true, Options: project.Options{Sync: dir}}
+	_, _, _ = defaults.Apply(t.conf) // the tool run reports what is wrong with the file
+	return defaults.Fetch
 }
 
 // addFetch adds the fetch of a job or an array to the answer of its submit. A failure does not hide the result of the job.

@@ -31,6 +31,7 @@ type order struct {
 	// startsLater: at its submit, the job waited for others, or was queued with files that the cluster has.
 	// Set with id.
 	startsLater bool
+	fetches     bool // the call fetches the results after the end; set with id
 
 	// The following fields are guarded by tools.mu.
 	lost bool // the call has ended without a result
@@ -94,7 +95,7 @@ func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress fu
 		if o.startsLater && args.Wait <= 0 {
 			cancel()
 		}
-		if a, err = t.report(ctx, limited, OutputArgs{Job: o.id, Wait: int(wait.Seconds())}, progress); err != nil {
+		if a, err = t.report(ctx, limited, OutputArgs{Job: o.id, Wait: int(wait.Seconds()), fetches: o.fetches}, progress); err != nil {
 			err = fmt.Errorf("job %s was submitted, but its state could not be read: %s. Try again: %s", o.id, failure.Text(err), next("output", `"job":%q`, o.id))
 		}
 	case <-limited.Done():
@@ -243,6 +244,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	o, err := t.submit(requestID, in, func(o *order, placed func(string)) error {
 		r := t.track(t.ctx, o.messages)
 		r.AnyGPU, r.Files, request.RequestID = place.AnyGPU, in.Sync, o.requestID
+		o.fetches = p.Fetch
 		if r.Members = members; hold != nil {
 			r.Enter(hold, &request)
 		}
@@ -255,7 +257,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if err == nil {
 		a.Message += PlaceArgs{Select: p.Select}.warning() + batchWarning(in) + warnings + p.lines()
 	}
-	if err == nil && p.Fetch {
+	if err == nil && o.fetches {
 		t.addFetch(ctx, a, progress)
 	}
 	return a, err

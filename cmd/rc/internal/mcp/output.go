@@ -36,6 +36,8 @@ type OutputArgs struct {
 	Tail   int    `json:"tail,omitempty" jsonschema:"Return only this number of last lines instead."`
 	Limit  int    `json:"limit,omitempty" jsonschema:"Maximum size in bytes, up to 50000. Default: 10000."`
 	Wait   int    `json:"wait,omitempty" jsonschema:"First wait up to this number of seconds for the end of the job, or for the device of a hold. Default: 0. Many clients end a call after 60 seconds."`
+
+	fetches bool // as in order
 }
 
 // Output reads the output of a job, after waiting for its end for some time.
@@ -88,8 +90,10 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	}
 	if hint := nextSteps(view, t.canResumeAfter(ctx, job)); hint != "" {
 		a.Message += ". " + hint
+	} else if a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil && !in.fetches {
+		a.Message += ". Bring back its files: " + next("fetch", `"job":%q`, job.ID)
 	}
-	a.Message += warningsOf(job, t.Now())
+	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches)
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
 		a.Message += t.adviceFor(ctx, job)
 		if !a.Ended && job.State != "running" {
@@ -136,7 +140,7 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 	if j.Idle != nil {
 		text += ". Warning: " + job.Idle{Job: j, At: now}.String()
 	}
-	return text + resultsText(j)
+	return text
 }
 
 // nextSteps returns what an agent should know about a job or a hold in its state. resume is as in keptCalls.
@@ -166,8 +170,6 @@ func nextSteps(view *wire.JobView, resume bool) string {
 		return ""
 	case job.Origin != "" && job.Origin != "job" && job.Origin != describe.OriginUser:
 		return "The program is not the cause; run it again"
-	case (job.Files || job.Bundle != nil) && job.StartedAt != nil:
-		return "Bring back its files: " + next("fetch", `"job":%q`, job.ID)
 	}
 	return ""
 }

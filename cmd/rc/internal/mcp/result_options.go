@@ -34,7 +34,7 @@ func (in ResultOptions) changeResults(o client.AgainOptions) (client.AgainOption
 }
 
 // resultsText returns sentences with the notes of a job, and with the state of its results after its end.
-func resultsText(j *wire.Job) (text string) {
+func resultsText(j *wire.Job, fetches bool) (text string) {
 	for _, note := range describe.Notes(j) {
 		text += ". Note: " + textfmt.Line(note.Message)
 	}
@@ -47,7 +47,7 @@ func resultsText(j *wire.Job) (text string) {
 	}
 	if !describe.NothingToFetch(j) {
 		text += ". List or read them: " + next("files", `"job":%q`, j.ID)
-		if fetch := describe.FetchCommand(j); fetch != "" {
+		if fetch := describe.FetchCommand(j); fetch != "" && !fetches {
 			text += "   In a shell, fetch them with: " + textfmt.Line(fetch)
 		}
 	}
