@@ -198,5 +198,27 @@ func redirectEditables(env, project string) error {
 			return err
 		}
 	}
+	return redirectScripts(filepath.Join(env, "bin"), project)
+}
+
+// redirectScripts does the same for the scripts of a setup.py. In an editable install, each is a
+// launcher that reads the script from the project.
+func redirectScripts(bin, project string) error {
+	source := []byte("\n__file__ = '" + project + "/")
+	redirected := []byte("\n__file__ = __import__('os').environ['RC_FILES'] + '/")
+	scripts, _ := os.ReadDir(bin) // the set-up may have removed it
+	for _, script := range scripts {
+		if info, err := script.Info(); err != nil || !info.Mode().IsRegular() || info.Size() > maxScript {
+			continue
+		}
+		name := filepath.Join(bin, script.Name())
+		text, _ := os.ReadFile(name) // what cannot be read is no launcher
+		if !bytes.Contains(text, source) {
+			continue
+		}
+		if err := os.WriteFile(name, bytes.Replace(text, source, redirected, 1), 0o755); err != nil {
+			return err
+		}
+	}
 	return nil
 }

@@ -126,6 +126,15 @@ PyMODINIT_FUNC PyInit_fast(void) { return PyModule_Create(&module); }
 	} {
 		t.Run(name, func(t *testing.T) { c.twoVersions(t, run, l) })
 	}
+	t.Run("scripts", func(t *testing.T) {
+		d := c.desk(t)
+		d.write("setup.py", "from setuptools import *\nsetup(name='demo', py_modules=['demo'], scripts=['bin/old'], entry_points={'console_scripts': ['new=demo:main']})")
+		d.write("bin/old", "#!/usr/bin/env python\nimport demo\ndemo.main()\n")
+		for _, code := range []string{"first", "second"} {
+			d.write("demo.py", "def main(): print('"+code+"')")
+			d.prints(code+"\n"+code, "", append(run, "--setup", "pip install -e .", "--", "sh", "-c", "cd /; old; new")...)
+		}
+	})
 	t.Run("included requirements", func(t *testing.T) {
 		d := c.desk(t)
 		d.write("requirements.txt", "-r deps/base.txt\n")
