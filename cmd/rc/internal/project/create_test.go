@@ -52,6 +52,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		"another setup.py":  {script: "import urllib.request"},
 		"extras of script":  {script: script + `setup(extras_require={"training": [], "gpu": []})`, want: "pip install -e '.[training,gpu]'"},
 		"an extension":      {script: script + "import torch\n", want: "pip install torch setuptools wheel\npip install --no-build-isolation -e ."},
+		"version from git":  {pyproject: project + "[tool.setuptools_scm]", want: "SETUPTOOLS_SCM_PRETEND_VERSION=0 pip install -e .", note: ".git"},
 		"uv":                {names: "uv.lock requirements.txt", pyproject: project + extras, want: "pip install uv\nuv sync --frozen --inexact --extra train"},
 		"a lock is ignored": {names: "uv.lock .rcignore", pyproject: hatch + project, want: "pip install -e ."},
 		"Poetry":            {pyproject: poetry + "[tool.poetry.extras]\ntrain = []", want: "pip install -e '.[train]'"},

@@ -42,6 +42,10 @@ var (
 		return regexp.MustCompile(`^(?:requirements/)?(?:requirements[-_.]?([\w.-]*)|(\w[\w.-]*)[-_]requirements)\.txt$|^requirements/([\w.-]+)\.txt$`)
 	})
 	importsTorch = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^(import|from) torch\b`) })
+	// versionFromGit matches setuptools-scm, and the plug-ins of other back ends that use it.
+	versionFromGit = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(setuptools|flit)[-_]scm|hatch[-_]vcs|use_scm_version`)
+	})
 )
 
 // proposal is a set-up with the remarks for its reader.
@@ -150,6 +154,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	switch {
 	case f.has("uv.lock") && py.Project != nil:
 		p.commands = []string{"pip install uv", "uv sync --frozen --inexact" + eachAfter(" --extra ", py.chooseExtras(p))}
+		py.pretendVersion(p, text)
 	case py.needsPoetry():
 		p.notes = append(p.notes, "Poetry gets an environment of its own, because it would replace its own packages.")
 		p.commands = []string{
@@ -163,6 +168,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		p.installLists(lists)
 		if py.isInstallable() {
 			py.install(p)
+			py.pretendVersion(p, text)
 		} else if declares && len(p.commands) == 0 {
 			p.notes = append(p.notes, "pip cannot install this project, so uv installs only its dependencies.")
 			p.commands = []string{"pip install uv", "uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
@@ -286,6 +292,16 @@ func (py *pythonProject) install(p *proposal) {
 		return
 	}
 	p.commands = append(p.commands, "pip install -e "+target)
+}
+
+// pretendVersion gives a version to the last command, which installs the project, if that would fail
+// without .git. declared is the text of pyproject.toml.
+func (py *pythonProject) pretendVersion(p *proposal, declared string) {
+	if versionFromGit().MatchString(declared+py.script) && !py.has(".git/HEAD") {
+		p.notes = append(p.notes, "The project takes its version from .git, which is not sent.")
+		last := len(p.commands) - 1
+		p.commands[last] = "SETUPTOOLS_SCM_PRETEND_VERSION=0 " + p.commands[last]
+	}
 }
 
 // chooseExtras returns the wanted extras that the project has, and names the others in a note.
