@@ -57,6 +57,18 @@ func TestAFailedSetupUsesNoRetry(t *testing.T) {
 	}
 }
 
+func TestAProgramThatCannotStartAfterASetupBlamesNoDevice(t *testing.T) {
+	for code, blames := range map[int32]bool{1: true, 126: false, 127: false} {
+		l := setupLog(t)
+		for range suspectAfter {
+			l.ok(exited(l.running(l.queued(withSetup(pinned("box:gpu0")))), "i1", code))
+		}
+		if got := l.device("box:gpu0").Suspect; (got != "") != blames {
+			t.Errorf("after exit code %d, the device is suspect as %q", code, got)
+		}
+	}
+}
+
 func TestAStopDuringTheBuildIsNoFailedSetup(t *testing.T) {
 	l := setupLog(t)
 	s := withSetup(selecting("vram"))

@@ -181,6 +181,13 @@ const (
 	suspectPauseMS = 5 * minuteMS  // the cost of a false alarm, and the interval at which a bad device fails a job
 )
 
+// cannotRunAfterSetup reports whether the program of a job with a set-up is missing or not executable. Such a
+// job has started by then, so it exits as a shell does.
+func cannotRunAfterSetup(j *model.Job) bool {
+	const notExecutable, notFound = 126, 127
+	return j.Setup != "" && j.ExitCode != nil && (*j.ExitCode == notExecutable || *j.ExitCode == notFound)
+}
+
 // updateSuspect updates whether a device is suspect when a job ends. ranMS is in cluster time,
 // because uptime does not include the time without a leader, in which the job also ran.
 func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
@@ -195,7 +202,7 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 	if !quick || j.State != model.JobFailed || j.Kind != model.KindJob || j.Hold != 0 || j.KillRequested {
 		return
 	}
-	if j.SetupFailed { // its program has never used the device
+	if j.SetupFailed || cannotRunAfterSetup(j) { // its program has never used the device
 		return
 	}
 	if j.Takeover != nil { // its owner corrects a program whose first failure has counted
