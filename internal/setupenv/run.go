@@ -269,8 +269,14 @@ func (j *job) exec(command []string) error {
 		}
 	}
 	err := syscall.Exec(program, command, os.Environ())
-	if errors.Is(err, fs.ErrNotExist) {
+	advice := ""
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return &failure{exitNotFound, command[0] + ": no such program, or no interpreter with the path in its first line"}
+	case errors.Is(err, fs.ErrPermission):
+		advice = "; make it executable with chmod +x"
+	case errors.Is(err, unix.ENOEXEC):
+		advice = "; it needs a first line like #!/bin/sh, or was built for another architecture"
 	}
-	return &failure{exitNotStarted, fmt.Sprintf("cannot run %s: %v", command[0], err)}
+	return &failure{exitNotStarted, fmt.Sprintf("cannot run %s: %v%s", command[0], err, advice)}
 }

@@ -303,6 +303,18 @@ func TestAllFilesCountIfTheWatchFails(t *testing.T) {
 	must(t, p.root.Close())
 }
 
+func TestAProgramThatCannotRunGetsAdvice(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "plain"), []byte("text\n"), 0o600))
+	// As in the next test, another process writes the program.
+	must(t, exec.Command("install", filepath.Join(dir, "plain"), filepath.Join(dir, "script")).Run())
+	for name, want := range map[string]string{"plain": "chmod +x", "script": "#!/bin/sh"} {
+		if err := (&job{}).exec([]string{filepath.Join(dir, name)}); !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %q in it", name, err, want)
+		}
+	}
+}
+
 func TestAPythonWithoutVenvNamesItsPackage(t *testing.T) {
 	h := newHost(t)
 	must(t, os.WriteFile(filepath.Join(h.dir, "python"), []byte("#!/bin/sh\necho '{\"version\": \"3.12\", \"venv\": true}'\n"), 0o600))
