@@ -19,6 +19,7 @@ import (
 	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -140,6 +141,8 @@ func (c *comparison) submitted(ctx context.Context, id string) (s *subject, err 
 		return nil, failure.NotFound(fmt.Sprintf("%s does not exist, or is no longer stored in the history; list the jobs with rc jobs", id))
 	case err != nil:
 		return nil, err
+	case s.job.Kind == model.KindCopy.String():
+		return nil, &failure.Usage{Text: s.ID + " is a copy of files, and has no code; list the jobs with rc jobs"}
 	}
 	if err := c.checkOwner(ctx, s); err != nil {
 		return nil, err
