@@ -185,6 +185,7 @@ func (v *againCmd) Run(a *app) error {
 		return err
 	}
 	a.adviseSecrets(env, slices.Concat(v.Secret, earlier.Secrets))
+	v.adviseSetup(a, earlier)
 	if v.Sync != "" {
 		r.meter = newMeter(a, a.forPrograms)
 		defer r.meter.close()

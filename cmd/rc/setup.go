@@ -1,8 +1,13 @@
 package main
 
 import (
+	"path/filepath"
+	"slices"
+
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/project"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // setupFlags are the flags of rc run and rc again for the environment that a host builds.
@@ -30,4 +35,17 @@ func (v *runCmd) checkSetup() error {
 		return &failure.Usage{Text: err.Error()}
 	}
 	return nil
+}
+
+// adviseSetup warns those who have corrected the set-up in the file of the project, and expect --sync to use it.
+func (v *againCmd) adviseSetup(a *app, earlier *wire.Job) {
+	if v.Sync == "" || earlier.Setup == "" || a.given("setup") {
+		return
+	}
+	dir, _ := filepath.Abs(v.Sync) // without a directory, there is no file
+	defaults := project.Request{Dir: dir, Without: slices.DeleteFunc(project.Keys(), func(key string) bool { return key == "sync" || key == "setup" })}
+	_, _, _ = defaults.Apply(a.conf) // rc run reports an invalid file
+	if now := model.CleanSetup(defaults.Setup); now != "" && now != earlier.Setup {
+		a.logf("warning: the job keeps its earlier set-up; for the one in %s, use rc run", project.FileName)
+	}
 }
