@@ -30,8 +30,7 @@ type member struct {
 	Each map[string]string `json:"each,omitempty"`
 }
 
-// Print prints the members of an array in a format of -o: values, result, duration and last line.
-func Print(w io.Writer, format string, list *wire.ArrayMembers) error {
+func rowsOf(list *wire.ArrayMembers) []member {
 	rows := make([]member, len(list.Members))
 	for i, m := range list.Members {
 		rows[i] = member{ArrayMember: m, Each: map[string]string{}}
@@ -39,9 +38,20 @@ func Print(w io.Writer, format string, list *wire.ArrayMembers) error {
 			rows[i].Each[list.Array.Axes[at]] = value
 		}
 	}
+	return rows
+}
+
+// PrintCSV is Print with FormatCSV.
+func PrintCSV(w io.Writer, list *wire.ArrayMembers) error {
+	return printCSV(w, list.Array.Axes, rowsOf(list))
+}
+
+// Print prints the members of an array in a format of -o: values, result, duration and last line.
+func Print(w io.Writer, format string, list *wire.ArrayMembers) error {
 	if format == FormatCSV {
-		return printCSV(w, list.Array.Axes, rows)
+		return PrintCSV(w, list)
 	}
+	rows := rowsOf(list)
 	first := table.Column[member]{Heading: "JOB", Cell: func(m member) string { return m.JobID }}
 	rest := []table.Column[member]{
 		{Heading: "STATE", Cell: resultText},

@@ -206,7 +206,7 @@ func (t *transfer) stageLink(r *result, staged string) error {
 // placeTable writes the values and states of the members, under the rules for a result.
 func (t *transfer) placeTable() error {
 	var table bytes.Buffer
-	if err := array.Print(&table, array.FormatCSV, t.members); err != nil {
+	if err := array.PrintCSV(&table, t.members); err != nil {
 		return err
 	}
 	r, staged := &result{File: files.File{JobID: t.id, Path: membersFile}, name: membersFile}, t.stage.of("", membersFile)
