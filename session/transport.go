@@ -52,7 +52,10 @@ const (
 type transport struct {
 	session *yamux.Session
 	conn    *deadlineConn
-	wait    sync.WaitGroup // calls of open whose caller has returned
+
+	mu     sync.Mutex     // guards closed, and orders each first Add of a call before Wait
+	closed bool           // close has begun to wait
+	wait   sync.WaitGroup // calls of open, and their goroutines
 }
 
 func newTransport(conn net.Conn, p profile, client bool, logger *slog.Logger) (*transport, error) {
@@ -81,7 +84,20 @@ func newTransport(conn net.Conn, p profile, client bool, logger *slog.Logger) (*
 // close ends the session and every stream in it, and waits for its goroutines.
 func (t *transport) close() {
 	t.session.Close()
+	t.mu.Lock()
+	t.closed = true
+	t.mu.Unlock()
 	t.wait.Wait()
+}
+
+// enter counts a call of open, unless the transport is closed.
+func (t *transport) enter() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.closed {
+		t.wait.Add(1)
+	}
+	return !t.closed
 }
 
 func (t *transport) done() <-chan struct{} { return t.session.CloseChan() }
@@ -103,6 +119,10 @@ func (t *transport) open(ctx context.Context) (net.Conn, error) {
 		s   *yamux.Stream
 		err error
 	}
+	if !t.enter() {
+		return nil, yamux.ErrSessionShutdown
+	}
+	defer t.wait.Done()
 	opened := make(chan result, 1)
 	t.wait.Add(1)
 	go func() {
