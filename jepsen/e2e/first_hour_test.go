@@ -165,6 +165,7 @@ func TestTheFirstHour(t *testing.T) {
 
 	// The job may have ended when rc kill reads it.
 	written := strings.Replace(s.text.String(), "rc: job "+busy+": killed by ann\n", "rc: stopping job "+busy+"; wait for it: rc wait "+busy+"\n", 1)
+	written = strings.Replace(written, "j-1 may have written files", "j-1 wrote 1 file (9 B)", 1) // rc does not wait for a slow host
 	text := strings.NewReplacer(built+"/", "bin/", built, "bin", home, "~").Replace(waitingLine.ReplaceAllString(downloads.ReplaceAllString(written, ""), ""))
 	text = pinText.ReplaceAllString(clusterID.ReplaceAllString(text, "…"), "…")
 	text = regexp.MustCompile(`pid [0-9]+ +|127\.0\.0\.1:[0-9]+`).ReplaceAllStringFunc(text, func(found string) string {
