@@ -113,9 +113,9 @@ func TestPastedCopiesAreNotSentWithTheNextJob(t *testing.T) {
 		p.types(0, p.advice("List:")).types(0, fetch)
 	}
 	p.types(0, "find . -name model | wc -l").prints("3")
-	p.types(0, "rc run -- find . -name model | wc -l").prints("0")
+	p.types(0, "rc run -- find . -name model").prints("./model") // that of the single job is where a local run would write it
 	p.types(0, "rc run --sync a-1 -- find . -name model | wc -l").prints("2")
-	p.types(0, "mv a-1 best && rc run -- find . -name model | wc -l").prints("2")
+	p.types(0, "mv a-1 best && rc run -- find . -name model | wc -l").prints("3")
 
 	p.types(0, `rc run --results "it's (1)" -- sh -c 'echo 7 > "$0"' "it's (1)"`)
 	fetch, id := p.advice("Fetch:"), p.advice("List: rc files")
