@@ -20,7 +20,7 @@ func (r *submission) setSetup(s *sbatchSettings) {
 	case r.setup == "" && r.rebuild:
 		s.reject("rebuild", errors.New("the job has no set-up; add --setup"))
 	case r.setup != "" && !s.has("sync"):
-		s.reject("setup", errors.New("it runs in a copy of your files, and the job has none; add --sync=."))
+		s.reject("setup", errors.New("it runs in a copy of your files, and the job has none; add --sync=DIR"))
 	case r.array.indexes != nil:
 		if err := model.CheckSetupOfArray(r.setup, []model.Axis{{Name: runner.TaskAxis}}); err != nil {
 			s.reject("setup", err)
