@@ -132,12 +132,16 @@ func walk(dir string, visit func(name string, info fs.FileInfo) error) error {
 func (f *files) receive(products []product, project string) (given []Stamp, err error) {
 	for _, p := range products {
 		name := string(p.Path)
+		_, absent := f.root.Lstat(name)
+		patched := f.given[name].Patched || absent == nil && f.isSubmitted(name)
 		var placed bool
 		if placed, err = f.receiveOne(name, p.Mode, project); err != nil {
 			break
 		}
 		if info, err := f.root.Lstat(name); placed && err == nil {
-			f.given[name] = stampOf(name, info)
+			stamp := stampOf(name, info)
+			stamp.Patched = patched
+			f.given[name] = stamp
 		}
 	}
 	for _, s := range f.given {

@@ -68,6 +68,7 @@ type Stamp struct {
 	Path     []byte `json:"path"`               // relative; it need not be UTF-8
 	Size     int64  `json:"size,omitempty"`     // of a regular file
 	Modified int64  `json:"modified,omitempty"` // in Unix nanoseconds; 0 for a directory
+	Patched  bool   `json:"patched,omitempty"`  // it has replaced an entry of the submit
 }
 
 func stampOf(name string, info fs.FileInfo) Stamp {

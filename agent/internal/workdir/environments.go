@@ -53,13 +53,10 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 		}
 	})
 	var submitted [][]byte
-	if submit := d.cachedSubmit(dir); !pristine {
-		for e, err := range unpack.Entries(ctx, []unpack.Part{submit}) {
-			if err != nil { // the cache lacks the bundle, so all files count as submitted
-				submitted = nil
-				break
-			}
-			submitted = append(submitted, e.Path)
+	if !pristine {
+		var err error
+		if submitted, err = d.submittedPaths(ctx, dir); err != nil {
+			return "", err
 		}
 	}
 	store, err := setupenv.Open(path)
@@ -68,6 +65,37 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 	}
 	defer store.Close()
 	return path, user.Do(func() error { return store.SetSubmitted(filepath.Base(dir), submitted) })
+}
+
+// submittedPaths returns the paths in a directory that a build may use. A full disk empties the cache, which has
+// the submit. They are then those of the inputs that the job has not changed, with their parents.
+func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error) {
+	var paths [][]byte
+	for e, err := range unpack.Entries(ctx, []unpack.Part{d.cachedSubmit(dir)}) {
+		if paths = append(paths, e.Path); err != nil {
+			paths = nil
+		}
+	}
+	if paths != nil {
+		return paths, nil
+	}
+	created := map[string]bool{}
+	for _, s := range UseOf(dir).Given {
+		created[string(s.Path)] = !s.Patched
+	}
+	paths, listed := [][]byte{}, map[string]bool{".": true}
+	for name, err := range d.nonResults(ctx, dir, Selection{}) {
+		if err != nil {
+			return nil, err
+		}
+		if created[name] {
+			continue
+		}
+		for ; !listed[name]; name = filepath.Dir(name) {
+			paths, listed[name] = append(paths, []byte(name)), true
+		}
+	}
+	return paths, nil
 }
 
 // StoreOf returns the store of the job of a directory, or "" if it has no --setup.

@@ -1,12 +1,16 @@
 package workdir
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"rcd/internal/setupenv"
 )
 
 // environment adds one of 3 units to the store of a job, which has last used it some time ago.
@@ -56,5 +60,21 @@ func TestEnvironmentsAreDeletedLikeCachesButNotInUse(t *testing.T) {
 	h.wantEnvironments(store, "running")
 	if left, _ := os.ReadDir(store + "/jobs"); len(left) > 0 {
 		t.Errorf("the record of %s has outlived its directory", left[0].Name())
+	}
+}
+
+func TestWithoutTheCacheABuildStillGetsNoResults(t *testing.T) {
+	h := newHost(t, 1000)
+	j := h.submit(1, "mkdir src; touch src/a.c config")
+	store, err := h.OpenStore(t.Context(), j, "ann", true)
+	h.must(err)
+	h.shell(j, "mkdir build; touch build/a.o; echo patched > config; touch -d @1 build/a.o config; touch checkpoint src/log")
+	use, err := json.Marshal(setupenv.Use{Given: []setupenv.Stamp{
+		{Path: []byte("build")}, {Path: []byte("build/a.o"), Modified: 1e9}, {Path: []byte("config"), Size: 8, Modified: 1e9, Patched: true},
+	}})
+	h.must(errors.Join(err, os.WriteFile(store+"/jobs/j-1", use, 0o600)))
+	paths, err := h.submittedPaths(t.Context(), h.Path(j))
+	if got := string(bytes.Join(paths, []byte(" "))); err != nil || got != "config src/a.c src" {
+		t.Errorf("the build gets %q, error %v", got, err)
 	}
 }
