@@ -88,7 +88,7 @@ func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
 			if j.Work == nil || j.Work.Run.Host != host {
 				continue
 			}
-			if results, ok := unstoredOf(j); ok && (results.Needed || !v.hasExpired(j, results.OnlyRest)) {
+			if results, ok := unstoredOf(j); ok && (results.Needed || !v.hasExpired(j)) {
 				out = append(out, results)
 			}
 		}
@@ -131,10 +131,10 @@ func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 }
 
 // hasExpired estimates whether a host has deleted the files of a finished job. Hosts do not report that.
-func (v *view) hasExpired(j *model.Job, onlyRest bool) bool {
+func (v *view) hasExpired(j *model.Job) bool {
 	settings := v.Settings()
 	keptMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
-	if !j.Work.Run.Served || onlyRest && j.State == model.JobSucceeded && j.Work.Sizes.Files > 0 {
+	if !j.Work.Run.Served {
 		keptMS = bundle.Kept.Milliseconds()
 	}
 	return v.now.UnixMilli() > j.FinishedAtMS+keptMS

@@ -96,6 +96,29 @@ func TestAFullHostWarnsAndThenDeletesFromTheUserWhoHasTheMost(t *testing.T) {
 	c.MustRC("cp", large+":/tmp/other5", t.TempDir())
 }
 
+func TestAModelBesideThePathsOfResultsStaysOnANearlyFullDisk(t *testing.T) {
+	t.Parallel()
+	c, small := startSmall(t, 200)
+	job := c.submit(newProject(t, 1000).onSmall("gpu0", "mkdir out; echo loss > out/log; echo weights > model", "--results", "out")...)
+	c.MustRC("wait", job)
+	c.waitStored(true, job)
+	leave(t, small, 8)
+	c.waitFiles(small, job+"/data", 0)
+	c.wantResult(job+":model", "weights\n")
+}
+
+// waitFiles waits until the directories of the jobs on a host have that many files with a pattern, and returns them.
+func (c *Cluster) waitFiles(host *Proc, pattern string, want int) (found []string) {
+	c.t.Helper()
+	c.Eventually(fmt.Sprint(want, " of ", pattern), func() error {
+		if found, _ = filepath.Glob(host.DataDir + "*/*/" + pattern); len(found) != want {
+			return fmt.Errorf("found %q", found)
+		}
+		return nil
+	})
+	return found
+}
+
 func TestKilledJobsWithRetriesDoNotBlockTheDisk(t *testing.T) {
 	t.Parallel()
 	c, _ := startSmall(t, 100)
@@ -127,19 +150,10 @@ func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
 	const train = "mkdir out; echo loss > out/log; echo 60 > step; head -c 20M /dev/zero > ckpt; "
 	failed := c.submit(p.onSmall("gpu0", train+"exit 1", "--results", "out")...)
 	stopped := c.submit(p.onSmall("gpu0", train+"trap 'exit 0' TERM; touch ready; sleep 600 & wait", "--results", "out")...)
-	files := func(pattern string, want int) (found []string) {
-		t.Helper()
-		c.Eventually(fmt.Sprint(want, " of ", pattern), func() error {
-			if found, _ = filepath.Glob(small.DataDir + "*/*/" + pattern); len(found) != want {
-				return fmt.Errorf("found %q", found)
-			}
-			return nil
-		})
-		return found
-	}
+	files := func(pattern string, want int) []string { return c.waitFiles(small, pattern, want) }
 	files(stopped+"/ready", 1)
 	c.MustRC("kill", stopped)
-	done := c.submit(p.onSmall("gpu0", train+"mv ckpt out; head -c 2M /dev/zero > scratch", "--results", "out")...)
+	done := c.submit(p.onSmall("gpu0", train+"mv ckpt step out", "--results", "out")...)
 	c.MustRC("wait", done)
 
 	leave(t, small, 6)

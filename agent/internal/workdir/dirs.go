@@ -196,7 +196,7 @@ type origin struct {
 	Stripped    time.Time `json:"stripped,omitzero"`
 	StrippedIn  uint64    `json:"stripped_in,omitempty"`
 	StrippedFor cause     `json:"stripped_for,omitempty"`
-	// RestDeleted: that included files that the job had written outside of its paths.
+	// RestDeleted: that included files that the job had written outside of its paths. Only version 0.5.0 sets it.
 	RestDeleted bool    `json:"rest_deleted,omitempty"`
 	Run         lastRun `json:"run,omitzero"`
 	RunBefore   lastRun `json:"run_before,omitzero"` // see Dirs.NotRun

@@ -17,6 +17,11 @@ import (
 // oldAfter is the age from which a last copy makes room for a job that has no other host.
 const oldAfter = 7 * 24 * time.Hour
 
+// Succeeded records that the job in a directory has completed its work, and that no attempt follows.
+func (d *Dirs) Succeeded(number uint64) {
+	d.updateOrigin(number, func(o *origin) { o.Succeeded = o.KeepsAll })
+}
+
 // Claim is which last copies a host may delete for the files of a job.
 type Claim uint8
 

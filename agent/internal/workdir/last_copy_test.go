@@ -3,9 +3,7 @@ package workdir
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -43,48 +41,21 @@ func (h *host) storePart(job uint64, part model.Part, paths ...string) {
 	h.must(errors.Join(err, h.markStored(h.dir(job), v)))
 }
 
-func TestFilesOutsideOfThePathsAreScratchOnlyAfterASuccessWithResults(t *testing.T) {
-	for name, c := range map[string]struct {
-		succeeded  bool
-		file, link string
-		kept       bool
-	}{
-		"no success":        {file: "out/log", kept: true},
-		"success":           {succeeded: true, file: "out/log"},
-		"empty paths":       {succeeded: true, file: "log", kept: true},
-		"link":              {succeeded: true, file: "out/log", link: "../run/ckpt", kept: true},
-		"absolute link":     {succeeded: true, file: "out/log", link: "DIR/run", kept: true},
-		"link in the paths": {succeeded: true, file: "out/log", link: "DIR/out/log"},
-		"link elsewhere":    {succeeded: true, file: "out/log", link: "/data/set"},
+func TestFilesOutsideOfThePathsStayAsLongAsTheOthers(t *testing.T) {
+	for how, remove := range map[string]func(*host){
+		"pressure": func(h *host) { h.squeeze(5 * gibUnits) },
+		"expiry":   func(h *host) { h.ExpireInputs(h.t.Context(), time.Now()) },
 	} {
-		for how, remove := range map[string]func(*host){
-			"pressure": func(h *host) { h.squeeze(5 * gibUnits) },
-			"expiry":   func(h *host) { h.ExpireInputs(h.t.Context(), time.Now()) },
-		} {
-			t.Run(name+", "+how, func(t *testing.T) {
-				h := newHost(t, 100*gibUnits)
-				h.start(1, 1, "out")
-				h.write(1, c.file, 0)
-				if c.link != "" {
-					h.must(os.Symlink(strings.Replace(c.link, "DIR", h.dir(1), 1), h.dir(1)+"/out/best"))
-				}
-				h.write(1, "run/ckpt", 1)
-				if c.succeeded {
-					h.Succeeded(1)
-				}
-				h.storePart(1, model.PartPaths, "out")
-				remove(h)
-				if _, err := os.Stat(h.dir(1) + "/run/ckpt"); (err == nil) != c.kept {
-					t.Errorf("the checkpoint: %v, want it kept: %v", err, c.kept)
-				}
-				if _, err := os.Stat(h.dir(1) + "/data"); err == nil {
-					t.Error("the input stays")
-				}
-				if o := readOrigin(h.dir(1)); how == "expiry" && o.RestDeleted == c.kept {
-					t.Errorf("the origin is %+v", o)
-				}
-			})
-		}
+		t.Run(how, func(t *testing.T) {
+			h := newHost(t, 100*gibUnits)
+			h.start(1, 1, "out")
+			h.write(1, "out/log", 0)
+			h.write(1, "run/model", 1)
+			h.Succeeded(1)
+			h.storePart(1, model.PartPaths, "out")
+			remove(h)
+			h.wantFiles("j-1/out/log j-1/run/model")
+		})
 	}
 }
 

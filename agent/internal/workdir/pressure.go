@@ -130,7 +130,7 @@ func (r *relief) freeSpare(ctx context.Context, goal room.Space) {
 		if u.unstarted {
 			return r.informed() && r.remove(e, causeUnstarted)
 		}
-		if u.inputs && (!u.scratch || r.informed()) {
+		if u.inputs {
 			r.strip(ctx, e, causeFull)
 		}
 		return false

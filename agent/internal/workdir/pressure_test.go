@@ -171,7 +171,7 @@ func TestAStrippedDirectoryHasItsResultsAndIsNotReused(t *testing.T) {
 	job, dir, outside := Job{Cluster: "c", Number: 1}, h.dir(1), filepath.Join(h.base, "outside")
 	h.must(errors.Join(os.Mkdir(outside, 0o755), os.WriteFile(outside+"/precious", nil, 0o644), os.Mkdir(dir+"/out", 0o755)))
 	h.must(errors.Join(os.Symlink(outside, dir+"/link"), os.Symlink(outside, dir+"/out/link")))
-	for _, name := range []string{"out/model", "out/__pycache__/a.pyc", "out/venv/pyvenv.cfg", "src/tool/scratch", "locked/scratch"} {
+	for _, name := range []string{"out/model", "out/__pycache__/a.pyc", "out/venv/pyvenv.cfg", "src/tool/__pycache__/a.pyc", "locked/pyvenv.cfg"} {
 		h.write(1, name, 0)
 	}
 	h.must(errors.Join(os.Symlink(outside, dir+"/out/venv/link"), os.Chmod(dir+"/locked", 0o500)))
@@ -181,7 +181,7 @@ func TestAStrippedDirectoryHasItsResultsAndIsNotReused(t *testing.T) {
 	ended := h.list(h.Roots()[0])[0].ended
 
 	h.squeeze(0)
-	h.wantFiles("j-1/out/link j-1/out/model")
+	h.wantFiles("j-1/link j-1/out/link j-1/out/model j-1/result")
 	if _, err := os.Stat(outside + "/precious"); err != nil || !isDir(dir+"/src/tool") {
 		t.Errorf("the target of the links, or the working directory, is gone: %v", err)
 	}

@@ -30,10 +30,7 @@ func (d *Dirs) release(ctx context.Context, e entry) error {
 		return ErrNotKept
 	}
 	run := o.runIn(e.path)
-	request := wire.ResultsRelease{Lease: run.Lease}
-	if d.measure(ctx, e).work.Part == model.PartAll {
-		request.Rest = d.isStored(ctx, e.path, model.PartRest)
-	}
+	request := wire.ResultsRelease{Lease: run.Lease, Rest: d.isStored(ctx, e.path, model.PartRest)}
 	<-d.removing
 	defer func() { d.removing <- struct{}{} }()
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)

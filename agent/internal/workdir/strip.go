@@ -60,10 +60,9 @@ func (o *origin) groups() (ids []uint32) {
 // usage is the space that a directory takes.
 type usage struct {
 	total     room.Space
-	work      Selection  // see workOf
+	work      Selection  // all that the job has written
 	results   room.Space // the part of total that work takes
 	inputs    bool       // strip would delete something
-	scratch   bool       // that includes files that a later job would get
 	unstarted bool       // as in origin
 	stored    bool       // the cluster has received the work
 
@@ -91,9 +90,8 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 		return last
 	}
 	o := readOrigin(e.path)
-	now.total, now.work = sizeBelow(ctx, e.path), d.workOf(ctx, e.path, o)
+	now.total, now.work = sizeBelow(ctx, e.path), Selection{Paths: o.resultPaths(), Part: model.PartAll}
 	now.stored, now.unstarted = d.isStored(ctx, e.path, now.work.Part), o.Unstarted
-	now.scratch = o.KeepsAll && now.work.Part == model.PartPaths && d.hasRest(ctx, e.path, now.work.Paths)
 	var err error
 	if now.results, err = d.sizeOfResults(ctx, e.path, now.work); err != nil { // what cannot be read may be a result
 		now.results = now.total
@@ -165,7 +163,7 @@ func (d *Dirs) sizeOfResults(ctx context.Context, dir string, work Selection) (s
 func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 	d.forget(e.path) // a user may have changed it from outside of a job
 	u := d.measure(ctx, e)
-	o, root, err := d.beginStrip(e, why, u.scratch)
+	o, root, err := d.beginStrip(e, why)
 	if root != nil {
 		err = d.removeInputs(ctx, e, root, u.work, o.Cwd)
 		_ = root.Close() // nothing was written through it
@@ -185,15 +183,15 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 }
 
 // beginStrip marks a directory as stripped, and opens it. The root is nil if the directory is needed.
-func (d *Dirs) beginStrip(e entry, why cause, scratch bool) (origin, *os.Root, error) {
+func (d *Dirs) beginStrip(e entry, why cause) (origin, *os.Root, error) {
 	d.names.Lock()
 	defer d.names.Unlock()
 	o := readOrigin(e.path)
 	if !d.idle(e) {
 		return o, nil, nil
 	}
-	if table := d.Table(); o.Stripped.IsZero() || scratch && !o.RestDeleted {
-		o.StrippedFor, o.RestDeleted = why, scratch
+	if table := d.Table(); o.Stripped.IsZero() {
+		o.StrippedFor = why
 		o.Cluster, o.Stripped, o.StrippedIn = cmp.Or(o.Cluster, table.Cluster), time.Now().UTC(), table.Generation
 		if err := overwriteOrigin(e.path, o); err != nil {
 			return o, nil, err

@@ -82,7 +82,7 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 			if there.Until != nil {
 				add("kept there", "until %s, if the disk has room", human.FullTime(there.Until))
 			} else if client.Terminal(job) {
-				add("kept there", "%s after its end (keep_directories)", keptOnHost(job, false))
+				add("kept there", "%s after its end (keep_directories)", keptOnHost(job))
 			}
 		}
 	}

@@ -40,14 +40,9 @@ func Size(files, bytes int64) string {
 
 func restSize(w *wire.Work) string { return Size(w.Sizes.RestFiles, w.Sizes.RestBytes) }
 
-// RestExpiresEarly reports whether a job has a rest that its host keeps only as long as the files of --sync.
-func RestExpiresEarly(job *wire.Job) bool {
-	return HasRest(job.Work) && job.State == model.JobSucceeded.String() && job.Work.Sizes.Files > 0
-}
-
-// keptOnHost returns how long a host keeps the results of a finished job, or its rest.
-func keptOnHost(job *wire.Job, rest bool) string {
-	if !job.Work.Served || rest && RestExpiresEarly(job) {
+// keptOnHost returns how long a host keeps the results of a finished job.
+func keptOnHost(job *wire.Job) string {
+	if !job.Work.Served {
 		return "by default for 7 days"
 	}
 	return "by default for 30 days"
@@ -70,7 +65,7 @@ func RestText(job *wire.Job) string {
 	case w.RestUploading:
 		return size + ", on " + hosts + ", and being stored"
 	case client.Terminal(job):
-		return size + ", only on " + hosts + ", " + keptOnHost(job, true)
+		return size + ", only on " + hosts + ", " + keptOnHost(job)
 	}
 	return size + ", only on " + hosts
 }
@@ -114,7 +109,7 @@ func servedAtEnd(job *wire.Job) string {
 	if w.Sizes != nil {
 		size = " (" + Size(w.Sizes.Files, w.Sizes.Bytes) + ")"
 	}
-	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), keptOnHost(job, false), w.UnsavedText)
+	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), keptOnHost(job), w.UnsavedText)
 }
 
 // servedRows returns the details about the rest, the last rc save and the fetch of a job with Work.

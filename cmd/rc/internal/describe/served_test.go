@@ -19,7 +19,7 @@ func TestDetailsTellWhereServedFilesAreAndForHowLong(t *testing.T) {
 		work      wire.Work
 		want, not string
 	}{
-		{"succeeded", wire.Work{Stored: whole, Sizes: both}, "7 days", "30 days"},
+		{"succeeded", wire.Work{Stored: whole, Sizes: both}, "30 days", "7 days"},
 		{"succeeded", wire.Work{Stored: whole, Sizes: onlyRest}, "30 days", "7 days"},
 		{"failed", wire.Work{Stored: whole, Sizes: both, Rest: &wire.StoredResults{Files: 1}}, "30 days", "7 days"},
 		{"killed", wire.Work{Stored: whole, Sizes: both, Rest: whole}, "controllers until 2030-01-02", "box"},

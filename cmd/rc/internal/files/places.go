@@ -183,9 +183,6 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 	at := Place{Host: hostOf(rank), rank: rank}
 	kept, err := resultlist.Read(&list, func(e bundle.Entry) { l.add(e, at) })
 	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
-		if describe.RestExpiresEarly(rank) && rank.Work.Stored != nil { // the paths are listed from the controllers
-			kept = min(kept, bundle.Kept)
-		}
 		for i := range l.Files {
 			l.Files[i].Until = end.Add(kept)
 		}

@@ -223,7 +223,7 @@ func (c Cluster) warnOfLinks(ctx context.Context, job *wire.Job) {
 	for _, name := range job.Results {
 		if target, err := results.ReadLink(name); err == nil {
 			if _, err := results.Stat(name); err != nil {
-				c.emit(Warning{Text: fmt.Sprintf("job %s: %q is a link to %.100q, and only the link is stored; the host may delete its target, so copy that now, and name it in --results next time", job.ID, name, target)})
+				c.emit(Warning{Text: fmt.Sprintf("job %s: %q is a link to %.100q, and only the link is stored; its target is only on the host, so name that in --results next time", job.ID, name, target)})
 			}
 		}
 	}
