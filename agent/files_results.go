@@ -52,6 +52,27 @@ func (a *agent) sendResultsSize(ctx context.Context, conn net.Conn, directory ui
 	_ = wire.WriteFrame(conn, wire.HostResultsFrame(size)) // the reader may be gone
 }
 
+// deleteWait is how long a request waits for its deletion. The leader waits 3 s for the response.
+const deleteWait = 2 * time.Second
+
+// deleteResults deletes the directories of a job, and sends the outcome. A deletion that takes long continues
+// after the response.
+func (a *agent) deleteResults(conn net.Conn, order wire.DeleteOrder) {
+	defer func() { _ = conn.Close() }()
+	done := make(chan wire.HostResults, 1)
+	a.wait.Go(func() {
+		state, freed := a.files.Delete(a.ctx, order)
+		done <- wire.HostResults{State: state, Bytes: freed}
+	})
+	outcome := wire.HostResults{State: wire.DeletionRunning}
+	select {
+	case outcome = <-done:
+	case <-time.After(deleteWait):
+	}
+	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
+	_ = wire.WriteFrame(conn, wire.HostResultsFrame(outcome)) // the reader may be gone
+}
+
 // mayReturn reports whether the lease table may return a job to the queue without a retry. The caller holds mu.
 func (j *job) mayReturn(o model.Outcome) bool {
 	if j.hold != 0 || j.killing.Reason != "" {

@@ -292,6 +292,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.sendResultsSize(ctx, conn, open.ResultsOf)
 		return
 	}
+	if open.Delete != nil {
+		a.deleteResults(conn, *open.Delete)
+		return
+	}
 	if open.Served != nil {
 		a.transfer.Serve(ctx, conn, *open.Served)
 		return

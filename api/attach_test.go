@@ -36,6 +36,12 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		go serveSize(there, open.ResultsOf)
 		return here, nil
 	}
+	if open.Delete != nil {
+		go func() {
+			_ = wire.WriteFrame(there, wire.HostResultsFrame(wire.HostResults{State: wire.DeletionDone, Bytes: 1500}))
+		}()
+		return here, nil
+	}
 	if open.Fetch || open.Served != nil {
 		go serveFetch(there, open)
 		return here, nil

@@ -29,7 +29,7 @@ func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 		history.Missing = wire.HistoryNotMeasured
 	case v.Agent(job.Host) == nil: // it was retired
 		history.Missing = wire.HistoryNotKept
-	case hasOldAgent(v.DevicesOn(job.Host)):
+	case hasAgentBelow(v.DevicesOn(job.Host), wire.GPUHistoryProtocol):
 		history.Missing = wire.HistoryOldAgent
 	default:
 		if history, err = s.historyOnHost(ctx, job); errors.Is(err, raftnode.ErrNotLeader) {
@@ -44,12 +44,12 @@ func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 	return history, nil
 }
 
-// hasOldAgent reports whether the agent of a host with these devices keeps no history. It would close the
-// stream, like one that stops.
-func hasOldAgent(devices []*model.Device) bool {
+// hasAgentBelow reports whether the agent of a host with these devices lacks a protocol. It would close a
+// stream that needs it, like an agent that stops.
+func hasAgentBelow(devices []*model.Device, protocol int) bool {
 	for _, d := range devices {
 		text, _ := d.Label(model.ProtocolLabel)
-		if version, _ := strconv.Atoi(text); version >= wire.GPUHistoryProtocol {
+		if version, _ := strconv.Atoi(text); version >= protocol {
 			return false
 		}
 	}

@@ -262,6 +262,7 @@ var statuses = map[command.Code]int{
 	command.SourceGone:      http.StatusConflict,
 	command.UploadNotWanted: http.StatusConflict,
 	wire.CodeResultsChanged: http.StatusConflict,
+	wire.CodeResultsInUse:   http.StatusConflict,
 	wire.CodeSaveFailed:     http.StatusConflict,
 	command.RestoreRefused:  http.StatusConflict,
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -53,6 +54,9 @@ func (s *server) sizeOnHost(ctx context.Context, job *model.Job) (wire.HostResul
 	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 {
 		size.Until = new(wireTime(run.EndedAtMS + size.KeptMS))
 	}
+	if !job.State.Terminal() || job.State == model.JobSucceeded || size.KeptMS < model.ProtectedFor.Milliseconds() {
+		size.Protected = nil
+	}
 	return size, err
 }
 
@@ -69,6 +73,11 @@ func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
 		}
 		sum.Files += size.Files
 		sum.Bytes += size.Bytes
+		if p := size.Protected; p != nil {
+			sum.Protected = cmp.Or(sum.Protected, &wire.ProtectedResults{})
+			sum.Protected.Files += p.Files
+			sum.Protected.Bytes += p.Bytes
+		}
 		sum.AtLeast = sum.AtLeast || size.AtLeast
 		if size.Until != nil && (sum.Until == nil || size.Until.Before(*sum.Until)) {
 			sum.Until = size.Until

@@ -144,7 +144,7 @@ func (c *Client) AddResultsSize(ctx context.Context, job *wire.Job) (err error) 
 	if w == nil || len(w.Hosts) == 0 || w.Gone() {
 		return nil
 	}
-	if w.Stored == nil || !w.Stored.Complete {
+	if w.Stored == nil || !w.Stored.Complete || w.LacksRest() {
 		w.OnHosts, err = get[wire.HostResults](ctx, c, jobPath(job.ID, "/results/size"))
 	}
 	return err

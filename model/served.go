@@ -15,6 +15,10 @@ const ProtocolServed = 7
 // DefaultKeepResults is how long controllers and hosts keep results after the end of their job.
 const DefaultKeepResults = 30 * 24 * time.Hour
 
+// ProtectedFor is how long a host keeps the only copy of the results of a job that has not succeeded, however
+// full its disk is.
+const ProtectedFor = 24 * time.Hour
+
 // KeepResults returns KeepResultsMS or its default, in milliseconds.
 func (s *Settings) KeepResults() int64 {
 	return cmp.Or(s.KeepResultsMS, DefaultKeepResults.Milliseconds())

@@ -49,6 +49,8 @@ type StreamOpen struct {
 	// Served requests results in place of the output, and Fetch one FrameFetch like GPUs. From protocol 7 on.
 	Served *ServedRead `cbor:"530,keyasint,omitempty"`
 	Fetch  bool        `cbor:"531,keyasint,omitempty"`
+	// Delete requests the deletion of directories in place of the output. From DeleteProtocol on.
+	Delete *DeleteOrder `cbor:"840,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.

@@ -12,4 +12,19 @@ type LowDisk struct {
 	Inodes bool `cbor:"5,keyasint,omitempty"`
 	// Stalled: a deletion has freed no space, so the host deletes no more of these results.
 	Stalled bool `cbor:"540,keyasint,omitempty"`
+	// Protected are the results that it does not delete yet, see model.ProtectedFor; nil: none. AtRisk omits them.
+	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
+}
+
+// ProtectedJobs are the jobs with protected results on a disk.
+type ProtectedJobs struct {
+	Jobs    int        `cbor:"1,keyasint"`
+	Bytes   int64      `cbor:"2,keyasint"`
+	Largest []JobBytes `cbor:"3,keyasint"` // the first few, by size
+}
+
+// JobBytes is the room that the results of a job take.
+type JobBytes struct {
+	Job   uint64 `cbor:"1,keyasint"`
+	Bytes int64  `cbor:"2,keyasint"`
 }

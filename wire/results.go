@@ -93,6 +93,14 @@ type HostResults struct {
 	KeptMS int64 `cbor:"5,keyasint,omitempty" json:"-"`
 	// Until is how long the hosts keep them if they have room; omitted until the job has ended.
 	Until *time.Time `cbor:"-" json:"until,omitempty"`
+	// Protected is set while hosts keep the results of a job that has not succeeded even on a full disk.
+	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
+}
+
+// ProtectedResults is the size of all that a job has written, also outside of its paths of results.
+type ProtectedResults struct {
+	Files int64 `cbor:"1,keyasint" json:"files"`
+	Bytes int64 `cbor:"2,keyasint" json:"bytes"`
 }
 
 // The values of HostResults.State.

@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 
+	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/human"
@@ -10,16 +11,20 @@ import (
 )
 
 type filesCmd struct {
-	Job   string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job; last: your newest job or array."`
-	Path  string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
-	Saved bool   `help:"List the version of the job's last rc save."`
-	As    string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job    string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job; last: your newest job or array."`
+	Path   string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
+	Saved  bool   `help:"List the version of the job's last rc save."`
+	Delete bool   `help:"Delete all files of the finished job on its hosts, to free their room."`
+	As     string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	format
 }
 
 func (v *filesCmd) Run(a *app) error {
 	if id, path, ok := strings.Cut(v.Job, ":"); ok && v.Path == "" { // as for rc cp
 		v.Job, v.Path = id, path
+	}
+	if v.Delete && (v.Path != "" || v.Saved) {
+		return &failure.Usage{Text: "--delete removes the whole directory of a job, so it cannot be combined with a path or --saved"}
 	}
 	path, err := files.CleanPath(v.Path)
 	if err != nil {
@@ -30,6 +35,9 @@ func (v *filesCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
+	if v.Delete {
+		return v.deleteOnHosts(a, c)
+	}
 	list, err := files.Of(a.ctx, c, a.cluster(c), v.Job, files.Query{Path: path, Saved: v.Saved})
 	if err != nil && a.interrupted() {
 		return a.endInterrupted("interrupted", "")
@@ -52,6 +60,26 @@ func (v *filesCmd) Run(a *app) error {
 	}
 	if list.Incomplete {
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "the list is incomplete"}
+	}
+	return nil
+}
+
+func (v *filesCmd) deleteOnHosts(a *app, c *client.Client) error {
+	done, err := a.cluster(c).DeleteResults(a.ctx, v.Job)
+	lines, complete := done.Lines()
+	for _, line := range lines {
+		a.logf("%s", line)
+	}
+	if err != nil && a.interrupted() {
+		return a.endInterrupted("interrupted; a deletion that has begun continues", "")
+	} else if err != nil {
+		return err
+	}
+	if err := v.show(a.stdout, done, done.ID, func() error { return nil }); err != nil {
+		return err
+	}
+	if !complete {
+		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "not all files are deleted"}
 	}
 	return nil
 }

@@ -119,7 +119,7 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case changesJob(a.verb):
+	case changesJob(a.verb), a.verb == "files" && a.given("delete"):
 		return "", a.needsID(id)
 	case a.verb != "why" && a.verb != "describe": // their output begins with the ID
 		a.logf("%s is %s", lastWord, id)

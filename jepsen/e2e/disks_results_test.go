@@ -164,6 +164,9 @@ func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
 	c.wantResult(stopped+":step", "60\n")
 
 	for _, path := range files("j-*/ckpt", 2) { // an open file keeps its blocks, as a snapshot does
+		if err := os.Chtimes(filepath.Dir(path), time.Time{}, time.Now().Add(-25*time.Hour)); err != nil { // no longer protected
+			t.Fatal(err)
+		}
 		f, err := os.Open(path)
 		if err != nil {
 			t.Fatal(err)
@@ -173,6 +176,28 @@ func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
 	leave(t, small, 5)
 	c.statusHas("snapshots", true)
 	files("j-*/ckpt", 1)
+}
+
+func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *testing.T) {
+	t.Parallel()
+	c, small := startSmall(t, 100)
+	p := newProject(t, 1000)
+	job := c.submit(p.onSmall("gpu0", "mkdir out; echo loss > out/log; echo 60 > step; cat /dev/zero > ckpt", "--results", "out")...)
+	advice := "rc files " + job + " --delete"
+	c.says(t, 1, []string{"3 files", advice}, "wait", job)
+	c.statusHas(advice, true)
+	c.wantResult(job+":step", "60\n")
+
+	c.says(t, 2, []string{"whole directory"}, "files", job, "ckpt", "--delete")
+	c.says(t, 3, []string{advice}, "files", "last", "--delete")
+	c.waitFiles(small, job+"/ckpt", 1)
+	c.says(t, 0, []string{"deleted the files", "the controllers keep"}, strings.Fields(advice)[1:]...)
+	c.waitFiles(small, job, 0)
+	c.says(t, 0, []string{"no host has"}, "files", job, "--delete")
+	c.wantResult(job+":out/log", "loss\n")
+	c.says(t, 0, []string{"ran rc files --delete"}, "files", job)
+	c.statusHas("nearly full", false)
+	c.MustRC("wait", c.submit(p.onSmall("gpu0", "true")...))
 }
 
 func TestAnOldLastCopyMakesRoomForAJobWithoutAnotherHost(t *testing.T) {

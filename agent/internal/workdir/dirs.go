@@ -1,6 +1,7 @@
 package workdir
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -240,7 +241,20 @@ func writeOrigin(dir string, o origin, synced bool) error {
 	if synced {
 		return durable.WriteFile(originFile(dir), data, 0o600)
 	}
-	return os.WriteFile(originFile(dir), data, 0o600)
+	return overwrite(originFile(dir), data)
+}
+
+// overwrite replaces the JSON in a file without truncating it. A full disk would not return the block.
+func overwrite(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil {
+		_, err = f.Write(append(data, bytes.Repeat([]byte(" "), max(int(info.Size())-len(data), 0))...))
+	}
+	return errors.Join(err, f.Close())
 }
 
 // updateOrigin changes the origin of the directory of a job, if there is one and change does anything.

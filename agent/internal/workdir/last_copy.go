@@ -17,11 +17,6 @@ import (
 // oldAfter is the age from which a last copy makes room for a job that has no other host.
 const oldAfter = 7 * 24 * time.Hour
 
-// Succeeded records that the job in a directory has completed its work, and that no attempt follows.
-func (d *Dirs) Succeeded(number uint64) {
-	d.updateOrigin(number, func(o *origin) { o.Succeeded = o.KeepsAll })
-}
-
 // Claim is which last copies a host may delete for the files of a job.
 type Claim uint8
 
@@ -38,7 +33,7 @@ const (
 
 func (c Claim) covers(e entry) bool {
 	switch {
-	case c == ClaimNone:
+	case c == ClaimNone, isProtected(e):
 		return false
 	case c == claimAll, time.Since(e.ended) > oldAfter:
 		return true
@@ -99,7 +94,7 @@ func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim
 // floor returns what the files of a job must leave free, so that Relieve deletes no last copy because of them.
 // It is nothing if the disk has none that the job could not take itself, or is too full for them to matter.
 func (r *relief) floor(ctx context.Context, c Claim) room.Space {
-	dirs := slices.Concat(r.finished, r.settling)
+	dirs := slices.DeleteFunc(slices.Concat(r.finished, r.settling), isProtected)
 	atRisk := slices.ContainsFunc(dirs, func(e entry) bool {
 		return !c.covers(e) && r.spare(ctx, e) != r.measure(ctx, e).total
 	})

@@ -24,12 +24,13 @@ func (h *host) start(job, lease uint64, paths ...string) {
 	h.Describe(b.Job, "ann", paths, "")
 }
 
-// train leaves jobs from 1 on that have only a model of that many units, and no cache.
+// train leaves jobs from 1 on that have succeeded with only a model of that many units, and no cache.
 func (h *host) train(jobs uint64, units int) {
 	h.t.Helper()
 	for job := uint64(1); job <= jobs; job++ {
 		h.start(job, job)
 		h.write(job, "model", units)
+		h.Succeeded(job)
 	}
 	h.ExpireInputs(h.t.Context(), time.Now())
 	_, err := h.cache.Free(h.t.Context(), 1<<40)

@@ -251,26 +251,32 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	w.low, w.free = r.warning(ctx), r.disk.Free
 }
 
-// warning returns nil unless results are in danger, or files of jobs are on a disk that stays below the reserve.
+// warning returns nil unless results are in danger or protected, or files of jobs are on a disk that stays below the reserve.
 func (r *relief) warning(ctx context.Context) *wire.LowDisk {
 	lack := r.lack(comfortable(r.disk))
 	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}
 	if r.cached {
 		lack.Bytes -= r.cache.Usage().Bytes
 	}
+	protected := map[uint64]int64{}
 	for i, e := range slices.Concat(r.finished, r.settling) {
 		if (room.Space{}).Covers(lack) {
 			return nil
 		}
 		spare := r.spare(ctx, e)
 		lack = lack.Minus(spare)
-		if results := r.measure(ctx, e).total.Minus(spare); results.Files > 0 && i < len(r.finished) {
+		switch results := r.measure(ctx, e).total.Minus(spare); {
+		case results.Files <= 0, i >= len(r.finished):
+		case isProtected(e):
+			o := readOrigin(e.path)
+			protected[o.runIn(e.path).Job] += results.Bytes
+		default:
 			low.AtRisk, low.Jobs = low.AtRisk+results.Bytes, low.Jobs+1
 		}
 	}
-	low.Inodes = lack.Bytes <= 0
+	low.Inodes, low.Protected = lack.Bytes <= 0, protectedJobs(protected)
 	full := !r.disk.Free.Covers(r.disk.HostReserve()) && len(r.list(r.Roots()[0]))+len(r.list(r.Roots()[1])) > 0
-	if (room.Space{}).Covers(lack) || low.Jobs == 0 && !full && !low.Stalled {
+	if (room.Space{}).Covers(lack) || low.Jobs+len(protected) == 0 && !full && !low.Stalled {
 		return nil
 	}
 	return low

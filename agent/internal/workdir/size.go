@@ -28,6 +28,12 @@ type counter struct {
 	slow map[uint64]count
 }
 
+func (c *counter) forget(number uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.slow, number)
+}
+
 type count struct {
 	wire.HostResults
 	at time.Time
@@ -58,7 +64,8 @@ func (d *Dirs) Count(ctx context.Context, number uint64) wire.HostResults {
 func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 	for _, root := range d.Roots() {
 		dir := filepath.Join(root, model.JobID(number))
-		if _, err := os.Lstat(dir); err != nil {
+		info, err := os.Lstat(dir)
+		if err != nil {
 			continue
 		}
 		o, size := readOrigin(dir), wire.HostResults{State: wire.ResultsCounted}
@@ -69,9 +76,30 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 				size.Bytes += f.Size
 			}
 		}
+		if isProtected(entry{dir, number, info.ModTime()}) {
+			size.Protected = d.withRest(ctx, dir, o.resultPaths(), size)
+		}
 		return size
 	}
 	return wire.HostResults{State: wire.ResultsDeleted}
+}
+
+// withRest adds the files outside of some paths to the size of these, as far as it can list them. It returns nil
+// if there are no files.
+func (d *Dirs) withRest(ctx context.Context, dir string, paths []string, size wire.HostResults) *wire.ProtectedResults {
+	all := wire.ProtectedResults{Files: size.Files, Bytes: size.Bytes}
+	if len(paths) > 0 {
+		for f, err := range d.results(ctx, dir, Selection{Paths: paths, Part: model.PartRest}) {
+			if err == nil && f.Type == bundle.File {
+				all.Files++
+				all.Bytes += f.Size
+			}
+		}
+	}
+	if all.Files == 0 {
+		return nil
+	}
+	return &all
 }
 
 // Sizes returns the sizes of both parts of the results of an attempt, or nil if it cannot list them completely.

@@ -210,12 +210,7 @@ func overwriteOrigin(dir string, o origin) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(originFile(dir), os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return cmp.Or(err, f.Sync(), f.Close())
+	return cmp.Or(overwrite(originFile(dir), data), syncDisk(originFile(dir)))
 }
 
 // removeInputs removes what is no result, until a copy or a job uses the directory. No link leads out of root.

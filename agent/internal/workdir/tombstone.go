@@ -33,6 +33,8 @@ const (
 	causeFull      cause = "full"      // the disk was below the reserve
 	causeRoom      cause = "room"      // a job without another host needed the room
 	causeReplaced  cause = "replaced"  // a later attempt has got the files
+	causeOwner     cause = "owner"     // see Dirs.Delete
+	causeAdmin     cause = "admin"
 )
 
 type tombstone struct {
@@ -119,6 +121,10 @@ func (c cause) text() string {
 		return "its disk was full, and a job that had no other host needed the room"
 	case causeReplaced:
 		return "a later attempt had got its files"
+	case causeOwner:
+		return "its owner ran rc files --delete"
+	case causeAdmin:
+		return "an administrator ran rc files --delete"
 	case causeFull:
 		return "its disk was full; to keep results, submit jobs with --results"
 	}

@@ -60,7 +60,7 @@ func RestText(job *wire.Job) string {
 		return size + ", on the controllers until " + w.Rest.Until.UTC().Format(time.DateOnly)
 	case !LacksRest(w):
 		return size + ", on the controllers"
-	case w.Gone() || model.ParseUnsaved(w.RestUnsaved).Final():
+	case w.Gone(), model.ParseUnsaved(w.RestUnsaved).Final(), w.OnHosts != nil && w.OnHosts.State == wire.ResultsDeleted:
 		return size + ", were on " + hosts
 	case w.RestUploading:
 		return size + ", on " + hosts + ", and being stored"

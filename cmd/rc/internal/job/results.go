@@ -182,7 +182,7 @@ func (c Cluster) awaitUpload(ctx context.Context, job *wire.Job) *wire.Job {
 }
 
 // ReportResults reports what has become of the results of an ended job with --results, after waiting a short
-// time for their upload. It returns the last known state of the job.
+// time for their upload. For any job, it reports protected results. It returns the last known state of the job.
 func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	switch job = c.awaitUpload(ctx, job); {
 	case !describe.StoresAtEnd(job):
@@ -197,6 +197,7 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	if text := describe.RestText(job); text != "" && describe.StoresAtEnd(job) && !job.Work.Uploading {
 		c.emit(Noted{JobID: job.ID, Text: "outside of --results: " + text})
 	}
+	c.reportProtected(ctx, []wire.Job{*job})
 	return job
 }
 
@@ -261,6 +262,7 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 	if !list.Array.Ended() || !slices.ContainsFunc(list.Members, ran) {
 		return
 	}
+	defer c.reportProtected(ctx, jobsOf(list))
 	member := c.firstMember(ctx, &list.Array)
 	if member == nil || len(member.Results) == 0 {
 		return

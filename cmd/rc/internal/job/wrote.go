@@ -33,10 +33,7 @@ func (c Cluster) WroteText(ctx context.Context, job *wire.Job) string {
 
 // ArrayWroteText is WroteText for an array.
 func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) string {
-	var ran []wire.Job
-	for _, m := range list.Members {
-		ran = append(ran, wire.Job{ID: m.JobID, Work: m.Work})
-	}
+	ran := jobsOf(list)
 	if !list.Array.Ended() || !slices.ContainsFunc(ran, hasRun) {
 		return ""
 	}
@@ -46,19 +43,32 @@ func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) st
 	return c.wroteText(ctx, "array "+list.Array.ID, list.Array.ID, ran)
 }
 
+// jobsOf returns the members of an array with their state and their results.
+func jobsOf(list *wire.ArrayMembers) (jobs []wire.Job) {
+	for _, m := range list.Members {
+		jobs = append(jobs, wire.Job{ID: m.JobID, State: m.State, Work: m.Work})
+	}
+	return jobs
+}
+
+// addSizes gives jobs that have run a copy of their Work, with OnHosts if their hosts respond in time.
+func (c Cluster) addSizes(ctx context.Context, jobs []wire.Job, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	var work sync.WaitGroup
+	for i := range jobs {
+		jobs[i].Work = new(*jobs[i].Work)
+		work.Go(func() { _ = c.Client.AddResultsSize(ctx, &jobs[i]) }) // then the size is unknown
+	}
+	work.Wait()
+}
+
 func hasRun(job wire.Job) bool { return len(describe.LastHosts(&job)) > 0 && !job.Work.Gone() }
 
 func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.Job) string {
 	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !hasRun(job) })
 	counted := jobs[:min(len(jobs), maxCounted)]
-	ctx, cancel := context.WithTimeout(ctx, countWait)
-	defer cancel()
-	var work sync.WaitGroup
-	for i := range counted {
-		counted[i].Work = new(*counted[i].Work)
-		work.Go(func() { _ = c.Client.AddResultsSize(ctx, &counted[i]) }) // then the size is unknown
-	}
-	work.Wait()
+	c.addSizes(ctx, counted, countWait)
 	var files, bytes int64
 	exact := len(counted) == len(jobs)
 	for _, job := range counted {

@@ -1,0 +1,101 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A job that dies of a full disk would otherwise be the first to lose its checkpoints. So the last copy of a job
+// that has not succeeded is protected for model.ProtectedFor, and only a person can free its room before.
+
+// maxProtectedNamed limits wire.ProtectedJobs.Largest, which is in each heartbeat.
+const maxProtectedNamed = 3
+
+// Succeeded records that the job in a directory has completed its work, and that no attempt follows.
+func (d *Dirs) Succeeded(number uint64) {
+	d.updateOrigin(number, func(o *origin) { o.Succeeded = o.KeepsAll })
+}
+
+func isProtected(e entry) bool {
+	if time.Since(e.ended) > model.ProtectedFor {
+		return false
+	}
+	o := readOrigin(e.path)
+	return o.KeepsAll && !o.Succeeded
+}
+
+// protectedJobs sums up the bytes of protected results by job. It returns nil if there are none.
+func protectedJobs(bytes map[uint64]int64) *wire.ProtectedJobs {
+	if len(bytes) == 0 {
+		return nil
+	}
+	all := &wire.ProtectedJobs{Jobs: len(bytes)}
+	bySize := func(a, b uint64) int { return cmp.Or(cmp.Compare(bytes[b], bytes[a]), cmp.Compare(a, b)) }
+	for _, job := range slices.SortedFunc(maps.Keys(bytes), bySize) {
+		all.Bytes += bytes[job]
+		if len(all.Largest) < maxProtectedNamed {
+			all.Largest = append(all.Largest, wire.JobBytes{Job: job, Bytes: bytes[job]})
+		}
+	}
+	return all
+}
+
+// Delete removes the directories of all attempts of a job, as its owner or an administrator has requested. It
+// returns one of the states of wire.HostDeletion, and the bytes that it has freed. It needs no room on the disk,
+// and can take minutes.
+func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string, freed int64) {
+	unlock, err := d.lockRemoval(ctx)
+	if err != nil {
+		return wire.DeletionFailed, 0
+	}
+	defer unlock()
+	dirs := d.directoriesOf(order)
+	switch {
+	case len(dirs) == 0:
+		return wire.DeletionNothing, 0
+	case slices.ContainsFunc(dirs, d.needed):
+		return wire.DeletionInUse, 0
+	}
+	defer d.counter.forget(order.Directory)
+	defer func() { d.released.Store(time.Now().UnixNano()) }()
+	why := causeOwner
+	if order.Admin {
+		why = causeAdmin
+	}
+	for _, e := range dirs {
+		// What the controllers have becomes a last copy. Their failure must not keep the disk full.
+		_ = d.release(ctx, e)
+		size := sizeBelow(ctx, e.path)
+		switch {
+		case !isDir(e.path): // another deletion has ended during the release
+		case d.remove(e, why):
+			freed += size.Bytes
+		case d.needed(e):
+			return wire.DeletionInUse, freed
+		default:
+			return wire.DeletionFailed, freed
+		}
+	}
+	return wire.DeletionDone, freed
+}
+
+func (d *Dirs) directoriesOf(order wire.DeleteOrder) (dirs []entry) {
+	cluster := d.Table().Cluster
+	for _, root := range d.Roots() {
+		for _, e := range d.list(root) {
+			if numberOf(e.path) != order.Directory {
+				continue
+			}
+			if o := readOrigin(e.path); cmp.Or(o.Cluster, cluster) == cluster && cmp.Or(o.Owner, order.Owner) == order.Owner {
+				dirs = append(dirs, e)
+			}
+		}
+	}
+	return dirs
+}

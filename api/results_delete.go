@@ -1,0 +1,116 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+func (s *server) deleteResultsRoutes() []route {
+	return []route{{
+		pattern: "POST /v1/jobs/{id}/results/delete", role: model.RoleClient, write: change(s.deleteResults), unlogged: true,
+		summary: "Delete the directories of a finished job on its hosts, by its complete ID. Only for its owner and for administrators. " +
+			"What the controllers have stored stays. It can be repeated.",
+		request: wire.DeleteResultsRequest{}, optional: true, response: wire.ResultsDeletion{},
+		codes: ownedCodes(command.NoResults, wire.CodeResultsInUse),
+	}}
+}
+
+// deleteResults adds no entry and starts no copy, because both can fail while a disk is full. The lease table
+// learns of the deletion as of any other by a host: from its release, or from a job that needs the files.
+func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResultsRequest) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	job, err := v.exactJob(c.target)
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	owns := job.OwnedBy(c.who.Scope, submitterOf(c.who, in.Submitter))
+	if !owns && c.who.Role != model.RoleAdmin {
+		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
+	}
+	ranks := []*model.Job{job}
+	if job.Rank == 0 {
+		ranks = v.Ranks(job)
+	}
+	if err := checkDeletable(ranks); err != nil {
+		return nil, err
+	}
+	s.Logger.Info("deleting the files of a job on request", "job", job.Number, "by", c.who.Name, "role", c.who.Role)
+	rankOn := v.ranksByHost(ranks)
+	hosts := slices.Sorted(maps.Keys(rankOn))
+	out, errs := wire.ResultsDeletion{JobID: job.ID(), Hosts: make([]wire.HostDeletion, len(hosts))}, make([]error, len(hosts))
+	var requests sync.WaitGroup
+	for i, host := range hosts {
+		if hasAgentBelow(v.DevicesOn(host), wire.DeleteProtocol) {
+			out.Hosts[i] = wire.HostDeletion{Host: host, State: wire.DeletionOldAgent}
+			continue
+		}
+		requests.Go(func() { out.Hosts[i], errs[i] = s.deleteOnHost(ctx, rankOn[host], host, !owns) })
+	}
+	requests.Wait()
+	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	}
+	return out, nil
+}
+
+func checkDeletable(ranks []*model.Job) error {
+	for _, j := range ranks {
+		switch {
+		case j.Kind != model.KindJob || !j.HasDirectory():
+			return refuse(string(command.NoResults), "%s %s has no directory of its own, so it has no results to delete", j.Kind, j.ID())
+		case !j.State.Terminal():
+			return refuse(wire.CodeResultsInUse, "job %s has not ended, and needs its files; wait for its end, or stop it with: rc kill %[1]s", j.ID())
+		case j.WorkState().Read:
+			return refuse(wire.CodeResultsInUse, "a service or a job that has not ended uses the results of job %s by --from or --resume; wait for its end, or stop it", j.ID())
+		}
+	}
+	return nil
+}
+
+// ranksByHost returns the hosts of the cluster that may have a directory of some ranks, each with one of these.
+func (v *view) ranksByHost(ranks []*model.Job) map[string]*model.Job {
+	rankOn := map[string]*model.Job{}
+	for _, j := range ranks {
+		hosts := []string{j.Host, j.FilesHost, j.WorkState().Run.Host}
+		for _, a := range j.Earlier {
+			if a.StartedAtMS != 0 && len(a.Devices) > 0 {
+				host, _ := model.SplitDeviceID(a.Devices[0])
+				hosts = append(hosts, host)
+			}
+		}
+		for _, host := range hosts {
+			if v.Agent(host) != nil {
+				rankOn[host] = j
+			}
+		}
+	}
+	return rankOn
+}
+
+// deleteOnHost also returns the error behind wire.DeletionHostAway.
+func (s *server) deleteOnHost(ctx context.Context, job *model.Job, host string, admin bool) (wire.HostDeletion, error) {
+	there := *job
+	there.Host = host
+	order := &wire.DeleteOrder{Directory: job.DirectoryNumber(host), Owner: job.OwnerKey(), Admin: admin}
+	frame, err := s.frameOfHost(ctx, &there, wire.StreamOpen{Job: job.ID(), Delete: order})
+	var done wire.HostResults
+	if err == nil {
+		done, err = frame.HostResults()
+	}
+	if err != nil {
+		return wire.HostDeletion{Host: host, State: wire.DeletionHostAway}, err
+	}
+	return wire.HostDeletion{Host: host, State: done.State, Bytes: done.Bytes}, nil
+}

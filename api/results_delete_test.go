@@ -1,0 +1,63 @@
+package api
+
+import (
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const deleteResultsRoute = "POST /v1/jobs/{id}/results/delete"
+
+func TestHostsDeleteOnlyResultsThatNoJobNeeds(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		const path = "/v1/jobs/j-1/results/delete"
+		deletes := func(state string, bytes int64) {
+			t.Helper()
+			got := fetchAs[wire.ResultsDeletion](n, clientToken, "POST", path, `{"submitter":"ann@box"}`)
+			wantSame(t, got, wire.ResultsDeletion{JobID: "j-1", Hosts: []wire.HostDeletion{{Host: "box", State: state, Bytes: bytes}}})
+		}
+		n.submit(submitResults)
+		n.refuses(wire.CodeResultsInUse, "POST", path, clientToken, "")
+		c.runMember(1, "", 0)
+		c.protocol = wire.DeleteProtocol - 1
+		c.register()
+		deletes(wire.DeletionOldAgent, 0)
+		c.protocol = wire.DeleteProtocol
+		c.register()
+		deletes(wire.DeletionDone, 1500)
+		n.refuses(command.NotJobOwner, "POST", path, clientToken, `{"submitter":"bob"}`)
+		n.wants(404, "POST", "/v1/jobs/j-9/results/delete", clientToken, "")
+
+		c.nodes["c1"].detached.Store(true)
+		deletes(wire.DeletionHostAway, 0)
+		c.nodes["c1"].detached.Store(false)
+
+		n.submit(submitTrue)
+		c.runMember(2, "", 0)
+		n.refuses(command.NoResults, "POST", "/v1/jobs/j-2/results/delete", clientToken, "")
+		n.submit(submitAfter(`"from":["j-1"]`))
+		n.refuses(wire.CodeResultsInUse, "POST", path, clientToken, "")
+	})
+}
+
+func TestOnlyResultsOfAJobThatHasNotSucceededCountAsProtected(t *testing.T) {
+	for code, want := range map[int32]*wire.ProtectedResults{0: nil, 1: {Files: 3, Bytes: 2500}} {
+		withResults(t, func(t *testing.T, c *cluster, n *node) {
+			for range 3 {
+				n.submit(submitResults)
+			}
+			for job := range uint64(3) {
+				c.runMember(job+1, "", code)
+			}
+			wantSame(t, fetchAs[wire.HostResults](n, viewerToken, "GET", "/v1/jobs/j-3/results/size", "").Protected, want)
+			wantSame(t, fetchAs[wire.HostResults](n, viewerToken, "GET", "/v1/jobs/j-1/results/size", "").Protected, nil) // it expires earlier
+		})
+	}
+}
+
+// protectedSize is what the simulated agent has of job 3.
+var protectedSize = wire.HostResults{
+	State: wire.ResultsCounted, Files: 1, KeptMS: model.DefaultKeepResults.Milliseconds(), Protected: &wire.ProtectedResults{Files: 3, Bytes: 2500},
+}

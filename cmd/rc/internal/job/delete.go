@@ -1,0 +1,195 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/clock"
+	"rcd/wire"
+)
+
+const (
+	// deletePause is the time between two requests for a deletion, and inUseTries how many are made for a directory
+	// in use. A host needs a moment to release it after the end of a job, a copy or a small upload.
+	deletePause = 250 * time.Millisecond
+	inUseTries  = 20
+	// protectedWait is longer than a host counts results.
+	protectedWait = 1500 * time.Millisecond
+)
+
+// ResultsProtected means that hosts keep the results of jobs that have not succeeded, whatever room they lack.
+type ResultsProtected struct {
+	JobIDs []string // the largest first
+	Size   wire.ProtectedResults
+}
+
+func (e ResultsProtected) String() string {
+	subject := "job " + e.JobIDs[0] + " has not succeeded, so its host keeps its"
+	if len(e.JobIDs) > 1 {
+		subject = fmt.Sprintf("job %s and %d more have not succeeded, so their hosts keep their", e.JobIDs[0], len(e.JobIDs)-1)
+	}
+	return fmt.Sprintf("%s results (%s) for at least a day, even on a full disk. Delete: rc files %s --delete",
+		subject, describe.Size(e.Size.Files, e.Size.Bytes), e.JobIDs[0])
+}
+
+// reportProtected emits ResultsProtected for those of some jobs that it applies to, if their hosts respond in time.
+func (c Cluster) reportProtected(ctx context.Context, jobs []wire.Job) {
+	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !client.Terminal(&job) || job.State == "succeeded" || !hasRun(job) })
+	jobs = jobs[:min(len(jobs), maxCounted)]
+	c.addSizes(ctx, jobs, protectedWait)
+	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return job.Work.OnHosts == nil || job.Work.OnHosts.Protected == nil })
+	slices.SortStableFunc(jobs, func(a, b wire.Job) int {
+		return cmp.Compare(b.Work.OnHosts.Protected.Bytes, a.Work.OnHosts.Protected.Bytes)
+	})
+	var e ResultsProtected
+	for _, job := range jobs {
+		e.JobIDs = append(e.JobIDs, job.ID)
+		e.Size.Files += job.Work.OnHosts.Protected.Files
+		e.Size.Bytes += job.Work.OnHosts.Protected.Bytes
+	}
+	if len(jobs) > 0 {
+		c.emit(e)
+	}
+}
+
+// Deleting means that a host needs some time to delete the directory of a job.
+type Deleting struct{ JobID, Host string }
+
+func (e Deleting) String() string {
+	return fmt.Sprintf("host %s is deleting the files of job %s", e.Host, e.JobID)
+}
+
+// Deletion is the result of DeleteResults.
+type Deletion struct {
+	ID   string                 `json:"id"`
+	Jobs []wire.ResultsDeletion `json:"jobs"`
+	// Stored are the jobs of which the controllers still have files.
+	Stored []string `json:"stored,omitempty"`
+}
+
+// DeleteResults deletes the directories of a finished job, or of each job of a finished array, on their hosts. After
+// an error, the result has the jobs before it.
+func (c Cluster) DeleteResults(ctx context.Context, id string) (*Deletion, error) {
+	out := &Deletion{ID: id, Jobs: []wire.ResultsDeletion{}}
+	jobs, err := c.jobsToDelete(ctx, id)
+	if err != nil {
+		return out, err
+	}
+	for _, job := range jobs {
+		done, err := c.deleteOnHosts(ctx, job.ID)
+		if err != nil {
+			return out, err
+		}
+		out.Jobs = append(out.Jobs, *done)
+		if w := job.Work; w != nil && (hasFiles(w.Stored) || hasFiles(w.Rest) || hasFiles(w.Saved)) {
+			out.Stored = append(out.Stored, job.ID)
+		}
+	}
+	return out, nil
+}
+
+func hasFiles(version *wire.StoredResults) bool { return version != nil && version.Files > 0 }
+
+// jobsToDelete returns the job with an ID, or the members of an array.
+func (c Cluster) jobsToDelete(ctx context.Context, id string) ([]wire.Job, error) {
+	if !describe.IsArrayID(id) {
+		view, err := c.ResolveJob(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if view.Job.ID != id {
+			return nil, failure.NotFound(fmt.Sprintf("--delete needs a complete ID; if you mean %s, run: rc files %[1]s --delete", view.Job.ID))
+		}
+		return []wire.Job{view.Job}, nil
+	}
+	list, err := c.Client.ArrayMembers(ctx, id, client.MembersOptions{})
+	if err != nil {
+		return nil, err
+	}
+	if !list.Array.Ended() {
+		text := fmt.Sprintf("array %s has not ended; wait for its end, or name one of its finished jobs", id)
+		return nil, &failure.State{Exit: failure.ExitFailed, Code: wire.CodeResultsInUse, Text: text}
+	}
+	return jobsOf(list), nil
+}
+
+// deleteOnHosts repeats the request while a host is deleting, and for a short time while a directory is in use.
+func (c Cluster) deleteOnHosts(ctx context.Context, id string) (*wire.ResultsDeletion, error) {
+	began, freed := map[string]bool{}, map[string]int64{}
+	for try := 1; ; try++ {
+		done, err := c.Client.DeleteResults(ctx, id)
+		if failure.HasCode(err, wire.CodeNotFound, "http_404", "http_405") { // the job exists, so the route does not
+			text := "the controller is too old to delete results; complete the upgrade, see: rc version"
+			return nil, &failure.State{Exit: failure.ExitFailed, Code: "feature_not_supported", Text: text}
+		} else if err != nil {
+			return nil, err
+		}
+		again := false
+		for i := range done.Hosts {
+			h := &done.Hosts[i]
+			freed[h.Host] += h.Bytes
+			h.Bytes = freed[h.Host]
+			switch {
+			case h.State == wire.DeletionRunning && !began[h.Host]:
+				c.emit(Deleting{JobID: id, Host: h.Host})
+			case h.State == wire.DeletionNothing && began[h.Host]:
+				h.State = wire.DeletionDone
+			}
+			began[h.Host] = began[h.Host] || h.State == wire.DeletionRunning || h.State == wire.DeletionDone
+			again = again || h.State == wire.DeletionRunning || h.State == wire.DeletionInUse && try < inUseTries
+		}
+		if !again {
+			return done, nil
+		}
+		if err := clock.Sleep(ctx, deletePause); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// Lines describes the deletion for people. complete is false if a host may still have a directory.
+func (d *Deletion) Lines() (lines []string, complete bool) {
+	complete = true
+	for _, job := range d.Jobs {
+		for _, h := range job.Hosts {
+			if h.State == wire.DeletionNothing {
+				continue
+			}
+			lines = append(lines, deletionText(job.JobID, h))
+			complete = complete && h.State == wire.DeletionDone
+		}
+	}
+	if len(lines) == 0 && len(d.Jobs) > 0 {
+		lines = append(lines, "no host has files of "+d.ID)
+	}
+	if len(d.Stored) > 0 {
+		lines = append(lines, "the controllers keep what they have stored. List: rc files "+d.ID)
+	}
+	return lines, complete
+}
+
+func deletionText(id string, h wire.HostDeletion) string {
+	why := "that has failed; see the log of its agent"
+	switch h.State {
+	case wire.DeletionDone:
+		text := fmt.Sprintf("deleted the files of job %s on host %s", id, h.Host)
+		if h.Bytes > 0 {
+			text += " (" + human.BytesText(h.Bytes) + ")"
+		}
+		return text
+	case wire.DeletionInUse:
+		why = "an upload, a copy or a hold uses them; try again after its end, see: rc describe " + id
+	case wire.DeletionHostAway:
+		why = "it is not in contact; try again when it is back, see: rc hosts"
+	case wire.DeletionOldAgent:
+		why = "its rcd is too old; ask an operator to upgrade it"
+	}
+	return fmt.Sprintf("host %s has not deleted the files of job %s, because %s", h.Host, id, why)
+}
