@@ -58,7 +58,7 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 	case "all":
 		layer.Parts = append(layer.Parts, partsOf(v.Ranks(job), restVersion, model.PartRest)...)
 	case "saved":
-		layer.Parts = partsOf(v.Ranks(job), savedVersion, model.PartPaths)
+		layer.Parts = append(partsOf(v.Ranks(job), savedVersion, model.PartPaths), partsOf(v.Ranks(job), savedRestVersion, model.PartRest)...)
 	default:
 		return nil, badRequest("version is %.40q; use all or saved, or omit it", version)
 	}

@@ -70,6 +70,15 @@ type LastCopyBackend interface {
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
 }
 
+// SpareBackend is a BundleBackend that can store a bundle in free room. Only the leader calls its method.
+type SpareBackend interface {
+	BundleBackend
+
+	// BeginSpareBundle is BeginBundle, but evicts only versions of results that their job has replaced. It leaves
+	// that many bytes of the owner's share for results.
+	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
+}
+
 // BundleProgress is the result of BundleBackend.StoreBundle.
 type BundleProgress struct {
 	Stored bool

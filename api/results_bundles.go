@@ -68,7 +68,7 @@ type uploadStep struct {
 	owner   string
 	id, sum bundle.Sum
 	body    []byte
-	needed  bool // see isNeededUpload
+	claim   roomClaim
 }
 
 // uploadOwner returns the owner of the bundle of a request, if its caller may store it. It runs on the leader.
@@ -111,7 +111,7 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			if err != nil {
 				return reply{}, err
 			}
-			step.needed = s.isNeededUpload(ctx, r)
+			step.claim = s.claimOf(ctx, r)
 			state, err := execute(ctx, bundles, step)
 			return reply{status: http.StatusOK, body: state, leader: s.NodeID}, bundleError(err)
 		}
@@ -169,8 +169,13 @@ func sumIn(r *http.Request, name string, into *bundle.Sum) (err error) {
 func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
 	step.id = bundle.SumOf(step.body)
 	begin := bundles.BeginBundle
-	if b, ok := bundles.(LastCopyBackend); ok && step.needed {
+	if b, ok := bundles.(LastCopyBackend); ok && step.claim.needed {
 		begin = b.BeginNeededBundle
+	}
+	if b, ok := bundles.(SpareBackend); ok && step.claim.spare {
+		begin = func(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
+			return b.BeginSpareBundle(ctx, owner, manifest, step.claim.leave)
+		}
 	}
 	missing, err := begin(ctx, step.owner, step.body)
 	if err != nil {

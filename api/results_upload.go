@@ -114,13 +114,28 @@ func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error)
 	case request > w.Answered:
 	case w.SaveFailed != 0:
 		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), saveAdvice(w.SaveFailed))
+	case j.WantsSavedRest():
 	default:
-		stored = wireStored([]*model.Job{j})
-		if stored != nil && w.Sizes != nil {
-			stored.RestFiles, stored.RestBytes = w.Sizes.RestFiles, w.Sizes.RestBytes
+		if stored = wireStored([]*model.Job{j}); stored != nil {
+			addRestOfSave(stored, &w)
 		}
 	}
 	return stored, err
+}
+
+// addRestOfSave adds the files outside of the paths to the last save, as stored or as left out.
+func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
+	rest := w.SavedRest()
+	switch {
+	case w.RestSaveFailed != 0, rest == nil, rest.Lease != w.Run.Lease:
+		stored.RestUnsaved = w.RestSaveFailed.String()
+		if w.Sizes != nil {
+			stored.RestFiles, stored.RestBytes = w.Sizes.RestFiles, w.Sizes.RestBytes
+		}
+	case rest.Bundle != nil:
+		stored.Files += rest.Bundle.Files
+		stored.Bytes += rest.Bundle.Bytes
+	}
 }
 
 func saveAdvice(cause model.Unsaved) string {
@@ -260,14 +275,34 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 	return size, bundleError(err)
 }
 
-// isNeededUpload reports whether the upload of an accepted request may take the room of last copies.
-func (s *server) isNeededUpload(ctx context.Context, r *http.Request) bool {
+// roomClaim is what the upload of a bundle may evict.
+type roomClaim struct {
+	needed bool // last copies too
+	// spare: nothing. The upload also leaves that many bytes of the share for results.
+	spare bool
+	leave int64
+}
+
+// claimOf returns the claim of an accepted request.
+func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	number, ofJob := model.ParseJobID(r.PathValue("id"))
 	if !ofJob {
-		return true // the files of a submit
+		return roomClaim{needed: true} // the files of a submit
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
-	return err == nil && needsUpload(v.Job(number))
+	if err != nil {
+		return roomClaim{}
+	}
+	j, q := v.Job(number), queryOf(r)
+	isRest := model.Part(q.int("part", 0, int64(model.PartRest), 0)) == model.PartRest
+	if !isRest || q.int("request", 0, math.MaxUint32, 0) == 0 {
+		return roomClaim{needed: needsUpload(j)}
+	}
+	claim := roomClaim{spare: true}
+	if j != nil && j.Work != nil && j.Work.Sizes != nil {
+		claim.leave = j.Work.Sizes.Bytes // the next save needs room for new paths beside the present ones
+	}
+	return claim
 }
 
 // needsUpload reports whether an unfinished job needs the upload that is due for a job, which can be nil. The rest

@@ -65,6 +65,10 @@ func wireWork(ranks []*model.Job) *wire.Work {
 	slices.SortStableFunc(out.Notes, func(a, b wire.WorkNote) int { return int(a.Attempt) - int(b.Attempt) })
 	out.Stored = wireStored(ranks)
 	out.Rest, out.Saved = wireVersion(ranks, restVersion), wireVersion(ranks, savedVersion)
+	if rest := wireVersion(ranks, savedRestVersion); rest != nil && out.Saved != nil {
+		out.Saved.Files += rest.Files
+		out.Saved.Bytes += rest.Bytes
+	}
 	return &out
 }
 
@@ -104,6 +108,8 @@ type versionOf func(*model.Work) (version *model.Version, current bool)
 func storedVersion(w *model.Work) (*model.Version, bool) { return w.Stored, w.Current() }
 func savedVersion(w *model.Work) (*model.Version, bool)  { return w.Saved, false }
 func restVersion(w *model.Work) (*model.Version, bool)   { return w.Rest, w.RestCurrent() }
+
+func savedRestVersion(w *model.Work) (*model.Version, bool) { return w.SavedRest(), false }
 
 // wireVersion is wireStored for any version.
 func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {

@@ -24,7 +24,13 @@ func (c Config) bundleSpace() copies.Limit {
 // for bundles are not exported by Controller.
 type backend struct {
 	*Controller
+	bundleBackend
+}
+
+// bundleBackend has all optional methods for bundles.
+type bundleBackend interface {
 	api.LastCopyBackend
+	api.SpareBackend
 }
 
 func (c *Controller) backend() api.Backend { return backend{c, c.bundles} }

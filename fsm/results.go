@@ -217,10 +217,14 @@ func (v *View) WantsReport(b *command.ResultsReport) bool {
 	if w.Run.Lease != b.Lease || w.Run.Host != b.Host {
 		return false
 	}
-	if b.Part != model.PartPaths {
-		return b.Part == model.PartRest && b.Request == 0 && j.WantsRest()
-	}
-	if b.Request == 0 {
+	switch {
+	case b.Part > model.PartRest:
+		return false
+	case b.Part == model.PartRest && b.Request == 0:
+		return j.WantsRest()
+	case b.Part == model.PartRest:
+		return j.WantsSavedRest() && b.Request == w.RestRequest
+	case b.Request == 0:
 		return j.WantsUpload()
 	}
 	return j.WantsSave() && w.Answered < b.Request && b.Request <= w.Requested
@@ -239,9 +243,12 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 	}
 	j := t.mustJob(b.Job)
 	w, final := *j.Work, b.Request == 0
-	if final {
+	switch {
+	case final:
 		*unsavedOf(&w, b.Part) = b.Unsaved
-	} else {
+	case b.Part == model.PartRest:
+		w.RestRequest, w.RestSaveFailed = 0, b.Unsaved
+	default:
 		w.Answered, w.SaveFailed = b.Request, b.Unsaved
 	}
 	version := func(bundle *model.Bundle) *model.Version {
@@ -253,6 +260,12 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 		w.Rest = version(b.Bundle)
 	case !final && j.KeepsAll:
 		w.Stored, w.Saved = version(b.Bundle), version(b.Bundle)
+		if t.meta.Feature >= command.LevelSavedRest && j.HasRest() && w.Run.Served {
+			w.RestRequest, w.RestSaveFailed = b.Request, 0
+			if b.Sizes != nil && b.Sizes.RestFiles == 0 {
+				w.RestRequest, w.Rest = 0, version(nil)
+			}
+		}
 	default:
 		w.Stored = version(b.Bundle)
 	}

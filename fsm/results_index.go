@@ -80,7 +80,9 @@ func (v *View) jobsNamed(x *index[namedKey], name string) (rows []*model.Job) {
 
 // UploadsOn returns the jobs whose results a host must store, by number. The caller owns the slice.
 func (v *View) UploadsOn(host string) []*model.Job {
-	return slices.DeleteFunc(v.jobsNamed(&v.directories, host), func(j *model.Job) bool { return !j.WantsUpload() && !j.WantsRest() && !j.WantsSave() })
+	return slices.DeleteFunc(v.jobsNamed(&v.directories, host), func(j *model.Job) bool {
+		return !j.WantsUpload() && !j.WantsRest() && !j.WantsSave() && !j.WantsSavedRest()
+	})
 }
 
 // BoundJobs returns the queued jobs that are bound to a host, by host and number. The caller owns the slice.

@@ -104,8 +104,11 @@ type input struct {
 }
 
 func (v *View) locateInput(in input, w *model.Work) location {
-	if in.saved {
+	switch {
+	case in.saved && in.part == model.PartPaths:
 		return location{version: w.Saved}
+	case in.saved:
+		return location{version: w.Rest}
 	}
 	return v.locate(in.of, w, in.part)
 }
@@ -141,7 +144,11 @@ func (v *View) resumedInputs(j *model.Job) (paths, rest []input) {
 		return nil, nil
 	}
 	rows = slices.DeleteFunc(rows, func(source *model.Job) bool { return source.Rank != j.Rank })
-	return paths, inputsOf(rows, model.PartRest)
+	rest = inputsOf(rows, model.PartRest)
+	for i := range rest {
+		rest[i].saved = resumesSaved(&j.JobSpec, rest[i].of) && rest[i].of.Work.SavedRest() != nil
+	}
+	return paths, rest
 }
 
 // resumesSaved reports whether a job gets the last rc save of a rank of the job that it resumes. Of a rank or a

@@ -80,7 +80,22 @@ type FetchFault struct {
 func (s *JobSpec) HasRest() bool { return len(s.Results) > 0 && !slices.Contains(s.Results, ".") }
 
 // RestCurrent is Current for PartRest.
-func (w *Work) RestCurrent() bool { return w.Rest != nil && w.Rest.Lease == w.Run.Lease }
+func (w *Work) RestCurrent() bool {
+	return w.Rest != nil && w.Rest.Final && w.Rest.Lease == w.Run.Lease
+}
+
+// SavedRest returns Rest if it is from rc save, and otherwise nil.
+func (w *Work) SavedRest() *Version {
+	if w.Rest == nil || w.Rest.Final {
+		return nil
+	}
+	return w.Rest
+}
+
+// WantsSavedRest is WantsSave for PartRest. That upload follows the report about the paths.
+func (j *Job) WantsSavedRest() bool {
+	return j.State == JobRunning && j.Work != nil && j.Work.RestRequest != 0 && j.Work.Run.Served
+}
 
 // Bundles returns the bundles of Stored, Rest and Saved, each once. w can be nil.
 func (w *Work) Bundles() (all []*Bundle) {

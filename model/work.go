@@ -42,6 +42,10 @@ type Work struct {
 	// Rest and RestUnsaved are Stored and Unsaved for PartRest.
 	Rest        *Version `cbor:"501,keyasint,omitempty"`
 	RestUnsaved Unsaved  `cbor:"502,keyasint,omitempty"`
+	// RestRequest is the request of rc save whose paths are stored and whose rest is still due; 0: none.
+	// RestSaveFailed is why the last save has left out its rest; 0: it has not. Both are set from feature level 6 on.
+	RestRequest    uint32  `cbor:"850,keyasint,omitempty"`
+	RestSaveFailed Unsaved `cbor:"851,keyasint,omitempty"`
 	// Saved is the version of the last rc save in any attempt; nil: none. It stays as long as Stored.
 	Saved *Version `cbor:"503,keyasint,omitempty"`
 	// Fallback is the last attempt on another host whose files Run has got. Its directory serves if the host

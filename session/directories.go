@@ -55,6 +55,8 @@ func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 	for _, j := range jobs {
 		if j.WantsSave() {
 			add(j, model.PartPaths)
+		} else if j.WantsSavedRest() {
+			add(j, model.PartRest)
 		}
 	}
 	// A job that waits in the queue comes before those that have ended.
@@ -92,6 +94,8 @@ func uploadOf(j *model.Job, part model.Part) wire.Upload {
 	}
 	if j.WantsSave() {
 		u.Request = j.Work.Requested
+	} else if j.WantsSavedRest() {
+		u.Request = j.Work.RestRequest
 	}
 	if j.Bundle != nil {
 		u.Bundle = j.Bundle.ID

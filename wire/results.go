@@ -79,6 +79,8 @@ type StoredResults struct {
 	// RestFiles and RestBytes are set in a Save: it has left out that much outside of the paths of results.
 	RestFiles int64 `json:"rest_files,omitempty"`
 	RestBytes int64 `json:"rest_bytes,omitempty"`
+	// RestUnsaved is the code of the cause, as in Work. It is omitted below feature level 6, which saves no rest.
+	RestUnsaved string `json:"rest_unsaved,omitempty"`
 }
 
 // HostResults describes the results in the directory of a job. On several hosts, Files and Bytes are sums over the ranks.

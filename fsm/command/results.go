@@ -8,6 +8,9 @@ const LevelResults = 4
 // LevelServed is the feature level at which all that a job writes follows it, and hosts serve what is not stored.
 const LevelServed = 5
 
+// LevelSavedRest is the feature level at which rc save also stores the files outside of the paths of results.
+const LevelSavedRest = 6
+
 // ResultsSave requests that the host of a running job stores its results now. The row in the result has the
 // number of the request in model.Work.Requested.
 type ResultsSave struct {
@@ -25,7 +28,7 @@ type ResultsReport struct {
 	// Bundle has the results, or Unsaved is why there is none. Without both, the job has no results.
 	Bundle  *model.Bundle `cbor:"5,keyasint,omitempty"`
 	Unsaved model.Unsaved `cbor:"6,keyasint,omitempty"`
-	// Part is what the report is about. A request of rc save is always about model.PartPaths.
+	// Part is what the report is about. For a request of rc save, model.PartRest follows model.PartPaths.
 	Part model.Part `cbor:"7,keyasint,omitempty"`
 	// Sizes is set if the host could list both parts completely.
 	Sizes *model.ResultSizes `cbor:"8,keyasint,omitempty"`

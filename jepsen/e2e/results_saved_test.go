@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 )
 
@@ -34,4 +35,25 @@ func TestTheLastSaveAndTheRestOutliveTheirHost(t *testing.T) {
 	c.MustRC("again", id, "--resume", "--saved", "--gpus", "1", "--", "grep", "good", "out/last")
 	c.MustRC("again", id, "--resume", "--gpus", "1", "--", "grep", "kept", "rest")
 	c.MustRC("run", "-n", "--from", "1:out/score", "--", "sh", "-c", "test -f out/score && test ! -e out/model")
+}
+
+func TestACheckpointOutsideOfThePathsSurvivesAPowerCutAfterASave(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	far := c.AddHost("far", 1)
+	c.MustRC("settings", "max_bundle_bytes", "1048576")
+	save := bin.RC + ` save 2>&1; echo code $?; `
+	id := c.submit("run", "-n", "--detach", "-d", "far:gpu0", "--results", "out", "--", "sh", "-c",
+		`mkdir out ckpt; echo 1 > out/log; echo 500 > ckpt/step; `+save+`echo 2 > out/log; head -c 2M /dev/zero > ckpt/big; `+save+`echo ready; exec sleep 1000`)
+	c.waitPrinted("ready", "logs", id)
+	out := c.MustRC("logs", id)
+	t.Log(out)
+	if strings.Count(out, "code 0") != 2 || strings.Count(out, "not saved: 2 files") != 1 || !strings.Contains(out, "max_bundle_bytes") {
+		t.Errorf("want two successes, of which the second names the rest and the limit")
+	}
+	c.loseHostsQuickly()
+	c.PowerOff(far)
+	c.UntilRC("retire", "--host", "far", "--yes")
+	c.copies(t, 0, nil, "ckpt/step=500 out/log=2", "--saved", id+":.")
+	c.wantOutput("500\n2\n", "again", id, "--resume", "--gpus", "1", "--", "cat", "ckpt/step", "out/log")
 }

@@ -226,13 +226,16 @@ func (s *step) recordReport(b *command.ResultsReport) {
 	if final && b.Sizes != nil && b.Sizes.RestFiles == 0 && r.served {
 		r.restStored, h.rest = true, nil
 	}
+	if !final && b.Part == model.PartPaths && s.savesEmptyRest(b) {
+		h.rest = nil
+	}
 	newest := &h.newest
 	switch {
 	case b.Part == model.PartRest && b.Unsaved != 0:
 		return
 	case b.Part == model.PartRest:
 		s.w.count("files outside of the paths stored")
-		r.restStored, newest = true, &h.rest
+		r.restStored, newest = final, &h.rest
 	case b.Unsaved != 0:
 		s.w.count("upload failed")
 		r.failed = r.failed || final
@@ -248,6 +251,12 @@ func (s *step) recordReport(b *command.ResultsReport) {
 		*newest = s.w.bundles[b.Bundle.ID]
 		(*newest).recorded = true
 	}
+}
+
+// savesEmptyRest reports whether the paths of a save also replace the rest, because the job has none.
+func (s *step) savesEmptyRest(b *command.ResultsReport) bool {
+	empty := b.Unsaved == 0 && b.Sizes != nil && b.Sizes.RestFiles == 0
+	return empty && s.old.FeatureLevel() >= command.LevelSavedRest && s.old.Job(b.Job).Work.Run.Served
 }
 
 // noteOf returns whether an attempt has a note, on any rank, that the test selects.

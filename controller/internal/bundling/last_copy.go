@@ -76,7 +76,7 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 	if kept := *k.kept.Load(); len(kept) > 0 && kept[len(kept)-1].value > secondCopy {
 		from = 1 // a follower that is full of last copies must refuse now, when room can still be made
 	}
-	missing, err := k.begin(ctx, owner, manifest, share, from)
+	missing, err := k.begin(ctx, owner, manifest, terms{share: share}, from)
 	if !errors.Is(err, api.ErrBundleShare) && !errors.Is(err, api.ErrBundleNoRoom) {
 		return missing, err
 	}
@@ -91,9 +91,9 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 	if err := k.giveUp(ctx, victims); err != nil {
 		return nil, err
 	}
-	missing, err = k.begin(ctx, owner, manifest, share, from)
+	missing, err = k.begin(ctx, owner, manifest, terms{share: share}, from)
 	if errors.Is(err, api.ErrBundleShare) { // last copies were above the share before; see store.Store.Plan
-		return k.begin(ctx, owner, manifest, 0, from)
+		return k.begin(ctx, owner, manifest, terms{}, from)
 	}
 	return missing, err
 }

@@ -86,6 +86,22 @@ func TestLastCopiesGoLastAndOnlyForUnfinishedJobs(t *testing.T) {
 	})
 }
 
+func TestASpareBundleEvictsNothingAndLeavesRoom(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		begin := func(letters string, leave int64) error {
+			b := resultsOf("ann", letters)
+			_, err := c.leader().BeginSpareBundle(t.Context(), b.owner, b.manifest, leave*unit)
+			return err
+		}
+		c.share(20) // for four results
+		second := c.finish("ann", "abcdef", fsm.KeptBundle{})
+		c.wantError(begin("ghijk", 0), api.ErrBundleShare)
+		c.wantError(begin("gh", 2), api.ErrBundleShare)
+		c.must(begin("gh", 0))
+		c.on(second, "c1", "c2", "c3")
+	})
+}
+
 func TestALowerShareCostsOnlyTheRoomThatIsNeeded(t *testing.T) {
 	inCluster(t, func(_ *testing.T, c *cluster) {
 		for _, letters := range []string{"ab", "cd", "ef"} {

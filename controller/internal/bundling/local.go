@@ -33,6 +33,8 @@ type terms struct {
 	from  string // for keep: fetch what is missing, first from this controller, and wait up to storeWait
 	// noLease is for keep.
 	noLease bool
+	// spare, for begin: evict only demoted bundles.
+	spare bool
 }
 
 // keepState is how much of a bundle a controller has.
@@ -72,7 +74,11 @@ func (l local) begin(ctx context.Context, key store.Key, manifest []byte, o term
 		return nil, err
 	}
 	defer s.Hold(key)()
-	refs, err := s.Begin(ctx, key.Owner, manifest, o.share)
+	begin := s.Begin
+	if o.spare {
+		begin = s.BeginReplacing
+	}
+	refs, err := begin(ctx, key.Owner, manifest, o.share)
 	if err != nil {
 		return nil, err
 	}

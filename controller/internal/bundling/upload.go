@@ -26,11 +26,20 @@ func majority(voters int) int { return voters/2 + 1 }
 // BeginBundle implements api.BundleBackend.
 func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
-	return k.begin(ctx, owner, manifest, share, reserveFrom)
+	return k.begin(ctx, owner, manifest, terms{share: share}, reserveFrom)
 }
 
-// begin is BeginBundle with a share, and with from in place of reserveFrom.
-func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, share int64, from int) ([]bundle.Sum, error) {
+var _ api.SpareBackend = (*Keeper)(nil)
+
+// BeginSpareBundle implements api.SpareBackend. It asks all voters at once, because one that fetches the bundle
+// later would evict for it.
+func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
+	_, share := k.c.Table().Settings().BundleLimits()
+	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), spare: true}, 1) // results have half of a share
+}
+
+// begin is BeginBundle with the share and spare of some terms, and with from in place of reserveFrom.
+func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o terms, from int) ([]bundle.Sum, error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
 		return nil, err
@@ -42,12 +51,12 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, share
 			api.ErrBundleTooLarge, store.Size(size), store.Size(most))
 	}
 	key := keyOf(owner, bundle.SumOf(manifest))
-	target, missing, err := k.beginAnywhere(ctx, key, manifest, terms{after: table.LastJob(), share: share})
+	target, missing, err := k.beginAnywhere(ctx, key, manifest, terms{after: table.LastJob(), share: o.share, spare: o.spare})
 	if err != nil {
 		return nil, err
 	}
 	if len(missing) >= from {
-		if err := k.reserve(ctx, key, manifest, terms{after: table.LastJob()}); err != nil {
+		if err := k.reserve(ctx, key, manifest, terms{after: table.LastJob(), spare: o.spare}); err != nil {
 			return nil, err
 		}
 	}

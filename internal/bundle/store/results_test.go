@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"testing"
 
 	"rcd/internal/bundle"
@@ -73,6 +74,20 @@ func TestTheResultsOfASweepDisplaceItsOwnFirst(t *testing.T) {
 			f.has("1101", model, other, first, second)
 		})
 	}
+}
+
+func TestReplacingEvictsOnlyDemotedBundles(t *testing.T) {
+	f := withResults(t, 90, 12)
+	old, next := resultsOf(ann, "abcd"), resultsOf(ann, "efgh")
+	f.add(old)
+	if _, err := f.BeginReplacing(t.Context(), ann, next.manifest, 12*unit); !errors.Is(err, ErrShare) {
+		t.Errorf("beside an idle bundle: %v", err)
+	}
+	f.Demote(old.key)
+	if _, err := f.BeginReplacing(t.Context(), ann, next.manifest, 12*unit); err != nil {
+		t.Errorf("beside a demoted bundle: %v", err)
+	}
+	f.has("0", old)
 }
 
 func TestADemotedBundleIsEvictedFirst(t *testing.T) {

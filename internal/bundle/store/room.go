@@ -81,6 +81,14 @@ func (s *Store) BeginSpare(ctx context.Context, owner Owner, manifest []byte, sh
 	})
 }
 
+// BeginReplacing is Begin, but evicts only bundles that were demoted.
+func (s *Store) BeginReplacing(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
+	return s.begin(ctx, owner, manifest, share, func(ctx context.Context) (protection, error) {
+		inUse, err := s.inUse(ctx)
+		return func(e *entry) bool { return !e.demoted || inUse(e) }, err
+	})
+}
+
 // Backdate sets the time of the last use, for a bundle that was copied from another store.
 func (s *Store) Backdate(key Key, used time.Time) {
 	s.mu.Lock()

@@ -25,7 +25,7 @@ func MissingRest(w *wire.Work) string {
 	case !LacksRest(w):
 		return ""
 	case w.Rest != nil && w.Rest.Files > 0:
-		return fmt.Sprintf("the files outside of --results are those of attempt %d", w.Rest.Attempt)
+		return fmt.Sprintf("the files outside of --results are those of attempt %d, as stored at %s", w.Rest.Attempt, human.FullTime(&w.Rest.At))
 	}
 	return "the files outside of --results are missing (" + restSize(w) + ")"
 }
@@ -54,20 +54,23 @@ func RestText(job *wire.Job) string {
 	if !HasRest(w) {
 		return ""
 	}
-	size, hosts := restSize(w), hostsText(w.Hosts)
+	size, hosts, earlier := restSize(w), hostsText(w.Hosts), ""
+	if w.Rest != nil && w.Rest.Files > 0 {
+		earlier = "; the controllers have their state of " + human.FullTime(&w.Rest.At)
+	}
 	switch {
 	case !LacksRest(w) && w.Rest.Until != nil:
 		return size + ", on the controllers until " + w.Rest.Until.UTC().Format(time.DateOnly)
 	case !LacksRest(w):
 		return size + ", on the controllers"
 	case w.Gone(), model.ParseUnsaved(w.RestUnsaved).Final(), w.OnHosts != nil && w.OnHosts.State == wire.ResultsDeleted:
-		return size + ", were on " + hosts
+		return size + ", were on " + hosts + earlier
 	case w.RestUploading:
 		return size + ", on " + hosts + ", and being stored"
 	case client.Terminal(job):
-		return size + ", only on " + hosts + ", " + keptOnHost(job)
+		return size + ", only on " + hosts + ", " + keptOnHost(job) + earlier
 	}
-	return size + ", only on " + hosts
+	return size + ", only on " + hosts + earlier
 }
 
 // CarriedRest returns the size of the rest that follows a job to its present attempt; "" if none is known.

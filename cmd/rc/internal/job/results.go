@@ -314,6 +314,11 @@ func (e Saved) String() string {
 	rest := ""
 	if e.Stored.RestFiles > 0 {
 		rest = "; outside of --results, and not saved: " + describe.Size(e.Stored.RestFiles, e.Stored.RestBytes)
+	} else if e.Stored.RestUnsaved != "" {
+		rest = "; the files outside of --results are not saved"
+	}
+	if e.Stored.RestUnsaved != "" {
+		rest += ", because " + model.ParseUnsaved(e.Stored.RestUnsaved).Text()
 	}
 	if e.Stored.Files == 0 {
 		return fmt.Sprintf("job %s has no results yet, so nothing was stored", e.JobID) + rest
