@@ -280,7 +280,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 	}
 	out := wire.JobView{
 		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waiting(job), NoContactSince: v.noContactSince(job),
-		SharedAccount: v.sharesAccount(job),
+		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job),
 	}
 	out.Job.RepeatedBy = v.repeatedBy(model.Dependency{Job: job.FirstRank()})
 	if failed := v.failedJobOf(job); failed != job {

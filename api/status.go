@@ -77,6 +77,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 	out.Problems = append(out.Problems, v.outsideProblems()...)
 	out.Problems = append(out.Problems, v.boundProblems()...)
 	out.Problems = append(out.Problems, v.awayProblems()...)
+	out.Problems = append(out.Problems, v.retryWaitProblems()...)
 	out.Problems = append(out.Problems, v.evictionProblems()...)
 	out.Problems = append(out.Problems, v.slotsProblem()...)
 	out.Problems = append(out.Problems, v.serviceProblems()...)

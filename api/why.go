@@ -61,7 +61,7 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 	if err != nil {
 		return err
 	}
-	out.ID, out.State = job.ID(), v.jobSentence(job)
+	out.ID, out.State = job.ID(), v.jobSentence(job)+v.retryWaitText(job)
 	if err := s.addSteps(r.Context(), v, &out, LogFilter{Job: job.Number}, n); err != nil {
 		return err
 	}

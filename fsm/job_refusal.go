@@ -120,6 +120,9 @@ func (t *txn) restrictNext(ended, next *model.Job, d decision) {
 	}
 	// When one rank is late, all are killed for a fault of the host.
 	blameless := ended.Hosts > 1 && ended.KillCause == model.KillByHost && ended.StartUptimeMS != 0
+	if d.end == model.EndHostLost && t.countsProgress() { // see stopOtherRanks
+		blameless = false
+	}
 	if d.fate == fateRetried && !blameless && (d.byMachine() || d.state() == model.JobLost) {
 		next.FailedHost = ended.Host
 	}

@@ -33,6 +33,9 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 	if fresh && old != nil && old.Instance != "" {
 		row.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.Instance)
 	}
+	if rebooted && old.Silent && t.countsProgress() {
+		row.DownUptimeMS = old.ContactUptimeMS
+	}
 	if old != nil {
 		row.SilentRack = old.SilentRack
 	}

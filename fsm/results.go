@@ -69,6 +69,7 @@ func isUnreadable(w *model.Work) bool {
 func (t *txn) nextWork(row *model.Job, before *model.Work) model.Work {
 	w := model.Work{Run: row.AsRun(), Stored: before.Stored, Rest: before.Rest, Saved: before.Saved, Read: before.Read, Notes: before.Notes}
 	w.Run.Served = row.KeepsAll && t.servesResults(row.Host)
+	w.Run.ProgressMS, w.StoredProgressMS = before.Run.ProgressMS, before.StoredProgressMS
 	return w
 }
 
@@ -86,6 +87,9 @@ func (t *txn) beginRun(row *model.Job, prepared *model.Prepared) {
 	next.Reuses = w.Reuses
 	if prepared != nil && prepared.Lost {
 		next.Stored, next.Rest = nil, nil
+	}
+	if t.countsProgress() {
+		next.Run.ProgressMS, next.StoredProgressMS = t.startProgress(&before, prepared)
 	}
 	t.passFallback(&before, &next, prepared)
 	if notes := t.startNotes(&before, prepared); len(notes) > 0 {
@@ -125,6 +129,9 @@ func (t *txn) endRun(row *model.Job) {
 	}
 	w := row.WorkState()
 	if w.Run.Lease == row.Lease {
+		if t.countsProgress() {
+			w.Run.ProgressMS = t.runProgress(row, &w.Run)
+		}
 		w.Run.EndedAtMS = t.NowMS()
 		setUnsaved(&w, t.uploadObstacle(row.Host))
 		if w.Run.Served && w.Unsaved == model.UnsavedOldHost && !t.isDowngraded(row.Host) {
@@ -252,7 +259,11 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 		w.Answered, w.SaveFailed = b.Request, b.Unsaved
 	}
 	version := func(bundle *model.Bundle) *model.Version {
-		return &model.Version{Bundle: bundle, Lease: b.Lease, Attempt: w.Run.Attempt, AtMS: t.NowMS(), Final: final}
+		made := &model.Version{Bundle: bundle, Lease: b.Lease, Attempt: w.Run.Attempt, AtMS: t.NowMS(), Final: final}
+		if t.countsProgress() {
+			made.ProgressMS = t.runProgress(j, &w.Run)
+		}
+		return made
 	}
 	switch {
 	case b.Unsaved != 0:
@@ -275,6 +286,9 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 			w.Rest = version(nil)
 		}
 		w.Sizes = b.Sizes
+	}
+	if b.Unsaved == 0 && storesAll(j, &w, b) {
+		w.StoredProgressMS = w.Stored.ProgressMS
 	}
 	t.emitResults(t.putWork(j, w), reportText(b, w.Run))
 	return outcome{jobs: []uint64{j.Number}}

@@ -103,8 +103,8 @@ func (v *View) reliesOnFallback(j *model.Job) bool {
 	})
 }
 
-// regainLost gives the queued jobs that rely on their fallback the newer files of a lost host that has returned. Else
-// they would prefer the host with the older files, or wait a day for it. A program that is still there may never stop.
+// regainLost gives queued jobs the newer files of a lost host that has returned. Below command.LevelRetryWait, it does
+// so only for those that rely on their fallback. A program that is still there may never stop.
 func (t *txn) regainLost(b *command.AgentRegister, rebooted bool) {
 	for _, j := range t.jobsNamed(&t.directories, b.Host) {
 		w := j.WorkState()
@@ -112,7 +112,8 @@ func (t *txn) regainLost(b *command.AgentRegister, rebooted bool) {
 			continue
 		}
 		remains := !rebooted && slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: w.Run.Lease})
-		if w.Fallback != nil && t.reliesOnFallback(j) && !remains {
+		regains := t.countsProgress() || w.Fallback != nil && t.reliesOnFallback(j)
+		if regains && !remains {
 			setUnsaved(&w, 0)
 			t.emitResults(t.putWork(j, w), "")
 		}

@@ -82,7 +82,7 @@ func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
 			l.unsaved = model.UnsavedDeleted
 		}
 		if l.outdated {
-			return unsavedNote(in, l), true
+			return v.withLoss(unsavedNote(in, l), j, in), true
 		}
 	}
 	return model.WorkNote{}, false

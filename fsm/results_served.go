@@ -172,6 +172,7 @@ func (v *View) addServed(n *need, j *model.Job, inputs []input) {
 		own := in.of.FirstRank() == j.Number
 		switch obstacle := v.obstacle(l, ""); {
 		case obstacle != 0 && isReleased(j):
+		case obstacle == model.UnsavedHostAway && v.hasWaitedFor(j, in, l.run.Host):
 		case obstacle == model.UnsavedHostAway:
 			n.away, n.awayHost = cmp.Or(n.away, in.of), cmp.Or(n.awayHost, l.run.Host)
 		case obstacle != 0 && own && j.Hosts > 1: // it starts with a note
@@ -218,7 +219,8 @@ func (v *View) obtained(j *model.Job, in input) location {
 		return l
 	}
 	var cause model.Unsaved
-	if own := in.of.FirstRank() == j.FirstRank(); isReleased(j) && !own { // for its own, see forgoUnavailable
+	forgoes := isReleased(j) || v.hasWaitedFor(j, in, l.run.Host)
+	if own := in.of.FirstRank() == j.FirstRank(); forgoes && !own { // for its own, see forgoUnavailable
 		cause = v.obstacle(l, j.Host)
 	} else if l.unsaved == model.UnsavedUnreadable && l.run.Host != j.Host {
 		cause = l.unsaved

@@ -12,7 +12,7 @@ import (
 // A queued job waits for results in one of two ways: at GateResults, or bound to the host that has them.
 // needOf derives which from the rows, and settleWork stores it after each command.
 
-// releaseAfterMS is how long a job stays bound to a host that cannot run it, or waits for a silent one.
+// releaseAfterMS is how long a job stays bound to a host that cannot run it, or at most waits for a silent one.
 const releaseAfterMS = 24 * 60 * minuteMS
 
 // deferredWork is what settleWork must examine.

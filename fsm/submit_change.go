@@ -26,6 +26,13 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 		return refuseAtOnce(j)
 	}
 	ranks := t.Ranks(j)
+	if t.anyRetryWaits(ranks) {
+		if !onlyStopsWaiting(b) {
+			return reject(command.NotChangeable, "job %s waits for a host that is not in contact, and only a queued job can be changed; to end the wait, use only: rc change %[1]s --stop-waiting", j.ID())
+		}
+		t.stopRetryWaits(ranks)
+		return outcome{jobs: []uint64{j.Number}}
+	}
 	for _, each := range ranks {
 		if a := checkStillQueued(each); a.Code != command.OK {
 			return a
@@ -59,6 +66,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 		return refuseNoResults(s.ID())
 	case b.SetAtOnce && s.Template == nil:
 		return reject(command.NotChangeable, "array %s is a batch of separate jobs, without limits; omit --at-once", s.ID())
+	case s.Queued == 0 && onlyStopsWaiting(b) && t.anyRetryWaits(members):
 	case s.Queued == 0 && changesJobs(b):
 		return reject(command.NotChangeable, "no job of array %s is queued; to give a running one more time, use rc extend", s.ID())
 	}
@@ -85,6 +93,9 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 			t.notePriority(&row, b)
 			t.putJob(row) // it keeps its time limit
 		}
+	}
+	if b.StopWaiting {
+		t.stopRetryWaits(members)
 	}
 	if b.SetAtOnce {
 		t.applyAtOnce(t.Array(s.Number))

@@ -188,6 +188,9 @@ func (v *View) WriteOffDue(host string, epochMS, silenceMS int64) bool {
 	}
 	retained := v.retainsJobs(a, epochMS)
 	return !a.WrittenOff || slices.ContainsFunc(v.LeasesOn(host), func(l *model.Lease) bool {
+		if reader := (txn{View: v}); reader.awaitsReturn(l, epochMS) {
+			return slices.ContainsFunc(l.Jobs[1:], v.killPending)
+		}
 		return !retained || v.lostEarly(l) || slices.ContainsFunc(l.Jobs, v.killPending)
 	})
 }
@@ -195,7 +198,7 @@ func (v *View) WriteOffDue(host string, epochMS, silenceMS int64) bool {
 // lostEarly reports whether the job of a lease is lost as soon as its host is written off: one that
 // also runs on other hosts, which wait for it, or that can start again elsewhere, and a copy, whose
 // client cannot reach it. So is one that has not started and cannot start elsewhere, because its files
-// are there.
+// are there. See awaitsReturn for the exception.
 func (v *View) lostEarly(l *model.Lease) bool {
 	j := v.Job(l.Jobs[0])
 	again := j.Retries > 0
@@ -224,11 +227,15 @@ func (t *txn) writeOff(host string) {
 	a := t.agents.get(host)
 	retained := t.retainsJobs(a, t.epochAgeMS())
 	for _, l := range t.LeasesOn(host) {
-		if !retained || t.lostEarly(l) {
+		killable := l.Jobs
+		if t.awaitsReturn(l, t.epochAgeMS()) {
+			t.stopOtherRanks(t.mustJob(l.Jobs[0]))
+			killable = l.Jobs[1:]
+		} else if !retained || t.lostEarly(l) {
 			t.loseLease(l, hostGone(detail), quarantine(model.ReasonWorkerLost, detail))
 			continue
 		}
-		for _, number := range l.Jobs {
+		for _, number := range killable {
 			if t.killPending(number) {
 				j := t.mustJob(number)
 				t.endWithoutHost(j, j.KillBy, "ended")

@@ -384,6 +384,9 @@ type Agent struct {
 	// SilentRack is the rack with which the last silence of the host was reported, or "". It stays after
 	// the next contact, because the devices leave their quarantine later.
 	SilentRack string `cbor:"16,keyasint,omitempty"`
+	// DownUptimeMS is the last contact before the reboot after which this instance has registered; 0: there was
+	// none, or the host was not silent. It is set from feature level 6 on.
+	DownUptimeMS int64 `cbor:"844,keyasint,omitempty"`
 }
 
 // Drain describes why a host gets no new jobs.

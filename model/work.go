@@ -64,6 +64,13 @@ type Work struct {
 	EvictedAtMS int64 `cbor:"510,keyasint,omitempty"`
 	// LastResort: no host has had room for the job, so its next host may delete old last copies for it.
 	LastResort bool `cbor:"511,keyasint,omitempty"`
+
+	// The following fields are set only from feature level 6 on.
+
+	// StoredProgressMS is the last Run.ProgressMS at which the controllers had both parts.
+	StoredProgressMS int64 `cbor:"840,keyasint,omitempty"`
+	// WaitStoppedUptimeMS is when the owner has last ended the wait of Run for its silent host; 0: never.
+	WaitStoppedUptimeMS int64 `cbor:"841,keyasint,omitempty"`
 }
 
 // Run is the last attempt of a job whose program has started. It is zero if there is none.
@@ -77,6 +84,9 @@ type Run struct {
 	// Served: the job has Job.KeepsAll and the host has ProtocolServed. So PartRest follows the job, and the
 	// host serves what is not stored.
 	Served bool `cbor:"7,keyasint,omitempty"`
+	// ProgressMS is how long programs have run to write its files, also in earlier attempts and in resumed jobs.
+	// While it runs, that is the value at its start. It is counted from feature level 6 on.
+	ProgressMS int64 `cbor:"842,keyasint,omitempty"`
 }
 
 // IsZero reports whether no program of the job has started.
@@ -90,6 +100,8 @@ type Version struct {
 	AtMS    int64   `cbor:"4,keyasint"` // when it was stored
 	// Final: it was made after the end of the attempt, and not by rc save.
 	Final bool `cbor:"5,keyasint,omitempty"`
+	// ProgressMS is Run.ProgressMS at that time.
+	ProgressMS int64 `cbor:"843,keyasint,omitempty"`
 }
 
 // Current reports whether the cluster has all that the job has written.

@@ -104,6 +104,10 @@ type WorkNote struct {
 	Cause       Unsaved `cbor:"8,keyasint,omitempty"`
 	// VersionAtMS is when the older version was stored with which the attempt has started; 0: there is none.
 	VersionAtMS int64 `cbor:"9,keyasint,omitempty"`
+	// LostMS is how long the work took that the attempt lacks, up to the last contact with Host; 0: not known.
+	// RestLostMS is the same for PartRest, if that lacks more.
+	LostMS     int64 `cbor:"845,keyasint,omitempty"`
+	RestLostMS int64 `cbor:"846,keyasint,omitempty"`
 }
 
 // Text returns the note as a sentence without a period.
@@ -133,7 +137,10 @@ func (n *WorkNote) unsavedText() string {
 	if n.Source != 0 {
 		writer = JobID(n.Source)
 	}
-	text := fmt.Sprintf("started without the files that %s wrote on host %s until %s", writer, n.Host, n.age(n.WrittenAtMS))
+	text := fmt.Sprintf("started without the files that %s wrote on host %s", writer, n.Host)
+	if n.LostMS == 0 { // after the loss of a host, WrittenAtMS is the end of the wait for it
+		text += " until " + n.age(n.WrittenAtMS)
+	}
 	if n.VersionAtMS != 0 {
 		text = fmt.Sprintf("started with the results of %s, and without what %s wrote on host %s after that", n.age(n.VersionAtMS), writer, n.Host)
 	}
@@ -141,6 +148,12 @@ func (n *WorkNote) unsavedText() string {
 		text += ", because it did not wait for their upload"
 	} else {
 		text += ", because " + n.Cause.Text()
+	}
+	if n.LostMS != 0 || n.RestLostMS != 0 {
+		text += "; it has lost " + inSeconds(n.LostMS) + " of work"
+	}
+	if n.RestLostMS != 0 {
+		text += ", and " + inSeconds(n.RestLostMS) + " outside of the paths of --results"
 	}
 	if n.Count > 1 {
 		text += fmt.Sprintf("; the results of %s are incomplete, too", textfmt.Count(int(n.Count-1), "other job"))
@@ -150,5 +163,10 @@ func (n *WorkNote) unsavedText() string {
 
 // age returns a time relative to the start, such as "5m earlier".
 func (n *WorkNote) age(atMS int64) string {
-	return FormatDuration((time.Duration(max(n.AtMS-atMS, 1000)) * time.Millisecond).Round(time.Second)) + " earlier"
+	return inSeconds(n.AtMS-atMS) + " earlier"
+}
+
+// inSeconds formats a duration in whole seconds, at least one.
+func inSeconds(ms int64) string {
+	return FormatDuration((time.Duration(max(ms, 1000)) * time.Millisecond).Round(time.Second))
 }

@@ -291,6 +291,9 @@ type JobView struct {
 	// NoContactSince is set while the host of the job is not in contact. The job may still run
 	// there.
 	NoContactSince *time.Time `json:"no_contact_since,omitempty"`
+	// RetryAt is until when a job whose files follow it waits for a host that is not in contact. It then returns
+	// to the queue without the work that only this host has.
+	RetryAt *time.Time `json:"retry_at,omitempty"`
 	// SharedAccount: on one of its devices, as they are configured now, jobs of other users run in the same Unix
 	// account. It is set only in the response for one job.
 	SharedAccount bool `json:"shared_account,omitempty"`

@@ -85,6 +85,8 @@ const (
 	ProblemBound = "job_bound"
 	// ProblemResultsAway: queued jobs wait for results whose host is not in contact.
 	ProblemResultsAway = "results_host_away"
+	// ProblemRetryWaits: a running job waits for its silent host before it is retried.
+	ProblemRetryWaits = "retry_waits"
 	// ProblemEvicted: the controllers have recently deleted the last copy of results before it expired.
 	ProblemEvicted = "results_evicted"
 	// ProblemSlotsFull: jobs without a GPU wait, because all slots that suit them are in use.
@@ -101,7 +103,7 @@ const (
 func (p Problem) Minor() bool {
 	switch p.Code {
 	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames,
-		ProblemServiceUnready:
+		ProblemServiceUnready, ProblemRetryWaits:
 		return true
 	}
 	return false

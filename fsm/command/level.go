@@ -45,6 +45,9 @@ const levelTables = 4
 // LevelRepeats is the feature level at which jobs record what they repeat.
 const LevelRepeats = 4
 
+// LevelRetryWait is the feature level from which a job waits for its silent host before it is retried.
+const LevelRetryWait = 6
+
 // LevelMerge is the feature level at which a job can have one pipe for stdout and stderr.
 const LevelMerge = 6
 

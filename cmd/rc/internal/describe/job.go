@@ -133,6 +133,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"waiting", waiting},
 		{"fetching", FetchText(d.Fetch)},
 		{"no contact", human.Ago(d.NoContactSince, now)},
+		{"retry", RetryWaitText(d.Job.ID, d.RetryAt)},
 		{"started", human.Ago(job.StartedAt, now)},
 		{"duration", RunDuration(job, now)},
 		{"ends by", endsBy},

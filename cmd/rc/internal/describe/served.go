@@ -139,6 +139,14 @@ func servedRows(job *wire.Job, now time.Time) (rows [][2]string) {
 	return rows
 }
 
+// RetryWaitText describes wire.JobView.RetryAt, or returns "".
+func RetryWaitText(id string, at *time.Time) string {
+	if at == nil {
+		return ""
+	}
+	return fmt.Sprintf("waits for its host until %s; see: rc why %s", human.LocalTime(*at), id)
+}
+
 // resumesText names the version with which a job continues another, or returns "".
 func resumesText(job *wire.Job) string {
 	if job.ResumeSaved {

@@ -31,6 +31,9 @@ func (c Cluster) Change(ctx context.Context, id string, o client.ChangeOptions) 
 	if err != nil {
 		return nil, "", err
 	}
+	if o.StopWaiting && j.State == model.JobRunning.String() {
+		return j, fmt.Sprintf("job %s returns to the queue as soon as its silent host is out of service, without the work that only this host has", j.ID), nil
+	}
 	where := "it is still queued"
 	if j.State != model.JobQueued.String() {
 		where = "it is assigned to " + describe.ShortDevices(j)

@@ -111,13 +111,20 @@ func (e Idle) String() string {
 }
 
 // HostSilent means that the controllers have lost contact with the host of a job.
-type HostSilent struct{ Job *wire.Job }
+type HostSilent struct {
+	Job     *wire.Job
+	RetryAt *time.Time // as in wire.JobView
+}
 
 func (e HostSilent) String() string {
 	if e.Job.Kind == describe.KindHold {
 		return fmt.Sprintf("no contact with host %s; hold %s continues", e.Job.Host(), e.Job.ID)
 	}
-	return fmt.Sprintf("no contact with host %s; job %s may still be running", e.Job.Host(), e.Job.ID)
+	text := fmt.Sprintf("no contact with host %s; job %s may still be running", e.Job.Host(), e.Job.ID)
+	if e.RetryAt != nil {
+		text += ", and " + describe.RetryWaitText(e.Job.ID, e.RetryAt)
+	}
+	return text
 }
 
 // HostRestored ends HostSilent.

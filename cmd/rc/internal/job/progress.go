@@ -101,7 +101,7 @@ func (t *contactReporter) update(c Cluster, view *wire.JobView) {
 	case lost == "":
 		c.emit(HostRestored{Host: host})
 	default:
-		c.emit(HostSilent{Job: job})
+		c.emit(HostSilent{Job: job, RetryAt: view.RetryAt})
 	}
 	t.lost = lost
 }

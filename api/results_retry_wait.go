@@ -1,0 +1,94 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"rcd/fsm"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// retryTime returns the end of a wait in cluster time.
+func (v *view) retryTime(w fsm.RetryWait) time.Time {
+	return wireTime(v.NowMS() + w.EndUptimeMS - v.UptimeMS())
+}
+
+// lastRetryWait returns the wait of the rank of a job that waits longest, or false if none waits.
+func (v *view) lastRetryWait(job *model.Job) (last fsm.RetryWait, ok bool) {
+	for _, w := range v.RetryWaits(job) {
+		if !ok || w.EndUptimeMS > last.EndUptimeMS {
+			last, ok = w, true
+		}
+	}
+	return last, ok
+}
+
+// retryAt returns wire.JobView.RetryAt.
+func (v *view) retryAt(job *model.Job) *time.Time {
+	if w, ok := v.lastRetryWait(job); ok {
+		return new(v.retryTime(w))
+	}
+	return nil
+}
+
+// describeRetryWait returns a text that follows the ID of the job, and the command that ends the wait. There is none
+// if it would not shorten the wait.
+func (v *view) describeRetryWait(w fsm.RetryWait) (text, command string) {
+	at := v.retryTime(w)
+	until := at.Format(time.RFC3339)
+	if left := at.Sub(v.now).Round(time.Second); left > 0 {
+		until += " (" + model.FormatDuration(left) + " from now)"
+	}
+	atRisk := model.FormatDuration(max(time.Duration(w.AtRiskMS)*time.Millisecond, time.Second).Round(time.Second))
+	text = fmt.Sprintf("waits until %s for host %s, which is not in contact and has the only copy of %s of its work", until, w.Job.Host, atRisk)
+	if w.EndUptimeMS <= v.Agent(w.Job.Host).ContactUptimeMS+v.Settings().WriteOffAfterMS {
+		return text + "; it then starts again without that work", ""
+	}
+	return text, "rc change " + model.JobID(w.Job.FirstRank()) + " --stop-waiting"
+}
+
+// retryWaitText returns what rc why adds for a job that waits for a silent host, or "".
+func (v *view) retryWaitText(job *model.Job) string {
+	w, ok := v.lastRetryWait(job)
+	if !ok {
+		return ""
+	}
+	text, command := v.describeRetryWait(w)
+	if command != "" {
+		text += "; to start again without that work: " + command
+	}
+	return "; it " + text
+}
+
+// retryWaitProblems names the running jobs that wait for silent hosts. Those beyond maxNamed share one problem.
+func (v *view) retryWaitProblems() (out []wire.Problem) {
+	var others []string
+	seen := map[uint64]bool{}
+	for _, a := range v.Agents() {
+		if !a.Silent {
+			continue
+		}
+		for _, j := range v.LiveJobsOn(a.Host) {
+			w, ok := v.lastRetryWait(j)
+			if !ok || seen[j.FirstRank()] {
+				continue
+			}
+			seen[j.FirstRank()] = true
+			id := model.JobID(j.FirstRank())
+			if len(out) == maxNamed {
+				others = append(others, id)
+				continue
+			}
+			text, command := v.describeRetryWait(w)
+			if command != "" {
+				text += "; end the wait to start it again without that work"
+			}
+			out = append(out, wire.Problem{Code: wire.ProblemRetryWaits, Message: id + " " + text, Command: command, Host: w.Job.Host})
+		}
+	}
+	if len(others) > 0 {
+		out = append(out, wire.Problem{Code: wire.ProblemRetryWaits, Message: areNamed(others) + " also waiting for a host that is not in contact", Command: "rc why " + others[0]})
+	}
+	return out
+}

@@ -1,0 +1,127 @@
+package fsm
+
+import (
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// The progress of some files is how long programs have run to write them, in uptime: over all attempts of their job,
+// and over the jobs that it resumes. What an attempt has beyond the next best copy is lost with its host.
+
+func (v *View) countsProgress() bool { return v.meta.Feature >= command.LevelRetryWait }
+
+// runProgress returns the progress of the last attempt of a job, as far as it is known.
+func (v *View) runProgress(j *model.Job, run *model.Run) int64 {
+	if run.EndedAtMS != 0 || j.StartUptimeMS == 0 {
+		return run.ProgressMS
+	}
+	untilMS := v.UptimeMS()
+	switch a := v.agents.get(j.Host); {
+	case a == nil:
+	case a.Silent:
+		untilMS = a.ContactUptimeMS
+	case a.DownUptimeMS != 0 && j.StartUptimeMS < a.RegisteredUptime:
+		untilMS = a.DownUptimeMS
+	}
+	return run.ProgressMS + max(untilMS-j.StartUptimeMS, 0)
+}
+
+// bestProgress returns the progress of what a rank continues from, if find returns the copies that it gets.
+func (v *View) bestProgress(j *model.Job, find func(input) location) (ms int64) {
+	paths, rest := v.resumedInputs(j)
+	for _, inputs := range [...][]input{ownInputs([]*model.Job{j}), paths, rest} {
+		for _, in := range inputs {
+			if in.of.Work == nil || in.of.Rank != j.Rank {
+				continue
+			}
+			if l := find(in); l.run != nil {
+				ms = max(ms, l.run.ProgressMS)
+			} else if l.version != nil {
+				ms = max(ms, in.of.Work.StoredProgressMS)
+			}
+		}
+	}
+	return ms
+}
+
+// startProgress returns the progress with which an attempt starts, and the part of it that the controllers have. Its
+// row still has the Work of the attempt before.
+func (v *View) startProgress(j *model.Job, prepared *model.Prepared) (startMS, storedMS int64) {
+	switch {
+	case prepared == nil || prepared.Lost:
+		return 0, 0
+	case prepared.Reused && j.Work.Run.Host == j.Host:
+		return j.Work.Run.ProgressMS, j.Work.StoredProgressMS
+	}
+	fromHost := false
+	var versionMS int64 // a part can be newer than Work.StoredProgressMS
+	bestMS := v.bestProgress(j, func(in input) location {
+		l := v.obtained(j, in)
+		fromHost = fromHost || l.run != nil
+		if l.version != nil {
+			versionMS = max(versionMS, l.version.ProgressMS)
+		}
+		return l
+	})
+	startMS = max(bestMS, versionMS)
+	if fromHost {
+		return startMS, min(j.Work.StoredProgressMS, startMS)
+	}
+	return startMS, startMS
+}
+
+// progressAtRisk returns the part of the progress of a running job that only its host has.
+func (v *View) progressAtRisk(j *model.Job) int64 {
+	elsewhere := v.bestProgress(j, func(in input) location {
+		l := v.locateInput(in, in.of.Work)
+		if l.run != nil && l.run.Host == j.Host {
+			return storedLocation(in.of, in.of.Work, in.part)
+		}
+		return l
+	})
+	// A copy without which the attempt has started has none of its work.
+	elsewhere = min(elsewhere, max(j.Work.Run.ProgressMS, j.Work.StoredProgressMS))
+	return max(v.runProgress(j, &j.Work.Run)-elsewhere, 0)
+}
+
+// storesAll reports whether the controllers have both parts in the state of a report that has not failed. w has
+// its version already.
+func storesAll(j *model.Job, w *model.Work, b *command.ResultsReport) bool {
+	if w.Stored == nil || w.Stored.Lease != b.Lease || b.Request == 0 && !w.Current() {
+		return false
+	}
+	if !j.HasRest() || !w.Run.Served || b.Sizes != nil && b.Sizes.RestFiles == 0 {
+		return true
+	}
+	return w.Rest != nil && w.Rest.Lease == b.Lease && w.Rest.ProgressMS >= w.Stored.ProgressMS
+}
+
+// lostProgress returns how much a part of a rank lacks in a new directory of a job with a host.
+func (v *View) lostProgress(j, rank *model.Job, part model.Part) int64 {
+	var versionMS int64 // a part can be newer than Work.StoredProgressMS
+	gotMS := v.bestProgress(rank, func(in input) location {
+		if in.part != part {
+			return location{}
+		}
+		l := v.obtained(j, in)
+		if l.version != nil {
+			versionMS = max(versionMS, l.version.ProgressMS)
+		}
+		return l
+	})
+	return max(rank.WorkState().Run.ProgressMS-max(gotMS, versionMS), 0)
+}
+
+// withLoss adds to the note about an input of a job how much work it lacks.
+func (v *View) withLoss(note model.WorkNote, j *model.Job, in input) model.WorkNote {
+	note.LostMS = v.lostProgress(j, in.of, in.part)
+	if in.part == model.PartRest || !in.of.HasRest() || !in.of.WorkState().Run.Served {
+		return note
+	}
+	// An empty rest has no version, so it counts as stored with the paths.
+	unstoredMS := in.of.Work.Run.ProgressMS - in.of.Work.StoredProgressMS
+	if restMS := min(v.lostProgress(j, in.of, model.PartRest), unstoredMS); restMS > note.LostMS {
+		note.RestLostMS = restMS
+	}
+	return note
+}
