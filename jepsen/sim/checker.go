@@ -301,6 +301,7 @@ func (x *checker) duties(e *epoch) {
 	}
 	if w.options.served {
 		x.overdueWaits(e)
+		x.overdueRetries(e)
 	}
 	uptimeMS := v.EpochUptimeMS() + (w.now - e.began).Milliseconds()
 	for _, d := range v.Devices() {

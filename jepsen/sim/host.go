@@ -710,6 +710,8 @@ func (h *host) spawn(j *job, spec *model.JobSpec) {
 	switch {
 	case spec.Kind == model.KindHold || slices.Contains(spec.Command, endless):
 		runtime = time.Hour
+	case slices.Contains(spec.Command, longTraining):
+		runtime += 3 * time.Minute
 	case slices.Contains(spec.Command, training):
 		runtime += 20 * time.Second
 	case spec.KeepS > 0 && h.w.rng.IntN(4) > 0:

@@ -92,6 +92,7 @@ const (
 	QuirkMachineAnyVersion   Quirk = "the results of any attempt count as those of the last one"
 	QuirkMachineNoRefusals   Quirk = "a refusal counts as any other failure of a host"
 	QuirkMachineDropsSaves   Quirk = "the version of rc save is not recorded"
+	QuirkMachineNoRetryWait  Quirk = "a job is retried as soon as its host is written off"
 	QuirkMachineNoWait       Quirk = "jobs do not wait for the files of a silent host"
 	QuirkMachineNoFetchFault Quirk = "a failed fetch counts as any other failure of a host"
 	QuirkMachineAllMembers   Quirk = "every user is a member of each group"
@@ -214,6 +215,10 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			}
 		case QuirkMachineNoWait:
 			for _, j := range filter(live(view), func(j *model.Job) bool { return j.Work != nil && j.Work.AwaySinceMS != 0 }) {
+				after = append(after, &command.JobChange{Job: j.Number, StopWaiting: true, By: "root", Identity: "root", Admin: true})
+			}
+		case QuirkMachineNoRetryWait:
+			for _, j := range filter(view.Active(), func(j *model.Job) bool { return len(view.RetryWaits(j)) > 0 }) {
 				after = append(after, &command.JobChange{Job: j.Number, StopWaiting: true, By: "root", Identity: "root", Admin: true})
 			}
 		case QuirkMachineNoGuard:

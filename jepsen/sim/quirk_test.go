@@ -77,6 +77,7 @@ func TestCheckerDetectsEachQuirkWithServedResults(t *testing.T) {
 		{QuirkKeepNoSources, 500, "it serves files for"},
 		{QuirkNoRestSweep, 500, "for more than a day"},
 		{QuirkMachineNoWait, 500, "has not waited a day"},
+		{QuirkMachineNoRetryWait, 500, "which alone has"},
 		{QuirkMachineNoFetchFault, 500, "could not fetch its files"},
 	})
 }

@@ -44,6 +44,7 @@ type run struct {
 	// abandoned: the cluster need not wait for its upload, because its host was lost, was old or has deleted it.
 	abandoned bool
 	servedRun
+	timedRun
 }
 
 // history is what the checker knows of the results of one job, or of one rank.
@@ -158,6 +159,7 @@ func (s *step) work() {
 	if s.w.options.served {
 		s.recordHosts()
 		s.waits()
+		s.retryWaits()
 	}
 	for _, e := range s.events {
 		if j := s.now.Job(e.Job); j != nil && e.Kind == command.EventJobPlaced && j.Kind == model.KindJob && j.Lease == e.Lease {
@@ -175,6 +177,7 @@ func (s *step) recordRun(ref model.JobRef) {
 	r.attempt = s.old.Job(ref.Job).Attempt + 1
 	r.served = s.old.Job(ref.Job).KeepsAll && s.protocols[r.host.name] >= model.ProtocolServed && hasDevices(s.now, r.host.name)
 	s.startedAfter(r)
+	s.startTimed(s.now.Job(ref.Job), r)
 	if j := s.now.Job(ref.Job); j != nil && s.old.FeatureLevel() >= command.LevelResults {
 		s.startedWithOwn(j, r)
 		s.startedWithSources(j, r)
@@ -246,6 +249,7 @@ func (s *step) recordReport(b *command.ResultsReport) {
 		r.stored = true
 	default:
 		s.w.count("results saved")
+		r.savedMS = s.now.UptimeMS()
 	}
 	if *newest = nil; b.Bundle != nil {
 		*newest = s.w.bundles[b.Bundle.ID]

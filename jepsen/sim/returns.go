@@ -430,6 +430,9 @@ func (s *step) changes() {
 			continue // see arrayLimits
 		}
 		was, is := s.old.Job(b.Job), s.now.Job(b.Job)
+		if b.StopWaiting && was.State == model.JobRunning {
+			continue // see retryWaits
+		}
 		limited := b.MaxRuntimeS == nil || *b.MaxRuntimeS == 0 || is.MaxRuntimeS == *b.MaxRuntimeS
 		if was.State != model.JobQueued || is.QueuedUptimeMS != was.QueuedUptimeMS || !limited || b.Priority != nil && is.Priority != *b.Priority {
 			s.fail("a change has turned job %d from %+v into %+v", b.Job, was, is)

@@ -31,6 +31,7 @@ func (w *World) servedFaults() []action {
 		{4, w.evictBundles},
 		{4, w.evictLastCopy},
 		{3, w.replaceController},
+		{12, w.interruptTraining},
 	}
 }
 

@@ -21,6 +21,8 @@ var expectedServed = []string{
 	"job started without a silent host by its owner", "job started without a silent host after a day",
 	"fallback deleted", "superseded directory deleted", "results released", "release refused", "last copy evicted",
 	"last resort", "last copy deleted as a last resort", "controller replaced",
+	"retry waits for a silent host", "job retried with its files after its wait",
+	"job retried without its host after its wait", "wait of a retry ended by its owner", "note about lost work",
 }
 
 func TestLawsHoldWithServedResults(t *testing.T) {

@@ -25,7 +25,7 @@ type Options struct {
 	Script func(*World)
 
 	services bool // clients also use services
-	served   bool // the controllers reach command.LevelServed
+	served   bool // the controllers reach command.LevelServed, or a later level
 	groups   bool // the operator also sets groups and hard limits; needs served
 }
 
