@@ -28,6 +28,9 @@ func parseRegister(p *player, w *words) (stepCommand, error) {
 	if w.flag("runs services") {
 		b.Protocol = model.ProtocolServices
 	}
+	if w.flag("serves results") {
+		b.Protocol = model.ProtocolServed
+	}
 	if w.flag("builds environments") {
 		b.Protocol = model.ProtocolSetup
 	}

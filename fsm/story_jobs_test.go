@@ -99,6 +99,8 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 		spec.Kind, spec.Stdio = model.KindCopy, model.StdioPipe
 	case "files":
 		spec.Files = true
+	case "results":
+		spec.Results = []string{"."}
 	case "setup":
 		*spec = withSetup(*spec)
 	case "no-gpu":
@@ -201,7 +203,7 @@ func reportOf(p *player, w *words) (r model.JobRef, host, instance string, err e
 
 func parseStart(p *player, w *words) (stepCommand, error) {
 	r, host, instance, err := reportOf(p, w)
-	return stepCommand{body: &command.JobStart{JobRef: r, Host: host, Instance: instance}}, err
+	return stepCommand{body: &command.JobStart{JobRef: r, Host: host, Instance: instance, Prepared: preparedFor(p, p.m.View().Job(r.Job))}}, err
 }
 
 func parseFinish(p *player, w *words) (stepCommand, error) {

@@ -168,6 +168,8 @@ func fleetEventWords(e command.Event) string {
 		return e.Device + " was retired"
 	case command.EventHostDrained:
 		return e.Host + " is being drained" + because(e.Reason)
+	case command.EventResults:
+		return resultsWords(e)
 	case command.EventFilesReady:
 		return "the files of " + model.JobID(e.Job) + " are complete on " + e.Host
 	case command.EventHostUndrained:

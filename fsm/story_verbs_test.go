@@ -26,6 +26,7 @@ import (
 //	submit ann vram each=seed:0+1 only=1 at-once=2 max-fails=1 -- train {seed}      kill a-1 by ann
 //	submit bob vram preemptible -- sweep
 //	submit ann vram setup -- train       finish j-1 exit 1 (in its setup)
+//	submit ann vram results -- train     store j-1 (too large)      spare j-1      evict j-1
 //	allocate ann box:gpu0 -- probe
 //	start j-1           finish j-1 exit 0    kill j-1 by bob (admin, detached)
 //	requeue j-1 by ann (admin)          finish j-1 exit 0 (warned)      finish j-1 timed-out
@@ -54,7 +55,7 @@ var storyCommands map[string]func(*player, *words) (stepCommand, error)
 //	pass 5m             time passes
 //	snapshot and restore                continue from a snapshot
 //	devices  jobs  queue  clock  withheld  job j-1  returns box:gpu0
-//	matching vram>=40G  history box:gpu0  sheet-of box:gpu0  why j-3
+//	matching vram>=40G  history box:gpu0  sheet-of box:gpu0  why j-3  results j-1
 var storyActs map[string]func(*player, *words) (string, error)
 
 func init() { // not in the declaration, because the verbs use the tables
@@ -64,6 +65,7 @@ func init() { // not in the declaration, because the verbs use the tables
 		"drain": parseDrain, "undrain": parseUndrain,
 		"submit": parseSubmit, "start": parseStart, "finish": parseFinish,
 		"requeue": parseRequeue, "kill": parseKill, "release": parseRelease, "extend": parseExtend, "files-ready": parseFilesReady,
+		"store": parseStore, "spare": parseSpare, "evict": parseEvict,
 		"sweep": parseSweep, "set": parseSet, "quota": parseQuota, "prune": parsePrune,
 		"member": parseMember, "raise": parseRaise, "checkpoint": parseCheckpoint,
 		"service": parseService, "wake": parseWake,
@@ -74,7 +76,7 @@ func init() { // not in the declaration, because the verbs use the tables
 		"knows": actKnows, "lead": actLead, "elect": actElect, "pass": actPass, "snapshot": actSnapshot,
 		"devices": actDevices, "jobs": actJobs, "queue": actQueue, "clock": actClock, "withheld": actWithheld,
 		"job": actJob, "returns": actReturns, "matching": actMatching, "history": actHistory, "sheet-of": actSheetOf,
-		"why": actWhy,
+		"why": actWhy, "results": actResults,
 	}
 }
 
