@@ -209,7 +209,7 @@ func describe(n *node, e *bundle.Entry) error {
 	e.Mode = n.stat.Mode & 0o777
 	switch n.stat.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
-		e.Type = bundle.Dir
+		e.Type, e.Modified = bundle.Dir, n.stat.Mtim.Nano() // programs find their newest checkpoint by it
 	case unix.S_IFREG:
 		e.Type, e.Size, e.Modified = bundle.File, n.stat.Size, n.stat.Mtim.Nano()
 	case unix.S_IFLNK:

@@ -85,6 +85,17 @@ func TestALinkIntoTheDirectoryLeadsIntoTheNextOne(t *testing.T) {
 	}
 }
 
+func TestAJobThatContinuesFindsTheTimesOfItsDirectories(t *testing.T) {
+	h := newHost(t, 1000)
+	h.shell(h.submit(1, "mkdir out"), `cd out; mkdir c-500 c-1000 c-1500; touch c-500/w c-1000/w c-1500/w
+		touch -d 2020-01-01 c-500; touch -d 2020-01-02 c-1000; touch -d 2020-01-03 c-1500; touch -d 2020-01-04 .`)
+	for job := uint64(2); job <= 3; job++ {
+		next := h.bundle(job, "a", 1)
+		h.resumeFrom(job-1, next)
+		h.shell(next.Job, `ls -t out | xargs | grep -x "c-1500 c-1000 c-500"; date -r out +%F | grep 2020-01-04`)
+	}
+}
+
 func TestAnEditWinsOverAFileThatTheJobHasNotWritten(t *testing.T) {
 	for _, c := range []struct {
 		script, check string
