@@ -136,6 +136,8 @@ type Entry struct {
 	// Submitted, in the results of a job: the contents are still those of the submit, where the file has this
 	// value of Modified. The job has changed only its mode, its times or its names. 0: it has written the file.
 	Submitted int64 `cbor:"8,keyasint,omitempty"`
+	// Sparse, in the results of a job: the file has holes, so a reader should not write its blocks of zeros.
+	Sparse bool `cbor:"9,keyasint,omitempty"`
 }
 
 // ComparePaths is the order of the entries in results: by name, with the contents of a directory directly after it.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/bundle"
+	"rcd/internal/bundle/unpack"
 	"rcd/model"
 )
 
@@ -212,6 +213,7 @@ func describe(n *node, e *bundle.Entry) error {
 		e.Type, e.Modified = bundle.Dir, n.stat.Mtim.Nano() // programs find their newest checkpoint by it
 	case unix.S_IFREG:
 		e.Type, e.Size, e.Modified = bundle.File, n.stat.Size, n.stat.Mtim.Nano()
+		e.Sparse = n.stat.Blocks*512+unpack.SparseFrom <= n.stat.Size
 	case unix.S_IFLNK:
 		var target [bundle.MaxPath]byte
 		length, err := unix.Readlinkat(n.parent, n.name, target[:])

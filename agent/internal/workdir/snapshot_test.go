@@ -96,6 +96,25 @@ func TestAJobThatContinuesFindsTheTimesOfItsDirectories(t *testing.T) {
 	}
 }
 
+func TestHolesStayHoles(t *testing.T) {
+	const write = `for at in 0 4095 1048570 3000000; do echo data$at | dd of=$file bs=1 seek=$at conv=notrunc; done; truncate -s 5000001 $file`
+	for _, host := range []string{"", "another"} {
+		source, h := newHost(t, 1000), newHost(t, 1000)
+		next := h.bundle(2, "a", 1)
+		if host == "" {
+			source = h
+		}
+		source.shell(source.submit(1, "true"), "file=buffer; "+write)
+		next.ReadServed, next.Progress = source.ServePart, func(wire.Fetch) {}
+		next.Layers = func(context.Context) (wire.Layers, error) {
+			return wire.Layers{Layers: []model.Layer{{Own: true, Parts: []model.LayerPart{{Directory: 1, Host: host}}}}}, nil
+		}
+		_, err := h.Prepare(t.Context(), next)
+		h.must(err)
+		h.shell(next.Job, "file=same; "+write+"; cmp buffer same; test $(du -k buffer | cut -f1) -le $(du -k same | cut -f1)")
+	}
+}
+
 func TestAnEditWinsOverAFileThatTheJobHasNotWritten(t *testing.T) {
 	for _, c := range []struct {
 		script, check string

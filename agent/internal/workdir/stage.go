@@ -50,7 +50,10 @@ type remote struct {
 }
 
 // stagedFile is a file of a remote. The offsets are in its data; the bytes before next have arrived.
-type stagedFile struct{ start, next, end int64 }
+type stagedFile struct {
+	start, next, end int64
+	sparse           bool
+}
 
 func (r *remote) path(start int64) string { return filepath.Join(r.dir, strconv.FormatInt(start, 10)) }
 
@@ -118,7 +121,7 @@ func (p *plan) findMissing(ctx context.Context) (staged room.Space, _ error) {
 			if r == nil || e.Size == 0 {
 				continue
 			}
-			f := stagedFile{start: e.Offset, next: e.Offset, end: e.Offset + e.Size}
+			f := stagedFile{start: e.Offset, next: e.Offset, end: e.Offset + e.Size, sparse: e.Sparse}
 			if info, err := os.Lstat(r.path(f.start)); err == nil {
 				f.next += info.Size()
 				staged = staged.Plus(room.Space{Bytes: info.Size(), Files: 1})
@@ -210,7 +213,7 @@ func (w *stageWriter) extend(data []byte) (err error) {
 			return err
 		}
 	}
-	if _, err := w.open.Write(data); err != nil {
+	if _, err := unpack.Appender(w.open, f.sparse).Write(data); err != nil {
 		return err
 	}
 	f.next += n

@@ -143,7 +143,7 @@ func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) err
 	if err != nil {
 		return err
 	}
-	if err = data.copyTo(ctx, f, e.Size, w.Progress); err == nil {
+	if err = data.copyTo(ctx, Appender(f, e.Sparse), e.Size, w.Progress); err == nil {
 		err = w.setAccess(f, e)
 	}
 	if closeErr := f.Close(); err == nil {
