@@ -136,6 +136,9 @@ type Entry struct {
 	// Submitted, in the results of a job: the contents are still those of the submit, where the file has this
 	// value of Modified. The job has changed only its mode, its times or its names. 0: it has written the file.
 	Submitted int64 `cbor:"8,keyasint,omitempty"`
+	// Replaces, in the results of a job, is the sum of Modified and Size of the submitted file that the job has
+	// written over; 0: none, or unknown.
+	Replaces int64 `cbor:"10,keyasint,omitempty"`
 	// Sparse, in the results of a job: the file has holes, so a reader should not write its blocks of zeros.
 	Sparse bool `cbor:"9,keyasint,omitempty"`
 }

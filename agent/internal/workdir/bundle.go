@@ -84,7 +84,7 @@ func (d *Dirs) Prepare(ctx context.Context, b Bundle) (model.Prepared, error) {
 		return model.Prepared{}, err
 	}
 	err := d.install(ctx, p, dir, o)
-	return model.Prepared{Lost: b.Lost, Replaced: p.replaced}, err
+	return model.Prepared{Lost: b.Lost, Replaced: p.replaced - min(p.continued, p.replaced)}, err
 }
 
 // install writes a directory under a temporary name, and then gives it its own.

@@ -43,8 +43,9 @@ type plan struct {
 	stage    string                   // the staging directory
 	progress wire.Fetch
 
-	own      pathSet // the entries that own layers have written
-	replaced uint32  // the files of the submit that other layers have hidden
+	own       pathSet // the entries that own layers have written
+	replaced  uint32  // the files of the submit that other layers have hidden
+	continued uint32  // those of them that had no edit which the job's own results lack
 
 	mu    sync.Mutex // guards unpin during load
 	unpin []func()   // for the directories of this host that are read
@@ -69,7 +70,8 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			p.replaced++
 		}
 	}}
-	edited := p.editedSince(ctx)
+	later := ctx // the index is read after load, when the context of the group has ended
+	index := sync.OnceValue(func() submitIndex { return indexOf(later, p.layers[0].Parts...) })
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)
 	if p.job.ID != (bundle.Sum{}) {
@@ -82,9 +84,13 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			l.Parts = nil
 		}
 		layer := unpack.Layer{Path: l.Path, Within: l.Only, Parts: make([]unpack.Part, len(l.Parts))}
-		layer.Skip = edited
+		layer.Skip = func(e bundle.Entry) bool { return e.Submitted != 0 && index().hasEdited(e) }
 		if l.Own {
-			layer.Written = func(e bundle.Entry) { p.own.add(e.Path) }
+			layer.Written = func(e bundle.Entry) {
+				if p.own.add(e.Path); e.Type != bundle.Dir && index().hasSourceOf(e) {
+					p.continued++
+				}
+			}
 		}
 		for i, part := range l.Parts {
 			p.loadPart(ctx, group, &layer.Parts[i], l, part)

@@ -130,7 +130,9 @@ func TestAnEditWinsOverAFileThatTheJobHasNotWritten(t *testing.T) {
 		first, same := h.bundle(1, "a", 2), h.bundle(2, "a", 2)
 		h.run(first, "a", 2)
 		h.shell(first.Job, c.script)
-		h.resumeFrom(1, same)
+		if prepared := h.resumeFrom(1, same); prepared.Replaced != 0 {
+			t.Errorf("%s: %d files are replaced, although the submit has no edit", c.script, prepared.Replaced)
+		}
 		h.shell(same.Job, c.check)
 		for source := uint64(1); source <= 2; source++ {
 			edited := h.bundle(2+source, "b", 1)

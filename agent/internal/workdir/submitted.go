@@ -57,7 +57,7 @@ func (x submitIndex) find(path []byte) (submitEntry, bool) {
 	return e, ok
 }
 
-// markSubmitted sets Submitted where the baseline cannot: after touch, and in a later attempt.
+// markSubmitted sets Submitted where the baseline cannot: after touch, and in a later attempt. It also sets Replaces.
 func markSubmitted(ctx context.Context, files iter.Seq2[file, error], submit unpack.Part, read pack.ReadFunc) iter.Seq2[file, error] {
 	index := sync.OnceValue(func() submitIndex { return indexOf(ctx, submit) })
 	return mapFiles(files, func(f *file) error {
@@ -66,6 +66,8 @@ func markSubmitted(ctx context.Context, files iter.Seq2[file, error], submit unp
 		}
 		if old, ok := index().find(f.Path); ok && old.size == f.Size && hasData(ctx, f.Entry, read, submit, old.offset) {
 			f.Submitted = old.modified
+		} else {
+			f.Replaces = old.modified + old.size
 		}
 		return nil
 	})
@@ -95,15 +97,16 @@ func hasData(ctx context.Context, e bundle.Entry, read pack.ReadFunc, submit unp
 	return done == e.Size
 }
 
-// editedSince returns unpack.Layer.Skip for results: it skips the files of an earlier submit of which the
-// submit of the plan has another version. Call that function only after load.
-func (p *plan) editedSince(ctx context.Context) func(bundle.Entry) bool {
-	index := sync.OnceValue(func() submitIndex { return indexOf(ctx, p.layers[0].Parts...) })
-	return func(e bundle.Entry) bool {
-		if e.Submitted == 0 {
-			return false
-		}
-		now, ok := index().find(e.Path)
-		return ok && (now.size != e.Size || now.modified != e.Submitted)
-	}
+// hasEdited reports whether a result is a file of an earlier submit of which this one has another version.
+func (x submitIndex) hasEdited(e bundle.Entry) bool {
+	now, ok := x.find(e.Path)
+	return ok && (now.size != e.Size || now.modified != e.Submitted)
+}
+
+// hasSourceOf reports whether a result hides a file of the submit without a loss: the job has started from that
+// version, or it is a fetched copy of the result.
+func (x submitIndex) hasSourceOf(e bundle.Entry) bool {
+	now, ok := x.find(e.Path)
+	same := now.size == e.Size && (now.modified == e.Submitted || now.modified == e.Modified)
+	return ok && now.modified != 0 && (same || now.modified+now.size == e.Replaces)
 }
