@@ -45,7 +45,7 @@ type call struct {
 	strict        bool      // see wire.HeaderStrict
 	startBy       time.Time // a submitted job must not start after this time; zero: no limit
 	queueSessionS int64     // see wire.HeaderQueueSession; 0: none
-	merge         bool      // see wire.HeaderMerge
+	wishes        []string  // the names of those that it has; see wishHeaders
 	repeats       uint64    // see command.JobEnqueue; set by the attempt
 
 	again *model.Repeat // see command.JobEnqueue; set by the attempt
@@ -243,11 +243,9 @@ func readCall(w http.ResponseWriter, r *http.Request, who Identity, maxBody int)
 	if c.queueSessionS, err = numberIn(r, wire.HeaderQueueSession); err != nil {
 		return nil, err
 	}
-	merge, err := numberIn(r, wire.HeaderMerge)
-	if err != nil {
+	if c.wishes, err = wishesIn(r); err != nil {
 		return nil, err
 	}
-	c.merge = merge > 0
 	body, err := readBody(w, r, maxBody)
 	if err != nil {
 		return nil, err
@@ -314,8 +312,8 @@ func (s *server) proposeBoth(ctx context.Context, c *call, request, also command
 	if err := s.resolveModels(ctx, body, request, also); err != nil {
 		return command.Result{}, err
 	}
-	if enqueue, ok := body.(*command.JobEnqueue); ok && c.merge {
-		if err := s.mergeOutput(ctx, enqueue.Jobs); err != nil {
+	if enqueue, ok := body.(*command.JobEnqueue); ok && len(c.wishes) > 0 {
+		if err := s.grantWishes(ctx, c.wishes, enqueue.Jobs); err != nil {
 			return command.Result{}, err
 		}
 	}
@@ -373,8 +371,8 @@ func (s *server) forward(ctx context.Context, leader Leader, c *call, deadline t
 	if c.queueSessionS > 0 {
 		r.Header.Set(wire.HeaderQueueSession, strconv.FormatInt(c.queueSessionS, 10))
 	}
-	if c.merge {
-		r.Header.Set(wire.HeaderMerge, "1")
+	for _, name := range c.wishes {
+		r.Header.Set(name, "1")
 	}
 	resp, err := progress.Ask(r, s.backend.Forward(leader.ID).RoundTrip)
 	if err != nil {

@@ -47,6 +47,7 @@ type AgainOptions struct {
 	// These never have the value of the earlier job.
 	After, AfterAny       []string
 	NoWait, Merge         bool
+	Survive               bool
 	Rebuild               bool
 	Session, QueueSession time.Duration
 	StartBy               time.Time
@@ -88,7 +89,7 @@ func (c *Client) AgainArray(ctx context.Context, id string, o AgainOptions, a Ag
 
 func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 	return &call{
-		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge}.headers,
+		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge, Survive: o.Survive}.headers,
 		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
 	}
 }

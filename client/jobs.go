@@ -106,6 +106,8 @@ type SubmitOptions struct {
 	StartBy time.Time
 	// Merge requests one pipe for stdout and stderr, see wire.HeaderMerge. It may differ in a repeated request.
 	Merge bool
+	// Survive requests retries for a job that can be stopped, see wire.HeaderSurvive. It may differ in a repeated request.
+	Survive bool
 
 	// RequestID identifies this submit, so that retries have one effect, also from another process;
 	// "" creates a new ID. A different request with the same ID is rejected (422).
@@ -141,13 +143,13 @@ const AnyGPU = "vram"
 
 // SubmitAll submits several jobs, all or none, and returns them in the order of the options. requestID
 // identifies the whole request; "" creates a new ID. The options must not set RequestID,
-// IdempotencyKey, NoWait, StartBy, QueueSession or Merge. Retries and errors are those of Submit.
+// IdempotencyKey, NoWait, StartBy, QueueSession, Merge or Survive. Retries and errors are those of Submit.
 func (c *Client) SubmitAll(ctx context.Context, jobs []SubmitOptions, requestID string) ([]wire.Job, error) {
 	var in wire.BatchRequest
 	for i, o := range jobs {
-		if o.RequestID != "" || !o.StartBy.IsZero() || o.QueueSession != 0 || o.Merge {
+		if o.RequestID != "" || !o.StartBy.IsZero() || o.QueueSession != 0 || o.Merge || o.Survive {
 			return nil, &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
-				Message: fmt.Sprintf("job %d sets RequestID, StartBy, QueueSession or Merge, which only Submit supports", i+1)}
+				Message: fmt.Sprintf("job %d sets RequestID, StartBy, QueueSession, Merge or Survive, which only Submit supports", i+1)}
 		}
 		o.Submitter = cmp.Or(o.Submitter, c.submitter)
 		if err := o.check(); err != nil {
@@ -231,6 +233,9 @@ func (o SubmitOptions) headers(h http.Header) {
 	}
 	if o.Merge {
 		h.Set(wire.HeaderMerge, "1")
+	}
+	if o.Survive {
+		h.Set(wire.HeaderSurvive, "1")
 	}
 }
 

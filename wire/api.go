@@ -486,7 +486,13 @@ const (
 	// HeaderMerge is 1 to request one pipe for the stdout and stderr of the submitted jobs, which keeps their
 	// order. Their output is then stored as stdout. Where that is not possible, a job has two without an error.
 	HeaderMerge = "Rc-Merge"
+	// HeaderSurvive is 1 to request SurvivalRetries for the submitted jobs that have no retries, but have
+	// preemptible or requeue, and files that follow them. Below feature level 6, it has no effect.
+	HeaderSurvive = "Rc-Survive"
 )
+
+// SurvivalRetries are the retries that HeaderSurvive gives.
+const SurvivalRetries = 3
 
 // Headers of responses.
 const (

@@ -50,7 +50,7 @@ type runCmd struct {
 	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
 	Hosts   amount `placeholder:"N" help:"Run the command on N hosts, with --gpus or --count devices on each."`
-	Retries int    `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times."`
+	Retries int    `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times; 3 by default if --preemptible or --requeue keeps its files."`
 	Sync    string `placeholder:"DIR" help:"Send a local directory as it is now, and start the job in a copy of it."`
 	In      string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
 	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
@@ -265,7 +265,8 @@ func (v *runCmd) Run(a *app) error {
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
 		Results: v.Results, NoResults: v.NoResults, From: v.From, Setup: v.Setup, Rebuild: v.Rebuild,
-		Merge: wantsOnePipe(v.Merge, !v.Detach && v.each == nil),
+		Merge:   wantsOnePipe(v.Merge, !v.Detach && v.each == nil),
+		Survive: (v.Requeue || v.Preemptible) && !a.given("retries") && !v.project.Sets("retries"),
 	})
 	if !v.Detach && r.Session == 0 {
 		o.QueueSession = job.QueueSession

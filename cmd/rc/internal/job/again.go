@@ -52,6 +52,9 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	if err := a.checkBatch(earlier, r.Files); err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
+	// If the earlier job could have had the default retries, its own number was a choice.
+	couldSurvive := (earlier.Preemptible || earlier.Requeue) && describe.HasDirectory(earlier) && !earlier.NoResults
+	a.Changes.Survive = a.Changes.Retries == nil && !couldSurvive
 	a.origin = originOf(earlier)
 	if err := r.checkSameTree(a, earlier); err != nil {
 		return nil, client.SubmitOptions{}, err

@@ -82,7 +82,7 @@ func (p *plan) submitOptions(in RunArgs, place job.Placement) (client.SubmitOpti
 		NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs,
 		MaxRuntime: p.MaxRuntime, Priority: p.Priority, After: in.After, AfterAny: in.AfterAny,
 		Retries: p.Retries, Requeue: p.Requeue, Preemptible: p.Preemptible, Keep: p.Keep, Merge: p.Merge,
-		Setup: p.Setup, Rebuild: in.Rebuild,
+		Setup: p.Setup, Rebuild: in.Rebuild, Survive: (p.Requeue || p.Preemptible) && !p.report.Sets("retries"),
 	}))
 }
 

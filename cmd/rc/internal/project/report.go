@@ -41,6 +41,11 @@ type Report struct {
 	name string // of the file, for messages
 }
 
+// Sets reports whether the job gets a key, also with the zero value. A nil report has none.
+func (r *Report) Sets(key string) bool {
+	return r != nil && slices.ContainsFunc(r.Options, func(o Option) bool { return o.Key == key && o.LeftOut == "" })
+}
+
 // Origin is where an option or a variable is set.
 type Origin struct {
 	From Source `json:"from"`

@@ -1,0 +1,36 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"rcd/wire"
+)
+
+func TestAJobThatCanBeStoppedGetsRetriesUnlessTheyAreGiven(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.write(".rc.yaml", "defaults: {sync: .}\nprofiles: {once: {retries: 0}}\n")
+	for _, each := range []struct {
+		command string
+		want    int
+	}{
+		{"run --preemptible", 3},
+		{"run --requeue --max-runtime 1h --retries 0", 0},
+		{"run --preemptible --profile once", 0},
+		{"run --preemptible --no-results", 0},
+		{"run", 0},
+		{"again j-1", 3},
+		{"again j-1 --retries 0", 0},
+		{"again j-2", 0},
+		{"again j-5 --preemptible", 3},
+		{"run --preemptible --each n=1-2", 3},
+	} {
+		id := d.rc(0, "", strings.Fields(each.command+" --detach -- true")...)
+		var view wire.JobView
+		if err := c.read(c.Nodes[0], "/v1/jobs/j"+id[1:], &view); err != nil || view.Job.Retries != each.want {
+			t.Errorf("rc %s: %d retries and %v, want %d", each.command, view.Job.Retries, err, each.want)
+		}
+	}
+}
