@@ -357,8 +357,12 @@ func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
 			j.ID(), service, model.Seconds(correctionMS/secondMS))
 	}
 	if mostS := t.settings.MaxKeep() / secondMS; j.HeldAfter != 0 && limitS > mostS {
-		return reject(command.NotExtendable, "devices are kept for at most %s in total (max_keep_ms); %scontinue with rc again %s",
-			model.Seconds(mostS), lessOr(mostS-j.MaxRuntimeS), model.JobID(j.HeldAfter))
+		again := "rc again " + model.JobID(j.HeldAfter)
+		if failed := t.jobs.get(j.HeldAfter); failed != nil {
+			again = t.againCommand(failed)
+		}
+		return reject(command.NotExtendable, "devices are kept for at most %s in total (max_keep_ms); %scontinue with %s",
+			model.Seconds(mostS), lessOr(mostS-j.MaxRuntimeS), again)
 	}
 	l := t.leases.get(j.Lease)
 	if j.EndByMS == 0 || l == nil { // cutLimit applies to a queued one

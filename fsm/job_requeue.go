@@ -50,7 +50,7 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 	case j.Serves != nil:
 		return reject(command.NotRequeueable, "job %s belongs to a service, whose starts are new jobs; use rc service stop %s, then rc service start %[2]s", j.ID(), j.Serves.Service)
 	case j.State.Terminal():
-		return reject(command.NotRequeueable, "job %s has already ended (%s); to run it as a new job, use: rc again %[1]s", j.ID(), j.State)
+		return reject(command.NotRequeueable, "job %s has already ended (%s); to run it as a new job, use: %s", j.ID(), j.State, t.againCommand(j))
 	case j.Hold != 0:
 		return reject(command.NotRequeueable, "job %s runs inside %s and has no place in the queue; kill it and use: rc again %[1]s", j.ID(), model.JobID(j.Hold))
 	}
@@ -59,20 +59,21 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 
 // checkRequeue rejects the stop of a placed job that could not return, or would lose its work.
 func (t *txn) checkRequeue(j *model.Job) outcome {
-	const instead = "let it finish, or kill it and use: rc again %[1]s"
+	again := t.againCommand(j)
+	instead := "let it finish, or kill it and use: " + again
 	switch {
 	case pastRequeue(j):
-		return reject(command.NotRequeueable, "job %s is ending (%s); when it has ended, use: rc again %[1]s", j.ID(), j.KillBy)
+		return reject(command.NotRequeueable, "job %s is ending (%s); when it has ended, use: %s", j.ID(), j.KillBy, again)
 	case submissionLost(j):
 		return reject(command.NotRequeueable, "job %s cannot start again, because %s; let it finish, or kill it and submit it again", j.ID(), lostSubmission)
 	case j.Stdio != model.StdioLogs:
-		return reject(command.NotRequeueable, "job %s has a terminal or reads stdin, and its input cannot be repeated; "+instead, j.ID())
+		return reject(command.NotRequeueable, "job %s has a terminal or reads stdin, and its input cannot be repeated; %s", j.ID(), instead)
 	case j.Requeues >= model.MaxRequeues:
-		return reject(command.NotRequeueable, "job %s was requeued %d times, which is the limit; "+instead, j.ID(), model.MaxRequeues)
+		return reject(command.NotRequeueable, "job %s was requeued %d times, which is the limit; %s", j.ID(), model.MaxRequeues, instead)
 	case t.endedElsewhere(j):
-		return reject(command.NotRequeueable, "job %s has already ended on another host; "+instead, j.ID())
+		return reject(command.NotRequeueable, "job %s has already ended on another host; %s", j.ID(), instead)
 	case j.Template != nil && startsNoMore(t.Array(j.Array)):
-		return reject(command.NotRequeueable, "job %s would be cancelled, because array %s starts no more jobs; "+instead, j.ID(), model.ArrayID(j.Array))
+		return reject(command.NotRequeueable, "job %s would be cancelled, because array %s starts no more jobs; %s", j.ID(), model.ArrayID(j.Array), instead)
 	}
 	for _, each := range t.Ranks(j) {
 		if pastRequeue(each) || !each.State.Active() {
@@ -80,7 +81,7 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 		}
 		// An older agent would kill the job without its grace signal, and keep no files for the next attempt.
 		if !scheduler.Supports(t.mustDevice(each.Devices[0]), &model.JobSpec{Requeue: true}) {
-			return reject(command.NotRequeueable, "job %s runs on host %s, whose version of rcd cannot requeue it; upgrade the host, or kill the job and use: rc again %[1]s", j.ID(), each.Host)
+			return reject(command.NotRequeueable, "job %s runs on host %s, whose version of rcd cannot requeue it; upgrade the host, or kill the job and use: %s", j.ID(), each.Host, again)
 		}
 	}
 	return outcome{}

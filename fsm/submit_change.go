@@ -34,7 +34,7 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 		return outcome{jobs: []uint64{j.Number}}
 	}
 	for _, each := range ranks {
-		if a := checkStillQueued(each); a.Code != command.OK {
+		if a := t.checkStillQueued(each); a.Code != command.OK {
 			return a
 		}
 	}
@@ -161,7 +161,7 @@ func checkChange(b *command.JobChange) outcome {
 }
 
 // checkStillQueued rejects a job that has left the queue.
-func checkStillQueued(j *model.Job) outcome {
+func (t *txn) checkStillQueued(j *model.Job) outcome {
 	switch {
 	case j.State == model.JobQueued:
 		return outcome{}
@@ -170,7 +170,7 @@ func checkStillQueued(j *model.Job) outcome {
 	case j.Kind != model.KindJob:
 		return reject(command.NotChangeable, "%s %s has already ended (%s); request a new one", j.Kind, j.ID(), j.State)
 	}
-	return reject(command.NotChangeable, "job %s has already ended (%s); submit it with other options: rc again %[1]s", j.ID(), j.State)
+	return reject(command.NotChangeable, "job %s has already ended (%s); submit it with other options: %s", j.ID(), j.State, t.againCommand(j))
 }
 
 // checkNewLimit rejects a time limit that a queued job cannot get. nil is no new limit.

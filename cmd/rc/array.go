@@ -278,7 +278,7 @@ func (a *app) reportEnd(c *client.Client, list *wire.ArrayMembers) {
 	of, next := &list.Array, ""
 	hint := a.cluster(c).ArraySyncHint(a.ctx, of)
 	if of.Failed > 0 && hint == "" {
-		next = ". Run the failed jobs again: rc again --failed " + of.ID
+		next = ". Run the failed jobs again: rc again --failed " + of.ID + a.cluster(c).ResumeFlag(a.ctx, of.ID)
 	} else if of.Cancelled == of.Size && of.Message == "" && len(list.Members) > 0 {
 		next = fmt.Sprintf("; job %s: %s", list.Members[0].JobID, list.Members[0].Message)
 	}

@@ -34,3 +34,16 @@ func TestAJobThatCanBeStoppedGetsRetriesUnlessTheyAreGiven(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceToRepeatAJobKeepsItsFiles(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	const train = "echo step >> steps; [ $(wc -l < steps) = 2 ]"
+	d.rc(1, "rc again --failed a-1 --resume", "run", "--results", "steps", "--each", "n=1-2", "--", "sh", "-c", train)
+	d.rc(125, "rc again a-1 --resume", "requeue", "a-1")
+	d.rc(125, "rc again j-1 --resume", "requeue", "j-1")
+	d.rc(125, "rc again j-1 --resume", "change", "j-1", "--priority", "1")
+	d.rc(0, "", "again", "--failed", "a-1", "--resume")
+	d.rc(125, "rc again j-3\n", "requeue", "j-3") // it has succeeded
+}

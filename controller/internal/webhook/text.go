@@ -88,7 +88,11 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	case w.Kind == model.WebhookHoldEnding:
 		return subject + " ends" + when(body.At, job) + ": " + w.Reason + ". Keep it: rc extend " + body.Job + " 1h"
 	case w.Kind == model.WebhookJobKept && job != nil:
-		return subject + ": " + job.EndText() + "; " + w.Reason + ". Look: rc ssh " + body.Job + ". Repeat without queueing: rc again " + body.Job
+		again := "rc again " + body.Job
+		if job.ShouldResume() {
+			again += " --resume"
+		}
+		return subject + ": " + job.EndText() + "; " + w.Reason + ". Look: rc ssh " + body.Job + ". Repeat without queueing: " + again
 	case job == nil || !job.State.Terminal(), w.Kind == model.WebhookResultsEvicted:
 		return subject + ": " + w.Reason + details
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -135,6 +136,9 @@ func (o *opened) testControllers() {
 	o.expectJournal()
 	for id, old := range o.old.Webhooks {
 		poll.True(o.t, "the webhook "+id, func() bool { return o.webhooks.received()[id] != "" })
+		if len(o.old.Pipelines) > 0 { // from feature level 4 on, the kept jobs have results, which the old advice has dropped
+			old = regexp.MustCompile(`without queueing: rc again j-\d+`).ReplaceAllString(old, "$0 --resume")
+		}
 		compare(o.t, "webhook "+id, old, o.webhooks.received()[id])
 	}
 	// The request ID is known, so this returns the same jobs.

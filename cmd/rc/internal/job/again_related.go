@@ -133,7 +133,7 @@ func (r *Tracker) repairText(ctx context.Context, newID string) string {
 	}
 	text += ", and " + newID + " runs all of them again. "
 	if last.failed() && describe.IsArrayID(last.id) {
-		return text + fmt.Sprintf("To run only the rest: rc kill %s; rc again %s --failed", newID, last.id)
+		return text + fmt.Sprintf("To run only the rest: rc kill %s; rc again %s --failed%s", newID, last.id, r.ResumeFlag(ctx, last.id))
 	}
 	return text + "To stop it: rc kill " + newID
 }

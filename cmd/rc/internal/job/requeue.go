@@ -43,7 +43,7 @@ func (c Cluster) requeueArray(ctx context.Context, id, submitter string) (text s
 	}
 	if state := list.Array.State; state != wire.ArrayQueued && state != wire.ArrayRunning {
 		return "", &failure.State{Exit: failure.ExitFailed, Code: codeNotRequeueable,
-			Text: fmt.Sprintf("array %s has already ended (%s); to run it as a new array, use: rc again %[1]s", id, state)}
+			Text: fmt.Sprintf("array %s has already ended (%s); to run it as a new array, use: rc again %[1]s%[3]s", id, state, c.ResumeFlag(ctx, id))}
 	}
 	stopped := 0
 	for _, member := range list.Members {

@@ -54,15 +54,34 @@ func (c Cluster) ArraySyncHint(ctx context.Context, a *wire.Array) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	failed, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: 1})
-	if err != nil || len(failed.Members) == 0 {
-		return ""
-	}
-	j, err := c.Client.Job(ctx, failed.Members[0].JobID)
-	if err != nil {
+	j := c.firstFailed(ctx, a.ID)
+	if j == nil {
 		return ""
 	}
 	return c.syncHint(ctx, j, a)
+}
+
+// ResumeFlag returns " --resume" for a command that repeats jobs of an array, if a failed one can have results.
+func (c Cluster) ResumeFlag(ctx context.Context, array string) string {
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	if j := c.firstFailed(ctx, array); j != nil && describe.CanResume(j) {
+		return " --resume"
+	}
+	return ""
+}
+
+// firstFailed returns a job of an array that has failed, or nil, also after an error.
+func (c Cluster) firstFailed(ctx context.Context, array string) *wire.Job {
+	failed, err := c.Client.ArrayMembers(ctx, array, client.MembersOptions{Result: wire.ArrayFailed, Limit: 1})
+	if err != nil || len(failed.Members) == 0 {
+		return nil
+	}
+	j, err := c.Client.Job(ctx, failed.Members[0].JobID)
+	if err != nil {
+		return nil
+	}
+	return j
 }
 
 // syncHint returns the hint for a job, or for its array if that is not nil.
