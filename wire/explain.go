@@ -17,7 +17,7 @@ type Explain struct {
 	Full    []string `json:"full,omitempty"`
 	Foreign []string `json:"foreign,omitempty"`
 	// Availability has each matching device by its ID. A device is foreign if this job cannot get its host.
-	// Unlike Free, it tells reserved devices from free ones. Older controllers omit it.
+	// Unlike Free, it distinguishes reserved devices from free ones. Older controllers omit it.
 	Availability map[string]Availability `json:"availability,omitempty"`
 	// Devices lists the matching devices in the order in which they become available; MoreDevices
 	// counts the others.

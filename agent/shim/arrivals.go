@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// arrivals knows which of a job's two pipes became ready first. poll cannot tell that, but an
-// edge-triggered epoll lists its events in the order in which they happened. A nil *arrivals knows no
+// arrivals records which of a job's two pipes became ready first. poll does not report that, but an
+// edge-triggered epoll lists its events in the order in which they happened. A nil *arrivals has no
 // order. It is not safe for concurrent use.
 type arrivals struct {
 	epoll int

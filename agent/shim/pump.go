@@ -219,7 +219,7 @@ func (p *pump) copyReady(stdout, stderr bool, room []byte) (sizes [2]int) {
 
 // newBarAt returns where a progress bar begins after the last complete line of b, or len(b). A training loop
 // ends a bar, prints its result and begins the next bar, often before the pump gets a CPU. The pipes do not
-// tell where in b the result belongs, but it is hardly ever inside the new bar.
+// show where in b the result belongs, but it is hardly ever inside the new bar.
 func newBarAt(b []byte) int {
 	if at := bytes.LastIndexByte(b, '\n') + 1; at > 0 && at < len(b) && b[at] == '\r' {
 		return at

@@ -234,7 +234,7 @@ func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	return code
 }
 
-// afterJob fetches the results of a job that has ended, with --fetch. Otherwise it tells a person
+// afterJob fetches the results of a job that has ended, with --fetch. Otherwise it informs a person
 // about them. It returns the exit code as fetchAtEnd does.
 func (a *app) afterJob(c *client.Client, submitter string, j *wire.Job, code int) int {
 	switch {

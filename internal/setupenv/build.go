@@ -149,7 +149,7 @@ type failedBuild struct {
 
 func (j *job) failedFile() string { return j.want.key() + "." + submitID() + failedSuffix }
 
-// recordFailure records an error of the commands. A signal, such as that of a preemption, is none.
+// recordFailure records an error of the commands. A signal, such as that of a preemption, does not count.
 func (j *job) recordFailure(err error, output []byte) {
 	f, ok := errors.AsType[*failure](err)
 	if !ok || f.Code > exitSignalled || submitID() == os.Getenv(jobIDEnv) || j.Hosts > 1 {

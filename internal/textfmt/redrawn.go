@@ -37,7 +37,7 @@ var (
 	behindTqdm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\[\d+:\d\d.*\][^\]]*[^\]\s]\s*$`) })
 )
 
-// isBar reports whether a line ends as a progress bar. A message that has replaced a bar is none.
+// isBar reports whether a line ends as a progress bar. A message that has replaced a bar does not count.
 func isBar(line string) bool {
 	at := strings.LastIndexByte(line, '\r')
 	if at < 0 {

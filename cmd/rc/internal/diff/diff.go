@@ -46,7 +46,7 @@ type Report struct {
 	Card      []Change `json:"card"`
 	// Incomplete: the code of a job is not stored, so Files is empty although it may differ.
 	Incomplete bool `json:"incomplete"`
-	// Notes tell people what was not compared, and why.
+	// Notes describe what was not compared, and why.
 	Notes []string `json:"notes"`
 
 	hasCode, hasCard bool // they were compared
@@ -81,7 +81,7 @@ type subject struct {
 	code    *resultfs.Source   // nil if it has no bundle
 }
 
-// Compare returns the differences. Code that is no longer stored is no error: the report says so, and has the rest.
+// Compare returns the differences. Code that is no longer stored is no error: the report has a note, and the rest.
 func Compare(ctx context.Context, cluster job.Cluster, q Request) (*Report, error) {
 	submitter, err := cluster.Config.Owner(ctx, cluster.Client, cmp.Or(q.Submitter, cluster.Config.Submitter))
 	if err != nil {
@@ -269,7 +269,7 @@ func (c *comparison) checkSize(ctx context.Context, dir string, bytes int64) err
 	return nil
 }
 
-// compareCode sets the files of the report, or says why it has none.
+// compareCode sets the files of the report, or a note about why it has none.
 func (c *comparison) compareCode(ctx context.Context) error {
 	r := c.report
 	for _, s := range []*subject{c.old, c.new} {
