@@ -10,6 +10,10 @@ import (
 
 // The race detector finds an open that close has not counted.
 func TestAStreamMayBeOpenedWhileItsTransportCloses(t *testing.T) {
+	bubble(t, func(t *testing.T, _ *world) { openWhileClosing(t) }) // for the timers of yamux
+}
+
+func openWhileClosing(t *testing.T) {
 	for range 200 {
 		near, far := net.Pipe()
 		tr, err := newTransport(near, bulkProfile, true, slog.New(slog.DiscardHandler))
