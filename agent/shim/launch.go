@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -55,6 +56,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 	// While the child of a fork hangs in chdir or execve, a garbage collection would stop the whole
 	// process.
 	gcPercent := debug.SetGCPercent(-1)
+	runtime.GC() // another goroutine may have decided on a collection just before, which would begin later
 	started := make(chan struct{})
 	go proc.OnOwnThread(func() { // launch changes the keyring and the mounts of its thread
 		defer close(started)
