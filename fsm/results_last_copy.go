@@ -179,8 +179,39 @@ func (t *txn) markLastCopiesOf(host string) {
 	}
 }
 
-// resultsEvict gives up last copies of an owner, except those that a job has come to need since the proposal.
+// isSpareRest reports whether the jobs that need a bundle of results have it only as the rest of an rc save, and
+// run on hosts in contact. Such a rest has taken free room, and must not keep other files out later.
+func (v *View) isSpareRest(owner, id string) bool {
+	if v.meta.Feature < command.LevelSavedRest {
+		return false
+	}
+	return !slices.ContainsFunc(v.jobsNamed(&v.results, owner+"/"+id), func(j *model.Job) bool {
+		if j.State != model.JobRunning || !hasBundle(j.Work.SavedRest(), id) {
+			return true
+		}
+		a := v.agents.get(j.Host)
+		return a == nil || a.Silent || hasBundle(j.Work.Stored, id) || hasBundle(j.Work.Saved, id)
+	})
+}
+
+// dropSpareRest removes a bundle from the rows that need it, if it isSpareRest.
+func (t *txn) dropSpareRest(owner, id string) {
+	if !t.isSpareRest(owner, id) {
+		return
+	}
+	for _, j := range t.jobsNamed(&t.View.results, owner+"/"+id) {
+		w := *j.Work
+		w.Rest, w.RestSaveFailed = nil, model.UnsavedNoRoom
+		w.StoredProgressMS = 0 // so a retry waits for the host again
+		t.emitResults(t.putWork(j, w), "the controllers have deleted its saved files outside of --results to make room; its host still has them")
+	}
+}
+
+// resultsEvict gives up last copies and spare rests of an owner, except those that a job has come to need since the proposal.
 func (t *txn) resultsEvict(b *command.ResultsEvict) outcome {
+	for _, id := range b.Evicted {
+		t.dropSpareRest(b.Owner, id)
+	}
 	ids := slices.DeleteFunc(slices.Sorted(slices.Values(b.Evicted)), func(id string) bool {
 		return len(t.jobsNamed(&t.View.results, b.Owner+"/"+id)) > 0
 	})

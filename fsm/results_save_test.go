@@ -71,3 +71,40 @@ func TestASaveWantsNoRestThatIsEmptyOrBelowItsLevel(t *testing.T) {
 		l.refused(command.UploadNotWanted, restOfSave(stored(j, "2"), l.savePaths(j, "1", restFiles)))
 	}
 }
+
+func TestASavedRestGivesWayOnlyWhileItsHostIsInContact(t *testing.T) {
+	saved := func() (*log, *model.Job) {
+		l := hostsThatServe(t, "a", "b")
+		j := l.trained(l.queued(withOut(training())), hourMS)
+		l.ok(restOfSave(stored(j, "2"), l.savePaths(j, "1", 1)))
+		return l, j
+	}
+	wantSpare := func(l *log, want string) {
+		t.Helper()
+		got := ""
+		for _, b := range l.m.View().NeededBundles() {
+			if b.Spare {
+				got += b.ID[:1]
+			}
+		}
+		if got != want {
+			t.Fatalf("spare bundles %q, want %q", got, want)
+		}
+	}
+
+	l, j := saved()
+	wantSpare(l, "2")
+	l.many(evictionOf(j, "1"), evictionOf(j, "2"))
+	if w := l.job(j.Number).Work; w.Rest != nil || w.Stored == nil || w.Saved == nil || w.EvictedAtMS != 0 {
+		t.Fatalf("after the eviction: %+v", w)
+	}
+	l.wantRetryAfter(j, hourMS)
+
+	l, j = saved()
+	l.staySilent("a", minuteMS)
+	wantSpare(l, "")
+	l.ok(evictionOf(j, "2"))
+	l.staySilent("a", 10*minuteMS)
+	wantSpare(l, "")
+	l.wantStart(j, "b", "rest:2 :1", "the host was lost")
+}

@@ -16,6 +16,9 @@ type NeededBundle struct {
 	Job   *model.Job // the first of these jobs; for a service, a row with the number of its last job
 	// Results: it has the results of Job, and no job has it as the files of its submit.
 	Results bool
+	// Spare: results.evict may take it all the same, because it is only the saved rest of running jobs whose hosts
+	// are in contact.
+	Spare bool
 }
 
 // NeededBundles returns each needed bundle once for each owner. Its cost depends on their number, not on
@@ -45,7 +48,7 @@ func (v *View) NeededBundles() []NeededBundle {
 	for key := range v.results.tree.Scan {
 		if key.name != last && !listed(key.name) {
 			owner, id, _ := strings.Cut(key.name, "/")
-			all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.jobs.get(key.Number), Results: true})
+			all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.jobs.get(key.Number), Results: true, Spare: v.isSpareRest(owner, id)})
 		}
 		last = key.name
 	}

@@ -67,6 +67,9 @@ func (t table) NeededBundles() (list []fsm.NeededBundle) {
 		list = append(list, fsm.NeededBundle{Owner: j.OwnerKey(), ID: j.Bundle.ID, Job: j})
 		if j.Work != nil {
 			list = append(list, fsm.NeededBundle{Owner: j.OwnerKey(), ID: j.Work.Stored.Bundle.ID, Job: j, Results: true})
+			if rest := j.Work.SavedRest(); rest != nil {
+				list = append(list, fsm.NeededBundle{Owner: j.OwnerKey(), ID: rest.Bundle.ID, Job: j, Results: true, Spare: true})
+			}
 		}
 	}
 	return list

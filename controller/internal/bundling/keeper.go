@@ -122,6 +122,7 @@ type need struct {
 	results bool          // it has the results of that job
 	serves  *model.Serves // of that job, which may have ended long ago
 	value   value
+	spare   bool      // see fsm.NeededBundle
 	since   time.Time // unless inUse: when its time on the controllers has begun
 }
 
@@ -185,8 +186,9 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 	return keys, err
 }
 
-// readProtected returns the bundles that are needed or leased, and the last copies in the order of keptOf. The
-// local lease table is not enough: after a restart, and on a follower that is behind, it lacks jobs.
+// readProtected returns the bundles that are needed or leased, and those that only results.evict may take: the spare
+// ones, and then the last copies in the order of keptOf. The local lease table is not enough: after a restart,
+// and on a follower that is behind, it lacks jobs.
 func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
 	keys = map[store.Key]bool{}
 	k.mu.Lock() // before the read, which then has the job of each lease that has ended
@@ -200,15 +202,21 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 	if err != nil {
 		return nil, nil, err
 	}
+	var spare []store.Key
 	for _, n := range needsOf(table) {
-		keys[n.key] = true
+		if n.spare {
+			spare = append(spare, n.key)
+		} else {
+			keys[n.key] = true
+		}
 	}
 	for _, n := range k.keptOf(table, nil) {
 		if n.value > secondCopy {
 			last = append(last, n.key)
 		}
 	}
-	return keys, last, nil
+	spare = slices.DeleteFunc(spare, func(key store.Key) bool { return slices.Contains(last, key) })
+	return keys, append(spare, last...), nil
 }
 
 // renew extends the lease of a bundle. Touch or begin the bundle afterwards, which protects it from an
@@ -286,7 +294,7 @@ func keyOf(owner string, id bundle.Sum) store.Key {
 func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
 		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
-			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, serves: b.Job.Serves})
+			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, spare: b.Spare, serves: b.Job.Serves})
 		}
 	}
 	return list

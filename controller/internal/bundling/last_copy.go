@@ -73,7 +73,7 @@ func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) e
 func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
 	from := reserveFrom
-	if kept := *k.kept.Load(); len(kept) > 0 && kept[len(kept)-1].value > secondCopy {
+	if k.hasCandidates() {
 		from = 1 // a follower that is full of last copies must refuse now, when room can still be made
 	}
 	missing, err := k.begin(ctx, owner, manifest, terms{share: share}, from)
@@ -96,6 +96,14 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 		return k.begin(ctx, owner, manifest, terms{}, from)
 	}
 	return missing, err
+}
+
+// hasCandidates reports whether results.evict could make room.
+func (k *Keeper) hasCandidates() bool {
+	if kept := *k.kept.Load(); len(kept) > 0 && kept[len(kept)-1].value > secondCopy {
+		return true
+	}
+	return slices.ContainsFunc(*k.needed.Load(), func(n need) bool { return n.spare })
 }
 
 // plan returns the last copies without which a majority has room for a bundle, or false if that is not enough.

@@ -24,6 +24,13 @@ func (n *node) Propose(_ context.Context, body any) error {
 		c.table.kept = slices.DeleteFunc(slices.Clone(c.table.kept), func(b fsm.KeptBundle) bool {
 			return b.Owner == evict.Owner && slices.Contains(evict.Evicted, b.ID)
 		})
+		c.table.jobs = slices.Clone(c.table.jobs)
+		for i, j := range c.table.jobs {
+			if w := j.WorkState(); w.Rest != nil && slices.Contains(evict.Evicted, w.Rest.Bundle.ID) {
+				w.Rest = nil
+				c.table.jobs[i].Work = &w
+			}
+		}
 	})
 	return nil
 }
@@ -99,6 +106,33 @@ func TestASpareBundleEvictsNothingAndLeavesRoom(t *testing.T) {
 		c.wantError(begin("gh", 2), api.ErrBundleShare)
 		c.must(begin("gh", 0))
 		c.on(second, "c1", "c2", "c3")
+	})
+}
+
+func TestASavedRestGivesWayToNeededFilesBeforeALastCopy(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.share(20) // for four results
+		last := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
+		paths, rest := resultsOf("ann", "cd"), resultsOf("ann", "efgh")
+		c.must(c.upload(paths))
+		c.must(c.upload(rest))
+		var j model.Job
+		j.Number, j.State, j.Identity, j.Submitter = 2, model.JobRunning, "ann", "ann"
+		j.Bundle = &model.Bundle{ID: paths.id.String()}
+		j.Work = &model.Work{Stored: &model.Version{Bundle: j.Bundle}, Rest: &model.Version{Bundle: &model.Bundle{ID: rest.id.String()}}}
+		c.change(func() { c.table.jobs = append(slices.Clone(c.table.jobs), j) })
+		c.apply(command.EventResults, j.Number)
+		time.Sleep(3 * tick)
+
+		c.wantError(c.upload(resultsOf("ann", "ij")), api.ErrBundleShare)
+		c.beginNeeded(resultsOf("ann", "ijklmnopq"), api.ErrBundleShare, 1)
+		c.on(rest, "c1", "c2", "c3")
+		c.beginNeeded(resultsOf("ann", "ij"), nil, 1)
+		if c.leader().Table().Job(2).Work.Rest != nil {
+			t.Error("the lease table still has the rest")
+		}
+		c.on(last, "c1", "c2", "c3")
+		c.on(paths, "c1", "c2", "c3")
 	})
 }
 
