@@ -79,7 +79,7 @@ var audited = map[string]string{
 	beginResultsRoute:              "- not in the log",
 	putResultsRoute:                "- not in the log",
 	storeResultsRoute:              "- not in the log",
-	deleteResultsRoute:             "- the lease table does not change; the leader logs the caller, and the host keeps a tombstone",
+	deleteResultsRoute:             "- it needs feature level 6; see TestADeletionIsAuditedOnceForEachCaller",
 	releaseResultsRoute:            "- it is the report of a host",
 	reportRoute:                    "- it is the report of a host",
 	saveRoute:                      "- it needs the token of a job; see TestASaveReturnsWhenItsHostHasReported",

@@ -192,6 +192,8 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return fmt.Sprintf("created a %s for %s with the role %s", what, cmp.Or(b.Name, "a client"), b.Role), b.By
 	case *command.TokenRevoke:
 		return "revoked the token " + b.Target, ""
+	case *command.ResultsDelete:
+		return "requested to delete the files of " + model.JobID(b.Job) + " on its hosts", b.By
 	case *command.CARotate:
 		return "replaced the certificate authority", ""
 	case *command.BackupRestore:

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -23,7 +24,10 @@ func (s *server) deleteResultsRoutes() []route {
 	}}
 }
 
-// deleteResults adds no entry and starts no copy, because both can fail while a disk is full. The lease table
+// recordWithin limits the wait for the entry of a deletion.
+const recordWithin = 2 * time.Second
+
+// deleteResults needs no entry and starts no copy, because both can fail while a disk is full. The lease table
 // learns of the deletion as of any other by a host: from its release, or from a job that needs the files.
 func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResultsRequest) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
@@ -35,7 +39,8 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 		return nil, err
 	}
 	c.index = v.Index()
-	owns := job.OwnedBy(c.who.Scope, submitterOf(c.who, in.Submitter))
+	by := submitterOf(c.who, in.Submitter)
+	owns := job.OwnedBy(c.who.Scope, by)
 	if !owns && c.who.Role != model.RoleAdmin {
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
 	}
@@ -47,6 +52,11 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 		return nil, err
 	}
 	s.Logger.Info("deleting the files of a job on request", "job", job.Number, "by", c.who.Name, "role", c.who.Role)
+	if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: job.Number, By: by}); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	} else if err != nil {
+		s.Logger.Warn("the deletion is missing in the audit list", "job", job.Number, "err", err)
+	}
 	rankOn := v.ranksByHost(ranks)
 	hosts := slices.Sorted(maps.Keys(rankOn))
 	out, errs := wire.ResultsDeletion{JobID: job.ID(), Hosts: make([]wire.HostDeletion, len(hosts))}, make([]error, len(hosts))
@@ -63,6 +73,19 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 		return nil, err
 	}
 	return out, nil
+}
+
+// recordDeletion adds the entry for rc audit. A client repeats its request until the hosts are done, so the entry has
+// a request ID of its own.
+func (s *server) recordDeletion(ctx context.Context, v *view, c *call, b *command.ResultsDelete) error {
+	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("d:", model.JobID(b.Job)+" "+b.By)}
+	if v.FeatureLevel() < command.LevelResultsDelete || v.RequestFor(request.Scope, request.ID) != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	defer cancel()
+	_, err := s.proposeBoth(ctx, c, request, command.Request{}, b)
+	return err
 }
 
 func checkDeletable(ranks []*model.Job) error {

@@ -42,6 +42,28 @@ func TestHostsDeleteOnlyResultsThatNoJobNeeds(t *testing.T) {
 	})
 }
 
+func TestADeletionIsAuditedOnceForEachCaller(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		const path = "/v1/jobs/j-1/results/delete"
+		n.submit(submitResults)
+		c.runMember(1, "", 0)
+		n.wants(200, "POST", path, adminToken, `{"submitter":"early"}`) // below the level
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelResultsDelete})
+		c.must(&command.FeatureRaise{Level: command.LevelResultsDelete})
+		for range 2 {
+			n.wants(200, "POST", path, clientToken, `{"submitter":"ann@box"}`)
+			n.wants(200, "POST", path, adminToken, `{"submitter":"root"}`)
+		}
+		var got []string
+		for _, change := range n.audits("").Changes {
+			if change.Action == "results.delete" {
+				got = append(got, brief(change))
+			}
+		}
+		wantSame(t, got, []string{"ann@box?|client||results.delete|j-1|accepted", "root?|admin||results.delete|j-1|accepted"})
+	})
+}
+
 func TestOnlyResultsOfAJobThatHasNotSucceededCountAsProtected(t *testing.T) {
 	for code, want := range map[int32]*wire.ProtectedResults{0: nil, 1: {Files: 3, Bytes: 2500}} {
 		withResults(t, func(t *testing.T, c *cluster, n *node) {

@@ -134,8 +134,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.tokenExchange(b)
 	case *command.TokenRevoke:
 		return t.tokenRevoke(b)
-	case *command.CARotate:
-		return outcome{} // only audits need it
+	case *command.CARotate, *command.ResultsDelete:
+		return outcome{} // only audits need them
 	case *command.BackupPart:
 		return t.backupPart(b)
 	case *command.BackupRestore:

@@ -60,6 +60,8 @@ const (
 
 	KindGroupSet    Kind = 56
 	KindGroupRemove Kind = 57
+
+	KindResultsDelete Kind = 58
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -153,6 +155,8 @@ func (k Kind) String() string {
 		return "results.release"
 	case KindResultsEvict:
 		return "results.evict"
+	case KindResultsDelete:
+		return "results.delete"
 	case KindGroupSet:
 		return "group.set"
 	case KindGroupRemove:
@@ -249,6 +253,8 @@ func newBody(k Kind) any {
 		return new(ResultsRelease)
 	case KindResultsEvict:
 		return new(ResultsEvict)
+	case KindResultsDelete:
+		return new(ResultsDelete)
 	case KindGroupSet:
 		return new(GroupSet)
 	case KindGroupRemove:
@@ -345,6 +351,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindResultsRelease, true
 	case *ResultsEvict:
 		return KindResultsEvict, true
+	case *ResultsDelete:
+		return KindResultsDelete, true
 	case *GroupSet:
 		return KindGroupSet, true
 	case *GroupRemove:

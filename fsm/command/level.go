@@ -68,6 +68,7 @@ var additions = levelTable{
 	kindAt[ServiceWake](LevelServices),
 	kindAt[ResultsRelease](LevelServed),
 	kindAt[ResultsEvict](LevelServed),
+	kindAt[ResultsDelete](LevelResultsDelete),
 	kindAt[ServiceChange](LevelServed),
 	kindAt[GroupSet](LevelGroups),
 	kindAt[GroupRemove](LevelGroups),

@@ -11,6 +11,9 @@ const LevelServed = 5
 // LevelSavedRest is the feature level at which rc save also stores the files outside of the paths of results.
 const LevelSavedRest = 6
 
+// LevelResultsDelete is the feature level at which the log records rc files --delete.
+const LevelResultsDelete = 6
+
 // ResultsSave requests that the host of a running job stores its results now. The row in the result has the
 // number of the request in model.Work.Requested.
 type ResultsSave struct {
@@ -41,8 +44,15 @@ type ResultsRelease struct {
 	Rest bool   `cbor:"4,keyasint"` // model.PartRest must be stored too
 }
 
-// ResultsEvict gives up last copies of results, because a job that has not ended needs their room.
+// ResultsEvict gives up last copies of results, because a job that has not ended needs their room. From
+// LevelSavedRest on, it also takes what running jobs have saved outside of their paths.
 type ResultsEvict struct {
 	Owner   string   `cbor:"1,keyasint"` // see model.OwnerKey
 	Evicted []string `cbor:"2,keyasint"` // IDs of bundles
+}
+
+// ResultsDelete records the request that hosts delete the directories of a job. It changes nothing.
+type ResultsDelete struct {
+	Job uint64 `cbor:"1,keyasint"`
+	By  string `cbor:"2,keyasint"`
 }

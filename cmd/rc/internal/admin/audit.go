@@ -20,6 +20,7 @@ var changeWords = map[string]string{
 	"config.set": "set", "member.put": "add controller", "member.remove": "remove controller", "ca.rotate": "replace CA",
 	"quota.set": "set quota", "group.set": "set group", "group.remove": "remove group",
 	"backup.restore": "restore backup", "files.ready": "finish files of", "results.save": "save results of",
+	"results.delete": "delete files of",
 }
 
 // submitWords describes the submits that users do not know as such, by the kind of their job.
