@@ -101,6 +101,7 @@ func (a *agent) makeDirectory(j *job, start *wire.StartJob, as config.Account) (
 	order := workdir.Bundle{
 		Job: a.workdirOf(start, as), Generation: a.state.Cluster().Generation, Lease: start.Lease,
 		Attempt: start.Attempt, Retries: start.Retries > start.Attempt, Owner: start.Owner, Host: a.config.Host,
+		Wanted: start.WantedPaths(),
 	}
 	if start.Workdir != nil {
 		order.Replace = !start.Workdir.Reuse

@@ -280,7 +280,7 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 			out.NextCursor = job.ID()
 			break
 		}
-		member := v.wireMember(job)
+		member := v.wireMember(who, job)
 		bytes += len(member.Message) + textBytes(member.Values)
 		rows, out.Members = append(rows, job), append(out.Members, member)
 	}

@@ -74,11 +74,11 @@ func memberState(j *model.Job) wire.ArrayState {
 }
 
 // wireMember returns a job as a row in the table of its array.
-func (v *view) wireMember(j *model.Job) wire.ArrayMember {
+func (v *view) wireMember(who Identity, j *model.Job) wire.ArrayMember {
 	out := wire.ArrayMember{
 		JobID: j.ID(), Index: j.Index(), Result: memberState(j), State: j.State.String(), ExitCode: optionalCode(j.ExitCode),
 		DeviceID: j.Device(), StartedAt: optionalTime(j.StartedAtMS), FinishedAt: optionalTime(j.FinishedAtMS),
-		Work: v.applyKeep(wireWork([]*model.Job{j})),
+		Work: v.applyKeep(wireWork(who, []*model.Job{j})),
 	}
 	for _, value := range j.Values() {
 		out.Values = append(out.Values, value.Value)

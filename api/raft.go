@@ -176,7 +176,8 @@ func shownFields(v reflect.Value) string {
 		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
 		case field.Name == "Owner" && v.Type() == reflect.TypeFor[command.ResultsEvict](): // derived from an Identity
 		case field.Name == "TokenHash": // of no use to a reader
-		case field.Name == "Results", field.Name == "Evicted": // paths and hashes of results are only for their owner
+		case field.Name == "Nearest": // the name of a result, which only its owner sees
+		case field.Name == "Results", field.Name == "FromPaths", field.Name == "Evicted": // paths and hashes of results are only for their owner
 			fields = append(fields, fmt.Sprintf("%s=(%d values)", name, value.Len()))
 		case field.Name == "Bundle" && v.Type() == reflect.TypeFor[command.ResultsReport]():
 			fields = append(fields, name)

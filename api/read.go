@@ -287,7 +287,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 		out.Job.HeldFor = serviceOf(failed)
 	}
 	if job.Hosts > 1 {
-		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(v.Ranks(job)))
+		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(who, v.Ranks(job)))
 	}
 	return out, nil
 }

@@ -70,8 +70,14 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 	if who.Role != model.RoleAgent || job.State != model.JobAssigned {
 		return output{}, refuse(wire.CodeForbidden, "only the host of job %s can fetch these files, before the job runs; use rc cp", job.ID())
 	}
+	layers := v.Layers(job)
+	if read.Version == "" && len(read.Only) == 0 { // the host may list all names, as of stored results, to find the nearest
+		for i := range layers {
+			layers[i].Only = nil
+		}
+	}
 	var found bool
-	if read.Part, found = servedPart(v.Layers(job), wanted, read.Only); !found {
+	if read.Part, found = servedPart(layers, wanted, read.Only); !found {
 		return output{}, refuse(wire.CodeResultsChanged, "no host serves these files to job %s; list its layers again", job.ID())
 	}
 	read.Owner = job.OwnerKey()

@@ -270,7 +270,7 @@ func TestAHostReadsOnlyTheResultsOfItsJobsAndTheirSources(t *testing.T) {
 		wantSame(t, n.submit(reader).From, []string{"j-1"}) // j-3
 		n.submit(reader)                                    // j-4 is queued
 		wantSame(t, fetchAs[wire.Layers](n, "rc_box", "GET", "/v1/jobs/j-3/layers", ""),
-			wire.Layers{Layers: []model.Layer{{Source: "j-1", Parts: []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults)}}}}})
+			wire.Layers{Layers: []model.Layer{{Source: "j-1", From: "j-1", Parts: []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults)}}}}})
 		wantSame(t, n.wants(200, "GET", objectOf("j-3", "j-1", firstResults), "rc_box", ""), sampleObject)
 		if until := n.work("j-1").Stored.Until; until != nil {
 			t.Errorf("results that a job needs are kept until %s", until)

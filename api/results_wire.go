@@ -23,7 +23,7 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if j.Resume != 0 {
 		out.Resume = model.JobID(j.Resume)
 	}
-	out.Work = wireWork([]*model.Job{j})
+	out.Work = wireWork(who, []*model.Job{j})
 	if out.Directory == "" && j.Host == "" { // it waits again, or has ended while it did
 		out.Directory = j.WorkState().Run.Directory
 	}
@@ -38,7 +38,7 @@ func sourceIDs(sources []model.Dependency) (ids []string) {
 }
 
 // wireWork returns the state of the results of the ranks of a job, or nil if there is nothing to tell.
-func wireWork(ranks []*model.Job) *wire.Work {
+func wireWork(who Identity, ranks []*model.Job) *wire.Work {
 	var out wire.Work
 	for _, j := range ranks {
 		w := j.WorkState()
@@ -52,7 +52,7 @@ func wireWork(ranks []*model.Job) *wire.Work {
 		if w.BoundTo != "" {
 			out.BoundTo, out.BoundSince = w.BoundTo, optionalTime(w.BoundAtMS)
 		}
-		for _, note := range notesOf(&w) {
+		for _, note := range notesOf(&w, j.OwnedBy(who.Scope, "")) {
 			if !slices.Contains(out.Notes, note) {
 				out.Notes = append(out.Notes, note)
 			}
@@ -144,9 +144,9 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 }
 
 // notesOf returns the notes of a rank. The one about an eviction is derived from the row.
-func notesOf(w *model.Work) (notes []wire.WorkNote) {
+func notesOf(w *model.Work, owner bool) (notes []wire.WorkNote) {
 	for _, n := range w.Notes {
-		notes = append(notes, wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.Text()})
+		notes = append(notes, wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.TextFor(owner)})
 	}
 	if w.EvictedAtMS != 0 {
 		notes = append(notes, wire.WorkNote{Attempt: w.Run.Attempt, At: wireTime(w.EvictedAtMS), Message: fsm.EvictionText(w)})

@@ -21,11 +21,11 @@ func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 	for _, d := range j.From {
 		inputs, only := inputsOf(v.RowsRead(j, d), model.PartPaths), j.PathsOf(d)
 		if !d.Array {
-			add(d.Job, model.Layer{Only: only}, inputs)
+			add(d.Job, model.Layer{From: d.ID(), Only: only}, inputs)
 			continue
 		}
 		for i, member := range inputs {
-			add(member.of.Number, model.Layer{Path: path.Join("from", member.of.ID()), Only: only}, inputs[i:i+1])
+			add(member.of.Number, model.Layer{Path: path.Join("from", member.of.ID()), From: d.ID(), Only: only}, inputs[i:i+1])
 		}
 	}
 	own := model.Layer{Own: true}

@@ -44,11 +44,37 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if j.Rank != 0 && (!j.KeepsAll || t.notesSource(j)) {
 		return notes
 	}
-	if note := cmp.Or(t.missingOfSources(j), w.Lacks); note != nil {
+	incomplete := t.missingOfSources(j)
+	if note := cmp.Or(incomplete, w.Lacks); note != nil {
 		add(*note)
 	}
-	if prepared != nil && prepared.Replaced > 0 && w.Run.IsZero() && j.Rank == 0 {
+	if prepared == nil || !w.Run.IsZero() || j.Rank != 0 {
+		return notes
+	}
+	if prepared.Replaced > 0 {
 		add(model.WorkNote{Kind: model.NoteReplaced, Count: prepared.Replaced})
+	}
+	for _, note := range missingPathNotes(j, prepared.Missing) {
+		if incomplete == nil || note.Missing.Path != "." { // that note explains a source without files
+			add(note)
+		}
+	}
+	return notes
+}
+
+// missingPathNotes returns the notes for the report of a host, which can be nil. It ignores what is invalid there.
+func missingPathNotes(j *model.Job, missing *model.MissingPaths) (notes []model.WorkNote) {
+	if missing == nil {
+		return nil
+	}
+	wanted := j.WantedPaths()
+	for _, m := range missing.First[:min(len(missing.First), model.MaxMissingPaths)] {
+		if uint64(m.Index) < uint64(len(wanted)) && model.ValidNearest(m.Nearest) {
+			notes = append(notes, model.WorkNote{Kind: model.NoteMissing, Missing: new(wanted[m.Index]), Nearest: m.Nearest})
+		}
+	}
+	if len(notes) > 0 {
+		notes[len(notes)-1].Count = missing.More
 	}
 	return notes
 }

@@ -89,6 +89,8 @@ type Layer struct {
 	Path   string `json:"path,omitempty"` // where they go in the directory; "": at their own paths
 	// Own: the files are results of the job that starts, also if it does not change them.
 	Own bool `json:"own,omitempty"`
+	// From is the ID in JobSpec.From that brings the layer: that of Source, or of its array. An own layer has none.
+	From string `json:"from,omitempty"`
 	// Only narrows the layer to these paths of its source; none: all.
 	Only []string `json:"only,omitempty"`
 	// Parts has one element for each rank with results. Of several with the same file, the first that has
@@ -121,4 +123,6 @@ type Prepared struct {
 	Lost bool `cbor:"2,keyasint,omitempty"`
 	// Replaced is the number of files of the submit that the results of other jobs have replaced.
 	Replaced uint32 `cbor:"3,keyasint,omitempty"`
+	// Missing is set if a source has brought no file.
+	Missing *MissingPaths `cbor:"870,keyasint,omitempty"`
 }

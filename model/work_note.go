@@ -86,6 +86,8 @@ const (
 	// NoteUnreported: an attempt on Host was lost at WrittenAtMS without a report, so its program may have run.
 	NoteUnreported NoteKind = 6
 	NoteRest       NoteKind = 7 // like NoteUnsaved, but only PartRest is missing
+	// NoteMissing: a source has brought no file. Count is the number of further such paths without a note.
+	NoteMissing NoteKind = 8
 )
 
 // WorkNote tells the owner that an attempt has started with other files than expected. It contains no text
@@ -108,10 +110,16 @@ type WorkNote struct {
 	// RestLostMS is the same for PartRest, if that lacks more.
 	LostMS     int64 `cbor:"845,keyasint,omitempty"`
 	RestLostMS int64 `cbor:"846,keyasint,omitempty"`
+	// Missing and Nearest are as in MissingPath. Only the owner may see their paths.
+	Missing *SourcePath `cbor:"870,keyasint,omitempty"`
+	Nearest string      `cbor:"871,keyasint,omitempty"`
 }
 
-// Text returns the note as a sentence without a period.
-func (n *WorkNote) Text() string {
+// Text returns the note as a sentence without a period. It names no file.
+func (n *WorkNote) Text() string { return n.TextFor(false) }
+
+// TextFor is Text, with the names of files for the owner of the job.
+func (n *WorkNote) TextFor(owner bool) string {
 	attempt := fmt.Sprint("attempt ", n.Attempt)
 	switch n.Kind {
 	case NoteUnsaved:
@@ -126,6 +134,8 @@ func (n *WorkNote) Text() string {
 		return fmt.Sprintf("%s started after a restore of the cluster; it lacks what the job may have written since the backup, which has its state of %s", attempt, n.age(n.WrittenAtMS))
 	case NoteUnreported:
 		return fmt.Sprintf("%s lacks what the job may have written on host %s, where an attempt was lost %s, before its start was reported", attempt, n.Host, n.age(n.WrittenAtMS))
+	case NoteMissing:
+		return attempt + " " + n.missingText(owner)
 	case NoteReplaced:
 		return fmt.Sprintf("in %s, the results of other jobs replaced %s of --sync", attempt, textfmt.Count(int(n.Count), "file"))
 	}

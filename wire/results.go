@@ -7,7 +7,7 @@ import (
 	"rcd/model"
 )
 
-// Work is the state of the results of a job, on all its hosts. It has no name of a file.
+// Work is the state of the results of a job, on all its hosts. Only the notes that its owner gets name files.
 type Work struct {
 	// Hosts are those on which the program has last started, by rank.
 	Hosts []string `json:"hosts,omitempty"`

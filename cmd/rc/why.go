@@ -30,17 +30,19 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	e := &wire.Explain{}
 	var fetch *wire.Fetch
 	var last describe.LastOutput
+	var notes []wire.WorkNote
 	if describe.JobID.MatchString(why.ID) && v.Node == "" && v.Output != table.FormatName {
 		e = job.AdviceFor(a.ctx, c, client.ExplainOptions{JobID: why.ID})
 		fetch = job.FetchOf(a.ctx, c, why.ID)
 		if !a.stale {
-			last = a.cluster(c).LastOutputOf(a.ctx, why.ID)
+			last, notes = a.cluster(c).LastOutputOf(a.ctx, why.ID)
 		}
 	}
-	return v.show(a.stdout, describe.AdvisedWhy{Why: why, LastOutput: last, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
+	return v.show(a.stdout, describe.AdvisedWhy{Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
 		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {
 			return err
 		}
+		describe.PrintNotes(a.stdout, notes)
 		if last.LastLine != "" {
 			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nAll output: rc logs %s\n", last.Text(why.ID), why.ID)
 		}

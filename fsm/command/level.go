@@ -54,6 +54,9 @@ const LevelMerge = 6
 // levelSetup is the feature level at which a job can have a set-up.
 const levelSetup = 6
 
+// levelMissingPaths is the feature level at which a host reports the sources that have brought no file.
+const levelMissingPaths = 6
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -119,11 +122,13 @@ var additions = levelTable{
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Faults) > 0 }, func(b *AgentRegister) { b.Faults = nil }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Replaced) > 0 }, func(b *AgentRegister) { b.Replaced = nil }),
 
+	reportAt(levelMissingPaths, func(b *JobStart) bool { return hasMissing(b.Prepared) }, func(b *JobStart) { b.Prepared = withoutMissing(*b.Prepared) }),
 	reportAt(LevelResults, func(b *JobStart) bool { return b.Prepared != nil }, func(b *JobStart) { b.Prepared = nil }),
 	reportAt(LevelRequeue, func(b *JobStart) bool { return b.TokenHash != "" }, func(b *JobStart) { b.TokenHash = "" }),
 	reportAt(LevelBundles, func(b *JobStart) bool { return b.Directory != "" }, func(b *JobStart) { b.Directory = "" }),
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
+	reportAt(levelMissingPaths, func(b *JobFinish) bool { return hasMissing(b.Prepared) }, func(b *JobFinish) { b.Prepared = withoutMissing(*b.Prepared) }),
 	reportAt(levelSetup, func(b *JobFinish) bool { return b.SetupFailed }, func(b *JobFinish) { b.SetupFailed = false }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.Shutdown }, func(b *JobFinish) { b.Shutdown = false }),
@@ -141,6 +146,13 @@ var additions = levelTable{
 
 	reportAt(levelHardware, func(b *DeviceFault) bool { return b.Check != model.CheckNone }, func(b *DeviceFault) { b.Check = model.CheckNone }),
 	reportAt(levelHardware, func(b *Recover) bool { return len(b.Passed) > 0 }, func(b *Recover) { b.Passed = nil }),
+}
+
+func hasMissing(p *model.Prepared) bool { return p != nil && p.Missing != nil }
+
+func withoutMissing(p model.Prepared) *model.Prepared {
+	p.Missing = nil
+	return &p
 }
 
 // Level returns the feature level that a cluster needs for a command with this body: the highest one of its kind

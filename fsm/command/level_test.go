@@ -94,6 +94,14 @@ func TestAnOptionOfAnyJobOfABatchCounts(t *testing.T) {
 	}
 }
 
+// isPrepared reports whether a row is in a report that has only a model.Prepared with these missing paths.
+func isPrepared(row addition, missing *model.MissingPaths) bool {
+	start, finish := new(JobStart), new(JobFinish)
+	start.Prepared = &model.Prepared{Missing: missing}
+	finish.Prepared = start.Prepared
+	return row.isIn(start) || row.isIn(finish)
+}
+
 // Each row in turn stands for an addition of the next level, in a body that also has all the others.
 func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
 	conditions := new(JobFinish)
@@ -116,6 +124,9 @@ func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
 			removed := j == i && slices.Contains(reports, k)
 			if b, ok := body.(*JobFinish); ok && b.Used == nil && row.isIn(conditions) {
 				removed = true // with the field that contains it
+			}
+			if isPrepared(rows[i], nil) && isPrepared(row, &model.MissingPaths{}) {
+				removed = true // likewise
 			}
 			if want := row.isIn(filled(k, lastLevel)) && !removed; row.isIn(body) != want {
 				t.Errorf("row %d is above the level of the cluster: %T has row %d: %t, want %t", i, body, j, !want, want)

@@ -43,6 +43,7 @@ func TestAReportFetchesLargeMembersFromADrainedHost(t *testing.T) {
 	const report = `echo $(sort -u from/*/out/host) $(find from/j-* -type f | wc -l) $(cat from/*/out/* | wc -c)`
 	c.wantOutput("box far 16 800032\n", "run", "-n", "--gpus", "1", "--from", sweep, "--", "sh", "-c", report)
 	c.wantOutput("box far 8 32\n", "run", "-n", "--gpus", "1", "--from", sweep+":out/host", "--", "sh", "-c", report)
+	c.desk(t).rc(0, `the nearest path is "out/model"`, "run", "--gpus", "1", "--from", sweep+":out/modle", "--", "true")
 }
 
 func TestAFetchShowsItsProgressAndSurvivesItsLeaderAndBothAgents(t *testing.T) {

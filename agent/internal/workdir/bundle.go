@@ -15,7 +15,6 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
-	"rcd/internal/bundle/unpack"
 	"rcd/internal/durable"
 	"rcd/model"
 	"rcd/wire"
@@ -47,6 +46,8 @@ type Bundle struct {
 	// Layers returns what a new directory gets over these, and FetchResults gets that; nil: nothing.
 	Layers       func(ctx context.Context) (wire.Layers, error)
 	FetchResults func(ctx context.Context, part model.LayerPart, sum bundle.Sum) ([]byte, error)
+	// Wanted is model.JobSpec.WantedPaths.
+	Wanted []model.SourcePath
 	// ReadServed writes what ServePart writes on the host of a part, and Progress receives how much has arrived.
 	ReadServed func(ctx context.Context, read wire.ServedRead, out io.Writer) error
 	Progress   func(wire.Fetch)
@@ -75,7 +76,7 @@ func (d *Dirs) Prepare(ctx context.Context, b Bundle) (model.Prepared, error) {
 			return model.Prepared{}, err
 		}
 	}
-	p := &plan{dirs: d, job: b, stage: stageOf(dir), sources: map[*unpack.Part]*source{}, remotes: map[*unpack.Part]*remote{}}
+	p := d.newPlan(b, stageOf(dir))
 	defer p.close()
 	if err := p.load(ctx, layers); err != nil {
 		return model.Prepared{}, err
@@ -83,8 +84,9 @@ func (d *Dirs) Prepare(ctx context.Context, b Bundle) (model.Prepared, error) {
 	if err := p.reserve(ctx, dir, o); err != nil {
 		return model.Prepared{}, err
 	}
+	missing := p.missingPaths(ctx, layers.Layers)
 	err := d.install(ctx, p, dir, o)
-	return model.Prepared{Lost: b.Lost, Replaced: p.replaced - min(p.continued, p.replaced)}, err
+	return model.Prepared{Lost: b.Lost, Replaced: p.replaced - min(p.continued, p.replaced), Missing: missing}, err
 }
 
 // install writes a directory under a temporary name, and then gives it its own.

@@ -34,8 +34,9 @@ func (e *SourceError) Unwrap() error { return e.Err }
 type plan struct {
 	dirs    *Dirs
 	job     Bundle
-	layers  []unpack.Layer           // that of the submit first, which may have no part
-	sources map[*unpack.Part]*source // of all bundles
+	layers  []unpack.Layer             // that of the submit first, which may have no part
+	sources map[*unpack.Part]*source   // of all bundles
+	from    map[string][][]unpack.Part // the parts of each layer, by model.Layer.From
 	room    *promise
 
 	served   bool                     // a part has a Host
@@ -49,6 +50,10 @@ type plan struct {
 
 	mu    sync.Mutex // guards unpin during load
 	unpin []func()   // for the directories of this host that are read
+}
+
+func (d *Dirs) newPlan(b Bundle, stage string) *plan {
+	return &plan{dirs: d, job: b, stage: stage, sources: map[*unpack.Part]*source{}, from: map[string][][]unpack.Part{}, remotes: map[*unpack.Part]*remote{}}
 }
 
 func (p *plan) close() {
@@ -96,6 +101,7 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			p.loadPart(ctx, group, &layer.Parts[i], l, part)
 		}
 		p.layers = append(p.layers, layer)
+		p.from[l.From] = append(p.from[l.From], layer.Parts)
 	}
 	if err := group.Wait(); err != nil || more.Members == "" {
 		return err

@@ -22,6 +22,7 @@ func PrintAdvice(w io.Writer, e *wire.Explain, countFlag string) error {
 type AdvisedWhy struct {
 	*wire.Why
 	LastOutput
-	Fetch  *wire.Fetch   `json:"fetch,omitempty"`
-	Advice []wire.Advice `json:"advice,omitempty"`
+	Notes  []wire.WorkNote `json:"notes,omitempty"`
+	Fetch  *wire.Fetch     `json:"fetch,omitempty"`
+	Advice []wire.Advice   `json:"advice,omitempty"`
 }

@@ -149,7 +149,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 			table.PrintWrapped(w, fmt.Sprintf("%d  ", a.Number), human.Clean(fmt.Sprintf("%s on %s: %s", human.Ago(&a.FinishedAt, now), attemptDevices(a), a.Message)))
 		}
 	}
-	printNotes(w, job)
+	PrintNotes(w, Notes(job))
 	if err == nil && len(d.Ranks) > 0 {
 		_, _ = fmt.Fprintln(w, "\nHOSTS")
 		err = rankListing(now).Table(w, d.Ranks, wide)

@@ -33,9 +33,9 @@ func Notes(job *wire.Job) []wire.WorkNote {
 	return job.Work.Notes
 }
 
-// printNotes prints the notes of a job below its details.
-func printNotes(w io.Writer, job *wire.Job) {
-	for i, note := range Notes(job) {
+// PrintNotes prints the notes of a job below its details.
+func PrintNotes(w io.Writer, notes []wire.WorkNote) {
+	for i, note := range notes {
 		if i == 0 {
 			_, _ = fmt.Fprintln(w, "\nNOTES")
 		}

@@ -50,13 +50,13 @@ func (c Cluster) LastOutput(ctx context.Context, view *wire.JobView) describe.La
 	return describe.LastOutput{LastLine: textfmt.Ellipsis(line, wire.MaxLastLine-len("…")), LastLineOf: j.ID}
 }
 
-// LastOutputOf is LastOutput for the complete ID of a job.
-func (c Cluster) LastOutputOf(ctx context.Context, id string) describe.LastOutput {
+// LastOutputOf is LastOutput for the complete ID of a job. It also returns the notes of that job.
+func (c Cluster) LastOutputOf(ctx context.Context, id string) (describe.LastOutput, []wire.WorkNote) {
 	ctx, cancel := context.WithTimeout(ctx, outputWait)
 	defer cancel()
 	view, err := c.Client.JobView(ctx, id)
 	if err != nil || view.Job.ID != id { // the log can explain a job that was deleted
-		return describe.LastOutput{}
+		return describe.LastOutput{}, nil
 	}
-	return c.LastOutput(ctx, view)
+	return c.LastOutput(ctx, view), describe.Notes(&view.Job)
 }

@@ -2,7 +2,9 @@ package job
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"path/filepath"
 	"slices"
@@ -192,7 +194,7 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 		c.emit(Warning{Text: ResultsKept{Job: job}.String()})
 	default:
 		c.emit(ResultsKept{Job: job})
-		c.warnOfLinks(ctx, job)
+		c.warnOfPaths(ctx, job)
 	}
 	if text := describe.RestText(job); text != "" && describe.StoresAtEnd(job) && !job.Work.Uploading {
 		c.emit(Noted{JobID: job.ID, Text: "outside of --results: " + text})
@@ -201,12 +203,12 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	return job
 }
 
-// maxChecked is the number of stored files up to which warnOfLinks fetches their list.
+// maxChecked is the number of stored files up to which warnOfPaths fetches their list.
 const maxChecked = 1000
 
-// warnOfLinks warns of each path of --results that is a link whose target is not stored. It prints nothing if the
-// list cannot be read at once, or belongs to another user.
-func (c Cluster) warnOfLinks(ctx context.Context, job *wire.Job) {
+// warnOfPaths warns of each path of --results that is a link whose target is not stored, or that a job which has
+// succeeded has not written. It prints nothing if the list cannot be read at once, or belongs to another user.
+func (c Cluster) warnOfPaths(ctx context.Context, job *wire.Job) {
 	if s := job.Work.Stored; s == nil || !s.Complete || s.Files > maxChecked || slices.Contains(job.Results, ".") {
 		return
 	}
@@ -226,6 +228,8 @@ func (c Cluster) warnOfLinks(ctx context.Context, job *wire.Job) {
 			if _, err := results.Stat(name); err != nil {
 				c.emit(Warning{Text: fmt.Sprintf("job %s: %q is a link to %.100q, and only the link is stored; its target is only on the host, so name that in --results next time", job.ID, name, target)})
 			}
+		} else if _, err := results.Stat(name); errors.Is(err, fs.ErrNotExist) && job.State == model.JobSucceeded.String() {
+			c.emit(Warning{Text: fmt.Sprintf("job %s wrote no file at %q, which --results names", job.ID, name)})
 		}
 	}
 }

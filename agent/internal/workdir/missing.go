@@ -1,0 +1,121 @@
+package workdir
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/nearest"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// The search for a similar path delays the start of a job, so it has limits.
+const (
+	nearestTimeout = 10 * time.Second // for all paths of a job
+	nearestLayers  = 4                // members of an array, which mostly write the same names
+	nearestNames   = 20_000
+)
+
+// missingPaths returns the wanted paths at which the loaded layers have no file, or nil.
+func (p *plan) missingPaths(ctx context.Context, layers []model.Layer) *model.MissingPaths {
+	if slices.ContainsFunc(layers, func(l model.Layer) bool { return !l.Own && l.From == "" }) { // an older controller
+		return nil
+	}
+	searching, cancel := context.WithTimeout(ctx, nearestTimeout)
+	defer cancel()
+	var missing model.MissingPaths
+	for i, wanted := range p.job.Wanted {
+		switch {
+		case p.brings(ctx, wanted):
+		case len(missing.First) == model.MaxMissingPaths:
+			missing.More++
+		default:
+			missing.First = append(missing.First, model.MissingPath{Index: uint32(i), Nearest: p.findNearest(searching, layers, wanted)})
+		}
+	}
+	if len(missing.First) == 0 {
+		return nil
+	}
+	return &missing
+}
+
+// brings reports whether a source has a file or a link at or below a path. It also does so after an error, which
+// install reports.
+func (p *plan) brings(ctx context.Context, wanted model.SourcePath) bool {
+	for _, parts := range p.from[wanted.ID()] {
+		for e, err := range unpack.Locate(ctx, parts) {
+			if err != nil || e.Type != bundle.Dir && covers([]string{wanted.Path}, string(e.Path)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// findNearest returns the path of a source that is most similar to one that it lacks, or "". It lists the source
+// again, because hosts have listed only the wanted paths.
+func (p *plan) findNearest(ctx context.Context, layers []model.Layer, wanted model.SourcePath) string {
+	if wanted.Path == "." {
+		return ""
+	}
+	var whole wire.Layers
+	for _, l := range layers {
+		if l.From == wanted.ID() && len(whole.Layers) < nearestLayers {
+			l.Only = nil
+			whole.Layers = append(whole.Layers, l)
+		}
+	}
+	job := p.job
+	job.ID = bundle.Sum{}
+	listed := p.dirs.newPlan(job, p.stage)
+	defer listed.close()
+	if err := listed.load(ctx, whole); err != nil {
+		p.dirs.Log.Info("cannot list a source for the nearest path", "job", job.Number, "err", err)
+		return ""
+	}
+	return nearestPath(wanted.Path, candidates(ctx, listed.from[wanted.ID()], wanted.Path))
+}
+
+// candidates returns the paths in layers that are not deeper than a missing one, or have its last element.
+func candidates(ctx context.Context, layers [][]unpack.Part, missing string) (names []string) {
+	for _, parts := range layers {
+		for e, err := range unpack.Locate(ctx, parts) {
+			if err != nil || len(names) == nearestNames {
+				return names
+			}
+			name := string(e.Path)
+			fits := strings.Count(name, "/") <= strings.Count(missing, "/") || path.Base(name) == path.Base(missing)
+			if fits && name != missing && model.ValidNearest(name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// nearestPath returns the name with few typing errors, or else one with the same last element, or else the first
+// with the longest common beginning. It returns "" if no name begins like missing.
+func nearestPath(missing string, names []string) string {
+	if name := nearest.Word(missing, names); name != "" {
+		return name
+	}
+	if i := slices.IndexFunc(names, func(name string) bool { return path.Base(name) == path.Base(missing) }); i >= 0 {
+		return names[i]
+	}
+	best, most := "", 0
+	for _, name := range names {
+		n := 0
+		for n < min(len(name), len(missing)) && name[n] == missing[n] {
+			n++
+		}
+		if n > most {
+			best, most = name, n
+		}
+	}
+	return best
+}

@@ -1,0 +1,72 @@
+package model
+
+import (
+	"fmt"
+	"unicode/utf8"
+)
+
+// A job starts also if a source brings no file, because a first step may have no checkpoint yet. Its host
+// reports that, and the job gets a note.
+
+const (
+	// MaxMissingPaths limits MissingPaths.First, so that other notes keep half of MaxWorkNotes.
+	MaxMissingPaths = 4
+	// maxNearest limits MissingPath.Nearest, in bytes.
+	maxNearest = 255
+)
+
+// MissingPaths are the elements of JobSpec.WantedPaths at which a job has got no file.
+type MissingPaths struct {
+	First []MissingPath `cbor:"1,keyasint,omitempty"`
+	More  uint32        `cbor:"2,keyasint,omitempty"` // the number of the others
+}
+
+// MissingPath is one of MissingPaths.
+type MissingPath struct {
+	Index   uint32 `cbor:"1,keyasint,omitempty"` // in JobSpec.WantedPaths
+	Nearest string `cbor:"2,keyasint,omitempty"` // the most similar path of the source; "": none is known
+}
+
+// ValidNearest reports whether a path can be MissingPath.Nearest.
+func ValidNearest(path string) bool { return len(path) <= maxNearest && utf8.ValidString(path) }
+
+// WantedPaths returns the paths of all sources in From, with "." for a source that is not narrowed.
+func (s *JobSpec) WantedPaths() (wanted []SourcePath) {
+	for _, d := range s.From {
+		paths := s.PathsOf(d)
+		if len(paths) == 0 {
+			paths = []string{"."}
+		}
+		for _, path := range paths {
+			wanted = append(wanted, SourcePath{Job: d.Job, Array: d.Array, Path: path})
+		}
+	}
+	return wanted
+}
+
+// missingText returns the text of a NoteMissing, after the attempt. It names paths only for the owner.
+func (n *WorkNote) missingText(owner bool) string {
+	id, path := n.Missing.ID(), n.Missing.Path
+	if path == "." {
+		return fmt.Sprintf("got no files from %s, which has no results%s", id, n.moreMissing())
+	}
+	which := "which is not among the results of " + id
+	if n.Missing.Array {
+		which = "which no job of " + id + " has among its results"
+	}
+	if !owner {
+		return "started without a path of --from, " + which + n.moreMissing()
+	}
+	next := "; list them: rc files " + id
+	if n.Nearest != "" {
+		next = fmt.Sprintf("; the nearest path is %q", n.Nearest)
+	}
+	return fmt.Sprintf("started without %.255q, %s%s%s", path, which, n.moreMissing(), next)
+}
+
+func (n *WorkNote) moreMissing() string {
+	if n.Count == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (--from has %d more that brought no files)", n.Count)
+}
