@@ -1,6 +1,10 @@
 package fsm
 
-import "rcd/model"
+import (
+	"slices"
+
+	"rcd/model"
+)
 
 // levelResumeAdvice is the feature level from which refusals advise --resume. The table stores their texts.
 const levelResumeAdvice = 6
@@ -11,4 +15,12 @@ func (v *View) againCommand(j *model.Job) string {
 		return "rc again " + j.ID()
 	}
 	return "rc again " + j.ID() + " --resume"
+}
+
+// againArrayCommand is againCommand for an array with its members.
+func (v *View) againArrayCommand(s *model.ArraySummary, members []*model.Job) string {
+	if v.meta.Feature < levelResumeAdvice || !slices.ContainsFunc(members, (*model.Job).ShouldResume) {
+		return "rc again " + s.ID()
+	}
+	return "rc again " + s.ID() + " --resume"
 }

@@ -61,7 +61,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 	case s == nil:
 		return a
 	case s.Ended():
-		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: rc again %[1]s", s.ID(), resultText(s))
+		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: %s", s.ID(), resultText(s), t.againArrayCommand(s, members))
 	case (b.NoResults || b.StopWaiting) && !s.First.HasDirectory():
 		return refuseNoResults(s.ID())
 	case b.SetAtOnce && s.Template == nil:

@@ -57,6 +57,15 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 	return r
 }
 
+// resumesFailed reports whether a job is a hold that keeps the devices of one for which canResume is true.
+func (v *visit) resumesFailed(hold *wire.Job) bool {
+	if hold.HeldAfter == "" || client.Terminal(hold) {
+		return false
+	}
+	view, err := v.JobView(v.ctx, hold.HeldAfter)
+	return err == nil && canResume(&view.Job)
+}
+
 // hasEnded reports whether a job has ended, or has left the history.
 func (v *visit) hasEnded(id string) bool {
 	view, err := v.JobView(v.ctx, id)

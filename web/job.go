@@ -33,6 +33,8 @@ type jobPage struct {
 	Owner       bool // the person may read its results and repeat it
 	HasResults  bool
 	Again       repeat
+	// ResumesFailed: the job is a hold with the devices of a failed job that has left results.
+	ResumesFailed bool
 }
 
 // outputPanel shows the output of a job on one host.
@@ -114,7 +116,7 @@ func (v *visit) job() (any, error) {
 	p.Owner, p.HasResults = v.owns(j), hasResults(j)
 	_ = inParallel( // the page is useful without them
 		func() error {
-			p.Advice = v.advice(j)
+			p.Advice, p.ResumesFailed = v.advice(j), v.resumesFailed(j)
 			return nil
 		},
 		func() error {

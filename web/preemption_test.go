@@ -63,12 +63,15 @@ func TestPagesLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 		{ID: "j-5", State: "running", KeepSeconds: 900, TakesOver: "j-4"},
 		{ID: "j-6", State: "failed", KeepSeconds: 900, NotKept: "its host is drained"},
 		{ID: "j-7", State: "running", Kind: "hold", HeldAfter: "j-3", HeldFor: "llm"},
+		{ID: "j-8", State: "failed", Results: []string{"out"}, Work: &wire.Work{Hosts: []string{"box"}}, KeptBy: "j-9"},
+		{ID: "j-9", State: "running", Kind: "hold", HeldAfter: "j-8"},
 	} {
 		bodies["/v1/jobs/"+job.ID] = wire.JobView{Job: job}
 	}
 	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
 		"/jobs/j-3": {"Devices kept by j-4", "!15 min"},
-		"/jobs/j-4": {"Kept after j-3", "rc again j-3", "must end by"},
+		"/jobs/j-4": {"Kept after j-3", "rc again j-3", "!--resume", "must end by"},
+		"/jobs/j-9": {"rc again j-8 --resume"},
 		"/jobs/j-5": {"Took over j-4", "kept for 15 min"},
 		"/jobs/j-6": {"not kept: its host is drained"},
 		"/jobs/j-7": {"rc service set llm", "!rc again"},

@@ -48,7 +48,7 @@ type againCmd struct {
 	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
 	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
 	Priority    priority      `placeholder:"N" help:"Priority from -10 to 10; higher starts sooner."`
-	Retries     int           `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times; 3 by default if --preemptible or --requeue keeps its files."`
+	Retries     int           `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times. Default: as for the earlier job."`
 	endFlags
 	containerFlags
 

@@ -50,7 +50,7 @@ type runCmd struct {
 	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
 	Hosts   amount `placeholder:"N" help:"Run the command on N hosts, with --gpus or --count devices on each."`
-	Retries int    `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times; 3 by default if --preemptible or --requeue keeps its files."`
+	Retries int    `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times. Default: 3 with --preemptible or --requeue if its results follow it, else 0."`
 	Sync    string `placeholder:"DIR" help:"Send a local directory as it is now, and start the job in a copy of it."`
 	In      string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
 	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`

@@ -54,30 +54,39 @@ func (c Cluster) ArraySyncHint(ctx context.Context, a *wire.Array) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	j := c.firstFailed(ctx, a.ID)
+	j := c.firstWith(ctx, a.ID, wire.ArrayFailed)
 	if j == nil {
 		return ""
 	}
 	return c.syncHint(ctx, j, a)
 }
 
-// ResumeFlag returns " --resume" for a command that repeats jobs of an array, if a failed one can have results.
-func (c Cluster) ResumeFlag(ctx context.Context, array string) string {
+// ResumeFlag returns " --resume" for a command that repeats a job or jobs of an array, if one that has not
+// succeeded can have results.
+func (c Cluster) ResumeFlag(ctx context.Context, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	if j := c.firstFailed(ctx, array); j != nil && describe.CanResume(j) {
-		return " --resume"
+	var jobs []*wire.Job
+	if describe.IsArrayID(id) {
+		jobs = append(jobs, c.firstWith(ctx, id, wire.ArrayFailed), c.firstWith(ctx, id, wire.ArrayCancelled))
+	} else if j, err := c.Client.Job(ctx, id); err == nil {
+		jobs = append(jobs, j)
+	}
+	for _, j := range jobs {
+		if j != nil && j.State != model.JobSucceeded.String() && describe.CanResume(j) {
+			return " --resume"
+		}
 	}
 	return ""
 }
 
-// firstFailed returns a job of an array that has failed, or nil, also after an error.
-func (c Cluster) firstFailed(ctx context.Context, array string) *wire.Job {
-	failed, err := c.Client.ArrayMembers(ctx, array, client.MembersOptions{Result: wire.ArrayFailed, Limit: 1})
-	if err != nil || len(failed.Members) == 0 {
+// firstWith returns the first job of an array with a result, or nil, also after an error.
+func (c Cluster) firstWith(ctx context.Context, array string, result wire.ArrayState) *wire.Job {
+	list, err := c.Client.ArrayMembers(ctx, array, client.MembersOptions{Result: result, Limit: 1})
+	if err != nil || len(list.Members) == 0 {
 		return nil
 	}
-	j, err := c.Client.Job(ctx, failed.Members[0].JobID)
+	j, err := c.Client.Job(ctx, list.Members[0].JobID)
 	if err != nil {
 		return nil
 	}

@@ -169,6 +169,9 @@ func nextSteps(view *wire.JobView, resume bool) string {
 	case !client.Terminal(job) || job.Kind == describe.KindHold:
 		return ""
 	case job.Origin != "" && job.Origin != "job" && job.Origin != describe.OriginUser:
+		if describe.CanResume(job) && job.Service == "" {
+			return "The program is not the cause. Continue with its files: " + next("again", `"job":%q,"resume":true`, job.ID)
+		}
 		return "The program is not the cause; run it again"
 	}
 	return ""

@@ -184,7 +184,7 @@ func (c *Call) requeueRef(ctx context.Context, ref jobRef) error {
 		if r := records[0]; r.array != 0 && !r.picked {
 			id = model.ArrayID(r.array)
 		}
-		return fmt.Errorf("job %s has ended; to run it as a new job, use: rc again %s", ref.text, id)
+		return fmt.Errorf("job %s has ended; to run it as a new job, use: rc again %s%s", ref.text, id, cluster.ResumeFlag(ctx, id))
 	}
 	for _, r := range records {
 		if r.state != stateRunning { // a pending job keeps its place
