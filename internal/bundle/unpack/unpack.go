@@ -1,11 +1,13 @@
 package unpack
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"syscall"
 	"time"
@@ -114,6 +116,18 @@ func entryError(e bundle.Entry, err error) error {
 type writer struct {
 	Options
 	parents parents
+	newest  map[string]int64 // by the path of a directory: the latest time of the entries below it
+}
+
+// recordTime adds an entry to newest. The directories of a submit have no time. With that of their creation, they
+// would look newer than all that an earlier attempt has written.
+func (w *writer) recordTime(e bundle.Entry) {
+	if w.newest == nil {
+		w.newest = map[string]int64{}
+	}
+	for dir := path.Dir(string(e.Path)); dir != "." && w.newest[dir] < e.Modified; dir = path.Dir(dir) {
+		w.newest[dir] = e.Modified
+	}
 }
 
 func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) error {
@@ -124,6 +138,7 @@ func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) err
 	if err != nil {
 		return err
 	}
+	w.recordTime(e)
 	switch e.Type {
 	case bundle.Dir:
 		return parent.Mkdir(name, 0o700)
@@ -163,7 +178,7 @@ func (w *writer) finishDir(e bundle.Entry) error {
 	if err != nil {
 		return err
 	}
-	if err := setTime(parent, name, e.Modified); err != nil {
+	if err := setTime(parent, name, cmp.Or(e.Modified, w.newest[string(e.Path)])); err != nil {
 		return err
 	}
 	f, err := parent.Open(name)
