@@ -302,7 +302,7 @@ func (a attempt) decideRetry(e ending) decision {
 	if e.over {
 		return e.finalBecause("not retried, because it may have succeeded")
 	}
-	if a.RetriesUsed() >= a.Retries {
+	if a.RetriesUsed() >= a.Retries || defect.Retry && a.Preemptible {
 		return e.finalBecause("no retries are left")
 	}
 	if e.inputRead {

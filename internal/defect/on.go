@@ -39,5 +39,6 @@ var (
 	Restart  = law == "restart"
 	Group    = law == "group"
 	Max      = law == "max"
+	Retry    = law == "retry"
 	Noise    = int64(os.Getpid())
 )

@@ -115,6 +115,10 @@ func TestTheSimulatorFindsAServiceThatLosesItsDevices(t *testing.T) {
 	wantSimulatorFinds(t, "restart", "has not kept the devices", "-test.run=TestLawsHoldWithServices")
 }
 
+func TestTheSimulatorFindsAStoppableJobThatIsNotRetried(t *testing.T) {
+	wantSimulatorFinds(t, "retry", "has used 0 of its 3 retries", "-test.run=TestLawsHoldWhenTrainingsLoseTheirHosts")
+}
+
 // wantSimulatorFinds runs the tests of the simulator with a defect. They must fail with a text.
 func wantSimulatorFinds(t *testing.T, defect, text string, args ...string) {
 	program := filepath.Join(t.TempDir(), "sim-"+defect) // the name selects the defect

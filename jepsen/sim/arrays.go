@@ -13,6 +13,9 @@ import (
 // newCluster reports whether a run is that of a cluster that was set up with this build. It has the
 // highest feature level before its first host, and so fair turns. Other runs reach a level by chance.
 func (w *World) newCluster() bool {
+	if w.options.crashes {
+		return true
+	}
 	return w.options.Script == nil && w.options.Seed%3 == 0 || w.options.served && w.options.Seed%4 > 0
 }
 

@@ -50,56 +50,60 @@ const (
 	QuirkSupersedeAll      Quirk = "leaders list the directory of each earlier attempt as superseded"
 	QuirkAlwaysFallback    Quirk = "leaders list a fallback as such while the host of the next attempt is silent"
 	QuirkKeepNoSources     Quirk = "leaders do not list the directories that finished jobs serve"
+	QuirkSaveNoRest        Quirk = "leaders do not ask for the rest of a save"
 	// The checker does not compare the damaged copy, so only checkpoints can detect it.
 	QuirkDamagedCopy Quirk = "one controller applies a submission with another submitter"
 )
 
 // The quirks of the state machine: it applies something other than the entry.
 const (
-	QuirkMachineNoGuard      Quirk = "no mass write-off is withheld"
-	QuirkMachineFlaps        Quirk = "devices return automatically without a limit"
-	QuirkMachineNoManual     Quirk = "hosts that disable the automatic return of devices are ignored"
-	QuirkMachineNoFault      Quirk = "reported faults have no effect"
-	QuirkMachineNoRequests   Quirk = "request IDs are not stored"
-	QuirkMachineClamps       Quirk = "a runtime above the ceiling is reduced to it instead of rejected"
-	QuirkMachineAging        Quirk = "the queue always uses the default aging"
-	QuirkMachineReverses     Quirk = "priorities are inverted"
-	QuirkMachineRaises       Quirk = "every controller is recorded as supporting every feature level"
-	QuirkMachineLeaks        Quirk = "a rejected extension changes something"
-	QuirkMachineShortHoldoff Quirk = "the holdoff always has its minimum"
-	QuirkMachineReturns      Quirk = "a sweep reports every silent host as returned"
-	QuirkMachineClears       Quirk = "a registration also ends quarantines for faults"
-	QuirkMachineRetires      Quirk = "a registration retires idle devices of its host"
-	QuirkMachineImpatient    Quirk = "idle jobs end although no job waits for their devices"
-	QuirkMachineNoParents    Quirk = "jobs do not wait for their parents"
-	QuirkMachineAnyResult    Quirk = "jobs start after any result of their parents"
-	QuirkMachineOnlySuccess  Quirk = "jobs start only after the success of their parents"
-	QuirkMachineAllAtOnce    Quirk = "arrays run all their jobs at once"
-	QuirkMachineNoMaxFails   Quirk = "arrays continue after any number of failures"
-	QuirkMachineKillsFirst   Quirk = "the kill of an array ends only its first job"
-	QuirkMachineNoTurns      Quirk = "the last starts of users are forgotten"
-	QuirkMachineSwapsAxes    Quirk = "the first axis of an array varies fastest"
-	QuirkMachineHasty        Quirk = "jobs are preempted without a minimum runtime"
-	QuirkMachineAlwaysWarned Quirk = "every victim counts as signalled"
-	QuirkMachineNeverWarned  Quirk = "no job counts as signalled"
-	QuirkMachineLastRank     Quirk = "a rank does not count as signalled if another one has finished"
-	QuirkMachineInPlace      Quirk = "every requeued job keeps its place"
-	QuirkMachineKeepsLong    Quirk = "devices are kept regardless of the setting"
-	QuirkMachineNoTakeover   Quirk = "a repeated job queues although its devices are kept"
-	QuirkMachineNoSources    Quirk = "jobs wait for their sources, and do not get their results"
-	QuirkMachineNoNotes      Quirk = "every attempt counts as started in the directory of the last one"
-	QuirkMachineNoBinding    Quirk = "a failed upload releases its job"
-	QuirkMachineAnyVersion   Quirk = "the results of any attempt count as those of the last one"
-	QuirkMachineNoRefusals   Quirk = "a refusal counts as any other failure of a host"
-	QuirkMachineDropsSaves   Quirk = "the version of rc save is not recorded"
-	QuirkMachineNoRetryWait  Quirk = "a job is retried as soon as its host is written off"
-	QuirkMachineNoWait       Quirk = "jobs do not wait for the files of a silent host"
-	QuirkMachineNoFetchFault Quirk = "a failed fetch counts as any other failure of a host"
-	QuirkMachineAllMembers   Quirk = "every user is a member of each group"
-	QuirkMachineAllGuests    Quirk = "every group has guests"
-	QuirkMachineOneMore      Quirk = "a hard limit allows one device more"
-	QuirkMachineOneLess      Quirk = "a hard limit allows one device less"
-	QuirkMachineDropsMax     Quirk = "a soft quota removes the hard limit"
+	QuirkMachineNoGuard       Quirk = "no mass write-off is withheld"
+	QuirkMachineFlaps         Quirk = "devices return automatically without a limit"
+	QuirkMachineNoManual      Quirk = "hosts that disable the automatic return of devices are ignored"
+	QuirkMachineNoFault       Quirk = "reported faults have no effect"
+	QuirkMachineNoRequests    Quirk = "request IDs are not stored"
+	QuirkMachineClamps        Quirk = "a runtime above the ceiling is reduced to it instead of rejected"
+	QuirkMachineAging         Quirk = "the queue always uses the default aging"
+	QuirkMachineReverses      Quirk = "priorities are inverted"
+	QuirkMachineRaises        Quirk = "every controller is recorded as supporting every feature level"
+	QuirkMachineLeaks         Quirk = "a rejected extension changes something"
+	QuirkMachineShortHoldoff  Quirk = "the holdoff always has its minimum"
+	QuirkMachineReturns       Quirk = "a sweep reports every silent host as returned"
+	QuirkMachineClears        Quirk = "a registration also ends quarantines for faults"
+	QuirkMachineRetires       Quirk = "a registration retires idle devices of its host"
+	QuirkMachineImpatient     Quirk = "idle jobs end although no job waits for their devices"
+	QuirkMachineNoParents     Quirk = "jobs do not wait for their parents"
+	QuirkMachineAnyResult     Quirk = "jobs start after any result of their parents"
+	QuirkMachineOnlySuccess   Quirk = "jobs start only after the success of their parents"
+	QuirkMachineAllAtOnce     Quirk = "arrays run all their jobs at once"
+	QuirkMachineNoMaxFails    Quirk = "arrays continue after any number of failures"
+	QuirkMachineKillsFirst    Quirk = "the kill of an array ends only its first job"
+	QuirkMachineNoTurns       Quirk = "the last starts of users are forgotten"
+	QuirkMachineSwapsAxes     Quirk = "the first axis of an array varies fastest"
+	QuirkMachineHasty         Quirk = "jobs are preempted without a minimum runtime"
+	QuirkMachineAlwaysWarned  Quirk = "every victim counts as signalled"
+	QuirkMachineNeverWarned   Quirk = "no job counts as signalled"
+	QuirkMachineLastRank      Quirk = "a rank does not count as signalled if another one has finished"
+	QuirkMachineInPlace       Quirk = "every requeued job keeps its place"
+	QuirkMachineKeepsLong     Quirk = "devices are kept regardless of the setting"
+	QuirkMachineNoTakeover    Quirk = "a repeated job queues although its devices are kept"
+	QuirkMachineNoSources     Quirk = "jobs wait for their sources, and do not get their results"
+	QuirkMachineNoNotes       Quirk = "every attempt counts as started in the directory of the last one"
+	QuirkMachineNoBinding     Quirk = "a failed upload releases its job"
+	QuirkMachineAnyVersion    Quirk = "the results of any attempt count as those of the last one"
+	QuirkMachineNoRefusals    Quirk = "a refusal counts as any other failure of a host"
+	QuirkMachineDropsSaves    Quirk = "the version of rc save is not recorded"
+	QuirkMachineNoRetryWait   Quirk = "a job is retried as soon as its host is written off"
+	QuirkMachineAlwaysRetries Quirk = "each job that can be stopped has retries"
+	QuirkMachineRestFails     Quirk = "a save fails with its rest"
+	QuirkMachineRestDrops     Quirk = "a rest that is left out counts as empty"
+	QuirkMachineNoWait        Quirk = "jobs do not wait for the files of a silent host"
+	QuirkMachineNoFetchFault  Quirk = "a failed fetch counts as any other failure of a host"
+	QuirkMachineAllMembers    Quirk = "every user is a member of each group"
+	QuirkMachineAllGuests     Quirk = "every group has guests"
+	QuirkMachineOneMore       Quirk = "a hard limit allows one device more"
+	QuirkMachineOneLess       Quirk = "a hard limit allows one device less"
+	QuirkMachineDropsMax      Quirk = "a soft quota removes the hard limit"
 )
 
 func (w *World) broken(q Quirk) bool { return w.options.Quirk == q }
@@ -138,10 +142,13 @@ func (e *epoch) distort(sweep *command.Sweep, worth bool, contacts []rc.Contact)
 	return sweep, worth
 }
 
-// distortOld changes what a list says about the directories of attempts that have ended.
+// distortOld changes what a list says about saves, and about the directories of attempts that have ended.
 func (s *session) distortOld(list *wire.Directories) {
 	if s.w.options.Quirk == "" {
 		return
+	}
+	if s.w.broken(QuirkSaveNoRest) {
+		list.Uploads = slices.DeleteFunc(list.Uploads, func(u wire.Upload) bool { return u.Request != 0 && u.Part == model.PartRest })
 	}
 	for _, d := range filter(s.h.directories, func(d *directory) bool { return d.last != nil && d.last.ended }) {
 		j, old := s.e.n.m.View().Job(d.last.Job), model.OldDirectory{Number: d.number, Lease: d.last.Lease}
@@ -273,6 +280,10 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 			for i := range b.Jobs {
 				b.Jobs[i].Priority = -b.Jobs[i].Priority
 			}
+		case QuirkMachineAlwaysRetries:
+			if spec := &b.Jobs[0]; spec.Preemptible || spec.Requeue {
+				spec.Retries = wire.SurvivalRetries
+			}
 		case QuirkMachineNoParents:
 			b.Jobs[0].After = nil
 		case QuirkMachineAnyResult, QuirkMachineOnlySuccess:
@@ -317,6 +328,11 @@ func (n *node) mutate(c *command.Command) (before, after []any) {
 		}
 	case *command.ResultsReport:
 		mutateReport(b, view.Job(b.Job), quirk)
+		if quirk == QuirkMachineRestFails && leavesOutRest(b) && view.WantsReport(b) {
+			failure := *b
+			failure.Part, failure.Request = model.PartPaths, view.Job(b.Job).Work.Requested+1
+			return nil, []any{&command.ResultsSave{JobRef: b.JobRef}, &failure}
+		}
 	case *command.JobFinish:
 		if quirk == QuirkMachineNoFetchFault {
 			b.FetchFault = nil
@@ -372,5 +388,11 @@ func mutateReport(b *command.ResultsReport, j *model.Job, quirk Quirk) {
 		b.Lease, b.Host = j.Work.Run.Lease, j.Work.Run.Host
 	case quirk == QuirkMachineDropsSaves && b.Request != 0:
 		b.Bundle, b.Unsaved = nil, model.UnsavedFailed
+	case quirk == QuirkMachineRestDrops && leavesOutRest(b):
+		b.Unsaved = 0
 	}
+}
+
+func leavesOutRest(b *command.ResultsReport) bool {
+	return b.Request != 0 && b.Part == model.PartRest && b.Unsaved != 0
 }

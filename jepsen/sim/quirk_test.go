@@ -78,7 +78,18 @@ func TestCheckerDetectsEachQuirkWithServedResults(t *testing.T) {
 		{QuirkNoRestSweep, 500, "for more than a day"},
 		{QuirkMachineNoWait, 500, "has not waited a day"},
 		{QuirkMachineNoRetryWait, 500, "which alone has"},
+		{QuirkMachineAlwaysRetries, 500, "not what its client asked for"},
 		{QuirkMachineNoFetchFault, 500, "could not fetch its files"},
+	})
+}
+
+func TestCheckerDetectsEachQuirkWithCrashes(t *testing.T) {
+	wantDetected(t, withCrashes, []detection{
+		{QuirkMachineNoRetryWait, 100, "which alone has"},
+		{QuirkSaveNoRest, 100, "is not asked for the rest"},
+		{QuirkFetchNoRest, 100, "lacks the rest that the cluster has stored"},
+		{QuirkMachineRestFails, 100, "fails that save"},
+		{QuirkMachineRestDrops, 100, "drops the previous one"},
 	})
 }
 

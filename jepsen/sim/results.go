@@ -20,7 +20,7 @@ func (w *World) followsResults() bool {
 
 // topLevel returns the highest feature level of a run.
 func (w *World) topLevel() uint32 {
-	if w.options.served && !w.options.groups && w.options.Seed%4 > 0 {
+	if w.options.crashes || w.options.served && !w.options.groups && w.options.Seed%4 > 0 {
 		return command.LevelRetryWait
 	}
 	if w.options.served {
@@ -191,7 +191,10 @@ func (c *clients) releaseWaiting() {
 	}
 }
 
-func (w *World) evictBundles() { w.evictBy(w.checker.last) }
+func (w *World) evictBundles() {
+	w.checker.keptAlike()
+	w.evictBy(w.checker.last)
+}
 
 // evictBy deletes the results that a lease table names neither as needed nor as last copies.
 func (w *World) evictBy(v *fsm.View) {

@@ -160,6 +160,7 @@ func (s *step) work() {
 		s.recordHosts()
 		s.waits()
 		s.retryWaits()
+		s.lateHosts()
 	}
 	for _, e := range s.events {
 		if j := s.now.Job(e.Job); j != nil && e.Kind == command.EventJobPlaced && j.Kind == model.KindJob && j.Lease == e.Lease {
@@ -180,6 +181,7 @@ func (s *step) recordRun(ref model.JobRef) {
 	s.startTimed(s.now.Job(ref.Job), r)
 	if j := s.now.Job(ref.Job); j != nil && s.old.FeatureLevel() >= command.LevelResults {
 		s.startedWithOwn(j, r)
+		s.startedWithRest(j, r)
 		s.startedWithSources(j, r)
 	}
 	h := s.historyOf(ref.Job)
@@ -232,6 +234,9 @@ func (s *step) recordReport(b *command.ResultsReport) {
 	if !final && b.Part == model.PartPaths && s.savesEmptyRest(b) {
 		h.rest = nil
 	}
+	if !final && b.Part == model.PartRest {
+		s.savedRest(r, b)
+	}
 	newest := &h.newest
 	switch {
 	case b.Part == model.PartRest && b.Unsaved != 0:
@@ -249,7 +254,7 @@ func (s *step) recordReport(b *command.ResultsReport) {
 		r.stored = true
 	default:
 		s.w.count("results saved")
-		r.savedMS = s.now.UptimeMS()
+		s.savedPaths(r, b)
 	}
 	if *newest = nil; b.Bundle != nil {
 		*newest = s.w.bundles[b.Bundle.ID]
@@ -465,6 +470,7 @@ func (x *checker) listed(h *host, list wire.Directories) {
 	}
 	x.listedAt[h.name] = list.Index
 	x.listedAsOld(h, list)
+	x.listedRest(h, list)
 	for _, r := range x.counted {
 		if r.host != h || slices.Contains(list.Keep, r.dir.number) {
 			continue

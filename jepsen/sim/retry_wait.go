@@ -23,6 +23,7 @@ func (c *clients) submitLongTraining(hosts uint32) {
 	s := c.plainSpec()
 	s.Command, s.Priority, s.Retries = []string{"work", longTraining}, 10, 2
 	s.Results, s.Hosts = []string{oneOf(c.w, outPath, ".")}, hosts
+	c.makeStoppable(&s)
 	c.send(&command.JobEnqueue{Jobs: []model.JobSpec{s}})
 }
 
@@ -39,7 +40,7 @@ func longTrainings(jobs []*model.Job) []*model.Job {
 }
 
 // interruptTraining takes the network or the power from the host of a long training, for less or for more time than
-// the job waits. Sometimes its owner does not wait.
+// the job waits, or for good. Sometimes its owner does not wait.
 func (w *World) interruptTraining() {
 	if !w.clients.hasRetryWait() {
 		return
@@ -55,6 +56,9 @@ func (w *World) interruptTraining() {
 	w.note("host %s of job %d is away for %v", h.name, j.Number, away)
 	if h.cut(away); w.chance(50) {
 		h.reboot()
+		if w.options.crashes && h == w.hosts[0] && w.chance(50) { // only this one, so that the cluster keeps a host
+			h.gone = true
+		}
 		w.after(away, h.startAgent)
 	}
 	if w.chance(20) {
@@ -62,6 +66,25 @@ func (w *World) interruptTraining() {
 			w.clients.send(&command.JobChange{Job: j.Number, StopWaiting: true, By: "root", Identity: "root", Admin: true})
 		})
 	}
+}
+
+// crashTrainings replaces injectFaults with long trainings and the loss of their hosts. Among all other faults, few
+// trainings last until their wait matters.
+func (w *World) crashTrainings() {
+	w.clients.allowRetryWaits()
+	w.clients.set(command.Setting{Name: "mass_floor", Value: 100}, command.Setting{Name: "flap_limit", Value: 1000})
+	w.operator.away = w.chance(70) // who would soon end the leases of a host that is gone
+	for range 8 {
+		if len(live(w.checker.last)) < 2 {
+			w.clients.submitLongTraining(oneOf[uint32](w, 0, 0, 0, 2))
+		}
+		w.Run(w.between(20*time.Second, 90*time.Second))
+		oneOf(w, w.interruptTraining, w.interruptTraining, w.interruptTraining, w.clients.requeueWriter, w.newLeader)()
+		w.evictBundles()
+	}
+	w.Run(2 * time.Minute)
+	w.evictBundles()
+	w.operator.away = false
 }
 
 // timedRun is what the checker knows of the duration of an attempt. Times are uptimes.
@@ -78,6 +101,8 @@ type timedRun struct {
 	// stoppedMS is when its owner has last ended the wait for its host; 0: never.
 	stoppedMS int64
 	waited    bool // it was still running when its host was written off
+	// givenUp: the job has returned to the queue without its host, which has not been in contact since.
+	givenUp bool
 }
 
 // leastAtRisk returns the work of an attempt that no controller and no other host can have.
@@ -135,7 +160,7 @@ func (s *step) startTimed(j *model.Job, r *run) {
 			own.basis = nil
 			least = own.leastAtRisk()
 		}
-		if note.LostMS < least {
+		if max(note.LostMS, note.RestLostMS) < least {
 			s.fail("attempt %d of job %d has lost at least %d ms of work, and has the note %+v", r.attempt, j.Number, least, note)
 		}
 	}
@@ -203,8 +228,42 @@ func (s *step) returnedToQueue(was *model.Job, r *run, a *model.Agent) {
 		if waitedMS < owedMS {
 			s.fail("job %d has waited %d ms for host %s, which alone has %d ms of its work", was.Number, waitedMS, was.Host, owedMS)
 		}
-		if r.waited {
+		if r.givenUp = r.waited; r.waited {
 			s.w.count("job retried without its host after its wait")
+		}
+	}
+}
+
+// waitedBeforeRetry reports whether a job has lost an attempt with the host of the job that it resumes.
+// returnedToQueue has checked that wait, which also covers the work of the resumed job.
+func (x *checker) waitedBeforeRetry(j *model.Job, resumed *run) bool {
+	if !slices.Contains(x.ranksOf(j.Resume), resumed.Job) {
+		return false
+	}
+	return slices.ContainsFunc(x.ranksOf(j.Number), func(n uint64) bool {
+		r := x.lastRun(n)
+		return r != nil && r.timed && r.interrupted && !r.reported && r.host == resumed.host
+	})
+}
+
+// lateHosts counts the hosts that return with the files of an attempt after its wait.
+func (s *step) lateHosts() {
+	for _, r := range s.counted {
+		if !r.givenUp {
+			continue
+		}
+		if a := s.now.Agent(r.host.name); a != nil && !a.Silent && slices.Contains(r.host.directories, r.dir) {
+			r.givenUp = false
+			s.w.count("host returned too late for a retry")
+		}
+	}
+}
+
+// countLostHosts counts the waits whose host is still switched off at the end of a run.
+func (x *checker) countLostHosts() {
+	for _, r := range x.counted {
+		if r.givenUp && r.host.gone {
+			x.w.count("host of a retry never returned")
 		}
 	}
 }

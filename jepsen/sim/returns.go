@@ -303,6 +303,9 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		if s.retries[is.Number]++; s.retries[is.Number] > s.specs[is.Note].Retries {
 			s.fail("job %d returns to the queue, and has none of its %d retries left", is.Number, s.specs[is.Note].Retries)
 		}
+		if hasDefaultRetries(s.specs[is.Note]) {
+			s.w.count("stoppable job retried")
+		}
 	}
 	if is.Requeues != requeues || is.Preemptions != preemptions {
 		s.fail("job %d has %d requeues and %d preemptions, not %d and %d; the other attempts use retries", is.Number, is.Requeues, is.Preemptions, requeues, preemptions)

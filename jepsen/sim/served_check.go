@@ -21,6 +21,8 @@ type servedRun struct {
 	wasSilent  bool // its host has been silent since its end
 	// unservable: its host was retired or downgraded, or has reported that it cannot read the files.
 	unservable bool
+	// dueRequest is the rc save whose paths are stored, and whose rest is not reported yet; 0: none.
+	dueRequest uint32
 }
 
 // wait is how a job has waited for files since its last start. Times are cluster times, and 0 without a wait.
@@ -149,6 +151,7 @@ func (s *step) startedWithout(j *model.Job, r, earlier *run) {
 	case r.prepared.Lost, s.historyOf(earlier.Job).lostBundle:
 	case r.host.downgraded && !r.fetches: // perhaps since the job has got it
 	case j.Hosts > 1 && r.prepared.Reused: // only this directory has all files of this rank
+	case s.waitedBeforeRetry(j, earlier):
 	case !earlier.wasSilent || !s.mayGiveUp(j):
 		s.fail("attempt %d of job %d has not waited a day for the files of job %d on %s", r.attempt, j.Number, earlier.Job, earlier.host.name)
 	case s.historyOf(j.Number).wait.stopped:

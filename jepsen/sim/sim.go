@@ -27,6 +27,7 @@ type Options struct {
 	services bool // clients also use services
 	served   bool // the controllers reach command.LevelServed, or a later level
 	groups   bool // the operator also sets groups and hard limits; needs served
+	crashes  bool // the only load is long trainings; needs served
 }
 
 // Counts contains how often each fault and each effect occurred. A command counts under its kind
@@ -92,12 +93,16 @@ func Run(o Options) (counts Counts, err error) {
 		}
 	}()
 	w.boot()
-	if o.Script != nil {
+	switch {
+	case o.Script != nil:
 		o.Script(w)
-	} else {
+	case o.crashes:
+		w.crashTrainings()
+	default:
 		w.injectFaults(max(o.Steps, 1))
 	}
 	w.settle()
+	w.checker.countLostHosts()
 	return w.counts, nil
 }
 

@@ -335,6 +335,7 @@ func (s *step) endingJob(was, is *model.Job) {
 	}
 	if is.State == model.JobLost {
 		s.lostJob(is)
+		s.lostToCrash(was, is)
 	}
 }
 

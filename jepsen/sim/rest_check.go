@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"reflect"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// These checks are about the rest, which is what a job writes outside of its paths of results. It stays as long as
+// the paths, and rc save stores it at no cost to them. released checks that hosts keep it. Which files a full disk
+// loses is decided in agent/internal/workdir and controller/internal/bundling, which the simulator does not run.
+
+// savedPaths records that rc save has stored the paths of an attempt. Its work is safe when the rest follows.
+func (s *step) savedPaths(r *run, b *command.ResultsReport) {
+	hasRest := b.Sizes != nil && b.Sizes.RestFiles > 0
+	if r.dueRequest = 0; hasRest && r.served && s.old.FeatureLevel() >= command.LevelSavedRest {
+		r.dueRequest = b.Request
+		return
+	}
+	r.savedMS = s.now.UptimeMS()
+}
+
+// savedRest checks that the report about the rest of a save changes neither its result nor its paths.
+func (s *step) savedRest(r *run, b *command.ResultsReport) {
+	if r.dueRequest = 0; b.Unsaved == 0 {
+		s.w.count("rest of a save stored")
+		r.savedMS = s.now.UptimeMS()
+	} else {
+		s.w.count("rest of a save left out")
+	}
+	is := s.now.Job(b.Job)
+	if is == nil || is.State != model.JobRunning || has(s, func(other *command.ResultsReport) bool { return other != b && other.Job == b.Job }) {
+		return
+	}
+	before, after := s.old.Job(b.Job).Work, is.Work
+	if after.SaveFailed != before.SaveFailed || is.WantsSavedRest() {
+		s.fail("the rest of save %d of job %d fails that save, or does not end it", b.Request, b.Job)
+	}
+	if !reflect.DeepEqual(after.Stored, before.Stored) || !reflect.DeepEqual(after.Saved, before.Saved) {
+		s.fail("the rest of save %d of job %d replaces its paths", b.Request, b.Job)
+	}
+	if b.Unsaved != 0 && !reflect.DeepEqual(after.Rest, before.Rest) {
+		s.fail("save %d of job %d has left out its rest, and drops the previous one", b.Request, b.Job)
+	}
+}
+
+// listedRest checks that a host is asked for the rest of each save, unless the job has begun a later save.
+func (x *checker) listedRest(h *host, list wire.Directories) {
+	for _, j := range x.last.LiveJobsOn(h.name) {
+		r := x.lastRun(j.Number)
+		if r == nil || r.ended || r.dueRequest == 0 || !r.served {
+			continue
+		}
+		asked := slices.ContainsFunc(list.Uploads, func(u wire.Upload) bool {
+			return u.JobRef == r.JobRef && (u.Request > r.dueRequest || u.Request == r.dueRequest && u.Part == model.PartRest)
+		})
+		if !asked {
+			x.w.fail("%s is not asked for the rest of save %d of job %d", h.name, r.dueRequest, r.Job)
+		}
+	}
+}
+
+// startedWithRest checks that an attempt in a new directory has at least the rest that the cluster has stored.
+func (s *step) startedWithRest(j *model.Job, r *run) {
+	rest := s.historyOf(j.Number).rest
+	if rest == nil || rest.gone || !r.served || r.prepared.Reused || r.prepared.Lost || s.lostBefore(j) {
+		return
+	}
+	if !r.got.has("", rest.files) {
+		s.fail("attempt %d of job %d lacks the rest that the cluster has stored for lease %d", r.attempt, j.Number, rest.of.Lease)
+	}
+	if !rest.of.restStored && !r.got.has("", rest.of.left) {
+		s.w.count("job started from the rest of a save")
+	}
+}
+
+// keptAlike checks that the controllers keep the rest of each finished job until its paths expire.
+func (x *checker) keptAlike() {
+	for _, atMS := range []int64{x.last.NowMS(), x.last.NowMS() + x.last.KeepResultsMS()*9/10} {
+		kept := map[*bundle]bool{}
+		all := x.last.KeptResults(atMS)
+		for _, b := range all {
+			kept[x.w.bundles[b.ID]] = true
+		}
+		for _, b := range all {
+			h := x.historyOf(b.Job.Number)
+			if h.rest == nil || h.rest.gone || h.rest.givenUp || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
+				continue
+			}
+			if x.w.count("rest kept with its paths"); !kept[h.rest] {
+				x.w.fail("the controllers keep the paths of job %d for longer than its rest", b.Job.Number)
+			}
+		}
+	}
+}
