@@ -47,6 +47,25 @@ func (s *step) savedRest(r *run, b *command.ResultsReport) {
 	}
 }
 
+// evictSavedRest asks for the room that the rest of a running job takes, as a submit does if the controllers are full.
+func (w *World) evictSavedRest() {
+	for _, j := range w.checker.last.Active() {
+		if rest := j.WorkState().Rest; rest != nil && rest.Bundle != nil {
+			w.clients.propose(command.Request{}, &command.ResultsEvict{Owner: j.OwnerKey(), Evicted: []string{rest.Bundle.ID}}, func(response) {})
+		}
+	}
+}
+
+// evictedRest checks that a running job loses its stored rest only while its host is in contact. Its work is then
+// at risk again.
+func (s *step) evictedRest(j *model.Job) {
+	s.w.count("rest of a running job evicted")
+	if s.old.Agent(j.Host).Silent && s.now.Agent(j.Host).Silent {
+		s.fail("the controllers give up the rest of job %d, whose host is silent", j.Number)
+	}
+	s.historyOf(j.Number).rest, s.lastRun(j.Number).savedMS = nil, 0
+}
+
 // listedRest checks that a host is asked for the rest of each save, unless the job has begun a later save.
 func (x *checker) listedRest(h *host, list wire.Directories) {
 	for _, j := range x.last.LiveJobsOn(h.name) {

@@ -21,6 +21,7 @@ var expectedCrashes = []string{
 	"wait of a retry ended by its owner", "host returned too late for a retry", "host of a retry never returned",
 	"note about lost work", "stoppable job retried", "job lost after its last retry",
 	"rest of a save stored", "rest of a save left out", "job started from the rest of a save", "rest kept with its paths",
+	"rest of a running job evicted",
 }
 
 var withCrashes = Options{served: true, crashes: true}

@@ -81,6 +81,7 @@ func (w *World) crashTrainings() {
 		w.Run(w.between(20*time.Second, 90*time.Second))
 		oneOf(w, w.interruptTraining, w.interruptTraining, w.interruptTraining, w.clients.requeueWriter, w.newLeader)()
 		w.evictBundles()
+		w.after(w.between(0, 3*time.Minute), w.evictSavedRest)
 	}
 	w.Run(2 * time.Minute)
 	w.evictBundles()
@@ -155,7 +156,7 @@ func (s *step) startTimed(j *model.Job, r *run) {
 		}
 		s.w.count("note about lost work")
 		least := last.leastAtRisk()
-		if j.Resume != 0 { // it may still get the files of that job
+		if j.Resume != 0 || s.historyOf(j.Number).rest != nil { // it may still get the files of that job, or an earlier rest
 			own := *last
 			own.basis = nil
 			least = own.leastAtRisk()

@@ -265,6 +265,10 @@ func (s *step) recordEviction(evict *command.ResultsEvict) {
 		if j == nil || b.givenUp || slices.ContainsFunc(j.Work.Bundles(), func(kept *model.Bundle) bool { return kept.ID == id }) {
 			continue
 		}
+		if j.State == model.JobRunning && b == s.historyOf(j.Number).rest {
+			s.evictedRest(j)
+			continue
+		}
 		b.givenUp = len(s.commands) > 1 || s.readerOf(j.Number) == 0
 		b.of.unservable, b.of.abandoned, s.historyOf(j.Number).lostBundle = true, true, true
 	}
