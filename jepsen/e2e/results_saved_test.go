@@ -57,3 +57,16 @@ func TestACheckpointOutsideOfThePathsSurvivesAPowerCutAfterASave(t *testing.T) {
 	c.copies(t, 0, nil, "ckpt/step=500 out/log=2", "--saved", id+":.")
 	c.wantOutput("500\n2\n", "again", id, "--resume", "--gpus", "1", "--", "cat", "ckpt/step", "out/log")
 }
+
+func TestASavedRestGivesWayToThePathsOfAnotherSave(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c.MustRC("settings", "max_bundle_share_bytes", "20000000") // half of it is for results
+	run := []string{"run", "-n", "--gpus", "1", "--results", "out"}
+	first := c.submit(append(run, "--detach", "--", "sh", "-c",
+		`mkdir out; echo 1 > out/log; head -c 6M /dev/urandom > ckpt; `+bin.RC+` save 2>&1; exec sleep 1000`)...)
+	c.waitPrinted("2 files, 6.3 MB", "logs", first)
+	c.MustRC(append(run, "--", "sh", "-c", `mkdir out; head -c 5M /dev/urandom > out/model; `+bin.RC+` save`)...)
+	c.says(t, 0, []string{"1 file,"}, "files", first, "--saved")
+	c.waitPrinted("deleted its saved files", "why", first, "-o", "json")
+}
