@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
@@ -236,6 +237,8 @@ func reportWords(body any) string {
 	switch b := body.(type) {
 	case *command.EpochBegin:
 		return "controller " + b.Node + " became leader" + b.Failover.Clause("", 0)
+	case *command.ClockSet:
+		return "the leader recorded the time " + wireTime(b.WallMS).Format(time.RFC3339)
 	case *command.AgentRegister:
 		return "the agent of " + b.Host + " registered"
 	case *command.JobStart:

@@ -87,6 +87,7 @@ func TestEveryKindOfCommandHasWords(t *testing.T) {
 		&command.BackupPart{}, &command.BackupRestore{}, &command.ResultsSave{}, &command.ResultsReport{},
 		&command.ServiceSet{Spec: model.JobSpec{Serves: &model.Serves{}}}, &command.ServiceStart{}, &command.ServiceStop{}, &command.ServiceRemove{}, &command.ServiceWake{},
 		&command.ResultsRelease{}, &command.ResultsEvict{}, &command.ServiceChange{}, &command.GroupSet{}, &command.GroupRemove{}, &command.ResultsDelete{},
+		&command.ClockSet{},
 	} {
 		raw, err := command.Encode(command.Request{}, body)
 		if text, _ := requestedBy(body, nil); err != nil || text+reportWords(body) == "" {

@@ -28,7 +28,7 @@ func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
 	errs := make([]error, len(ranks))
 	var requests sync.WaitGroup
 	for i, rank := range ranks {
-		requests.Go(func() { sizes[i], errs[i] = s.sizeOnHost(ctx, rank) })
+		requests.Go(func() { sizes[i], errs[i] = s.sizeOnHost(ctx, v, rank) })
 	}
 	requests.Wait()
 	for _, err := range errs {
@@ -39,7 +39,7 @@ func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
 	return sumOfSizes(sizes), nil
 }
 
-func (s *server) sizeOnHost(ctx context.Context, job *model.Job) (wire.HostResults, error) {
+func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.HostResults, error) {
 	run := job.WorkState().Run
 	if run.IsZero() {
 		return wire.HostResults{}, nil
@@ -52,7 +52,7 @@ func (s *server) sizeOnHost(ctx context.Context, job *model.Job) (wire.HostResul
 	}
 	size, err := frame.HostResults()
 	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 {
-		size.Until = new(wireTime(run.EndedAtMS + size.KeptMS))
+		size.Until = new(wireTime(v.TimeAfter(run.EndedAtMS, size.KeptMS)))
 	}
 	if !job.State.Terminal() || job.State == model.JobSucceeded || size.KeptMS < model.ProtectedFor.Milliseconds() {
 		size.Protected = nil

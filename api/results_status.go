@@ -137,7 +137,7 @@ func (v *view) hasExpired(j *model.Job) bool {
 	if !j.Work.Run.Served {
 		keptMS = bundle.Kept.Milliseconds()
 	}
-	return v.now.UnixMilli() > j.FinishedAtMS+keptMS
+	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, keptMS)
 }
 
 // evictionShown is how long a status reports that a last copy was evicted.

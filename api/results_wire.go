@@ -161,7 +161,8 @@ func (v *view) applyKeep(w *wire.Work) *wire.Work {
 	}
 	for _, version := range []*wire.StoredResults{w.Stored, w.Rest, w.Saved} {
 		if version != nil && version.Until != nil {
-			*version.Until = version.Until.Add(time.Duration(v.KeepResultsMS())*time.Millisecond - model.DefaultKeepResults)
+			since := version.Until.Add(-model.DefaultKeepResults)
+			*version.Until = wireTime(v.TimeAfter(since.UnixMilli(), v.KeepResultsMS()))
 		}
 	}
 	return w

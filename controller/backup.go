@@ -223,6 +223,10 @@ func (c *Controller) backupNow(ctx context.Context) (string, error) {
 	c.log.Info("backup written", "file", path, "index", view.Index())
 	c.recordBackup(now)
 	older = slices.DeleteFunc(older, func(p string) bool { return p == path }) // one of the same second was replaced
+	// Backups from the future would otherwise stay for ever, and displace the recent ones.
+	if i, _ := slices.BinarySearch(older, path); i < len(older) {
+		older = slices.Concat(older[i:], older[:i])
+	}
 	for _, old := range older[:max(0, len(older)+1-b.Keep)] {
 		err = errors.Join(err, os.Remove(old))
 	}

@@ -25,6 +25,8 @@ type hostContacts struct {
 	at   time.Time
 	// now is the cluster time at nowAt, which has a monotonic reading.
 	now, nowAt time.Time
+	// state is the cluster time of the last entry or snapshot.
+	state time.Time
 	// clocks contains the last report of a leader, see hostClocks. It is immutable.
 	clocks map[string]time.Duration
 	// led: this process has received the time from a leader, or was the leader itself.
@@ -97,13 +99,14 @@ func (t *hostContacts) observeLeader(now time.Time) {
 }
 
 // observeEntry updates the cluster time from an entry or a snapshot. During the replay of a log,
-// entries are old.
+// entries are old, so an earlier time counts only if an entry has set it back.
 func (t *hostContacts) observeEntry(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if at := time.Now(); t.nowAt.IsZero() || now.After(t.now.Add(at.Sub(t.nowAt))) {
+	if at := time.Now(); t.nowAt.IsZero() || now.Before(t.state) || now.After(t.now.Add(at.Sub(t.nowAt))) {
 		t.now, t.nowAt = now, at
 	}
+	t.state = now
 }
 
 // clock returns the estimated cluster time, but at least state. The time of the state does not

@@ -63,6 +63,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 	last, pruned := time.Now(), time.Now()
 	var alarmLog alarmLogger
 	var wrongClocks map[string]bool
+	var timeDiffers time.Time
 	defer c.alarms.clear(wire.AlarmHostClocks)
 	defer c.alarms.clear(wire.AlarmDuplicateHost)
 	defer c.alarms.clear(wire.AlarmHostDisk)
@@ -78,6 +79,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 		if c.resign(now, c.voters()) {
 			return errUnreachable
 		}
+		timeDiffers = c.correctTime(ctx, timeDiffers)
 		c.sweep(ctx, now, term)
 		c.reportDuplicates(now)
 		alarmLog.log(c, now)
@@ -90,6 +92,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 		if now.Sub(pruned) >= pruneEvery || c.tokensExpired() {
 			pruned = now
 			c.prune(ctx)
+			c.recordUptime(ctx)
 			wrongClocks = c.compareHostClocks(wrongClocks)
 		}
 		last = time.Now() // slow work of this loop is not a pause of the process
@@ -185,6 +188,7 @@ func (c *Controller) epochBegin(_ uint64, stamp time.Time) []byte {
 
 // term is the memory of a leader. Each term begins with a new one.
 type term struct {
+	begun       time.Time
 	live        *session.Liveness
 	members     reportedMembers
 	reports     reports
@@ -200,7 +204,7 @@ type term struct {
 const allVerdicts = math.MaxInt64
 
 func newTerm(now time.Time) *term {
-	return &term{live: session.NewLiveness(now), reports: reports{since: now}, verdicts: semaphore.NewWeighted(allVerdicts), levelKnown: make(chan struct{})}
+	return &term{begun: now, live: session.NewLiveness(now), reports: reports{since: now}, verdicts: semaphore.NewWeighted(allVerdicts), levelKnown: make(chan struct{})}
 }
 
 // reports contains the time of the last report of each other controller. Each sends one every second, so

@@ -184,6 +184,23 @@ func TestASnapshotOnRequestReplacesTheScheduledBackup(t *testing.T) {
 	}
 }
 
+func TestBackupsFromTheFutureDoNotDisplaceRecentOnes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	name := func(in time.Duration) string {
+		return filepath.Join(dir, "rc-c1-"+time.Now().Add(in).UTC().Format("20060102T150405Z")+".backup")
+	}
+	recent, future := name(-5*time.Hour), name(9*time.Hour)
+	succeed(t, errors.Join(os.WriteFile(recent, nil, 0o600), os.WriteFile(future, nil, 0o600)))
+	startBare(t, rig.Config{Controllers: 1, Change: func(_ string, config *controller.Config, _ *controller.Deps) {
+		config.Backups = controller.Backups{Dir: dir, Every: 24 * time.Hour, Keep: 2}
+	}})
+	polling.True(t, "a new backup beside the recent one", func() bool {
+		files, _ := filepath.Glob(filepath.Join(dir, "*.backup"))
+		return len(files) == 2 && files[0] == recent && files[1] != future
+	})
+}
+
 func TestAReplacementOfTheCAWritesANewBackup(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -84,6 +84,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.resultsRelease(b)
 	case *command.ResultsEvict:
 		return t.resultsEvict(b)
+	case *command.ClockSet:
+		return t.clockSet(b)
 	case *command.DeviceClear:
 		return t.deviceClear(b)
 	case *command.Sweep:
@@ -167,10 +169,9 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 	if wall == 0 {
 		wall = b.WallMS
 	}
-	before := t.NowMS()
-	t.meta.Now = max(t.meta.Now, min(max(wall, 0), math.MaxInt64/nsPerMS)*nsPerMS)
-	t.passOutage(t.NowMS() - before)
-	failover := b.Failover.Clause(t.meta.EpochNode, t.NowMS()-before)
+	outageMS := t.advanceTime(wall)
+	t.passOutage(outageMS)
+	failover := b.Failover.Clause(t.meta.EpochNode, outageMS)
 	t.meta.Term = t.raftTerm
 	t.meta.EpochNode = b.Node
 	t.meta.EpochIndex = t.atIndex

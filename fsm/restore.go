@@ -121,7 +121,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 	// Lifetimes include the time since the backup.
 	meta.Uptime = max(meta.Uptime, later(backup.meta.Uptime, uint64(max(0, meta.Now-backup.meta.Now))))
 	meta.Now, meta.EpochUptime = max(meta.Now, backup.meta.Now), meta.Uptime
-	meta.RestoreGates = backup.meta.RestoreGates
+	meta.RestoreGates, meta.Gaps, meta.SetBackMS = backup.meta.RestoreGates, backup.meta.Gaps, backup.meta.SetBackMS
 	meta.WithheldTerm, meta.WithheldUptime, meta.WithheldLast = 0, 0, 0
 	passedMS := (meta.Uptime - now.meta.Uptime) / nsPerMS
 
@@ -136,6 +136,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 		}
 		t.tokens.put(own)
 	}
+	t.addGap(backup.NowMS())
 	t.mergeAudit(&now, passedMS)
 	t.dropClaims()
 	t.dropUnplaced(b.Queue)

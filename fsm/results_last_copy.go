@@ -31,6 +31,9 @@ func keptSinceMS(j *model.Job) int64 {
 	return max(j.FinishedAtMS, j.Work.Stored.AtMS)
 }
 
+// keptFromMS returns the earliest keptSinceMS of results that have not expired at a cluster time.
+func (v *View) keptFromMS(nowMS int64) int64 { return v.timeBefore(nowMS, v.KeepResultsMS()) }
+
 // storedKeys are the keys of a job in the indexes about stored results. The zero key means that it is not in the index.
 type storedKeys struct {
 	needed       [3]namedKey // one for each of model.Work.Bundles
@@ -92,7 +95,7 @@ type KeptBundle struct {
 	Owner   string // see model.OwnerKey
 	ID      string
 	Job     *model.Job
-	SinceMS int64 // see View.KeepResultsMS
+	SinceMS int64 // the given time minus the uptime that counts for View.KeepResultsMS
 	// Last: no host is known to have these files. It is never set below command.LevelServed.
 	Last bool
 	// Outdated: it is from rc save, and the job has later results.
@@ -102,14 +105,14 @@ type KeptBundle struct {
 // KeptResults returns the bundles of finished jobs at a cluster time, oldest first, and once for each job that
 // has them. Some can also be among NeededBundles. The caller owns the slice.
 func (v *View) KeptResults(nowMS int64) (all []KeptBundle) {
-	for _, j := range v.jobsSince(&v.keptResults, nowMS-v.KeepResultsMS()) {
+	for _, j := range v.jobsSince(&v.keptResults, v.keptFromMS(nowMS)) {
 		w, owner := j.Work, j.OwnerKey()
 		onHost := v.hostHasResults(w)
 		for _, b := range w.Bundles() {
 			final := w.Current() && hasBundle(w.Stored, b.ID)
 			onlySaved := hasBundle(w.Saved, b.ID) && !final
 			all = append(all, KeptBundle{
-				Owner: owner, ID: b.ID, Job: j, SinceMS: keptSinceMS(j),
+				Owner: owner, ID: b.ID, Job: j, SinceMS: nowMS - v.uptimeBetween(keptSinceMS(j), nowMS),
 				Last:     v.meta.Feature >= command.LevelServed && (onlySaved || !onHost),
 				Outdated: onlySaved && (onHost || w.Current()),
 			})
@@ -142,7 +145,7 @@ func (v *View) Releasable(b *command.ResultsRelease, nowMS int64) []*model.Versi
 	}
 	switch w := j.Work; {
 	case w.Run.Lease != b.Lease, w.Run.Host != b.Host, !w.Current():
-	case j.State.Terminal() && nowMS-keptSinceMS(j) > v.KeepResultsMS():
+	case j.State.Terminal() && keptSinceMS(j) < v.keptFromMS(nowMS):
 	case !b.Rest:
 		return []*model.Version{w.Stored}
 	case w.RestCurrent():
@@ -172,7 +175,7 @@ func (t *txn) markLastCopiesOf(host string) {
 	if t.meta.Feature < command.LevelServed {
 		return
 	}
-	for _, j := range t.jobsSince(&t.keptResults, t.NowMS()-t.KeepResultsMS()) {
+	for _, j := range t.jobsSince(&t.keptResults, t.keptFromMS(t.NowMS())) {
 		if j.Work.Run.Host == host {
 			t.markLastCopy(j)
 		}
@@ -305,7 +308,7 @@ func worthOf(j *model.Job) int64 {
 
 // leadsToResults reports whether a finished job may have results that have not expired.
 func (v *View) leadsToResults(j *model.Job) bool {
-	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && v.NowMS()-keptSinceMS(j) <= v.KeepResultsMS()
+	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && keptSinceMS(j) >= v.keptFromMS(v.NowMS())
 }
 
 // insteadOfResults returns the job to prune in place of one that leadsToResults. It is of the user with the largest

@@ -326,7 +326,7 @@ func (t *txn) releaseOverdue() {
 // cluster time of their release.
 func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 	for key := range v.away.tree.Scan {
-		if j := v.jobs.get(key.Number); !yield(j, j.Work.AwaySinceMS+releaseAfterMS) {
+		if j := v.jobs.get(key.Number); !yield(j, v.TimeAfter(j.Work.AwaySinceMS, releaseAfterMS)) {
 			return
 		}
 	}
@@ -348,7 +348,7 @@ func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 		if atMS := j.Work.BarredAtMS; atMS != 0 && (!due || atMS < fromMS) && v.isBarred(j) {
 			fromMS, due = atMS, true
 		}
-		if due && !yield(j, fromMS+releaseAfterMS) {
+		if due && !yield(j, v.TimeAfter(fromMS, releaseAfterMS)) {
 			return
 		}
 	}

@@ -30,7 +30,7 @@ func usageKey(day int64, by model.UsageBy, name string) string {
 // counted when it ends.
 func (t *txn) addUsage(l *model.Lease, job uint64) {
 	j := t.mustJob(job)
-	days := usageOf(j, l, t.NowMS())
+	days := t.usageOf(j, l, t.NowMS())
 	if len(days) > 0 && stopping(j) && t.retried(j) {
 		last := &days[len(days)-1]
 		last.Lost = 0 // it needs no retry
@@ -57,7 +57,7 @@ func (t *txn) countUsage(u model.Usage, by model.UsageBy, name string) {
 // pruneUsage deletes old rows before a new one is added. Two per new row are enough, and keep the
 // entry small after a limit was lowered or a clock has jumped.
 func (t *txn) pruneUsage() {
-	oldest := usageKey(t.NowMS()/dayMS-usageDays, 0, "")
+	oldest := usageKey(t.timeBefore(t.NowMS()/dayMS*dayMS, usageDays*dayMS)/dayMS, 0, "")
 	for range 2 {
 		key, _, ok := t.usage.tree.Min()
 		if !ok || key >= oldest && t.usage.len() < usageRows {
@@ -69,27 +69,30 @@ func (t *txn) pruneUsage() {
 
 // usageOf returns what a job has used under its lease until now, by day and without a name. The
 // last day counts the job. A job inside a hold has used nothing, because the hold has the devices, and
-// a copy and a job in a slot use none.
-func usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
+// a copy and a job in a slot use none. Only uptime counts.
+func (v *View) usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
 	if j.Hold != 0 || model.CountDevices(l.Devices) == 0 {
 		return nil
 	}
-	held, devices := max(nowMS-l.AcquiredAtMS, 1), int64(len(l.Devices))
+	held, devices := max(v.uptimeBetween(l.AcquiredAtMS, nowMS), 1), int64(len(l.Devices))
 	var use model.GPUUse
 	if j.GPU != nil {
 		use.MeasuredMS = min(max(j.GPU.MeasuredMS, 0), held*devices)
 		use.IdleMS = min(max(j.GPU.IdleMS, 0), use.MeasuredMS)
 	}
-	for at := max(l.AcquiredAtMS, nowMS-usageDays*dayMS); ; {
+	for at := max(l.AcquiredAtMS, v.timeBefore(nowMS, usageDays*dayMS)); ; {
 		u := model.Usage{Day: at / dayMS}
 		end := min((u.Day+1)*dayMS, nowMS)
-		u.DeviceMS = (end - at) * devices
+		usedMS := v.uptimeBetween(at, end)
+		u.DeviceMS = usedMS * devices
 		if j.Preemptible {
 			u.BackgroundMS = u.DeviceMS
 		}
-		u.MeasuredMS, u.IdleMS = portion(use.MeasuredMS, end-at, held), portion(use.IdleMS, end-at, held)
+		u.MeasuredMS, u.IdleMS = portion(use.MeasuredMS, usedMS, held), portion(use.IdleMS, usedMS, held)
 		if at = end; at < nowMS {
-			days = append(days, u)
+			if usedMS > 0 {
+				days = append(days, u)
+			}
 			continue
 		}
 		switch {
@@ -97,7 +100,7 @@ func usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.Usage) {
 		case j.Preemptible: // it waits on purpose
 			u.BackgroundJobs = 1
 		default:
-			u.CountWait(time.Duration(l.AcquiredAtMS-j.QueuedAtMS) * time.Millisecond)
+			u.CountWait(time.Duration(v.uptimeBetween(j.QueuedAtMS, l.AcquiredAtMS)) * time.Millisecond)
 		}
 		if j.State == model.JobLost && j.RetriesUsed() >= j.Retries {
 			u.Lost = 1
@@ -157,7 +160,7 @@ func (v *View) eachUsage(by model.UsageBy, nowMS, sinceDay int64, add func(u mod
 		if by == model.UsageByHost {
 			name = l.Host
 		}
-		for _, u := range usageOf(v.jobs.get(l.Jobs[0]), l, nowMS) {
+		for _, u := range v.usageOf(v.jobs.get(l.Jobs[0]), l, nowMS) {
 			add(u, name)
 		}
 	}

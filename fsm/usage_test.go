@@ -115,12 +115,12 @@ func TestUsageIsSplitByDay(t *testing.T) {
 // TestUsageOfALease has several devices, and a report of the host that is impossible.
 func TestUsageOfALease(t *testing.T) {
 	lease := &model.Lease{Devices: []string{"a:1", "a:2", "a:3"}, AcquiredAtMS: 7000}
-	days := usageOf(&model.Job{State: model.JobLost, GPU: &model.GPUUse{MeasuredMS: 1 << 62, IdleMS: -5}}, lease, 9000)
+	days := new(View).usageOf(&model.Job{State: model.JobLost, GPU: &model.GPUUse{MeasuredMS: 1 << 62, IdleMS: -5}}, lease, 9000)
 	if len(days) != 1 || days[0].DeviceMS != 6000 || days[0].GPUUse != (model.GPUUse{MeasuredMS: 6000}) || days[0].Lost != 1 {
 		t.Errorf("%+v", days)
 	}
 	lease.AcquiredAtMS = 0 // the clock has jumped
-	if days := usageOf(&model.Job{}, lease, startOfTime); len(days) != usageDays+1 {
+	if days := new(View).usageOf(&model.Job{}, lease, startOfTime); len(days) != usageDays+1 {
 		t.Errorf("%d days", len(days))
 	}
 }

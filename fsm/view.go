@@ -127,6 +127,10 @@ type metaRow struct {
 	Promised uint64 `cbor:"313,keyasint,omitempty"`
 	// InLine are the jobs of scheduler.Scheduler.InLine, sorted.
 	InLine []uint64 `cbor:"708,keyasint,omitempty"`
+	// Gaps are the jumps of Now, oldest first. SetBackMS is how far all times were moved back for a clock that may
+	// have been behind. See cluster_time.go.
+	Gaps      []gap `cbor:"890,keyasint,omitempty"`
+	SetBackMS int64 `cbor:"893,keyasint,omitempty"`
 }
 
 // featureLevel is the highest feature level that this build supports. A new cluster starts at

@@ -94,6 +94,20 @@ func (s *Store) Ended(job uint64, ms int64) {
 	}
 }
 
+// Redate changes when the job of a copy has ended, after the time of the cluster was corrected.
+func (s *Store) Redate(job uint64, ms int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.copies[job]
+	if h == nil || h.endedMS == 0 {
+		return
+	}
+	if ms < h.endedMS {
+		s.evictedMS = min(s.evictedMS, ms)
+	}
+	h.endedMS = ms
+}
+
 // evict deletes the copies of the jobs that ended first until the limit is met, except for the copy
 // in but; mu is held.
 func (s *Store) evict(but *held) {

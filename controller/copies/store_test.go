@@ -351,6 +351,23 @@ func TestCopiesOfTheOldestFinishedJobsAreDeletedFirst(t *testing.T) {
 	}
 }
 
+func TestACopyFromAClockThatWasAheadIsDeletedInItsTurn(t *testing.T) {
+	s := open(t, t.TempDir(), 4<<20)
+	for job := uint64(1); job <= 30; job++ {
+		endedMS := int64(1000 + job)
+		if job == 1 {
+			endedMS = 9000
+		}
+		if err := put(s, job, random(300_000), endedMS); err != nil {
+			t.Fatal(err)
+		}
+		s.Redate(job, int64(1000+job))
+	}
+	if _, kept := s.State(1); kept {
+		t.Error("the oldest copy has displaced later ones")
+	}
+}
+
 func TestOutputOfRunningJobsStopsAtTheLimit(t *testing.T) {
 	s := open(t, t.TempDir(), 1<<20)
 	var failed error

@@ -23,6 +23,12 @@ type EpochBegin struct {
 	Failover *Failover `cbor:"620,keyasint,omitempty"`
 }
 
+// ClockSet sets the cluster time, also back, if it differs by a minute. Otherwise it only advances uptime, like
+// every entry.
+type ClockSet struct {
+	WallMS int64 `cbor:"1,keyasint"` // the clocks of a majority of the voters, in Unix milliseconds
+}
+
 // AgentRegister registers a new agent process (instance) and its host.
 type AgentRegister struct {
 	Host      string             `cbor:"1,keyasint"`

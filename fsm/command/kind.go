@@ -62,6 +62,8 @@ const (
 	KindGroupRemove Kind = 57
 
 	KindResultsDelete Kind = 58
+
+	KindClockSet Kind = 59
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -153,6 +155,8 @@ func (k Kind) String() string {
 		return "service.wake"
 	case KindResultsRelease:
 		return "results.release"
+	case KindClockSet:
+		return "clock.set"
 	case KindResultsEvict:
 		return "results.evict"
 	case KindResultsDelete:
@@ -251,6 +255,8 @@ func newBody(k Kind) any {
 		return new(ServiceWake)
 	case KindResultsRelease:
 		return new(ResultsRelease)
+	case KindClockSet:
+		return new(ClockSet)
 	case KindResultsEvict:
 		return new(ResultsEvict)
 	case KindResultsDelete:
@@ -349,6 +355,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindServiceWake, true
 	case *ResultsRelease:
 		return KindResultsRelease, true
+	case *ClockSet:
+		return KindClockSet, true
 	case *ResultsEvict:
 		return KindResultsEvict, true
 	case *ResultsDelete:

@@ -57,6 +57,9 @@ const levelSetup = 6
 // levelMissingPaths is the feature level at which a host reports the sources that have brought no file.
 const levelMissingPaths = 6
 
+// LevelClockSet is the feature level at which cluster time follows the clocks of the controllers, also back.
+const LevelClockSet = 6
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -75,6 +78,7 @@ var additions = levelTable{
 	kindAt[ServiceChange](LevelServed),
 	kindAt[GroupSet](LevelGroups),
 	kindAt[GroupRemove](LevelGroups),
+	kindAt[ClockSet](LevelClockSet),
 
 	fieldAt(levelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
 	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),

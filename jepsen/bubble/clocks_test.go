@@ -1,14 +1,18 @@
 package bubble
 
 import (
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"rcd/api"
 	"rcd/client"
 	ctl "rcd/controller"
 	"rcd/internal/clock"
 	"rcd/jepsen/rig"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -58,6 +62,96 @@ func TestTheWrongClockOfAHostIsReported(t *testing.T) {
 			if err != nil || len(hosts) != 1 || hosts[0].ClockMS > -9990 || hosts[0].ClockMS < -10_010 {
 				t.Errorf("%s: %+v, %v", n.ID, hosts, err)
 			}
+		}
+	})
+}
+
+// settableClock is a wall clock that an operator can set. Unlike in a real one, a step also changes its
+// differences, and so the stamps of entries. So set it only back, or while its controller is stopped.
+type settableClock struct{ ahead atomic.Int64 }
+
+func (c *settableClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+func TestOneStartWithAClockThatIsAheadLeavesNoTrace(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ahead   time.Duration
+		restart bool
+	}{
+		"nine hours, and a restart": {9 * time.Hour, true},
+		"a year, while it runs":     {365 * 24 * time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var wall settableClock
+			change := func(_ string, _ *ctl.Config, deps *ctl.Deps) { deps.Clock = &wall }
+			inFleetFrom(t, 1, change, func(t *testing.T, f *fleet) {
+				restart := func(ahead time.Duration) {
+					if err := f.nodes[0].Stop(); err != nil {
+						t.Fatal(err)
+					}
+					wall.ahead.Store(int64(ahead))
+					if err := f.nodes[0].Start(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				job := f.run("box:gpu0")
+				started := *f.job(job).StartedAt
+				restart(tt.ahead)
+				time.Sleep(13 * time.Second)
+				f.box.Exit(job, 0)
+				polling.True(t, "the end of the job", func() bool { return f.job(job).FinishedAt != nil })
+				ended := time.Now()
+
+				if wall.ahead.Store(0); tt.restart {
+					restart(0)
+				}
+				time.Sleep(5 * time.Second)
+				j := f.job(job)
+				if !j.StartedAt.Equal(started) || j.FinishedAt.Sub(ended).Abs() > 5*time.Second {
+					t.Errorf("the job ran from %v to %v, want from %v to %v", j.StartedAt, j.FinishedAt, started, ended)
+				}
+				if at := f.job(f.run("box:gpu1")).SubmittedAt; time.Since(at).Abs() > 5*time.Second {
+					t.Errorf("a new job was submitted at %v, but it is %v", at, time.Now())
+				}
+			})
+		})
+	}
+}
+
+func TestAJobOnAnIdleLogKeepsItsUsageOverARestart(t *testing.T) {
+	inFleetFrom(t, 1, nil, func(t *testing.T, f *fleet) {
+		job := f.run("box:gpu0")
+		time.Sleep(12 * time.Minute)
+		if err := errors.Join(f.nodes[0].Stop(), f.nodes[0].Start()); err != nil {
+			t.Fatal(err)
+		}
+		f.box.Exit(job, 0)
+		polling.True(t, "the end of the job", func() bool { return f.job(job).FinishedAt != nil })
+		view, _, err := f.nodes[0].Controller.Read(t.Context(), api.ReadOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rows, _ := view.Usage(model.UsageByUser, 0, view.NowMS()); len(rows) != 1 || rows[0].DeviceMS < (10*time.Minute).Milliseconds() {
+			t.Errorf("the usage is %+v, want at least 10 of the 12 minutes", rows)
+		}
+	})
+}
+
+func TestClusterTimeFollowsAMajorityOfTheClocks(t *testing.T) {
+	walls := map[string]*settableClock{"c1": {}, "c2": {}, "c3": {}}
+	for _, wall := range walls {
+		wall.ahead.Store(int64(9 * time.Hour))
+	}
+	change := func(id string, _ *ctl.Config, deps *ctl.Deps) { deps.Clock = walls[id] }
+	inFleetOf(t, change, func(t *testing.T, f *fleet) {
+		others := f.others(f.leader())
+		for i, want := range []time.Duration{9 * time.Hour, 0} {
+			walls[others[i].ID].ahead.Store(0)
+			time.Sleep(20 * time.Second)
+			job := f.run("box:gpu0")
+			if ahead := time.Until(f.job(job).SubmittedAt); (ahead - want).Abs() > 5*time.Second {
+				t.Errorf("with %d right clocks, cluster time is %v ahead, want %v", i+1, ahead, want)
+			}
+			f.box.Exit(job, 0)
 		}
 	})
 }

@@ -138,7 +138,7 @@ func (s *step) needsSilentHost(j *model.Job) bool {
 func (x *checker) overdueWaits(e *epoch) {
 	for j := range x.last.AllQueued() {
 		w := &x.historyOf(j.Number).wait
-		if e.lasts(w, w.awaySinceMS != 0 && x.last.NowMS()-w.awaySinceMS > day.Milliseconds(), 10) {
+		if e.lasts(w, w.awaySinceMS != 0 && x.last.NowMS() > x.last.TimeAfter(w.awaySinceMS, day.Milliseconds()), 10) {
 			x.w.fail("job %d has waited for a silent host for more than a day", j.Number)
 		}
 	}

@@ -20,12 +20,14 @@ const evictStep = 1000
 
 // keptOf returns the results of finished jobs that are not needed, each once, the least valuable first.
 func (k *Keeper) keptOf(table Table, needed []need) (list []need) {
-	for _, b := range table.KeptResults(k.c.Now().UnixMilli()) {
+	local, nowMS := time.Now(), k.c.Now().UnixMilli()
+	for _, b := range table.KeptResults(nowMS) {
 		id, err := bundle.ParseSum(b.ID)
 		if err != nil { // the lease table has checked it
 			continue
 		}
-		n := need{key: keyOf(b.Owner, id), job: b.Job.Number, results: true, value: secondCopy, since: time.UnixMilli(b.SinceMS)}
+		since := local.Add(time.Duration(b.SinceMS-nowMS) * time.Millisecond)
+		n := need{key: keyOf(b.Owner, id), job: b.Job.Number, results: true, value: secondCopy, since: since}
 		switch {
 		case b.Last && b.Outdated:
 			n.value = lastSave

@@ -285,7 +285,11 @@ func (k *Copier) report(why string) {
 func (k *Copier) cleanUp(store *copies.Store) {
 	view := k.c.View()
 	for _, job := range store.Jobs() {
-		if view.Job(job) == nil {
+		row := view.Job(job)
+		if row != nil && row.State.Terminal() {
+			store.Redate(job, row.FinishedAtMS)
+		}
+		if row == nil {
 			if job <= view.LastJob() {
 				store.Drop(job)
 			}

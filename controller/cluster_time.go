@@ -1,0 +1,79 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"rcd/fsm/command"
+)
+
+const (
+	// agreedWithin is the age up to which the report of a clock counts for a correction of cluster time.
+	agreedWithin = 3 * contactEvery
+	// agreedFor is how long several controllers must agree on a correction. A step of the leader's clock makes
+	// the reports before it wrong, so this is longer than agreedWithin.
+	agreedFor = 2 * agreedWithin
+	// recordEvery is the longest time without an entry while there are unfinished jobs. Uptime ends with the last
+	// entry of an epoch, so a change of the leader takes at most that much from their usage and their waits.
+	recordEvery = 5 * time.Minute
+)
+
+// agreed returns the offset from the local clock of the time that a majority of the voters has, if there is one.
+func (c *clocks) agreed(voters int) (time.Duration, bool) {
+	offsets := []time.Duration{0}
+	for _, r := range c.known() {
+		if time.Since(r.at) <= agreedWithin {
+			offsets = append(offsets, r.offset)
+		}
+	}
+	slices.Sort(offsets)
+	for first, last := 0, voters/2; last < len(offsets); first, last = first+1, last+1 {
+		if offsets[last]-offsets[first] <= maxClockSkew {
+			return offsets[first], true
+		}
+	}
+	return 0, false
+}
+
+// recordUptime proposes a clock.set that changes no time, if the log has been idle for recordEvery.
+func (c *Controller) recordUptime(ctx context.Context) {
+	view := c.machine.View()
+	counts, now := view.Counts(), c.now(view)
+	if view.FeatureLevel() < command.LevelClockSet || counts.Queued+counts.Active == 0 {
+		return
+	}
+	if now.Sub(time.UnixMilli(view.NowMS())) >= recordEvery {
+		c.setClock(ctx, now)
+	}
+}
+
+func (c *Controller) setClock(ctx context.Context, to time.Time) (committed bool) {
+	result, _, err := c.propose(ctx, &command.ClockSet{WallMS: to.UnixMilli()})
+	if err != nil || result.Code != command.OK {
+		c.log.Info("clock.set not committed", "code", result.Code, "err", err)
+		return false
+	}
+	return true
+}
+
+// correctTime proposes clock.set if cluster time differs from the clocks of a majority. since is its previous
+// result: from when on it has differed, or the zero time.
+func (c *Controller) correctTime(ctx context.Context, since time.Time) time.Time {
+	view, voters := c.machine.View(), len(c.voters())
+	offset, agreed := c.clocks.agreed(voters)
+	now, wall := c.now(view), c.clock.Now().Add(offset)
+	switch {
+	case !agreed || !view.CorrectsTime(now.UnixMilli(), wall.UnixMilli()):
+		return time.Time{}
+	case voters > 1 && since.IsZero():
+		return time.Now()
+	case voters > 1 && time.Since(since) < agreedFor:
+		return since
+	}
+	if !c.setClock(ctx, wall) {
+		return since
+	}
+	c.log.Warn("set the time of the cluster to that of the controllers' clocks", "from", now.UTC(), "to", wall.UTC())
+	return time.Time{}
+}

@@ -1,0 +1,288 @@
+package fsm
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// Rows have cluster times, and the table records where cluster time has jumped. So the uptime between two times
+// of any rows is known, and a jump can be undone. DESIGN.md has an example.
+
+// levelGaps is the feature level from which the table records the jumps of cluster time.
+const levelGaps = 6
+
+const (
+	// ClockToleranceMS is the smallest jump that is recorded, and the smallest difference that clock.set corrects.
+	// Elections and restarts stay below it.
+	ClockToleranceMS = minuteMS
+	// maxGaps allows for a controller that is switched off every night, for longer than results stay by default.
+	// Beyond it, the shortest gap counts as uptime.
+	maxGaps = 64
+	// earliestClockMS is 1990. A clock before it has never been set.
+	earliestClockMS = 631_152_000_000
+)
+
+// gap is a period of cluster time without uptime: an outage of all controllers, or the error of a clock.
+type gap struct {
+	FromMS int64 `cbor:"1,keyasint"`
+	ToMS   int64 `cbor:"2,keyasint"`
+}
+
+func (g gap) lengthMS() int64 { return g.ToMS - g.FromMS }
+
+// uptimeBetween returns the length of a period of cluster time without its gaps.
+func (v *View) uptimeBetween(fromMS, toMS int64) int64 {
+	ms := toMS - fromMS
+	for _, g := range v.meta.Gaps {
+		ms -= max(min(g.ToMS, toMS)-max(g.FromMS, fromMS), 0)
+	}
+	return ms
+}
+
+// TimeAfter returns the cluster time at which some uptime has passed since atMS, if no further gap occurs.
+func (v *View) TimeAfter(atMS, uptimeMS int64) int64 {
+	endMS := atMS + uptimeMS
+	for _, g := range v.meta.Gaps {
+		if g.ToMS > atMS && g.FromMS < endMS {
+			endMS += g.ToMS - max(g.FromMS, atMS)
+		}
+	}
+	return endMS
+}
+
+// timeBefore returns the cluster time since which some uptime has passed at atMS.
+func (v *View) timeBefore(atMS, uptimeMS int64) int64 {
+	startMS := atMS - uptimeMS
+	for _, g := range slices.Backward(v.meta.Gaps) {
+		if g.FromMS < atMS && g.ToMS > startMS {
+			startMS -= min(g.ToMS, atMS) - g.FromMS
+		}
+	}
+	return startMS
+}
+
+// CorrectsTime reports whether clock.set with a wall clock would change the cluster time nowMS.
+func (v *View) CorrectsTime(nowMS, wallMS int64) bool {
+	if v.meta.Feature < command.LevelClockSet || wallMS < earliestClockMS {
+		return false
+	}
+	return wallMS-nowMS >= ClockToleranceMS || nowMS-wallMS >= ClockToleranceMS
+}
+
+// clockSet moves cluster time to a wall clock. It ends no deadline, because no time has passed.
+func (t *txn) clockSet(b *command.ClockSet) outcome {
+	switch {
+	case !t.CorrectsTime(t.NowMS(), b.WallMS):
+	case b.WallMS > t.NowMS():
+		t.advanceTime(b.WallMS)
+	default:
+		t.setTimeBack(t.NowMS() - b.WallMS)
+	}
+	return outcome{}
+}
+
+// advanceTime moves cluster time to a wall clock that is ahead of it. It returns the length of the jump, without
+// the part that has only undone the setting of a clock that was behind.
+func (t *txn) advanceTime(wallMS int64) (outageMS int64) {
+	fromMS := t.NowMS()
+	t.meta.Now = max(t.meta.Now, min(max(wallMS, 0), math.MaxInt64/nsPerMS)*nsPerMS)
+	jumpMS := t.NowMS() - fromMS
+	if t.meta.Feature < levelGaps || jumpMS < ClockToleranceMS {
+		return jumpMS
+	}
+	if backMS := t.meta.SetBackMS; backMS != 0 && jumpMS > backMS-ClockToleranceMS {
+		backMS = min(backMS, jumpMS)
+		t.meta.SetBackMS = 0
+		t.moveHistory(backMS)
+		fromMS += backMS
+	}
+	t.addGap(fromMS)
+	return t.NowMS() - fromMS
+}
+
+// addGap records that no uptime has passed since a cluster time.
+func (t *txn) addGap(fromMS int64) {
+	if t.meta.Feature < levelGaps || t.NowMS()-fromMS < ClockToleranceMS {
+		return
+	}
+	gaps := append(slices.Clone(t.meta.Gaps), gap{fromMS, t.NowMS()})
+	if len(gaps) > maxGaps {
+		gaps = withoutOneGap(gaps, t.timeBefore(fromMS, max(t.KeepResultsMS(), t.settings.FinishedAgeMS)))
+	}
+	t.meta.Gaps = gaps
+}
+
+// withoutOneGap removes the oldest gap if it is before a time, and else the shortest one.
+func withoutOneGap(gaps []gap, beforeMS int64) []gap {
+	if gaps[0].ToMS < beforeMS {
+		return gaps[1:]
+	}
+	shortest := slices.MinFunc(gaps, func(a, b gap) int { return cmp.Compare(a.lengthMS(), b.lengthMS()) })
+	return slices.DeleteFunc(gaps, func(g gap) bool { return g == shortest })
+}
+
+// setTimeBack undoes the newest gaps, so that what happened before a wrong clock keeps its times. If they are too
+// short, the clock has either been ahead for longer than the table knows, or is behind now. Then all times move,
+// and the table remembers by how much.
+func (t *txn) setTimeBack(byMS int64) {
+	gapsMS := t.NowMS() - t.uptimeBetween(0, t.NowMS())
+	t.meta.Now -= byMS * nsPerMS
+	if gapsMS < byMS-ClockToleranceMS {
+		t.meta.SetBackMS += byMS
+		t.moveHistory(-byMS)
+		return
+	}
+	old, gaps := t.meta.Gaps, slices.Clone(t.meta.Gaps)
+	cutMS := make([]int64, len(old))
+	for i := len(old) - 1; i >= 0; i-- {
+		cutMS[i] = min(byMS, old[i].lengthMS())
+		byMS -= cutMS[i]
+	}
+	move := func(atMS int64) int64 {
+		movedMS := atMS - byMS // what the gaps lack, which is below the tolerance
+		for i, g := range old {
+			movedMS -= min(max(atMS-(g.ToMS-cutMS[i]), 0), cutMS[i])
+		}
+		return movedMS
+	}
+	for i, g := range old {
+		gaps[i] = gap{move(g.FromMS), move(g.ToMS)}
+	}
+	t.meta.Gaps = nil
+	for _, g := range gaps {
+		if g.lengthMS() > 0 {
+			t.meta.Gaps = append(t.meta.Gaps, g)
+		}
+	}
+	t.moveTimes(move)
+}
+
+// moveHistory moves all times and gaps by the same amount.
+func (t *txn) moveHistory(byMS int64) {
+	t.meta.Gaps = slices.Clone(t.meta.Gaps)
+	for i, g := range t.meta.Gaps {
+		t.meta.Gaps[i] = gap{g.FromMS + byMS, g.ToMS + byMS}
+	}
+	t.moveTimes(func(atMS int64) int64 { return atMS + byMS })
+}
+
+// mover changes the cluster times of rows. It replaces what they point to, because rows are immutable.
+type mover struct {
+	to    func(atMS int64) int64 // keeps the order of times
+	moved bool
+}
+
+func (m *mover) move(times ...*int64) {
+	for _, at := range times {
+		if *at == 0 {
+			continue
+		}
+		if to := max(m.to(*at), 1); to != *at {
+			*at, m.moved = to, true
+		}
+	}
+}
+
+// moveRows calls change with a copy of each row, and put with those in which it has moved a time.
+func moveRows[V any](m *mover, rows []*V, change func(*V), put func(V)) {
+	for _, old := range rows {
+		row := *old
+		m.moved = false
+		if change(&row); m.moved {
+			put(row)
+		}
+	}
+}
+
+// edited returns a changed copy of a part of a row, which can be nil.
+func edited[V any](part *V, change func(*V)) *V {
+	if part == nil {
+		return nil
+	}
+	own := *part
+	change(&own)
+	return &own
+}
+
+// editedAll is edited for each element of a list.
+func editedAll[V any](list []V, change func(*V)) []V {
+	own := slices.Clone(list)
+	for i := range own {
+		change(&own[i])
+	}
+	return own
+}
+
+// moveTimes changes every cluster time in the table. No decision changes with that, so it emits no event.
+func (t *txn) moveTimes(to func(atMS int64) int64) {
+	m := &mover{to: to}
+	moveRows(m, t.jobs.all(), m.job, func(j model.Job) {
+		now, old := t.jobs.put(j)
+		t.indexJob(old, now)
+	})
+	moveRows(m, t.leases.all(), func(l *model.Lease) { m.move(&l.AcquiredAtMS) }, func(l model.Lease) { t.leases.put(l) })
+	moveRows(m, t.devices.all(), m.device, func(d model.Device) { t.devices.put(d) })
+	moveRows(m, t.agents.all(), m.agent, func(a model.Agent) { t.agents.put(a) })
+	moveRows(m, t.services.all(), func(s *model.Service) { m.move(&s.SinceMS, &s.RestartAtMS) }, func(s model.Service) { t.services.put(s) })
+	moveRows(m, t.sheets.all(), func(s *model.Sheet) { m.move(&s.UpdatedAtMS) }, func(s model.Sheet) { t.sheets.put(s) })
+	moveRows(m, t.members.all(), func(c *model.Member) { m.move(&c.SinceMS) }, func(c model.Member) { t.members.put(c) })
+	moveRows(m, t.webhooks.all(), func(w *model.Webhook) { m.move(&w.AtMS) }, func(w model.Webhook) { t.webhooks.put(w) })
+	moveRows(m, t.tokens.all(), func(k *model.Token) { m.move(&k.CreatedAtMS) }, func(k model.Token) { t.tokens.put(k) })
+	moveRows(m, t.audit.all(), func(r *AuditRecord) { m.move(&r.AtMS) }, func(r AuditRecord) { t.audit.put(r) })
+	t.moveUsage(to)
+	t.sched = newScheduler(t.View) // it has the old rows
+}
+
+func (m *mover) job(j *model.Job) {
+	m.move(&j.SubmittedAtMS, &j.QueuedAtMS, &j.StartedAtMS, &j.FinishedAtMS)
+	j.Earlier = editedAll(j.Earlier, func(a *model.Attempt) { m.move(&a.StartedAtMS, &a.FinishedAtMS) })
+	j.Idle = edited(j.Idle, func(i *model.Idle) { m.move(&i.SinceMS, &i.EndMS) })
+	j.Work = edited(j.Work, m.work)
+}
+
+func (m *mover) work(w *model.Work) {
+	version := func(v *model.Version) { m.move(&v.AtMS) }
+	note := func(n *model.WorkNote) { m.move(&n.AtMS, &n.WrittenAtMS, &n.VersionAtMS) }
+	m.move(&w.Run.EndedAtMS, &w.BoundAtMS, &w.BarredAtMS, &w.AwaySinceMS, &w.EvictedAtMS)
+	w.Stored, w.Rest, w.Saved = edited(w.Stored, version), edited(w.Rest, version), edited(w.Saved, version)
+	w.Fallback = edited(w.Fallback, func(r *model.Run) { m.move(&r.EndedAtMS) })
+	w.Lacks, w.Notes = edited(w.Lacks, note), editedAll(w.Notes, note)
+}
+
+func (m *mover) device(d *model.Device) {
+	label := func(l *model.Label) { m.move(&l.UpdatedAtMS) }
+	d.Declared, d.Detected = editedAll(d.Declared, label), editedAll(d.Detected, label)
+	d.Recoveries = editedAll(d.Recoveries, func(r *model.Recovery) { m.move(&r.AtMS) })
+	d.Outages = editedAll(d.Outages, func(o *model.Outage) { m.move(&o.StartMS, &o.EndMS) })
+	d.Drain = edited(d.Drain, m.drain)
+}
+
+func (m *mover) agent(a *model.Agent) {
+	m.move(&a.RegisteredAtMS, &a.LastContactMS)
+	a.Drain = edited(a.Drain, m.drain)
+}
+
+func (m *mover) drain(d *model.Drain) { m.move(&d.SinceMS, &d.DeadlineMS) }
+
+// moveUsage adds the usage of each day to the day on which its noon now lies, or to today if that is earlier.
+func (t *txn) moveUsage(to func(atMS int64) int64) {
+	var moved []model.Usage
+	for _, old := range t.usage.all() {
+		row := *old
+		row.Day = min(max(to(old.Day*dayMS+dayMS/2), 0), t.NowMS()) / dayMS
+		if row.Day != old.Day {
+			t.usage.remove(usageKey(old.Day, old.By, old.Name))
+			moved = append(moved, row)
+		}
+	}
+	for _, row := range moved {
+		if old := t.usage.get(usageKey(row.Day, row.By, row.Name)); old != nil {
+			row.Add(*old)
+		}
+		t.usage.put(row)
+	}
+}
