@@ -74,7 +74,7 @@ func (a retentionHost) Limits() (records int, bytes int64) {
 	return now.KeepJobs, now.KeepBytes
 }
 
-func (a retentionHost) MarkFiles(job uint64, end time.Time) { a.markFiles(job, end) }
+func (a retentionHost) MarkFiles(job uint64, end time.Time) { a.files.Reported(job, end) }
 
 func (a retentionHost) WakeFiles() { a.wakeFiles() }
 

@@ -48,6 +48,9 @@ func (a *agent) sendResultsSize(ctx context.Context, conn net.Conn, directory ui
 	defer func() { _ = conn.Close() }()
 	size := a.files.Count(ctx, directory)
 	size.KeptMS = a.keepDirectories().Milliseconds()
+	if size.Protected != nil {
+		size.KeptMS = max(size.KeptMS, model.ProtectedFor.Milliseconds())
+	}
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 	_ = wire.WriteFrame(conn, wire.HostResultsFrame(size)) // the reader may be gone
 }

@@ -27,6 +27,13 @@ func (a agents) Index() uint64 { return a.c.machine.Index() }
 // FeatureLevel implements session.LevelBackend.
 func (a agents) FeatureLevel() uint32 { return a.c.FeatureLevel() }
 
+// UptimeMS implements session.UptimeBackend. The uptime of the view does not advance while the log is idle.
+func (a agents) UptimeMS() int64 {
+	view := a.c.machine.View()
+	epoch := a.c.term.Load().begun
+	return max(view.UptimeMS(), view.EpochUptimeMS()+time.Since(epoch).Milliseconds())
+}
+
 // Controllers implements session.Backend.
 func (a agents) Controllers() []wire.Controller { return a.c.controllers() }
 

@@ -309,7 +309,8 @@ func (s *controlSession) handle(msg wire.AgentMessage) error {
 		s.wake()
 		prove := s.proofDue() // before the index, which the proof will contain
 		return s.out.send(wire.AgentMessage{HeartbeatAck: &wire.HeartbeatAck{
-			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.hub.backend.Controllers(), Prove: prove, Level: s.hub.featureLevel()}})
+			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.hub.backend.Controllers(), Prove: prove, Level: s.hub.featureLevel(),
+			UptimeMS: s.hub.uptimeMS()}})
 	case msg.Hello != nil:
 		s.proof(*msg.Hello)
 	case msg.OrderAck != nil:

@@ -212,6 +212,7 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 			}
 		}
 		if s.welcomed {
+			s.reportUptime(msg.HeartbeatAck.UptimeMS)
 			return nil, s.link.observe(s.welcome.Generation, s.welcome.Term, msg.HeartbeatAck.Index)
 		}
 	case msg.Order != nil:

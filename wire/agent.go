@@ -184,6 +184,9 @@ type HeartbeatAck struct {
 	Prove bool `cbor:"4,keyasint,omitempty"`
 	// Level is the feature level of the cluster; 0 from a build that does not report it.
 	Level uint32 `cbor:"672,keyasint,omitempty"`
+	// UptimeMS is the uptime of the cluster, by which the directories of jobs expire; 0 from a build that does not
+	// report it.
+	UptimeMS int64 `cbor:"894,keyasint,omitempty"`
 }
 
 // OrderKind is the kind of an order to an agent.

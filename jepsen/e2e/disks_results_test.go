@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +22,25 @@ func startSmall(t *testing.T, size int64) (*Cluster, *Proc) {
 // onSmall returns the arguments of rc that run a script with the files of p on a device of the host "small".
 func (p *project) onSmall(device, script string, flags ...string) []string {
 	return append(append([]string{"run", "-n", "--detach", "--sync", p.dir, "-d", "small:" + device}, flags...), "--", "sh", "-c", script)
+}
+
+// ageDirectories restarts an agent as if it were upgraded from a build that has only the times of directories.
+func (c *Cluster) ageDirectories(host *Proc, age time.Duration, jobs ...string) {
+	c.t.Helper()
+	host.End(syscall.SIGTERM)
+	then := time.Now().Add(-age)
+	for _, job := range jobs {
+		acks, _ := filepath.Glob(filepath.Join(host.DataDir, "jobs", strings.TrimPrefix(job, "j-")+"-*", "acked"))
+		for _, path := range append(acks, filepath.Join(host.DataDir, "files", job)) {
+			if err := os.Chtimes(path, time.Time{}, then); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+	}
+	if err := os.Remove(filepath.Join(host.DataDir, "ages.json")); err != nil {
+		c.t.Fatal(err)
+	}
+	host.Start(c.t)
 }
 
 // wantResult fetches a file of a job.
@@ -163,10 +183,8 @@ func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
 	c.wantResult(failed+":step", "60\n")
 	c.wantResult(stopped+":step", "60\n")
 
-	for _, path := range files("j-*/ckpt", 2) { // an open file keeps its blocks, as a snapshot does
-		if err := os.Chtimes(filepath.Dir(path), time.Time{}, time.Now().Add(-25*time.Hour)); err != nil { // no longer protected
-			t.Fatal(err)
-		}
+	c.ageDirectories(small, 25*time.Hour, failed, stopped) // no longer protected
+	for _, path := range files("j-*/ckpt", 2) {            // an open file keeps its blocks, as a snapshot does
 		f, err := os.Open(path)
 		if err != nil {
 			t.Fatal(err)
@@ -207,9 +225,7 @@ func TestAnOldLastCopyMakesRoomForAJobWithoutAnotherHost(t *testing.T) {
 	c.MustRC("wait", model)
 	run := newProject(t, 40<<20).onSmall("gpu1", "true", "--as", "bob")
 	c.waitJob(c.submit(run...), "failed")
-	if err := os.Chtimes(filepath.Join(small.DataDir, "files", model), time.Time{}, time.Now().Add(-8*24*time.Hour)); err != nil {
-		t.Fatal(err)
-	}
+	c.ageDirectories(small, 8*24*time.Hour, model)
 	c.MustRC("wait", c.submit(run...))
 	c.wantRefusal("no other host", "cp", model+":model", t.TempDir())
 }

@@ -148,6 +148,21 @@ func (g *Janitor) Add(k model.JobRef) {
 	}
 }
 
+// AddNewest is Add for a job that has just been acked. Its record is the last to be deleted, also if the clock
+// has been set back.
+func (g *Janitor) AddNewest(k model.JobRef) {
+	var newest time.Time
+	g.mu.Lock()
+	if n := len(g.order); n > 0 {
+		newest = g.order[n-1].at
+	}
+	g.mu.Unlock()
+	if newest.After(time.Now()) {
+		_ = os.Chtimes(filepath.Join(g.host.Dir(k), AckedFile), time.Time{}, newest.Add(time.Millisecond)) // Add skips a missing mark
+	}
+	g.Add(k)
+}
+
 // uncount exempts a record from the limits. The caller holds mu.
 func (g *Janitor) uncount(k model.JobRef) {
 	r, ok := g.acked[k]

@@ -191,3 +191,13 @@ func TestOneSweepOfDirectoriesFollowsManyAcks(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAckAfterTheClockWasSetBackIsTheNewest(t *testing.T) {
+	g, h := newJanitor(t, 1, 100)
+	keepRecord(t, h, ref(1, 1), time.Now().AddDate(1, 0, 0).Unix(), 10)
+	g.Add(ref(1, 1))
+	keepRecord(t, h, ref(2, 2), time.Now().Unix(), 10)
+	g.AddNewest(ref(2, 2))
+	g.trim(t.Context())
+	h.wantRecords(t, ref(2, 2))
+}

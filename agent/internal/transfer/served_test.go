@@ -192,6 +192,13 @@ func TestAPreemptedFetchContinuesAndItsFilesExpire(t *testing.T) {
 	if err := os.Chtimes(stage, time.Time{}, time.Now().AddDate(0, 0, -8)); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Remove(filepath.Join(files.DataDir, "ages.json")); err != nil { // so the next agent believes that time
+		t.Fatal(err)
+	}
+	files, err := workdir.Open(t.Context(), files.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
 	files.Sweep(t.Context(), time.Time{})
 	if _, err := os.Stat(stage); err == nil {
 		t.Error("the files of a fetch are left after 8 days")

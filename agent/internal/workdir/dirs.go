@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/ages"
 	"rcd/internal/bundle/store"
 	"rcd/internal/bundle/unpack"
 	"rcd/internal/durable"
@@ -66,6 +67,7 @@ type Config struct {
 type Dirs struct {
 	Config
 	cache    *store.Store
+	ages     *ages.Book
 	removing chan struct{} // has an element while space is freed or directories are removed
 	unsynced atomic.Bool   // a directory may wait for sync
 	keeper   keeper
@@ -112,10 +114,11 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
 	d.unsynced.Store(true) // by an earlier agent
+	d.ages = ages.Open(filepath.Join(config.DataDir, agesFile))
 	d.loadList()
 	d.loadStalls()
 	options := store.Options{
-		Dir: d.cacheDir(), Keep: cacheKept, Logger: config.Log,
+		Dir: d.cacheDir(), Keep: cacheKept, AgesFile: filepath.Join(config.DataDir, cacheAgesFile), Logger: config.Log,
 		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
 		Disk: func(dir string) (size, free int64, err error) {
 			disk, err := d.disk(dir)
@@ -162,13 +165,6 @@ func (d *Dirs) Path(j Job) string {
 		root = d.Roots()[1]
 	}
 	return filepath.Join(root, model.JobID(j.Number))
-}
-
-// Ended records the end of a job as the time of its directory, if there is one.
-func (d *Dirs) Ended(job uint64, end time.Time) {
-	for _, root := range d.Roots() {
-		_ = os.Chtimes(filepath.Join(root, model.JobID(job)), time.Time{}, end) // most jobs have none
-	}
 }
 
 // Finished records that no attempt of a job follows, so that its directory may make room for others.

@@ -3,6 +3,7 @@
 //
 //	DATA/cache              bundles, for each cluster and owner; only the agent can read them
 //	DATA/keep.json          the directories that must stay, from the leader
+//	DATA/ages.json          how old directories are; cache-ages.json has that for the cache
 //	DATA/deleted.jsonl      when and why directories were deleted
 //	DATA/files/j-N          the directory of a job that runs as the user of the agent
 //	DATA-files/j-N          that of a job of another user, who has no access to DATA

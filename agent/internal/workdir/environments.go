@@ -176,6 +176,7 @@ func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused ti
 	var all []stored
 	eachStore(roots, func(path string, store *setupenv.Store) {
 		for _, e := range store.Unused(d.runs) {
+			e.Used = d.ages.Since(filepath.Join(path, e.Name), e.Used)
 			if !e.Built {
 				e.Used = time.Time{}
 			}

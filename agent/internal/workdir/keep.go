@@ -187,7 +187,7 @@ func (d *Dirs) listed(e entry) (protected, current bool) {
 	if _, kept := slices.BinarySearch(k.list.Keep, e.job); kept || k.ended[e.job] != 0 {
 		return true, current
 	}
-	return current && k.index == 0 && !e.ended.Before(k.list.At), current
+	return current && k.index == 0 && !e.modified.Before(k.list.At), current
 }
 
 // needed reports whether a job, a hold, a copy or an upload uses a directory, or may do so later.

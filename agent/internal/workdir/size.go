@@ -76,7 +76,7 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 				size.Bytes += f.Size
 			}
 		}
-		if isProtected(entry{dir, number, info.ModTime()}) {
+		if isProtected(d.entryOf(dir, number, info)) {
 			size.Protected = d.withRest(ctx, dir, o.resultPaths(), size)
 		}
 		return size

@@ -95,9 +95,10 @@ func (d *Dirs) lockRemoval(ctx context.Context) (unlock func(), err error) {
 
 // entry is the directory of a job.
 type entry struct {
-	path  string
-	job   uint64 // 0: it was set aside
-	ended time.Time
+	path string
+	job  uint64 // 0: it was set aside
+	// modified is the time of the directory. ended is since when it has had that time, by the monotonic clock.
+	modified, ended time.Time
 }
 
 // list returns the directories of jobs below a root.
@@ -109,7 +110,7 @@ func (d *Dirs) list(root string) (all []entry) {
 			continue
 		}
 		if info, err := file.Info(); err == nil {
-			all = append(all, entry{filepath.Join(root, file.Name()), job, info.ModTime()})
+			all = append(all, d.entryOf(filepath.Join(root, file.Name()), job, info))
 		}
 	}
 	return all
@@ -121,7 +122,7 @@ func (d *Dirs) idle(e entry) bool {
 		return false
 	}
 	info, err := os.Lstat(e.path) // after that, because the end of a job changes the time
-	return err == nil && info.ModTime().Equal(e.ended)
+	return err == nil && info.ModTime().Equal(e.modified)
 }
 
 // remove removes a directory if it is idle, and leaves a tombstone. The caller holds removing.
@@ -215,8 +216,8 @@ func (d *Dirs) isLeftover(path string) bool {
 	return strings.HasPrefix(filepath.Base(path), tempPrefix) && !d.busy[path]
 }
 
-// Sweep removes the directories of jobs that ended before a time, superseded ones, temporary files, and old
-// bundles and environments. It strips the directories that services have left, and syncs new directories. It can take minutes.
+// Sweep removes the directories of jobs that ended before a time unless they are protected, superseded ones, temporary
+// files, and old bundles and environments. It strips the directories that services have left, and syncs new directories. It can take minutes.
 func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	if err := d.syncForRetries(); err != nil {
 		d.Log.Warn("failed to sync the files of jobs", "err", err)
@@ -236,7 +237,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 			}
 			if _, superseded := d.listedAs(e.path); superseded {
 				d.remove(e, causeReplaced)
-			} else if e.ended.Before(before) {
+			} else if e.ended.Before(before) && !isProtected(e) {
 				r.expire(ctx, e)
 			} else if o := readOrigin(e.path); o.Serves && o.Stripped.IsZero() && !d.needed(e) {
 				d.strip(ctx, e, causeExpired)
@@ -244,6 +245,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 		}
 	}
 	d.sweepStores(ctx)
+	d.saveAges()
 	if err := d.cache.Sweep(ctx); err != nil {
 		d.Log.Warn("failed to clean the cache of bundles", "err", err)
 	}

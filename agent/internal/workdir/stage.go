@@ -264,7 +264,7 @@ func (d *Dirs) removeStaged(root string, should func(stopped time.Time) bool) {
 		if !staged {
 			continue
 		}
-		if info, err := file.Info(); err != nil || !should(info.ModTime()) {
+		if info, err := file.Info(); err != nil || !should(d.ages.Since(filepath.Join(root, file.Name()), info.ModTime())) {
 			continue
 		}
 		job, _ := model.ParseJobID(id)

@@ -79,7 +79,7 @@ func (u *usage) isSpare() bool { return u.stored && time.Since(u.unconfirmed) > 
 
 // measure returns the usage of a directory that no job uses.
 func (d *Dirs) measure(ctx context.Context, e entry) usage {
-	now := usage{ended: e.ended}
+	now := usage{ended: e.modified}
 	if info, err := os.Lstat(originFile(e.path) + storedSuffix); err == nil {
 		now.marked = info.ModTime()
 	}
@@ -168,7 +168,7 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 		err = d.removeInputs(ctx, e, root, u.work, o.Cwd)
 		_ = root.Close() // nothing was written through it
 		if !d.InUse(e.job) {
-			_ = os.Chtimes(e.path, time.Time{}, e.ended) // it is the end of the job; otherwise the directory stays longer
+			_ = os.Chtimes(e.path, time.Time{}, e.modified) // it is the end of the job; otherwise the directory stays longer
 		}
 		d.Log.Info("removed all but the results of a finished job to free space", "dir", e.path)
 	}

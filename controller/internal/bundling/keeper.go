@@ -28,6 +28,8 @@ const (
 	// bundlesDir is the directory for bundles, inside the data directory.
 	bundlesDir = "bundles"
 
+	// agesFile has their ages, in the same place.
+	agesFile = "bundle-ages.json"
 	// leaseTime is how long a bundle that no job needs is protected after a step of an upload or a submit.
 	leaseTime = 5 * time.Minute
 	// readWithin limits the wait for a current lease table.
@@ -163,7 +165,7 @@ func (k *Keeper) open(ctx context.Context) (*store.Store, error) {
 	}
 	s, err := store.Open(ctx, store.Options{
 		Dir: filepath.Join(k.config.DataDir, bundlesDir), Limit: k.limitOn, Keep: bundle.Kept, Durable: true, HalfForResults: true,
-		KeepResults: k.keepResults, Needed: k.protected, Disk: k.config.Disk, Logger: k.config.Logger,
+		AgesFile: filepath.Join(k.config.DataDir, agesFile), KeepResults: k.keepResults, Needed: k.protected, Disk: k.config.Disk, Logger: k.config.Logger,
 	})
 	if ctx.Err() == nil && err != nil {
 		err = fmt.Errorf("%w: %w", store.ErrNoRoom, err)

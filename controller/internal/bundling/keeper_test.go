@@ -2,9 +2,11 @@ package bundling
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -238,27 +240,43 @@ func TestAConfirmedBundleWaitsForItsJob(t *testing.T) {
 	})
 }
 
+// addAge makes the bundles of a stopped controller older.
+func (c *cluster) addAge(id string, age time.Duration) {
+	var file struct {
+		Ages map[string]map[string]int64 `json:"ages"`
+	}
+	path := filepath.Join(c.node(id).dir, agesFile)
+	data, err := os.ReadFile(path)
+	c.must(errors.Join(err, json.Unmarshal(data, &file)))
+	for _, saved := range file.Ages {
+		saved["age_ms"] += age.Milliseconds()
+	}
+	data, err = json.Marshal(file)
+	c.must(errors.Join(err, os.WriteFile(path, data, 0o600)))
+}
+
 func TestTheWeekOfABundleBeginsWhenItsJobEnds(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		b := treeOf("ann", "a")
 		job := c.submit(b)
-		time.Sleep(time.Minute)
+		time.Sleep(10 * time.Minute)
 		c.end(job)
-		time.Sleep(2 * tick)
-		// Nothing runs meanwhile, because a week has many ticks.
+		time.Sleep(2 * time.Minute) // until the ages are saved
+		// A week has many ticks, so the test adds it to the saved ages.
 		restart := func(after time.Duration) {
 			for _, id := range c.ids() {
 				c.stop(id)
+				c.addAge(id, after)
 			}
-			time.Sleep(after)
+			time.Sleep(365 * 24 * time.Hour) // like a clock that is ahead
 			for _, id := range c.ids() {
 				c.start(id, c.node(id).dir, condition{})
 			}
 			time.Sleep(2 * sweepEvery)
 		}
-		restart(7*24*time.Hour - 30*time.Second)
+		restart(7*24*time.Hour - 6*time.Minute)
 		c.on(b, "c1", "c2", "c3")
-		restart(0)
+		restart(6 * time.Minute)
 		c.on(b)
 	})
 }

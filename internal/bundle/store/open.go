@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"rcd/internal/ages"
 	"rcd/internal/bundle"
 )
 
@@ -32,6 +33,9 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 	s := &Store{
 		options: options, writers: make(chan struct{}, maxWriters),
 		owners: map[Owner]*account{}, bundles: map[Key]*entry{}, holds: map[Key]int{},
+	}
+	if options.AgesFile != "" {
+		s.ages = ages.Open(options.AgesFile)
 	}
 	dirs, err := os.ReadDir(options.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -117,5 +121,8 @@ func (s *Store) loadManifest(key Key, file fs.DirEntry) (*entry, error) {
 		return nil, err
 	}
 	e.used = info.ModTime()
+	if s.ages != nil {
+		e.used = s.ages.Known(key.name(), e.used)
+	}
 	return e, nil
 }

@@ -274,9 +274,28 @@ func (s *Store) expired(e *entry) bool {
 	return keep > 0 && age >= keep || age >= abandonedAfter && !e.complete()
 }
 
+// saveAges stores the last uses for the next process.
+func (s *Store) saveAges() {
+	if s.ages == nil {
+		return
+	}
+	present := map[string]bool{}
+	s.mu.Lock()
+	for key, e := range s.bundles {
+		name := key.name()
+		present[name] = true
+		s.ages.Set(name, time.Time{}, e.used)
+	}
+	s.mu.Unlock()
+	if err := s.ages.Save(func(name string) bool { return present[name] }); err != nil {
+		s.options.Logger.Warn("failed to store the ages of bundles; they may stay longer", "err", err)
+	}
+}
+
 // Sweep evicts the bundles that are not in use and have expired or were abandoned, and more of them while
 // the store exceeds its limit or the disk has less free space than its reserve. Call it regularly.
 func (s *Store) Sweep(ctx context.Context) error {
+	s.saveAges()
 	d, err := s.disk()
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/ages"
 	"rcd/internal/bundle"
 )
 
@@ -56,6 +57,9 @@ type Key struct {
 	ID    bundle.Sum
 }
 
+// name identifies a bundle in Options.AgesFile.
+func (k Key) name() string { return k.Owner.String() + "/" + k.ID.String() }
+
 // Options configures a Store. Its functions may be called concurrently.
 type Options struct {
 	Dir string // created when it is needed; nothing else may write to it
@@ -65,6 +69,9 @@ type Options struct {
 	Reserve func(disk int64) int64
 	// Keep is how long Sweep leaves a complete bundle after its last use. 0: until its room is needed.
 	Keep time.Duration
+	// AgesFile stores how long bundles have been unused, outside of Dir. "": after a restart, the wall clock and
+	// the times of their files decide.
+	AgesFile string
 	// KeepResults replaces Keep for the results of HalfForResults. It is called with a lock. Nil: Keep.
 	KeepResults func() time.Duration
 	// HalfForResults limits the bundles with bundle.Manifest.Results to half of the limit and of each share.
@@ -82,6 +89,7 @@ type Options struct {
 // Store is a directory with bundles. Its methods may be called concurrently. It has no goroutine.
 type Store struct {
 	options Options
+	ages    *ages.Book    // nil without Options.AgesFile
 	writers chan struct{} // has an element for each object that is being written
 
 	mu       sync.Mutex // guards the fields below, and those of all values that they refer to

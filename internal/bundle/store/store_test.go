@@ -231,6 +231,27 @@ func TestDamageThatKeepsSizeAndTimeIsNeverReturnedAndIsFoundWithinADay(t *testin
 	})
 }
 
+func TestAClockThatIsAheadAfterARestartExpiresNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, b := newFixture(t), treeOf(ann, "a")
+		f.options.AgesFile = f.options.Dir + ".json"
+		f.reopen()
+		f.add(b)
+		f.Touch(b.key)
+		time.Sleep(f.options.Keep - time.Hour)
+		f.must(f.Sweep(t.Context()))
+		time.Sleep(365 * 24 * time.Hour)
+		f.reopen()
+		f.must(f.Sweep(t.Context()))
+		f.has("1", b)
+		time.Sleep(time.Hour)
+		f.must(f.Sweep(t.Context()))
+		if _, err := f.Get(b.key, bundle.SumOf(contents('a'))); !errors.Is(err, ErrUnknown) {
+			t.Errorf("after its time: %v", err)
+		}
+	})
+}
+
 func TestEvictionTakesTheLeastRecentlyUsedAndNothingInUse(t *testing.T) {
 	f := newFixture(t)
 	f.limit = 7

@@ -1,0 +1,70 @@
+package workdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"rcd/internal/ages"
+	"rcd/model"
+)
+
+// The time of a directory only shows that it has changed. Its age comes from a book, which no wall clock affects.
+
+// agesFile and cacheAgesFile are the books of the directories and of the cache, in the data directory.
+const (
+	agesFile      = "ages.json"
+	cacheAgesFile = "cache-ages.json"
+)
+
+// entryOf returns the entry of a directory.
+func (d *Dirs) entryOf(path string, job uint64, info fs.FileInfo) entry {
+	return entry{path: path, job: job, modified: info.ModTime(), ended: d.ages.Since(path, info.ModTime())}
+}
+
+// Ended records the end of a job as the time of its directory, if there is one.
+func (d *Dirs) Ended(job uint64, end time.Time) {
+	for _, root := range d.Roots() {
+		d.setEnd(filepath.Join(root, model.JobID(job)), end, end)
+	}
+}
+
+// Reported is Ended for the time at which the leader got the outcome, which can be that of a file. It can be
+// repeated: the age begins again only if the directory is older.
+func (d *Dirs) Reported(job uint64, at time.Time) {
+	for _, root := range d.Roots() {
+		path := filepath.Join(root, model.JobID(job))
+		if info, err := os.Lstat(path); err == nil && info.ModTime().Before(at) {
+			d.setEnd(path, at, time.Now())
+		}
+	}
+}
+
+func (d *Dirs) setEnd(path string, modified, end time.Time) {
+	if os.Chtimes(path, time.Time{}, modified) != nil {
+		return // most jobs have none
+	}
+	if info, err := os.Lstat(path); err == nil { // the file system may have rounded the time
+		d.ages.Set(path, info.ModTime(), end)
+	}
+}
+
+// ObserveUptime receives the uptime of the cluster, so that the time without an agent counts too. It reports
+// whether Sweep has new work, and does not wait for the disk.
+func (d *Dirs) ObserveUptime(uptimeMS int64) (sweep bool) {
+	table := d.Table()
+	return d.ages.Observe(ages.Reading{Of: fmt.Sprint(table.Cluster, "/", table.Generation), UptimeMS: uptimeMS})
+}
+
+func (d *Dirs) saveAges() {
+	exists := func(path string) bool {
+		_, err := os.Lstat(path)
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	if err := d.ages.Save(exists); err != nil {
+		d.Log.Warn("failed to store the ages of the files of jobs; they may stay longer", "err", err)
+	}
+}

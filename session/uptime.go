@@ -1,0 +1,25 @@
+package session
+
+// UptimeBackend is a Backend that reports the uptime of the cluster to hosts. It must not block.
+type UptimeBackend interface {
+	UptimeMS() int64
+}
+
+// UptimeWatcher is a Handler whose files expire by the uptime of the cluster.
+type UptimeWatcher interface {
+	// SetUptime receives wire.HeartbeatAck.UptimeMS, if the leader reports it. It must not block.
+	SetUptime(ms int64)
+}
+
+func (h *Hub) uptimeMS() int64 {
+	if backend, ok := h.backend.(UptimeBackend); ok {
+		return backend.UptimeMS()
+	}
+	return 0
+}
+
+func (s *linkSession) reportUptime(ms int64) {
+	if handler, ok := s.link.handler.(UptimeWatcher); ok && ms > 0 {
+		handler.SetUptime(ms)
+	}
+}
