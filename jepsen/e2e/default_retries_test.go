@@ -24,8 +24,7 @@ func TestAJobThatCanBeStoppedGetsRetriesUnlessTheyAreGiven(t *testing.T) {
 		{"run", 0},
 		{"again j-1", 3},
 		{"again j-1 --retries 0", 0},
-		{"again j-1 --no-results", 0},
-		{"again j-1 --no-results --retries 3", 3},
+		{"again j-1 --no-results", 3}, // its owner may have chosen them
 		{"again j-2", 0},
 		{"again j-5 --preemptible", 3},
 		{"run --preemptible --each n=1-2", 3},

@@ -55,9 +55,6 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	// If the earlier job could have had the default retries, its own number was a choice.
 	couldSurvive := (earlier.Preemptible || earlier.Requeue) && describe.HasDirectory(earlier) && !earlier.NoResults
 	a.Changes.Survive = a.Changes.Retries == nil && !couldSurvive
-	if noResults := a.Changes.NoResults; couldSurvive && noResults != nil && *noResults {
-		r.dropDefaultRetries(a, earlier)
-	}
 	a.origin = originOf(earlier)
 	if err := r.checkSameTree(a, earlier); err != nil {
 		return nil, client.SubmitOptions{}, err
@@ -101,15 +98,6 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 		}
 	}
 	return earlier, o, nil
-}
-
-// dropDefaultRetries is for a repeat whose files do not follow it, so that each retry would start from the
-// beginning. A job does not record whether its owner has chosen the default number.
-func (r *Tracker) dropDefaultRetries(a *Again, earlier *wire.Job) {
-	if a.Changes.Retries == nil && earlier.Retries == wire.SurvivalRetries {
-		a.Changes.Retries = new(0)
-		r.emit(Warning{Text: fmt.Sprintf("with --no-results, the new job gets no retries by default; to keep those of %s, add --retries %d", a.ID, earlier.Retries)})
-	}
 }
 
 // resultOptions returns the options about results that the new job will have.
