@@ -489,6 +489,9 @@ func (v *view) changesSince(l *EventLog, from time.Time) []wire.StatusChange {
 		if len(out) == maxChanges || r.AtMS < from.UnixMilli() {
 			break
 		}
+		if r.AtMS > v.now.UnixMilli()+fsm.ClockToleranceMS { // the time has been set back since
+			continue
+		}
 		if text := r.Change(); text != "" && !v.repeatsRack(r) && !r.OfSlot() {
 			out = append(out, wire.StatusChange{At: wireTime(r.AtMS), Message: text})
 		}

@@ -109,6 +109,15 @@ func TestOneStartWithAClockThatIsAheadLeavesNoTrace(t *testing.T) {
 				if !j.StartedAt.Equal(started) || j.FinishedAt.Sub(ended).Abs() > 5*time.Second {
 					t.Errorf("the job ran from %v to %v, want from %v to %v", j.StartedAt, j.FinishedAt, started, ended)
 				}
+				status, err := f.rc.Status(t.Context(), "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, change := range status.Changes {
+					if time.Until(change.At) > time.Minute {
+						t.Errorf("the last hour has a change in the future: %+v", change)
+					}
+				}
 				if at := f.job(f.run("box:gpu1")).SubmittedAt; time.Since(at).Abs() > 5*time.Second {
 					t.Errorf("a new job was submitted at %v, but it is %v", at, time.Now())
 				}
