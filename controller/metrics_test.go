@@ -137,6 +137,9 @@ func TestMetricsShowBackgroundWorkAndCountNoReturnAsAnEnd(t *testing.T) {
 			return err
 		})
 	}
+	if _, err := c.rc.SetSettings(t.Context(), map[string]any{"preempt_after_ms": 600_000}); err != nil {
+		t.Fatal(err)
+	}
 	submit(client.SubmitOptions{DeviceID: "box:gpu0", Preemptible: true})
 	c.waitRunning(1)
 	submit(client.SubmitOptions{DeviceID: "box:gpu0,box:gpu1"})

@@ -197,6 +197,9 @@ func (t *forecaster) placed(j *model.Job, l *model.Lease, endMS int64) {
 		start.EndMS = endMS + t.offsetMS
 		heap.Push(&t.ends, release{atMS: endMS, job: j.Number, lease: l})
 	}
+	if j.Number == forecastJob {
+		t.victims = nil // it has left its claim, or they have stopped
+	}
 	t.begun[j.Number] = j
 	if t.track(j, l); !t.returned[j.Number] {
 		t.starts[j.Number] = start

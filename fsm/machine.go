@@ -81,6 +81,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Abilities = v.meta.Feature >= levelRefusals
 	s.Promises = v.meta.Feature >= levelQueue
 	s.Invisible = v.meta.Feature >= levelQueue
+	s.TakeIdle = v.meta.Feature >= levelTakeIdle
 	s.Further = v.meta.Feature >= command.LevelGroups
 	s.UseGroups(v.Groups())
 	if v.settings.SkipFullGPUs {

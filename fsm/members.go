@@ -88,6 +88,9 @@ func (t *txn) beginDefaults(before uint32) {
 	if t.meta.Feature >= command.LevelGroups {
 		t.settings.SkipFullGPUs, t.settings.SmallestFirst = true, true
 	}
+	if t.meta.Feature >= levelUnprotected {
+		t.settings.PreemptAfterMS = storedZero
+	}
 }
 
 // MemberChanges returns the commands that record the controllers in the Raft configuration. Members

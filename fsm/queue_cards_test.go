@@ -66,11 +66,11 @@ func TestASetPrefersEqualCards(t *testing.T) {
 	l.wantOn(l.queued(gpus(1, 0, 0)), "b:g0")
 }
 
-func TestAJobPreemptsOnASmallCardBesideAFreeLargeOne(t *testing.T) {
+func TestAJobTakesAFreeLargeCardInsteadOfPreemptingOnASmallOne(t *testing.T) {
 	l := latest(began(t))
 	l.addCards("a", "80G", "24G")
 	l.occupy("a:g1")
-	l.wantClaim(l.queued(gpus(1, 0, 0)), "a:g1")
+	l.wantOn(l.queued(gpus(1, 0, 0)), "a:g0")
 }
 
 func TestJobsWaitForAFullGPUUnlessTheyNameIt(t *testing.T) {

@@ -13,6 +13,11 @@ import (
 // victims; nothing else marks them, so they are free again when the claim ends. All are signalled together when
 // the youngest has run for Settings.PreemptAfter, and the job is placed when their leases have ended.
 
+const (
+	levelTakeIdle    = 6 // scheduler.Scheduler.TakeIdle
+	levelUnprotected = 6 // a new cluster has the preempt_after_ms 0
+)
+
 // preempt lets a job in the queue claim devices, of which some have preemptible jobs.
 func (t *txn) preempt(number uint64, devices []string) {
 	j := t.mustJob(number)

@@ -9,9 +9,10 @@ import (
 	"rcd/model"
 )
 
-// preemptHosts returns a new cluster whose hosts have two GPUs each and can stop jobs.
+// preemptHosts returns a new cluster whose hosts have two GPUs each and can stop jobs, after 10 minutes.
 func preemptHosts(tb testing.TB, hosts ...string) *log {
 	l := latest(began(tb))
+	l.ok(configured("preempt_after_ms", 10*minuteMS))
 	l.advanceMS(secondMS)
 	for _, host := range hosts {
 		r := register(host, "i1", spec("g0", 0, "vram", "80G"), spec("g1", 0, "vram", "80G"))

@@ -218,9 +218,16 @@ func TestAPromiseDoesNotMoveToASetWhoseBackgroundWorkStopsTooLate(t *testing.T) 
 }
 
 func TestOrdinaryJobsChooseAsIfThereWereNoBackgroundWork(t *testing.T) {
-	// h0 is fuller than h1, and its other GPU has a preemptible job.
+	// h0 is fuller than h1, and its other GPU has a preemptible job. At a later level, no job waits beside h1.
 	prepare := func() *log {
-		l := yielding(t, 2, 2)
+		l := began(t)
+		l.ok(member("c1", featureLevel))
+		l.ok(raise(levelTakeIdle-1, "c1"))
+		for _, host := range []string{"h0", "h1"} {
+			r := withGPUs(host, 2)
+			r.Protocol = model.ProtocolRequeue
+			l.ok(r)
+		}
 		l.running(l.queued(pinned("h0:g0")))
 		l.occupy("h0:g1")
 		return l

@@ -95,7 +95,7 @@ var settingRules = []setting{
 	{"max_tokens", 10, 1_000_000, func(s *model.Settings) *int64 { return &s.MaxTokens }, nil,
 		"tokens and join codes (`limit_exceeded`)"},
 	{"preempt_after_ms", 0, dayMS, func(s *model.Settings) *int64 { return &s.PreemptAfterMS }, nil,
-		"a job with `--preemptible` runs at least this long before it is stopped for another"},
+		"a job with `--preemptible` runs at least this long before it is stopped for another; 10 min in a cluster that was upgraded"},
 	{"private_output", 0, 1, nil, func(s *model.Settings) *bool { return &s.PrivateOutput },
 		"1: only its owner and the users who share a group with the owner can read the output of a job; commands stay public"},
 	{"request_min_age_ms", 15 * minuteMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.RequestMinAgeMS }, nil,
@@ -145,7 +145,10 @@ func (r *setting) level() uint32 {
 	return firstLevel
 }
 
-// zeroIsDefault reports whether the value 0 is stored as -1, because a stored 0 means the default.
+// storedZero is the stored form of 0 for a setting with zeroIsDefault.
+const storedZero = -1
+
+// zeroIsDefault reports whether the value 0 is stored as storedZero, because a stored 0 means the default.
 func (r *setting) zeroIsDefault() bool {
 	return r.name == "preempt_after_ms" || r.name == "max_keep_ms" || r.name == "max_priority"
 }
@@ -156,7 +159,7 @@ func (r *setting) set(s *model.Settings, value int64) {
 		return
 	}
 	if value == 0 && r.zeroIsDefault() {
-		value = -1
+		value = storedZero
 	}
 	*r.field(s) = value
 }
@@ -198,6 +201,7 @@ func SettingValue(s model.Settings, name string) (int64, bool) {
 func SettingDefault(name string) int64 {
 	s := model.DefaultSettings()
 	s.FairTurns, s.SkipFullGPUs, s.SmallestFirst = true, true, true // see beginDefaults
+	s.PreemptAfterMS = storedZero
 	value, _ := SettingValue(s, name)
 	return value
 }

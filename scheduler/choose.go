@@ -57,6 +57,8 @@ type request struct {
 	narrowing         *narrowing // see bestFit; otherwise nil
 	// hurried: it has a deadline, so among victims the time counts before the rules of fit.go.
 	hurried bool
+	// gradeBelow: unless it is 0, the job gets only devices with a smaller fleet.grade.
+	gradeBelow int32
 }
 
 func (s *Scheduler) newRequest(c *class, b *band, head Turn) request {
@@ -92,6 +94,9 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 		return false
 	}
 	if r.narrowing != nil && !r.narrowing.admits(f, r.class, slot) {
+		return false
+	}
+	if r.gradeBelow != 0 && f.grade(slot) >= r.gradeBelow {
 		return false
 	}
 	ceiling := f.slots[slot].ceiling

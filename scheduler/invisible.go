@@ -150,22 +150,36 @@ func (s *Scheduler) waitsForClaim(j *model.Job) bool {
 // chooseNoWorse returns free devices for a claimant that are as good as those of its claim, or nil.
 func (s *Scheduler) chooseNoWorse(r *request, j *model.Job) []int {
 	f := &s.fleet
-	var own []int
-	for _, id := range j.Claim {
-		if slot, ok := f.slot(id); ok {
-			own = append(own, slot)
-			f.slots[slot].host.open++ // as it was for the claim
-		}
-	}
+	own := f.slotsOf(j.Claim)
+	defer f.countAsOpen(own)()
 	r.byOpen = true
 	slots := s.chooseOn(r)
 	if slots != nil && len(own) == len(slots) && s.worse(r, slots, f.byRank(own)) {
-		slots = nil
-	}
-	for _, slot := range own {
-		f.slots[slot].host.open--
+		return nil
 	}
 	return slots
+}
+
+// slotsOf returns the slots of the devices that still exist.
+func (f *fleet) slotsOf(ids []string) (slots []int) {
+	for _, id := range ids {
+		if slot, ok := f.slot(id); ok {
+			slots = append(slots, slot)
+		}
+	}
+	return slots
+}
+
+// countAsOpen makes claimed devices count for the order of hosts, as they did for the claim, until undo is called.
+func (f *fleet) countAsOpen(claim []int) (undo func()) {
+	for _, slot := range claim {
+		f.slots[slot].host.open++
+	}
+	return func() {
+		for _, slot := range claim {
+			f.slots[slot].host.open--
+		}
+	}
 }
 
 // worse reports whether a job would prefer other devices to these.

@@ -33,12 +33,15 @@ type oracle struct {
 	afterMS   int64        // see Scheduler.PreemptAfterMS
 
 	promises       bool // see Scheduler.Promises and Invisible
+	takeIdle       bool // see Scheduler.TakeIdle
 	promised       uint64
 	excessPriority int8 // the levels above max_priority
 
 	amongOpen, byOpen bool   // see request
 	claimant          uint64 // the job whose claim counts as open
 	source            string // see atSource
+
+	spurns func(*model.Device) bool // see idleFor; otherwise nil
 
 	teams *teams // nil: its rules do not apply
 }
@@ -120,7 +123,7 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 	if o.settlePromise(r) {
 		return o.first()
 	}
-	return nil, nil
+	return o.startsOnIdle(r)
 }
 
 func (o *oracle) queue() []*model.Job {
@@ -311,6 +314,8 @@ func (o *oracle) hosts(condition func(*model.Device) bool) map[string][]*model.D
 // delays reports whether a job that gets a device at an uptime delays the reservation, and must not.
 func (o *oracle) delays(j *model.Job, d *model.Device, r *reserved, startMS int64) bool {
 	switch {
+	case o.spurns != nil && o.spurns(d):
+		return true
 	case r != nil && j.Number == o.promised:
 		return o.stopsTooLate(d, r, startMS)
 	case o.delaysFurther(j, d, startMS):

@@ -92,6 +92,9 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 			continue
 		}
 		if slots == nil {
+			first, slots = s.nextOnIdle()
+		}
+		if slots == nil {
 			s.settle()
 			return
 		}
@@ -251,6 +254,9 @@ func (s *Scheduler) Next(nowMS int64) (job uint64, devices []string) {
 	queue := s.addCandidates(nil)
 	heap.Init(&queue)
 	first, slots := s.next(&queue, true)
+	if slots == nil {
+		first, slots = s.nextOnIdle()
+	}
 	if slots == nil {
 		s.settle()
 		return 0, nil

@@ -16,11 +16,13 @@ func (o *oracle) drawRules(t *rapid.T) {
 	if o.promises = rapid.IntRange(0, 2).Draw(t, "promises") > 0; o.promises && o.turns {
 		o.excessPriority = rapid.SampledFrom([]int8{0, 9, 10}).Draw(t, "levels above max_priority")
 	}
+	o.takeIdle = o.promises && rapid.Bool().Draw(t, "take idle")
 }
 
 // configure gives a new scheduler the rules of the oracle.
 func (o *oracle) configure(s *Scheduler) {
 	s.Promises, s.Invisible, s.PriorityCap = o.promises, o.promises, o.priority
+	s.TakeIdle = o.takeIdle
 	s.Promise(o.promised)
 }
 

@@ -87,6 +87,8 @@ type Scheduler struct {
 	Promises bool
 	// Invisible: the rules of invisible.go apply. Set it before the first job.
 	Invisible bool
+	// TakeIdle: the rules of idle.go apply. It needs Invisible. Set it before the first pass.
+	TakeIdle bool
 	// Further: the rules of further.go apply. Set it before the first pass.
 	Further bool
 	// PriorityCap returns what a priority counts against other users; nil: all of it. Set it before the first job.

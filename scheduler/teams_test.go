@@ -22,6 +22,7 @@ type teams struct {
 	// common is how many common devices each queued job may get, as of the last call of oracle.reservation.
 	common        map[uint64]int64
 	next, wasNext map[string]*model.Job // see NextInLine; as of that call, and of the last pass
+	kept          map[string]int64      // the common devices that next needs
 	further       []*reserved
 	waited        []uint64 // the jobs that kept devices with a reservation after the last pass
 }
@@ -105,6 +106,7 @@ func (o *oracle) applyLimits(promise *reserved) {
 	}
 	o.teams.next = map[string]*model.Job{}
 	kept := map[string]int64{} // by that job
+	o.teams.kept = kept
 	for _, j := range slices.SortedFunc(slices.Values(o.jobs), func(a, b *model.Job) int {
 		return compareBools(OrderOf(b).Less(OrderOf(a)), OrderOf(a).Less(OrderOf(b)))
 	}) {
@@ -330,7 +332,8 @@ func (p *preemption) checkElsewhere(j *model.Job, ids []string) {
 	claim := slices.DeleteFunc(slices.Clone(p.devices), func(d *model.Device) bool { return d.ClaimedBy != j.Number })
 	barred := slices.ContainsFunc(got, func(d *model.Device) bool { return !p.fits(j, d) })
 	is, was := p.preference(j, got), p.preference(j, claim)
-	if barred || !p.withinLimit(j, got...) || is[0] == 0 && was[0] == 0 && slices.Compare(is, was) > 0 {
+	worse := is[0] == 0 && was[0] == 0 && slices.Compare(is, was) > 0
+	if barred || !p.withinLimit(j, got...) || worse && !p.isIdleChoice(j, got) {
 		p.t.Fatalf("job %d leaves its claim %v for %v", j.Number, j.Claim, ids)
 	}
 }
@@ -421,7 +424,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		o := &oracle{quotas: quotas, used: map[string]int64{}, since: map[string]int64{}, fill: true, gpus: true, large: true, turns: true, promises: true}
 		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: draw.Groups(t), holders: map[uint64]*model.Job{}}
 		s.FillUnknown, s.Hardware, s.LastResort, s.Racks, s.LargeJobs, s.Further, s.Units = true, true, true, true, true, true, true
-		s.PreemptAfterMS = o.afterMS
+		s.PreemptAfterMS, o.takeIdle = o.afterMS, rapid.Bool().Draw(t, "take idle")
 		s.TakeTurns(o.agingMS, Kept{})
 		s.UseGroups(o.teams.groups)
 		s.UseSizes()

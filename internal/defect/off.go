@@ -27,6 +27,7 @@ const (
 	Restart  = false // queue the next job of a service instead of keeping its devices
 	Group    = false // let each user use the hosts of a group
 	Max      = false // allow one device more than a hard limit
+	Idle     = false // preempt a job although a device is free
 	Retry    = false // give a preemptible job no retry
 )
 

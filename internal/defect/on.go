@@ -39,6 +39,7 @@ var (
 	Restart  = law == "restart"
 	Group    = law == "group"
 	Max      = law == "max"
+	Idle     = law == "idle"
 	Retry    = law == "retry"
 	Noise    = int64(os.Getpid())
 )

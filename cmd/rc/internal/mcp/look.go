@@ -315,7 +315,7 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 	case d.ClaimedFor != "":
 		free = d.ClaimedFor + " gets it next"
 	case d.Preemptible:
-		free = "its job is stopped for an ordinary job, after a minimum runtime"
+		free = "its job is stopped for an ordinary job"
 	case d.Kind == describe.KindHold && holder.EndBy != nil: // a job can take it over
 		free = "its hold ends " + describe.AtTheLatest(*holder.EndBy, t.Now()) + " at the latest"
 	case !end.IsZero():
