@@ -119,6 +119,10 @@ func TestTheSimulatorFindsAStoppableJobThatIsNotRetried(t *testing.T) {
 	wantSimulatorFinds(t, "retry", "has used 0 of its 3 retries", "-test.run=TestLawsHoldWhenTrainingsLoseTheirHosts")
 }
 
+func TestTheSimulatorFindsAPreemptionBesideAnIdleDevice(t *testing.T) {
+	wantSimulatorFinds(t, "idle", "preempts on", "-test.run=TestNoJobWaitsBesideIdleDevices", "-sim.waits=100", "-sim.failfast")
+}
+
 // wantSimulatorFinds runs the tests of the simulator with a defect. They must fail with a text.
 func wantSimulatorFinds(t *testing.T, defect, text string, args ...string) {
 	program := filepath.Join(t.TempDir(), "sim-"+defect) // the name selects the defect

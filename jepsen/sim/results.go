@@ -20,6 +20,9 @@ func (w *World) followsResults() bool {
 
 // topLevel returns the highest feature level of a run.
 func (w *World) topLevel() uint32 {
+	if w.options.latest {
+		return levelTakeIdle
+	}
 	if w.options.crashes || w.options.served && !w.options.groups && w.options.Seed%4 > 0 {
 		return command.LevelRetryWait
 	}

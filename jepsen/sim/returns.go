@@ -26,6 +26,9 @@ func (s *step) proposedAt() time.Duration {
 
 // recordStops records the settings, leases and stops of the entry.
 func (s *step) recordStops() {
+	if isNew := s.old.FeatureLevel() == 1 && len(s.old.Devices()) == 0; isNew && s.now.FeatureLevel() >= levelTakeIdle {
+		s.preemptAfter = 0
+	}
 	for _, c := range all[command.ConfigSet](s) {
 		for _, v := range c.Settings {
 			switch v.Name {

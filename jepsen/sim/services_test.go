@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var serviceRuns = flag.Int("sim.services", 12, "number of runs with services")
+var serviceRuns = flag.Int("sim.services", 18, "number of runs with services")
 
 func TestLawsHoldWithServices(t *testing.T) {
 	total := Counts{}

@@ -53,6 +53,7 @@ func (s *step) check() {
 	s.requests()
 	s.extensions()
 	s.queue()
+	s.idleWaits()
 	s.racks()
 	s.massSilence()
 	s.cluster()

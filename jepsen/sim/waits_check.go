@@ -1,0 +1,71 @@
+package sim
+
+import (
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// This file checks law 6 for jobs of any size, also beside reservations: no job waits while enough devices that it
+// may use are idle. The oracle of package scheduler checks who may use reserved devices.
+
+// levelTakeIdle is the feature level from which that also holds for a job that has claimed devices. From then on, a
+// new cluster protects no preemptible job.
+const levelTakeIdle = 6
+
+// idleWaits checks the queued jobs, and those that wait for their victims.
+func (s *step) idleWaits() {
+	free := filter(s.now.Devices(), (*model.Device).Free)
+	if len(free) == 0 {
+		return
+	}
+	for j := range s.now.Queued() {
+		if !s.queuedAfterPass(j) && s.fitsOnIdle(j, free) {
+			s.fail("law 6: job %d waits, and enough devices that it may use are idle", j.Number)
+		}
+	}
+	if s.now.FeatureLevel() < levelTakeIdle {
+		return
+	}
+	// No simulated card comes last, or is used outside rc.
+	healthy := filter(free, func(d *model.Device) bool { return d.Suspect == "" })
+	for _, j := range live(s.now) {
+		if j.Preempts == nil {
+			continue
+		}
+		s.w.count("claimant waits beside a free device")
+		if s.fitsOnIdle(j, healthy) {
+			s.fail("law 6: job %d preempts on %v, and enough devices that it may use are idle", j.Number, j.Claim)
+		}
+	}
+}
+
+// fitsOnIdle reports whether a job can certainly start on some of the free devices. needlessWaits checks the common
+// devices of a user with a hard limit.
+func (s *step) fitsOnIdle(j *model.Job, free []*model.Device) bool {
+	_, limited := s.rules.limitOf(j)
+	on, hosts := map[string]int{}, 0
+	for _, d := range free {
+		if s.reservedForAnother(j, d) || limited && !s.rules.owns(j, d.Host) || !s.canHave(s.now, j, d) {
+			continue
+		}
+		if d.PausedFor(j.Submitter) && s.now.FeatureLevel() < command.LevelRequeue {
+			continue // it was no last resort for a set
+		}
+		on[d.Host]++
+		if on[d.Host] == j.PerHost() {
+			hosts++
+		}
+	}
+	return hosts >= int(max(j.Hosts, 1))
+}
+
+func (s *step) reservedForAnother(j *model.Job, d *model.Device) bool {
+	for _, r := range reservations(s.now) {
+		if r.Job != j.Number && slices.Contains(r.Devices, d.ID) {
+			return true
+		}
+	}
+	return false
+}
