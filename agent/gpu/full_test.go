@@ -118,3 +118,24 @@ func TestASlowReadDoesNotUndoALaterOne(t *testing.T) {
 		t.Error("the label was removed")
 	}
 }
+
+func TestAGPUWithTheMemoryOfItsHostIsFullByItsLabel(t *testing.T) {
+	onBench(t, "a DGX Spark", func(t *testing.T, b *bench) {
+		b.SetModels(map[string]map[string]string{"gpu0": {"vram": "122880M", "unified_memory": "true"}})
+		for _, c := range []struct {
+			gib  uint64
+			want string
+		}{{108, "108 GiB"}, {60, ""}} {
+			p, _ := b.process("python", c.gib<<10, Job{})
+			b.with(func() { b.use = probe.Use{Processes: []probe.Process{p}} })
+			b.wantFull(fmt.Sprint("with ", c.gib, " GiB"), c.want)
+			if load := b.Latest()["gpu0"]; load.MemorySize != 120<<30 || *load.MemoryUsed != c.gib<<30 {
+				t.Errorf("with %d GiB: %+v", c.gib, load)
+			}
+		}
+		time.Sleep(freshFor)
+		if loads := b.Latest(); len(loads) > 0 {
+			t.Errorf("without a recent read: %+v", loads)
+		}
+	})
+}

@@ -84,6 +84,7 @@ type state struct {
 	busy     int                // the number of the latest reads in which it computed without a lease
 	coherent bool               // see SetModels
 	unified  bool               // its memory is that of the host
+	vram     uint64             // its label, in bytes; 0: not known
 	// From the last read of its use.
 	byJob    map[uint64]uint64 // bytes of the processes of each job of the lease
 	responds bool

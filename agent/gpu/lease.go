@@ -13,6 +13,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/agent/proc"
+	"rcd/internal/typed"
 )
 
 // This file decides whose the processes and the memory on a GPU are.
@@ -156,7 +157,8 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	if s.responds = err == nil; err != nil {
 		return "", err
 	}
-	s.memory, s.memoryRead = memory{use.UsedBytes, use.TotalBytes}, time.Now()
+	sized := s.withHostMemory(use)
+	s.memory, s.memoryRead = memory{sized.UsedBytes, sized.TotalBytes}, time.Now()
 	if l.Dirty && l.missedBy(use) {
 		return "", nil // it stays dirty
 	}
@@ -171,7 +173,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	}
 	l.Seen = seen
 	h.meterMemory(device, use, seen)
-	s.outside.update(use, begun, l, active && !begins || l.Dirty, s.busy)
+	s.outside.update(sized, begun, l, active && !begins || l.Dirty, s.busy)
 	h.meterOutside(device, use, seen, wsl)
 	if left = l.leftovers(use, wsl); left == "" && !active && s.lease != nil {
 		s.lease = nil
@@ -226,6 +228,8 @@ func (h *Health) SetModels(labels map[string]map[string]string) {
 		}
 		if facts["vram"] != "" {
 			h.of(device).unified = facts["unified_memory"] == "true"
+			bytes, _ := typed.Size(facts["vram"]) // 0 if it is no size
+			h.of(device).vram = uint64(bytes)
 		}
 	}
 }

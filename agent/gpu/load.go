@@ -69,3 +69,27 @@ func (h *Health) Uses(ctx context.Context, host string, devices []string) []wire
 	}
 	return all
 }
+
+// freshFor is how long a reading counts as current. A GPU without a job is read every StateEvery.
+const freshFor = StateEvery * 3 / 2
+
+// Latest returns the current readings by the name of the device. It does not call the driver, and omits what
+// the driver has not reported recently.
+func (h *Health) Latest() map[string]wire.GPULoad {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := map[string]wire.GPULoad{}
+	for device, s := range h.gpus {
+		var load wire.GPULoad
+		if s.last.Measured && time.Since(s.read) < freshFor {
+			load.Utilization = new(int(math.Round(100 * min(max(s.last.Utilization, 0), 1))))
+		}
+		if s.memory.size > 0 && time.Since(s.memoryRead) < freshFor {
+			load.MemoryUsed, load.MemorySize = new(s.memory.used), s.memory.size
+		}
+		if !s.lost && load != (wire.GPULoad{}) {
+			all[device] = load
+		}
+	}
+	return all
+}

@@ -3,6 +3,7 @@ package gpu
 import (
 	"slices"
 
+	"rcd/agent/probe"
 	"rcd/agent/proc"
 )
 
@@ -27,4 +28,17 @@ func (h *Health) chargeUnified(devices []string) {
 		}
 		_ = proc.ChargeGPUMemory(tree.Cgroup, bytes) // a job without a cgroup has no share
 	}
+}
+
+// withHostMemory completes the use of a GPU for which the driver has no total, because its memory is that of
+// the host. The total is then its label vram, and its processes have all that is used.
+func (s *state) withHostMemory(use probe.Use) probe.Use {
+	if !s.unified || use.TotalBytes != 0 || use.Unlisted {
+		return use
+	}
+	use.TotalBytes, use.UsedBytes = s.vram, 0
+	for _, p := range use.Processes {
+		use.UsedBytes += p.UsedBytes
+	}
+	return use
 }
