@@ -121,6 +121,9 @@ func (a *agent) Idle() (all []model.IdleJob) {
 	return all
 }
 
+// GPULoads implements session.LoadHandler.
+func (a *agent) GPULoads() map[string]wire.GPULoad { return a.health.Latest() }
+
 // sendGPUs sends the current use of the GPUs of a running job.
 func (a *agent) sendGPUs(ctx context.Context, conn net.Conn, number uint64) {
 	defer func() { _ = conn.Close() }()

@@ -241,7 +241,7 @@ func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 	}
 	if job := v.Job(number); job != nil {
 		out := wireJob(who, job)
-		out.SharedHosts = v.SharedHosts(job)
+		out.SharedHosts, out.Cards = v.SharedHosts(job), v.cardsOf(job)
 		return wire.Resubmitted{Job: &out}, nil
 	}
 	return nil, refuse(wire.CodeNotFound, "the jobs of this request ID have been deleted; submit again with a new ID")

@@ -282,6 +282,8 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waiting(job), NoContactSince: v.noContactSince(job),
 		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job),
 	}
+	out.Job.Cards = v.cardsOf(job)
+	out.Job.LimitOfDevice = job.MaxRuntimeS != 0 && !job.RuntimeRequested
 	out.Job.RepeatedBy = v.repeatedBy(model.Dependency{Job: job.FirstRank()})
 	if failed := v.failedJobOf(job); failed != job {
 		out.Job.HeldFor = serviceOf(failed)
@@ -292,7 +294,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 	return out, nil
 }
 
-func (v *view) listDevices(r *http.Request, who Identity) (any, error) {
+func (v *view) listDevices(r *http.Request, who Identity) ([]wire.DeviceView, error) {
 	query := queryOf(r)
 	q := wire.DeviceQuery{
 		Slots: query.bool("slots", false), Prefix: query.Get("prefix"), Use: wire.DeviceUse(strings.ToLower(query.Get("use"))),
@@ -445,7 +447,7 @@ func (v *view) nextCursor(list cursor, filter fsm.JobFilter, rows []*model.Job) 
 }
 
 // describe responds with all information about a device.
-func (v *view) describe(r *http.Request, who Identity) (any, error) {
+func (v *view) describe(r *http.Request, who Identity) (*wire.Describe, error) {
 	id := r.PathValue("id")
 	device, err := v.device(id)
 	if err != nil {
@@ -467,7 +469,7 @@ func (v *view) describe(r *http.Request, who Identity) (any, error) {
 	}
 	v.describeSheet(device, &out)
 	v.describeRecovery(device, &out)
-	return out, nil
+	return &out, nil
 }
 
 // device returns the device with an ID.

@@ -192,8 +192,8 @@ func (s *server) jobRoutes() []route {
 func (s *server) fleetRoutes() []route {
 	return []route{
 		{
-			pattern: "GET /v1/devices", role: model.RoleViewer, show: (*view).listDevices, contacts: true, changes: devicesInterest,
-			summary: "List the devices by ID, with their holders.",
+			pattern: "GET /v1/devices", role: model.RoleViewer, show: s.listDevicesWithLoad, contacts: true, changes: devicesInterest,
+			summary: "List the devices by ID, with their holders and the current use of their GPUs.",
 			query: append([]parameter{
 				{"slots", "list the slots for jobs without a GPU instead", false},
 				{"prefix", "only devices whose IDs start with this text, such as box:", ""},
@@ -203,7 +203,7 @@ func (s *server) fleetRoutes() []route {
 			}, waitParams...),
 			response: []wire.DeviceView{},
 		}, {
-			pattern: "GET /v1/devices/{id}/describe", role: model.RoleViewer, show: (*view).describe, contacts: true, changes: deviceInterest,
+			pattern: "GET /v1/devices/{id}/describe", role: model.RoleViewer, show: s.describeWithLoad, contacts: true, changes: deviceInterest,
 			summary: "Show the details of a device: labels, usage sheet, recent jobs.",
 			query:   waitParams, response: wire.Describe{}, codes: []command.Code{wire.CodeNotFound},
 		}, {

@@ -79,6 +79,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 			"the job of this request ID has been deleted; submit again with a new ID")
 	}
 	out := wireJob(c.who, result.Jobs[0])
+	out.Cards = s.cardsAfterSubmit(ctx, result.Jobs[0])
 	out.SharedHosts = s.sharedHosts(ctx, result.Jobs[0])
 	return out, nil
 }

@@ -95,7 +95,11 @@ func (v *view) jobSentence(job *model.Job) string {
 	phase := job.Phase()
 	switch {
 	case phase.Step == model.StepEnded:
-		return text + " ended: " + job.EndText() + v.firstFailureText(job)
+		text += " ended: " + job.EndText()
+		if cards := v.cardsNote(job); cards != "" {
+			text += "; it had " + textfmt.DeviceRanges(job.Devices) + cards
+		}
+		return text + v.firstFailureText(job)
 	case phase.Queued():
 		var reasons []string
 		if waiting := v.waiting(job); waiting != nil {
@@ -105,7 +109,7 @@ func (v *view) jobSentence(job *model.Job) string {
 		}
 		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; ")) + v.claimText(job)
 	}
-	text += " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host)
+	text += " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host) + v.cardsNote(job)
 	switch {
 	case phase.Step == model.StepAwaitingFiles:
 		text += "; it waits for its files"

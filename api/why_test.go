@@ -44,7 +44,7 @@ func TestWhyAJobHasItsState(t *testing.T) {
 		want := "ann@box submitted j-2\n" +
 			"j-1 of ann@box ended: failed with exit code 3; j-2 of ann@box was assigned to box:gpu0\n" +
 			"j-2 of ann@box was started on box\n"
-		if text != want || !why.Complete || why.From != nil || why.State != "j-2 of ann@box is running on box:gpu0" {
+		if text != want || !why.Complete || why.From != nil || why.State != "j-2 of ann@box is running on box:gpu0 (80G)" {
 			t.Errorf("%+v, steps\n%s", why, text)
 		}
 		if last := why.Steps[2]; last.Index != c.machine.Index() || last.Time.IsZero() {
@@ -207,7 +207,7 @@ func TestWhyNamesThePhaseOfAJobWithDevices(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
 		n.submit(strings.Replace(submitLimited, "{", `{"files":true,`, 1))
-		if why, _ := n.reasons("j-1"); why.State != "j-1 of ann@box is assigned on box:gpu0; it waits for its files" {
+		if why, _ := n.reasons("j-1"); why.State != "j-1 of ann@box is assigned on box:gpu0 (80G); it waits for its files" {
 			t.Errorf("before its files: %s", why.State)
 		}
 		n.ask("POST", "/v1/jobs/j-1/kill", `{"submitter":"ann@box"}`, 200)
@@ -215,7 +215,7 @@ func TestWhyNamesThePhaseOfAJobWithDevices(t *testing.T) {
 		n.submit(submitLimited)
 		c.start(2)
 		n.ask("POST", "/v1/jobs/j-2/kill", `{"submitter":"ann@box"}`, 200)
-		if why, _ := n.reasons("j-2"); why.State != "j-2 of ann@box is running on box:gpu0; it is being stopped" {
+		if why, _ := n.reasons("j-2"); why.State != "j-2 of ann@box is running on box:gpu0 (80G); it is being stopped" {
 			t.Errorf("after a kill: %s", why.State)
 		}
 	})

@@ -39,6 +39,7 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 		response.ContactMS, response.Through, response.HostClocksMS = inMS(ages), c.hostsThrough(), inMS(c.hostClocks())
 		response.Services = c.serviceActivity(view)
 	}
+	response.Loads = c.hub.GPULoads(report.LoadsOf)
 	for node, r := range c.clocks.known() {
 		response.Clocks = append(response.Clocks, api.PeerClock{
 			Node: node, OffsetMS: r.offset.Milliseconds(), AgoMS: time.Since(r.at).Milliseconds(),
@@ -70,14 +71,39 @@ func (c *Controller) reportContacts(ctx context.Context) {
 	}
 }
 
+// emptyReport returns a report that describes only this controller.
+func (c *Controller) emptyReport() api.ContactReport {
+	self := c.self()
+	return api.ContactReport{
+		Node: c.config.NodeID, WallMS: c.clock.Now().UnixMilli(), Agents: []api.Contact{},
+		Incarnation: self.Incarnation, Supports: self.Supports, Build: self.Build,
+	}
+}
+
+// GPULoads implements api.LoadBackend. Hosts send their heartbeats to the leader, so a follower requests the
+// figures from there.
+func (c *Controller) GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad {
+	leader := c.Leader().ID
+	if leader == "" || leader == c.config.NodeID {
+		return c.hub.GPULoads(hosts)
+	}
+	ctx, cancel := context.WithTimeout(ctx, contactEvery)
+	defer cancel()
+	report := c.emptyReport()
+	report.LoadsOf = hosts
+	response, err := c.peerClient.Contacts(ctx, leader, report)
+	if err != nil {
+		c.log.Debug("request for the load of GPUs failed", "leader", leader, "err", err)
+		return nil
+	}
+	return response.Loads
+}
+
 // reportTo reports contacts to the leader. With want, it receives those that the leader knows.
 func (c *Controller) reportTo(ctx context.Context, leader string, contacts []session.Contact, want bool) error {
 	now := time.Now()
-	self := c.self()
-	report := api.ContactReport{
-		Node: c.config.NodeID, WallMS: c.clock.Now().UnixMilli(), Agents: []api.Contact{},
-		Incarnation: self.Incarnation, Supports: self.Supports, Build: self.Build, WantContacts: want,
-	}
+	report := c.emptyReport()
+	report.WantContacts = want
 	for _, h := range contacts {
 		if ago := now.Sub(h.LastContact); ago < 2*contactEvery || h.Attached {
 			report.Agents = append(report.Agents, api.Contact{Host: h.Host, Instance: h.Instance, AgoMS: ago.Milliseconds()})

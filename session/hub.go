@@ -49,6 +49,9 @@ type Hub struct {
 
 // hostEntry contains the state of one host.
 type hostEntry struct {
+	loads   map[string]wire.GPULoad // of the last heartbeat
+	loadsAt time.Time
+
 	host          string
 	instance      string
 	control       *controlSession // nil while detached
@@ -121,6 +124,23 @@ func (h *Hub) Contacts() []Contact {
 	}
 	slices.SortFunc(contacts, func(a, b Contact) int { return cmp.Compare(a.Host, b.Host) })
 	return contacts
+}
+
+// loadsValidFor is the time of three heartbeats, so that a late one leaves no gap.
+const loadsValidFor = 6 * time.Second
+
+// GPULoads returns wire.Heartbeat.Loads of those of the hosts that have just sent one, by host. The caller
+// must not change the inner maps.
+func (h *Hub) GPULoads(hosts []string) map[string]map[string]wire.GPULoad {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := map[string]map[string]wire.GPULoad{}
+	for _, host := range hosts {
+		if e := h.hosts[host]; e != nil && len(e.loads) > 0 && time.Since(e.loadsAt) < loadsValidFor {
+			all[host] = e.loads
+		}
+	}
+	return all
 }
 
 func later(a, b time.Time) time.Time {
@@ -211,6 +231,7 @@ func (h *Hub) recordContact(s *controlSession, hb *wire.Heartbeat) {
 	if hb != nil {
 		e.reported, e.idle, e.lowDisk = hb.Jobs, hb.Idle, hb.LowDisk
 		e.services, e.unready = hb.Services, hb.Unready
+		e.loads, e.loadsAt = hb.Loads, e.lastContact
 		e.clock = [3]time.Duration{e.clock[1], e.clock[2], time.UnixMilli(hb.WallMS).Sub(e.lastContact)}
 	} else {
 		e.reported, e.idle = s.hello.Jobs, nil

@@ -348,11 +348,19 @@ type DiskHandler interface {
 	LowDisk() *wire.LowDisk
 }
 
+// LoadHandler is a Handler that reports wire.Heartbeat.Loads. It must not block.
+type LoadHandler interface {
+	GPULoads() map[string]wire.GPULoad
+}
+
 func (s *linkSession) heartbeat() error {
 	s.beat++
 	beat := wire.Heartbeat{Seq: s.beat, Jobs: s.link.handler.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: s.link.handler.Idle()}
 	if handler, ok := s.link.handler.(DiskHandler); ok {
 		beat.LowDisk = handler.LowDisk()
+	}
+	if handler, ok := s.link.handler.(LoadHandler); ok {
+		beat.Loads = handler.GPULoads()
 	}
 	if handler, ok := s.link.handler.(ServiceWatcher); ok {
 		beat.Unready = handler.Unready()

@@ -164,6 +164,8 @@ type Heartbeat struct {
 	Services []model.ServiceReport `cbor:"417,keyasint,omitempty"`
 	// Unready contains the jobs of services that have loaded or failed their probes for some time, sorted by job.
 	Unready []UnreadyJob `cbor:"671,keyasint,omitempty"`
+	// Loads contains the GPUs that the host has read recently, by the name of their device.
+	Loads map[string]GPULoad `cbor:"856,keyasint,omitempty"`
 }
 
 // UnreadyJob is the job of a service whose program is not ready.

@@ -50,6 +50,13 @@ type Job struct {
 	LateExitCode *int     `json:"late_exit_code,omitempty"` // reported after the job was marked as ended
 	Origin       string   `json:"origin,omitempty"`         // job | agent | device | host | user
 
+	// Cards are the kinds of its GPUs, the smallest first; for rank 0, those on all hosts. Only GET /v1/jobs/{id}
+	// and the response to the submit of one job have them.
+	Cards []Card `json:"cards,omitempty"`
+
+	// LimitOfDevice: MaxRuntimeSeconds was not requested, and is the limit of its devices. Only GET /v1/jobs/{id} has it.
+	LimitOfDevice bool `json:"limit_of_device,omitempty"`
+
 	// Code is how the job ended, one of the codes of model.EndKind, and Message is the same in words.
 	// Both are omitted before the end.
 	Code    string `json:"code,omitempty"`
@@ -266,6 +273,9 @@ type DeviceView struct {
 	Group string `json:"group,omitempty"` // that owns its host
 	// Foreign: the caller can submit jobs, but is no member of Group. GET /v1/state does not set it.
 	Foreign bool `json:"foreign,omitempty"`
+	// Load is only in GET /v1/devices and in the description of a device. It is omitted in a stale read, and unless
+	// the host has reported it in the last seconds.
+	Load *GPULoad `json:"load,omitempty"`
 	// Availability sums up the other fields. Older controllers omit it, so read it with AvailabilityOf.
 	Availability Availability `json:"availability,omitempty"`
 }

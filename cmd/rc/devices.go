@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"io"
+	"slices"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -32,11 +34,22 @@ func (v *devicesCmd) Run(a *app, c *client.Client) error {
 			return a.cluster(c).MatchingDevices(ctx, v.Select, v.Slots, since)
 		}
 	}
+	var refresh time.Duration // 0: the default of the controller
 	return v.show(a, string(v.Output), func(since client.Since) (func(io.Writer) error, uint64, error) {
+		since.Wait = refresh
 		devices, index, err := list(a.ctx, since)
 		if err != nil {
 			return nil, 0, err
 		}
+		if v.Output != table.FormatName && slices.ContainsFunc(devices, describe.HasGPU) {
+			refresh = loadRefresh(len(devices))
+		}
 		return func(w io.Writer) error { return describe.DeviceListing.Print(w, string(v.Output), devices, nil) }, index, nil
 	})
+}
+
+// loadRefresh returns how long --watch waits for a change before it reads the use of GPUs again, which changes
+// without an event. That is the interval of heartbeats, and longer for a list that is expensive to send.
+func loadRefresh(devices int) time.Duration {
+	return 2 * time.Second * time.Duration(1+devices/1000)
 }

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -28,8 +29,19 @@ func (a *app) hint(text string) {
 	}
 }
 
-// hintAfterWait prints job.Cluster.SyncHint for the first of the jobs that has failed without files.
+// maxCardHints limits the failed jobs of one wait whose output is searched for an error of their card.
+const maxCardHints = 5
+
+// hintAfterWait prints the advice for the first of the jobs that has failed because of its card, or else
+// job.Cluster.SyncHint for the first that has failed without files.
 func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
+	failed := slices.DeleteFunc(slices.Clone(views), func(v *wire.JobView) bool { return v == nil || v.Job.State != model.JobFailed.String() })
+	for _, view := range failed[:min(len(failed), maxCardHints)] {
+		if advice := a.cluster(c).AdviseCard(a.ctx, &view.Job); advice != nil {
+			a.hint(advice.String())
+			return
+		}
+	}
 	for _, view := range views {
 		if view != nil && job.FailedWithoutFiles(&view.Job) {
 			a.hint(a.cluster(c).SyncHint(a.ctx, &view.Job))
@@ -38,13 +50,13 @@ func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 	}
 }
 
-// hintForService prints job.Cluster.SyncHint for the last job of a service that has not started.
+// hintForService prints job.Cluster.FailureHint for the last job of a service that has not started.
 func (a *app) hintForService(c *client.Client, s *wire.Service) {
 	if s.Job == "" {
 		return
 	}
 	if last, err := c.Job(a.ctx, s.Job); err == nil {
-		a.hint(a.cluster(c).SyncHint(a.ctx, last))
+		a.hint(a.cluster(c).FailureHint(a.ctx, last))
 	}
 }
 

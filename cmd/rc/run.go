@@ -347,7 +347,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		return r.exit() // it never started, so it has no output
 	}
 	if !r.Exec && !r.Copies {
-		r.app.logf("job %s assigned to %s", r.Job.ID, describe.ShortDevices(r.Job))
+		r.app.logf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job))
 	}
 	defer r.WatchContact()()
 	defer r.offerChoice()()
@@ -406,7 +406,7 @@ func (r *runner) exit() error {
 		r.app.logf("job %s succeeded, but may not have received all of stdin: %s", job.ID, failure.Text(r.stdinLost))
 		code = failure.CodeOf(r.stdinLost)
 	}
-	r.app.hint(r.SyncHint(r.app.ctx, job))
+	r.app.hint(r.FailureHint(r.app.ctx, job))
 	if r.app.stopped.Load() {
 		code = failure.ExitInterrupted
 	}
@@ -420,7 +420,7 @@ func (r *runner) exit() error {
 func (r *runner) detach(next string) error {
 	where := "queued for " + r.Target
 	if r.Job.State != "queued" {
-		where = "assigned to " + describe.ShortDevices(r.Job)
+		where = "assigned to " + describe.DevicesWithCards(r.Job)
 	} else if after := describe.AfterText(r.Job); after != "" {
 		where += ", " + after
 	}

@@ -6,8 +6,10 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/array"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
 	"rcd/wire"
 )
 
@@ -38,13 +40,23 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 			last, notes = a.cluster(c).LastOutputOf(a.ctx, why.ID)
 		}
 	}
-	return v.show(a.stdout, describe.AdvisedWhy{Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
+	hint := ""
+	if mayHaveFailed := last.LastLine != "" || describe.IsArrayID(why.ID); mayHaveFailed && !a.stale && v.Node == "" && v.Output != table.FormatName {
+		hint = human.Clean(a.withScope(a.cluster(c).AdviseCardByID(a.ctx, why.ID).String()))
+	}
+	return v.show(a.stdout, describe.AdvisedWhy{Hint: hint, Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
 		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {
 			return err
 		}
 		describe.PrintNotes(a.stdout, notes)
 		if last.LastLine != "" {
 			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nAll output: rc logs %s\n", last.Text(why.ID), why.ID)
+		}
+		if term.OnTerminal(a.stdout) {
+			hint = stepsBelow(hint)
+		}
+		if hint != "" {
+			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", hint)
 		}
 		if fetch != nil {
 			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", job.Fetching{JobID: why.ID, Fetch: fetch})

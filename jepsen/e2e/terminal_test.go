@@ -280,7 +280,7 @@ func TestShellContinuesWithNoticeAtTop(t *testing.T) {
 	if code := s.exit(t); code != 3 || s.Settings(t) != before {
 		t.Errorf("exit code %d, terminal settings %s, want %s, stderr %s", code, s.Settings(t), before, s.stderr)
 	}
-	if output := s.stderr.String(); !strings.HasPrefix(output, "rc: job j-1 assigned to box:gpu0\n") || strings.Contains(output, "lost connection") {
+	if output := s.stderr.String(); !strings.HasPrefix(output, "rc: job j-1 assigned to box:gpu0 (80G)\n") || strings.Contains(output, "lost connection") {
 		t.Errorf("stderr %q", output)
 	}
 }

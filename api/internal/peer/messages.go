@@ -64,6 +64,8 @@ type ContactReport struct {
 	Build       string `json:"build,omitempty"`
 	// WantContacts requests ContactAnswer.ContactMS.
 	WantContacts bool `json:"ask_heard,omitempty"`
+	// LoadsOf requests ContactAnswer.Loads for these hosts.
+	LoadsOf []string `json:"loads_of,omitempty"`
 }
 
 // Contact is one agent that a follower has contact with.
@@ -86,6 +88,8 @@ type ContactAnswer struct {
 	HostClocksMS map[string]int64 `json:"host_clocks_ms,omitempty"`
 	// Services is api.ReadInfo.Services, if ContactMS is requested.
 	Services map[string]ServiceActivity `json:"services,omitempty"`
+	// Loads is the result of api.LoadBackend on the leader, if it is requested.
+	Loads map[string]map[string]wire.GPULoad `json:"loads,omitempty"`
 	// NonVoters contains what each controller without a vote waits for.
 	NonVoters map[string]string `json:"non_voters,omitempty"`
 }

@@ -25,4 +25,5 @@ type AdvisedWhy struct {
 	Notes  []wire.WorkNote `json:"notes,omitempty"`
 	Fetch  *wire.Fetch     `json:"fetch,omitempty"`
 	Advice []wire.Advice   `json:"advice,omitempty"`
+	Hint   string          `json:"hint,omitempty"` // how to repeat a failed job on another card
 }

@@ -22,6 +22,12 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		holder = fmt.Sprintf("held by %s with %s for %s", human.Clean(d.Holder), name, human.Duration(time.Duration(d.ElapsedSeconds)*time.Second))
 	}
 	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), deviceState(d.DeviceView), holder, human.SecondsAgo(d.HeartbeatAgeSeconds))
+	if percent := deviceUtilization(d.DeviceView); percent != "" {
+		_, _ = fmt.Fprintf(w, "utilisation %s\n", percent)
+	}
+	if used := usedMemory(d.DeviceView); used != "" {
+		_, _ = fmt.Fprintf(w, "memory in use %s\n", used)
+	}
 	if text := claimText(&d.DeviceView, now); text != "" {
 		_, _ = fmt.Fprintln(w, text)
 	}

@@ -30,7 +30,7 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		if d.Reason != "" {
 			notes = append(notes, "hold: "+d.Reason)
 		}
-		return map[string]string{"STATE": state, "MODEL": withoutBrand(deviceModel(d)), "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
+		return map[string]string{"STATE": state, "MODEL": wire.ShortModel(deviceModel(d)), "HOLDER": d.Holder}, strings.TrimPrefix(strings.Join(notes, "; "), "; ")
 	},
 	Columns: []table.Column[wire.DeviceView]{
 		{Heading: "DEVICE", In: table.AllTables, Cell: func(d wire.DeviceView) string { return d.Device.ID }},
@@ -38,6 +38,8 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		{Heading: "STATE", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return stateWithNote(d, human.Whole) }},
 		{Heading: "MODEL", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceModel},
 		{Heading: "VRAM", In: table.NarrowOnly, OmitEmpty: true, Cell: deviceMemory},
+		{Heading: "USED", In: table.AllTables, OmitEmpty: true, Cell: usedMemory},
+		{Heading: "UTIL", In: table.AllTables, OmitEmpty: true, Cell: deviceUtilization},
 		{Heading: "GROUP", In: table.AllTables, OmitEmpty: true, Cell: func(d wire.DeviceView) string { return d.Group }},
 		{Heading: "HOLDER", In: table.NarrowOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, human.Brief(d.Reason)) }},
 		{Heading: "HOLDER", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, d.Reason) }},

@@ -2,9 +2,9 @@ package describe
 
 import (
 	"fmt"
-	"strings"
 	"sync"
 
+	"rcd/cmd/rc/internal/human"
 	"rcd/internal/typed"
 	"rcd/model/selector"
 	"rcd/wire"
@@ -21,14 +21,6 @@ func effectiveLabel(d wire.DeviceView, key string) (value string) {
 }
 
 func deviceModel(d wire.DeviceView) string { return effectiveLabel(d, "model") }
-
-// withoutBrand shortens a model for a narrow table. A selector still finds it by the rest.
-func withoutBrand(name string) string {
-	for _, brand := range []string{"NVIDIA ", "GeForce ", "Tesla ", "AMD ", "Instinct ", "Radeon "} {
-		name = strings.TrimPrefix(name, brand)
-	}
-	return name
-}
 
 // cardSizes caches cardSize by label. Thousands of devices have only a few different ones.
 var cardSizes sync.Map
@@ -60,4 +52,32 @@ func cardSize(label string) string {
 		}
 	}
 	return label
+}
+
+// deviceUtilization returns a text such as "97%", or "" if it is not known.
+func deviceUtilization(d wire.DeviceView) string {
+	if d.Load == nil || d.Load.Utilization == nil {
+		return ""
+	}
+	return fmt.Sprint(*d.Load.Utilization, "%")
+}
+
+// usedMemory returns a text such as "61G" or "0.4G", or "" if it is not known.
+func usedMemory(d wire.DeviceView) string {
+	if d.Load == nil || d.Load.MemoryUsed == nil {
+		return ""
+	}
+	gib := float64(*d.Load.MemoryUsed) / (1 << 30)
+	if gib < 0.05 || gib >= 9.95 {
+		return fmt.Sprintf("%.0fG", gib)
+	}
+	return fmt.Sprintf("%.1fG", gib)
+}
+
+// HasGPU reports whether a device has, or can have, figures that change without an event.
+func HasGPU(d wire.DeviceView) bool { return d.Load != nil || effectiveLabel(d, GPULabel) != "" }
+
+// DevicesWithCards is ShortDevices with the model and the memory: "box:gpu0 (RTX 4090, 24G)".
+func DevicesWithCards(job *wire.Job) string {
+	return human.WithNote(ShortDevices(job), human.Clean(wire.CardsText(job.Cards)))
 }

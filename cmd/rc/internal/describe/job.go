@@ -102,6 +102,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"account", accountText(d)},
 		{"notifies", strings.Join(job.Notify, ", ")},
 		{"device", human.FirstOf(allDevices(job), Requested(job))},
+		{"card", wire.CardsText(job.Cards)},
 		{"needs", Requirements(job)},
 		{"preemptible", preemptibleText(job, now)},
 		{"requeue", requeueText(job)},

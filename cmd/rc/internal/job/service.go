@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/clock"
 	"rcd/internal/textfmt"
@@ -169,7 +170,11 @@ func (t *serviceStart) report(ctx context.Context, s *wire.Service) {
 		if s.Ready != "" {
 			until = s.Ready + " returns 2xx"
 		}
-		t.emit(ServiceNote{fmt.Sprintf("job %s assigned to %s; waiting until %s", s.Job, describe.Ranges(strings.Join(s.Devices, ",")), until)})
+		where := describe.Ranges(strings.Join(s.Devices, ","))
+		if j, err := t.Client.Job(ctx, s.Job); err == nil {
+			where = human.WithNote(where, wire.CardsText(j.Cards))
+		}
+		t.emit(ServiceNote{fmt.Sprintf("job %s assigned to %s; waiting until %s", s.Job, where, until)})
 		t.readOutput(ctx)
 	case s.Loading != "" && s.Loading != t.cause:
 		t.cause = s.Loading

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -40,4 +42,25 @@ func adviceLines(e *wire.Explain) (text string) {
 		}
 	}
 	return text
+}
+
+// cardText returns a line with the call that repeats a job on another card, or "" without advice.
+func cardText(a *job.CardAdvice) string {
+	if a == nil {
+		return ""
+	}
+	if !a.Repeatable() {
+		return "\n" + textfmt.Line(a.String())
+	}
+	more := ""
+	if describe.IsArrayID(a.ID) {
+		more += `,"failed":true`
+	}
+	if a.GPUs > 0 {
+		more += fmt.Sprint(`,"gpus":`, a.GPUs)
+	}
+	if a.Resume {
+		more += `,"resume":true`
+	}
+	return fmt.Sprintf("\n%s. Use %s: %s", textfmt.Line(a.Problem), a.Better, next("again", `"job":%q,"select":%q%s`, a.ID, a.Select, more))
 }

@@ -140,6 +140,9 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 	for _, line := range describe.ArrayNotes(list) {
 		a.Message += "\n" + textfmt.Line(line)
 	}
+	if in.Offset == 0 {
+		a.Message += cardText(t.cluster(nil).AdviseArrayCard(ctx, &list.Array))
+	}
 	if !a.Ended {
 		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nIt continues. Wait: %s   Stop: %s",
 			next("output", `"job":%q,"wait":30`, a.Job), next("stop", `"job":%q`, a.Job))

@@ -79,6 +79,9 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 		}
 		a.Message += ". Used: " + strings.Join(parts, ", ")
 	}
+	if cards := wire.CardsText(job.Cards); cards != "" {
+		a.Message += ". Card: " + textfmt.Line(cards)
+	}
 	if files := describe.FilesSummary(job); files != "" {
 		a.Message += ". " + files
 	}
@@ -93,7 +96,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	} else if a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil && !in.fetches {
 		a.Message += ". Bring back its files: " + next("fetch", `"job":%q`, job.ID)
 	}
-	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches)
+	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches) + cardText(t.cluster(nil).AdviseCard(ctx, job))
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
 		a.Message += t.adviceFor(ctx, job)
 		if !a.Ended && job.State != "running" {

@@ -1,0 +1,56 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"rcd/wire"
+)
+
+// LoadBackend is a Backend that knows the current use of GPUs.
+type LoadBackend interface {
+	// GPULoads returns what some hosts have just reported to the leader, by host and name of the device. It
+	// omits what it cannot get within a moment. The caller must not change the result.
+	GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad
+}
+
+func (s *server) listDevicesWithLoad(v *view, r *http.Request, who Identity) (any, error) {
+	devices, err := v.listDevices(r, who)
+	if err != nil {
+		return nil, err
+	}
+	s.addLoads(r.Context(), v, devices)
+	return devices, nil
+}
+
+func (s *server) describeWithLoad(v *view, r *http.Request, who Identity) (any, error) {
+	out, err := v.describe(r, who)
+	if err != nil {
+		return nil, err
+	}
+	one := []wire.DeviceView{out.DeviceView}
+	s.addLoads(r.Context(), v, one)
+	out.Load = one[0].Load
+	return out, nil
+}
+
+// addLoads sets wire.DeviceView.Load. It requests only the hosts of the devices, so a short list stays cheap in a
+// large cluster.
+func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceView) {
+	backend, measures := s.backend.(LoadBackend)
+	if !measures || v.stale || len(devices) == 0 {
+		return
+	}
+	hosts := make([]string, len(devices))
+	for i := range devices {
+		hosts[i] = devices[i].Device.Host
+	}
+	loads := backend.GPULoads(ctx, slices.Compact(hosts))
+	for i := range devices {
+		d := &devices[i]
+		if load, known := loads[d.Device.Host][d.Device.Name]; known {
+			d.Load = &load
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"rcd/model"
+	"rcd/model/selector"
+	"rcd/wire"
+)
+
+// cardsOf returns wire.Job.Cards. Devices without a model and a size, such as retired ones, are left out.
+func (v *view) cardsOf(job *model.Job) (cards []wire.Card) {
+	ranks := []*model.Job{job}
+	if job.Hosts > 1 && job.Rank == 0 {
+		ranks = v.Ranks(job)
+	}
+	counts := map[wire.Card]int{}
+	for _, rank := range ranks {
+		for _, id := range rank.Devices {
+			if d := v.Device(id); d != nil && !d.IsSlot() {
+				counts[cardOf(d)]++
+			}
+		}
+	}
+	for card, count := range counts {
+		if card.Model != "" || card.MemoryGiB != 0 {
+			card.Count = count
+			cards = append(cards, card)
+		}
+	}
+	slices.SortFunc(cards, func(a, b wire.Card) int {
+		return cmp.Or(cmp.Compare(a.MemoryGiB, b.MemoryGiB), cmp.Compare(a.Model, b.Model),
+			cmp.Compare(a.Vendor, b.Vendor), cmp.Compare(a.ComputeCap, b.ComputeCap))
+	})
+	return cards
+}
+
+func cardOf(d *model.Device) (card wire.Card) {
+	card.Model, _ = d.Label("model")
+	card.Vendor, _ = d.Label("vendor")
+	card.ComputeCap, _ = d.Label("compute_cap")
+	if size, known := d.Label(anyGPU); known {
+		card.MemoryGiB = selector.NewValue(size).CardGiB()
+	}
+	return card
+}
+
+// cardsAfterSubmit is cardsOf for a job that this controller has just submitted. Its own state has that
+// entry, so the submit waits for no other controller.
+func (s *server) cardsAfterSubmit(ctx context.Context, job *model.Job) []wire.Card {
+	if len(job.Devices) == 0 {
+		return nil
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	if err != nil || v.Job(job.Number) == nil {
+		return nil
+	}
+	return v.cardsOf(job)
+}
+
+// cardsNote returns the cards of a job on its own host, to follow its devices in a sentence, or "".
+func (v *view) cardsNote(job *model.Job) string {
+	own := *job
+	own.Hosts = 0
+	if text := wire.CardsText(v.cardsOf(&own)); text != "" {
+		return " (" + text + ")"
+	}
+	return ""
+}

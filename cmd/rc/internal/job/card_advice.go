@@ -1,0 +1,363 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/model/selector"
+	"rcd/wire"
+)
+
+const (
+	// cardErrorLines is the number of last lines that are searched. Each rank of torchrun prints a traceback
+	// after the first error.
+	cardErrorLines = 500
+	// searchedMembers limits the failed jobs of an array whose output is searched.
+	searchedMembers = 5
+
+	capabilityLabel = "compute_cap"
+	// oldestCapability is the lowest for which current wheels of PyTorch have kernels, as in sm_75.
+	oldestCapability = 75
+	// From recentCapability on, a card is as likely too new for a program as too old.
+	recentCapability = 90
+)
+
+// identityLabels select one card or one model. Advice for another card drops the terms on them.
+var identityLabels = []string{"model", "uuid", "pci", "gfx", model.MIGLabel, model.ProfileLabel}
+
+// CardAdvice is how to repeat a job that has failed because of its card.
+type CardAdvice struct {
+	Problem string // a sentence
+	Better  string // such as "a larger card"
+	ID      string // of the job or the array
+	Select  string
+	GPUs    int // 0: as before
+	Resume  bool
+
+	job *wire.Job // that has failed
+}
+
+// String returns one line with the command, or "" for nil.
+func (a *CardAdvice) String() string {
+	if a == nil {
+		return ""
+	}
+	flags := "--select " + textfmt.ShellWord(a.Select)
+	if a.GPUs > 0 {
+		flags += fmt.Sprint(" --gpus ", a.GPUs)
+	}
+	switch {
+	case a.job.Service != "":
+		return fmt.Sprintf("%s; for %s, set the service with %s", a.Problem, a.Better, flags)
+	case !a.Repeatable():
+		return fmt.Sprintf("%s; for %s, use rc run with %s", a.Problem, a.Better, flags)
+	case a.Resume:
+		flags += " --resume"
+	}
+	id := a.ID
+	if describe.IsArrayID(id) {
+		id = "--failed " + id
+	}
+	return fmt.Sprintf("%s. Use %s: rc again %s %s", a.Problem, a.Better, id, flags)
+}
+
+// Repeatable reports whether rc again needs no more than the fields of the advice.
+func (a *CardAdvice) Repeatable() bool {
+	return a.job.Service == "" && a.job.Stdio == "" && !a.job.Files
+}
+
+// FailureHint returns a line with the next step after a job has failed, or "".
+func (c Cluster) FailureHint(ctx context.Context, j *wire.Job) string {
+	if advice := c.AdviseCard(ctx, j); advice != nil {
+		return advice.String()
+	}
+	return c.SyncHint(ctx, j)
+}
+
+// ArrayFailureHint is FailureHint for an array.
+func (c Cluster) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
+	if advice := c.AdviseArrayCard(ctx, a); advice != nil {
+		return advice.String()
+	}
+	return c.ArraySyncHint(ctx, a)
+}
+
+// AdviseCard returns advice for a job that has run out of GPU memory or has no kernels for its card. It returns
+// nil for other jobs, if the caller cannot get a card that would help, and after any error.
+func (c Cluster) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
+	if j.State != model.JobFailed.String() || j.StartedAt == nil || len(j.Cards) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	id := client.Ranks(j)[0]
+	failed := j
+	if j.Hosts > 1 {
+		if failed = c.firstFailedRank(ctx, j); failed == nil {
+			return nil
+		}
+	}
+	advice := c.adviseCard(ctx, failed, c.cardErrorOf(ctx, failed))
+	if advice != nil {
+		advice.ID, advice.Resume = id, c.hasWork(ctx, j)
+	}
+	return advice
+}
+
+// AdviseCardByID is AdviseCard for the complete ID of a job or an array.
+func (c Cluster) AdviseCardByID(ctx context.Context, id string) *CardAdvice {
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	if describe.IsArrayID(id) {
+		if a, err := c.Client.Array(ctx, id); err == nil {
+			return c.AdviseArrayCard(ctx, a)
+		}
+	} else if j, err := c.Client.Job(ctx, id); err == nil && j.ID == id {
+		return c.AdviseCard(ctx, j)
+	}
+	return nil
+}
+
+// AdviseArrayCard is AdviseCard for an array that has ended. Of its first failed jobs, it follows the one that
+// has failed on the largest card.
+func (c Cluster) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice {
+	if a.Failed == 0 || !a.Ended() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	list, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: searchedMembers})
+	if err != nil {
+		return nil
+	}
+	var chosen *wire.Job
+	var problem cardError
+	for _, m := range list.Members {
+		j, err := c.Client.Job(ctx, m.JobID)
+		if err != nil || len(j.Cards) == 0 {
+			break
+		}
+		if chosen != nil && j.Cards[0].MemoryGiB <= chosen.Cards[0].MemoryGiB {
+			continue
+		}
+		if found := c.cardErrorOf(ctx, j); found.outOfMemory || found.noKernel {
+			chosen, problem = j, found
+		}
+	}
+	if chosen == nil {
+		return nil
+	}
+	advice := c.adviseCard(ctx, chosen, problem)
+	if advice != nil {
+		advice.ID, advice.Resume = a.ID, c.ResumeFlag(ctx, a.ID) != ""
+	}
+	return advice
+}
+
+// firstFailedRank returns the rank whose failure has ended a job on several hosts, or nil.
+func (c Cluster) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
+	view, err := c.Client.JobView(ctx, j.ID)
+	if err != nil {
+		return nil
+	}
+	at := slices.IndexFunc(view.Ranks, func(r wire.Job) bool { return r.State == model.JobFailed.String() && !r.AfterOtherRank })
+	if at < 0 {
+		return nil
+	}
+	rank, err := c.Client.Job(ctx, view.Ranks[at].ID) // the list has no cards
+	if err != nil {
+		return nil
+	}
+	return rank
+}
+
+// hasWork reports whether a job can be resumed, unless it is known to have no files of its own.
+func (c Cluster) hasWork(ctx context.Context, j *wire.Job) bool {
+	if !describe.CanResume(j) || !hasRun(*j) {
+		return false
+	}
+	return j.Resume != "" || describe.StoresAtEnd(j) || c.WroteText(ctx, j) != ""
+}
+
+func (c Cluster) cardErrorOf(ctx context.Context, j *wire.Job) cardError {
+	var end outputEnd
+	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(cardErrorLines), SeparateStreams: true}); err != nil {
+		return cardError{}
+	}
+	return findCardError(string(end))
+}
+
+// adviseCard returns the advice for an error of a job, without ID and Resume, or nil.
+func (c Cluster) adviseCard(ctx context.Context, j *wire.Job, problem cardError) *CardAdvice {
+	want, ok := problem.cure(j.Cards)
+	if !ok {
+		return nil
+	}
+	// Only the submitter can repeat a job, and the cards that the caller may get say nothing about another user.
+	if who, err := c.Client.Whoami(ctx); err != nil || who.Name != "" && who.Name != j.Submitter {
+		return nil
+	}
+	terms := slices.Concat(keptTerms(j, want.replaces), want.terms)
+	usable := c.usableDevices(ctx, j, terms)
+	for _, guard := range want.guards { // only one that excludes a device is worth its words
+		if fewer := c.usableDevices(ctx, j, append(slices.Clone(terms), guard)); fewer < usable {
+			terms, usable = append(terms, guard), fewer
+		}
+	}
+	if usable == 0 {
+		return nil
+	}
+	advice := &CardAdvice{Problem: "job " + j.ID + " " + want.problem, Better: want.better, Select: strings.Join(terms, ","), job: j}
+	if j.Hold != "" && devicesOf(j) > 1 { // it leaves the hold
+		advice.GPUs = devicesOf(j)
+	}
+	return advice
+}
+
+// cure describes the cards on which an error would not occur.
+type cure struct {
+	problem, better string
+	terms           []string
+	replaces        []string // the labels on which terms of the job no longer apply
+	guards          []string // terms that exclude cards with other problems
+}
+
+// cure returns false if there is no error, or if it is not known which card would help.
+func (e cardError) cure(cards []wire.Card) (cure, bool) {
+	for _, card := range cards { // the smallest first
+		card.Count = 1
+		switch {
+		case e.outOfMemory && card.MemoryGiB > 0:
+			return e.largerCard(card), true
+		case e.noKernel:
+			if found, ok := e.cardWithKernels(card); ok {
+				return found, true
+			}
+		}
+	}
+	return cure{}, false
+}
+
+func (e cardError) largerCard(card wire.Card) cure {
+	out := cure{
+		problem: "ran out of GPU memory (" + card.String() + ")", better: "a larger card",
+		terms:    []string{fmt.Sprintf("%s>%dG", describe.GPULabel, max(card.MemoryGiB, e.neededGiB))},
+		replaces: []string{describe.GPULabel},
+	}
+	if card.Vendor != "" {
+		out.guards = append(out.guards, "vendor="+card.Vendor)
+	}
+	if capabilityOf(card) >= oldestCapability {
+		out.guards = append(out.guards, capabilityTerm(">=", oldestCapability))
+	}
+	return out
+}
+
+// cardWithKernels also considers that a card can be too new: a kernel only runs within its major version.
+func (e cardError) cardWithKernels(card wire.Card) (cure, bool) {
+	has := capabilityOf(card)
+	out := cure{problem: "has no kernels for its GPU (" + card.String() + ")", better: "a newer card", replaces: []string{capabilityLabel}}
+	if has == 0 {
+		return cure{}, false
+	}
+	if len(e.builtFor) > 0 {
+		lowest, beyond := e.builtFor[0], (slices.Max(e.builtFor)/10+1)*10
+		switch {
+		case has < lowest:
+			out.terms, out.guards = []string{capabilityTerm(">=", lowest)}, []string{capabilityTerm("<", beyond)}
+		case has >= beyond:
+			out.better = "an older card"
+			out.terms, out.guards = []string{capabilityTerm("<", beyond)}, []string{capabilityTerm(">=", lowest)}
+		}
+		return out, out.terms != nil
+	}
+	switch {
+	case has < oldestCapability:
+		out.terms = []string{capabilityTerm(">=", oldestCapability)}
+	case has < recentCapability:
+		out.terms = []string{capabilityTerm(">", has)}
+	}
+	return out, out.terms != nil
+}
+
+// capabilityOf returns 86 for compute capability 8.6, and 0 if it is not known.
+func capabilityOf(card wire.Card) int {
+	major, minor, _ := strings.Cut(card.ComputeCap, ".")
+	number, err := strconv.Atoi(major + (minor + "0")[:1])
+	if err != nil {
+		return 0
+	}
+	return number
+}
+
+func capabilityTerm(operator string, capability int) string {
+	return fmt.Sprintf("%s%s%d.%d", capabilityLabel, operator, capability/10, capability%10)
+}
+
+// keptTerms returns the part of the selector of a job that also applies on another card, if there is one.
+func keptTerms(j *wire.Job, replaced []string) []string {
+	parsed, err := selector.Parse(j.Selector)
+	if err != nil { // it has named its devices
+		return nil
+	}
+	kept := parsed.Without(func(key string) bool {
+		return slices.Contains(replaced, key) || slices.Contains(identityLabels, key) || key == model.ContainerLabel // rc again adds it
+	})
+	if kept == "" || kept == describe.GPULabel {
+		return nil
+	}
+	return []string{kept}
+}
+
+// devicesOf returns the number of devices that a job had on its host.
+func devicesOf(j *wire.Job) int { return strings.Count(j.DeviceID, ",") + 1 }
+
+// comesFree are the states of a device for which a job with a selector can wait.
+var comesFree = []wire.Availability{wire.DeviceFree, wire.DeviceBusy, wire.DeviceReserved, wire.DeviceClaimed, wire.DeviceUsedOutside}
+
+// usableDevices returns how many devices a job could get with other terms, now or after other jobs. It returns 0
+// if they are too few for it, and after an error.
+func (c Cluster) usableDevices(ctx context.Context, j *wire.Job, terms []string) (usable int) {
+	if j.Image != "" {
+		terms = append(slices.Clone(terms), model.ContainerLabel)
+	}
+	limit := time.Duration(j.MaxRuntimeSeconds) * time.Second
+	if j.LimitOfDevice { // the new job gets that of its own device
+		limit = 0
+	}
+	e, err := c.Client.Explain(ctx, client.ExplainOptions{
+		Selector: strings.Join(terms, ","), Count: devicesOf(j), Hosts: j.Hosts, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs,
+		MaxRuntime: limit, Submitter: j.Submitter, Priority: j.Priority,
+		Preemptible: j.Preemptible, Secrets: len(j.Secrets) > 0, Setup: j.Setup != "",
+	})
+	if err != nil {
+		return 0
+	}
+	slices.Sort(e.Foreign)
+	byHost := map[string]int{}
+	for _, id := range e.Tolerating {
+		if _, foreign := slices.BinarySearch(e.Foreign, id); !foreign && slices.Contains(comesFree, e.Availability[id]) {
+			host, _ := model.SplitDeviceID(id)
+			byHost[host]++
+		}
+	}
+	hosts := 0
+	for _, n := range byHost {
+		if n >= devicesOf(j) {
+			hosts++
+			usable += n
+		}
+	}
+	if hosts < j.Hosts {
+		return 0
+	}
+	return usable
+}

@@ -1,0 +1,81 @@
+package job
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// This file finds errors in the output of a job that another card can cure. Programs have no code for them.
+
+// cardError is such an error; zero: there is none.
+type cardError struct {
+	outOfMemory bool
+	// neededGiB is the size of the allocation that has failed, rounded down; 0: not reported.
+	neededGiB int64
+
+	noKernel bool
+	// builtFor are the compute capabilities for which the program has kernels, as in sm_75, in ascending order.
+	// PyTorch reports them.
+	builtFor []int
+}
+
+// cardPatterns match lines in lower case.
+type cardPatterns struct {
+	outOfMemory, hostMemory, needed, noKernel, unrelated, builds, capability *regexp.Regexp
+}
+
+var cardTexts = sync.OnceValue(func() cardPatterns {
+	return cardPatterns{
+		outOfMemory: regexp.MustCompile(strings.Join([]string{
+			`\b(cuda|hip)(malloc\w*)?\b[^/]{0,40}\bout of memory`,                           // PyTorch, and cudaGetErrorString
+			`cuda_error_out_of_memory|cudaerrormemoryallocation|cublas_status_alloc_failed`, // names of the codes
+			`cupy\.cuda\.memory\.outofmemoryerror`,
+			`resource_exhausted: out of memory while trying to allocate`, // JAX; on a CPU, it has other words
+			`oom when allocating tensor.* by allocator gpu_\d`,           // TensorFlow
+		}, "|")),
+		hostMemory: regexp.MustCompile(`pinned|host memory|on host|cudahostalloc|cudamallochost`),
+		needed:     regexp.MustCompile(`to allocate ([0-9.]+) ?gib`),
+		noKernel:   regexp.MustCompile(`no kernel image is available|cuda_error_no_binary_for_gpu|cudaerrornokernelimagefordevice`),
+		// Launchers and other ranks follow an error with RuntimeError or classes of their own, but not with these.
+		unrelated:  regexp.MustCompile(`^(\[rank\d+\]: )?(assertion|attribute|filenotfound|import|index|key|modulenotfound|name|permission|type|value|zerodivision)error\b`),
+		builds:     regexp.MustCompile(`install supports cuda capabilities(.*)|^- ([0-9.]+) which supports hardware cc|capability supported by this version of pytorch is(.*)`),
+		capability: regexp.MustCompile(`sm_(\d+)|(\d+)\.(\d)`),
+	}
+})
+
+// findCardError returns the error with which an output ends. One that the program has survived, as in a search
+// for the largest batch size, does not count if an unrelated exception follows.
+func findCardError(output string) (found cardError) {
+	texts := cardTexts()
+	var builtFor []int
+	for line := range strings.Lines(strings.ToLower(output)) {
+		if builds := texts.builds.FindStringSubmatch(line); builds != nil {
+			for _, digits := range texts.capability.FindAllStringSubmatch(strings.Join(builds[1:], ""), -1) {
+				if number, err := strconv.Atoi(strings.Join(digits[1:], "")); err == nil {
+					builtFor = append(builtFor, number)
+				}
+			}
+		}
+		switch {
+		case texts.noKernel.MatchString(line):
+			found = cardError{noKernel: true}
+		case texts.outOfMemory.MatchString(line) && !texts.hostMemory.MatchString(line):
+			found = cardError{outOfMemory: true, neededGiB: found.neededGiB}
+			if size := texts.needed.FindStringSubmatch(line); size != nil {
+				gib, _ := strconv.ParseFloat(size[1], 64) // 0 if it is no number
+				found.neededGiB = int64(min(gib, math.MaxInt32))
+			}
+		case texts.unrelated.MatchString(line):
+			found = cardError{}
+		}
+	}
+	if found.noKernel {
+		slices.Sort(builtFor)
+		found.builtFor = builtFor
+	}
+	return found
+}

@@ -1,0 +1,48 @@
+package job
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"rcd/wire"
+)
+
+func TestErrorsOfACardNameTheCardsThatHelp(t *testing.T) {
+	const (
+		torch    = "torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 2.90 GiB. GPU 0 has a total capacity of 23.55 GiB\n"
+		noKernel = "RuntimeError: CUDA error: no kernel image is available for execution on the device\n"
+		oldWheel = "The current PyTorch install supports CUDA capabilities sm_50 sm_60 sm_70 sm_75 sm_80 sm_86 sm_90.\n"
+		newWheel = "- 7.5 which supports hardware CC >=7.5,<8.0\n- 12.0 which supports hardware CC >=12.0,<13.0\n"
+		tensor   = "OOM when allocating tensor with shape[32,64] and type float on /job:localhost/replica:0/task:0/device:"
+		larger   = "vram>24G compute_cap>=7.5"
+	)
+	for _, c := range []struct{ name, capability, output, want string }{
+		{"PyTorch", "8.9", torch, larger},
+		{"a card that is old itself", "7.0", torch, "vram>24G"},
+		{"one large allocation", "8.9", strings.Replace(torch, "2.90", "171.96", 1), "vram>171G compute_cap>=7.5"},
+		{"torchrun", "8.9", "[rank1]: " + torch + "torch.distributed.elastic.multiprocessing.errors.ChildFailedError:\n", larger},
+		{"the runtime", "8.9", "RuntimeError: CUDA error: out of memory\n", larger},
+		{"cudaMalloc", "8.9", "cudaMalloc failed: out of memory\n", larger},
+		{"JAX", "8.9", "XlaRuntimeError: RESOURCE_EXHAUSTED: Out of memory while trying to allocate 8.00GiB\n", larger},
+		{"TensorFlow", "8.9", tensor + "GPU:0 by allocator GPU_0_bfc\n", larger},
+		{"TensorFlow on a CPU", "8.9", tensor + "CPU:0 by allocator cpu\n", ""},
+		{"JAX on a CPU", "8.9", "RESOURCE_EXHAUSTED: Out of memory allocating 80000000000 bytes.\n", ""},
+		{"the host", "8.9", "/opt/cuda/bin/tool: out of memory\nMemoryError\nDefaultCPUAllocator: can't allocate memory\n", ""},
+		{"pinned memory", "8.9", "failed to alloc 1024 bytes on host: CUDA_ERROR_OUT_OF_MEMORY: out of memory\n", ""},
+		{"an error that it has survived", "8.9", torch + "KeyError: 'loss'\n", ""},
+		{"an old card", "6.1", noKernel, "compute_cap>=7.5"},
+		{"a card that some kernels lack", "7.5", noKernel, "compute_cap>7.5"},
+		{"a card that may be too new", "12.0", noKernel, ""},
+		{"a card that is too old", "7.0", newWheel + noKernel, "compute_cap>=7.5 compute_cap<13.0"},
+		{"a card that is too new", "12.0", oldWheel + noKernel, "compute_cap<10.0 compute_cap>=5.0"},
+		{"a card that PyTorch supports", "8.6", oldWheel + noKernel, ""},
+		{"only a warning", "12.0", oldWheel, ""},
+		{"an unknown capability", "", noKernel, ""},
+	} {
+		found, _ := findCardError(c.output).cure([]wire.Card{{Count: 1, MemoryGiB: 24, ComputeCap: c.capability}})
+		if got := strings.Join(slices.Concat(found.terms, found.guards), " "); got != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
+		}
+	}
+}
