@@ -13,16 +13,20 @@ import (
 	"rcd/wire"
 )
 
-// Background jobs continue from a checkpoint, and need all of their grace time to save it. Enough of them are
-// always queued to fill the cluster.
+// Background jobs continue from a checkpoint, and need all of their grace time to save it. When one ends, the
+// next is submitted.
 const (
 	backgroundWork  = 4 * time.Hour
 	backgroundGrace = 2 * time.Minute
-	backgroundJobs  = traceDevices + 16
+	manyBackground  = traceDevices + 16 // some are always queued
+	fewBackground   = 4                 // they leave about nine devices idle on average
 )
 
 // policy is how a replay uses the lease table. All other settings have their defaults.
-type policy struct{ turns, background bool }
+type policy struct {
+	turns      bool
+	background int // the number of such jobs
+}
 
 // tableRun is a job that has devices on one host.
 type tableRun struct {
@@ -53,7 +57,7 @@ func replayOnTable(t *testing.T, jobs []*traceJob, p policy) (backgroundMS int64
 	}
 	r.createCluster(p)
 	for len(jobs) > 0 || len(r.runs) > 0 {
-		for p.background && len(r.leftMS) < backgroundJobs && r.nowMS < r.untilMS {
+		for len(r.leftMS) < p.background && r.nowMS < r.untilMS {
 			r.submitBackground()
 		}
 		first, submitMS, sweepMS := &tableRun{endMS: neverMS}, int64(neverMS), int64(neverMS)

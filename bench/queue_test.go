@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/model"
+	"rcd/fsm"
 )
 
 var traces = flag.Int("bench.queue", 0, "how many traces of each workload to replay; 0 replays none")
@@ -183,13 +183,16 @@ func TestWaitsInTheQueue(t *testing.T) {
 				return w.outcome(func(jobs []*traceJob) int64 { return replayOnTable(t, jobs, p) })
 			}
 			easy := w.outcome(func(jobs []*traceJob) int64 { replayEASY(jobs); return 0 })
-			plain, noTurns, filled := with(policy{turns: true}), with(policy{}), with(policy{turns: true, background: true})
+			plain, noTurns := with(policy{turns: true}), with(policy{})
+			filled := with(policy{turns: true, background: manyBackground})
+			few := with(policy{turns: true, background: fewBackground})
 			large, background := plain.largeAgainst(easy), filled.largeAgainst(plain)
 			small := plain.wait(oneDevice, 95) - easy.wait(oneDevice, 95)
 			t.Logf("median and 95th percentile of the wait in hours, in %d traces:\n| policy | %s | in use |\n"+
 				"| EASY | %v |\n| `rc` | %v |\n| `rc` without turns | %v |\n| `rc` with background work | %v |\n"+
-				"large jobs %.2f, with background work %.2f, small jobs %+.1f h",
-				*traces, strings.Join(groupNames[:], " | "), easy, plain, noTurns, filled, large, background, small)
+				"| `rc` with few background jobs | %v |\n"+
+				"large jobs %.2f, with background work %.2f, with few background jobs %.2f, small jobs %+.1f h",
+				*traces, strings.Join(groupNames[:], " | "), easy, plain, noTurns, filled, few, large, background, few.largeAgainst(plain), small)
 
 			if small > 0.5 {
 				t.Errorf("small jobs wait %.1f h longer than with EASY, want at most 0.5 h", small)
@@ -197,9 +200,12 @@ func TestWaitsInTheQueue(t *testing.T) {
 			if filled.used < 0.95 {
 				t.Errorf("with background work, the devices are in use for %.1f %% of the time, want 95 %%", 100*filled.used)
 			}
-			allowed := time.Duration(model.DefaultSettings().PreemptAfter())*time.Millisecond + backgroundGrace
+			allowed := time.Duration(fsm.SettingDefault("preempt_after_ms"))*time.Millisecond + backgroundGrace
 			if longer := filled.wait(oneDevice, 50) - plain.wait(oneDevice, 50); longer > allowed.Hours() {
 				t.Errorf("background work adds %.1f min to the median wait of small jobs, want at most %s", 60*longer, allowed)
+			}
+			if plain.wait(oneDevice, 50) == 0 && few.wait(oneDevice, 50) > 0 {
+				t.Errorf("beside few background jobs, the median wait of small jobs is %.1f min, want 0", 60*few.wait(oneDevice, 50))
 			}
 		})
 	}

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"rcd/fsm/command"
@@ -143,4 +145,55 @@ func TestOnlyANewClusterHasNoProtectedMinutes(t *testing.T) {
 	if got := upgraded.m.View().Settings().PreemptAfter(); got != 10*minuteMS {
 		t.Errorf("an upgraded cluster protects a job for %d ms, want 10 minutes", got)
 	}
+}
+
+func TestAMemberTakesAnIdleCommonDeviceWithinTheLimit(t *testing.T) {
+	prepare := func(limit int64) (*log, []*model.Job) {
+		l := withLimit(t, limit, "common", "own")
+		l.ok(vision("own"))
+		guests := l.running(l.queued(inBackground(firstGPUsOf("own", 4))))
+		return l, []*model.Job{guests}
+	}
+	l, guests := prepare(1)
+	l.wantOn(l.submitted(gpus(1, 0, 0)), "common:g0")
+	l.wantUndisturbed(guests...)
+	l.wantClaim(l.submitted(gpus(1, 0, 0)), "own:g0")
+
+	// The room under the limit is for an earlier job that waits for more of it.
+	l, _ = prepare(2)
+	l.wantOn(l.submitted(firstGPUsOf("common", 1)), "common:g0")
+	earlier := l.submitted(firstGPUsOf("common", 2))
+	later := l.submitted(gpus(1, 0, 0))
+	l.wantClaim(later, "own:g0")
+	l.ok(&command.JobKill{Job: earlier.Number, By: "root", Admin: true})
+	l.wantOn(later, "common:g1")
+}
+
+// firstGPUsOf returns a job that names the first GPUs of a host.
+func firstGPUsOf(host string, n uint32) model.JobSpec {
+	var ids []string
+	for i := range n {
+		ids = append(ids, fmt.Sprint(host, ":g", i))
+	}
+	s := pinned(strings.Join(ids, ","))
+	s.Count = n
+	return s
+}
+
+func TestAWokenServiceTakesAnIdleDevice(t *testing.T) {
+	l := withLimit(t, 8, "a", "b")
+	served := l.serving(serviceOf("llm", gpus(4, 0, 0)))
+	background := l.occupy("b:g0")
+	l.advanceMS(hourMS)
+	waiting := l.queued(ofBob(firstGPUsOf("a", 4)))
+	l.ok(unused(hourMS, served))
+	l.ok(endedAs(served, model.EndKilled))
+	l.finish(waiting)
+	larger := withGPUs("c", 8)
+	larger.Protocol = model.ProtocolServices
+	l.ok(larger)
+	l.ok(&command.HostDrain{Host: "a"})
+	l.ok(&command.ServiceWake{Name: "llm"})
+	l.wantOn(l.job(l.wantService("llm", model.ServiceStarting).Job), "c:g0,c:g1,c:g2,c:g3")
+	l.wantUndisturbed(background...)
 }

@@ -94,7 +94,8 @@ func TestTwoTeamsAndAGuestShareMixedCards(t *testing.T) {
 	guest := d.eve.detaches("--select host=eye --count 2 --preemptible -- sleep 1000")
 	d.awaitJob(guest, "running", 0)
 
-	// The team gets its host back. By default, the guest could first run for ten minutes.
+	// The team gets its host back. The guest stays until rc why has named it.
+	d.admin.types(0, "rc settings preempt_after_ms 10m")
 	own := d.ann.detaches("--select host=eye" + printHost)
 	d.ann.types(0, "rc why "+own).mentions(guest)
 	d.admin.types(0, "rc settings preempt_after_ms 0")
