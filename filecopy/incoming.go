@@ -118,7 +118,7 @@ func (r *receiver) begin(ctx context.Context, body []byte) error {
 			return err
 		}
 		working := func() error { return r.working(ctx) }
-		_, err = readInto(in.sum, io.TeeReader(old, in.part), b.From, make([]byte, blockSize), working)
+		_, err = readInto(in.sum, io.TeeReader(old, holeWriter{in.part.File}), b.From, make([]byte, blockSize), working)
 		return err
 	}
 	if err := in.part.shorten(b.From); err != nil {
@@ -136,7 +136,7 @@ func (r *receiver) write(data []byte) error {
 	in.sum.Write(data)
 	if in.small {
 		r.held = append(r.held, data...)
-	} else if _, err := in.part.Write(data); err != nil {
+	} else if _, err := (holeWriter{in.part.File}).Write(data); err != nil {
 		return err
 	}
 	in.at += int64(len(data))
