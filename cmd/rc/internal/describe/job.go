@@ -106,6 +106,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"needs", Requirements(job)},
 		{"preemptible", preemptibleText(job, now)},
 		{"requeue", requeueText(job)},
+		{"retries", retriesText(job)},
 		{"refused", refusedText(job)},
 		{"claim", Ranges(strings.Join(job.Claim, ","))},
 		{"hold", job.Hold},

@@ -11,14 +11,14 @@ import (
 
 func TestDetailsShowTheOptionsAndNotesOfResults(t *testing.T) {
 	job := wire.Job{
-		ID: "j-7", State: "running", Results: []string{"ckpt"}, From: []string{"j-3", "a-1"}, Resume: "j-5",
+		ID: "j-7", State: "running", Results: []string{"ckpt"}, From: []string{"j-3", "a-1"}, Resume: "j-5", Retries: 3,
 		Work: &wire.Work{Notes: []wire.WorkNote{{Message: "attempt 2 lacks\x1b files"}}},
 	}
 	var out strings.Builder
 	if err := PrintJob(&out, &JobDescription{JobView: wire.JobView{Job: job}}, time.Time{}, false); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"ckpt", "j-3, a-1", "j-5", "attempt 2 lacks"} {
+	for _, want := range []string{"ckpt", "j-3, a-1", "j-5", "up to 3,", "attempt 2 lacks"} {
 		if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "\x1b") {
 			t.Errorf("want %q and no escape in:\n%s", want, got)
 		}

@@ -121,6 +121,13 @@ func requeueText(job *wire.Job) string {
 	return joinNotes(when, timesText("requeued", job.Requeues))
 }
 
+func retriesText(job *wire.Job) string {
+	if job.Retries == 0 {
+		return ""
+	}
+	return fmt.Sprintf("up to %d, if its host or device fails", job.Retries)
+}
+
 func timesText(verb string, n int) string {
 	if n == 0 {
 		return ""
