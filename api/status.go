@@ -213,12 +213,30 @@ func (v *view) hostProblems() (out []wire.Problem) {
 			text += fmt.Sprintf("; %s may still run there", textfmt.Count(n, "job"))
 		}
 		next, command := "; check the host and its network, or retire it if it will not return", "rc retire --host "+a.Host
+		if id := v.waitingFor(a.Host); id != "" {
+			next, command = "; check the host and its network. Retiring it gives up the files that only it has, for which "+id+" waits", "rc why "+id
+		}
 		if a.Drain != nil && !a.Drain.Shutdown { // an operator is working on it
 			next, command = "; "+eventlog.WithReason("it is drained", a.Drain.Reason), "rc hosts"
 		}
 		out = append(out, wire.Problem{Code: wire.ProblemHostSilent, Message: text + next, Command: command, Since: &since, Host: a.Host})
 	}
 	return out
+}
+
+// waitingFor returns a job that waits for files on a silent host, or "".
+func (v *view) waitingFor(host string) string {
+	for _, j := range v.LiveJobsOn(host) {
+		if _, waits := v.RetryWaitOf(j); waits {
+			return model.JobID(j.FirstRank())
+		}
+	}
+	for j := range v.Gated() {
+		if j.Work != nil && j.Work.AwaySinceMS != 0 && v.AwaitedHost(j) == host {
+			return j.ID()
+		}
+	}
+	return ""
 }
 
 // detourProblems lists the hosts that reach the leader only through another controller, one problem for

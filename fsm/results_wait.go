@@ -196,6 +196,9 @@ func (n need) isStored(j *model.Job) bool {
 // awaitsHost reports whether a job waits for the files of a silent host.
 func awaitsHost(j *model.Job) bool { return j.Work != nil && j.Work.AwaySinceMS != 0 }
 
+// AwaitedHost returns the silent host for whose files a queued job of rank 0 waits, or "".
+func (v *View) AwaitedHost(j *model.Job) string { return v.needOf(j, &needCache{}).awayHost }
+
 // requiredSources returns the sources without which a job does not start.
 func (v *View) requiredSources(j *model.Job) []model.Dependency {
 	if j.Resume == 0 || v.hasRun(j) {
