@@ -238,7 +238,10 @@ func reportWords(body any) string {
 	case *command.EpochBegin:
 		return "controller " + b.Node + " became leader" + b.Failover.Clause("", 0)
 	case *command.ClockSet:
-		return "the leader recorded the time " + wireTime(b.WallMS).Format(time.RFC3339)
+		if b.WallMS == 0 {
+			return "the leader recorded its uptime"
+		}
+		return "the leader set the time to " + wireTime(b.WallMS).Format(time.RFC3339)
 	case *command.AgentRegister:
 		return "the agent of " + b.Host + " registered"
 	case *command.JobStart:

@@ -14,9 +14,12 @@ const (
 	// agreedFor is how long several controllers must agree on a correction. A step of the leader's clock makes
 	// the reports before it wrong, so this is longer than agreedWithin.
 	agreedFor = 2 * agreedWithin
-	// recordEvery is the longest time without an entry while there are unfinished jobs. Uptime ends with the last
-	// entry of an epoch, so a change of the leader takes at most that much from their usage and their waits.
+	// recordEvery is the longest time without an entry while there are unfinished jobs. If all controllers crash,
+	// uptime ends with the last entry, so these jobs lose at most that much of their usage and their waits.
 	recordEvery = 5 * time.Minute
+	// A leader that stops records its uptime if the log has been idle for recordAtStop, and waits for recordWithin.
+	recordAtStop = 10 * time.Second
+	recordWithin = time.Second
 )
 
 // agreed returns the offset from the local clock of the time that a majority of the voters has, if there is one.
@@ -36,20 +39,33 @@ func (c *clocks) agreed(voters int) (time.Duration, bool) {
 	return 0, false
 }
 
-// recordUptime proposes a clock.set that changes no time, if the log has been idle for recordEvery.
+// recordUptime ends an idle log after recordEvery, if there are unfinished jobs.
 func (c *Controller) recordUptime(ctx context.Context) {
-	view := c.machine.View()
-	counts, now := view.Counts(), c.now(view)
-	if view.FeatureLevel() < command.LevelClockSet || counts.Queued+counts.Active == 0 {
-		return
-	}
-	if now.Sub(time.UnixMilli(view.NowMS())) >= recordEvery {
-		c.setClock(ctx, now)
+	if counts := c.machine.View().Counts(); counts.Queued+counts.Active > 0 {
+		c.endIdleLog(ctx, recordEvery)
 	}
 }
 
-func (c *Controller) setClock(ctx context.Context, to time.Time) (committed bool) {
-	result, _, err := c.propose(ctx, &command.ClockSet{WallMS: to.UnixMilli()})
+// recordLastUptime ends an idle log before a leader stops. Otherwise, no results would age on a controller that is
+// switched off after each idle day.
+func (c *Controller) recordLastUptime(ctx context.Context) {
+	if c.Leader().Self {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
+		defer cancel()
+		c.endIdleLog(ctx, recordAtStop)
+	}
+}
+
+// endIdleLog proposes a clock.set that changes no time, if the log has been idle for a while.
+func (c *Controller) endIdleLog(ctx context.Context, after time.Duration) {
+	view := c.machine.View()
+	if view.FeatureLevel() >= command.LevelClockSet && c.now(view).Sub(time.UnixMilli(view.NowMS())) >= after {
+		c.setClock(ctx, 0)
+	}
+}
+
+func (c *Controller) setClock(ctx context.Context, wallMS int64) (committed bool) {
+	result, _, err := c.propose(ctx, &command.ClockSet{WallMS: wallMS})
 	if err != nil || result.Code != command.OK {
 		c.log.Info("clock.set not committed", "code", result.Code, "err", err)
 		return false
@@ -71,7 +87,7 @@ func (c *Controller) correctTime(ctx context.Context, since time.Time) time.Time
 	case voters > 1 && time.Since(since) < agreedFor:
 		return since
 	}
-	if !c.setClock(ctx, wall) {
+	if !c.setClock(ctx, wall.UnixMilli()) {
 		return since
 	}
 	c.log.Warn("set the time of the cluster to that of the controllers' clocks", "from", now.UTC(), "to", wall.UTC())

@@ -27,6 +27,8 @@ type hostContacts struct {
 	now, nowAt time.Time
 	// state is the cluster time of the last entry or snapshot.
 	state time.Time
+	// ledUntil is the last cluster time that a leader has reported, or at which this controller has ceased to lead.
+	ledUntil time.Time
 	// clocks contains the last report of a leader, see hostClocks. It is immutable.
 	clocks map[string]time.Duration
 	// led: this process has received the time from a leader, or was the leader itself.
@@ -96,6 +98,14 @@ func (t *hostContacts) observeLeader(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.now, t.nowAt, t.led = now, time.Now(), true
+	t.ledUntil = now
+}
+
+// ledUntilMS returns command.EpochBegin.LedUntilMS.
+func (t *hostContacts) ledUntilMS() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(t.ledUntil.UnixMilli(), 0)
 }
 
 // observeEntry updates the cluster time from an entry or a snapshot. During the replay of a log,
@@ -105,6 +115,9 @@ func (t *hostContacts) observeEntry(now time.Time) {
 	defer t.mu.Unlock()
 	if at := time.Now(); t.nowAt.IsZero() || now.Before(t.state) || now.After(t.now.Add(at.Sub(t.nowAt))) {
 		t.now, t.nowAt = now, at
+	}
+	if now.Before(t.state) {
+		t.ledUntil = time.Time{}
 	}
 	t.state = now
 }

@@ -280,6 +280,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		c.gateway.Finish()
+		c.recordLastUptime(ctx)
 	case failed = <-c.life.failed:
 	}
 	return errors.Join(failed, c.Close())

@@ -26,6 +26,7 @@ func (c *Controller) lead(ctx context.Context, epoch raftnode.Epoch) error {
 	c.setRole(&session.Role{Leading: true, Epoch: ctx, Generation: c.machine.View().Generation(), Term: epoch.Term})
 	defer c.setRole(nil)
 	defer c.saveContacts()
+	defer func() { c.contacts.observeLeader(c.now(c.machine.View())) }()
 	within, end := context.WithCancel(ctx)
 	var duties sync.WaitGroup
 	duties.Go(func() {
@@ -176,7 +177,7 @@ func (c *Controller) epochBegin(_ uint64, stamp time.Time) []byte {
 	if generation := c.identity.Self().Generation; generation > 1 {
 		body.Generation = generation
 	}
-	body.Failover = new(c.node.Failover())
+	body.Failover, body.LedUntilMS = new(c.node.Failover()), c.contacts.ledUntilMS()
 	// After a start, the lease table has only the level of its last snapshot.
 	command.Lower(body, max(c.machine.View().FeatureLevel(), c.identity.Level()))
 	encoded, err := command.Encode(command.Request{}, body)

@@ -169,7 +169,8 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 	if wall == 0 {
 		wall = b.WallMS
 	}
-	outageMS := t.advanceTime(wall)
+	outageMS := t.passIdle(min(b.LedUntilMS, wall))
+	outageMS += t.advanceTime(wall)
 	t.passOutage(outageMS)
 	failover := b.Failover.Clause(t.meta.EpochNode, outageMS)
 	t.meta.Term = t.raftTerm

@@ -85,11 +85,25 @@ func (t *txn) clockSet(b *command.ClockSet) outcome {
 	return outcome{}
 }
 
+// passIdle moves cluster time without a gap to a time until which the previous leader has had an idle log. It
+// returns by how much.
+func (t *txn) passIdle(untilMS int64) int64 {
+	fromMS := t.NowMS()
+	if t.meta.Feature >= levelGaps {
+		t.raiseTime(untilMS)
+	}
+	return t.NowMS() - fromMS
+}
+
+func (t *txn) raiseTime(toMS int64) {
+	t.meta.Now = max(t.meta.Now, min(max(toMS, 0), math.MaxInt64/nsPerMS)*nsPerMS)
+}
+
 // advanceTime moves cluster time to a wall clock that is ahead of it. It returns the length of the jump, without
 // the part that has only undone the setting of a clock that was behind.
 func (t *txn) advanceTime(wallMS int64) (outageMS int64) {
 	fromMS := t.NowMS()
-	t.meta.Now = max(t.meta.Now, min(max(wallMS, 0), math.MaxInt64/nsPerMS)*nsPerMS)
+	t.raiseTime(wallMS)
 	jumpMS := t.NowMS() - fromMS
 	if t.meta.Feature < levelGaps || jumpMS < ClockToleranceMS {
 		return jumpMS
@@ -224,18 +238,26 @@ func (t *txn) moveTimes(to func(atMS int64) int64) {
 		now, old := t.jobs.put(j)
 		t.indexJob(old, now)
 	})
-	moveRows(m, t.leases.all(), func(l *model.Lease) { m.move(&l.AcquiredAtMS) }, func(l model.Lease) { t.leases.put(l) })
+	moveRows(m, t.leases.all(), m.lease, func(l model.Lease) { t.leases.put(l) })
 	moveRows(m, t.devices.all(), m.device, func(d model.Device) { t.devices.put(d) })
 	moveRows(m, t.agents.all(), m.agent, func(a model.Agent) { t.agents.put(a) })
-	moveRows(m, t.services.all(), func(s *model.Service) { m.move(&s.SinceMS, &s.RestartAtMS) }, func(s model.Service) { t.services.put(s) })
-	moveRows(m, t.sheets.all(), func(s *model.Sheet) { m.move(&s.UpdatedAtMS) }, func(s model.Sheet) { t.sheets.put(s) })
-	moveRows(m, t.members.all(), func(c *model.Member) { m.move(&c.SinceMS) }, func(c model.Member) { t.members.put(c) })
-	moveRows(m, t.webhooks.all(), func(w *model.Webhook) { m.move(&w.AtMS) }, func(w model.Webhook) { t.webhooks.put(w) })
-	moveRows(m, t.tokens.all(), func(k *model.Token) { m.move(&k.CreatedAtMS) }, func(k model.Token) { t.tokens.put(k) })
-	moveRows(m, t.audit.all(), func(r *AuditRecord) { m.move(&r.AtMS) }, func(r AuditRecord) { t.audit.put(r) })
+	moveRows(m, t.services.all(), m.service, func(s model.Service) { t.services.put(s) })
+	moveRows(m, t.sheets.all(), m.sheet, func(s model.Sheet) { t.sheets.put(s) })
+	moveRows(m, t.members.all(), m.member, func(c model.Member) { t.members.put(c) })
+	moveRows(m, t.webhooks.all(), m.webhook, func(w model.Webhook) { t.webhooks.put(w) })
+	moveRows(m, t.tokens.all(), m.token, func(k model.Token) { t.tokens.put(k) })
+	moveRows(m, t.audit.all(), m.audit, func(r AuditRecord) { t.audit.put(r) })
 	t.moveUsage(to)
 	t.sched = newScheduler(t.View) // it has the old rows
 }
+
+func (m *mover) lease(l *model.Lease)     { m.move(&l.AcquiredAtMS) }
+func (m *mover) service(s *model.Service) { m.move(&s.SinceMS, &s.RestartAtMS) }
+func (m *mover) sheet(s *model.Sheet)     { m.move(&s.UpdatedAtMS) }
+func (m *mover) member(c *model.Member)   { m.move(&c.SinceMS) }
+func (m *mover) webhook(w *model.Webhook) { m.move(&w.AtMS) }
+func (m *mover) token(k *model.Token)     { m.move(&k.CreatedAtMS) }
+func (m *mover) audit(r *AuditRecord)     { m.move(&r.AtMS) }
 
 func (m *mover) job(j *model.Job) {
 	m.move(&j.SubmittedAtMS, &j.QueuedAtMS, &j.StartedAtMS, &j.FinishedAtMS)

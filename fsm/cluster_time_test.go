@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
 	"rcd/fsm/command"
@@ -95,5 +98,85 @@ func TestManyShortOutagesDoNotDisplaceALongOne(t *testing.T) {
 	l.wantKeptResults("1")
 	if n := len(l.m.View().meta.Gaps); n != maxGaps {
 		t.Errorf("%d gaps, want %d", n, maxGaps)
+	}
+}
+
+func TestAChangeOfTheLeaderKeepsTheTimeOfAnIdleLog(t *testing.T) {
+	for _, outageMS := range []int64{0, oneYearMS} {
+		l := workHosts(t, "a")
+		job := l.run(l.queued(synced()))
+		ledUntilMS := l.m.View().NowMS() + 4*minuteMS
+		l.term++
+		l.ok(&command.EpochBegin{Node: "c2", WallMS: ledUntilMS + outageMS, LedUntilMS: ledUntilMS, Webhooks: true})
+		l.ok(endedAs(job, model.EndKilled))
+		l.wantBilled(4 * minuteMS)
+	}
+}
+
+// notClusterTimes are the fields in milliseconds that are uptimes or durations, but whose names do not say so.
+var notClusterTimes = strings.Fields(`
+	Job.QueueAtMS Job.StartByMS Job.EndByMS JobSpec.StartWithinMS Preemption.AtMS Preemption.SinceMS Victim.StartMS
+	Device.FreeByMS Device.ClaimedUntilMS Device.HandOverAtMS Service.FailingSinceMS Service.CorrectByMS Turn.SinceMS Token.TTLMS
+	GPUUse.MeasuredMS GPUUse.IdleMS Usage.DeviceMS Usage.BackgroundMS Serves.YieldAfterMS Serves.IdleMS
+	Work.StoredProgressMS Run.ProgressMS Version.ProgressMS WorkNote.LostMS WorkNote.RestLostMS`)
+
+// eachMS calls visit with the fields in milliseconds of a value. It gives each pointer and slice an element.
+func eachMS(v reflect.Value, visit func(name string, field reflect.Value)) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if v.IsNil() {
+			v.Set(reflect.New(v.Type().Elem()))
+		}
+		eachMS(v.Elem(), visit)
+	case reflect.Slice:
+		if v.Len() == 0 {
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		}
+		eachMS(v.Index(0), visit)
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if strings.HasSuffix(field.Name, "MS") && value.CanInt() {
+				visit(v.Type().Name()+"."+field.Name, value)
+			} else if field.IsExported() {
+				eachMS(value, visit)
+			}
+		}
+	}
+}
+
+// checkMover checks that change moves exactly the cluster times in a copy of a row. It returns the type of the row.
+func checkMover[V any](t *testing.T, change func(*V)) string {
+	var old V
+	eachMS(reflect.ValueOf(&old), func(_ string, field reflect.Value) { field.SetInt(7) })
+	row := old
+	change(&row)
+	eachMS(reflect.ValueOf(&row), func(name string, field reflect.Value) {
+		other := strings.HasSuffix(name, "UptimeMS") || slices.Contains(notClusterTimes, name)
+		if moved := field.Int() != 7; moved == other {
+			t.Errorf("%s in %T: moved is %v; add it either to mover or to notClusterTimes", name, row, moved)
+		}
+	})
+	eachMS(reflect.ValueOf(&old), func(name string, field reflect.Value) {
+		if field.Int() != 7 {
+			t.Errorf("%s has changed in the old %T", name, old)
+		}
+	})
+	return reflect.TypeFor[V]().Name()
+}
+
+func TestClockSetMovesEveryClusterTime(t *testing.T) {
+	m := &mover{to: func(atMS int64) int64 { return atMS + 1 }}
+	checked := []string{
+		checkMover(t, m.job), checkMover(t, m.lease), checkMover(t, m.device), checkMover(t, m.agent), checkMover(t, m.service),
+		checkMover(t, m.sheet), checkMover(t, m.member), checkMover(t, m.webhook), checkMover(t, m.token), checkMover(t, m.audit),
+		checkMover(t, func(*model.Request) {}), checkMover(t, func(*model.Quota) {}), checkMover(t, func(*model.Usage) {}),
+		checkMover(t, func(*model.BackupPart) {}), checkMover(t, func(*model.Array) {}), checkMover(t, func(*model.Turn) {}),
+		checkMover(t, func(*model.Group) {}),
+	}
+	for field := range reflect.TypeFor[View]().Fields() {
+		name := field.Type.Name()
+		if strings.HasPrefix(name, "table[") && !slices.Contains(checked, name[strings.LastIndex(name, ".")+1:len(name)-1]) {
+			t.Errorf("the times in the table %s are not checked", field.Name)
+		}
 	}
 }

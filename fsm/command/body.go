@@ -21,12 +21,15 @@ type EpochBegin struct {
 	Generation uint64 `cbor:"5,keyasint,omitempty"`
 	// Failover is nil below LevelServed.
 	Failover *Failover `cbor:"620,keyasint,omitempty"`
+	// LedUntilMS is the last cluster time at which the proposer knows that there was a leader. The log may have been
+	// idle long before. It is 0 if there is none, and below LevelClockSet.
+	LedUntilMS int64 `cbor:"895,keyasint,omitempty"`
 }
 
 // ClockSet sets the cluster time, also back, if it differs by a minute. Otherwise it only advances uptime, like
 // every entry.
 type ClockSet struct {
-	WallMS int64 `cbor:"1,keyasint"` // the clocks of a majority of the voters, in Unix milliseconds
+	WallMS int64 `cbor:"1,keyasint"` // the clocks of a majority of the voters, in Unix milliseconds; 0: only uptime advances
 }
 
 // AgentRegister registers a new agent process (instance) and its host.

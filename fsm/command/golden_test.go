@@ -82,7 +82,7 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Secrets": 4, "Axis.Table": 4, "Axis.OmitEmpty": 4,
 	"JobSpec.Serves": 4, "Outcome.WasReady": 4, "Sweep.Services": 4, "ServiceSet.Share": 4, "ServiceSet.Evicted": 4,
 	"QuotaSet.KeepDevices": 5, "QuotaSet.SetMax": 5, "QuotaSet.Max": 5, "QuotaSet.MaxOff": 5,
-	"EpochBegin.Failover": 5,
+	"EpochBegin.Failover": 5, "EpochBegin.LedUntilMS": 6,
 	"Outcome.UnreadyMS":   5,
 	"JobSpec.ResumeSaved": 5, "JobSpec.FromPaths": 5, "SourcePath.Array": 5, "Outcome.FetchFault": 5, "Outcome.Shutdown": 5, "FetchFault.Part": 5,
 	"JobKill.Reason": 5, "ServiceStop.Reason": 5,

@@ -119,6 +119,7 @@ var additions = levelTable{
 
 	// Like the report of a host, this command must not be rejected.
 	reportAt(LevelServed, func(b *EpochBegin) bool { return b.Failover != nil }, func(b *EpochBegin) { b.Failover = nil }),
+	reportAt(LevelClockSet, func(b *EpochBegin) bool { return b.LedUntilMS != 0 }, func(b *EpochBegin) { b.LedUntilMS = 0 }),
 
 	// The leader adds the slots when the level has risen, and the host sends its faults again.
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return len(b.Slots) > 0 }, func(b *AgentRegister) { b.Slots = nil }),

@@ -126,22 +126,40 @@ func TestOneStartWithAClockThatIsAheadLeavesNoTrace(t *testing.T) {
 	}
 }
 
+// wantUsage ends the only job, and checks that at least some time is billed.
+func (f *fleet) wantUsage(leader *rig.Node, job uint64, least time.Duration) {
+	f.t.Helper()
+	f.box.Exit(job, 0)
+	polling.True(f.t, "the end of the job", func() bool { return f.job(job).FinishedAt != nil })
+	view, _, err := leader.Controller.Read(f.t.Context(), api.ReadOptions{})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	if rows, _ := view.Usage(model.UsageByUser, 0, view.NowMS()); len(rows) != 1 || rows[0].DeviceMS < least.Milliseconds() {
+		f.t.Errorf("the usage is %+v, want at least %v", rows, least)
+	}
+}
+
 func TestAJobOnAnIdleLogKeepsItsUsageOverARestart(t *testing.T) {
 	inFleetFrom(t, 1, nil, func(t *testing.T, f *fleet) {
 		job := f.run("box:gpu0")
-		time.Sleep(12 * time.Minute)
+		time.Sleep(8 * time.Minute)
+		view, _, err := f.nodes[0].Controller.Read(t.Context(), api.ReadOptions{})
+		if err != nil || view.UptimeMS() < (5*time.Minute).Milliseconds() {
+			t.Fatalf("a power cut would lose more than 5 minutes of uptime: %v", err)
+		}
 		if err := errors.Join(f.nodes[0].Stop(), f.nodes[0].Start()); err != nil {
 			t.Fatal(err)
 		}
-		f.box.Exit(job, 0)
-		polling.True(t, "the end of the job", func() bool { return f.job(job).FinishedAt != nil })
-		view, _, err := f.nodes[0].Controller.Read(t.Context(), api.ReadOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if rows, _ := view.Usage(model.UsageByUser, 0, view.NowMS()); len(rows) != 1 || rows[0].DeviceMS < (10*time.Minute).Milliseconds() {
-			t.Errorf("the usage is %+v, want at least 10 of the 12 minutes", rows)
-		}
+		f.wantUsage(f.nodes[0], job, 8*time.Minute)
+	})
+}
+
+func TestAJobOnAnIdleLogKeepsItsUsageWhenTheLeaderFails(t *testing.T) {
+	inFleetOf(t, nil, func(t *testing.T, f *fleet) {
+		job := f.run("box:gpu0")
+		time.Sleep(3 * time.Minute)
+		f.wantUsage(f.powerOff(f.leader()), job, 3*time.Minute)
 	})
 }
 

@@ -17,6 +17,8 @@ type checker struct {
 	w       *World
 	digests []fsm.Digest     // by position in the log
 	last    *fsm.View        // after the newest index that any node has applied
+	ledMS   int64            // how long the cluster has had a leader, whatever the clocks show
+	setBack bool             // an entry has set cluster time back
 	terms   map[uint64]int64 // true start of each epoch: the stamp of its first entry
 
 	specs   map[string]model.JobSpec // by tag

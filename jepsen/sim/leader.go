@@ -65,6 +65,9 @@ func (n *node) begin(term uint64) {
 	if !w.chance(20) { // otherwise no clock of another node is recent enough
 		body.MedianMS = w.clock().Add(w.skipped + w.anyNode().wall).UnixMilli()
 	}
+	if w.skipped > 0 { // with an idle log
+		body.LedUntilMS = w.clock().Add(w.skipped).UnixMilli()
+	}
 	b := e.newBatch()
 	b.add(w.encode(command.Request{}, body), nil)
 	n.appendBatch(b)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -53,10 +54,30 @@ func (x *checker) hostHas(r *run) bool {
 	return slices.Contains(r.host.directories, r.dir)
 }
 
+// slackMS allows for the jumps of cluster time that are too short to be recorded.
+const slackMS = 15 * 60_000
+
+// countLed advances checker.ledMS.
+func (s *step) countLed() {
+	s.ledMS += s.now.UptimeMS() - s.old.UptimeMS()
+	for _, b := range all[command.EpochBegin](s) {
+		s.ledMS += max(min(b.LedUntilMS, cmp.Or(b.MedianMS, b.WallMS))-s.old.NowMS(), 0)
+	}
+	if len(all[command.ClockSet](s)) > 0 && s.now.NowMS() < s.old.NowMS() {
+		s.w.count("time set back")
+		s.setBack = true
+	}
+}
+
+// movesTimes reports whether the entry may correct the times of rows: it sets the time back, or undoes that.
+func (s *step) movesTimes() bool {
+	return len(all[command.ClockSet](s)) > 0 || s.setBack && len(all[command.EpochBegin](s)) > 0
+}
+
 // mayGiveUp reports whether a job need not wait for files any longer.
 func (s *step) mayGiveUp(j *model.Job) bool {
 	w := s.historyOf(j.Number).wait
-	return w.stopped || w.sinceMS != 0 && s.now.NowMS()-w.sinceMS >= day.Milliseconds()
+	return w.stopped || w.sinceMS != 0 && s.ledMS-w.sinceMS >= day.Milliseconds()-slackMS
 }
 
 // recordFinish records what the outcome of an attempt tells about files.
@@ -97,7 +118,7 @@ func (s *step) waits() {
 		}
 		for _, n := range s.ranksOf(j.Number) {
 			if w := &s.historyOf(n).wait; w.sinceMS == 0 && waitsForResults(j) {
-				w.sinceMS = s.now.NowMS()
+				w.sinceMS = s.ledMS
 			}
 		}
 		w := &s.historyOf(j.Number).wait
@@ -112,7 +133,7 @@ func (s *step) waits() {
 			continue
 		}
 		s.w.count("job waits for a silent host")
-		w.awaySinceMS = s.now.NowMS()
+		w.awaySinceMS = s.ledMS
 		reasons := s.now.WaitingAt(j.Number, 0)
 		if !slices.ContainsFunc(reasons, func(r fsm.WaitReason) bool { return strings.Contains(r.Message, "--stop-waiting") }) {
 			s.fail("job %d waits for a silent host, and rc why has no command to start without it: %+v", j.Number, reasons)
@@ -138,7 +159,7 @@ func (s *step) needsSilentHost(j *model.Job) bool {
 func (x *checker) overdueWaits(e *epoch) {
 	for j := range x.last.AllQueued() {
 		w := &x.historyOf(j.Number).wait
-		if e.lasts(w, w.awaySinceMS != 0 && x.last.NowMS() > x.last.TimeAfter(w.awaySinceMS, day.Milliseconds()), 10) {
+		if e.lasts(w, w.awaySinceMS != 0 && x.ledMS-w.awaySinceMS > day.Milliseconds()+slackMS, 10) {
 			x.w.fail("job %d has waited for a silent host for more than a day", j.Number)
 		}
 	}

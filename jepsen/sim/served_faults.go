@@ -26,6 +26,7 @@ func (w *World) servedFaults() []action {
 		{40, w.moveWriter},
 		{3, w.clients.stopWaiting},
 		{2, func() { w.skip(8 * day) }},
+		{3, w.setClock},
 		{2, w.crowdHosts},
 		{14, func() { w.anyHost().tidyDisk() }},
 		{4, w.evictBundles},
@@ -78,7 +79,7 @@ func (w *World) switchOff(h *host) {
 	w.after(45*time.Second, func() { w.skip(oneOf(w, 0, 12*time.Hour, 35*time.Hour, 35*time.Hour)) })
 }
 
-// skip lets time pass on all wall clocks between two leaders, because a day of heartbeats would take too long.
+// skip lets time pass with an idle log before a change of the leader, because a day of heartbeats would take too long.
 // No results expire in a run.
 func (w *World) skip(d time.Duration) {
 	if d == 0 || w.faultFree || w.skipped+d > 25*day || !w.clients.hasServed() {
@@ -88,6 +89,18 @@ func (w *World) skip(d time.Duration) {
 	w.skipped += d
 	w.log.depose(0)
 	w.log.electSoon(time.Second)
+}
+
+// setClock lets each leader set the cluster time to a clock that can be hours ahead or behind.
+func (w *World) setClock() {
+	if !w.clients.hasServed() {
+		return
+	}
+	for _, e := range w.epochs {
+		if e.open {
+			e.propose(&command.ClockSet{WallMS: w.clock().Add(w.skipped + w.between(-5*time.Hour, 5*time.Hour)).UnixMilli()}, nil)
+		}
+	}
 }
 
 // stopWaiting is rc change --stop-waiting.

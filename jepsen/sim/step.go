@@ -112,7 +112,7 @@ func (s *step) ageMS() int64 {
 	return (s.entry.stamp - s.terms[s.entry.term]) / int64(time.Millisecond)
 }
 
-// epoch checks that an entry of another epoch changes nothing, that cluster time never decreases,
+// epoch checks that an entry of another epoch changes nothing, that only clock.set decreases cluster time,
 // and that uptime is the true time within epochs.
 func (s *step) epoch() {
 	switch {
@@ -134,7 +134,8 @@ func (s *step) epoch() {
 	case s.now.UptimeMS()-s.now.EpochUptimeMS() > s.ageMS()+1:
 		s.fail("the epoch is %d ms old by uptime, but truly %d ms", s.now.UptimeMS()-s.now.EpochUptimeMS(), s.ageMS())
 	}
-	if s.now.NowMS() < s.old.NowMS() || s.now.UptimeMS() < s.old.UptimeMS() || s.now.UptimeMS() > s.w.now.Milliseconds() {
+	s.countLed()
+	if s.now.NowMS() < s.old.NowMS() && len(all[command.ClockSet](s)) == 0 || s.now.UptimeMS() < s.old.UptimeMS() || s.now.UptimeMS() > s.w.now.Milliseconds() {
 		s.fail("cluster time %d after %d, uptime %d ms after %d, but %v have passed", s.now.NowMS(), s.old.NowMS(), s.now.UptimeMS(), s.old.UptimeMS(), s.w.now)
 	}
 }
@@ -303,6 +304,13 @@ func (s *step) requeuedJob(was *model.Job) {
 func (s *step) endedJob(was, is *model.Job) {
 	expect := s.forgottenSecret(*was, is)
 	expect.Work = is.Work // its results are stored later
+	if s.movesTimes() {
+		expect.SubmittedAtMS, expect.QueuedAtMS, expect.StartedAtMS, expect.FinishedAtMS = is.SubmittedAtMS, is.QueuedAtMS, is.StartedAtMS, is.FinishedAtMS
+		expect.Earlier, expect.Idle = is.Earlier, is.Idle
+		if is.SubmittedAtMS > is.FinishedAtMS || is.StartedAtMS > is.FinishedAtMS || is.FinishedAtMS > s.now.NowMS() {
+			s.fail("at %d, job %d was submitted at %d and ran from %d to %d", s.now.NowMS(), is.Number, is.SubmittedAtMS, is.StartedAtMS, is.FinishedAtMS)
+		}
+	}
 	if was.ExitCode == nil && was.LateExitCode == nil && is.LateExitCode != nil {
 		s.w.count("late exit code")
 		s.exitCode(is, is.LateExitCode)
