@@ -117,7 +117,7 @@ func (t *txn) runPasses() {
 		case len(t.waitingClaims) > 0:
 			t.signalVictims()
 		case len(t.changedClaims)+len(t.changedVictims) == 0:
-			if signalled := t.vacate(); !signalled {
+			if changed := t.vacate() || t.endLoans(); !changed {
 				return
 			}
 		}

@@ -155,7 +155,7 @@ func (v *View) newForecaster(nowMS int64) *forecaster {
 			continue // a copy
 		}
 		end := release{atMS: v.ExpectedFreeMS(v.devices.get(l.Devices[0]), uptime), job: l.Jobs[0], lease: l}
-		if l.Preemptible {
+		if l.Stoppable() {
 			end.job = v.victimNumber(l)
 		}
 		if end.atMS >= max(uptime, 1) {

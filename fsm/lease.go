@@ -207,7 +207,7 @@ func (t *txn) checkExtension(j *model.Job, b *command.LeaseExtend) outcome {
 		return a
 	}
 	r := t.reservation
-	if r == nil || b.Admin || j.Hold != 0 || j.Preemptible && t.vacatesInTime(r, j) || !slices.ContainsFunc(j.Devices, func(id string) bool { return slices.Contains(r.Devices, id) }) {
+	if r == nil || b.Admin || j.Hold != 0 || t.isStoppable(j) && t.vacatesInTime(r, j) || !slices.ContainsFunc(j.Devices, func(id string) bool { return slices.Contains(r.Devices, id) }) {
 		return outcome{}
 	}
 	untilMS := r.UntilMS

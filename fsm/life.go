@@ -77,6 +77,9 @@ func (t *txn) begin(l *model.Lease) {
 	row := *l
 	row.Begun = true
 	t.leases.put(row)
+	if l.Fetches && t.mustJob(l.Jobs[0]).KillRequested { // its grace time counts, not its limit
+		return
+	}
 	t.delayEnd(&row, t.UptimeMS()-l.AcquiredUptimeMS-scheduler.StartAllowanceMS-t.spareMS(l))
 }
 

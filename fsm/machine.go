@@ -83,6 +83,8 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Invisible = v.meta.Feature >= levelQueue
 	s.TakeIdle = v.meta.Feature >= levelTakeIdle
 	s.Further = v.meta.Feature >= command.LevelGroups
+	s.Lend = v.meta.Feature >= levelLend
+	s.MembersFirst = v.meta.Feature >= levelMembersFirst
 	s.UseGroups(v.Groups())
 	if v.settings.SkipFullGPUs {
 		s.SkipFull()

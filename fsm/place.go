@@ -28,6 +28,8 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 		AcquiredAtMS: t.NowMS(), AcquiredUptimeMS: t.UptimeMS(), Term: t.meta.Term, Preemptible: job.Preemptible,
 	}
 	lease.OnOwnHost = t.accessOf(&job, lease.Host) == model.AccessOwn
+	lease.Lent = t.sched.Lends()
+	lease.Fetches = t.fetchesStoppably(&job, &lease)
 	t.leases.put(lease)
 	t.use(&lease, 1)
 	setCeiling(t.View, &job, devices)
@@ -36,7 +38,7 @@ func (t *txn) placeOn(job model.Job, devices []string) {
 		d := *t.mustDevice(id)
 		assert(d.Free() && d.Lease == 0 && d.Host == lease.Host, "only free devices of one host can be placed on")
 		d.State, d.Lease, d.HighestLease = model.DeviceBusy, lease.Number, lease.Number
-		d.Victim, d.Permanent = newVictim(&job, t.UptimeMS()), t.isPermanent(&job)
+		d.Victim, d.Permanent = t.newVictim(&job, &lease, lease.Host, t.UptimeMS()), t.isPermanent(&job)
 		if byMS := t.freeBy(&job); byMS != 0 {
 			d.FreeByMS = byMS
 		}

@@ -159,6 +159,7 @@ func (t *txn) changeGroups(change func()) {
 	was := t.groupOf
 	change()
 	t.indexGroups()
+	t.noteGuests()
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	for _, j := range slices.Collect(t.claimants) {
 		switch why := t.whyClaimIsForbidden(j, was); {

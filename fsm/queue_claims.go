@@ -54,18 +54,18 @@ func (t *txn) followClaim(old, now *model.Job) {
 		t.hold(scheduler.PartyOf(now), len(now.Claim))
 	}
 	for _, id := range was {
-		if d := t.devices.get(id); d != nil && d.ClaimedBy == now.Number { // it may have been retired
+		if d := t.devices.get(id); d != nil && claimantLike(d, now) == now.Number { // it may have been retired
 			row := *d
-			row.ClaimedBy, row.ClaimedUntilMS = 0, 0
-			row.Permanent = false
+			setClaim(&row, now, 0, 0)
+			row.Permanent = row.Permanent && now.Preemptible // an ordinary job may have taken the device from that one
 			t.putDevice(row)
 		}
 	}
 	untilMS := t.claimEndMS(now)
 	for _, id := range now.Claim {
 		row := *t.mustDevice(id)
-		assert(row.ClaimedBy == 0, "a device has one claim")
-		row.ClaimedBy, row.ClaimedUntilMS = now.Number, untilMS
+		assert(row.ClaimedBy == 0 && claimantLike(&row, now) == 0, "a device has one claim")
+		setClaim(&row, now, now.Number, untilMS)
 		row.Permanent = now.HasKeptClaim() && t.isPermanent(now)
 		t.putDevice(row)
 	}
@@ -90,7 +90,7 @@ func (v *View) claimEndMS(j *model.Job) int64 {
 // staysClaimed reports whether a job can still get a device that it has claimed.
 func (v *View) staysClaimed(id string, j *model.Job) bool {
 	d := v.devices.get(id)
-	return d != nil && d.InPool() && d.ClaimedBy == j.Number && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j))
+	return d != nil && d.InPool() && claimantLike(d, j) == j.Number && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j))
 }
 
 // claimants yields the jobs with a claim, by number.
@@ -124,6 +124,9 @@ func (v *View) claimReason(j *model.Job) WaitReason {
 	r := WaitReason{Code: WaitClaim, Message: "its devices are kept for it, and their jobs are ending"}
 	if victims := v.Victims(v.jobs.get(j.FirstRank())); len(victims) > 0 {
 		r.Message = "its devices are kept for it, and it starts when these preemptible jobs have stopped: " + jobList(victims)
+		if j.Preemptible {
+			r.Message = "unless an ordinary job takes its devices, it starts when these jobs on the hosts of its group have stopped: " + jobList(victims)
+		}
 	}
 	return r
 }
@@ -135,11 +138,11 @@ func (c *checker) claim(j *model.Job) {
 		c.found("job %d has a claim without its gate, or the reverse", j.Number)
 	case claims && len(j.Claim) != j.PerHost()*int(max(j.Hosts, 1)):
 		c.found("job %d has claimed %d devices", j.Number, len(j.Claim))
-	case j.Preempts != nil && j.Preemptible:
+	case j.Preempts != nil && j.Preemptible && c.v.meta.Feature < levelMembersFirst:
 		c.found("job %d is preemptible and preempts others", j.Number)
 	}
 	for _, id := range j.Claim {
-		if d := c.v.devices.get(id); d == nil || d.ClaimedBy != j.Number {
+		if d := c.v.devices.get(id); d == nil || claimantLike(d, j) != j.Number {
 			c.found("job %d has claimed device %s, which is not kept for it", j.Number, id)
 		}
 	}
@@ -147,11 +150,14 @@ func (c *checker) claim(j *model.Job) {
 
 // claimed verifies a device against the job that has claimed it.
 func (c *checker) claimed(d *model.Device) {
-	if d.ClaimedBy == 0 && d.ClaimedUntilMS == 0 {
+	if d.Claimant() == 0 && d.ClaimedUntilMS == 0 {
 		return
 	}
-	if j := c.v.jobs.get(d.ClaimedBy); j == nil || !slices.Contains(j.Claim, d.ID) {
-		c.found("device %s is kept for job %d, which has not claimed it", d.ID, d.ClaimedBy)
+	if d.ClaimedBy != 0 && d.AwaitedBy != 0 {
+		c.found("device %s has two claims", d.ID)
+	}
+	if j := c.v.jobs.get(d.Claimant()); j == nil || !slices.Contains(j.Claim, d.ID) {
+		c.found("device %s is kept for job %d, which has not claimed it", d.ID, d.Claimant())
 	}
 }
 

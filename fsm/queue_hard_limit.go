@@ -38,6 +38,9 @@ func (v *View) chargeOfLease(d *model.Device) scheduler.Charge {
 	if l == nil || l.Preemptible || l.OnOwnHost || d.IsSlot() {
 		return scheduler.Charge{}
 	}
+	if l.Lent && d.ClaimedBy != 0 { // it counts for the job that is about to get it
+		return scheduler.Charge{}
+	}
 	if j := v.jobs.get(l.Jobs[0]); j != nil && j.Serves != nil {
 		return scheduler.ChargeOf(j)
 	}

@@ -51,12 +51,17 @@ func (t *txn) settleClaims() {
 		case !t.keepsClaim(j):
 			t.dropClaim(j)
 			t.returnTurn(j)
-		case !slices.ContainsFunc(j.Claim, func(id string) bool { return t.mustDevice(id).Lease != 0 }):
+		case !j.Preemptible && t.isVacant(j.Claim):
 			t.start(number, j.Claim)
 		default:
 			t.waitingClaims = append(t.waitingClaims, number)
 		}
 	}
+}
+
+// isVacant reports whether none of some devices has a lease.
+func (t *txn) isVacant(devices []string) bool {
+	return !slices.ContainsFunc(devices, func(id string) bool { return t.mustDevice(id).Lease != 0 })
 }
 
 // takeAll empties a list, and returns its different numbers in ascending order.
@@ -75,7 +80,10 @@ func (t *txn) keepsClaim(j *model.Job) bool {
 	}
 	return !slices.ContainsFunc(j.Claim, func(id string) bool {
 		d := t.devices.get(id)
-		return !t.staysClaimed(id, j) || !t.sched.Matches(j, id) || d.Lease != 0 && d.Victim == nil
+		if !t.staysClaimed(id, j) || !t.sched.Matches(j, id) {
+			return true
+		}
+		return d.Lease != 0 && d.Victim == nil || j.Preemptible && t.isLostTo(j, d)
 	})
 }
 
@@ -113,6 +121,10 @@ func (t *txn) signalVictims() {
 		if j == nil || j.Preempts == nil || t.PreemptionAtMS(j) > max(t.UptimeMS(), 1) { // nil: pruned after a sweep
 			continue
 		}
+		if j.Preemptible && t.isVacant(j.Claim) { // the pass has not started it
+			t.giveUpClaim(j)
+			continue
+		}
 		for _, id := range j.Claim {
 			d := t.mustDevice(id)
 			if d.Victim != nil && !d.Victim.Stopping {
@@ -124,6 +136,12 @@ func (t *txn) signalVictims() {
 
 // signalVictim stops the preemptible job on a device for another job.
 func (t *txn) signalVictim(d *model.Device, j *model.Job) {
+	if victim := t.firstOn(d); t.IsLent(victim) {
+		if s := t.servedBy(victim); s != nil && !victim.KillRequested {
+			t.sleepFor(s, j)
+		}
+		return
+	}
 	for _, each := range t.Ranks(t.firstOn(d)) {
 		if each.State.Active() && !each.KillRequested {
 			t.flagKill(each, "preempted for "+j.ID()+" of "+j.Submitter, model.KillPreempted)
@@ -173,7 +191,7 @@ func (v *View) PreemptionAtMS(claimant *model.Job) (uptimeMS int64) {
 // PreemptedFor returns the job that has claimed a device of a preemptible job on one of its hosts, or nil. Among
 // several, it is the one whose victims are signalled first.
 func (v *View) PreemptedFor(j *model.Job) (claimant *model.Job) {
-	if !j.Preemptible {
+	if !v.isStoppable(j) {
 		return nil
 	}
 	for _, each := range v.Ranks(j) {
@@ -181,7 +199,7 @@ func (v *View) PreemptedFor(j *model.Job) (claimant *model.Job) {
 			continue
 		}
 		for _, id := range each.Devices {
-			other := v.jobs.get(v.devices.get(id).ClaimedBy)
+			other := v.jobs.get(v.devices.get(id).Claimant())
 			if other != nil && (claimant == nil || v.PreemptionAtMS(other) < v.PreemptionAtMS(claimant)) {
 				claimant = other
 			}
@@ -192,12 +210,15 @@ func (v *View) PreemptedFor(j *model.Job) (claimant *model.Job) {
 
 // refuseVictim rejects the extension of a job that is marked for preemption.
 func (t *txn) refuseVictim(j *model.Job) outcome {
+	if t.IsLent(j) {
+		return reject(command.NotExtendable, "job %s is being stopped for %s; the next request starts its service again", j.ID(), t.PreemptedFor(j).ID())
+	}
 	return reject(command.NotExtendable, "job %s is being preempted for %s, and returns to the queue; extend it there", j.ID(), t.PreemptedFor(j).ID())
 }
 
 // victimOf returns Device.Victim for the devices of a lease.
 func (v *View) victimOf(l *model.Lease) *model.Victim {
-	if l == nil || !l.Preemptible {
+	if l == nil || !l.Stoppable() {
 		return nil
 	}
 	j := v.jobs.get(l.Jobs[0])
@@ -207,7 +228,7 @@ func (v *View) victimOf(l *model.Lease) *model.Victim {
 	case j.KillRequested:
 		return &model.Victim{Job: j.FirstRank(), Stopping: true}
 	}
-	victim := newVictim(j, 0)
+	victim := v.newVictim(j, l, l.Host, 0)
 	for _, each := range v.Ranks(j) {
 		if !each.State.Active() {
 			continue
@@ -215,22 +236,29 @@ func (v *View) victimOf(l *model.Lease) *model.Victim {
 		if a := v.agents.get(each.Host); a == nil || a.Silent {
 			return nil
 		}
-		victim.StartMS = max(victim.StartMS, cmp.Or(each.StartUptimeMS, v.leases.get(each.Lease).AcquiredUptimeMS))
+		startMS := v.leases.get(each.Lease).AcquiredUptimeMS
+		if !l.Fetches {
+			startMS = cmp.Or(each.StartUptimeMS, startMS)
+		}
+		victim.StartMS = max(victim.StartMS, startMS)
 	}
 	return victim
 }
 
-// newVictim returns Device.Victim for a job that has started at an uptime, or nil if it is not preemptible.
-func newVictim(j *model.Job, startMS int64) *model.Victim {
-	if !j.Preemptible {
+// newVictim returns Device.Victim for a job that has started on a host at an uptime, or nil if it cannot be stopped.
+func (v *View) newVictim(j *model.Job, l *model.Lease, host string, startMS int64) *model.Victim {
+	if !l.Stoppable() {
 		return nil
 	}
-	return &model.Victim{Job: j.FirstRank(), Devices: j.PerHost() * int(max(j.Hosts, 1)), StartMS: startMS}
+	return &model.Victim{
+		Job: j.FirstRank(), Devices: j.PerHost() * int(max(j.Hosts, 1)), StartMS: startMS,
+		Guest: v.isGuest(j, host), Fetching: l.Fetches && !l.Begun,
+	}
 }
 
 // noteVictim is called for each change of a job. old is nil for a new one.
 func (t *txn) noteVictim(old *model.Job) {
-	if old == nil || !old.Preemptible || !old.State.Active() {
+	if old == nil || !t.isStoppable(old) || !old.State.Active() {
 		return
 	}
 	t.changedVictims = append(t.changedVictims, old.Lease)
@@ -251,7 +279,7 @@ func (t *txn) noteRanks(j *model.Job) {
 func (t *txn) noteHosts() {
 	for _, host := range t.agents.dirty {
 		for _, l := range t.LeasesOn(host) {
-			if l.Preemptible {
+			if l.Stoppable() {
 				t.noteRanks(t.mustJob(l.Jobs[0]))
 			}
 		}
@@ -309,6 +337,9 @@ func (v *View) stopMS(j *model.Job) int64 { return v.stopGraceMS(j) + scheduler.
 
 // stopGraceMS returns how long a victim can run after its grace signal. Hosts send a default one if it has none.
 func (v *View) stopGraceMS(victim *model.Job) int64 {
+	if victim.Serves != nil && !victim.Preemptible { // its host finishes the open requests
+		return model.MaxStopGrace.Milliseconds()
+	}
 	if _, chosen := victim.Env[model.GraceSignalEnv]; chosen || v.FeatureLevel() < command.LevelResults {
 		return victim.StopGrace().Milliseconds()
 	}

@@ -17,17 +17,29 @@ type trial struct {
 	holders map[uint64]*model.Job    // of the leases that it has begun; never iterated
 	leases  uint64                   // the last number of one
 	freed   []uint64                 // jobs of whose claim a device has lost its lease since the last pass
+
+	awaiting []uint64       // preemptible jobs with a claim
+	lent     []*model.Lease // those with Lent
 }
 
 func newTrial(v *View) *trial {
-	return &trial{v: v, sched: newFleet(v), jobs: map[uint64]*model.Job{}, changed: map[string]*model.Device{},
+	t := &trial{v: v, sched: newFleet(v), jobs: map[uint64]*model.Job{}, changed: map[string]*model.Device{},
 		holders: map[uint64]*model.Job{}, leases: v.meta.LastLease}
+	for _, s := range v.services.scan {
+		if j := v.jobs.get(s.Job); j != nil && v.IsLent(j) {
+			t.lent = append(t.lent, v.leases.get(j.Lease))
+		}
+	}
+	return t
 }
 
 // add adds a job that is in the queue or has a claim.
 func (t *trial) add(j *model.Job) {
 	if t.jobs[j.Number] = j; scheduler.Considers(j) {
 		t.sched.Add(j)
+	}
+	if j.Preemptible && j.Preempts != nil {
+		t.awaiting = append(t.awaiting, j.Number)
 	}
 }
 
@@ -40,7 +52,7 @@ func (t *trial) remove(number uint64) *model.Job {
 	if j.Preempts != nil {
 		t.sched.Use(scheduler.PartyOf(&j), -len(j.Claim))
 	}
-	t.update(j.Claim, func(d *model.Device) { d.ClaimedBy, d.ClaimedUntilMS = 0, 0 })
+	t.update(j.Claim, func(d *model.Device) { setClaim(d, &j, 0, 0) })
 	j.Gates, j.Claim, j.Preempts = 0, nil, nil
 	return &j
 }
@@ -96,9 +108,11 @@ func (t *trial) place(uptimeMS int64, pass trialPass) {
 			t.start(number, j.Claim, uptimeMS, pass)
 		}
 	}
-	t.sched.PlaceOrClaim(uptimeMS,
-		func(number uint64, devices []string) { t.start(number, devices, uptimeMS, pass) },
-		func(number uint64, devices []string) { t.claim(number, devices, uptimeMS, pass) })
+	for again := true; again; again = t.dropAwaited() || t.endLoans() {
+		t.sched.PlaceOrClaim(uptimeMS,
+			func(number uint64, devices []string) { t.start(number, devices, uptimeMS, pass) },
+			func(number uint64, devices []string) { t.claim(number, devices, uptimeMS, pass) })
+	}
 }
 
 func (t *trial) isReady(id string) bool { return t.device(id).State == model.DeviceReady }
@@ -120,16 +134,21 @@ func (t *trial) start(number uint64, devices []string, uptimeMS int64, pass tria
 	j := t.remove(number)
 	t.leases++
 	l := &model.Lease{Number: t.leases, Devices: devices, Jobs: []uint64{number}, Holder: j.Submitter, Preemptible: j.Preemptible}
+	l.Lent = t.sched.Lends()
+	if l.Lent {
+		t.lent = append(t.lent, l)
+	}
 	t.holders[l.Number] = j
 	party, n := scheduler.PartyOfLease(l)
 	t.sched.Use(party, n)
 	t.sched.SetSince(party, uptimeMS)
-	endMS, victim := t.limitEnd(*j, devices, uptimeMS), newVictim(j, uptimeMS)
+	endMS := t.limitEnd(*j, devices, uptimeMS)
 	if pass.placed != nil {
 		pass.placed(j, l, endMS)
 	}
 	t.update(devices, func(d *model.Device) {
-		d.State, d.Lease, d.FreeByMS, d.Victim = model.DeviceBusy, l.Number, endMS, victim
+		d.State, d.Lease, d.FreeByMS = model.DeviceBusy, l.Number, endMS
+		d.Victim = t.v.newVictim(j, l, d.Host, uptimeMS)
 		d.Permanent = endMS == 0 && t.v.isPermanent(j)
 	})
 }
@@ -144,7 +163,7 @@ func (t *trial) claim(number uint64, devices []string, uptimeMS int64, pass tria
 	t.sched.SetSince(scheduler.PartyOf(j), uptimeMS)
 	untilMS := t.limitEnd(*j, devices, startMS)
 	t.jobs[number] = j // for chargeOf
-	t.update(devices, func(d *model.Device) { d.ClaimedBy, d.ClaimedUntilMS = number, untilMS })
+	t.update(devices, func(d *model.Device) { setClaim(d, j, number, untilMS) })
 	t.add(j)
 }
 

@@ -20,7 +20,7 @@ func (v *View) vacateAtMS(r *scheduler.Reservation, d *model.Device) int64 {
 	if d.Victim.Stopping {
 		return 0
 	}
-	if d.FreeByMS != 0 && d.FreeByMS <= r.UntilMS { // its time limit ends it in time
+	if d.FreeByMS != 0 && d.FreeByMS <= r.UntilMS && !d.Victim.Fetching { // its time limit ends it in time
 		return 0
 	}
 	return max(r.UntilMS-scheduler.StopAllowanceMS, d.Victim.DueMS(v.settings.PreemptAfter()), 1)
@@ -72,4 +72,15 @@ func (v *View) stopsBy(d *model.Device) int64 {
 	}
 	atMS := v.UptimeMS() + v.stopMS(v.firstOn(d))
 	return min(atMS, cmp.Or(d.FreeByMS, atMS))
+}
+
+// fetchesStoppably returns model.Lease.Fetches for the new lease of a job.
+func (v *View) fetchesStoppably(j *model.Job, l *model.Lease) bool {
+	if v.meta.Feature < levelLend || !l.Stoppable() {
+		return false
+	}
+	if j.Rank > 0 {
+		j = v.jobs.get(j.FirstRank())
+	}
+	return j.FetchFrom() != ""
 }

@@ -44,7 +44,7 @@ func TestAFetchingJobPrefersItsSourceAndAvoidsOlderHosts(t *testing.T) {
 	l.wantJob(j.Number, model.JobAssigned)
 }
 
-func TestAFetchingJobNeverBackfills(t *testing.T) {
+func TestAFetchingJobBackfillsOnlyIfPreemptible(t *testing.T) {
 	l := hostsThatServe(t, "a", "b")
 	reader := l.readerOf("a")
 	l.running(l.queued(forS(pinned("a:gpu0"), 7200)))
@@ -52,8 +52,8 @@ func TestAFetchingJobNeverBackfills(t *testing.T) {
 	j := l.queued(reader)
 	l.wantReasonWith(j, WaitReserved, "fetch")
 	v := l.m.View()
-	if advice := v.AdviseJob(j, AdviceLimits{}, v.NowMS()); len(advice) > 0 {
-		t.Errorf("no option helps, but the advice is %+v", advice)
+	if advice := v.AdviseJob(j, AdviceLimits{}, v.NowMS()); len(advice) != 1 || !advice[0].Preemptible || advice[0].WaitMS != 0 {
+		t.Errorf("only --preemptible helps, but the advice is %+v", advice)
 	}
 	if start := v.Forecast(v.NowMS(), nil).StartOf(j); start.After != large.Number {
 		t.Errorf("the expected start is %+v, want one after job %d", start, large.Number)

@@ -111,7 +111,7 @@ func (t *txn) retire(d *model.Device) {
 	t.sheets.remove(d.ID)
 	t.sched.RemoveDevice(d.ID)
 	t.refusals.fewer = true
-	t.changedClaims = append(t.changedClaims, d.ClaimedBy)
+	t.changedClaims = append(t.changedClaims, d.ClaimedBy, d.AwaitedBy)
 	t.emit(command.Event{Kind: command.EventDeviceRetired, Device: d.ID, Host: d.Host})
 	for _, j := range t.pinnedTo(d.ID) {
 		t.endJob(j, ending{end: model.EndNoDevice, reason: "its device " + d.ID + " was retired", origin: model.OriginDevice})

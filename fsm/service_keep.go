@@ -30,7 +30,7 @@ type inheritance struct {
 // inheritanceOf returns what the job of a service passes on, while it still has its lease or claim.
 func (t *txn) inheritanceOf(j *model.Job) inheritance {
 	switch {
-	case t.meta.Feature < command.LevelServed || j.Serves == nil || j.Preemptible || defect.Restart:
+	case t.meta.Feature < command.LevelServed || j.Serves == nil || t.isStoppable(j) || defect.Restart:
 		return inheritance{}
 	case j.HasKeptClaim():
 		return inheritance{j.Takeover.Hold, j.Claim, j.EndByMS, &j.JobSpec}
@@ -162,7 +162,7 @@ func (v *View) isPermanent(j *model.Job) bool {
 	if v.meta.Feature < command.LevelServed || j.Serves == nil || j.KillRequested {
 		return false
 	}
-	return j.MaxRuntimeS == 0 && j.EndByMS == 0 && j.Serves.YieldAfterMS == 0 && !j.Preemptible
+	return j.MaxRuntimeS == 0 && j.EndByMS == 0 && j.Serves.YieldAfterMS == 0 && !v.isStoppable(j)
 }
 
 // updatePermanent updates model.Device.Permanent after a change of a job. A claim on a device decides

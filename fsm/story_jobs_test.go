@@ -13,7 +13,7 @@ import (
 
 // parseSubmit parses one or more jobs, separated by commas. The options key=, body-key= and times=
 // apply to the whole request.
-func parseSubmit(_ *player, w *words) (stepCommand, error) {
+func parseSubmit(p *player, w *words) (stepCommand, error) {
 	who := w.next()
 	text := who + " " + strings.Join(w.rest, " ")
 	b := &command.JobEnqueue{}
@@ -33,6 +33,9 @@ func parseSubmit(_ *player, w *words) (stepCommand, error) {
 	}
 	a := stepCommand{body: b}
 	sum := sha256.Sum256([]byte(text))
+	if w.flag("logged in") {
+		a.request = command.Request{Scope: model.UserScope(who), ID: fmt.Sprint("own", p.index)}
+	}
 	if s.key != "" {
 		a.request = command.Request{Scope: who, ID: s.key, Digest: sum[:], Strict: true}
 	}

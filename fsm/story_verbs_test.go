@@ -38,6 +38,7 @@ import (
 //	service llm ann vram yield-after=10m share=bob -- serve      stop-service llm by ann (admin)
 //	start-service llm by ann      remove-service llm by ann      wake llm      sweep serves j-1 10m
 //	set aging_ms=30m    prune 100            quota * 4
+//	group vision ann+eve box+far             submit ann vram -- train (logged in)
 //	member c1 knows 1   member c1 leaves     raise to 2
 //	checkpoint at 4 of 3 c1=good c2=good c3=bad
 //	token ann client s1 (ttl 30d)            the secret is "s1"
@@ -66,7 +67,7 @@ func init() { // not in the declaration, because the verbs use the tables
 		"submit": parseSubmit, "start": parseStart, "finish": parseFinish,
 		"requeue": parseRequeue, "kill": parseKill, "release": parseRelease, "extend": parseExtend, "files-ready": parseFilesReady,
 		"store": parseStore, "spare": parseSpare, "evict": parseEvict,
-		"sweep": parseSweep, "set": parseSet, "quota": parseQuota, "prune": parsePrune,
+		"sweep": parseSweep, "set": parseSet, "quota": parseQuota, "prune": parsePrune, "group": parseGroup,
 		"member": parseMember, "raise": parseRaise, "checkpoint": parseCheckpoint,
 		"service": parseService, "wake": parseWake,
 		"start-service": parseServiceStart, "stop-service": parseServiceStop, "remove-service": parseServiceRemove,
@@ -276,6 +277,14 @@ func parseQuota(_ *player, w *words) (stepCommand, error) {
 	user := w.next()
 	n, err := w.number()
 	return stepCommand{body: &command.QuotaSet{User: user, Devices: n}}, err
+}
+
+// parseGroup parses a name, the members and the hosts.
+func parseGroup(_ *player, w *words) (stepCommand, error) {
+	b := &command.GroupSet{Name: w.next(), SetMembers: true, SetHosts: true}
+	b.Members = strings.Split(w.next(), "+")
+	b.Hosts = strings.Split(w.next(), "+")
+	return stepCommand{body: b}, nil
 }
 
 func parsePrune(_ *player, w *words) (stepCommand, error) {

@@ -20,6 +20,7 @@ type candidate struct {
 
 // survey describes the registered devices from the view of a job that is queued, or would be.
 type survey struct {
+	view      *View
 	job       *model.Job
 	selector  selector.Selector // if the job names no devices
 	whole     bool              // the job gets no slices of GPUs
@@ -57,7 +58,7 @@ func (s *survey) excludes(d *model.Device) bool {
 
 // survey examines every device. The error is a *selector.Error.
 func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
-	s.job = j
+	s.view, s.job = v, j
 	if j.Pinned == "" {
 		if s.selector, err = v.parseSelector(j.Selector); err != nil {
 			return s, err
@@ -155,7 +156,7 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 	case s.job.Pinned == "" && v.IsFull(d):
 		c.freeMS = 0
 		s.full = append(s.full, c)
-	case d.Free():
+	case d.Free() && (d.AwaitedBy == 0 || !s.job.Preemptible):
 		s.free = append(s.free, c)
 	default:
 		s.busy = append(s.busy, c)

@@ -111,7 +111,7 @@ func samePlace(a, b *model.Job) bool {
 	if !scheduler.SameRestriction(a, b) || a.FetchFrom() != b.FetchFrom() {
 		return false
 	}
-	if a.StartByMS != b.StartByMS || a.AdminPriority != b.AdminPriority {
+	if a.StartByMS != b.StartByMS || a.AdminPriority != b.AdminPriority || scheduler.YieldsWhenIdle(a) != scheduler.YieldsWhenIdle(b) {
 		return false
 	}
 	return a.Preempts == b.Preempts && a.QueueAtMS == b.QueueAtMS && scheduler.Runtime(a) == scheduler.Runtime(b) && a.BoundTo() == b.BoundTo()
@@ -125,6 +125,9 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	t.noteAbilities(old, now)
 	if now.ClaimedBy != 0 {
 		t.changedClaims = append(t.changedClaims, now.ClaimedBy)
+	}
+	if now.AwaitedBy != 0 {
+		t.changedClaims = append(t.changedClaims, now.AwaitedBy)
 	}
 	switch {
 	case old == nil || old.MaxRuntimeS != now.MaxRuntimeS || old.Absent != now.Absent || old.Suspect != now.Suspect ||

@@ -316,7 +316,18 @@ func (v *View) reserved(s *survey, nowMS int64) (WaitReason, bool) {
 	r.Devices, r.More = v.waitDevices(open, nowMS)
 	reservation := v.reservationOf(r.Devices[0].Device)
 	r.Message = fmt.Sprintf("%s is reserved for job %s, which needs several devices", r.Devices[0].Device, model.JobID(reservation.Job))
+	stoppable := v.usesReserved(s.job)
+	switch {
+	case stoppable && v.leavesInTime(reservation): // what is open has preemptible jobs, which a service does not stop there
+	case stoppable:
+		r.Message += ", and starts too soon for this job to be stopped in time"
+	case v.meta.Feature >= levelLend && s.job.Serves != nil:
+		r.Message += "; to use it until then: rc service change " + s.job.Serves.Service + " --yield-after 10m"
+	}
 	if host := s.job.FetchFrom(); host != "" {
+		if stoppable {
+			return r, true
+		}
 		r.Message += "; this job cannot use it meanwhile, because no time limit covers the fetch of its files from host " + host
 		return r, true
 	}
@@ -392,6 +403,8 @@ func (v *View) busy(held []candidate, nowMS int64) WaitReason {
 		holder += ", which is fetching its files"
 	case first.Past:
 		holder += ", which is past its time limit"
+	case service != nil && v.leases.get(example.device.Lease).Lent:
+		holder += " of service " + service.Name + ", which is preemptible on reserved devices"
 	case service != nil && service.Spec.Serves.YieldAfterMS > 0:
 		holder += " of service " + service.Name + ", which yields after " + roughly(service.Spec.Serves.YieldAfterMS) + " without a request"
 	case service != nil && example.device.Permanent:

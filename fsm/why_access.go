@@ -139,6 +139,8 @@ func (v *View) withoutReserved(devices []candidate, j *model.Job) (rest []candid
 			rest = append(rest, c)
 		case j.Preemptible && !r.Promise: // the reservation does not hold for it
 			rest = append(rest, c)
+		case v.usesReserved(j) && v.leavesInTime(r) && c.device.Free():
+			rest = append(rest, c)
 		case first == "":
 			first = c.device.ID
 		}

@@ -76,7 +76,7 @@ func (v *View) competingOn(devices []*model.Device, j *model.Job) func(*lineKey)
 	}
 	return func(k *lineKey) bool {
 		for i, g := range groups {
-			if uses[i](k) && v.competesOn(g, k.party, j) {
+			if uses[i](k) && !v.passesGuest(j, g, k.party) && v.competesOn(g, k.party, j) {
 				return true
 			}
 		}

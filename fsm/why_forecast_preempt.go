@@ -30,7 +30,7 @@ type backgroundRun struct {
 
 // track adds a lease to the run of its job.
 func (t *forecaster) track(j *model.Job, l *model.Lease) {
-	if !j.Preemptible {
+	if !l.Stoppable() {
 		return
 	}
 	run := t.runs[j.Number]
@@ -46,7 +46,7 @@ func (t *forecaster) addPreemption() {
 	v := t.v
 	var killed []*model.Job
 	for _, l := range v.leases.scan {
-		if !l.Preemptible {
+		if !l.Stoppable() {
 			continue
 		}
 		if j := v.jobs.get(v.victimNumber(l)); j != nil {

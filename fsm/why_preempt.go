@@ -19,7 +19,10 @@ func (s *survey) open() []candidate {
 
 // mayClaim reports whether the job of a survey could preempt the one on a device in the pool.
 func (s *survey) mayClaim(d *model.Device) bool {
-	return d.Victim != nil && d.ClaimedBy == 0 && !s.job.Preemptible && !s.job.NoWait
+	if d.Victim == nil || d.ClaimedBy != 0 || s.job.NoWait {
+		return false
+	}
+	return !s.job.Preemptible || d.AwaitedBy == 0 && s.view.mayEvict(s.job, d)
 }
 
 // freeFor is freeMS for the job of a survey, which may preempt the one on the device.
@@ -40,7 +43,7 @@ func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
 	var held, claimed, waiting []candidate
 	for _, c := range devices {
 		switch {
-		case c.device.ClaimedBy != 0:
+		case c.device.ClaimedBy != 0, c.device.AwaitedBy != 0 && c.device.Lease == 0:
 			claimed = append(claimed, c)
 		case c.device.HandOverAtMS != 0:
 			waiting = append(waiting, c)
@@ -60,7 +63,7 @@ func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
 		return reasons
 	}
 	first := claimed[0].device
-	claimant := v.jobs.get(first.ClaimedBy)
+	claimant := v.jobs.get(first.Claimant())
 	r := WaitReason{Code: WaitClaimed, Message: fmt.Sprintf("%s is kept for job %s of %s", first.ID, claimant.ID(), shown(claimant.Submitter))}
 	if len(claimed) > 1 {
 		r.Message = fmt.Sprintf("%d devices are kept for other jobs, such as %s for job %s of %s", len(claimed), first.ID, claimant.ID(), shown(claimant.Submitter))

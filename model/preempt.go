@@ -1,5 +1,7 @@
 package model
 
+import "cmp"
+
 // Victim describes the preemptible job on a device, as far as the choice among such jobs depends on it.
 type Victim struct {
 	Job     uint64 `cbor:"1,keyasint"`           // of rank 0
@@ -9,7 +11,20 @@ type Victim struct {
 	StartMS int64 `cbor:"3,keyasint,omitempty"`
 	// Stopping: it is already being killed on this host. Devices and StartMS are 0.
 	Stopping bool `cbor:"4,keyasint,omitempty"`
+	// Guest: its host belongs to a group of which its owner is no member. It is set from feature level 6 on.
+	Guest bool `cbor:"5,keyasint,omitempty"`
+	// Fetching: it has Lease.Fetches and has not started, so Device.FreeByMS can still move by any time.
+	Fetching bool `cbor:"6,keyasint,omitempty"`
 }
+
+// YieldsToMembers reports whether a preemptible job of the group that owns the device can claim it.
+func (v *Victim) YieldsToMembers() bool { return v.Guest || v.Stopping }
+
+// Claimant returns the queued job that has the device in its Claim, or 0.
+func (d *Device) Claimant() uint64 { return cmp.Or(d.ClaimedBy, d.AwaitedBy) }
+
+// Stoppable reports whether the job of the lease is stopped when another one needs its devices.
+func (l *Lease) Stoppable() bool { return l.Preemptible || l.Lent }
 
 // DueMS returns the uptime from which the job can be stopped. afterMS is Settings.PreemptAfter.
 func (v *Victim) DueMS(afterMS int64) int64 {

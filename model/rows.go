@@ -232,6 +232,11 @@ type Lease struct {
 	Preemptible bool `cbor:"211,keyasint,omitempty"`
 	// OnOwnHost: when it began, its host belonged to a group of its holder. So it counts for no hard limit.
 	OnOwnHost bool `cbor:"703,keyasint,omitempty"`
+	// Lent: a service that yields has got reserved devices, and counts as preemptible while they are reserved.
+	Lent bool `cbor:"930,keyasint,omitempty"`
+	// Fetches: it is Stoppable, and its job began with a fetch of files from a host. The minimum runtime then
+	// counts from the placement, so that the fetch delays no promised start. It is set from feature level 6 on.
+	Fetches bool `cbor:"931,keyasint,omitempty"`
 }
 
 // Label is a property of a device.
@@ -305,6 +310,8 @@ type Device struct {
 	// Permanent: a service that has no time limit and never yields has the device, so no reservation counts
 	// on it. It is set from feature level 5 on.
 	Permanent bool `cbor:"655,keyasint,omitempty"`
+	// AwaitedBy is ClaimedBy for a preemptible job. It keeps the device only from other preemptible jobs.
+	AwaitedBy uint64 `cbor:"932,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.

@@ -59,6 +59,8 @@ type request struct {
 	hurried bool
 	// gradeBelow: unless it is 0, the job gets only devices with a smaller fleet.grade.
 	gradeBelow int32
+	lent       bool // see chooseLent
+	member     bool // see chooseAsMember
 }
 
 func (s *Scheduler) newRequest(c *class, b *band, head Turn) request {
@@ -106,19 +108,19 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 	if r.class.needs.promised {
 		return s.keepsPromise(slot, startMS)
 	}
+	if r.class.needs.role == background && !f.suitsBackground(r, slot) {
+		return false
+	}
 	if s.reserve.furtherSlots.has(slot) {
-		return !s.delaysFurther(r, slot, startMS)
+		return r.lent || !s.delaysFurther(r, slot, startMS)
 	}
 	if !r.later || !s.reserve.slots.has(slot) {
 		return true
 	}
-	if r.class.needs.only.source != "" {
-		return false
-	}
-	if s.endsBy(r.band, ceiling, startMS, s.reserve.untilMS) {
+	if r.class.needs.only.source == "" && s.endsBy(r.band, ceiling, startMS, s.reserve.untilMS) {
 		return true
 	}
-	return r.class.needs.role == background && s.reserve.binds() && s.stopsInTime(startMS)
+	return s.canBeStopped(r, startMS)
 }
 
 // best returns the best device for a job that needs one, or -1: the one with the lowest cost, then

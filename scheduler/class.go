@@ -36,11 +36,13 @@ type needs struct {
 	large          bool        // see Scheduler.isLarge
 	promised       bool        // the only job has the promise
 	service        string      // of its jobs, if their owner has a hard limit
+	second         tier        // tierLent or tierMember, if a pass also tries its jobs there; otherwise 0
+	evicts         bool        // its jobs can claim the devices of guests
 }
 
 func needsOf(j *model.Job) needs {
 	n := needs{perHost: j.PerHost(), hosts: int(max(j.Hosts, 1)), slot: NeedsSlot(j), role: roleOf(j)}
-	if n.role == claimant && n.devices() > 1 {
+	if n.role == claimant && n.devices() > 1 || awaits(j) {
 		n.job = j.Number
 	}
 	return n
@@ -84,7 +86,7 @@ func (t *target) find(n needs, u *user) (int, bool) {
 		return cmp.Or(cmp.Compare(c.needs.perHost, n.perHost), cmp.Compare(c.needs.hosts, n.hosts),
 			cmp.Compare(c.needs.role, n.role), cmp.Compare(c.needs.job, n.job), cmp.Compare(c.user.text(), u.text()), c.needs.only.compare(n.only),
 			cmp.Compare(c.needs.priority, n.priority), compareBools(c.needs.large, n.large), compareBools(c.needs.promised, n.promised),
-			cmp.Compare(c.needs.service, n.service))
+			cmp.Compare(c.needs.service, n.service), cmp.Compare(c.needs.second, n.second), compareBools(c.needs.evicts, n.evicts))
 	})
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 // A job with model.Job.FetchFrom gets files from that host, its source, before its program starts. No time
-// limit covers the fetch, so the job never backfills. Only rows of feature level 5 have a source, so these
-// rules need no switch.
+// limit covers the fetch, so the job gets reserved devices only as in lend.go. Only rows
+// of feature level 5 have a source, so these rules need no switch.
 
 // CanFetch reports whether the agent of a device can get the files that a job needs from hosts, if any.
 func CanFetch(d *model.Device, j *model.Job) bool {

@@ -34,6 +34,7 @@ type oracle struct {
 
 	promises       bool // see Scheduler.Promises and Invisible
 	takeIdle       bool // see Scheduler.TakeIdle
+	lend           bool // see Scheduler.Lend and MembersFirst
 	promised       uint64
 	excessPriority int8 // the levels above max_priority
 
@@ -112,6 +113,9 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 			}
 		}
 	}
+	if a := o.beforeBackground(r); a != nil {
+		return o.decide(a)
+	}
 	for _, j := range queue {
 		if !j.Preemptible {
 			continue
@@ -119,6 +123,9 @@ func (o *oracle) first() (*model.Job, []*model.Device) {
 		if devices := o.preferred(j, r); devices != nil {
 			return j, devices
 		}
+	}
+	if a := o.afterBackground(r); a != nil {
+		return o.decide(a)
 	}
 	if o.settlePromise(r) {
 		return o.first()

@@ -20,13 +20,18 @@ const (
 	tierClaimant tier = iota
 	tierOrdinary
 	tierOverQuota
+	tierLent   // see lend.go
+	tierMember // see guests.go
 	tierBackground
+	tierAwaiting // preemptible jobs with a claim
 )
 
 func (s *Scheduler) tierOf(c *class) tier {
 	switch {
 	case c.needs.role == claimant:
 		return tierClaimant
+	case c.needs.role == background && c.needs.job != 0:
+		return tierAwaiting
 	case c.needs.role == background:
 		return tierBackground
 	case s.over(c):
@@ -76,7 +81,7 @@ func (s *Scheduler) Place(nowMS int64, place func(job uint64, devices []string))
 }
 
 // PlaceOrClaim is Place with preemption, unless claim is nil. It calls claim for a job that can start when the
-// preemptible jobs on some of the devices have ended. claim must remove the job and set Device.ClaimedBy. It can
+// preemptible jobs on some of the devices have ended. claim must remove the job and set Device.ClaimedBy, or AwaitedBy. It can
 // add the job again with Preempts and Claim; place is then called if free devices let it start earlier.
 func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devices []string)) {
 	s.nowMS = nowMS
@@ -112,7 +117,8 @@ func (s *Scheduler) PlaceOrClaim(nowMS int64, place, claim func(job uint64, devi
 		} else {
 			place(job, devices)
 		}
-		if s.queued != left || slices.ContainsFunc(slots, s.fleet.free.has) {
+		s.lending = false
+		if s.queued != left || !s.isAwaiting(job) && slices.ContainsFunc(slots, s.fleet.free.has) {
 			panic(fmt.Sprintf("scheduler: job %d was not placed on %v", job, devices))
 		}
 		if passes {
@@ -137,7 +143,7 @@ func (s *Scheduler) refresh(queue candidates) candidates {
 	for i := range queue {
 		c := &queue[i]
 		if n, ok := c.class.find(c.edge); ok {
-			c.turn, _ = s.precedenceOf(c.class, c.class.bands[n])
+			c.turn, _ = s.precedenceIn(c.turn.tier, c.class, c.class.bands[n])
 		}
 	}
 	return queue
@@ -154,13 +160,13 @@ func (s *Scheduler) next(queue *candidates, claims bool) (job *lane, slots []int
 			continue
 		}
 		b := first.class.bands[i]
-		now, l := s.precedenceOf(first.class, b)
+		now, l := s.precedenceIn(first.turn.tier, first.class, b)
 		if now != first.turn {
 			first.turn = now // its first job was placed, or its submitter has got devices
 			heap.Fix(queue, 0)
 			continue
 		}
-		if slots := s.chooseOrClaim(first.class, b, l, now.head, claims); slots != nil {
+		if slots := s.chooseIn(now, first.class, b, l, claims); slots != nil {
 			return l, slots
 		}
 		heap.Pop(queue) // until a device becomes free or is no longer reserved
@@ -209,6 +215,9 @@ func (s *Scheduler) addCandidates(found candidates) candidates {
 		for _, b := range c.bands {
 			turn, _ := s.precedenceOf(c, b)
 			found = append(found, candidate{class: c, edge: b.edge, turn: turn})
+			if c.needs.second != 0 {
+				found = append(found, candidate{class: c, edge: b.edge, turn: precedence{c.needs.second, turn.head}})
+			}
 		}
 	}
 	if s.claimsStale && !s.fleet.free.empty() {

@@ -21,15 +21,15 @@ const (
 	ordinary   role = iota
 	noWait          // ordinary, but it claims nothing
 	claimant        // it has claimed devices, and starts on others if these are free first
-	background      // preemptible
+	background      // preemptible, also with a claim
 )
 
 func roleOf(j *model.Job) role {
 	switch {
-	case j.Preempts != nil:
-		return claimant
 	case j.Preemptible:
 		return background
+	case j.Preempts != nil:
+		return claimant
 	case j.NoWait:
 		return noWait
 	}
@@ -89,7 +89,7 @@ func (f *fleet) setRow(slot int, d *model.Device) {
 
 // countClaim adds a device to fleet.marked, or subtracts it if sign is -1.
 func (f *fleet) countClaim(d *model.Device, sign int) {
-	if d == nil || d.Victim == nil || d.ClaimedBy == 0 || d.Victim.Stopping {
+	if d == nil || d.Victim == nil || d.Claimant() == 0 || d.Victim.Stopping {
 		return
 	}
 	if f.marked == nil {

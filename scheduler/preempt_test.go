@@ -108,7 +108,7 @@ func (o *oracle) price(set []*model.Device) price {
 	p := price{signalMS: o.nowMS}
 	counted := map[uint64]bool{}
 	for _, d := range o.devices {
-		if d.Victim != nil && d.ClaimedBy != 0 && !d.Victim.Stopping {
+		if d.Victim != nil && d.Claimant() != 0 && !d.Victim.Stopping {
 			counted[d.Victim.Job] = true // it is stopped anyway
 		}
 	}
@@ -178,6 +178,7 @@ func (p *preemption) start(j *model.Job, ids []string) {
 	p.count(j, 1)
 	p.running = append(p.running, j)
 	p.change(among(ids), func(d *model.Device) { *d = *occupied(d, j, p.nowMS) })
+	p.markGuests(j)
 }
 
 func (p *preemption) claim(j *model.Job, ids []string) {
@@ -304,7 +305,7 @@ func (p *preemption) submit(number uint64) {
 // changeRunning ends a job or, if it is preemptible, may change its victim.
 func (p *preemption) changeRunning(j *model.Job) {
 	own := func(d *model.Device) bool { return d.Lease == j.Number }
-	victim := &model.Victim{Job: j.Number, Devices: needsOf(j).devices(), StartMS: p.nowMS}
+	victim := &model.Victim{Job: j.Number, Devices: needsOf(j).devices(), StartMS: p.nowMS, Fetching: p.lend && j.FetchFrom() != ""}
 	switch how := rapid.IntRange(0, 5).Draw(p.t, "how"); {
 	case how < 3 || !j.Preemptible:
 		p.running = slices.DeleteFunc(p.running, func(k *model.Job) bool { return k == j })

@@ -153,9 +153,3 @@ func (s *Scheduler) setPromise(job claim, promised bool) {
 		s.promised = p.order.Number
 	}
 }
-
-// stopsInTime reports whether a preemptible job that starts at an uptime can have its minimum runtime and its
-// grace time before the reserved set is free.
-func (s *Scheduler) stopsInTime(startMS int64) bool {
-	return startMS+StartAllowanceMS+s.PreemptAfterMS+StopAllowanceMS <= s.reserve.untilMS
-}

@@ -17,12 +17,14 @@ func (o *oracle) drawRules(t *rapid.T) {
 		o.excessPriority = rapid.SampledFrom([]int8{0, 9, 10}).Draw(t, "levels above max_priority")
 	}
 	o.takeIdle = o.promises && rapid.Bool().Draw(t, "take idle")
+	o.lend = o.promises && rapid.Bool().Draw(t, "lend")
 }
 
 // configure gives a new scheduler the rules of the oracle.
 func (o *oracle) configure(s *Scheduler) {
 	s.Promises, s.Invisible, s.PriorityCap = o.promises, o.promises, o.priority
 	s.TakeIdle = o.takeIdle
+	s.Lend, s.MembersFirst = o.lend, o.lend
 	s.Promise(o.promised)
 }
 
@@ -84,7 +86,7 @@ func (o *oracle) outranks(j *model.Job, r *reserved) bool {
 // breaksPromise is delays for a device of a promise on which a job does not end in time.
 func (o *oracle) breaksPromise(j *model.Job, r *reserved, startMS int64) bool {
 	if j.Preemptible {
-		return j.FetchFrom() != "" || startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
+		return j.FetchFrom() != "" && !o.lend || startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
 	}
 	return j != r.job && !o.outranks(j, r)
 }
@@ -96,6 +98,9 @@ func (o *oracle) vacantAt(j *model.Job, d *model.Device) int64 {
 		return openMS
 	}
 	endMS := cmp.Or(d.FreeByMS, unlimited)
+	if d.Victim.Fetching {
+		endMS = unlimited
+	}
 	if !d.Victim.Stopping {
 		endMS = min(endMS, max(o.nowMS, d.Victim.StartMS+o.afterMS)+StopAllowanceMS)
 	}

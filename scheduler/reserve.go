@@ -138,10 +138,10 @@ func (s *Scheduler) holds(c *class, job Turn) bool {
 		return false
 	case c.needs.role == claimant:
 		return true
+	case c.needs.role == background:
+		return s.holdsStoppable()
 	case r.binds():
-		return c != r.class && (c.needs.role == background || !s.outranks(c, job))
-	case c.needs.role == background: // an ordinary job may get the devices in this entry, when the no-wait job has ended
-		return r.class.needs.role == noWait
+		return c != r.class && !s.outranks(c, job)
 	}
 	return s.isBehind(c, job, &claim{class: r.class, over: r.over, turn: r.turn})
 }

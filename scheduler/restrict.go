@@ -55,6 +55,7 @@ func (s *Scheduler) classNeeds(j *model.Job) needs {
 	}
 	n.only.source = j.FetchFrom()
 	s.fleet.groups.restrict(&n.only, j)
+	s.classTiers(&n, YieldsWhenIdle(j), j.NoWait)
 	if !s.Abilities {
 		return n
 	}

@@ -91,6 +91,10 @@ type Scheduler struct {
 	TakeIdle bool
 	// Further: the rules of further.go apply. Set it before the first pass.
 	Further bool
+	// Lend: the rules of lend.go apply. Set it before the first job.
+	Lend bool
+	// MembersFirst: the rules of guests.go apply. Set it before the first job.
+	MembersFirst bool
 	// PriorityCap returns what a priority counts against other users; nil: all of it. Set it before the first job.
 	PriorityCap func(*model.Job) int8
 	// PreemptAfterMS is model.Settings.PreemptAfter. Call Recheck after a change.
@@ -111,6 +115,7 @@ type Scheduler struct {
 	shunned btree.Map[uint64, []string] // hosts by array; see Shun
 
 	promised uint64 // the job with the promise, or 0
+	lending  bool   // see Lends
 
 	claimants map[uint64]*model.Job // the jobs with Preempts, which are not in queued; never iterated
 	// claiming are their classes with Invisible, and claimsStale reports that a host may have become as good as a claim.
@@ -165,9 +170,9 @@ func (s *Scheduler) Add(j *model.Job) {
 	}
 	s.join(p)
 	c.target.jobs++
-	if c.needs.role == claimant {
+	if j.Preempts != nil {
 		s.claimants[j.Number] = j
-		if s.Invisible {
+		if s.Invisible && c.needs.role == claimant {
 			s.claiming = append(s.claiming, c)
 		}
 	} else {
@@ -190,7 +195,7 @@ func (s *Scheduler) Remove(j *model.Job) {
 		s.reserve.reordered = true
 	}
 	c.target.jobs--
-	if c.needs.role == claimant {
+	if j.Preempts != nil {
 		delete(s.claimants, j.Number)
 		s.claiming = slices.DeleteFunc(s.claiming, func(other *class) bool { return other.needs.job == j.Number })
 	} else {
@@ -279,7 +284,7 @@ func (s *Scheduler) SetDeviceState(d *model.Device) {
 	if was.InPool() != d.InPool() || was.Permanent != d.Permanent || s.fleet.isFull(was) != full {
 		s.reserve.poolChanged()
 	}
-	s.deviceChanged(slot, d.Free() || opens(was, d))
+	s.deviceChanged(slot, d.Free() || opens(was, d) || s.opensToMembers(was, d))
 	if !d.InPool() || full {
 		s.notePaused()
 	}

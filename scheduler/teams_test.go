@@ -24,7 +24,9 @@ type teams struct {
 	next, wasNext map[string]*model.Job // see NextInLine; as of that call, and of the last pass
 	kept          map[string]int64      // the common devices that next needs
 	further       []*reserved
-	waited        []uint64 // the jobs that kept devices with a reservation after the last pass
+	waited        []uint64     // the jobs that kept devices with a reservation after the last pass
+	awaiting      []*model.Job // preemptible jobs with a claim, in order; they are not in oracle.jobs
+	attempt       *attempt     // see decide
 }
 
 func (o *oracle) access(j *model.Job, d *model.Device) model.Access {
@@ -254,7 +256,7 @@ func (o *oracle) preference(j *model.Job, set []*model.Device) []int64 {
 // bestSet returns the free set that a job prefers, or nil.
 func (o *oracle) bestSet(j *model.Job, r *reserved) []*model.Device {
 	sets := slices.DeleteFunc(o.openSets(j), func(set []*model.Device) bool {
-		return slices.ContainsFunc(set, func(d *model.Device) bool { return !d.Free() || o.delays(j, d, r, o.nowMS) })
+		return slices.ContainsFunc(set, func(d *model.Device) bool { return !d.Free() || awaitedByOther(j, d) || o.delays(j, d, r, o.nowMS) })
 	})
 	return o.mostPreferred(j, sets)
 }
@@ -291,6 +293,7 @@ func (p *preemption) checkChoice(j *model.Job, got []*model.Device) {
 
 // teamsPass is pass with these rules. Among sets of the same preference, any is right.
 func (p *preemption) teamsPass() {
+	p.dropLostClaims()
 	for _, j := range slices.Clone(p.claimants) {
 		lost := slices.ContainsFunc(j.Claim, func(id string) bool { return !p.s.Matches(j, id) })
 		if lost {
@@ -301,6 +304,9 @@ func (p *preemption) teamsPass() {
 	}
 	decide := func(take func(*model.Job, []string)) func(uint64, []string) {
 		return func(number uint64, ids []string) {
+			if p.followAttempt(number, ids) {
+				return
+			}
 			if i := slices.IndexFunc(p.claimants, func(k *model.Job) bool { return k.Number == number }); i >= 0 {
 				if p.keptReservation(); p.promised != p.s.Promised() { // first would go on to the promise if the sets are equal
 					p.first()
@@ -407,6 +413,7 @@ func (p *preemption) submitForTeam(number uint64) {
 	}
 	j.Work, j.Identity = nil, model.UserScope(j.Submitter)
 	j.Preemptible = rapid.IntRange(0, 3).Draw(t, "preemptible") == 0
+	p.drawYielding(j)
 	p.drawPlace(t, j)
 	p.jobs = append(p.jobs, j)
 	p.s.Add(j)
@@ -428,6 +435,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		s.TakeTurns(o.agingMS, Kept{})
 		s.UseGroups(o.teams.groups)
 		s.UseSizes()
+		o.lend = rapid.IntRange(0, 3).Draw(t, "lend") > 0
 		s.SkipFull()
 		o.configure(s)
 		for id := range 16 {
@@ -455,7 +463,7 @@ func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 		}
 	})
 	t.Log(seen)
-	if len(seen) != 6 {
+	if len(seen) != 8 {
 		t.Errorf("the streams contained only %v", seen)
 	}
 }

@@ -28,6 +28,9 @@ func (s *Scheduler) vacancyOf(slot int) vacancy {
 		return vacancy{openMS, openMS}
 	}
 	endMS := cmp.Or(d.FreeByMS, unlimited)
+	if d.Victim.Fetching {
+		endMS = unlimited
+	}
 	stopMS := endMS
 	if !d.Victim.Stopping {
 		stopMS = min(endMS, d.Victim.DueMS(s.PreemptAfterMS)+StopAllowanceMS)

@@ -215,7 +215,7 @@ func (s *step) harmlessChange() {
 		if was.Hold != 0 || was.State.Active() && is.KillCause == model.KillReplaced && s.now.Agent(was.Host).Drain != nil {
 			continue // a job inside a victim ends with it
 		}
-		killed := is.KillRequested && !was.KillRequested && is.KillCause != model.KillPreempted
+		killed := is.KillRequested && !was.KillRequested && is.KillCause != model.KillPreempted && !s.now.IsLent(is)
 		keptClaim := was.State == model.JobQueued && (was.HeldAfter != 0 || was.Takeover != nil)
 		if (killed || is.State.Terminal()) && !keptClaim {
 			s.fail("a change of a group or a limit has ended job %d: %s%s", is.Number, is.KillBy, is.EndReason)
@@ -258,12 +258,13 @@ func (s *step) submitted(j *model.Job, r command.Result) {
 
 // needlessWaits checks that the rules hold back no job that they allow. Jobs for one device show that.
 func (s *step) needlessWaits() {
+	s.yielding()
 	if len(reservations(s.now)) > 0 {
 		return // the oracle of package scheduler checks who may use reserved devices
 	}
 	for _, d := range filter(s.now.Devices(), (*model.Device).Free) {
 		for j := range s.now.Queued() {
-			if sizeOf(j) > 1 || !s.canHave(s.now, j, d) || s.queuedAfterPass(j) {
+			if sizeOf(j) > 1 || !s.canHave(s.now, j, d) || s.queuedAfterPass(j) || j.Preemptible && d.AwaitedBy != 0 {
 				continue
 			}
 			if !s.mayWaitForLimit(j, d) {

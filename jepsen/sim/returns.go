@@ -163,10 +163,11 @@ func (s *step) interruptedEnd(was, is *model.Job) {
 	}
 }
 
-// noBackfill checks that a job that fetches files gets no device of a promise, unless it has a higher priority.
+// noBackfill checks that a job that fetches files gets no device of a promise, unless it has a higher priority or
+// can be stopped.
 func (s *step) noBackfill(got *model.Job, d *model.Device) {
 	was, is := s.old.Reservation(), s.now.Reservation()
-	if got.FetchFrom() == "" || was == nil || is == nil {
+	if got.FetchFrom() == "" || was == nil || is == nil || s.now.FeatureLevel() >= yieldLevel && s.stoppable(s.now, got) {
 		return
 	}
 	if !was.Promise || was.Job != is.Job || got.Priority > s.now.Job(is.Job).Priority || got.AdminPriority {
@@ -184,20 +185,20 @@ func (s *step) noBackfill(got *model.Job, d *model.Device) {
 func (s *step) victim(j *model.Job) {
 	s.w.count("victim signalled")
 	s.preempts = true
-	if !s.specs[j.Note].Preemptible {
+	if !s.specs[j.Note].Preemptible && !s.now.IsLent(j) {
 		s.fail("job %d is preempted, and is not preemptible", j.Number)
 	}
 	if s.now.Agent(j.Host).Silent {
 		s.fail("job %d is preempted on the silent host %s", j.Number, j.Host)
 	}
 	since := s.placed[j.Lease].at // until its host has reported the start
-	if p := s.process(j); p != nil && j.State == model.JobRunning {
+	if p := s.process(j); p != nil && j.State == model.JobRunning && !s.now.Lease(j.Lease).Fetches {
 		since = max(since, p.started)
 	}
 	if ran := s.proposedAt() - since; ran+2*time.Millisecond < s.preemptAfter { // uptime is rounded
 		s.fail("job %d is preempted after %v, and may run for %v", j.Number, ran, s.preemptAfter)
 	}
-	needed := false
+	needed := s.makesWay(j)
 	for _, rank := range s.now.Ranks(j) {
 		for _, id := range rank.Devices {
 			if d := s.now.Device(id); rank.State.Active() && d.ClaimedBy != 0 {

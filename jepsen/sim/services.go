@@ -98,6 +98,9 @@ func (s *step) servingJob(was, is *model.Job) {
 	}
 	holdoffMS := s.old.Settings().HoldoffMS
 	switch {
+	case is.KillCause == model.KillSleep && s.now.IsLent(is) && !strings.Contains(is.KillBy, "waited for a device"):
+		s.w.count("service stopped on reserved devices")
+		s.victim(is)
 	case is.KillCause == model.KillSleep:
 		if s.ageMS() < holdoffMS {
 			s.fail("law 4: job %d is killed for a sleep, %d ms into the epoch", is.Number, s.ageMS())

@@ -710,6 +710,7 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
 	}
 	s.noBackfill(got, d)
+	s.membersFirst(got, d)
 	if s.old.Reservation() != nil || s.now.Reservation() != nil || s.hasEndedReservation(got) {
 		return // short jobs may pass others; the oracle of package scheduler checks that
 	}
@@ -717,7 +718,7 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 		return // its first rank has taken the turn
 	}
 	for j := range s.now.Queued() {
-		if s.queuedAfterPass(j) {
+		if s.queuedAfterPass(j) || s.passesAsMember(got, j, d) {
 			continue
 		}
 		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) && !s.mayWaitForLimit(j, d) {

@@ -36,7 +36,7 @@ func (s *step) beginTurns() *turns {
 	}
 	for j := range s.now.AllQueued() {
 		if j.Preempts != nil {
-			t.held[j.Submitter] += int64(len(j.Claim))
+			t.held[partyOf(j)] += int64(len(j.Claim))
 		}
 	}
 	for _, e := range s.events {

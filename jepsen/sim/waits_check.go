@@ -50,6 +50,9 @@ func (s *step) fitsOnIdle(j *model.Job, free []*model.Device) bool {
 		if s.reservedForAnother(j, d) || limited && !s.rules.owns(j, d.Host) || !s.canHave(s.now, j, d) {
 			continue
 		}
+		if j.Preemptible && d.AwaitedBy != 0 && d.AwaitedBy != j.Number {
+			continue
+		}
 		if d.PausedFor(j.Submitter) && s.now.FeatureLevel() < command.LevelRequeue {
 			continue // it was no last resort for a set
 		}

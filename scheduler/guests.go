@@ -1,0 +1,93 @@
+package scheduler
+
+import (
+	"slices"
+
+	"rcd/model"
+)
+
+// With Scheduler.MembersFirst, a pass tries the preemptible jobs of members on the hosts of their groups before all
+// other preemptible jobs, in tierMember. If too few devices are free there, such a job claims those of guests.
+//
+// Its claim is model.Device.AwaitedBy, which keeps only other preemptible jobs away. To ordinary jobs and to
+// reservations the devices stay open, and fsm drops the claim when one of them is taken. The job stays in the passes:
+// it starts in tierMember when its devices are free, or in tierAwaiting on those that no other job wants.
+//
+// A job that starts on its claim is a guest nowhere. So no preemptible job stops it, and preemptions do not alternate.
+
+// awaits reports whether a job is preemptible and has a claim.
+func awaits(j *model.Job) bool { return j.Preemptible && j.Preempts != nil }
+
+// isAwaiting is awaits for the number of a job.
+func (s *Scheduler) isAwaiting(job uint64) bool {
+	j := s.claimants[job]
+	return j != nil && awaits(j)
+}
+
+// chooseAsMember returns the devices on which the first job of a band starts in tierMember, or that it claims; or nil.
+func (s *Scheduler) chooseAsMember(c *class, b *band, l *lane, head Turn, claims bool) []int {
+	r := s.newRequest(c, b, head)
+	r.member = true
+	if (c.needs.hosts > 1 || c.needs.only.source != "") && !s.hasRoomAtHome(&r) {
+		return nil
+	}
+	slots := s.chooseAtSource(c, b, head)
+	if slots != nil && !slices.ContainsFunc(slots, func(slot int) bool { return s.fleet.borrows(c, slot) }) {
+		return slots
+	}
+	if slots := s.chooseOn(&r); slots != nil {
+		return slots
+	}
+	if !claims || !c.needs.evicts || !c.target.matched.meets(s.fleet.yielding) && len(c.target.pinned) != 1 {
+		return nil
+	}
+	r.hurried = l.startByMS != 0
+	if c.needs.devices() > 1 {
+		return s.bestFit(&r, s.claimSet)
+	}
+	if slot := s.bestVictim(&r); slot >= 0 {
+		return []int{slot}
+	}
+	return nil
+}
+
+// hasRoomAtHome reports whether a host of the job's groups has enough devices for it. Otherwise it must not pass
+// other jobs on common hosts.
+func (s *Scheduler) hasRoomAtHome(r *request) bool {
+	f, c := &s.fleet, r.class
+	if len(c.target.pinned) == 1 {
+		slot, known := f.slot(c.target.pinned[0])
+		return known && f.owns(c, f.slots[slot].host)
+	}
+	return slices.ContainsFunc(s.openHosts(r), func(slots []int) bool { return f.owns(c, f.slots[slots[0]].host) })
+}
+
+func (f *fleet) borrows(c *class, slot int) bool {
+	return f.groups.access(&c.needs.only, f.slots[slot].host) == model.AccessBorrowed
+}
+
+// suitsBackground reports whether these rules let a preemptible job use or claim an open device.
+func (f *fleet) suitsBackground(r *request, slot int) bool {
+	d := f.slots[slot].device
+	if d.AwaitedBy != 0 && d.AwaitedBy != r.class.needs.job {
+		return false
+	}
+	if !r.member {
+		return true
+	}
+	switch f.groups.access(&r.class.needs.only, f.slots[slot].host) {
+	case model.AccessOwn:
+		return d.Victim == nil || d.Victim.YieldsToMembers()
+	case model.AccessCommon:
+		return d.Victim == nil && r.class.needs.hosts > 1
+	}
+	return false
+}
+
+// opensToMembers reports whether the change of a device can let a preemptible job claim it.
+func (s *Scheduler) opensToMembers(was, now *model.Device) bool {
+	if !s.MembersFirst || now.Victim == nil || now.AwaitedBy != 0 {
+		return false
+	}
+	return now.Victim.Guest || was.AwaitedBy != 0
+}

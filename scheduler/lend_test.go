@@ -1,0 +1,209 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"pgregory.net/rapid"
+
+	"rcd/model"
+)
+
+// This file has the rules of Scheduler.Lend and MembersFirst for the oracle.
+
+// attempt is a decision by these rules: a job, and each set that it may get.
+type attempt struct {
+	tier tier
+	job  *model.Job
+	sets [][]*model.Device
+}
+
+// beforeBackground runs when no ordinary job can start. It returns a service that can be lent devices, or else a
+// preemptible job that can start or claim on the hosts of its group.
+func (o *oracle) beforeBackground(r *reserved) *attempt {
+	if o.teams == nil || !o.lend {
+		return nil
+	}
+	for _, j := range o.queue() {
+		if j.Preemptible || j.Serves == nil || j.Serves.YieldAfterMS == 0 {
+			continue
+		}
+		if sets := o.backgroundSets(j, r, (*model.Device).Free); len(sets) > 0 {
+			return &attempt{tierLent, j, sets}
+		}
+	}
+	for _, j := range slices.Concat(o.teams.awaiting, o.queue()) {
+		if !j.Preemptible {
+			continue
+		}
+		if sets := o.memberSets(j, r); len(sets) > 0 {
+			return &attempt{tierMember, j, sets}
+		}
+	}
+	return nil
+}
+
+// afterBackground returns a preemptible job with a claim that can start on devices that no other job has wanted.
+func (o *oracle) afterBackground(r *reserved) *attempt {
+	if o.teams == nil {
+		return nil
+	}
+	for _, j := range o.teams.awaiting {
+		noWorse := func(d *model.Device) bool {
+			return d.Free() && slices.ContainsFunc(o.devices, func(own *model.Device) bool {
+				return own.AwaitedBy == j.Number && slices.Compare(o.flaws(j, d), o.flaws(j, own)) <= 0
+			})
+		}
+		if sets := o.backgroundSets(j, r, noWorse); len(sets) > 0 {
+			return &attempt{tierAwaiting, j, sets}
+		}
+	}
+	return nil
+}
+
+// decide notes an attempt for the test, and returns it as oracle.first does.
+func (o *oracle) decide(a *attempt) (*model.Job, []*model.Device) {
+	o.teams.attempt = a
+	return a.job, a.sets[0]
+}
+
+// backgroundSets returns the sets of devices with a property on which a job that can be stopped delays no reservation.
+func (o *oracle) backgroundSets(j *model.Job, r *reserved, counts func(*model.Device) bool) [][]*model.Device {
+	asBackground := *j
+	asBackground.Preemptible, asBackground.Preempts = true, nil
+	return slices.DeleteFunc(o.openSets(j), func(set []*model.Device) bool {
+		startMS := o.nowMS
+		if slices.ContainsFunc(set, stoppable) {
+			startMS = o.price(set).signalMS + StopAllowanceMS
+		}
+		return slices.ContainsFunc(set, func(d *model.Device) bool {
+			return !counts(d) || awaitedByOther(j, d) || o.delays(&asBackground, d, r, startMS)
+		})
+	})
+}
+
+// awaitedByOther reports whether the claim of a preemptible job keeps another one from a device.
+func awaitedByOther(j *model.Job, d *model.Device) bool {
+	return j.Preemptible && d.AwaitedBy != 0 && d.AwaitedBy != j.Number
+}
+
+// memberSets returns the free sets that a preemptible job gets before all guests, or else those that it can claim.
+func (o *oracle) memberSets(j *model.Job, r *reserved) [][]*model.Device {
+	own := func(d *model.Device) bool { return o.access(j, d) == model.AccessOwn }
+	open := func(d *model.Device) bool {
+		if own(d) {
+			return d.Free() || d.Victim.Guest || d.Victim.Stopping
+		}
+		return d.Free() && j.Hosts > 1 && o.access(j, d) == model.AccessCommon
+	}
+	oneHost := *j
+	oneHost.Hosts = 1
+	if j.Hosts > 1 && len(o.backgroundSets(&oneHost, r, func(d *model.Device) bool { return own(d) && open(d) })) == 0 {
+		return nil
+	}
+	free := o.backgroundSets(j, r, func(d *model.Device) bool { return d.Free() && open(d) })
+	if len(free) > 0 || j.Preempts != nil {
+		return free
+	}
+	return o.backgroundSets(j, r, open)
+}
+
+// followAttempt checks and applies a decision of the scheduler, if the next one of the oracle is by these rules.
+func (p *preemption) followAttempt(number uint64, ids []string) bool {
+	if !p.lend || slices.ContainsFunc(p.claimants, func(k *model.Job) bool { return k.Number == number }) {
+		return false
+	}
+	p.teams.attempt = nil
+	p.first()
+	a := p.teams.attempt
+	if a == nil {
+		return false
+	}
+	i := slices.IndexFunc(a.sets, func(set []*model.Device) bool { return slices.Equal(idsOf(set), ids) })
+	if a.job.Number != number || i < 0 || p.s.Lends() != (a.tier == tierLent) {
+		p.t.Fatalf("job %d got %v (lent: %v), want job %d in tier %d, for example on %v", number, ids, p.s.Lends(), a.job.Number, a.tier, idsOf(a.sets[0]))
+	}
+	j, set := a.job, a.sets[i]
+	switch {
+	case a.tier == tierLent:
+		p.seen["lent"]++
+		p.takeTurn(j, set, func() { p.start(j, ids) })
+		p.change(among(ids), func(d *model.Device) { d.Victim = &model.Victim{Job: j.Number, Devices: len(ids), StartMS: p.nowMS} })
+	case slices.ContainsFunc(set, stoppable):
+		p.seen["claims from guests"]++
+		p.await(j, ids)
+	case j.Preempts != nil:
+		p.start(p.stopAwaiting(j), ids)
+	default:
+		p.start(j, ids)
+	}
+	return true
+}
+
+// markGuests sets model.Victim.Guest for a job that has started.
+func (p *preemption) markGuests(j *model.Job) {
+	if p.teams == nil || !p.lend {
+		return
+	}
+	borrowed := func(d *model.Device) bool { return d.Lease == j.Number && p.access(j, d) == model.AccessBorrowed }
+	p.change(borrowed, func(d *model.Device) {
+		guest := *d.Victim
+		guest.Guest, d.Victim = true, &guest
+	})
+}
+
+// await is claim for a preemptible job.
+func (p *preemption) await(j *model.Job, ids []string) {
+	p.dequeue(j)
+	row := *j
+	row.Claim, row.Preempts = ids, &model.Preemption{AtMS: p.nowMS}
+	p.count(&row, 1)
+	p.change(among(ids), func(d *model.Device) { d.AwaitedBy = j.Number })
+	p.teams.awaiting = append(p.teams.awaiting, &row)
+	slices.SortFunc(p.teams.awaiting, func(a, b *model.Job) int {
+		return cmp.Or(cmp.Compare(a.QueueAtMS, b.QueueAtMS), cmp.Compare(a.Number, b.Number))
+	})
+	p.s.Add(&row)
+}
+
+// stopAwaiting returns a preemptible job with a claim to the queue.
+func (p *preemption) stopAwaiting(j *model.Job) *model.Job {
+	p.teams.awaiting = slices.DeleteFunc(p.teams.awaiting, func(k *model.Job) bool { return k == j })
+	p.s.Remove(j)
+	p.count(j, -1)
+	p.change(func(d *model.Device) bool { return d.AwaitedBy == j.Number }, func(d *model.Device) { d.AwaitedBy = 0 })
+	row := *j
+	row.Claim, row.Preempts = nil, nil
+	p.jobs = append(p.jobs, &row)
+	p.s.Add(&row)
+	return &row
+}
+
+// dropLostClaims ends the claims of preemptible jobs of which another job has got a device.
+func (p *preemption) dropLostClaims() {
+	for _, j := range slices.Clone(p.teams.awaiting) {
+		if slices.ContainsFunc(p.devices, func(d *model.Device) bool {
+			return d.AwaitedBy == j.Number && !d.Free() && (!stoppable(d) || !d.Victim.YieldsToMembers())
+		}) {
+			p.stopAwaiting(j)
+		}
+	}
+}
+
+// drawYielding makes more jobs preemptible or large, and some services that yield. The oracle lacks the rules for
+// services under a hard limit.
+func (p *preemption) drawYielding(j *model.Job) {
+	if !p.lend {
+		return
+	}
+	switch kind := rapid.IntRange(0, 4).Draw(p.t, "kind"); {
+	case kind == 1:
+		j.Preemptible = true
+	case kind == 4 || slices.ContainsFunc(p.quotas, hasMax):
+	case kind == 2:
+		j.Pinned, j.Selector, j.Count, j.Hosts, j.Preemptible = "", "!zz", 3, 3, false
+	default:
+		j.MaxRuntimeS, j.RuntimeRequested, j.Hosts, j.Preemptible = 0, false, 1, false
+		j.Serves = &model.Serves{Service: j.ID(), YieldAfterMS: 1}
+	}
+}
