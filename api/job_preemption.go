@@ -43,6 +43,8 @@ func (v *view) preemption(j *model.Job) *wire.Preemption {
 // preemptionText continues the sentence about a job that has devices.
 func (v *view) preemptionText(j *model.Job) string {
 	switch p := v.preemption(j); {
+	case v.lentText(j) != "":
+		return "; " + v.lentText(j)
 	case !j.Preemptible:
 		return ""
 	case p == nil:
@@ -55,9 +57,18 @@ func (v *view) preemptionText(j *model.Job) string {
 	return "; it is being preempted"
 }
 
+// lentText returns for which job a service on reserved devices will be stopped, or "" for any other job.
+func (v *view) lentText(j *model.Job) string {
+	other := v.LentBy(j)
+	if other == nil || j.KillRequested {
+		return ""
+	}
+	return "its devices are reserved for " + other.ID() + ", so it is preemptible: it sleeps when they are needed, even with requests"
+}
+
 // endAtPreemption ends the period of a running or queued job when it is expected to leave for another one.
 func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
-	if !j.Preemptible {
+	if !j.Preemptible && j.Serves == nil {
 		return
 	}
 	if stop := v.forecasts.of(v).StopOf(v.Ranks(j)[0]); stop.For != 0 && stop.AtMS >= p.Start.UnixMilli() {

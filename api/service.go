@@ -278,6 +278,9 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 		out.Warnings = append(out.Warnings, fmt.Sprintf(
 			"the program listens on %s, so other machines may reach it on %s without a token; let it listen on 127.0.0.1", s.Listener, job.Host))
 	}
+	if text := v.lentText(job); text != "" {
+		out.Warnings = append(out.Warnings, text)
+	}
 	if v.noContactSince(job) != nil && s.State.HasJob() {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("there is no contact with host %s; if that continues, a new job replaces %s", job.Host, job.ID()))
 	}

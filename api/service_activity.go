@@ -52,6 +52,11 @@ func (v *view) serviceProblems() (out []wire.Problem) {
 				Code: wire.ProblemServiceUnready, Message: "service " + s.Name + " " + unreadyText(a), Command: "rc service show " + s.Name,
 			})
 		}
+		if j := v.Job(s.Job); s.State.HasJob() && j != nil && j.InQueue() {
+			out = append(out, wire.Problem{
+				Code: wire.ProblemServiceWaits, Message: "service " + s.Name + " cannot get a device, so its requests fail", Command: "rc why " + s.Name,
+			})
+		}
 	}
 	return out
 }

@@ -97,6 +97,8 @@ const (
 	ProblemRackNames = "rack_names_similar"
 	// ProblemServiceUnready: the program of a service fails its probes.
 	ProblemServiceUnready = "service_unready"
+	// ProblemServiceWaits: a service cannot serve requests, because its job gets no devices.
+	ProblemServiceWaits = "service_waits"
 )
 
 // Minor reports whether the problem does not affect the health of the cluster.
