@@ -190,20 +190,19 @@ func (p *preemption) dropLostClaims() {
 	}
 }
 
-// drawYielding makes more jobs preemptible or large, and some services that yield. The oracle lacks the rules for
-// services under a hard limit.
+// drawYielding makes most jobs large, preemptible, or services that yield. The oracle lacks the rules for services
+// under a hard limit, so such a stream has none.
 func (p *preemption) drawYielding(j *model.Job) {
-	if !p.lend {
+	if !p.teams.yielding || rapid.IntRange(0, 4).Draw(p.t, "as drawn") == 4 {
 		return
 	}
-	switch kind := rapid.IntRange(0, 4).Draw(p.t, "kind"); {
-	case kind == 1:
+	j.Pinned, j.Selector, j.MaxRuntimeS, j.RuntimeRequested, j.Preemptible = "", "!zz", 0, false, false
+	switch j.Number % 5 {
+	case 1, 2:
 		j.Preemptible = true
-	case kind == 4 || slices.ContainsFunc(p.quotas, hasMax):
-	case kind == 2:
-		j.Pinned, j.Selector, j.Count, j.Hosts, j.Preemptible = "", "!zz", 3, 3, false
+	case 3:
+		j.Submitter, j.Identity, j.Count, j.Hosts = "ben", model.UserScope("ben"), 3, 2
 	default:
-		j.MaxRuntimeS, j.RuntimeRequested, j.Hosts, j.Preemptible = 0, false, 1, false
-		j.Serves = &model.Serves{Service: j.ID(), YieldAfterMS: 1}
+		j.Count, j.Hosts, j.Serves = min(max(j.Count, 1), 2), 1, &model.Serves{Service: j.ID(), YieldAfterMS: 1}
 	}
 }

@@ -27,6 +27,7 @@ type teams struct {
 	waited        []uint64     // the jobs that kept devices with a reservation after the last pass
 	awaiting      []*model.Job // preemptible jobs with a claim, in order; they are not in oracle.jobs
 	attempt       *attempt     // see decide
+	yielding      bool         // see drawYielding
 }
 
 func (o *oracle) access(j *model.Job, d *model.Device) model.Access {
@@ -422,48 +423,56 @@ func (p *preemption) submitForTeam(number uint64) {
 // TestTeamsShareMixedCardsLikeTheOracle is TestPreemptsLikeTheOracle with the rules of this file.
 func TestTeamsShareMixedCardsLikeTheOracle(t *testing.T) {
 	seen := map[string]int{}
-	rapid.Check(t, func(t *rapid.T) {
-		quotas := []*model.Quota{
-			{User: "*", NoDevices: true, HasMax: rapid.Bool().Draw(t, "limits"), Max: rapid.Int64Range(0, 6).Draw(t, "max")},
-			{User: "ann", Devices: 3, NoDevices: rapid.Bool().Draw(t, "no quota")},
-		}
-		s := New(quotas)
-		o := &oracle{quotas: quotas, used: map[string]int64{}, since: map[string]int64{}, fill: true, gpus: true, large: true, turns: true, promises: true}
-		o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: draw.Groups(t), holders: map[uint64]*model.Job{}}
-		s.FillUnknown, s.Hardware, s.LastResort, s.Racks, s.LargeJobs, s.Further, s.Units = true, true, true, true, true, true, true
-		s.PreemptAfterMS, o.takeIdle = o.afterMS, rapid.Bool().Draw(t, "take idle")
-		s.TakeTurns(o.agingMS, Kept{})
-		s.UseGroups(o.teams.groups)
-		s.UseSizes()
-		o.lend = rapid.IntRange(0, 3).Draw(t, "lend") > 0
-		s.SkipFull()
-		o.configure(s)
-		for id := range 16 {
-			d := draw.Card(t, id)
-			o.put(d)
-			s.PutDevice(d)
-		}
-		p := &preemption{oracle: o, t: t, s: s, seen: seen}
-		for number := uint64(1); number < 30; {
-			o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")
-			for range rapid.IntRange(1, 3).Draw(t, "changes") {
-				switch change, queued := rapid.IntRange(0, 8).Draw(t, "change"), slices.Concat(o.jobs, o.claimants); {
-				case change < 5:
-					p.submitForTeam(number)
-					number++
-				case change < 7 && len(p.running) > 0:
-					p.changeRunning(p.running[rapid.IntRange(0, len(p.running)-1).Draw(t, "which")])
-				case change == 7 && len(queued) > 0:
-					p.dequeue(queued[rapid.IntRange(0, len(queued)-1).Draw(t, "which")])
-				case change == 8:
-					p.toggleFull(*o.devices[rapid.IntRange(0, 15).Draw(t, "which")])
-				}
-			}
-			p.teamsPass()
-		}
-	})
+	rapid.Check(t, func(t *rapid.T) { playTeams(t, seen, false) })
+	delete(seen, "lent") // see TestStoppableWorkYieldsLikeTheOracle
+	delete(seen, "claims from guests")
 	t.Log(seen)
-	if len(seen) != 8 {
+	if len(seen) != 6 {
 		t.Errorf("the streams contained only %v", seen)
+	}
+}
+
+// playTeams compares the passes after random changes. With yielding, most jobs can be stopped.
+func playTeams(t *rapid.T, seen map[string]int, yielding bool) {
+	quotas := []*model.Quota{
+		{User: "*", NoDevices: true, HasMax: !yielding && rapid.Bool().Draw(t, "limits"), Max: rapid.Int64Range(0, 6).Draw(t, "max")},
+		{User: "ann", Devices: 3, NoDevices: rapid.Bool().Draw(t, "no quota")},
+	}
+	s := New(quotas)
+	o := &oracle{quotas: quotas, used: map[string]int64{}, since: map[string]int64{}, fill: true, gpus: true, large: true, turns: true, promises: true}
+	o.agingMS, o.afterMS, o.teams = 60_000, 100_000, &teams{groups: draw.Groups(t), holders: map[uint64]*model.Job{}}
+	s.FillUnknown, s.Hardware, s.LastResort, s.Racks, s.LargeJobs, s.Further, s.Units = true, true, true, true, true, true, true
+	s.PreemptAfterMS, o.takeIdle = o.afterMS, rapid.Bool().Draw(t, "take idle")
+	s.TakeTurns(o.agingMS, Kept{})
+	if yielding {
+		o.teams.groups = []*model.Group{{Name: "vision", Members: []string{"ann"}, Hosts: []string{"h0", "h1"}}}
+	}
+	s.UseGroups(o.teams.groups)
+	s.UseSizes()
+	o.lend, o.teams.yielding = yielding || rapid.Bool().Draw(t, "lend"), yielding
+	s.SkipFull()
+	o.configure(s)
+	for id := range 16 {
+		d := draw.Card(t, id)
+		o.put(d)
+		s.PutDevice(d)
+	}
+	p := &preemption{oracle: o, t: t, s: s, seen: seen}
+	for number := uint64(1); number < 30; {
+		o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")
+		for range rapid.IntRange(1, 3).Draw(t, "changes") {
+			switch change, queued := rapid.IntRange(0, 8).Draw(t, "change"), slices.Concat(o.jobs, o.claimants); {
+			case change < 5:
+				p.submitForTeam(number)
+				number++
+			case change < 7 && len(p.running) > 0:
+				p.changeRunning(p.running[rapid.IntRange(0, len(p.running)-1).Draw(t, "which")])
+			case change == 7 && len(queued) > 0:
+				p.dequeue(queued[rapid.IntRange(0, len(queued)-1).Draw(t, "which")])
+			case change == 8:
+				p.toggleFull(*o.devices[rapid.IntRange(0, 15).Draw(t, "which")])
+			}
+		}
+		p.teamsPass()
 	}
 }
