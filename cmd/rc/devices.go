@@ -44,7 +44,8 @@ func (v *devicesCmd) Run(a *app, c *client.Client) error {
 		if v.Output != table.FormatName && slices.ContainsFunc(devices, describe.HasGPU) {
 			refresh = loadRefresh(len(devices))
 		}
-		return func(w io.Writer) error { return describe.DeviceListing.Print(w, string(v.Output), devices, nil) }, index, nil
+		listing := describe.ListingOfDevices(devices)
+		return func(w io.Writer) error { return listing.Print(w, string(v.Output), devices, nil) }, index, nil
 	})
 }
 

@@ -51,6 +51,19 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 	},
 }
 
+// ListingOfDevices returns DeviceListing for some devices. If they have a load, its columns displace ELAPSED in
+// a narrow terminal, so that the model and the command stay readable.
+func ListingOfDevices(devices []wire.DeviceView) table.Listing[wire.DeviceView] {
+	listing := DeviceListing
+	if slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Load != nil }) {
+		listing.Columns = slices.Clone(listing.Columns)
+		for i, c := range listing.Columns {
+			listing.Columns[i].Spare = c.Spare || c.Heading == "ELAPSED"
+		}
+	}
+	return listing
+}
+
 func deviceState(d wire.DeviceView) string { return wire.AvailabilityOf(&d).Text() }
 
 // stateWithNote returns the state with its note, which does not repeat it: "reserved (for j-4)".
