@@ -19,7 +19,7 @@ const (
 	backgroundWork  = 4 * time.Hour
 	backgroundGrace = 2 * time.Minute
 	manyBackground  = traceDevices + 16 // some are always queued
-	fewBackground   = 4                 // they leave about nine devices idle on average
+	fewBackground   = 4                 // they leave about ten devices idle on average
 )
 
 // policy is how a replay uses the lease table. All other settings have their defaults.
