@@ -59,7 +59,7 @@ func (v *groupSetCmd) Run(a *app) error {
 	}
 	in := wire.GroupRequest{Members: namesIn(v.Members), Hosts: namesIn(v.Hosts)}
 	if v.Guests != nil {
-		if in.Guests = wire.Guests(*v.Guests); in.Guests != wire.GuestsPreemptible && in.Guests != wire.GuestsNone {
+		if in.Guests = wire.Guests(strings.ToLower(*v.Guests)); in.Guests != wire.GuestsPreemptible && in.Guests != wire.GuestsNone {
 			return &failure.Usage{Text: fmt.Sprintf("--guests is %q; use preemptible or none", *v.Guests)}
 		}
 	}
@@ -71,7 +71,14 @@ func (v *groupSetCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	return a.showGroup(v.format, g)
+	if err := a.showGroup(v.format, g); err != nil {
+		return err
+	}
+	groups, _ := c.Groups(a.ctx) // the change has succeeded, and they are only for a note
+	if note := admin.SimilarGroupNote(g.Name, groups); note != "" {
+		a.logf("note: %s", note)
+	}
+	return nil
 }
 
 // namesIn splits the value of a flag at commas. It returns nil if the flag was omitted.

@@ -8,6 +8,7 @@ import (
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -55,7 +56,35 @@ func (v *quotaSetCmd) Run(a *app) error {
 	if v.Max != nil {
 		parts = append(parts, fmt.Sprintf("hard limit of %s: %s", v.User, textfmt.Count(int(*v.Max), "device")))
 	}
-	return a.done("%s", strings.Join(parts, "; "))
+	if err := a.done("%s", strings.Join(parts, "; ")); err != nil {
+		return err
+	}
+	a.noteUnknownUser(c, v.User)
+	return nil
+}
+
+// noteUnknownUser prints a note if a limit probably binds nobody. It prints none if the names cannot be read.
+func (a *app) noteUnknownUser(c *client.Client, user string) {
+	if user == model.EveryUser {
+		return
+	}
+	tokens, err := c.Tokens(a.ctx)
+	if err != nil {
+		return
+	}
+	var people []string
+	for _, t := range tokens {
+		if t.Role == model.RoleClient.String() || t.Role == model.RoleAdmin.String() {
+			people = append(people, t.Name)
+		}
+	}
+	if who, err := c.Whoami(a.ctx); err == nil && who.Name != "" { // the administrator of a controller's machine needs no token
+		people = append(people, who.Name)
+	}
+	groups, _ := c.Groups(a.ctx) // without them, the note only lacks a hint
+	for _, note := range admin.QuotaNotes(user, people, groups) {
+		a.logf("note: %s", note)
+	}
 }
 
 type quotaUnsetCmd struct {

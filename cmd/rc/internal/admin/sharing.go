@@ -117,12 +117,44 @@ func groupNotes(g *wire.Group) (notes []string) {
 		notes = append(notes, "not joined, or retired: "+listText(g.NotJoined)+"; check the spelling with: rc hosts")
 	}
 	if len(g.WithoutToken) > 0 {
-		notes = append(notes, "without a token: "+listText(g.WithoutToken)+"; check the spelling with: rc token list")
+		notes = append(notes, withoutToken(g.WithoutToken...))
 	}
 	if len(g.Members) == 0 && len(g.Hosts) > 0 {
 		notes = append(notes, "the group has no members, so no user can run an ordinary job on its hosts")
 	}
 	return notes
+}
+
+func withoutToken(names ...string) string {
+	return "without a token: " + listText(names) + "; check the spelling with: rc token list"
+}
+
+// QuotaNotes returns the notes for a quota or a limit of a user who is none of the people with a token.
+func QuotaNotes(user string, people []string, groups []wire.Group) []string {
+	if slices.Contains(people, user) {
+		return nil
+	}
+	hint := "limits are for each person"
+	group := slices.IndexFunc(groups, func(g wire.Group) bool { return strings.EqualFold(g.Name, user) })
+	person := slices.IndexFunc(people, func(name string) bool { return strings.EqualFold(name, user) })
+	switch {
+	case group >= 0:
+		hint += ", and " + groups[group].Name + " is a group; set one for each member"
+	case person >= 0:
+		hint += ", and the case of a name counts; did you mean " + people[person] + "?"
+	case strings.ContainsAny(user, ", "):
+		hint += "; set one for each name"
+	}
+	return []string{withoutToken(user), human.Clean(hint)}
+}
+
+// SimilarGroupNote returns a note if the name of a group differs from another one only in case, or "".
+func SimilarGroupNote(name string, groups []wire.Group) string {
+	i := slices.IndexFunc(groups, func(g wire.Group) bool { return g.Name != name && strings.EqualFold(g.Name, name) })
+	if i < 0 {
+		return ""
+	}
+	return human.Clean(fmt.Sprintf("%s and %s are two groups; if you meant %[2]s, remove this one: rc group rm %[1]s", name, groups[i].Name))
 }
 
 // foreignText describes a foreign job and what ends it.
