@@ -194,6 +194,9 @@ func (m *merger) mergeOptions() {
 			traits := traitsOf(o, &s.Options)
 			if slices.Contains(m.Without, o.key) {
 				m.leaveOut(o, s, m.flag("without"))
+			} else if m.Service && o.key == keyRuntime && s.source == Defaults {
+				// That limit is meant for jobs. At its end, a service would queue behind them.
+				m.leaveOut(o, s, "a service")
 			} else if other := have.against(traits); other != "" {
 				m.leaveOut(o, s, other)
 			} else {

@@ -57,6 +57,7 @@ const (
 	keyHosts   = "hosts"
 	keyImage   = "image"
 	keyPull    = "pull"
+	keyRuntime = "max-runtime"
 	keyGrace   = "grace-signal"
 	keyNotify  = "notify"
 )
@@ -84,7 +85,7 @@ var options = []option{
 	single(keyHosts, func(o *Options) *int { return &o.Hosts }, job.ParseAmount, strconv.Itoa),
 	single(keyImage, func(o *Options) *string { return &o.Image }, parseImage, asText),
 	single(keyPull, func(o *Options) *string { return &o.Pull }, parsePull, asText),
-	single("max-runtime", func(o *Options) *time.Duration { return &o.MaxRuntime }, parseLimit, model.FormatDuration),
+	single(keyRuntime, func(o *Options) *time.Duration { return &o.MaxRuntime }, parseLimit, model.FormatDuration),
 	single("retries", func(o *Options) *int { return &o.Retries }, parseRetries, strconv.Itoa),
 	single("requeue", func(o *Options) *bool { return &o.Requeue }, typed.Bool, strconv.FormatBool),
 	single("preemptible", func(o *Options) *bool { return &o.Preemptible }, typed.Bool, strconv.FormatBool),
