@@ -16,11 +16,15 @@ import (
 
 // waiting returns why a job waits, or nil if it does not.
 func (v *view) waiting(job *model.Job) *wire.Waiting {
-	reasons := v.WaitingAt(job.Number, v.now.UnixMilli())
+	if !job.Phase().Queued() {
+		return nil
+	}
+	start := v.forecasts.of(v).StartOf(v.Ranks(job)[0])
+	reasons := v.WaitingFor(job.Number, start, v.now.UnixMilli())
 	if reasons == nil {
 		return nil
 	}
-	out := &wire.Waiting{Reasons: wireReasons(reasons), ExpectedStart: v.expectedStart(job)}
+	out := &wire.Waiting{Reasons: wireReasons(reasons), ExpectedStart: v.wireStart(start)}
 	v.setSince(out.Reasons, job)
 	return out
 }
@@ -246,6 +250,9 @@ func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
 		one := wire.ExplainedDevice{WaitDevice: wireWaitDevice(d.WaitDevice), CeilingSeconds: d.CeilingS, Tolerates: d.Tolerates}
 		if row := v.Device(d.Device); row != nil {
 			one.UsedOutside, one.ReservedFor = usedOutside(row), v.reservedFor(row)
+			if one.Display = row.Display; row.Display { // it may be missing in Matching
+				out.Availability[row.ID] = v.deviceSummary(row, false).Availability
+			}
 			if l := v.Lease(row.Lease); l != nil {
 				one.Preemptible = l.Preemptible
 			}

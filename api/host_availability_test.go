@@ -48,3 +48,59 @@ func TestAllRoutesAgreeOnWhatADeviceOffers(t *testing.T) {
 		}
 	})
 }
+
+func TestADisplayCardIsNotFreeOnAnyRoute(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelMerge})
+		c.must(&command.FeatureRaise{Level: command.LevelMerge})
+		n.ask("PATCH", "/v1/settings", `{"smallest_first":1}`, 200)
+		before := fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Devices
+		card := func(name, memory string) model.DeviceSpec {
+			return model.DeviceSpec{Name: name, Detected: []model.KV{{Key: "vram", Value: memory}}}
+		}
+		c.must(&command.AgentRegister{Host: "desk", Instance: "i1", MachineID: "desk", Devices: []model.DeviceSpec{card("gpu0", "4096M"), card("gpu1", "49140M")}})
+		if counts := fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Devices; counts.Display != 1 || counts.Free != before.Free+1 {
+			t.Errorf("the status counts %+v after %+v, want one more free device and one display card", counts, before)
+		}
+		if d := fetchAs[wire.Describe](n, viewerToken, "GET", "/v1/devices/desk:gpu0/describe", ""); !d.Display || d.Availability != wire.DeviceDisplay {
+			t.Errorf("described as %+v", d.DeviceView)
+		}
+		displays := slices.DeleteFunc(fetchAs[[]wire.DeviceView](n, viewerToken, "GET", "/v1/devices", ""), func(d wire.DeviceView) bool { return !d.Display })
+		if len(displays) != 1 || displays[0].Device.ID != "desk:gpu0" {
+			t.Errorf("the display cards are %+v", displays)
+		}
+		e := fetchAs[wire.Explain](n, viewerToken, "GET", "/v1/explain?selector=vram", "")
+		if last := e.Devices[len(e.Devices)-1]; slices.Contains(e.Matching, "desk:gpu0") || slices.Contains(e.Free, "desk:gpu0") || !last.Display {
+			t.Errorf("explained as %+v", e)
+		}
+		if why, _ := n.reasons("desk:gpu0"); !strings.Contains(why.State, "display card") {
+			t.Errorf("the state is %q", why.State)
+		}
+	})
+}
+
+func TestOwnErrorsAreAProblemOnlyWithQueuedJobs(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelMerge})
+		c.must(&command.FeatureRaise{Level: command.LevelMerge})
+		alarmed := func() bool {
+			problems := fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Problems
+			return slices.ContainsFunc(problems, func(p wire.Problem) bool { return p.Code == wire.ProblemSuspect })
+		}
+		for job := range uint64(3) {
+			n.submit(submitTrue)
+			c.start(job + 1)
+			c.finish(job+1, model.EndExited, 1, "")
+		}
+		if d := c.machine.View().Device("box:gpu1"); d.Suspect == "" || alarmed() {
+			t.Errorf("want a suspect device without a problem: %+v", d)
+		}
+		n.submit(submitTrue)
+		n.submit(submitTrue)
+		c.start(4)
+		c.finish(4, model.EndExited, 1, "")
+		if !alarmed() {
+			t.Error("a failure with a queued job is no problem")
+		}
+	})
+}

@@ -323,6 +323,9 @@ func serviceInterest(v *view, r *http.Request) (interest, error) {
 func (v *view) addKeptOfService(out *wire.Service, s *model.Service, j *model.Job) {
 	if s.State.HasJob() {
 		out.EndBy = endBy(j)
+		if !j.RuntimeRequested && j.EndByMS == 0 {
+			out.HostLimitSeconds = j.MaxRuntimeS
+		}
 	}
 	if hold := v.HoldOf(s); hold != nil {
 		out.KeptBy = hold.ID()

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -28,5 +29,21 @@ func TestAServiceShowsHowLongItKeepsItsDevices(t *testing.T) {
 		for id, want := range map[string]string{"j-2": "", "j-3": "qwen"} {
 			wantSame(t, fetchAs[wire.JobView](n, clientToken, "GET", "/v1/jobs/"+id, "").Job.HeldFor, want)
 		}
+	})
+}
+
+func TestAServiceShowsATimeLimitOnlyIfItsHostImposesIt(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		devices := []model.DeviceSpec{{Name: "gpu0", MaxRuntimeS: 7200}, {Name: "gpu1", MaxRuntimeS: 7200}}
+		for i := range devices {
+			devices[i].Declared = []model.KV{{Key: "pool", Value: "short"}}
+			devices[i].Detected = []model.KV{{Key: model.ProtocolLabel, Value: fmt.Sprint(wire.AgentProtocol)}}
+		}
+		c.must(&command.AgentRegister{Host: "short", Instance: "i1", MachineID: "short", Protocol: wire.AgentProtocol, Devices: devices})
+		const job = `"selector":"pool=short","command":["serve"]`
+		wantSame(t, fetchAs[wire.Service](n, clientToken, "PUT", qwenPath, serviceWith(ofAnn(job))).HostLimitSeconds, 7200)
+		own := serviceWith(ofAnn(job + `,"max_runtime_seconds":600`))
+		wantSame(t, fetchAs[wire.Service](n, clientToken, "PUT", "/v1/services/own", own).HostLimitSeconds, 0)
+		wantSame(t, n.shownService().HostLimitSeconds, 7200)
 	})
 }

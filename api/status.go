@@ -279,7 +279,7 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		if d.State == model.DeviceUnhealthy {
 			g.reason, g.returns = cmp.Or(d.Detail, d.Reason.String()), v.returnsByItself(d)
 		}
-		if g.reason == "" {
+		if g.reason == "" || d.State != model.DeviceUnhealthy && d.SuspectWithoutAlarm() {
 			continue
 		}
 		if devices[g] == nil {

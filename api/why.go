@@ -102,12 +102,14 @@ func (v *view) jobSentence(job *model.Job) string {
 		return text + v.firstFailureText(job)
 	case phase.Queued():
 		var reasons []string
+		start := v.claimText(job)
 		if waiting := v.waiting(job); waiting != nil {
+			start = cmp.Or(start, v.startText(waiting.ExpectedStart))
 			for _, r := range waiting.Reasons {
 				reasons = append(reasons, r.Message)
 			}
 		}
-		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; ")) + v.claimText(job)
+		return eventlog.WithReason(text+" is queued", strings.Join(reasons, "; ")) + start
 	}
 	text += " is " + job.State.String() + " on " + cmp.Or(textfmt.DeviceRanges(job.Devices), job.Host) + v.cardsNote(job)
 	switch {
@@ -117,6 +119,18 @@ func (v *view) jobSentence(job *model.Job) string {
 		return text + "; it is being stopped"
 	}
 	return text + v.preemptionText(job)
+}
+
+// startText returns the end of the sentence of a queued job whose start is known, or "".
+func (v *view) startText(start wire.ExpectedStart) string {
+	if start.Latest == nil {
+		return ""
+	}
+	text := "; it starts within " + v.timeUntil(*start.Latest)
+	if start.After != "" {
+		text += ", after " + start.After
+	}
+	return text
 }
 
 // firstFailureText returns how the rank ended whose failure has ended this one, or "".
@@ -150,6 +164,8 @@ func (v *view) deviceSentence(device *model.Device, who Identity) string {
 		text += ", so it gets no jobs"
 	case d.Drain != nil:
 		text += ", and gets no further jobs, because its host is being drained"
+	case d.Availability == wire.DeviceDisplay:
+		text += ": only jobs that name this display card or select its model get it"
 	case d.Availability == wire.DeviceFull:
 		text += ", so only a job that names it gets it"
 	case d.Availability == wire.DeviceUsedOutside:

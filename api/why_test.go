@@ -220,3 +220,21 @@ func TestWhyNamesThePhaseOfAJobWithDevices(t *testing.T) {
 		}
 	})
 }
+
+func TestWhyAndTheQueueAgreeOnWhatASetWaitsFor(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		pair := []model.KV{{Key: "pool", Value: "pair"}}
+		for _, host := range []string{"left", "right"} {
+			devices := []model.DeviceSpec{{Name: "gpu0", Declared: pair}, {Name: "gpu1", Declared: pair}}
+			c.must(&command.AgentRegister{Host: host, Instance: "i1", MachineID: host, Devices: devices})
+		}
+		n.submit(ofAnn(`"device_id":"left:gpu0","kind":"hold","max_runtime_seconds":600`))
+		n.submit(ofAnn(`"device_id":"left:gpu1","command":["true"],"max_runtime_seconds":36000`))
+		n.submit(ofAnn(`"device_id":"right:gpu0","command":["true"],"max_runtime_seconds":3600`))
+		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"count":2`))
+		why, _ := n.reasons("j-4")
+		if !strings.Contains(why.State, "with job j-3") || !strings.Contains(why.State, "it starts within 1h") || !strings.HasSuffix(why.State, "after j-3") {
+			t.Errorf("want j-3 as the cause, and a start in an hour: %s", why.State)
+		}
+	})
+}

@@ -236,6 +236,7 @@ func (v *view) deviceSummary(d *model.Device, foreign bool) wire.DeviceView {
 		UsedOutside: usedOutside(d),
 		Full:        v.IsFull(d),
 		Foreign:     foreign,
+		Display:     d.Display,
 	}
 	if d.ClaimedBy != 0 {
 		out.ClaimedFor = model.JobID(d.ClaimedBy)

@@ -144,6 +144,7 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricDevices, float64(devices.Busy), "busy")
 	emit(metricDevices, float64(devices.UsedOutside), "used_outside")
 	emit(metricDevices, float64(devices.Claimed), "claimed")
+	emit(metricDevices, float64(devices.Display), "display_card")
 	emit(metricPreemptible, float64(devices.Preemptible))
 	emit(metricFull, float64(devices.Full))
 	emit(metricDevices, float64(devices.Drained), "drained")

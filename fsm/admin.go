@@ -112,6 +112,7 @@ func (t *txn) setSettings(next model.Settings) {
 	t.adjustTurns(&was)
 	if was.SkipFullGPUs != next.SkipFullGPUs || was.SmallestFirst != next.SmallestFirst {
 		t.sched = newScheduler(t.View)
+		t.noteAllCards()
 	}
 	if was.AgingMS != next.AgingMS {
 		t.rekeyQueue()

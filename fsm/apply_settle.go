@@ -24,11 +24,13 @@ type deferred struct {
 	changedVictims []uint64           // leases for settleClaims
 	changedClaims  []uint64           // jobs for settleClaims
 	waitingClaims  []uint64           // jobs for signalVictims
+	changedCards   []string           // hosts for settleDisplays
 	leaving        []string           // parties for settleTurns
 }
 
 // settleCommand runs after each command, so that the next one sees its consequences.
 func (t *txn) settleCommand() {
+	t.settleDisplays()
 	t.retryAll() // from here on, a job that has ended stays ended
 	t.settleEnds()
 	t.finished = inheritance{}

@@ -235,6 +235,8 @@ func (c *checker) device(d *model.Device) {
 		c.found("device %s is paused and not suspect", d.ID)
 	case len(d.FailedUsers) > 0 && d.Suspect == "" || len(d.FailedUsers) > model.SuspectUsers:
 		c.found("device %s has %d failed users, and is suspect as %q", d.ID, len(d.FailedUsers), d.Suspect)
+	case slices.ContainsFunc(d.SparedUsers, func(user string) bool { return !slices.Contains(d.FailedUsers, user) }):
+		c.found("device %s spares a user whose job has not failed on it", d.ID)
 	case !d.Drain.Equal(a.Drain):
 		c.found("device %s has another drain than its host", d.ID)
 	case !sortedLabels(d.Declared) || !sortedLabels(d.Detected):

@@ -147,10 +147,10 @@ func (t *txn) checkDevices(s *model.JobSpec) outcome {
 		return t.checkPinned(s)
 	}
 	if a := t.checkSelector(s.Selector, s.MaxRuntimeS); a.Code != command.OK {
-		return t.blameRequirements(s, a)
+		return t.blameDisplay(s, t.blameRequirements(s, a))
 	}
 	if a := t.checkSet(s); a.Code != command.OK {
-		return t.blameRequirements(s, a)
+		return t.blameDisplay(s, t.blameRequirements(s, a))
 	}
 	return t.checkBundleHosts(s)
 }

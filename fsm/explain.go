@@ -14,7 +14,7 @@ type Explanation struct {
 	Free       []string // free devices among Matching
 	Tolerating []string // devices among Matching that allow the runtime
 	// Devices are the first 256 matching devices, in the order in which they become free; those
-	// that the job cannot use are last. More is the number of the others.
+	// that the job cannot use, such as display cards, are last. More is the number of the others.
 	Devices []ExplainedDevice
 	More    int
 	// QueueDepth is the number of queued jobs that could run on a matching device.
@@ -80,7 +80,8 @@ func (v *View) ExplainJob(number uint64, f *Forecast, nowMS int64) (Explanation,
 
 func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 	s, _ := v.survey(j, nowMS) // the selector is valid
-	e := Explanation{Start: f.StartOf(j)}
+	s.start = f.StartOf(j)
+	e := Explanation{Start: s.start}
 	if j.Number == forecastJob && len(f.victims) > 0 {
 		e.Reasons = []WaitReason{wouldPreempt(f.victims)}
 	} else if j.Number != forecastJob || e.Start.AtMS == 0 || e.Start.AtMS > nowMS {
@@ -102,6 +103,9 @@ func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 		} else {
 			described = append(described, candidate{device: d, freeMS: v.freeMS(d, nowMS)})
 		}
+	}
+	for _, d := range s.displays {
+		described = append(described, candidate{device: d})
 	}
 	e.QueueDepth = v.depthOn(matching, lastOrder)
 	n := min(len(described), maxExplained)

@@ -31,6 +31,19 @@ func (l *log) failOnGPU0(users ...string) {
 	}
 }
 
+// failInSweeps is failOnGPU0 while the user has another job queued.
+func (l *log) failInSweeps(users ...string) {
+	l.tb.Helper()
+	for _, user := range users {
+		failing := l.queued(ofUser(user, pinned("box:gpu0")))
+		s := ofUser(user, pinned("box:gpu0"))
+		next := l.queued(s)
+		l.ok(exited(failing, "i1", 1))
+		l.ok(&command.JobKill{Job: next.Number, Admin: true})
+		l.ok(exited(l.job(next.Number), "i1", 1))
+	}
+}
+
 func TestASuspectDeviceKeepsNoJobWaitingThatHasNoOtherChoice(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -50,7 +63,7 @@ func TestASuspectDeviceKeepsNoJobWaitingThatHasNoOtherChoice(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := atNewest(t)
-			l.failOnGPU0(c.failed...)
+			l.failInSweeps(c.failed...)
 			if c.count == 1 {
 				l.queued(pinned("box:gpu1"))
 			}
@@ -100,5 +113,46 @@ func TestAUserCannotProlongAPause(t *testing.T) {
 	l.failOnGPU0("ann")
 	if got := l.device("box:gpu0").PauseEndUptimeMS; got != want {
 		t.Errorf("the pause ends at %d, want %d", got, want)
+	}
+}
+
+func TestOwnErrorsPauseADeviceOnlyForAUserWithQueuedJobs(t *testing.T) {
+	l := atNewest(t)
+	want := func(alarm bool, paused ...string) {
+		t.Helper()
+		d := l.device("box:gpu0")
+		got := slices.DeleteFunc([]string{"ann", "bob", "cid", "dan"}, func(user string) bool { return !d.PausedFor(user) })
+		if d.Suspect == "" || d.SuspectWithoutAlarm() == alarm || !slices.Equal(got, paused) {
+			t.Fatalf("%+v is paused for %v, want %v with alarm %v", d, got, paused, alarm)
+		}
+	}
+	l.failOnGPU0("ann", "ann", "ann", "ann")
+	want(false)
+	other := l.wantOn(l.queued(ofUser("ann", selecting("!zz"))), "box:gpu1") // it is still used last
+	l.ok(exited(l.wantOn(l.queued(ofUser("ann", selecting("!zz"))), "box:gpu0"), "i1", 1))
+	l.finish(other)
+	l.failInSweeps("bob")
+	want(true, "bob")
+	endMS := l.device("box:gpu0").PauseEndUptimeMS
+	l.advanceMS(minuteMS)
+	l.failOnGPU0("ann")
+	if want(true, "bob"); l.device("box:gpu0").PauseEndUptimeMS != endMS {
+		t.Error("ann's error has prolonged bob's pause")
+	}
+	l.failInSweeps("ann")
+	want(true, "ann", "bob")
+	l.failOnGPU0("cid")
+	want(true, "ann", "bob", "cid", "dan")
+}
+
+func TestOwnErrorsPauseADeviceBelowTheirLevel(t *testing.T) {
+	l := began(t)
+	l.raiseTo(levelOwnErrors - 1)
+	l.ok(register("box", "i1", spec("gpu0", 0), spec("gpu1", 0)))
+	l.failOnGPU0("ann", "ann", "ann")
+	l.raiseTo(levelOwnErrors)
+	l.failOnGPU0("bob")
+	if d := l.device("box:gpu0"); !d.PausedFor("ann") || d.PausedFor("bob") {
+		t.Errorf("want a pause only for ann: %+v", d)
 	}
 }

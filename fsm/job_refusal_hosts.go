@@ -103,7 +103,9 @@ func (v *View) matchesStable(j *model.Job) func(*model.Device) bool {
 	suits, whole := v.suitable(j), false
 	if parsed, err := v.parseSelector(j.Selector); j.Pinned == "" && err == nil {
 		whole = scheduler.NeedsWhole(&j.JobSpec, parsed)
-		suits = func(d *model.Device) bool { return parsed.MatchStable(d.Label) || lacksOnlyEngine(j, parsed, d) }
+		suits = func(d *model.Device) bool {
+			return !scheduler.SkipsDisplay(parsed, d) && (parsed.MatchStable(d.Label) || lacksOnlyEngine(j, parsed, d))
+		}
 	}
 	return func(d *model.Device) bool {
 		return suits(d) && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) && (!whole || !scheduler.IsSlice(d))

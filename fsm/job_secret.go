@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 // The table has the values of secrets only while a job may still start with them. The hold of a failed job has
@@ -79,7 +80,7 @@ func (v *View) SharedHosts(j *model.Job) (hosts []string) {
 	}
 	if parsed, err := v.parseSelector(j.Selector); err == nil && j.Pinned == "" {
 		for _, d := range v.devices.scan {
-			if parsed.MatchStable(d.Label) {
+			if parsed.MatchStable(d.Label) && !scheduler.SkipsDisplay(parsed, d) {
 				add(d)
 			}
 		}

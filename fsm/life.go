@@ -177,7 +177,7 @@ func (t *txn) mayHaveLeftProcesses(j *model.Job, b *command.JobFinish) bool {
 
 // A device is suspect after quick failures of jobs from this many submits in a row. Otherwise it
 // would run one job after the other while healthy devices are busy. It is then paused for the user
-// whose job has failed, and again after each further quick failure.
+// whose job has failed, and again after each further quick failure; see pauseAfterFailure.
 const (
 	suspectAfter   = 3
 	quickFailureMS = 30 * secondMS // importing torch and failing at the first CUDA call takes about 10 s
@@ -212,10 +212,8 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 		return
 	}
 	if d.Suspect != "" {
-		// Otherwise a user could prolong the pause for the others.
-		if added := t.addFailedUser(d, j.Submitter); added || d.PauseEndUptimeMS == 0 || t.meta.Feature < levelPause {
-			d.PauseEndUptimeMS = j.EndUptimeMS + suspectPauseMS
-		}
+		added := t.addFailedUser(d, j.Submitter)
+		t.pauseAfterFailure(d, j, added)
 		return
 	}
 	submit := t.failedSubmit(j, d.ID)
@@ -238,7 +236,8 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 		d.FailedUsers = nil
 		t.addFailedUser(d, j.Submitter)
 	}
-	d.QuickFailures, d.PauseEndUptimeMS = nil, j.EndUptimeMS+suspectPauseMS
+	d.QuickFailures = nil
+	t.pauseAfterFailure(d, j, true)
 	d.Suspect = fmt.Sprintf("%d quick failures in a row, last %s", suspectAfter, j.ID())
 	if j.ExitCode != nil && j.StartedAtMS != 0 {
 		d.Suspect += fmt.Sprintf(" with exit code %d", *j.ExitCode)
@@ -257,6 +256,7 @@ func (t *txn) addFailedUser(d *model.Device, user string) bool {
 // clearSuspect resets the counter of quick failures and ends that a device is suspect.
 func clearSuspect(d *model.Device) {
 	d.QuickFailures, d.FailedUsers, d.Suspect, d.PauseEndUptimeMS = nil, nil, "", 0
+	d.SparedUsers = nil
 }
 
 // endPauses ends the pause of suspect devices when its time is over.

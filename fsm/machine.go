@@ -92,6 +92,9 @@ func newFleet(v *View) *scheduler.Scheduler {
 	if v.settings.SmallestFirst {
 		s.UseSizes()
 	}
+	if v.meta.Feature >= levelWeakCards {
+		s.UseWeakCards()
+	}
 	s.PriorityCap = capAt(v.settings.PriorityLimit())
 	s.Promise(v.meta.Promised)
 	s.PreemptAfterMS = v.settings.PreemptAfter()

@@ -47,7 +47,8 @@ func TestOnlyANewClusterBeginsWithTheRulesForCards(t *testing.T) {
 }
 
 func TestAJobGetsTheSmallestCardThatFits(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
+	l.raiseTo(levelWeakCards - 1)
 	l.addCards("a", "81559M")
 	l.addCards("b", "4096M", "40960M", "23028M", "7982M")
 	l.addCards("c", "16G")

@@ -39,7 +39,7 @@ func (v *View) fitsTwice(j *model.Job) bool {
 	}
 	whole := scheduler.NeedsWhole(&j.JobSpec, parsed)
 	unfit := func(d *model.Device) bool {
-		return d.Absent || whole && scheduler.IsSlice(d) || !parsed.MatchStable(d.Label)
+		return d.Absent || whole && scheduler.IsSlice(d) || scheduler.SkipsDisplay(parsed, d) || !parsed.MatchStable(d.Label)
 	}
 	// A match costs far more than a count, so only hosts with enough devices get one.
 	enough := func(devices []*model.Device) bool {

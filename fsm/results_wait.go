@@ -383,7 +383,9 @@ func (v *View) suitable(j *model.Job) func(*model.Device) bool {
 		return func(d *model.Device) bool { return slices.Contains(pinned, d.ID) }
 	}
 	parsed, err := v.parseSelector(j.Selector)
-	return func(d *model.Device) bool { return err == nil && parsed.MatchStable(d.Label) }
+	return func(d *model.Device) bool {
+		return err == nil && parsed.MatchStable(d.Label) && !scheduler.SkipsDisplay(parsed, d)
+	}
 }
 
 // resultsReason returns the reason of a job at GateResults.

@@ -110,6 +110,7 @@ func (t *txn) retire(d *model.Device) {
 	t.countCapacity(t.devices.remove(d.ID), nil)
 	t.sheets.remove(d.ID)
 	t.sched.RemoveDevice(d.ID)
+	t.noteCard(d, nil)
 	t.refusals.fewer = true
 	t.changedClaims = append(t.changedClaims, d.ClaimedBy, d.AwaitedBy)
 	t.emit(command.Event{Kind: command.EventDeviceRetired, Device: d.ID, Host: d.Host})

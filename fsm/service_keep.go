@@ -86,7 +86,8 @@ func (t *txn) mayKeep(j *model.Job, id string) bool {
 		return false
 	}
 	d := t.mustDevice(id)
-	if j.Pinned == "" && d.PausedFor(j.Submitter) {
+	// Without a pause, the job queues and gets the suspect device last.
+	if j.Pinned == "" && (d.PausedFor(j.Submitter) || slices.Contains(d.SparedUsers, j.Submitter)) {
 		return false
 	}
 	return t.suitable(j)(d) && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) && d.Lacks()&j.Needs() == 0

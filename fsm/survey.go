@@ -33,8 +33,10 @@ type survey struct {
 	unmet           []string // some label keys that currently prevent a match
 	outdated        []string // hosts with a matching device in the pool whose agent is too old for the job
 	barred          barredHosts
-	full            []candidate  // would be free or could be claimed; see View.IsFull
-	limit           []WaitReason // that of the hard limit, if it applies
+	full            []candidate     // would be free or could be claimed; see View.IsFull
+	displays        []*model.Device // match, but are display cards
+	start           Start           // from the forecast; zero if there is none
+	limit           []WaitReason    // that of the hard limit, if it applies
 }
 
 // usable returns the devices that match now and allow the runtime. The caller owns the slice.
@@ -45,7 +47,7 @@ func (s *survey) matches(d *model.Device) bool {
 	if s.job.Pinned != "" {
 		return slices.Contains(s.job.PinnedDevices(), d.ID)
 	}
-	return s.selector.Match(d.Label) && !s.excludes(d)
+	return s.selector.Match(d.Label) && !s.excludes(d) && !scheduler.SkipsDisplay(s.selector, d)
 }
 
 // excludes reports whether a device is a slice that the job cannot get, or is not on the host to which it is bound.
@@ -67,6 +69,10 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 		for _, d := range v.devices.scan {
 			switch {
 			case s.excludes(d):
+			case scheduler.SkipsDisplay(s.selector, d):
+				if s.selector.MatchStable(d.Label) && v.accessOf(j, d.Host) != model.AccessNone {
+					s.displays = append(s.displays, d)
+				}
 			case s.selector.MatchStable(d.Label):
 				v.inspect(&s, d, nowMS)
 			case lacksOnlyEngine(j, s.selector, d):

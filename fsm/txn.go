@@ -123,6 +123,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	now, old := t.devices.put(row)
 	t.countCapacity(old, now)
 	t.noteAbilities(old, now)
+	t.noteCard(old, now)
 	if now.ClaimedBy != 0 {
 		t.changedClaims = append(t.changedClaims, now.ClaimedBy)
 	}
@@ -131,7 +132,8 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	}
 	switch {
 	case old == nil || old.MaxRuntimeS != now.MaxRuntimeS || old.Absent != now.Absent || old.Suspect != now.Suspect ||
-		old.PauseEndUptimeMS != now.PauseEndUptimeMS || !slices.Equal(old.FailedUsers, now.FailedUsers) || !sameLabels(old, now):
+		old.PauseEndUptimeMS != now.PauseEndUptimeMS || !slices.Equal(old.FailedUsers, now.FailedUsers) || !sameLabels(old, now),
+		old.Display != now.Display || !slices.Equal(old.SparedUsers, now.SparedUsers):
 		t.sched.PutDevice(now)
 	default:
 		t.sched.SetDeviceState(now)
@@ -144,7 +146,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 		t.emit(command.Event{Kind: command.EventDeviceState, Device: now.ID, Host: now.Host, Lease: now.Lease, Reason: now.Reason.String()})
 		t.deviceWebhook(old, now)
 	}
-	if old != nil && !sameLabels(old, now) {
+	if old != nil && (!sameLabels(old, now) || old.Display != now.Display) {
 		t.emit(command.Event{Kind: command.EventLabels, Device: now.ID, Host: now.Host})
 	}
 	return now

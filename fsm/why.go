@@ -41,6 +41,8 @@ const (
 	WaitGroup WaitCode = "host_of_group"
 	// WaitDeviceFull: processes outside rc have filled matching GPUs.
 	WaitDeviceFull WaitCode = "device_full"
+	// WaitDisplay: matching GPUs are display cards, and the job does not select their model.
+	WaitDisplay WaitCode = "display_card"
 	// WaitHostOutdated: the agents of matching devices do not support an option of the job.
 	WaitHostOutdated WaitCode = "host_outdated"
 	// WaitRetrying: the job starts again when it has ended on all of its hosts.
@@ -117,6 +119,11 @@ type WaitDevice struct {
 // of the view if the log is idle. It returns nothing if the job does not exist or is not queued. It
 // examines every registered device. The caller owns the slices.
 func (v *View) WaitingAt(number uint64, nowMS int64) []WaitReason {
+	return v.WaitingFor(number, Start{}, nowMS)
+}
+
+// WaitingFor is WaitingAt for a job with an expected start, with which the reasons then agree.
+func (v *View) WaitingFor(number uint64, start Start, nowMS int64) []WaitReason {
 	j := v.jobs.get(number)
 	if j == nil || !j.Phase().Queued() {
 		return nil
@@ -128,6 +135,7 @@ func (v *View) WaitingAt(number uint64, nowMS int64) []WaitReason {
 	if err != nil {
 		return nil // checked at submit
 	}
+	s.start = start
 	return v.reasons(&s, nowMS)
 }
 
@@ -176,6 +184,9 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		if text := v.unmetRequirement(&s.job.JobSpec); text != "" {
 			r.Message = text
 		}
+		if r.Code == WaitNoDevice && len(s.displays) > 0 {
+			r.Message = displayReason(s.displays).Message + ", and no other device matches"
+		}
 		return []WaitReason{r}
 	}
 	if s.job.Preemptible {
@@ -190,7 +201,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	} else if r, ok := v.reserved(s, nowMS); ok {
 		reasons = append(reasons, r)
 	}
-	reasons = append(reasons, v.inUse(s.busy, nowMS)...)
+	reasons = append(reasons, v.inUse(s, nowMS)...)
 	if len(s.out) > 0 {
 		reasons = append(reasons, v.outOfPool(s.out, nowMS))
 	}
@@ -198,6 +209,9 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		reasons = append(reasons, outdated(s.job, s.outdated))
 	}
 	reasons = append(reasons, s.barred.reasons(s.job)...)
+	if len(s.displays) > 0 {
+		reasons = append(reasons, displayReason(s.displays))
+	}
 	var devices []*model.Device
 	for _, c := range s.usable() {
 		devices = append(devices, c.device)
@@ -392,10 +406,22 @@ func (v *View) firstToFree(held []candidate) candidate {
 	return held[max(slices.IndexFunc(held, func(c candidate) bool { return !c.device.Permanent }), 0)]
 }
 
-func (v *View) busy(held []candidate, nowMS int64) WaitReason {
+// awaited returns the held device to name in a reason. A job that needs several devices does not wait for the
+// first one to become free, but for the last one of its expected set.
+func (v *View) awaited(s *survey, held []candidate) candidate {
+	if s.job.PerHost() > 1 || s.job.Hosts > 1 {
+		for _, c := range slices.Backward(held) {
+			if slices.Contains(s.start.Devices, c.device.ID) {
+				return c
+			}
+		}
+	}
+	return v.firstToFree(held)
+}
+
+func (v *View) busy(held []candidate, example candidate, nowMS int64) WaitReason {
 	r := WaitReason{Code: WaitDeviceBusy}
 	r.Devices, r.More = v.waitDevices(held, nowMS)
-	example := v.firstToFree(held)
 	first := v.waitDevice(example, nowMS)
 	holder := first.Device + ", held by " + shown(first.Holder) + " with job " + model.JobID(first.Job)
 	switch service := v.servedBy(v.jobs.get(first.Job)); {

@@ -10,7 +10,7 @@ import (
 	"rcd/scheduler"
 )
 
-// This file explains the waits that follow from hard limits, groups and full GPUs.
+// This file explains the waits that follow from hard limits, groups, full GPUs and display cards.
 
 // IsFull reports whether jobs that do not name a device wait instead of getting it, because of processes outside rc.
 func (v *View) IsFull(d *model.Device) bool { return v.settings.SkipFullGPUs && d.Full() }
@@ -160,4 +160,13 @@ func (v *View) decisive(j *model.Job) (jobs []uint64) {
 		jobs = append(jobs, next.Job)
 	}
 	return jobs
+}
+
+// displayReason returns the reason of a job that does not get these display cards, although they match.
+func displayReason(cards []*model.Device) WaitReason {
+	r := WaitReason{Code: WaitDisplay, Message: "it does not get " + displayText(cards[0])}
+	if len(cards) > 1 {
+		r.Message = fmt.Sprintf("it does not get %d display cards, such as %s, which are only for jobs that name them or select their model", len(cards), cards[0].ID)
+	}
+	return r
 }

@@ -39,9 +39,9 @@ func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
 }
 
 // inUse returns the reasons for devices in the pool that are not free.
-func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
+func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 	var held, claimed, waiting []candidate
-	for _, c := range devices {
+	for _, c := range s.busy {
 		switch {
 		case c.device.ClaimedBy != 0, c.device.AwaitedBy != 0 && c.device.Lease == 0:
 			claimed = append(claimed, c)
@@ -57,7 +57,7 @@ func (v *View) inUse(devices []candidate, nowMS int64) (reasons []WaitReason) {
 		reasons = append(reasons, r)
 	}
 	if len(held) > 0 {
-		reasons = append(reasons, v.busy(held, nowMS))
+		reasons = append(reasons, v.busy(held, v.awaited(s, held), nowMS))
 	}
 	if len(claimed) == 0 {
 		return reasons

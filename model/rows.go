@@ -289,6 +289,9 @@ type Device struct {
 	// FailedUsers are the submitters whose jobs have failed quickly on a suspect device, at most
 	// SuspectUsers. See PausedFor.
 	FailedUsers []string `cbor:"28,keyasint,omitempty"`
+	// SparedUsers are those of FailedUsers to whom a pause does not apply, because they had no job queued
+	// when theirs failed. It is set from feature level 6 on.
+	SparedUsers []string `cbor:"860,keyasint,omitempty"`
 	// Drain is the drain of the host, or nil.
 	Drain *Drain `cbor:"18,keyasint,omitempty"`
 	// FreeByMS is the uptime at which the lease has ended at the latest, because of the time limit of
@@ -312,6 +315,9 @@ type Device struct {
 	Permanent bool `cbor:"655,keyasint,omitempty"`
 	// AwaitedBy is ClaimedBy for a preemptible job. It keeps the device only from other preemptible jobs.
 	AwaitedBy uint64 `cbor:"932,keyasint,omitempty"`
+	// Display: it is a small card beside a much larger one, so only jobs that name it or select its model
+	// get it. It is set from feature level 6 on, with Settings.SmallestFirst.
+	Display bool `cbor:"861,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.

@@ -17,7 +17,7 @@ import (
 const (
 	// leastSize: smaller cards mostly drive a display, and few trainings fit on them.
 	leastSize = 8
-	// lastSize is that of these cards, of slices, and of devices whose memory is not known.
+	// lastSize is that of these cards, of weak ones (weak.go), of slices, and of devices whose memory is not known.
 	lastSize = 1<<20 - 1
 )
 
@@ -54,7 +54,7 @@ func (f *fleet) cardOf(slot int) card {
 	d := f.slots[slot].device
 	name, _ := d.Label("model")
 	size := f.value(slot, "vram").CardGiB()
-	if size < leastSize || size >= lastSize || IsSlice(d) {
+	if size < leastSize || size >= lastSize || IsSlice(d) || f.weak && isWeak(d, size) {
 		memory, _ := d.Label("vram")
 		return card{lastSize, name + separator + memory}
 	}
@@ -107,6 +107,7 @@ type fit struct {
 	suspects, paused, outside int
 	away                      bool // it lacks the source of the request
 	access                    int  // the sum of model.Access over its devices
+	last                      bool // with UseWeakCards, one of its devices comes last
 	mixed                     bool // its cards differ
 	size                      int64
 }
@@ -118,7 +119,7 @@ func (a fit) compare(b fit) int {
 
 // compareKind is compare without the health and the source.
 func (a fit) compareKind(b fit) int {
-	return cmp.Or(cmp.Compare(a.access, b.access), compareBools(a.mixed, b.mixed), cmp.Compare(a.size, b.size))
+	return cmp.Or(cmp.Compare(a.access, b.access), compareBools(a.last, b.last), compareBools(a.mixed, b.mixed), cmp.Compare(a.size, b.size))
 }
 
 func (f *fleet) fitOf(r *request, slots []int) fit {
@@ -136,6 +137,7 @@ func (f *fleet) fitOf(r *request, slots []int) fit {
 		is.mixed = is.mixed || d.card != f.slots[slots[0]].card
 		is.size = max(is.size, d.card.size)
 	}
+	is.last = f.weak && is.size == lastSize
 	return is
 }
 
@@ -170,7 +172,7 @@ func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 	score, narrowed := f.fitOf(r, best), false
 	flawless := !slices.ContainsFunc(best, f.flawed)
 	try := func(n narrowing) {
-		ideal := fit{access: int(n.reach) * len(best), mixed: n.mixed, size: n.card.size}
+		ideal := fit{access: int(n.reach) * len(best), last: f.weak && n.card.size == lastSize, mixed: n.mixed, size: n.card.size}
 		if flawless && r.class.needs.hosts == 1 && ideal.compareKind(score) > 0 {
 			return
 		}

@@ -24,6 +24,8 @@ type fleet struct {
 	rackKeys bool        // see Scheduler.UseRackKeys
 	skipFull bool        // see Scheduler.SkipFull
 	sizes    bool        // see Scheduler.UseSizes
+	weak     bool        // see Scheduler.UseWeakCards
+	displays bitset      // slots of the devices with model.Device.Display
 	cards    []cardSlots // with sizes; sorted, none empty
 	groups   groups
 
@@ -142,11 +144,13 @@ type change struct {
 	isNew  bool
 	allows bool
 	keys   []string // sorted
+
+	display bool // it has become a display card, or is none any more
 }
 
 // concerns reports whether the change can affect whether a target matches.
 func (c *change) concerns(t *target) bool {
-	return c.isNew || t.whole && slices.Contains(c.keys, model.MIGLabel) || slices.ContainsFunc(t.selector.Keys(), func(key string) bool {
+	return c.isNew || c.display || t.whole && slices.Contains(c.keys, model.MIGLabel) || slices.ContainsFunc(t.selector.Keys(), func(key string) bool {
 		_, changed := slices.BinarySearch(c.keys, key)
 		return changed
 	})
@@ -160,6 +164,8 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	}
 	s := &f.slots[n]
 	c := change{slot: n, isNew: !ok, allows: allowedBy(s.device) != allowedBy(d)}
+	c.display = f.displays.has(n) != d.Display
+	f.displays.set(n, d.Display)
 	f.setRow(n, d)
 	s.ceiling, s.lacks = d.MaxRuntimeS, d.Lacks()
 	s.fetches = ProtocolOf(d) >= model.ProtocolServed
@@ -206,6 +212,7 @@ func (f *fleet) remove(id string) {
 	}
 	f.slots[n] = slot{}
 	f.paused.set(n, false)
+	f.displays.set(n, false)
 	f.known.live.set(n, false)
 	f.unused = append(f.unused, n)
 	f.byID = slices.Delete(f.byID, i, i+1)

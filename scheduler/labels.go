@@ -149,7 +149,7 @@ func (f *fleet) matches(slot int, t *target) (matched, stable bool) {
 	if t.host != "" && t.host != f.slots[slot].device.Host {
 		return false, false
 	}
-	if t.whole && IsSlice(f.slots[slot].device) {
+	if d := f.slots[slot].device; t.whole && IsSlice(d) || SkipsDisplay(t.selector, d) {
 		return false, false
 	}
 	matched, stable = true, true

@@ -510,7 +510,7 @@ func (o *oracle) fits(j *model.Job, d *model.Device) bool {
 	if mode, _ := d.Label("mig"); o.gpus && mode == "on" && needsOf(j).devices() > 1 && !strings.Contains(j.Selector, "mig") {
 		return false
 	}
-	return err == nil && s.Match(d.Label)
+	return err == nil && s.Match(d.Label) && !keptForDisplay(j, d)
 }
 
 // before reports whether a job prefers a device to another one with a smaller ID.

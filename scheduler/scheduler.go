@@ -459,6 +459,7 @@ func (s *Scheduler) selectorTarget(text string, sel selector.Selector) *target {
 	}
 	t := &target{text: text, selector: sel, stale: true}
 	t.matched, t.stable = s.fleet.known.matching(sel)
+	dropDisplays(sel, s.fleet.displays, t.matched, t.stable)
 	return t
 }
 

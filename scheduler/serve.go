@@ -57,13 +57,16 @@ type Devices struct {
 	devices []*model.Device // the index is the slot in known
 	known   labels
 	read    map[string]bool // keys; never iterated
+
+	displays bitset
 }
 
 // DevicesOf returns the set of these devices.
 func DevicesOf(devices []*model.Device) *Devices {
 	x := &Devices{devices: devices, read: map[string]bool{}}
-	for i := range devices {
+	for i, d := range devices {
 		x.known.live.set(i, true)
+		x.displays.set(i, d.Display)
 	}
 	return x
 }
@@ -74,6 +77,7 @@ func (x *Devices) AnyMatch(sel selector.Selector) bool {
 		x.learn(term.Key())
 	}
 	matched, _ := x.known.matching(sel)
+	dropDisplays(sel, x.displays, matched)
 	return !matched.empty()
 }
 

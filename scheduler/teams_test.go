@@ -28,6 +28,7 @@ type teams struct {
 	awaiting      []*model.Job // preemptible jobs with a claim, in order; they are not in oracle.jobs
 	attempt       *attempt     // see decide
 	yielding      bool         // see drawYielding
+	weak          bool         // see Scheduler.UseWeakCards
 }
 
 func (o *oracle) access(j *model.Job, d *model.Device) model.Access {
@@ -225,7 +226,7 @@ func (o *oracle) couldUseOne(j *model.Job, devices []*model.Device) bool {
 }
 
 // sizes are the memories of the test, and where each ranks.
-var sizes = map[string]int64{"23028M": 24, "24564M": 24, "81559M": 80, "4096M": lastSize, "": lastSize}
+var sizes = map[string]int64{"8188M": 8, "23028M": 24, "24564M": 24, "32768M": 32, "81559M": 80, "4096M": lastSize, "": lastSize}
 
 // preference returns what a job compares first among sets; smaller is better.
 func (o *oracle) preference(j *model.Job, set []*model.Device) []int64 {
@@ -235,7 +236,7 @@ func (o *oracle) preference(j *model.Job, set []*model.Device) []int64 {
 		memory, _ := d.Label("vram")
 		name, _ := d.Label("model")
 		rank := sizes[memory]
-		if IsSlice(d) {
+		if IsSlice(d) || o.isWeak(d) {
 			rank = lastSize
 		}
 		if rank != lastSize {
@@ -251,7 +252,7 @@ func (o *oracle) preference(j *model.Job, set []*model.Device) []int64 {
 		access += int64(o.access(j, d))
 		size = max(size, rank)
 	}
-	return []int64{suspects, paused, access, min(int64(len(kinds)), 2), size}
+	return []int64{suspects, paused, access, min(int64(len(kinds)), 2) + o.lastPenalty(size), size}
 }
 
 // bestSet returns the free set that a job prefers, or nil.
@@ -408,7 +409,7 @@ func (p *preemption) submitForTeam(number uint64) {
 	t := p.t
 	j := draw.Job(t, number)
 	if j.Pinned == "" {
-		j.Selector = rapid.SampledFrom([]string{"!zz", "!zz", "!zz", "vram>=40G", "a"}).Draw(t, "selector")
+		j.Selector = rapid.SampledFrom([]string{"!zz", "!zz", "!zz", "vram>=40G", "a", "model!=A10", "model in (T400,H100)"}).Draw(t, "selector")
 		j.Count = rapid.SampledFrom([]uint32{1, 1, 2, 2, 3}).Draw(t, "count")
 		j.Hosts = rapid.SampledFrom([]uint32{1, 1, 1, 2}).Draw(t, "hosts")
 	}
@@ -450,10 +451,13 @@ func playTeams(t *rapid.T, seen map[string]int, yielding bool) {
 	s.UseGroups(o.teams.groups)
 	s.UseSizes()
 	o.lend, o.teams.yielding = yielding || rapid.Bool().Draw(t, "lend"), yielding
+	if o.teams.weak = rapid.Bool().Draw(t, "weak cards"); o.teams.weak {
+		s.UseWeakCards()
+	}
 	s.SkipFull()
 	o.configure(s)
 	for id := range 16 {
-		d := draw.Card(t, id)
+		d := o.drawCard(t, id)
 		o.put(d)
 		s.PutDevice(d)
 	}
@@ -470,7 +474,7 @@ func playTeams(t *rapid.T, seen map[string]int, yielding bool) {
 			case change == 7 && len(queued) > 0:
 				p.dequeue(queued[rapid.IntRange(0, len(queued)-1).Draw(t, "which")])
 			case change == 8:
-				p.toggleFull(*o.devices[rapid.IntRange(0, 15).Draw(t, "which")])
+				p.changeCard(*o.devices[rapid.IntRange(0, 15).Draw(t, "which")])
 			}
 		}
 		p.teamsPass()

@@ -88,7 +88,7 @@ func (v *visit) devices() (any, error) {
 // canTake reports whether the dashboard offers a hold on a device.
 func canTake(d *wire.DeviceView) bool {
 	a := wire.AvailabilityOf(d)
-	return a == wire.DeviceFree || a == wire.DeviceUsedOutside && !d.Foreign && d.ReservedFor == ""
+	return a == wire.DeviceFree || (a == wire.DeviceUsedOutside || a == wire.DeviceDisplay && !d.Full) && !d.Foreign && d.ReservedFor == ""
 }
 
 func matches(d *wire.DeviceView, text string) bool {

@@ -44,6 +44,8 @@ func occupancyOf(d *wire.DeviceView) occupancy {
 		o.Process = d.UsedOutside
 	case o.State == wire.DeviceFull:
 		o.Cause = "used outside rc by " + d.UsedOutside
+	case o.State == wire.DeviceDisplay:
+		o.Cause = "a display card, only for jobs that name it or select its model"
 	case o.State == wire.DeviceForeign:
 		o.Cause = "only for members of group " + d.Group
 	case o.State == wire.DeviceFree && d.Suspect != "":

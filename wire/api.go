@@ -276,6 +276,8 @@ type DeviceView struct {
 	// Load is only in GET /v1/devices and in the description of a device. It is omitted in a stale read, and unless
 	// the host has reported it in the last seconds.
 	Load *GPULoad `json:"load,omitempty"`
+	// Display: it is a display card, so only jobs that name it or select its model get it.
+	Display bool `json:"display,omitempty"`
 	// Availability sums up the other fields. Older controllers omit it, so read it with AvailabilityOf.
 	Availability Availability `json:"availability,omitempty"`
 }
@@ -743,6 +745,7 @@ const (
 	WaitLimit          = "at_max"
 	WaitGroup          = "host_of_group"
 	WaitDeviceFull     = "device_full"
+	WaitDisplay        = "display_card"
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"

@@ -18,6 +18,7 @@ const (
 	DeviceBusy        Availability = "busy"
 	DeviceDrained     Availability = "drained"
 	DeviceClaimed     Availability = "claimed"      // see DeviceView.ClaimedFor and AwaitsRanks
+	DeviceDisplay     Availability = "display_card" // see DeviceView.Display
 	DeviceFull        Availability = "full"         // see DeviceView.Full
 	DeviceUsedOutside Availability = "used_outside" // see DeviceView.UsedOutside
 	DeviceForeign     Availability = "foreign"      // see DeviceView.Foreign
@@ -29,7 +30,7 @@ const (
 func Availabilities() []Availability {
 	return []Availability{
 		DeviceFree, DeviceBusy, DeviceReserved, DeviceClaimed, DeviceForeign, DeviceFull, DeviceUsedOutside,
-		DeviceDrained, DeviceNoContact, DeviceUndeclared, DeviceQuarantined,
+		DeviceDisplay, DeviceDrained, DeviceNoContact, DeviceUndeclared, DeviceQuarantined,
 	}
 }
 
@@ -53,6 +54,8 @@ func AvailabilityOf(d *DeviceView) Availability {
 		return DeviceDrained
 	case d.ClaimedFor != "" || d.AwaitsRanks:
 		return DeviceClaimed
+	case d.Display:
+		return DeviceDisplay
 	case d.Full:
 		return DeviceFull
 	case d.UsedOutside != "":
@@ -76,6 +79,8 @@ func (a Availability) Text() string {
 		return "used outside rc"
 	case DeviceForeign:
 		return "for another group"
+	case DeviceDisplay:
+		return "for display"
 	}
 	return strings.ReplaceAll(string(a), "_", " ")
 }
@@ -115,6 +120,8 @@ func (n *DeviceCounts) Add(a Availability) {
 		n.Drained++
 	case DeviceClaimed:
 		n.Claimed++
+	case DeviceDisplay:
+		n.Display++
 	case DeviceFull:
 		n.Full++
 	case DeviceForeign:
@@ -140,6 +147,8 @@ func (n DeviceCounts) Of(a Availability) int {
 		return n.Drained
 	case DeviceClaimed:
 		return n.Claimed
+	case DeviceDisplay:
+		return n.Display
 	case DeviceFull:
 		return n.Full
 	case DeviceUsedOutside:

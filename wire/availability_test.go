@@ -16,6 +16,7 @@ func TestADeviceHasTheFirstAvailabilityThatApplies(t *testing.T) {
 		{func() { d.Foreign = true }, DeviceForeign, UseFree},
 		{func() { d.UsedOutside = "python" }, DeviceUsedOutside, UseOutside},
 		{func() { d.Full = true }, DeviceFull, UseOutside},
+		{func() { d.Display = true }, DeviceDisplay, ""},
 		{func() { d.AwaitsRanks = true }, DeviceClaimed, ""},
 		{func() { d.AwaitsRanks, d.ClaimedFor = false, "j-2" }, DeviceClaimed, ""},
 		{func() { d.Drain = &Drain{} }, DeviceDrained, ""},
@@ -35,7 +36,7 @@ func TestADeviceHasTheFirstAvailabilityThatApplies(t *testing.T) {
 		}
 		counts.Add(step.want)
 	}
-	want := DeviceCounts{Total: 12, Free: 3, Reserved: 1, Foreign: 1, UsedOutside: 2, Full: 1, Claimed: 2, Drained: 1, Busy: 1, OutOfService: 3, NoContact: 1, Undeclared: 1}
+	want := DeviceCounts{Total: 13, Display: 1, Free: 3, Reserved: 1, Foreign: 1, UsedOutside: 2, Full: 1, Claimed: 2, Drained: 1, Busy: 1, OutOfService: 3, NoContact: 1, Undeclared: 1}
 	if counts != want {
 		t.Errorf("the counts are %+v, want %+v", counts, want)
 	}

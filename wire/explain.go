@@ -42,4 +42,6 @@ type ExplainedDevice struct {
 	ReservedFor string `json:"reserved_for,omitempty"`
 	// UsedOutside is the process that uses the GPU without a lease.
 	UsedOutside string `json:"used_outside,omitempty"`
+	// Display is as in DeviceView. Such a device is listed even if it is not in Matching for this reason.
+	Display bool `json:"display,omitempty"`
 }

@@ -44,6 +44,8 @@ type Service struct {
 	Devices []string `json:"devices,omitempty"`
 	// EndBy is the end of the time limit that this job has inherited with the devices of an earlier one.
 	EndBy *time.Time `json:"end_by,omitempty"`
+	// HostLimitSeconds is the time limit that this job has from its devices, because the service has none.
+	HostLimitSeconds int64 `json:"host_limit_seconds,omitempty"`
 	// KeptBy is the hold that keeps the devices after a failed start, until KeptUntil.
 	KeptBy    string     `json:"kept_by,omitempty"`
 	KeptUntil *time.Time `json:"kept_until,omitempty"`

@@ -129,6 +129,8 @@ type DeviceCounts struct {
 	Foreign int `json:"foreign,omitempty"`
 	// Reserved are those of Free, and not of Foreign, that are reserved for a waiting job.
 	Reserved int `json:"reserved,omitempty"`
+	// Display would be free, but are display cards. They are not among Free.
+	Display int `json:"display,omitempty"`
 	// NoContact and Undeclared are those of OutOfService with these values of Availability.
 	NoContact  int `json:"no_contact,omitempty"`
 	Undeclared int `json:"undeclared,omitempty"`

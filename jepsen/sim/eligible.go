@@ -59,5 +59,5 @@ func (x *checker) matches(j *model.Job, d *model.Device) bool {
 		}
 		x.selectors[j.Selector] = parsed
 	}
-	return parsed.Match(d.Label)
+	return parsed.Match(d.Label) && !scheduler.SkipsDisplay(parsed, d)
 }

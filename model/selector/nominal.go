@@ -82,7 +82,10 @@ func (s Selector) Exact() Selector {
 
 // CardGiB returns the size in the name of a card whose memory is this value, in whole GiB; 0 if it is no
 // size. v can be nil.
-func (v *Value) CardGiB() int64 {
+func (v *Value) CardGiB() int64 { return v.CardBytes() / gibibyte }
+
+// CardBytes is CardGiB in bytes, so it is not 0 for less than 1 GiB.
+func (v *Value) CardBytes() int64 {
 	if v == nil {
 		return 0
 	}
@@ -91,7 +94,7 @@ func (v *Value) CardGiB() int64 {
 		return 0
 	}
 	if reported%gibibyte == 0 && v.operand.inGiB() {
-		return reported / gibibyte
+		return reported
 	}
-	return nominalBytes(reported) / gibibyte
+	return nominalBytes(reported)
 }

@@ -82,6 +82,11 @@ func (s Selector) String() string { return s.canonical }
 // Keys returns the sorted keys that the selector uses. The caller must not modify the slice.
 func (s Selector) Keys() []string { return s.keys }
 
+// Names reports whether the selector lists the values that a label can have, with = or in.
+func (s Selector) Names(key string) bool {
+	return slices.ContainsFunc(s.terms, func(t Term) bool { return t.key == key && (t.op == opEqual || t.op == opIn) })
+}
+
 // Volatile reports whether the selector uses a volatile label.
 func (s Selector) Volatile() bool { return s.volatile }
 

@@ -41,7 +41,10 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		_, _ = fmt.Fprintf(w, "its host reaches the leader only through controller %s; check the network between the host and the leader\n", human.Clean(d.Through))
 	}
 	if d.Suspect != "" {
-		_, _ = fmt.Fprintf(w, "suspect: %s\nused only if no other device is free, and for 5 minutes not by the user whose job has failed, until a job succeeds; to reset: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
+		_, _ = fmt.Fprintf(w, "suspect: %s\nused only if no other device is free, until a job succeeds; a user with queued jobs avoids it for 5 minutes after a failure; to reset: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
+	}
+	if d.Display {
+		_, _ = fmt.Fprintln(w, "as a display card, it gets only jobs that name it with -d or select its model")
 	}
 	if d.UsedOutside != "" {
 		rule := "it gets a job only if no other device is free"

@@ -13,6 +13,8 @@ import (
 // silentAfterSeconds is how long a host can be silent before the table shows it.
 const silentAfterSeconds = 30
 
+const displayNote = "display card: only by name or model"
+
 // DeviceListing is the table of rc devices.
 var DeviceListing = table.Listing[wire.DeviceView]{
 	Name:  func(d wire.DeviceView) string { return d.Device.ID },
@@ -64,7 +66,13 @@ func ListingOfDevices(devices []wire.DeviceView) table.Listing[wire.DeviceView] 
 	return listing
 }
 
-func deviceState(d wire.DeviceView) string { return wire.AvailabilityOf(&d).Text() }
+func deviceState(d wire.DeviceView) string {
+	a := wire.AvailabilityOf(&d)
+	if a == wire.DeviceDisplay {
+		return "display card"
+	}
+	return a.Text()
+}
 
 // stateWithNote returns the state with its note, which does not repeat it: "reserved (for j-4)".
 func stateWithNote(d wire.DeviceView, show func(string) string) string {
@@ -124,6 +132,9 @@ func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 		notes = append(notes, d.QuarantineCategory+": "+show(d.QuarantineReason))
 	case d.QuarantineReason != "":
 		notes = append(notes, show(d.QuarantineReason))
+	}
+	if d.Display {
+		notes = append(notes, displayNote)
 	}
 	if d.UsedOutside != "" {
 		notes = append(notes, OutsideNote(d.UsedOutside, show))

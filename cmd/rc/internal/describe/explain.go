@@ -62,6 +62,9 @@ func explainDevices(w io.Writer, e *wire.Explain) error {
 
 // deviceNotes returns why a device is not available.
 func deviceNotes(d wire.ExplainedDevice) (notes []string) {
+	if d.Display {
+		notes = append(notes, displayNote)
+	}
 	if d.JobID != "" {
 		note := fmt.Sprintf("held by %s with %s", human.WithNote(d.Holder, d.Reason), d.JobID)
 		if d.Preemptible {

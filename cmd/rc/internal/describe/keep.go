@@ -5,6 +5,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -35,13 +36,15 @@ func takeoverText(job *wire.Job) string {
 	return job.TakesOver + "; the job must end by " + human.FullTime(job.EndBy)
 }
 
-// ServiceKeeps returns how long a service keeps the devices of an earlier job, or "" if there is no such end.
+// ServiceKeeps returns how long a service keeps its devices, if an earlier job or its host limits that; otherwise "".
 func ServiceKeeps(s *wire.Service) string {
 	switch {
 	case s.KeptBy != "":
 		return "hold " + s.KeptBy + " keeps its devices until " + human.FullTime(s.KeptUntil) + ", for a corrected rc service set"
 	case s.EndBy != nil:
 		return "job " + s.Job + " inherits the devices and the time limit of an earlier job; by " + human.FullTime(s.EndBy) + " the service queues again"
+	case s.HostLimitSeconds > 0:
+		return "its host limits each job to " + model.Seconds(s.HostLimitSeconds) + " (max_runtime); then the service stops and queues again"
 	}
 	return ""
 }
