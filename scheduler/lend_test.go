@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+	"testing"
 
 	"pgregory.net/rapid"
 
@@ -204,5 +205,14 @@ func (p *preemption) drawYielding(j *model.Job) {
 		j.Submitter, j.Identity, j.Count, j.Hosts = "ben", model.UserScope("ben"), 3, 2
 	default:
 		j.Count, j.Hosts, j.Serves = min(max(j.Count, 1), 2), 1, &model.Serves{Service: j.ID(), YieldAfterMS: 1}
+	}
+}
+
+func TestStoppableWorkYieldsLikeTheOracle(t *testing.T) {
+	seen := map[string]int{}
+	rapid.Check(t, func(t *rapid.T) { playTeams(t, seen, true) })
+	t.Log(seen)
+	if seen["lent"] == 0 || seen["claims from guests"] == 0 {
+		t.Errorf("the streams contained only %v", seen)
 	}
 }

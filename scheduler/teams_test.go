@@ -310,11 +310,12 @@ func (p *preemption) teamsPass() {
 				return
 			}
 			if i := slices.IndexFunc(p.claimants, func(k *model.Job) bool { return k.Number == number }); i >= 0 {
+				j := p.claimants[i]                                    // first sorts them
 				if p.keptReservation(); p.promised != p.s.Promised() { // first would go on to the promise if the sets are equal
 					p.first()
 				}
-				p.checkElsewhere(p.claimants[i], ids)
-				take(p.claimants[i], ids)
+				p.checkElsewhere(j, ids)
+				take(j, ids)
 				return
 			}
 			j, _ := p.first()

@@ -53,7 +53,7 @@ func (w *World) injectFaults(steps int) {
 		{3, func() { w.Run(w.between(20*time.Second, 120*time.Second)) }},
 	}
 	var weighted []func()
-	for _, k := range slices.Concat(kinds, w.resultFaults(), w.refusalFaults(), w.servedFaults(), w.groupFaults()) {
+	for _, k := range slices.Concat(kinds, w.resultFaults(), w.refusalFaults(), w.servedFaults(), w.groupFaults(), w.yieldFaults()) {
 		weighted = append(weighted, slices.Repeat([]func(){k.do}, k.weight)...)
 	}
 	w.clients.setStopTimes()

@@ -27,6 +27,7 @@ type Options struct {
 	services bool // clients also use services
 	served   bool // the controllers reach command.LevelServed, or a later level
 	groups   bool // the operator also sets groups and hard limits; needs served
+	yielding bool // stoppable work is often in the way of other jobs; needs groups
 	latest   bool // the controllers reach the highest level with each seed; needs served
 	crashes  bool // the only load is long trainings; needs served
 }
