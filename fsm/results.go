@@ -39,8 +39,8 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	switch {
 	case row.Files:
 		w.Reuses = true
-	case w.Run.IsZero():
-		w.Reuses = row.Starts() > 0 // a program may have started without a report
+	case w.Run.IsZero(): // a program may have started without a report
+		w.Reuses = row.Starts() > 0 && !t.needsOtherRanks(row)
 	case w.Run.Host != row.Host:
 		w.Reuses = t.returnsToFallback(row, &w)
 	case row.Hosts > 1: // only a new directory has the results of the other ranks
@@ -53,6 +53,18 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	if row.Rank == 0 || row.KeepsAll {
 		w.Lacks = t.missingOfSources(row)
 	}
+}
+
+// levelFreshRank is the feature level from which a rank that has never run gets the results of the others.
+const levelFreshRank = 6
+
+// needsOtherRanks reports whether a rank of a job has written results that a new directory would get.
+// The ranks share the name of their directory, so one that exists can be from an older attempt of another rank.
+func (v *View) needsOtherRanks(j *model.Job) bool {
+	return v.meta.Feature >= levelFreshRank && slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool {
+		w := rank.WorkState()
+		return !w.Run.IsZero() && !cannotMove(rank)
+	})
 }
 
 // cannotMove reports whether a job has written something that is neither stored nor served.

@@ -294,6 +294,18 @@ func TestRanksWaitAtAGateAndStartWithAllResults(t *testing.T) {
 	}
 }
 
+func TestARankThatHasNeverRunStartsWithTheResultsOfTheOthers(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	ranks := l.ok(submit(withBundle(gpus(1, 2, 0), "0"))).Jobs
+	first, second := l.run(ranks[0]), l.job(ranks[1].Number)
+	l.ok(requeueOf(first))
+	l.many(afterSignal(first, 0), afterSignal(second, 0), stored(first, "1"))
+	if second = l.job(second.Number); second.Starts() == 0 || second.Host == "" {
+		t.Fatalf("rank 1 has no second attempt: %+v", second)
+	}
+	l.wantStart(second, "b", ":1")
+}
+
 func TestACopyGoesToTheHostOfTheLastAttempt(t *testing.T) {
 	l := workHosts(t, "a")
 	j := l.run(l.queued(synced()))
