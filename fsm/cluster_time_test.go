@@ -69,6 +69,18 @@ func TestAClockThatIsWrongForOneBootDeletesAndBillsNothing(t *testing.T) {
 	}
 }
 
+func TestACorrectedClockDoesNotUseUpTheTimeForKeptDevices(t *testing.T) {
+	l := workHosts(t, "a")
+	spec := synced()
+	spec.MaxRuntimeS, spec.KeepS = 3600, 600
+	job := l.run(l.queued(spec))
+	l.ok(&command.ClockSet{WallMS: l.m.View().NowMS() + nineHoursMS})
+	l.ok(exited(job, "i1", 1))
+	if j := l.job(job.Number); j.KeptBy == 0 {
+		t.Errorf("the devices are not kept: %q", j.NotKept)
+	}
+}
+
 func TestAClusterThatWasAlwaysAheadGetsTheRightTimes(t *testing.T) {
 	l := workHosts(t, "a")
 	j := l.storedModel("1")

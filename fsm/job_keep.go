@@ -64,7 +64,11 @@ func (t *txn) limitEndMS(j *model.Job) int64 {
 		return 0
 	}
 	endMS := freeByMS - scheduler.OccupationMS(0)
-	if j.StartedAtMS != 0 { // it has also run while the cluster had no leader, and uptime stood still
+	switch {
+	case j.StartedAtMS == 0:
+	case j.PlacedTerm == t.meta.Term: // within an epoch, only a corrected clock leaves a gap
+		endMS = min(endMS, t.uptimeAt(t.TimeAfter(j.StartedAtMS, j.MaxRuntimeS*secondMS)))
+	default: // it has also run while the cluster had no leader, and uptime stood still
 		endMS = min(endMS, t.uptimeAt(j.StartedAtMS+j.MaxRuntimeS*secondMS))
 	}
 	if j.EndByMS != 0 {
