@@ -272,6 +272,9 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions || other.Refusals != is.Refusals || other.Unfetched != is.Unfetched {
 			s.fail("job %d counts its attempts differently from its job %d on another host", is.Number, other.Number)
 		}
+		if before := s.old.Job(other.Number); other.Number > is.Number && before.Attempt != other.Attempt {
+			continue // both return in this entry
+		}
 		return // the first one has decided
 	}
 	o, reported := s.reportedEnd(was)
