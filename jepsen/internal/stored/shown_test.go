@@ -67,6 +67,8 @@ var notStored = []string{
 	// Ages, and times that follow from the uptime of the cluster.
 	"elapsed_seconds", "label_age_seconds", "oldest_label_age_seconds", "sheet_age_seconds", "host_sheet_age_seconds",
 	"queued_waiting_seconds", "expires_at", "earliest", "latest", "latest_end",
+	// The default for new clusters. The value of this cluster is compared.
+	"defaults.preempt_after_ms",
 	// Heartbeats are only in the memory of the leader.
 	"last_heartbeat_at", "heartbeat_age_seconds", "last_contact_at",
 	// Usage until now. Only the first user and the first host have running jobs.
