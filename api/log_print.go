@@ -150,6 +150,7 @@ type printedField struct {
 	Name      string
 	Anonymous bool
 	label     string // max_runtime_s for MaxRuntimeS
+	public    bool   // see publicFields
 	mayName   bool   // addNames must inspect it
 }
 
@@ -169,6 +170,7 @@ func fieldsOf(t reflect.Type) []printedField {
 		fields = append(fields, printedField{
 			Name: f.Name, Anonymous: f.Anonymous, label: strings.ToLower(wordStart.ReplaceAllString(f.Name, "${1}_${2}")),
 			mayName: inner.Kind() == reflect.Struct || slices.Contains([]string{"Job", "Hold", "Device", "Pinned", "Host"}, f.Name),
+			public:  isPublic(t, f.Name),
 		})
 	}
 	printedFields.Store(t, fields)

@@ -105,7 +105,7 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry) {
 		}
 		line := wire.RaftEntry{
 			Index: entry.Index, Term: entry.Term, Time: entry.Time, Position: i, Committed: !entry.Uncommitted,
-			Kind: printed.Kind, Summary: printed.Summary, Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
+			Kind: printed.Kind, Summary: publicSummary(printed.Summary), Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
 		}
 		wanted := !f.about() || f.names(printed)
 		ofKind, omitted := f.selectsCommand(line), 0

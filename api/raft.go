@@ -166,21 +166,18 @@ func summary(cmd command.Command) string {
 	return text
 }
 
-// shownFields returns the fields of a struct that are set, as name=value.
+// shownFields returns the fields of a struct that are set, as name=value. See publicFields.
 func shownFields(v reflect.Value) string {
 	fields := make([]string, 0, 16) // on the stack
 	for i, field := range fieldsOf(v.Type()) {
 		value, name := v.Field(i), field.label
 		switch {
 		case isEmpty(value) && field.Name != "Value": // a setting can be 0
-		case field.Name == "Identity": // contains a part of the hash of a token, which may be guessable
-		case field.Name == "Owner" && v.Type() == reflect.TypeFor[command.ResultsEvict](): // derived from an Identity
-		case field.Name == "TokenHash": // of no use to a reader
-		case field.Name == "Nearest": // the name of a result, which only its owner sees
-		case field.Name == "Results", field.Name == "FromPaths", field.Name == "Evicted": // paths and hashes of results are only for their owner
+		case !field.public && (value.Kind() == reflect.Slice || value.Kind() == reflect.Map):
 			fields = append(fields, fmt.Sprintf("%s=(%d values)", name, value.Len()))
-		case field.Name == "Bundle" && v.Type() == reflect.TypeFor[command.ResultsReport]():
+		case !field.public && value.Kind() == reflect.Pointer:
 			fields = append(fields, name)
+		case !field.public:
 		case field.Name == "Array" && namesArray(v):
 		case field.Name == "Job" && namesArray(v):
 			fields = append(fields, "job="+model.ArrayID(value.Uint()))
@@ -211,8 +208,7 @@ func namesArray(v reflect.Value) bool {
 
 var wordStart = regexp.MustCompile("([a-z])([A-Z])")
 
-// shown returns the value of the field with this name. Environments may contain secrets, so only
-// the number of variables is shown.
+// shown returns the value of the field with this name.
 func shown(name string, v reflect.Value) string {
 	// Unlike Interface, TypeAssert copies only a value that matches.
 	if value, ok := reflect.TypeAssert[fmt.Stringer](v); ok {

@@ -1,0 +1,121 @@
+package api
+
+import (
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/raftnode/inspect"
+)
+
+// publicFields lists the fields of commands, and of the structs in them, whose values every user may see in
+// rc raft log and rc audit. Any other field is private. List a field only if the API shows it to all users: not
+// variables, names or hashes of results, or an Identity, which contains a part of the hash of a token.
+var publicFields = map[reflect.Type]string{
+	reflect.TypeFor[command.AgentContact](): "Host Instance",
+	reflect.TypeFor[command.AgentRegister](): `Host MachineID BootID Instance Devices Jobs Proof RequireManualClear Protocol Faults Replaced Slots
+		OnlySlots`,
+	reflect.TypeFor[command.AgentSilence]():   "Host Instance SilenceMS DetachedMS",
+	reflect.TypeFor[command.BackupPart]():     "Upload Number Data",
+	reflect.TypeFor[command.BackupRestore]():  "Upload Parts Lost Queue",
+	reflect.TypeFor[command.CARotate]():       "Pin",
+	reflect.TypeFor[command.Checkpoint]():     "Index Voters Reports",
+	reflect.TypeFor[command.ClockSet]():       "WallMS",
+	reflect.TypeFor[command.ConfigSet]():      "Settings",
+	reflect.TypeFor[command.DeviceClear]():    "Device",
+	reflect.TypeFor[command.DeviceFault]():    "Device Instance Detail VerifyFailed Check",
+	reflect.TypeFor[command.DeviceRetire]():   "Device Host",
+	reflect.TypeFor[command.DigestReport]():   "Node Digest",
+	reflect.TypeFor[command.EpochBegin]():     "Node MedianMS WallMS Webhooks Generation Failover LedUntilMS",
+	reflect.TypeFor[command.Failover]():       "Previous Observed LeaderlessMS",
+	reflect.TypeFor[command.FeatureRaise]():   "Level Members",
+	reflect.TypeFor[command.FilesReady]():     "Job By Admin",
+	reflect.TypeFor[command.GroupRemove]():    "Name",
+	reflect.TypeFor[command.GroupSet]():       "Name SetMembers Members SetHosts Hosts SetGuests NoGuests",
+	reflect.TypeFor[command.HostDrain]():      "Host Off By Reason DeadlineMS Shutdown Rack",
+	reflect.TypeFor[command.JobChange]():      "Job Array By Admin MaxRuntimeS Priority Name NoResults SetAtOnce AtOnce StopWaiting",
+	reflect.TypeFor[command.JobEnqueue]():     "Jobs Each Only AtOnce MaxFails Repeats FromJob Resumes Again",
+	reflect.TypeFor[command.JobFinish]():      "Outcome Host Instance",
+	reflect.TypeFor[command.JobKill]():        "Job By Admin Detached Array Reason",
+	reflect.TypeFor[command.JobPrune]():       "Limit",
+	reflect.TypeFor[command.JobRequeue]():     "Job By Admin FromJob",
+	reflect.TypeFor[command.JobStart]():       "JobRef Host Instance MasterAddress MasterPort Directory UsedImage Prepared",
+	reflect.TypeFor[command.LabelsReplace]():  "Host Instance Source Sets",
+	reflect.TypeFor[command.LeaseExtend]():    "Job By Admin MaxRuntimeS KeepLimit",
+	reflect.TypeFor[command.LeaseRelease]():   "Job By Admin Detached Force",
+	reflect.TypeFor[command.MemberPut]():      "ID Incarnation Supports Build",
+	reflect.TypeFor[command.MemberRemove]():   "ID",
+	reflect.TypeFor[command.MissingLease]():   "Lease MissingMS",
+	reflect.TypeFor[command.QuotaSet]():       "User Devices Off KeepDevices SetMax Max MaxOff",
+	reflect.TypeFor[command.Recover]():        "Host Instance Jobs Proof RequireManualClear Passed",
+	reflect.TypeFor[command.ResultsDelete]():  "Job By",
+	reflect.TypeFor[command.ResultsRelease](): "JobRef Host Rest",
+	reflect.TypeFor[command.ResultsReport]():  "JobRef Host Request Unsaved Part Sizes",
+	reflect.TypeFor[command.ResultsSave]():    "JobRef",
+	reflect.TypeFor[command.ServiceChange]():  "ServiceRef SetShare Share SetYieldAfter YieldAfterMS",
+	reflect.TypeFor[command.ServiceRef]():     "Name By Admin",
+	reflect.TypeFor[command.ServiceRemove]():  "ServiceRef",
+	reflect.TypeFor[command.ServiceSet]():     "Spec Share",
+	reflect.TypeFor[command.ServiceStart]():   "ServiceRef",
+	reflect.TypeFor[command.ServiceStop]():    "ServiceRef Reason",
+	reflect.TypeFor[command.ServiceWake]():    "Name",
+	reflect.TypeFor[command.SessionSilence](): "Job SilenceMS",
+	reflect.TypeFor[command.Setting]():        "Name Value",
+	reflect.TypeFor[command.SheetPut]():       "Host Instance Sheets",
+	reflect.TypeFor[command.Sweep]():          "Silent Missing Contacts Unordered EpochMS Sessions Idle Services",
+	reflect.TypeFor[command.TokenCreate]():    "Hash Name Role TTLMS Join By",
+	reflect.TypeFor[command.TokenExchange]():  "Code Hash",
+	reflect.TypeFor[command.TokenRevoke]():    "Target",
+	reflect.TypeFor[command.WebhooksSent]():   "Through",
+	reflect.TypeFor[model.Axis]():             "Name Values Table OmitEmpty",
+	reflect.TypeFor[model.Bundle]():           "ID Files Bytes Commit Modified",
+	reflect.TypeFor[model.Dependency]():       "Job Array Any",
+	reflect.TypeFor[model.DeviceLabels]():     "Name Labels",
+	reflect.TypeFor[model.DeviceSpec]():       "Name MaxRuntimeS Declared Detected KeepDetected Begun",
+	reflect.TypeFor[model.Fault]():            "Device Detail VerifyFailed Check",
+	reflect.TypeFor[model.FetchFault]():       "Job Lease Part Cause",
+	reflect.TypeFor[model.GPUConditions]():    "Name MinMHz MaxMHz SampledS ThrottledS PowerS HeatS HardwareS Outside Outsider",
+	reflect.TypeFor[model.GPUUse]():           "MeasuredMS IdleMS",
+	reflect.TypeFor[model.IdleJob]():          "JobRef IdleMS",
+	reflect.TypeFor[model.JobRef]():           "Job Lease",
+	reflect.TypeFor[model.JobSpec](): `Kind Pinned Selector Command Cwd Submitter ClientKey Priority MaxRuntimeS IdleTimeoutS Stdio Note NoWait
+		Hold SessionS StartWithinMS SessionQueue ClientCwd ClientVenv Count Hosts Retries Of Files Image Mounts
+		Entrypoint NoEntrypoint Pull Notify Bundle After Name NoGPU MemoryBytes CPUs Requeue Preemptible KeepS
+		NoResults From Resume ResumeSaved Secrets Serves Merge Setup Rebuild`,
+	reflect.TypeFor[model.KV]():           "Key Value",
+	reflect.TypeFor[model.MissingPath]():  "Index",
+	reflect.TypeFor[model.MissingPaths](): "First More",
+	reflect.TypeFor[model.Outcome](): `JobRef End ExitCode Reason Origin OutputLength OutputDigest OutputKnown OutputGap Signal Background
+		Faults ProgramMissing CwdMissing Refusal InputRead GPU Used Directory UsedImage Warned Prepared WasReady
+		FetchFault Shutdown UnreadyMS SetupFailed`,
+	reflect.TypeFor[model.PassedCheck]():   "Device Check",
+	reflect.TypeFor[model.Prepared]():      "Reused Lost Replaced Missing",
+	reflect.TypeFor[model.Proof]():         "Isolated SurvivorsChecked SurvivorsFound Detail",
+	reflect.TypeFor[model.Repeat]():        "Number Array Failed",
+	reflect.TypeFor[model.Resources]():     "GPUSamples GPUPercentSum PeakGPUBytes PeakHostBytes GPUs",
+	reflect.TypeFor[model.ResultSizes]():   "Files Bytes RestFiles RestBytes",
+	reflect.TypeFor[model.Serves]():        "Service Ready YieldAfterMS",
+	reflect.TypeFor[model.ServiceReport](): "JobRef Listener IdleMS",
+	reflect.TypeFor[model.SheetText]():     "Name Body",
+	reflect.TypeFor[model.UsedImage]():     "Digest Dir",
+	reflect.TypeFor[inspect.Member]():      "ID Addr Voter",
+}
+
+func isPublic(t reflect.Type, field string) bool {
+	return slices.Contains(strings.Fields(publicFields[t]), field)
+}
+
+// journalPaths matches the paths of --from in a line that version 0.5.0 has written to its journal. The line can
+// be cut within them.
+var journalPaths = regexp.MustCompile(`from_paths=\[\{.*?(\}\]|$)`)
+
+// publicSummary returns the summary of a journal line without private values.
+func publicSummary(summary string) string {
+	if !strings.Contains(summary, "from_paths=[") {
+		return summary
+	}
+	return journalPaths.ReplaceAllString(summary, "from_paths")
+}
