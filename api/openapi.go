@@ -62,6 +62,7 @@ func (s *server) document() object {
 	for _, shown := range []any{wire.Error{}, wire.Event{}, wire.JobEvent{}, wire.ClusterEvent{}, wire.EventReset{}} {
 		types.of(shown)
 	}
+	types.of(wire.QuotaRequest{}) // no route refers to it, but programs that were generated from 0.4.0 do
 	return object{
 		"openapi": "3.1.0",
 		"info": object{

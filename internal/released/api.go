@@ -18,6 +18,7 @@ type document struct {
 }
 
 type operation struct {
+	ID         string `json:"operationId"`
 	Parameters []struct {
 		Name, In string
 		Schema   schema
@@ -92,6 +93,22 @@ func routes(t *tree) (names []string, err error) {
 				names = append(names, name+" as "+mediaType)
 			}
 		}
+	}
+	return names, nil
+}
+
+// generatedNames returns the names of schemas and operations, from which generators of clients derive those of
+// types and functions.
+func generatedNames(t *tree) (names []string, err error) {
+	d, err := readDocument(t)
+	if err != nil {
+		return nil, err
+	}
+	for name := range d.Components.Schemas {
+		names = append(names, "schema "+name)
+	}
+	for _, o := range d.operations() {
+		names = append(names, "operation "+o.ID)
 	}
 	return names, nil
 }

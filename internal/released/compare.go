@@ -28,6 +28,7 @@ var kinds = []kind{
 	{"exit code of rc", 6, exitCodesOf(rcPackage)},
 	{"exit code of rcd", 2, exitCodesOf(rcdPackage)},
 	{"route", 200, routes},
+	{"name in OpenAPI", 50, generatedNames},
 	{"route of the agent", 1, agentRoutes},
 	{"JSON field of the API", 600, apiFields},
 	{"JSON field of a type", 800, typeFields},
@@ -104,6 +105,7 @@ var interfaceKinds = []kind{
 	{"exit code of rc", 3, exitCodesOf(rcPackage)},
 	{"exit code of rcd", 2, exitCodesOf(rcdPackage)},
 	{"route", 50, routes},
+	{"name in OpenAPI", 25, generatedNames},
 	{"JSON field of the API", 200, apiFields},
 	{"JSON field of rc", 100, outputOf(rcPackage)},
 }

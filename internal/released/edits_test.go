@@ -86,6 +86,7 @@ var removals = []change{
 		replace("cmd/rcd/config.go", "code = 2", "code = 1"),
 	), "exit code of rcd is gone: 2"},
 	{replace("docs/openapi.json", `"/v1/hosts/{id}/undrain"`, `"/v1/hosts/{id}/resume"`), "route is gone: POST /v1/hosts/{}/undrain"},
+	{replace("docs/openapi.json", `"QuotaRequest": {`, `"QuotaOrder": {`), "name in OpenAPI is gone: schema QuotaRequest"},
 	{replace("docs/openapi.json", `"name": "cursor"`, `"name": "page"`), "route is gone: GET /v1/jobs query cursor (string)"},
 	{replace("agent/metrics.go", `"GET /metrics"`, `"GET /stats"`), "route of the agent is gone: GET /metrics"},
 	{replace("docs/openapi.json", `"program_missing"`, `"missing"`), "JSON field of the API is gone: GET /v1/jobs response .jobs[].program_missing (boolean)"},
