@@ -106,7 +106,23 @@ func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
 	if i := slices.IndexFunc(tokens, v.revokesOwner); i >= 0 {
 		a.warnOfRemainingWork(a.cluster(c), tokens[i].Name)
 	}
+	if name := admin.NameWithoutTokens(tokens, v.Token); name != "" {
+		a.warnOfMemberships(c, name)
+	}
 	return a.done("revoked %s", v.Token)
+}
+
+// warnOfMemberships names the groups of a person who has no token any more.
+func (a *app) warnOfMemberships(c *client.Client, name string) {
+	ctx, cancel := context.WithTimeout(a.ctx, job.CleanupTimeout)
+	defer cancel()
+	groups, err := c.Groups(ctx)
+	if err != nil { // the caller may have revoked its own token
+		a.logf("warning: could not check whether %s is still a member of a group; see: rc group", name)
+	}
+	for _, warning := range admin.MembershipWarnings(name, groups) {
+		a.logf("warning: %s", warning)
+	}
 }
 
 // revokesOwner reports whether the command revokes t, and t can have submitted jobs.

@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// NameWithoutTokens returns the person whose last token or join code goes if target, an ID or a name, is revoked.
+// It returns "" if there is none.
+func NameWithoutTokens(tokens []wire.Token, target string) string {
+	name, kept := "", map[string]bool{}
+	for _, t := range tokens {
+		switch {
+		case t.Role == model.RoleAgent.String(), t.Role == "controller":
+		case t.ID == target, t.Name == target:
+			name = t.Name
+		default:
+			kept[t.Name] = true
+		}
+	}
+	if kept[name] {
+		return ""
+	}
+	return name
+}
+
+// MembershipWarnings returns one line for each group of a person, with the command that removes the name.
+func MembershipWarnings(name string, groups []wire.Group) (warnings []string) {
+	for _, g := range groups {
+		others := slices.DeleteFunc(slices.Clone(g.Members), func(member string) bool { return member == name })
+		if len(others) == len(g.Members) {
+			continue
+		}
+		warnings = append(warnings, fmt.Sprintf(
+			"%s stays a member of %s, as does anyone who gets that name later. Remove it: rc group set %s --members %s",
+			name, g.Name, textfmt.ShellWord(g.Name), textfmt.ShellWord(strings.Join(others, ","))))
+	}
+	return warnings
+}
