@@ -12,7 +12,7 @@ import (
 // settingsHead is the beginning of docs/reference/settings.md.
 const settingsHead = "# Settings\n\n```\nrc settings\nrc settings aging_ms 10m\n```\n\n" + docs.Generated + `
 The first command lists the settings of the cluster, the second one changes one of them. A change applies to all controllers
-immediately, and deletes nothing that exists, except old finished jobs. It needs an admin token.
+immediately, and needs an admin token. It deletes nothing, except old finished jobs and results; on a terminal, ` + "`rc`" + ` asks first.
 
 Durations have the form ` + "`10m`" + `, or are in milliseconds. A request beyond a limit changes nothing, and fails with the code in
 parentheses.

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -262,8 +263,30 @@ type settingsCmd struct {
 	// Value is nil if it is not given. An empty value, such as an unset variable in
 	// a script, is an error.
 	Value *string `arg:"" optional:"" help:"New value (admin)."`
+	Yes   bool    `help:"Do not ask before a change that deletes jobs or results."`
 	format
 	staleFlag
+}
+
+// confirmDeletion asks a person before a setting falls that deletes something at once.
+func (v *settingsCmd) confirmDeletion(a *app, c *client.Client, value int64) error {
+	if !admin.CanDelete(v.Name) || !term.CanAsk() {
+		return nil
+	}
+	all, err := c.Settings(a.ctx)
+	if err != nil {
+		return err
+	}
+	before, known := all.Settings[v.Name]
+	if !known || value >= before {
+		return nil
+	}
+	a.logf("warning: %s", admin.DeletionWarning(v.Name, *v.Value, before, value))
+	yes, err := term.Confirm(a.ctx, "Change it?")
+	if err == nil && !yes {
+		err = errors.New("not confirmed, so nothing was changed")
+	}
+	return err
 }
 
 func (v *settingsCmd) Run(a *app, c *client.Client) error {
@@ -275,6 +298,11 @@ func (v *settingsCmd) Run(a *app, c *client.Client) error {
 		value, err := admin.ParseSetting(v.Name, *v.Value)
 		if err != nil {
 			return &failure.Usage{Text: err.Error()}
+		}
+		if number, ok := value.(int64); ok && !v.Yes {
+			if err := v.confirmDeletion(a, c, number); err != nil {
+				return err
+			}
 		}
 		read = func(ctx context.Context) (*wire.Settings, error) {
 			return c.SetSettings(ctx, map[string]any{v.Name: value})

@@ -43,7 +43,7 @@ var fixtures = map[string]string{
 {"name":"old","device_seconds":36000,"capacity_seconds":0,"measured_seconds":0,"idle_seconds":0,"jobs":0,"lost":0,"wait_median_seconds":0,"wait_p95_seconds":0}],
 "total":{"name":"","device_seconds":1000000,"capacity_seconds":2117000,"measured_seconds":0,"idle_seconds":0,"jobs":7,"lost":2,"wait_median_seconds":0,"wait_p95_seconds":30}}`,
 
-	"/v1/settings": `{"settings":{"aging_ms":1800000,"max_queued":100000,"retain_disconnected_jobs":1},"defaults":{"aging_ms":1800000,"max_queued":100000,"retain_disconnected_jobs":0}}`,
+	"/v1/settings": `{"settings":{"aging_ms":1800000,"finished_age_ms":7776000000,"max_queued":100000,"retain_disconnected_jobs":1},"defaults":{"aging_ms":1800000,"finished_age_ms":7776000000,"max_queued":100000,"retain_disconnected_jobs":0}}`,
 
 	"/v1/state": `{"devices":[],
 "jobs":[{"id":"j-41","kind":"job","command":["python","train.py"],"submitter":"ann@box","state":"running","device_id":"box:gpu0"}],

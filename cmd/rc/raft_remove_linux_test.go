@@ -23,26 +23,36 @@ func TestOnlyAPersonIsAskedBeforeARemovalWithWarnings(t *testing.T) {
 		"script on a terminal": {"rc raft remove c4; exit $?", "n\n", false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, keys := startable(t), e2e.NewKeyboard(t, 200, 24)
-			p.Path, p.Args = "/bin/sh", []string{"sh", "-c", c.line}
-			keys.Join(p.Cmd)
-			terminal := p.Stdin.(*os.File)
-			p.Stdout, p.Stderr = terminal, terminal
-			if _, err := keys.WriteString(c.answer); err != nil {
-				t.Fatal(err)
-			}
-			if err := p.Start(); err != nil {
-				t.Fatal(err)
-			}
-			code := p.exit(t)
-			if _, err := terminal.WriteString("\x00"); err != nil {
-				t.Fatal(err)
-			}
-			screen, err := bufio.NewReader(keys).ReadString(0)
+			screen, code := answerOnTerminal(t, c.line, c.answer)
 			_, after, warned := strings.Cut(screen, "warning: ")
-			if err != nil || !warned || strings.Contains(after, "[y/N]") != c.asked || strings.Contains(after, "removed c") != c.removed || (code == 0) != c.removed {
-				t.Errorf("exit code %d, %v:\n%s", code, err, screen)
+			if !warned || strings.Contains(after, "[y/N]") != c.asked || strings.Contains(after, "removed c") != c.removed || (code == 0) != c.removed {
+				t.Errorf("exit code %d:\n%s", code, screen)
 			}
 		})
 	}
+}
+
+// answerOnTerminal runs a line of the shell on a terminal on which an answer was typed.
+func answerOnTerminal(t *testing.T, line, answer string) (string, int) {
+	t.Helper()
+	p, keys := startable(t), e2e.NewKeyboard(t, 200, 24)
+	p.Path, p.Args = "/bin/sh", []string{"sh", "-c", line}
+	keys.Join(p.Cmd)
+	terminal := p.Stdin.(*os.File)
+	p.Stdout, p.Stderr = terminal, terminal
+	if _, err := keys.WriteString(answer); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.Start(); err != nil {
+		t.Fatal(err)
+	}
+	code := p.exit(t)
+	if _, err := terminal.WriteString("\x00"); err != nil {
+		t.Fatal(err)
+	}
+	screen, err := bufio.NewReader(keys).ReadString(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return screen, code
 }

@@ -69,3 +69,23 @@ func settingText(name string, value int64) string {
 	}
 	return strconv.FormatInt(value, 10)
 }
+
+// deletedBy says what goes at once when a setting falls.
+var deletedBy = map[string]string{
+	"finished_age_ms":    "older finished jobs and their output",
+	"keep_results_ms":    "older stored results",
+	"max_finished":       "the oldest finished jobs beyond it and their output",
+	"max_finished_bytes": "the oldest finished jobs beyond it and their output",
+}
+
+// CanDelete reports whether a lower value of a setting deletes something at once.
+func CanDelete(name string) bool { return deletedBy[name] != "" }
+
+// DeletionWarning describes the fall of a setting for which CanDelete is true. text is the new value as typed.
+func DeletionWarning(name, text string, before, after int64) string {
+	warning := fmt.Sprintf("%s falls from %s to %s. This deletes %s at once", name, settingText(name, before), settingText(name, after), deletedBy[name])
+	if strings.HasSuffix(name, milliseconds) && strings.HasSuffix(text, "m") {
+		warning += `. "m" means minutes; for months, use days, such as 180d`
+	}
+	return warning
+}
