@@ -10,7 +10,7 @@ import (
 // loses nothing without it, and is most likely correcting a program.
 
 // levelOwnErrors is the feature level from which one user's failures pause a device only if that user has
-// queued jobs.
+// queued jobs for GPUs. Those at a gate count: the rest of a sweep can wait there.
 const levelOwnErrors = 6
 
 // pauseAfterFailure updates the pause of a suspect device on which a job has failed quickly. added: the job's
@@ -22,7 +22,7 @@ func (t *txn) pauseAfterFailure(d *model.Device, j *model.Job, added bool) {
 	switch {
 	case t.meta.Feature < levelOwnErrors || len(d.FailedUsers) == model.SuspectUsers:
 		d.SparedUsers = nil
-	case t.held.of(user)[heldQueued] == 0:
+	case t.held.of(user)[heldQueuedGPU] == 0:
 		if added {
 			d.SparedUsers = append(slices.Clone(d.SparedUsers), user)
 		}

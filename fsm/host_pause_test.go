@@ -145,6 +145,17 @@ func TestOwnErrorsPauseADeviceOnlyForAUserWithQueuedJobs(t *testing.T) {
 	want(true, "ann", "bob", "cid", "dan")
 }
 
+func TestAQueuedJobWithoutAGPUCausesNoPause(t *testing.T) {
+	l := atNewest(t)
+	l.ok(withSlots("cpu", 1))
+	l.queued(inSlot("ann", 0))
+	l.wantJob(l.queued(inSlot("ann", 0)).Number, model.JobQueued)
+	l.failOnGPU0("ann", "ann", "ann")
+	if d := l.device("box:gpu0"); d.Suspect == "" || d.PausedFor("ann") {
+		t.Errorf("want a suspect device without a pause: %+v", d)
+	}
+}
+
 func TestOwnErrorsPauseADeviceBelowTheirLevel(t *testing.T) {
 	l := began(t)
 	l.raiseTo(levelOwnErrors - 1)

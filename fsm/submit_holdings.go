@@ -22,6 +22,7 @@ const (
 	heldQueuedBytes                      // by jobBytes
 	heldQueuedSlots                      // those of heldQueued that need a slot and are not preemptible; it has no limit
 	heldQueuedBackground                 // those of heldQueued that are preemptible; it has no limit
+	heldQueuedGPU                        // those of heldQueued that need no slot; it has no limit
 	heldSelectors                        // different selectors and lists of devices in the queue
 	heldFinished                         // jobs
 	heldFinishedBytes                    // by jobBytes
@@ -90,6 +91,9 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	}
 	if j.InQueue() || j.Gated() {
 		by[heldQueued] = 1
+		if !scheduler.NeedsSlot(j) {
+			by[heldQueuedGPU] = 1
+		}
 		if j.Preemptible {
 			by[heldQueuedBackground] = 1
 		} else if scheduler.NeedsSlot(j) {
