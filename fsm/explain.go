@@ -88,6 +88,9 @@ func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 		e.Reasons = v.reasons(&s, nowMS)
 	}
 	described := s.usable()
+	if s.matching == 0 && len(s.displays) > 0 {
+		e.Start.Note = "the selector matches only display cards"
+	}
 	var matching []*model.Device
 	for id, d := range v.devices.scan {
 		if !s.matches(d) {

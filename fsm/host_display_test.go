@@ -46,6 +46,15 @@ func TestTheRefusalOfAJobNamesTheDisplayCardThatItLacks(t *testing.T) {
 	}
 }
 
+func TestTheStartOfAJobForADisplayCardIsUnknownForThatReason(t *testing.T) {
+	v := workstation(t).m.View()
+	e, err := v.Explain(selecting("vram<=8G"), v.NowMS())
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantWords(t, e.Start.Note, "only display cards")
+}
+
 func TestADisplayCardIsOrdinaryWhenTheLargeCardsAreGone(t *testing.T) {
 	l := workstation(t)
 	l.addCards("a", "4096M")

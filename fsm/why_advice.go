@@ -148,7 +148,7 @@ func (a *adviser) canSubmitAgain() bool {
 	unsure := a.limited && slices.Contains(a.v.decisive(a.job), a.job.Number)
 	// A new job would not have its children, nor the output and the directory of its earlier attempts.
 	needed := a.job.Phase().RanBefore || a.v.dependents.any(model.Dependency{Job: a.job.Number})
-	return !unsure && !needed && !a.job.InArray() && a.job.FilesHost == ""
+	return !unsure && !needed && !a.job.InArray() && a.job.FilesHost == "" && a.job.Serves == nil
 }
 
 // shorter returns the shorter time limits that the scheduler tells apart, the longest first.

@@ -261,3 +261,14 @@ func BenchmarkAdvice(b *testing.B) {
 		})
 	}
 }
+
+func TestNoAdviceCancelsTheJobOfAService(t *testing.T) {
+	l := adviceLog(t, 1, 2, noCeilings)
+	l.queued(jobOf("ann", 1, 20*60))
+	l.queued(jobOf("bob", 2, hourS))
+	j := *l.queued(jobOf("eve", 1, 4*hourS))
+	j.Serves = &model.Serves{Service: "chat"}
+	if got := l.m.View().AdviseJob(&j, AdviceLimits{}, l.nowMS()); !slices.Equal(got, []Advice{{MaxRuntimeS: 15 * 60, InPlace: true}}) {
+		t.Errorf("%+v", got)
+	}
+}

@@ -58,7 +58,7 @@ func ServiceSentence(s *wire.Service, now time.Time) string {
 		text = "service " + s.Name + " has failed"
 	}
 	if s.RestartAt != nil && s.RestartAt.Sub(now) >= time.Second {
-		text += " in " + human.Duration(s.RestartAt.Sub(now))
+		text += " within " + human.Duration(s.RestartAt.Sub(now))
 	}
 	if s.Reason != "" {
 		text += ": " + s.Reason
