@@ -34,15 +34,16 @@ var cardTexts = sync.OnceValue(func() cardPatterns {
 			`\b(cuda|hip)(malloc\w*)?\b[^/]{0,40}\bout of memory`,                           // PyTorch, and cudaGetErrorString
 			`cuda_error_out_of_memory|cudaerrormemoryallocation|cublas_status_alloc_failed`, // names of the codes
 			`cupy\.cuda\.memory\.outofmemoryerror`,
-			`resource_exhausted: out of memory while trying to allocate`, // JAX; on a CPU, it has other words
-			`oom when allocating tensor.* by allocator gpu_\d`,           // TensorFlow
+			`resource_exhausted: out of memory while trying to allocate`,              // JAX; on a CPU, it has other words
+			`resource_exhausted: failed to allocate request for .* on device ordinal`, // also JAX
+			`oom when allocating tensor.* by allocator gpu_\d`,                        // TensorFlow
 		}, "|")),
 		hostMemory: regexp.MustCompile(`pinned|host memory|on host|cudahostalloc|cudamallochost`),
-		needed:     regexp.MustCompile(`to allocate ([0-9.]+) ?gib`),
+		needed:     regexp.MustCompile(`to allocate (?:request for )?([0-9.]+) ?gib`),
 		noKernel:   regexp.MustCompile(`no kernel image is available|cuda_error_no_binary_for_gpu|cudaerrornokernelimagefordevice`),
 		// Launchers and other ranks follow an error with RuntimeError or classes of their own, but not with these.
 		unrelated:  regexp.MustCompile(`^(\[rank\d+\]: )?(assertion|attribute|filenotfound|import|index|key|modulenotfound|name|permission|type|value|zerodivision)error\b`),
-		builds:     regexp.MustCompile(`install supports cuda capabilities(.*)|^- ([0-9.]+) which supports hardware cc|capability supported by this version of pytorch is(.*)`),
+		builds:     regexp.MustCompile(`install supports cuda capabilities(.*)|^- ([0-9.]+) which supports hardware cc|capability supported by this version of pytorch is(.*)|^\s*(\([0-9.]+\) - \([0-9.]+\))\s*$`),
 		capability: regexp.MustCompile(`sm_(\d+)|(\d+)\.(\d)`),
 	}
 })
