@@ -253,9 +253,11 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 	r.Return = l.now()
 	leases, counts := map[string]uint64{}, map[string]int{}
 	preemptible, unlimited, claimed := map[string]bool{}, map[string]bool{}, map[string]string{}
+	yields := map[string]bool{}
 	for _, j := range s.Jobs {
+		yields[j.ID] = j.Service != "" // each one here has --yield-after
 		leases[j.ID], counts[j.ID], preemptible[j.ID] = leaseNumber(j.Lease), j.Count, j.Preemptible
-		unlimited[j.ID] = j.MaxRuntimeSeconds == 0 && !j.Preemptible
+		unlimited[j.ID] = j.MaxRuntimeSeconds == 0 && !j.Preemptible && !yields[j.ID]
 	}
 	for _, j := range s.Queued {
 		for _, device := range j.Claim {
@@ -270,7 +272,7 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 			Usable:      d.Device.State == "ready" && d.JobID == "" && open,
 			Claimable:   d.Device.State == "busy" && preemptible[d.JobID] && open,
 			Preemptible: preemptible[d.JobID], Claimed: claimed[d.Device.ID],
-			Unlimited: unlimited[d.JobID] && open,
+			Yields: yields[d.JobID], Unlimited: unlimited[d.JobID] && open,
 		})
 	}
 	for _, j := range s.Queued {

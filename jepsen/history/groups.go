@@ -60,7 +60,7 @@ func (r Read) users(d Device) (users []string) {
 		users = append(users, d.User)
 	}
 	for _, w := range r.Waiting {
-		if w.Job == d.Claimed || w.Job == d.Reserved {
+		if !w.Preemptible && (w.Job == d.Claimed || w.Job == d.Reserved) {
 			users = append(users, w.User)
 		}
 	}

@@ -55,3 +55,11 @@ func TestGroupsAndHardLimitsAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestTheClaimOfAPreemptibleJobCountsForNoLimit(t *testing.T) {
+	h := withGroup()
+	h.Reads[0].Devices[3].Claimed, h.Reads[0].Waiting[0].Preemptible = "j-4", true
+	if found := checkLimits(h); len(found) > 0 {
+		t.Errorf("%+v", found)
+	}
+}

@@ -165,6 +165,8 @@ type Device struct {
 	Claimable   bool   `json:"claimable,omitempty"`
 	Preemptible bool   `json:"preemptible,omitempty"` // of its job
 	Claimed     string `json:"claimed,omitempty"`     // the queued job that gets it next
+	// Yields: its job is a service that can have got it although it was reserved. A read does not show whether it has.
+	Yields bool `json:"yields,omitempty"`
 	// Unlimited: it has an ordinary job without a time limit, so the time at which it becomes free is unknown.
 	Unlimited bool `json:"unlimited,omitempty"`
 }
@@ -185,7 +187,7 @@ type Waiting struct {
 	// Directory: it needs room for files. Refused: a host has refused it, and it avoids that host.
 	Directory bool `json:"directory,omitempty"`
 	Refused   bool `json:"refused,omitempty"`
-	// Fetches: it needs files from a host, so it uses no devices that are reserved for another job.
+	// Fetches: it needs files from a host, so below feature level 6 it uses no devices that are reserved for another job.
 	Fetches bool `json:"fetches,omitempty"`
 }
 

@@ -70,7 +70,7 @@ func wrongClaim(r Read) string {
 		case len(claimed) == 0:
 		case !slices.ContainsFunc(claimed, func(d Device) bool { return d.Job != "" }):
 			return fmt.Sprintf("%s waited while its claimed devices were free: %s", w.Job, names(claimed))
-		case !w.Kept && slices.ContainsFunc(claimed, func(d Device) bool { return d.Job != "" && !d.Preemptible }):
+		case !w.Kept && slices.ContainsFunc(claimed, func(d Device) bool { return d.Job != "" && !d.Preemptible && !d.Yields }):
 			return fmt.Sprintf("%s had claimed %s, and one had a job that is not preemptible", w.Job, names(claimed))
 		}
 	}

@@ -78,3 +78,11 @@ func TestAHoldCanEndFromTheSubmitOfItsTakeover(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobCanClaimTheDeviceOfAServiceThatYields(t *testing.T) {
+	h := withReturns()
+	h.Reads[0].Devices[0].Preemptible, h.Reads[0].Devices[0].Yields = false, true
+	if found := h.Check(); len(found) > 0 {
+		t.Errorf("%+v", found)
+	}
+}
