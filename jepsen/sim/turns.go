@@ -92,13 +92,14 @@ func (t *turns) ahead(a, b *model.Job) bool {
 		return b.Preemptible
 	case !t.now.Settings().FairTurns || a.Submitter == b.Submitter:
 		return t.before(a, b)
-	case b.Large && t.aging != 0 && t.before(b, a): // it waits from its submit
-		return false
 	case t.reordered && !a.Preemptible: // see end
 		return false
 	}
 	levelsA, timeA := t.turn(a)
 	levelsB, timeB := t.turn(b)
+	if b.Large && t.aging != 0 && b.QueuedUptimeMS-int64(b.Priority)*t.aging <= timeA {
+		return false // it waits from its submit, and a from its owner's last start
+	}
 	order := cmp.Or(cmp.Compare(levelsA, levelsB), cmp.Compare(timeA, timeB))
 	if order < 0 != t.before(a, b) && order != 0 {
 		t.w.count("order changed by turns")
