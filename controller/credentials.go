@@ -132,7 +132,7 @@ func (c Config) CheckData() error {
 	if err != nil || identity == nil {
 		return err
 	}
-	return cmp.Or(credentials.checkCluster(identity, c.DataDir), checkLevel(identity, fsm.New(fsm.Options{}).Knows()))
+	return cmp.Or(credentials.checkCluster(identity, c.DataDir), checkLevel(identity, fsm.New(fsm.Options{}).Knows()), identity.CheckLog())
 }
 
 // CreatesCluster reports whether New would create a cluster of one controller, because the data directory

@@ -43,7 +43,7 @@ func (n *Node) hasState() (bool, error) {
 }
 
 // HasLog reports whether a data directory contains the file of the Raft log. If in doubt, it does. An
-// empty file, as after the repair of a file system, is opened as a new log, and does not count.
+// empty file, as after the repair of a file system, does not count.
 func HasLog(dir string) bool {
 	info, err := os.Stat(logPath(dir))
 	if err != nil {

@@ -155,8 +155,12 @@ func TestInterruptedBootstrapIsFinished(t *testing.T) {
 	}
 	join := func(r *rig, id, cluster string, m map[string]string) {
 		identity, err := LoadIdentity(r.hosts[id].dir, id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := openLogStore(r.hosts[id].dir) // as Open does, before a node can join
 		if err == nil {
-			err = identity.join(cluster, firstGeneration, m, 0)
+			err = errors.Join(s.Close(), identity.join(cluster, firstGeneration, m, 0))
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -107,8 +107,7 @@ func readIdentity(dir, nodeID string) (*Identity, error) {
 	data, err := os.ReadFile(id.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(logPath(dir)); err == nil {
-			return nil, fmt.Errorf("%w: %s contains a raft log but no %s: restore that file, or empty the directory and rejoin as a new node",
-				ErrIdentity, dir, identityFile)
+			return nil, damagedf("%w: %s contains a raft log but no %s", ErrIdentity, dir, identityFile)
 		}
 		return nil, nil
 	}
@@ -116,7 +115,7 @@ func readIdentity(dir, nodeID string) (*Identity, error) {
 		return nil, fmt.Errorf("%w: %w", ErrIdentity, err)
 	}
 	if err := json.Unmarshal(data, &id.rec); err != nil {
-		return nil, fmt.Errorf("%w: %s is damaged (%w): restore it, or empty the directory and rejoin as a new node", ErrIdentity, id.path, err)
+		return nil, damagedf("%w: %s is damaged (%w)", ErrIdentity, id.path, err)
 	}
 	if id.rec.Version != recordVersion || id.rec.Incarnation == "" {
 		return nil, fmt.Errorf("%w: %s has version %d, this build supports %d", ErrIdentity, id.path, id.rec.Version, recordVersion)

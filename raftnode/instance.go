@@ -79,7 +79,7 @@ func (n *Node) start() error {
 	} else if failed := store.failed.Load(); err != nil && failed != nil {
 		err = *failed
 	} else if _, unreadable := n.snaps.unreadable(time.Now()); err != nil && unreadable != nil {
-		err = fmt.Errorf("no snapshot can be used (%w): empty the data directory and rejoin as a new node", unreadable)
+		err = damagedf("no snapshot can be used (%w)", unreadable)
 	}
 	if err != nil {
 		r.giveUp()
@@ -111,7 +111,7 @@ func (n *Node) start() error {
 func newRaft(c *raft.Config, m raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			r, err = nil, fmt.Errorf("the snapshots do not match the log (%v): empty the data directory and rejoin as a new node", p)
+			r, err = nil, damagedf("the snapshots do not match the log (%v)", p)
 		}
 	}()
 	return raft.NewRaft(c, m, logs, stable, snaps, t)

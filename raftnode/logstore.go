@@ -52,7 +52,7 @@ func openLogStore(dir string) (s *logStore, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %s is damaged (%v): empty the data directory and rejoin as a new node", ErrLogStore, path, r)
+			err = damagedf("%w: %s is damaged (%v)", ErrLogStore, path, r)
 		}
 	}()
 	if err := os.MkdirAll(raftDir(dir), 0o700); err != nil {
@@ -88,7 +88,7 @@ func storeError(path string, err error) error {
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return fmt.Errorf("%w: %s is in use by another process; stop that first", ErrLogStore, path)
 	}
-	return fmt.Errorf("%w: open %s: %w (if the file is damaged, empty the data directory and rejoin as a new node)", ErrLogStore, path, err)
+	return unopenedLog(path, err)
 }
 
 // walk reads every page of an existing file, read-only and in this goroutine. bbolt does the same

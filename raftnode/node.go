@@ -106,6 +106,9 @@ func Open(config Config, deps Deps) (*Node, error) {
 	if deps.Logger == nil {
 		deps.Logger = slog.New(slog.DiscardHandler)
 	}
+	if err := deps.Identity.CheckLog(); err != nil {
+		return nil, err
+	}
 	store, err := openLogStore(config.Dir)
 	if err != nil {
 		return nil, err
@@ -149,8 +152,7 @@ func (n *Node) begin() error {
 	}
 	if has {
 		if n.identity.Self().ClusterID == "" {
-			return fmt.Errorf("%w: %s has raft state but no cluster ID: restore %s, or empty the directory and rejoin as a new node",
-				ErrIdentity, n.config.Dir, identityFile)
+			return damagedf("%w: %s has raft state, but its %s has no cluster ID", ErrIdentity, n.config.Dir, identityFile)
 		}
 		if err := n.start(); err != nil {
 			return err

@@ -87,6 +87,9 @@ func OpenRecovery(dir string) (*Recovery, error) {
 	if _, err := os.Stat(logPath(dir)); err != nil {
 		return nil, fmt.Errorf("%s is not the data directory of a controller (%w); use the value of rcd serve --data", dir, err)
 	}
+	if !HasLog(dir) { // bbolt would turn the empty file into a valid log
+		return nil, lostLog(dir)
+	}
 	store, err := openLogStore(dir)
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ func (f *checkedFile) checkControllerHost(c *serveCmd, serve controller.Config) 
 	if err := serve.CheckData(); errors.Is(err, fs.ErrPermission) {
 		f.undecided(err, "the files in "+c.Data+" are intact; to check them, run this command as root")
 	} else if err != nil {
-		return err
+		return explainDamage(err, serve)
 	}
 	f.checkOwner(c)
 	for i, address := range []string{c.Listen, c.HTTP, c.PlainHTTP} {

@@ -64,7 +64,7 @@ func (c *recoverCmd) Run(s *session) error {
 	}
 	r, err := controller.OpenRecovery(s.ctx, dir, key)
 	if err != nil {
-		return err
+		return unrecoverable(err)
 	}
 	defer r.Close()
 	out := recovery{Controller: r.Self.NodeID, ClusterID: r.Self.ClusterID, Members: r.Members}

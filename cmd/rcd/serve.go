@@ -110,7 +110,7 @@ func (c *serveCmd) Run(s *session) error {
 	}
 	node, err := controller.New(config, controller.Deps{Logger: s.logger})
 	if err != nil {
-		return c.located(err)
+		return explainDamage(c.located(err), config)
 	}
 	remove, err := proc.WritePIDFile(filepath.Join(c.Data, proc.PIDFile))
 	if err != nil {

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/controller"
+	"rcd/internal/localsock"
+	"rcd/internal/textfmt"
+	"rcd/raftnode"
+)
+
+const (
+	// keptPrefix begins the names of the subdirectories to which operators move damaged data. The data directory
+	// itself stays: it can be a mount point, and the unit needs its owner and its path.
+	keptPrefix = "damaged"
+	// resultsDir is where a controller stores the results and the files of jobs.
+	resultsDir = "bundles"
+	// unitData is the data directory in which rc finds the socket for root.
+	unitData = "/var/lib/rcd"
+
+	soleRepairPage = `"The only controller is damaged" in docs/operate/repair-controller.md`
+)
+
+// explainDamage adds the repair to an error about damaged data, and returns other errors unchanged. If in doubt, a
+// controller has others, because a restore beside them would create a second cluster.
+func explainDamage(err error, config controller.Config) error {
+	damage, ok := errors.AsType[*raftnode.DamagedError](err)
+	if !ok {
+		return err
+	}
+	if config.KnowsOthers() || slices.ContainsFunc(memberFiles(config.DataDir), fileExists) {
+		return fmt.Errorf("%w; if the cluster has no other controller left, keep the directory, and follow %s", err, soleRepairPage)
+	}
+	return fmt.Errorf("%w\n%s", damage.Cause, soleRepair(config))
+}
+
+// unrecoverable replaces the advice to rejoin in an error of rcd recover, because no cluster is left to join.
+func unrecoverable(err error) error {
+	damage, ok := errors.AsType[*raftnode.DamagedError](err)
+	if !ok {
+		return err
+	}
+	return fmt.Errorf("%w; keep the directory, and recover another controller; if there is none, follow %s", damage.Cause, soleRepairPage)
+}
+
+func fileExists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// soleRepair returns the instructions for the only controller of a cluster.
+func soleRepair(config controller.Config) string {
+	data, word := config.DataDir, textfmt.ShellWord
+	kept := keptPrefix
+	for n := 2; fileExists(filepath.Join(data, kept)); n++ {
+		kept = fmt.Sprint(keptPrefix, "-", n)
+	}
+	var lines []string
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+
+	add("This is the only controller, so keep %s: it has the stored results.", data)
+	backup, saved := config.NewestBackup()
+	if backup == "" {
+		backup = "BACKUP"
+		add("No backup was found. Replace BACKUP below with a file of rc raft snapshot save.")
+		add("If you have none, see %s.", soleRepairPage)
+	} else {
+		add("Restore the backup of %s. Running jobs continue.", saved.Format("2006-01-02 15:04 MST"))
+	}
+	add("Queued jobs are lost, and so are newer jobs that have ended. Tokens that were")
+	add("revoked since become valid again. As root, set the data aside and restore:")
+	add("  systemctl stop rcd-serve")
+	add("  cd %s && mkdir %s && mv %s %[2]s", word(data), kept, strings.Join(dataEntries(data), " "))
+	// The new cluster writes backups, too, and may delete this one before it is restored.
+	copied := word(filepath.Join(data, kept, "rc.backup"))
+	add("  cp %s %s", word(backup), copied)
+	add("  systemctl start rcd-serve")
+	rc := "rc"
+	if data != unitData {
+		rc = "RC_CONTROLLER=" + word("unix:"+filepath.Join(data, localsock.ControllerFile)) + " rc"
+	}
+	add("  %s raft snapshot restore %s --yes", rc, copied)
+	if fileExists(filepath.Join(data, resultsDir)) {
+		// Before the restore, no job protects old results from their expiry. Links need no room on the disk.
+		add("Then carry over the stored results:")
+		add("  systemctl stop rcd-serve")
+		add("  cp -alf %s %s", word(filepath.Join(data, kept, resultsDir)), word(data))
+		add("  systemctl start rcd-serve")
+	}
+	add("Without systemd, stop and start rcd serve yourself at those lines.")
+	return strings.Join(lines, "\n")
+}
+
+// dataEntries returns the names that a controller has written to its data directory, quoted for a shell.
+func dataEntries(data string) (words []string) {
+	entries, _ := os.ReadDir(data) // the controller has just read a file there
+	for _, entry := range entries {
+		name := entry.Name()
+		isData := entry.IsDir() || entry.Type().IsRegular()
+		if isData && name != "lost+found" && !strings.HasPrefix(name, keptPrefix) {
+			words = append(words, textfmt.ShellWord(name))
+		}
+	}
+	return words
+}

@@ -1,0 +1,68 @@
+package raftnode
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// DamagedError means that a node cannot start, because a file in its data directory is damaged or missing.
+// Its text ends with the repair for a node whose data the other members have, too.
+type DamagedError struct {
+	Cause error // without advice
+}
+
+func (e *DamagedError) Error() string {
+	return e.Cause.Error() + ": empty the data directory and rejoin as a new node"
+}
+
+func (e *DamagedError) Unwrap() error { return e.Cause }
+
+func damagedf(format string, args ...any) error {
+	return &DamagedError{Cause: fmt.Errorf(format, args...)}
+}
+
+// damageErrnos are the errors with which Linux reports a bad block, a damaged file system or a wrong checksum.
+var damageErrnos = []syscall.Errno{syscall.EIO, syscall.Errno(117) /* EUCLEAN */, syscall.EBADMSG}
+
+// unopenedLog returns the error for a log that bbolt cannot open. Missing rights or memory are no damage.
+func unopenedLog(path string, err error) error {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && !slices.Contains(damageErrnos, errno) {
+		return fmt.Errorf("%w: open %s: %w", ErrLogStore, path, err)
+	}
+	return damagedf("%w: %s is damaged (%w)", ErrLogStore, path, err)
+}
+
+// CheckLog returns a DamagedError for a member of a cluster that has lost its log; the file exists before a node
+// becomes a member. With a new log, it would forget its votes and the entries that it has confirmed. An only
+// member would create an empty cluster under the old ID, or lead in a term that its snapshot rejects.
+func (id *Identity) CheckLog() error {
+	dir := filepath.Dir(id.path)
+	if id.Self().ClusterID == "" || HasLog(dir) {
+		return nil
+	}
+	return lostLog(dir)
+}
+
+func lostLog(dir string) error {
+	return damagedf("%w: %s is missing or empty", ErrLogStore, logPath(dir))
+}
+
+// KnowsOthers reports whether a data directory names another member, which may have been removed since. It does
+// not read the log, and skips files that are damaged.
+func KnowsOthers(dir string) bool {
+	var rec record
+	if data, err := os.ReadFile(filepath.Join(dir, identityFile)); err == nil {
+		_ = json.Unmarshal(data, &rec)
+	}
+	reported := loadReports(dir, report{}, slog.New(slog.DiscardHandler)).byID
+	if _, self := reported[rec.NodeID]; rec.NodeID != "" && !self && len(reported) > 0 {
+		return true
+	}
+	return rec.JoinedAt > 0 || len(rec.Members) > 1 || len(reported) > 1
+}
