@@ -48,6 +48,7 @@ type Code int
 // The codes whose cause is known. Their names follow those after CUDA_ERROR_.
 const (
 	OutOfMemory                Code = 2
+	NotInitialized             Code = 3
 	StubLibrary                Code = 34
 	DeviceUnavailable          Code = 46
 	NoDevice                   Code = 100

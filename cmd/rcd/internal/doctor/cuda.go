@@ -101,7 +101,7 @@ func (h *host) tryCUDA(ctx context.Context, d agent.JobPreview, devices []agent.
 		trial.Env = append(slices.Clone(trial.Env), libraryPath+"="+path)
 		if report = trial.Run(ctx); report.Result == cuda.Passed {
 			return finding{device: d.Device, Line: Line{
-				Status: Warning, Text: "CUDA works only with the " + libraryPath + " of this command, which jobs do not inherit",
+				Status: Warning, Verdict: Failed, Text: "CUDA works only with the " + libraryPath + " of this command, which jobs do not inherit",
 				Fix: "set it under env in agent.yaml, or add the directory of " + cuda.Library + " to /etc/ld.so.conf and run ldconfig",
 			}}
 		}

@@ -23,10 +23,11 @@ func skipped(d agent.JobPreview, why string) finding {
 }
 
 func (h *host) findingOf(d agent.JobPreview, r cuda.Report) finding {
-	line := Line{Status: Error, Text: r.Text}
+	line := Line{Status: Error, Verdict: Failed, Text: r.Text}
 	switch r.Result {
 	case cuda.Passed:
 		line = ok("a process of %s has allocated memory", d.Account.Name)
+		line.Verdict = Passed
 	case cuda.NotRun:
 		line = Line{Status: Warning, Text: "not tested: " + r.Text, Fix: "check that every user can run rcd, then run: sudo rcd agent doctor"}
 	case cuda.NoLibrary:
@@ -45,6 +46,11 @@ func (h *host) findingOf(d agent.JobPreview, r cuda.Report) finding {
 func (h *host) fixOf(code cuda.Code, user string) string {
 	access := "check that " + user + " can read and write /dev/nvidia*"
 	switch code {
+	case cuda.NotInitialized:
+		if h.mayUseHMM() {
+			return "with NVIDIA's open kernel module, turn off HMM: " +
+				"run echo 'options nvidia_uvm uvm_disable_hmm=1' | sudo tee /etc/modprobe.d/nvidia-uvm-hmm.conf, then reboot"
+		}
 	case cuda.Unknown:
 		if h.exists("dev/dxg") { // WSL2 has no module
 			return "restart WSL"
@@ -71,6 +77,17 @@ func (h *host) fixOf(code cuda.Code, user string) string {
 	return "check dmesg, then reload the driver or reboot"
 }
 
+// mayUseHMM reports whether the driver may use heterogeneous memory management, with which cuInit fails on some
+// kernels: issues 797, 901 and 947 of github.com/NVIDIA/open-gpu-kernel-modules. A container can hide both files.
+func (h *host) mayUseHMM() bool {
+	disabled, _ := os.ReadFile(filepath.Join(h.root, "sys/module/nvidia_uvm/parameters/uvm_disable_hmm"))
+	if strings.HasPrefix(string(disabled), "Y") || h.exists("dev/dxg") {
+		return false
+	}
+	version, err := os.ReadFile(filepath.Join(h.root, "proc/driver/nvidia/version"))
+	return err != nil || strings.Contains(string(version), "Open Kernel Module")
+}
+
 func (h *host) exists(path string) bool {
 	_, err := os.Stat(filepath.Join(h.root, path))
 	return err == nil
@@ -83,7 +100,9 @@ func summarize(all []finding) Line {
 	slices.SortStableFunc(all, func(a, b finding) int { return slices.Index(order, a.Status) - slices.Index(order, b.Status) })
 	var texts, fixes []string
 	devices := map[string][]string{} // by text
+	var verdict Verdict
 	for _, f := range all {
+		verdict = cmp.Or(verdict, f.Verdict) // failures are sorted first
 		if devices[f.Text] == nil {
 			texts = append(texts, f.Text)
 		}
@@ -95,5 +114,5 @@ func summarize(all []finding) Line {
 	for i, text := range texts {
 		texts[i] = strings.Join(devices[text], ", ") + ": " + text
 	}
-	return Line{Status: all[0].Status, Text: strings.Join(texts, "; "), Fix: strings.Join(fixes, "; ")}
+	return Line{Status: all[0].Status, Verdict: verdict, Text: strings.Join(texts, "; "), Fix: strings.Join(fixes, "; ")}
 }

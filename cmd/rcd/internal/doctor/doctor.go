@@ -24,13 +24,27 @@ const (
 	Skipped Status = "skipped" // it depends on a check that has failed, or no GPU is free for it
 )
 
+// Verdict is the result of the CUDA trials. The Status does not show it: that is also OK on a host without GPUs.
+type Verdict string
+
+// The verdicts. A line has none if no GPU was tested.
+const (
+	Passed Verdict = "passed" // on each GPU that was tested
+	Failed Verdict = "failed" // on at least one GPU
+)
+
 // Line is the result of one check. Fix is set for a Warning and an Error, unless Text contains it.
 type Line struct {
 	Check  string `json:"check"`
 	Status Status `json:"status"`
 	Text   string `json:"text"`
 	Fix    string `json:"fix,omitempty"`
+
+	Verdict Verdict `json:"verdict,omitempty"` // only for CheckCUDA
 }
+
+// CheckCUDA is the name of the check that runs the CUDA trials.
+const CheckCUDA = "CUDA"
 
 func ok(format string, args ...any) Line { return Line{Status: OK, Text: fmt.Sprintf(format, args...)} }
 
@@ -77,7 +91,7 @@ func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 		{"memlock", h.memlock, "check systemd, and the file system of " + c.DataDir},
 	})
 	line := h.cuda(ctx) // it has its own time limits, and must stop its processes before it returns
-	line.Check = "CUDA"
+	line.Check = CheckCUDA
 	return slices.Concat(lines, []Line{line}, runAll(ctx, []check{{"Python", h.python, "check the file system of python3"}}))
 }
 
