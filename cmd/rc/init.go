@@ -47,7 +47,7 @@ func (v *initCmd) Run(a *app) error {
 		return err
 	}
 	if place.Home || !place.IsProject && a.conf.Err != nil {
-		return &failure.Usage{Text: "rc init writes the " + project.FileName + " of a project, and this directory is none; change to your project; " + setsUpCluster}
+		return &failure.Usage{Text: "rc init writes the " + project.FileName + " of a project, but this is not a project directory; change to your project; " + setsUpCluster}
 	}
 	text, err := place.Propose(a.ctx)
 	if err != nil {
