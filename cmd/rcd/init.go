@@ -25,7 +25,9 @@ func (initCmd) Help() string {
 	return `Installs the programs and their systemd units, and starts them now and at each boot.
 Without a code, it creates a cluster, and logs in the user who has typed sudo. With a
 code, this machine joins as a device host or a controller. A controller with GPUs also
-gets an agent.
+gets an agent. A controller writes daily backups to /var/backups/rc.
+
+It ends with a test of CUDA on each free GPU. If that fails, the exit code is 1.
 
 It skips each step whose result exists, and overwrites no configuration or data. After
 a failure, run it again. It needs root and systemd; rcd dev needs neither.

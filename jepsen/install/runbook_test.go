@@ -279,12 +279,13 @@ func TestRunbooks(t *testing.T) {
 		c1.powerOn()
 		c1.awaitOutput("rc raft status", "halted")
 		g.follow("An old controller returns", c1)
-		g.complete("It has halted") // its repair is the one for a lost disk
+		// The first has the repair for a lost disk. Package e2e runs the commands that a damaged controller prints.
+		g.complete("It has halted", "The only controller is damaged")
 	})
 	part("backup", func() {
 		g := s.open("operate/monitoring").between("Back up the cluster", "Restore after the loss of all controllers")
 		g.mentions = []string{"rc run --sync DIR", "rc raft snapshot now --node c1", "rm -f /var/lib/rcd-member/*", "rc ca rotate",
-			"systemctl restart rcd-agent", "rc service start", "rc requeue"}
+			"systemctl restart rcd-agent", "rc service start", "rc requeue", "rcd init"}
 		c3.must("rc token create --role client --name eve --secret")
 		g.follow("Schedule backups", c3)
 		g.follow("Back up the cluster", c3)

@@ -14,7 +14,7 @@ const (
 	firstJob      = "cd ~/project; rc run --sync . -- python3 train.py"
 
 	// traces prints the files, accounts, units and processes of rc.
-	traces = `sudo find /etc /usr/local /usr/bin /usr/lib/systemd /var/lib ~/.config -path /var/lib/dpkg -prune -o \
+	traces = `sudo find /etc /usr/local /usr/bin /usr/lib/systemd /var/lib /var/backups ~/.config -path /var/lib/dpkg -prune -o \
 			-regex '.*/rcd?\([-.][^/]*\)?' ! -name 'rc-local*' ! -name rc.service -print -prune 2>/dev/null | sort
 		grep -h ^rc /etc/passwd /etc/group || true
 		systemctl list-units --plain --no-legend 'rcd-*'
@@ -67,7 +67,7 @@ func (h *host) wantJobOn(name, account string) {
 // wantLastingCluster runs a command that creates a cluster, and a job before and after a reboot.
 func (h *host) wantLastingCluster(command string) {
 	h.t.Helper()
-	out := h.want(command+"\n"+firstJob, "gpu3", "port 7400", "trained on box as rc-ann with 0")
+	out := h.want(command+"\n"+firstJob, "gpu3", "port 7400", "CUDA test: passed", "Backups are on", "trained on box as rc-ann with 0")
 	if strings.Count(out, "warning:") != 1 || !strings.Contains(out, "warning: containers") {
 		h.t.Error("want only the doctor's warning that the machine has no container engine")
 	}
@@ -76,7 +76,9 @@ func (h *host) wantLastingCluster(command string) {
 	}
 	h.wantFailure("rc token create --role admin --name ann", "admin")
 	h.run("echo 999 | sudo tee /run/nvml-stand-in/return.cuInit") // until the reboot
-	h.wantUnchanged(identity, func() { h.want(command, "gpu3", "warning: CUDA") })
+	h.wantUnchanged(identity, func() { h.wantFailure(command, "gpu3", "CUDA test: failed") })
+	h.want("sudo stat -c '%U %a' /var/backups/rc", "rcd 700")
+	h.want("sudo rc raft snapshot inspect " + h.printed(out, `/var/backups/rc/\S+\.backup`))
 	h.reboot()
 	h.want("cd project; "+h.printed(out, `rc run .*`), "trained on box as rc-ann with 0")
 	h.want("rc logs j-1", "trained on box")

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -60,10 +61,11 @@ func isBlank(path string) bool {
 // configure writes the configuration of a unit, unless it has one.
 func (s *setup) configure(ctx context.Context, unit, name string, mode fs.FileMode, settings ...setting) (err error) {
 	path := s.path(name)
-	if !isBlank(path) {
+	before, _ := os.ReadFile(path)                      // warnOfUnusedFlags reports an error
+	if !isBlank(path) && string(before) != backupLine { // that line alone is from an earlier run
 		return s.warnOfUnusedFlags(unit, name, settings)
 	}
-	var text []byte
+	text := before
 	for _, set := range slices.Backward(settings) { // SetKey adds at the top
 		if value := cmp.Or(set.typed, set.fallback); value != "" {
 			if text, err = yamlconf.SetKey(name, text, set.key, value); err != nil {
@@ -71,10 +73,10 @@ func (s *setup) configure(ctx context.Context, unit, name string, mode fs.FileMo
 			}
 		}
 	}
-	if text == nil && exists(path) {
+	if bytes.Equal(text, before) && exists(path) {
 		return nil
 	}
-	if text != nil && s.isActive(ctx, unit) {
+	if len(text) > 0 && s.isActive(ctx, unit) {
 		s.warnf("%s is running; to apply %s, run: sudo systemctl restart %[1]s", unit, name)
 	}
 	return s.change("write "+name, func() error { return writeFile(path, text, mode) })

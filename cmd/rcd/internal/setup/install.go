@@ -11,6 +11,7 @@ import (
 
 	"rcd/deploy/systemd"
 	"rcd/internal/durable"
+	"rcd/internal/textfmt"
 )
 
 func writeFile(path string, content []byte, mode fs.FileMode) error {
@@ -33,9 +34,6 @@ func (s *setup) isPackaged() bool {
 }
 
 func (s *setup) installPrograms(ctx context.Context) error {
-	if !s.NVIDIA {
-		s.warnf("this rcd was built without support for NVIDIA GPUs; to use them, install the rcd of a release, or build it with gcc")
-	}
 	own, err := os.ReadFile(s.Self)
 	if err != nil {
 		return err
@@ -45,16 +43,29 @@ func (s *setup) installPrograms(ctx context.Context) error {
 		rcd = "/usr/bin/rcd"
 	}
 	s.rcd = s.path(rcd)
+	if !s.NVIDIA { // rcd init alone would keep the installed program
+		s.warnf("this rcd was built without support for NVIDIA GPUs; to use them, install gcc and run ./scripts/build, or unpack a release; "+
+			"then run there: sudo install bin/rcd %s && sudo systemctl try-restart %s && sudo ./bin/rcd init", rcd, agentUnit)
+	}
 	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, own) {
 		version, _ := s.Exec(ctx, nil, s.path(rcd), "version")
-		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; to replace it, see docs/operate/maintenance.md",
-			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version)
+		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; %s",
+			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version, s.replacement(rcd, version))
 		s.rcd = s.Self
 	}
 	if err := s.install(rcd, own, 0o755); err != nil {
 		return err
 	}
 	return s.installClient()
+}
+
+// replacement returns how to replace the installed rcd, which has printed a version. Another version needs the steps
+// of an upgrade.
+func (s *setup) replacement(rcd, version string) string {
+	if version != "rcd "+s.Version {
+		return "to replace it, see docs/operate/maintenance.md"
+	}
+	return "to replace it, run: sudo install " + textfmt.ShellWord(s.Self) + " " + rcd + " && sudo systemctl try-restart " + controllerUnit + " " + agentUnit
 }
 
 func (s *setup) installClient() error {

@@ -12,12 +12,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"rcd/agent/probe"
 	"rcd/client"
 	"rcd/controller"
 	"rcd/internal/localsock"
 	"rcd/internal/pki"
+	"rcd/internal/yamlconf"
 )
 
 // box is a machine below a temporary root. Its commands are simulated, but its controller is real.
@@ -29,6 +31,7 @@ type box struct {
 	account bool
 	failing string   // commands that contain it fail
 	changes []string // commands
+	cuda    string   // the doctor's line for it, as JSON
 }
 
 type gpus int
@@ -46,9 +49,9 @@ func newBox(t *testing.T, name string) *box {
 	root, err := os.MkdirTemp("", "init") // t.TempDir can be too long for a socket
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	b := &box{t: t, active: map[string]bool{}}
+	b := &box{t: t, active: map[string]bool{}, cuda: `{"check": "CUDA", "status": "ok", "verdict": "passed", "text": "gpu0: allocated"}`}
 	b.Machine = Machine{Root: root, SudoUser: "ann", Version: "2.0", NVIDIA: true, GPUs: gpus(1), Exec: b.exec,
-		Controller: func(map[string]string) (controller.Config, error) { return b.serve, nil },
+		Controller: func(map[string]string) (controller.Config, error) { return b.configured(), nil },
 		LookupUser: func(name string) (*user.User, error) {
 			if name == controllerUser && !b.account {
 				return nil, user.UnknownUserError(name)
@@ -88,7 +91,7 @@ func (b *box) exec(_ context.Context, as *user.User, command ...string) (string,
 	case has("agent devices"):
 		return "gpu0 A100", nil
 	case has("agent doctor"):
-		return `[{"check": "fabric", "status": "ok"}, {"check": "disk", "status": "error", "text": "full", "fix": "delete"}]`, errors.New("exit status 1")
+		return `[{"check": "fabric", "status": "ok"}, ` + b.cuda + `, {"check": "disk", "status": "error", "text": "full", "fix": "delete"}]`, errors.New("exit status 1")
 	case command[0] == "cat":
 		return b.read(last), nil
 	case command[1] == "login":
@@ -107,8 +110,21 @@ func (b *box) exec(_ context.Context, as *user.User, command ...string) (string,
 	return "", nil
 }
 
+// configured returns the configuration of the controller, with the backup_dir of its file.
+func (b *box) configured() controller.Config {
+	var file struct {
+		Dir string `yaml:"backup_dir"`
+	}
+	must(b.t, yamlconf.DecodeLoose(controllerFile, []byte(b.read(controllerFile)), &file))
+	config := b.serve
+	if file.Dir != "" {
+		config.Backups = controller.Backups{Dir: b.path(file.Dir), Every: time.Hour, Keep: 3}
+	}
+	return config
+}
+
 func (b *box) runController() {
-	node, err := controller.New(b.serve, controller.Deps{Logger: slog.New(slog.DiscardHandler)})
+	node, err := controller.New(b.configured(), controller.Deps{Logger: slog.New(slog.DiscardHandler)})
 	must(b.t, err)
 	var wait sync.WaitGroup
 	wait.Go(func() { _ = node.Run(b.t.Context()) })
@@ -152,7 +168,7 @@ func (b *box) unchanged(f func()) {
 		must(b.t, filepath.WalkDir(b.Root, func(path string, _ fs.DirEntry, err error) error {
 			content, _ := os.ReadFile(path)
 			text += fmt.Sprintf("\n%s %.300q", path, content)
-			if path == b.serve.DataDir {
+			if path == b.serve.DataDir || path == b.path(backupDir) {
 				return fs.SkipDir // the controller writes there
 			}
 			return err

@@ -38,7 +38,11 @@ devices in %s as below. Then run rcd init again.
 		s.warnf("the host was not checked: %v; run: sudo rcd agent doctor", cmp.Or(failed, err))
 	}
 	for _, line := range lines {
-		if line.Status != doctor.Warning && line.Status != doctor.Error {
+		if line.Check == doctor.CheckCUDA {
+			s.cuda = line
+		}
+		isFinding := line.Status == doctor.Warning || line.Status == doctor.Error
+		if !isFinding || line.Verdict == doctor.Failed { // reportCUDA prints that
 			continue
 		}
 		if line.Fix != "" {
@@ -50,9 +54,6 @@ devices in %s as below. Then run rcd init again.
 }
 
 func (s *setup) printNextSteps() {
-	if len(s.warnings) > 0 {
-		s.printf("")
-	}
 	rc := "rc"
 	if _, err := exec.LookPath(rc); err != nil { // on RHEL, the PATH of sudo lacks /usr/local/bin
 		rc = cmp.Or(s.rc, rc)
@@ -60,6 +61,7 @@ func (s *setup) printNextSteps() {
 	admin, where := "sudo "+rc, ""
 	if s.isController {
 		s.printf("This machine is a controller, at %s. For other machines, open TCP port %s.", s.address, s.port())
+		s.printBackups()
 		if s.serve.DataDir != s.path(controllerData) {
 			admin = "sudo env RC_CONTROLLER=unix:" + filepath.Join(s.serve.DataDir, localsock.ControllerFile) + " " + rc
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"rcd/client"
+	"rcd/cmd/rcd/internal/doctor"
 	"rcd/controller"
 	"rcd/internal/pki"
 )
@@ -57,10 +58,14 @@ type setup struct {
 	admin    *client.Client // through the socket; nil until the controller runs
 	address  string         // of the controller
 	warnings []string
+
+	backupsOff bool        // by the operator's choice
+	backup     string      // path of the one that this run has written, or ""
+	cuda       doctor.Line // zero if the doctor has not run that check
 }
 
 // Run sets the machine up, and prints each change and the next steps. After an error, the changes so far
-// remain, and another call continues.
+// remain, and another call continues. A failed CUDA test is an error, after all steps are done.
 func Run(ctx context.Context, o Options, m Machine) error {
 	s := &setup{Options: o, Machine: m}
 	err := s.runSteps(ctx)
@@ -75,22 +80,27 @@ func Run(ctx context.Context, o Options, m Machine) error {
 		return errors.New("interrupted; to continue, run the same command again")
 	case err != nil:
 		return err
-	case s.DryRun:
+	}
+	if len(s.warnings) > 0 {
+		s.printf("")
+	}
+	failure := s.reportCUDA()
+	if s.DryRun {
 		s.printf("Nothing was changed.")
-	default:
+	} else {
 		s.printNextSteps()
 	}
-	return nil
+	return failure
 }
 
 func (s *setup) runSteps(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		s.inspect, s.recordJoin,
 		s.installPrograms, s.installUnits, s.createAccount,
-		s.join, s.configureController, s.configureAgent,
+		s.join, s.configureController, s.scheduleBackups, s.configureAgent,
 		s.startController,
 		s.startAgent, // one with credentials must also start while the other controllers are stopped
-		s.awaitController, s.addAgent, s.logIn, s.awaitAgent, s.printDevices,
+		s.awaitController, s.addAgent, s.logIn, s.awaitAgent, s.printDevices, s.writeBackup,
 	} {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -178,7 +178,7 @@ func TestAPackageWithoutGPUsGetsAnAgentOnceDevicesAreListed(t *testing.T) {
 	}
 	b.succeeds(Options{Rack: "r1"}, "No GPU", "devices: [", "NVIDIA", "(1.0)", "(2.0)")
 	b.runs(true, false)
-	b.contains(controllerFile, "rack: r1\n")
+	b.contains(controllerFile, "rack: r1\n"+backupLine)
 	for _, name := range []string{binDir, "/etc/systemd", agentFile} {
 		if exists(b.path(name)) {
 			t.Errorf("want no %s", name)

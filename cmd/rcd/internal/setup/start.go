@@ -25,6 +25,8 @@ const (
 	// readyTimeout is far above the few seconds of an election, or of a new controller's wait for its vote.
 	readyTimeout = 90 * time.Second
 	pollInterval = 200 * time.Millisecond
+	// logLines is enough for the repair that a damaged controller prints, and for systemd's lines after it.
+	logLines = "25"
 )
 
 // start enables and starts a unit, unless both are done.
@@ -49,7 +51,7 @@ func (s *setup) withLog(ctx context.Context, unit string, err error) error {
 	if err == nil {
 		return nil
 	}
-	log, _ := s.Exec(ctx, nil, "journalctl", "--unit", unit, "--lines", "10", "--output", "cat", "--no-pager")
+	log, _ := s.Exec(ctx, nil, "journalctl", "--unit", unit, "--lines", logLines, "--output", "cat", "--no-pager")
 	return fmt.Errorf("%w\n%s\nrcd: see journalctl -u %s, correct the cause, and run rcd init again", err, log, unit)
 }
 
