@@ -22,6 +22,8 @@ var ErrCorrupt = errors.New("corrupt record")
 const (
 	version = 1
 	crcSize = 4
+	// smallestBlock is the smallest block of ext4. A longer record could be overwritten only in part.
+	smallestBlock = 1024
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -29,12 +31,41 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Write replaces the record at path. It is on disk when Write returns nil. Each type has
 // a kind of its own, which must not change.
 func Write(path string, kind uint16, v any) error {
-	body, err := codec.Marshal(v)
+	data, err := encode(kind, v)
 	if err != nil {
 		return err
 	}
+	return durable.WriteFile(path, data, 0o600)
+}
+
+// WriteDespiteFullDisk is Write for a small record. If the disk has no room for a new file, it overwrites the old
+// one, which has its block. A power cut during that can leave a record that Read reports as corrupt.
+func WriteDespiteFullDisk(path string, kind uint16, v any) error {
+	data, err := encode(kind, v)
+	if err != nil {
+		return err
+	}
+	err = durable.WriteFile(path, data, 0o600)
+	if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) || len(data) > smallestBlock {
+		return err
+	}
+	file, failed := os.OpenFile(path, os.O_WRONLY, 0)
+	if failed != nil {
+		return err
+	}
+	if _, err = file.Write(data); err == nil {
+		err = errors.Join(file.Truncate(int64(len(data))), file.Sync())
+	}
+	return errors.Join(err, file.Close())
+}
+
+func encode(kind uint16, v any) ([]byte, error) {
+	body, err := codec.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
 	data := codec.Seal(codec.Header{Version: version, Kind: kind, Flags: codec.FlagMandatory}, body)
-	return durable.WriteFile(path, binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli)), 0o600)
+	return binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli)), nil
 }
 
 // Read reads the record at path into v. The error wraps os.ErrNotExist, or ErrCorrupt with

@@ -113,7 +113,8 @@ func (s *Store) UpdateCluster(durable bool, change func(*Cluster)) error {
 	next := s.cluster
 	change(&next)
 	if durable {
-		if err := record.Write(filepath.Join(s.dir, clusterFile), kindCluster, next); err != nil {
+		// Without the term on disk, the agent accepts no order of a new leader, not even the kill that frees the disk.
+		if err := record.WriteDespiteFullDisk(filepath.Join(s.dir, clusterFile), kindCluster, next); err != nil {
 			return fmt.Errorf("write cluster facts: %w", err)
 		}
 	}
