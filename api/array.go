@@ -23,7 +23,7 @@ func (s *server) arrayRoutes() []route {
 			codes: []command.Code{command.ArrayTooLarge, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice,
 				command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
 				command.NotFound, command.NotJobOwner, command.NoResults, command.SourceGone, command.LimitExceeded, command.HostOfGroup, command.AboveMax,
-				command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady},
+				command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady, wire.CodeDiskFull},
 		}, {
 			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest,
 			summary: "Show how many members of an array wait, run and have ended.",

@@ -23,7 +23,7 @@ func (s *server) againRoutes() []route {
 		return ownedCodes(more, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice, command.NoMatchingDevice,
 			command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors, command.FeatureRefused,
 			command.HoldEnded, command.HoldWaiting, command.HoldFull, command.NoResults, command.SourceGone, command.LimitExceeded,
-			command.HostOfGroup, command.AboveMax, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady)
+			command.HostOfGroup, command.AboveMax, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady, wire.CodeDiskFull)
 	}
 	return []route{
 		{

@@ -462,7 +462,7 @@ func enqueueCodes(more command.Code) []command.Code {
 		command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors, command.HostOfGroup, command.AboveMax,
 		command.NotFound, command.NotJobOwner, command.HoldEnded, command.HoldWaiting, command.HoldFull,
 		command.HostSilent, command.NoHost, command.CopiesFull, command.NoResults, command.SourceGone, command.LimitExceeded, command.FeatureRefused,
-		wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady}
+		wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady, wire.CodeDiskFull}
 }
 
 // ownedCodes are the error codes of routes that change a job, plus more.

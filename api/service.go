@@ -19,7 +19,7 @@ func (s *server) serviceRoutes() []route {
 	// Each start checks the job against the cluster as it is then.
 	startCodes := func(more ...command.Code) []command.Code {
 		return ownedCodes(append(more, command.UnknownDevice, command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge,
-			command.QueueFull, command.TooManySelectors, command.SourceGone, command.FeatureRefused, command.HostOfGroup, command.AboveMax)...)
+			command.QueueFull, command.TooManySelectors, command.SourceGone, command.FeatureRefused, command.HostOfGroup, command.AboveMax, wire.CodeDiskFull)...)
 	}
 	return []route{
 		{

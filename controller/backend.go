@@ -28,6 +28,9 @@ var (
 
 // Propose implements api.Backend.
 func (c *Controller) Propose(ctx context.Context, cmd []byte) (command.Result, uint64, error) {
+	if refused := c.refuseOnFullDisk(cmd); refused.Code != command.OK {
+		return refused, 0, nil
+	}
 	began := time.Now()
 	result, index, err := c.proposeSupported(ctx, cmd)
 	if err == nil {

@@ -42,10 +42,20 @@ func lowDiskText(host string, low wire.LowDisk, jobs func(uint64) *model.Job) st
 	if p := low.Protected; p != nil && len(p.Largest) > 0 {
 		states = append(states, protectedText(p, jobs))
 	}
+	if low.Dir != "" {
+		free += " for " + low.Dir
+	}
+	if low.Largest != nil && !isNamed(low.Protected, low.Largest.Job) {
+		states = append(states, largestText(low, jobs))
+	}
 	if len(states) == 0 {
 		return fmt.Sprintf("%s (%s, and nothing left to delete)", host, free)
 	}
 	return fmt.Sprintf("%s (%s; %s)", host, free, strings.Join(states, "; "))
+}
+
+func isNamed(p *wire.ProtectedJobs, job uint64) bool {
+	return p != nil && len(p.Largest) > 0 && p.Largest[0].Job == job
 }
 
 func protectedText(p *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {

@@ -145,7 +145,7 @@ type localConn struct {
 func (c localConn) Administrator() string { return c.administrator }
 
 func listenLocal(dataDir string) (net.Listener, error) {
-	l, err := localsock.Listen(filepath.Join(dataDir, localsock.ControllerFile))
+	l, err := listenDespiteFullDisk(filepath.Join(dataDir, localsock.ControllerFile))
 	if err != nil {
 		return nil, fmt.Errorf("open the socket for administrators: %w", err)
 	}

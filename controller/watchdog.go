@@ -16,7 +16,13 @@ const gaveUpShown = 10 * time.Minute
 // reportHealth raises the alarms about this controller that its part in Raft causes, and clears them.
 func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 	shown := c.now(c.machine.View())
-	if h.Disk == nil {
+	onReserve := h.OnReserve && !h.Paused
+	if onReserve {
+		c.alarms.raise(wire.AlarmDiskFull, shown.Add(h.DiskSince.Sub(now)), c.fullDiskText())
+	} else {
+		c.alarms.clear(wire.AlarmDiskFull)
+	}
+	if h.Disk == nil || onReserve {
 		c.alarms.clear(wire.AlarmDisk)
 	} else {
 		effect := "It still takes part in the cluster."

@@ -32,6 +32,8 @@ type disk struct {
 	dir string
 	// access runs an access; tests replace it.
 	access func(op func() error) error
+	// hasRoom reports whether the log can grow although a new file cannot.
+	hasRoom func() bool
 
 	mu      sync.Mutex               // guards the next fields and the errors of pending accesses
 	running *diskWrite               // the check in progress, or nil
@@ -43,7 +45,7 @@ func newDisk(dir string, run func(op func() error) error) *disk {
 	if run == nil {
 		run = func(op func() error) error { return op() }
 	}
-	return &disk{dir: dir, access: run, pending: map[*diskAccess]struct{}{}, written: time.Now()}
+	return &disk{dir: dir, access: run, hasRoom: func() bool { return false }, pending: map[*diskAccess]struct{}{}, written: time.Now()}
 }
 
 // diskAccess is an access of raft in progress.
@@ -67,9 +69,6 @@ var errHangs = errors.New("has not responded")
 func (n *Node) CheckDisk(ctx context.Context) error { return n.disk.check(ctx) }
 
 func (d *disk) check(ctx context.Context) error { return d.try(ctx, writeAndRemove) }
-
-// touch is check with the smallest possible write. It does not notice that the disk is full.
-func (d *disk) touch(ctx context.Context) error { return d.try(ctx, overwrite) }
 
 func (d *disk) try(ctx context.Context, write func(path string) error) error {
 	w := d.start(write)
@@ -161,6 +160,9 @@ func (d *disk) finish(ctx context.Context, kind accessKind, op func() error) (er
 			d.update(func() { a.err = failed })
 			if clock.Sleep(ctx, diskRetry) != nil {
 				return err
+			}
+			if isFull(failed) && d.hasRoom() {
+				break
 			}
 		}
 	}

@@ -39,6 +39,7 @@ func logPath(dir string) string { return filepath.Join(raftDir(dir), "raft.db") 
 type logStore struct {
 	*raftboltdb.BoltStore
 	written atomic.Int64 // size of all entries that were stored since the start
+	reserve reserve
 
 	mu   sync.Mutex // guards sent
 	sent []*sentSnapshot
@@ -75,7 +76,7 @@ func openLogStore(dir string) (s *logStore, err error) {
 	if err != nil {
 		return nil, storeError(path, err)
 	}
-	return &logStore{BoltStore: bolt}, nil
+	return &logStore{BoltStore: bolt, reserve: reserve{path: path}}, nil
 }
 
 func storeError(path string, err error) error {
@@ -129,7 +130,10 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	for _, log := range logs {
 		s.written.Add(int64(len(log.Data)))
 	}
-	return s.BoltStore.StoreLogs(logs)
+	err := s.BoltStore.StoreLogs(logs)
+	s.reserve.failed.Store(err != nil)
+	_ = s.reserve.keep() // the watchdog reports a full disk
+	return err
 }
 
 // maxKeptBytes is the maximum size of the entries that are kept for followers that receive a snapshot. It is

@@ -114,7 +114,7 @@ func Open(config Config, deps Deps) (*Node, error) {
 		return nil, err
 	}
 	logger := deps.Logger.With("node", config.NodeID)
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(raftDir(config.Dir), retainSnapshots, raftLogger(logger))
+	snaps, err := openSnapshots(config.Dir, raftLogger(logger))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshots: %w", err), store.Close())
 	}
@@ -125,6 +125,7 @@ func Open(config Config, deps Deps) (*Node, error) {
 		config: config, deps: deps, logger: logger, identity: deps.Identity,
 		store: store, snaps: &snapshots{SnapshotStore: snaps, log: store}, disk: newDisk(raftDir(config.Dir), deps.Disk), halted: make(chan error, 1), changing: make(chan struct{}, 1),
 	}
+	n.disk.hasRoom = store.reserve.inUse
 	n.life.ctx, n.life.cancel = context.WithCancel(context.Background())
 	n.life.closed = make(chan struct{})
 	self := report{Incarnation: deps.Identity.Self().Incarnation, Address: config.Address, Build: config.Build, Rack: config.Rack, TieBreaker: config.TieBreaker}

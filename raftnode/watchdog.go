@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -51,6 +52,8 @@ type Health struct {
 	// Disk is why raft has waited for the disk for 3 s or more, since DiskSince; nil if it has not.
 	Disk      error
 	DiskSince time.Time
+	// OnReserve: the disk is full, and the node still writes entries into the room in its log. See Node.DiskFull.
+	OnReserve bool
 	// Snapshot is why this leader cannot read the snapshot that a follower needs, since SnapshotSince; nil if it can.
 	Snapshot      error
 	SnapshotSince time.Time
@@ -63,6 +66,7 @@ type Health struct {
 func (n *Node) Health() Health {
 	var h Health
 	h.DiskSince, h.Disk = n.disk.failure(time.Now(), diskTimeout)
+	h.OnReserve = isFull(h.Disk) && n.store.reserve.inUse() && !n.store.reserve.failed.Load()
 	if r := n.running(); r != nil {
 		h.Paused = r.transport.streams.pausing() != nil
 		if r.raft.State() == raft.Leader {
@@ -91,6 +95,8 @@ type watchdog struct {
 	epoch     time.Time // the last time at which raft did not lead without an epoch
 	gaveUp    time.Time // the last pause because the node was stuck
 	checked   time.Time // the last complete check of an idle disk
+
+	checkingLow atomic.Bool // see checkLowDisk
 }
 
 func (w *watchdog) run(ctx context.Context) {
@@ -107,6 +113,7 @@ func (w *watchdog) check(ctx context.Context, now time.Time) {
 		limit *= 2
 	}
 	stuck, lost := w.stuck(now), w.withoutEpoch(now)
+	w.checkLowDisk(now)
 	if streams.pausing() != nil {
 		if _, err := n.disk.failure(now, diskTimeout); err != nil {
 			w.diskPause = now
@@ -229,7 +236,7 @@ func (w *watchdog) beginEpoch(ctx context.Context) {
 // checkIdleDisk writes to the disk of an idle node.
 func (w *watchdog) checkIdleDisk(now time.Time) {
 	n, r := w.node, w.instance
-	limit, check := idleCheck, n.disk.check
+	limit, write := idleCheck, writeAndRemove
 	if r.raft.State() == raft.Leader {
 		limit = idleTouch
 	}
@@ -237,11 +244,11 @@ func (w *watchdog) checkIdleDisk(now time.Time) {
 		return
 	}
 	if now.Sub(w.checked) < idleCheck {
-		check = n.disk.touch
+		write = overwrite
 	} else {
 		w.checked = now
 	}
 	n.life.wait.Go(func() {
-		_ = n.disk.finish(r.ending, writeAccess, func() error { return check(r.ending) })
+		_ = n.disk.finish(r.ending, writeAccess, func() error { return n.checkWithRoom(r.ending, write) })
 	})
 }

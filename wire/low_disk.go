@@ -14,6 +14,13 @@ type LowDisk struct {
 	Stalled bool `cbor:"540,keyasint,omitempty"`
 	// Protected are the results that it does not delete yet, see model.ProtectedFor; nil: none. AtRisk omits them.
 	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
+	// Dir is a directory on the disk, and ID identifies the disk for a controller on the same machine.
+	Dir string `cbor:"860,keyasint,omitempty"`
+	ID  string `cbor:"861,keyasint,omitempty"`
+	// Largest is the job that uses the most of the disk, running or not; nil: none uses much.
+	Largest *JobBytes `cbor:"862,keyasint,omitempty"`
+	// Outside: Largest counts files that the job has open for writing outside of its directory.
+	Outside bool `cbor:"863,keyasint,omitempty"`
 }
 
 // ProtectedJobs are the jobs with protected results on a disk.

@@ -76,6 +76,7 @@ const (
 	AlarmHostRefused      = "host_refused"        // the token of a host was lost with a lease table
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk
+	AlarmDiskFull         = "disk_full"           // a controller refuses new jobs, and works from the room in its log
 	AlarmGaveUp           = "leadership_given_up" // a leader could not do its work
 	AlarmSnapshot         = "snapshot_unreadable" // the leader cannot read the snapshot that a follower needs
 	AlarmBackup           = "backup_failed"       // a controller cannot write scheduled backups

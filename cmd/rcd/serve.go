@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -113,10 +114,14 @@ func (c *serveCmd) Run(s *session) error {
 		return explainDamage(c.located(err), config)
 	}
 	remove, err := proc.WritePIDFile(filepath.Join(c.Data, proc.PIDFile))
-	if err != nil {
+	switch {
+	case err == nil:
+		defer remove()
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT): // the controller is needed to free the disk
+		s.logger.Warn("starting without a PID file, because the disk is full", "err", err)
+	default:
 		return errors.Join(err, node.Close())
 	}
-	defer remove()
 	manager.Send(sdnotify.Ready)
 	defer manager.Send(sdnotify.Stopping)
 	var wait sync.WaitGroup

@@ -61,6 +61,9 @@ type Config struct {
 	Release func(ctx context.Context, job uint64, request wire.ResultsRelease) error
 	// LeaderSilence returns the time since the last message of a leader; nil: none. It must not block.
 	LeaderSilence func() time.Duration
+	// WrittenOutside returns, by job, the size of the files on a disk that running jobs have open for writing
+	// outside of these directories; nil: none.
+	WrittenOutside func(device uint64) map[uint64]int64
 }
 
 // Dirs are the directories of a host. Its methods may be called concurrently, and wait for the disk.

@@ -203,6 +203,7 @@ type watch struct {
 	checked time.Time
 	free    room.Space
 	low     *wire.LowDisk
+	largest largest
 }
 
 // Relieve frees space on disks that are nearly full, and updates LowDisk. Call it about every second, from one
@@ -249,6 +250,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 		r.freeLastCopies(ctx, disk.HostReserve(), claimAll)
 	}
 	w.low, w.free = r.warning(ctx), r.disk.Free
+	r.nameLargest(ctx, w)
 }
 
 // warning returns nil unless results are in danger or protected, or files of jobs are on a disk that stays below the reserve.

@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/proc"
+	"rcd/agent/shim"
+)
+
+// writtenOutside implements workdir.Config.WrittenOutside.
+func (a *agent) writtenOutside(device uint64) map[uint64]int64 {
+	handles := map[uint64]*shim.Handle{}
+	a.mu.Lock()
+	for _, j := range a.jobs {
+		if j.handle != nil && j.outcome == nil {
+			handles[j.job] = j.handle
+		}
+	}
+	a.mu.Unlock()
+	bytes, roots := map[uint64]int64{}, a.files.Roots()
+	for job, h := range handles {
+		members, _ := proc.Find(h.Tree()) // a job whose processes cannot be listed is not named
+		seen := map[uint64]bool{}
+		for _, p := range members {
+			links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.PID))
+			for _, link := range links {
+				if file := writtenFile(link, roots[:]); file != nil && unix.Mkdev(file.Dev_major, file.Dev_minor) == device && !seen[file.Ino] {
+					seen[file.Ino] = true
+					bytes[job] += int64(file.Blocks) * 512
+				}
+			}
+		}
+	}
+	return bytes
+}
+
+// writtenFile returns the file behind a link in /proc/PID/fd, or nil unless it is a regular file outside of
+// the roots that is open for writing.
+func writtenFile(link string, roots []string) *unix.Statx_t {
+	if mode, err := os.Lstat(link); err != nil || mode.Mode()&0o200 == 0 {
+		return nil
+	}
+	path, err := os.Readlink(link)
+	if err != nil || slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(path, root+"/") }) {
+		return nil
+	}
+	// The cached attributes are enough, and a file server that hangs is not asked.
+	var x unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BLOCKS, &x) != nil || x.Mode&unix.S_IFMT != unix.S_IFREG {
+		return nil
+	}
+	return &x
+}

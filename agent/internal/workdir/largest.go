@@ -1,0 +1,83 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"rcd/wire"
+)
+
+const (
+	// largestShare is the part of a disk below which a job is not named, because its end would not help.
+	largestShare = 100
+	// largestTime limits the measurement of one directory in use. The next measurement follows after
+	// largestPause times the duration of the last, so that jobs with many files cost little.
+	largestTime  = 2 * time.Second
+	largestPause = 20
+)
+
+// largest is the last search for the largest job on a disk.
+type largest struct {
+	job     *wire.JobBytes // nil: none is large
+	outside bool           // as in wire.LowDisk
+	next    time.Time
+}
+
+// findLargest returns the job whose directories use the most of the disk, whether it runs or has ended.
+func (r *relief) findLargest(ctx context.Context, last largest) largest {
+	began := time.Now()
+	if began.Before(last.next) {
+		return last
+	}
+	bytes := map[uint64]int64{}
+	for _, root := range r.roots {
+		for _, e := range r.list(root) {
+			o := readOrigin(e.path)
+			bytes[cmp.Or(o.runIn(e.path).Job, e.job)] += r.bytesOf(ctx, e)
+		}
+	}
+	delete(bytes, 0)
+	found := largest{job: r.largestOf(bytes)}
+	if r.WrittenOutside != nil {
+		if job := r.largestOf(r.WrittenOutside(r.disk.Device)); job != nil && (found.job == nil || job.Bytes > found.job.Bytes) {
+			found.job, found.outside = job, true
+		}
+	}
+	found.next = time.Now().Add(largestPause * time.Since(began))
+	return found
+}
+
+func (r *relief) bytesOf(ctx context.Context, e entry) int64 {
+	if !r.InUse(e.job) {
+		return r.measure(ctx, e).total.Bytes
+	}
+	ctx, cancel := context.WithTimeout(ctx, largestTime)
+	defer cancel()
+	return sizeBelow(ctx, e.path).Bytes
+}
+
+// largestOf returns the job with the most bytes, or nil if it is too small to be named.
+func (r *relief) largestOf(bytes map[uint64]int64) *wire.JobBytes {
+	all := protectedJobs(bytes)
+	if all == nil || all.Largest[0].Bytes < r.disk.Size.Bytes/largestShare {
+		return nil
+	}
+	return &all.Largest[0]
+}
+
+// nameLargest adds the disk and its largest job to the warning. A large job on a disk below its reserve is a reason
+// to warn, also if there is no other.
+func (r *relief) nameLargest(ctx context.Context, w *watch) {
+	if w.low == nil && r.disk.Free.Covers(r.disk.HostReserve()) {
+		return
+	}
+	w.largest = r.findLargest(ctx, w.largest)
+	if w.low == nil && w.largest.job != nil {
+		w.low = &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes}
+	}
+	if w.low != nil {
+		w.low.Dir, w.low.ID = r.disk.Dir, r.disk.ID()
+		w.low.Largest, w.low.Outside = w.largest.job, w.largest.outside
+	}
+}
