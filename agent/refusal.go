@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/mux"
 	"rcd/internal/pki"
+	"rcd/session"
 )
 
 // refusalLogInterval is the least time between two log messages about one controller that the agent
@@ -38,8 +39,29 @@ func (a *agent) logRefusal(addr string, err error) {
 	case errors.Is(err, mux.ErrUnauthorized), errors.Is(err, mux.ErrIdentityMismatch):
 		a.log.Error("a controller rejected the connection of this agent", "controller", addr, "err", err)
 	default:
-		a.log.Warn("no connection to a controller; trying again", "controller", addr, "problem", dialProblem(err), "err", err)
+		a.log.Warn("no connection to a controller; trying again", "controller", addr, "problem", dialProblem(err), "err", err,
+			"if_moved", "rc status on a controller shows its address; set controllers in agent.yaml, and restart the agent")
 	}
+}
+
+// dialFallback connects to a controller on this machine. Most hosts have none, so only the refusal by a
+// controller of this cluster is logged.
+func (a *agent) dialFallback(ctx context.Context, dialer *mux.Dialer, to session.Route, bulk bool) (net.Conn, error) {
+	conn, err := session.Dial(ctx, dialer, to, bulk)
+	refused := errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch)
+	if refused && !errors.Is(err, pki.ErrNotMember) {
+		a.logRefusal(to.String(), err)
+	}
+	return conn, err
+}
+
+// checkFallback rejects a restored cluster on loopback. It may be the test of a backup, and an agent that
+// has joined it would reject the original from then on.
+func (a *agent) checkFallback(_ mux.Type, peer mux.Identity) error {
+	if own := a.state.Cluster(); own.ClusterID != "" && peer.Generation > own.Generation {
+		return errors.New("the controller on this machine was restored from a backup; to use it, set controllers in agent.yaml, and restart the agent")
+	}
+	return nil
 }
 
 // dialProblem returns what is probably wrong with the address of a controller, and what to do.

@@ -181,6 +181,8 @@ type ReadInfo struct {
 	Clocks map[string]time.Duration
 	// Services contains the activity of services by their names. It is as old as Contacts.
 	Services map[string]ServiceActivity
+	// Refusals contains the hosts whose agents were refused in the last minute. It is as old as Contacts.
+	Refusals map[string]HostRefusal
 	// ContactsAge is the age of the leader's report in Contacts: 0 unless Stale, negative if this
 	// process has received no report from a leader.
 	ContactsAge time.Duration

@@ -83,6 +83,7 @@ type node struct {
 	contacts    map[string]time.Duration // for stale reads
 	contactsAge time.Duration
 	through     map[string]string // ReadInfo.Through
+	refusals    map[string]HostRefusal
 	activity    map[string]ServiceActivity
 	events      *EventLog
 	decisions   Decisions
@@ -125,6 +126,7 @@ func newCluster(t *testing.T, ids ...string) *cluster {
 		})
 		c.nodes[id] = n
 		config := Config{NodeID: id, Instance: "instance-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
+		config.OwnMachine = func(a *model.Agent) bool { return a.Host == id }
 		n.journal = n.newJournal()
 		config.Journal = n.journal
 		serving.Go(func() { config.Access.Run(ctx) })
@@ -412,7 +414,7 @@ func (n *node) Read(_ context.Context, o ReadOptions) (*fsm.View, ReadInfo, erro
 	}
 	if o.Contacts {
 		info.Contacts, info.Through = map[string]time.Duration{"box": 1500 * time.Millisecond}, n.through
-		info.Services = n.activity
+		info.Services, info.Refusals = n.activity, n.refusals
 		info.Clocks = map[string]time.Duration{"box": 700 * time.Millisecond}
 	}
 	if o.Contacts && o.Stale {

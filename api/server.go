@@ -17,6 +17,7 @@ import (
 	"rcd/api/internal/peer"
 	"rcd/internal/clock"
 	"rcd/internal/compress"
+	"rcd/internal/dial"
 	"rcd/internal/fair"
 	"rcd/model"
 	"rcd/wire"
@@ -79,6 +80,8 @@ type Config struct {
 	// Addresses returns those of all controllers, for wire.HeaderControllers; it may be nil. It is
 	// called for each request, and must not block.
 	Addresses func() []string
+	// OwnMachine reports whether a host is the machine of this controller; nil means that none is.
+	OwnMachine func(*model.Agent) bool
 	// Journal has the entries that are older than the Raft log; nil: there are none.
 	Journal *Journal
 }
@@ -244,13 +247,18 @@ func (s *server) handle(role model.Role, h handler, others ...model.Role) http.H
 	}
 }
 
-// nameControllers sets wire.HeaderControllers. Without a leader, the list may be out of date.
+// nameControllers sets wire.HeaderControllers. Without a leader, the list may be out of date. A
+// list with a loopback address would lead another machine to itself.
 func (s *server) nameControllers(w http.ResponseWriter, r *http.Request) {
 	if s.Addresses == nil || s.internal || s.isCall(r) {
 		return
 	}
+	addresses := s.Addresses()
+	if slices.ContainsFunc(addresses, dial.IsLoopback) && dial.IsRemote(r.RemoteAddr) {
+		return
+	}
 	if s.backend.Leader().ID != "" {
-		w.Header().Set(wire.HeaderControllers, strings.Join(s.Addresses(), ","))
+		w.Header().Set(wire.HeaderControllers, strings.Join(addresses, ","))
 	}
 }
 

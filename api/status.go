@@ -13,6 +13,7 @@ import (
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm"
+	"rcd/internal/dial"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -56,6 +57,9 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		if p.TieBreaker {
 			out.TieBreakers = append(out.TieBreakers, p.ID)
 		}
+		if p.Address != "" && !dial.IsLoopback(p.Address) {
+			out.Addresses = append(out.Addresses, p.Address)
+		}
 	}
 
 	v, err := s.viewWithin(ctx, statusWithin, ReadOptions{Contacts: true})
@@ -66,7 +70,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		out.AgeMS = max(v.info.Age.Milliseconds(), 1)
 	}
 	out.Leader = s.backend.Leader().ID
-	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems())...), peers)
+	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers), s.isOwnMachine)...), peers)
 	if out.AgeMS != 0 {
 		out.Health = wire.Unavailable
 		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
@@ -194,32 +198,6 @@ func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (o
 				Message: fmt.Sprintf("controller %s lacks %d entries of the log; it catches up by itself, unless its disk or its network is too slow", p.ID, last-p.LastLog),
 			})
 		}
-	}
-	return out
-}
-
-// hostProblems lists the hosts without contact.
-func (v *view) hostProblems() (out []wire.Problem) {
-	for _, a := range v.Agents() {
-		if !a.Silent {
-			continue
-		}
-		since := v.lastContactOf(a.Host).UTC().Truncate(time.Second)
-		text := fmt.Sprintf("no contact with host %s", a.Host)
-		if rack := v.RackOf(a.Host); rack != "" {
-			text += " in rack " + rack
-		}
-		if n := len(v.LiveJobsOn(a.Host)); n > 0 {
-			text += fmt.Sprintf("; %s may still run there", textfmt.Count(n, "job"))
-		}
-		next, command := "; check the host and its network, or retire it if it will not return", "rc retire --host "+a.Host
-		if id := v.waitingFor(a.Host); id != "" {
-			next, command = "; check the host and its network. Retiring it gives up the files that only it has, for which "+id+" waits", "rc why "+id
-		}
-		if a.Drain != nil && !a.Drain.Shutdown { // an operator is working on it
-			next, command = "; "+eventlog.WithReason("it is drained", a.Drain.Reason), "rc hosts"
-		}
-		out = append(out, wire.Problem{Code: wire.ProblemHostSilent, Message: text + next, Command: command, Since: &since, Host: a.Host})
 	}
 	return out
 }

@@ -74,7 +74,7 @@ func TestTheControllerOfASilentRackIsPartOfItsProblem(t *testing.T) {
 		for rack, want := range map[string][]string{"r1": {wire.ProblemRackSilent}, "r2": {wire.ProblemUnreachable, wire.ProblemHostSilent}} {
 			peers := []wire.RaftPeer{{ID: "c3", Rack: rack}}
 			var codes []string
-			for _, p := range v.groupByRack(append(controllerProblems(peers, wire.Quorum{}), v.hostProblems()...), peers) {
+			for _, p := range v.groupByRack(append(controllerProblems(peers, wire.Quorum{}), v.hostProblems(new(server).isOwnMachine, []wire.RaftPeer{{}})...), peers) {
 				if p.PartOf == "" {
 					codes = append(codes, p.Code)
 				}

@@ -3,19 +3,24 @@ package api
 import (
 	"slices"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
 // withAbsentHosts adds the problem of the hosts that have not connected since the lease table replaced
 // a lost one. Such a host probably works and runs jobs, so its own problem no longer offers to retire it.
-func (v *view) withAbsentHosts(problems []wire.Problem) []wire.Problem {
+func (v *view) withAbsentHosts(problems []wire.Problem, own func(*model.Agent) bool) []wire.Problem {
 	if v.Cluster() == "" {
 		return problems
 	}
 	var hosts []string
+	last := ", and use rc retire only for a host that is gone"
 	for _, a := range v.Agents() {
 		if a.Silent && a.Instance == "" { // a restore removes the instances
 			hosts = append(hosts, a.Host)
+			if own(a) {
+				last = ""
+			}
 		}
 	}
 	if hosts == nil {
@@ -26,6 +31,6 @@ func (v *view) withAbsentHosts(problems []wire.Problem) []wire.Problem {
 		Code: "hosts_absent_after_restore", Command: "rc ca --pin",
 		Message: areNamed(hosts) + " not connected since the restore of a backup; jobs may still run there. If rc ca rotate ran after that backup, " +
 			"agents reject this cluster: set ca_pin in their agent.yaml to the pin below, and restart them. " +
-			"Otherwise check that they have the address of a controller, and use rc retire only for a host that is gone",
+			"Otherwise check that they have the address of a controller" + last,
 	})
 }

@@ -154,7 +154,7 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 	c.learnLeader(a.header)
 	c.stale.record(by, a.header)
 	c.clock.record(r, a.header)
-	c.members.record(a.header)
+	c.members.record(a.header, by.address())
 	if refused, ok := errors.AsType[*APIError](err); ok {
 		refused.RequestID = r.requestID
 	}
@@ -170,7 +170,7 @@ func (c *Client) outage(ctx context.Context, begun time.Time, failures []Failure
 	return &OutageError{
 		Waited: time.Since(begun), Failures: failures,
 		RequestID: r.requestID, Unknown: r.requestID != "" && r.maybe.Load(),
-		cause: context.Cause(ctx),
+		cause: context.Cause(ctx), pinned: c.pinned != nil,
 	}
 }
 
@@ -479,6 +479,10 @@ type nodeState struct {
 	attempt  *attempt // the last one
 	held     bool     // it is connected, and waits for its turn
 	silent   bool     // the monitor has reported the node during it
+
+	fallback  bool      // see node
+	begun     time.Time // of the last attempt
+	connected bool      // the last attempt has got a connection
 }
 
 // attempt is the progress of one request to a node.
@@ -558,6 +562,9 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 	defer next.Stop()
 
 	state := make([]nodeState, len(c.nodes))
+	for i, n := range c.nodes {
+		state[i].fallback = n.fallback
+	}
 	newest, ending := -1, false
 	favoured := -1 // the node for the next attempt, if it is available
 	send := func(at int) {
@@ -616,7 +623,12 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				next.Reset(untilRetry(state, now))
 				continue
 			}
+			if postponeFallback(state, at, now) {
+				next.Reset(0)
+				continue
+			}
 			newest = at
+			state[at].begun, state[at].connected = now, false
 			a := &attempt{turn: make(chan struct{}, 1)}
 			state[at].inFlight, state[at].silent = true, false
 			state[at].attempt = a
@@ -629,7 +641,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			})
 		case at := <-connected:
 			// On a distant link, several nodes connect. Only one gets the request.
-			state[at].held = true
+			state[at].held, state[at].connected = true, true
 			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
 				next.Reset(left)
 			} else {
@@ -701,7 +713,7 @@ func everyFailed(state []nodeState) bool {
 
 // noneCanWork reports whether a retry would fail at every node.
 func (c *search[T]) noneCanWork(state []nodeState) bool {
-	return !c.awaitRestore && !slices.ContainsFunc(state, func(s nodeState) bool { return remedyFor(s.last) == "" })
+	return !c.awaitRestore && !slices.ContainsFunc(state, func(s nodeState) bool { return !s.irrelevant() && remedyFor(s.last) == "" })
 }
 
 // untilRetry returns the time until a node is available again.
@@ -725,6 +737,7 @@ func (c *search[T]) failures(state []nodeState) []Failure {
 	var list []Failure
 	for i, s := range state {
 		switch {
+		case s.irrelevant():
 		case s.last != nil:
 			list = append(list, Failure{c.nodes[i].base, s.last})
 		case s.inFlight:

@@ -45,6 +45,7 @@ type Options struct {
 	// HTTPS, or "unix:/path" for the socket of a controller on this machine. The
 	// default is DefaultController. The client prefers the node that responded last. With several
 	// addresses, long calls leave a failed node as soon as the others have noticed the failure.
+	// With Pin and without Dial, it also tries their ports on 127.0.0.1 if no address accepts a connection.
 	Controllers []string
 
 	// Pin identifies the CA of the cluster. If it is zero, the certificates of controllers are checked
@@ -56,8 +57,8 @@ type Options struct {
 	PinChanged func(Pin)
 
 	// ControllersChanged, if not nil, receives the addresses of all controllers when a response names
-	// others than Controllers, or than in the last call. The client itself keeps using Controllers.
-	// Calls are not concurrent.
+	// others than Controllers, or than in the last call. They include the address that has responded.
+	// The client itself keeps using Controllers. Calls are not concurrent.
 	ControllersChanged func(addresses []string)
 
 	// Token is the bearer token of every request; may be empty.
@@ -103,6 +104,7 @@ type Client struct {
 	submitter        string
 	pinned           *tls.Config // nil without a pin
 	nodes            []*node
+	fallbacks        []*node // on loopback
 	http             *http.Client
 	transport        *http.Transport
 	dial             func(ctx context.Context, network, address string) (net.Conn, error)
@@ -122,6 +124,7 @@ type Client struct {
 
 	mu      sync.Mutex
 	first   int    // index of the preferred node
+	local   *node  // the fallback that is preferred instead, or nil
 	reached bool   // a node has responded before
 	leader  string // its ID in the last response that had one
 
@@ -171,6 +174,9 @@ func New(o Options) (*Client, error) {
 			c.nodes = append(c.nodes, n)
 		}
 	}
+	if c.pinned != nil && o.Dial == nil {
+		c.fallbacks = fallbacksOf(c.nodes)
+	}
 	if len(c.nodes) > 1 && !o.Stale {
 		c.monitor = &monitor{client: c, alerts: map[*node]alert{}}
 	}
@@ -194,6 +200,8 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 type node struct {
 	base string   // "http://host:port", without a final slash, or "unix:/path"
 	url  *url.URL // for requests
+
+	fallback bool // it is not configured, see fallbacksOf
 
 	objects progress.Mark // when bytes of any object have last moved to or from it
 
@@ -289,15 +297,15 @@ func (n *node) learnName(h http.Header) {
 
 // inOrder returns all nodes, starting with the preferred one and ending with the tie-breakers and the silent ones.
 func (c *Client) inOrder() []*node {
-	first := slices.Index(c.nodes, c.preferred())
-	return c.monitor.silentLast(c.tieBreakersLast(slices.Concat(c.nodes[first:], c.nodes[:first])))
+	first := max(slices.Index(c.nodes, c.preferred()), 0)
+	return c.withFallbacks(c.monitor.silentLast(c.tieBreakersLast(slices.Concat(c.nodes[first:], c.nodes[:first]))))
 }
 
 // preferred returns the preferred node.
 func (c *Client) preferred() *node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.nodes[c.first]
+	return cmp.Or(c.local, c.nodes[c.first])
 }
 
 // Controller returns the address of the controller that gets the next request, as a URL without a path or
@@ -307,12 +315,17 @@ func (c *Client) Controller() string { return c.preferred().base }
 // prefer makes n the preferred node.
 func (c *Client) prefer(n *node) {
 	i := slices.Index(c.nodes, n)
-	if i < 0 {
+	if i < 0 && !n.fallback {
 		return // a node that was selected for one call
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.first, c.reached = i, true
+	c.reached = true
+	if n.fallback {
+		c.local = n
+	} else {
+		c.first, c.local = i, nil
+	}
 }
 
 // deprioritize makes the next node the preferred one, if n is preferred now.
@@ -320,6 +333,9 @@ func (c *Client) deprioritize(n *node) {
 	i := slices.Index(c.nodes, n)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.local == n {
+		c.local = nil
+	}
 	if i >= 0 && c.first == i {
 		c.first = (i + 1) % len(c.nodes)
 	}

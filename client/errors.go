@@ -146,6 +146,8 @@ type OutageError struct {
 	RequestID string
 	// cause is the error of the caller's context if it ended the call.
 	cause error
+	// pinned: the client has a pin, as with a login.
+	pinned bool
 }
 
 // codeUnreachable means that no node responded at all.
@@ -223,7 +225,11 @@ func (e *OutageError) Hint() string {
 		if remedy := e.remedy(); remedy != "" {
 			return remedy
 		}
-		return "Check that the controllers are running (rcd serve) and that RC_CONTROLLER contains their addresses."
+		hint := "Check that the controllers are running (rcd serve) and that RC_CONTROLLER contains their addresses."
+		if e.pinned {
+			hint += " If an address has changed, rc status on the controller's machine shows the new one; update a login with: rc login HOST:PORT"
+		}
+		return hint
 	case wire.CodeOverloaded:
 		return "The cluster is overloaded. Try again later."
 	case wire.CodeNotInCluster:

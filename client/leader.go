@@ -31,6 +31,9 @@ func (c *Client) preferLeader(ctx context.Context) {
 	defer cancel()
 	var probes sync.WaitGroup
 	for _, n := range nodes[1:] {
+		if n.fallback {
+			continue
+		}
 		probes.Go(func() {
 			a, err := c.exchange(ctx, n, &call{method: http.MethodGet, path: pathHealth}, func() {})
 			if err == nil && a.header.Get(wire.HeaderNode) == leader {

@@ -66,5 +66,9 @@ func (c *Client) RevokeToken(ctx context.Context, idOrName string) error {
 // NewSecret. It can be repeated with the same hash. A code for another role than these is refused and
 // remains valid.
 func (c *Client) Join(ctx context.Context, hash string, roles ...string) (*wire.Joined, error) {
-	return change[wire.Joined](ctx, c, http.MethodPost, "/v1/join", wire.JoinRequest{Hash: hash, Roles: roles})
+	joined, err := change[wire.Joined](ctx, c, http.MethodPost, "/v1/join", wire.JoinRequest{Hash: hash, Roles: roles})
+	if err == nil {
+		joined.Addresses = c.UsableAddresses(joined.Addresses)
+	}
+	return joined, err
 }

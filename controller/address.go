@@ -1,9 +1,12 @@
 package controller
 
 import (
+	"context"
 	"net"
 	"slices"
+	"time"
 
+	"rcd/internal/clock"
 	"rcd/raftnode"
 )
 
@@ -31,4 +34,32 @@ func ownAddress() string {
 	}
 	defer c.Close()
 	return c.LocalAddr().(*net.UDPAddr).IP.String()
+}
+
+// addressEvery is how often a controller without a configured address checks that of its machine.
+const addressEvery = 2 * time.Second
+
+// followAddress replaces the address that withAddress has found when the machine loses it, or gets its first
+// one, until ctx ends. A new default route alone, as that of a VPN, changes nothing.
+func (c *Controller) followAddress(ctx context.Context, address string) {
+	host, port, _ := net.SplitHostPort(address) // withAddress has joined them
+	for clock.Sleep(ctx, addressEvery) == nil {
+		if ip := net.ParseIP(host); !ip.IsLoopback() && !lostAddress(ip) {
+			continue
+		}
+		if now := ownAddress(); now != host {
+			c.log.Warn("the address of this machine has changed", "from", host, "to", now)
+			host = now
+			c.node.SetAddress(net.JoinHostPort(host, port))
+		}
+	}
+}
+
+// lostAddress reports whether this machine is known not to have an address.
+func lostAddress(ip net.IP) bool {
+	addresses, err := net.InterfaceAddrs()
+	return err == nil && !slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(ip)
+	})
 }

@@ -72,6 +72,7 @@ func (a agents) Admit(ctx context.Context, hello wire.Hello) (session.Admission,
 		}
 	}
 	term.live.Admit(hello.Host, time.Now())
+	a.c.absences.remove(hello.Host)
 	a.c.copier.Attached(hello.Host)
 	view := a.c.machine.View()
 	return session.Admission{ClusterID: a.c.identityForAgents().ClusterID, Index: view.Index(), Facts: a.factsDigest(view, hello)}, nil

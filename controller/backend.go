@@ -81,7 +81,7 @@ func (c *Controller) Read(ctx context.Context, o api.ReadOptions) (*fsm.View, ap
 	if o.Contacts {
 		info.Contacts, _ = c.contactAges(view)
 		info.Through, info.Clocks = c.hostsThrough(), c.hostClocks()
-		info.Services = c.serviceActivity(view)
+		info.Services, info.Refusals = c.serviceActivity(view), c.hostRefusals()
 	}
 	return view, info, nil
 }
@@ -101,7 +101,7 @@ func (c *Controller) readStale(ctx context.Context, contacts bool) (*fsm.View, a
 	if contacts {
 		info.Contacts, info.ContactsAge = c.contactAges(view)
 		info.Through, info.Clocks = c.hostsThrough(), c.hostClocks()
-		info.Services = c.serviceActivity(view)
+		info.Services, info.Refusals = c.serviceActivity(view), c.hostRefusals()
 	}
 	return view, info, nil
 }

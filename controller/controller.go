@@ -74,6 +74,7 @@ type Controller struct {
 
 	activity atomic.Pointer[map[string]api.ServiceActivity] // the last report of a leader; nil: none yet
 	backups  backupState
+	absences absences
 	// rotating is held by RotateCA, settingCA by SetCA.
 	rotating, settingCA sync.Mutex
 	nextSecret          string              // guarded by rotating, like nextLinks; of a replacement that has failed
@@ -180,6 +181,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	if err != nil {
 		return nil, err
 	}
+	configured := config.Advertise
 	config = config.withAddress(c.ports.streams.Addr())
 	c.hub = session.NewHub(config.NodeID, agents{c}, log)
 	dialer := &mux.Dialer{Self: identity.Self, TLS: keyring.Client(), DialContext: deps.DialContext, Check: identity.Check}
@@ -208,10 +210,13 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	close(c.opened)
 	c.endJournal = c.startJournal()
 	c.node.Lead(c.lead)
+	if config.Advertise != configured {
+		c.spawn(func() { c.followAddress(c.life.ctx, config.Advertise) })
+	}
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
-		Journal: c.journal,
+		Journal: c.journal, OwnMachine: ownMachine(),
 	})
 	log.Info("controller started", "listen", config.Listen, "version", config.Version)
 	return c, nil

@@ -37,7 +37,7 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 			return api.ContactAnswer{}, fmt.Errorf("process contact report of %s: %w", report.Node, raftnode.ErrNotLeader)
 		}
 		response.ContactMS, response.Through, response.HostClocksMS = inMS(ages), c.hostsThrough(), inMS(c.hostClocks())
-		response.Services = c.serviceActivity(view)
+		response.Services, response.Refusals = c.serviceActivity(view), c.hostRefusals()
 	}
 	response.Loads = c.hub.GPULoads(report.LoadsOf)
 	for node, r := range c.clocks.known() {
@@ -122,6 +122,7 @@ func (c *Controller) reportTo(ctx context.Context, leader string, contacts []ses
 	if response.ContactMS != nil {
 		c.forwarding.through.Store(&response.Through)
 		c.activity.Store(&response.Services)
+		c.absences.setReported(response.Refusals)
 		c.contacts.merge(c.machine.View(), fromMS(response.ContactMS), fromMS(response.HostClocksMS), now)
 	}
 	// The offsets are relative to the clock of the leader. Its offset of the local clock converts

@@ -212,8 +212,10 @@ func (c *Controller) checkAgent(host, token string) error {
 		// After a restart, the lease table is incomplete until there is a leader.
 		return fmt.Errorf("%w: the cluster has no leader, so the token cannot be checked", mux.ErrNotServed)
 	case !ok || who.Role != model.RoleAgent:
+		c.recordRefusal(host, api.HostRefusal{Code: api.RefusedToken, Message: "its token is revoked, expired or unknown"})
 		return errors.New("unknown, revoked or expired agent token; create one with rc token create --role agent, or add it to RC_TOKENS on the controllers")
 	case !who.ActsFor(host):
+		c.recordRefusal(host, api.HostRefusal{Code: api.RefusedToken, Message: "its token belongs to another host"})
 		return fmt.Errorf("the token belongs to host %s; create one with rc token create --role agent --name %s", who.Name, host)
 	}
 	c.refused.remove(host)

@@ -164,6 +164,26 @@ func (n *Node) SetRack(rack string) {
 	}
 }
 
+// ownAddress returns the present address of this node.
+func (n *Node) ownAddress() string {
+	if moved := n.moved.Load(); moved != nil {
+		return *moved
+	}
+	return n.config.Address
+}
+
+// SetAddress changes the address of this node, whose listener must accept connections there. A loopback address
+// is not reported, so the other controllers keep the one that they know.
+func (n *Node) SetAddress(address string) {
+	n.moved.Store(&address)
+	n.reports.mu.Lock()
+	defer n.reports.mu.Unlock()
+	if !loopback(address) && n.reports.self.Address != address {
+		n.reports.self.Address = address
+		signal(n.reports.unsent)
+	}
+}
+
 // reported returns the last report of a member. It returns false if there is none from its present
 // data directory.
 func (n *Node) reported(id string) (report, bool) {
@@ -267,7 +287,7 @@ func (n *Node) possibleAddresses() []string {
 		all = append(all, address, stored.Address, n.Address(string(s.ID)))
 	}
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(a string) bool { return a == "" || a == n.config.Address })
+	return slices.DeleteFunc(slices.Compact(all), func(a string) bool { return a == "" || a == n.ownAddress() })
 }
 
 // placeholder is the address of every controller for memberlist.

@@ -37,7 +37,7 @@ type JoinCluster struct {
 // join requests the membership in a running cluster from its leader and stores it. A follower
 // responds with the address of the leader. Every request can be repeated.
 func (n *Node) join(ctx context.Context, to JoinCluster) error {
-	request := probeRequest{Op: opJoin, ClusterID: to.ClusterID, Address: n.config.Address}
+	request := probeRequest{Op: opJoin, ClusterID: to.ClusterID, Address: n.ownAddress()}
 	addresses := slices.Clone(to.Addresses)
 	var refused, failed []string
 	for i := 0; i < len(addresses) && i < maxMembers; i++ {

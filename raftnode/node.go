@@ -59,6 +59,7 @@ type Node struct {
 	machine  *machine
 	disk     *disk
 	reports  *reports
+	moved    atomic.Pointer[string] // replaces config.Address after SetAddress
 
 	changing chan struct{} // contains a value during a change of the raft configuration
 	probes   *probes
@@ -266,7 +267,7 @@ func (n *Node) Address(id string) string {
 // only the controllers that formed the cluster.
 func (n *Node) addressOf(id string) (string, error) {
 	if id == n.config.NodeID {
-		return n.config.Address, nil
+		return n.ownAddress(), nil
 	}
 	last, known := n.reported(id)
 	if known && last.received {

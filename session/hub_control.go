@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/dial"
 	"rcd/internal/mux"
 	"rcd/wire"
 )
@@ -29,10 +31,19 @@ const (
 // errEpochEnded ends the sessions of a leader whose epoch has ended.
 var errEpochEnded = errors.New("this controller is no longer the leader")
 
+// errMoved ends a session through loopback, so that the jobs of other hosts get the new address of this one.
+var errMoved = errors.New("the address of this machine has changed")
+
+// RefusalBackend is a Backend that records why the agents of hosts are refused. It must not block.
+type RefusalBackend interface {
+	Refused(host string, r Refusal)
+}
+
 // controlSession is one agent's control stream on a controller.
 type controlSession struct {
 	hub    *Hub
 	serial uint64
+	conn   net.Conn
 	hello  wire.Hello
 	out    *messages
 	log    *slog.Logger
@@ -86,7 +97,7 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 		return fmt.Errorf("control session of %q: %w", peerHost, err)
 	}
 	s := &controlSession{
-		hub: h, serial: serial, hello: hello, out: out,
+		hub: h, serial: serial, conn: conn, hello: hello, out: out,
 		log:      h.log.With("host", hello.Host, "instance", hello.Instance),
 		jobs:     NewOrderBook(hello.Jobs),
 		address:  cmp.Or(hello.Address, h.RemoteHost(conn)),
@@ -182,11 +193,29 @@ func (s *controlSession) serve() error {
 
 // redirection returns the current leader. It returns none if the leader has not begun its epoch.
 func (s *controlSession) redirection(role Role) wire.Redirect {
-	r := wire.Redirect{Term: role.Term, Controllers: s.hub.backend.Controllers()}
+	r := wire.Redirect{Term: role.Term, Controllers: s.controllers()}
 	if role.Leader != s.hub.self || role.Leading && role.Epoch.Err() == nil {
 		r.Leader, r.Addr = role.Leader, role.Addr
 	}
+	if s.misleads(r.Addr) {
+		r.Leader, r.Addr = "", ""
+	}
 	return r
+}
+
+// misleads reports whether the address of a controller would lead the agent to its own machine instead.
+func (s *controlSession) misleads(address string) bool {
+	return dial.IsLoopback(address) && dial.IsRemote(s.conn.RemoteAddr().String())
+}
+
+// controllers returns the controllers for the agent. If it cannot use one of the addresses, the result is nil,
+// and the agent keeps those that it has.
+func (s *controlSession) controllers() []wire.Controller {
+	list := s.hub.backend.Controllers()
+	if slices.ContainsFunc(list, func(c wire.Controller) bool { return s.misleads(c.Addr) }) {
+		return nil
+	}
+	return list
 }
 
 // lead admits the agent and serves it until the epoch or the session ends.
@@ -219,7 +248,7 @@ func (s *controlSession) lead(role Role) error {
 	s.hub.backend.Attached(s.hello.Host)
 	welcome := &wire.Welcome{
 		Leader: s.hub.self, ClusterID: admission.ClusterID, Generation: role.Generation, Term: role.Term,
-		Index: admission.Index, Controllers: s.hub.backend.Controllers(), Facts: admission.Facts,
+		Index: admission.Index, Controllers: s.controllers(), Facts: admission.Facts,
 	}
 	if err := s.out.send(wire.AgentMessage{Welcome: welcome}); err != nil {
 		return err
@@ -263,6 +292,9 @@ func (s *controlSession) endEpoch(attached bool) error {
 
 func (s *controlSession) refuse(r *Refusal) error {
 	s.log.Warn("agent rejected", "code", r.Code, "message", r.Message)
+	if backend, ok := s.hub.backend.(RefusalBackend); ok && r.Code != RefusedHost { // that name is not authenticated
+		backend.Refused(s.hello.Host, *r)
+	}
 	if s.out.send(wire.AgentMessage{Refused: &wire.Refused{Code: r.Code, Message: r.Message}}) != nil {
 		return r
 	}
@@ -304,12 +336,15 @@ func (s *controlSession) read() {
 func (s *controlSession) handle(msg wire.AgentMessage) error {
 	switch {
 	case msg.Heartbeat != nil:
+		if s.hub.RemoteHost(s.conn) != s.remote {
+			return errMoved
+		}
 		s.jobs.SetReported(msg.Heartbeat.Jobs)
 		s.hub.recordContact(s, msg.Heartbeat)
 		s.wake()
 		prove := s.proofDue() // before the index, which the proof will contain
 		return s.out.send(wire.AgentMessage{HeartbeatAck: &wire.HeartbeatAck{
-			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.hub.backend.Controllers(), Prove: prove, Level: s.hub.featureLevel(),
+			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.controllers(), Prove: prove, Level: s.hub.featureLevel(),
 			UptimeMS: s.hub.uptimeMS()}})
 	case msg.Hello != nil:
 		s.proof(*msg.Hello)

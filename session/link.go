@@ -94,6 +94,10 @@ type Handler interface {
 
 // LinkConfig configures a Link.
 type LinkConfig struct {
+	// Fallbacks: after no controller has accepted a connection, the link tries their ports on loopback. A
+	// controller on this machine may have got another address.
+	Fallbacks bool
+
 	Host     string
 	Instance string
 	// Addresses are the configured HOST:PORTs. Controllers is the last list from the cluster, which
@@ -131,10 +135,11 @@ type Link struct {
 
 // NewLink returns a link, which is inactive until Run.
 func NewLink(config LinkConfig, handler Handler) *Link {
-	dials := newDials()
+	dials, book := newDials(), newAddressBook(config.Addresses, config.Controllers)
+	book.fallbacks = config.Fallbacks
 	return &Link{
 		config: config, handler: handler, log: config.Logger,
-		book:    newAddressBook(config.Addresses, config.Controllers),
+		book:    book,
 		bulk:    &bulkLink{},
 		watches: &watches{dial: config.Watch, dials: dials, log: config.Logger},
 		dials:   dials,

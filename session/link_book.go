@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/internal/dial"
 	"rcd/wire"
 )
 
@@ -15,6 +16,8 @@ type Route struct {
 	// Through is the address of a follower that forwards the connection to the leader, whose address is
 	// Addr. "": the connection is direct.
 	Through string
+	// Fallback: Addr is on loopback, and no list has it. See LinkConfig.Fallbacks.
+	Fallback bool
 }
 
 // String returns the address and the way, for log messages.
@@ -58,6 +61,10 @@ type addressBook struct {
 	blocked map[string]error
 	// proposed contains the followers that have replaced a tie-breaker since the last welcome.
 	proposed []string
+
+	fallbacks  bool // see LinkConfig.Fallbacks
+	unanswered int  // consecutive attempts without a connection, since the last fallback
+	fellBack   int  // attempts at fallbacks
 }
 
 func newAddressBook(configured []string, known []wire.Controller) *addressBook {
@@ -90,6 +97,11 @@ func (b *addressBook) next() Route {
 	all := b.addresses()
 	if len(all) == 0 {
 		return Route{}
+	}
+	if fallbacks := dial.Fallbacks(all); b.fallbacks && len(fallbacks) > 0 && b.unanswered >= len(all) {
+		b.unanswered = 0
+		b.fellBack++
+		return Route{Addr: fallbacks[b.fellBack%len(fallbacks)], Fallback: true}
 	}
 	b.position %= len(all)
 	// Try addresses that failed recently last.
@@ -158,6 +170,11 @@ func (b *addressBook) failed(r Route, noResponse bool, err error) {
 	}
 	b.failures[r] = failure{at: now, noResponse: noResponse, err: err}
 	b.hops = 0
+	if !noResponse {
+		b.unanswered = 0
+	} else if !r.Fallback {
+		b.unanswered++
+	}
 	if pair := [2]string{r.Addr, b.follower}; noResponse && b.follower != "" && pair != b.returned {
 		b.returned = pair
 		b.lead(Route{Addr: b.follower}, "")

@@ -14,6 +14,8 @@ type Status struct {
 	// has confirmed them.
 	AgeMS       int64  `json:"age_ms"`
 	Controllers Quorum `json:"controllers"`
+	// Addresses are those at which other machines reach the controllers now, as HOST:PORT. Loopback is omitted.
+	Addresses []string `json:"addresses,omitempty"`
 	// TieBreakers are the IDs of the controllers with lead: false.
 	TieBreakers []string `json:"tie_breakers,omitempty"`
 	// Racks is omitted if no controller and no host names a rack.

@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
@@ -12,9 +16,12 @@ import (
 	"rcd/internal/pki"
 )
 
+// moveTimeout limits the check of a new address, which may be mistyped. It allows for an election.
+const moveTimeout = 10 * time.Second
+
 type loginCmd struct {
-	Code string `arg:"" name:"code" help:"Join code, from rc token create."`
-	As   string `name:"name" default:"default" placeholder:"NAME" help:"Name of the new context."`
+	Code string `arg:"" name:"code" help:"Join code, from rc token create; or the new HOST:PORT of a controller."`
+	As   string `name:"name" placeholder:"NAME" help:"Name of the context; a new one is named \"default\"."`
 	resultFlag
 }
 
@@ -26,10 +33,14 @@ func (v *loginCmd) Run(a *app) error {
 	if path == "" {
 		return errors.New("no place for the token: set HOME or RC_CONFIG")
 	}
+	if isAddress(v.Code) {
+		return v.move(a, path)
+	}
 	invitation, err := pki.ParseInvitation(v.Code)
 	if err != nil {
 		return &failure.Usage{Text: err.Error(), Verb: "login"}
 	}
+	v.As = cmp.Or(v.As, "default")
 	logins, err := login.ReadFile(path)
 	if err != nil {
 		return err
@@ -64,6 +75,51 @@ func (v *loginCmd) Run(a *app) error {
 		a.logf("%s overrides this login; use rc --context %s", cmp.Or(conf.From.Context, conf.From.Controllers), v.As)
 	}
 	return a.done("logged in as %s (%s)", joined.Name, joined.Role)
+}
+
+// isAddress reports whether a text is HOST:PORT.
+func isAddress(text string) bool {
+	host, port, _ := net.SplitHostPort(text) // both are "" after an error
+	_, err := strconv.ParseUint(port, 10, 16)
+	return host != "" && err == nil
+}
+
+// move stores a new address in a login, after a controller of its cluster has accepted the token there.
+func (v *loginCmd) move(a *app, path string) error {
+	logins, err := login.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(v.As, a.conf.Context)
+	stored, ok := logins.Contexts[name]
+	pin, err := pki.ParsePin(stored.CAPin)
+	if !ok || err != nil {
+		return &failure.Usage{Text: "there is no login whose address could change; select one with --name, or log in with a join code", Verb: "login"}
+	}
+	stored.Controller, stored.Controllers = "", []string{v.Code}
+	c, err := client.New(client.Options{
+		Controllers: stored.Controllers, Pin: pin, Token: stored.Token, RetryTimeout: moveTimeout,
+		Dial:               new(net.Dialer).DialContext, // no other address may respond instead
+		PinChanged:         func(now pki.Pin) { stored.CAPin = now.String() },
+		ControllersChanged: func(all []string) { stored.Controllers = all },
+	})
+	if err != nil {
+		return &failure.Usage{Text: err.Error(), Verb: "login"}
+	}
+	defer c.Close()
+	_, err = c.Whoami(a.ctx)
+	if outage, ok := errors.AsType[*client.OutageError](err); ok {
+		return &failure.State{Exit: failure.CodeOf(err), Code: outage.Code(),
+			Text: outage.Message() + "; the login is unchanged; compare the address with rc status on the controller's machine"}
+	}
+	if err != nil {
+		return err
+	}
+	logins.Contexts[name] = stored
+	if err := login.Store(path, logins); err != nil {
+		return err
+	}
+	return a.done("the login %s now uses %s", name, strings.Join(stored.Controllers, ", "))
 }
 
 // joinFailure replaces the advice of an outage, which names RC_CONTROLLER: rc login does not read that variable.

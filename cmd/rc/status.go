@@ -66,6 +66,9 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 			topic("", id+" is a tie-breaker")
 		}
 	}
+	if len(s.Addresses) > 0 {
+		topic("address", strings.Join(s.Addresses, ", "))
+	}
 	if s.Racks != nil {
 		topic("racks", s.Racks.Message)
 	}

@@ -88,10 +88,18 @@ type ContactAnswer struct {
 	HostClocksMS map[string]int64 `json:"host_clocks_ms,omitempty"`
 	// Services is api.ReadInfo.Services, if ContactMS is requested.
 	Services map[string]ServiceActivity `json:"services,omitempty"`
+	// Refusals is api.ReadInfo.Refusals, if ContactMS is requested.
+	Refusals map[string]HostRefusal `json:"refusals,omitempty"`
 	// Loads is the result of api.LoadBackend on the leader, if it is requested.
 	Loads map[string]map[string]wire.GPULoad `json:"loads,omitempty"`
 	// NonVoters contains what each controller without a vote waits for.
 	NonVoters map[string]string `json:"non_voters,omitempty"`
+}
+
+// HostRefusal is why a controller has last refused the agent of a host.
+type HostRefusal struct {
+	Code    string `json:"code"` // api.RefusedToken, or that of a session.Refusal
+	Message string `json:"message"`
 }
 
 // ServiceActivity is what the leader knows about a service besides the lease table.

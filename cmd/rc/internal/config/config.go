@@ -133,7 +133,7 @@ func (conf Config) UpdateAddresses(ctx context.Context) {
 	for _, p := range peers {
 		addresses = append(addresses, p.Address)
 	}
-	login.NewUpdater(conf.Env, conf.Pin, conf.Controllers).SetControllers(addresses)
+	login.NewUpdater(conf.Env, conf.Pin, conf.Controllers).SetControllers(c.UsableAddresses(addresses))
 }
 
 // ReplaceFile replaces the content of a file. It follows links and keeps the mode,

@@ -1,0 +1,54 @@
+package api
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/session"
+	"rcd/wire"
+)
+
+func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := withHardware(c)
+		withRack(c, "r1", "a", n.id, "b", "c", "d", "e") // a host with the name of a controller is its machine
+		silence(c, time.Minute, "a", n.id)
+		for _, want := range []struct {
+			refusal HostRefusal
+			text    string
+			retires bool
+		}{
+			{HostRefusal{}, "check", true},
+			{HostRefusal{Code: RefusedToken, Message: "its token is revoked"}, "its token is revoked", false},
+			{HostRefusal{Code: session.RefusedInUse}, "returns by itself within about 30s", false},
+			{HostRefusal{Code: session.RefusedProtocol, Message: "upgrade rcd"}, "upgrade rcd", false},
+			{HostRefusal{Code: string(command.WrongMachine)}, "another machine", true},
+		} {
+			if want.refusal.Code != "" {
+				n.refusals = map[string]HostRefusal{"a": want.refusal, n.id: want.refusal}
+			}
+			for _, p := range wantStatus(t, n, wire.Degraded, wire.ProblemHostSilent, wire.ProblemHostSilent).Problems {
+				retires := want.retires && p.Host != n.id
+				if !strings.Contains(p.Message, want.text) || strings.Contains(p.Message+p.Command, "retire") != retires ||
+					retires && !strings.HasSuffix(p.Message, "rc retire --host a") {
+					t.Errorf("%+v: %+v", want, p)
+				}
+			}
+		}
+	})
+}
+
+func TestStatusHasTheAddressesForOtherMachines(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		for id, address := range map[string]string{"c1": "10.0.0.1:7400", "c2": "127.0.0.1:7400", "c3": "c3.example.com:7400"} {
+			c.nodes[id].peer = &wire.RaftPeer{ID: id, Voter: true, Address: address}
+		}
+		got := wantStatus(t, c.nodes["c1"], wire.Healthy).Addresses
+		if want := []string{"10.0.0.1:7400", "c3.example.com:7400"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	})
+}

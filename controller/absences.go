@@ -1,0 +1,88 @@
+package controller
+
+import (
+	"maps"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"rcd/api"
+	"rcd/model"
+	"rcd/session"
+)
+
+// absences has the reasons why the agents of known hosts are refused, for the status. An agent that is
+// refused tries all controllers, so the leader knows each reason.
+type absences struct {
+	mu       sync.Mutex // guards the fields below
+	own      map[string]absence
+	reported map[string]api.HostRefusal // by the last leader; immutable
+}
+
+type absence struct {
+	api.HostRefusal
+	at time.Time
+}
+
+var _ session.RefusalBackend = agents{}
+
+// Refused implements session.RefusalBackend.
+func (a agents) Refused(host string, r session.Refusal) {
+	a.c.recordRefusal(host, api.HostRefusal{Code: r.Code, Message: r.Message})
+}
+
+// recordRefusal ignores hosts that are not in the lease table, because anyone can claim a name.
+func (c *Controller) recordRefusal(host string, r api.HostRefusal) {
+	if c.machine.View().Agent(host) == nil {
+		return
+	}
+	c.absences.mu.Lock()
+	defer c.absences.mu.Unlock()
+	if c.absences.own == nil {
+		c.absences.own = map[string]absence{}
+	}
+	c.absences.own[host] = absence{r, time.Now()}
+}
+
+// remove forgets the refusal of a host that was admitted.
+func (a *absences) remove(host string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.own, host)
+}
+
+// setReported stores the refusals that the leader has reported.
+func (a *absences) setReported(refusals map[string]api.HostRefusal) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.reported = refusals
+}
+
+// hostRefusals returns api.ReadInfo.Refusals. Do not change the map.
+func (c *Controller) hostRefusals() map[string]api.HostRefusal {
+	leads := c.Leader().Self
+	c.absences.mu.Lock()
+	defer c.absences.mu.Unlock()
+	maps.DeleteFunc(c.absences.own, func(_ string, a absence) bool { return time.Since(a.at) > refusalShown })
+	if !leads {
+		return c.absences.reported
+	}
+	refusals := make(map[string]api.HostRefusal, len(c.absences.own))
+	for host, a := range c.absences.own {
+		refusals[host] = a.HostRefusal
+	}
+	return refusals
+}
+
+// ownMachine returns api.Config.OwnMachine. Without an ID from the operating system, an agent makes up its
+// own, so only the name shows the machine.
+func ownMachine() func(*model.Agent) bool {
+	text, _ := os.ReadFile("/etc/machine-id") // it is optional
+	if id := strings.TrimSpace(string(text)); id != "" && id != "uninitialized" {
+		return func(a *model.Agent) bool { return a.MachineID == id }
+	}
+	name, _ := os.Hostname() // no host has the name ""
+	short, _, _ := strings.Cut(name, ".")
+	return func(a *model.Agent) bool { return strings.EqualFold(a.Host, name) || strings.EqualFold(a.Host, short) }
+}
