@@ -19,7 +19,7 @@ import (
 	"rcd/wire"
 )
 
-// Trusted is a connection whose peer needs no token, because it is an administrator of this machine.
+// Trusted is a connection whose peer needs no token, because it is an administrator of a controller's machine.
 type Trusted interface{ Administrator() string }
 
 // Exposed is a connection that others may read. It is refused for administrators.
@@ -39,7 +39,9 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 		return who, nil
 	}
 	if c, ok := r.Context().Value(connection{}).(Trusted); ok {
-		return auth.Named(&model.Token{Role: model.RoleAdmin, Name: c.Administrator()}), nil
+		who := auth.Named(&model.Token{Role: model.RoleAdmin, Name: c.Administrator()})
+		who.Address = addressOf(r.RemoteAddr)
+		return who, nil
 	}
 	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	inURL := r.URL.Path == pathEvents && r.URL.Query().Has("token")

@@ -71,7 +71,9 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 	}
 	out.Leader = s.backend.Leader().ID
 	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers), s.isOwnMachine)...), peers)
-	if out.AgeMS != 0 {
+	if leader := leaderWithoutSelf(peers); out.AgeMS != 0 && leader != "" {
+		out.Leader = leader
+	} else if out.AgeMS != 0 {
 		out.Health = wire.Unavailable
 		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
 	}
@@ -115,6 +117,17 @@ func (s *server) viewWithin(ctx context.Context, d time.Duration, o ReadOptions)
 			return v, err
 		}
 	}
+}
+
+// leaderWithoutSelf returns the leader of a majority that works on while this controller cannot use its
+// disk, or "".
+func leaderWithoutSelf(peers []wire.RaftPeer) string {
+	failed := slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.DiskFailed() })
+	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() })
+	if !failed || at < 0 || !wire.QuorumOf(peers, "").Kept() {
+		return ""
+	}
+	return peers[at].ID
 }
 
 // noDecisions describes why the cluster accepts no changes.

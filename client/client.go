@@ -71,6 +71,10 @@ type Options struct {
 	// Dial opens connections; nil means TCP. It must return soon after its context ends.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
+	// DialController, if not nil, opens the connections to HTTPS addresses, in place of Dial and TLS. It
+	// must encrypt them, and check that the other side is a controller of the cluster.
+	DialController func(ctx context.Context, address string) (net.Conn, error)
+
 	// AddressFile, unless it is "", keeps the IP addresses of Controllers for later clients, which use them while
 	// name servers do not respond. It has no effect with Dial.
 	AddressFile string
@@ -108,6 +112,7 @@ type Client struct {
 	http             *http.Client
 	transport        *http.Transport
 	dial             func(ctx context.Context, network, address string) (net.Conn, error)
+	dialController   func(ctx context.Context, address string) (net.Conn, error) // may be nil
 	retryTimeout     time.Duration
 	longRetryTimeout time.Duration
 	objectPace       pace
@@ -145,6 +150,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify, clock: o.Clock,
 		retryTimeout: cmp.Or(o.RetryTimeout, o.Patience), longRetryTimeout: cmp.Or(o.LongRetryTimeout, o.LongPatience),
 	}
+	c.dialController = o.DialController
 	c.members.known, c.members.changed = slices.Sorted(slices.Values(addresses)), o.ControllersChanged
 	if o.PinChanged == nil {
 		o.PinChanged = func(pki.Pin) {}

@@ -284,7 +284,7 @@ func (c *Client) find(ctx context.Context, name string) (*node, error) {
 		if c.plain() {
 			address = peer.HTTP
 		}
-		if peer.ID == name && strings.HasPrefix(c.nodes[0].base, socketScheme) {
+		if peer.ID == name && c.dialController == nil && strings.HasPrefix(c.nodes[0].base, socketScheme) {
 			return nil, fmt.Errorf("the socket of this machine reaches only its own controller; run the command on %s, or log in with rc login and a join code from: rc token create --role admin --name NAME", name)
 		}
 		if peer.ID == name && address != "" {

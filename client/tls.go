@@ -11,6 +11,11 @@ import (
 
 // dialTLS opens a TLS connection for HTTP/1.1, which the upgrades of streams require.
 func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	if c.dialController != nil {
+		ctx, cancel := progress.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+		return c.dialController(ctx, address)
+	}
 	raw, err := c.dial(ctx, network, address)
 	if err != nil {
 		return nil, err

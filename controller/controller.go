@@ -218,6 +218,9 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
 		Journal: c.journal, OwnMachine: ownMachine(),
 	})
+	if deps.Listener == nil { // otherwise there is no socket, see openPorts
+		c.spawn(func() { c.keepAdminKey(c.life.ctx) })
+	}
 	log.Info("controller started", "listen", config.Listen, "version", config.Version)
 	return c, nil
 }

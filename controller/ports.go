@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"syscall"
 
 	"rcd/api"
+	"rcd/internal/adminkey"
 	"rcd/internal/localsock"
 	"rcd/internal/mux"
 	"rcd/model"
@@ -149,11 +148,7 @@ func listenLocal(dataDir string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the socket for administrators: %w", err)
 	}
-	owner := strconv.Itoa(os.Geteuid())
-	if u, err := user.LookupId(owner); err == nil {
-		owner = u.Username
-	}
-	return localListener{l, owner}, nil
+	return localListener{l, adminkey.UserName()}, nil
 }
 
 // Accept closes connections of other users.
@@ -178,7 +173,7 @@ func (l localListener) Accept() (net.Conn, error) {
 // serveClients serves the API and the dashboard on all ports.
 func (c *Controller) serveClients(config api.Config) {
 	handler := c.withDashboard(api.New(config, c.backend()))
-	for _, l := range c.ports.api() {
+	for _, l := range append(c.ports.api(), c.listenForAdmins()) {
 		c.spawn(func() { c.fail(api.Serve(c.life.ctx, l, handler, c.log)) })
 	}
 }

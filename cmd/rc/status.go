@@ -56,7 +56,9 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 		}
 	}
 	topic("cluster", describe.ClusterLine(s))
-	if s.AgeMS > 0 {
+	if s.AgeMS > 0 && s.Health != wire.Unavailable {
+		topic("", fmt.Sprintf("%s leads, but %s cannot follow it; the devices and jobs below are as %[2]s last saw them %s ago", s.Leader, s.Node, human.Age(s.AgeMS/1000)))
+	} else if s.AgeMS > 0 {
 		topic("", fmt.Sprintf("%s has no leader; the devices and jobs below are as it last saw them %s ago", s.Node, human.Age(s.AgeMS/1000)))
 	}
 	for _, id := range s.TieBreakers {

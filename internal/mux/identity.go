@@ -24,13 +24,17 @@ const (
 
 	Services Type = 'S' // session of an agent for the requests of its services
 	Calls    Type = 'C' // requests for services, from a follower to the leader
+
+	// Admin is the HTTP API for an administrator of another controller's machine. The dialer has a
+	// certificate and the identity of that controller, and sends its user's name in place of a token.
+	Admin Type = 'D'
 )
 
 // types contains the ALPN protocol of each type (RFC 7301).
 var types = map[Type]string{
 	API: "http/1.1", Raft: "rc-raft", Agent: "rc-agent", Bytes: "rc-bytes", Forward: "rc-forward", Probe: "rc-probe",
 	ToLeader: "rc-to-leader", FromFollower: "rc-from-follower", Members: "rc-members", Watch: "rc-watch",
-	Services: "rc-services", Calls: "rc-calls",
+	Services: "rc-services", Calls: "rc-calls", Admin: "rc-admin",
 }
 
 // typeOf returns the type for a negotiated protocol. Clients without ALPN use the API.
@@ -49,7 +53,7 @@ func (t Type) Controllers() bool { return t == Probe || t.sameCluster() }
 
 // sameCluster reports whether both ends must already be in the same cluster.
 func (t Type) sameCluster() bool {
-	return t == Raft || t == Forward || t == Members || t == FromFollower || t == Calls
+	return t == Raft || t == Forward || t == Members || t == FromFollower || t == Calls || t == Admin
 }
 
 // fromAgent reports whether the dialer is an agent.

@@ -99,6 +99,9 @@ func (a *Authority) PEM() []byte {
 // organization marks the certificates of controllers.
 const organization = "rc controller"
 
+// Issue returns a new certificate with which a controller can connect to the others.
+func (a *Authority) Issue(node string) (*tls.Certificate, error) { return a.issue(node, nil) }
+
 // issue returns a new certificate of a controller with a new key. names are host names and IP
 // addresses.
 func (a *Authority) issue(node string, names []string) (*tls.Certificate, error) {

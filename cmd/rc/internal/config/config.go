@@ -7,12 +7,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/adminkey"
 	"rcd/internal/durable"
 	"rcd/internal/login"
 	"rcd/internal/pki"
@@ -81,11 +83,27 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 	if cache, err := os.UserCacheDir(); err == nil && conf.Context != "" && conf.Pin != (pki.Pin{}) {
 		o.AddressFile = filepath.Join(cache, "rc", "addresses.json")
 	}
+	addOtherControllers(&o)
 	c, err := client.New(o)
 	if err != nil {
 		return nil, &failure.Usage{Text: conf.From.Controllers + ": " + err.Error(), Verb: "context"}
 	}
 	return c, nil
+}
+
+// addOtherControllers lets a user of a controller's socket reach the other controllers, too. Without a
+// readable key next to the socket, only that controller is used.
+func addOtherControllers(o *client.Options) {
+	if len(o.Controllers) != 1 {
+		return
+	}
+	socket, ok := strings.CutPrefix(o.Controllers[0], "unix:")
+	if !ok {
+		return
+	}
+	if key, err := adminkey.Read(filepath.Dir(socket)); err == nil {
+		o.Controllers, o.DialController = slices.Concat(o.Controllers, key.Others), key.Dial
+	}
 }
 
 // Owner returns the submitter under which the cluster stores the jobs of this user: the name of the

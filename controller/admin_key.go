@@ -1,0 +1,79 @@
+package controller
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"time"
+
+	"rcd/internal/adminkey"
+	"rcd/internal/clock"
+	"rcd/internal/mux"
+)
+
+const (
+	// adminKeyEvery is how often a controller compares the key for its administrators with the cluster.
+	adminKeyEvery = time.Second
+	// adminKeyRetry is the pause after a failed write, which usually means a full disk.
+	adminKeyRetry = 30 * time.Second
+)
+
+// keepAdminKey keeps the key with which the administrators of this machine use the other controllers,
+// until ctx ends. A controller that has always been alone writes none.
+func (c *Controller) keepAdminKey(ctx context.Context) {
+	key, _ := adminkey.Read(c.config.DataDir) // a missing or damaged one does not fit
+	for pause := adminKeyEvery; clock.Sleep(ctx, pause) == nil; {
+		pause = adminKeyEvery
+		members := c.node.Members()
+		var others []string
+		for _, m := range members {
+			if m.ID != c.config.NodeID && m.Addr != "" {
+				others = append(others, m.Addr)
+			}
+		}
+		self, ca := c.identity.Self(), c.keyring.Authority()
+		if len(members) == 0 || len(others)+len(key.Others) == 0 || key.Fits(self, ca, others) {
+			continue
+		}
+		written, err := adminkey.Write(c.config.DataDir, self, ca, others)
+		if err != nil {
+			c.log.Warn("cannot update the key with which rc on this machine reaches the other controllers", "err", err)
+			pause = adminKeyRetry
+			continue
+		}
+		key = written
+	}
+}
+
+// adminListener accepts the administrators of other controllers' machines. Package mux has checked their
+// certificates, and that their controllers are members.
+type adminListener struct{ net.Listener }
+
+// muxConn has the methods of mux.Conn that the API uses.
+type muxConn interface {
+	net.Conn
+	Token() string
+	ConnectionState() tls.ConnectionState
+	CloseWrite() error
+	Authenticated()
+	SetIdle(idle bool)
+	PeerClosed() bool
+}
+
+type adminConn struct{ muxConn }
+
+// Administrator implements api.Trusted. The name is claimed, like that of each caller that a controller
+// forwards.
+func (c adminConn) Administrator() string { return c.Token() }
+
+func (c *Controller) listenForAdmins() net.Listener {
+	return adminListener{c.identity.Members(c.ports.streams.Channel(mux.Admin))}
+}
+
+func (l adminListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return adminConn{conn.(muxConn)}, nil
+}
