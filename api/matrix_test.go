@@ -132,6 +132,7 @@ GET    /v1/timeline                    ok     ok     ok     role   role   role  
 GET    /v1/whoami                      ok     ok     ok     role   role   role   ok
 GET    /v1/tokens                      role   role   role   role   role   role   ok
 GET    /v1/audit                       role   role   role   role   role   role   ok
+GET    /v1/debug/profile               role   role   role   role   role   role   ok
 POST   /v1/tokens                      role   role   role   role   role   role   ok
 DELETE /v1/tokens/{id}                 role   role   role   role   role   role   ok
 GET    /v1/settings                    ok     ok     ok     role   role   role   ok

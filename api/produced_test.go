@@ -155,6 +155,9 @@ var unseen = map[string]string{
 	"GET /v1/whoami 500":             "it calls nothing that could fail or panic",
 	"GET /v1/whoami 500 store_error": "see above",
 
+	"GET /v1/debug/profile 500":             "it calls nothing of the backend, in which a test could cause a panic",
+	"GET /v1/debug/profile 500 store_error": "see above",
+
 	"GET /v1/leader 503":            "TestRequestsForTheLeaderHaveSlotsOfTheirOwn",
 	"GET /v1/leader 503 overloaded": "see above",
 

@@ -125,6 +125,8 @@ var plights = map[string]plight{
 			return path + "?n=0", body, nil
 		case path == "/v1/leader":
 			return path + "?term=last", body, nil
+		case path == "/v1/debug/profile":
+			return path + "?kind=core", body, nil
 		case path == "/v1/audit":
 			return path + "?since=yesterday", body, nil
 		case strings.HasPrefix(path, "/v1/streams/"):

@@ -431,6 +431,14 @@ func (s *server) edgeRoutes() []route {
 			},
 			response: wire.Audit{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {
+			pattern: "GET /v1/debug/profile", role: model.RoleAdmin, read: s.profile, local: true,
+			summary: "Show the goroutines of this controller as text, or a profile for go tool pprof. They have no contents of its memory.",
+			query: []parameter{
+				{"kind", "goroutines (the default), heap or cpu", ""},
+				{"seconds", "length of a cpu profile, 1 to 60 (default 5)", 0},
+			},
+			response: contentType("application/octet-stream"), codes: []command.Code{wire.CodeBadRequest},
+		}, {
 			pattern: "GET /v1/ca", plain: func(w http.ResponseWriter, _ *http.Request) {
 				_ = s.send(w, reply{status: http.StatusOK, body: s.backend.CA()})
 			},

@@ -65,6 +65,7 @@ type controller struct {
 	// without a response, shown that of reads of lists, beats that of heartbeats.
 	hanging, looks, views, muted, shown, beats int
 	leaderless                                 bool // see the command leaderless of scripts
+	admin                                      bool // the token is that of an administrator, and c1 is the only controller
 }
 
 type fakeJob struct {

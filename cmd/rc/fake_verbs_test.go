@@ -127,6 +127,9 @@ func (c *controller) fixture(w http.ResponseWriter, r *http.Request) {
 	if c.leaderless && path == "/v1/status" {
 		path += "?leaderless"
 	}
+	if _, ok := fixtures[path+"?admin"]; ok && c.admin {
+		path += "?admin"
+	}
 	c.mu.Unlock()
 	body, ok := fixtures[path]
 	if !ok {

@@ -5,6 +5,11 @@ package main
 var fixtures = map[string]string{
 	"/v1/whoami": `{"role":"client"}`,
 	"/v1/ca":     `{"pin":"ab12","certificate":"-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"}`,
+
+	"/v1/whoami?admin":     `{"role":"admin"}`,
+	"/v1/raft/peers?admin": `{"peers":[{"id":"c1","leader":true,"voter":true,"self":true,"reachable":true}]}`,
+	"/v1/debug/profile?":   "a profile",
+
 	"/v1/tokens": `[{"id":"t-2","name":"ann","role":"client","created_at":"2026-01-01T03:00:00Z","created_by":"root"},
 {"id":"t-3","name":"box","role":"agent","created_at":"2026-01-02T03:00:00Z","expires_at":"2026-01-02T04:00:00Z","created_by":"","uses":1}]`,
 

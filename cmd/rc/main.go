@@ -74,6 +74,7 @@ type cli struct {
 	Token    tokenCmd    `cmd:"" group:"Administer" help:"Create, list and revoke tokens (admin)."`
 	Audit    auditCmd    `cmd:"" group:"Administer" help:"List who changed what, and when (admin)."`
 	Raft     raftCmd     `cmd:"" group:"Administer" help:"Inspect the controllers and the replicated log."`
+	Debug    debugCmd    `cmd:"" group:"Administer" help:"Write an archive for a bug report (admin)."`
 	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the certificate of the cluster, or its pin."`
 
 	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code."`

@@ -61,6 +61,7 @@ func TestMain(m *testing.M) {
 //	host                  starts a real controller, and a host that runs jobs and copies in the
 //	                      directory home
 //	bundlehost            the same, with a host that also runs jobs with a bundle
+//	admin                 makes the token that of an administrator, in a cluster of one controller
 //	storedjobs            starts a controller with the stored results of finished jobs
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
@@ -97,6 +98,12 @@ func TestScripts(t *testing.T) {
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				c.leaderless = true
+			},
+			"admin": func(ts *testscript.TestScript, _ bool, _ []string) {
+				c := ts.Value(controllerKey{}).(*controller)
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				c.admin = true
 			},
 			"exits": func(ts *testscript.TestScript, neg bool, args []string) {
 				if neg || len(args) < 2 {

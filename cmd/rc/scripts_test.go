@@ -28,7 +28,7 @@ var sixFormats = []string{table.FormatTable, table.FormatWide, table.FormatJSON,
 // noGolden are commands with variable output, which no golden file can contain.
 var noGolden = map[string]string{
 	"version": "prints the version of Go", "cp": "prints how long it took", "token create": "prints a random secret",
-	"ui": "prints random secrets", "forward": "prints random secrets and ports",
+	"ui": "prints random secrets", "forward": "prints random secrets and ports", "debug": "prints a size that depends on the version of Go",
 }
 
 // shownLine is one call of rc in a script.

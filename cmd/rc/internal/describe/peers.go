@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
@@ -23,8 +24,8 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 		{Heading: "LEADER", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return human.YesNo(p.Leader) }},
 		{Heading: "VOTER", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return human.YesNo(p.Voter) }},
 		{Heading: "ADDRESS", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Address }},
-		{Heading: "HTTP", In: http, Cell: func(p wire.RaftPeer) string { return p.HTTP }},
-		{Heading: "LAST", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.LastLog) }},
+		{Heading: "HTTP", In: http, Spare: true, Cell: func(p wire.RaftPeer) string { return p.HTTP }},
+		{Heading: "LAST", In: table.AllTables, Spare: true, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.LastLog) }},
 		{Heading: "APPLIED", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Applied) }},
 		{Heading: "VERSION", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Build }},
 		{Heading: "TERM", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Term) }},
@@ -34,7 +35,13 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 	if racks {
 		columns = slices.Insert(columns, 1, column{Heading: "RACK", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Rack }})
 	}
-	return table.Listing[wire.RaftPeer]{Name: id, Columns: columns}
+	return table.Listing[wire.RaftPeer]{Name: id, Columns: columns, Short: shortPeer}
+}
+
+// shortPeer leaves the commit out of the version.
+func shortPeer(p wire.RaftPeer) (cells map[string]string, below string) {
+	number, _, _ := strings.Cut(p.Build, "+")
+	return map[string]string{"VERSION": number}, ""
 }
 
 func ifReported(p wire.RaftPeer, n uint64) string {

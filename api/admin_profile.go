@@ -1,0 +1,80 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"runtime"
+	"runtime/pprof"
+	"time"
+
+	"rcd/internal/clock"
+	"rcd/wire"
+)
+
+// profiling has a value while this process records a CPU profile. The runtime allows only one.
+var profiling = make(chan struct{}, 1)
+
+// profile responds with a profile of this process. Profiles contain names of functions and numbers, but no
+// contents of the memory.
+func (s *server) profile(w http.ResponseWriter, r *http.Request, _ Identity) error {
+	q := queryOf(r)
+	length := time.Duration(q.int("seconds", 1, wire.MaxProfileSeconds, wire.DefaultProfileSeconds)) * time.Second
+	if q.err != nil {
+		return q.err
+	}
+	var data []byte
+	var err error
+	switch kind := wire.Profile(cmp.Or(q.Get("kind"), string(wire.ProfileGoroutines))); kind {
+	case wire.ProfileGoroutines:
+		data, err = goroutines()
+	case wire.ProfileHeap:
+		runtime.GC() // the profile is that of the last collection
+		data, err = namedProfile("heap", 0)
+	case wire.ProfileCPU:
+		data, err = cpuProfile(r.Context(), length)
+	default:
+		return badRequest("kind is %q; use goroutines, heap or cpu", kind)
+	}
+	if err != nil {
+		return fmt.Errorf("record a profile: %w", err)
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(readerTimeout)) // recorders in tests do not support it
+	w.Header().Set("Content-Type", "application/octet-stream")
+	_, _ = w.Write(data) // the client may be gone
+	return nil
+}
+
+func namedProfile(name string, debug int) ([]byte, error) {
+	var out bytes.Buffer
+	err := pprof.Lookup(name).WriteTo(&out, debug)
+	return out.Bytes(), err
+}
+
+// goroutines returns the stacks of all goroutines without the arguments of their calls, which can be parts of
+// a key or a token.
+func goroutines() ([]byte, error) {
+	const withStates = 2 // and with the time that each has waited
+	stacks, err := namedProfile("goroutine", withStates)
+	return regexp.MustCompile(`(?m)\([^()\n]*\)$`).ReplaceAll(stacks, []byte("(...)")), err
+}
+
+// cpuProfile waits for other CPU profiles to end, and records one.
+func cpuProfile(ctx context.Context, length time.Duration) ([]byte, error) {
+	select {
+	case profiling <- struct{}{}:
+		defer func() { <-profiling }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	var out bytes.Buffer
+	if err := pprof.StartCPUProfile(&out); err != nil {
+		return nil, err
+	}
+	err := clock.Sleep(ctx, length)
+	pprof.StopCPUProfile()
+	return out.Bytes(), err
+}

@@ -1,0 +1,17 @@
+package wire
+
+// Profile is the parameter kind of GET /v1/debug/profile.
+type Profile string
+
+// The kinds of profiles.
+const (
+	ProfileGoroutines Profile = "goroutines" // the stacks, as text
+	ProfileHeap       Profile = "heap"       // for go tool pprof
+	ProfileCPU        Profile = "cpu"        // for go tool pprof
+)
+
+// The length of a CPU profile.
+const (
+	DefaultProfileSeconds = 5
+	MaxProfileSeconds     = 60
+)
