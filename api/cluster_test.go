@@ -76,6 +76,7 @@ type node struct {
 	log         LogPage
 	waiting     string // the reason if it is not in a cluster yet
 	unreachable string // the controller that it reports as such
+	diskFull    bool   // it rejects commands as a leader with a full disk
 	heldLevel   uint32 // unless 0, it rejects commands of a higher feature level as the leader
 	status      *wire.RaftStatus
 	peer        *wire.RaftPeer
@@ -381,6 +382,9 @@ func (n *node) Propose(ctx context.Context, cmd []byte) (command.Result, uint64,
 	}
 	if !n.Leader().Self {
 		return command.Result{}, 0, raftnode.ErrNotLeader
+	}
+	if n.diskFull {
+		return command.Result{Code: wire.CodeDiskFull, Message: "the disk is full"}, 0, nil
 	}
 	if decoded, err := command.Decode(cmd); err == nil && n.heldLevel > 0 && command.Level(decoded.Body) > n.heldLevel {
 		return command.Result{Code: command.FeatureRefused, Message: "the level is held"}, 0, nil

@@ -95,6 +95,7 @@ var plights = map[string]plight{
 	}, nil},
 	wire.CodeHalted:     {503, func(n *node) { why := "its digest differed"; n.halted.Store(&why) }, nil},
 	wire.CodeStoreError: {500, func(n *node) { n.panics.Store(true) }, nil},
+	wire.CodeDiskFull:   {507, func(n *node) { n.diskFull = true }, nil},
 	wire.CodeOverloaded: {503, func(n *node) {
 		full := func() error { return raftnode.ErrOverloaded }
 		n.read.Store(&full)
@@ -156,6 +157,9 @@ func TestEveryRouteReturnsItsDeclaredErrors(t *testing.T) {
 				}
 				if r.pattern == reportRoute && code == wire.CodeOutcomeUnknown {
 					continue // see TestAReportCanBeRepeated; the second try finds the effect of the first
+				}
+				if code == wire.CodeDiskFull && (strings.Contains(r.pattern, "/bundles") || strings.Contains(r.pattern, "/uploads")) {
+					continue // their room is that of the bundles; see the tests with ErrBundleNoRoom
 				}
 				if r.plain != nil || !slices.Contains(r.allCodes(), command.Code(code)) || unseen[fmt.Sprintf("%s %d %s", r.pattern, p.status, code)] != "" {
 					continue
