@@ -243,7 +243,7 @@ func (s *step) mayWaitForLimit(j *model.Job, d *model.Device) bool {
 	if !limited || s.rules.owns(j, d.Host) {
 		return false
 	}
-	if s.exceedsLimit(s.now, j, 1) {
+	if s.exceedsLimit(s.now, j, 1+s.promisedAndHeld(j.Submitter)) {
 		return true
 	}
 	return j.Serves == nil && slices.ContainsFunc(slices.Collect(s.now.Queued()), func(earlier *model.Job) bool {
@@ -252,6 +252,22 @@ func (s *step) mayWaitForLimit(j *model.Job, d *model.Device) bool {
 		}
 		return earlier.PerHost() <= limit && s.exceedsLimit(s.now, earlier, sizeOf(earlier)+1)
 	})
+}
+
+// promisedAndHeld returns how many devices of a user's promise the user's other jobs still have. These count twice
+// for a job that waits, because the promise can move to other devices.
+func (s *step) promisedAndHeld(user string) (n int) {
+	r := s.now.Reservation()
+	if r == nil || !r.Promise {
+		return 0
+	}
+	shares := s.shares(s.now, user)
+	promised := shares[r.Job].devices
+	delete(shares, r.Job)
+	for _, other := range shares {
+		n += len(filter(other.devices, func(id string) bool { return slices.Contains(promised, id) }))
+	}
+	return n
 }
 
 // mayDemand reports whether a queued job is a reason to end an idle job on a device.
