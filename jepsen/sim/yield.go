@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"rcd/fsm/command"
@@ -12,7 +13,7 @@ func (w *World) yieldFaults() []action {
 	if !w.options.yielding {
 		return nil
 	}
-	return []action{{25, w.clients.passGuests}, {25, w.clients.serveOnReserved}}
+	return []action{{25, w.clients.passGuests}, {100, w.clients.serveOnReserved}}
 }
 
 // twoDevices returns the first devices of a host that has several, or nil. It needs the rules of yieldLevel.
@@ -48,9 +49,12 @@ func (c *clients) serveOnReserved() {
 	if d == nil {
 		return
 	}
-	c.submit(model.JobSpec{Command: []string{"work"}, Submitter: "ann", Pinned: d[0].ID})
+	c.submit(model.JobSpec{Command: []string{"work"}, Submitter: "ann", Pinned: d[0].ID, Priority: model.MaxPriority})
 	c.w.after(300*time.Millisecond, func() {
-		c.submit(model.JobSpec{Command: []string{"work"}, Submitter: "ann", Pinned: d[0].ID + "," + d[1].ID, Count: 2})
+		c.submit(model.JobSpec{Command: []string{"work"}, Submitter: "ann", Pinned: d[0].ID + "," + d[1].ID, Count: 2, Priority: model.MaxPriority})
+		if l := c.w.checker.last.Lease(d[1].Lease); l != nil {
+			c.send(&command.JobKill{Job: l.Jobs[0], Admin: true})
+		}
 	})
 	c.w.after(time.Second, func() {
 		c.send(&command.ServiceSet{Identity: model.UserScope("ann"), Spec: model.JobSpec{
@@ -58,4 +62,28 @@ func (c *clients) serveOnReserved() {
 			Serves: &model.Serves{Service: "chat", YieldAfterMS: yieldAfter.Milliseconds()},
 		}})
 	})
+	for n := range time.Duration(10) {
+		c.w.after((n+2)*time.Second, c.freeReserved)
+	}
+}
+
+// freeReserved kills the other jobs on the devices of a reservation that has a service on one of them. Otherwise the
+// service, which gets no requests, mostly sleeps or is replaced before the reserved job could start.
+func (c *clients) freeReserved() {
+	v := c.w.checker.last
+	r := v.Reservation()
+	if r == nil {
+		return
+	}
+	onReserved := filter(live(v), func(j *model.Job) bool {
+		return j.State.Active() && slices.ContainsFunc(j.Devices, func(id string) bool { return slices.Contains(r.Devices, id) })
+	})
+	if !slices.ContainsFunc(onReserved, v.IsLent) {
+		return
+	}
+	for _, j := range onReserved {
+		if !v.IsLent(j) {
+			c.send(&command.JobKill{Job: j.Number, Admin: true})
+		}
+	}
 }

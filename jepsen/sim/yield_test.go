@@ -21,7 +21,7 @@ func TestLawsHoldWhenWorkYields(t *testing.T) {
 			total[name] += n
 		}
 	}
-	for _, name := range []string{"guest stopped for a preemptible job", "service on reserved devices"} {
+	for _, name := range []string{"guest stopped for a preemptible job", "service on reserved devices", "service stopped on reserved devices"} {
 		t.Logf("%6d %s", total[name], name)
 		if total[name] == 0 {
 			t.Errorf("never happened: %s", name)
