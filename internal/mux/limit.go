@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"sync"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // Limits limit the connections of a process, so that file descriptors are left for the rest of it.
@@ -210,11 +208,7 @@ func (c *Limited) PeerClosed() (closed bool) {
 	}
 	// Do not use raw.Read, which waits for the read of the server, or a peek, which returns unread
 	// data.
-	err = raw.Control(func(fd uintptr) {
-		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
-		n, err := unix.Poll(fds, 0)
-		closed = err == nil && n > 0
-	})
+	err = raw.Control(func(fd uintptr) { closed = hungUp(fd) })
 	return closed || err != nil
 }
 
