@@ -35,6 +35,7 @@ rc-probe          ok    ok    auth    auth  auth  auth  auth  auth  auth  auth  
 rc-members        ok    peer  auth    auth  auth  auth  auth  auth  auth  auth  auth     auth     auth
 rc-from-follower  ok    peer  auth    auth  auth  auth  auth  auth  auth  auth  auth     auth     auth
 rc-calls          ok    peer  auth    auth  auth  auth  auth  auth  auth  auth  auth     auth     auth
+rc-admin          ok    peer  auth    auth  auth  auth  auth  auth  auth  auth  auth     auth     auth
 rc-to-leader      auth  auth  auth    auth  auth  auth  auth  ok    ok    auth  auth     auth     peer
 rc-agent          auth  auth  auth    auth  auth  auth  auth  ok    ok    auth  auth     auth     peer
 rc-bytes          auth  auth  auth    auth  auth  auth  auth  ok    ok    auth  auth     auth     peer
