@@ -62,7 +62,9 @@ func (s *server) document() object {
 	for _, shown := range []any{wire.Error{}, wire.Event{}, wire.JobEvent{}, wire.ClusterEvent{}, wire.EventReset{}} {
 		types.of(shown)
 	}
-	types.of(wire.QuotaRequest{}) // no route refers to it, but programs that were generated from 0.4.0 do
+	// No route refers to these two, but programs that use a client generated from an earlier release do.
+	types.of(wire.QuotaRequest{})
+	types.known["AutomaticReturn"] = types.known["DeviceRecovery"]
 	return object{
 		"openapi": "3.1.0",
 		"info": object{
