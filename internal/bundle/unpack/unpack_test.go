@@ -177,3 +177,28 @@ func TestTreeStopsWithinAFile(t *testing.T) {
 		}
 	}
 }
+
+func TestADirectoryWithoutATimeGetsThatOfItsNewestFile(t *testing.T) {
+	layerOf := func(entries ...bundle.Entry) Layer {
+		m, o := build("", entries...)
+		return Layer{Parts: []Part{{Manifest: m, Source: func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
+			return io.NopCloser(bytes.NewReader(o[ref.Sum])), nil
+		}}}}
+	}
+	at := func(seconds int64, e bundle.Entry) bundle.Entry { e.Modified = seconds * 1e9; return e }
+	submit := layerOf(at(0, dir("old")), at(3, file("old/a", 0)), at(0, dir("old/sub")), at(5, file("old/sub/w", 0)), at(4, file("old/z", 0)))
+	results := layerOf(at(7, dir("new")), at(9, file("new/w", 0)))
+	root := t.TempDir()
+	if err := Layers(t.Context(), []Layer{submit, results}, root, Options{}); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]int64{"old": 5, "old/sub": 5, "new": 7} {
+		info, err := os.Stat(filepath.Join(root, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := info.ModTime().Unix(); got != want {
+			t.Errorf("%s has the time %d, want %d", name, got, want)
+		}
+	}
+}
