@@ -223,7 +223,7 @@ func (c *Controller) backupNow(ctx context.Context) (string, error) {
 	c.log.Info("backup written", "file", path, "index", view.Index())
 	c.recordBackup(now)
 	older = slices.DeleteFunc(older, func(p string) bool { return p == path }) // one of the same second was replaced
-	// Backups from the future would otherwise stay for ever, and displace the recent ones.
+	// Backups from the future would otherwise never expire, and displace the recent ones.
 	if i, _ := slices.BinarySearch(older, path); i < len(older) {
 		older = slices.Concat(older[i:], older[:i])
 	}

@@ -145,7 +145,7 @@ type change struct {
 	allows bool
 	keys   []string // sorted
 
-	display bool // it has become a display card, or is none any more
+	display bool // it has become a display card, or has stopped being one
 }
 
 // concerns reports whether the change can affect whether a target matches.

@@ -11,7 +11,7 @@ import (
 //
 // Its claim is model.Device.AwaitedBy, which keeps only other preemptible jobs away. To ordinary jobs and to
 // reservations the devices stay open, and fsm drops the claim when one of them is taken. The job stays in the passes:
-// it starts in tierMember when its devices are free, or in tierAwaiting on those that no other job wants.
+// it starts in tierMember when its devices are free, or in tierAwaiting on those that no other job needs.
 //
 // A job that starts on its claim is a guest nowhere. So no preemptible job stops it, and preemptions do not alternate.
 

@@ -70,7 +70,7 @@ func settingText(name string, value int64) string {
 	return strconv.FormatInt(value, 10)
 }
 
-// deletedBy says what goes at once when a setting falls.
+// deletedBy names what is deleted at once when a setting falls.
 var deletedBy = map[string]string{
 	"finished_age_ms":    "older finished jobs and their output",
 	"keep_results_ms":    "older stored results",

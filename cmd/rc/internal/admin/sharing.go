@@ -129,7 +129,7 @@ func withoutToken(names ...string) string {
 	return "without a token: " + listText(names) + "; check the spelling with: rc token list"
 }
 
-// QuotaNotes returns the notes for a quota or a limit of a user who is none of the people with a token.
+// QuotaNotes returns the notes for a quota or a limit of a user who has no token.
 func QuotaNotes(user string, people []string, groups []wire.Group) []string {
 	if slices.Contains(people, user) {
 		return nil
