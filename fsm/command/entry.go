@@ -91,11 +91,13 @@ type Command struct {
 	Skip bool
 }
 
-type frame struct {
-	Request *Request         `cbor:"1,keyasint"`
-	Body    codec.RawMessage `cbor:"2,keyasint"`
-	Also    *Request         `cbor:"3,keyasint,omitempty"`
-	Caller  *Caller          `cbor:"4,keyasint,omitempty"`
+// frame is an encoded command. Encode writes the body with it in one pass. Decode needs two, to
+// notice that a body is missing.
+type frame[B any] struct {
+	Request *Request `cbor:"1,keyasint"`
+	Body    B        `cbor:"2,keyasint"`
+	Also    *Request `cbor:"3,keyasint,omitempty"`
+	Caller  *Caller  `cbor:"4,keyasint,omitempty"`
 }
 
 // Encode encodes a command without a caller; see Command.Encode.
@@ -115,11 +117,7 @@ func (c Command) Encode() ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("encode command: no kind for %T", body)
 	}
-	raw, err := codec.Marshal(body)
-	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", kind, err)
-	}
-	f := frame{Body: raw}
+	f := frame[any]{Body: body}
 	if request.ID != "" {
 		f.Request = &request
 	}
@@ -187,7 +185,7 @@ func Decode(data []byte) (Command, error) {
 		}
 		return Command{Kind: kind, Skip: true}, nil
 	}
-	var f frame
+	var f frame[codec.Borrowed]
 	if err := codec.Unmarshal(raw, &f); err != nil {
 		return Command{}, fmt.Errorf("%w: %s: %w", ErrUndecodable, kind, err)
 	}

@@ -20,6 +20,15 @@ const (
 // well-formed.
 type RawMessage = cbor.RawMessage
 
+// Borrowed is a RawMessage that is only decoded. It is no copy, but a part of the data given to Unmarshal.
+type Borrowed []byte
+
+// UnmarshalCBOR implements cbor.Unmarshaler.
+func (b *Borrowed) UnmarshalCBOR(data []byte) error {
+	*b = data
+	return nil
+}
+
 var (
 	encoder  = newEncoder()
 	decoder  = newDecoder(cbor.ExtraDecErrorUnknownField)
@@ -95,7 +104,7 @@ func MustMarshalTo(buf *bytes.Buffer, v any) {
 
 // Unmarshal decodes exactly one value from data into v, a non-nil pointer, with the checks in the
 // package comment. v must be new, because fields that are missing in data keep their values. After
-// an error v may be partly written and must not be used. v does not reference data afterwards.
+// an error v may be partly written and must not be used. Only a Borrowed references data afterwards.
 func Unmarshal(data []byte, v any) error {
 	return decoder.Unmarshal(data, v)
 }
