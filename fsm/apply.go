@@ -13,7 +13,7 @@ func (t *txn) runAll(commands []command.Command) {
 	if t.current() {
 		t.tick()
 	}
-	t.outcomes = make([]outcome, 0, len(commands))
+	t.outcomes = slices.Grow(t.outcomes, len(commands))
 	for i, c := range commands {
 		t.position, t.caller = i, c.Caller.Role
 		t.outcomes = append(t.outcomes, t.run(c))

@@ -35,8 +35,9 @@ type Machine struct {
 	sched  *scheduler.Scheduler
 	halted error
 	hash   hasher
-	// lastSelector only saves time: it has no effect on the state.
+	// lastSelector and outcomes, an empty buffer, only save time: they have no effect on the state.
 	lastSelector lastSelector
+	outcomes     []outcome
 	onDecode     func(command.Entry, []command.Command) // can be nil
 
 	view atomic.Pointer[View]
@@ -189,6 +190,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]command.Result, []co
 	}
 	marks := m.work.marksBefore(index)
 	t := &txn{View: m.work, sched: m.sched, raftTerm: term, entry: entry, atIndex: index, knows: m.options.Knows, lastSelector: &m.lastSelector}
+	t.outcomes = m.outcomes
 	for _, table := range m.work.tables() {
 		table.clean()
 	}
@@ -204,6 +206,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]command.Result, []co
 		m.abort(index)
 		t.abandon(name, len(commands))
 	}
+	clear(t.outcomes)
+	m.outcomes = t.outcomes[:0]
 	m.work.marks = marks
 	m.view.Store(m.work.clone())
 	return t.results, t.events, nil

@@ -18,6 +18,12 @@ func requestName(scope, id string) string {
 	return string(length[:]) + scope + id
 }
 
+// namedRequest is a request with its requestName.
+type namedRequest struct {
+	command.Request
+	key string
+}
+
 // reservedRequests is the number of request IDs beyond max_requests that are reserved for commands
 // other than submits.
 const reservedRequests = 1000
@@ -31,20 +37,19 @@ const reservedRequests = 1000
 // command runs without its ID being stored, and a retry runs again. That is harmless: it changes
 // nothing, or is rejected because the job has ended or the device is ready.
 func (t *txn) once(c command.Command, run func() outcome) outcome {
-	ids := make([]command.Request, 0, 2)
+	ids := make([]namedRequest, 0, 2)
 	for _, r := range []command.Request{c.Request, c.Also} {
 		if len(r.ID) > command.MaxRequestID {
 			return reject(command.BadRequest, "the request ID is longer than %d bytes; use a shorter one, such as a UUID", command.MaxRequestID)
 		}
 		if r.ID != "" {
-			ids = append(ids, r)
+			ids = append(ids, namedRequest{r, requestName(r.Scope, r.ID)})
 		}
 	}
 	var earlier *model.Request
 	var known string
 	for _, r := range ids {
-		key := requestName(r.Scope, r.ID)
-		row := t.requests.get(key)
+		row := t.requests.get(r.key)
 		if row == nil {
 			continue
 		}
@@ -52,7 +57,7 @@ func (t *txn) once(c command.Command, run func() outcome) outcome {
 			return reject(command.KeyReused, "this request ID was already used for a different request; use a new one")
 		}
 		if earlier == nil {
-			earlier, known = row, key
+			earlier, known = row, r.key
 		}
 	}
 	submits := c.Kind == command.KindJobEnqueue || c.Kind == command.KindServiceSet
@@ -101,24 +106,23 @@ func forArray(c command.Command) bool {
 
 // storeRequests stores the IDs that are not in the table yet, with the result of an accepted
 // command, and returns their keys.
-func (t *txn) storeRequests(c command.Command, ids []command.Request, a outcome, bound int64) (keys []string) {
+func (t *txn) storeRequests(c command.Command, ids []namedRequest, a outcome, bound int64) (keys []string) {
 	oldest, _ := t.evictable(ids, bound)
 	for _, k := range oldest {
 		t.dropRequest(k)
 	}
 	for _, r := range ids {
-		key := requestName(r.Scope, r.ID)
-		if t.requests.get(key) != nil {
+		if t.requests.get(r.key) != nil {
 			continue
 		}
 		row := model.Request{
 			Scope: r.Scope, ID: r.ID, Digest: r.Digest, Kind: uint16(c.Kind),
 			Jobs: a.jobs, Array: a.array, Device: a.device, Kill: uint8(a.Kill), UptimeMS: t.UptimeMS(), Submitter: t.requester(c),
 		}
-		t.requests.put(row)
+		t.requests.putAt(r.key, row)
 		t.held.countRequest(&row, 1)
-		t.requestAge.add(requestKey{row.UptimeMS, key})
-		keys = append(keys, key)
+		t.requestAge.add(requestKey{row.UptimeMS, r.key})
+		keys = append(keys, r.key)
 	}
 	return keys
 }
@@ -127,18 +131,17 @@ func (t *txn) storeRequests(c command.Command, ids []command.Request, a outcome,
 // are not in the table yet, and whether that is possible within bound rows. It deletes nothing,
 // because the command may still be rejected. It never returns the rows of the IDs themselves. If
 // the table is far above a limit that was lowered, job.prune reduces it.
-func (t *txn) evictable(ids []command.Request, bound int64) (oldest []requestKey, enough bool) {
+func (t *txn) evictable(ids []namedRequest, bound int64) (oldest []requestKey, enough bool) {
 	if int64(t.requests.len()+len(ids)) <= bound {
 		return nil, true
 	}
 	var own []string
 	fresh := 0
 	for _, r := range ids {
-		key := requestName(r.Scope, r.ID)
-		if t.requests.get(key) == nil {
+		if t.requests.get(r.key) == nil {
 			fresh++
 		} else {
-			own = append(own, key)
+			own = append(own, r.key)
 		}
 	}
 	over := int64(t.requests.len()+fresh) - bound

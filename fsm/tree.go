@@ -91,7 +91,13 @@ func (t *table[K, V]) all() []*V {
 // put stores a copy of row. It returns the copy and the row that it replaced, or nil.
 func (t *table[K, V]) put(row V) (now, old *V) {
 	c := &cell[V]{row: row}
-	key := t.key(&c.row)
+	return t.set(t.key(&c.row), c)
+}
+
+// putAt is put for a caller that has the key of the row. The table then shares the memory of that key.
+func (t *table[K, V]) putAt(key K, row V) { t.set(key, &cell[V]{row: row}) }
+
+func (t *table[K, V]) set(key K, c *cell[V]) (now, old *V) {
 	was, replaced := t.tree.Set(key, c)
 	t.touch(key, was)
 	if replaced {

@@ -53,7 +53,7 @@ type outcome struct {
 func (t *txn) emit(e command.Event) {
 	e.Index, e.Term, e.Command = t.atIndex, t.raftTerm, t.position
 	if t.events == nil {
-		t.events = make([]command.Event, 0, 8) // a finish that places a job has six
+		t.events = make([]command.Event, 0, len(t.entry.Commands)+7) // one for each command; a finish that places a job has six
 	}
 	t.events = append(t.events, e)
 }
