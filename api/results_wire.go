@@ -23,7 +23,9 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if j.Resume != 0 {
 		out.Resume = model.JobID(j.Resume)
 	}
-	out.Work = wireWork(who, []*model.Job{j})
+	if j.Work != nil || j.HasDirectory() {
+		out.Work = wireWork(who, []*model.Job{j})
+	}
 	if out.Directory == "" && j.Host == "" { // it waits again, or has ended while it did
 		out.Directory = j.WorkState().Run.Directory
 	}

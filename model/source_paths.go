@@ -29,6 +29,9 @@ func SourceIDs(sources []string) (ids []string) {
 // ParseSourcePaths returns JobSpec.From and FromPaths. A source that is also named without a path, or with ".",
 // brings all its results. The error is a message for the submitter.
 func ParseSourcePaths(sources []string) (from []Dependency, paths []SourcePath, err error) {
+	if len(sources) == 0 {
+		return nil, nil, nil
+	}
 	whole, seen := map[string]bool{}, map[SourcePath]bool{}
 	for _, source := range sources {
 		id, typed, narrowed := strings.Cut(source, ":")
