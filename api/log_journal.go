@@ -12,6 +12,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/model"
 	"rcd/raftnode/inspect"
 )
 
@@ -47,22 +48,23 @@ type JournalConfig struct {
 // Journal keeps the entries that a controller applies in files, as they are printed and with their effects.
 // Entries that it cannot write become a gap, which the responses name.
 type Journal struct {
-	config JournalConfig
-	dir    journal.Dir
-	reader *journal.Reader
-	writer *journal.Writer // only for Run; nil at the start and after an error
-	wake   chan struct{}
+	config  JournalConfig
+	dir     journal.Dir
+	reader  *journal.Reader
+	writer  *journal.Writer // only for Run; nil at the start and after an error
+	printer printer         // only for Run
+	wake    chan struct{}
 
 	mu      sync.Mutex // guards the fields below; never held during I/O
 	backlog []backlogEntry
 	bytes   int
-	decoded []command.Command // of the entry that is being applied
+	decoded *decodedEntry // that is being applied
 }
 
 // backlogEntry is an applied entry that is not written yet.
 type backlogEntry struct {
 	eventlog.Batch
-	known []command.Command // see entryLines
+	known *decodedEntry // or nil
 }
 
 // NewJournal returns a journal. It does not access the disk.
@@ -71,40 +73,74 @@ func NewJournal(config JournalConfig) *Journal {
 	return &Journal{config: config, dir: dir, reader: journal.NewReader(dir), wake: make(chan struct{}, 1)}
 }
 
-// Decoded is for fsm.Machine.OnDecode. It copies the simple submits of the entry that Applied queues next,
-// because decoding them again would be a third of the journal's work. It never blocks.
+// Decoded is for fsm.Machine.OnDecode. It keeps the entry that Applied queues next and copies its simple
+// submits, because decoding them again would be almost half of the journal's work. It never blocks.
 func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.decoded = nil
+	if j.bytes >= copiesBelow {
+		return
+	}
+	j.decoded = &decodedEntry{entry, make([]*submitCopy, len(commands))}
 	for i, cmd := range commands {
-		b, ok := cmd.Body.(*command.JobEnqueue)
-		if !ok || !isSimpleSubmit(b) || j.bytes >= copiesBelow {
-			continue
+		j.bytes += len(entry.Commands[i])
+		if b, ok := cmd.Body.(*command.JobEnqueue); ok && isSimpleSubmit(b) {
+			j.decoded.submits[i] = copySubmit(cmd, b)
+			j.bytes += copyBytes + len(entry.Commands[i])
 		}
-		if j.decoded == nil {
-			j.decoded = make([]command.Command, len(commands))
-		}
-		submit := submitCopies.Get().(*command.JobEnqueue)
-		jobs := append(submit.Jobs, b.Jobs[0])
-		*submit = *b
-		submit.Jobs, cmd.Body = jobs, submit
-		j.decoded[i] = cmd
-		j.bytes += copyBytes + len(entry.Commands[i])
 	}
 }
 
-// submitCopies contains empty submits with room for a job, which is large.
-var submitCopies = sync.Pool{New: func() any { return new(command.JobEnqueue) }}
+// decodedEntry is an entry as the lease table has decoded it.
+type decodedEntry struct {
+	command.Entry
+	submits []*submitCopy // by position; nil for other commands
+}
+
+// submitCopy is a simple submit as it was before the lease table changed it.
+type submitCopy struct {
+	cmd  command.Command // refers to the other fields
+	body command.JobEnqueue
+	jobs [1]model.JobSpec
+}
+
+// submitCopies is a pool because a job is large.
+var submitCopies = sync.Pool{New: func() any { return new(submitCopy) }}
+
+func copySubmit(cmd command.Command, body *command.JobEnqueue) *submitCopy {
+	c := submitCopies.Get().(*submitCopy)
+	c.jobs[0] = body.Jobs[0]
+	c.body = *body
+	c.body.Jobs = c.jobs[:]
+	c.cmd = cmd
+	c.cmd.Body = &c.body
+	return c
+}
+
+// decodeEntry returns an entry without any submitCopy.
+func decodeEntry(data []byte) (*decodedEntry, error) {
+	entry, err := command.DecodeEntry(data)
+	return &decodedEntry{entry, make([]*submitCopy, len(entry.Commands))}, err
+}
+
+// command returns the command at a position.
+func (e *decodedEntry) command(position int) (command.Command, error) {
+	if c := e.submits[position]; c != nil {
+		return c.cmd, nil
+	}
+	return command.Decode(e.Commands[position])
+}
 
 // recycle returns the copies of Decoded to submitCopies. Nothing may use them afterwards.
 func recycle(backlog []backlogEntry) {
 	for _, entry := range backlog {
-		for _, cmd := range entry.known {
-			if submit, ok := cmd.Body.(*command.JobEnqueue); ok {
-				clear(submit.Jobs)
-				*submit = command.JobEnqueue{Jobs: submit.Jobs[:0]}
-				submitCopies.Put(submit)
+		if entry.known == nil {
+			continue
+		}
+		for _, c := range entry.known.submits {
+			if c != nil {
+				submitCopies.Put(c)
 			}
 		}
 	}
@@ -207,9 +243,9 @@ func (j *Journal) appendEntries(backlog []backlogEntry) error {
 		}
 		switch next := backlog[0]; {
 		case entry.Index == next.Index:
-			err = j.writer.Append(printEntry(entry, next.known, next.Records, j.config.Decisions, j.config.Table()))
+			err = j.writer.Append(j.printer.print(entry, next.known, next.Records, j.config.Decisions, j.config.Table()))
 		case entry.Index > next.Previous && entry.Kind != inspect.Command:
-			err = j.writer.Append(printEntry(entry, nil, nil, nil, nil))
+			err = j.writer.Append(printEntry(entry, nil, nil, nil))
 		}
 		if err != nil {
 			return err

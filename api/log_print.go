@@ -19,21 +19,37 @@ import (
 )
 
 // printEntry returns all that rc raft log, rc why and rc audit show of an entry, without secrets. decisions
-// is nil unless the entry has commands and is applied. Without a table, the lines have no Change. For known,
-// see entryLines.
-func printEntry(entry inspect.Entry, known []command.Command, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
-	lines := entryLines(entry, known)
-	out := printEvents(entry.Index, records)
+// is nil unless the entry has commands and is applied. Without a table, the lines have no Change.
+func printEntry(entry inspect.Entry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
+	return new(printer).print(entry, nil, records, decisions, table)
+}
+
+// printer reuses its memory, because each controller prints each command for its journal.
+type printer struct {
+	lines []logLine
+	own   [][]*eventlog.Record // by line
+	out   journal.Entry
+}
+
+// print is printEntry. Its result is valid until the next call. For known, see entryLines.
+func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
+	p.lines = entryLines(p.lines[:0], entry, known)
+	lines, out := p.lines, &p.out
+	*out = journal.Entry{Index: entry.Index, Lines: resized(out.Lines, len(lines)), Events: out.Events[:0]}
+	addEvents(out, records)
 	out.Term, out.Uncommitted = entry.Term, entry.Uncommitted
 	out.Time, out.AppendedMS = lines[0].Time, unixMS(entry.Appended)
-	own := make([][]*eventlog.Record, len(lines))
+	p.own = resized(p.own, len(lines))
+	own := p.own
+	for i := range own {
+		own[i] = own[i][:0]
+	}
 	for _, r := range records {
 		if r.Command >= 0 {
 			i := min(r.Command, len(lines)-1)
 			own[i] = append(own[i], r)
 		}
 	}
-	out.Lines = make([]journal.Line, len(lines))
 	for i, line := range lines {
 		if decisions != nil && line.Decision == "" {
 			line.Decision = audit.About(decisions, entry.Index, i)
@@ -53,12 +69,15 @@ func printEntry(entry inspect.Entry, known []command.Command, records []*eventlo
 	return out
 }
 
+// resized returns n elements, which may still have earlier values.
+func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
+
 // printRecent is printEntry with the events and decisions that are still in memory.
 func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, table *fsm.View) *journal.Entry {
 	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > audit.LastApplied(decisions) {
-		return printEntry(entry, nil, nil, nil, table)
+		return printEntry(entry, nil, nil, table)
 	}
-	return printEntry(entry, nil, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
+	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
 }
 
 // unixMS returns 0 for the zero time.
@@ -81,16 +100,20 @@ var printedKinds = map[command.EventKind]journal.EventKind{
 
 // printEvents returns an entry with only its events.
 func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
-	out := &journal.Entry{Index: index, Events: make([]journal.Event, len(records))}
-	for i, r := range records {
+	out := &journal.Entry{Index: index}
+	addEvents(out, records)
+	return out
+}
+
+func addEvents(out *journal.Entry, records []*eventlog.Record) {
+	for _, r := range records {
 		e := bareEvent(r)
 		e.Text, e.OfJobs = r.Sentence(), r.OfJobs()
 		if len(e.Devices) > 1 {
 			e.Long = r.Effect()
 		}
-		out.Events[i], out.AtMS = e, r.AtMS
+		out.Events, out.AtMS = append(out.Events, e), r.AtMS
 	}
-	return out
 }
 
 // bareEvent returns what is needed to select an event.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
@@ -106,10 +107,10 @@ type logLine struct {
 	cmd command.Command // without a body if it is not known
 }
 
-// entryLines returns one line for each command of a Raft log entry, in order, or one line for an
+// entryLines appends one line for each command of a Raft log entry, in order, or one line for an
 // entry without commands. It omits possible secrets: of an environment, it shows only the number of
-// variables. known contains the commands that are decoded already, by position; the others have no body.
-func entryLines(entry inspect.Entry, known []command.Command) []logLine {
+// variables. decoded is nil unless the caller has decoded the entry already.
+func entryLines(lines []logLine, entry inspect.Entry, decoded *decodedEntry) []logLine {
 	line := logLine{RaftEntry: wire.RaftEntry{Index: entry.Index, Term: entry.Term, Kind: string(entry.Kind), Committed: !entry.Uncommitted}}
 	if len(entry.Members) > 0 {
 		line.Summary = oneLine(shown("", reflect.ValueOf(entry.Members)), maxSummary)
@@ -117,28 +118,26 @@ func entryLines(entry inspect.Entry, known []command.Command) []logLine {
 	line.Time = logTime(entry.Appended)
 	line.Text, line.Routine = entryWords(entry)
 	if entry.Kind != inspect.Command {
-		return []logLine{line}
+		return append(lines, line)
 	}
-	decoded, err := command.DecodeEntry(entry.Data)
-	if err != nil {
-		line.Summary = fmt.Sprintf("cannot be decoded (%d bytes): %v", len(entry.Data), err)
-		return []logLine{line}
+	if decoded == nil {
+		var err error
+		if decoded, err = decodeEntry(entry.Data); err != nil {
+			line.Summary = fmt.Sprintf("cannot be decoded (%d bytes): %v", len(entry.Data), err)
+			return append(lines, line)
+		}
 	}
 	if line.Time == "" && decoded.Stamp != 0 {
 		line.Time = logTime(time.Unix(0, decoded.Stamp))
 	}
-	lines := make([]logLine, 0, len(decoded.Commands))
+	if len(decoded.Commands) == 0 {
+		line.Summary = "no commands"
+		return append(lines, line)
+	}
 	for i, raw := range decoded.Commands {
 		one := line
 		one.Position = i
-		var cmd command.Command
-		var err error
-		if i < len(known) && known[i].Body != nil {
-			cmd = known[i]
-		} else {
-			cmd, err = command.Decode(raw)
-		}
-		if err != nil {
+		if cmd, err := decoded.command(i); err != nil {
 			one.Summary = fmt.Sprintf("cannot be decoded (%d bytes): %v", len(raw), err)
 		} else {
 			one.Kind, one.Summary, one.cmd = cmd.Kind.String(), summary(cmd), cmd
@@ -148,10 +147,6 @@ func entryLines(entry inspect.Entry, known []command.Command) []logLine {
 			one.Summary += fmt.Sprintf(" (proposed in term %d)", decoded.Term)
 		}
 		lines = append(lines, one)
-	}
-	if len(lines) == 0 {
-		line.Summary = "no commands"
-		lines = []logLine{line}
 	}
 	return lines
 }
@@ -287,11 +282,11 @@ func appendValue(out []byte, name string, v reflect.Value) []byte {
 // oneLine returns text without control characters and with at most limit bytes, cut between
 // characters. A mark shows where it was cut.
 func oneLine(text string, limit int) string {
-	if printableASCII(text) {
+	if isOneLine(text) {
 		return textfmt.Ellipsis(text, limit)
 	}
 	text = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 {
+		if isControl(r) {
 			return ' '
 		}
 		return r
@@ -299,11 +294,14 @@ func oneLine(text string, limit int) string {
 	return textfmt.Ellipsis(text, limit)
 }
 
-func printableASCII(text string) bool {
-	for i := range len(text) {
-		if text[i] < ' ' || text[i] > '~' {
+func isOneLine(text string) bool {
+	for _, r := range text {
+		if isControl(r) || r == utf8.RuneError {
 			return false
 		}
 	}
 	return true
 }
+
+// isControl includes the separators of lines and paragraphs.
+func isControl(r rune) bool { return r < ' ' || r >= 0x7f && r < 0xa0 || r == 0x2028 || r == 0x2029 }

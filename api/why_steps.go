@@ -95,7 +95,7 @@ func (s *server) printStep(index uint64, records []*eventlog.Record) *journal.En
 	if err != nil || len(page.Entries) == 0 || page.Entries[0].Index != index {
 		return printEvents(index, records)
 	}
-	return printEntry(page.Entries[0], nil, records, s.backend.Decisions(), auth.Table(s.Access))
+	return printEntry(page.Entries[0], records, s.backend.Decisions(), auth.Table(s.Access))
 }
 
 func beginsGeneration(e journal.Event) bool { return e.Kind == journal.Generation }
