@@ -72,12 +72,12 @@ func (v *visit) pictureOf(member wire.ArrayMember, name string) memberPicture {
 	}
 	s, err := v.sourceOf(member.JobID)
 	if err != nil {
-		m.Missing = client.Why(err)
+		m.Missing = messageOf(err)
 		return m
 	}
 	files, warning, err := s.list(v.ctx, ".")
 	if err != nil {
-		m.Missing = client.Why(err)
+		m.Missing = messageOf(err)
 		return m
 	}
 	files = slices.DeleteFunc(files, func(f resultFile) bool { return !f.isPicture() })

@@ -217,7 +217,7 @@ func (v *visit) readText(p *preview, s *resultSource, f resultFile) {
 	isText := utf8.Valid(data) && !bytes.Contains(data, []byte{0})
 	switch {
 	case err != nil:
-		p.Missing = client.Why(s.explain(err, p.Name, f.stored))
+		p.Missing = messageOf(s.explain(err, p.Name, f.stored))
 	case len(data) == 0:
 		p.Missing = "It is empty."
 	case !isText:
@@ -233,10 +233,10 @@ func (v *visit) readText(p *preview, s *resultSource, f resultFile) {
 	p.Partial = more
 }
 
-// firstRows cuts the beginning of a text after its last whole line, or else before its last character,
-// which may be incomplete.
+// firstRows cuts the beginning of a text after its last whole line or state of a progress bar. If that would
+// drop half of the text, it cuts only the last character, which may be incomplete.
 func firstRows(data []byte) []byte {
-	if end := bytes.LastIndexByte(data, '\n'); end > 0 {
+	if end := bytes.LastIndexAny(data, "\n\r"); end > len(data)/2 {
 		return data[:end]
 	}
 	end := len(data) - 1

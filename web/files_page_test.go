@@ -30,6 +30,8 @@ type resultsAPI struct {
 	job     *wire.Job
 	objects map[string][]byte
 	copies  atomic.Int32
+	// copyRefusal, if set, is the code with which a copy is refused although the host responds.
+	copyRefusal string
 }
 
 func (a *resultsAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -41,6 +43,8 @@ func (a *resultsAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	object, isObject := a.objects[r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]]
 	switch {
+	case r.Method == http.MethodPost && a.copyRefusal != "":
+		refuse(http.StatusForbidden, a.copyRefusal, "the copy is refused")
 	case r.Method == http.MethodPost:
 		a.copies.Add(1)
 		refuse(http.StatusConflict, codeHostSilent, "the host is not in contact")

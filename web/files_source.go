@@ -174,7 +174,7 @@ func (s *resultSource) whyNotOnHost(err error) string {
 	case hasCode(err, codeHostSilent), errors.Is(err, filecopy.ErrSilent), errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("Host %s is not responding. Try again when it is back; rc hosts shows its state.", s.host())
 	}
-	return fmt.Sprintf("The request to host %s failed: %s. Try again, or use: rc files %s", s.host(), client.Why(err), s.job.ID)
+	return fmt.Sprintf("The request to host %s failed: %s. Try again, or use: rc files %s", s.host(), messageOf(err), s.job.ID)
 }
 
 func (s *resultSource) openStored(ctx context.Context) (*resultfs.Results, error) {

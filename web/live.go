@@ -321,7 +321,7 @@ func (v *visit) liveOutput(out socket) {
 func endText(end client.StreamEnd, err error) string {
 	switch {
 	case err != nil:
-		return "the output cannot be read: " + client.Why(err)
+		return "the output cannot be read: " + messageOf(err)
 	case end.Complete:
 		return "complete"
 	}

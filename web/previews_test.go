@@ -25,6 +25,27 @@ func TestALongTextShowsItsFirstRows(t *testing.T) {
 	b.shows("/jobs/j-3/results?path=weights", 200, "not UTF-8 text", "!first rows")
 }
 
+func TestAnEarlyLineBreakDoesNotEndAPreview(t *testing.T) {
+	_, b := withResults(t, map[string]string{
+		"bar.log":  "seed 7\n" + strings.Repeat("\rstep 1 of 9 done", maxText/8),
+		"one.json": "{\n" + strings.Repeat("€", maxText/2),
+	})
+	b.shows("/jobs/j-3/results?path=bar.log", 200, "seed 7", "step 1 of 9 done", "first rows")
+	b.shows("/jobs/j-3/results?path=one.json", 200, "{\n€€", "€</pre>")
+}
+
+func TestFirstRowsEndWithAWholeRowOrCharacter(t *testing.T) {
+	for text, want := range map[string]string{
+		"one\ntwo\nthr":         "one\ntwo",
+		"a\n10%\r20%\r3":        "a\n10%\r20%",
+		"a\nlong line \xe2\x82": "a\nlong line ",
+	} {
+		if got := string(firstRows([]byte(text))); got != want {
+			t.Errorf("%q is cut to %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestALogHasColoursButNoMarkupOfItsOwn(t *testing.T) {
 	_, b := withResults(t, map[string]string{
 		"train.log": "\x1b[32mINFO\x1b[0m <script>\u202e\n\x1b]8;;https://example.com\x1b\\link\x1b]8;;\x1b\\\n" +
@@ -100,4 +121,15 @@ func TestThePicturesOfAnArrayStartCopiesOnlyOnRequest(t *testing.T) {
 		t.Errorf("%d copies, want none", copies)
 	}
 	b.shows("/arrays/a-1/pictures", 200, "box0 is not responding")
+}
+
+func TestARefusalInPlaceOfAPreviewHasNoCode(t *testing.T) {
+	a, b := withSweep(t)
+	a.job.Work.Stored = nil
+	a.copyRefusal = codeNotOwner
+	b.shows("/arrays/a-1/pictures", 200, "the copy is refused", "!"+codeNotOwner)
+	a.copyRefusal = "queue_full"
+	b.shows("/arrays/a-1/pictures", 200, "the copy is refused", "!queue_full")
+	a.job.Work = nil
+	b.shows("/arrays/a-1/pictures", 200, "j-3 has no results", "!: j-3 has no results")
 }

@@ -325,6 +325,14 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 	d.render(w, r, status, "error.html", f)
 }
 
+// messageOf returns the text of an error for a page. Unlike client.Why, it leaves out the code of a refusal.
+func messageOf(err error) string {
+	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Message != "" {
+		return refused.Message
+	}
+	return client.Why(err)
+}
+
 // problem is the data of the page that reports an error.
 type problem struct{ Title, Text, Back string }
 
