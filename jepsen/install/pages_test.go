@@ -43,7 +43,7 @@ func TestPagesOfArchivesNeedNothingElseWithoutSayingSo(t *testing.T) {
 	if err := release(dir, otherSystems...); err != nil {
 		t.Fatal(err)
 	}
-	archives, err := filepath.Glob(filepath.Join(dir, "rc_*"))
+	archives, err := filepath.Glob(filepath.Join(dir, "rc_"+version+"_*"))
 	if err != nil || len(archives) != len(otherSystems) {
 		t.Fatalf("archives: %v, %v", archives, err)
 	}
@@ -97,4 +97,25 @@ func checkLinks(t *testing.T, files map[string][]byte, name string) int {
 		}
 	}
 	return len(links)
+}
+
+func TestChecksumsCoverOnlyTheWheelsOfTheirVersion(t *testing.T) {
+	skipCompiler(t)
+	dist := t.TempDir()
+	wheels := map[string]bool{version: true, version + "rc1": false, version + ".1": false, version + "+lab": false}
+	name := func(version string) string { return "rc_gpu_client-" + version + "-py3-none-win_amd64.whl" }
+	for version := range wheels {
+		if err := os.WriteFile(filepath.Join(dist, name(version)), nil, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := release(dist, "darwin/arm64"); err != nil {
+		t.Fatal(err)
+	}
+	wheelFor(t, dist, "macosx")
+	for version, want := range wheels {
+		if got := strings.Contains(sums(t, dist), name(version)); got != want {
+			t.Errorf("SHA256SUMS has the wheel of %s: %t, want %t", version, got, want)
+		}
+	}
 }

@@ -13,5 +13,9 @@
 //
 //	pack wheel DIRECTORY DIST VERSION OS/ARCH UNIX-TIME
 //
+// It also prints how the file names of the wheels of a version begin:
+//
+//	pack wheel-name VERSION
+//
 // Only scripts/release uses it.
 package main

@@ -24,6 +24,10 @@ func main() {
 }
 
 func run(args []string) error {
+	if len(args) == 2 && args[0] == "wheel-name" {
+		_, err := fmt.Println(wheelBase(args[1]))
+		return err
+	}
 	man := len(args) == 5 && args[0] == "man"
 	wheel := len(args) == 6 && args[0] == "wheel"
 	if len(args) != 3 && !man && !wheel {

@@ -63,6 +63,11 @@ func pythonVersion(version string) string {
 	return number + sign + label
 }
 
+// wheelBase returns the beginning of the file name of each wheel for a version of scripts/release.
+func wheelBase(version string) string {
+	return wheelName + "-" + pythonVersion(version)
+}
+
 // writeWheel writes the client in an unpacked release to a wheel in the directory dist. For a system that pip does
 // not know, it writes nothing.
 func writeWheel(release, dist, version, system string, at time.Time) error {
@@ -70,8 +75,7 @@ func writeWheel(release, dist, version, system string, at time.Time) error {
 	if platforms == nil {
 		return nil
 	}
-	version = pythonVersion(version)
-	base := wheelName + "-" + version
+	base := wheelBase(version)
 	out, err := os.Create(filepath.Join(dist, fmt.Sprintf("%s-py3-none-%s.whl", base, strings.Join(platforms, "."))))
 	if err != nil {
 		return err
@@ -90,7 +94,7 @@ func writeWheel(release, dist, version, system string, at time.Time) error {
 		description += "Tag: py3-none-" + platform + "\n"
 	}
 	w.addFile(info+"LICENSE", 0o644, filepath.Join(release, "LICENSE"))
-	w.add(info+"METADATA", 0o644, fmt.Appendf(nil, wheelMetadata, version))
+	w.add(info+"METADATA", 0o644, fmt.Appendf(nil, wheelMetadata, pythonVersion(version)))
 	w.add(info+"WHEEL", 0o644, []byte(description))
 	w.add(info+"RECORD", 0o644, []byte(w.record+info+"RECORD,,\n"))
 	return errors.Join(w.err, w.zip.Close(), out.Close())
