@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,36 +20,68 @@ func wheelFor(t *testing.T, dist, platform string) string {
 	return wheels[0]
 }
 
+// labIndex returns the URL of an index with a wheel. An index has a directory for the project, with a page
+// that links to its files.
+func labIndex(t *testing.T, wheel string) string {
+	t.Helper()
+	project := filepath.Join(t.TempDir(), "rc-gpu-client")
+	page := `<!DOCTYPE html><a href="file://` + wheel + `">wheel</a>`
+	if err := errors.Join(os.Mkdir(project, 0o755), os.WriteFile(filepath.Join(project, "index.html"), []byte(page), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	return "file://" + filepath.Dir(project)
+}
+
+// checkInstaller installs the client from a file and from an index, and removes it each time. The function
+// installer runs pip or pipx, which puts programs in the directory bin.
+func checkInstaller(t *testing.T, bin string, installer func(args ...string)) {
+	t.Helper()
+	if err := built(); err != nil {
+		t.Fatal(err)
+	}
+	wheel := wheelFor(t, releases, "linux")
+	for _, args := range [][]string{{"install", wheel}, {"install", "--index-url", labIndex(t, wheel), "rc-gpu-client"}} {
+		installer(args...)
+		if out := run(t, bin, filepath.Join(bin, "rc"), "version", "--client"); !strings.Contains(out, " "+version) {
+			t.Errorf("after %q, rc prints %q", args, out)
+		}
+		if _, err := exec.LookPath(filepath.Join(bin, "rc-mcp")); err != nil {
+			t.Errorf("after %q: %v", args, err)
+		}
+		installer("uninstall", "rc-gpu-client")
+		if left, _ := filepath.Glob(filepath.Join(bin, "rc*")); len(left) > 0 {
+			t.Fatalf("after %q, uninstall has left %q", args, left)
+		}
+	}
+}
+
 func TestPipInstallsAndRemovesTheClient(t *testing.T) {
 	const python = "/usr/bin/python3"
 	if exec.Command(python, "-c", "import ensurepip").Run() != nil {
 		t.Skip("needs Debian's python3-venv")
 	}
-	if err := built(); err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
 	run(t, dir, python, "-m", "venv", "venv")
-	program := func(name string) string { return filepath.Join(dir, "venv", "bin", name) }
+	bin := filepath.Join(dir, "venv", "bin")
+	checkInstaller(t, bin, func(args ...string) {
+		if args[0] == "uninstall" {
+			args = append(args, "--yes")
+		}
+		run(t, dir, filepath.Join(bin, "pip"), append([]string{"--isolated", "--disable-pip-version-check", "--no-cache-dir"}, args...)...)
+	})
+}
 
-	// A lab's index is a directory for the project, with a page that links to its files.
-	wheel, project := wheelFor(t, releases, "linux"), filepath.Join(dir, "index", "rc-gpu-client")
-	page := `<!DOCTYPE html><a href="file://` + wheel + `">wheel</a>`
-	if err := errors.Join(os.MkdirAll(project, 0o755), os.WriteFile(filepath.Join(project, "index.html"), []byte(page), 0o644)); err != nil {
-		t.Fatal(err)
+func TestPipxInstallsAndRemovesTheClient(t *testing.T) {
+	const pipx = "/usr/bin/pipx"
+	if _, err := exec.LookPath(pipx); err != nil {
+		t.Skip("needs Debian's pipx")
 	}
-	pip := func(args ...string) {
-		run(t, dir, program("pip"), append([]string{"--isolated", "--disable-pip-version-check", "--no-cache-dir"}, args...)...)
+	dir := t.TempDir()
+	bin := filepath.Join(dir, "bin")
+	// pipx first tries to upgrade its own pip. With an empty index, it continues without the network.
+	env := []string{
+		"-i", "PATH=" + bin + ":/usr/bin:/bin", "HOME=" + dir, "PIPX_BIN_DIR=" + bin, "PIP_CONFIG_FILE=" + os.DevNull,
+		"PIP_INDEX_URL=file://" + t.TempDir(), "PIP_DISABLE_PIP_VERSION_CHECK=1", pipx,
 	}
-	pip("install", "--index-url", "file://"+filepath.Dir(project), "rc-gpu-client")
-	if out := run(t, dir, program("rc"), "version", "--client"); !strings.Contains(out, " "+version) {
-		t.Errorf("rc prints %q", out)
-	}
-	if _, err := exec.LookPath(program("rc-mcp")); err != nil {
-		t.Error(err)
-	}
-	pip("uninstall", "--yes", "rc-gpu-client")
-	if left, _ := filepath.Glob(program("rc*")); len(left) > 0 {
-		t.Errorf("pip has left %q", left)
-	}
+	checkInstaller(t, bin, func(args ...string) { run(t, dir, "env", slices.Concat(env, args)...) })
 }
