@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -373,4 +374,29 @@ func TestOutputBoundLeavesAGapAndTheWholeDigest(t *testing.T) {
 	if gaps != 1 || at != int64(r.OutputLength) {
 		t.Errorf("%d gaps, read to %d of %d", gaps, at, r.OutputLength)
 	}
+}
+
+func TestTheShimOfAHoldCollectsGarbage(t *testing.T) {
+	t.Parallel()
+	cfg := config(t, nil)
+	cfg.Spec.Kind = model.KindHold
+	cfg.shimEnv = append(cfg.shimEnv, "GODEBUG=gctrace=1")
+	h := start(t, cfg)
+	path, done, err := socketPath(h.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer done()
+	for range 20_000 { // each connection leaves garbage
+		conn, err := net.Dial("unix", path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = conn.Read(make([]byte, 1)) // until the shim has accepted it
+		_ = conn.Close()
+		if log, _ := os.ReadFile(filepath.Join(h.dir, logName)); strings.Contains(string(log), "gc 1 @") {
+			return
+		}
+	}
+	t.Error("the shim has never collected garbage")
 }

@@ -55,6 +55,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 	var over atomic.Bool   // the job has a result, so launch must not fork any more
 	// While the child of a fork hangs in chdir or execve, a garbage collection would stop the whole
 	// process.
+	s.mayHaveForked = true
 	if wasOn := debug.SetGCPercent(-1) >= 0; wasOn {
 		runtime.GC() // another goroutine may have decided on a collection just before, which would begin later
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -63,6 +64,8 @@ type supervisor struct {
 	containerStarted time.Time
 	setting          *setting  // of its container; nil until that exists
 	stopFile         *stopFile // nil if the job has none
+	// mayHaveForked: launchJob was called, which decides whether garbage is collected.
+	mayHaveForked bool
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.
 	terminated atomic.Bool
 }
@@ -86,6 +89,9 @@ func (s *supervisor) run(report *reporter) {
 			report.send(message{Type: typeHello, Hello: &srv.hello, Status: s.board.now().body()})
 		})
 	})
+	if !s.mayHaveForked {
+		debug.SetGCPercent(gcPercent) // write can take days
+	}
 	result.JobRef = s.order.Spec.JobRef
 	s.write(result)
 	s.board.change(func(st *Status) { st.Phase, st.Output = Ended, int64(result.OutputLength) })
@@ -434,6 +440,7 @@ func killTree(ctx context.Context, target proc.Target, grace time.Duration) swep
 // hold waits for the end of a lease without a process. The exit code is that of a process that
 // SIGTERM ended.
 func (s *supervisor) hold(writer *spool.Writer, started func()) Result {
+	debug.SetGCPercent(gcPercent)
 	s.announce(proc.ID{})
 	started()
 	defer s.limit.start().Stop()
