@@ -179,6 +179,9 @@ func (k *Copier) Restored() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.below = math.MaxUint64
+	for _, t := range k.tasks { // a snapshot has no events, and a job that is gone gets no turn
+		signal(t.changed)
+	}
 }
 
 // Attached records that a host has returned.

@@ -30,3 +30,14 @@ func TestAThousandPrintingJobsEachGetATurnIn10Seconds(t *testing.T) {
 		}
 	})
 }
+
+func TestASnapshotWakesTheJobsThatWaitForATurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		waiting := &task{job: 1, turn: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+		k := &Copier{tasks: map[uint64]*task{1: waiting}}
+		k.Restored()
+		if waiting.awaitTurn(t.Context()) { // synctest reports it if this blocks
+			t.Error("a snapshot must not count as a turn")
+		}
+	})
+}
