@@ -140,6 +140,7 @@ func recycle(backlog []backlogEntry) {
 		}
 		for _, c := range entry.known.submits {
 			if c != nil {
+				*c = submitCopy{} // it can contain secrets
 				submitCopies.Put(c)
 			}
 		}

@@ -66,6 +66,7 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 			printed.Requester = words + cmp.Or(printed.Change.Who, "a token with the role "+printed.Change.Role)
 		}
 	}
+	clear(lines) // their commands can contain secrets
 	return out
 }
 

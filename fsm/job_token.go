@@ -81,7 +81,7 @@ func (t *txn) commandEnqueue(b *command.JobEnqueue) outcome {
 	case len(b.Jobs) != 1 || b.HasTemplate():
 		return reject(command.NotJobOwner, "the token of a job starts one command at a time; submit each separately")
 	}
-	s := &b.Jobs[0] // decoded for this entry, so it can be changed
+	s := &b.Jobs[0] // its fields can be replaced, but the journal shares what they refer to
 	if err := s.CheckCommandOfJob(); err != nil {
 		return reject(command.NotJobOwner, "%s", err)
 	}

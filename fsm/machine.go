@@ -159,7 +159,7 @@ func (m *Machine) Index() uint64 { return m.View().Index() }
 func (m *Machine) Digest() Digest { return m.View().Digest() }
 
 // OnDecode makes Apply call observe with each entry and its commands, before it applies them. observe must not
-// block or change them. It must copy what it keeps, because Apply changes the bodies.
+// block or change them. Afterwards Apply replaces fields of the bodies, but never changes the entry.
 func (m *Machine) OnDecode(observe func(command.Entry, []command.Command)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
