@@ -96,6 +96,7 @@ var printedKinds = map[command.EventKind]journal.EventKind{
 	command.EventHostDrained:      journal.HostChanged,
 	command.EventHostUndrained:    journal.HostChanged,
 	command.EventAgentRegistered:  journal.HostChanged,
+	command.EventResults:          journal.Results,
 	command.EventGeneration:       journal.Generation,
 }
 

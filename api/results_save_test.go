@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"rcd/fsm/command"
@@ -52,5 +53,20 @@ func TestASaveWaitsForItsRestAndSucceedsWithoutIt(t *testing.T) {
 			t.Errorf("with the rest: %+v", got)
 		}
 		wantSame(t, n.work("j-1").Saved.Files, 2)
+	})
+}
+
+func TestRegularSavesLeaveTheHistoryOfAJobReadable(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		n.submit(submitResults)
+		token := c.startWithToken(1)
+		for request := range uint32(30) {
+			n.wants(200, "POST", "/v1/jobs/j-1/save", token, "")
+			n.storeResults(1, request+1, firstResults)
+		}
+		why, text := n.reasons("j-1")
+		if !why.Complete || strings.Count(text, "its results are stored") != 1 || why.Steps[len(why.Steps)-1].Index != c.machine.Index() {
+			t.Errorf("want all steps, and of the saves only the last: %+v", why)
+		}
 	})
 }

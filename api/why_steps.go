@@ -20,7 +20,7 @@ func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about Log
 	end, _ := eventlog.End(s.backend.Events())
 	out.Steps, out.From = []wire.WhyStep{}, nil
 	for entry := range walk.entries(ctx, about.historyQuery(end.Index), s.fromEvents(about)) {
-		if text := about.stepText(entry); text != "" {
+		if text := about.stepText(entry); text != "" && !about.repeatsSave(entry, text, out.Steps) {
 			if len(out.Steps) == n {
 				out.From = new(out.Steps[n-1].Time)
 				break
@@ -47,6 +47,16 @@ func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about Log
 	}
 	out.Complete = out.From == nil
 	return walk.err
+}
+
+// repeatsSave reports whether a step only stores the results of the job, like one of the later steps. A training
+// that saves regularly would otherwise fill the list.
+func (f LogFilter) repeatsSave(entry *journal.Entry, text string, later []wire.WhyStep) bool {
+	isOther := func(e journal.Event) bool { return f.explains(e) && e.Kind != journal.Results }
+	if slices.ContainsFunc(entry.Events, isOther) {
+		return false
+	}
+	return slices.ContainsFunc(later, func(step wire.WhyStep) bool { return step.Text == text })
 }
 
 // historyQuery selects the history of the job or the device up to an index, newest first.

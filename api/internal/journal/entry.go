@@ -80,8 +80,9 @@ const (
 	Placed        EventKind = "placed"
 	Ended         EventKind = "ended"
 	Recovered     EventKind = "recovered"
-	DeviceChanged EventKind = "device" // any other step in the history of its devices
-	HostChanged   EventKind = "host"   // a step in the history of all devices of the host
+	DeviceChanged EventKind = "device"  // any other step in the history of its devices
+	HostChanged   EventKind = "host"    // a step in the history of all devices of the host
+	Results       EventKind = "results" // a step in storing the results of a job
 	Generation    EventKind = "generation"
 )
 
