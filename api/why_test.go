@@ -238,3 +238,16 @@ func TestWhyAndTheQueueAgreeOnWhatASetWaitsFor(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEndIsNotAnnouncedTwice(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		n.submit(submitLimited)
+		c.start(1)
+		c.finish(1, model.EndTimedOut, 143, "")
+		const want = "j-1 ended at its time limit"
+		if why, text := n.reasons("j-1"); !strings.Contains(why.State, want) || !strings.Contains(text, want) {
+			t.Errorf("want %q in the state and the steps: %+v", want, why)
+		}
+	})
+}

@@ -250,7 +250,7 @@ func (t *txn) followJob(s model.Service, j *model.Job) {
 
 // followEnd changes a service whose job has ended without an order.
 func (t *txn) followEnd(s model.Service, j *model.Job) {
-	reason := j.ID() + ": " + j.EndText()
+	reason := j.ID() + ": " + j.StoredEndText()
 	if j.State == model.JobSucceeded && !j.CutShort { // for a server, that is no success
 		reason = j.ID() + ": exited with code 0"
 	}

@@ -187,6 +187,11 @@ func (j *Job) EndCode() EndKind {
 // seems to be the cause and is not. All messages about the end of a job use it. It returns "" for
 // other jobs.
 func (j *Job) EndText() string {
+	return strings.Replace(j.StoredEndText(), "lost: supervisor_died: ", "lost: ", 1) // the rest names the cause
+}
+
+// StoredEndText is EndText as the lease table stores it for a service. Replicas would differ if it changed.
+func (j *Job) StoredEndText() string {
 	if !j.State.Terminal() {
 		return ""
 	}

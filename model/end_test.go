@@ -94,3 +94,13 @@ func TestAnAttemptOfAJobThatContinuesAdvisesNoNewSubmit(t *testing.T) {
 		}
 	}
 }
+
+func TestARestartOfTheHostIsShownWithoutACodeAndStoredWithIt(t *testing.T) {
+	job := Job{State: JobLost, End: EndSupervisorDied, EndReason: "supervisor_died: the host was restarted"}
+	if got, want := job.EndText(), "lost: the host was restarted"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, want := job.StoredEndText(), "lost: "+job.EndReason; got != want {
+		t.Errorf("the lease table would store %q, want %q", got, want)
+	}
+}

@@ -42,7 +42,7 @@ func (r *Record) sentence(list func(ids []string) string) string {
 	case command.EventJobStarted:
 		return job + " started on " + r.Host
 	case command.EventJobEnded:
-		return WithReason(job+" ended", cmp.Or(r.Words, r.Reason)) // Words is "" if the same entry has deleted the job
+		return Ended(job, cmp.Or(r.Words, r.Reason)) // Words is "" if the same entry has deleted the job
 	case command.EventJobLateResult:
 		return r.Host + " reported the result of " + job + " after it had ended"
 	case command.EventKillRequested:
@@ -184,4 +184,12 @@ func WithReason(text, reason string) string {
 		return text
 	}
 	return text + ": " + reason
+}
+
+// Ended returns the sentence for a job that has ended. how is like model.Job.EndText, or "".
+func Ended(job, how string) string {
+	if strings.HasPrefix(how, "ended ") {
+		return job + " " + how
+	}
+	return WithReason(job+" ended", how)
 }
