@@ -215,7 +215,10 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	c.wantResult(job+":out/log", "loss\n")
 	c.says(t, 0, []string{"ran rc files --delete"}, "files", job)
 	c.statusHas("nearly full", false)
-	c.MustRC("wait", c.submit(p.onSmall("gpu0", "true")...))
+	little := c.submit(p.onSmall("gpu0", "echo 1 > step; exit 3")...)
+	if _, stderr, code := c.exitOf("", "wait", little); code != 1 || !strings.Contains(stderr, "exit code 3") || strings.Contains(stderr, "--delete") {
+		t.Errorf("rc wait exits with %d for a job with small results, want 1 and no advice to delete them:\n%s", code, stderr)
+	}
 }
 
 func TestAnOldLastCopyMakesRoomForAJobWithoutAnotherHost(t *testing.T) {

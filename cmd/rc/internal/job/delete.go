@@ -22,6 +22,8 @@ const (
 	inUseTries  = 20
 	// protectedWait is longer than a host counts results.
 	protectedWait = 1500 * time.Millisecond
+	// notableBytes is the size from which protected results are worth a note. Deleting less helps no disk.
+	notableBytes = 10_000_000
 )
 
 // ResultsProtected means that hosts keep the results of jobs that have not succeeded, whatever room they lack.
@@ -31,11 +33,11 @@ type ResultsProtected struct {
 }
 
 func (e ResultsProtected) String() string {
-	subject := "job " + e.JobIDs[0] + " has not succeeded, so its host keeps its"
+	subject := "job " + e.JobIDs[0] + " did not succeed, so its host keeps its"
 	if len(e.JobIDs) > 1 {
-		subject = fmt.Sprintf("job %s and %d more have not succeeded, so their hosts keep their", e.JobIDs[0], len(e.JobIDs)-1)
+		subject = fmt.Sprintf("job %s and %d more did not succeed, so their hosts keep their", e.JobIDs[0], len(e.JobIDs)-1)
 	}
-	return fmt.Sprintf("%s results (%s) for at least a day, even on a full disk. Delete: rc files %s --delete",
+	return fmt.Sprintf("%s results (%s) for a day even if the disk is full. Delete: rc files %s --delete",
 		subject, describe.Size(e.Size.Files, e.Size.Bytes), e.JobIDs[0])
 }
 
@@ -54,7 +56,7 @@ func (c Cluster) reportProtected(ctx context.Context, jobs []wire.Job) {
 		e.Size.Files += job.Work.OnHosts.Protected.Files
 		e.Size.Bytes += job.Work.OnHosts.Protected.Bytes
 	}
-	if len(jobs) > 0 {
+	if e.Size.Bytes >= notableBytes {
 		c.emit(e)
 	}
 }
