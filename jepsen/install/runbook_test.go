@@ -242,6 +242,7 @@ func TestRunbooks(t *testing.T) {
 		for i, m := range all {
 			next := all[(i+1)%3]
 			at := s.open("reference/controllers", "c2=10.1.0.2", next.host+"="+next.address.String())
+			at.mentions = []string{"rc login HOST:PORT"} // for people with a login, which root does not need here
 			at.follow("All addresses change at once", m)
 		}
 		for _, m := range []*machine{box, far} {
