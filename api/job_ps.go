@@ -163,6 +163,7 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	switch {
 	case at.Position == 0:
 		row = new(b.v.shownJob(b.queue.who, j)).Row(detail)
+		row.NoContact = b.v.noContactSince(j) != nil
 	case detail != wire.RowsFull && j.Template == nil && j.Gates == 0:
 		row = queuedRow(j, detail)
 	default:
@@ -183,7 +184,7 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 			started = append(started, wire.JobRow{Claim: m.Claim, ExpectedStart: new(b.v.wireStart(b.forecasted().StartOf(m)))})
 			continue
 		}
-		started = append(started, wire.JobRow{DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS)})
+		started = append(started, wire.JobRow{DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS), NoContact: b.v.noContactSince(m) != nil})
 	}
 	first := row // so that only the rows of arrays are on the heap
 	return new(wireArray(b.v.Array(j.Array))).Row(&first, started, detail)

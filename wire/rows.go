@@ -46,6 +46,9 @@ type JobRow struct {
 	// AtMax: the job waits for the hard limit of its submitter. In a long queue, only the reasons of the job may show that.
 	AtMax bool `json:"at_max,omitempty"`
 
+	// NoContact: the host of the job, or of a member of the array, is not in contact. The job may still run.
+	NoContact bool `json:"no_contact,omitempty"`
+
 	Preemptible bool        `json:"preemptible,omitempty"`
 	Preemption  *Preemption `json:"preemption,omitempty"`
 	Preemptions int         `json:"preemptions,omitempty"`
@@ -174,6 +177,7 @@ func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 			continue
 		}
 		devices = append(devices, started[i].DeviceID)
+		row.NoContact = row.NoContact || started[i].NoContact
 		if at := started[i].StartedAt; at != nil && (row.StartedAt == nil || at.Before(*row.StartedAt)) {
 			row.StartedAt = at
 		}

@@ -25,6 +25,9 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		if d.Preemptible && d.ClaimedFor == "" && wire.AvailabilityOf(&d) == wire.DeviceBusy {
 			state, d.Preemptible = preemptible, false // see shortState
 		}
+		if wire.AvailabilityOf(&d) == wire.DeviceNoContact {
+			state = strings.Replace(state, wire.DeviceNoContact.Text(), "no contact", 1)
+		}
 		notes := []string{StateNote(d, human.Whole)}
 		if notes[0] == state {
 			notes[0] = ""

@@ -42,6 +42,9 @@ func preemptionClause(job *wire.Job) string {
 
 // returnNotes returns what a table adds to the state of a job that has not ended.
 func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
+	if r.NoContact {
+		notes = append(notes, "host without contact")
+	}
 	switch {
 	case len(r.Claim) > 0:
 		notes = append(notes, "gets "+ShortDevices(&wire.Job{DeviceID: strings.Join(r.Claim, ",")}))

@@ -148,3 +148,14 @@ func TestAdviceNamesTheOptionTheStartAndTheNextStep(t *testing.T) {
 		}
 	}
 }
+
+func TestARunningJobShowsThatItsHostIsSilent(t *testing.T) {
+	rows := []wire.JobRow{{ID: "j-1", State: "running", DeviceID: "box:gpu0", Submitter: "ann", Command: []string{"train"}, NoContact: true}}
+	for _, cols := range []int{60, math.MaxInt} {
+		var out strings.Builder
+		if err := PrintPs(&table.Page{Writer: &out, Cols: cols}, "", rows, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		hasAll(t, out.String(), "without contact")
+	}
+}
