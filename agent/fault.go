@@ -19,9 +19,9 @@ func (a *agent) fault(all ...model.Fault) error {
 	for i, f := range all {
 		all[i].Detail = cut(f.Detail)
 		if f.Check == model.CheckNone {
-			a.log.Error("device removed from the pool; fix it, then return it with rc clear", "device", f.Device, "detail", f.Detail)
+			a.log.Error("device is out of service; fix it, then return it with rc clear", "device", f.Device, "detail", f.Detail)
 		} else {
-			a.log.Warn("device removed from the pool; it returns by itself when the cause is gone", "device", f.Device, "detail", f.Detail)
+			a.log.Warn("device is out of service; it returns by itself when the cause is gone", "device", f.Device, "detail", f.Detail)
 		}
 	}
 	err := a.state.AddFaults(all...)

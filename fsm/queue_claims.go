@@ -121,9 +121,12 @@ func claimKey(j *model.Job) scheduler.Order {
 
 // claimReason returns the reason of a job at GateClaim.
 func (v *View) claimReason(j *model.Job) WaitReason {
-	r := WaitReason{Code: WaitClaim, Message: "its devices are kept for it, and their jobs are ending"}
+	r := WaitReason{Code: WaitClaim, Message: "waiting for the jobs on its devices to exit"}
 	if victims := v.Victims(v.jobs.get(j.FirstRank())); len(victims) > 0 {
-		r.Message = "its devices are kept for it, and it starts when these preemptible jobs have stopped: " + jobList(victims)
+		r.Message = "waiting for preemptible job " + jobList(victims) + " to stop"
+		if len(victims) > 1 {
+			r.Message = "waiting for preemptible jobs " + jobList(victims) + " to stop"
+		}
 		if j.Preemptible {
 			r.Message = "unless an ordinary job takes its devices, it starts when these jobs on the hosts of its group have stopped: " + jobList(victims)
 		}

@@ -294,17 +294,17 @@ func (v *View) tooFew(s *survey) (WaitReason, bool) {
 	open, reserved := v.withoutReserved(open, s.job)
 	switch free, now, on := count(open); {
 	case pool < hosts && hosts > 1:
-		r.Message = fmt.Sprintf("%s; hosts with enough devices in the pool: %d", need, pool)
+		r.Message = fmt.Sprintf("%s; hosts with enough usable devices: %d", need, pool)
 	case pool < hosts && most == 0:
-		r.Message = need + ", and none is in the pool"
+		r.Message = need + ", but none can take jobs"
 	case pool < hosts:
-		r.Message = fmt.Sprintf("%s, and the most in the pool is %d (%s)", need, most, host)
+		r.Message = fmt.Sprintf("%s, but no host has more than %d usable (%s)", need, most, host)
 	case hosts > 1:
 		r.Message = fmt.Sprintf("%s; hosts with enough %s devices: %d", need, available, free)
 	case now == 0:
-		r.Message = need + ", and none is free"
+		r.Message = need + ", but none is free"
 	default:
-		r.Message = fmt.Sprintf("%s, and the most that are %s is %d (%s)", need, available, now, on)
+		r.Message = fmt.Sprintf("%s, but no host has more than %d %s (%s)", need, now, available, on)
 	}
 	if reserved != "" && pool >= hosts {
 		r.Message += fmt.Sprintf("; %s is reserved for job %s", reserved, model.JobID(v.reservationOf(reserved).Job))

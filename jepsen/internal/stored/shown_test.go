@@ -145,6 +145,7 @@ var rewordings = []struct {
 	{regexp.MustCompile(`(j-\d+) is being stopped`), "$1 is to end"},
 	{regexp.MustCompile(`(\S+) has all the files for (\S+ \w+ j-\d+)`), "the files of $2 are complete on $1"},
 	{regexp.MustCompile(`(\S+)'s (?:job|hold) (j-\d+)`), "$2 of $1"},
+	{regexp.MustCompile(`on one host, but none is free`), "on one host, and none is free"},
 	{regexp.MustCompile(`(gpu[-\d]+) is free`), "$1 is ready"},
 	{regexp.MustCompile(`set (\S+)'s (quota|hard limit) to`), "set the $2 of $1 to"},
 	{regexp.MustCompile(`set the default quota to`), "set the quota of every user to"},

@@ -28,13 +28,23 @@ func HostsOfRack(all []wire.Host, rack string, undrain bool) (names []string, si
 // names each device by its ID.
 func Remaining(devices []wire.DeviceView, withHosts bool) string {
 	var jobs []string
+	used := map[string][]string{} // by element of jobs
 	for _, d := range devices {
-		if withHosts {
-			d.Device.Name = d.Device.ID
+		if d.JobID == "" {
+			continue
 		}
-		if d.JobID != "" {
-			jobs = append(jobs, textfmt.Owned(d.Holder, d.Kind, d.JobID)+" on "+d.Device.Name)
+		job := textfmt.Owned(d.Holder, d.Kind, d.JobID)
+		if used[job] == nil {
+			jobs = append(jobs, job)
 		}
+		used[job] = append(used[job], d.Device.ID)
+	}
+	for i, job := range jobs {
+		names := textfmt.DeviceRanges(used[job])
+		if host, _ := model.SplitDeviceID(used[job][0]); !withHosts {
+			names = strings.ReplaceAll(names, host+":", "")
+		}
+		jobs[i] += " on " + names
 	}
 	for _, d := range DrainedHosts(devices) {
 		for _, id := range d.Drain.Pending().Uploading {

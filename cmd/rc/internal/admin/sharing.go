@@ -126,7 +126,7 @@ func groupNotes(g *wire.Group) (notes []string) {
 }
 
 func withoutToken(names ...string) string {
-	return "without a token: " + listText(names) + "; check the spelling with: rc token list"
+	return "no token exists for " + listText(names) + "; check the spelling with: rc token list"
 }
 
 // QuotaNotes returns the notes for a quota or a limit of a user who has no token.

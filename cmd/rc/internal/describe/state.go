@@ -262,7 +262,7 @@ func OwnHolder(view *wire.JobView) string {
 	case hold:
 		return fmt.Sprintf(". Use your hold: rc run --in %s   End it: rc release %[1]s", id)
 	default:
-		return fmt.Sprintf(". Stop your job: rc kill %s", id)
+		return fmt.Sprintf(". Or stop your own job: rc kill %s", id)
 	}
 }
 

@@ -19,9 +19,9 @@ func ClusterLine(s *wire.Status) string {
 	text := fmt.Sprintf("%s: %d of %d controllers are reachable", s.Health, q.Reachable, q.Voters)
 	switch spare := q.Reachable - q.Needed; {
 	case spare > 0:
-		text += fmt.Sprintf("; %d may fail", spare)
+		text += fmt.Sprintf("; can lose %d", spare)
 	case spare == 0:
-		text += "; no other one may fail"
+		text += "; cannot lose another"
 	}
 	return text
 }

@@ -186,7 +186,9 @@ func stateText(s *wire.Service) string {
 	if s.State == model.ServiceFailed.String() {
 		text = "service " + s.Name + " has failed"
 	}
-	if s.Reason != "" {
+	if by, ok := strings.CutPrefix(s.Reason, "stopped by "); ok {
+		text = "service " + s.Name + " was stopped by " + by
+	} else if s.Reason != "" {
 		text += ": " + s.Reason
 	}
 	switch s.State {

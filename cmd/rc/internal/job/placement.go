@@ -89,12 +89,12 @@ func ParseGPUs(text string) (int, error) {
 		return cmp.Or(number, NoGPUs), nil
 	}
 	if typed := typedGPUs.FindStringSubmatch(text); typed != nil {
-		return 0, fmt.Errorf("must be a number from 0; use --gpus %s --select model=%s", typed[2], typed[1])
+		return 0, fmt.Errorf("must be a number; use --gpus %s --select model=%s", typed[2], typed[1])
 	}
 	if text == "all" {
-		return 0, errors.New("must be a number from 0; for a whole host, give the number of its devices, which rc hosts shows")
+		return 0, errors.New("must be a number; for a whole host, give the number of its devices, which rc hosts shows")
 	}
-	return 0, errors.New("must be a number from 0")
+	return 0, errors.New("must be a number, such as 2")
 }
 
 // typedGPUs matches a model with a number, as Slurm takes it.

@@ -234,6 +234,9 @@ func hasKey[V any](m map[string]V, key string) bool {
 
 // claimsOfFlags returns the traits of the flags, and adds their keys to m.from.
 func (m *merger) claimsOfFlags() (have claims) {
+	if m.Service { // first, because a service is detached without that flag
+		have.add("a service", service)
+	}
 	for _, mode := range []struct {
 		name string
 		set  bool
@@ -241,9 +244,6 @@ func (m *merger) claimsOfFlags() (have claims) {
 		if mode.set {
 			have.add(m.flag(mode.name), trait(mode.name))
 		}
-	}
-	if m.Service {
-		have.add("a service", service)
 	}
 	if m.Stdin {
 		have.add("the job reads stdin; add -n", stdin)

@@ -235,7 +235,7 @@ func parseLimit(text string) (time.Duration, error) {
 func parseRetries(text string) (int, error) {
 	retries, err := strconv.Atoi(text)
 	if err != nil || retries < 0 {
-		return 0, errors.New("must be a number from 0")
+		return 0, errors.New("must be a number, such as 2")
 	}
 	return retries, nil
 }

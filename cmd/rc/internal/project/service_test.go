@@ -37,3 +37,17 @@ func TestAServiceTakesNoTimeLimitFromTheDefaults(t *testing.T) {
 		}
 	}
 }
+
+func TestAServiceBlamesNoFlagThatWasNotTyped(t *testing.T) {
+	r := Request{Dir: t.TempDir(), Service: true, Detach: true}
+	if err := os.WriteFile(filepath.Join(r.Dir, FileName), []byte("defaults:\n  sync: .\n  fetch: true\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	report, _, err := r.Apply(config.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "left out fetch (a service)"; !strings.Contains(report.Line(), want) {
+		t.Errorf("got %q, want %q", report.Line(), want)
+	}
+}
