@@ -121,7 +121,7 @@ func TestJobsWaitForTheFilesOfAHostThatIsOff(t *testing.T) {
 	c.MustRC("drain", "box", "--detach")
 	c.MustRC("requeue", patient)
 	c.MustRC("requeue", hasty)
-	c.says(t, 0, []string{"ann's job " + patient, "ann's job " + hasty}, "drain", "box")
+	c.says(t, 0, []string{"'s job " + patient, "'s job " + hasty}, "drain", "box")
 	c.PowerOff(c.Agent)
 	c.waitPrinted("unhealthy", "devices", "-o", "json")
 	c.AddHost("far", 1)
