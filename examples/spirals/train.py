@@ -110,7 +110,8 @@ class Training:
 def store_in_cluster():
     """Lets the checkpoint survive the loss of the host. Outside of a job, it does nothing."""
     if "RC_JOB_ID" in os.environ and shutil.which("rc"):
-        subprocess.run(["rc", "save"], check=False)
+        with tqdm.external_write_mode():  # rc prints a line
+            subprocess.run(["rc", "save"], check=False)
 
 
 def plot(training, points, arms, path):
