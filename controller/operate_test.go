@@ -119,7 +119,7 @@ func TestOneControllerHoldsTheFeatureLevelUntilAReload(t *testing.T) {
 		})
 	}
 	level(2)
-	if _, p := c.problem(wire.ProblemLevelHeld); !p.Minor() || !strings.Contains(p.Message, "c2") {
+	if _, p := c.problem(wire.ProblemLevelHeld); !p.Minor() || !strings.Contains(p.Message, "c2") || !strings.Contains(p.Message, "cannot be undone") {
 		t.Errorf("%+v", p)
 	}
 	files := &wire.Bundle{ID: strings.Repeat("0", 64)}

@@ -15,5 +15,5 @@ func HeldLevel(peers []RaftPeer) string {
 		return ""
 	}
 	return "max_feature_level holds the level on " + strings.Join(ids, ", ") +
-		"; to complete the upgrade, remove the key from controller.yaml and reload rcd-serve"
+		"; to complete the upgrade, which cannot be undone, remove the key from controller.yaml and reload rcd-serve"
 }
