@@ -10,6 +10,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -184,6 +185,10 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 		spec.Secrets = []string{"any"} // the name does not affect where it runs
 	}
 	if setup {
+		if v.FeatureLevel() < command.LevelSetup {
+			return nil, refuse(string(command.FeatureRefused), "a set-up needs %s and the cluster has %d; complete the upgrade, see: rc version",
+				version.OfLevel(command.LevelSetup), v.FeatureLevel())
+		}
 		spec.Setup = "any" // nor does the text
 	}
 	if err := v.resolveModels(&spec); err != nil {

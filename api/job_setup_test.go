@@ -76,3 +76,9 @@ func TestExplainKnowsThatASetupNeedsAnUpgradedHost(t *testing.T) {
 		}
 	})
 }
+
+func TestExplainPromisesNoStartForASetupThatTheClusterRefuses(t *testing.T) {
+	withBundle(t, func(t *testing.T, c *cluster, n *node) {
+		n.refuses(command.FeatureRefused, "GET", "/v1/explain?selector=rcd_protocol&setup=true", clientToken, "")
+	})
+}

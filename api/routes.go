@@ -269,7 +269,7 @@ func (s *server) fleetRoutes() []route {
 				{"job", "ID of a queued job, instead of a selector", ""},
 			}, slices.Concat(adviceParams, staleParams)...),
 			response: wire.Explain{},
-			codes:    []command.Code{command.BadSelector, wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeNotQueued},
+			codes:    []command.Code{command.BadSelector, wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeNotQueued, command.FeatureRefused},
 		}, {
 			pattern: "GET /v1/state", role: model.RoleViewer, show: (*view).state, contacts: true, changes: stateInterest,
 			summary: "Show all devices, the active jobs and the queue in order.",

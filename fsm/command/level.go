@@ -51,8 +51,8 @@ const LevelRetryWait = 6
 // LevelMerge is the feature level at which a job can have one pipe for stdout and stderr.
 const LevelMerge = 6
 
-// levelSetup is the feature level at which a job can have a set-up.
-const levelSetup = 6
+// LevelSetup is the feature level at which a job can have a set-up.
+const LevelSetup = 6
 
 // levelMissingPaths is the feature level at which a host reports the sources that have brought no file.
 const levelMissingPaths = 6
@@ -80,7 +80,7 @@ var additions = levelTable{
 	kindAt[GroupRemove](LevelGroups),
 	kindAt[ClockSet](LevelClockSet),
 
-	fieldAt(levelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
+	fieldAt(LevelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
 	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),
 	fieldAt(LevelGroups, func(b *QuotaSet) bool { return b.KeepDevices || b.SetMax || b.Max != 0 || b.MaxOff }),
 	fieldAt(LevelServed, func(b *ResultsReport) bool { return b.Part != model.PartPaths || b.Sizes != nil }),
@@ -104,7 +104,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
-	optionAt(levelSetup, func(s *model.JobSpec) bool { return s.Setup != "" || s.Rebuild }),
+	optionAt(LevelSetup, func(s *model.JobSpec) bool { return s.Setup != "" || s.Rebuild }),
 	optionAt(LevelMerge, func(s *model.JobSpec) bool { return s.Merge }),
 	optionAt(LevelServed, func(s *model.JobSpec) bool { return s.ResumeSaved || len(s.FromPaths) > 0 }),
 	optionAt(LevelResults, func(s *model.JobSpec) bool { return s.UsesResults() || s.NoResults }),
@@ -134,7 +134,7 @@ var additions = levelTable{
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
 	reportAt(levelMissingPaths, func(b *JobFinish) bool { return hasMissing(b.Prepared) }, func(b *JobFinish) { b.Prepared = withoutMissing(*b.Prepared) }),
-	reportAt(levelSetup, func(b *JobFinish) bool { return b.SetupFailed }, func(b *JobFinish) { b.SetupFailed = false }),
+	reportAt(LevelSetup, func(b *JobFinish) bool { return b.SetupFailed }, func(b *JobFinish) { b.SetupFailed = false }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.Shutdown }, func(b *JobFinish) { b.Shutdown = false }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.UnreadyMS != 0 }, func(b *JobFinish) { b.UnreadyMS = 0 }),
