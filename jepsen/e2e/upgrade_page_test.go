@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"rcd/internal/bundle"
 	"rcd/internal/exe"
 	"rcd/model"
 	"rcd/wire"
@@ -23,16 +25,23 @@ const lastWithoutResults = "83b98e1c6e0b69888be55698ad879e1ace780561"
 // lastWithoutServing is the same for feature level 5 and agent protocol 7, with which hosts serve results.
 const lastWithoutServing = "1b7539bcddeb15ca24ff08353d2e61914d25c2a1"
 
+// lastWithoutSetup is the same for feature level 6 and agent protocol 8, with which hosts build environments.
+const lastWithoutSetup = "6f61377a3515684b4beeb20b8e219bbf71e149bc"
+
 // upgrade is a cluster of one of these commits, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
 	before   *Cluster         // the same cluster, for the old rc
 	programs map[*Proc]string // the directory in which each machine has rc and rcd
-	level    uint32           // of the old build
+	upgraded map[*Proc]bool
+	level    uint32 // of the old build
 	shared   string
 	started  []string // what must be in the file of starts at the end
 	ending   []string // jobs that must succeed after the file stop
 	server   *modelServer
+	serving  program // of the service that the old build has started
+	served   string  // the last job whose results are too large to store
+	limited  string  // a job that waits for its owner's hard limit
 }
 
 // Each host has ten devices. Jobs on two hosts get the first ones, and short jobs use the last.
@@ -46,6 +55,9 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u := startUpgrade(t, old)
 		box, far, drained := u.Hosts[0], u.Hosts[1], u.Hosts[3]
 		w := u.submitOldWork()
+		if u.hadServing() {
+			u.submitSharedWork()
+		}
 		backup := filepath.Join(u.Dir, "before-upgrade.backup")
 		u.before.MustRC("raft", "snapshot", "save", backup)
 		u.before.MustRC("status")
@@ -77,6 +89,10 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.upgradeAgent(bin, far)
 		u.upgradeAgent(bin, box)
 		u.releaseLevel()
+		if u.hadServing() {
+			u.sharedWorkContinues()
+			u.MustRC("group", "rm", "vision")
+		}
 		u.wantOldHostAvoided(drained, w.finished)
 		u.wantNewFeatures()
 		u.finishOldWork(w)
@@ -84,7 +100,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	}, lastWithoutResults, lastWithoutServing)
+	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {
@@ -92,7 +108,7 @@ func startUpgrade(t *testing.T, old Binaries) *upgrade {
 	c.AddHost("far", 20)
 	before := *c
 	c.bin = bin
-	u := &upgrade{versions: &versions{Cluster: c, t: t, old: old}, before: &before, programs: map[*Proc]string{}, shared: c.SharedDir()}
+	u := &upgrade{versions: &versions{Cluster: c, t: t, old: old}, before: &before, programs: map[*Proc]string{}, upgraded: map[*Proc]bool{}, shared: c.SharedDir()}
 	u.stop, u.level, u.server = filepath.Join(u.shared, "stop"), u.featureLevel(), newModelServer(c)
 	u.addOwnAccounts()
 	c.bin.RCD = old.RCD
@@ -106,6 +122,8 @@ func startUpgrade(t *testing.T, old Binaries) *upgrade {
 }
 
 func (u *upgrade) hadResults() bool { return u.level >= 4 }
+
+func (u *upgrade) hadServing() bool { return u.level >= 5 }
 
 func (u *upgrade) featureLevel() uint32 {
 	var members wire.Members
@@ -125,6 +143,7 @@ func (u *upgrade) install(b Binaries, p *Proc) {
 		}
 	}
 	p.End(syscall.SIGTERM)
+	u.upgraded[p] = b != u.old
 	p.argv[0] = filepath.Join(u.programs[p], "rcd")
 	p.Start(u.t)
 }
@@ -175,11 +194,42 @@ func (u *upgrade) continues(step, host string) {
 		large = fmt.Appendln(large, u.round, line)
 	}
 	u.wantOutput(fmt.Sprintf("%x  input\n", sha256.Sum256(large)), "run", "-n", "-d", host+":gpu9", "--sync", dirWith(u.t, "input", string(large)), "--", "sha256sum", "input")
+	u.wantForwarding()
+	if u.hadServing() {
+		u.sharedWorkContinues()
+	}
 	touch(u.t, filepath.Join(u.shared, fmt.Sprint("member", u.round)))
 	if level := u.featureLevel(); level != u.level {
 		u.t.Fatalf("%s: the feature level is %d, want %d", step, level, u.level)
 	}
 	u.sameTables(step)
+}
+
+// wantForwarding checks that a leader of this build passes an object to a follower of either build. The upload
+// stays incomplete, so the follower cannot have fetched the object.
+func (u *upgrade) wantForwarding() {
+	leader := u.Leader()
+	if !u.upgraded[leader.Proc] {
+		return
+	}
+	var m bundle.Manifest
+	var object []byte
+	for i := range 8 { // smaller uploads are not forwarded
+		object = fmt.Appendln(nil, "forwarded", u.round, i)
+		m.Data = append(m.Data, bundle.Ref{Sum: bundle.SumOf(object), Size: int64(len(object))})
+	}
+	send := func(method, path string, body []byte) {
+		if status, text, err := u.Do(leader, method, "/v1/bundles"+path+"?submitter=ann", "", body); err != nil || status >= 300 {
+			u.t.Fatalf("%s /v1/bundles%s: status %d, error %v\n%s", method, path, status, err, text)
+		}
+	}
+	sum := bundle.SumOf(object).String()
+	send(http.MethodPost, "", m.Encode())
+	send(http.MethodPut, fmt.Sprintf("/%s/objects/%s", bundle.SumOf(m.Encode()), sum), object)
+	polling.True(u.t, "an object of an incomplete upload on two controllers", func() bool {
+		copies, _ := filepath.Glob(filepath.Join(u.Dir, "c?", "bundles", "*", sum))
+		return len(copies) >= 2 || u.Leader() != leader
+	})
 }
 
 // logged returns a script that first records its start. names are the lines that this must add.
@@ -260,6 +310,47 @@ func (u *upgrade) submitOldWork() (w oldWork) {
 	return w
 }
 
+// writeModel writes results above the max_bundle_bytes of submitSharedWork.
+const writeModel = "head -c 13000000 /dev/urandom >model; md5sum model >sum"
+
+// submitSharedWork adds a service, served results, a hard limit and a group to the work of the old build.
+func (u *upgrade) submitSharedWork() {
+	c := u.before
+	old := *u.server
+	old.Cluster = c
+	old.set("-d", "far:gpu4")
+	u.serving = old.who(u.Leader())
+
+	c.MustRC("settings", "max_bundle_bytes", "12000000")
+	u.served = u.oldJob(writeModel, "-d", "far:gpu9", "--results", ".")
+
+	c.MustRC("quota", "set", "ann", "--max", "1")
+	c.waitJob(u.oldJob(u.logged("within", "until [ -e "+u.stop+" ]; do sleep 0.2; done"), "--as", "ann", "-d", "box:gpu6"), "running")
+	u.limited = u.oldJob(u.logged("limited", "test -e "+u.stop), "--as", "ann", "-d", "box:gpu7")
+	c.MustRC("group", "set", "vision", "--members", "bob", "--hosts", "spare")
+}
+
+// sharedWorkContinues checks that the service has not restarted, that the limit and the group apply, and that
+// each host in turn fetches results from the other.
+func (u *upgrade) sharedWorkContinues() {
+	for _, n := range u.Nodes {
+		if now := u.server.who(n); now != u.serving {
+			u.t.Errorf("on %s, the service is %+v, want %+v", n.ID, now, u.serving)
+		}
+	}
+	for _, c := range []*Cluster{u.before, u.Cluster} {
+		c.outputMatches("hard limit", "why", u.limited)
+		c.says(u.t, 77, nil, "run", "--detach", "-d", "spare:gpu2", "--", "true")
+	}
+	device := "box:gpu9"
+	if u.job(u.served).DeviceID == device {
+		device = "far:gpu9"
+	}
+	u.served = u.oldJob("md5sum -c sum || exit; "+writeModel, "-d", device, "--from", u.served, "--results", ".")
+	u.MustRC("wait", u.served)
+	u.waitPrinted("served to other hosts", "describe", u.served)
+}
+
 // wantRefusals checks that each controller refuses what needs the new level, and that nothing runs.
 func (u *upgrade) wantRefusals() {
 	u.t.Helper()
@@ -270,12 +361,20 @@ func (u *upgrade) wantRefusals() {
 	table := filepath.Join(dirWith(u.t, "runs.csv", "a,b\n1,2\n3,4\n"), "runs.csv")
 	job := u.before.submit("run", "-n", "--detach", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--", "touch", "out")
 	u.before.MustRC("wait", job)
-	for _, args := range [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}} {
-		if out, stderr, code := u.exitOf("", args...); code == 0 {
-			u.t.Errorf("rc %q is accepted below feature level 5\n%s%s", args, out, stderr)
+	var refused [][]string
+	if u.hadServing() {
+		setup := []string{"--sync", filepath.Dir(table), "--setup", "echo built >>" + u.shared + "/starts"}
+		refused = [][]string{
+			run(setup...), run(append(setup, "--each", "a=1-2")...), slices.Concat([]string{"again", job, "--detach"}, setup[2:]),
+			slices.Concat([]string{"service", "set", "model", "-d", spareDevice}, setup, never),
+		}
+	} else {
+		for _, args := range [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}} {
+			if out, stderr, code := u.exitOf("", args...); code == 0 {
+				u.t.Errorf("rc %q is accepted below feature level 5\n%s%s", args, out, stderr)
+			}
 		}
 	}
-	var refused [][]string
 	if !u.hadResults() {
 		refused = append(refused, [][]string{
 			run("--results", "out"), run("--no-results", "--sync", filepath.Dir(table)), run("--from", job), run("--secret", "KEY"),
@@ -314,7 +413,10 @@ func (u *upgrade) releaseLevel() {
 
 // wantOldHostAvoided checks that a host with an old agent gets no new options, and is still drained after its upgrade.
 func (u *upgrade) wantOldHostAvoided(host *Proc, source string) {
-	refused := [][]string{{"run", "--detach", "--from", source + ":out"}}
+	refused := [][]string{{"run", "--detach", "--sync", dirWith(u.t, "input", "in\n"), "--setup", "cat input"}}
+	if !u.hadServing() {
+		refused = append(refused, []string{"run", "--detach", "--from", source + ":out"})
+	}
 	if !u.hadResults() {
 		refused = append(refused, [][]string{{"run", "--detach", "--results", "out"}, {"run", "--detach", "--env", "KEY=only-for-ann", "--secret", "KEY"}, {"service", "set", "model"}}...)
 	}
@@ -334,6 +436,10 @@ func (u *upgrade) wantNewFeatures() {
 
 	source := u.submit("run", "-n", "--detach", "-d", spareDevice, "--results", ".", "--", "touch", "model", "score")
 	u.wantOutput("score\n", "run", "-n", "-d", "far:gpu9", "--from", source+":score", "--", "ls")
+
+	u.wantOutput("in\n", "run", "-n", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--env", u.withoutPython(u.t),
+		"--setup", `cp input "$RC_ENV"`, "--", "sh", "-c", `cat "$RC_ENV/input"`)
+	u.MustRC("files", source, "--delete")
 
 	u.server.set("-d", "far:gpu9", "--share", "all")
 	u.server.token = u.submit("token", "create", "--role", "caller", "--name", "chatbot", "--secret")
