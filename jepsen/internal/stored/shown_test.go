@@ -142,6 +142,7 @@ var rewordings = []struct {
 	{regexp.MustCompile(`(\S+)'s hold (j-\d+) keeps`), "hold $2 of $1 keeps"},
 	{regexp.MustCompile(`kept for (\S+)'s job (j-\d+)`), "kept for job $2 of $1"},
 	{regexp.MustCompile(`(j-\d+) started on `), "$1 was started on "},
+	{regexp.MustCompile(`(j-\d+) ended (by|at|without) `), "$1 ended: ended $2 "},
 	{regexp.MustCompile(`(j-\d+) is being stopped`), "$1 is to end"},
 	{regexp.MustCompile(`(\S+) has all the files for (\S+ \w+ j-\d+)`), "the files of $2 are complete on $1"},
 	{regexp.MustCompile(`(\S+)'s (?:job|hold) (j-\d+)`), "$2 of $1"},
