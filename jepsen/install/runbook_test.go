@@ -254,13 +254,22 @@ func TestRunbooks(t *testing.T) {
 		c2.must("mkdir project; echo text > project/file; rc run --no-stdin -d box:gpu0 --sync project -- cat file")
 		c2.awaitOutput("ls -d /var/lib/rcd/{raft,output,bundles}", "")
 		box.must("ls -d /var/lib/rc-agent/{jobs,cache} /var/lib/rc-agent-files/j-*/file")
+		writer := func(script string) string {
+			return strings.Fields(c2.must("rc run --detach --no-stdin -d box:gpu0 --sync project -- sh -c 'echo x > large; " + script + "'"))[0]
+		}
+		running := writer("echo written; exec sleep 600")
+		c2.awaitOutput("rc logs "+running, "written")
+		// A reader's shell continues after rc wait has reported the kill.
+		repair.replace = s.open(repair.name, "rc wait j-12", "rc wait "+running+" || [ $? = 1 ]", "j-12", running).replace
 		repair.follow("Its disk is full, frozen or broken", c2)
+		finished := writer("true")
+		c2.must("rc wait " + finished)
 		for range 3 {
 			_, _ = c1.try("rc run -d box:gpu0 -- false")
 		}
 		c1.awaitOutput("rc devices", "may be faulty")
-		g := s.open("operate/repair-host")
-		g.mentions = []string{"rc cp", "rc status"}
+		g := s.open("operate/repair-host", "j-12", finished)
+		g.mentions = []string{"rc cp", "rc kill", "rc status"}
 		g.follow("The disk is full", far, c1) // a host without the files of any job
 		c1.awaitOutput("rc status", "")
 	})
@@ -331,7 +340,7 @@ func TestRunbooks(t *testing.T) {
 		c3.voters(4)
 		g.mentions = []string{"rc status"} // TestRunbookOfRacks runs it
 		g.follow("Survive the loss of a rack", c9)
-		g.complete()
+		g.complete("The only controller has a new address") // jepsen/e2e/address_test.go has that case
 	})
 }
 
