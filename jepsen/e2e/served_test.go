@@ -121,7 +121,8 @@ func TestJobsWaitForTheFilesOfAHostThatIsOff(t *testing.T) {
 	c.MustRC("drain", "box", "--detach")
 	c.MustRC("requeue", patient)
 	c.MustRC("requeue", hasty)
-	c.says(t, 0, []string{"'s job " + patient, "'s job " + hasty}, "drain", "box")
+	owner := c.job(patient).Submitter
+	c.says(t, 0, []string{owner + "'s job " + patient, owner + "'s job " + hasty}, "drain", "box")
 	c.PowerOff(c.Agent)
 	c.waitPrinted("unhealthy", "devices", "-o", "json")
 	c.AddHost("far", 1)
