@@ -55,7 +55,8 @@ func parsePs(r *http.Request) (q wire.RowQuery, f fsm.UnfinishedFilter, err erro
 	return q, f, query.err
 }
 
-// ps responds with the jobs that have not ended. wire.State.Rows computes the same from GET /v1/state.
+// ps responds with the jobs that have not ended. wire.State.Rows computes the same from GET /v1/state,
+// but for NoContact.
 func (v *view) ps(r *http.Request, who Identity) (any, error) {
 	q, filter, err := parsePs(r)
 	if err != nil {

@@ -214,7 +214,7 @@ type Why struct {
 	ID    string `json:"id"`
 	State string `json:"state"` // a sentence
 	Node  string `json:"node"`
-	// Complete: no earlier step is missing. Otherwise the controller knows only those after From.
+	// Complete: no earlier step is missing, apart from repeated saves. Otherwise the controller knows only those after From.
 	Complete bool       `json:"complete"`
 	From     *time.Time `json:"from,omitempty"`
 	Steps    []WhyStep  `json:"steps"` // oldest first

@@ -134,6 +134,6 @@ func (v *forwardCmd) Run(a *app) error {
 	case err != nil:
 		return err
 	}
-	a.logf("%s has ended: %s", r.Target, describe.EndText(end))
+	a.logf("%s has ended%s", r.Target, describe.HowEnded(end))
 	return nil
 }

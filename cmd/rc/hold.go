@@ -95,7 +95,7 @@ func (h *holder) run(detach bool, o client.SubmitOptions) error {
 	if !client.Terminal(h.Job) {
 		return h.runCommand(h.command)
 	}
-	h.app.logf("hold %s ended: %s", h.Job.ID, describe.EndText(h.Job))
+	h.app.logf("hold %s ended%s", h.Job.ID, describe.HowEnded(h.Job))
 	if code := job.EndCode(h.Job); code != failure.ExitOK {
 		return failure.Exit(code)
 	}
@@ -173,7 +173,7 @@ func (h *holder) runCommand(cmd *exec.Cmd) error {
 			return code
 		case job := <-over:
 			released = true
-			h.app.logf("hold %s ended: %s; stopping its command", id, describe.EndText(job))
+			h.app.logf("hold %s ended%s; stopping its command", id, describe.HowEnded(job))
 			terminate(cmd.Process)
 		case <-interrupted:
 			interrupted = nil

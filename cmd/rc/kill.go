@@ -125,7 +125,7 @@ func (a *app) unlessEnded(c *client.Client, id string, err error) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return ended })
-	a.logf("%s had already ended: %s", describe.JobName(ended), describe.EndText(ended))
+	a.logf("%s had already ended%s", describe.JobName(ended), describe.HowEnded(ended))
 	return nil
 }
 

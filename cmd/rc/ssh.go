@@ -199,7 +199,7 @@ func (v *sshCmd) connect(a *app, files *ssh.Files) error {
 	}()
 	if _, err := io.Copy(os.Stdout, remote); err != nil && !a.interrupted() {
 		if end, _ := r.Client.WaitTerminal(a.ctx, in.ID, endOfHold); end != nil {
-			return fmt.Errorf("%s has ended: %s", r.Target, describe.EndText(end))
+			return fmt.Errorf("%s has ended%s", r.Target, describe.HowEnded(end))
 		}
 		return err
 	}

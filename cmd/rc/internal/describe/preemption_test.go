@@ -150,12 +150,23 @@ func TestAdviceNamesTheOptionTheStartAndTheNextStep(t *testing.T) {
 }
 
 func TestARunningJobShowsThatItsHostIsSilent(t *testing.T) {
-	rows := []wire.JobRow{{ID: "j-1", State: "running", DeviceID: "box:gpu0", Submitter: "ann", Command: []string{"train"}, NoContact: true}}
+	rows := []wire.JobRow{
+		{ID: "j-2", State: "running", DeviceID: "far:gpu0", Submitter: "ann", Command: []string{"train"}, Hosts: 2, Rank: 1, NoContact: true},
+		{ID: "j-1", State: "running", DeviceID: "box:gpu0", Submitter: "ann", Command: []string{"train"}, Hosts: 2},
+	}
 	for _, cols := range []int{60, math.MaxInt} {
 		var out strings.Builder
 		if err := PrintPs(&table.Page{Writer: &out, Cols: cols}, "", rows, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		hasAll(t, out.String(), "without contact")
+		hasAll(t, out.String(), "j-1", "without contact", "!j-2")
+	}
+}
+
+func TestASentenceSaysEndedOnce(t *testing.T) {
+	for message, want := range map[string]string{"ended at its time limit": "ended at its time limit", "released": "ended: released"} {
+		if got := "ended" + HowEnded(&wire.Job{Message: message}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -30,6 +30,7 @@ type PsJob struct {
 	*wire.Job
 	QueuePlace    int                 `json:"queue_place,omitempty"`
 	ExpectedStart *wire.ExpectedStart `json:"expected_start,omitempty"` // only while it is queued
+	NoContact     bool                `json:"no_contact,omitempty"`
 }
 
 // PrintPs prints the response to PsQuery.
@@ -39,14 +40,14 @@ func PrintPs(w io.Writer, format string, rows []wire.JobRow, now time.Time) erro
 	}
 	jobs := make([]PsJob, len(rows))
 	for i := range rows {
-		jobs[i] = PsJob{rows[i].Job, rows[i].QueuePlace, rows[i].ExpectedStart}
+		jobs[i] = PsJob{rows[i].Job, rows[i].QueuePlace, rows[i].ExpectedStart, rows[i].NoContact}
 	}
 	return table.Listing[PsJob]{}.Print(w, format, jobs, nil)
 }
 
 // ShownRows is WithoutCopies and client.JoinRanks for rows.
 func ShownRows(rows []wire.JobRow, format string) []*wire.JobRow {
-	shown, joined := make([]*wire.JobRow, 0, len(rows)), map[uint64]bool{}
+	shown, joined := make([]*wire.JobRow, 0, len(rows)), map[uint64]*wire.JobRow{}
 	for i := len(rows) - 1; i >= 0; i-- { // the lowest rank first
 		r := &rows[i]
 		if format != table.FormatWide && isCopy(r.Kind, r.Hold, r.Command) {
@@ -55,10 +56,12 @@ func ShownRows(rows []wire.JobRow, format string) []*wire.JobRow {
 		if r.Hosts > 1 && r.State != "" {
 			number, _ := model.ParseJobID(r.ID)
 			first := number - uint64(r.Rank)
-			if joined[first] {
+			if kept := joined[first]; kept != nil {
+				kept.NoContact = kept.NoContact || r.NoContact
 				continue
 			}
-			joined[first] = true
+			r = new(*r)
+			joined[first] = r
 		}
 		shown = append(shown, r)
 	}

@@ -158,6 +158,15 @@ func EndText(job *wire.Job) string {
 	return job.State + ": " + human.Clean(job.KillReason)
 }
 
+// HowEnded is EndText for after the word "ended", with its separator: ": succeeded" or " at its time limit".
+func HowEnded(job *wire.Job) string {
+	text := EndText(job)
+	if rest, ok := strings.CutPrefix(text, "ended "); ok {
+		return " " + rest
+	}
+	return ": " + text
+}
+
 // GPULabel is the label that all GPUs have: the size of their memory. It is also the selector of any GPU.
 const GPULabel = "vram"
 

@@ -297,7 +297,7 @@ type Released struct {
 func (e Released) String() string {
 	switch {
 	case e.Before:
-		return fmt.Sprintf("hold %s had already ended: %s", e.Job.ID, describe.EndText(e.Job))
+		return fmt.Sprintf("hold %s had already ended%s", e.Job.ID, describe.HowEnded(e.Job))
 	case client.Terminal(e.Job) && describe.Reported(e.Job):
 		return "released hold " + e.Job.ID
 	}

@@ -164,10 +164,10 @@ func (r *Tracker) AwaitHold(hold *wire.JobView, noWait bool) error {
 		}
 	}
 	if client.Terminal(job) && job.Kind != describe.KindHold && len(describe.LastHosts(job)) > 0 {
-		return failure.NotFound(fmt.Sprintf("%s has ended: %s. List its files: rc files %s", r.Target, describe.EndText(job), job.ID))
+		return failure.NotFound(fmt.Sprintf("%s has ended%s. List its files: rc files %s", r.Target, describe.HowEnded(job), job.ID))
 	}
 	if client.Terminal(job) {
-		return failure.NotFound(fmt.Sprintf("%s has ended: %s; reserve the device with rc hold", r.Target, describe.EndText(job)))
+		return failure.NotFound(fmt.Sprintf("%s has ended%s; reserve the device with rc hold", r.Target, describe.HowEnded(job)))
 	}
 	return nil
 }

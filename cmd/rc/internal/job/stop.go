@@ -121,7 +121,7 @@ func (r *Tracker) cancelOrDetach() error {
 		said = append(said, fmt.Sprintf("interrupted; could not read the state of job %s: %s", id, failure.Text(err)))
 		said = append(said, fmt.Sprintf("it may be queued or running. Follow: %s   Stop: rc kill %s", r.FollowCommand(), id))
 	case client.Terminal(r.Job):
-		said = append(said, fmt.Sprintf("job %s had already ended: %s. Output: %s", id, describe.EndText(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
+		said = append(said, fmt.Sprintf("job %s had already ended%s. Output: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
 	default:
 		said = append(said, fmt.Sprintf("job %s is still running on %s. Follow: %s   Stop: rc kill %s", id, describe.ShortDevices(r.Job), r.FollowCommand(), id))
 	}
@@ -182,7 +182,7 @@ func (r *Tracker) stopExec(why string, code int) error {
 	case asked:
 		said = append(said, fmt.Sprintf("%s; %s%s", why, describe.Stop(r.Job), r.holdContinues()))
 	case err == nil:
-		said = append(said, fmt.Sprintf("%s; job %s had already ended: %s%s", why, r.Job.ID, describe.EndText(r.Job), r.holdContinues()))
+		said = append(said, fmt.Sprintf("%s; job %s had already ended%s%s", why, r.Job.ID, describe.HowEnded(r.Job), r.holdContinues()))
 	default:
 		said = append(said, fmt.Sprintf("%s; could not stop job %s: %s", why, r.Job.ID, failure.Text(err)))
 		until := ""

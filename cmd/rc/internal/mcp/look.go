@@ -364,7 +364,7 @@ func (t *Tools) Stop(ctx context.Context, in StopArgs, _ func(string)) (*Answer,
 	a := answerFor(j)
 	switch {
 	case !asked:
-		a.Message = fmt.Sprintf("%s had already ended: %s", describe.JobName(j), describe.EndText(j))
+		a.Message = fmt.Sprintf("%s had already ended%s", describe.JobName(j), describe.HowEnded(j))
 	case a.Ended && len(inside) > 0:
 		a.Message = fmt.Sprintf("released %s; its device is free when the jobs inside have stopped: %s", describe.JobName(j), strings.Join(inside, ", "))
 	case a.Ended && j.Kind == describe.KindHold && describe.Reported(j):
