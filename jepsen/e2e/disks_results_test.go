@@ -216,8 +216,8 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	c.says(t, 0, []string{"ran rc files --delete"}, "files", job)
 	c.statusHas("nearly full", false)
 	little := c.submit(p.onSmall("gpu0", "echo 1 > step; exit 3")...)
-	if _, stderr, code := c.exitOf("", "wait", little); code != 1 || !strings.Contains(stderr, "exit code 3") || strings.Contains(stderr, "--delete") {
-		t.Errorf("rc wait exits with %d for a job with small results, want 1 and no advice to delete them:\n%s", code, stderr)
+	if _, stderr, code := c.exitOf("", "wait", little); code != 3 || strings.Contains(stderr, "--delete") {
+		t.Errorf("rc wait exits with %d for a job with small results, want 3 and no advice to delete them:\n%s", code, stderr)
 	}
 }
 
