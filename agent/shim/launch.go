@@ -53,9 +53,9 @@ func (s *supervisor) launchJob() (launched, *Result) {
 	waitsFor.Store("the device host")
 	var forking sync.Mutex // locked during each fork, and after the one that has started the job
 	var over atomic.Bool   // the job has a result, so launch must not fork any more
+	s.mayHaveForked = true
 	// While the child of a fork hangs in chdir or execve, a garbage collection would stop the whole
 	// process.
-	s.mayHaveForked = true
 	if wasOn := debug.SetGCPercent(-1) >= 0; wasOn {
 		runtime.GC() // another goroutine may have decided on a collection just before, which would begin later
 	}
