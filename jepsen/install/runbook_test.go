@@ -260,7 +260,7 @@ func TestRunbooks(t *testing.T) {
 		running := writer("echo written; exec sleep 600")
 		c2.awaitOutput("rc logs "+running, "written")
 		// A reader's shell continues after rc wait has reported the kill.
-		repair.replace = s.open(repair.name, "rc wait j-12", "rc wait "+running+" || [ $? = 1 ]", "j-12", running).replace
+		repair.replace = s.open(repair.name, "rc wait j-12", "rc wait "+running+" || [ $? = 143 ]", "j-12", running).replace
 		repair.follow("Its disk is full, frozen or broken", c2)
 		finished := writer("true")
 		c2.must("rc wait " + finished)
