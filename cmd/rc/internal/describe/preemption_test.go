@@ -170,3 +170,25 @@ func TestASentenceSaysEndedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestAnArrayIsWithoutContactIfOneOfItsHostsIs(t *testing.T) {
+	array, started := wire.Array{ID: "a-1", State: wire.ArrayRunning}, make([]wire.JobRow, 3)
+	for _, want := range []bool{false, true} {
+		started[1].NoContact = want
+		if got := array.Row(&started[0], started, wire.RowsWide).NoContact; got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+func TestANarrowTableOfDevicesDoesNotCutNoContact(t *testing.T) {
+	devices := []wire.DeviceView{{
+		Device: wire.Device{ID: "workstation-12:gpu0", State: "unknown", Labels: []wire.Label{{Key: "model", Value: "NVIDIA GeForce RTX 4090"}}},
+		Holder: "ann", JobID: "j-1", HeartbeatAgeSeconds: 300, Command: []string{"python", "train.py", "--learning-rate", "0.001"},
+	}}
+	var out strings.Builder
+	if err := DeviceListing.Table(&table.Page{Writer: &out, Cols: 80}, devices, false); err != nil {
+		t.Fatal(err)
+	}
+	hasAll(t, out.String(), "gpu0 no contact RTX 4090", "without contact for 5m")
+}
