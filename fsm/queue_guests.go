@@ -19,7 +19,7 @@ func (v *View) isGuest(j *model.Job, host string) bool {
 	return v.meta.Feature >= levelMembersFirst && j.Preemptible && g != nil && !g.Has(j.Account())
 }
 
-// noteGuests makes updateVictims consider all preemptible jobs, after a change of what isGuest depends on.
+// noteGuests makes settleClaims consider all preemptible jobs and their claims, after a change of what isGuest depends on.
 func (t *txn) noteGuests() {
 	if t.meta.Feature < levelMembersFirst {
 		return
@@ -27,6 +27,11 @@ func (t *txn) noteGuests() {
 	for _, l := range t.leases.scan {
 		if l.Preemptible {
 			t.changedVictims = append(t.changedVictims, l.Number)
+		}
+	}
+	for j := range t.claimants {
+		if j.Preemptible {
+			t.changedClaims = append(t.changedClaims, j.Number)
 		}
 	}
 }

@@ -168,6 +168,9 @@ func (s *step) foreignClaims() {
 		if j := s.now.Job(d.ClaimedBy); j != nil && !s.rules.admits(j, d.Host) {
 			s.fail("job %d claims %s, which belongs to another group", j.Number, d.ID)
 		}
+		if j := s.now.Job(d.AwaitedBy); j != nil && d.Lease != 0 && !s.rules.owns(j, d.Host) {
+			s.fail("job %d waits for the guest on %s, and is not of a member", j.Number, d.ID)
+		}
 	}
 	for _, r := range reservations(s.now) {
 		if slices.ContainsFunc(r.Devices, func(id string) bool { return !s.rules.admits(s.now.Job(r.Job), hostOf(id)) }) {
