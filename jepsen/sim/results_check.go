@@ -130,6 +130,10 @@ func (s *step) work() {
 		s.lastOldJob = s.now.LastJob()
 	}
 	for i, c := range s.commands {
+		// A report that lets its job be pruned in the same entry returns NotFound. A rejected one has another code.
+		if b, ok := c.Body.(*command.ResultsReport); ok && s.results[i].Code == command.NotFound {
+			s.recordReport(b)
+		}
 		if !s.accepted(i) || s.results[i].Code != command.OK {
 			continue
 		}
