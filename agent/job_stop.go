@@ -157,12 +157,13 @@ func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
 	return o, true, nil
 }
 
-// lossWarnings returns a line for a job whose previous attempt was lost. It stands where that output ends.
+// lossWarnings returns lines for a job whose previous attempt was lost. They stand where that output ends,
+// which can be within a progress bar, so the first is empty.
 func lossWarnings(start wire.StartJob) []string {
 	if start.LostAttempt == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("attempt %d was lost; the end of its output may be missing", start.LostAttempt)}
+	return []string{"", fmt.Sprintf("attempt %d was lost; the end of its output may be missing", start.LostAttempt)}
 }
 
 // killNow is kill for a caller that does not hold mu.

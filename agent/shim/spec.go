@@ -60,7 +60,7 @@ type Spec struct {
 	// Share is that of the job's lease; nil: none is set.
 	Share *proc.Share `cbor:"-"`
 
-	// Warnings are lines for the submitter, which the job's stderr begins with.
+	// Warnings are lines for the submitter, which the job's stderr begins with. Empty ones get no prefix.
 	Warnings []string `cbor:"-"`
 
 	// Derived are the names of the variables in Env that the agent has derived from the devices of the job.

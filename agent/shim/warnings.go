@@ -19,7 +19,10 @@ func (s *supervisor) writeWarnings(writer *spool.Writer) {
 	}
 	output := &earlyOutput{writer: writer, board: s.board, terminal: spec.Stdio == model.StdioTTY}
 	for _, warning := range spec.Warnings {
-		_, _ = io.WriteString(output, "rc: "+oneLine(warning)+"\n") // never fails
+		if warning != "" {
+			warning = "rc: " + oneLine(warning)
+		}
+		_, _ = io.WriteString(output, warning+"\n") // never fails
 	}
 }
 

@@ -87,7 +87,7 @@ func TestAJobIsRetriedOnAnotherHost(t *testing.T) {
 		if parts := first.Split(text, -1); code != 7 || len(parts) != 3 || parts[0] != "" || parts[1] != string(numbers(1, 1000)) || parts[1] != parts[2] {
 			t.Errorf("exit code %d, stdout of %d bytes, stderr %s", code, len(text), stderr)
 		}
-		const lost = "rc: attempt 1 was lost; the end of its output may be missing\n"
+		const lost = "\nrc: attempt 1 was lost; the end of its output may be missing\n"
 		if logs, want := c.MustRC("logs", job), strings.Replace(text, "attempt 2 on", lost+"attempt 2 on", 1); logs != want {
 			t.Errorf("rc logs printed %d bytes instead of %d", len(logs), len(want))
 		}
