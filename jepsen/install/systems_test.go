@@ -122,8 +122,10 @@ func TestArchivesForOtherSystemsAreComplete(t *testing.T) {
 	if err := release(second, windows); err != nil {
 		t.Fatal(err)
 	}
-	if again := sums(t, second); !strings.Contains(checksums, again) {
-		t.Errorf("two builds for %s differ:\n%s%s", windows, checksums, again)
+	for line := range strings.Lines(sums(t, second)) { // the archive and the wheel
+		if !strings.Contains(checksums, line) {
+			t.Errorf("two builds for %s differ:\n%s%s", windows, checksums, line)
+		}
 	}
 }
 
