@@ -20,7 +20,30 @@ import (
 const largeFile = 1<<20 + 1000
 
 // sync submits a job with files, sometimes on two hosts, and edits them while it waits.
-func (l *load) sync(u *user) bool {
+func (l *load) sync(u *user) bool { return l.submitProject(u, "sync") }
+
+// setupText is the text of --setup. It is slow enough to meet faults, and its file exists only if it has finished.
+const setupText = `cp lib/model.py "$RC_ENV/half"; sleep 0.5; mv "$RC_ENV/half" "$RC_ENV/built"`
+
+// setup is sync with an environment, which must be built from the files of the submit.
+func (l *load) setup(u *user) bool {
+	return l.submitProject(u, history.KindSetup, "--setup", setupText, "--env", "PATH="+l.tools())
+}
+
+// tools returns a PATH for the jobs of setup. It has no Python, whose environments take seconds of CPU time.
+func (l *load) tools() string { return filepath.Join(l.locks, "tools") }
+
+// linkTools fills the directory of tools.
+func (l *load) linkTools() error {
+	err := os.Mkdir(l.tools(), 0o755)
+	for _, name := range []string{"cp", "env", "find", "flock", "mv", "sh", "sha256sum", "sleep"} {
+		program, missing := exec.LookPath(name)
+		err = cmp.Or(err, missing, os.Symlink(program, filepath.Join(l.tools(), name)))
+	}
+	return err
+}
+
+func (l *load) submitProject(u *user, kind string, flags ...string) bool {
 	dir := filepath.Join(l.c.Dir, fmt.Sprintf("project-%d", u.number))
 	sums, err := writeProject(dir, u.round)
 	if err != nil {
@@ -28,8 +51,11 @@ func (l *load) sync(u *user) bool {
 		return false
 	}
 	args := slices.Concat([]string{"run", "--detach", "--sync", dir, "--gpus", "1", "--hosts", strconv.Itoa(1 + u.rand.IntN(4)/3),
-		"--request-id", client.NewRequestID(), "--env", "SUMS=1", "--"}, l.command(u, 1, 0))
-	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: "sync", Call: l.now(), Files: sums}
+		"--request-id", client.NewRequestID(), "--env", "SUMS=1"}, flags, []string{"--"}, l.command(u, 1, 0))
+	if kind == history.KindSetup {
+		sums["built"] = sums["./lib/model.py"]
+	}
+	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: kind, Call: l.now(), Files: sums}
 	var id string
 	err = l.persist(func() error {
 		cmd, stderr := exec.CommandContext(l.ctx, l.rc, args...), new(bytes.Buffer)

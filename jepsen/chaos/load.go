@@ -72,6 +72,7 @@ var tasks = []task{
 	{"service", 1, (*load).service},
 	{"member", 1, (*load).member},
 	{"outsider", 1, (*load).outsider},
+	{"setup", 1, (*load).setup},
 }
 
 // user is one client.
@@ -104,7 +105,7 @@ func (u *user) mark() string { return fmt.Sprintf("m-%d-%d", u.number, u.round) 
 func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (*load, error) {
 	l := &load{c: c, nodes: slices.Clone(c.Nodes), rc: bin.RC, env: append(c.Env(e2e.AdminToken), secretName+"="+secret), locks: c.SharedDir(), start: time.Now(), ctx: ctx, stop: make(chan struct{}), done: make([]atomic.Int64, len(tasks)), name: map[string]string{}}
 	l.h.Seed, l.h.Quotas, l.log = o.Seed, map[string]int{limited: 1}, o.Log
-	if err := os.WriteFile(filepath.Join(l.locks, "job.sh"), []byte(batchScript), 0o644); err != nil {
+	if err := cmp.Or(os.WriteFile(filepath.Join(l.locks, "job.sh"), []byte(batchScript), 0o644), l.linkTools()); err != nil {
 		return nil, err
 	}
 	var memberToken string
@@ -515,7 +516,7 @@ func (l *load) devices() []string {
 
 // script locks its devices, records in a file and in its output when it has them and when it ends, and prints numbers. The locks
 // last until the last process of the job has ended. It prints its secret to stdout, and in two pieces to stderr.
-// With SUMS, it also records the checksums of the files in its directory.
+// With SUMS, it also records the checksums of the files in its directory, and of what --setup has built.
 // With STEPS, it works in steps that later attempts do not repeat, and exits with 0 at its grace signal.
 // With COUNT, its steps increase a counter in its directory, and it calls the rc in SAVE after the second. The
 // counter starts at the sum of those of an array. With SERVER, it becomes that program.
@@ -527,6 +528,7 @@ write begin
 s=$CHAOS_SECRET; [ -z "$s" ] || { echo "secret $s"; printf 'secret %s' "${s%-*}" >&2; echo "-${s##*-}" >&2; }
 [ -z "$SERVER" ] || exec "$SERVER"
 [ -z "$SUMS" ] || find . -type f -exec sha256sum {} + >"$USES/$RC_JOB_ID.sums"
+[ -z "$RC_ENV" ] || (cd "$RC_ENV" && sha256sum built) >>"$USES/$RC_JOB_ID.sums"
 if [ -n "$STEPS" ]; then
 	trap 'write signal; exit 0' USR1; done="$USES/$RC_JOB_ID.steps"; : >>"$done"
 	while [ "$(wc -l <"$done")" -lt $STEPS ]; do sleep 0.1; echo >>"$done"; done 2>/dev/null
@@ -619,6 +621,9 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 		job := history.Job{ID: j.ID, Mark: markOf(j), User: j.Submitter, State: j.State, Code: j.Code, Exit: j.ExitCode, Hosts: j.Hosts, Rank: j.Rank, Lease: leaseNumber(j.Lease), Ended: client.Terminal(j)}
 		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" {
 			job.Devices = []string{j.DeviceID}
+		}
+		if j.SetupFailed { // the exit code is not that of its program, and only a full disk excuses it
+			job.Code = "not_started"
 		}
 		job.Requeues, job.Preemptions, job.Limit = j.Requeues, j.Preemptions, time.Duration(j.MaxRuntimeSeconds)*time.Second
 		job.Refusals, job.Unfetched, job.Member = j.Refusals, j.Unfetched, j.ArrayIndex != nil

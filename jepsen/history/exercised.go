@@ -42,6 +42,7 @@ func (h *History) ExercisedByKind() (common, rare []Count) {
 	}
 	common = []Count{
 		{"jobs whose files were compared with those of their submit", h.FileComparisons()},
+		{"jobs in an environment of --setup", ran(func(_ Job, s *Submit) bool { return s.Kind == KindSetup })},
 		{"members of arrays that ran", ran(func(j Job, _ *Submit) bool { return j.Member })},
 		{"steps that started after their parents", ran(func(_ Job, s *Submit) bool { return len(s.parents()) > 0 })},
 		{"jobs in slots", ran(func(j Job, _ *Submit) bool { return len(j.Devices) > 0 && strings.Contains(j.Devices[0], "/") })},

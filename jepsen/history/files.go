@@ -9,6 +9,9 @@ import (
 // KindUpload is the Submit.Kind of a job whose files were on their way when a fault began.
 const KindUpload = "upload"
 
+// KindSetup is the Submit.Kind of a job with --setup. Its Files include what the build writes to the environment.
+const KindSetup = "setup"
+
 // checkFiles checks that each job found exactly the files of its submit (law 2). A process that did not
 // exit by itself may have recorded only a part of them.
 func checkFiles(h *History) (found []Violation) {
