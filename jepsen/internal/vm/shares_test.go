@@ -226,7 +226,8 @@ func TestSharesOutliveTheProcessOfTheirUnit(t *testing.T) {
 	h.run(`mkdir /run/systemd/system/rcd-jobs.service.d; printf '[Service]\nRestartSec=1\n' >/run/systemd/system/rcd-jobs.service.d/soon.conf
 		systemctl daemon-reload; kill $(systemctl show --value -p MainPID rcd-jobs)`)
 	h.until("[ $(systemctl show --value -p NRestarts rcd-jobs) -gt 0 ]")
-	h.wantVictim(h.submit("-d box:gpu2", "for i in $(seq 30); do load memory 8 & done; wait"), "56 MiB")
+	// systemd now logs each process of the unit every second. An emulated CPU would leave the guard no time for 30 at once.
+	h.wantVictim(h.submit("-d box:gpu2", "for i in $(seq 30); do load memory 8 & sleep 0.3; done; wait"), "56 MiB")
 	h.wantRunning(large)
 }
 
