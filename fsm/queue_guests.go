@@ -44,9 +44,9 @@ func (v *View) mayEvict(j *model.Job, d *model.Device) bool {
 	return v.accessOf(j, d.Host) == model.AccessOwn
 }
 
-// isLostTo reports whether another job has taken a device from the claim of a preemptible job.
+// isLostTo reports whether another job or a group has taken a device from the claim of a preemptible job.
 func (v *View) isLostTo(j *model.Job, d *model.Device) bool {
-	return d.ClaimedBy != 0 || d.Lease != 0 && !v.mayEvict(j, d)
+	return d.ClaimedBy != 0 || d.Lease != 0 && !v.mayEvict(j, d) || v.accessOf(j, d.Host) == model.AccessBorrowed
 }
 
 // dropAwaited ends the claims of preemptible jobs in a trial that have failed after a pass. It reports whether there was one.

@@ -168,8 +168,8 @@ func (s *step) foreignClaims() {
 		if j := s.now.Job(d.ClaimedBy); j != nil && !s.rules.admits(j, d.Host) {
 			s.fail("job %d claims %s, which belongs to another group", j.Number, d.ID)
 		}
-		if j := s.now.Job(d.AwaitedBy); j != nil && d.Lease != 0 && !s.rules.owns(j, d.Host) {
-			s.fail("job %d waits for the guest on %s, and is not of a member", j.Number, d.ID)
+		if j := s.now.Job(d.AwaitedBy); j != nil && !s.rules.owns(j, d.Host) && (d.Lease != 0 || len(s.rules.owners(d.Host)) > 0) {
+			s.fail("the preemptible job %d claims %s, which is neither of its group nor common and free", j.Number, d.ID)
 		}
 	}
 	for _, r := range reservations(s.now) {
