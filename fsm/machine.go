@@ -110,7 +110,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
 		if s.HasLimits() {
-			s.Charge(d.ID, v.chargeOf(d))
+			v.charge(s, d, v.chargeOf(d))
 		}
 	}
 	for number, a := range v.arrays.scan {

@@ -8,8 +8,9 @@ import (
 	"rcd/scheduler"
 )
 
-// A device counts for the hard limit of at most one user: the holder of its lease, or else the owner of its claim.
-// So a takeover and the job before it count once. The rule for the queue is in package scheduler.
+// A device counts for the hard limit of the holder of its lease, or else of the owner of its claim. So a takeover and
+// the job before it count once. A lent device counts for both if they differ, because the claim can end and leave it to
+// the service. The rule for the queue is in package scheduler.
 
 // limitOf returns the hard limit for which a job counts.
 func (v *View) limitOf(j *model.Job) (devices int64, limited bool) {
@@ -25,7 +26,7 @@ func (v *View) isAboveMax(j *model.Job, host string) bool {
 	return limited && int64(j.PerHost()) > most && v.accessOf(j, host) == model.AccessCommon
 }
 
-// chargeOf returns for whom a device counts.
+// chargeOf returns for whom a device counts first.
 func (v *View) chargeOf(d *model.Device) scheduler.Charge {
 	if c := v.chargeOfLease(d); c.User != "" {
 		return c
@@ -33,12 +34,32 @@ func (v *View) chargeOf(d *model.Device) scheduler.Charge {
 	return v.chargeFor(v.jobs.get(d.ClaimedBy), d)
 }
 
+// chargesWith returns all for whom a device counts, from the first. Each can be no user.
+func (v *View) chargesWith(d *model.Device, first scheduler.Charge) [2]scheduler.Charge {
+	if holder := v.chargeOfHolder(d); holder.User != first.User {
+		return [2]scheduler.Charge{first, holder}
+	}
+	return [2]scheduler.Charge{first}
+}
+
+// charge tells a scheduler the result of chargesWith.
+func (v *View) charge(s *scheduler.Scheduler, d *model.Device, first scheduler.Charge) {
+	charges := v.chargesWith(d, first)
+	s.Charge(d.ID, charges[0])
+	s.Charge("\x01"+d.ID, charges[1])
+}
+
+// chargeOfLease is chargeOfHolder, unless a job has claimed a lent device.
 func (v *View) chargeOfLease(d *model.Device) scheduler.Charge {
-	l := v.leases.get(d.Lease)
-	if l == nil || l.Preemptible || l.OnOwnHost || d.IsSlot() {
+	if l := v.leases.get(d.Lease); l != nil && l.Lent && d.ClaimedBy != 0 {
 		return scheduler.Charge{}
 	}
-	if l.Lent && d.ClaimedBy != 0 { // it counts for the job that is about to get it
+	return v.chargeOfHolder(d)
+}
+
+func (v *View) chargeOfHolder(d *model.Device) scheduler.Charge {
+	l := v.leases.get(d.Lease)
+	if l == nil || l.Preemptible || l.OnOwnHost || d.IsSlot() {
 		return scheduler.Charge{}
 	}
 	if j := v.jobs.get(l.Jobs[0]); j != nil && j.Serves != nil {
@@ -59,14 +80,15 @@ func (v *View) chargeFor(j *model.Job, d *model.Device) scheduler.Charge {
 func (v *View) talliesOf(counts func(user string) bool) map[string]*scheduler.Tally {
 	all := map[string]*scheduler.Tally{}
 	for _, d := range v.devices.scan {
-		c := v.chargeOf(d)
-		if c.User == "" || !counts(c.User) {
-			continue
+		for _, c := range v.chargesWith(d, v.chargeOf(d)) {
+			if c.User == "" || !counts(c.User) {
+				continue
+			}
+			if all[c.User] == nil {
+				all[c.User] = new(scheduler.Tally)
+			}
+			all[c.User].Add(c, 1)
 		}
-		if all[c.User] == nil {
-			all[c.User] = new(scheduler.Tally)
-		}
-		all[c.User].Add(c, 1)
 	}
 	return all
 }
@@ -77,8 +99,10 @@ func (v *View) Counted() map[string]int64 {
 	counted := map[string]int64{}
 	tallies := v.talliesOf(func(string) bool { return true })
 	for _, d := range v.devices.scan {
-		if user := v.chargeOf(d).User; user != "" {
-			counted[user] = tallies[user].Devices()
+		for _, c := range v.chargesWith(d, v.chargeOf(d)) {
+			if c.User != "" {
+				counted[c.User] = tallies[c.User].Devices()
+			}
 		}
 	}
 	return counted

@@ -73,7 +73,7 @@ func (t *trial) update(devices []string, change func(*model.Device)) {
 		t.changed[id] = &d
 		t.sched.SetDeviceState(&d)
 		if t.sched.HasLimits() {
-			t.sched.Charge(id, t.chargeOf(&d))
+			t.v.charge(t.sched, &d, t.chargeOf(&d))
 		}
 	}
 }

@@ -61,8 +61,7 @@ func (x *checker) shares(v *fsm.View, user string) map[uint64]share {
 		if l.Jobs[0] != job { // only jobs inside it are left, which are no service
 			j.Serves = nil
 		}
-		// A lent device counts for the job that has claimed it.
-		add(&j, filter(l.Devices, func(id string) bool { return !l.Lent || v.Device(id).ClaimedBy == 0 }))
+		add(&j, l.Devices)
 	}
 	for _, d := range v.Devices() {
 		if j := v.Job(d.ClaimedBy); j != nil {
@@ -147,9 +146,6 @@ func (s *step) gained(was, is share, has, limit int) {
 		if has > limit && old.State == model.JobQueued && j.State.Active() {
 			s.w.count("claim or promise started above a lowered limit")
 		}
-		return
-	}
-	if s.old.IsLent(old) { // a claim on its devices has ended
 		return
 	}
 	allows := func(r rules) bool { n, limited := r.limitOf(j); return !limited || has <= n }
