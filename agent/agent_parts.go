@@ -182,6 +182,29 @@ func (a transferHost) MayUpload(order wire.Upload) bool {
 	return true
 }
 
+// startPrecedence is how long a start goes before an upload. One that takes longer waits for something else than a CPU.
+const startPrecedence = 100 * time.Millisecond
+
+func (a transferHost) AwaitStarts(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, startPrecedence)
+	defer cancel()
+	for ctx.Err() == nil {
+		a.mu.Lock()
+		wake, starts := a.wake, false
+		for _, j := range a.jobs {
+			starts = starts || j.state < jobRunning && time.Since(j.ordered) < startPrecedence
+		}
+		a.mu.Unlock()
+		if !starts {
+			return
+		}
+		select {
+		case <-wake:
+		case <-ctx.Done():
+		}
+	}
+}
+
 func (a transferHost) JobsChanged() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"rcd/agent/internal/transfer"
 	"rcd/client"
@@ -117,6 +119,26 @@ func uploadOf(job, lease uint64) wire.Upload {
 }
 
 func uploadsOf(uploads ...wire.Upload) wire.Directories { return wire.Directories{Uploads: uploads} }
+
+func TestAnUploadWaitsForAStartForALimitedTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		state     jobState
+		age, want time.Duration
+	}{
+		"a new start":   {jobStarting, 0, startPrecedence},
+		"a slow start":  {jobPreparing, time.Second, 0},
+		"a running job": {jobRunning, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			begun := time.Now()
+			a := &agent{jobs: map[key]*job{{1, 1}: {state: c.state, ordered: begun.Add(-c.age)}}}
+			transferHost{a}.AwaitStarts(t.Context())
+			if waited := time.Since(begun); waited != c.want {
+				t.Errorf("beside %s, it waits for %v, want %v", name, waited, c.want)
+			}
+		})
+	}
+}
 
 func TestNoFinalUploadRunsBesideAnAttemptInItsDirectory(t *testing.T) {
 	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))

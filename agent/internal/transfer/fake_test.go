@@ -66,6 +66,7 @@ func (s *fakeHost) setBusy(busy bool) {
 func (s *fakeHost) Dial() (Controllers, error)   { return s, nil }
 func (s *fakeHost) LeaderSilence() time.Duration { return s.silence }
 func (*fakeHost) Close()                         {}
+func (*fakeHost) AwaitStarts(context.Context)    {}
 
 func (s *fakeHost) MayUpload(wire.Upload) (may bool) {
 	s.with(func() { may = !s.busy })
