@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -70,6 +71,7 @@ func (p *program) run(do func()) {
 			f()
 		}()
 	}
+	_ = exec.Command("chmod", "-R", "u+w", dir).Run() // environments are read-only
 	os.RemoveAll(dir)
 }
 
