@@ -42,7 +42,7 @@ func (v *View) chargesWith(d *model.Device, first scheduler.Charge) [2]scheduler
 	return [2]scheduler.Charge{first}
 }
 
-// charge tells a scheduler the result of chargesWith.
+// charge stores the result of chargesWith in a scheduler.
 func (v *View) charge(s *scheduler.Scheduler, d *model.Device, first scheduler.Charge) {
 	charges := v.chargesWith(d, first)
 	s.Charge(d.ID, charges[0])
