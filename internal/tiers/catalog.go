@@ -8,6 +8,8 @@ import (
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -24,6 +26,7 @@ type catalog map[string][]test
 type test struct {
 	name, file string
 	cgo        bool // it does not exist without cgo
+	virtual    bool // it can use the virtual time of testing/synctest
 }
 
 // listTests returns all tests of the module in the working directory, without compiling anything.
@@ -43,16 +46,14 @@ func listTests(ctx context.Context) (catalog, error) {
 				return nil, err
 			}
 			pkg := strings.TrimPrefix(p.ImportPath, module)
-			for _, file := range slices.Concat(p.TestGoFiles, p.XTestGoFiles) {
-				if slices.ContainsFunc(tests[pkg], func(t test) bool { return t.file == file }) {
-					continue
-				}
-				names, err := testsIn(filepath.Join(p.Dir, file))
-				if err != nil {
-					return nil, err
-				}
-				for _, name := range names {
-					tests[pkg] = append(tests[pkg], test{name, file, cgo})
+			found, err := testsIn(p.Dir, slices.Concat(p.TestGoFiles, p.XTestGoFiles))
+			if err != nil {
+				return nil, err
+			}
+			for _, t := range found {
+				if !cgo || !slices.ContainsFunc(tests[pkg], func(other test) bool { return other.file == t.file && !other.cgo }) {
+					t.cgo = cgo
+					tests[pkg] = append(tests[pkg], t)
 				}
 			}
 		}
@@ -63,18 +64,27 @@ func listTests(ctx context.Context) (catalog, error) {
 // testsInDir returns the tests in the files of a directory, whatever their build constraints.
 // Unlike listTests, it does not need the go command.
 func testsInDir(dir string) ([]test, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "[^._]*_test.go")) // Go ignores the other names
+	files, err := fs.Glob(os.DirFS(dir), "[^._]*_test.go") // Go ignores the other names
 	if err != nil {
 		return nil, err
 	}
-	var tests []test
-	for _, path := range paths {
-		names, err := testsIn(path)
-		if err != nil {
+	return testsIn(dir, files)
+}
+
+// testsIn returns the tests in files of one directory.
+func testsIn(dir string, files []string) ([]test, error) {
+	parsed := make([]*ast.File, len(files))
+	for i, file := range files {
+		var err error
+		if parsed[i], err = parser.ParseFile(token.NewFileSet(), filepath.Join(dir, file), nil, parser.ParseComments); err != nil {
 			return nil, err
 		}
-		for _, name := range names {
-			tests = append(tests, test{name: name, file: filepath.Base(path)})
+	}
+	virtual := virtualNames(parsed)
+	var tests []test
+	for i, file := range files {
+		for _, name := range testNames(parsed[i]) {
+			tests = append(tests, test{name: name, file: file, virtual: virtual[name]})
 		}
 	}
 	return tests, nil
@@ -83,11 +93,7 @@ func testsInDir(dir string) ([]test, error) {
 // testName matches what go test accepts as the name of a test or a fuzz target.
 var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 
-func testsIn(path string) (names []string, err error) {
-	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
-	if err != nil {
-		return nil, err
-	}
+func testNames(file *ast.File) (names []string) {
 	for _, decl := range file.Decls {
 		if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name != "TestMain" && testName.MatchString(f.Name.Name) {
 			names = append(names, f.Name.Name)
@@ -98,5 +104,5 @@ func testsIn(path string) (names []string, err error) {
 			names = append(names, "Example"+e.Name)
 		}
 	}
-	return names, nil
+	return names
 }

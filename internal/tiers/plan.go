@@ -225,14 +225,22 @@ func (p *plan) runs(t tier, tests catalog, hasRace bool) []run {
 	var runs []run
 	for _, pkg := range p.order(t, tests) {
 		shared := run{pkg: pkg, race: hasRace && t == full && slices.Contains(p.raced, pkg), nice: slices.Contains(p.nice, pkg)}
+		// The race detector of Go 1.26 has one state for all virtual timers of a test, and crashes if two CPUs
+		// fire timers at once (go.dev/issue/78156). It also finds races on one CPU.
+		oneCPU := shared
+		oneCPU.flags = []string{"-test.cpu=1"}
 		for _, test := range tests[pkg] {
 			home := p.home(pkg, test)
 			inTier := home.tier == t || shared.race && home.tier < t
-			if inTier && !home.separate() && (shared.race || !test.cgo) {
+			switch {
+			case !inTier || home.separate() || test.cgo && !shared.race:
+			case shared.race && test.virtual:
+				oneCPU.tests = append(oneCPU.tests, test.name)
+			default:
 				shared.tests = append(shared.tests, test.name)
 			}
 		}
-		runs = append(runs, shared)
+		runs = append(runs, shared, oneCPU)
 		for i := range p.rules {
 			if r := &p.rules[i]; r.pkg == pkg && r.tier == t && r.separate() {
 				runs = append(runs, run{pkg: pkg, tests: p.testsOf(r, tests[pkg]), mode: r.mode, nice: shared.nice && !r.alone})

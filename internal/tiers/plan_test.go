@@ -10,10 +10,11 @@ import (
 )
 
 var sample = catalog{
-	"agent": {{"TestA", "a_test.go", false}, {"TestSlow", "a_test.go", false}, {"TestStorm", "a_test.go", false}, {"TestKill", "a_test.go", false},
-		{"TestImage", "image_test.go", false}, {"TestImageName", "image_test.go", false}, {"TestDriver", "nvml_test.go", true}},
-	"e2e":  {{"TestLeader", "e_test.go", false}, {"TestRest", "e_test.go", false}, {"TestYears", "e_test.go", false}},
-	"wire": {{"TestW", "w_test.go", false}},
+	"agent": {{name: "TestA", file: "a_test.go"}, {name: "TestSlow", file: "a_test.go"}, {name: "TestStorm", file: "a_test.go"}, {name: "TestKill", file: "a_test.go"},
+		{name: "TestImage", file: "image_test.go"}, {name: "TestImageName", file: "image_test.go"}, {name: "TestDriver", file: "nvml_test.go", cgo: true},
+		{name: "TestTimers", file: "a_test.go", virtual: true}},
+	"e2e":  {{name: "TestLeader", file: "e_test.go"}, {name: "TestRest", file: "e_test.go"}, {name: "TestYears", file: "e_test.go"}},
+	"wire": {{name: "TestW", file: "w_test.go"}},
 }
 
 const samplePlan = `# a comment
@@ -68,8 +69,9 @@ func TestEachTestRunsInItsTier(t *testing.T) {
 		race bool
 		want []string
 	}{
-		{quick, true, []string{"e2e TestLeader", "agent TestA TestImageName", "wire TestW nice", "wire TestW RC_SEED=7 nice"}},
-		{full, true, []string{"e2e TestRest", "agent TestA TestSlow TestImage TestImageName TestDriver race", "agent TestStorm alone", "agent TestKill"}},
+		{quick, true, []string{"e2e TestLeader", "agent TestA TestImageName TestTimers", "wire TestW nice", "wire TestW RC_SEED=7 nice"}},
+		{full, true, []string{"e2e TestRest", "agent TestA TestSlow TestImage TestImageName TestDriver race", "agent TestTimers -test.cpu=1 race",
+			"agent TestStorm alone", "agent TestKill"}},
 		{full, false, []string{"e2e TestRest", "agent TestSlow TestImage", "agent TestStorm alone", "agent TestKill"}},
 		{long, true, []string{"e2e TestYears -e2e.years=9", "e2e TestRest -e2e.long"}},
 	} {
@@ -106,7 +108,7 @@ func TestAPlanThatWouldLoseATestIsRefused(t *testing.T) {
 }
 
 func TestTheCatalogHasWhatGoTestRuns(t *testing.T) {
-	got, err := testsIn(writeFile(t, "a_test.go", `package a
+	tests, err := testsInDir(filepath.Dir(writeFile(t, "a_test.go", `package a
 func TestMain(m *testing.M) {}
 func Test(t *testing.T) {}
 func TestOne(t *testing.T) {}
@@ -119,7 +121,11 @@ func ExampleCompiled() {}
 func ExampleClient_Run() {
 	// Output: text
 }
-`))
+`)))
+	var got []string
+	for _, test := range tests {
+		got = append(got, test.name)
+	}
 	if want := []string{"Test", "TestOne", "Test_two", "FuzzThree", "ExampleClient_Run"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q and error %v, want %q", got, err, want)
 	}
