@@ -122,16 +122,24 @@ func uploadsOf(uploads ...wire.Upload) wire.Directories { return wire.Directorie
 
 func TestAnUploadWaitsForAStartForALimitedTime(t *testing.T) {
 	for name, c := range map[string]struct {
-		state     jobState
-		age, want time.Duration
+		state                jobState
+		age, runsAfter, want time.Duration
 	}{
-		"a new start":   {jobStarting, 0, startPrecedence},
-		"a slow start":  {jobPreparing, time.Second, 0},
-		"a running job": {jobRunning, 0, 0},
+		"a new start":   {jobStarting, 0, time.Second, startPrecedence},
+		"a quick start": {jobStarting, 0, time.Millisecond, time.Millisecond},
+		"a slow start":  {jobPreparing, time.Second, time.Second, 0},
+		"a running job": {jobRunning, 0, time.Second, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begun := time.Now()
-			a := &agent{jobs: map[key]*job{{1, 1}: {state: c.state, ordered: begun.Add(-c.age)}}}
+			j := &job{state: c.state, ordered: begun.Add(-c.age)}
+			a := &agent{jobs: map[key]*job{{1, 1}: j}, wake: make(chan struct{})}
+			defer time.AfterFunc(c.runsAfter, func() {
+				a.mu.Lock()
+				defer a.mu.Unlock()
+				j.state = jobRunning
+				close(a.wake)
+			}).Stop()
 			transferHost{a}.AwaitStarts(t.Context())
 			if waited := time.Since(begun); waited != c.want {
 				t.Errorf("beside %s, it waits for %v, want %v", name, waited, c.want)

@@ -12,6 +12,7 @@ import (
 	"rcd/agent/internal/workdir"
 	"rcd/client"
 	"rcd/internal/bundle"
+	"rcd/internal/clock"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -23,6 +24,7 @@ type fakeHost struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	silence time.Duration
+	starts  time.Duration // for how long jobs start
 	layers  []model.Layer
 	fetch   func(sum string) ([]byte, error)
 	respond func(context.Context) error // to each report; may be nil
@@ -66,7 +68,12 @@ func (s *fakeHost) setBusy(busy bool) {
 func (s *fakeHost) Dial() (Controllers, error)   { return s, nil }
 func (s *fakeHost) LeaderSilence() time.Duration { return s.silence }
 func (*fakeHost) Close()                         {}
-func (*fakeHost) AwaitStarts(context.Context)    {}
+
+func (s *fakeHost) AwaitStarts(ctx context.Context) {
+	if s.starts > 0 {
+		_ = clock.Sleep(ctx, s.starts) // the upload sees the end of ctx itself
+	}
+}
 
 func (s *fakeHost) MayUpload(wire.Upload) (may bool) {
 	s.with(func() { may = !s.busy })

@@ -165,6 +165,20 @@ func TestASaveWaitsForNoOtherUploadAndFailsIfAResultChanges(t *testing.T) {
 	}
 }
 
+func TestOnlyAFinalUploadWaitsForJobsThatStart(t *testing.T) {
+	for request, early := range []string{"0", "1 ok"} {
+		synctest.Test(t, func(t *testing.T) {
+			m, s, _ := idleUploader(t, "a")
+			s.starts = 2 * time.Second
+			upload := uploadOf(1, 5)
+			upload.Request = uint32(request)
+			m.SetUploads(uploadsOf(upload))
+			s.after(t, time.Second, early)
+			s.after(t, 2*time.Second, "1 ok")
+		})
+	}
+}
+
 func TestResultsCountAsStoredIfTheNextListOvertakesTheResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, dir := idleUploader(t, "a")
