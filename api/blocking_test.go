@@ -150,11 +150,15 @@ func TestAJobShowsTheLastContactWithItsHost(t *testing.T) {
 		c.advance(time.Hour)
 		silence := command.AgentSilence{Host: "box", Instance: "agent-1", SilenceMS: 400_000, DetachedMS: 400_000}
 		got := next(&command.Sweep{EpochMS: 3_600_000, Silent: []command.AgentSilence{silence}})
-		if got.Job.State != "running" || got.NoContactSince == nil || c.machine.View().NowMS()-got.NoContactSince.UnixMilli() < 399_000 {
+		if got.Job.State != "running" || !got.Job.NoContact || got.NoContactSince == nil || c.machine.View().NowMS()-got.NoContactSince.UnixMilli() < 399_000 {
 			t.Errorf("silent: %+v since %v", got.Job, got.NoContactSince)
 		}
+		_, raw := c.nodes["c2"].do("GET", "/v1/jobs", clientToken, "")
+		if list := decode[wire.JobList](t, raw); !list.Jobs[0].NoContact {
+			t.Errorf("silent: the list has %+v", list.Jobs)
+		}
 		got = next(&command.Sweep{EpochMS: 3_600_000, Contacts: []command.AgentContact{{Host: "box", Instance: "agent-1"}}})
-		if got.Job.State != "running" || got.NoContactSince != nil {
+		if got.Job.State != "running" || got.Job.NoContact || got.NoContactSince != nil {
 			t.Errorf("in contact: %+v since %v", got.Job, got.NoContactSince)
 		}
 	})

@@ -12,13 +12,14 @@ import (
 func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
 	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work)
+	out.NoContact = v.noContactSince(j) != nil
 	return out
 }
 
 func (v *view) shownJobs(who Identity, rows []*model.Job) []wire.Job {
-	out := wireJobs(who, rows)
+	out := make([]wire.Job, len(rows))
 	for i, j := range rows {
-		out[i].Preemption, out[i].Work = v.preemption(j), v.applyKeep(out[i].Work)
+		out[i] = v.shownJob(who, j)
 	}
 	return out
 }

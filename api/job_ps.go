@@ -55,8 +55,7 @@ func parsePs(r *http.Request) (q wire.RowQuery, f fsm.UnfinishedFilter, err erro
 	return q, f, query.err
 }
 
-// ps responds with the jobs that have not ended. wire.State.Rows computes the same from GET /v1/state,
-// but for NoContact.
+// ps responds with the jobs that have not ended. wire.State.Rows computes the same from GET /v1/state.
 func (v *view) ps(r *http.Request, who Identity) (any, error) {
 	q, filter, err := parsePs(r)
 	if err != nil {
@@ -164,7 +163,6 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	switch {
 	case at.Position == 0:
 		row = new(b.v.shownJob(b.queue.who, j)).Row(detail)
-		row.NoContact = b.v.noContactSince(j) != nil
 	case detail != wire.RowsFull && j.Template == nil && j.Gates == 0:
 		row = queuedRow(j, detail)
 	default:

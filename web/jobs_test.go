@@ -39,6 +39,14 @@ func TestListsOfJobsLeaveOutCopiesAndConnections(t *testing.T) {
 	}
 }
 
+func TestListsOfJobsShowAHostWithoutContact(t *testing.T) {
+	for silent, want := range map[bool]string{true: "host without contact", false: "!host without contact"} {
+		bodies := lab(1, 1, 1)
+		bodies["/v1/jobs"] = wire.JobList{Jobs: []wire.Job{{ID: "j-1", Kind: "job", State: "running", Submitter: "ann", NoContact: silent}}}
+		open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{"/jobs": {want}, "/users/ann": {want}})
+	}
+}
+
 func TestADeviceWithOnlyConnectionsAmongItsLastJobsIsNotCalledUnused(t *testing.T) {
 	api := &fakeAPI{bodies: lab(1, 1, 1)}
 	const path = "/v1/devices/box0:gpu0/describe"

@@ -69,6 +69,9 @@ type Job struct {
 	// also if it has succeeded. With Requeue, it would have continued.
 	CutShort bool `json:"cut_short,omitempty"`
 
+	// NoContact: the host of the job is not in contact. The job may still run there.
+	NoContact bool `json:"no_contact,omitempty"`
+
 	// ProgramMissing is true if the host does not have the program of the job; ExitCode is then -1.
 	ProgramMissing bool `json:"program_missing,omitempty"`
 

@@ -128,7 +128,7 @@ func (j *Job) Row(detail RowDetail) JobRow {
 		ID: j.ID, Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Reason, Image: j.Image, DeviceID: j.DeviceID,
 		Hold: j.Hold, Count: j.Count, Hosts: j.Hosts, Rank: j.Rank, StartedAt: j.StartedAt, Idle: j.Idle, Gates: j.Gates,
 		Preemptible: j.Preemptible, Preemption: j.Preemption, Preemptions: j.Preemptions, Requeue: j.Requeue, Requeues: j.Requeues, Claim: j.Claim,
-		Service: j.Service,
+		Service: j.Service, NoContact: j.NoContact,
 	}
 	if j.State != model.JobQueued.String() {
 		row.State = j.State
