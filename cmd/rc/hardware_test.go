@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mcp"
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/table"
 	"rcd/model"
 	"rcd/wire"
@@ -125,6 +126,23 @@ func TestAGPUThatIsUsedOutsideIsShownWithItsProcess(t *testing.T) {
 		return (&mcp.Tools{Now: time.Now}).PrintStatus(w, status, &mcp.Overview{Outside: []wire.DeviceView{d}})
 	})
 	wantTexts(t, agent, []string{"0 of 1 free, 1 used outside rc", outsider}, "free:")
+}
+
+func TestAnExplanationFitsATerminal(t *testing.T) {
+	const id = "workstation-of-ann:gpu0"
+	long := strings.Repeat("some words ", 12) + "end"
+	e := &wire.Explain{
+		Matching: []string{id}, Tolerating: []string{id}, Availability: map[string]wire.Availability{id: wire.DeviceFree},
+		Devices: []wire.ExplainedDevice{{WaitDevice: wire.WaitDevice{DeviceID: id, Suspect: "a " + long}, Tolerates: true}},
+	}
+	e.Reasons, e.ExpectedStart.Note = []wire.WaitReason{{Message: "b " + long}}, "c "+long
+	report := &project.Report{Options: []project.Option{{Key: "setup", Value: "pip install " + long, Origin: project.Origin{From: project.Flags}}}}
+	for _, terminal := range []bool{true, false} {
+		wantTexts(t, shownAs(t, terminal, func(w io.Writer) error { return describe.PrintExplanation(w, e) }), []string{"a " + long, "b " + long, "c " + long})
+		if got := shownAs(t, terminal, report.Print); !strings.Contains(strings.Replace(got, " flag", "", 1), "setup pip install "+long) {
+			t.Errorf("the report is %q", got)
+		}
+	}
 }
 
 func TestAFullGPUIsShownWithItsProcessAndItsGroup(t *testing.T) {

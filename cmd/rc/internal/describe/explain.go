@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
+	"unicode/utf8"
 
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -20,47 +21,47 @@ func PrintExplanation(w io.Writer, e *wire.Explain) error {
 		n.Add(e.Availability[id])
 	}
 	free := strings.Join(append([]string{fmt.Sprintf("%d/%d", n.Of(wire.DeviceFree), n.Total)}, n.Unavailable()...), ", ")
-	if _, err := fmt.Fprintf(w, "free: %s\nqueue depth: %d\n", free, e.QueueDepth); err != nil || e.Tolerating == nil {
+	table.PrintWrapped(w, "free: ", free)
+	if _, err := fmt.Fprintf(w, "queue depth: %d\n", e.QueueDepth); err != nil || e.Tolerating == nil {
 		return err // from a controller of the ancestor
 	}
 	if e.MaxRuntimeSeconds > 0 {
 		_, _ = fmt.Fprintf(w, "time limit: %s is allowed on %d of %s\n",
 			human.Duration(time.Duration(e.MaxRuntimeSeconds)*time.Second), len(e.Tolerating), textfmt.Count(len(e.Matching), "device"))
 	}
-	if err := explainDevices(w, e); err != nil {
-		return err
-	}
-	_, _ = fmt.Fprintf(w, "expected start: %s\n", wouldStart(e))
+	explainDevices(w, e)
+	table.PrintWrapped(w, "expected start: ", wouldStart(e))
 	for _, r := range e.Reasons {
-		_, _ = fmt.Fprintf(w, "reason: %s\n", waitText(r))
+		table.PrintWrapped(w, "reason: ", waitText(r))
 	}
 	return nil
 }
 
-func explainDevices(w io.Writer, e *wire.Explain) error {
+func explainDevices(w io.Writer, e *wire.Explain) {
 	if len(e.Devices) == 0 {
-		return nil
+		return
 	}
 	_, _ = fmt.Fprintln(w, "devices, soonest available first:")
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	ids := make([]string, len(e.Devices))
+	ids, stateWidth := make([]string, len(e.Devices)), 0
 	for i, d := range e.Devices {
-		ids[i] = d.DeviceID
+		ids[i], stateWidth = d.DeviceID, max(stateWidth, len(e.Availability[d.DeviceID].Text()))
 	}
-	for _, row := range ByText(ids, func(i int) string {
+	rows := ByText(ids, func(i int) string {
 		d := e.Devices[i]
 		state := e.Availability[d.DeviceID].Text()
 		return state + "\t" + human.Clean(human.FirstOf(strings.Join(withoutWord(state, deviceNotes(d)), "; "), "-"))
-	}) {
-		_, _ = fmt.Fprintf(t, "  %s\t%s\n", row[0], row[1])
+	})
+	idWidth := 0
+	for _, row := range rows {
+		idWidth = max(idWidth, utf8.RuneCountInString(row[0]))
 	}
-	if err := t.Flush(); err != nil {
-		return err
+	for _, row := range rows {
+		state, notes, _ := strings.Cut(row[1], "\t")
+		table.PrintWrapped(w, fmt.Sprintf("  %-*s  %-*s  ", idWidth, row[0], stateWidth, state), notes)
 	}
 	if e.MoreDevices > 0 {
 		_, _ = fmt.Fprintf(w, "  and %d more\n", e.MoreDevices)
 	}
-	return nil
 }
 
 // deviceNotes returns why a device is not available.

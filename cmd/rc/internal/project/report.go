@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
 )
 
 // Source is where an option is set.
@@ -141,11 +142,10 @@ func (r *Report) title() string {
 
 // Print prints each value and where it is set.
 func (r *Report) Print(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0) // it keeps the first error for Flush
+	var rows []reportRow
 	row := func(key, value, origin string) {
-		_, _ = fmt.Fprintf(t, "  %s\t%s\t%s\n", key, human.Clean(cmp.Or(value, "none")), human.Clean(origin))
+		rows = append(rows, reportRow{key, human.Clean(cmp.Or(value, "none")), human.Clean(origin)})
 	}
-	_, _ = fmt.Fprintf(t, "project: %s\n", human.Clean(r.title()))
 	for _, o := range r.Options {
 		lines := strings.Split(o.Value, "\n")
 		row(o.Key, lines[0], o.text(""))
@@ -166,7 +166,36 @@ func (r *Report) Print(w io.Writer) error {
 		}
 		row(key, v.Name, v.text(value))
 	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0) // it keeps the first error for Flush
+	_, _ = fmt.Fprintf(t, "project: %s\n", human.Clean(r.title()))
+	for _, row := range wrapValues(rows, table.PageOf(w).Cols) {
+		_, _ = fmt.Fprintf(t, "  %s\t%s\t%s\n", row.key, row.value, row.origin)
+	}
 	return t.Flush()
+}
+
+type reportRow struct{ key, value, origin string }
+
+// wrapValues continues long values in further rows, so that one of them does not push all origins past cols.
+func wrapValues(rows []reportRow, cols int) (wrapped []reportRow) {
+	const gaps = 6
+	keys, origins := 0, 0
+	for _, row := range rows {
+		keys, origins = max(keys, len(row.key)), max(origins, len(row.origin))
+	}
+	room := max(cols-keys-origins-gaps, table.MinLast)
+	for _, row := range rows {
+		if len(row.value) <= room {
+			wrapped = append(wrapped, row)
+			continue
+		}
+		for _, line := range human.Wrap(row.value, room) {
+			row.value = line
+			wrapped = append(wrapped, row)
+			row = reportRow{}
+		}
+	}
+	return wrapped
 }
 
 // text describes the origin. detail follows it, unless the value is left out.

@@ -17,8 +17,8 @@ import (
 
 // PrintWrapped prints a text after a name. On a terminal, it continues below its beginning.
 func PrintWrapped(w io.Writer, name, text string) {
-	lines := human.Wrap(text, max(PageOf(w).Cols-len(name), MinLast))
-	_, _ = fmt.Fprintln(w, name+strings.Join(lines, "\n"+strings.Repeat(" ", len(name))))
+	lines := human.Wrap(text, max(PageOf(w).Cols-widthOf(name), MinLast))
+	_, _ = fmt.Fprintln(w, name+strings.Join(lines, "\n"+strings.Repeat(" ", widthOf(name))))
 }
 
 // Listing defines how a list is printed in each format of -o.
