@@ -146,6 +146,24 @@ func TestInvalidJobIsRefusedBeforeAnyUpload(t *testing.T) {
 	}
 }
 
+func TestASetupThatNeedsAnUpgradeIsRefusedBeforeAnyUpload(t *testing.T) {
+	s := newSyncRig(t, func(_ *syncRig, w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Query().Get("setup") == "" {
+			return false
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusConflict)
+		_, _ = w.Write([]byte(`{"error":"feature_refused","message":"complete the upgrade"}`))
+		return true
+	})
+	for _, o := range []client.SubmitOptions{onGPU0, {Selector: "vram"}} {
+		o.Setup = "true"
+		if _, _, err := s.submit(t.Context(), o); !failure.HasCode(err, "feature_refused") || s.uploads.Swap(0) != 0 {
+			t.Errorf("%+v: %v; want the refusal and no upload", o, err)
+		}
+	}
+}
+
 func TestFileThatChangesDuringTheUploadIsReadAgain(t *testing.T) {
 	const blocks = 34 // of 1 MiB; rc keeps the first 32 of a recent file in memory
 	mark := func(dir, text string) {

@@ -164,13 +164,17 @@ func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) erro
 			return err
 		}
 	}
-	return nil
+	if o.Setup == "" {
+		return nil
+	}
+	_, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: describe.GPULabel, Setup: true}) // fails below its feature level
+	return err
 }
 
 func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) error {
 	e, err := r.Client.Explain(ctx, client.ExplainOptions{
 		Selector: o.Selector, MaxRuntime: o.MaxRuntime, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter,
-		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Preemptible: o.Preemptible,
+		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Preemptible: o.Preemptible, Setup: o.Setup != "",
 	})
 	switch {
 	case err != nil:
