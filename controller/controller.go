@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -129,6 +130,10 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		return nil, errors.Join(err, closeListeners(deps))
 	}
 	config = config.withCredentials(credentials)
+	if credentials.created && identity.Self().ClusterID != "" {
+		log.Error("the secret of the cluster was missing, so this controller has created a new one, which existing hosts, logins and controllers do not trust; "+
+			"to undo that, stop it, delete this file, and restore the earlier one or set RCD_CLUSTER_KEY", "file", filepath.Join(config.DataDir, credentialsFile))
+	}
 	if config.hasStaleKey(credentials.Secret) {
 		log.Warn("cluster_key (RCD_CLUSTER_KEY) is ignored and cannot add a controller, because the cluster has another secret; to set a key, run rc ca rotate --key-file FILE")
 	}

@@ -105,6 +105,29 @@ func TestTheOnlyControllerIsRepairedByItsAdviceAndKeepsItsResults(t *testing.T) 
 	c.MustRC("run", "-d", "box:gpu0", "--", "true")
 }
 
+func TestAControllerWithoutItsSecretSaysHowToGetItBack(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	n, file := c.Nodes[0], filepath.Join(c.Nodes[0].DataDir, credentials)
+	n.End(syscall.SIGTERM)
+	n.SetEnv("RCD_CLUSTER_KEY", "")
+	n.Start(t)
+	c.Eventually("the error", func() error {
+		log, err := os.ReadFile(n.logPath)
+		if err == nil && !regexp.MustCompile(`ERROR.*secret of the cluster was missing.*`+regexp.QuoteMeta(file)).Match(log) {
+			err = errors.New("the log does not name the missing secret")
+		}
+		return err
+	})
+	n.End(syscall.SIGTERM)
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	n.SetEnv("RCD_CLUSTER_KEY", c.Key)
+	n.Start(t)
+	c.MustRC("run", "-d", "box:gpu0", "--", "true")
+}
+
 func TestTheRepairFindsABackupInTheDataDirectory(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
