@@ -110,7 +110,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 	for _, d := range v.devices.scan {
 		s.PutDevice(d)
 		if s.HasLimits() {
-			v.charge(s, d, v.chargeOf(d))
+			v.chargesOf(d).store(s, d.ID)
 		}
 	}
 	for number, a := range v.arrays.scan {

@@ -9,8 +9,8 @@ import (
 )
 
 // A device counts for the hard limit of the holder of its lease, or else of the owner of its claim. So a takeover and
-// the job before it count once. A lent device counts for both if they differ, because the claim can end and leave it to
-// the service. The rule for the queue is in package scheduler.
+// the job before it count once. A lent device counts for both if they are different users, because the claim can end and
+// leave it to the service. The rule for the queue is in package scheduler.
 
 // limitOf returns the hard limit for which a job counts.
 func (v *View) limitOf(j *model.Job) (devices int64, limited bool) {
@@ -26,35 +26,37 @@ func (v *View) isAboveMax(j *model.Job, host string) bool {
 	return limited && int64(j.PerHost()) > most && v.accessOf(j, host) == model.AccessCommon
 }
 
-// chargeOf returns for whom a device counts first.
-func (v *View) chargeOf(d *model.Device) scheduler.Charge {
-	if c := v.chargeOfLease(d); c.User != "" {
-		return c
+// charges are those for whom a device counts. Each can be no user. The scheduler credits a claim only by the first.
+type charges [2]scheduler.Charge
+
+// combineCharges returns for whom a device with this holder and this claimant counts.
+func combineCharges(holder, claimant scheduler.Charge, lent bool) charges {
+	switch {
+	case holder.User == "":
+		return charges{claimant}
+	case !lent || claimant.User == "":
+		return charges{holder}
+	case holder.User != claimant.User:
+		return charges{claimant, holder}
+	case holder.Service == claimant.Service:
+		return charges{claimant}
 	}
-	return v.chargeFor(v.jobs.get(d.ClaimedBy), d)
+	// Either of the two could keep it, so it does not share the count of another job of its service.
+	return charges{{User: holder.User}}
 }
 
-// chargesWith returns all for whom a device counts, from the first. Each can be no user.
-func (v *View) chargesWith(d *model.Device, first scheduler.Charge) [2]scheduler.Charge {
-	if holder := v.chargeOfHolder(d); holder.User != first.User {
-		return [2]scheduler.Charge{first, holder}
-	}
-	return [2]scheduler.Charge{first}
+func (c charges) store(s *scheduler.Scheduler, device string) {
+	s.Charge(device, c[0])
+	s.Charge("\x01"+device, c[1])
 }
 
-// charge stores the result of chargesWith in a scheduler.
-func (v *View) charge(s *scheduler.Scheduler, d *model.Device, first scheduler.Charge) {
-	charges := v.chargesWith(d, first)
-	s.Charge(d.ID, charges[0])
-	s.Charge("\x01"+d.ID, charges[1])
+func (v *View) chargesOf(d *model.Device) charges {
+	return combineCharges(v.chargeOfHolder(d), v.chargeFor(v.jobs.get(d.ClaimedBy), d), v.hasLentLease(d))
 }
 
-// chargeOfLease is chargeOfHolder, unless a job has claimed a lent device.
-func (v *View) chargeOfLease(d *model.Device) scheduler.Charge {
-	if l := v.leases.get(d.Lease); l != nil && l.Lent && d.ClaimedBy != 0 {
-		return scheduler.Charge{}
-	}
-	return v.chargeOfHolder(d)
+func (v *View) hasLentLease(d *model.Device) bool {
+	l := v.leases.get(d.Lease)
+	return l != nil && l.Lent
 }
 
 func (v *View) chargeOfHolder(d *model.Device) scheduler.Charge {
@@ -80,7 +82,7 @@ func (v *View) chargeFor(j *model.Job, d *model.Device) scheduler.Charge {
 func (v *View) talliesOf(counts func(user string) bool) map[string]*scheduler.Tally {
 	all := map[string]*scheduler.Tally{}
 	for _, d := range v.devices.scan {
-		for _, c := range v.chargesWith(d, v.chargeOf(d)) {
+		for _, c := range v.chargesOf(d) {
 			if c.User == "" || !counts(c.User) {
 				continue
 			}
@@ -99,7 +101,7 @@ func (v *View) Counted() map[string]int64 {
 	counted := map[string]int64{}
 	tallies := v.talliesOf(func(string) bool { return true })
 	for _, d := range v.devices.scan {
-		for _, c := range v.chargesWith(d, v.chargeOf(d)) {
+		for _, c := range v.chargesOf(d) {
 			if c.User != "" {
 				counted[c.User] = tallies[c.User].Devices()
 			}

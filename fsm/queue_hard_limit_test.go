@@ -6,6 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/scheduler"
 )
 
 func atMost(devices int64) *command.QuotaSet {
@@ -273,5 +274,69 @@ func TestAJobKeepsNoRoomOnceItsHostIsDrained(t *testing.T) {
 	l.ok(&command.HostDrain{Host: "a"})
 	if got := l.m.View().meta.InLine; len(got) > 0 {
 		t.Errorf("%v keep room, and cannot start", got)
+	}
+}
+
+// lentAndClaimed returns a cluster in which ann's service runs on a lent device that bob's job has claimed.
+// Her limit is 1, and the host far has a free device.
+func lentAndClaimed(t *testing.T) (l *log, service, claimant *model.Job) {
+	l = twoGPUs(t)
+	l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "preempt_after_ms", Value: 10 * minuteMS}, {Name: "idle_after_ms", Value: hourMS}}})
+	blocker := l.running(l.queued(ofBob(gpus(1, 0, 48*3600))))
+	claimant = l.queued(ofBob(gpus(2, 0, 3600)))
+	service = l.serving(serviceOf("llm", selecting("vram")))
+	l.finish(blocker)
+	l.wantClaim(claimant, "box:gpu0", "box:gpu1")
+	l.ok(&command.QuotaSet{User: "ann", KeepDevices: true, SetMax: true, Max: 1})
+	l.ok(withGPUs("far", 1))
+	return l, service, claimant
+}
+
+func TestALentDeviceCountsForItsServiceWhileAnotherUserClaimsIt(t *testing.T) {
+	l, service, claimant := lentAndClaimed(t)
+	j := l.queued(gpus(1, 0, 0))
+	l.wantWaitReason(j, WaitLimit, "limit is 1")
+	l.ok(&command.JobKill{Job: claimant.Number, Admin: true})
+	l.wantJob(service.Number, model.JobRunning)
+	l.wantJob(j.Number, model.JobQueued)
+	l.wantCounted(1)
+}
+
+func TestAClaimOnALentDeviceMovesToFreeOnesAtTheLimit(t *testing.T) {
+	l, service, claimant := lentAndClaimed(t)
+	l.ok(&command.QuotaSet{User: "bob", KeepDevices: true, SetMax: true, Max: 2})
+	l.ok(withGPUs("free", 2))
+	l.wantHost(claimant, "free")
+	if l.wantJob(service.Number, model.JobRunning).KillRequested {
+		t.Error("the service is stopped for nothing")
+	}
+}
+
+func TestAJobBehindALentDeviceOfItsOwnerEndsNoIdleJob(t *testing.T) {
+	l, service, _ := lentAndClaimed(t)
+	hold := holdOf("far:g0", 7*24*3600)
+	hold.Submitter = "cid"
+	idle := l.running(l.queued(hold))
+	l.queued(gpus(1, 0, 0))
+	l.notified(idle)
+	if !l.job(service.Number).KillRequested {
+		t.Fatal("the service is not being stopped")
+	}
+	if ended := l.reportIdle(2*hourMS, idle); ended != nil {
+		t.Errorf("%v ended for a job that waits for its limit", ended)
+	}
+}
+
+func TestADeviceThatTwoServicesOfAUserCouldKeepCountsInFull(t *testing.T) {
+	lent, old, next := scheduler.Charge{User: "ann", Service: "a", Job: 1}, scheduler.Charge{User: "ann", Service: "b", Job: 2}, scheduler.Charge{User: "ann", Service: "b", Job: 3}
+	var tally scheduler.Tally
+	tally.Add(old, 1)
+	for _, c := range combineCharges(lent, next, true) {
+		if c.User != "" {
+			tally.Add(c, 1)
+		}
+	}
+	if tally.Devices() != 2 {
+		t.Errorf("%d devices count, want that of each service", tally.Devices())
 	}
 }

@@ -73,21 +73,24 @@ func (t *trial) update(devices []string, change func(*model.Device)) {
 		t.changed[id] = &d
 		t.sched.SetDeviceState(&d)
 		if t.sched.HasLimits() {
-			t.v.charge(t.sched, &d, t.chargeOf(&d))
+			t.chargesOf(&d).store(t.sched, id)
 		}
 	}
 }
 
-// chargeOf is View.chargeOf with the leases and claims of the trial.
-func (t *trial) chargeOf(d *model.Device) scheduler.Charge {
+// chargesOf is View.chargesOf with the leases and claims of the trial.
+func (t *trial) chargesOf(d *model.Device) charges {
+	holder := cmp.Or(t.v.chargeOfHolder(d), t.v.chargeFor(t.holders[d.Lease], d))
 	claimant := cmp.Or(t.jobs[d.ClaimedBy], t.v.jobs.get(d.ClaimedBy))
-	return cmp.Or(t.v.chargeOfLease(d), t.v.chargeFor(t.holders[d.Lease], d), t.v.chargeFor(claimant, d))
+	lent := t.v.hasLentLease(d) || slices.ContainsFunc(t.lent, func(l *model.Lease) bool { return l.Number == d.Lease })
+	return combineCharges(holder, t.v.chargeFor(claimant, d), lent)
 }
 
 // freeCounted is free, except that the devices still count for the hard limit of their holder.
 func (t *trial) freeCounted(l *model.Lease) {
 	for _, id := range l.Devices {
-		t.sched.Charge("\x00"+id, t.chargeOf(t.device(id)))
+		c := t.chargesOf(t.device(id))
+		t.sched.Charge("\x00"+id, cmp.Or(c[1], c[0]))
 	}
 	t.free(l)
 }
@@ -162,7 +165,7 @@ func (t *trial) claim(number uint64, devices []string, uptimeMS int64, pass tria
 	t.sched.Use(scheduler.PartyOf(j), len(devices))
 	t.sched.SetSince(scheduler.PartyOf(j), uptimeMS)
 	untilMS := t.limitEnd(*j, devices, startMS)
-	t.jobs[number] = j // for chargeOf
+	t.jobs[number] = j // for chargesOf
 	t.update(devices, func(d *model.Device) { setClaim(d, j, number, untilMS) })
 	t.add(j)
 }

@@ -139,7 +139,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 		t.sched.SetDeviceState(now)
 	}
 	if t.sched.HasLimits() {
-		t.charge(t.sched, now, t.chargeOf(now))
+		t.chargesOf(now).store(t.sched, now.ID)
 	}
 	if old == nil || old.State != now.State || old.Reason != now.Reason || old.Detail != now.Detail || old.Suspect != now.Suspect ||
 		!old.Drain.Equal(now.Drain) {

@@ -234,5 +234,5 @@ func (a *agreement) endOldest() {
 func (a *agreement) update(d model.Device) {
 	a.devices.put(d)
 	a.sched.SetDeviceState(&d)
-	a.sched.Charge(d.ID, a.chargeOf(&d))
+	a.chargesOf(&d).store(a.sched, d.ID)
 }

@@ -141,8 +141,7 @@ type promisedDevices struct {
 // HasLimits reports whether a user has a hard limit. Otherwise Charge has no effect.
 func (s *Scheduler) HasLimits() bool { return s.limits.exist }
 
-// Charge sets for whom a device counts: the holder of its lease, or else the owner of its claim. key is its ID,
-// or any other text to count one more.
+// Charge sets for whom a device counts. key is its ID, or any other text to count one more.
 func (s *Scheduler) Charge(key string, c Charge) {
 	if c.User == "" || !s.users.of(c.User).isLimited() {
 		c = Charge{}

@@ -77,10 +77,15 @@ func (x *checker) shares(v *fsm.View, user string) map[uint64]share {
 // counted returns the number of devices in shares. A device counts once, and so do the two jobs of a service.
 func counted(shares map[uint64]share) int {
 	devices, services := map[string]bool{}, map[string][]int{}
+	serviceOf := map[string]string{}
 	for _, s := range shares {
-		if s.job.Serves == nil {
-			for _, id := range s.devices {
+		for _, id := range s.devices {
+			if s.job.Serves == nil {
 				devices[id] = true
+			} else if other, ok := serviceOf[id]; ok && other != s.job.Serves.Service { // either can keep it
+				devices[id] = true
+			} else {
+				serviceOf[id] = s.job.Serves.Service
 			}
 		}
 	}
