@@ -13,10 +13,13 @@ import (
 
 // A job that a host has refused returns to its place in the queue, and the scheduler keeps it from the hosts in
 // its RefusedBy. It fails when no host is left (job_refusal_hosts.go), at once or later in the queue. A job that is
-// bound to a host has no other, so it forgets the refusal after a while instead.
+// bound to a host has no other, so it forgets the refusal after a while instead. So does a job that awaits room.
 
 // levelRefusals is the feature level at which hosts refuse jobs and lack abilities, and retries prefer other hosts.
 const levelRefusals = command.LevelResults
+
+// levelAwaitRoom is the feature level at which a job without files waits for a host whose disk is full.
+const levelAwaitRoom = 6
 
 // A bound job pauses for refusalPauseMS after its first refusal and that much longer after each further one, up to
 // maxRefusalPauseMS. The causes that no ability covers, such as a missing account, need an operator.
@@ -48,7 +51,7 @@ func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
 		Host: j.Host, Cause: b.Refusal, Reason: textfmt.Ellipsis(strings.TrimPrefix(b.Reason, "start: "), maxRefusalReason), UptimeMS: t.UptimeMS(),
 	})
 	r := &refusal{by: row.RefusedBy}
-	if t.needOf(j, &needCache{}).host == "" && !t.outlastsRefusals(j) && !t.hasLastResort(&row) {
+	if t.needOf(j, &needCache{}).host == "" && !t.outlastsRefusals(&row) && !t.hasLastResort(&row) {
 		r.noHost = t.whyNoHost(&row, (*model.Device).InPool, hostCache{})
 	}
 	return r
@@ -207,6 +210,7 @@ func (t *txn) settleRefused() bool {
 				t.setBarred(j, 0)
 			}
 		}
+		t.forgetRefusals(t.awaitingRoomOn(host))
 	}
 	for _, host := range slices.Compact(todo.impaired) {
 		for _, j := range t.jobsNamed(&t.bound, host) {
@@ -235,12 +239,42 @@ func (t *txn) settleRefused() bool {
 	return true
 }
 
-// outlastsRefusals reports whether a job has written files that only hosts have. It does not fail for lack of a
-// host with room for them, but waits like a bound job.
+// outlastsRefusals reports whether a job awaits room, or has written files that only hosts have. It does not fail for
+// lack of a host, but waits like a bound job.
 func (v *View) outlastsRefusals(j *model.Job) bool {
-	return slices.ContainsFunc(ownInputs(v.Ranks(j)), func(in input) bool {
+	return v.awaitsRoom(j) || slices.ContainsFunc(ownInputs(v.Ranks(j)), func(in input) bool {
 		return in.of.Work != nil && v.locateInput(in, in.of.Work).run != nil
 	})
+}
+
+// awaitsRoom reports whether a host has lacked room for a job that brings neither files nor an image. The job cannot
+// be the cause. No ability keeps such jobs from that host, so the whole queue would fail there.
+func (v *View) awaitsRoom(j *model.Job) bool {
+	if v.meta.Feature < levelAwaitRoom || j.Needs() != 0 || len(j.RefusedBy) >= model.MaxRefusals {
+		return false
+	}
+	return slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool { return r.Cause == model.RefusalNoRoom })
+}
+
+// mayHaveRoom reports whether a host that has refused a job for lack of room does not report a full disk, and so
+// will not report its end either. full has the answers for hosts so far.
+func (v *View) mayHaveRoom(j *model.Job, full map[string]bool) bool {
+	return slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool {
+		if _, known := full[r.Host]; !known {
+			full[r.Host] = slices.ContainsFunc(v.Inabilities(r.Host), func(n model.Inability) bool { return n.Ability == model.AbilityFiles })
+		}
+		return r.Cause == model.RefusalNoRoom && !full[r.Host]
+	})
+}
+
+// awaitingRoomOn returns the ranks of the queued jobs that await room, and that a host has refused.
+func (v *View) awaitingRoomOn(host string) (jobs []*model.Job) {
+	for key := range v.refused.tree.Scan {
+		if j := v.jobs.get(key.Number); v.awaitsRoom(j) && j.RefusalOf(host) != nil {
+			jobs = append(jobs, v.Ranks(j)...)
+		}
+	}
+	return jobs
 }
 
 // couldMakeRoom reports whether a host that has refused a job may have old last copies that it could delete.
@@ -301,25 +335,36 @@ func (t *txn) setBarred(j *model.Job, atMS int64) {
 	}
 }
 
-// refusalPauses yields the jobs that are bound to a host that has refused them, or that wait for a host with room for
-// served files, with the uptime at which they try again.
+// refusalPauses yields the jobs that are bound to a host that has refused them, or that wait for a host with room,
+// with the uptime at which they try again.
 func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
+	full := map[string]bool{} // never iterated
 	for key := range v.refused.tree.Scan {
 		j := v.jobs.get(key.Number)
-		if j.FetchFrom() == "" || j.BoundTo() != "" {
+		var pauseMS int64
+		switch {
+		case v.awaitsRoom(j) && v.mayHaveRoom(j, full):
+			pauseMS = growingPauseMS(j)
+		case j.FetchFrom() != "" && j.BoundTo() == "":
+			pauseMS = maxRefusalPauseMS
+		default:
 			continue
 		}
 		last := slices.MaxFunc(j.RefusedBy, func(a, b model.HostRefusal) int { return cmp.Compare(a.UptimeMS, b.UptimeMS) })
-		if !yield(j, last.UptimeMS+maxRefusalPauseMS) {
+		if !yield(j, last.UptimeMS+pauseMS) {
 			return
 		}
 	}
 	for _, j := range v.BoundJobs() {
 		r := j.RefusalOf(j.BoundTo())
-		if r != nil && !yield(j, r.UptimeMS+min(int64(j.Refusals)*refusalPauseMS, maxRefusalPauseMS)) {
+		if r != nil && !yield(j, r.UptimeMS+growingPauseMS(j)) {
 			return
 		}
 	}
+}
+
+func growingPauseMS(j *model.Job) int64 {
+	return min(int64(j.Refusals)*refusalPauseMS, maxRefusalPauseMS)
 }
 
 // endRefusalPauses lets the jobs whose pause is over try again.

@@ -190,6 +190,7 @@ func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) strin
 type barredHosts struct {
 	refused, unable, shunned, foreign []hostCause
 	lent                              bool // one of foreign has guests
+	awaitsRoom                        bool // the job will try those of refused again
 }
 
 // bar records why a job does not get a device at present, and returns false if it can get it.
@@ -205,6 +206,7 @@ func (v *View) bar(s *survey, d *model.Device) bool {
 	}
 	if r := j.RefusalOf(d.Host); r != nil {
 		s.barred.refused = appendHost(s.barred.refused, d.Host, r.Text())
+		s.barred.awaitsRoom = v.awaitsRoom(j)
 		return true
 	}
 	if v.meta.Feature < levelRefusals || d.Lacks()&j.Needs() == 0 {
@@ -225,7 +227,11 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 // reasons returns a reason for each kind.
 func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 	if len(b.refused) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses("it avoids "+hostsThat(b.refused, "has", "have")+" refused it", b.refused)})
+		summary := "it avoids " + hostsThat(b.refused, "has", "have") + " refused it"
+		if b.awaitsRoom {
+			summary += ", until there is room"
+		}
+		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses(summary, b.refused)})
 	}
 	if len(b.unable) > 0 {
 		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: showCauses(textfmt.Count(len(b.unable), "host")+" cannot start such a job at present", b.unable)})

@@ -263,6 +263,66 @@ func TestABoundJobWaitsForTheHostThatHasRefusedIt(t *testing.T) {
 	l.wantHost(j, "a")
 }
 
+func TestTheQueueWaitsWhileItsOnlyHostHasAFullDisk(t *testing.T) {
+	l := workHosts(t, "a")
+	first := l.queued(gpus(1, 0, 0))
+	queue := append([]*model.Job{first}, l.ok(submit(gpus(1, 0, 0), gpus(1, 0, 0))).Jobs...)
+	refuseAll := func() {
+		t.Helper()
+		for range queue {
+			j := l.placedOn("a")
+			if j == nil {
+				t.Fatal("a job does not try again")
+			}
+			l.ok(noRoomFor(j))
+			l.wantWaitReason(j, WaitRefused, "until there is room; a: no_room")
+		}
+	}
+	for pause := range int64(model.MaxRefusals + 2) { // also if the host never reports its disk
+		refuseAll()
+		l.advanceMS(min(pause+1, 10)*minuteMS - 1)
+		l.ok(&command.Sweep{})
+		l.wantJob(first.Number, model.JobQueued)
+		if dueMS, _ := l.m.View().SweepAtMS(); dueMS != l.m.View().UptimeMS()+1 {
+			t.Fatalf("pause %d ends at %d, and it is %d", pause, dueMS, l.m.View().UptimeMS())
+		}
+		l.advanceMS(1)
+		l.ok(&command.Sweep{})
+	}
+	l.lack("a", model.AbilityFiles)
+	refuseAll()
+	if dueMS, due := l.m.View().SweepAtMS(); due {
+		t.Errorf("the jobs try again at %d, although the host reports a full disk", dueMS)
+	}
+	l.lack("a")
+	for j := l.placedOn("a"); j != nil; j = l.placedOn("a") {
+		l.ok(exited(j, "i1", 0))
+	}
+	for _, j := range queue {
+		l.wantJob(j.Number, model.JobSucceeded)
+	}
+}
+
+func TestAllRanksWaitForAFullDisk(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	l.lack("b", model.AbilityFiles)
+	first := l.queued(gpus(1, 2, 0))
+	l.ok(noRoomFor(l.wantHost(l.job(first.Number+1), "b")))
+	first = l.job(first.Number)
+	kill := model.Kill{Reason: first.KillBy, Cause: first.KillCause}.Outcome()
+	kill.JobRef = ref(first)
+	l.ok(&command.JobFinish{Host: "a", Instance: "i1", Outcome: kill})
+	l.wantWaitReason(first, WaitRefused, "b: no_room")
+	l.lack("b")
+	l.wantHost(l.job(first.Number+1), "b")
+}
+
+func TestAJobFailsOnAFullDiskIfItsImageMayBeTheCause(t *testing.T) {
+	l, s := workHosts(t, "a"), gpus(1, 0, 0)
+	s.Image = "ubuntu"
+	l.wantNoHost(l.ok(noRoomFor(l.queued(s))).Jobs[0], "a: no_room")
+}
+
 func TestARetryPrefersAnotherHost(t *testing.T) {
 	l := workHosts(t, "a", "b")
 	s := gpus(1, 0, 0)

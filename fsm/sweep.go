@@ -59,7 +59,7 @@ func (t *txn) sweep(b *command.Sweep) outcome {
 
 // SweepAtMS returns the uptime in milliseconds from which a sweep has an effect even without
 // silence: it ends the pause of a suspect device or a hand-over, the jobs on a drained host, or a job that one of
-// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, releases a bound job or lets it try again, restarts a service, or reports a silent rack. It
+// several hosts has not started, notifies of the coming end of a hold, signals victims of a preemption, releases a bound job, lets a refused one try again, restarts a service, or reports a silent rack. It
 // returns false if there is none.
 // Uptime does not advance without entries, so the leader must add the time since the last entry.
 func (v *View) SweepAtMS() (uptimeMS int64, ok bool) {

@@ -96,6 +96,23 @@ func TestAJobMovesFromAHostWithoutRoomForItsFiles(t *testing.T) {
 	}
 }
 
+func TestQueuedJobsOutlastAFullDisk(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"small": 24}})
+	empty := c.AddHost("small", 1).FillDisk(t)
+	c.statusHas("host small gets no jobs with files", true)
+	array := c.submit("run", "-n", "--detach", "-d", "small:gpu0", "--each", "seed=1-5", "--", "true")
+	c.Eventually("the refusal of the last job", func() error {
+		if out := c.MustRC("why", "j-5"); !strings.Contains(out, "refused it") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	c.wantWords([]string{"why", "j-5"}, "small: ")
+	empty()
+	c.wantWords([]string{"wait", array}, "5 succeeded")
+}
+
 func TestAnArrayAvoidsAHostWithoutItsDirectory(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"bare": 24}})

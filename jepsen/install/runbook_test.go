@@ -264,10 +264,6 @@ func TestRunbooks(t *testing.T) {
 		repair.follow("Its disk is full, frozen or broken", c2)
 		finished := writer("true")
 		c2.must("rc wait " + finished)
-		for range 3 {
-			_, _ = c1.try("rc run -d box:gpu0 -- false")
-		}
-		c1.awaitOutput("rc devices", "may be faulty")
 		g := s.open("operate/repair-host", "j-12", finished)
 		g.mentions = []string{"rc cp", "rc kill", "rc status"}
 		g.follow("The disk is full", far, c1) // a host without the files of any job

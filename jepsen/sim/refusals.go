@@ -19,6 +19,8 @@ import (
 const (
 	mostRefusals = 10
 	leastPauseMS = 60_000 // of a bound job after a refusal
+
+	awaitRoomLevel = 6
 )
 
 // defects are what is wrong with a host at present.
@@ -85,7 +87,7 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 	switch d := h.defects; {
 	case h.old:
 		return false
-	case d.full && spec.HasDirectory():
+	case d.full && (spec.HasDirectory() || h.w.options.Seed%4 == 0): // in those runs, not even a record fits
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the disk is full"
 		h.setDefects(defects{full: true, reported: true})
 	case d.crowded && spec.HasDirectory() && !h.makeRoom(order):
@@ -136,8 +138,16 @@ func (s *step) refusedAttempt(was, is *model.Job) {
 	}
 }
 
-// forgottenRefusals checks that a job tries a host again only as its last resort, or if it is bound or fetches
-// files: after a pause, or when that host has room again.
+// awaitsRoom reports whether a job must wait for a host whose disk is full.
+func awaitsRoom(v *fsm.View, j *model.Job) bool {
+	if v.FeatureLevel() < awaitRoomLevel || j.HasDirectory() || j.Image != "" || len(j.RefusedBy) >= mostRefusals {
+		return false
+	}
+	return slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool { return r.Cause == model.RefusalNoRoom })
+}
+
+// forgottenRefusals checks that a job tries a host again only as its last resort, or if it is bound, awaits room or
+// fetches files: after a pause, or when that host has room again.
 func (s *step) forgottenRefusals(was, is *model.Job) {
 	if is.Attempt != was.Attempt || hasLastResort(is) && !hasLastResort(was) {
 		return
@@ -149,11 +159,25 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 		if is.RefusalOf(r.Host) != nil {
 			continue
 		}
+		if awaitsRoom(s.now, was) {
+			s.roomRetry(was)
+			return
+		}
 		s.w.count("bound job tries again after a refusal")
 		relabelled := has(s, func(b *command.LabelsReplace) bool { return b.Host == r.Host }) || has(s, func(b *command.AgentRegister) bool { return b.Host == r.Host })
 		if was.BoundTo() == "" && s.old.Job(was.FirstRank()).FetchFrom() == "" && len(s.commands) == 1 || s.now.UptimeMS() < r.UptimeMS+leastPauseMS && !relabelled {
 			s.fail("job %d can loop: it has forgotten the refusal of host %s", is.Number, r.Host)
 		}
+	}
+}
+
+// roomRetry checks that a job that awaits room tries again after a pause, or after a report of a host that has refused it.
+func (s *step) roomRetry(j *model.Job) {
+	s.w.count("job tries a full host again")
+	reports := has(s, func(b *command.LabelsReplace) bool { return j.RefusalOf(b.Host) != nil }) ||
+		has(s, func(b *command.AgentRegister) bool { return j.RefusalOf(b.Host) != nil })
+	if !reports && slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool { return s.now.UptimeMS() < r.UptimeMS+leastPauseMS }) {
+		s.fail("job %d can loop: it tries a full host again without a pause", j.Number)
 	}
 }
 
@@ -182,7 +206,7 @@ func (s *step) refusedEnd(was, is *model.Job) (inQueue bool) {
 	left := filter(s.hostsLeft(is), func(host string) bool { // a job that has ended no longer names the host of its files
 		return scheduler.CanFetch(s.now.DevicesOn(host)[0], was)
 	})
-	if len(is.RefusedBy) < mostRefusals && s.rules.fitsAlone(is, left) || len(is.RefusedBy) == 0 {
+	if len(is.RefusedBy) < mostRefusals && s.rules.fitsAlone(is, left) || len(is.RefusedBy) == 0 || awaitsRoom(s.now, is) {
 		s.fail("job %d fails after a refusal instead of waiting for another host: %s", is.Number, is.EndReason)
 	}
 	for _, r := range is.RefusedBy {
