@@ -136,6 +136,9 @@ func (h *host) startAgent() {
 	if h.up || h.gone {
 		return
 	}
+	if slices.ContainsFunc(h.jobs, h.hidesOrphan) {
+		h.leftOut = ""
+	}
 	h.up, h.since = true, h.w.now
 	h.instances++
 	h.nextTry = map[upload]time.Duration{}
@@ -200,6 +203,17 @@ func (w *World) noticesLoss(j *job) bool {
 		return true
 	}
 	return row.State != model.JobAssigned || len(lease.Jobs) == 1
+}
+
+// hidesOrphan is the other exception of noticesLoss: below the level of results, the table learns of an unrecorded
+// start only from the fence, and an agent reports none for a device that it leaves out.
+func (h *host) hidesOrphan(j *job) bool {
+	if !j.alive || j.known || !slices.Contains(j.devices, h.leftOut) {
+		return false
+	}
+	v := h.w.checker.last
+	row := v.Job(j.key.Job)
+	return v.FeatureLevel() < command.LevelResults && row != nil && row.State == model.JobAssigned
 }
 
 // reboot ends every process. Records of ended jobs remain on disk.

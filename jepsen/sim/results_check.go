@@ -378,6 +378,8 @@ func (s *step) startedWithSources(j *model.Job, r *run) {
 			if !r.prepared.Reused {
 				s.startedWithout(j, r, last)
 			}
+		case j.Rank != 0 && !j.KeepsAll && s.rows[j.FirstRank()].Host == last.host.name:
+			// Below the level of served results, only rank 0 gets such a note, and it has read the directory.
 		default:
 			s.fail("attempt %d of job %d lacks the results of its source %d, and has no note", r.attempt, j.Number, from.job)
 		}
