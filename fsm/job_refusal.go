@@ -21,6 +21,9 @@ const levelRefusals = command.LevelResults
 // levelAwaitRoom is the feature level at which a job without files waits for a host whose disk is full.
 const levelAwaitRoom = 6
 
+// levelOneLastResort is the feature level at which a job gets another last resort only after all its ranks have run.
+const levelOneLastResort = 6
+
 // A bound job pauses for refusalPauseMS after its first refusal and that much longer after each further one, up to
 // maxRefusalPauseMS. The causes that no ability covers, such as a missing account, need an operator.
 const (
@@ -284,6 +287,11 @@ func (v *View) couldMakeRoom(r model.HostRefusal) bool {
 
 func (v *View) hasLastResort(j *model.Job) bool {
 	if v.meta.Feature < command.LevelServed || j.Work == nil || j.Work.LastResort {
+		return false
+	}
+	// The start of a rank clears only its own mark, and another rank can be refused after that each time.
+	marked := func(rank *model.Job) bool { return rank.Work != nil && rank.Work.LastResort }
+	if v.meta.Feature >= levelOneLastResort && slices.ContainsFunc(v.Ranks(j), marked) {
 		return false
 	}
 	return slices.ContainsFunc(j.RefusedBy, v.couldMakeRoom)

@@ -290,6 +290,27 @@ func TestOldLastCopiesGoOnlyForAJobThatEachHostHasRefused(t *testing.T) {
 	l.wantJob(j.Number, model.JobFailed)
 }
 
+func TestTheStartOfOneRankGivesAJobNoFurtherLastResort(t *testing.T) {
+	l := hostsThatServe(t, "a", "b")
+	first := l.queued(withBundle(gpus(1, 2, 0), "0"))
+	rounds := 0
+	for ; rounds < 10 && l.job(first.Number).State == model.JobAssigned; rounds++ {
+		running := l.run(first)
+		l.ok(noRoomFor(l.wantHost(l.job(first.Number+1), "b")))
+		running = l.job(running.Number)
+		kill := model.Kill{Reason: running.KillBy, Cause: running.KillCause}.Outcome()
+		kill.JobRef = ref(running)
+		l.ok(&command.JobFinish{Host: "a", Instance: "i1", Outcome: kill})
+		l.many(tooLarge(running))
+	}
+	if rounds != 2 {
+		t.Errorf("the job has started %d times without a pause, want 2", rounds)
+	}
+	l.advanceMS(maxRefusalPauseMS)
+	l.ok(&command.Sweep{})
+	l.wantJob(first.Number, model.JobAssigned)
+}
+
 func TestAJobWhoseFilesFitNowhereElseWaitsAndTriesAgain(t *testing.T) {
 	l := hostsThatServe(t, "a", "b")
 	j := l.run(l.queued(synced()))
