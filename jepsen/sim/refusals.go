@@ -20,7 +20,8 @@ const (
 	mostRefusals = 10
 	leastPauseMS = 60_000 // of a bound job after a refusal
 
-	awaitRoomLevel = 6
+	awaitRoomLevel     = 6
+	oneLastResortLevel = 6
 )
 
 // defects are what is wrong with a host at present.
@@ -87,7 +88,7 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 	switch d := h.defects; {
 	case h.old:
 		return false
-	case d.full && (spec.HasDirectory() || h.w.options.Seed%4 == 0): // in those runs, not even a record fits
+	case d.full && (spec.HasDirectory() || h.w.options.served && h.w.options.Seed%2 == 0): // in those runs, not even a record fits
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the disk is full"
 		h.setDefects(defects{full: true, reported: true})
 	case d.crowded && spec.HasDirectory() && !h.makeRoom(order):
@@ -152,6 +153,9 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 	if is.Attempt != was.Attempt || hasLastResort(is) && !hasLastResort(was) {
 		return
 	}
+	if len(was.RefusedBy) > 0 && s.renewsLastResort(was.FirstRank()) {
+		return
+	}
 	if len(was.RefusedBy) > 0 && s.fetchEnds(was.FirstRank()) { // hosts may have lacked room only for those files
 		return
 	}
@@ -171,6 +175,13 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 	}
 }
 
+// renewsLastResort reports whether a job gets another last resort after only its rank 0 has run, as it does below
+// oneLastResortLevel.
+func (s *step) renewsLastResort(first uint64) bool {
+	was, is := s.old.Job(first), s.now.Job(first)
+	return s.old.FeatureLevel() < oneLastResortLevel && is != nil && hasLastResort(is) && !hasLastResort(was)
+}
+
 // roomRetry checks that a job that awaits room tries again after a pause, or after a report of a host that has refused it.
 func (s *step) roomRetry(j *model.Job) {
 	s.w.count("job tries a full host again")
@@ -183,8 +194,12 @@ func (s *step) roomRetry(j *model.Job) {
 
 // fetchEnds reports whether a job stops to count on files that a host serves.
 func (s *step) fetchEnds(job uint64) bool {
-	was, is := s.old.Job(job).WorkState(), s.now.Job(job)
-	return is != nil && is.FetchFrom() == "" && (was.FetchFrom != "" || was.AwaySinceMS != is.WorkState().AwaySinceMS)
+	is := s.now.Job(job)
+	if is == nil { // a rank that has ended can be pruned before the others
+		return false
+	}
+	was := s.old.Job(job).WorkState()
+	return is.FetchFrom() == "" && (was.FetchFrom != "" || was.AwaySinceMS != is.WorkState().AwaySinceMS)
 }
 
 // refusedEnd checks a job that ends, and that a host has refused now or earlier. It returns true if the job has

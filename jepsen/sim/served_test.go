@@ -23,7 +23,7 @@ var expectedServed = []string{
 	"last resort", "last copy deleted as a last resort", "controller replaced",
 	"retry waits for a silent host", "job retried with its files after its wait",
 	"job retried without its host after its wait", "wait of a retry ended by its owner", "note about lost work",
-	"stoppable job without retries lost", "time set back",
+	"stoppable job without retries lost", "time set back", "job tries a full host again",
 }
 
 func TestLawsHoldWithServedResults(t *testing.T) {
