@@ -109,13 +109,24 @@ func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	if !j.HasDirectory() || of == nil || of.Work == nil {
 		return nil
 	}
-	order := &wire.DirectoryOrder{Number: of.DirectoryNumber(j.Host), KeepsAll: of.KeepsAll, LastResort: of.Work.LastResort}
+	order := &wire.DirectoryOrder{Number: of.DirectoryNumber(j.Host), KeepsAll: of.KeepsAll, LastResort: isLastResort(view, of)}
 	if of == j {
 		order.Reuse, order.Layers = j.Work.Reuses, j.HasSources() || j.Attempt > 0
 	} else if j.Kind == model.KindCopy {
 		order.Reuse = of.Work.Run.Host == j.Host && of.Phase().Step != model.StepAwaitingFiles
 	}
 	return order
+}
+
+// isLastResort reports whether any rank of a job has model.Work.LastResort. A rank loses its mark when it starts, and
+// gets no new one while another rank still has its own.
+func isLastResort(view JobTable, j *model.Job) bool {
+	for rank := range uint64(max(j.Hosts, 1)) {
+		if each := view.Job(j.FirstRank() + rank); each != nil && each.Work != nil && each.Work.LastResort {
+			return true
+		}
+	}
+	return false
 }
 
 // sendDirectories sends the list of the host if it has changed, or an outcome was acknowledged since the last.
