@@ -143,36 +143,52 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 		if layer.Own {
 			to = d.results
 		}
+		received, changed := files{}, files{}
 		for _, part := range slices.Backward(layer.Parts) {
 			number, _ := model.ParseJobID(part.Job)
 			if !view.MayRead(row, view.Job(number)) {
 				h.w.fail("job %d has a layer of job %d, and its host may not fetch that", row.Number, number)
 			}
 			local, stored := h.directory(part.Directory), h.w.bundles[part.Bundle]
+			ref := model.JobRef{Job: number, Lease: part.Lease}
+			got, of := files(nil), h.w.checker.programs[ref]
 			switch {
 			case part.Host != "" && !h.serves():
 				return false
 			case part.Host != "":
-				got, cause := h.fetch(model.JobRef{Job: number, Lease: part.Lease}, part)
-				if cause != 0 {
+				var cause model.Unsaved
+				if got, cause = h.fetch(ref, part); cause != 0 {
 					j.fault = &model.FetchFault{Job: number, Lease: part.Lease, Part: part.Part, Cause: cause}
 					return false
 				}
-				to.add(layer.Path, got)
 			case local != nil && local.madeBy <= part.Lease:
 				h.w.count("source read from its directory")
-				to.add(layer.Path, local.results.part(part.Results, part.Part))
+				got = local.results.part(part.Results, part.Part)
 			case part.Directory == 0 && !stored.gone:
-				to.add(layer.Path, stored.files)
+				got, of = stored.files, stored.of
 			case layer.Source == model.JobID(row.FirstRank()):
 				prepared.Lost = true
 			default:
 				h.w.count("start failed without a source")
 				return false
 			}
+			of.split(got, received, changed)
 		}
+		to.add(layer.Path, received)
+		to.add(layer.Path, changed) // these win, whatever their rank
 	}
 	return true
+}
+
+// split adds each of the results of a run to changed if it was written in that directory, and else to received.
+func (r *run) split(results, received, changed files) {
+	for name, writes := range results {
+		if r != nil && (name.lease == r.Lease || slices.Contains(r.before, name.lease)) {
+			changed[name] = writes
+		} else {
+			received[name] = writes
+		}
+	}
 }
 
 // startWork lets the program of a job write to its directory. Some programs write nothing.

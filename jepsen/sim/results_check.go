@@ -290,19 +290,18 @@ func (x *checker) runBefore(job uint64, r *run) *run {
 	return nil
 }
 
-// overlaid reports whether all that r lacks of the files of an earlier attempt of a rank are versions that a lower
-// rank has continued without, in a later attempt. That one had the note, and the copy of the lower rank wins.
-func (x *checker) overlaid(rank uint64, r, earlier *run, owed files) bool {
-	for name, writes := range owed {
-		wins := func(lower uint64) bool {
-			later := x.runBefore(lower, r)
-			return lower < rank && later != nil && later.attempt > earlier.attempt && later.got[name] > 0 && later.got[name] == r.got[name]
-		}
-		if r.got[name] < writes && !slices.ContainsFunc(x.ranksOf(rank), wins) {
-			return false
-		}
+// owed returns what a later attempt must get from a bundle. With a note, any version will do of a file that the
+// rank has only received: the last save of its writer wins, even if that is older.
+func (b *bundle) owed(noted bool) files {
+	if !noted {
+		return b.files
 	}
-	return true
+	received, owed := files{}, files{}
+	b.of.split(b.files, received, owed)
+	for name := range received {
+		owed[name] = 1
+	}
+	return owed
 }
 
 // startedWithOwn checks that an attempt has the last files of all ranks or a note, that it has at least what the
@@ -328,13 +327,11 @@ func (s *step) startedWithOwn(j *model.Job, r *run) {
 			s.w.count("job started with a note")
 			s.startedWithout(j, r, last)
 		case j.NoResults || s.cannotBeKnown(r, last):
-		case s.overlaid(n, r, last, owed):
 		default:
 			s.fail("attempt %d of job %d lacks files that job %d wrote under lease %d, and has no note", r.attempt, j.Number, n, last.Lease)
 		}
 		fetched := r.follows && !r.prepared.Reused && !s.noteOf(j, r, func(n model.WorkNote) bool { return n.Kind == model.NoteLost })
-		if fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone && !r.got.has("", newest.files) && !s.lostBefore(j) &&
-			!s.overlaid(n, r, newest.of, newest.files) {
+		if fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone && !r.got.has("", newest.owed(noted)) && !s.lostBefore(j) {
 			s.fail("attempt %d of job %d lacks files that the cluster has stored for lease %d", r.attempt, j.Number, newest.of.Lease)
 		}
 	}
