@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/await"
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/model"
 	"rcd/wire"
 )

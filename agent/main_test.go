@@ -28,7 +28,7 @@ import (
 	"rcd/internal/await"
 	"rcd/internal/mux"
 	"rcd/internal/pki"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/session"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 	"rcd/model"
 	"rcd/wire"
 )

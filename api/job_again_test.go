@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"rcd/fsm/command"
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 	"rcd/model"
 	"rcd/wire"
 )

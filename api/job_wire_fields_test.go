@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 	"rcd/model"
 	"rcd/wire"
 )

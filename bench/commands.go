@@ -18,7 +18,7 @@ import (
 	"rcd/bench/internal/growth"
 	"rcd/bench/internal/links"
 	"rcd/bench/internal/peers"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 )
 
 const programsHelp = "directory with the programs rc and rcd to measure, instead of building them"

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 	"rcd/jepsen/e2e"
 )
 

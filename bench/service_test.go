@@ -28,7 +28,7 @@ import (
 	"time"
 
 	"rcd/internal/pki"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"
 )

@@ -12,7 +12,7 @@ import (
 
 	"rcd/client"
 	"rcd/filecopy"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 	"rcd/jepsen/rig"
 )
 

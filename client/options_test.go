@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 	"rcd/wire"
 )
 

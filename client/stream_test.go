@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/relay"
 	"rcd/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/internal/exe"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 // TestMain runs the tests, or "rcd copy" for them.

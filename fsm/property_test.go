@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"rcd/fsm/command"
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 var (

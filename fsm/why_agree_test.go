@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/jepsen/draw"
 	"rcd/model"
 	"rcd/scheduler"

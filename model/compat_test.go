@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 )
 
 // fieldProtocols has the agent protocol that each field of JobSpec needs. With 0, every agent supports the field,

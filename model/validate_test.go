@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 )
 
 func TestEachKindAllowsOrRefusesEachField(t *testing.T) {

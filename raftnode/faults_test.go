@@ -12,7 +12,7 @@ import (
 	"time"
 
 	poll "rcd/internal/await"
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/jepsen/bubble"
 )
 

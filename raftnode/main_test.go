@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 func TestMain(m *testing.M) { os.Exit(tiers.Run(m)) }

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"rcd/agent/probe"
-	"rcd/internal/amdtree"
+	"rcd/internal/testing/amdtree"
 )
 
 // autoHost returns a host with devices: auto, whose device filter works or not.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"rcd/internal/amdtree"
+	"rcd/internal/testing/amdtree"
 )
 
 func TestASlotGetsNoGPUEvenIfNoneIsADevice(t *testing.T) {

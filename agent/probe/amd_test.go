@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/amdtree"
+	"rcd/internal/testing/amdtree"
 )
 
 // otherVendor is a library of NVIDIA without Health.

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/await"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 // The test binary also runs as every process that the tests examine. This variable selects its

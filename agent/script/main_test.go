@@ -15,7 +15,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/internal/exe"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 func TestMain(m *testing.M) { os.Exit(tiers.Run(m)) }

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 	poll "rcd/internal/await"
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/model"
 	"strings"
 	"testing"

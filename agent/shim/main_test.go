@@ -24,7 +24,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	poll "rcd/internal/await"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 // flakyDisk is sometimes full. A write then stores only a part of the data, like a real disk.

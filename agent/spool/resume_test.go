@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 // The test stops a Writer at random times, sometimes with an incomplete record at the end, and

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

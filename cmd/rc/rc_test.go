@@ -19,8 +19,8 @@ import (
 	"rcd/agent/shim"
 	"rcd/filecopy"
 	"rcd/internal/await"
-	"rcd/internal/testbuild"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/testbuild"
+	"rcd/internal/testing/tiers"
 )
 
 var update = flag.Bool("update", false, "write what rc prints into the scripts, where they compare it")

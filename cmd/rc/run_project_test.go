@@ -8,7 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 )
 
 func TestEachKeyOfAProjectIsAFlagOfRun(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"rcd/internal/await"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 // tests runs the tests so that child processes do not ignore SIGHUP, even under nohup.

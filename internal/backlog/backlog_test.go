@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 // TestBytesBehavesLikeASlice compares a backlog with a plain slice, and

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 // naive masks a whole text by trying each value at each offset. It also returns the number of bytes that no

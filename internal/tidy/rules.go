@@ -32,7 +32,7 @@ var layers = map[string]int{
 // beside contains packages outside the layers, including their subpackages. Only tests can
 // import them. They can import anything, except that those in internal/ must stay within it.
 var beside = []string{"docs", "deploy/monitoring", "jepsen", "bench", "internal/tidy", "scripts",
-	"internal/amdtree", "internal/base", "internal/exe", "internal/nonzero", "internal/released", "internal/sandbox", "internal/seed", "internal/slurm", "internal/testbuild", "internal/tiers"}
+	"internal/base", "internal/exe", "internal/testing"}
 
 // anyone and testsOnly are values of owners that stand for all packages.
 const (

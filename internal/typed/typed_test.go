@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 // check tests the values of good texts, and that the error of each bad one names its cause.

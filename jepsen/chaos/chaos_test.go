@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"

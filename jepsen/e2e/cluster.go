@@ -22,7 +22,7 @@ import (
 	"rcd/agent/devlock"
 	"rcd/internal/await"
 	"rcd/internal/pki"
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 	"rcd/jepsen/addr"
 	"rcd/wire"
 )

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 var bin Binaries

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"rcd/agent/container"
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 )
 
 // Make returns an image that contains only the program /bin/try, see the package of that name, and the

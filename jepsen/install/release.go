@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"rcd/internal/await"
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 var long = flag.Bool("install.long", false, "also follow the runbooks and check the archives for other systems")

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 )
 
 func TestSizesAndVersionsCompareByValueAndLegacyStaysAsItWas(t *testing.T) {

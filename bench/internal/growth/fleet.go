@@ -11,7 +11,7 @@ import (
 
 	"rcd/bench/internal/system"
 	"rcd/internal/clock"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 	"rcd/jepsen/rig"
 )
 

@@ -14,7 +14,7 @@ import (
 	"rcd/bench/internal/system"
 	"rcd/client"
 	"rcd/internal/clock"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 	"rcd/wire"
 )
 

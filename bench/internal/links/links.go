@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"rcd/bench/internal/report"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 )
 
 // The goals of a first --sync with healthy controllers, as multiples of the time of rc cp.

@@ -14,7 +14,7 @@ import (
 	"rcd/bench/internal/report"
 	"rcd/bench/internal/system"
 	"rcd/internal/clock"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 	"rcd/internal/textfmt"
 )
 

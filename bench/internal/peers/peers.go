@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/bench/internal/system"
-	"rcd/internal/slurm"
+	"rcd/internal/testing/slurm"
 )
 
 // gpus is the number of GPUs of the host of rc, and of the node of Slurm.

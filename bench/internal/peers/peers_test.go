@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/bench/internal/system"
-	"rcd/internal/slurm"
+	"rcd/internal/testing/slurm"
 )
 
 func TestAFactorAboveOneMeansThatRcIsBetter(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 )
 
 // EtcdValueBytes is the size of a value, and that of the log entry of a small job.

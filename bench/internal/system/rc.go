@@ -14,7 +14,7 @@ import (
 
 	"rcd/client"
 	"rcd/internal/pki"
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 	"rcd/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/sandbox"
-	"rcd/internal/slurm"
+	"rcd/internal/testing/sandbox"
+	"rcd/internal/testing/slurm"
 	"rcd/internal/textfmt"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 )
 
 // Name identifies a system in tables.

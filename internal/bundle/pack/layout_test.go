@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"rcd/internal/bundle"
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/internal/worktree"
 )
 

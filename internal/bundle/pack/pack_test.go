@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"rcd/internal/bundle"
-	"rcd/internal/seed"
+	"rcd/internal/testing/seed"
 	"rcd/internal/worktree"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 	"rcd/jepsen/standin"
 )
 

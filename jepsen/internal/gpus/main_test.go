@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 func TestMain(m *testing.M) {

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"rcd/internal/exe"
-	"rcd/internal/sandbox"
-	"rcd/internal/slurm"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/sandbox"
+	"rcd/internal/testing/slurm"
+	"rcd/internal/testing/tiers"
 )
 
 var record = flag.Bool("oracle.record", false, "write the output on real Slurm into the cases")

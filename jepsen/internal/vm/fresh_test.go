@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 	"rcd/jepsen/standin"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"rcd/internal/await"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 	"rcd/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 )
 
 // Image is what a guest has besides systemd and a shell. Paths of the guest are absolute.

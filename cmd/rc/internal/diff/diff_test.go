@@ -15,7 +15,7 @@ import (
 	"rcd/cmd/rc/internal/table"
 	"rcd/filecopy"
 	"rcd/internal/bundle/pack"
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 	"rcd/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 	"rcd/model"
 )
 

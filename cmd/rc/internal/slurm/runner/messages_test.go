@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/nonzero"
+	"rcd/internal/testing/nonzero"
 )
 
 var update = flag.Bool("update", false, "add the current messages to the golden file")

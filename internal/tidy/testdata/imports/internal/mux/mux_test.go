@@ -1,7 +1,7 @@
 package mux
 
 import (
-	_ "rcd/internal/tiers"
+	_ "rcd/internal/testing/tiers"
 	_ "rcd/jepsen/sim" // want "only from internal/"
 	_ "rcd/model"
 )

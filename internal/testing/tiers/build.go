@@ -14,7 +14,7 @@ import (
 
 	"rcd/internal/base"
 	"rcd/internal/exe"
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 )
 
 // A workspace is the temporary directory with everything that was built.
@@ -44,7 +44,7 @@ func (w workspace) program(r run) string {
 
 // refusals are the programs that a test can use only with a word in scripts/tiers, and their messages.
 var refusals = map[string]string{
-	"go":     "no compiler runs beside other tests; build the program in internal/tiers/build.go, or mark the test with alone in scripts/tiers",
+	"go":     "no compiler runs beside other tests; build the program in internal/testing/tiers/build.go, or mark the test with alone in scripts/tiers",
 	"docker": "only tests that are marked with docker in scripts/tiers use the engine",
 	"podman": "only tests that are marked with docker in scripts/tiers use the engine",
 }

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/sandbox"
+	"rcd/internal/testing/sandbox"
 )
 
 var (

@@ -11,8 +11,8 @@ import (
 // The files of excuses, relative to the root of the repository. They are separate, so that an excuse for
 // a commit of base.InterfacesOnly hides no difference from a later one.
 const (
-	excusesFile          = "internal/released/excuses.txt"
-	interfaceExcusesFile = "internal/released/excuses-interfaces.txt"
+	excusesFile          = "internal/testing/released/excuses.txt"
+	interfaceExcusesFile = "internal/testing/released/excuses-interfaces.txt"
 )
 
 // parseExcuses returns the differences in a text in the format of excusesFile.

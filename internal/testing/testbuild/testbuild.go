@@ -2,7 +2,7 @@
 // before any test starts, because a compiler takes the CPUs from the clusters beside it. With plain
 // go test, a program is built when a test needs it.
 //
-// Start with Program. The list of what is built in advance is in internal/tiers.
+// Start with Program. The list of what is built in advance is in internal/testing/tiers.
 package testbuild
 
 import (

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"rcd/internal/tiers"
+	"rcd/internal/testing/tiers"
 )
 
 var seeds = flag.Int("box.seeds", 100, "the number that TestSeeds prints")

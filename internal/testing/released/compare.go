@@ -53,7 +53,7 @@ func (k kind) names(t *tree) ([]string, error) {
 	}
 	names = sorted(names)
 	if len(names) < k.least {
-		return nil, fmt.Errorf("%s: found %d in %q, expected at least %d; if the code has a new form, add that form to internal/released",
+		return nil, fmt.Errorf("%s: found %d in %q, expected at least %d; if the code has a new form, add that form to internal/testing/released",
 			k.name, len(names), t.dir, k.least)
 	}
 	return names, nil

@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"rcd/internal/exe"
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 )
 
 func TestEachPackageWithHeavyTestsSkipsThem(t *testing.T) {
-	t.Chdir("../..")
+	t.Chdir("../../..")
 	p, err := readPlan(planFile)
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"rcd/internal/testbuild"
+	"rcd/internal/testing/testbuild"
 )
 
 // An executor runs the test programs of one tier.
