@@ -42,6 +42,9 @@ func TestTheTableOfVersionsHasEachReleaseWithItsLevel(t *testing.T) {
 	numbers, levels := map[string]string{}, map[string]string{} // by commit
 	for _, row := range rows {
 		numbers[row[3]], levels[row[3]] = row[1], row[4]
+		if !strings.HasPrefix(row[1], "0.1.") && !strings.Contains(read("CHANGELOG.md"), "\n## Version "+row[1]+"\n") {
+			t.Errorf("CHANGELOG.md has no section for %s", row[1])
+		}
 	}
 	for line := range strings.Lines(read("scripts/released") + read("scripts/compat-base")) {
 		if strings.HasPrefix(line, "#") {

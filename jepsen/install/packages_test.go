@@ -45,6 +45,8 @@ func checkPackages(t *testing.T, dist, archive, arch string) {
 	for packaged, original := range map[string]string{
 		"usr/bin/rc": "bin/rc", "usr/bin/rc-mcp": "bin/rc", "usr/bin/rcd": "bin/rcd",
 		"usr/share/bash-completion/completions/rc":     "completion/rc.bash",
+		"usr/share/doc/rc-client/CHANGELOG.md":         "CHANGELOG.md",
+		"usr/share/doc/rc-client/SECURITY.md":          "SECURITY.md",
 		"usr/share/zsh/vendor-completions/_rc":         "completion/rc.zsh",
 		"usr/share/fish/vendor_completions.d/rc.fish":  "completion/rc.fish",
 		"usr/lib/systemd/logind.conf.d/rc-logind.conf": "deploy/systemd/rc-logind.conf",

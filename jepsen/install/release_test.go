@@ -55,7 +55,7 @@ func sums(t *testing.T, dir string) string {
 func TestAReleaseContainsWhatTheDocumentationNames(t *testing.T) {
 	dir := unpacked(t)
 	for _, name := range []string{
-		"LICENSE", "README.md", "bin/rc-mcp", "completion/rc.bash", "docs/reference/install.md", "deploy/compose.yaml",
+		"LICENSE", "README.md", "CHANGELOG.md", "SECURITY.md", "bin/rc-mcp", "completion/rc.bash", "docs/reference/install.md", "deploy/compose.yaml",
 		"deploy/monitoring/alerts.yaml", "deploy/systemd/rcd-agent.service", "deploy/systemd/rcd-jobs.service", "deploy/systemd/rcd-serve.service",
 	} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {

@@ -99,7 +99,7 @@ func TestArchivesForOtherSystemsAreComplete(t *testing.T) {
 			t.Errorf("SHA256SUMS does not contain %q: %v", line, err)
 		}
 		files := contents(t, archive)
-		for _, name := range []string{"LICENSE", "README.md", "docs/reference/install.md", "completion/rc.bash"} {
+		for _, name := range []string{"LICENSE", "README.md", "CHANGELOG.md", "SECURITY.md", "docs/reference/install.md", "completion/rc.bash"} {
 			if len(files[name]) == 0 {
 				t.Errorf("%s has no %s", system, name)
 			}
