@@ -18,10 +18,13 @@ func (w *World) followsResults() bool {
 	return w.options.served || w.options.Script == nil && w.options.Seed%5 < 3
 }
 
+// latestLevel is the highest feature level of this build.
+const latestLevel = 7
+
 // topLevel returns the highest feature level of a run.
 func (w *World) topLevel() uint32 {
 	if w.options.latest {
-		return levelTakeIdle
+		return latestLevel
 	}
 	if w.options.crashes || w.options.served && !w.options.groups && w.options.Seed%4 > 0 {
 		return command.LevelRetryWait
