@@ -58,7 +58,7 @@ func newDemo(t *testing.T, command ...string) *demo {
 	}
 	d.Stderr = stderr
 	d.Env = []string{"PATH=" + d.programs + ":" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "TMPDIR=" + d.temp}
-	d.write(filepath.Join(d.programs, "go"), fmt.Sprintf(`while [ "$1" != -o ]; do shift; done; mkdir "$2" && cp '%s' '%s' "$2"`, bin.RC, bin.RCD))
+	d.write(filepath.Join(d.programs, "go"), fmt.Sprintf(`[ "$1" = build ] || exit 0; while [ "$1" != -o ]; do shift; done; mkdir "$2" && cp '%s' '%s' "$2"`, bin.RC, bin.RCD))
 	return d
 }
 

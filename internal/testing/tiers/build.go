@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/internal/base"
 	"rcd/internal/exe"
@@ -94,13 +95,13 @@ func (w workspace) build(ctx context.Context, t tier, runs []run) error {
 		}
 		return w.buildVariants(quick) // a TestMain can need them
 	}
+	if err := w.buildVariants(t); err != nil {
+		return err
+	}
 	for _, race := range []bool{false, true} {
 		if err := w.buildTests(ctx, runs, race); err != nil {
 			return err
 		}
-	}
-	if err := w.buildVariants(t); err != nil {
-		return err
 	}
 	if t == quick {
 		return nil
@@ -111,7 +112,26 @@ func (w workspace) build(ctx context.Context, t tier, runs []run) error {
 	return buildOldCommits(t)
 }
 
+// showProgress prints what is being built at regular times, until stop is called.
+func showProgress(what func() string) (stop func()) {
+	begun := time.Now()
+	return every(10*time.Second, func() { out.Printf("     %6.0fs  building %s", time.Since(begun).Seconds(), what()) })
+}
+
+// writtenSince counts the files of a directory that were written after a time. go test also sets the time
+// of a program that it need not link again.
+func writtenSince(dir string, since time.Time) (n int) {
+	entries, _ := os.ReadDir(dir) // it is created with the first file
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && info.ModTime().After(since) {
+			n++
+		}
+	}
+	return n
+}
+
 func (w workspace) buildVariants(t tier) error {
+	defer showProgress(func() string { return "rc and rcd" })()
 	for _, v := range variants {
 		if path := filepath.Join(w.builds(), testbuild.Name(v.pkg, v.flags...)); v.tier <= t && !exists(path) {
 			if err := testbuild.Program(path, v.pkg, v.flags...); err != nil {
@@ -141,7 +161,14 @@ func (w workspace) buildTests(ctx context.Context, runs []run, race bool) error 
 		}
 		dir := filepath.Join(linked, fmt.Sprint("race-", race, "-", call))
 		args := []string{"test", "-c", "-vet=off", fmt.Sprint("-race=", race), "-o", dir + "/"}
-		if _, err := goCommand(ctx, race, slices.Concat(args, packages)...); err != nil {
+		what, begun := "the tests", time.Now()
+		if race {
+			what += " with the race detector"
+		}
+		stop := showProgress(func() string { return fmt.Sprintf("%s: %d of %d packages", what, writtenSince(dir, begun), len(batch)) })
+		_, err := goCommand(ctx, race, slices.Concat(args, packages)...)
+		stop()
+		if err != nil {
 			return err
 		}
 		for name, r := range batch {
@@ -178,6 +205,7 @@ func (w workspace) buildRelease(ctx context.Context) error {
 	if exists(dir) {
 		return nil
 	}
+	defer showProgress(func() string { return "a release" })()
 	cmd := exec.CommandContext(ctx, "scripts/release", testbuild.ReleaseVersion, "linux/"+runtime.GOARCH)
 	cmd.Env = append(os.Environ(), "RC_RELEASE_DIR="+dir)
 	if text, err := cmd.CombinedOutput(); err != nil {
@@ -188,6 +216,7 @@ func (w workspace) buildRelease(ctx context.Context) error {
 
 // buildOldCommits fills the cache of package base.
 func buildOldCommits(t tier) error {
+	defer showProgress(func() string { return "the programs of older versions" })()
 	latest, err := base.Latest()
 	if err != nil {
 		return err
