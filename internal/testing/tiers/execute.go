@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,14 +26,47 @@ type executor struct {
 	seed   string
 	logs   string // directory for the output of the runs
 	serial bool   // one run at a time
+	limits limits
 }
 
-// timeout ends a run that hangs, with the stacks of its goroutines.
-func (e executor) timeout() time.Duration {
-	if e.serial {
-		return time.Hour
+// limits are the times after which something counts as hanging.
+type limits struct {
+	test time.Duration // the test is named; far above what the tests of its tier take
+	run  time.Duration // the run ends with the stacks of its goroutines
+	// niceRun replaces run at a low priority. Such a run may get no CPU while others run, so its time
+	// and that of its tests begin when those have ended.
+	niceRun time.Duration
+}
+
+func limitsOf(t tier) limits {
+	switch t {
+	case quick:
+		return limits{test: time.Minute, run: 15 * time.Minute, niceRun: 15 * time.Minute}
+	case full:
+		return limits{test: 4 * time.Minute, run: 25 * time.Minute, niceRun: 15 * time.Minute}
 	}
-	return 15 * time.Minute
+	return limits{test: 15 * time.Minute, run: time.Hour, niceRun: time.Hour}
+}
+
+// spread divides each run that only computes among up to cpus processes, because a process runs most of
+// its tests one after another.
+func spread(runs []run, cpus int) (spread []run) {
+	for _, r := range runs {
+		n := min(cpus, len(r.tests))
+		if !r.nice || n == 1 {
+			spread = append(spread, r)
+			continue
+		}
+		for first := range n {
+			share := r
+			share.tests = nil
+			for i := first; i < len(r.tests); i += n {
+				share.tests = append(share.tests, r.tests[i])
+			}
+			spread = append(spread, share)
+		}
+	}
+	return spread
 }
 
 // runAll first does the runs that need the machine alone, and then the others at the same time. It
@@ -39,10 +75,15 @@ func (e executor) runAll(ctx context.Context, runs []run) ([]result, error) {
 	if err := os.Mkdir(e.logs, 0o700); err != nil {
 		return nil, err
 	}
+	cpus := runtime.GOMAXPROCS(0)
+	if !e.serial {
+		runs = spread(runs, cpus)
+	}
+	var crowded atomic.Bool // runs with the normal priority have the CPUs
 	results, errs := make([][]result, len(runs)), make([]error, len(runs))
 	do := func(i int) {
 		begun := time.Now()
-		if results[i], errs[i] = e.runOne(ctx, runs[i], filepath.Join(e.logs, fmt.Sprint(i))); ctx.Err() == nil {
+		if results[i], errs[i] = e.runOne(ctx, runs[i], filepath.Join(e.logs, fmt.Sprint(i)), &crowded); ctx.Err() == nil {
 			out.Print(describeRun(runs[i], results[i], time.Since(begun)))
 		}
 	}
@@ -59,21 +100,27 @@ func (e executor) runAll(ctx context.Context, runs []run) ([]result, error) {
 	}
 	close(ordinary)
 	close(nice)
-	var workers sync.WaitGroup
-	// Two more than CPUs, because many tests wait for timeouts.
-	for _, queue := range append(slices.Repeat([]chan int{ordinary}, runtime.GOMAXPROCS(0)+2), nice) {
-		workers.Go(func() {
-			for i := range queue {
-				do(i)
-			}
-		})
+	start := func(queue <-chan int, n int) *sync.WaitGroup {
+		var workers sync.WaitGroup
+		for range n {
+			workers.Go(func() {
+				for i := range queue {
+					do(i)
+				}
+			})
+		}
+		return &workers
 	}
-	workers.Wait()
+	crowded.Store(true)
+	computing := start(nice, cpus)
+	start(ordinary, cpus+2).Wait() // more than CPUs, because many tests wait for timeouts
+	crowded.Store(false)
+	computing.Wait()
 	return slices.Concat(results...), errors.Join(errs...)
 }
 
 // runOne runs a test program once. A failed test is a result, not an error.
-func (e executor) runOne(ctx context.Context, r run, logPath string) ([]result, error) {
+func (e executor) runOne(ctx context.Context, r run, logPath string, crowded *atomic.Bool) ([]result, error) {
 	// With a pipe instead of a file, a process that a test leaves behind would delay the end.
 	log, err := os.Create(logPath)
 	if err != nil {
@@ -85,7 +132,7 @@ func (e executor) runOne(ctx context.Context, r run, logPath string) ([]result, 
 		return nil, err
 	}
 	cmd.Stdout, cmd.Stderr = log, log
-	exit := cmd.Run()
+	exit := e.supervise(cmd, r, io.NewSectionReader(log, 0, math.MaxInt64), crowded)
 	if _, err := log.Seek(0, 0); err != nil {
 		return nil, err
 	}
@@ -104,6 +151,32 @@ func (e executor) runOne(ctx context.Context, r run, logPath string) ([]result, 
 	return results, err
 }
 
+// supervise runs the command of a run, and applies the limits that its -test.timeout cannot.
+func (e executor) supervise(cmd *exec.Cmd, r run, output io.Reader, crowded *atomic.Bool) error {
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	w := newWatch(output, e.limits.test)
+	interval := min(e.limits.test, time.Second)
+	left := e.limits.niceRun
+	stop := every(interval, func() {
+		if r.nice && crowded.Load() {
+			return
+		}
+		for _, t := range w.advance(interval) {
+			out.Printf("slow %6.1fs  %s %s is still running\n     if it hangs, kill -QUIT %d ends it and shows where", t.took.Seconds(), r.pkg, t.name, cmd.Process.Pid)
+		}
+		left -= interval
+		if r.nice && left <= 0 {
+			left = time.Minute
+			out.Printf("%s has exceeded its limit of %s", r.pkg, e.limits.niceRun)
+			_ = cmd.Process.Signal(syscall.SIGQUIT) // it may have exited
+		}
+	})
+	defer stop()
+	return cmd.Wait()
+}
+
 // onlyOutOfTime reports whether a fuzz target has used all its time without a finding. Go sometimes
 // reports the end of that time as a failure, because it compares the errors of two contexts that do not
 // end at the same moment. A finding always has more text.
@@ -118,8 +191,7 @@ func onlyOutOfTime(r result) bool {
 }
 
 func (e executor) command(ctx context.Context, r run) (*exec.Cmd, error) {
-	args := []string{e.program(r), "-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + e.timeout().String(),
-		"-test.run=^(" + strings.Join(r.tests, "|") + ")$"}
+	args := []string{e.program(r), "-test.v=test2json", "-test.paniconexit0", "-test.run=^(" + strings.Join(r.tests, "|") + ")$"}
 	if r.alone {
 		args = append(args, "-test.parallel=1")
 	}
@@ -137,6 +209,8 @@ func (e executor) command(ctx context.Context, r run) (*exec.Cmd, error) {
 	}
 	if r.nice {
 		args = append([]string{"nice", "-n", "19"}, args...)
+	} else {
+		args = slices.Insert(args, 1, "-test.timeout="+e.limits.run.String())
 	}
 	dir, err := filepath.Abs(r.pkg)
 	if err != nil {

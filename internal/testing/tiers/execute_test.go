@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"rcd/internal/await"
 )
 
 // samples are the tests that this program has when a test of the executor starts it.
@@ -20,6 +23,8 @@ var samples = []testing.InternalTest{
 	{Name: "TestExits", F: func(*testing.T) { fmt.Println("last words"); os.Exit(0) }},
 	{Name: "TestPanics", F: func(*testing.T) { go panic("in a goroutine"); select {} }},
 	{Name: "TestSeed", F: func(t *testing.T) { t.Skip(os.Getenv("RC_SEED"), os.Getenv("RAPID_SEED"), os.Args[len(os.Args)-1]) }},
+	{Name: "TestHangs", F: func(t *testing.T) { t.Log(os.Mkdir("hangs", 0o700)); time.Sleep(time.Hour) }},
+	{Name: "TestWaitsForTheHang", F: func(t *testing.T) { await.True(t, "the hang", func() bool { return exists("hangs") }) }},
 	{Name: "TestCompiles", F: needs("go")},
 	{Name: "TestUsesDocker", F: needs("docker")},
 }
@@ -43,7 +48,12 @@ func TestMain(m *testing.M) {
 // execute runs some of the samples, and returns their results.
 func execute(t *testing.T, runs ...run) []result {
 	t.Helper()
-	e := executor{workspace: workspace{dir: t.TempDir()}, seed: "42", logs: filepath.Join(t.TempDir(), "logs")}
+	return executeWithin(t, limitsOf(quick), runs...)
+}
+
+func executeWithin(t *testing.T, l limits, runs ...run) []result {
+	t.Helper()
+	e := executor{limits: l, workspace: workspace{dir: t.TempDir()}, seed: "42", logs: filepath.Join(t.TempDir(), "logs")}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

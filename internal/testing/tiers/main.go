@@ -151,7 +151,7 @@ func runTier(ctx context.Context, w workspace, t tier, runs []run) ([]result, er
 	}
 	seed := seedOf(t)
 	out.Printf("== %s: built in %s; run the tests with RC_SEED=%s", t, time.Since(begun).Round(time.Second), seed)
-	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t.searches()}
+	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t.searches(), limits: limitsOf(t)}
 	results, err := e.runAll(ctx, runs)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted in the tier %s", t)
