@@ -11,6 +11,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/pki"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -136,7 +137,9 @@ func (s *server) rotateCATo(ctx context.Context, c *call, in wire.CARequest) (an
 		return nil, badRequest("this controller cannot use a given key; omit it")
 	}
 	const create = "create a new one with: openssl rand -hex 32"
+	stop := progress.Busy(ctx, changeCAWithin)
 	next, err := pki.NewAuthority(in.Secret)
+	stop()
 	if err != nil {
 		return nil, badRequest("%v; %s", err, create)
 	}
@@ -151,9 +154,14 @@ func (s *server) rotateCATo(ctx context.Context, c *call, in wire.CARequest) (an
 	return ca, err
 }
 
+// changeCAWithin is how long a change of the CA can extend the deadline of its request. The derivation of
+// a CA takes seconds on a busy machine, and three steps on all controllers follow.
+const changeCAWithin = 40 * time.Second
+
 // changeCA calls change, which replaces the certificate authority and records its pin in the log. The
 // log must not contain the secret.
 func (s *server) changeCA(ctx context.Context, c *call, change func(record func(pin string) error) error) error {
+	defer progress.Busy(ctx, changeCAWithin)()
 	var unrecorded error
 	err := change(func(pin string) error {
 		// A repeated request replaces the CA again, and is another change.

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"rcd/api"
 	"rcd/client"
@@ -73,22 +75,34 @@ func (c *Controller) CA() wire.CA {
 	return wire.CA{Pin: a.Pin().String(), Certificate: string(a.PEM())}
 }
 
-// setCAs executes a step on all controllers. A controller that does not respond is an error, because
-// it could not connect any more.
+// caStepWithin is the time of each controller for a step, in which it may have to derive the CA. A client
+// behind a proxy sees no progress, and waits 12 s for the name of a silent controller.
+const caStepWithin = 9 * time.Second
+
+// setCAs executes a step on all controllers at once, so that a silent one takes no time from the others.
+// A controller that does not respond is an error, because it could not connect any more.
 func (c *Controller) setCAs(ctx context.Context, step api.SetCA) error {
-	var errs []error
-	for _, m := range c.node.Members() {
-		set := func() error { return c.peerClient.SetCA(ctx, m.ID, step) }
-		if m.ID == c.config.NodeID {
-			set = func() error { return c.SetCA(ctx, step) }
-		}
-		err := set()
-		if errors.Is(err, api.ErrNotSent) {
-			err = fmt.Errorf("controller %s does not respond: %s", m.ID, client.Why(err))
-		}
-		errs = append(errs, err)
+	ctx, cancel := context.WithTimeout(ctx, caStepWithin)
+	defer cancel()
+	members := c.node.Members()
+	errs := make([]error, len(members))
+	var calls sync.WaitGroup
+	for i, m := range members {
+		calls.Go(func() { errs[i] = c.setCAOf(ctx, m.ID, step) })
 	}
+	calls.Wait()
 	return errors.Join(errs...)
+}
+
+func (c *Controller) setCAOf(ctx context.Context, node string, step api.SetCA) error {
+	if node == c.config.NodeID {
+		return c.SetCA(ctx, step)
+	}
+	err := c.peerClient.SetCA(ctx, node, step)
+	if errors.Is(err, api.ErrNotSent) || errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("controller %s does not respond: %s", node, client.Why(err))
+	}
+	return err
 }
 
 // SetCA executes a step of RotateCA on this controller. It implements api.Internal, and can be

@@ -17,6 +17,27 @@ func Report(ctx context.Context) {
 	}
 }
 
+// Busy reports progress each second, for work that moves no bytes and has timeouts of its own. It does so
+// until stop is called, and at most for limit.
+func Busy(ctx context.Context, limit time.Duration) (stop func()) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for {
+			select {
+			case <-time.After(time.Second):
+				Report(ctx)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		reporter.Wait()
+	}
+}
+
 // Observe adds an observer to those of ctx. f may be called concurrently, and after the end of ctx.
 func Observe(ctx context.Context, f func()) context.Context {
 	return context.WithValue(ctx, observerKey{}, func() {

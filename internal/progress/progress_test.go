@@ -59,3 +59,16 @@ func TestOnlyAClientThatAsksGetsSignals(t *testing.T) {
 		})
 	}
 }
+
+func TestBusyWorkOutlastsATimeoutUpToItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		ctx, cancel := WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		defer Busy(ctx, 20500*time.Millisecond)()
+		<-ctx.Done()
+		if took := time.Since(begun); took != 25*time.Second {
+			t.Errorf("the context ended after %v, want 5 s after the last report at 20 s", took)
+		}
+	})
+}
