@@ -87,7 +87,7 @@ func unpack(t *testing.T, commit, dir string, moved *strings.Replacer) {
 		must(t, err)
 		path, mode := filepath.Join(dir, header.Name), header.FileInfo().Mode()
 		if mode.IsDir() {
-			must(t, os.MkdirAll(path, mode.Perm()))
+			must(t, os.MkdirAll(path, mode.Perm()|0o200)) // those of an environment are read-only
 			continue
 		}
 		data, err := io.ReadAll(archive)

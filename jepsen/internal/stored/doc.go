@@ -14,6 +14,7 @@
 // first_format_test.go also tests scripts/migrate, with the real programs of that commit.
 //
 // Start with stored_test.go. write_test.go defines what the data contains, unfinished_test.go the jobs
-// that need feature level 3, pipeline_test.go the jobs and services that need level 4, and team_test.go
-// the groups, hard limits, served results and journal of level 5.
+// that need feature level 3, pipeline_test.go the jobs and services that need level 4, team_test.go
+// the groups, hard limits, served results and journal of level 5, and project_test.go the environments
+// and records of fetches of level 6.
 package stored

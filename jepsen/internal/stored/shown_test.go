@@ -45,6 +45,7 @@ type shown struct {
 	Pipelines  []pipeline   `json:"pipelines,omitempty"`  // from feature level 4 on
 	Teams      []team       `json:"teams,omitempty"`      // from feature level 5 on
 	Journal    string       `json:"journal,omitempty"`    // the response to journalPath, from feature level 5 on
+	Projects   []project    `json:"projects,omitempty"`   // from feature level 6 on
 }
 
 type exchange struct {

@@ -136,7 +136,7 @@ func (o *opened) testControllers() {
 	o.expectJournal()
 	for id, old := range o.old.Webhooks {
 		poll.True(o.t, "the webhook "+id, func() bool { return o.webhooks.received()[id] != "" })
-		if len(o.old.Pipelines) > 0 { // from feature level 4 on, the kept jobs have results, which the old advice has dropped
+		if len(o.old.Pipelines) > 0 && len(o.old.Projects) == 0 { // at feature levels 4 and 5, the kept jobs have results, which the old advice has dropped
 			old = regexp.MustCompile(`without queueing: rc again j-\d+`).ReplaceAllString(old, "$0 --resume")
 		}
 		compare(o.t, "webhook "+id, old, o.webhooks.received()[id])
@@ -258,6 +258,7 @@ func (o *opened) testAgent() {
 		o.t.Errorf("the file of %s contains %q: %v", jobs.Synced, text, err)
 	}
 	o.useTeams()
+	o.useProjects()
 	o.runNewJob("box:gpu0")
 	if log := o.log(agentDir); strings.Contains(log, "level=ERROR") {
 		o.t.Errorf("the agent has logged an error:\n%s", log)

@@ -91,10 +91,14 @@ func (o *opened) useTeams() {
 	}
 }
 
-var queuePosition = regexp.MustCompile(`"queue_position":\d+,`)
+var (
+	queuePosition = regexp.MustCompile(`"queue_position":\d+,`)
+	inService     = regexp.MustCompile(`"availability":"(free|busy|drained)"`)
+)
 
 // withoutHosts returns an old response as a new cluster gives it after a restore. There, a queued job
-// with served results has no host to fetch them from, and so no position in the queue.
+// with served results has no host to fetch them from, and so no position in the queue. Devices that
+// were in service have no contact.
 func (o *opened) withoutHosts(path, old string) string {
 	if len(o.old.Teams) == 0 {
 		return old
@@ -102,6 +106,7 @@ func (o *opened) withoutHosts(path, old string) string {
 	if path == "/v1/queue" || slices.ContainsFunc(o.old.Pipelines, func(p pipeline) bool { return path == "/v1/jobs/"+p.Bound }) {
 		old = queuePosition.ReplaceAllString(old, "")
 	}
+	old = inService.ReplaceAllString(old, `"availability":"no_contact"`)
 	return strings.ReplaceAll(old, `,"fetch_from":"`+agentDir+`"`, "")
 }
 

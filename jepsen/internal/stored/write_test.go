@@ -26,6 +26,9 @@ const boxDevices = `{name: gpu0, kind: simulated, max_runtime: 48h, labels: {vra
   {name: gpu1, kind: simulated, labels: {vram: 80G}}, {name: gpu2, kind: simulated, labels: {vram: 40G}},
   {name: gpu3, kind: simulated}, {name: gpu4, kind: simulated}`
 
+// storedDir is where the programs of a commit have written their files.
+const storedDir = "/srv"
+
 // writer lets the programs of a commit store some of everything.
 type writer struct {
 	*site
@@ -37,7 +40,7 @@ type writer struct {
 func writeArchive(t *testing.T, commit, programs string) {
 	repository, err := os.OpenRoot(".") // the only way out of the new root directory
 	must(t, err)
-	w := &writer{site: newSite(t, enterMachine(t, programs), "/srv"), shown: shown{Written: time.Now().UTC()}}
+	w := &writer{site: newSite(t, enterMachine(t, programs), storedDir), shown: shown{Written: time.Now().UTC()}}
 	w.listen = storedAddresses
 
 	w.found()
@@ -47,6 +50,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leaveUnfinished("snapshot", "box:gpu5", "box:gpu6")
 	w.leavePipeline("snapshot")
 	w.leaveTeam("snapshot")
+	w.leaveProject("snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
 	w.fillLog("a snapshot", 8200, func() bool { return w.status().LastSnapshot > 0 })
@@ -56,6 +60,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.endJobs()
 	w.leavePipeline("log")
 	w.leaveTeam("log")
+	w.leaveProject("log")
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
 	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
 	w.leaveWork()
@@ -138,9 +143,9 @@ func (w *writer) configure(duration string) {
 }
 
 // submit returns the ID of a job or hold of ann.
-func (w *writer) submit(verb string, args ...string) string {
-	w.t.Helper()
-	return strings.TrimSpace(w.ann(append([]string{verb, "--detach"}, args...)...))
+func (s *site) submit(verb string, args ...string) string {
+	s.t.Helper()
+	return strings.TrimSpace(s.ann(append([]string{verb, "--detach"}, args...)...))
 }
 
 // endJobs runs jobs that end in different ways.
