@@ -1,6 +1,10 @@
 package model
 
-import "strings"
+import (
+	"maps"
+	"slices"
+	"strings"
+)
 
 // HostDrained is the KillBy of jobs that a drain ends.
 const HostDrained = "host drained"
@@ -207,9 +211,12 @@ func (j *Job) EnvBytes() int64 { return EnvBytes(j.Env) }
 
 // EnvBytes returns the size of env: the bytes of all names and values.
 func EnvBytes(env map[string]string) int64 {
+	if len(env) == 0 { // each change of a job calls this, and sorting allocates
+		return 0
+	}
 	n := 0
-	for name, value := range env {
-		n += len(name) + len(value)
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		n += len(name) + len(env[name])
 	}
 	return int64(n)
 }

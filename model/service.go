@@ -3,7 +3,6 @@ package model
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -161,8 +160,12 @@ func isRequestPath(path string) bool {
 	if strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r >= unicode.MaxASCII }) {
 		return false
 	}
-	_, err := url.PathUnescape(path)
-	return err == nil
+	for _, escaped := range strings.Split(path, "%")[1:] {
+		if len(escaped) < 2 || strings.Trim(escaped[:2], "0123456789abcdefABCDEF") != "" {
+			return false
+		}
+	}
+	return true
 }
 
 // CleanShare returns names as Service.Share has them. The error is a message for the owner.

@@ -262,8 +262,8 @@ func (t *Template) LargestBytes() (command, env int64) {
 		command += expandedBytes(arg, longest)
 	}
 	env = int64(len(ArrayIndexEnv) + len(strconv.Itoa(MaxMembers-1)))
-	for name, value := range t.Spec.Env {
-		env += int64(len(name)) + expandedBytes(value, t.Spec.valuesFor(name, longest))
+	for _, name := range slices.Sorted(maps.Keys(t.Spec.Env)) {
+		env += int64(len(name)) + expandedBytes(t.Spec.Env[name], t.Spec.valuesFor(name, longest))
 	}
 	for _, v := range longest {
 		env += int64(len(eachPrefix) + len(v.Key) + len(v.Value))
@@ -359,8 +359,8 @@ func (j *Job) Expanded() JobSpec {
 	}
 	values := j.Values()
 	s.Command, s.Env = j.ExpandedCommand(), make(map[string]string, len(j.Env)+len(values)+1)
-	for name, value := range j.Env {
-		s.Env[name] = expand(value, j.valuesFor(name, values))
+	for _, name := range slices.Sorted(maps.Keys(j.Env)) {
+		s.Env[name] = expand(j.Env[name], j.valuesFor(name, values))
 	}
 	for _, v := range values {
 		s.Env[EachEnv(v.Key)] = v.Value

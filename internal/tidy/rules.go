@@ -75,7 +75,8 @@ var owners = map[string][]string{
 
 // pure contains the packages of the replicated state machine. Only their own source is checked, not
 // that of their imports.
-var pure = []string{"fsm", "fsm/command", "scheduler", "internal/textfmt", "internal/typed", "internal/fair"}
+var pure = []string{"fsm", "fsm/command", "scheduler", "model", "model/selector",
+	"internal/textfmt", "internal/typed", "internal/fair", "internal/jobtoken"}
 
 // displayFiles are the prefixes of the files of fsm that only explain the state.
 var displayFiles = []string{"explain", "forecast", "listing", "survey", "why"}

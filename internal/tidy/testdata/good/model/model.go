@@ -7,5 +7,3 @@ type Job struct {
 	Labels  map[string]string
 	Runtime time.Duration
 }
-
-func (j Job) Age() time.Duration { return time.Since(time.Time{}) }

@@ -2,6 +2,10 @@
 package session
 
 import (
+	"time"
+
 	_ "rcd/fsm/command"
 	_ "rcd/model"
 )
+
+func Age() time.Duration { return time.Since(time.Time{}) }

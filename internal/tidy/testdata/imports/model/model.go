@@ -1,4 +1,2 @@
-// Package model is on layer 0.
+// Package model is on layer 1.
 package model
-
-import _ "rcd/wire" // want "layer 2 is not below layer 1"
