@@ -180,6 +180,9 @@ func (v *view) exactArray(id string) (*model.ArraySummary, error) {
 
 // noArray returns the refusal for an ID that names no array. If it has the number of a job, it names that job's array.
 func (v *view) noArray(id string) error {
+	if text := v.GoneText(id); text != "" {
+		return refuse(wire.CodeNotFound, "%s", text)
+	}
 	number, ok := model.ParseArrayID(id)
 	if !ok {
 		number, _ = model.ParseJobID(id)

@@ -167,7 +167,7 @@ func setDate(w http.ResponseWriter, now time.Time) {
 // maxCandidates limits the jobs that the error for an ambiguous ID lists.
 const maxCandidates = 5
 
-// job returns the job with an ID or a unique prefix.
+// job returns the job with an ID; see fsm.View.ResolveJob.
 func (v *view) job(id string) (*model.Job, error) {
 	if err := v.arrayForJob(id); err != nil {
 		return nil, err
@@ -187,8 +187,11 @@ func (v *view) job(id string) (*model.Job, error) {
 	return nil, err
 }
 
-// noSuchJob returns the refusal for a word that is no ID. It can be the number or the name of a job.
+// noSuchJob returns the refusal for a word that is the ID of no job. It can be the number or the name of one.
 func (v *view) noSuchJob(word string) error {
+	if text := v.GoneText(word); text != "" {
+		return refuse(wire.CodeNotFound, "%s", text)
+	}
 	if n, ok := model.ParseJobID("j-" + word); ok && v.Job(n) != nil {
 		return refuse(wire.CodeNotFound, "no such job %q; use the ID %s", word, model.JobID(n))
 	}
@@ -199,8 +202,7 @@ func (v *view) noSuchJob(word string) error {
 	return refuse(wire.CodeNotFound, "no such job %q; list jobs with rc jobs", word)
 }
 
-// exactJob returns the job with exactly this ID, for requests that change it. A prefix could match
-// the wrong job: after j-1 was deleted, it would match j-17 of another user.
+// exactJob returns the job with exactly this ID, for requests that change it.
 func (v *view) exactJob(id string) (*model.Job, error) {
 	if n, ok := model.ParseJobID(id); ok {
 		if job := v.Job(n); job != nil {

@@ -112,7 +112,7 @@ func (s *server) jobRoutes() []route {
 			response: wire.JobList{},
 		}, {
 			pattern: "GET /v1/jobs/{id}", role: model.RoleViewer, show: (*view).showJob, changes: jobInterest,
-			summary: "Show one job by its ID or a unique prefix. A queued job includes its position and the reasons why it waits.",
+			summary: "Show one job by its ID. A queued job includes its position and the reasons why it waits.",
 			query:   waitParams, response: wire.JobView{},
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous},
 		}, {

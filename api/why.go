@@ -2,13 +2,11 @@ package api
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 
 	"rcd/api/internal/eventlog"
-	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -49,11 +47,11 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 			return err
 		}
 		if len(out.Steps) > 0 {
-			out.State = out.ID + " has ended, and is no longer in the list of jobs"
+			out.State = out.ID + " has ended and has left the history"
 			return s.send(w, v.reply(w, out))
 		}
-		if _, err := v.ResolveJob(out.ID); errors.Is(err, fsm.ErrNotFound) && len(out.Gaps) > 0 {
-			return refuse(wire.CodeNotFound, "no such job %q, and %s lacks %s; try another controller with --node, or list jobs with rc jobs",
+		if len(out.Gaps) > 0 {
+			return refuse(wire.CodeNotFound, "%s has left the history, and %s lacks %s; try another controller with --node, or list jobs with rc jobs",
 				out.ID, s.NodeID, out.Gaps[len(out.Gaps)-1])
 		}
 	}

@@ -130,7 +130,8 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 			q.Set(name, strconv.Itoa(n))
 		}
 	}
-	return get[wire.Explain](ctx, c, "/v1/explain?"+q.Encode())
+	e, err := get[wire.Explain](ctx, c, "/v1/explain?"+q.Encode())
+	return aboutJob(o.JobID, e, err, func() string { return e.JobID })
 }
 
 // Describe returns the details of one device.

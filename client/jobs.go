@@ -3,11 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -244,7 +246,7 @@ func seconds(d time.Duration) int64 {
 	return int64((d + time.Second - 1) / time.Second)
 }
 
-// Job returns a job by its ID or a unique prefix of it.
+// Job returns a job by its ID. For one that has left the history, the error matches ErrNotFound.
 func (c *Client) Job(ctx context.Context, id string) (*wire.Job, error) {
 	view, err := c.JobView(ctx, id)
 	if err != nil {
@@ -263,11 +265,32 @@ func (c *Client) JobView(ctx context.Context, id string) (*wire.JobView, error) 
 // JobViewSince is JobView that waits, as DevicesSince does. For a queued job, a change of the queue
 // also ends the wait.
 func (c *Client) JobViewSince(ctx context.Context, id string, s Since) (*wire.JobView, uint64, error) {
-	view, index, err := fetch[wire.JobView](ctx, c, s.read(jobPath(id, ""), url.Values{}, c.retryTimeout))
-	if err == nil {
-		joinRanks(view)
+	return c.readJob(ctx, id, s, c.retryTimeout)
+}
+
+func (c *Client) readJob(ctx context.Context, id string, s Since, retryTimeout time.Duration) (*wire.JobView, uint64, error) {
+	view, index, err := fetch[wire.JobView](ctx, c, s.read(jobPath(id, ""), url.Values{}, retryTimeout))
+	view, err = aboutJob(id, view, err, func() string { return view.Job.ID })
+	if err != nil {
+		return nil, 0, err
 	}
-	return view, index, err
+	joinRanks(view)
+	return view, index, nil
+}
+
+// aboutJob returns the result of a read, unless the controller has taken the ID of a job for a prefix.
+// Up to version 0.6.0, it does so when that job has left the history. found returns the ID in the response.
+func aboutJob[T any](id string, response *T, err error, found func() string) (*T, error) {
+	if _, isJob := model.ParseJobID(id); !isJob {
+		return response, err
+	}
+	refusal, refused := errors.AsType[*APIError](err)
+	several := refused && refusal.Code == wire.CodeAmbiguous
+	another := err == nil && found() != id && strings.HasPrefix(found(), id)
+	if several || another {
+		return nil, &APIError{Status: http.StatusNotFound, Code: wire.CodeNotFound, Message: id + " has left the history; see: rc jobs"}
+	}
+	return response, err
 }
 
 // jobPath returns the path of a job, followed by rest, such as "/kill".

@@ -87,7 +87,8 @@ func (c *Client) Why(ctx context.Context, nodeID, id string, n int) (*wire.Why, 
 	if n > 0 {
 		q.Set("n", strconv.Itoa(n))
 	}
-	return ask[wire.Why](ctx, c, nodeID, "/v1/why/"+url.PathEscape(id)+"?"+q.Encode())
+	why, err := ask[wire.Why](ctx, c, nodeID, "/v1/why/"+url.PathEscape(id)+"?"+q.Encode())
+	return aboutJob(id, why, err, func() string { return why.ID })
 }
 
 // majority returns the members, as the node sees them that reaches the most voters: another one may be

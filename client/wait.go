@@ -71,8 +71,7 @@ func (c *Client) WaitTerminal(ctx context.Context, id string, maxWait time.Durat
 }
 
 // Watch calls update with a job at the start, after each change and every few seconds, until update
-// returns true. It returns the last state. id can be a unique prefix; the first response fixes the
-// job.
+// returns true. It returns the last state.
 //
 // It retries during outages up to LongRetryTimeout. An error contains the last known state of the
 // job, and does not mean that the job has failed. See WatchQueued for the end of the context.
@@ -81,9 +80,8 @@ func (c *Client) Watch(ctx context.Context, id string, update func(*wire.JobView
 	state := "unknown"
 	since := Since{Wait: lookWait}
 	for {
-		view, index, err := fetch[wire.JobView](ctx, c, since.read(jobPath(id, ""), url.Values{}, c.longRetryTimeout))
+		view, index, err := c.readJob(ctx, id, since, c.longRetryTimeout)
 		if err == nil {
-			joinRanks(view)
 			// A prefix that matches one job now can match two later.
 			id, state = view.Job.ID, view.Job.State
 			if update(view) {

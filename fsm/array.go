@@ -94,7 +94,7 @@ func (t *txn) checkTemplate(template *model.Template, only []uint32, identity st
 func (t *txn) ownedArray(number uint64, by, identity string, admin bool) (*model.ArraySummary, []*model.Job, outcome) {
 	s := t.Array(number)
 	if s == nil {
-		return nil, nil, reject(command.NotFound, "no such array %s; see: rc jobs", model.ArrayID(number))
+		return nil, nil, t.notFound("no such array %s; see: rc jobs", model.ArrayID(number))
 	}
 	members := t.ArrayMembers(number)
 	for _, j := range members { // the jobs of a batch can have different submitters

@@ -27,7 +27,7 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 	} else {
 		switch j := t.jobs.get(s.Of); {
 		case j == nil:
-			return reject(command.NotFound, "no such job %s; see: rc jobs", model.JobID(s.Of))
+			return t.notFound("no such job %s; see: rc jobs", model.JobID(s.Of))
 		case !j.OwnedBy(identity, s.Submitter):
 			return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can copy its files, with the same token", j.ID(), j.Submitter)
 		case j.Kind == model.KindCopy:

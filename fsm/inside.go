@@ -29,7 +29,7 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 	h := t.jobs.get(s.Hold)
 	switch {
 	case h == nil:
-		return reject(command.NotFound, "no such hold %s; see: rc ps", model.JobID(s.Hold))
+		return t.notFound("no such hold %s; see: rc ps", model.JobID(s.Hold))
 	case h.Kind != model.KindHold && s.Of == 0:
 		return reject(command.BadRequest, "%s is a job, not a hold; to run inside it, name it as a job", h.ID())
 	case h.Hold != 0:

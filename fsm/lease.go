@@ -77,7 +77,7 @@ func jobList(rows []*model.Job) string {
 func (t *txn) owned(number uint64, by, identity string, admin bool) (*model.Job, outcome) {
 	j := t.jobs.get(number)
 	if j == nil {
-		return nil, reject(command.NotFound, "no such job %s; see: rc jobs", model.JobID(number))
+		return nil, t.notFound("no such job %s; see: rc jobs", model.JobID(number))
 	}
 	if !admin && !j.OwnedBy(identity, by) {
 		return nil, reject(command.NotJobOwner, "%s", NotOwner(j, identity))

@@ -141,7 +141,7 @@ func (v *View) checkParent(d model.Dependency) outcome {
 	case d.Job > v.meta.LastJob || d.Job == 0:
 		return reject(command.NotFound, "cannot wait for %s: no such job or array; see: rc jobs", d.ID())
 	case d.Array || j == nil || len(v.Ranks(j)) < int(j.Hosts):
-		return reject(command.NotFound, "cannot wait for %s: it is not in the history, so its result is not known; omit it, or see: rc jobs", d.ID())
+		return reject(command.NotFound, "cannot wait for %s: it has left the history, so its result is not known; omit it, or see: rc jobs", d.ID())
 	case j.Kind == model.KindCopy:
 		return reject(command.BadRequest, "cannot wait for %s, which is a copy of files; name a job or an array", d.ID())
 	case j.Kind == model.KindHold && !d.Any:

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -58,49 +59,49 @@ func (v *View) FeatureLevel() uint32 { return v.meta.Feature }
 // Job returns the job with this number, or nil.
 func (v *View) Job(number uint64) *model.Job { return v.jobs.get(number) }
 
-// ResolveJob returns the job with this ID, or the only job whose ID starts with it. It returns
-// ErrNotFound or ErrAmbiguous.
+// ResolveJob returns the job with this ID, or for the prefixes "j" and "j-" the only job. A longer prefix
+// is itself an ID, and never stands for another job. It returns ErrNotFound or ErrAmbiguous.
 func (v *View) ResolveJob(idOrPrefix string) (*model.Job, error) {
-	if n, ok := model.ParseJobID(idOrPrefix); ok {
-		if j := v.jobs.get(n); j != nil {
-			return j, nil
-		}
-	}
-	var found []*model.Job
+	number, _ := model.ParseJobID(idOrPrefix)
 	if idOrPrefix == "j" || idOrPrefix == "j-" {
-		for _, j := range v.jobs.scan {
-			if found = append(found, j); len(found) == 2 {
-				break
-			}
+		if v.jobs.len() > 1 {
+			return nil, ErrAmbiguous
 		}
-	} else if n, ok := model.ParseJobID(idOrPrefix); ok {
-		found = v.jobsFromDigits(n, len(idOrPrefix)-len("j-"))
+		number, _, _ = v.jobs.tree.Min()
 	}
-	switch len(found) {
-	case 0:
-		return nil, ErrNotFound
-	case 1:
-		return found[0], nil
+	if j := v.jobs.get(number); j != nil {
+		return j, nil
 	}
-	return nil, ErrAmbiguous
+	return nil, ErrNotFound
 }
 
-// jobsFromDigits returns up to two jobs whose number is longer than n and starts with the digits of
-// n.
-func (v *View) jobsFromDigits(n uint64, digits int) []*model.Job {
-	var found []*model.Job
-	const longest = 19 // maximum digits of n for which n × 10 does not overflow
-	low, high := n, n
-	for ; digits < longest && len(found) < 2; digits++ {
-		low, high = low*10, high*10+9
-		for number, j := range v.jobs.from(low) {
-			if number > high || len(found) == 2 {
-				break
-			}
-			found = append(found, j)
-		}
+// GoneText returns the message for the ID of a job or an array that has left the history. It returns ""
+// if the number is in use, or was never issued.
+func (v *View) GoneText(id string) string {
+	number, isArray := model.ParseArrayID(id)
+	if !isArray {
+		number, _ = model.ParseJobID(id)
 	}
-	return found
+	switch {
+	case number == 0 || number > v.meta.LastJob || v.jobs.get(number) != nil:
+		return ""
+	case isArray && v.Array(number) != nil:
+		return ""
+	case number <= v.meta.LostJob: // see replaceLost
+		return id + " has left the history, or was lost or skipped when the cluster was restored; see: rc jobs"
+	case isArray:
+		return id + " has left the history, or was no array; see: rc jobs"
+	}
+	return id + " has ended and has left the history; see: rc why " + id
+}
+
+// notFound rejects the ID of a job or an array without a row. unknown is the message for one that never
+// existed, with %s for the ID.
+func (v *View) notFound(unknown, id string) outcome {
+	if text := v.GoneText(id); text != "" {
+		return reject(command.NotFound, "%s", text)
+	}
+	return reject(command.NotFound, unknown, id)
 }
 
 // Device returns the device with this ID, or nil.

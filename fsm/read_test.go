@@ -9,7 +9,7 @@ import (
 	"rcd/model"
 )
 
-func TestAJobIsFoundByExactIDThenByUniquePrefix(t *testing.T) {
+func TestAnIDNeverStandsForAnotherJob(t *testing.T) {
 	l := box(t)
 	l.check = false
 	find := func(id string) (uint64, error) {
@@ -56,10 +56,10 @@ func TestAJobIsFoundByExactIDThenByUniquePrefix(t *testing.T) {
 	l.ok(exited(l.job(11), "i1", 0))
 	l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "max_finished", Value: 0}}})
 	l.ok(&command.JobPrune{Limit: 100})
-	if got, err := find("j-1"); !errors.Is(err, ErrAmbiguous) {
+	if got, err := find("j-1"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("%d, %v", got, err)
 	}
-	if got, err := find("j-11"); !errors.Is(err, ErrAmbiguous) {
+	if got, err := find("j-11"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("%d, %v", got, err)
 	}
 	for j := range l.m.View().Queued() {
@@ -70,7 +70,7 @@ func TestAJobIsFoundByExactIDThenByUniquePrefix(t *testing.T) {
 	l.ok(&command.JobKill{Job: 112, By: "ann"})
 	l.ok(&command.JobKill{Job: 110, By: "ann"})
 	l.ok(&command.JobPrune{Limit: 1000})
-	if got, err := find("j-11"); got != 111 || err != nil { // the only one that starts with it
+	if got, err := find("j-11"); !errors.Is(err, ErrNotFound) { // only j-111 starts with it
 		t.Errorf("%d, %v", got, err)
 	}
 }

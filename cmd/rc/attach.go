@@ -19,7 +19,7 @@ import (
 )
 
 type attachCmd struct {
-	Job      string `arg:"" help:"Job ID, or a unique prefix of at least 3 characters; last: your newest job."`
+	Job      string `arg:"" help:"Job ID; last: your newest job."`
 	Merge    bool   `help:"Print the stderr of the job to stdout, in the original order."`
 	TakeOver bool   `help:"Control the terminal of the job, in place of the client that controls it now."`
 	As       string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
@@ -231,7 +231,7 @@ func (r *runner) attach() error {
 }
 
 type logsCmd struct {
-	Job    string `arg:"" help:"ID of a job or an array, a unique prefix of at least 3 characters, or a service; last: your newest job or array."`
+	Job    string `arg:"" help:"ID of a job or an array, or a service; last: your newest job or array."`
 	Follow bool   `short:"f" help:"Follow the output until the job has ended."`
 	Tail   *int   `placeholder:"N" help:"Begin with the last N lines. Only these are transferred."`
 	Since  string `placeholder:"TIME" help:"Begin with what was written since this time, or within this duration, such as 10m."`
@@ -276,7 +276,7 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 	case v.Rank != nil && (*v.Rank < 0 || *v.Rank >= len(ids)):
 		return &failure.Usage{Text: fmt.Sprintf("job %s has no rank %d; use --rank 0 to %d", view.Job.ID, *v.Rank, len(ids)-1)}
 	case v.Rank != nil:
-		err = c.LogsWith(a.ctx, ids[*v.Rank], a.stdout, v.options(a))
+		err = job.LogsOfRank(a.ctx, c, ids[*v.Rank], a.stdout, v.options(a))
 	case len(ids) > 1:
 		err = job.LogsOfRanks(a.ctx, c, &view.Job, a.stdout, v.options(a))
 	default:

@@ -11,7 +11,7 @@ import (
 )
 
 type filesCmd struct {
-	Job    string `arg:"" help:"ID of a job or an array of yours, or a unique prefix of the ID of a job; last: your newest job or array."`
+	Job    string `arg:"" help:"ID of a job or an array of yours; last: your newest job or array."`
 	Path   string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
 	Saved  bool   `help:"List the version of the job's last rc save."`
 	Delete bool   `help:"Delete all files of the finished job on its hosts, to free their room."`

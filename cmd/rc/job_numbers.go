@@ -173,8 +173,8 @@ func (n *numbers) beginsDevice(prefix string) (bool, error) {
 	if err := n.connect(); err != nil {
 		return false, err
 	}
-	devices, _, err := n.client.SelectDevices(n.app.ctx, wire.DeviceQuery{Prefix: prefix, Limit: 1}, client.Since{})
-	return slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return strings.HasPrefix(d.Device.ID, prefix) }), err
+	devices, _, err := n.client.SelectDevices(n.app.ctx, wire.DeviceQuery{Prefix: prefix}, client.Since{})
+	return slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return job.Abbreviates(prefix, d.Device.ID) }), err
 }
 
 // expandPaths expands NUMBER:PATH in the paths of rc cp, unless it is a local path or begins with a host.
@@ -197,7 +197,7 @@ func (n *numbers) expandPaths(paths []*string) error {
 			continue
 		}
 		if i == len(paths)-1 && !push { // such as 12:30.log, unless rc cp must refuse it as a path of that job
-			if j, err := n.client.Job(n.app.ctx, "j-"+number); err != nil || j.ID != "j-"+number {
+			if _, err := n.client.Job(n.app.ctx, "j-"+number); err != nil {
 				continue
 			}
 		}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,16 +26,29 @@ func newClient(t *testing.T) *client.Client {
 	return c
 }
 
-// A stream that resumes with a prefix could continue with another job.
-func TestPrefixIsResolvedOnce(t *testing.T) {
-	c := newClient(t)
-	a := &app{ctx: t.Context(), stderr: io.Discard}
-	if _, err := c.Submit(t.Context(), client.SubmitOptions{DeviceID: "box:gpu0", Command: []string{"id:j-17"}, Submitter: "ann@box"}); err != nil {
+func TestARetiredDeviceNeverStandsForAnother(t *testing.T) {
+	ids := strings.Fields("box:gpu10 far20:gpu0 node10:gpu0 node11:gpu0 node12:gpu0 node13:gpu0 node14:gpu0 node1:gpu0")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		limit, _ := strconv.Atoi(r.FormValue("limit"))
+		var devices []wire.DeviceView
+		for _, id := range ids {
+			if strings.HasPrefix(id, r.FormValue("prefix")) && (limit == 0 || len(devices) < limit) {
+				devices = append(devices, wire.DeviceView{Device: wire.Device{ID: id}})
+			}
+		}
+		reply(w, 200, devices)
+	}))
+	defer server.Close()
+	c, err := client.New(client.Options{Controllers: []string{server.URL}})
+	if err != nil {
 		t.Fatal(err)
 	}
-	for _, given := range []string{"j-1", "j-17"} {
-		if view, err := a.cluster(c).ResolveJob(a.ctx, given); err != nil || view.Job.ID != "j-17" {
-			t.Errorf("%s: %v, error %v", given, view, err)
+	defer c.Close()
+	a := &app{ctx: t.Context(), stderr: io.Discard}
+	for given, want := range map[string]string{"box:gpu1": "", "far2": "", "box:gpu": "box:gpu10", "far20": "far20:gpu0", "node1": "node1:gpu0"} {
+		id, err := a.cluster(c).ResolveDevice(a.ctx, given)
+		if id != want || want == "" && failure.CodeOf(err) != failure.ExitNotFound {
+			t.Errorf("%s: %q, error %v; want %q", given, id, err, want)
 		}
 	}
 }

@@ -21,7 +21,7 @@ const (
 )
 
 type waitCmd struct {
-	Jobs    []string      `arg:"" optional:"" name:"job" help:"IDs of jobs, arrays or holds, or unique prefixes of at least 3 characters; last: your newest job or array."`
+	Jobs    []string      `arg:"" optional:"" name:"job" help:"IDs of jobs, arrays or holds; last: your newest job or array."`
 	Mine    bool          `help:"Wait for all your jobs and arrays that have not ended."`
 	For     string        `default:"done" enum:"scheduled,done" placeholder:"WHAT" help:"What to wait for: scheduled (the job has a device) or done (it has ended)."`
 	Timeout time.Duration `placeholder:"D" help:"Stop waiting after this time and exit with 124."`

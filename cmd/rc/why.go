@@ -14,7 +14,7 @@ import (
 )
 
 type whyCmd struct {
-	Device string `arg:"" help:"ID of a device, a job or an array, a unique prefix of at least 3 characters, or a service; last: your newest job or array."`
+	Device string `arg:"" help:"ID of a device, a job or an array, a unique prefix of a device's ID, or a service; last: your newest job or array."`
 	N      int    `name:"limit" short:"n" default:"20" help:"Maximum number of entries, 1 to 100: the last ones."`
 	nodeFlag
 	format

@@ -137,8 +137,6 @@ func (c *comparison) submitted(ctx context.Context, id string) (s *subject, err 
 	switch {
 	case errors.Is(err, client.ErrNotFound) && !describe.IsArrayID(id) && !describe.JobID.MatchString(id):
 		return nil, failure.NotFound(fmt.Sprintf("no such job %.100q; rc diff compares whole jobs, so give IDs such as j-12, and no paths", id))
-	case errors.Is(err, client.ErrNotFound):
-		return nil, failure.NotFound(fmt.Sprintf("%s does not exist, or is no longer stored in the history; list the jobs with rc jobs", id))
 	case err != nil:
 		return nil, err
 	case s.job.Kind == model.KindCopy.String():

@@ -73,7 +73,7 @@ func Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Repor
 	return f.Run(ctx)
 }
 
-// New returns the fetcher of an array, or of a job with an ID or a unique prefix. The caller closes it.
+// New returns the fetcher of an array or a job. The caller closes it.
 func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fetcher, err error) {
 	f = &Fetcher{Options: o, id: id, ledger: newLedger(), complete: map[string]bool{}}
 	if f.Progress == nil {

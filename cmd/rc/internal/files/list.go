@@ -104,7 +104,7 @@ func CleanPath(typed string) (string, error) {
 	return clean, nil
 }
 
-// Resolver finds a job by its ID or a unique prefix.
+// Resolver finds a job by its ID.
 type Resolver interface {
 	ResolveJob(ctx context.Context, id string) (*wire.JobView, error)
 }

@@ -118,11 +118,9 @@ func (a *Again) resultOptions(earlier *wire.Job) client.SubmitOptions {
 // earlier returns the job with exactly this ID, or a member of the array.
 func (r *Tracker) earlier(id string) (*wire.Job, error) {
 	if _, isJob := model.ParseJobID(id); isJob {
-		job, err := r.Client.Job(r.ctx, id)
-		if err != nil || job.ID == id { // reads accept a prefix
-			return job, err
-		}
-	} else if describe.IsArrayID(id) {
+		return r.Client.Job(r.ctx, id)
+	}
+	if describe.IsArrayID(id) {
 		if _, err := r.Client.Array(r.ctx, id); err != nil {
 			return nil, err
 		}

@@ -62,9 +62,6 @@ func (c Cluster) readSubmitted(ctx context.Context, id string) (submitted, error
 	if err != nil {
 		return submitted{}, err
 	}
-	if j.ID != id { // reads accept a prefix
-		return submitted{}, client.ErrNotFound
-	}
 	return submittedJob(j), nil
 }
 

@@ -120,7 +120,7 @@ func (c Cluster) AdviseCardByID(ctx context.Context, id string) *CardAdvice {
 		if a, err := c.Client.Array(ctx, id); err == nil {
 			return c.AdviseArrayCard(ctx, a)
 		}
-	} else if j, err := c.Client.Job(ctx, id); err == nil && j.ID == id {
+	} else if j, err := c.Client.Job(ctx, id); err == nil {
 		return c.AdviseCard(ctx, j)
 	}
 	return nil

@@ -106,9 +106,6 @@ func (c Cluster) jobsToDelete(ctx context.Context, id string) ([]wire.Job, error
 		if err != nil {
 			return nil, err
 		}
-		if view.Job.ID != id {
-			return nil, failure.NotFound(fmt.Sprintf("--delete needs a complete ID; if you mean %s, run: rc files %[1]s --delete", view.Job.ID))
-		}
 		return []wire.Job{view.Job}, nil
 	}
 	list, err := c.Client.ArrayMembers(ctx, id, client.MembersOptions{})

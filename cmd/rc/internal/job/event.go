@@ -18,7 +18,7 @@ import (
 // returns it as one message, which can contain control characters from other users.
 type Event interface{ String() string }
 
-// Matched means that a prefix has selected a job or a device.
+// Matched means that a prefix has selected a device.
 type Matched struct{ What, ID, Prefix string }
 
 func (e Matched) String() string {

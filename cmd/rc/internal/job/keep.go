@@ -89,7 +89,7 @@ func (c Cluster) liveHold(ctx context.Context, id string) *wire.Job {
 	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
 	defer cancel()
 	hold, err := c.Client.Job(ctx, id)
-	if err != nil || hold.ID != id || client.Terminal(hold) {
+	if err != nil || client.Terminal(hold) {
 		return nil
 	}
 	return hold

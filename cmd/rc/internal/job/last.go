@@ -88,5 +88,5 @@ func (c Cluster) isTakenHold(ctx context.Context, id string) (bool, error) {
 	if errors.Is(err, client.ErrNotFound) {
 		return false, nil
 	}
-	return err == nil && in.ID == id && in.Kind == describe.KindHold && in.HeldAfter == "", err
+	return err == nil && in.Kind == describe.KindHold && in.HeldAfter == "", err
 }

@@ -55,7 +55,7 @@ func (c Cluster) LastOutputOf(ctx context.Context, id string) (describe.LastOutp
 	ctx, cancel := context.WithTimeout(ctx, outputWait)
 	defer cancel()
 	view, err := c.Client.JobView(ctx, id)
-	if err != nil || view.Job.ID != id { // the log can explain a job that was deleted
+	if err != nil { // the log can explain a job that was deleted
 		return describe.LastOutput{}, nil
 	}
 	return c.LastOutput(ctx, view), describe.Notes(&view.Job)

@@ -18,12 +18,7 @@ import (
 // MinPrefix is the minimum length of a prefix of an ID, in characters.
 const MinPrefix = 3
 
-// ResolveJob returns the job with this ID, or the only one whose ID starts with it,
-// which it reports. Only commands that read use it. Commands that change something
-// require the complete ID: after j-1 was deleted from the history, j-1 would
-// match j-17.
-//
-// Call it once, at the start, because a prefix can match more jobs later.
+// ResolveJob returns the job with an ID that a user has typed.
 func (c Cluster) ResolveJob(ctx context.Context, id string) (*wire.JobView, error) {
 	if len(id) < MinPrefix {
 		return nil, TooShort("job", id)
@@ -31,22 +26,21 @@ func (c Cluster) ResolveJob(ctx context.Context, id string) (*wire.JobView, erro
 	if err := NoArray(id); err != nil {
 		return nil, err
 	}
-	view, err := c.Client.JobView(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	if view.Job.ID != id {
-		c.emit(Matched{What: "job", ID: view.Job.ID, Prefix: id})
-	}
-	return view, nil
+	return c.Client.JobView(ctx, id)
 }
 
-// ResolveDevice is ResolveJob for devices.
+// ResolveDevice returns the ID of the device with this ID, or of the only one that it abbreviates, which it
+// reports. Only commands that read use it.
 func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	if len(id) < MinPrefix {
 		return "", TooShort("device", id)
 	}
 	devices, err := c.devicesLike(ctx, id)
+	isOther := func(d wire.DeviceView) bool { return !Abbreviates(id, d.Device.ID) }
+	if len(devices) == MaxNamed && devices[0].Device.ID != id && slices.ContainsFunc(devices, isOther) {
+		// The devices of node10 come before those of node1.
+		devices, _, err = c.Client.SelectDevices(ctx, wire.DeviceQuery{Slots: model.IsSlot(id), Prefix: id}, client.Since{})
+	}
 	if err != nil {
 		return "", err
 	}
@@ -55,7 +49,7 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 		if d.Device.ID == id {
 			return id, nil
 		}
-		if strings.HasPrefix(d.Device.ID, id) {
+		if !isOther(d) {
 			fit = append(fit, d.Device.ID)
 		}
 	}
@@ -67,6 +61,15 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 		return fit[0], nil
 	}
 	return "", &failure.Usage{Text: fmt.Sprintf("%q matches several devices (%s); use a longer prefix", id, strings.Join(fit[:min(len(fit), MaxNamed)], ", "))}
+}
+
+// Abbreviates reports whether a word is a prefix of the ID of a device that does not end inside a number.
+// Otherwise box:gpu1 would stand for box:gpu10 once it is retired.
+func Abbreviates(word, id string) bool {
+	const digits = "0123456789"
+	rest, isPrefix := strings.CutPrefix(id, word)
+	splitsNumber := strings.TrimRight(word, digits) != word && strings.TrimLeft(rest, digits) != rest
+	return isPrefix && !splitsNumber
 }
 
 // devicesLike returns the first devices whose IDs start with id, or slots for the ID of a slot. One with exactly
@@ -144,7 +147,7 @@ const MaxNamed = 5
 
 // TooShort returns the error for a prefix below MinPrefix; what is "job" or "device".
 func TooShort(what, id string) error {
-	return &failure.Usage{Text: fmt.Sprintf("%q is too short for a prefix of a %s ID; use at least %d characters", id, what, MinPrefix)}
+	return &failure.Usage{Text: fmt.Sprintf("%q is too short for a %s ID; use at least %d characters", id, what, MinPrefix)}
 }
 
 // usedTimeout limits the wait for the host of a running job. Hosts wait a second for the driver.

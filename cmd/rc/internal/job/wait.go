@@ -77,7 +77,7 @@ func (c Cluster) WatchQueued(ctx context.Context, job *wire.Job) (*wire.Job, err
 // Waiter waits for jobs, one after the other. It never stops one.
 type Waiter struct {
 	Cluster
-	IDs       []string        // or unique prefixes
+	IDs       []string
 	Scheduled bool            // wait for a device, not for the end
 	Timeout   time.Duration   // for the messages of CheckLate
 	Seen      []*wire.JobView // last known state of the jobs, in the order of IDs

@@ -94,7 +94,7 @@ func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.
 	return fmt.Sprintf("%s wrote %s. Fetch: rc fetch %s", subject, what, id)
 }
 
-// JobOrMember returns the job with an ID or a unique prefix, or a member of the array with an ID.
+// JobOrMember returns the job with an ID, or a member of the array with an ID.
 func (c Cluster) JobOrMember(ctx context.Context, id string) (*wire.Job, error) {
 	if !describe.IsArrayID(id) {
 		view, err := c.ResolveJob(ctx, id)

@@ -73,7 +73,7 @@ func (r jobRef) hasTask(task uint64) bool {
 
 // unknown returns the error for an ID that names no job.
 func (r jobRef) unknown() error {
-	return fmt.Errorf("%w: %s does not exist, or is no longer in the history; list jobs with squeue or rc jobs", errUnknownJob, r.text)
+	return fmt.Errorf("%w: %s does not exist, or has left the history; list jobs with squeue or rc jobs", errUnknownJob, r.text)
 }
 
 // resolve returns the IDs in rc: that of a job, that of an array, or those of some members. It needs a login.
@@ -107,11 +107,11 @@ func (r jobRef) resolve(ctx context.Context, api *client.Client) (ids []string, 
 	return ids, nil
 }
 
-// view returns the job with the number of the ID. The API would also accept it as a prefix of another number.
+// view returns the job with the number of the ID.
 func (r jobRef) view(ctx context.Context, api *client.Client) (*wire.JobView, error) {
 	id := model.JobID(r.number)
 	view, err := api.JobView(ctx, id)
-	if failure.HasCode(err, wire.CodeNotFound, wire.CodeAmbiguous) || err == nil && view.Job.ID != id {
+	if failure.HasCode(err, wire.CodeNotFound) {
 		return nil, r.unknown()
 	}
 	return view, err
