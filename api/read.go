@@ -456,7 +456,7 @@ func (v *view) describe(r *http.Request, who Identity) (*wire.Describe, error) {
 		return nil, err
 	}
 	about := v.deviceView(device, who)
-	jobs := v.Jobs(fsm.JobFilter{Limit: recentJobs + 1, Device: id})
+	jobs := v.Jobs(fsm.JobFilter{Limit: recentJobs + 1, Device: id, NoTransfers: true})
 	out := wire.Describe{
 		DeviceView:      about,
 		Labels:          about.Device.Labels,

@@ -484,7 +484,7 @@ func (v *view) countDevices(out *wire.Status, who Identity) {
 func (v *view) endedSince(period time.Duration) map[string]int {
 	ended := map[string]int{}
 	for j := range v.EndedAfter(v.UptimeMS() - period.Milliseconds()) {
-		if j.Kind == model.KindJob {
+		if j.Kind == model.KindJob && !j.IsTransfer() {
 			ended[j.State.String()]++
 		}
 	}

@@ -37,17 +37,7 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 		t.dropParts()
 	}
 	limit := min(int(b.Limit), maxPruneRows)
-	exceeded, largest := t.largestHistories()
-	oldest := firstOrder
-	for range limit {
-		var ok bool
-		oldest, ok = t.prunableJob(oldest)
-		if !ok {
-			break
-		}
-		number := t.jobToPrune(oldest.Number, exceeded, largest)
-		t.deleteJob(t.insteadOfResults(number, exceeded, largest))
-	}
+	t.pruneJobs(limit - t.pruneTransfers(limit))
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {
 			break
@@ -58,14 +48,21 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 
 // prunableJob returns the oldest finished job from a key of byEnd on that is not spared, if a limit is exceeded.
 func (v *View) prunableJob(from scheduler.Order) (oldest scheduler.Order, ok bool) {
-	tooMany := int64(v.byEnd.len()-v.spared.len()) > v.settings.MaxFinished
-	tooLarge := v.finishedBytes > v.settings.MaxFinishedBytes
+	rows, bytes := v.byEnd.len(), v.finishedBytes
+	apart := v.meta.Feature >= levelTransfers
+	if apart {
+		rows, bytes = rows-v.transfers.len(), bytes-v.transferBytes
+	}
+	exceeded := v.exceedsHistory(rows, bytes)
 	v.byEnd.tree.Ascend(from, func(k scheduler.Order) bool {
-		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !tooMany && !tooOld && !tooLarge {
+		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !exceeded && !tooOld {
 			return false
 		}
 		j := v.jobs.get(k.Number)
-		oldest, ok = k, !isSpared(j) && (tooMany || tooLarge || !v.leadsToResults(j))
+		if apart && j.IsTransfer() {
+			return true
+		}
+		oldest, ok = k, !isSpared(j) && (exceeded || !v.leadsToResults(j))
 		return !ok
 	})
 	return oldest, ok

@@ -346,6 +346,9 @@ func (c *checker) indexes() {
 			c.found("index %d differs from the rows", i)
 		}
 	}
+	if v.transferBytes != want.transferBytes {
+		c.found("the counter of transfers is %d bytes, that of the rows %d", v.transferBytes, want.transferBytes)
+	}
 	if v.queuedBytes != want.queuedBytes || v.finishedBytes != want.finishedBytes {
 		c.found("the counters are %d and %d bytes, those of the rows %d and %d", v.queuedBytes, v.finishedBytes, want.queuedBytes, want.finishedBytes)
 	}

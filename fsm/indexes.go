@@ -29,7 +29,7 @@ func (k namedKey) Less(l namedKey) bool {
 type jobKeys struct {
 	name                                         namedKey
 	queue, state, end, start, hold, session      scheduler.Order
-	returned                                     scheduler.Order
+	returned, transfer                           scheduler.Order
 	selector, submitter, copies, userEnd, bundle namedKey
 	devices, pinned                              []string
 }
@@ -68,6 +68,9 @@ func keysOf(j *model.Job) (k jobKeys) {
 	if j.State.Terminal() {
 		k.end = at(j.EndUptimeMS)
 	}
+	if j.IsTransfer() {
+		k.transfer = k.end
+	}
 	if j.State.Terminal() && !isSpared(j) {
 		k.userEnd = namedKey{j.Submitter, k.end}
 	}
@@ -95,6 +98,7 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.refused.move(refusedKey(old), refusedKey(now))
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
+	v.transfers.move(was.transfer, is.transfer)
 	v.byUserEnd.move(was.userEnd, is.userEnd)
 	v.returned.move(was.returned, is.returned)
 	v.byStart.move(was.start, is.start)
@@ -142,6 +146,9 @@ func (v *View) countBytes(j *model.Job, sign int64) {
 		v.queuedBytes += sign * jobBytes(j)
 	case j.State.Terminal():
 		v.finishedBytes += sign * jobBytes(j)
+		if j.IsTransfer() {
+			v.transferBytes += sign * jobBytes(j)
+		}
 	}
 }
 

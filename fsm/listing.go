@@ -22,6 +22,8 @@ type JobFilter struct {
 	Before    uint64 // only jobs with a smaller number, to continue a list; 0: all
 	// ByArray selects only the newest matching member of each array. Continue such a list with View.NextBefore.
 	ByArray bool
+	// NoTransfers omits transfers (model.JobSpec.IsTransfer). It has no index, so each of them is read.
+	NoTransfers bool
 }
 
 // Jobs returns the matching jobs, newest first. The device of a job is the one it was placed on, or
@@ -41,7 +43,8 @@ func (v *View) Jobs(f JobFilter) []*model.Job {
 		}
 		j := v.jobs.get(number)
 		listed := f.ByArray && j.InArray() && slices.ContainsFunc(rows, func(row *model.Job) bool { return row.Array == j.Array })
-		if !listed {
+		omitted := f.NoTransfers && j.IsTransfer()
+		if !listed && !omitted {
 			rows = append(rows, j)
 		}
 		at = v.NextBefore(f, j) - 1

@@ -243,7 +243,7 @@ func (v *View) Counts() Counts {
 
 // PruneNeeded reports whether a job.prune would delete anything except tokens; see TokensExpired.
 func (v *View) PruneNeeded() bool {
-	if _, ok := v.prunableJob(firstOrder); ok || v.uploadStale() {
+	if _, ok := v.prunableJob(firstOrder); ok || v.prunableTransfer() != 0 || v.uploadStale() {
 		return true
 	}
 	oldest, ok := v.requestAge.tree.Min()

@@ -52,6 +52,7 @@ type View struct {
 	byWorth     index[namedKey]        // like byUserEnd, but first by worthOf
 	byState     index[scheduler.Order] // jobs by state, then by number
 	byEnd       index[scheduler.Order] // terminal jobs by the uptime of their end
+	transfers   index[scheduler.Order] // those of byEnd that are transfers
 	byStart     index[scheduler.Order] // queued jobs by their deadline to start
 	byHold      index[scheduler.Order] // jobs by the hold that they run or ran inside
 	copies      index[namedKey]        // active copies by host
@@ -72,6 +73,7 @@ type View struct {
 
 	queuedBytes   int64 // of queued jobs, by jobBytes
 	finishedBytes int64 // of terminal jobs
+	transferBytes int64 // the part of finishedBytes that transfers have
 
 	marks []mark // newest last, not replicated; see Machine.DigestAt
 
@@ -210,7 +212,7 @@ func (v *View) indexes() []keys {
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
 		&v.readers, &v.directories, &v.bound, &v.results, &v.spared, &v.refused, &v.repeats,
 		&v.away, &v.earlierDirs,
-		&v.keptResults, &v.gaveUp, &v.byWorth,
+		&v.keptResults, &v.gaveUp, &v.byWorth, &v.transfers,
 	}
 }
 

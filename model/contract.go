@@ -155,6 +155,12 @@ func (s *JobSpec) OwnProgram() bool {
 	return s.Hold != 0 && (slices.Equal(s.Command, ForwardCommand) || slices.Equal(s.Command, SSHCommand))
 }
 
+// IsTransfer reports whether the job only carries data for its client: a copy of files, or the connections of
+// rc ssh and rc forward. Lists for people omit such jobs.
+func (s *JobSpec) IsTransfer() bool {
+	return s.Kind == KindCopy || s.Hold != 0 && slices.Equal(s.Command, ForwardCommand)
+}
+
 // Outcome is how a job ended on its host.
 type Outcome struct {
 	JobRef

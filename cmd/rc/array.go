@@ -396,7 +396,7 @@ func (a *app) arrayCandidates(c *client.Client, verb string) (list []candidate) 
 		states[1] = "queued"
 	}
 	for _, state := range states {
-		jobs, _ := c.Jobs(a.ctx, client.JobsOptions{Limit: maxCandidates, State: state})
+		jobs := job.Recent(a.ctx, c, client.JobsOptions{Limit: maxCandidates, State: state})
 		for _, j := range jobs {
 			if j.Array != "" && !slices.ContainsFunc(list, func(c candidate) bool { return c.word == j.Array }) {
 				list = append(list, candidate{j.Array, j.Submitter + "'s array: " + human.FirstOf(j.Name, human.CommandLine(j.Command))})

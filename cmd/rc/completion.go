@@ -354,7 +354,7 @@ func (a *app) jobCandidates(c *client.Client, verb string) (list []candidate) {
 		options.Submitter = a.conf.Submitter
 	}
 	for _, options.State = range states {
-		jobs, _ := c.Jobs(a.ctx, options)
+		jobs := job.Recent(a.ctx, c, options)
 		for _, job := range jobs {
 			what := human.CommandLine(job.Command)
 			if job.Kind == describe.KindHold {

@@ -69,6 +69,9 @@ func TestCopiesDoNotHideJobs(t *testing.T) {
 		}
 		fake.jobs = append(fake.jobs, &fakeJob{Job: job})
 	}
+	if got := (&app{ctx: t.Context()}).jobCandidates(c, "logs"); len(got) != 2 {
+		t.Errorf("completion offers %v, want j-51 and j-1", got)
+	}
 	for limit, want := range map[int]string{1: "j-51", 20: "j-51 j-1"} {
 		var out strings.Builder
 		list := jobsCmd{Limit: limit}

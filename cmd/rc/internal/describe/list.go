@@ -121,6 +121,9 @@ func WithoutCopies(jobs []wire.Job, format string) []wire.Job {
 	return slices.DeleteFunc(jobs, func(j wire.Job) bool { return isCopy(j.Kind, j.Hold, j.Command) })
 }
 
+// IsTransfer reports whether WithoutCopies removes a job.
+func IsTransfer(j *wire.Job) bool { return isCopy(j.Kind, j.Hold, j.Command) }
+
 func isCopy(kind, hold string, command []string) bool {
 	return kind == model.KindCopy.String() || hold != "" && slices.Equal(command, model.ForwardCommand)
 }

@@ -5,12 +5,24 @@ import (
 	"slices"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/wire"
 )
+
+// Recent returns the newest o.Limit jobs without finished transfers, for completion. An error ends the list.
+func Recent(ctx context.Context, c *client.Client, o client.JobsOptions) (jobs []wire.Job) {
+	_ = c.EachJob(ctx, o, func(j *wire.Job) bool {
+		if !describe.IsTransfer(j) || !client.Terminal(j) {
+			jobs = append(jobs, *j)
+		}
+		return len(jobs) < o.Limit
+	})
+	return jobs
+}
 
 // RecentNames returns the names of the newest jobs, sorted, for completion. After an error there are none.
 func RecentNames(ctx context.Context, c *client.Client) (names []string) {
-	jobs, _ := c.Jobs(ctx, client.JobsOptions{Limit: pageSize, ByArray: true})
-	for _, j := range jobs {
+	for _, j := range Recent(ctx, c, client.JobsOptions{Limit: pageSize, ByArray: true}) {
 		if j.Name != "" {
 			names = append(names, j.Name)
 		}
