@@ -61,7 +61,13 @@ func (a retentionHost) Dir(r model.JobRef) string { return a.dirOf(key{r.Job, r.
 
 func (a retentionHost) IsCopy(r model.JobRef) bool {
 	spec, err := shim.Load(a.Dir(r))
-	return err == nil && spec.Kind == model.KindCopy
+	if err != nil {
+		return false
+	}
+	if len(spec.Command) > 0 && spec.Command[0] == a.deps.Exec { // see model.ForwardCommand
+		spec.Command[0] = model.ForwardCommand[0]
+	}
+	return spec.IsTransfer()
 }
 
 func (a retentionHost) Remove(r model.JobRef) error {

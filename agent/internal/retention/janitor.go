@@ -34,7 +34,7 @@ type Host interface {
 	Records() ([]model.JobRef, error)
 	// Dir returns the path of a record.
 	Dir(model.JobRef) string
-	// IsCopy reports whether a record is that of a copy of files.
+	// IsCopy reports whether a record is that of a transfer; see model.JobSpec.IsTransfer.
 	IsCopy(model.JobRef) bool
 	// Remove deletes a record.
 	Remove(model.JobRef) error
@@ -269,30 +269,39 @@ func (g *Janitor) removeAll(ctx context.Context, keys []model.JobRef) {
 	}
 }
 
-// excessCopies returns the records of all but the newest copies.
+// excessCopies returns the records of all but the newest copies that fit beside the jobs.
 func (g *Janitor) excessCopies() (out []model.JobRef) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, r := range g.copies[:max(len(g.copies)-keptCopies, 0)] {
+	_, maxTotal := g.host.Limits()
+	total := g.bytes
+	for i, r := range g.copies {
+		if len(g.copies)-i <= keptCopies && total <= maxTotal {
+			break
+		}
 		if g.held[r.JobRef] == 0 {
+			total -= r.bytes
 			out = append(out, r.JobRef)
 		}
 	}
 	return out
 }
 
-// excess returns the records to delete, oldest first.
+// excess returns the other records to delete, oldest first. Copies do not count.
 func (g *Janitor) excess() []model.JobRef {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	count, total := len(g.order), g.bytes
+	count, total := len(g.order)-len(g.copies), g.bytes
+	for _, r := range g.copies {
+		total -= r.bytes
+	}
 	maxCount, maxTotal := g.host.Limits()
 	var out []model.JobRef
 	for _, r := range g.order {
 		if count <= maxCount && total <= maxTotal {
 			break
 		}
-		if g.held[r.JobRef] > 0 {
+		if r.isCopy || g.held[r.JobRef] > 0 {
 			continue
 		}
 		count, total = count-1, total-r.bytes

@@ -103,7 +103,7 @@ func TestTheOldestAcksAreRemovedUntilBothLimitsHold(t *testing.T) {
 }
 
 func TestCopiesDoNotDisplaceTheRecordsOfJobs(t *testing.T) {
-	g, h := newJanitor(t, keptCopies+1, 1<<30)
+	g, h := newJanitor(t, 1, 1<<30)
 	h.copies = map[model.JobRef]bool{}
 	const first, last = 100, 100 + keptCopies + 5 // the job, and the newest copy
 	for n := uint64(first); n <= last; n++ {
@@ -117,6 +117,18 @@ func TestCopiesDoNotDisplaceTheRecordsOfJobs(t *testing.T) {
 		want = append(want, ref(n, n))
 	}
 	h.wantRecords(t, want...)
+}
+
+func TestCopiesUseOnlyTheBytesThatJobsLeave(t *testing.T) {
+	g, h := newJanitor(t, 10, 100)
+	h.copies = map[model.JobRef]bool{ref(2, 2): true, ref(3, 3): true}
+	defer g.Hold(ref(3, 3))()
+	for n := uint64(1); n <= 3; n++ {
+		keepRecord(t, h, ref(n, n), int64(n), 60)
+		g.Add(ref(n, n))
+	}
+	g.trim(t.Context())
+	h.wantRecords(t, ref(1, 1), ref(3, 3))
 }
 
 func TestTheJanitorFollowsRecordsThatAnOperatorHasChanged(t *testing.T) {
