@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -206,8 +205,8 @@ func (n *Network) end(match func(*conn) bool) {
 
 // join creates the two ends of a connection.
 func (n *Network) join(a, b net.Conn, from, addr string) (near, far *conn) {
-	near = &conn{Conn: a, network: n, from: from, to: host(addr), remote: address(addr), done: make(chan struct{})}
-	far = &conn{Conn: b, network: n, from: from, to: host(addr), remote: address(from), done: make(chan struct{})}
+	near = &conn{Conn: a, network: n, from: from, to: host(addr), remote: address(addr), changed: make(chan struct{})}
+	far = &conn{Conn: b, network: n, from: from, to: host(addr), remote: address(from), changed: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.conns[near], n.conns[far] = struct{}{}, struct{}{}
@@ -221,48 +220,103 @@ type conn struct {
 	network  *Network
 	from, to string
 	remote   address
-	once     sync.Once
-	done     chan struct{} // closed with the connection
-	deadline atomic.Int64  // of writes, as Unix time in ns; 0: none
+
+	mu       sync.Mutex    // guards what follows, and changes of the pipe's deadlines
+	closed   bool          // the pipe's deadlines are in the past, and stay there
+	deadline time.Time     // of writes; zero: none
+	changed  chan struct{} // closed and replaced with each change of the two
+}
+
+// notify wakes the writes that wait for a link. It requires c.mu.
+func (c *conn) notify() {
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+// closeLocally fails all current and later calls at this end. The other end does not notice it.
+//
+// No call may wait for a deadline instead: a caller of Close can hold a mutex until they have returned,
+// and the virtual clock stops while another goroutine waits for that mutex.
+func (c *conn) closeLocally() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	c.notify()
+	_ = c.Conn.SetDeadline(time.Unix(1, 0)) // fails only if the pipe is closed
 }
 
 func (c *conn) end() error {
-	c.once.Do(func() { close(c.done) })
+	c.closeLocally()
 	return c.Conn.Close()
 }
 
 // Write waits for the links of both hosts.
 func (c *conn) Write(p []byte) (int, error) {
-	var sent, expired <-chan time.Time
-	switch at := c.network.reserve(c, len(p)); {
+	if c.ended() {
+		return 0, net.ErrClosed
+	}
+	if err := c.awaitLinks(len(p)); err != nil {
+		return 0, err
+	}
+	n, err := c.Conn.Write(p)
+	if err != nil && c.ended() {
+		err = net.ErrClosed
+	}
+	return n, err
+}
+
+// awaitLinks waits until size more bytes are sent. As on a socket, the deadline can change meanwhile.
+func (c *conn) awaitLinks(size int) error {
+	var sent <-chan time.Time
+	switch at := c.network.reserve(c, size); {
 	case at.IsZero(): // never
 	case !at.After(time.Now()):
-		return c.Conn.Write(p)
+		return nil
 	default:
 		sent = time.After(time.Until(at))
 	}
-	if at := c.deadline.Load(); at != 0 {
-		expired = time.After(time.Until(time.Unix(0, at)))
+	for {
+		var expired <-chan time.Time
+		c.mu.Lock()
+		closed, changed := c.closed, c.changed
+		if !c.deadline.IsZero() {
+			expired = time.After(time.Until(c.deadline))
+		}
+		c.mu.Unlock()
+		if closed {
+			return net.ErrClosed
+		}
+		select {
+		case <-sent:
+			return nil
+		case <-expired:
+			return os.ErrDeadlineExceeded
+		case <-changed:
+		}
 	}
-	select {
-	case <-sent:
-	case <-expired:
-		return 0, os.ErrDeadlineExceeded
-	case <-c.done:
-	}
-	return c.Conn.Write(p)
 }
 
 func (c *conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-func (c *conn) SetWriteDeadline(t time.Time) error {
-	at := int64(0)
-	if !t.IsZero() {
-		at = t.UnixNano()
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
 	}
-	c.deadline.Store(at)
+	return c.Conn.SetReadDeadline(t)
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
+	}
+	c.deadline = t
+	c.notify()
 	return c.Conn.SetWriteDeadline(t)
 }
 
@@ -275,12 +329,9 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 func (c *conn) ended() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.closed
 }
 
 func (c *conn) Close() error {
@@ -290,8 +341,8 @@ func (c *conn) Close() error {
 	silent := n.silent(c.from) || n.silent(c.to)
 	n.mu.Unlock()
 	if silent {
-		c.once.Do(func() { close(c.done) })
-		return c.Conn.SetDeadline(time.Unix(1, 0)) // the other end does not notice it
+		c.closeLocally()
+		return nil
 	}
 	return c.end()
 }
