@@ -65,6 +65,14 @@ func TestFaultsBreakNoLaw(t *testing.T) {
 	if len(found) > 0 {
 		t.Fatalf("%d laws are broken; for a report, run: go run ./jepsen/chaos --seed %d --time %v", len(found), seed.Of(t), *length)
 	}
+	for _, kind := range []faults.Fault{faults.KillLeader, faults.StopLeader, faults.CutLeader} {
+		if !slices.ContainsFunc(h.Faults, func(f history.Fault) bool {
+			_, measured := h.WriteProbes.Slowest(f)
+			return f.Name == kind.Name && f.Leader && measured
+		}) {
+			t.Errorf("the run has measured no wait for %s", kind.Name)
+		}
+	}
 	if len(h.Lacks) > 0 {
 		t.Errorf("the run has exercised too little: %q", h.Lacks)
 	}

@@ -3,6 +3,8 @@
 //
 //	go run ./jepsen/chaos --time 5m --seed 7 --nemesis kill-leader,cut-link
 //
+// Before the random faults, it kills, freezes and cuts off a leader. It reports how long clients waited each time.
+//
 // With --keep, it keeps the history, which --check can check again after a change of the checkers.
 //
 // It exits with 1 if a law of DESIGN.md was broken, and with 2 if the run shows nothing. That is the case if it

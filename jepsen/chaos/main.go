@@ -27,7 +27,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "       go run ./jepsen/chaos failover [flags]  measure the loss of leaders")
 		flag.PrintDefaults()
 	}
-	length := flag.Duration("time", time.Minute, "how long to inject faults at least")
+	length := flag.Duration("time", time.Minute, "how long to inject random faults at least")
 	overtime := flag.Duration("overtime", defaultOvertime, "how much longer to inject faults at most, until the run has exercised enough")
 	seed := flag.Uint64("seed", rand.Uint64N(1000), "seed of the choice of faults and operations")
 	controllers := flag.Int("controllers", 3, "number of controllers")
@@ -103,6 +103,7 @@ func main() {
 // programs returns the programs in dir. If that is "", it builds them with more flags of go build.
 func programs(p *program, dir string, flags ...string) (e2e.Binaries, error) {
 	if dir == "" {
+		p.Log("building rc and rcd")
 		return e2e.Build(p.TempDir(), flags...)
 	}
 	return e2e.Binaries{RC: filepath.Join(dir, "rc"), RCD: filepath.Join(dir, "rcd")}, nil
@@ -145,8 +146,8 @@ func conclude(h *history.History, found []history.Violation, report string) int 
 
 // summary prints the result.
 func summary(h *history.History, found []history.Violation, log func(string, ...any)) {
-	log("%d faults, %d submits, %d reads, %d outputs, %d jobs, %d uses of devices, %d comparisons of digests",
-		len(h.Faults), len(h.Submits), len(h.Reads), len(h.Outputs), len(h.Jobs), len(h.Uses), h.DigestComparisons())
+	log("%d faults, %d submits, %d reads, %d outputs, %d jobs", len(h.Faults), len(h.Submits), len(h.Reads), len(h.Outputs), len(h.Jobs))
+	log("%d uses of devices, %d comparisons of digests", len(h.Uses), h.DigestComparisons())
 	for _, c := range h.Exercised() {
 		if c.N == 0 {
 			c.What += ": NOT EXERCISED"
@@ -170,6 +171,7 @@ func summary(h *history.History, found []history.Violation, log func(string, ...
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		log("%8d faults %q", kinds[name], name)
 	}
+	printWaits(h, log)
 	for _, v := range found {
 		law := fmt.Sprintf("law %d is broken", v.Law)
 		if v.Law == 0 {

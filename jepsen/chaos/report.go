@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html"
 	"html/template"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ func writeReport(path string, h *history.History, found []history.Violation) err
 	return reportTemplate.Execute(file, map[string]any{
 		"Style": template.CSS(web.Stylesheet()), "History": h, "Violations": violations, "Faults": faultsByKind(h),
 		"Lanes": drawRun(h), "Outages": describeOutages(h), "Length": h.Length.Round(time.Second),
-		"Operations": len(h.Submits) + len(h.Reads) + len(h.Outputs),
+		"Operations": len(h.Submits) + len(h.Reads) + len(h.Outputs), "Waits": waitRows(h),
 	})
 }
 
@@ -147,7 +148,7 @@ func drawRun(h *history.History) template.HTML {
 	for _, s := range h.Submits {
 		clients[s.Client] = append(clients[s.Client], s)
 	}
-	for c := range len(clients) {
+	for _, c := range slices.Sorted(maps.Keys(clients)) {
 		p.lane(fmt.Sprintf("client %d", c))
 		for _, s := range clients[c] {
 			class, end, text := "bar mine", s.Return, s.Kind+" "+s.Mark+" "+strings.Join(s.IDs, ", ")

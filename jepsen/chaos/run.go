@@ -26,7 +26,7 @@ import (
 
 // options are those of a run.
 type options struct {
-	Time        time.Duration // of the faults
+	Time        time.Duration // of the random faults
 	Overtime    time.Duration // how much longer they can last, until the run has exercised enough
 	Seed        uint64
 	Controllers int
@@ -159,6 +159,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		l.wait.Wait()
 		return &l.h, l.final()
 	}
+	if err := l.startProbes(); err != nil {
+		return nil, err
+	}
 	l.pause(warmUp)
 	rate := float64(l.operations()) / l.now().Seconds()
 	o.Log("%.0f operations per second before the first fault", rate)
@@ -166,6 +169,7 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if rate < o.Rate {
 		return nil, fmt.Errorf("%w: %.0f operations per second before the first fault, and --rate requires %.0f; leave it out, or use a less busy machine", errVoid, rate, o.Rate)
 	}
+	l.loseLeaders(target, o.leaderFaults())
 	l.injectFaults(target, o)
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")

@@ -155,8 +155,9 @@ func (t *Target) Stop(n *e2e.Node) Effect {
 
 // Cut drops all data from and to a controller.
 func (t *Target) Cut(n *e2e.Node) Effect {
+	leads := n == t.Leader() // before the cut, which ends its leadership
 	e := t.drop(n.ID, func(from, to string) bool { return from == n.ID || to == n.ID })
-	e.Leader = n == t.Leader()
+	e.Leader = leads
 	n.HTTP.Cut(nil)
 	heal := e.Heal
 	e.Heal = func() { heal(); n.HTTP.Heal() }

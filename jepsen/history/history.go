@@ -49,6 +49,9 @@ type History struct {
 	Restored []Restored `json:"restored,omitempty"`
 	// Calls contains the requests to services.
 	Calls []Call `json:"calls,omitempty"`
+	// WriteProbes and ReadProbes are the requests of two clients that measure how long they wait.
+	WriteProbes Probes `json:"write_probes,omitempty"`
+	ReadProbes  Probes `json:"read_probes,omitempty"`
 	// HostCallFaults and FollowerCallFaults are faults.Target.HostCalls and FollowerCalls.
 	HostCallFaults     int `json:"host_call_faults,omitempty"`
 	FollowerCallFaults int `json:"follower_call_faults,omitempty"`
