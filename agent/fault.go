@@ -98,7 +98,7 @@ func (a *agent) FaultAcked(ack wire.FaultAck) {
 		return
 	}
 	acked := func(f model.Fault) bool {
-		f.Check = ack.Check // an ack does not contain it
+		f.Check, f.Cause = ack.Check, ack.Cause // the ack of an earlier build does not contain them
 		return f == ack.Fault
 	}
 	a.mu.Lock()

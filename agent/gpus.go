@@ -30,9 +30,8 @@ func gpuDevices(devices []config.Device) []gpu.Device {
 func (a *agent) openGPUs() (err error) {
 	a.gpus, err = gpu.New(gpu.Config{
 		Devices: gpuDevices(a.config.Devices), Auto: a.config.Auto, DataDir: a.config.DataDir, Library: a.deps.GPUs, Log: a.log, Begun: a.state.BegunDevices,
-		Fault:        func(device, detail string) error { return a.fault(model.Fault{Device: device, Detail: detail}) },
-		CheckedFault: func(f model.Fault) error { return a.fault(f) },
-		Standing:     a.repeatFaults, Leased: a.leasedDevices, Changed: a.startOver,
+		Report:   func(f model.Fault) error { return a.fault(f) },
+		Standing: a.repeatFaults, Leased: a.leasedDevices, Changed: a.startOver,
 	})
 	if err != nil {
 		return err

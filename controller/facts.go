@@ -60,7 +60,7 @@ func (a agents) factsDigest(view *fsm.View, hello wire.Hello) []byte {
 // Fault implements session.Backend.
 func (a agents) Fault(ctx context.Context, host, instance string, f model.Fault) error {
 	id := model.DeviceID(host, f.Device)
-	body, view := &command.DeviceFault{Device: id, Instance: instance, Detail: f.Detail, VerifyFailed: f.VerifyFailed, Check: f.Check}, a.c.machine.View()
+	body, view := &command.DeviceFault{Device: id, Instance: instance, Detail: f.Detail, VerifyFailed: f.VerifyFailed, Check: f.Check, Cause: f.Cause}, a.c.machine.View()
 	if command.Lower(body, view.FeatureLevel()); !view.FaultChanges(body) { // an agent repeats the faults that still hold
 		if _, err := a.c.node.Read(ctx, raftnode.Linearizable); err != nil {
 			return fmt.Errorf("fault of %s: %w", id, err)

@@ -172,14 +172,14 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 	outageMS := t.passIdle(min(b.LedUntilMS, wall))
 	outageMS += t.advanceTime(wall)
 	t.passOutage(outageMS)
-	failover := b.Failover.Clause(t.meta.EpochNode, outageMS)
+	cause, details := b.Failover.ClauseParts(t.meta.EpochNode, outageMS)
 	t.meta.Term = t.raftTerm
 	t.meta.EpochNode = b.Node
 	t.meta.EpochIndex = t.atIndex
 	t.meta.EpochUptime = t.meta.Uptime
 	t.meta.Stamp = t.entry.Stamp
 	t.switchWebhooks(b.Webhooks)
-	t.emit(command.Event{Kind: command.EventEpoch, Reason: b.Node, Failover: failover})
+	t.emit(command.Event{Kind: command.EventEpoch, Reason: b.Node, Failover: cause + details, Headline: cause, Details: details})
 	if b.Generation > max(t.meta.Recovered, 1) {
 		t.meta.Recovered = b.Generation
 		t.replaceLost(b.Generation, "controller "+b.Node+" was recovered without a majority")

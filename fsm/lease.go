@@ -98,13 +98,18 @@ func NotOwner(j *model.Job, identity string) string {
 
 // killReason returns the end reason of a job that a user has ended.
 func killReason(verb string, j *model.Job, by string, admin bool) string {
+	return verb + " by " + killerName(j, by, admin)
+}
+
+// killerName returns who has requested to stop a job, for display.
+func killerName(j *model.Job, by string, admin bool) string {
 	switch {
 	case by == j.Submitter || by == "" && !admin:
-		return verb + " by " + j.Submitter
+		return j.Submitter
 	case by == "":
-		return verb + " by admin override"
+		return "admin override"
 	}
-	return verb + " by admin override (as " + by + ")"
+	return "admin override (as " + by + ")"
 }
 
 // quotedReason returns what follows killReason if the user has given a reason. The quotes separate it

@@ -205,6 +205,7 @@ func quarantine(reason model.Reason, detail string) func(*txn, *model.Device) {
 func (t *txn) addFaults(d *model.Device, faults ...model.Fault) {
 	for _, f := range faults {
 		f.Device, f.Detail = "", clip(f.Detail)
+		f.Cause = clip(f.Cause)
 		quarantine(model.ReasonFault, "")(t, d)
 		if addsFault(d, f) {
 			d.Faults = append(slices.Clip(d.Faults), f)
@@ -217,7 +218,11 @@ func (t *txn) addFaults(d *model.Device, faults ...model.Fault) {
 func addsFault(d *model.Device, f model.Fault) bool {
 	// Without the first fault of each check, the device could return before that one is answered.
 	first := !slices.ContainsFunc(d.Faults, func(other model.Fault) bool { return other.Check == f.Check })
-	return d.Reason == model.ReasonFault && !slices.Contains(d.Faults, f) && (first || len(d.Detail) < maxNote)
+	known := slices.ContainsFunc(d.Faults, func(other model.Fault) bool {
+		other.Cause = f.Cause // after an upgrade, a host repeats a stored fault with its cause
+		return other == f
+	})
+	return d.Reason == model.ReasonFault && !known && (first || len(d.Detail) < maxNote)
 }
 
 // FaultChanges reports whether the command would change its device, or be rejected for the lack of one.

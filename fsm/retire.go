@@ -24,7 +24,7 @@ func (t *txn) deviceFault(b *command.DeviceFault) outcome {
 		t.recordContact(d.Host)
 	}
 	row := *t.mustDevice(d.ID)
-	t.addFaults(&row, model.Fault{Detail: b.Detail, VerifyFailed: b.VerifyFailed, Check: b.Check})
+	t.addFaults(&row, model.Fault{Detail: b.Detail, VerifyFailed: b.VerifyFailed, Check: b.Check, Cause: b.Cause})
 	t.putDevice(row)
 	return outcome{device: d.ID}
 }

@@ -7,6 +7,9 @@ import (
 	"rcd/model"
 )
 
+// levelStoppedBy is the feature level from which a service stores who has stopped it, and why.
+const levelStoppedBy = 7
+
 // This file has the commands about services. service_life.go follows their jobs, and service_sweep.go the
 // reports and the silence of their hosts.
 
@@ -144,7 +147,12 @@ func (t *txn) serviceStop(b *command.ServiceStop) outcome {
 	if s != nil && s.State != model.ServiceStopped {
 		reason := serviceReason("stopped", s, b.ServiceRef) + quotedReason(b.Reason)
 		t.endJobOf(s, "service "+s.Name+" "+reason, model.KillByUser)
-		t.enterState(*s, model.ServiceStopped, reason)
+		row := *t.enterState(*s, model.ServiceStopped, reason)
+		if t.meta.Feature >= levelStoppedBy {
+			row.StoppedBy = clip(killerName(jobOfService(s), b.By, !s.OwnedBy(b.Identity, b.By)))
+			row.StopReason = b.Reason
+			t.services.put(row)
+		}
 	}
 	return a
 }
@@ -158,7 +166,7 @@ func (t *txn) serviceRemove(b *command.ServiceRemove) outcome {
 	t.endJobOf(s, "service "+s.Name+" "+serviceReason("removed", s, b.ServiceRef), model.KillByUser)
 	t.services.remove(s.Name)
 	t.work.unread = append(t.work.unread, s.Spec.Sources()...)
-	t.emit(command.Event{Kind: command.EventService, Service: s.Name, Job: s.Job, Reason: "removed"})
+	t.emit(command.Event{Kind: command.EventService, Service: s.Name, Job: s.Job, Reason: "removed", Headline: "removed"})
 	return outcome{}
 }
 

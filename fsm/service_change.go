@@ -33,7 +33,7 @@ func (t *txn) serviceChange(b *command.ServiceChange) outcome {
 		t.updateServes(&row)
 	}
 	t.services.put(row)
-	t.emit(command.Event{Kind: command.EventService, Service: s.Name, Job: s.Job, Reason: s.State.String() + ": its options were changed"})
+	t.emitService(s, "its options were changed")
 	return outcome{}
 }
 

@@ -41,6 +41,7 @@ func (v *View) servedBy(j *model.Job) *model.Service {
 // enterState stores a service in a state, and clears the fields of other states.
 func (t *txn) enterState(row model.Service, state model.ServiceState, reason string) *model.Service {
 	row.State, row.Reason, row.SinceMS = state, clip(reason), t.NowMS()
+	row.StoppedBy, row.StopReason = "", ""
 	if state != model.ServiceRestarting {
 		row.RestartAtMS, row.RestartUptimeMS = 0, 0
 	}
@@ -54,12 +55,18 @@ func (t *txn) enterState(row model.Service, state model.ServiceState, reason str
 		row.Correctable, row.CorrectByMS = false, 0
 	}
 	s, _ := t.services.put(row)
-	text := state.String()
-	if reason != "" {
-		text += ": " + s.Reason
-	}
-	t.emit(command.Event{Kind: command.EventService, Service: s.Name, Job: s.Job, Reason: text})
+	t.emitService(s, s.Reason)
 	return s
+}
+
+// emitService reports the state of a service, with a reason or "".
+func (t *txn) emitService(s *model.Service, reason string) {
+	e := command.Event{Kind: command.EventService, Service: s.Name, Job: s.Job, Headline: s.State.String()}
+	if reason != "" {
+		e.Details = ": " + reason
+	}
+	e.Reason = e.Headline + e.Details
+	t.emit(e)
 }
 
 // startService queues the next job of a service. The limits of the queue do not apply: a restart has no client

@@ -215,12 +215,15 @@ type Outcome struct {
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until
-// its Check passes. Two faults are the same if all fields are equal.
+// its Check passes. Two faults are the same if all fields but Cause are equal.
 type Fault struct {
 	Device       string `cbor:"1,keyasint,omitempty"` // its name on the host; "" in an outcome: each device of the job
 	Detail       string `cbor:"2,keyasint"`           // for display, never parsed
 	VerifyFailed bool   `cbor:"3,keyasint,omitempty"` // a check after a job found it
 	Check        Check  `cbor:"9,keyasint,omitempty"` // that answers it
+	// Cause is Detail without what differs between GPUs with the same fault, such as a UUID or a job.
+	// Hosts set it for what the driver reports. It is stored from feature level 7 on.
+	Cause string `cbor:"970,keyasint,omitempty"`
 }
 
 // Details returns the details of faults as one text, in which each is contained once.

@@ -72,6 +72,11 @@ type Service struct {
 	CorrectByMS int64 `cbor:"653,keyasint,omitempty"`
 	// Leaving: its job still runs on a drained host.
 	Leaving bool `cbor:"654,keyasint,omitempty"`
+
+	// StoppedBy is who has stopped it with a request, and StopReason the reason in that request. They are
+	// set from feature level 7 on.
+	StoppedBy  string `cbor:"971,keyasint,omitempty"`
+	StopReason string `cbor:"972,keyasint,omitempty"`
 }
 
 // OwnedBy reports whether a caller owns the service, by the rule of Job.OwnedBy.

@@ -188,9 +188,9 @@ type faultState struct {
 	acked bool
 }
 
-// faultKey returns a fault as the ack of any leader has it: earlier builds omit its check.
+// faultKey returns a fault as the ack of any leader has it: earlier builds omit its check and its cause.
 func faultKey(f model.Fault) model.Fault {
-	f.Check = model.CheckNone
+	f.Check, f.Cause = model.CheckNone, ""
 	return f
 }
 

@@ -39,6 +39,7 @@ type result struct {
 	silent   map[string]unit    // the GPU does not respond; err says why
 	gone     map[string]string  // why the device cannot be used
 	causes   map[string]cause   // of gone; causeBroken may be missing
+	common   map[string]string  // gone in short, for the Cause of a fault; missing: the whole text
 	notices  []string
 	blind    error // a GPU exists whose UUID is not known
 	// replaced are the devices whose stale bindings were removed. A name may be in use again.
@@ -146,7 +147,7 @@ func newBinder(s site, seen []probe.GPU) *binder {
 	}
 	b.known = map[string]binding{}
 	maps.Copy(b.known, s.known)
-	b.result = result{bindings: map[string]binding{}, found: map[string]unit{}, silent: map[string]unit{}, gone: map[string]string{}, causes: map[string]cause{}}
+	b.result = result{bindings: map[string]binding{}, found: map[string]unit{}, silent: map[string]unit{}, gone: map[string]string{}, causes: map[string]cause{}, common: map[string]string{}}
 	for place, g := range seen {
 		if g.UUID == "" {
 			b.blind = g.Err
@@ -224,6 +225,7 @@ func (b *binder) first(d Device) (binding, bool) {
 	case named && part == whole && isSplit:
 		b.gone[d.Name] = fmt.Sprintf("MIG is on for GPU %d, so %s cannot be a device; list its instances (gpu%d-mig0 etc.), or set devices: auto", number, d.Name, number)
 	case named && ok && u.uuid != "":
+		b.common[d.Name] = "the GPU is already device " + cmp.Or(b.taken[u.uuid], b.claimed[u.uuid])
 		b.gone[d.Name] = fmt.Sprintf("GPU %d is %s, which is already device %s, so jobs on %s would share that GPU; set uuid or pci for %s, or remove it from the configuration, and restart the agent",
 			number, u.uuid, cmp.Or(b.taken[u.uuid], b.claimed[u.uuid]), d.Name, d.Name)
 	case named && ok && errors.Is(u.err, probe.ErrLost):
@@ -253,6 +255,7 @@ func (b *binder) judge(d Device, r binding) {
 		return // the configuration has another name for this GPU
 	case other != "":
 		b.bindings[d.Name] = r
+		b.common[d.Name] = "the GPU is already device " + other
 		b.gone[d.Name] = fmt.Sprintf("%s is already device %s; correct the configuration", r.UUID, other)
 		return
 	}
@@ -269,6 +272,7 @@ func (b *binder) judge(d Device, r binding) {
 	b.bindings[d.Name], b.taken[r.UUID] = r, d.Name
 	switch leased := b.leasedInOtherForm(r); {
 	case u.err == nil && leased != "":
+		b.common[d.Name] = leased + " has a lease on the same GPU"
 		b.unusable(d, causeChanged, fmt.Sprintf("%s has a lease on the same GPU, %s; wait until it has ended", leased, r.card()))
 	case u.err == nil:
 		b.found[d.Name] = u
@@ -303,19 +307,26 @@ func (b *binder) missing(d Device, r binding) {
 	case doubt != nil || wait.err != nil:
 		b.silent[d.Name] = unit{uuid: r.UUID, err: cmp.Or(doubt, wait.err)}
 	case isDelayed:
+		b.common[d.Name] = wait.common
 		b.unusable(d, wait.cause, wait.text)
 	case isSplit && b.follows(d.Name):
+		b.common[d.Name] = "MIG is on with no instances"
 		b.unusable(d, causeChanged, fmt.Sprintf("MIG is on with no instances; create them on %s, or turn MIG off", r.UUID))
 	case b.follows(d.Name):
+		b.common[d.Name] = "missing card: the GPU is gone: the driver does not list it"
 		b.unusable(d, causeMissing, fmt.Sprintf("missing card: %s of %s is gone: the driver does not list it%s; check dmesg and the card, or put a new one in its slot", r.UUID, d.Name, was))
 	case isSplit:
+		b.common[d.Name] = "MIG was turned on for the GPU: its instances are devices instead"
 		b.gone[d.Name] = fmt.Sprintf("MIG was turned on for %s of %s: its instances are devices instead; turn MIG off, or remove %s from the configuration", r.UUID, d.Name, d.Name)
 	case r.Parent != "":
+		b.common[d.Name] = "the GPU is gone: the MIG instances of its GPU have changed"
 		b.gone[d.Name] = fmt.Sprintf("%s of %s is gone: the MIG instances of its GPU have changed; create the instance again, or remove %s from the configuration", r.UUID, d.Name, d.Name)
 	case isNew && (asked || r.Asked == ""): // the configuration names no UUID
+		b.common[d.Name] = "the GPU is gone, and another one is at its PCI address"
 		b.gone[d.Name] = fmt.Sprintf("%s of %s is gone, and %s is at its PCI address %s; if that is the new card of %s, stop the agent, run rcd agent devices --forget %s, start the agent, then return the device",
 			r.UUID, d.Name, at.uuid, slot, d.Name, d.Name)
 	default:
+		b.common[d.Name] = "the GPU is gone: the driver does not list it"
 		b.gone[d.Name] = fmt.Sprintf("%s of %s is gone: the driver does not list it%s; check dmesg and the card, restart the agent, then return the device", r.UUID, d.Name, was)
 	}
 }
@@ -347,6 +358,7 @@ func (b *binder) unusable(d Device, why cause, text string) {
 
 // lost reports a GPU that no longer works.
 func (b *binder) lost(d Device, r binding, u unit) {
+	b.common[d.Name] = fmt.Sprintf("the GPU does not work: %v", u.err)
 	b.gone[d.Name] = fmt.Sprintf("%s of %s does not work: %v; check dmesg and the card, restart the agent, then return the device", r.UUID, d.Name, u.err)
 }
 

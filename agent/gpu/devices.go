@@ -57,6 +57,8 @@ type Config struct {
 	Fault func(device, detail string) error
 	// CheckedFault is Fault for a fault that a check answers. nil: Fault gets these too.
 	CheckedFault func(model.Fault) error
+	// Report, if set, replaces Fault and CheckedFault. It receives each fault with all its fields.
+	Report func(model.Fault) error
 	// Standing, if set, receives after each scan the earlier faults that still hold. An operator may
 	// have returned their devices in the meantime.
 	Standing func([]model.Fault)
@@ -388,6 +390,7 @@ func (d *Devices) withhold(r *result, changed []string, unstored error) {
 	unusable := func(name, text string) {
 		delete(r.found, name)
 		delete(r.silent, name)
+		delete(r.common, name)
 		r.gone[name], r.causes[name] = text, causeChanged
 	}
 	for _, name := range changed {

@@ -98,7 +98,11 @@ func (h *Health) reportChecked(device string, e probe.Event, check model.Check) 
 	}
 	h.devices.Log.Warn("error of a GPU", "device", device, "err", err, "means", err.xid.Meaning, "while_held_by", whose)
 	if err.xid.Meaning == probe.MeansDevice {
-		h.devices.raise(model.Fault{Device: device, Check: check, Detail: fmt.Sprintf("%s; GPU %s, held by %s", err, h.devices.UUID(device), whose)})
+		uuid := h.devices.UUID(device)
+		h.devices.raise(model.Fault{
+			Device: device, Check: check, Cause: commonCause(err.String(), uuid),
+			Detail: fmt.Sprintf("%s; GPU %s, held by %s", err, uuid, whose),
+		})
 	}
 }
 

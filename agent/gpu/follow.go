@@ -25,9 +25,10 @@ func (s site) follows(name string) bool {
 
 // delay is why a stale binding stays.
 type delay struct {
-	err   error // the GPU does not respond; then cause and text are not set
-	cause cause
-	text  string
+	err    error // the GPU does not respond; then the other fields are not set
+	cause  cause
+	text   string
+	common string // see result
 }
 
 // follow removes the stale bindings of a GPU, or delays that. While it is delayed, the GPU gets no
@@ -58,11 +59,11 @@ func (b *binder) follow(g probe.GPU) {
 		wait = &delay{err: g.Err}
 	case leased != "":
 		b.closed[g.UUID] = true
-		wait = &delay{cause: causeChanged, text: fmt.Sprintf("the GPU has changed; the devices of %s appear when the lease on %s has ended", g.UUID, leased)}
+		wait = &delay{cause: causeChanged, common: "the GPU has changed", text: fmt.Sprintf("the GPU has changed; the devices of %s appear when the lease on %s has ended", g.UUID, leased)}
 	case incomplete && len(stale) > 0:
 		b.incomplete = append(b.incomplete, g.UUID)
 		if !slices.Contains(b.overdue, g.UUID) {
-			wait = &delay{cause: causeLate, text: fmt.Sprintf("MIG instances are missing on %s; create them, or the devices follow the GPU as it is after %v", g.UUID, silentFor)}
+			wait = &delay{cause: causeLate, common: "MIG instances are missing on the GPU", text: fmt.Sprintf("MIG instances are missing on %s; create them, or the devices follow the GPU as it is after %v", g.UUID, silentFor)}
 		}
 	}
 	for _, name := range stale {

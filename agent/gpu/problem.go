@@ -1,13 +1,16 @@
 package gpu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"rcd/agent/probe"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -96,6 +99,8 @@ func (d *Devices) judgeAll(r result) (fresh, standing []model.Fault) {
 			}
 			continue
 		}
+		b := r.bindings[name]
+		p.fault.Cause = commonCause(cmp.Or(r.common[name], p.fault.Detail), b.UUID, b.Parent)
 		if had && old.cause == p.cause {
 			p.since = old.since
 		}
@@ -111,6 +116,20 @@ func (d *Devices) judgeAll(r result) (fresh, standing []model.Fault) {
 	return fresh, standing
 }
 
+// maxCause limits the cause of a fault, in bytes. It is a part of one line of rc status.
+const maxCause = 400
+
+// commonCause returns a text as the Cause of a fault. Errors of the driver name the UUIDs that it was
+// called with.
+func commonCause(text string, uuids ...string) string {
+	for _, uuid := range uuids {
+		if uuid != "" {
+			text = strings.ReplaceAll(text, uuid, "the GPU")
+		}
+	}
+	return textfmt.Marked(text, maxCause)
+}
+
 // takeOut removes a device from the pool until an operator returns it.
 func (d *Devices) takeOut(name, detail string) { d.raise(model.Fault{Device: name, Detail: detail}) }
 
@@ -118,9 +137,12 @@ func (d *Devices) takeOut(name, detail string) { d.raise(model.Fault{Device: nam
 // The caller does not hold mu.
 func (d *Devices) raise(f model.Fault) {
 	var err error
-	if f.Check != model.CheckNone && d.CheckedFault != nil {
+	switch {
+	case d.Report != nil:
+		err = d.Report(f)
+	case f.Check != model.CheckNone && d.CheckedFault != nil:
 		err = d.CheckedFault(f)
-	} else {
+	default:
 		err = d.Fault(f.Device, f.Detail)
 	}
 	if err != nil {

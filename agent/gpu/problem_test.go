@@ -90,7 +90,7 @@ func TestOnlyTheDeviceOfALostGPUWaitsForAnOperator(t *testing.T) {
 	if len(w.faults) != 1 || w.faults["gpu1"] == "" || len(w.checked) != 0 || w.usable() != "gpu0 gpu2" {
 		t.Errorf("faults %v, with a check %v, usable %q", w.faults, w.checked, w.usable())
 	}
-	if !slices.Equal(w.standing, []model.Fault{{Device: "gpu1", Detail: w.faults["gpu1"]}}) {
+	if !slices.Equal(w.standing, []model.Fault{{Device: "gpu1", Detail: w.faults["gpu1"], Cause: "the GPU does not work: " + probe.ErrLost.Error()}}) {
 		t.Errorf("standing %v", w.standing)
 	}
 	if got := w.Examine(t.Context(), []string{"gpu0", "gpu1"}); got.Origin != model.OriginDevice || len(got.Faults) != 1 {

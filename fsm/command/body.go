@@ -279,6 +279,8 @@ type DeviceFault struct {
 	VerifyFailed bool `cbor:"4,keyasint,omitempty"`
 	// Check is that of the host which answers the fault.
 	Check model.Check `cbor:"5,keyasint,omitempty"`
+	// Cause is as in model.Fault.
+	Cause string `cbor:"970,keyasint,omitempty"`
 }
 
 // DeviceRetire removes a device, or a host with all its devices. Exactly one of the two is set.

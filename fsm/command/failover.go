@@ -31,8 +31,14 @@ type Failover struct {
 // A controller that has just started has not seen the outage begin. For that case, lastLeader is the leader of
 // the previous epoch, and idleMS the time since its last entry. Both are zero if they are not known.
 func (f *Failover) Clause(lastLeader string, idleMS int64) string {
+	headline, details := f.ClauseParts(lastLeader, idleMS)
+	return headline + details
+}
+
+// ClauseParts returns Clause in two parts: the cause of the failover, and the rest.
+func (f *Failover) ClauseParts(lastLeader string, idleMS int64) (headline, details string) {
 	if f == nil {
-		return ""
+		return "", ""
 	}
 	cause, length := f.Previous, "about "+roughly(f.LeaderlessMS)
 	switch f.Observed {
@@ -47,13 +53,13 @@ func (f *Failover) Clause(lastLeader string, idleMS int64) string {
 	case ObservedStart:
 		cause, length = "it started", "at least "+roughly(f.LeaderlessMS)
 		if lastLeader != "" {
-			cause += "; the previous leader was " + lastLeader
+			details = "; the previous leader was " + lastLeader
 		}
 		if lastLeader != "" && idleMS > f.LeaderlessMS {
 			length = roughly(f.LeaderlessMS) + " to " + roughly(idleMS)
 		}
 	}
-	return fmt.Sprintf(" after %s; no leader for %s", cause, length)
+	return " after " + cause, fmt.Sprintf("%s; no leader for %s", details, length)
 }
 
 // roughly formats milliseconds with the precision of an estimate.

@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = LevelMerge
+const lastLevel = levelCauses
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -76,6 +76,7 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Results": 4, "JobSpec.NoResults": 4, "JobSpec.From": 4, "JobSpec.Resume": 4, "JobEnqueue.Evicted": 4, "JobChange.NoResults": 4,
 	"JobStart.Prepared": 4, "Outcome.Prepared": 4, "ResultsReport.Request": 4, "ResultsReport.Bundle": 4, "ResultsReport.Unsaved": 4,
 	"JobChange.SetAtOnce": 4, "JobChange.AtOnce": 4,
+	"Fault.Cause": 7, "DeviceFault.Cause": 7,
 	"Resources.GPUs":   4,
 	"JobEnqueue.Again": 4, "Repeat.Number": 4, "Repeat.Array": 4, "Repeat.Failed": 4,
 	"JobEnqueue.Resumes": 4, "Outcome.Refusal": 4, "Outcome.CwdMissing": 4,

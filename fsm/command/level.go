@@ -60,6 +60,9 @@ const levelMissingPaths = 6
 // LevelClockSet is the feature level at which cluster time follows the clocks of the controllers, also back.
 const LevelClockSet = 6
 
+// levelCauses is the feature level at which hosts report the causes of faults.
+const levelCauses = 7
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -148,6 +151,10 @@ var additions = levelTable{
 	reportAt(LevelImageOptions, func(b *JobFinish) bool { return b.UsedImage != nil }, func(b *JobFinish) { b.UsedImage = nil }),
 	reportAt(levelHardware, func(b *JobFinish) bool { return b.Used != nil }, func(b *JobFinish) { b.Used = nil }),
 	reportAt(levelHardware, hasChecks, removeChecks),
+
+	reportAt(levelCauses, func(b *AgentRegister) bool { return hasCauses(b.Faults) }, func(b *AgentRegister) { b.Faults = withoutCauses(b.Faults) }),
+	reportAt(levelCauses, func(b *JobFinish) bool { return hasCauses(b.Faults) }, func(b *JobFinish) { b.Faults = withoutCauses(b.Faults) }),
+	reportAt(levelCauses, func(b *DeviceFault) bool { return b.Cause != "" }, func(b *DeviceFault) { b.Cause = "" }),
 
 	reportAt(levelHardware, func(b *DeviceFault) bool { return b.Check != model.CheckNone }, func(b *DeviceFault) { b.Check = model.CheckNone }),
 	reportAt(levelHardware, func(b *Recover) bool { return len(b.Passed) > 0 }, func(b *Recover) { b.Passed = nil }),
@@ -247,4 +254,16 @@ func removeChecks(b *JobFinish) {
 	for i := range b.Faults {
 		b.Faults[i].Check = model.CheckNone
 	}
+}
+
+func hasCauses(faults []model.Fault) bool {
+	return slices.ContainsFunc(faults, func(f model.Fault) bool { return f.Cause != "" })
+}
+
+func withoutCauses(faults []model.Fault) []model.Fault {
+	faults = slices.Clone(faults)
+	for i := range faults {
+		faults[i].Cause = ""
+	}
+	return faults
 }

@@ -125,6 +125,9 @@ func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
 			if b, ok := body.(*JobFinish); ok && b.Used == nil && row.isIn(conditions) {
 				removed = true // with the field that contains it
 			}
+			if b, ok := body.(*AgentRegister); ok && b.Faults == nil && row.isIn(&AgentRegister{Faults: []model.Fault{{Cause: "x"}}}) {
+				removed = true // likewise
+			}
 			if isPrepared(rows[i], nil) && isPrepared(row, &model.MissingPaths{}) {
 				removed = true // likewise
 			}

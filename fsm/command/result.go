@@ -159,4 +159,7 @@ type Event struct {
 	Reason   string
 	Service  string
 	Failover string // of EventEpoch: the result of Failover.Clause
+	// Headline and Details are the two parts of Failover, or of the Reason of EventService. The Headline
+	// of a service is the name of its state, or "removed". Only Details can contain free text.
+	Headline, Details string
 }
