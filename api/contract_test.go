@@ -45,7 +45,7 @@ var ourFields = []string{"cards", "limit_of_device", "availability", "expected_s
 	"lease", "devices", "output", "output_bytes", "late_exit_code", "origin", "program_missing", "code", "message", "signal", "background",
 	"waiting", "reasons", "tolerating", "expected_start",
 	"recoveries_remaining", "recovery_window_seconds", "automatic_returns_left", "automatic_returns_window_seconds",
-	"quarantine_category", "next_cursor", "more_jobs", "host_sheet", "host_sheet_age_seconds",
+	"quarantine_category", "quarantine_cause", "next_cursor", "more_jobs", "host_sheet", "host_sheet_age_seconds",
 	"oldest_label_age_seconds", // also of one device
 }
 

@@ -10,12 +10,12 @@ import (
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
-	"rcd/internal/textfmt"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
 
-// The archive of rc debug has the part of each sentence that textfmt.WithoutDetails leaves. These tests treat each
+// The archive of rc debug has the headline of each sentence. These tests treat each
 // text as private unless it is listed here, so they also cover later commands, events and fields.
 
 // markTexts sets each string in a value to <Type.Field>, and each boolean to on.
@@ -44,13 +44,19 @@ func markTexts(v reflect.Value, name string, on bool, depth int) {
 
 var markedText = regexp.MustCompile(`<(\w+\.(\w+))>`)
 
-// checkDetails fails if a sentence without its details has a field other than a name.
-func checkDetails(t *testing.T, sentence string, names ...string) {
+// checkDetails fails if a sentence without its details has a field other than a name. The rc of 0.6.0 finds the
+// details by their punctuation, so its result is checked too, and the headline must not show more.
+func checkDetails(t *testing.T, text eventlog.Text, names ...string) {
 	t.Helper()
+	sentence := text.String()
+	older := oldtext.Headline("", sentence)
+	if !strings.HasPrefix(older, text.Headline) || text.Headline == "" && sentence != "" {
+		t.Errorf("the headline of %q is %q, want a beginning of %q", sentence, text.Headline, older)
+	}
 	names = append(names, "Host", "Hosts", "Rack", "Device", "Service", "Node", "By", "Owner", "Submitter", "User", "Members")
-	for _, field := range markedText.FindAllStringSubmatch(textfmt.WithoutDetails(sentence), -1) {
+	for _, field := range markedText.FindAllStringSubmatch(older, -1) {
 		if !slices.Contains(names, field[1]) && !slices.Contains(names, field[2]) {
-			t.Errorf("rc debug would store %s of %q; put it after a colon", field[1], sentence)
+			t.Errorf("rc debug would store %s of %q; put it into the details, after a colon", field[1], sentence)
 		}
 	}
 }
@@ -70,8 +76,9 @@ func TestTheSentenceOfACommandHasFreeTextOnlyInItsDetails(t *testing.T) {
 func TestTheSentenceOfAnEventHasFreeTextOnlyInItsDetails(t *testing.T) {
 	// The controllers write these texts, from names and numbers.
 	reason, words := "Record.Reason", "Record.Words"
+	const headline = "Text.Headline"
 	names := map[command.EventKind][]string{
-		command.EventEpoch: {reason, words}, command.EventJobExtended: {words}, command.EventSettings: {reason},
+		command.EventEpoch: {reason, headline}, command.EventService: {headline}, command.EventJobExtended: {words}, command.EventSettings: {reason},
 		command.EventFeature: {reason}, command.EventMembers: {reason}, command.EventDiverged: {reason},
 		command.EventGeneration: {reason}, command.EventRackSilent: {reason}, command.EventRackContact: {reason},
 	}
@@ -83,12 +90,70 @@ func TestTheSentenceOfAnEventHasFreeTextOnlyInItsDetails(t *testing.T) {
 			r := eventlog.Record{Kind: kind}
 			markTexts(reflect.ValueOf(&r).Elem(), "", false, 0)
 			r.Shown = &device
-			if kind == command.EventService {
-				r.Reason = model.ServiceFailed.String() + " " + r.Reason
-			}
-			for _, sentence := range []string{r.Sentence(), r.Effect(), r.Change()} {
+			r.Parts.Details = ": " + r.Parts.Details
+			c := r.StatusChange()
+			change := eventlog.Text{Headline: c.Headline, Details: c.Message[len(c.Headline):]}
+			for _, sentence := range []eventlog.Text{r.Text(), r.Effect(), change} {
 				checkDetails(t, sentence, names[kind]...)
 			}
 		}
 	}
+}
+
+func TestAHeadlineOmitsARemarkInAName(t *testing.T) {
+	for _, name := range []string{"ann (private)", "ann: private", "ann; private", "ann:\nprivate"} {
+		texts := []eventlog.Text{
+			(&eventlog.Record{Kind: command.EventJobStarted, Job: 1, Owner: name}).Text(),
+			(&eventlog.Record{Kind: command.EventRackSilent, Reason: name}).Effect(),
+		}
+		for _, cmd := range []command.Command{
+			{Body: &command.JobEnqueue{Jobs: []model.JobSpec{{Submitter: name}}}},
+			{Body: &command.TokenRevoke{Target: name}},
+			{Body: &command.GroupSet{Name: "vision", SetMembers: true, Members: []string{name}}},
+			{Body: &command.GroupSet{Name: "vision", SetMembers: true, Members: []string{name + strings.Repeat("x", maxSummary)}}},
+			{Body: &command.CARotate{}, Caller: command.Caller{Name: name}},
+		} {
+			text, _ := commandWords(cmd, nil)
+			texts = append(texts, text)
+		}
+		for _, text := range texts {
+			if !strings.HasSuffix(text.Headline, "ann") || !strings.Contains(text.Details, "private") {
+				t.Errorf("%#v, want the remark of %q in the details", text, name)
+			}
+		}
+	}
+}
+
+func TestTheLogAndTheStatusHaveAHeadlineForEachSentence(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		c.allowServiceChanges()
+		n.submit(`{"submitter":"ann","kind":"hold","device_id":"box:gpu0,box:gpu1","reason":"private","max_runtime_seconds":60}`)
+		c.start(1)
+		c.finish(1, model.EndExited, 3, "private")
+		n.setService(clientToken, "qwen", "")
+		n.ask("POST", qwenPath+"/stop", `{"reason":"private"}`, 200)
+		n.ask("POST", "/v1/devices/box:gpu0/fault", `{"reason":"private"}`, 200)
+
+		private := 0
+		check := func(headline, sentence string) {
+			t.Helper()
+			private += strings.Count(sentence, "private")
+			if want := oldtext.Headline("", sentence); headline != want || strings.Contains(headline, "private") {
+				t.Errorf("the headline of %q is %q, want %q", sentence, headline, want)
+			}
+		}
+		_, page := n.newestTexts("n=100")
+		for _, e := range page.Entries {
+			check(e.Headline, e.Text)
+			for i, effect := range e.Effects {
+				check(e.EffectHeadlines[i], effect)
+			}
+		}
+		for _, change := range fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Changes {
+			check(change.Headline, change.Message)
+		}
+		if private < 4 {
+			t.Errorf("%d private texts, want each of the four", private)
+		}
+	})
 }

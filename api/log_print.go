@@ -56,7 +56,9 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 		}
 		printed := &out.Lines[i]
 		*printed = journal.Line{Kind: line.Kind, Summary: line.Summary, Decision: line.Decision}
-		printed.Text, printed.Routine = line.inWords(own[i])
+		text, routine := line.inWords(own[i])
+		printed.Text, printed.Headline = text.String(), journal.Prefix(len(text.Headline))
+		printed.Routine = routine
 		addNames(printed, reflect.ValueOf(line.cmd.Body))
 		if table == nil || line.cmd.Caller == (command.Caller{}) {
 			continue
@@ -110,10 +112,13 @@ func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
 func addEvents(out *journal.Entry, records []*eventlog.Record) {
 	for _, r := range records {
 		e := bareEvent(r)
-		e.Text, e.OfJobs = r.Sentence(), r.OfJobs()
+		text := r.Text()
+		e.Text, e.OfJobs = text.String(), r.OfJobs()
 		if len(e.Devices) > 1 {
-			e.Long = r.Effect()
+			text = r.Effect()
+			e.Long = text.String()
 		}
+		e.Headline = journal.Prefix(len(text.Headline))
 		out.Events, out.AtMS = append(out.Events, e), r.AtMS
 	}
 }

@@ -42,33 +42,36 @@ func onlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
 	return err == nil && !slices.ContainsFunc(decoded.Commands, other) && !slices.ContainsFunc(records, notable)
 }
 
-// inWords returns the fields Text and Routine of a line whose command has caused these events.
-func (line logLine) inWords(records []*eventlog.Record) (text string, routine bool) {
+// inWords returns the text and the field Routine of a line whose command has caused these events.
+func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, routine bool) {
 	if line.cmd.Body == nil {
-		return line.Text, line.Routine
+		return line.words, line.Routine
 	}
 	text, byClient := commandWords(line.cmd, records)
 	routine = slices.Contains(routineKinds, line.cmd.Kind) && !slices.ContainsFunc(records, notable)
 	switch line.Decision {
 	case "", wire.DecisionAccepted:
 	case wire.DecisionRepeated:
-		return text + " (repeated, without an effect)", true
+		text.Details += " (repeated, without an effect)"
+		return text, true
 	default:
-		return text + " (refused: " + strings.ReplaceAll(line.Decision, "_", " ") + ")", routine
+		text.Details += " (refused: " + strings.ReplaceAll(line.Decision, "_", " ") + ")"
+		return text, routine
 	}
-	clauses := effectWords(line.cmd.Kind, records)
-	if byClient || len(clauses) == 0 {
-		clauses = slices.Insert(clauses, 0, text)
+	effects := effectWords(line.cmd.Kind, records)
+	if !byClient && effects != (eventlog.Text{}) {
+		return effects, routine
 	}
-	return strings.Join(clauses, "; "), routine
+	return text.And(effects.String()), routine
 }
 
 // effectWords returns the sentences of the events of a command, without those that repeat it. Devices to which
 // the same has happened share a sentence.
-func effectWords(kind command.Kind, records []*eventlog.Record) []string {
+func effectWords(kind command.Kind, records []*eventlog.Record) (text eventlog.Text) {
 	type clause struct {
-		before, after string // the devices
-		devices       []string
+		first   *eventlog.Record
+		text    eventlog.Text // without the devices
+		devices []string
 	}
 	var clauses []clause
 	more := 0
@@ -76,11 +79,13 @@ func effectWords(kind command.Kind, records []*eventlog.Record) []string {
 		if !notable(r) || implied(kind, r) {
 			continue
 		}
-		c := clause{before: r.Sentence()}
-		if before, after, named := strings.Cut(c.before, r.Device); named && r.Job == 0 && r.Device != "" {
-			c = clause{before, after, []string{r.Device}}
+		c := clause{first: r}
+		if r.Job == 0 && r.Device != "" {
+			c.text, c.devices = textAbout(*r, nil), []string{r.Device}
+		} else {
+			c.text = r.Text()
 		}
-		if i := slices.IndexFunc(clauses, func(other clause) bool { return other.before == c.before && other.after == c.after }); i >= 0 {
+		if i := slices.IndexFunc(clauses, func(other clause) bool { return other.text == c.text }); i >= 0 {
 			clauses[i].devices = append(clauses[i].devices, c.devices...)
 		} else if len(clauses) < maxClauses {
 			clauses = append(clauses, c)
@@ -88,14 +93,33 @@ func effectWords(kind command.Kind, records []*eventlog.Record) []string {
 			more++
 		}
 	}
-	var texts []string
-	for _, c := range clauses {
-		texts = append(texts, oneLine(c.before+textfmt.DeviceRanges(c.devices)+c.after, maxSummary))
+	for i, c := range clauses {
+		if c.devices != nil {
+			c.text = textAbout(*c.first, c.devices)
+		}
+		if i == 0 {
+			text = textInOneLine(c.text)
+		} else {
+			text = text.And(oneLine(c.text.String(), maxSummary))
+		}
 	}
 	if more > 0 {
-		texts = append(texts, "and "+textfmt.Count(more, "more change"))
+		text = text.And("and " + textfmt.Count(more, "more change"))
 	}
-	return texts
+	return text
+}
+
+// textAbout returns the text of an event of a device as if it were about these devices.
+func textAbout(r eventlog.Record, devices []string) eventlog.Text {
+	r.Device = textfmt.DeviceRanges(devices)
+	return r.Text()
+}
+
+// textInOneLine is oneLine for a text. The limit applies to both parts together.
+func textInOneLine(t eventlog.Text) eventlog.Text {
+	whole := oneLine(t.String(), maxSummary)
+	headline := oneLine(t.Headline, maxSummary)
+	return eventlog.Text{Headline: headline, Details: strings.TrimPrefix(whole, headline)}
 }
 
 // implied reports whether an event only repeats the text for a command of this kind.
@@ -106,18 +130,72 @@ func implied(kind command.Kind, r *eventlog.Record) bool {
 	case command.EventHostDrained, command.EventHostUndrained:
 		return kind == command.KindHostDrain
 	case command.EventDeviceState: // a device is ready after its job
-		ready := r.Shown != nil && r.Shown.Device.State == model.DeviceReady.String() && r.Shown.Suspect == "" && r.Change() == ""
+		ready := r.Shown != nil && r.Shown.Device.State == model.DeviceReady.String() && r.Shown.Suspect == "" && r.DeviceChange() == ""
 		return ready && (kind == command.KindJobFinish || kind == command.KindHostDrain || r.OfSlot())
 	}
 	return false
 }
 
 // commandWords describes a command without secrets. For those of clients, it names who has requested what.
-func commandWords(cmd command.Command, records []*eventlog.Record) (text string, byClient bool) {
-	if text, claimed := requestedBy(cmd.Body, records); text != "" {
-		return oneLine(cmp.Or(claimed, cmd.Caller.Name, "an administrator")+" "+text, maxSummary), true
+func commandWords(cmd command.Command, records []*eventlog.Record) (text eventlog.Text, byClient bool) {
+	text.Details = commandDetails(cmd.Body)
+	request, claimed := requestedBy(cmd.Body, records)
+	if request != "" {
+		text.Headline = cmp.Or(claimed, cmd.Caller.Name, "an administrator") + " " + request
+	} else {
+		text.Headline = cmp.Or(reportWords(cmd.Body), "a command of the kind "+cmd.Kind.String())
 	}
-	return oneLine(cmp.Or(reportWords(cmd.Body), "a command of the kind "+cmd.Kind.String()), maxSummary), false
+	if text.HasRemark() { // rare, and the search is too slow for each submit
+		text = upToRemarks(text.UpToRemarkIn(cmd.Caller.Name), reflect.ValueOf(cmd.Body))
+	}
+	return textInOneLine(text), request != ""
+}
+
+// upToRemarks is eventlog.Text.UpToRemarkIn for each string in a value.
+func upToRemarks(text eventlog.Text, v reflect.Value) eventlog.Text {
+	switch v.Kind() {
+	case reflect.String:
+		return text.UpToRemarkIn(v.String())
+	case reflect.Pointer:
+		return upToRemarks(text, v.Elem())
+	case reflect.Slice:
+		for i := range v.Len() {
+			text = upToRemarks(text, v.Index(i))
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			text = upToRemarks(text, v.Field(i))
+		}
+	}
+	return text
+}
+
+// commandDetails returns what follows the words of requestedBy and reportWords. All free text belongs here.
+func commandDetails(body any) (details string) {
+	switch b := body.(type) {
+	case *command.JobEnqueue:
+		if len(b.Jobs) == 0 {
+			return ""
+		}
+		spec := &b.Jobs[0]
+		if spec.Name != "" {
+			details = " (" + spec.Name + ")"
+		}
+		if spec.Kind != model.KindJob {
+			details = eventlog.WithReason(details, spec.Note)
+		}
+	case *command.HostDrain:
+		if !b.Off {
+			details = eventlog.WithReason("", b.Reason)
+		}
+	case *command.EpochBegin:
+		_, details = b.Failover.ClauseParts("", 0)
+	case *command.JobFinish:
+		details = eventlog.WithReason("", b.Reason)
+	case *command.DeviceFault:
+		details = eventlog.WithReason("", b.Detail)
+	}
+	return details
 }
 
 // requestedBy describes the request of a client without a subject, and returns the person that it names. text is ""
@@ -172,7 +250,7 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		if b.Off {
 			return "ended the drain of " + target, b.By
 		}
-		return eventlog.WithReason("drained "+target, b.Reason), b.By
+		return "drained " + target, b.By
 	case *command.ConfigSet:
 		var settings []string
 		for _, s := range b.Settings {
@@ -223,20 +301,18 @@ func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
 	case len(b.Jobs) > 1:
 		what = textfmt.Count(len(b.Jobs), "job")
 	}
-	if spec.Name != "" {
-		what += " (" + spec.Name + ")"
-	}
 	if spec.Kind == model.KindJob {
 		return "submitted " + what
 	}
-	return eventlog.WithReason("requested "+what, spec.Note)
+	return "requested " + what
 }
 
 // reportWords describes a command of a host or of the leader.
 func reportWords(body any) string {
 	switch b := body.(type) {
 	case *command.EpochBegin:
-		return "controller " + b.Node + " became leader" + b.Failover.Clause("", 0)
+		cause, _ := b.Failover.ClauseParts("", 0)
+		return "controller " + b.Node + " became leader" + cause
 	case *command.ClockSet:
 		if b.WallMS == 0 {
 			return "the leader recorded its uptime"
@@ -251,7 +327,7 @@ func reportWords(body any) string {
 		if b.End == model.EndExited && b.ExitCode != nil {
 			text += fmt.Sprintf(" with exit code %d", *b.ExitCode)
 		}
-		return eventlog.WithReason(text, b.Reason)
+		return text
 	case *command.FilesReady:
 		return "the files of " + model.JobID(b.Job) + " are complete"
 	case *command.ResultsReport:
@@ -261,7 +337,7 @@ func reportWords(body any) string {
 	case *command.ResultsEvict:
 		return "the leader evicted last copies of results to make room for an unfinished job"
 	case *command.DeviceFault:
-		return eventlog.WithReason("a fault of "+b.Device+" was reported", b.Detail)
+		return "a fault of " + b.Device + " was reported"
 	case *command.Recover:
 		return b.Host + " reported the checks of its devices"
 	case *command.LabelsReplace:
@@ -290,24 +366,29 @@ func reportWords(body any) string {
 	return ""
 }
 
-// entryWords returns the fields Text and Routine of an entry that Raft itself has written.
-func entryWords(entry inspect.Entry) (text string, routine bool) {
+// entryWords returns the text and the field Routine of an entry that Raft itself has written.
+func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 	switch entry.Kind {
 	case inspect.Configuration:
-		var ids []string
-		for _, m := range entry.Members {
-			if !m.Voter {
-				m.ID += " (without a vote)"
+		text.Headline = "the controllers are now "
+		part := &text.Headline
+		for i, m := range entry.Members {
+			if i > 0 {
+				*part += ", "
 			}
-			ids = append(ids, m.ID)
+			*part += m.ID
+			if !m.Voter {
+				part = &text.Details
+				*part += " (without a vote)"
+			}
 		}
-		return oneLine("the controllers are now "+strings.Join(ids, ", "), maxSummary), false
+		return textInOneLine(text), false
 	case inspect.Noop:
-		return fmt.Sprintf("term %d began", entry.Term), true
+		return eventlog.Text{Headline: fmt.Sprintf("term %d began", entry.Term)}, true
 	case inspect.Barrier:
-		return "the leader waited for the earlier entries", true
+		return eventlog.Text{Headline: "the leader waited for the earlier entries"}, true
 	}
-	return "an entry without readable commands", false
+	return eventlog.Text{Headline: "an entry without readable commands"}, false
 }
 
 // quotaText describes a command in words.

@@ -71,7 +71,7 @@ func TestTheTextOfACommandStaysShort(t *testing.T) {
 		records = append(records, &eventlog.Record{Kind: command.EventJobRequeued, Job: i + 1})
 	}
 	want := "box:gpu0-7 was removed; j-1 returned to the queue; j-2 returned to the queue; j-3 returned to the queue; and 97 more changes"
-	if got := strings.Join(effectWords(command.KindDeviceRetire, records), "; "); got != want {
+	if got := effectWords(command.KindDeviceRetire, records).String(); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

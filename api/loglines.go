@@ -106,6 +106,7 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry) {
 		line := wire.RaftEntry{
 			Index: entry.Index, Term: entry.Term, Time: entry.Time, Position: i, Committed: !entry.Uncommitted,
 			Kind: printed.Kind, Summary: publicSummary(printed.Summary), Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
+			Headline: printed.Headline.Of(printed.Text),
 		}
 		wanted := !f.about() || f.names(printed)
 		ofKind, omitted := f.selectsCommand(line), 0
@@ -116,13 +117,20 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry) {
 			if len(line.Effects) >= maxEffects && e.OfJobs && !f.isJob(e.Job) {
 				omitted++
 			} else if e.Text != "" {
-				line.Effects = append(line.Effects, cmp.Or(e.Long, e.Text))
+				text := cmp.Or(e.Long, e.Text)
+				line.Effects = append(line.Effects, text)
+				line.EffectHeadlines = append(line.EffectHeadlines, e.Headline.Of(text))
 			}
 			wanted = wanted || f.event(e)
 			ofKind = ofKind || f.selectsEffect(e)
 		}
 		if omitted > 0 {
-			line.Effects = append(line.Effects, fmt.Sprintf("and %d more", omitted))
+			more := fmt.Sprintf("and %d more", omitted)
+			line.Effects = append(line.Effects, more)
+			line.EffectHeadlines = append(line.EffectHeadlines, more)
+		}
+		if printed.Headline == 0 { // an older version has written the entry
+			line.EffectHeadlines = nil
 		}
 		if wanted && ofKind {
 			selected = append(selected, line)

@@ -104,7 +104,8 @@ const (
 // logLine is a command of the log, or an entry without commands.
 type logLine struct {
 	wire.RaftEntry
-	cmd command.Command // without a body if it is not known
+	cmd   command.Command // without a body if it is not known
+	words eventlog.Text   // of an entry without a known command
 }
 
 // entryLines appends one line for each command of a Raft log entry, in order, or one line for an
@@ -116,7 +117,8 @@ func entryLines(lines []logLine, entry inspect.Entry, decoded *decodedEntry) []l
 		line.Summary = oneLine(shown("", reflect.ValueOf(entry.Members)), maxSummary)
 	}
 	line.Time = logTime(entry.Appended)
-	line.Text, line.Routine = entryWords(entry)
+	line.words, line.Routine = entryWords(entry)
+	line.Text = line.words.String()
 	if entry.Kind != inspect.Command {
 		return append(lines, line)
 	}

@@ -11,6 +11,7 @@ import (
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
 	"rcd/internal/nearest"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -252,7 +253,10 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 		Name: s.Name, Owner: s.Spec.Submitter, State: s.State.String(), Reason: s.Reason, Since: wireTime(s.SinceMS),
 		Path: wire.ServicePrefix + s.Name + "/", Command: append([]string{}, s.Spec.Command...), Image: s.Spec.Image, Setup: s.Spec.Setup,
 		Ready: s.Spec.Serves.Ready, YieldAfterSeconds: s.Spec.Serves.YieldAfterMS / 1000, Share: s.Share,
-		FailedStarts: int(s.FailedStarts),
+		FailedStarts: int(s.FailedStarts), StoppedBy: s.StoppedBy, StopReason: s.StopReason,
+	}
+	if s.StoppedBy == "" && s.State == model.ServiceStopped {
+		out.StoppedBy, out.StopReason = oldtext.Stop(s.Reason)
 	}
 	v.addActivity(&out, who, s)
 	if s.State == model.ServiceRestarting {

@@ -14,6 +14,7 @@ import (
 	"rcd/api/internal/eventlog"
 	"rcd/fsm"
 	"rcd/internal/dial"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -280,9 +281,12 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 	}
 	for _, g := range groups {
 		ids := devices[g]
-		p := wire.Problem{Code: "device_quarantined", Message: fmt.Sprintf("%s out of service: %s", areNamed(ids), g.reason), Command: "rc describe " + ids[0], Devices: ids}
+		p := wire.Problem{Code: wire.ProblemQuarantined, Message: fmt.Sprintf("%s out of service: %s", areNamed(ids), g.reason), Command: "rc describe " + ids[0], Devices: ids}
 		if d := v.Device(ids[0]); d.State != model.DeviceUnhealthy {
 			p.Code, p.Message = wire.ProblemSuspect, fmt.Sprintf("%s may be faulty: %s", firstNamed(ids), g.reason)
+			p.Cause = d.Suspect
+		} else {
+			p.Cause = quarantineCause(d)
 		}
 		if p.ReturnsByItself = g.returns; g.returns {
 			p.Message += returnNote(len(ids))
@@ -290,6 +294,16 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		out = append(out, p)
 	}
 	return out
+}
+
+// quarantineCause returns why a device is out of service, without what differs between GPUs. If a fault
+// has such a part, only the first fault counts, because a broken GPU reports further errors in any order.
+func quarantineCause(d *model.Device) string {
+	causeOf := func(f model.Fault) string { return oldtext.Cause(f.Cause, f.Detail) }
+	if slices.ContainsFunc(d.Faults, func(f model.Fault) bool { return causeOf(f) != f.Detail }) {
+		return causeOf(d.Faults[0])
+	}
+	return cmp.Or(d.Detail, d.Reason.String())
 }
 
 // returnNote follows the reason why some devices are in a quarantine that ends without an operator.
@@ -323,13 +337,13 @@ func (v *view) outsideProblem(host string, full bool) []wire.Problem {
 	if ids == nil {
 		return nil
 	}
-	text := areNamed(ids)
+	text, cause := areNamed(ids), strings.Join(processes, ", ")
 	if full {
 		text += " full:"
 	}
 	return []wire.Problem{{
 		Code: wire.ProblemUsedOutside, Command: "rc describe " + ids[0], Devices: ids,
-		Message: text + " used outside rc by " + strings.Join(processes, ", "),
+		Message: text + " used outside rc by " + cause, Cause: cause, Full: full,
 	}}
 }
 
@@ -501,8 +515,9 @@ func (v *view) changesSince(l *EventLog, from time.Time) []wire.StatusChange {
 		if r.AtMS > v.now.UnixMilli()+fsm.ClockToleranceMS { // the time has been set back since
 			continue
 		}
-		if text := r.Change(); text != "" && !v.repeatsRack(r) && !r.OfSlot() {
-			out = append(out, wire.StatusChange{At: wireTime(r.AtMS), Message: text})
+		if change := r.StatusChange(); change.Message != "" && !v.repeatsRack(r) && !r.OfSlot() {
+			change.At = wireTime(r.AtMS)
+			out = append(out, change)
 		}
 	}
 	return out

@@ -94,7 +94,7 @@ func (v *view) jobSentence(job *model.Job) string {
 	phase := job.Phase()
 	switch {
 	case phase.Step == model.StepEnded:
-		text = eventlog.Ended(text, job.EndText())
+		text = eventlog.Ended(text, job.EndText()).String()
 		if cards := v.cardsNote(job); cards != "" {
 			text += "; it had " + textfmt.DeviceRanges(job.Devices) + cards
 		}

@@ -259,6 +259,7 @@ func (v *view) deviceView(d *model.Device, who Identity) wire.DeviceView {
 	if d.State == model.DeviceUnhealthy {
 		out.QuarantineCategory = d.Reason.String()
 		out.QuarantineReason = cmp.Or(d.Detail, out.QuarantineCategory)
+		out.QuarantineCause = quarantineCause(d)
 		out.ReturnsByItself = v.returnsByItself(d)
 	}
 	if labels := out.Device.Labels; len(labels) > 0 {

@@ -249,6 +249,8 @@ type DeviceView struct {
 	OldestLabelAgeSeconds *int64   `json:"oldest_label_age_seconds,omitempty"`
 	// QuarantineReason is for display: the detail or, without one, the category.
 	QuarantineReason string `json:"quarantine_reason,omitempty"`
+	// QuarantineCause is QuarantineReason without what differs between GPUs with the same fault.
+	QuarantineCause string `json:"quarantine_cause,omitempty"`
 	// QuarantineCategory determines what ends the quarantine: fault, worker_lost, lease_expired,
 	// registration or unrecorded.
 	QuarantineCategory string `json:"quarantine_category,omitempty"`

@@ -189,6 +189,10 @@ type RaftEntry struct {
 	Effects []string `json:"effects,omitempty"`
 	// Text is the command and its main effects in one line, for people.
 	Text string `json:"text,omitempty"`
+	// Headline is the beginning of Text, without free text such as reasons, notes and names of jobs.
+	// EffectHeadlines has the same for each of Effects. Versions up to 0.6.0 record none.
+	Headline        string   `json:"headline,omitempty"`
+	EffectHeadlines []string `json:"effect_headlines,omitempty"`
 	// Routine: hosts or controllers send such commands all the time, and this one has changed no job, device or host.
 	Routine bool `json:"routine,omitempty"`
 }

@@ -29,6 +29,9 @@ type Service struct {
 	Reason string    `json:"reason,omitempty"` // why it is in this state
 	Since  time.Time `json:"since"`            // when it entered this state
 	Path   string    `json:"path"`             // at which every controller serves it
+	// StoppedBy is who has stopped it with a request, for display, and StopReason the reason in that request.
+	StoppedBy  string `json:"stopped_by,omitempty"`
+	StopReason string `json:"stop_reason,omitempty"`
 
 	Command           []string `json:"command"`
 	Image             string   `json:"image,omitempty"`

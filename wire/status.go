@@ -48,6 +48,11 @@ type Problem struct {
 	Since   *time.Time `json:"since,omitempty"`
 	Host    string     `json:"host,omitempty"`    // the host that causes it
 	Devices []string   `json:"devices,omitempty"` // IDs of the devices that cause it
+	// Cause is why Devices are out of service or suspect, or the processes that use them outside rc. It is
+	// for display, and equal for devices with the same fault.
+	Cause string `json:"cause,omitempty"`
+	// Full: the processes outside rc have filled the devices.
+	Full bool `json:"full,omitempty"`
 	// ReturnsByItself: the devices leave the quarantine, or the host gets all jobs again, without an operator when
 	// the cause is gone.
 	ReturnsByItself bool `json:"returns_by_itself,omitempty"`
@@ -70,6 +75,9 @@ const (
 	ProblemHostSilent  = "host_silent"
 	ProblemRackSilent  = "rack_silent"
 )
+
+// ProblemQuarantined is the code of the problem that devices are out of service.
+const ProblemQuarantined = "device_quarantined"
 
 // ProblemRackDecisive is the code of the problem that one rack has too many of the voters.
 const ProblemRackDecisive = "rack_decisive"
@@ -148,4 +156,22 @@ type NextFree struct {
 type StatusChange struct {
 	At      time.Time `json:"at"`
 	Message string    `json:"message"`
+	// Headline is the beginning of Message, without free text.
+	Headline string `json:"headline,omitempty"`
+	// Code is what has happened to Device. Both are omitted unless the change is about a device.
+	Code   DeviceChange `json:"code,omitempty"`
+	Device string       `json:"device,omitempty"`
+	// Cause is why the device was taken out of service, as in Problem.
+	Cause string `json:"cause,omitempty"`
 }
+
+// DeviceChange is what has happened to a device.
+type DeviceChange string
+
+// The changes of a device.
+const (
+	ChangeQuarantined DeviceChange = "device_quarantined" // it was taken out of service
+	ChangeCleared     DeviceChange = "device_cleared"     // its quarantine has ended, but its host does not report it
+	ChangeReturned    DeviceChange = "device_returned"    // it is in service again
+	ChangeRemoved     DeviceChange = "device_removed"
+)

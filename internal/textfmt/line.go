@@ -54,16 +54,3 @@ func Cell(text string) string {
 	}
 	return strings.Join(parts, ";")
 }
-
-// WithoutDetails returns who did what in a sentence of the journal. It cuts off reasons, notes and names of
-// jobs, which are free text. A test of package api fails for a sentence that has free text anywhere else.
-func WithoutDetails(sentence string) string {
-	for _, mark := range []string{": ", " (", "; ", " now has "} {
-		sentence, _, _ = strings.Cut(sentence, mark)
-	}
-	const upToState = 4 // "service NAME has failed"
-	if words := strings.Fields(sentence); len(words) > upToState && words[0] == "service" {
-		return strings.Join(words[:upToState], " ")
-	}
-	return sentence
-}

@@ -24,18 +24,3 @@ func TestTextOfUsersStaysText(t *testing.T) {
 		}
 	}
 }
-
-func TestSentencesLoseTheirFreeText(t *testing.T) {
-	for sentence, want := range map[string]string{
-		"ann submitted job j-1 (lr=3: x)":                "ann submitted job j-1",
-		"ann's job j-1 ended: failed; its last line (x)": "ann's job j-1 ended",
-		"ann's job j-1 now has the name x":               "ann's job j-1",
-		"service qwen has failed after printing x":       "service qwen has failed",
-		"box:gpu0 was taken out of service: hook said x": "box:gpu0 was taken out of service",
-		"bob's job j-2 was assigned to box:gpu0":         "bob's job j-2 was assigned to box:gpu0",
-	} {
-		if got := WithoutDetails(sentence); got != want {
-			t.Errorf("%q became %q, want %q", sentence, got, want)
-		}
-	}
-}

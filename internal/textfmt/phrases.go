@@ -1,6 +1,9 @@
 package textfmt
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Owned names a job with its owner: "ann's job j-17", or "ann's hold j-17" if kind is "hold".
 func Owned(owner, kind, id string) string {
@@ -63,4 +66,16 @@ func About(seconds int64) string {
 	default:
 		return fmt.Sprintf("about %d h %d min", s/hour, s%hour/minute)
 	}
+}
+
+// AfterVerb returns a phrase as it follows a verb, without repeating the verb. After "ended", "succeeded"
+// becomes ": succeeded", and "ended by signal KILL" becomes " by signal KILL".
+func AfterVerb(verb, phrase string) string {
+	if rest, repeats := strings.CutPrefix(phrase, verb+" "); repeats {
+		return " " + rest
+	}
+	if phrase == "" {
+		return ""
+	}
+	return ": " + phrase
 }

@@ -70,7 +70,8 @@ type Record struct {
 	Reason    string
 	Service   string
 	End       string           // code of the end of the job
-	Words     string           // the same in words, why the job is killed, its new time limit, or why an epoch began
+	Words     string           // the same in words, why the job is killed, or its new time limit
+	Parts     Text             // why an epoch began, or the state of a service; see command.Event
 	Shown     *wire.DeviceView // the device after the entry, for events about one
 
 	before   model.DeviceState // of the device before the entry; ready if it is new, or has recovered
@@ -300,7 +301,7 @@ const (
 func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) *Record {
 	r := &Record{
 		ID: ID{e.Index, position}, Kind: e.Kind, Command: e.Command, AtMS: table.NowMS(), Term: e.Term,
-		Job: e.Job, Device: e.Device, Host: e.Host, Reason: e.Reason, Service: e.Service, Words: e.Failover,
+		Job: e.Job, Device: e.Device, Host: e.Host, Reason: e.Reason, Service: e.Service, Parts: Text{e.Headline, e.Details},
 	}
 	if job := table.Job(e.Job); job != nil {
 		r.State, r.Owner, r.Hold, r.HeldAfter = job.State.String(), job.Submitter, job.Hold, job.HeldAfter
@@ -337,7 +338,7 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 	case command.EventJobStarted:
 		r.State = model.JobRunning.String()
 	}
-	r.bytes = recordBytes + len(r.Reason) + len(r.Words)
+	r.bytes = recordBytes + len(r.Reason) + len(r.Words) + len(r.Parts.Details)
 	if device := table.Device(e.Device); device != nil && show != nil && eventKinds[e.Kind].topic == wire.EventDevices {
 		shown := show(table, device)
 		r.Shown = &shown

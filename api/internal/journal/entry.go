@@ -31,6 +31,7 @@ type Line struct {
 	Summary  string `json:"summary,omitempty"`
 	Decision string `json:"decision,omitempty"`
 	Text     string `json:"text,omitempty"`
+	Headline Prefix `json:"headline,omitempty"` // of Text
 	Routine  bool   `json:"routine,omitempty"`
 
 	// The IDs that the command names.
@@ -61,14 +62,27 @@ type Change struct {
 
 // Event is an effect of an entry.
 type Event struct {
-	Kind    EventKind `json:"event,omitempty"`
-	Host    string    `json:"host,omitempty"` // follows Kind, see HostEvent
-	Job     string    `json:"job,omitempty"`
-	Devices []string  `json:"devices,omitempty"`
-	Command int       `json:"command,omitempty"` // see command.Event
-	OfJobs  bool      `json:"of_jobs,omitempty"`
-	Text    string    `json:"text,omitempty"`
-	Long    string    `json:"long,omitempty"` // Text with the whole ID of each of several devices
+	Kind     EventKind `json:"event,omitempty"`
+	Host     string    `json:"host,omitempty"` // follows Kind, see HostEvent
+	Job      string    `json:"job,omitempty"`
+	Devices  []string  `json:"devices,omitempty"`
+	Command  int       `json:"command,omitempty"` // see command.Event
+	OfJobs   bool      `json:"of_jobs,omitempty"`
+	Text     string    `json:"text,omitempty"`
+	Long     string    `json:"long,omitempty"`     // Text with the whole ID of each of several devices
+	Headline Prefix    `json:"headline,omitempty"` // of Long if that is set, otherwise of Text
+}
+
+// Prefix is the length of the beginning of a text, in bytes. It saves storing that part twice. Versions up
+// to 0.6.0 did not write it.
+type Prefix uint
+
+// Of returns the beginning of its text, or "" if it is not known.
+func (p Prefix) Of(text string) string {
+	if p > Prefix(len(text)) {
+		return ""
+	}
+	return text[:p]
 }
 
 // EventKind is what readers distinguish about events. It is "" for all others.

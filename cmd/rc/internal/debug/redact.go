@@ -3,7 +3,7 @@ package debug
 import (
 	"slices"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/oldtext"
 	"rcd/wire"
 )
 
@@ -40,9 +40,10 @@ func redactAlarms(alarms []wire.Alarm) (out []wire.Alarm) {
 func redactStatus(s *wire.Status) {
 	for i, p := range s.Problems {
 		s.Problems[i].Message = redactMessage(p.Code, p.Message)
+		s.Problems[i].Cause = ""
 	}
 	for i, c := range s.Changes {
-		s.Changes[i].Message = textfmt.WithoutDetails(c.Message)
+		s.Changes[i] = wire.StatusChange{At: c.At, Message: oldtext.Headline(c.Headline, c.Message)}
 	}
 }
 
@@ -51,10 +52,12 @@ func redactLog(log *wire.RaftLog) {
 	for i, e := range log.Entries {
 		kept := wire.RaftEntry{
 			Index: e.Index, Term: e.Term, Time: e.Time, Kind: e.Kind, Position: e.Position, Committed: e.Committed,
-			Decision: e.Decision, Routine: e.Routine, Summary: omitted, Text: textfmt.WithoutDetails(e.Text),
+			Decision: e.Decision, Routine: e.Routine, Summary: omitted, Text: oldtext.Headline(e.Headline, e.Text),
 		}
-		for _, effect := range e.Effects {
-			kept.Effects = append(kept.Effects, textfmt.WithoutDetails(effect))
+		headlines := make([]string, len(e.Effects)) // older controllers send none
+		copy(headlines, e.EffectHeadlines)
+		for at, effect := range e.Effects {
+			kept.Effects = append(kept.Effects, oldtext.Headline(headlines[at], effect))
 		}
 		log.Entries[i] = kept
 	}

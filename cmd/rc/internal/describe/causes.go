@@ -2,42 +2,15 @@ package describe
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
-
-var (
-	// gpuUUID matches the UUID of a GPU or of a MIG instance in the reason of a fault, with the words that
-	// only introduce it.
-	gpuUUID = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`\b(GPU )?(GPU|MIG|AMD)-[0-9a-f]{4,}[-/0-9a-z]*( of [\w.-]*\w)?`)
-	})
-	// pciAddress matches the place of a missing card, which differs for each one.
-	pciAddress = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(` \(it was at PCI address [^)]*\)`) })
-	// aboutDevices matches the message of a problem of devices, after their names.
-	aboutDevices = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?s) (?:is|are|may be) (out of service: |faulty: |used outside rc by )(.*)`)
-	})
-	// returnNote is the end of that message if the devices return by themselves.
-	returnNote = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`; \w+ returns by itself[^;]*$`) })
-)
-
-// cause returns the reason of a fault without what differs between GPUs with the same fault. rc describe
-// shows all of it.
-func cause(reason string) string {
-	if !gpuUUID().MatchString(reason) {
-		return reason
-	}
-	first, _, _ := strings.Cut(reason, "; ")
-	return pciAddress().ReplaceAllString(gpuUUID().ReplaceAllString(first, "the GPU"), "")
-}
 
 // maxHosts is how many hosts a line of a status names.
 const maxHosts = 4
@@ -66,38 +39,67 @@ func onFirstHosts(ids []string, hosts int) (ranges string, more int) {
 	return textfmt.DeviceRanges(shown), len(ids) - len(shown)
 }
 
+// predicate contains the words that follow the names of one device, and of several.
+type predicate struct{ one, several string }
+
+// of returns the sentence about some devices.
+func (p predicate) of(ids []string) string {
+	if len(ids) > 1 {
+		return someDevices(ids, maxHosts) + " " + p.several
+	}
+	return someDevices(ids, maxHosts) + " " + p.one
+}
+
+// problemWords contains the problems that Causes merges, by code. The cause follows the words.
+var problemWords = map[string]predicate{
+	wire.ProblemQuarantined: {"is out of service: ", "are out of service: "},
+	wire.ProblemSuspect:     {"may be faulty: ", "may be faulty: "},
+	wire.ProblemUsedOutside: {"is used outside rc by ", "are used outside rc by "},
+}
+
 // Causes returns the problems of a status for people: one for all devices with the same cause, without
-// the UUIDs of GPUs. A message in another form stays as it is.
+// the UUIDs of GPUs. Other problems stay as they are.
 func Causes(s *wire.Status) (causes []wire.Problem) {
 	type kind struct {
-		text    string
-		returns bool
+		code, cause string
+		returns     bool
 	}
 	places := map[kind]int{}
 	for _, p := range s.OwnProblems() {
-		m := aboutDevices().FindStringSubmatch(p.Message)
-		if m == nil || p.Devices == nil {
+		words, known := problemWords[p.Code]
+		merges := known && p.Devices != nil && !p.Full
+		if merges {
+			p.Cause = oldtext.ProblemCause(p.Cause, p.Message)
+		}
+		if !merges || p.Cause == "" {
 			causes = append(causes, p)
 			continue
 		}
-		k := kind{m[1] + cause(returnNote().ReplaceAllString(m[2], "")), p.ReturnsByItself}
+		k := kind{p.Code, p.Cause, p.ReturnsByItself}
 		if _, known := places[k]; !known {
-			places[k], causes = len(causes), append(causes, wire.Problem{Code: p.Code, Command: p.Command, Since: p.Since})
+			places[k] = len(causes)
+			causes = append(causes, wire.Problem{Code: p.Code, Cause: p.Cause, Command: p.Command, Since: p.Since})
 		}
 		all := &causes[places[k]]
 		all.Devices = append(all.Devices, p.Devices...)
-		verb, who := " is ", "it"
+		all.Message = words.of(all.Devices) + p.Cause
+		who := "it"
 		if len(all.Devices) > 1 {
-			verb, who = " are ", "each"
+			who = "each"
 		}
-		if p.Code == wire.ProblemSuspect {
-			verb = " may be "
-		}
-		if all.Message = someDevices(all.Devices, maxHosts) + verb + k.text; k.returns {
+		if k.returns {
 			all.Message += "; " + who + " returns by itself when the cause is gone"
 		}
 	}
 	return causes
+}
+
+// changeWords contains the changes that Changes merges.
+var changeWords = map[wire.DeviceChange]predicate{
+	wire.ChangeQuarantined: {"was taken out of service", "were taken out of service"},
+	wire.ChangeCleared:     {"is no longer out of service", "are no longer out of service"},
+	wire.ChangeReturned:    {"returned to service", "returned to service"},
+	wire.ChangeRemoved:     {"was removed", "were removed"},
 }
 
 // sameChange is the time within which the same change of several devices is shown as one.
@@ -107,51 +109,52 @@ const sameChange = 10 * time.Minute
 // same way, and without the causes that Causes reports.
 func Changes(s *wire.Status) []wire.StatusChange {
 	type change struct {
-		at      time.Time
-		text    string
+		wire.StatusChange
 		devices []string
 	}
 	var changes []change
 	oldest := map[string]int{} // the last change in the list, by device
 	causes := Causes(s)
 	for _, c := range s.Changes {
-		id, text, _ := strings.Cut(c.Message, " ")
-		if host, _ := model.SplitDeviceID(id); host == "" {
-			changes = append(changes, change{at: c.At, text: c.Message})
+		if c.Headline == "" { // of an older controller
+			old := oldtext.Change(c.Message)
+			c.Code, c.Device = wire.DeviceChange(old.Code), old.Device
+			c.Cause = old.Cause
+		}
+		if _, merges := changeWords[c.Code]; !merges {
+			changes = append(changes, change{StatusChange: c})
 			continue
 		}
-		if what, reason, found := strings.Cut(text, ": "); found {
-			reason = ": " + cause(reason)
-			if slices.ContainsFunc(causes, func(p wire.Problem) bool {
-				return slices.Contains(p.Devices, id) && strings.Contains(p.Message, reason)
-			}) {
-				reason = ""
-			}
-			text = what + reason
+		if slices.ContainsFunc(causes, func(p wire.Problem) bool {
+			return slices.Contains(p.Devices, c.Device) && strings.HasPrefix(p.Cause, c.Cause) // later faults are appended
+		}) {
+			c.Cause = ""
 		}
 		// The changes of one device keep their order. A repeated one is shown once.
-		from, seen := oldest[id]
+		from := oldest[c.Device]
 		at := slices.IndexFunc(changes[from:], func(other change) bool {
-			return other.devices != nil && other.text == text && (other.at.Sub(c.At) <= sameChange || seen && slices.Contains(other.devices, id))
+			alike := other.Code == c.Code && other.Cause == c.Cause
+			return alike && (other.At.Sub(c.At) <= sameChange || slices.Contains(other.devices, c.Device))
 		})
 		if at < 0 {
-			at, changes = len(changes)-from, append(changes, change{at: c.At, text: text})
+			at, changes = len(changes)-from, append(changes, change{StatusChange: c})
 		}
-		oldest[id] = from + at
-		if same := &changes[from+at]; !slices.Contains(same.devices, id) {
-			same.devices = append(same.devices, id)
+		oldest[c.Device] = from + at
+		if same := &changes[from+at]; !slices.Contains(same.devices, c.Device) {
+			same.devices = append(same.devices, c.Device)
 		}
 	}
 	out := make([]wire.StatusChange, len(changes))
 	for i, c := range changes {
-		if verb, rest, _ := strings.Cut(c.text, " "); len(c.devices) > 1 && plurals[verb] != "" {
-			c.text = plurals[verb] + " " + rest
+		out[i] = wire.StatusChange{At: c.At, Message: c.Message}
+		if c.devices == nil {
+			continue
 		}
 		slices.Sort(c.devices)
-		out[i] = wire.StatusChange{At: c.at, Message: strings.TrimSpace(someDevices(c.devices, maxHosts) + " " + c.text)}
+		out[i].Message = changeWords[c.Code].of(c.devices)
+		if c.Cause != "" {
+			out[i].Message += ": " + c.Cause
+		}
 	}
 	return out
 }
-
-// plurals contains the verbs of changes that differ for several devices.
-var plurals = map[string]string{"was": "were", "is": "are"}

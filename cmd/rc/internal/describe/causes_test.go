@@ -10,11 +10,11 @@ import (
 	"rcd/wire"
 )
 
-func TestAStatusHasEachCauseOnce(t *testing.T) {
+func TestAStatusOfAnOlderControllerHasEachCauseOnce(t *testing.T) {
 	now := time.Now()
 	s := &wire.Status{Problems: []wire.Problem{{Message: "controller c3 is unreachable"}}}
 	fault := func(id, reason string, returns bool) {
-		p := wire.Problem{Message: id + " is out of service: " + reason, Devices: []string{id}, ReturnsByItself: returns}
+		p := wire.Problem{Code: wire.ProblemQuarantined, Message: id + " is out of service: " + reason, Devices: []string{id}, ReturnsByItself: returns}
 		if returns {
 			p.Message += "; it returns by itself when the cause is gone"
 		}
@@ -45,6 +45,50 @@ func TestAStatusHasEachCauseOnce(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q\nwant %q", got, want)
+	}
+}
+
+func TestCausesAndChangesDoNotDependOnTheWordingOfMessages(t *testing.T) {
+	for _, wording := range []string{"%s is out of service: something else", "%s was removed", "other words about %s"} {
+		s := &wire.Status{}
+		for _, id := range []string{"a:gpu0", "b:gpu0"} {
+			message := fmt.Sprintf(wording, id)
+			for _, code := range []string{wire.ProblemQuarantined, wire.ProblemSuspect, wire.ProblemUsedOutside} {
+				s.Problems = append(s.Problems, wire.Problem{Code: code, Message: message, Devices: []string{id}, Cause: "x"})
+			}
+			for _, c := range []wire.StatusChange{{Code: wire.ChangeQuarantined, Cause: "x"}, {Code: wire.ChangeReturned}, {Code: wire.ChangeQuarantined, Cause: "y"}} {
+				c.Message, c.Headline = message, message
+				c.Device = id
+				s.Changes = append(s.Changes, c)
+			}
+		}
+		kept := fmt.Sprintf(wording, "c:gpu0")
+		s.Problems = append(s.Problems, wire.Problem{Code: wire.ProblemUsedOutside, Message: kept, Devices: []string{"c:gpu0"}, Cause: "x", Full: true})
+		s.Changes = append(s.Changes, wire.StatusChange{Code: "of_a_later_version", Device: "c:gpu0", Message: kept, Headline: kept})
+		var got []string
+		for _, p := range Causes(s) {
+			got = append(got, p.Message)
+		}
+		for _, c := range Changes(s) {
+			got = append(got, c.Message)
+		}
+		const both = "a:gpu0, b:gpu0 "
+		want := []string{
+			both + "are out of service: x", both + "may be faulty: x", both + "are used outside rc by x", kept,
+			both + "were taken out of service", both + "returned to service", both + "were taken out of service: y", kept,
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%q\nwant %q", got, want)
+		}
+	}
+}
+
+func TestTheStopOfAServiceDoesNotDependOnTheWordingOfItsReason(t *testing.T) {
+	for _, reason := range []string{"other words", "stopped by bob"} {
+		s := &wire.Service{Name: "llm", State: "stopped", Reason: reason, StoppedBy: "ann", StopReason: "new model"}
+		if got, want := ServiceSentence(s, time.Now()), `service llm was stopped by ann: "new model"`; got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }
 

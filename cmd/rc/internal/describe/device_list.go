@@ -7,6 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/oldtext"
 	"rcd/wire"
 )
 
@@ -20,13 +21,13 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 	Name:  func(d wire.DeviceView) string { return d.Device.ID },
 	State: deviceState,
 	Short: func(d wire.DeviceView) (map[string]string, string) {
-		d.QuarantineReason = cause(d.QuarantineReason)
+		d.QuarantineReason = oldtext.Cause(d.QuarantineCause, d.QuarantineReason)
 		state := deviceState(d)
 		if d.Preemptible && d.ClaimedFor == "" && wire.AvailabilityOf(&d) == wire.DeviceBusy {
 			state, d.Preemptible = preemptible, false // see shortState
 		}
 		if wire.AvailabilityOf(&d) == wire.DeviceNoContact {
-			state = strings.Replace(state, wire.DeviceNoContact.Text(), "no contact", 1)
+			state = "no contact"
 		}
 		notes := []string{StateNote(d, human.Whole)}
 		if notes[0] == state {

@@ -10,6 +10,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -48,10 +49,26 @@ func ServiceState(s *wire.Service) string {
 	return s.State
 }
 
+// ServiceStop describes who has stopped a service, and why. It returns "" unless a request has stopped it.
+func ServiceStop(s *wire.Service) string {
+	by, reason := s.StoppedBy, s.StopReason
+	if by == "" && ServiceIs(s, model.ServiceStopped) {
+		by, reason = oldtext.Stop(s.Reason)
+	}
+	if by == "" {
+		return ""
+	}
+	text := "service " + s.Name + " was stopped by " + by
+	if reason != "" {
+		text += `: "` + reason + `"`
+	}
+	return text
+}
+
 // ServiceSentence describes the state of a service, and its cause.
 func ServiceSentence(s *wire.Service, now time.Time) string {
-	if by, ok := strings.CutPrefix(s.Reason, "stopped by "); ok {
-		return "service " + s.Name + " was stopped by " + by
+	if stop := ServiceStop(s); stop != "" {
+		return stop
 	}
 	text := "service " + s.Name + " is " + ServiceState(s)
 	if ServiceIs(s, model.ServiceFailed) {

@@ -159,13 +159,7 @@ func EndText(job *wire.Job) string {
 }
 
 // HowEnded is EndText for after the word "ended", with its separator: ": succeeded" or " at its time limit".
-func HowEnded(job *wire.Job) string {
-	text := EndText(job)
-	if rest, ok := strings.CutPrefix(text, "ended "); ok {
-		return " " + rest
-	}
-	return ": " + text
-}
+func HowEnded(job *wire.Job) string { return textfmt.AfterVerb("ended", EndText(job)) }
 
 // GPULabel is the label that all GPUs have: the size of their memory. It is also the selector of any GPU.
 const GPULabel = "vram"

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/clock"
 	"rcd/model"
@@ -186,8 +187,8 @@ func stateText(s *wire.Service) string {
 	if s.State == model.ServiceFailed.String() {
 		text = "service " + s.Name + " has failed"
 	}
-	if by, ok := strings.CutPrefix(s.Reason, "stopped by "); ok {
-		text = "service " + s.Name + " was stopped by " + by
+	if stop := describe.ServiceStop(s); stop != "" {
+		text = stop
 	} else if s.Reason != "" {
 		text += ": " + s.Reason
 	}
