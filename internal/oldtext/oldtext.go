@@ -80,6 +80,11 @@ func Stop(text string) (by, reason string) {
 	return by, strings.TrimSuffix(reason, `"`)
 }
 
+// AboutHold corrects a reason for waiting in which an older controller calls a hold a job.
+func AboutHold(message, id string) string {
+	return strings.Replace(message, "with job "+id, "with hold "+id, 1)
+}
+
 // Headline returns headline if it is set. Otherwise it returns who did what in a sentence of the
 // journal or of a status: it cuts off reasons, notes and names of jobs, which are free text.
 func Headline(headline, sentence string) string {

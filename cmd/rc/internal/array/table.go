@@ -240,11 +240,11 @@ func Describe(w io.Writer, format string, list *wire.ArrayMembers, now time.Time
 	})
 	_, _ = fmt.Fprintln(w)
 	err = cmp.Or(err, Print(w, format, list))
-	for i, line := range describe.ArrayNotes(list) {
+	for i, line := range describe.BareArrayNotes(list) {
 		if i == 0 {
 			_, _ = fmt.Fprintln(w, "\nNOTES")
 		}
-		table.PrintWrapped(w, "-  ", human.Clean(strings.TrimPrefix(line, "note for ")))
+		table.PrintWrapped(w, "-  ", human.Clean(line))
 	}
 	return err
 }

@@ -101,3 +101,10 @@ func TestAHoldShowsItsReasonAndIsNotKilled(t *testing.T) {
 		t.Errorf("%v: %s", err, &out)
 	}
 }
+
+func TestThePurposeOfAHoldFollowsItsIDInAnyWording(t *testing.T) {
+	busy := wire.WaitReason{Message: "j-12 is ahead, and j-1 has the GPU", Devices: []wire.WaitDevice{{JobID: "j-1", Reason: "profiling"}}}
+	if got, want := waitText(busy), "j-12 is ahead, and j-1 (profiling) has the GPU"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

@@ -108,7 +108,12 @@ const maxArrayNotes = 5
 
 // ArrayNotes returns lines with the notes of the members of an array.
 // Members with the same text share a line.
-func ArrayNotes(list *wire.ArrayMembers) (lines []string) {
+func ArrayNotes(list *wire.ArrayMembers) []string { return arrayNotes(list, "note for ") }
+
+// BareArrayNotes is ArrayNotes for a list that has a heading.
+func BareArrayNotes(list *wire.ArrayMembers) []string { return arrayNotes(list, "") }
+
+func arrayNotes(list *wire.ArrayMembers, prefix string) (lines []string) {
 	var texts []string
 	members := map[string][]string{}
 	add := func(id, text string) {
@@ -126,7 +131,7 @@ func ArrayNotes(list *wire.ArrayMembers) (lines []string) {
 		}
 	}
 	for _, text := range texts[:min(len(texts), maxArrayNotes)] {
-		lines = append(lines, fmt.Sprintf("note for %s: %s", someJobs(members[text]), text))
+		lines = append(lines, fmt.Sprintf("%s%s: %s", prefix, someJobs(members[text]), text))
 	}
 	if more := len(texts) - maxArrayNotes; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %s. List: rc describe %s -o json", textfmt.Count(more, "other note"), list.Array.ID))

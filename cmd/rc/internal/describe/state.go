@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
 	"rcd/filecopy"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -226,9 +228,12 @@ func waitText(r wire.WaitReason) string {
 		return text
 	}
 	d := r.Devices[0]
-	hold := "hold " + human.WithNote(d.JobID, human.Brief(d.Reason))
-	// Older controllers call a hold a job.
-	return strings.NewReplacer("'s hold "+d.JobID, "'s "+hold, "with job "+d.JobID, "with "+hold).Replace(text)
+	text = oldtext.AboutHold(text, d.JobID)
+	id := regexp.MustCompile(`\b` + regexp.QuoteMeta(d.JobID) + `\b`).FindStringIndex(text)
+	if id == nil || d.JobID == "" {
+		return text
+	}
+	return text[:id[0]] + human.WithNote(d.JobID, human.Brief(d.Reason)) + text[id[1]:]
 }
 
 // WhyItWaits returns the first reason, and how many jobs are ahead.
