@@ -212,6 +212,13 @@ func (e executor) command(ctx context.Context, r run) (*exec.Cmd, error) {
 	} else {
 		args = slices.Insert(args, 1, "-test.timeout="+e.limits.run.String())
 	}
+	if r.wrapper != "" {
+		wrapper, err := filepath.Abs(r.wrapper)
+		if err != nil {
+			return nil, err
+		}
+		args = append([]string{wrapper}, args...)
+	}
 	dir, err := filepath.Abs(r.pkg)
 	if err != nil {
 		return nil, err

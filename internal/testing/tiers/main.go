@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -21,39 +22,45 @@ var out = log.New(os.Stdout, "", 0)
 // options are the arguments of ./scripts/test.
 type options struct {
 	full, long, fuzz, only bool
+	frameworks             bool
+	run                    string // selects tests of the tier frameworks
 	slowest                int
 	parts                  parts
 }
 
 // tiers returns the tiers that the options request, in the order in which they run.
 func (o options) tiers() ([]tier, error) {
-	if o.parts != nil {
-		switch {
-		case o.fuzz && o.long:
-			return nil, errors.New("--long and --fuzz each number their parts; use --parts with one of them")
-		case o.fuzz:
-			return []tier{fuzzing}, nil
-		}
-		return []tier{long}, nil
-	}
 	var tiers []tier
 	switch {
 	case o.long:
 		tiers = []tier{quick, full, long}
 	case o.full:
 		tiers = []tier{quick, full}
-	case o.fuzz:
-		return []tier{fuzzing}, nil
-	default:
+	case !o.fuzz && !o.frameworks:
 		tiers = []tier{quick}
 	}
-	if o.only {
+	if o.only && len(tiers) > 0 {
 		tiers = tiers[len(tiers)-1:]
+	}
+	if o.frameworks {
+		tiers = append(tiers, frameworks)
 	}
 	if o.fuzz {
 		tiers = append(tiers, fuzzing)
 	}
-	return tiers, nil
+	if o.run != "" && !slices.Equal(tiers, []tier{frameworks}) {
+		return nil, errors.New("with --frameworks, -run selects only tests of that tier; leave out the other tiers")
+	}
+	if o.parts == nil {
+		return tiers, nil
+	}
+	switch tiers = slices.DeleteFunc(tiers, func(t tier) bool { return !t.hasParts() }); len(tiers) {
+	case 0:
+		return []tier{long}, nil
+	case 1:
+		return tiers, nil
+	}
+	return nil, fmt.Errorf("--%s and --%s each number their parts; use --parts with one of them", tiers[0], tiers[1])
 }
 
 // Main runs ./scripts/test with the arguments of the process. It exits if a test fails.
@@ -63,9 +70,11 @@ func Main() {
 	flags.BoolVar(&o.full, "full", false, "also run the second tier: all other repeatable tests")
 	flags.BoolVar(&o.long, "long", false, "run all three tiers; the third searches for bugs with new seeds")
 	flags.BoolVar(&o.fuzz, "fuzz", false, "give each fuzz target a minute of new inputs")
+	flags.BoolVar(&o.frameworks, "frameworks", false, "run the tests with PyTorch and other frameworks")
+	flags.StringVar(&o.run, "run", "", "with --frameworks: run only the tests that match this `pattern`")
 	flags.BoolVar(&o.only, "only", false, "with --full or --long: leave out the tiers above it")
 	flags.IntVar(&o.slowest, "slowest", 0, "list the `N` slowest tests of each tier")
-	flags.Func("parts", "run only these `parts` of the long tier or of --fuzz, such as 3,7-12", o.parts.set)
+	flags.Func("parts", "run only these `parts` of --long, --frameworks or --fuzz, such as 3,7-12", o.parts.set)
 	_ = flags.Parse(os.Args[1:]) // exits on an error
 	if flags.NArg() > 0 {
 		out.Printf("scripts/test: unexpected argument %q; to test one package, run go test ./PACKAGE", flags.Arg(0))
@@ -119,7 +128,12 @@ func runTiers(ctx context.Context, tiers []tier, o options) (err error) {
 	for _, t := range tiers {
 		begun := time.Now()
 		runs := p.runs(t, tests, w.race)
-		if t.searches() {
+		if t == frameworks {
+			if runs, err = frameworkRuns(runs, o.run); err != nil {
+				return err
+			}
+		}
+		if t.hasParts() {
 			if runs, err = o.parts.choose(runs); err != nil {
 				return err
 			}
@@ -128,10 +142,14 @@ func runTiers(ctx context.Context, tiers []tier, o options) (err error) {
 		if err != nil {
 			return err
 		}
+		if err := checkSubtests(o.run, results); err != nil {
+			return err
+		}
 		if t == full && !w.race {
 			results = append(results, result{pkg: "race", test: "detector", outcome: skipped, output: "it needs a C compiler; install gcc"})
 		}
-		r := report{tier: t, results: results, took: time.Since(begun), slowest: o.slowest, strict: inCI(), explained: explained}
+		strict := inCI() && t != frameworks // there, each scenario that is known to differ is a skip
+		r := report{tier: t, results: results, took: time.Since(begun), slowest: o.slowest, strict: strict, explained: explained}
 		text, tierOK := r.text()
 		out.Print(text)
 		ok = ok && tierOK
@@ -145,13 +163,20 @@ func runTiers(ctx context.Context, tiers []tier, o options) (err error) {
 // runTier builds what a tier needs, and then runs its tests.
 func runTier(ctx context.Context, w workspace, t tier, runs []run) ([]result, error) {
 	begun := time.Now()
+	programs := t
+	if t == frameworks {
+		if err := installFrameworks(ctx); err != nil {
+			return nil, err
+		}
+		programs = quick // it needs no release, and no older commit
+	}
 	out.Printf("== %s: build the programs and the tests", t)
-	if err := w.build(ctx, t, runs); err != nil {
+	if err := w.build(ctx, programs, runs); err != nil {
 		return nil, err
 	}
 	seed := seedOf(t)
 	out.Printf("== %s: built in %s; run the tests with RC_SEED=%s", t, time.Since(begun).Round(time.Second), seed)
-	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t.searches(), limits: limitsOf(t)}
+	e := executor{workspace: w, seed: seed, logs: filepath.Join(w.dir, t.String()), serial: t.hasParts(), limits: limitsOf(t)}
 	results, err := e.runAll(ctx, runs)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted in the tier %s", t)

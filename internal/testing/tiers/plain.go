@@ -118,8 +118,11 @@ func printSkip(t test, home *rule) {
 		return
 	}
 	command := slices.Concat(home.env, []string{"go test ./" + home.pkg, "-run '^" + t.name + "$'"}, home.flags)
-	if home.tier == long {
+	switch home.tier {
+	case long:
 		command = append(command, "-timeout=1h")
+	case frameworks:
+		command = []string{"./scripts/test --frameworks", "-run '^" + t.name + "$'"}
 	}
 	marker := ""
 	if testFlag("v") == "test2json" {

@@ -18,16 +18,19 @@ const (
 	quick tier = iota
 	full
 	long
-	fuzzing // new inputs for each fuzz target; scripts/tiers assigns nothing to it
+	frameworks // tests with real Python frameworks; no other tier includes them
+	fuzzing    // new inputs for each fuzz target; scripts/tiers assigns nothing to it
 )
 
-var tierNames = []string{quick: "quick", full: "full", long: "long", fuzzing: "fuzz"}
+var tierNames = []string{quick: "quick", full: "full", long: "long", frameworks: "frameworks", fuzzing: "fuzz"}
 
 func (t tier) String() string { return tierNames[t] }
 
-// searches reports whether the tier searches for bugs. It then has a new seed, and numbered parts
-// that run one at a time.
-func (t tier) searches() bool { return t >= long }
+// searches reports whether the tier searches for bugs. It then has a new seed.
+func (t tier) searches() bool { return t == long || t == fuzzing }
+
+// hasParts reports whether the tier has numbered parts, which run one at a time.
+func (t tier) hasParts() bool { return t >= long }
 
 // planFile is the path of the plan, from the root of the project.
 const planFile = "scripts/tiers"
@@ -69,7 +72,8 @@ type run struct {
 	mode
 	race, nice bool
 	fuzz       bool   // its only test is a fuzz target, which gets new inputs
-	part       string // in a tier that searches, its number and that of all runs, such as 7/60
+	wrapper    string // a script that starts the program, from the root of the project
+	part       string // in a tier with parts, its number and that of all runs, such as 7/60
 }
 
 // An entry is a line of a list, with its indented continuations.
@@ -118,7 +122,7 @@ func readPlan(path string) (*plan, error) {
 		case t >= 0:
 			p.rules = append(p.rules, parseRule(e, tier(t)))
 		default:
-			return nil, fmt.Errorf("%s: %q is not quick, full, long, race or nice; indent a line that continues another", e.place, first)
+			return nil, fmt.Errorf("%s: %q is not quick, full, long, frameworks, race or nice; indent a line that continues another", e.place, first)
 		}
 	}
 	return p, nil
@@ -181,7 +185,7 @@ func (p *plan) check(tests catalog) error {
 	}
 	for _, pkg := range slices.Sorted(maps.Keys(tests)) {
 		for _, t := range tests[pkg] {
-			if home := p.home(pkg, t); t.cgo && (!slices.Contains(p.raced, pkg) || home.separate() || home.tier == long) {
+			if home := p.home(pkg, t); t.cgo && (!slices.Contains(p.raced, pkg) || home.separate() || home.tier >= long) {
 				errs = append(errs, fmt.Errorf("%s of %s exists only with cgo, which only the run with the race detector has; see race in scripts/tiers", t.name, pkg))
 			}
 		}
