@@ -2,10 +2,8 @@ package shim
 
 import (
 	"errors"
-	"flag"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/proc"
 	"rcd/internal/exe"
+	"rcd/internal/testing/frameworks"
 	"rcd/model"
 )
 
@@ -82,32 +81,13 @@ func TestAContainerIsNotWarnedBeforeItsProgramHasStarted(t *testing.T) {
 	}
 }
 
-var withTorch = flag.Bool("shim.torch", false, "run the tests with PyTorch")
-
-// torchPython returns a Python that has PyTorch, or skips the test.
-func torchPython(t *testing.T) string {
-	t.Helper()
-	if !*withTorch {
-		t.Skip("it takes minutes; use -shim.torch")
-	}
-	for _, name := range []string{"python3", "/usr/bin/python3"} {
-		if path, err := exec.LookPath(name); err == nil && exec.Command(path, "-c", "import torch.distributed as d; assert d.is_gloo_available()").Run() == nil {
-			return path
-		}
-	}
-	t.Skip("PyTorch with gloo is not installed; install python3-torch")
-	return ""
-}
-
 func TestPyTorchWritesItsCheckpointAfterAWarning(t *testing.T) {
-	python := torchPython(t)
+	python := frameworks.Python(t)
 	train, err := filepath.Abs("testdata/train.py")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A store in a file opens no port to the network. Without -r and -t, PyTorch 1.13 fails in Python 3.11.
-	const torchrun = `"$PYTHON" -m torch.distributed.run --nproc_per_node=2 -r 2 -t 2 --log_dir=logs ` +
-		`--rdzv_backend=c10d --rdzv_conf=store_type=file --rdzv_endpoint=rendezvous "$TRAIN"`
+	const torchrun = `torchrun --standalone --nproc-per-node=2 "$TRAIN"`
 	for name, c := range map[string]struct {
 		script, signal string
 		ranks          int
@@ -115,6 +95,8 @@ func TestPyTorchWritesItsCheckpointAfterAWarning(t *testing.T) {
 		"wrapper":              {`"$PYTHON" "$TRAIN" fork`, "USR1", 1},
 		"wrapper with a trap":  {`trap 'echo exit >&2' EXIT; set -o pipefail; "$PYTHON" "$TRAIN" fork | tee log`, "TERM", 1},
 		"spawned workers":      {`"$PYTHON" "$TRAIN" spawn`, "TERM", 1},
+		"uv":                   {`uv run --no-project --no-cache --python "$PYTHON" "$TRAIN" fork`, "USR1", 1},
+		"accelerate":           {`accelerate launch --cpu "$TRAIN" fork`, "TERM", 1},
 		"torchrun with USR1":   {torchrun + " fork", "USR1", 2},
 		"torchrun with TERM":   {torchrun + " fork", "TERM", 2},
 		"torchrun and timeout": {"timeout 1h " + torchrun + " fork", "INT", 2},

@@ -10,11 +10,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rcd/internal/testing/frameworks"
 )
 
 // largeModel is a sitecustomize.py that lets the example behave like the training of a large model, without
 // its need for CPUs. A step takes a second until the third attempt, and the checkpoint is above 2 GiB.
-const largeModel = `import os, sys, time
+const largeModel = `import os, sys, time, rc_quiet
 if "train.py" in sys.orig_argv:
     os.environ["OMP_NUM_THREADS"] = "1"
     import torch
@@ -27,35 +29,26 @@ if "train.py" in sys.orig_argv:
 // The test takes 20 minutes, because it changes no setting.
 func TestTheGuidesTrainingSurvivesARequeueAndEightMinutesWithoutPower(t *testing.T) {
 	const training, outage = 10 * time.Minute, 8 * time.Minute
-	python := torchPython(t)
-	packages, err := exec.Command(python, "-c", "import matplotlib, tqdm, torch, os; print(os.path.dirname(torch.__path__[0]))").Output()
-	if err != nil {
-		t.Skipf("install python3-matplotlib and python3-tqdm: %v", err)
-	}
+	python := frameworks.Python(t)
 	rebootable, err := Build(t.TempDir(), "-tags", "defect") // see PowerOff
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Start(t, rebootable, Options{Controllers: 1, Devices: 1})
+	c := startWithFrameworks(t, rebootable, Options{Controllers: 1, Devices: 1})
 	if !c.Separate() {
 		t.Skip("hosts have separate disks only as root")
 	}
 	c.Timeout = 10 * time.Minute
 	project, site := t.TempDir(), c.SharedDir()
-	if err := os.CopyFS(project, os.DirFS(filepath.Join(root, "examples/spirals"))); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(project, "out")); err != nil { // of a run in the clone
-		t.Fatal(err)
-	}
+	copyExample(t, project)
 	if err := os.WriteFile(filepath.Join(site, "sitecustomize.py"), []byte(largeModel), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
-	// pip finds the requirements among the packages of this machine, so it needs no index.
+	// pip finds the requirements among the pinned packages, so it needs no index.
 	args := []string{"run", "--sync", ".", "--requeue", "--max-runtime", "4h", "--grace-signal=USR1@5m",
 		"--env", "PATH=" + filepath.Dir(python) + ":/usr/bin:/bin:" + filepath.Dir(c.bin.RC), "--env", "PIP_NO_INDEX=1",
-		"--env", "PYTHONPATH=" + site + ":" + strings.TrimSpace(string(packages))}
+		"--env", "PYTHONPATH=" + site + ":" + frameworks.Packages(t)}
 	for _, variable := range os.Environ() {
 		if strings.HasPrefix(variable, "OPENBLAS_") { // they choose the routines, which round differently
 			args = append(args, "--env", variable)

@@ -12,7 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"rcd/internal/testing/frameworks"
 )
 
 // sameWeights exits with 0 if two checkpoints of the example have exactly the same weights and losses.
@@ -50,20 +51,9 @@ func stopTraining(t *testing.T, python, dir string, signal syscall.Signal, args 
 }
 
 func TestTheExampleContinuesExactlyAndItsJobReturnsAPlot(t *testing.T) {
-	python := torchPython(t)
-	packages, err := exec.Command(python, "-c", "import matplotlib, tqdm, torch, os; print(os.path.dirname(torch.__path__[0]))").Output()
-	if err != nil {
-		t.Skipf("install python3-matplotlib and python3-tqdm: %v", err)
-	}
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
-	c.Timeout = 3 * time.Minute
-	d := c.desk(t)
-	if err := os.CopyFS(d.dir, os.DirFS(filepath.Join(root, "examples/spirals"))); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(d.dir, "out")); err != nil { // of a run in the clone
-		t.Fatal(err)
-	}
+	python := frameworks.Python(t)
+	d := startWithFrameworks(t, bin, Options{Controllers: 1, Devices: 1}).desk(t)
+	copyExample(t, d.dir)
 
 	disturbed, step := t.TempDir(), 0
 	stopTraining(t, python, d.dir, syscall.SIGKILL, "--out", disturbed, "--save-every", "0") // probably while it saves
@@ -82,9 +72,9 @@ func TestTheExampleContinuesExactlyAndItsJobReturnsAPlot(t *testing.T) {
 		t.Fatalf("got %q and %v, want it to continue at step %d", out, err, step)
 	}
 
-	// pip finds the requirements among the packages of this machine, so it needs no index.
+	// pip finds the requirements among the pinned packages, so it needs no index.
 	run := []string{"run", "-n", "--env", "PATH=" + filepath.Dir(python) + ":/usr/bin:/bin", "--env", "PIP_NO_INDEX=1",
-		"--env", "PYTHONPATH=" + strings.TrimSpace(string(packages))}
+		"--env", "PYTHONPATH=" + frameworks.Packages(t)}
 	for _, variable := range os.Environ() {
 		if strings.HasPrefix(variable, "OPENBLAS_") { // they choose the routines, which round differently
 			run = append(run, "--env", variable)

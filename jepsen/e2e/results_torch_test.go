@@ -4,32 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"rcd/internal/mux"
+	"rcd/internal/testing/frameworks"
 	"rcd/wire"
 )
-
-// torchPython returns a Python that has PyTorch, or skips the test.
-func torchPython(t *testing.T) string {
-	t.Helper()
-	if !*long {
-		t.Skip("it takes a minute; use -e2e.long")
-	}
-	for _, name := range []string{"python3", "/usr/bin/python3"} {
-		if path, err := exec.LookPath(name); err == nil && exec.Command(path, "-c", "import torch").Run() == nil {
-			return path
-		}
-	}
-	t.Skip("PyTorch is not installed; install python3-torch")
-	return ""
-}
 
 // stallUploads drops what a host sends to the API after its first parts. stalled reports whether it has come to that.
 func (c *Cluster) stallUploads(host *Proc) (stalled func() bool) {
@@ -44,9 +28,8 @@ func (c *Cluster) stallUploads(host *Proc) (stalled func() bool) {
 }
 
 func TestADisturbedTrainingEndsWithTheWeightsOfAnUndisturbedOne(t *testing.T) {
-	python := torchPython(t)
-	c := Start(t, bin, Options{Controllers: 3, Devices: 1, Proxied: true})
-	c.Timeout = 3 * time.Minute
+	python := frameworks.Python(t)
+	c := startWithFrameworks(t, bin, Options{Controllers: 3, Devices: 1, Proxied: true})
 	c.AddHost("far", 2)
 	c.MustRC("settings", "preempt_after_ms", "0")
 	code, err := os.ReadFile("testdata/resume.py")
@@ -115,9 +98,8 @@ func TestADisturbedTrainingEndsWithTheWeightsOfAnUndisturbedOne(t *testing.T) {
 }
 
 func TestALargeCheckpointOutsideOfTheResultsMovesTwiceWithDefaultSettings(t *testing.T) {
-	python := torchPython(t)
-	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
-	c.Timeout = 3 * time.Minute
+	python := frameworks.Python(t)
+	c := startWithFrameworks(t, bin, Options{Controllers: 3, Devices: 1})
 	c.AddHost("far", 2)
 	code, err := os.ReadFile("testdata/large.py")
 	if err != nil {
