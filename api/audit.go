@@ -54,6 +54,7 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, _ Identity) error
 				change := wire.Change(*line.Change)
 				change.Index, change.Position = entry.Index, i
 				change.Time, change.Action = entry.Time, line.Kind
+				change.Transfer = line.Transfer
 				out.Changes = append(out.Changes, change)
 			}
 		}

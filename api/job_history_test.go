@@ -7,6 +7,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/relay"
+	"rcd/wire"
 )
 
 func TestTheIDOfADeletedJobNeverStandsForAnother(t *testing.T) {
@@ -54,4 +55,46 @@ func TestTheIDOfADeletedJobNeverStandsForAnother(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTransfersDoNotFillTheLog(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := withHardware(c)
+		c.request("hold", "ann", &command.JobEnqueue{Jobs: []model.JobSpec{{Kind: model.KindHold, Pinned: "box:gpu0", MaxRuntimeS: 60, Submitter: "ann"}}})
+		c.start(1)
+		specs := []model.JobSpec{
+			{Kind: model.KindCopy, Stdio: model.StdioPipe, Pinned: "box:gpu0", Submitter: "ann"},
+			{Hold: 1, Command: model.ForwardCommand, Stdio: model.StdioPipe, Submitter: "ann"},
+		}
+		const transfers, failing = 32, 20
+		for number := uint64(2); number < 2+transfers; number++ {
+			c.request(model.JobID(number), "ann", &command.JobEnqueue{Jobs: []model.JobSpec{specs[number%2]}})
+			c.start(number)
+			if number == failing {
+				c.finish(number, model.EndExited, 1, "")
+			} else {
+				c.finish(number, model.EndExited, 0, "")
+			}
+		}
+		c.must(&command.JobPrune{Limit: 1})
+		for query, omitted := range map[string]int{"transfers=false": 3 * transfers, "routine=false&newest=true": 0} {
+			log := decode[wire.RaftLog](t, n.ask("GET", "/v1/raft/log?n=2&"+query, "", 200))
+			if len(log.Entries) != 2 || log.Omitted != omitted {
+				t.Fatalf("%s: %+v; want 2 lines, and %d omitted", query, log, omitted)
+			}
+			if !strings.Contains(log.Entries[0].Text, "j-1 started") || !strings.Contains(log.Entries[1].Text, "j-20 ended") {
+				t.Errorf("%s: %+v; want the start of the hold and the failure", query, log.Entries)
+			}
+		}
+		if lines := n.logLines("job=j-2"); len(lines) != 3 {
+			t.Errorf("the log of a copy is %q, want 3 lines", lines)
+		}
+		changes := n.audits("who=ann").Changes
+		if len(changes) != 1+transfers || changes[0].Transfer || !changes[1].Transfer || !changes[2].Transfer {
+			t.Errorf("the audit must have and mark all transfers: %+v", changes)
+		}
+		if _, text := n.reasons("box:gpu0"); !strings.Contains(text, "j-1 was assigned") || strings.Contains(text, "j-33") {
+			t.Errorf("connections displace the history of the device:\n%s", text)
+		}
+	})
 }

@@ -60,6 +60,9 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 		printed.Text, printed.Headline = text.String(), journal.Prefix(len(text.Headline))
 		printed.Routine = routine
 		addNames(printed, reflect.ValueOf(line.cmd.Body))
+		if onlyTransfers(own[i]) {
+			printed.Transfer, printed.Routine = true, true
+		}
 		if table == nil || line.cmd.Caller == (command.Caller{}) {
 			continue
 		}
@@ -70,6 +73,15 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 	}
 	clear(lines) // their commands can contain secrets
 	return out
+}
+
+// onlyTransfers reports whether the events of a command are steps of transfers that have not failed.
+func onlyTransfers(records []*eventlog.Record) bool {
+	isStep := func(r *eventlog.Record) bool {
+		return r.Transfer && r.State != model.JobFailed.String() && r.State != model.JobLost.String()
+	}
+	isOther := func(r *eventlog.Record) bool { return !isStep(r) && (r.OfJobs() || notable(r)) }
+	return slices.ContainsFunc(records, isStep) && !slices.ContainsFunc(records, isOther)
 }
 
 // resized returns n elements, which may still have earlier values.

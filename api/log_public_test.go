@@ -36,7 +36,7 @@ func TestPathsInTheJournalOfAnOlderVersionAreHidden(t *testing.T) {
 		"jobs=[{from_paths=[{job=j-1 path=a} {job=j-1 path=b}] secrets=KEY}]": "jobs=[{from_paths secrets=KEY}]",
 		"jobs=[{from_paths=[{job=j-1 path=out/priv...":                        "jobs=[{from_paths",
 	} {
-		lines := LogFilter{}.lines(&journal.Entry{Lines: []journal.Line{{Kind: "job.enqueue", Summary: stored}}})
+		lines, _ := LogFilter{}.lines(&journal.Entry{Lines: []journal.Line{{Kind: "job.enqueue", Summary: stored}}})
 		if len(lines) != 1 || lines[0].Summary != want {
 			t.Errorf("%q is shown as %+v, want %q", stored, lines, want)
 		}

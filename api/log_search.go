@@ -25,28 +25,58 @@ func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFi
 			break
 		}
 		searched++
-		out.Entries = slices.Insert(out.Entries, 0, filter.lines(entry)...)
+		lines, omitted := filter.lines(entry)
+		out.Entries = slices.Insert(out.Entries, 0, lines...)
+		out.Omitted += omitted
 	}
 	out.Next = max(w.rest.Last+1, min(out.First, before))
 }
 
-// addPage adds the lines of n entries from an index on, or for 0 those of the last n. With a filter, it
-// searches a page, and 0 is the start of the log.
+// addPage adds the lines of n entries from an index on, or for 0 those of the last n; the entries that
+// NoTransfers omits do not count. With another filter, it searches a page, and 0 is the start of the log.
 func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
-	filtered := filter != LogFilter{}
-	if filtered {
+	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers}
+	switch {
+	case filtered:
 		n = maxEntries
-	} else if since == 0 {
+	case since == 0 && filter.NoTransfers:
+		since = firstOfLast(ctx, *w, filter, out.Last, n)
+	case since == 0:
 		since = out.Last - min(uint64(n), out.Last) + 1
 	}
 	since = max(since, 1)
+	searched := 0
 	for entry := range w.entries(ctx, filter.query(since, out.Last), w.fromRaft(filter)) {
-		if n == 0 || filtered && len(out.Entries) >= maxEntries {
+		lines, omitted := filter.lines(entry)
+		counts := filtered || len(lines) > 0
+		full := counts && n == 0 || filtered && len(out.Entries) >= maxEntries
+		if full || searched == maxSearchedBack {
 			break
 		}
-		n--
-		out.Entries = append(out.Entries, filter.lines(entry)...)
+		searched++
+		if counts {
+			n--
+		}
+		out.Entries = append(out.Entries, lines...)
+		out.Omitted += omitted
 	}
 	out.Next = max(since, min(w.rest.First, w.applied+1))
-	out.More = filtered && out.Next > since && out.Next <= w.applied
+	continues := filtered || n > 0 && searched == maxSearchedBack
+	out.More = continues && out.Next > since && out.Next <= w.applied
+}
+
+// firstOfLast returns the index at which the last n entries with lines begin, or at which the search for
+// them has ended. It uses up its copy of the walk.
+func firstOfLast(ctx context.Context, w logWalk, filter LogFilter, last uint64, n int) uint64 {
+	q := filter.query(last-min(maxSearchedBack, last)+1, last)
+	q.Backward = true
+	for entry := range w.entries(ctx, q, w.fromRaft(filter)) {
+		if lines, _ := filter.lines(entry); len(lines) > 0 {
+			n--
+		}
+		if n == 0 {
+			return entry.Index
+		}
+	}
+	return q.First
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/api/internal/journal"
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
@@ -22,7 +23,8 @@ type LogFilter struct {
 	Kind   string    // of the command, such as job.kill, its first part, such as job, or an operation; see ParseKind
 	After  time.Time // by the clock of the leader
 
-	NoRoutine bool // omit the lines that are routine, see wire.RaftEntry
+	NoRoutine   bool // omit the lines that are routine, see wire.RaftEntry
+	NoTransfers bool // omit the steps of transfers, and the prunes that follow them in a full history
 }
 
 // ParseJob sets Job to the number in a job ID, or to 0 for "".
@@ -94,11 +96,12 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 	if entry.Appended.Before(f.After) {
 		return nil
 	}
-	return f.lines(printRecent(entry, events, decisions, nil))
+	lines, _ := f.lines(printRecent(entry, events, decisions, nil))
+	return lines
 }
 
-// lines returns the selected commands of an entry with their effects.
-func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry) {
+// lines returns the selected commands of an entry with their effects, and the number that only NoTransfers omits.
+func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, transfers int) {
 	for i, printed := range entry.Lines {
 		if printed.Routine && f.NoRoutine {
 			continue
@@ -132,16 +135,22 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry) {
 		if printed.Headline == 0 { // an older version has written the entry
 			line.EffectHeadlines = nil
 		}
-		if wanted && ofKind {
+		onlyPrunes := printed.Routine && printed.Kind == command.KindJobPrune.String()
+		switch {
+		case !wanted || !ofKind:
+		case f.NoTransfers && (printed.Transfer || onlyPrunes):
+			transfers++
+		default:
 			selected = append(selected, line)
 		}
 	}
-	return selected
+	return selected, transfers
 }
 
 // parseLogFilter reads the filter of a request, and the index at which the list starts.
 func parseLogFilter(q *query) (f LogFilter, start uint64, err error) {
 	f = LogFilter{Device: q.Get("device"), Host: q.Get("host"), NoRoutine: !q.bool("routine", true)}
+	f.NoTransfers = !q.bool("transfers", true)
 	start, err = f.ParseSince(q.Get("since"), time.Now())
 	if next := q.int("index", 0, math.MaxInt64, 0); next > 0 {
 		start = uint64(next)

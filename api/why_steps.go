@@ -145,6 +145,9 @@ func (f LogFilter) stepText(entry *journal.Entry) string {
 		if !f.explains(e) && !f.freedBy(e, entry.Events) {
 			continue
 		}
+		if f.Job == 0 && ofTransfer(entry, e) {
+			continue
+		}
 		commands[e.Command] = true
 		if e.Text != "" {
 			texts = append(texts, e.Text)
@@ -159,6 +162,12 @@ func (f LogFilter) stepText(entry *journal.Entry) string {
 		texts[len(texts)-1] += " (" + strings.Join(by, ", ") + ")"
 	}
 	return strings.Join(texts, "; ")
+}
+
+// ofTransfer reports whether an event is a step of a transfer. Connections would fill the history of a device.
+func ofTransfer(entry *journal.Entry, e journal.Event) bool {
+	position := min(e.Command, len(entry.Lines)-1)
+	return position >= 0 && entry.Lines[position].Transfer
 }
 
 // freedBy reports whether an event is the end of the job that had a device before the job of the

@@ -58,6 +58,9 @@ type LogOptions struct {
 	NoRoutine bool // omit routine commands, see wire.RaftEntry
 	// Newest searches backwards for the last N commands that the filters select. The next page is then older.
 	Newest bool
+	// NoTransfers omits the steps of copies and connections, and job.prune. They do not count for N. Controllers
+	// up to version 0.6.0 ignore it.
+	NoTransfers bool
 }
 
 // RaftLog returns entries of the node's log, oldest first. With a filter, it returns a page of them.
@@ -73,6 +76,9 @@ func (c *Client) RaftLog(ctx context.Context, nodeID string, o LogOptions) (*wir
 	}
 	if o.NoRoutine {
 		q.Set("routine", "false")
+	}
+	if o.NoTransfers {
+		q.Set("transfers", "false")
 	}
 	if o.Newest {
 		q.Set("newest", "true")

@@ -194,6 +194,7 @@ type RaftEntry struct {
 	Headline        string   `json:"headline,omitempty"`
 	EffectHeadlines []string `json:"effect_headlines,omitempty"`
 	// Routine: hosts or controllers send such commands all the time, and this one has changed no job, device or host.
+	// The steps of a copy of files or of a connection are routine too, except for a failure.
 	Routine bool `json:"routine,omitempty"`
 }
 
@@ -209,6 +210,8 @@ type RaftLog struct {
 	More    bool        `json:"more"`
 	Next    uint64      `json:"next_index"`
 	Entries []RaftEntry `json:"entries"`
+	// Omitted is the number of commands that transfers=false has removed from this page.
+	Omitted int `json:"omitted,omitempty"`
 	// Gaps are the missing entries in the part of the log that this page covers, oldest first.
 	Gaps []LogGap `json:"gaps,omitempty"`
 }
@@ -265,6 +268,8 @@ type Change struct {
 	JobKind string `json:"job_kind,omitempty"`
 	// ByJob is the job that has sent the request with its token. Who is then its owner, and Role is job.
 	ByJob string `json:"by_job,omitempty"`
+	// Transfer: the request has only begun or ended a copy of files, or a connection of rc ssh or rc forward.
+	Transfer bool `json:"transfer,omitempty"`
 }
 
 // Decisions about changes. A controller knows them from the snapshot on that it started from.

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"sync"
+
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
 
@@ -17,6 +20,8 @@ type auditCmd struct {
 func (v *auditCmd) Run(a *app, c *client.Client) error {
 	o := client.AuditOptions{Who: v.Who, Since: localSince(v.Since)}
 	begun := false
+	series := admin.TransferSeries{}
+	note := sync.OnceFunc(func() { a.logf("only the first of a series of copies or connections is listed; use -o wide for all") })
 	var gaps gapNotes
 	defer gaps.flush(a)
 	return printPages(a, admin.ChangeListing, v.Output, v.Follow, func() ([]wire.Change, bool, error) {
@@ -35,6 +40,18 @@ func (v *auditCmd) Run(a *app, c *client.Client) error {
 		if v.Follow && !page.More {
 			gaps.flush(a)
 		}
-		return page.Changes, page.More, nil
+		changes := page.Changes
+		if omitsTransfers(v.Output) {
+			changes = series.Shorten(changes)
+		}
+		if len(changes) < len(page.Changes) {
+			note()
+		}
+		return changes, page.More, nil
 	})
+}
+
+// omitsTransfers reports whether a format is the plain table. All others show each copy and connection.
+func omitsTransfers(format string) bool {
+	return !table.IsData(format) && format != table.FormatName && format != table.FormatWide
 }

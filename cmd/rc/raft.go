@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
@@ -103,6 +104,8 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 	if v.All {
 		o.Since, o.N = cmp.Or(o.Since, "1"), followN
 	}
+	o.NoTransfers = omitsTransfers(v.Output) && v.Job == "" && v.Kind == ""
+	note := sync.OnceFunc(func() { a.logf("copies, connections and job.prune are not listed; use -o wide") })
 	var gaps gapNotes
 	defer gaps.flush(a)
 	return printPages(a, admin.EntryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
@@ -112,6 +115,9 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		}
 		if o.Index == 0 {
 			v.noteMissing(a, page)
+		}
+		if page.Omitted > 0 {
+			note()
 		}
 		behind := (v.Follow || v.All) && page.Next > o.Index && len(page.Entries) >= o.N
 		o.Index = page.Next

@@ -63,6 +63,7 @@ type Record struct {
 	State     string // of the job; "" when it is not known
 	Owner     string // submitter of the job, "" when it is not known
 	JobKind   model.JobKind
+	Transfer  bool   // see model.JobSpec.IsTransfer
 	Hold      uint64 // that the job runs inside
 	HeldAfter uint64 // the failed job whose devices this hold keeps
 	Device    string // the device of the event; for a job, its device or the one it is pinned to
@@ -305,7 +306,7 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 	}
 	if job := table.Job(e.Job); job != nil {
 		r.State, r.Owner, r.Hold, r.HeldAfter = job.State.String(), job.Submitter, job.Hold, job.HeldAfter
-		r.JobKind = job.Kind
+		r.JobKind, r.Transfer = job.Kind, job.IsTransfer()
 		if r.Device == "" {
 			r.Device = job.Device()
 		}

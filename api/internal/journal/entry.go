@@ -34,6 +34,9 @@ type Line struct {
 	Headline Prefix `json:"headline,omitempty"` // of Text
 	Routine  bool   `json:"routine,omitempty"`
 
+	// Transfer: the command is an ordinary step of a transfer; see model.JobSpec.IsTransfer.
+	Transfer bool `json:"transfer,omitempty"`
+
 	// The IDs that the command names.
 	Jobs    []string `json:"jobs,omitempty"`
 	Devices []string `json:"devices,omitempty"`
@@ -58,6 +61,7 @@ type Change struct {
 	Decision  string `json:"decision,omitempty"`
 	JobKind   string `json:"job_kind,omitempty"`
 	ByJob     string `json:"by_job,omitempty"`
+	Transfer  bool   `json:"-"`
 }
 
 // Event is an effect of an entry.

@@ -9,6 +9,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -37,6 +38,26 @@ func AuditReach(page *wire.Audit) []string {
 		lines = append(lines, "before that, "+recorded)
 	}
 	return lines
+}
+
+// TransferSeries contains the clients whose last change was a transfer.
+type TransferSeries map[requester]bool
+
+type requester struct{ who, address, byJob string }
+
+// Shorten returns a page of changes with only the first of the transfers that a client has requested in a
+// row. Call it for each page in order.
+func (s TransferSeries) Shorten(changes []wire.Change) (kept []wire.Change) {
+	for _, c := range changes {
+		client := requester{c.Who, c.Address, c.ByJob}
+		// Up to version 0.6.0, a controller reports only the kind.
+		transfer := c.Transfer || c.JobKind == model.KindCopy.String() && c.Decision == wire.DecisionAccepted
+		if !transfer || !s[client] {
+			kept = append(kept, c)
+		}
+		s[client] = transfer
+	}
+	return kept
 }
 
 // ChangeListing is the table of rc audit.

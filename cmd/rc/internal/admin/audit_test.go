@@ -44,3 +44,24 @@ func TestAuditExplainsWhereItsListIsIncomplete(t *testing.T) {
 		}
 	}
 }
+
+func TestASeriesOfTransfersHasOneLine(t *testing.T) {
+	series, got := TransferSeries{}, ""
+	for _, c := range []wire.Change{
+		{Target: "a", Who: "ann", Transfer: true},
+		{Target: "b", Who: "bob", Transfer: true},
+		{Target: "-", Who: "ann", Transfer: true},
+		{Target: "-", Who: "ann", JobKind: "copy", Decision: wire.DecisionAccepted},
+		{Target: "c", Who: "ann", Address: "10.0.0.9", Transfer: true},
+		{Target: "d", Who: "ann", JobKind: "copy", Decision: "not_job_owner"},
+		{Target: "e", Who: "ann", Transfer: true},
+		{Target: "f", Who: "ann", JobKind: "job", Decision: wire.DecisionAccepted},
+	} {
+		for _, kept := range series.Shorten([]wire.Change{c}) {
+			got += kept.Target
+		}
+	}
+	if want := "abcdef"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
