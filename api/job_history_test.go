@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -95,6 +96,38 @@ func TestTransfersDoNotFillTheLog(t *testing.T) {
 		}
 		if _, text := n.reasons("box:gpu0"); !strings.Contains(text, "j-1 was assigned") || strings.Contains(text, "j-33") {
 			t.Errorf("connections displace the history of the device:\n%s", text)
+		}
+	})
+}
+
+func TestTheLogHasTheResultOfEachEnd(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := withHardware(c)
+		for range 3 {
+			n.submit(submitTrue)
+		}
+		c.must(&command.JobKill{Job: 3, By: "ann@box", Admin: true})
+		c.finish(1, model.EndExited, 0, "")
+		c.finish(2, model.EndKilled, 143, "")
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"retries":1}`)
+		c.start(4)
+		c.must(&command.JobFinish{Host: "box", Instance: "agent-1", Outcome: model.Outcome{
+			JobRef: c.ref(4), ExitCode: new(int32(3)), Origin: model.OriginDevice,
+		}})
+		got := ""
+		for _, e := range decode[wire.RaftLog](t, n.ask("GET", "/v1/raft/log", "", 200)).Entries {
+			for _, end := range e.Ends {
+				got += "; " + end.JobID + " " + end.State + " " + end.Code
+				if end.ExitCode != nil {
+					got += fmt.Sprint(" ", *end.ExitCode)
+				}
+				if !strings.Contains(e.Effects[end.Effect], end.JobID+" ended") {
+					t.Errorf("%+v belongs to another of %q", end, e.Effects)
+				}
+			}
+		}
+		if want := "; j-3 killed cancelled; j-1 succeeded exited 0; j-2 killed killed 143; j-4 failed exited 3"; got != want {
+			t.Errorf("%q, want %q", got, want)
 		}
 	})
 }

@@ -137,7 +137,7 @@ func addEvents(out *journal.Entry, records []*eventlog.Record) {
 
 // bareEvent returns what is needed to select an event.
 func bareEvent(r *eventlog.Record) journal.Event {
-	e := journal.Event{Kind: printedKinds[r.Kind], Host: r.Host, Command: r.Command}
+	e := journal.Event{Kind: printedKinds[r.Kind], Host: r.Host, Command: r.Command, End: (*journal.End)(r.Result)}
 	if r.Job != 0 {
 		e.Job = model.JobID(r.Job)
 	}

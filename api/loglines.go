@@ -120,6 +120,11 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, trans
 			if len(line.Effects) >= maxEffects && e.OfJobs && !f.isJob(e.Job) {
 				omitted++
 			} else if e.Text != "" {
+				if e.End != nil {
+					end := wire.LoggedEnd(*e.End)
+					end.JobID, end.Effect = e.Job, len(line.Effects)
+					line.Ends = append(line.Ends, end)
+				}
 				text := cmp.Or(e.Long, e.Text)
 				line.Effects = append(line.Effects, text)
 				line.EffectHeadlines = append(line.EffectHeadlines, e.Headline.Of(text))

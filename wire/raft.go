@@ -187,6 +187,8 @@ type RaftEntry struct {
 	// Effects are the changes by the command, each in words. Those of the last command of an entry
 	// include the jobs that the scheduler placed after it.
 	Effects []string `json:"effects,omitempty"`
+	// Ends has the results of the jobs whose ends are among Effects. Versions up to 0.6.0 record none.
+	Ends []LoggedEnd `json:"ends,omitempty"`
 	// Text is the command and its main effects in one line, for people.
 	Text string `json:"text,omitempty"`
 	// Headline is the beginning of Text, without free text such as reasons, notes and names of jobs.
@@ -196,6 +198,16 @@ type RaftEntry struct {
 	// Routine: hosts or controllers send such commands all the time, and this one has changed no job, device or host.
 	// The steps of a copy of files or of a connection are routine too, except for a failure.
 	Routine bool `json:"routine,omitempty"`
+}
+
+// LoggedEnd is how a job has ended, or an attempt after which it returned to the queue. It has no free text.
+type LoggedEnd struct {
+	JobID    string `json:"job_id"`
+	Effect   int    `json:"effect"`              // position in RaftEntry.Effects, from 0
+	State    string `json:"state"`               // succeeded, failed, killed or lost
+	Code     string `json:"code"`                // the cause, such as exited or time_limit
+	ExitCode *int32 `json:"exit_code,omitempty"` // omitted if it is not known
+	Signal   string `json:"signal,omitempty"`    // such as SIGSEGV
 }
 
 // RaftLog is the response to GET /v1/raft/log, oldest entry first.

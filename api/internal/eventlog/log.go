@@ -75,6 +75,9 @@ type Record struct {
 	Parts     Text             // why an epoch began, or the state of a service; see command.Event
 	Shown     *wire.DeviceView // the device after the entry, for events about one
 
+	// Result is how the job or its attempt has ended; nil for other events, and if that is not known.
+	Result *wire.LoggedEnd
+
 	before   model.DeviceState // of the device before the entry; ready if it is new, or has recovered
 	cutShort bool              // of the job that has ended
 	cause    model.KillCause   // of a request to kill
@@ -320,9 +323,11 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		case e.Kind == command.EventJobEnded && job.State.Terminal():
 			r.End, r.Words = job.EndCode().String(), job.EndText()
 			r.cutShort = job.CutShort
+			r.Result = loggedEnd(job.State, job.EndCode(), job.ExitCode, job.Signal)
 		case e.Kind == command.EventJobEnded && len(job.Earlier) > 0: // it is retried, and may have other devices by now
 			last := &job.Earlier[len(job.Earlier)-1]
 			r.Device, r.Words = strings.Join(last.Devices, ","), last.EndText()
+			r.Result = loggedEnd(last.End.State(last.ExitCode), last.End, last.ExitCode, last.Signal)
 		case e.Kind == command.EventJobEnded: // below feature level 3, a job forgets its attempts
 			r.Words = cmp.Or(e.Reason, "its host or device has failed")
 		case e.Kind == command.EventKillRequested:
@@ -352,6 +357,15 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		}
 	}
 	return r
+}
+
+// loggedEnd returns a result without its job and its position.
+func loggedEnd(state model.JobState, kind model.EndKind, exitCode *int32, signal uint8) *wire.LoggedEnd {
+	end := &wire.LoggedEnd{State: state.String(), Code: kind.String(), ExitCode: exitCode}
+	if signal != 0 {
+		end.Signal = model.SignalName(signal)
+	}
+	return end
 }
 
 // ID is a position in the event log: an entry and the position of an event in it. It is the

@@ -75,6 +75,7 @@ type Event struct {
 	Text     string    `json:"text,omitempty"`
 	Long     string    `json:"long,omitempty"`     // Text with the whole ID of each of several devices
 	Headline Prefix    `json:"headline,omitempty"` // of Long if that is set, otherwise of Text
+	End      *End      `json:"end,omitempty"`
 }
 
 // Prefix is the length of the beginning of a text, in bytes. It saves storing that part twice. Versions up
@@ -87,6 +88,16 @@ func (p Prefix) Of(text string) string {
 		return ""
 	}
 	return text[:p]
+}
+
+// End is a wire.LoggedEnd that is stored without what its event already contains.
+type End struct {
+	JobID    string `json:"-"`
+	Effect   int    `json:"-"`
+	State    string `json:"state"`
+	Code     string `json:"code"`
+	ExitCode *int32 `json:"exit_code,omitempty"`
+	Signal   string `json:"signal,omitempty"`
 }
 
 // EventKind is what readers distinguish about events. It is "" for all others.

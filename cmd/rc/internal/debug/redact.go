@@ -59,6 +59,7 @@ func redactLog(log *wire.RaftLog) {
 		for at, effect := range e.Effects {
 			kept.Effects = append(kept.Effects, oldtext.Headline(headlines[at], effect))
 		}
+		addEnds(&kept, e)
 		log.Entries[i] = kept
 	}
 }
