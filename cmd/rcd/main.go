@@ -232,7 +232,7 @@ func endSignals(reloads bool) []os.Signal {
 // hideSecrets prevents jobs of the same user from reading the tokens of the daemon in
 // /proc/PID/environ or its memory. Root can still read them.
 func hideSecrets(logger *slog.Logger) {
-	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, dumpable, 0, 0, 0); err != nil {
 		logger.Warn("processes of the same user can read the environment of the daemon", "err", err)
 	}
 }

@@ -62,7 +62,11 @@ func failoverMain(args []string) int {
 	p := newProgram(os.Stderr)
 	var slowest time.Duration
 	p.run(func() {
-		bin, err := programs(p, *dir)
+		var tags []string
+		if os.Getuid() != 0 {
+			tags = []string{"-tags", "defect"} // see e2e.Cluster.CheckSources
+		}
+		bin, err := programs(p, *dir, tags...)
 		if err != nil {
 			p.Fatal(err)
 		}
@@ -139,6 +143,9 @@ type followed struct {
 
 func newFollowed(t testing.TB, bin e2e.Binaries, hosts int, proxied bool) *followed {
 	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: 1, Proxied: proxied})
+	if err := c.CheckSources(); proxied && err != nil {
+		t.Logf("cuts of the network are incomplete: %v", err)
+	}
 	for n := 2; n <= hosts; n++ {
 		c.AddHost(fmt.Sprintf("host%d", n), n)
 	}

@@ -96,6 +96,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 			disk.Thaw()
 		}
 	})
+	if err := c.CheckSources(); err != nil {
+		o.Log("cuts of the network are incomplete: %v", err)
+	}
 	hosts := racks
 	if o.Scenario != nil {
 		hosts = scenarioHosts

@@ -47,6 +47,15 @@ func (all *procs) sources(conns []net.Conn) []string {
 	return ids
 }
 
+// CheckSources returns an error if the proxies cannot find the process that has opened a connection. A
+// cut of a process then leaves its outgoing connections intact. The first controller must be running.
+func (c *Cluster) CheckSources() error {
+	if len(openFiles(c.Nodes[0].pid())) == 0 {
+		return errors.New("cannot find the connections of rcd; run as root, or build it with -tags defect")
+	}
+	return nil
+}
+
 // checkPeerSocket returns an error if the kernel does not find sockets. A cut between two processes
 // would then have no effect.
 func checkPeerSocket() error {
