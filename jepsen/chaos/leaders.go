@@ -21,6 +21,8 @@ const (
 	probePause = 50 * time.Millisecond
 	// successorTime is how long the next leader works before the former one returns.
 	successorTime = time.Second
+	// maxLeaderFaults includes the faults that an election turns into those of a follower, which are rare.
+	maxLeaderFaults = 12
 )
 
 // leaderFaults returns the faults with which a run begins.
@@ -35,7 +37,11 @@ func (o options) leaderFaults() []faults.Fault {
 
 // loseLeaders injects each fault until another leader has served both probes.
 func (l *load) loseLeaders(t *faults.Target, next []faults.Fault) {
-	for len(next) > 0 && l.ctx.Err() == nil {
+	for tries := 0; len(next) > 0 && l.ctx.Err() == nil; tries++ {
+		if tries == maxLeaderFaults {
+			l.problem("leaders changed so often that " + next[0].Name + " never hit one")
+			return
+		}
 		heal := l.begin(t, next[0])
 		begun := l.now()
 		served := func() (ok bool) {
