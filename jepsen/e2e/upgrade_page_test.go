@@ -28,6 +28,9 @@ const lastWithoutServing = "1b7539bcddeb15ca24ff08353d2e61914d25c2a1"
 // lastWithoutSetup is the same for feature level 6 and agent protocol 8, with which hosts build environments.
 const lastWithoutSetup = "6f61377a3515684b4beeb20b8e219bbf71e149bc"
 
+// lastOfLevel6 is the last released commit below feature level 7.
+const lastOfLevel6 = "97368f83bc93e4b308b141521555353fc32fbf31"
+
 // upgrade is a cluster of one of these commits, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
@@ -100,7 +103,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup)
+	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {
@@ -124,6 +127,8 @@ func startUpgrade(t *testing.T, old Binaries) *upgrade {
 func (u *upgrade) hadResults() bool { return u.level >= 4 }
 
 func (u *upgrade) hadServing() bool { return u.level >= 5 }
+
+func (u *upgrade) hadSetup() bool { return u.level >= 6 }
 
 func (u *upgrade) featureLevel() uint32 {
 	var members wire.Members
@@ -362,13 +367,15 @@ func (u *upgrade) wantRefusals() {
 	job := u.before.submit("run", "-n", "--detach", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--", "touch", "out")
 	u.before.MustRC("wait", job)
 	var refused [][]string
-	if u.hadServing() {
+	switch {
+	case u.hadSetup(): // no option needs level 7
+	case u.hadServing():
 		setup := []string{"--sync", filepath.Dir(table), "--setup", "echo built >>" + u.shared + "/starts"}
 		refused = [][]string{
 			run(setup...), run(append(setup, "--each", "a=1-2")...), slices.Concat([]string{"again", job, "--detach"}, setup[2:]),
 			slices.Concat([]string{"service", "set", "model", "-d", spareDevice}, setup, never),
 		}
-	} else {
+	default:
 		for _, args := range [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}} {
 			if out, stderr, code := u.exitOf("", args...); code == 0 {
 				u.t.Errorf("rc %q is accepted below feature level 5\n%s%s", args, out, stderr)
@@ -413,7 +420,10 @@ func (u *upgrade) releaseLevel() {
 
 // wantOldHostAvoided checks that a host with an old agent gets no new options, and is still drained after its upgrade.
 func (u *upgrade) wantOldHostAvoided(host *Proc, source string) {
-	refused := [][]string{{"run", "--detach", "--sync", dirWith(u.t, "input", "in\n"), "--setup", "cat input"}}
+	var refused [][]string
+	if !u.hadSetup() {
+		refused = append(refused, []string{"run", "--detach", "--sync", dirWith(u.t, "input", "in\n"), "--setup", "cat input"})
+	}
 	if !u.hadServing() {
 		refused = append(refused, []string{"run", "--detach", "--from", source + ":out"})
 	}
