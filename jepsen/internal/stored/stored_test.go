@@ -156,7 +156,7 @@ func (o *opened) undoDeletion() {
 	o.createToken("viewer", "brief", "--secret", "--ttl", "1s") // when it expires, the leader prunes without waiting for its interval
 	poll.True(o.t, "the deletion of the history", func() bool {
 		return !slices.ContainsFunc(read[wire.JobList](o.site, allJobs).Jobs, func(job wire.Job) bool {
-			return job.FinishedAt != nil && !o.isSource(job.ID)
+			return job.FinishedAt != nil && !o.isSource(job.ID) && job.Kind != "copy" // a recent one stays for its client
 		})
 	})
 	o.admin("raft", "snapshot", "restore", backupFile, "--yes")
