@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
@@ -40,8 +41,11 @@ func AuditReach(page *wire.Audit) []string {
 	return lines
 }
 
-// TransferSeries contains the clients whose last change was a transfer.
-type TransferSeries map[requester]bool
+// TransferSeries contains the clients whose last change was a transfer, with its time.
+type TransferSeries map[requester]time.Time
+
+// seriesPause ends a series, so that the audit does not hide today's copy behind that of last week.
+const seriesPause = 5 * time.Minute
 
 type requester struct{ who, address, byJob string }
 
@@ -52,10 +56,16 @@ func (s TransferSeries) Shorten(changes []wire.Change) (kept []wire.Change) {
 		client := requester{c.Who, c.Address, c.ByJob}
 		// Up to version 0.6.0, a controller reports only the kind.
 		transfer := c.Transfer || c.JobKind == model.KindCopy.String() && c.Decision == wire.DecisionAccepted
-		if !transfer || !s[client] {
+		at, _ := time.Parse(time.RFC3339, c.Time) // without times, there are no pauses
+		last, inSeries := s[client]
+		if !transfer || !inSeries || at.Sub(last) > seriesPause {
 			kept = append(kept, c)
 		}
-		s[client] = transfer
+		if transfer {
+			s[client] = at
+		} else {
+			delete(s, client)
+		}
 	}
 	return kept
 }

@@ -56,12 +56,16 @@ func TestASeriesOfTransfersHasOneLine(t *testing.T) {
 		{Target: "d", Who: "ann", JobKind: "copy", Decision: "not_job_owner"},
 		{Target: "e", Who: "ann", Transfer: true},
 		{Target: "f", Who: "ann", JobKind: "job", Decision: wire.DecisionAccepted},
+		{Target: "g", Who: "ann", Transfer: true, Time: "2026-03-02T10:00:00.123Z"},
+		{Target: "-", Who: "ann", Transfer: true, Time: "2026-03-02T10:04:00.123Z"},
+		{Target: "-", Who: "ann", Transfer: true, Time: "2026-03-02T10:08:00.123Z"},
+		{Target: "h", Who: "ann", Transfer: true, Time: "2026-03-02T10:14:00.123Z"},
 	} {
 		for _, kept := range series.Shorten([]wire.Change{c}) {
 			got += kept.Target
 		}
 	}
-	if want := "abcdef"; got != want {
+	if want := "abcdefgh"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
