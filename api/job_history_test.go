@@ -109,10 +109,14 @@ func TestTheLogHasTheResultOfEachEnd(t *testing.T) {
 		c.must(&command.JobKill{Job: 3, By: "ann@box", Admin: true})
 		c.finish(1, model.EndExited, 0, "")
 		c.finish(2, model.EndKilled, 143, "")
-		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"retries":1}`)
+		n.submit(submitTrue)
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["eval"],"after":["j-4"]}`) // one command ends both
 		c.start(4)
+		c.must(&command.JobFinish{Host: "box", Instance: "agent-1", Outcome: model.Outcome{JobRef: c.ref(4), ExitCode: new(int32(139)), Signal: 11}})
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"retries":1}`)
+		c.start(6)
 		c.must(&command.JobFinish{Host: "box", Instance: "agent-1", Outcome: model.Outcome{
-			JobRef: c.ref(4), ExitCode: new(int32(3)), Origin: model.OriginDevice,
+			JobRef: c.ref(6), ExitCode: new(int32(3)), Origin: model.OriginDevice,
 		}})
 		got := ""
 		for _, e := range decode[wire.RaftLog](t, n.ask("GET", "/v1/raft/log", "", 200)).Entries {
@@ -121,12 +125,16 @@ func TestTheLogHasTheResultOfEachEnd(t *testing.T) {
 				if end.ExitCode != nil {
 					got += fmt.Sprint(" ", *end.ExitCode)
 				}
+				if end.Signal != "" {
+					got += " " + end.Signal
+				}
 				if !strings.Contains(e.Effects[end.Effect], end.JobID+" ended") {
 					t.Errorf("%+v belongs to another of %q", end, e.Effects)
 				}
 			}
 		}
-		if want := "; j-3 killed cancelled; j-1 succeeded exited 0; j-2 killed killed 143; j-4 failed exited 3"; got != want {
+		if want := "; j-3 killed cancelled; j-1 succeeded exited 0; j-2 killed killed 143" +
+			"; j-4 failed exited 139 SIGSEGV; j-5 killed dependency_failed; j-6 failed exited 3"; got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	})
