@@ -64,7 +64,7 @@ func (a retentionHost) IsCopy(r model.JobRef) bool {
 	if err != nil {
 		return false
 	}
-	if len(spec.Command) > 0 && spec.Command[0] == a.deps.Exec { // see model.ForwardCommand
+	if spec.Hold != 0 && len(spec.Command) > 0 && spec.Command[0] == a.deps.Exec { // see model.ForwardCommand
 		spec.Command[0] = model.ForwardCommand[0]
 	}
 	return spec.IsTransfer()
