@@ -50,6 +50,9 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	if len(os.Args) > 1 && os.Args[1] == "forward" {
+		os.Exit(0)
+	}
 	if len(os.Args) > 1 && os.Args[1] == "hold-host" {
 		os.Exit(holdHostMain(os.Args[2], os.Args[3:]...))
 	}
