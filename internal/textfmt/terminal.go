@@ -5,14 +5,19 @@ import (
 	"unicode"
 )
 
-// LastLine returns the last line of a program's output that is not blank, as Line does. Of a line that was
-// redrawn, such as a progress bar, it returns the last state, without the codes for colours and the cursor. first
-// reports whether no line break precedes it.
+// LastLine returns the last line of a program's output that has a letter or a digit, as Line does, or else
+// the last that is not blank. Of a line that was redrawn, such as a progress bar, it returns the last state,
+// without the codes for colours and the cursor. first reports whether no line break precedes it.
 func LastLine(output string) (line string, first bool) {
 	for {
 		at := strings.LastIndexAny(output, "\r\n")
-		if line = strings.TrimSpace(printed(output[at+1:])); line != "" || at < 0 {
-			return Line(line), at < 0
+		shown := strings.TrimSpace(printed(output[at+1:]))
+		hasWord := strings.ContainsFunc(shown, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) })
+		if hasWord || line == "" {
+			line, first = shown, at < 0
+		}
+		if hasWord || at < 0 {
+			return Line(line), first
 		}
 		output = output[:at]
 	}

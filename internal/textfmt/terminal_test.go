@@ -6,6 +6,10 @@ func TestLastLineIsWhatATerminalShowsLast(t *testing.T) {
 	for output, want := range map[string]string{
 		"":                                    "",
 		"a\nacc 0.9\n\n  \n":                  "acc 0.9",
+		"exitcode: 1\n=====\n":                "exitcode: 1",
+		"错误\n\x1b[31m╰──╯\x1b[0m\n":           "错误",
+		"a\n0.93\n---\n":                      "0.93",
+		"---\n...\n":                          "...",
 		"a\r\nb\r\n":                          "b",
 		"a\n 10%|#\r 99%|####\r":              "99%|####",
 		"\r 10%\r    \r":                      "10%",
