@@ -68,14 +68,12 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 
 // partsOf returns the bundles of a version of ranks, those of later attempts first.
 func partsOf(ranks []*model.Job, of versionOf, part model.Part) (parts []model.LayerPart) {
-	attempts := map[string]uint32{}
 	for _, j := range ranks {
 		if version, _ := of(new(j.WorkState())); version != nil && version.Bundle != nil {
-			attempts[j.ID()] = version.Attempt
-			parts = append(parts, model.LayerPart{Job: j.ID(), Bundle: version.Bundle.ID, Part: part})
+			parts = append(parts, model.LayerPart{Job: j.ID(), Bundle: version.Bundle.ID, Part: part, Attempt: version.Attempt})
 		}
 	}
-	slices.SortStableFunc(parts, func(a, b model.LayerPart) int { return cmp.Compare(attempts[b.Job], attempts[a.Job]) })
+	slices.SortStableFunc(parts, func(a, b model.LayerPart) int { return cmp.Compare(b.Attempt, a.Attempt) })
 	return parts
 }
 

@@ -49,14 +49,13 @@ func (v *View) ResultsOf(j *model.Job) model.Layer {
 // partsOf returns the parts of a layer. find returns that of a rank, and the attempt that has written it. A rank
 // whose last files are missing comes after the others, because its version is older.
 func partsOf(ranks []input, find func(input) (model.LayerPart, uint32)) (parts []model.LayerPart) {
-	attempts := map[string]uint32{}
 	for _, in := range ranks {
 		if part, attempt := find(in); part.Bundle != "" || part.Directory != 0 {
+			part.Attempt = attempt
 			parts = append(parts, part)
-			attempts[part.Job] = attempt
 		}
 	}
-	slices.SortStableFunc(parts, func(a, b model.LayerPart) int { return cmp.Compare(attempts[b.Job], attempts[a.Job]) })
+	slices.SortStableFunc(parts, func(a, b model.LayerPart) int { return cmp.Compare(b.Attempt, a.Attempt) })
 	return parts
 }
 

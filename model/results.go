@@ -93,8 +93,8 @@ type Layer struct {
 	From string `json:"from,omitempty"`
 	// Only narrows the layer to these paths of its source; none: all.
 	Only []string `json:"only,omitempty"`
-	// Parts has one element for each rank with results. Of several with the same file, the first that has
-	// changed it wins, or else the first.
+	// Parts has one element for each rank with results, those of later attempts first. Of several with the
+	// same file, the first that has changed it wins, unless a later attempt has received a newer one.
 	Parts []LayerPart `json:"parts"`
 }
 
@@ -113,6 +113,8 @@ type LayerPart struct {
 	// Host is set if Directory is that of an attempt with Run.Served. If it is another host, it serves the files.
 	// The part then has no Bundle. If the directory cannot be read, the attempt ends with a FetchFault.
 	Host string `json:"host,omitempty"`
+	// Attempt is the attempt that has left the files, from 1; 0: not reported.
+	Attempt uint32 `json:"attempt,omitempty"`
 }
 
 // Prepared is what a host reports about the directory in which it has started a program.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	"rcd/internal/bundle/unpack"
 	"rcd/model"
 	rc "rcd/session"
 	"rcd/wire"
@@ -143,8 +144,8 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 		if layer.Own {
 			to = d.results
 		}
-		received, changed := files{}, files{}
-		for _, part := range slices.Backward(layer.Parts) {
+		winners := map[file]unpack.Copy{}
+		for _, part := range layer.Parts {
 			number, _ := model.ParseJobID(part.Job)
 			if !view.MayRead(row, view.Job(number)) {
 				h.w.fail("job %d has a layer of job %d, and its host may not fetch that", row.Number, number)
@@ -172,21 +173,23 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 				h.w.count("start failed without a source")
 				return false
 			}
-			of.split(got, received, changed)
+			of.offer(got, part.Attempt, winners)
 		}
-		to.add(layer.Path, received)
-		to.add(layer.Path, changed) // these win, whatever their rank
+		for name, winner := range winners {
+			to.add(layer.Path, files{name: int(winner.Modified)})
+		}
 	}
 	return true
 }
 
-// split adds each of the results of a run to changed if it was written in that directory, and else to received.
-func (r *run) split(results, received, changed files) {
+// offer adds those results of a run that win over the copies of earlier parts. The number of writes stands
+// for the time of a file.
+func (r *run) offer(results files, attempt uint32, winners map[file]unpack.Copy) {
 	for name, writes := range results {
-		if r != nil && (name.lease == r.Lease || slices.Contains(r.before, name.lease)) {
-			changed[name] = writes
-		} else {
-			received[name] = writes
+		changed := r != nil && (name.lease == r.Lease || slices.Contains(r.before, name.lease))
+		own := unpack.Copy{Received: !changed, Modified: int64(writes), Attempt: attempt}
+		if earlier, taken := winners[name]; !taken || own.Replaces(earlier) {
+			winners[name] = own
 		}
 	}
 }

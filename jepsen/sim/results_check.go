@@ -290,20 +290,6 @@ func (x *checker) runBefore(job uint64, r *run) *run {
 	return nil
 }
 
-// owed returns what a later attempt must get from a bundle. With a note, any version will do of a file that the
-// rank has only received: the last save of its writer wins, even if that is older.
-func (b *bundle) owed(noted bool) files {
-	if !noted {
-		return b.files
-	}
-	received, owed := files{}, files{}
-	b.of.split(b.files, received, owed)
-	for name := range received {
-		owed[name] = 1
-	}
-	return owed
-}
-
 // startedWithOwn checks that an attempt has the last files of all ranks or a note, that it has at least what the
 // cluster has stored, and that it has no note without a cause.
 func (s *step) startedWithOwn(j *model.Job, r *run) {
@@ -331,7 +317,7 @@ func (s *step) startedWithOwn(j *model.Job, r *run) {
 			s.fail("attempt %d of job %d lacks files that job %d wrote under lease %d, and has no note", r.attempt, j.Number, n, last.Lease)
 		}
 		fetched := r.follows && !r.prepared.Reused && !s.noteOf(j, r, func(n model.WorkNote) bool { return n.Kind == model.NoteLost })
-		if fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone && !r.got.has("", newest.owed(noted)) && !s.lostBefore(j) {
+		if fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone && !r.got.has("", newest.files) && !s.lostBefore(j) {
 			s.fail("attempt %d of job %d lacks files that the cluster has stored for lease %d", r.attempt, j.Number, newest.of.Lease)
 		}
 	}

@@ -122,6 +122,7 @@ func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack
 		}
 		return &SourceError{Source: l.Source, Part: part, Err: err}
 	}
+	into.Attempt = part.Attempt
 	if part.Host != "" {
 		p.served = true
 	}

@@ -71,7 +71,7 @@ func (p *plan) loadRemote(ctx context.Context, into *unpack.Part, l model.Layer,
 	// After a power cut, a file can be longer than what was written to it. And two layers must not share a file.
 	name := fmt.Appendf(nil, "%q %#v %t", []string{p.dirs.BootID, p.job.Cluster, p.job.Owner, l.Path}, r.read, l.Own)
 	r.dir = filepath.Join(p.stage, bundle.SumOf(name).String())
-	part.Place = r.place
+	part.Place, part.Attempt = r.place, into.Attempt
 	*into = part
 	return nil
 }

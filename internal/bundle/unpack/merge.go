@@ -16,10 +16,31 @@ type Part struct {
 	// Place, if set, replaces the data for Layers. It creates the file whose contents have an offset, and fails with
 	// fs.ErrExist if dir has that name. It is not called for empty files.
 	Place func(offset int64, dir *os.File, name string) error
+	// Attempt is as in model.LayerPart.
+	Attempt uint32
 }
 
-// Entries yields the entries of all parts, parents first. Of several with one path, the first that is not
-// Received wins, or else the first. It reads only the lists, one of each part at a time. An error is last.
+// Copy is one rank's version of a file that several ranks have.
+type Copy struct {
+	Received bool   // as in bundle.Entry
+	Modified int64  // as in bundle.Entry
+	Attempt  uint32 // as in Part
+}
+
+// Replaces reports whether c wins over the copy in an earlier part. The clocks of hosts can differ, so
+// times decide only if neither copy was changed in the last attempt.
+func (c Copy) Replaces(earlier Copy) bool {
+	switch {
+	case !earlier.Received:
+		return false
+	case !c.Received && c.Attempt >= earlier.Attempt:
+		return true
+	}
+	return c.Modified > earlier.Modified
+}
+
+// Entries yields the entries of all parts, parents first. Of several with one path, Copy.Replaces
+// chooses one. It reads only the lists, one of each part at a time. An error is last.
 func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
 		for e, err := range Locate(ctx, parts) {
@@ -42,6 +63,11 @@ type cursor struct {
 	lists   []bundle.Ref   // not yet read
 	entries []bundle.Entry // the rest of the last list
 	offset  int64          // of the contents of entries[0]
+	attempt uint32
+}
+
+func (c *cursor) head() Copy {
+	return Copy{Received: c.entries[0].Received, Modified: c.entries[0].Modified, Attempt: c.attempt}
 }
 
 // load leaves entries empty only at the end of the part.
@@ -58,7 +84,7 @@ func Locate(ctx context.Context, parts []Part) iter.Seq2[Located, error] {
 	return func(yield func(Located, error) bool) {
 		cursors := make([]cursor, len(parts))
 		for i, p := range parts {
-			cursors[i].lists = p.Manifest.Lists
+			cursors[i] = cursor{lists: p.Manifest.Lists, attempt: p.Attempt}
 		}
 		leaf := "" // the last file or link, which hides a directory of another part
 		for {
@@ -95,7 +121,7 @@ func popFirst(cursors []cursor) (first Located, ok bool) {
 		if ok {
 			order = bundle.ComparePaths(c.entries[0].Path, first.Path)
 		}
-		if order < 0 || order == 0 && first.Received && !c.entries[0].Received {
+		if order < 0 || order == 0 && c.head().Replaces(cursors[first.Part].head()) {
 			first, ok = Located{c.entries[0], i, c.offset}, true
 		}
 	}
