@@ -28,13 +28,37 @@ func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 			add(member.of.Number, model.Layer{Path: path.Join("from", member.of.ID()), From: d.ID(), Only: only}, inputs[i:i+1])
 		}
 	}
-	own := model.Layer{Own: true}
+	// Outside of the paths, the files of other ranks are no results of this one. So its own files hide them,
+	// and each attempt gets them again from the rank that has written them.
+	own, borrowed := model.Layer{Own: true}, model.Layer{From: model.JobID(j.FirstRank())}
+	others := slices.DeleteFunc(v.Ranks(j), func(rank *model.Job) bool { return rank.Number == j.Number })
 	paths, rest := v.resumedInputs(j)
+	resumed := own
+	if j.Rank > 0 && narrowsResults(j, paths) { // rank 0 inherits the files that are now outside
+		add(j.Resume, borrowed, paths)
+		resumed.Only = j.Results
+	}
+	add(j.Resume, borrowed, v.resumedRests(others))
+	add(j.FirstRank(), borrowed, inputsOf(others, model.PartRest))
 	add(j.Resume, own, rest)
-	add(j.Resume, own, paths)
+	add(j.Resume, resumed, paths)
 	add(j.FirstRank(), own, []input{{of: j, part: model.PartRest}})
 	add(j.FirstRank(), own, inputsOf(v.Ranks(j), model.PartPaths))
 	return layers
+}
+
+// narrowsResults reports whether a job has paths of results other than those of the job that it resumes.
+func narrowsResults(j *model.Job, resumed []input) bool {
+	return j.HasRest() && len(resumed) > 0 && !slices.Equal(j.Results, resumed[0].of.Results)
+}
+
+// resumedRests returns what ranks need of the job that they resume, outside of its paths.
+func (v *View) resumedRests(ranks []*model.Job) (all []input) {
+	for _, rank := range ranks {
+		_, rest := v.resumedInputs(rank)
+		all = append(all, rest...)
+	}
+	return all
 }
 
 // ResultsOf returns the stored results of a job on all its hosts. It has no parts if there are none.

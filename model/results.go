@@ -89,7 +89,8 @@ type Layer struct {
 	Path   string `json:"path,omitempty"` // where they go in the directory; "": at their own paths
 	// Own: the files are results of the job that starts, also if it does not change them.
 	Own bool `json:"own,omitempty"`
-	// From is the ID in JobSpec.From that brings the layer: that of Source, or of its array. An own layer has none.
+	// From is the ID in JobSpec.From that brings the layer: that of Source, or of its array. An own layer has none,
+	// and one with the files of other ranks has the ID of the job itself.
 	From string `json:"from,omitempty"`
 	// Only narrows the layer to these paths of its source; none: all.
 	Only []string `json:"only,omitempty"`

@@ -304,10 +304,11 @@ func (s *step) startedWithOwn(j *model.Job, r *run) {
 		}
 		allStored = allStored && last.isStored() && (newest == nil || !newest.gone)
 		owed := last.owed(n == j.Number)
+		complete := r.got.has("", owed) && (n == j.Number || r.hasRestOf(last))
 		switch {
-		case r.got.has("", owed) && last.host != r.host:
+		case complete && last.host != r.host:
 			s.w.count("job moved with its results")
-		case r.got.has("", owed):
+		case complete:
 			s.w.count("job continued in its directory")
 		case noted:
 			s.w.count("job started with a note")
@@ -324,6 +325,11 @@ func (s *step) startedWithOwn(j *model.Job, r *run) {
 	if noted && allStored && r.follows && j.Rank == 0 && !s.mayHaveRun(j) {
 		s.fail("attempt %d of job %d has a note, although the cluster has all its results: %+v", r.attempt, j.Number, j.Work.Notes)
 	}
+}
+
+// hasRestOf reports whether an attempt has started with what another rank has left outside of the paths.
+func (r *run) hasRestOf(other *run) bool {
+	return !r.served || !other.served || r.gotInputs.has("", other.left.part(other.paths, model.PartRest))
 }
 
 // cannotBeKnown reports whether no report can show that an attempt lacks the files of the last one: an old agent

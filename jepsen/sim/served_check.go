@@ -33,7 +33,7 @@ type wait struct {
 	stopped     bool  // by its owner
 }
 
-// owed returns the files of an attempt that a later one must get: the rest only on the same rank.
+// owed returns the files of an attempt that a later one must get as results: the rest only on the same rank.
 func (r *run) owed(sameRank bool) files {
 	if sameRank && r.served {
 		return r.left
