@@ -10,7 +10,7 @@ import (
 // Target defines the processes of one job. A process belongs to the job if one of the rules applies
 // to it or to one of its ancestors.
 type Target struct {
-	// Root is the main process of the job, the leader of its session. All processes in that session
+	// Root is the main process of the job. If it leads a session, all processes in that session
 	// belong to the job. After Root has ended, the session keeps its number while it has members,
 	// because the kernel does not reuse the PID. After that, the number may belong to another
 	// session. So without Root, one of the members must belong to the job by another rule, if
@@ -33,6 +33,9 @@ type Target struct {
 	Cgroup string
 	// ExitWait is how long KillTree waits after SIGKILL for processes that are Dying, if that is above 5 s.
 	ExitWait time.Duration
+	// Leader has led the session of a job with a terminal, and has ended. The rules for the session of an
+	// ended Root apply.
+	Leader ID
 }
 
 // ancestorLimit limits the number of ancestors.
@@ -72,7 +75,7 @@ func find(t Target, known map[ID]Process) (found, doubtful []Process, err error)
 	if err != nil {
 		return nil, nil, err
 	}
-	doubtful = s.byLostSession(known)
+	doubtful = append(s.byLostSession(t.Root, known), s.byLostSession(t.Leader, known)...)
 	for i := range s.list {
 		if s.in[i] {
 			found = append(found, s.list[i])
@@ -224,7 +227,7 @@ func (s *scan) byCgroup() (invisible bool, err error) {
 // reaped, its PID cannot be reused.
 func (s *scan) bySession() {
 	if root := s.target.Root; s.sees(root) || Exists(root) {
-		for _, i := range s.inSession() {
+		for _, i := range s.inSession(root) {
 			s.add(i)
 		}
 	}
@@ -234,8 +237,8 @@ func (s *scan) bySession() {
 // belong to the job, because then the session number was not reused. Otherwise it returns the
 // members as doubtful. If Above is running, it is an ancestor of every process of the job, so the
 // members belong to another session. known are members that were found before.
-func (s *scan) byLostSession(known map[ID]Process) (doubtful []Process) {
-	members := s.inSession()
+func (s *scan) byLostSession(root ID, known map[ID]Process) (doubtful []Process) {
+	members := s.inSession(root)
 	t := s.target
 	certain := len(t.Marks) == 0 && t.Above.Zero() && t.Cgroup == "" // no other rule exists
 	for _, i := range members {
@@ -255,8 +258,7 @@ func (s *scan) byLostSession(known map[ID]Process) (doubtful []Process) {
 
 // inSession returns the processes in the session with the number of the root, or none if another
 // process has its PID, because then the session is empty.
-func (s *scan) inSession() (members []int) {
-	root := s.target.Root
+func (s *scan) inSession(root ID) (members []int) {
 	if i, ok := s.byPID[root.PID]; root.Zero() || ok && s.list[i].ID != root {
 		return nil
 	}

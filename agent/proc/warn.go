@@ -286,10 +286,14 @@ func readFamily(root ID, members []Process) (roots []*node) {
 		n.program = programOf(string(args))
 		nodes[p.PID] = n
 	}
+	session := root.PID
+	if n := nodes[root.PID]; n != nil {
+		session = n.Session
+	}
 	for _, p := range members {
 		if parent := nodes[p.Parent]; parent != nil && p.ID != root && p.Parent != p.PID {
 			parent.children = append(parent.children, nodes[p.PID])
-		} else if p.ID == root || p.Session == root.PID {
+		} else if p.ID == root || p.Session == session {
 			roots = append(roots, nodes[p.PID])
 		}
 	}

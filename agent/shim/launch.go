@@ -142,7 +142,7 @@ func (s *supervisor) killedEarly(kill model.Kill) *Result {
 	return &result
 }
 
-// launch starts the job's main process in a new session, with a terminal of that size if the spec
+// launch starts the job's main process in a new process group, with a terminal of that size if the spec
 // has one. The caller closes the shim's side of the streams and waits for the process. waitFor is
 // called with each path before it is used. It must run in proc.OnOwnThread.
 func launch(spec Spec, marks []string, size Size, waitFor func(path string), fork forker) (launched, error) {
@@ -185,6 +185,9 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		return launched{}, err
 	}
 	defer s.closeJobs()
+	if spec.Container == nil { // an engine makes its own session
+		s.controlTerminal()
+	}
 	env := marks
 	for name, value := range f.Env {
 		if name != proc.JobIDName { // of the job that has submitted this one
@@ -266,12 +269,15 @@ func newReaper() *reaper {
 // closed before its exit is sent.
 func (r *reaper) run(main int) {
 	for {
-		status, pid, err := wait(0)
+		status, pid, err := wait(unix.WUNTRACED)
 		if err != nil {
 			close(r.childless)
 			return
 		}
-		if pid != main {
+		if pid == main && status.StopSignal() == unix.SIGTSTP { // after Ctrl-Z, no shell would continue it
+			_ = unix.Kill(-main, unix.SIGCONT)
+		}
+		if pid != main || status.Stopped() {
 			continue
 		}
 		// Reap other children that have exited, too, so that childless can be closed first.

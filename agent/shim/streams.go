@@ -25,6 +25,8 @@ type streams struct {
 	peer int
 	// covered is the host's terminal with the same name, see keepTerminalAcrossUsers.
 	covered int
+	// controlled: see controlTerminal.
+	controlled bool
 }
 
 // openStreams opens the streams of a job. size is that of its terminal.
@@ -119,10 +121,19 @@ func (s *streams) files() []uintptr {
 	return []uintptr{uintptr(s.jobs[0]), uintptr(s.jobs[1]), uintptr(s.jobs[len(s.jobs)-1])}
 }
 
-// attributes returns the attributes of the main process: a new session, its controlling terminal,
-// and its user.
+// controlTerminal makes the job's terminal that of the shim's session. If the main process led the session,
+// the end of a wrapping shell would send SIGHUP to a program that is saving its work.
+func (s *streams) controlTerminal() {
+	s.controlled = s.peer >= 0 && unix.IoctlSetInt(s.peer, unix.TIOCSCTTY, 0) == nil
+}
+
+// attributes returns the attributes of the main process: its user, and a new session or the foreground of
+// the shim's terminal.
 func (s *streams) attributes(user *proc.User) *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setsid: true, Setctty: s.peer >= 0, Ctty: 0}
+	if s.controlled {
+		attr = &syscall.SysProcAttr{Foreground: true, Ctty: s.peer}
+	}
 	if user != nil {
 		attr.Credential = &syscall.Credential{Uid: user.UID, Gid: user.GID, Groups: user.Groups}
 	}
