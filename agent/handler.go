@@ -28,6 +28,7 @@ const reasonRecordLost = "record lost: the job started but its outcome is unknow
 
 // Order implements session.Handler. It responds immediately; a job is started in the background.
 func (a *agent) Order(_ context.Context, o wire.Order) wire.OrderAck {
+	arrived := time.Now()
 	a.proofs.orders.Add(1)
 	k := key{o.Job, o.Lease}
 	j, err := a.findOrdered(k)
@@ -44,6 +45,9 @@ func (a *agent) Order(_ context.Context, o wire.Order) wire.OrderAck {
 		return a.ackOf(j)
 	case err != nil:
 		return wire.OrderAck{Code: wire.OrderFailed, Message: err.Error()}
+	}
+	if o.RanMS != 0 {
+		a.backdate(j, arrived.Add(-time.Duration(o.RanMS)*time.Millisecond))
 	}
 	// Orders arrive one at a time, so between the decision and its execution other jobs can only end.
 	switch d := a.decide(o, j, known); d.Action {

@@ -51,7 +51,8 @@ type Hub struct {
 type hostEntry struct {
 	loads   map[string]wire.GPULoad // of the last heartbeat
 	loadsAt time.Time
-	outputs []wire.OutputLength // of the last heartbeat
+	outputs []wire.OutputLength  // of the last heartbeat
+	starts  map[jobKey]time.Time // see noteStarts
 
 	host          string
 	instance      string
@@ -254,6 +255,8 @@ func (h *Hub) recordContact(s *controlSession, hb *wire.Heartbeat) {
 		e.services, e.unready = nil, nil
 		e.outputs = nil
 	}
+	clear(e.starts)
+	e.noteStarts(e.reported...)
 }
 
 // entry returns the entry of a host and creates it if necessary. The caller holds mu.

@@ -352,6 +352,7 @@ func (s *controlSession) handle(msg wire.AgentMessage) error {
 		s.orderAcked(msg.OrderAck)
 	case msg.Started != nil:
 		s.jobs.AddReported(*msg.Started)
+		s.hub.noteStart(s.hello.Host, *msg.Started)
 		s.started(*msg.Started)
 	case msg.Outcome != nil:
 		s.jobs.AddReported(wire.ReportedJob{Job: msg.Outcome.Job, Lease: msg.Outcome.Lease, Phase: wire.PhaseEnded})

@@ -19,7 +19,7 @@ func (s *controlSession) reconcile(role Role) error {
 	if !known {
 		return nil // an empty list would end all jobs
 	}
-	desired = s.hub.together(desired, s.hello.Protocol)
+	desired = s.hub.aligned(s.hub.together(desired, s.hello.Protocol), s.hello.Host)
 	for _, a := range s.jobs.Due(supported(desired, s.hello.Protocol), time.Now()) {
 		if a.Kind == ActAdopt {
 			if a.MarkStarted {
@@ -133,13 +133,9 @@ func (s *controlSession) proposeStart(ctx context.Context, j wire.ReportedJob) e
 // startAwaited reports whether a job has succeeded while its other hosts still wait for the report of its start. A
 // short job can end before that report, and any job while there is no leader.
 func (s *controlSession) startAwaited(o model.Outcome) bool {
-	s.mu.Lock()
-	term := s.role.Term
-	s.mu.Unlock()
-	desired, _ := s.hub.backend.Desired(s.hello.Host, term)
-	return o.End.Known() && o.End.State(o.ExitCode) == model.JobSucceeded && slices.ContainsFunc(desired, func(d Desired) bool {
-		return d.Job == o.Job && d.Lease == o.Lease && d.State == model.JobAssigned && d.Start.Hosts > 1 && d.Start.Rank == 0
-	})
+	d := s.desiredJob(jobKey{o.Job, o.Lease})
+	awaited := d.State == model.JobAssigned && d.Start.Hosts > 1 && d.Start.Rank == 0
+	return awaited && o.End.State(o.ExitCode) == model.JobSucceeded
 }
 
 // proveEvery is the interval of requests for a proof while a device of the host is in quarantine.
@@ -176,6 +172,11 @@ func (s *controlSession) finish(o model.Outcome, masterPort uint32) {
 	s.work(workKey{kind: ActReport, jobKey: jobKey{o.Job, o.Lease}}, "result of "+model.JobID(o.Job), func(ctx context.Context) (response wire.AgentMessage, err error) {
 		if masterPort != 0 && s.startAwaited(o) {
 			if err := s.proposeStart(ctx, wire.ReportedJob{Job: o.Job, Lease: o.Lease, MasterPort: masterPort, Directory: o.Directory, Prepared: o.Prepared}); err != nil {
+				return response, err
+			}
+		}
+		if !o.Warned && o.Origin == model.OriginJob {
+			if o.Warned, err = s.awaitWarning(ctx, jobKey{o.Job, o.Lease}); err != nil {
 				return response, err
 			}
 		}

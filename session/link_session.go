@@ -34,7 +34,8 @@ type linkSession struct {
 	faults     map[model.Fault]faultState
 	drain      *drainCall // pending
 
-	ready []model.ServiceReport // in the last heartbeat after the welcome
+	ready    []model.ServiceReport // in the last heartbeat after the welcome
+	reported []wire.ReportedJob    // in the last heartbeat
 }
 
 func newLinkSession(l *Link, to Route, t *transport, out *messages) *linkSession {
@@ -185,6 +186,9 @@ func (s *linkSession) runTask(ctx context.Context, d task) wire.AgentMessage {
 	if StartTooLate(d.order, time.Since(d.at)) {
 		return wire.AgentMessage{OrderAck: &wire.OrderAck{Seq: d.order.Seq, Code: wire.OrderFailed,
 			Message: "the order waited for too long; the leader repeats it if necessary"}}
+	}
+	if d.order.RanMS != 0 {
+		d.order.RanMS += time.Since(d.at).Milliseconds()
 	}
 	ack := s.link.handler.Order(ctx, d.order)
 	ack.Seq = d.order.Seq
@@ -376,6 +380,7 @@ func (s *linkSession) heartbeat() error {
 	if beat.Services = s.serviceReports(); s.welcomed {
 		s.ready = beat.Services
 	}
+	s.reported = beat.Jobs
 	return s.out.send(wire.AgentMessage{Heartbeat: &beat})
 }
 
@@ -402,6 +407,9 @@ func (s *linkSession) report(all bool) error {
 		}
 	}
 	s.started = started
+	if err := s.reportRanks(jobs); err != nil { // before the outcomes, see awaitWarning
+		return err
+	}
 	now := time.Now()
 	held := s.link.handler.Facts() // after the outcomes, so that it has what their checks have found
 	if s.facts.lacksFull(held) {

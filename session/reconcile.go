@@ -27,6 +27,10 @@ type Desired struct {
 	FetchesWith []*model.Job
 
 	outlineOf *model.Job // the row, if Start.JobSpec is not yet that for the host; see DesiredOutlines
+
+	others []*model.Job  // its other ranks
+	ran    time.Duration // see wire.Order.RanMS
+	lags   bool          // its host has counted less than that
 }
 
 // JobTable is the view of the lease table that is needed to order jobs.
@@ -89,7 +93,10 @@ func DesiredOutlines(view JobTable, host string, term uint64, age time.Duration)
 		if j.Bundle != nil || d.Start.Workdir != nil {
 			d.Start.Owner = j.OwnerKey()
 		}
-		d.FetchesWith = fetchingRanks(view, j)
+		d.others = otherRanks(view, j)
+		if fetchesFiles(j) {
+			d.FetchesWith = d.others
+		}
 		first, waits := waitsForRank0(view, j)
 		if d.Waiting = waits || j.AwaitsFiles(); first != nil {
 			d.Start.MasterAddress, d.Start.MasterPort = first.MasterAddress, first.MasterPort
@@ -141,7 +148,8 @@ const (
 	ActAdopt
 	// ActStart orders the start of a job that the host does not report, or has only prepared.
 	ActStart
-	// ActExtend increases the runtime limit of a job whose limit on the host is lower.
+	// ActExtend increases the runtime limit of a job whose limit on the host is lower, or corrects the
+	// time that it has used.
 	ActExtend
 )
 
@@ -174,13 +182,15 @@ type Action struct {
 	Start *wire.StartJob
 	// MaxRuntimeS is the limit of an extend, in seconds.
 	MaxRuntimeS int64
+
+	ran time.Duration // see wire.Order.RanMS
 }
 
 var orderKinds = [...]wire.OrderKind{ActReport: wire.OrderReport, ActKill: wire.OrderKill, ActStart: wire.OrderStart, ActExtend: wire.OrderExtend}
 
 // Order returns the order for an action other than an adopt, without its term and number.
 func (a Action) Order() wire.Order {
-	return wire.Order{Kind: orderKinds[a.Kind], Job: a.Job, Lease: a.Lease, Kill: a.Kill, Start: a.Start, MaxRuntimeS: a.MaxRuntimeS}
+	return wire.Order{Kind: orderKinds[a.Kind], Job: a.Job, Lease: a.Lease, Kill: a.Kill, Start: a.Start, MaxRuntimeS: a.MaxRuntimeS, RanMS: a.ran.Milliseconds()}
 }
 
 // Kills that are not recorded in the lease table.
@@ -235,12 +245,12 @@ func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 		case d.KillRequested:
 			actions = appendKill(actions, r, d.kill())
 		case r.AwaitsStart && !d.Waiting && !d.Start.PrepareOnly:
-			actions = append(actions, Action{Kind: ActStart, Job: d.Job, Lease: d.Lease, Start: &d.Start})
+			actions = append(actions, Action{Kind: ActStart, Job: d.Job, Lease: d.Lease, Start: &d.Start, ran: d.ran})
 		default:
 			actions = append(actions, Action{Kind: ActAdopt, Job: r.Job, Lease: r.Lease,
 				MarkStarted: d.State == model.JobAssigned && r.Phase == wire.PhaseRunning, MasterPort: r.MasterPort, Directory: r.Directory, UsedImage: r.UsedImage, TokenHash: r.TokenHash, Prepared: r.Prepared})
-			if r.MaxRuntimeS > 0 && !r.Killing && d.Start.MaxRuntimeS > r.MaxRuntimeS {
-				actions = append(actions, Action{Kind: ActExtend, Job: r.Job, Lease: r.Lease, MaxRuntimeS: d.Start.MaxRuntimeS})
+			if r.MaxRuntimeS > 0 && !r.Killing && (d.Start.MaxRuntimeS > r.MaxRuntimeS || d.lags) {
+				actions = append(actions, Action{Kind: ActExtend, Job: r.Job, Lease: r.Lease, MaxRuntimeS: d.Start.MaxRuntimeS, ran: d.ran})
 			}
 		}
 	}
@@ -256,7 +266,7 @@ func Reconcile(desired []Desired, reported []wire.ReportedJob) []Action {
 		if d.Waiting {
 			continue
 		}
-		actions = append(actions, Action{Kind: ActStart, Job: d.Job, Lease: d.Lease, Start: &d.Start})
+		actions = append(actions, Action{Kind: ActStart, Job: d.Job, Lease: d.Lease, Start: &d.Start, ran: d.ran})
 	}
 	slices.SortFunc(actions, func(a, b Action) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Lease, b.Lease))

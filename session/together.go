@@ -7,16 +7,19 @@ import (
 	"rcd/wire"
 )
 
-// A fetch from a host can take hours, and a program on several hosts waits only minutes for its peers. So
-// all ranks of such a job are first ordered to prepare, and rank 0 starts when all have their files. The
-// hosts report that in each heartbeat, so a new leader needs no record of it.
+// The files of a job can take hours to arrive, and a program on several hosts waits only minutes for its peers.
+// So all ranks are first ordered to prepare, and rank 0 starts when all have their files. The hosts report
+// that in each heartbeat, so a new leader needs no record of it.
 
-// fetchingRanks returns the other ranks of an assigned job that needs files from hosts.
-func fetchingRanks(view JobTable, j *model.Job) (others []*model.Job) {
-	if j.Hosts <= 1 || j.State != model.JobAssigned {
-		return nil
-	}
-	if first := view.Job(j.FirstRank()); first == nil || first.FetchFrom() == "" {
+// fetchesFiles reports whether the host of a job is still to make its directory. Copied files are there
+// before the order.
+func fetchesFiles(j *model.Job) bool {
+	return j.State == model.JobAssigned && j.HasDirectory() && !j.Files
+}
+
+// otherRanks returns the other ranks of a job, in their order.
+func otherRanks(view JobTable, j *model.Job) (others []*model.Job) {
+	if j.Hosts <= 1 {
 		return nil
 	}
 	for rank := range uint64(j.Hosts) {
@@ -42,6 +45,9 @@ func (h *Hub) together(desired []Desired, protocol int) []Desired {
 			d.Start.PrepareOnly = slices.ContainsFunc(d.FetchesWith, h.isPreparing)
 		case d.Waiting:
 			d.Waiting, d.Start.PrepareOnly = false, true
+			if first := d.FetchesWith[0]; first.Rank == 0 && first.State == model.JobAssigned {
+				h.Nudge(first.Host) // this rank may be the last for which it waits
+			}
 		}
 	}
 	return desired
@@ -61,4 +67,17 @@ func (h *Hub) isPreparing(rank *model.Job) bool {
 	return !slices.ContainsFunc(e.reported, func(r wire.ReportedJob) bool {
 		return r.Job == rank.Number && r.Lease == rank.Lease && r.AwaitsStart
 	})
+}
+
+// reportRanks sends a heartbeat at once if a job has news for which the leader delays other ranks.
+func (s *linkSession) reportRanks(jobs []wire.ReportedJob) error {
+	for _, now := range jobs {
+		same := func(sent wire.ReportedJob) bool {
+			return sent.Job == now.Job && sent.Lease == now.Lease && sent.AwaitsStart == now.AwaitsStart && sent.Grace == now.Grace
+		}
+		if (now.AwaitsStart || now.Grace != wire.GraceNotDue) && !slices.ContainsFunc(s.reported, same) {
+			return s.heartbeat()
+		}
+	}
+	return nil
 }

@@ -6,7 +6,7 @@ import "rcd/model"
 // an agent contains. Unknown fields are ignored, so a new field needs a new version only if an older agent
 // must not ignore it; see model.JobSpec.HostProtocol. Controllers accept agents from MinAgentProtocol on.
 const (
-	AgentProtocol    = 8 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image; since 6, results; since 7, hosts serve results; since 8, they build environments
+	AgentProtocol    = 9 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image; since 6, results; since 7, hosts serve results; since 8, they build environments; since 9, ranks share a deadline
 	MinAgentProtocol = 1
 )
 
@@ -94,7 +94,21 @@ type ReportedJob struct {
 	Prepared *model.Prepared `cbor:"234,keyasint,omitempty"`
 	// AwaitsStart: the job was ordered with StartJob.PrepareOnly, and has its files.
 	AwaitsStart bool `cbor:"562,keyasint,omitempty"`
+	// RanMS is how much of its time limit a job on several hosts has used; 0: not reported.
+	RanMS int64 `cbor:"980,keyasint,omitempty"`
+	// Grace is reported for a job on several hosts, also after its end.
+	Grace GraceStep `cbor:"981,keyasint,omitempty"`
 }
+
+// GraceStep is how far a job has come towards its grace signal.
+type GraceStep uint8
+
+// The steps are part of the protocol.
+const (
+	GraceNotDue GraceStep = 0
+	GraceMissed GraceStep = 1 // it has ended without the signal, which another rank may have received
+	GraceSent   GraceStep = 2
+)
 
 // Hello is the first message of every control stream.
 type Hello struct {
@@ -229,6 +243,9 @@ type Order struct {
 	Start      *StartJob  `cbor:"9,keyasint,omitempty"`
 	// MaxRuntimeS is the limit for OrderExtend, in seconds.
 	MaxRuntimeS int64 `cbor:"10,keyasint,omitempty"`
+	// RanMS is how much of the time limit the earliest rank of the job has used at least. The host ignores
+	// a value below its own.
+	RanMS int64 `cbor:"980,keyasint,omitempty"`
 }
 
 // StartJob contains what a host needs to run a job. Hold in the specification is the job whose lease

@@ -52,8 +52,8 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 			cancel()
 			<-created
 			waiting, failed = false, s.killedEarly(kill)
-		case longer := <-s.limits:
-			s.lengthen(longer)
+		case order := <-s.limits:
+			s.moveLimit(order)
 		}
 	}
 	mayRun := failed == nil
@@ -320,8 +320,8 @@ func (s *supervisor) awaitProgram(ctx context.Context, c container.Container, jo
 		case kill := <-s.kills: // the job is killed like any other
 			go func() { s.kills <- kill }()
 			return nil, true
-		case longer := <-s.limits:
-			s.lengthen(longer)
+		case order := <-s.limits:
+			s.moveLimit(order)
 		case <-time.After(statePause):
 		}
 	}

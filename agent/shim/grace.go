@@ -48,6 +48,15 @@ func (w *warning) aim(l *limit) {
 	}
 }
 
+// rankSpread is how much earlier another rank is assumed to get its signal at most. It allows for slow links.
+const rankSpread = 2 * time.Second
+
+// isNear reports whether the signal for the time limit is due, here or on another host.
+func (w *warning) isNear(l *limit) bool {
+	left, limited := l.Left(time.Now())
+	return limited && w.request.Signal != 0 && left <= w.request.Before+rankSpread
+}
+
 // send sends the signal once. While no process handles it, send sets the timer for another attempt:
 // the program may still be starting.
 func (w *warning) send(signal func(unix.Signal) error) {

@@ -197,7 +197,7 @@ func prepare(dir string, log *slog.Logger) (*supervisor, error) {
 	return &supervisor{
 		dir: dir, order: o, self: self, log: log, listener: listener, dirFile: dirFile, board: board, attached: attached,
 		kills:   make(chan model.Kill),
-		limits:  make(chan time.Duration),
+		limits:  make(chan extendBody),
 		limit:   limit{Limit: Limit{Max: o.Spec.maxRuntime()}},
 		process: processRecord{Boot: o.Boot, Shim: self},
 	}, nil

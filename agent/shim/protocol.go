@@ -94,12 +94,16 @@ type statusBody struct {
 	Killing   model.Kill `cbor:"5,keyasint"`
 
 	MaxRuntime time.Duration `cbor:"6,keyasint"`
+	Since      uptime        `cbor:"980,keyasint,omitempty"`
+	Warned     bool          `cbor:"981,keyasint,omitempty"`
 }
 
 // extendBody raises the time limit of the job, which counts from its start. Shorter limits have no
 // effect.
 type extendBody struct {
 	MaxRuntime time.Duration `cbor:"1,keyasint"`
+	// Since moves that start back to the one of another rank. Later times have no effect.
+	Since uptime `cbor:"980,keyasint,omitempty"`
 }
 
 // consumedBody reports how much output was read, so that the job can write more. Lower offsets have
@@ -187,14 +191,19 @@ type Status struct {
 	Killing   model.Kill
 
 	MaxRuntime time.Duration // time limit that the shim enforces, from the start of the job; 0: none
+	Warned     bool          // the job has received its grace signal
+
+	since uptime // from which the limit counts; 0 before the job runs, and from an older shim
 }
 
 func (s Status) body() *statusBody {
-	return &statusBody{Phase: s.Phase, Job: s.Job, StartedAt: wallNS(s.StartedAt), Output: s.Output, Killing: s.Killing, MaxRuntime: s.MaxRuntime}
+	return &statusBody{Phase: s.Phase, Job: s.Job, StartedAt: wallNS(s.StartedAt), Output: s.Output, Killing: s.Killing, MaxRuntime: s.MaxRuntime,
+		Since: s.since, Warned: s.Warned}
 }
 
 func (b statusBody) status() Status {
-	return Status{Phase: b.Phase, Job: b.Job, StartedAt: wallTime(b.StartedAt), Output: b.Output, Killing: b.Killing, MaxRuntime: b.MaxRuntime}
+	return Status{Phase: b.Phase, Job: b.Job, StartedAt: wallTime(b.StartedAt), Output: b.Output, Killing: b.Killing, MaxRuntime: b.MaxRuntime,
+		since: b.Since, Warned: b.Warned}
 }
 
 func send(conn net.Conn, m message) error {

@@ -33,6 +33,8 @@ type Result struct {
 	// Stop is the stop that the job has received while it ran, unless another kill has overridden it. The job
 	// may have exited by itself after that.
 	Stop model.Kill `cbor:"205,keyasint,omitzero"`
+	// WarningDue: the job has exited so close to its time limit that another rank may have had its grace signal.
+	WarningDue bool `cbor:"980,keyasint,omitempty"`
 }
 
 // killed returns the result of a job that was killed, without its exit code and output.

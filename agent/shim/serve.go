@@ -71,7 +71,7 @@ func (b *board) listen() (changed chan struct{}, done func()) {
 type server struct {
 	board  *board
 	kills  chan<- model.Kill
-	limits chan<- time.Duration
+	limits chan<- extendBody
 	hello  helloBody
 	log    *slog.Logger
 
@@ -172,7 +172,7 @@ func (s *server) receiveOrders(ctx context.Context, conn net.Conn, l *line) {
 			}
 		case m.Type == typeExtend && m.Extend != nil:
 			select {
-			case s.limits <- m.Extend.MaxRuntime:
+			case s.limits <- *m.Extend:
 			case <-s.board.ended:
 				return
 			case <-ctx.Done():

@@ -48,8 +48,8 @@ type supervisor struct {
 	log      *slog.Logger
 	listener net.Listener
 	board    *board
-	kills    chan model.Kill    // from agents
-	limits   chan time.Duration // from agents
+	kills    chan model.Kill // from agents
+	limits   chan extendBody // from agents
 	limit    limit
 	attached *attachment // nil for a job without input
 	process  processRecord
@@ -199,6 +199,7 @@ func (s *supervisor) announce(job proc.ID) {
 	if err := writeRecord(s.dir, processName, kindProcess, s.process, replace); err != nil {
 		s.log.Error("failed to record the start of the job", "err", err) // an agent can still find the processes by their marks
 	}
+	s.backdate(uptimeNow())
 	s.board.change(func(st *Status) { st.Phase, st.Job, st.StartedAt = Running, job, now })
 }
 
@@ -233,6 +234,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 		mainExit     *exit
 		sweeping     = make(chan swept, 1)
 		sweepStarted bool
+		warningDue   bool // at the exit of the main process
 		killedFor    *model.Kill
 		stop         model.Kill // that the job has received; zero if there is none, or it is overridden
 		stopEnds     <-chan time.Time
@@ -244,7 +246,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 		}
 	}
 	mainExited := func(e *exit) {
-		mainExit = e
+		mainExit, warningDue = e, warning.isNear(&s.limit)
 		var notice time.Duration
 		if !sweepStarted && s.endedByShutdown() {
 			killedFor, notice = &KillShutdown, spec.Grace // its other processes may still save their work
@@ -305,9 +307,9 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			}
 		case <-stopEnds:
 			expire(stop)
-		case longer := <-s.limits:
+		case order := <-s.limits:
 			if !sweepStarted && stop.Reason == "" {
-				s.lengthen(longer)
+				s.moveLimit(order)
 				warning.aim(&s.limit)
 			}
 		case <-warning.timer.C:
@@ -316,6 +318,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 					s.announceEnd(model.EndTimedOut)
 				}
 				warning.send(func(sig unix.Signal) error { return s.signal(job, sig) })
+				s.board.change(func(st *Status) { st.Warned = warning.delivered })
 				if stop.Reason != "" && spec.Stop.Default && warning.unhandled && !s.awaitsInside(job) {
 					kill(stop)
 				}
@@ -343,6 +346,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			}
 			result := s.result(mainExit, killedFor, sw)
 			result.Stop, result.Warned = stop, warning.delivered || killedFor != nil && killedFor.Cause.Returns()
+			result.WarningDue = warningDue
 			if killedFor != nil || stop.Reason != "" || result.End == model.EndSignaled {
 				s.removeSharedMemory(stop.Reason != "")
 			}
@@ -450,8 +454,8 @@ func (s *supervisor) hold(writer *spool.Writer, started func()) Result {
 	for kill.Reason == "" {
 		select {
 		case kill = <-s.kills:
-		case longer := <-s.limits:
-			s.lengthen(longer)
+		case order := <-s.limits:
+			s.moveLimit(order)
 		case <-s.limit.watchdog.C:
 			kill = s.limit.Kill()
 		case <-dirCheck.C:

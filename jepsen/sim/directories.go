@@ -121,9 +121,7 @@ func (h *host) prepare(j *job, o wire.Order) (took time.Duration, ok bool) {
 	j.work = &run{JobRef: j.key, host: h, dir: d, prepared: prepared, old: h.old, follows: follows, fetches: h.serves(), paths: o.Start.Results}
 	view := h.w.checker.last
 	if row := view.Job(j.key.Job); row != nil && row.Hosts > 1 && row.Lease == j.key.Lease && h.serves() {
-		if ranks := view.Ranks(row); ranks[0].FetchFrom() != "" || row.Rank > 0 && ranks[0].State == model.JobQueued {
-			j.together = ranks
-		}
+		j.together = view.Ranks(row)
 	}
 	return took, true
 }

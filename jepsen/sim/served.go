@@ -82,8 +82,11 @@ func (h *host) awaitsRanks(j *job) bool {
 		return h.w.checker.attemptAt(first.Lease) == 0
 	}
 	return slices.ContainsFunc(j.together, func(rank *model.Job) bool {
+		if rank.Host == "" {
+			return true
+		}
 		p := h.w.checker.process(rank)
-		return p == nil || p.work == nil
+		return (p == nil || p.work == nil) && h.w.hostNamed(rank.Host).serves()
 	})
 }
 
