@@ -74,6 +74,30 @@ func (a *agent) stopInside(j *job, stop model.Kill) {
 	}
 }
 
+// warnWithOuter gives a running job the grace signal when the job that it runs inside gets it for its time
+// limit, if that returns to the queue. It returns then, or at the end of either job.
+func (a *agent) warnWithOuter(j *job) {
+	var outer *shim.Handle
+	a.mu.Lock()
+	if other := a.jobs[key{j.hold, j.lease}]; other != nil {
+		outer = other.handle
+	}
+	a.mu.Unlock()
+	// A command that starts after the signal may be a part of the save.
+	if outer == nil || !outer.Spec().Requeue || outer.Status().Expiring {
+		return
+	}
+	ctx, cancel := a.contextOf(j)
+	defer cancel()
+	for status := outer.Status(); !status.Expiring; {
+		var err error
+		if status, err = outer.Wait(ctx, status); err != nil || status.Phase == shim.Ended {
+			return
+		}
+	}
+	j.handle.Warn()
+}
+
 // awaitInside waits until the jobs inside a stopped job have used their grace time, which the end of the job
 // would cut short. It returns early at the time limit of the job, and if another kill overrides the stop. The
 // only error is errStopping.
@@ -106,7 +130,8 @@ func (a *agent) awaitInside(j *job, stop model.Kill) error {
 	}
 }
 
-// warnedInside reports whether a stop has interrupted a job inside this one. A script can then exit with 0
+// warnedInside reports whether a stop or the time limit of this job has interrupted one inside it.
+// A script can then exit with 0
 // although its work is not complete. It reads the results from the disk, because they may be acked already.
 func (a *agent) warnedInside(j *job) bool {
 	keys, _ := a.jobKeys()
@@ -117,7 +142,7 @@ func (a *agent) warnedInside(j *job) bool {
 		if h := a.ran(a.newJob(k, nil)); h != nil {
 			r, err := h.Result()
 			h.Close()
-			if err == nil && r.Warned && r.Stop.Reason != "" {
+			if err == nil && (r.Warned && r.Stop.Reason != "" || r.WarnedOfOuter) {
 				return true
 			}
 		}
@@ -145,6 +170,9 @@ func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
 	stop := a.stopOf(j)
 	if stop.Reason == "" {
 		marked := markSetupFailed(j, &o)
+		if j.handle.Spec().Requeue && !o.Warned && a.warnedInside(j) {
+			o.Warned, marked = true, true
+		}
 		return o, !marked, nil
 	}
 	if err := a.awaitInside(j, stop); err != nil {

@@ -24,6 +24,8 @@ type warning struct {
 	sent      bool
 	delivered bool // the job has received a signal, also if sent was reset
 	unhandled bool // the last attempt has found no handler
+	implied   bool // the job has --requeue, and has not chosen its signal
+	ofOuter   bool // see Handle.Warn
 	log       *slog.Logger
 }
 
@@ -36,13 +38,23 @@ func newWarning(spec Spec, l *limit, log *slog.Logger) *warning {
 		if w.request, err = model.ParseGraceSignal(text); err != nil {
 			log.Warn("ignored an invalid grace signal", "err", err) // the agent rejects these
 		}
+	} else if spec.Requeue && spec.Stop.Default {
+		w.request, w.implied = defaultGrace(), true
 	}
 	w.aim(l)
 	return w
 }
 
+func defaultGrace() model.GraceSignal {
+	g, _ := model.ParseGraceSignal(model.DefaultGraceSignal) // it is valid
+	return g
+}
+
 // aim sets the timer relative to the current limit; it fires immediately if that time has passed.
 func (w *warning) aim(l *limit) {
+	if w.implied { // a short job must have time to work
+		w.request.Before = min(defaultGrace().Before, l.Max/2)
+	}
 	if left, limited := l.Left(time.Now()); limited && w.request.Signal != 0 && !w.sent {
 		w.timer.Reset(max(0, left-w.request.Before))
 	}
@@ -81,7 +93,7 @@ func (w *warning) send(signal func(unix.Signal) error) {
 
 // explain adds to the kill at the time limit, or at the end of a stop, that the job has missed its warning.
 func (w *warning) explain(kill model.Kill) model.Kill {
-	if w.unhandled {
+	if w.unhandled && !w.implied {
 		kill.Reason += "; " + model.SignalName(uint8(w.request.Signal)) + " was not sent because no process had a handler for it"
 	}
 	return kill

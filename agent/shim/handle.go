@@ -46,6 +46,7 @@ type Handle struct {
 	shim    proc.ID       // guarded by mu; zero if unknown
 	longer  time.Duration // guarded by mu; the requested limit, 0 if none
 	since   uptime        // guarded by mu; the requested start of the limit, 0 if none
+	warn    bool          // guarded by mu; see Warn
 
 	consumed     int64 // guarded by mu; offset up to which the output was read
 	consumedSent int64 // guarded by mu; value when the sender was last woken

@@ -121,9 +121,10 @@ func (h *Handle) Backdate(start time.Time) {
 
 // extension returns the extension to send to the shim, nil if there is none. The caller holds mu.
 func (h *Handle) extension() *extendBody {
-	confirmed := h.longer <= h.status.MaxRuntime && !h.since.precedes(h.status.since)
-	if h.status.MaxRuntime == 0 || confirmed || h.status.Killing.Reason != "" {
+	moves := h.status.MaxRuntime != 0 && (h.longer > h.status.MaxRuntime || h.since.precedes(h.status.since))
+	warns := h.warn && !h.status.Warned
+	if !moves && !warns || h.status.Killing.Reason != "" {
 		return nil
 	}
-	return &extendBody{MaxRuntime: h.longer, Since: h.since}
+	return &extendBody{MaxRuntime: h.longer, Since: h.since, Warn: warns}
 }

@@ -96,6 +96,7 @@ type statusBody struct {
 	MaxRuntime time.Duration `cbor:"6,keyasint"`
 	Since      uptime        `cbor:"980,keyasint,omitempty"`
 	Warned     bool          `cbor:"981,keyasint,omitempty"`
+	Expiring   bool          `cbor:"982,keyasint,omitempty"`
 }
 
 // extendBody raises the time limit of the job, which counts from its start. Shorter limits have no
@@ -104,6 +105,7 @@ type extendBody struct {
 	MaxRuntime time.Duration `cbor:"1,keyasint"`
 	// Since moves that start back to the one of another rank. Later times have no effect.
 	Since uptime `cbor:"980,keyasint,omitempty"`
+	Warn  bool   `cbor:"981,keyasint,omitempty"` // see Handle.Warn
 }
 
 // consumedBody reports how much output was read, so that the job can write more. Lower offsets have
@@ -192,18 +194,19 @@ type Status struct {
 
 	MaxRuntime time.Duration // time limit that the shim enforces, from the start of the job; 0: none
 	Warned     bool          // the job has received its grace signal
+	Expiring   bool          // the grace signal for its time limit is due
 
 	since uptime // from which the limit counts; 0 before the job runs, and from an older shim
 }
 
 func (s Status) body() *statusBody {
 	return &statusBody{Phase: s.Phase, Job: s.Job, StartedAt: wallNS(s.StartedAt), Output: s.Output, Killing: s.Killing, MaxRuntime: s.MaxRuntime,
-		Since: s.since, Warned: s.Warned}
+		Since: s.since, Warned: s.Warned, Expiring: s.Expiring}
 }
 
 func (b statusBody) status() Status {
 	return Status{Phase: b.Phase, Job: b.Job, StartedAt: wallTime(b.StartedAt), Output: b.Output, Killing: b.Killing, MaxRuntime: b.MaxRuntime,
-		since: b.Since, Warned: b.Warned}
+		since: b.Since, Warned: b.Warned, Expiring: b.Expiring}
 }
 
 func send(conn net.Conn, m message) error {

@@ -35,6 +35,8 @@ type Result struct {
 	Stop model.Kill `cbor:"205,keyasint,omitzero"`
 	// WarningDue: the job has exited so close to its time limit that another rank may have had its grace signal.
 	WarningDue bool `cbor:"980,keyasint,omitempty"`
+	// WarnedOfOuter: the job has received the signal of Handle.Warn.
+	WarnedOfOuter bool `cbor:"981,keyasint,omitempty"`
 }
 
 // killed returns the result of a job that was killed, without its exit code and output.

@@ -28,7 +28,7 @@ type Stop struct {
 	// OuterSignal is the value of model.GraceSignalEnv for the job that this one runs inside.
 	OuterSignal string `cbor:"2,keyasint,omitempty"`
 	// Default: the job, or the one that it runs inside, has no grace signal, and gets model.DefaultGraceSignal at a stop.
-	// Its grace time ends early if no process handles the signal.
+	// Its grace time ends early if no process handles the signal. With Requeue, it also gets it before its limit.
 	Default bool `cbor:"300,keyasint,omitempty"`
 }
 
@@ -40,7 +40,7 @@ func (s Spec) stopSignal() model.GraceSignal {
 	if s.Hold != 0 || s.Stop.Default {
 		outer, _ := model.ParseGraceSignal(s.Stop.OuterSignal)
 		if s.Stop.Default && (!own || g.Signal != 0) {
-			outer, _ = model.ParseGraceSignal(model.DefaultGraceSignal)
+			outer = defaultGrace()
 		}
 		if g.Before = outer.Before; !own {
 			g.Signal = outer.Signal
@@ -53,10 +53,27 @@ func (s Spec) stopSignal() model.GraceSignal {
 // beginStop sets the timer for the signal of a stop. A job that was warned of its time limit is already
 // saving its work, and gets no second signal, unless the limit was raised since.
 func (w *warning) beginStop(g model.GraceSignal, l *limit) {
-	if left, _ := l.Left(time.Now()); left > w.request.Before {
+	if left, _ := l.Left(time.Now()); left > w.request.Before && !w.ofOuter {
 		w.sent = false
 	}
 	if w.request = g; g.Signal != 0 && !w.sent {
+		w.timer.Reset(0)
+	}
+}
+
+// Warn sends the job the signal of a stop, because the job that it runs inside is near its time limit and will
+// return to the queue. It returns immediately. The job gets the signal once, and no kill follows.
+func (h *Handle) Warn() {
+	h.mu.Lock()
+	h.warn = true
+	h.mu.Unlock()
+	h.Extend(0)
+}
+
+// followOuter executes Handle.Warn.
+func (w *warning) followOuter(g model.GraceSignal) {
+	if g.Signal != 0 && !w.sent {
+		w.request, w.ofOuter = g, true
 		w.timer.Reset(0)
 	}
 }

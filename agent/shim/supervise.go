@@ -311,6 +311,10 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			if !sweepStarted && stop.Reason == "" {
 				s.moveLimit(order)
 				warning.aim(&s.limit)
+				s.board.change(func(st *Status) { st.Expiring = st.Expiring && warning.isNear(&s.limit) })
+				if order.Warn {
+					warning.followOuter(spec.stopSignal())
+				}
 			}
 		case <-warning.timer.C:
 			if runs() {
@@ -318,7 +322,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 					s.announceEnd(model.EndTimedOut)
 				}
 				warning.send(func(sig unix.Signal) error { return s.signal(job, sig) })
-				s.board.change(func(st *Status) { st.Warned = warning.delivered })
+				s.board.change(func(st *Status) { st.Warned, st.Expiring = warning.delivered, stop.Reason == "" })
 				if stop.Reason != "" && spec.Stop.Default && warning.unhandled && !s.awaitsInside(job) {
 					kill(stop)
 				}
@@ -346,7 +350,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			}
 			result := s.result(mainExit, killedFor, sw)
 			result.Stop, result.Warned = stop, warning.delivered || killedFor != nil && killedFor.Cause.Returns()
-			result.WarningDue = warningDue
+			result.WarningDue, result.WarnedOfOuter = warningDue, warning.ofOuter && warning.delivered
 			if killedFor != nil || stop.Reason != "" || result.End == model.EndSignaled {
 				s.removeSharedMemory(stop.Reason != "")
 			}
