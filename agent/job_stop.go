@@ -113,8 +113,7 @@ func (a *agent) awaitInside(j *job, stop model.Kill) error {
 		a.mu.Lock()
 		wake, waits := a.wake, false
 		for _, other := range a.inside(j) {
-			// A job without a signal and a file is no part of the work, such as the server of rc ssh.
-			waits = waits || j.killing.Cause.Returns() && other.handle != nil && other.handle.Spec().Stop.File != ""
+			waits = waits || other.handle != nil && maySave(other.handle.Spec(), j.killing.Cause)
 		}
 		a.mu.Unlock()
 		if !waits {
@@ -130,6 +129,15 @@ func (a *agent) awaitInside(j *job, stop model.Kill) error {
 	}
 }
 
+// maySave reports whether a job inside another may be saving work after a kill of that one. The server of
+// rc ssh has no signal and no file for a stop, and a shell on a terminal ignores an interrupt.
+func maySave(inner shim.Spec, cause model.KillCause) bool {
+	if cause == model.KillInterrupt {
+		return inner.Stdio != model.StdioTTY
+	}
+	return cause.Returns() && inner.Stop.File != ""
+}
+
 // warnedInside reports whether a stop or the time limit of this job has interrupted one inside it.
 // A script can then exit with 0
 // although its work is not complete. It reads the results from the disk, because they may be acked already.
@@ -142,7 +150,7 @@ func (a *agent) warnedInside(j *job) bool {
 		if h := a.ran(a.newJob(k, nil)); h != nil {
 			r, err := h.Result()
 			h.Close()
-			if err == nil && (r.Warned && r.Stop.Reason != "" || r.WarnedOfOuter) {
+			if err == nil && (r.Warned && r.Stop.Cause.Returns() || r.WarnedOfOuter) {
 				return true
 			}
 		}

@@ -160,7 +160,7 @@ func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (a
 	})
 	result, err := s.propose(ctx, c, &command.JobKill{
 		Job: number, Array: true, By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
-		Detached: !returned, Reason: in.Reason,
+		Detached: !returned, Reason: in.Reason, Interrupt: in.Interrupt && v.FeatureLevel() >= command.LevelInterrupt,
 	})
 	if err != nil {
 		return nil, err

@@ -201,17 +201,18 @@ func (s *server) resolveJob(ctx context.Context, c *call) (*view, *model.Job, er
 
 // kill requests the end of a job. The job shows the result.
 func (s *server) kill(ctx context.Context, c *call, in wire.KillRequest) (any, error) {
-	_, job, err := s.resolveJob(ctx, c)
+	v, job, err := s.resolveJob(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	_, err = s.propose(ctx, c, &command.JobKill{
-		Job:      job.Number,
-		Reason:   in.Reason,
-		By:       submitterOf(c.who, in.Submitter),
-		Identity: c.who.Scope,
-		Admin:    c.who.Role == model.RoleAdmin,
-		Detached: job.State.Active() && !s.backend.Attached(job.Host),
+		Job:       job.Number,
+		Reason:    in.Reason,
+		Interrupt: in.Interrupt && v.FeatureLevel() >= command.LevelInterrupt,
+		By:        submitterOf(c.who, in.Submitter),
+		Identity:  c.who.Scope,
+		Admin:     c.who.Role == model.RoleAdmin,
+		Detached:  job.State.Active() && !s.backend.Attached(job.Host),
 	})
 	return nil, err
 }

@@ -333,11 +333,14 @@ type KillOptions struct {
 	// Reason is shown to the owner: one line of up to 256 bytes. A cluster below feature level 5
 	// rejects a request that has one.
 	Reason string
+	// Interrupt begins the kill with SIGINT, as Ctrl-C does; see model.InterruptGrace. A kill without it ends
+	// that time. Services, holds, older hosts and clusters below feature level 7 ignore it.
+	Interrupt bool
 }
 
 // KillWith is Kill with options.
 func (c *Client) KillWith(ctx context.Context, id string, o KillOptions) error {
-	return c.change(ctx, http.MethodPost, jobPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason})
+	return c.change(ctx, http.MethodPost, jobPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason, Interrupt: o.Interrupt})
 }
 
 // Used returns what a job has used: until its end or, while it runs, so far. It returns nil if nothing was

@@ -133,7 +133,7 @@ func (t *txn) arrayKill(b *command.JobKill) outcome {
 		if j.Template == nil {
 			by = killReason("killed", j, b.By, b.Admin) + quotedReason(b.Reason)
 		}
-		if kill := t.killJob(j, by, model.KillByUser, b.Detached).Kill; kill != command.KillCancelled && a.Kill != command.KillOrdered {
+		if kill := t.killOnRequest(j, by, b).Kill; kill != command.KillCancelled && a.Kill != command.KillOrdered {
 			a.Kill = kill
 		}
 	}

@@ -179,7 +179,11 @@ func (a attempt) attribute(e ending) ending {
 func (a attempt) interrupted(e ending) bool { return e.warned && a.level >= command.LevelResults }
 
 // missedKill reports whether the host has carried out a stop that a kill had replaced.
+// After an interrupt, a program can also exit with another rank before its own signal arrives.
 func (a attempt) missedKill(e ending) bool {
+	if a.Interrupted && e.exitedItself() {
+		return true
+	}
 	if a.Hold != 0 || !a.KillRequested || stopping(a.Job) {
 		return false
 	}

@@ -129,6 +129,7 @@ func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Jo
 	if !j.KillRequested || overrides || t.endsStop(j, cause) {
 		row := *j
 		row.KillRequested, row.KillBy, row.KillCause = true, by, cause
+		row.Interrupted = false
 		j = t.putJob(row)
 	}
 	t.emit(command.Event{Kind: command.EventKillRequested, Job: j.Number, Lease: j.Lease, Host: j.Host})
@@ -136,12 +137,15 @@ func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Jo
 	return j
 }
 
-// endsStop reports whether a kill replaces the stop of a job, or for a job inside, the time that it gets
+// endsStop reports whether a kill replaces the stop or interrupt of a job, or for a job inside, the time that it gets
 // from the stop of the outer one. A request to requeue also replaces the end by a drain.
 func (t *txn) endsStop(j *model.Job, cause model.KillCause) bool {
 	if j.KillCause == model.KillWithHold && cause.ByUser() {
 		outer := t.jobs.get(j.Hold)
-		return outer != nil && (stopping(outer) || outer.SavesForDrain())
+		return outer != nil && hasGraceTime(outer)
+	}
+	if j.Interrupted {
+		return cause.ByUser()
 	}
 	if j.SavesForDrain() {
 		return cause != model.KillDrained

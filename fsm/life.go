@@ -372,8 +372,27 @@ func (t *txn) jobKill(b *command.JobKill) outcome {
 	if j.State.Terminal() {
 		return reject(command.NotCancellable, "job %s has already ended (%s)", j.ID(), j.State)
 	}
-	return t.killJob(j, killReason("killed", j, b.By, b.Admin)+quotedReason(b.Reason), model.KillByUser, b.Detached)
+	return t.killOnRequest(j, killReason("killed", j, b.By, b.Admin)+quotedReason(b.Reason), b)
 }
+
+// killOnRequest is killJob for the command of a user.
+func (t *txn) killOnRequest(j *model.Job, by string, b *command.JobKill) outcome {
+	before := t.Ranks(j)
+	result := t.killJob(j, by, model.KillByUser, b.Detached)
+	if !b.Interrupt || j.Kind != model.KindJob || j.Serves != nil {
+		return result
+	}
+	for _, was := range before {
+		if row := *t.mustJob(was.Number); row.State.Active() && (!was.KillRequested || hasGraceTime(was)) {
+			row.Interrupted = true
+			t.putJob(row)
+		}
+	}
+	return result
+}
+
+// hasGraceTime reports whether a job that is being killed gets time to save its work.
+func hasGraceTime(j *model.Job) bool { return stopping(j) || j.SavesForDrain() || j.Interrupted }
 
 // killJob ends a queued job at once, and a placed one through its host.
 func (t *txn) killJob(j *model.Job, by string, cause model.KillCause, detached bool) outcome {

@@ -108,6 +108,7 @@ const (
 	KillSleep          KillCause = 16 // its service sleeps, because another job waits for the devices
 	KillReplaced       KillCause = 17 // its service has a newer job
 	KillNotReady       KillCause = 18 // the program of a service has not become ready in time, or has failed its probes
+	KillInterrupt      KillCause = 19 // only in orders: KillByUser for a job with Job.Interrupted
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.

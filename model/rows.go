@@ -34,6 +34,8 @@ type Job struct {
 
 	KillRequested bool   `cbor:"29,keyasint"` // kept after the end, in case the host returns
 	KillBy        string `cbor:"30,keyasint"` // reason of the kill
+	// Interrupted: the kill begins with SIGINT, see InterruptGrace. It is set from feature level 7 on.
+	Interrupted bool `cbor:"980,keyasint,omitempty"`
 	// KillCause belongs to KillBy.
 	KillCause    KillCause `cbor:"49,keyasint,omitempty"`
 	EndReason    string    `cbor:"31,keyasint"` // kill_reason in the API

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -24,9 +25,9 @@ type OrderBook struct {
 type sentKey struct {
 	kind ActionKind
 	jobKey
-	limit    int64 // of an extend: another limit is another order
-	stop     bool  // of a kill: one that overrides a stop is another order
-	prepares bool  // the order to start follows one with PrepareOnly without a pause
+	limit    int64           // of an extend: another limit is another order
+	cause    model.KillCause // of a kill: one that overrides a stop is another order
+	prepares bool            // the order to start follows one with PrepareOnly without a pause
 }
 
 // NewOrderBook returns the book for a new session of an agent with these jobs.
@@ -87,7 +88,7 @@ func (b *OrderBook) Due(desired []Desired, now time.Time) []Action {
 	maps.DeleteFunc(b.sent, func(_ sentKey, at time.Time) bool { return now.Sub(at) >= resendAfter })
 	var due []Action
 	for _, a := range Reconcile(desired, slices.Collect(maps.Values(b.reported))) {
-		key := sentKey{a.Kind, jobKey{a.Job, a.Lease}, a.MaxRuntimeS, a.Kill.Cause.Returns(), a.Kind == ActStart && a.Start.PrepareOnly}
+		key := sentKey{a.Kind, jobKey{a.Job, a.Lease}, a.MaxRuntimeS, a.Kill.Cause, a.Kind == ActStart && a.Start.PrepareOnly}
 		if _, recently := b.sent[key]; recently {
 			continue
 		}

@@ -113,6 +113,8 @@ func DesiredOutlines(view JobTable, host string, term uint64, age time.Duration)
 func killOf(view JobTable, j *model.Job) model.Kill {
 	switch {
 	case !j.KillRequested:
+	case j.Interrupted: // an older host takes the cause for a plain kill
+		return model.Kill{Reason: killCancelled.Reason, Cause: model.KillInterrupt}
 	case j.KillCause.Returns():
 		return model.Kill{Reason: cmp.Or(j.KillBy, j.KillCause.End().String()), Cause: j.KillCause}
 	case j.KillCause == model.KillSleep || j.KillCause == model.KillReplaced:
@@ -123,7 +125,7 @@ func killOf(view JobTable, j *model.Job) model.Kill {
 		return model.Kill{Reason: j.KillBy, Cause: model.KillByAgent}
 	case j.KillCause == model.KillWithHold:
 		if outer := view.Job(j.Hold); outer != nil && outer.Lease == j.Lease && outer.State.Active() {
-			if kill := killOf(view, outer); kill.Cause.Returns() {
+			if kill := killOf(view, outer); kill.Cause.Graceful() {
 				return kill
 			}
 		}

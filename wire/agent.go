@@ -6,7 +6,7 @@ import "rcd/model"
 // an agent contains. Unknown fields are ignored, so a new field needs a new version only if an older agent
 // must not ignore it; see model.JobSpec.HostProtocol. Controllers accept agents from MinAgentProtocol on.
 const (
-	AgentProtocol    = 9 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image; since 6, results; since 7, hosts serve results; since 8, they build environments; since 9, ranks share a deadline
+	AgentProtocol    = 9 // since 2, heartbeats contain Idle; since 3, jobs can have an image; since 4, a bundle; since 5, a memory limit and options of an image; since 6, results; since 7, hosts serve results; since 8, they build environments; since 9, ranks share a deadline, and a kill can begin with SIGINT
 	MinAgentProtocol = 1
 )
 
@@ -88,7 +88,7 @@ type ReportedJob struct {
 	UsedImage *model.UsedImage `cbor:"163,keyasint,omitempty"`
 	// TokenHash is the hash of the job's jobtoken.Token in hexadecimal digits; "": it has none, or not yet.
 	TokenHash string `cbor:"225,keyasint,omitempty"`
-	// Yielding, with Killing: the kill is a stop (model.KillCause.Returns), which another kill overrides.
+	// Yielding, with Killing: the kill is a stop or an interrupt (model.KillCause.Graceful), which another kill overrides.
 	Yielding bool `cbor:"205,keyasint,omitempty"`
 	// Prepared is as in model.Outcome.
 	Prepared *model.Prepared `cbor:"234,keyasint,omitempty"`

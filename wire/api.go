@@ -381,6 +381,8 @@ type Batch struct {
 type KillRequest struct {
 	Submitter string `json:"submitter"`
 	Reason    string `json:"reason,omitempty"` // for the owner, in the message of the job; one line of up to 256 bytes
+	// Interrupt sends SIGINT first, and gives the program time to exit. It is ignored below feature level 7.
+	Interrupt bool `json:"interrupt,omitempty"`
 }
 
 // Describe is the response to GET /v1/devices/{id}/describe. The sheet fields describe the usage

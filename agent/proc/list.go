@@ -30,9 +30,11 @@ type Process struct {
 	Session int
 	Command string // the short name from the kernel; Describe replaces it by the command line
 
-	state   byte
-	threads int
-	flags   uint64
+	group      int
+	foreground int // the foreground group of its terminal; -1: it has none
+	state      byte
+	threads    int
+	flags      uint64
 	// line is the whole command line, and likely has the values of its variables that look like secrets, separated by
 	// NUL. Describe sets both for Hide.
 	line, likely string
@@ -213,6 +215,7 @@ func parseStat(pid int, raw []byte) (Process, error) {
 		numbers[i] = n
 	}
 	p.Parent, p.Session, p.threads = int(numbers[1]), int(numbers[3]), int(numbers[17])
+	p.group, p.foreground = int(numbers[2]), int(numbers[5])
 	p.flags, p.Start = uint64(numbers[6]), uint64(numbers[19])
 	return p, nil
 }

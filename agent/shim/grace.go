@@ -99,6 +99,11 @@ func (w *warning) explain(kill model.Kill) model.Kill {
 	return kill
 }
 
+// members returns the processes of the job with this main process.
+func (s *supervisor) members(job proc.ID) ([]proc.Process, error) {
+	return proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
+}
+
 // signal sends a signal to the processes of the job that handle it, see proc.Warn.
 func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
 	if s.containerStarted.IsZero() && s.order.Spec.Container != nil { // a stop has ended the wait for the start
@@ -112,7 +117,7 @@ func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
 	if time.Since(s.containerStarted) < handlerPause {
 		return proc.ErrNoHandler
 	}
-	members, err := proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
+	members, err := s.members(job)
 	c := s.order.Spec.Container
 	if c != nil {
 		// The main process is the client of the engine. The marks show that the PID from the engine is

@@ -141,8 +141,8 @@ func (h *Handle) Done() <-chan struct{} { return h.ended }
 // not respond within seconds, it is killed together with the job after the grace period; then the
 // outcome is SupervisorDied without an exit code.
 //
-// If the cause Returns, the job first gets its grace signal and time, and a kill with another cause
-// overrides that.
+// If the cause is Graceful, the job first gets a signal and time, and another kill can override that; see
+// model.Kill.Replaces.
 func (h *Handle) Kill(kill model.Kill) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -153,7 +153,9 @@ func (h *Handle) Kill(kill model.Kill) {
 		close(h.killRequested)
 	case kill.Replaces(h.kill):
 		h.kill = kill
-		close(h.stopOverridden)
+		if !kill.Cause.Graceful() {
+			close(h.stopOverridden)
+		}
 	}
 	select {
 	case h.wakeup <- struct{}{}:

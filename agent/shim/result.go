@@ -30,7 +30,7 @@ type Result struct {
 	WithHold bool `cbor:"3,keyasint,omitempty"`
 	// OnlyThisJob: the host has caused the end, but can start jobs that use other files.
 	OnlyThisJob bool `cbor:"4,keyasint,omitempty"`
-	// Stop is the stop that the job has received while it ran, unless another kill has overridden it. The job
+	// Stop is the stop or interrupt that the job has received while it ran, unless another kill has overridden it. The job
 	// may have exited by itself after that.
 	Stop model.Kill `cbor:"205,keyasint,omitzero"`
 	// WarningDue: the job has exited so close to its time limit that another rank may have had its grace signal.

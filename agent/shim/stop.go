@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -81,12 +80,8 @@ func (w *warning) followOuter(g model.GraceSignal) {
 // awaitsInside reports whether a process of the job waits for a command inside it. That command gets the stop from
 // its own shim, and the end of the process would take its grace time.
 func (s *supervisor) awaitsInside(job proc.ID) bool {
-	members, _ := proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
-	return slices.ContainsFunc(members, func(p proc.Process) bool {
-		line, _ := proc.CommandLine(p.PID)
-		args := strings.Split(string(line), "\x00")
-		return filepath.Base(args[0]) == "rc" && (slices.Contains(args, "exec") || slices.Contains(args, "run"))
-	})
+	members, _ := s.members(job)
+	return slices.ContainsFunc(members, proc.RunsCommandInside)
 }
 
 // stopFile tells a job why it gets its grace signal. A nil *stopFile writes nothing.
@@ -175,19 +170,19 @@ func (s *supervisor) announceEnd(end model.EndKind) {
 }
 
 // awaitStop waits until the grace time of a stop is over, another kill overrides it, or ctx ends. It returns
-// at once if the kill is no stop.
+// at once if the kill is no stop and no interrupt.
 func (h *Handle) awaitStop(ctx context.Context) {
 	h.mu.Lock()
-	stop := h.kill.Cause.Returns()
+	cause := h.kill.Cause
 	h.mu.Unlock()
-	if !stop {
+	if !cause.Graceful() {
 		return
 	}
 	if shim := h.livingShim(); !shim.Zero() {
 		_ = proc.Signal(shim, unix.SIGCONT) // stuck repeats this, and reports errors
 	}
 	g := h.order.Spec.stopSignal()
-	over, attempt := time.After(g.Before), time.After(0)
+	over, attempt := time.After(h.order.Spec.graceTime(cause)), time.After(0)
 	defer h.endGraceTime()
 	for {
 		select {

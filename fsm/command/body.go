@@ -126,6 +126,8 @@ type JobKill struct {
 	Array bool `cbor:"6,keyasint,omitempty"`
 	// Reason is for the owner of the job; see model.CheckKillReason.
 	Reason string `cbor:"635,keyasint,omitempty"`
+	// Interrupt sets model.Job.Interrupted, unless the job is already being killed.
+	Interrupt bool `cbor:"980,keyasint,omitempty"`
 }
 
 // JobRequeue stops a job so that it returns to the queue. Its fields are as in JobKill.

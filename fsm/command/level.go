@@ -63,6 +63,9 @@ const LevelClockSet = 6
 // levelCauses is the feature level at which hosts report the causes of faults.
 const levelCauses = 7
 
+// LevelInterrupt is the feature level at which a kill can begin with SIGINT.
+const LevelInterrupt = 7
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -83,6 +86,7 @@ var additions = levelTable{
 	kindAt[GroupRemove](LevelGroups),
 	kindAt[ClockSet](LevelClockSet),
 
+	fieldAt(LevelInterrupt, func(b *JobKill) bool { return b.Interrupt }),
 	fieldAt(LevelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
 	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),
 	fieldAt(LevelGroups, func(b *QuotaSet) bool { return b.KeepDevices || b.SetMax || b.Max != 0 || b.MaxOff }),
