@@ -148,8 +148,12 @@ func (c *Client) KillArray(ctx context.Context, id, submitter string) (*wire.Arr
 }
 
 // KillArrayWith is KillArray with options.
-func (c *Client) KillArrayWith(ctx context.Context, id string, o KillOptions) (*wire.Array, error) {
-	return change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason, Interrupt: o.Interrupt})
+func (c *Client) KillArrayWith(ctx context.Context, id string, o KillOptions) (array *wire.Array, err error) {
+	err = c.sendKill(o, func(in wire.KillRequest) error {
+		array, err = change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/kill"), in)
+		return err
+	})
+	return array, err
 }
 
 // QueueByArray is Queue with one entry for each array that has not ended, in place of its members. The limit

@@ -340,7 +340,18 @@ type KillOptions struct {
 
 // KillWith is Kill with options.
 func (c *Client) KillWith(ctx context.Context, id string, o KillOptions) error {
-	return c.change(ctx, http.MethodPost, jobPath(id, "/kill"), wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason, Interrupt: o.Interrupt})
+	return c.sendKill(o, func(in wire.KillRequest) error { return c.change(ctx, http.MethodPost, jobPath(id, "/kill"), in) })
+}
+
+// sendKill sends a kill. It repeats it without Interrupt for a controller that does not know that field.
+func (c *Client) sendKill(o KillOptions, send func(wire.KillRequest) error) error {
+	in := wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason, Interrupt: o.Interrupt}
+	err := send(in)
+	if refused, ok := errors.AsType[*APIError](err); ok && in.Interrupt && refused.Status == http.StatusBadRequest {
+		in.Interrupt = false
+		return send(in)
+	}
+	return err
 }
 
 // Used returns what a job has used: until its end or, while it runs, so far. It returns nil if nothing was

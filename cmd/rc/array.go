@@ -207,39 +207,6 @@ func (r *runner) leaveArray(last *wire.Array, next string) error {
 	return failure.Exit(failure.ExitInterrupted)
 }
 
-// offerArrayChoice is offerChoice for an array, whose state is in latest.
-func (r *runner) offerArrayChoice(latest *atomic.Pointer[wire.Array]) (end func()) {
-	a, stderr, pressed := r.app, r.app.stderr, 0
-	if !term.HasTerminal() {
-		return func() {}
-	}
-	choose := func() bool {
-		pressed++
-		now := latest.Load()
-		switch {
-		case pressed == 1 && now.State != wire.ArrayQueued:
-			notifyLeave(a.signals)
-			_, _ = fmt.Fprintln(stderr) // after the ^C that the terminal shows
-			a.logf("array %s is still running. Press Ctrl-C again to stop all its jobs, or %s to leave it running", now.ID, leaveKey)
-		case pressed == 2:
-			ctx, cancel := context.WithTimeout(a.ctx, job.CleanupTimeout)
-			defer cancel()
-			a.logf("stopping array %s", now.ID)
-			a.stopped.Store(true) // before the request, because the array can end before its response arrives
-			if _, err := r.Client.KillArray(ctx, now.ID, r.Submitter); err != nil && !errors.Is(err, client.ErrNotCancellable) {
-				a.stopped.Store(false)
-				a.logf("could not stop array %s: %s", now.ID, failure.Text(err))
-				return false
-			}
-		default:
-			return false
-		}
-		return true
-	}
-	a.choice.Store(&choose)
-	return func() { a.choice.Store(nil) }
-}
-
 // follower returns a follower that prints to stderr, with a progress bar on a terminal until closeBar.
 func (a *app) follower(c *client.Client) (f *array.Follower, closeBar func()) {
 	f = &array.Follower{Client: c, Now: a.now, Log: a.logf}

@@ -133,7 +133,7 @@ func run() int {
 	term.ShowEscapes()
 	stdout := &table.Output{File: os.Stdout}
 	clusterTime := &client.Clock{Local: clock}
-	a := &app{stdout: stdout, stderr: os.Stderr, env: os.Getenv, now: clusterTime.Now}
+	a := &app{stdout: stdout, stderr: term.Stream{File: os.Stderr}, env: os.Getenv, now: clusterTime.Now}
 	args := os.Args[1:]
 	if len(args) == 0 {
 		args = []string{"--help"}

@@ -350,7 +350,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		r.app.logf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job))
 	}
 	defer r.WatchContact()()
-	defer r.offerChoice()()
+	defer r.offerChoice(o.Env)()
 	show := r.follow
 	switch r.Stdio {
 	case job.StdioTTY:

@@ -108,42 +108,6 @@ func (a *app) interrupted() bool {
 	return a.ctx != nil && errors.Is(context.Cause(a.ctx), job.ErrInterrupted)
 }
 
-// offerChoice lets the user decide what Ctrl-C does while rc run follows a job on a terminal, until end. The
-// first one only prints the choice, because the user may want the job to end, or only rc. The second one
-// stops the job, whose last output rc prints. leaveKey leaves it running, as do SIGTERM and SIGHUP.
-func (r *runner) offerChoice() (end func()) {
-	a, id, submitter := r.app, r.Job.ID, r.Submitter
-	if r.Exec || r.Session > 0 || r.Stdio == job.StdioTTY || !term.HasTerminal() {
-		return func() {}
-	}
-	pressed := 0
-	choose := func() bool {
-		pressed++
-		switch pressed {
-		case 1:
-			notifyLeave(a.signals)
-			term.NewRow(a.stderr) // after the ^C that the terminal shows
-			a.logf("job %s is still running. Press Ctrl-C again to stop the job, or %s to leave it running", id, leaveKey)
-		case 2:
-			ctx, cancel := context.WithTimeout(a.ctx, job.CleanupTimeout)
-			defer cancel()
-			term.NewRow(a.stderr)
-			a.logf("stopping job %s", id)
-			a.stopped.Store(true) // before the request, because the job can end before its response arrives
-			if err := r.Client.Kill(ctx, id, submitter); err != nil && !errors.Is(err, client.ErrNotCancellable) {
-				a.stopped.Store(false)
-				a.logf("could not stop job %s: %s. Stop: rc kill %s", id, failure.Text(err), id)
-				return false
-			}
-		default:
-			return false
-		}
-		return true
-	}
-	a.choice.Store(&choose)
-	return func() { a.choice.Store(nil) }
-}
-
 // endLoop ends rc by SIGINT after Ctrl-C on a terminal. A shell ends a loop only if its command ends this
 // way, and would otherwise start the next job. $? is 130 in both cases.
 func (a *app) endLoop(code int) {

@@ -122,6 +122,10 @@ func (r *Tracker) cancelOrDetach() error {
 		said = append(said, fmt.Sprintf("it may be queued or running. Follow: %s   Stop: rc kill %s", r.FollowCommand(), id))
 	case client.Terminal(r.Job):
 		said = append(said, fmt.Sprintf("job %s had already ended%s. Output: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
+	case r.Stopping.Load() && describe.HasDirectory(r.Job):
+		said = append(said, fmt.Sprintf("job %s is still stopping. Get its files: rc wait --fetch %[1]s   End it now: rc kill %[1]s", id))
+	case r.Stopping.Load():
+		said = append(said, fmt.Sprintf("job %s is still stopping. Follow: %s   End it now: rc kill %[1]s", id, r.FollowCommand()))
 	default:
 		said = append(said, fmt.Sprintf("job %s is still running on %s. Follow: %s   Stop: rc kill %s", id, describe.ShortDevices(r.Job), r.FollowCommand(), id))
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rcd/client"
@@ -87,6 +88,8 @@ type Tracker struct {
 	Job     *wire.Job // last known state; nil before the submit was accepted
 	Missing bool      // part of the output was not received
 	Copies  bool      // the cluster cannot store Files, so the job waits for SendFiles
+	// Stopping: the user has interrupted the job. Any goroutine can set it.
+	Stopping atomic.Bool
 
 	bundle          *wire.Bundle // Files, after they have been stored
 	keptQueued      bool         // see KeepQueued

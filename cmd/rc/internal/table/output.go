@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/yamlconf"
 )
 
@@ -24,7 +25,7 @@ type Output struct {
 
 // Write writes to the file.
 func (o *Output) Write(p []byte) (int, error) {
-	n, err := o.File.Write(p)
+	n, err := term.Stream{File: o.File}.Write(p)
 	if err != nil {
 		o.first.CompareAndSwap(nil, &err)
 	}
