@@ -50,3 +50,17 @@ func TestTheReasonOfAKillReachesTheOwner(t *testing.T) {
 		}
 	})
 }
+
+func TestAnInterruptIsAPlainKillBelowItsLevel(t *testing.T) {
+	for level, want := range map[uint32]bool{command.LevelInterrupt - 1: false, command.LevelInterrupt: true} {
+		withServices(t, func(t *testing.T, c *cluster, n *node) {
+			c.must(&command.MemberPut{ID: "c1", Supports: level})
+			c.must(&command.FeatureRaise{Level: level})
+			n.submit(submitTrue)
+			resp, body := n.do("POST", "/v1/jobs/j-1/kill", adminToken, `{"submitter":"root","interrupt":true}`)
+			if j := c.machine.View().Job(1); !j.KillRequested || j.Interrupted != want {
+				t.Errorf("level %d: %s %s, and the job is %+v", level, resp.Status, body, j)
+			}
+		})
+	}
+}

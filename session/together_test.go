@@ -39,8 +39,8 @@ func TestNoRankStartsBeforeAllHaveFetchedTheirFiles(t *testing.T) {
 			t.Errorf("%s: the orders are %q, want %q", when, got, orders)
 		}
 	}
-	want("without a fetch", "start none")
-	table[0].Work = &model.Work{FetchFrom: "a"}
+	want("without files", "start none")
+	table[0].Bundle, table[1].Bundle = &model.Bundle{}, &model.Bundle{}
 	want("at first", "prepare prepare")
 	h.hosts["a"].reported = []wire.ReportedJob{{Job: 1, Lease: 1, AwaitsStart: true}}
 	h.hosts["b"].reported = []wire.ReportedJob{{Job: 2, Lease: 2}}
@@ -48,7 +48,7 @@ func TestNoRankStartsBeforeAllHaveFetchedTheirFiles(t *testing.T) {
 	h.hosts["b"].reported[0].AwaitsStart = true
 	want("after the fetch", "start none")
 	h.hosts["a"].reported[0].AwaitsStart = false
-	table[0].State, table[0].Work = model.JobRunning, nil
+	table[0].State = model.JobRunning
 	table[0].MasterPort = 20000
 	want("after the start of rank 0", "none start")
 }

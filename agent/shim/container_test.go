@@ -95,3 +95,8 @@ func TestAContainerRunsWithTheIDOfACreatedAccount(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAnInterruptedProgramOutlivesItsWrapperInAContainer(t *testing.T) {
+	cfg, _ := contained(t, "child", "save")
+	wantSaved(t, start(t, cfg), ctrlC)
+}

@@ -104,14 +104,23 @@ func (s *supervisor) members(job proc.ID) ([]proc.Process, error) {
 	return proc.Find(proc.Target{Root: job, Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup})
 }
 
-// signal sends a signal to the processes of the job that handle it, see proc.Warn.
-func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
-	if s.containerStarted.IsZero() && s.order.Spec.Container != nil { // a stop has ended the wait for the start
+// findContainer sets containerPID if a kill has ended the wait for the start. It returns false if the job's
+// container has not started.
+func (s *supervisor) findContainer() bool {
+	if s.containerStarted.IsZero() && s.order.Spec.Container != nil {
 		state, err := s.order.Spec.Container.State(context.Background())
 		if err != nil || state.StartedAt.IsZero() {
-			return proc.ErrNoHandler
+			return false
 		}
 		s.containerPID, s.containerStarted = state.Pid, time.Now()
+	}
+	return true
+}
+
+// signal sends a signal to the processes of the job that handle it, see proc.Warn.
+func (s *supervisor) signal(job proc.ID, sig unix.Signal) error {
+	if !s.findContainer() {
+		return proc.ErrNoHandler
 	}
 	// An engine can report the start before the exec of the program. A signal would then be lost, or end the job.
 	if time.Since(s.containerStarted) < handlerPause {

@@ -54,6 +54,9 @@ func TestTheWarningFollowsTheCurrentLimit(t *testing.T) {
 		s.Env[model.GraceSignalEnv] = request
 		return s
 	}
+	requeued, preemptible := specOf("true"), specOf("true")
+	requeued.Requeue, requeued.Stop.Default = true, true
+	preemptible.Preemptible, preemptible.Stop.Default = true, true
 	for name, c := range map[string]struct {
 		spec   Spec
 		limit  time.Duration
@@ -63,6 +66,10 @@ func TestTheWarningFollowsTheCurrentLimit(t *testing.T) {
 		"as a rule":                   {spec("TERM"), time.Hour, 0, time.Hour - 30*time.Second},
 		"limit shorter than the time": {spec("TERM@1h"), time.Minute, 0, 0},
 		"limit lengthened":            {spec("USR1@1m"), time.Minute + 20*time.Second, time.Hour, time.Hour - time.Minute},
+		"requeue":                     {requeued, time.Hour, 0, time.Hour - 30*time.Second},
+		"requeue, short":              {requeued, 40 * time.Second, 0, 20 * time.Second},
+		"requeue, lengthened":         {requeued, 40 * time.Second, time.Hour, time.Hour - 30*time.Second},
+		"only preemptible":            {preemptible, time.Hour, 0, -1},
 		"no limit":                    {spec("TERM"), 0, 0, -1},
 		"nothing asked for":           {specOf("true"), time.Hour, 0, -1},
 		"an empty setting":            {spec(""), time.Hour, 0, -1},

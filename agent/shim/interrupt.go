@@ -44,6 +44,7 @@ func (i *interruption) end() {
 
 // interrupt sends SIGINT to the job. The caller ends the result, also after an error.
 func (s *supervisor) interrupt(job proc.ID) (i interruption, err error) {
+	s.findContainer() // without its process, the engine sends the signal
 	members, err := s.members(job)
 	if err != nil {
 		return i, err
@@ -72,7 +73,7 @@ func (s *supervisor) programInContainer(members []proc.Process) (program, first 
 			program = p.ID
 		}
 	}
-	if s.order.Spec.Container.Inside != "" { // it has no init process of its own
+	if first.Zero() || s.order.Spec.Container.Inside != "" { // the latter has no init process of its own
 		return first, proc.ID{}
 	}
 	return program, first

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -265,7 +267,8 @@ func TestCtrlCOnATerminalOffersAChoice(t *testing.T) {
 			t.Parallel()
 			p := startable(t, append([]string{"run", "-d", "box:gpu0", "--", "out:one", "hang", "out:last"}, tc.also...)...)
 			said := p.watch(t)
-			e2e.NewKeyboard(t, 80, 24).Join(p.Cmd)
+			keyboard := e2e.NewKeyboard(t, 80, 24)
+			keyboard.Join(p.Cmd)
 			var out bytes.Buffer
 			p.Stdout = &out
 			if err := p.Start(); err != nil {
@@ -275,7 +278,13 @@ func TestCtrlCOnATerminalOffersAChoice(t *testing.T) {
 			if err := p.Process.Signal(syscall.SIGINT); err != nil {
 				t.Fatal(err)
 			}
-			p.until(t, func() bool { return strings.Contains(said(), "Press Ctrl-C again to stop the job") })
+			var asked atomic.Bool // on the terminal, although stderr is a file
+			go func() {
+				for screen := bufio.NewScanner(keyboard); !asked.Load() && screen.Scan(); {
+					asked.Store(strings.Contains(screen.Text(), "Press Ctrl-C again to stop the job"))
+				}
+			}()
+			p.until(t, asked.Load)
 			if err := p.Process.Signal(tc.then); err != nil {
 				t.Fatal(err)
 			}

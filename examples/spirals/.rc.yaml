@@ -5,4 +5,4 @@ defaults:
   fetch: true                             # bring the checkpoint and the plot back
 profiles:
   # rc run --profile long python train.py --steps 10000000
-  long: {max-runtime: 4h, grace-signal: USR1@5m, requeue: true}
+  long: {max-runtime: 4h, grace-signal: TERM@5m, requeue: true}

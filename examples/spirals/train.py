@@ -131,7 +131,7 @@ def plot(training, points, arms, path):
 def main():
     args = parse_arguments()
 
-    # rc sends USR1 for --grace-signal=USR1@5m, and TERM to stop a job. The loop saves between two steps.
+    # rc sends TERM before it stops a job, and INT for Ctrl-C. The loop saves between two steps.
     stop = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT, getattr(signal, "SIGUSR1", signal.SIGTERM)):
         signal.signal(number, lambda *_: stop.set())

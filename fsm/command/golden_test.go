@@ -76,7 +76,7 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Results": 4, "JobSpec.NoResults": 4, "JobSpec.From": 4, "JobSpec.Resume": 4, "JobEnqueue.Evicted": 4, "JobChange.NoResults": 4,
 	"JobStart.Prepared": 4, "Outcome.Prepared": 4, "ResultsReport.Request": 4, "ResultsReport.Bundle": 4, "ResultsReport.Unsaved": 4,
 	"JobChange.SetAtOnce": 4, "JobChange.AtOnce": 4,
-	"Fault.Cause": 7, "DeviceFault.Cause": 7,
+	"Fault.Cause": 7, "DeviceFault.Cause": 7, "JobKill.Interrupt": 7,
 	"Resources.GPUs":   4,
 	"JobEnqueue.Again": 4, "Repeat.Number": 4, "Repeat.Array": 4, "Repeat.Failed": 4,
 	"JobEnqueue.Resumes": 4, "Outcome.Refusal": 4, "Outcome.CwdMissing": 4,

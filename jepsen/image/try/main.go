@@ -8,6 +8,8 @@
 //	copy                     copy stdin to stdout
 //	size                     print the size of the terminal
 //	signals N                print SIGTERM, SIGUSR1 and SIGWINCH until N SIGTERM have arrived
+//	child STEPS              run the remaining steps in another process
+//	save                     wait for SIGINT, and print "saved" half a second later
 //	allocate N               use N MiB of memory until the end
 //	-c LINE                  print the line, in place of a shell
 //	exit N                   exit with this code
@@ -17,8 +19,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"os/signal"
 	"strconv"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -63,6 +67,12 @@ func main() {
 		case "signals":
 			n, _ := strconv.Atoi(next())
 			await(n)
+		case "child":
+			child := exec.Command("/proc/self/exe", args...)
+			child.Stdout, args = os.Stdout, nil
+			report("", child.Run())
+		case "save":
+			save()
 		case "allocate":
 			n, _ := strconv.Atoi(next())
 			_, err := unix.Mmap(-1, 0, n<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE)
@@ -109,4 +119,13 @@ func await(n int) {
 			printSize()
 		}
 	}
+}
+
+func save() {
+	caught := make(chan os.Signal, 1)
+	signal.Notify(caught, unix.SIGINT)
+	fmt.Println("ready")
+	<-caught
+	time.Sleep(500 * time.Millisecond)
+	fmt.Println("saved")
 }
