@@ -13,13 +13,13 @@ import (
 var ctrlC = model.Kill{Reason: "cancelled", Cause: model.KillInterrupt}
 
 // slowSave is a program whose save any further signal would end.
-const slowSave = `import signal, time
+const slowSave = `import signal, sys, time
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 try:
     print("ready", flush=True)
     time.sleep(600)
 except KeyboardInterrupt:
-    time.sleep(0.5)
+    time.sleep(float(sys.argv[1]) if sys.argv[1:] else 0.5)
     print("saved")
 `
 
@@ -57,6 +57,7 @@ func TestAnInterruptedProgramSaves(t *testing.T) {
 	for name, script := range map[string]string{
 		"alone":             "exec python3 save.py",
 		"in a script":       "sleep 600 & python3 save.py; echo next step",
+		"in the background": "python3 save.py 2.5 & wait", // longer than stragglerGrace
 		"below a forwarder": "python3 uv python3 save.py; echo next step",
 	} {
 		t.Run(name, func(t *testing.T) {

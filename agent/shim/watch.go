@@ -60,6 +60,9 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 			}
 			r.expire(r.warning.explain(s.limit.Kill()))
 		case <-idle.C:
+			if r.stop.Cause == model.KillInterrupt { // a save need not print
+				continue
+			}
 			if quiet := p.idle(); quiet < idleTimeout {
 				idle.Reset(idleTimeout - quiet)
 				continue
@@ -194,7 +197,11 @@ func (r *running) mainExited(e *exit) {
 	if r.endedByShutdown() {
 		r.killedFor, notice = &KillShutdown, r.order.Spec.Grace // its other processes may still save their work
 	}
-	r.startSweep(notice, min(r.order.Spec.Grace, stragglerGrace))
+	grace := min(r.order.Spec.Grace, stragglerGrace)
+	if r.stop.Cause == model.KillInterrupt { // SIGINT does not reach a program in the background
+		grace = r.order.Spec.Grace
+	}
+	r.startSweep(notice, grace)
 }
 
 func (r *running) startSweep(notice, grace time.Duration) {
