@@ -65,7 +65,7 @@ func (s *supervisor) noticeOf(kill model.Kill, job proc.ID, w *warning) time.Dur
 		return 0
 	case s.terminated.Load():
 		return grace // many programs take a second SIGTERM as the order to exit without saving
-	case sig == 0 || sig == unix.SIGTERM || w.sent || !shuttingDown():
+	case sig == 0 || w.sent || !shuttingDown():
 		return 0
 	}
 	w.send(func(sig unix.Signal) error { return s.signal(job, sig) })

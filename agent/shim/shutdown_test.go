@@ -102,6 +102,16 @@ func TestSIGTERMToAShimDuringAShutdownEndsItsJobOrHold(t *testing.T) {
 	}
 }
 
+func TestAShutdownSparesTheWorkersOfAJobWhoseGraceSignalIsSIGTERM(t *testing.T) {
+	t.Parallel()
+	cfg := job(t, `sleep 600 & trap 'kill -USR2 $!; wait $! 2>&-; echo worker $?; exit 0' TERM; echo ready; wait`)
+	cfg.Spec.Env[model.GraceSignalEnv] = "TERM@5m"
+	h := startOnHost(t, cfg)
+	createBeside(t, h, shutdownFile)
+	h.Kill(KillShutdown)
+	wantShutDown(t, h, 0, "ready\nworker 140\n")
+}
+
 func TestAShutdownSendsTheGraceSignalBeforeSIGTERM(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
