@@ -91,29 +91,26 @@ func (a *agent) warnWithOuter(j *job) {
 	defer cancel()
 	for status := outer.Status(); !status.Expiring; {
 		var err error
-		if status, err = outer.Wait(ctx, status); err != nil || status.Phase == shim.Ended {
+		if status, err = outer.Wait(ctx, status); err != nil || status.Phase == shim.Ended && !status.Expiring {
 			return
 		}
 	}
 	j.handle.Warn()
 }
 
-// awaitInside waits until the jobs inside a stopped job have used their grace time, which the end of the job
+// awaitInside waits until the jobs inside a warned job have used their grace time, which the end of the job
 // would cut short. It returns early at the time limit of the job, and if another kill overrides the stop. The
 // only error is errStopping.
-func (a *agent) awaitInside(j *job, stop model.Kill) error {
+func (a *agent) awaitInside(j *job) error {
 	var limit <-chan time.Time
 	if status := j.handle.Status(); status.MaxRuntime > 0 {
 		limit = time.After(time.Until(status.StartedAt.Add(status.MaxRuntime)))
 	}
-	a.mu.Lock()
-	a.kill(j, stop) // an earlier agent may have received it
-	a.mu.Unlock()
 	for {
 		a.mu.Lock()
 		wake, waits := a.wake, false
 		for _, other := range a.inside(j) {
-			waits = waits || other.handle != nil && maySave(other.handle.Spec(), j.killing.Cause)
+			waits = waits || other.handle != nil && maySave(other.handle.Spec(), j.killing)
 		}
 		a.mu.Unlock()
 		if !waits {
@@ -129,13 +126,14 @@ func (a *agent) awaitInside(j *job, stop model.Kill) error {
 	}
 }
 
-// maySave reports whether a job inside another may be saving work after a kill of that one. The server of
-// rc ssh has no signal and no file for a stop, and a shell on a terminal ignores an interrupt.
-func maySave(inner shim.Spec, cause model.KillCause) bool {
-	if cause == model.KillInterrupt {
+// maySave reports whether a job inside another may be saving work after a kill of that one, or for zero
+// before its time limit. The server of rc ssh has no signal and no file for a stop, and a shell on a terminal
+// ignores an interrupt.
+func maySave(inner shim.Spec, kill model.Kill) bool {
+	if kill.Cause == model.KillInterrupt {
 		return inner.Stdio != model.StdioTTY
 	}
-	return cause.Returns() && inner.Stop.File != ""
+	return (kill.Reason == "" || kill.Cause.Returns()) && inner.Stop.File != ""
 }
 
 // warnedInside reports whether a stop or the time limit of this job has interrupted one inside it.
@@ -177,13 +175,19 @@ func (a *agent) finalOutcome(j *job) (o model.Outcome, stored bool, err error) {
 	o = a.outcomeOf(j, j.handle)
 	stop := a.stopOf(j)
 	if stop.Reason == "" {
+		if j.handle.Spec().Requeue && j.handle.Status().Expiring {
+			if err := a.awaitInside(j); err != nil {
+				return o, false, err
+			}
+		}
 		marked := markSetupFailed(j, &o)
 		if j.handle.Spec().Requeue && !o.Warned && a.warnedInside(j) {
 			o.Warned, marked = true, true
 		}
 		return o, !marked, nil
 	}
-	if err := a.awaitInside(j, stop); err != nil {
+	a.killNow(j, stop) // an earlier agent may have received it
+	if err := a.awaitInside(j); err != nil {
 		return o, false, err
 	}
 	if !o.Warned && a.warnedInside(j) {

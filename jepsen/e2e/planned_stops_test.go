@@ -150,7 +150,11 @@ func TestARankThatStartsLateGetsItsSignalWithTheOthersWithoutALeader(t *testing.
 
 func TestTheTimeLimitOfARequeuedJobSparesTheWorkers(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 3})
+	outer := c.submit("run", "--detach", "--requeue", "--max-runtime", "16s", "--", "sh", "-c", "trap exit TERM; sleep 600 & wait")
+	c.waitJob(outer, "running")
+	inner := c.submit("run", "--detach", "--in", outer, "--", "sh", "-c", "exec 2>&-; "+saves)
+	defer c.waitPrinted("worker 140", "logs", inner)
 	var ids []string
 	for _, script := range []string{`exec sh -c "$SAVES"`, `rc exec $RC_JOB_ID --env SAVES="$SAVES" -- sh -c 'eval "$SAVES"'; true`} {
 		ids = append(ids, c.submit("run", "--detach", "--requeue", "--max-runtime", "6s", "--env", "SAVES="+saves,
