@@ -141,8 +141,8 @@ func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Jo
 // from the stop of the outer one. A request to requeue also replaces the end by a drain.
 func (t *txn) endsStop(j *model.Job, cause model.KillCause) bool {
 	if j.KillCause == model.KillWithHold && cause.ByUser() {
-		outer := t.jobs.get(j.Hold)
-		return outer != nil && hasGraceTime(outer)
+		outer, starter := t.jobs.get(j.Hold), t.jobs.get(j.StartedBy)
+		return outer != nil && hasGraceTime(outer) || starter != nil && starter.Interrupted
 	}
 	if j.Interrupted {
 		return cause.ByUser()

@@ -124,6 +124,9 @@ func killOf(view JobTable, j *model.Job) model.Kill {
 	case j.KillCause == model.KillDrained: // older hosts do not know the cause
 		return model.Kill{Reason: j.KillBy, Cause: model.KillByAgent}
 	case j.KillCause == model.KillWithHold:
+		if starter := view.Job(j.StartedBy); starter != nil && starter.Interrupted && starter.State.Active() {
+			return killOf(view, starter)
+		}
 		if outer := view.Job(j.Hold); outer != nil && outer.Lease == j.Lease && outer.State.Active() {
 			if kill := killOf(view, outer); kill.Cause.Graceful() {
 				return kill

@@ -49,9 +49,6 @@ func Interrupt(root ID, members []Process) (interrupted []ID, err error) {
 // repeatsInterrupt reports whether a process would pass SIGINT to a program that gets it anyway, as uv does
 // without a terminal. A second KeyboardInterrupt would end the save.
 func (n *node) repeatsInterrupt() bool {
-	if RunsCommandInside(n.Process) {
-		return true
-	}
 	elsewhere := func(child *node) bool { return child.group != n.group } // like the workers of torchrun
 	return slices.Contains(launchers, n.program) && len(n.children) > 0 && !slices.ContainsFunc(n.children, elsewhere)
 }

@@ -35,21 +35,27 @@ func (r *runner) offerChoice(env map[string]string) (end func()) {
 	grace := model.FormatDuration(model.InterruptGrace((&model.JobSpec{Env: env}).StopGrace()))
 	c := choice{kind: "job", id: r.Job.ID}
 	switch {
-	case r.Stdio == job.StdioTTY:
+	case r.Stdio == job.StdioTTY, r.app.verb == "srun": // SIGINT would not reach the tasks of srun
 		return func() {}
+	case !term.GetsCtrlC():
+		if r.app.env("RC_JOB_ID") == "" || r.Job.Hold == "" {
+			return func() {}
+		}
+		c.slow = fmt.Sprintf("job %s has up to %s to exit", c.id, grace) // the job around rc is interrupted
 	case !r.Exec && r.Session == 0:
 		c.stops = "the job"
 		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C stops waiting. End it now: rc kill %[1]s", c.id, grace)
-	case term.InForeground(): // the job ends with rc, so there is nothing to ask
+	default: // the job ends with rc, so there is nothing to ask
 		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C ends it now", c.id, grace)
-	default:
-		return func() {}
 	}
 	return r.handleCtrlC(c)
 }
 
 // offerArrayChoice is offerChoice for an array, whose state is in latest.
 func (r *runner) offerArrayChoice(latest *atomic.Pointer[wire.Array]) (end func()) {
+	if !term.GetsCtrlC() {
+		return func() {}
+	}
 	id := latest.Load().ID
 	return r.handleCtrlC(choice{
 		kind: "array", id: id, stops: "all its jobs",
@@ -60,9 +66,6 @@ func (r *runner) offerArrayChoice(latest *atomic.Pointer[wire.Array]) (end func(
 
 func (r *runner) handleCtrlC(c choice) (end func()) {
 	a := r.app
-	if !term.HasTerminal() {
-		return func() {}
-	}
 	pressed, asked := term.OutliveCtrlC(), c.stops == ""
 	choose := func() bool {
 		pressed()

@@ -111,8 +111,10 @@ func (a *app) interrupted() bool {
 // endLoop ends rc by SIGINT after Ctrl-C on a terminal. A shell ends a loop only if its command ends this
 // way, and would otherwise start the next job. $? is 130 in both cases.
 func (a *app) endLoop(code int) {
-	if code != failure.ExitInterrupted || !a.ctrlC.Load() || !term.HasTerminal() {
+	if code != failure.ExitInterrupted || !a.ctrlC.Load() {
 		return
 	}
-	endByInterrupt()
+	if term.HasTerminal() || a.stopped.Load() {
+		endByInterrupt()
+	}
 }

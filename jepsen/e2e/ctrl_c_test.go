@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -84,4 +85,15 @@ func TestCtrlCInterruptsTheProgram(t *testing.T) {
 	c.waitJob(id, "running")
 	c.MustRC("kill", id)
 	c.waitJob(id, "killed")
+
+	d.write("run.sh", "RC_CONFIG=none "+bin.RC+" exec $RC_JOB_ID -- /usr/bin/python3 $PWD/train.py 0; echo next step")
+	hold := c.submit("hold", "--detach", "--ttl", "1h")
+	for _, where := range []string{"", "--in " + hold} {
+		s = d.atPrompt("rc run --sync . " + where + " -- /bin/bash run.sh </dev/null")
+		d.pressAfter(s, "training", "Press Ctrl-C again")
+		s.waitFor(t, c, "exit 130")
+		if shown := s.shows(t); !strings.Contains(shown, "saved") || strings.Contains(shown, "next step") {
+			t.Errorf("%q: want a save, and the end of the script:\n%s", where, shown)
+		}
+	}
 }
