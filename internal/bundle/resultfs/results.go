@@ -23,6 +23,8 @@ type Source struct {
 	Fetch  func(ctx context.Context, sum string) ([]byte, error)
 	// MaxList limits its list of files in bytes, unless it is 0.
 	MaxList int64
+	// Attempt is as in model.LayerPart.
+	Attempt uint32
 }
 
 // ErrLongList means that a list exceeds Source.MaxList.
@@ -67,7 +69,7 @@ func Open(ctx context.Context, sources []Source) (*Results, error) {
 			return nil, ErrLongList
 		}
 		r.parts = append(r.parts, newPart(manifest.Data, fetch))
-		lists = append(lists, unpack.Part{Manifest: manifest, Source: func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {
+		lists = append(lists, unpack.Part{Manifest: manifest, Attempt: source.Attempt, Source: func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {
 			object, err := fetch(ctx, ref.Sum.String())
 			return io.NopCloser(bytes.NewReader(object)), err
 		}})

@@ -31,7 +31,7 @@ func Open(ctx context.Context, c Cluster, jobID string, ranks ...string) (*Resul
 			continue
 		}
 		fetch := func(ctx context.Context, sum string) ([]byte, error) { return c.ResultsObject(ctx, jobID, part, sum) }
-		sources = append(sources, resultfs.Source{Bundle: part.Bundle, Fetch: fetch})
+		sources = append(sources, resultfs.Source{Bundle: part.Bundle, Fetch: fetch, Attempt: part.Attempt})
 	}
 	return resultfs.Open(ctx, sources)
 }
