@@ -89,8 +89,7 @@ def loop():
             self.count = torch.load(path)
 
         def save(self, path):
-            if RANK == "0":
-                torch.save(self.count, path)
+            torch.save(self.count, path)
 
     names.update(training=Training(), checkpoint=Path("checkpoint.pt"), device="cpu")
 
