@@ -39,7 +39,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.JobChange]():      "Job Array By Admin MaxRuntimeS Priority Name NoResults SetAtOnce AtOnce StopWaiting",
 	reflect.TypeFor[command.JobEnqueue]():     "Jobs Each Only AtOnce MaxFails Repeats FromJob Resumes Again",
 	reflect.TypeFor[command.JobFinish]():      "Outcome Host Instance",
-	reflect.TypeFor[command.JobKill]():        "Job By Admin Detached Array Reason",
+	reflect.TypeFor[command.JobKill]():        "Job By Admin Detached Array Reason Interrupt",
 	reflect.TypeFor[command.JobPrune]():       "Limit",
 	reflect.TypeFor[command.JobRequeue]():     "Job By Admin FromJob",
 	reflect.TypeFor[command.JobStart]():       "JobRef Host Instance MasterAddress MasterPort Directory UsedImage Prepared",
