@@ -87,7 +87,7 @@ func TestCtrlCInterruptsTheProgram(t *testing.T) {
 	c.waitJob(id, "killed")
 
 	d.write("run.sh", "RC_CONFIG=none "+bin.RC+" exec $RC_JOB_ID -- /usr/bin/python3 $PWD/train.py 0; echo next step")
-	hold := c.submit("hold", "--detach", "--ttl", "1h")
+	hold := c.submit("hold", "--detach", "--ttl", "1h", "--reason", "test")
 	for _, where := range []string{"", "--in " + hold} {
 		s = d.atPrompt("rc run --sync . " + where + " -- /bin/bash run.sh </dev/null")
 		d.pressAfter(s, "training", "Press Ctrl-C again")
