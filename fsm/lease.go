@@ -137,12 +137,20 @@ func (t *txn) flagKill(j *model.Job, by string, cause model.KillCause) *model.Jo
 	return j
 }
 
+// borrowsGraceTime reports whether a job has the time of the job that it runs inside, or that has started it.
+func (t *txn) borrowsGraceTime(j *model.Job) bool {
+	if j.KillCause != model.KillWithHold {
+		return false
+	}
+	outer, starter := t.jobs.get(j.Hold), t.jobs.get(j.StartedBy)
+	return outer != nil && hasGraceTime(outer) || starter != nil && starter.Interrupted
+}
+
 // endsStop reports whether a kill replaces the stop or interrupt of a job, or for a job inside, the time that it gets
 // from the stop of the outer one. A request to requeue also replaces the end by a drain.
 func (t *txn) endsStop(j *model.Job, cause model.KillCause) bool {
 	if j.KillCause == model.KillWithHold && cause.ByUser() {
-		outer, starter := t.jobs.get(j.Hold), t.jobs.get(j.StartedBy)
-		return outer != nil && hasGraceTime(outer) || starter != nil && starter.Interrupted
+		return t.borrowsGraceTime(j)
 	}
 	if j.Interrupted {
 		return cause.ByUser()

@@ -383,7 +383,7 @@ func (t *txn) killOnRequest(j *model.Job, by string, b *command.JobKill) outcome
 		return result
 	}
 	for _, was := range before {
-		if row := *t.mustJob(was.Number); row.State.Active() && (!was.KillRequested || hasGraceTime(was)) {
+		if row := *t.mustJob(was.Number); row.State.Active() && (!was.KillRequested || hasGraceTime(was) || t.borrowsGraceTime(was)) {
 			row.Interrupted = true
 			t.putJob(row)
 		}
