@@ -161,7 +161,7 @@ func TestTheOwnerReadsTheResultsOfAFinishedJob(t *testing.T) {
 		at := wireTime(c.job(1).Work.Stored.AtMS)
 		stored := &wire.StoredResults{Files: 1, Bytes: 8, Attempt: 1, At: at, Complete: true, Until: new(at.Add(bundle.Kept))}
 		wantSame(t, n.work("j-1"), wire.Work{Hosts: []string{"box"}, Stored: stored})
-		wantSame(t, fetchAs[model.Layer](n, clientToken, "GET", "/v1/jobs/j-1/results", "").Parts, []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults)}})
+		wantSame(t, fetchAs[model.Layer](n, clientToken, "GET", "/v1/jobs/j-1/results", "").Parts, []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults), Attempt: 1}})
 		wantSame(t, n.wants(200, "GET", objectOf("j-1", "", firstResults), clientToken, ""), sampleObject)
 
 		n.refuses(wire.CodeResultsChanged, "GET", objectOf("j-1", "", secondResults), clientToken, "")
@@ -270,7 +270,7 @@ func TestAHostReadsOnlyTheResultsOfItsJobsAndTheirSources(t *testing.T) {
 		wantSame(t, n.submit(reader).From, []string{"j-1"}) // j-3
 		n.submit(reader)                                    // j-4 is queued
 		wantSame(t, fetchAs[wire.Layers](n, "rc_box", "GET", "/v1/jobs/j-3/layers", ""),
-			wire.Layers{Layers: []model.Layer{{Source: "j-1", From: "j-1", Parts: []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults)}}}}})
+			wire.Layers{Layers: []model.Layer{{Source: "j-1", From: "j-1", Parts: []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults), Attempt: 1}}}}})
 		wantSame(t, n.wants(200, "GET", objectOf("j-3", "j-1", firstResults), "rc_box", ""), sampleObject)
 		if until := n.work("j-1").Stored.Until; until != nil {
 			t.Errorf("results that a job needs are kept until %s", until)
@@ -321,7 +321,7 @@ func TestAJobIsResumedWithItsResults(t *testing.T) {
 			t.Errorf("%+v", job)
 		}
 		wantSame(t, fetchAs[wire.Layers](n, "rc_box", "GET", "/v1/jobs/j-2/layers", "").Layers,
-			[]model.Layer{{Source: "j-1", Own: true, Parts: []model.LayerPart{{Job: "j-1", Directory: 1, Results: []string{"planted"}, Lease: c.job(1).Work.Run.Lease}}}})
+			[]model.Layer{{Source: "j-1", Own: true, Parts: []model.LayerPart{{Job: "j-1", Directory: 1, Results: []string{"planted"}, Lease: c.job(1).Work.Run.Lease, Attempt: 1}}}})
 		if third := n.again("j-2", `"no_results":true`); third.Resume != 0 || third.Results != nil || !third.NoResults {
 			t.Errorf("%+v", third.JobSpec)
 		}

@@ -131,16 +131,16 @@ func TestResumeBringsTheRestAndFromDoesNot(t *testing.T) {
 	l.wantStart(j, "c", "rest:@a :1")
 }
 
-func TestARankGetsThePathsOfAllAndItsOwnRest(t *testing.T) {
+func TestARankGetsTheFilesOfAllWithItsOwnRestOnTop(t *testing.T) {
 	l := hostsThatServe(t, "a", "b")
 	ranks := l.ok(submit(withOut(withBundle(gpus(1, 2, 0), "0")))).Jobs
 	first, second := l.run(ranks[0]), l.run(ranks[1])
 	l.ok(requeueOf(first))
 	l.many(afterSignal(first, 0), afterSignal(second, 0), tooLarge(first), stored(second, "2"))
 	l.many(ofRest(stored(first, "3")), ofRest(tooLarge(second)))
-	l.wantStart(first, "a", "rest:3 :@a2")
+	l.wantStart(first, "a", "rest:@b rest:3 :@a2")
 	l.wantDirectory(first, "kept")
-	l.wantStart(second, "b", "rest:@b :@a2")
+	l.wantStart(second, "b", "rest:3 rest:@b :@a2")
 	l.wantDirectory(first, "fallback")
 }
 

@@ -363,7 +363,7 @@ func TestParseStatAcceptsAnyName(t *testing.T) {
 	const after = " S 7 8 9 0 -1 4 0 0 0 0 0 0 0 0 20 0 3 0 4711 0 0"
 	for _, name := range []string{"sh", "a b", "x) R 1 1 1 (y", ")", ""} {
 		p, err := parseStat(5, []byte("5 ("+name+")"+after))
-		want := Process{ID: ID{5, 4711}, Parent: 7, Session: 9, Command: name, state: 'S', threads: 3, flags: flagExiting}
+		want := Process{ID: ID{5, 4711}, Parent: 7, Session: 9, group: 8, foreground: -1, Command: name, state: 'S', threads: 3, flags: flagExiting}
 		if err != nil || p != want {
 			t.Errorf("%q: %+v, %v", name, p, err)
 		}

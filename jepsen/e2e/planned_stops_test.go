@@ -1,9 +1,9 @@
 package e2e
 
 import (
-	"crypto/rand"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -51,7 +51,7 @@ func (d *desk) survivesPlannedStops(program string, fileBytes int) {
 	d.MustRC("settings", "preempt_after_ms", "0")
 	d.slowLinks()
 	data := make([]byte, fileBytes)
-	_, _ = rand.Read(data) // it never fails
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // it never fails
 	d.write("data", string(data))
 	id := d.runRecipe(guidesCommand(d.t, "--hosts 2 --gpus 1 --preemptible --results model", program))
 	// This job preempts nothing, and keeps the training in the queue until it has a longer limit.

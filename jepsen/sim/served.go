@@ -67,7 +67,7 @@ func (h *host) failFetch(j *job) {
 // orderTogether lets the ranks of a job that fetches files get their orders at once.
 func (s *session) orderTogether(desired []rc.Desired) {
 	for i, d := range desired {
-		if len(d.FetchesWith) > 0 && s.hello.Protocol >= model.ProtocolServed {
+		if len(d.FetchesWith) > 0 && s.hello.Protocol >= model.ProtocolServed && s.h.serves() {
 			desired[i].Waiting = false
 		}
 	}
