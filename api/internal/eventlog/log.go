@@ -310,6 +310,9 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 	if job := table.Job(e.Job); job != nil {
 		r.State, r.Owner, r.Hold, r.HeldAfter = job.State.String(), job.Submitter, job.Hold, job.HeldAfter
 		r.JobKind, r.Transfer = job.Kind, job.IsTransfer()
+		if e.Kind == command.EventResults && job.WorkState().LastCopy {
+			r.Words = "only the controllers keep its results now"
+		}
 		if r.Device == "" {
 			r.Device = job.Device()
 		}

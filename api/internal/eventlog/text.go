@@ -60,7 +60,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventFilesReady:
 		return plain(r.Host + " has all the files for " + job)
 	case command.EventResults:
-		return because(job, cmp.Or(r.Reason, r.Host+" will store its results"))
+		return because(job, cmp.Or(r.Reason, r.Words, r.Host+" will store its results"))
 	case command.EventHoldSilent:
 		return plain("no contact with the client of " + job)
 	case command.EventHoldContact:
