@@ -5,7 +5,7 @@ import "rcd/wire"
 // orderForShim returns an order without the fields that only the agent uses. The shim stores the result, and
 // an earlier build, which may run or adopt the job, rejects fields that it does not know.
 func orderForShim(start wire.StartJob) wire.StartJob {
-	start.Bundle = nil
+	start.Bundle, start.Mirror = nil, nil
 	start.Owner = ""
 	start.Identity = ""
 	start.LostAttempt = 0

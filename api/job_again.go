@@ -87,6 +87,7 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 // withoutFiles is withoutBundle for the comparison of repeated requests: the files may have changed since.
 func withoutFiles(by wire.AgainRequest) wire.AgainRequest {
 	by.Bundle, by.Files = nil, by.Files || by.Bundle != nil
+	by.Mirror = nil
 	return by
 }
 

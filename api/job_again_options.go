@@ -28,7 +28,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		in.MaxRuntimeSeconds = j.UncutSpec().MaxRuntimeS
 	}
 	if j.Bundle != nil {
-		in.Bundle = new(wire.Bundle(*j.Bundle))
+		in.Bundle, in.Mirror = new(wire.Bundle(*j.Bundle)), j.Mirror
 	}
 	switch {
 	case j.Of != 0:
@@ -91,6 +91,10 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	maps.Copy(in.Env, by.Env)
 	if by.Bundle != nil || by.Files {
 		in.Bundle, in.Files, in.ClientCwd = by.Bundle, by.Files, ""
+		in.Mirror = nil
+	}
+	if by.Mirror != nil {
+		in.Mirror = by.Mirror
 	}
 	changeResults(&in, by)
 	in.After, in.AfterAny, in.NoWait, in.SessionSeconds = by.After, slices.Concat(by.AfterAny, in.AfterAny), by.NoWait, by.SessionSeconds

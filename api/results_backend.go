@@ -79,6 +79,12 @@ type SpareBackend interface {
 	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
 }
 
+// OfferBackend is a BundleBackend that can keep objects for a later submit. Only the leader calls its method.
+type OfferBackend interface {
+	// Offers returns a backend whose uploads evict no results, and can be evicted at any time.
+	Offers() BundleBackend
+}
+
 // BundleProgress is the result of BundleBackend.StoreBundle.
 type BundleProgress struct {
 	Stored bool

@@ -111,7 +111,11 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			if err != nil {
 				return reply{}, err
 			}
-			step.claim = s.claimOf(ctx, r)
+			if b, ok := bundles.(OfferBackend); ok && isOffer(r) {
+				bundles = b.Offers()
+			} else {
+				step.claim = s.claimOf(ctx, r)
+			}
 			state, err := execute(ctx, bundles, step)
 			return reply{status: http.StatusOK, body: state, leader: s.NodeID}, bundleError(err)
 		}
@@ -307,6 +311,7 @@ func confirmEach(ctx context.Context, bundles BundleBackend, who Identity, specs
 func withoutBundle(in wire.SubmitRequest) (_ wire.SubmitRequest, had bool) {
 	if had = in.Bundle != nil; had {
 		in.Bundle, in.Files = nil, true
+		in.Mirror = nil
 	}
 	return in, had
 }

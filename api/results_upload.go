@@ -24,6 +24,7 @@ func (s *server) uploadRoutes() []route {
 		{"lease", "the number of the lease of the attempt", uint64(0)},
 		{"request", "the request of a save; 0: the attempt has ended", uint64(0)},
 		{"part", "0: the files in the paths of the results; 1: the other files that the job has written", uint64(0)},
+		{"offer", "1: keep the results of a job with a mirror in free room, for the next submit; no report follows", uint64(0)},
 	}
 	codes := func(more ...command.Code) []command.Code {
 		return append(more, command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
@@ -207,11 +208,31 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 	if q.err != nil {
 		return "", q.err
 	}
+	if isOffer(r) {
+		return s.ownerOfOffer(ctx, who, r.PathValue("id"), report.Lease)
+	}
 	job, err := s.wantedUpload(ctx, who, r.PathValue("id"), report)
 	if err != nil {
 		return "", err
 	}
 	return job.OwnerKey(), nil
+}
+
+func isOffer(r *http.Request) bool { return r.URL.Query().Get("offer") == "1" }
+
+// ownerOfOffer is ownerOfResults for an upload that the lease table does not record.
+func (s *server) ownerOfOffer(ctx context.Context, who Identity, id string, lease uint64) (string, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	if err != nil {
+		return "", err
+	}
+	number, _ := model.ParseJobID(id)
+	j := v.Job(number)
+	isHost := j != nil && j.Lease == lease && who.Role == model.RoleAgent && who.ActsFor(j.Host)
+	if !isHost || j.Mirror == nil || j.NoResults {
+		return "", refuse(string(command.UploadNotWanted), "the results of job %.40s are not wanted from this host; stop the upload", id)
+	}
+	return j.OwnerKey(), nil
 }
 
 func beginResults(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {

@@ -16,6 +16,9 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if len(j.Results) > 0 && !j.OwnedBy(who.Scope, "") {
 		out.Results = []string{"."}
 	}
+	if j.OwnedBy(who.Scope, "") {
+		out.Mirror = j.Mirror
+	}
 	if len(j.FromPaths) > 0 && j.OwnedBy(who.Scope, "") {
 		out.FromPaths = j.NamedSources()
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -33,6 +34,7 @@ type AgainOptions struct {
 	Stdio *string
 	// Bundle or Files replace the files. Without them, ErrBundleMissing means that the earlier ones are gone.
 	Bundle *wire.Bundle
+	Mirror *model.Mirror // of Bundle
 	Files  bool
 	// Results and NoResults replace each other.
 	Results, From *[]string
@@ -129,6 +131,6 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: inSeconds(o.Keep),
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
 		Results: list(o.Results), NoResults: o.NoResults, From: list(o.From), Secrets: o.Secrets, Resume: o.Resume, ResumeSaved: o.ResumeSaved,
-		Setup: o.Setup, Rebuild: o.Rebuild,
+		Setup: o.Setup, Rebuild: o.Rebuild, Mirror: o.Mirror,
 	}
 }

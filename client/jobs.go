@@ -76,6 +76,8 @@ type SubmitOptions struct {
 	Files bool
 	// Bundle names the files with which the job starts, after StoreBundle. Cwd can then be one of their directories.
 	Bundle *wire.Bundle
+	// Mirror is as in wire.SubmitRequest. Controllers below feature level 7 reject it.
+	Mirror *model.Mirror
 	// Setup are the commands that build the environment of the job from the files of Bundle, and Rebuild forces
 	// that build; see wire.SubmitRequest.
 	Setup   string
@@ -221,7 +223,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs,
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: seconds(o.Keep),
-		Setup: o.Setup, Rebuild: o.Rebuild,
+		Setup: o.Setup, Rebuild: o.Rebuild, Mirror: o.Mirror,
 	}
 }
 

@@ -97,17 +97,27 @@ func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.
 // UploadResults is StoreBundle for the host of an upload. It marks the manifest as results, so pass the ID that it
 // returns to ReportResults.
 func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source BundleSource) (StoredBundle, error) {
+	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
+	if u.Part != model.PartPaths {
+		query += fmt.Sprintf("&part=%d", u.Part)
+	}
+	return c.uploadResults(ctx, u.Job, query, source)
+}
+
+// OfferResults is UploadResults for a job with a mirror, whose results the leader keeps only while it has free room.
+func (c *Client) OfferResults(ctx context.Context, job model.JobRef, source BundleSource) error {
+	_, err := c.uploadResults(ctx, job.Job, fmt.Sprintf("?lease=%d&offer=1", job.Lease), source)
+	return err
+}
+
+func (c *Client) uploadResults(ctx context.Context, job uint64, query string, source BundleSource) (StoredBundle, error) {
 	manifest, err := bundle.DecodeManifest(source.Manifest)
 	if err != nil {
 		return StoredBundle{}, err
 	}
 	manifest.Results = true
 	source.Manifest = manifest.Encode()
-	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
-	if u.Part != model.PartPaths {
-		query += fmt.Sprintf("&part=%d", u.Part)
-	}
-	return c.storeBundle(ctx, jobPath(model.JobID(u.Job), "/uploads"), query, source, nil)
+	return c.storeBundle(ctx, jobPath(model.JobID(job), "/uploads"), query, source, nil)
 }
 
 // ReportResults ends an upload. After ErrBundleMissing, upload the bundle again.

@@ -233,7 +233,7 @@ func jobBytes(j *model.Job) int64 {
 		return int64(rowBytes + len(j.KillBy) + len(j.EndReason))
 	}
 	n := rowBytes + len(j.Pinned) + len(j.Selector) + len(j.Cwd) + len(j.ClientCwd) + len(j.ClientVenv) + len(j.Submitter) +
-		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image) + len(j.Name) + len(j.Entrypoint) + len(j.Setup)
+		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image) + len(j.Name) + len(j.Entrypoint) + len(j.Setup) + j.Mirror.Bytes()
 	for _, args := range [][]string{j.Command, j.Mounts, j.Results, j.Secrets} {
 		for _, arg := range args {
 			n += argBytes + len(arg)

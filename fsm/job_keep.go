@@ -132,7 +132,7 @@ func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
 		Kind: model.KindHold, Pinned: strings.Join(j.Devices, ","), Submitter: j.Submitter, Name: j.Name, Note: "kept after " + j.ID(),
 		MaxRuntimeS: min(j.KeepS, t.settings.MaxKeep()/secondMS), NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs,
 		Env: j.Env, Secrets: j.Secrets, Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv, Files: j.Directory != "",
-		Image: j.Image, Mounts: j.Mounts, NoEntrypoint: j.Image != "",
+		Image: j.Image, Mounts: j.Mounts, NoEntrypoint: j.Image != "", Mirror: j.Mirror,
 	}, j.Identity)
 	hold.HeldAfter, hold.EndByMS, hold.Directory, hold.UsedImage = j.Number, endByMS, j.Directory, j.UsedImage
 	if j.End == model.EndStartFailed && !j.ProgramMissing || j.HasDirectory() && !hold.Files {

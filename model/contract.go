@@ -126,6 +126,8 @@ type JobSpec struct {
 	// "": none. It needs a Bundle. Rebuild: the host builds the environment even if it has one that fits.
 	Setup   string `cbor:"830,keyasint,omitempty"`
 	Rebuild bool   `cbor:"831,keyasint,omitempty"`
+	// Mirror needs a Bundle, except in the hold of a failed job; nil: the job has the path and the clock of its host.
+	Mirror *Mirror `cbor:"983,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.

@@ -55,6 +55,7 @@ const (
 	optMerge
 	optSetup
 	optRebuild
+	optMirror
 )
 
 func (o option) when(set bool) option {
@@ -116,6 +117,7 @@ func (s *JobSpec) options() option {
 		optMerge.when(s.Merge) |
 		optSetup.when(s.Setup != "") |
 		optRebuild.when(s.Rebuild) |
+		optMirror.when(s.Mirror != nil) |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -144,6 +146,7 @@ const (
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
 	optsOfEnd       = optRequeue | optPreemptible | optKeep
 	optsOfResults   = optResults | optNoResults
+	optsOfBundle    = optBundle | optMirror
 	optsOfSetup     = optSetup | optRebuild
 	optsOfSources   = optFrom | optFromPaths | optResume | optResumeSaved
 )
@@ -157,12 +160,12 @@ var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
-			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
+			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optsOfBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
 			optServes, // which selects serviceOptions
 	}
 	serviceOptions = kindOptions{
 		allows: optsOfAll&^optKind | optName | optsOfProcess | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optSelector | optCount |
-			optPriority | optPreemptible | optBundle | optSetup | optNoResults | optsOfSources | optServes,
+			optPriority | optPreemptible | optsOfBundle | optSetup | optNoResults | optsOfSources | optServes,
 		refuses: []refusal{
 			{optKind, "a service runs a command, and cannot be a hold or a copy; omit the kind"},
 			{optHosts, "a service runs on one host; omit --hosts"},
@@ -182,7 +185,7 @@ var (
 		},
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optBundle | optsOfSetup | optHold | optOf | optsOfResults,
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfBundle | optsOfSetup | optHold | optOf | optsOfResults,
 		refuses: []refusal{
 			{optServes, notAService},
 			{optsOfSources, "a job inside a hold starts at once, and cannot wait for results; omit from and resume, and copy the files with rc cp"},
@@ -201,7 +204,7 @@ var (
 			{optFiles, filesNeedOneHost},
 			{optServes, notAService},
 			{optsOfResults | optsOfSources, "a hold runs no command and has no results; omit results, no_results, from and resume"},
-			{optBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
+			{optsOfBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
 			{optsOfSetup, "a hold runs no command and has no environment; give the set-up to a job inside it"},
 			{optsOfProcess | optStdio | optMerge, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
@@ -215,7 +218,7 @@ var (
 			{optServes, notAService},
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
 			{optsOfProcess | optMerge | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
-			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optBundle | optsOfSetup | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
+			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optsOfBundle | optsOfSetup | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
 	}

@@ -1,5 +1,7 @@
 package wire
 
+import "rcd/model"
+
 // AgainRequest is the body of POST /v1/jobs/{id}/again. The new job has the files and the options of the
 // earlier one, except for the fields that are given. They mean the same as in a SubmitRequest; null or no
 // field keeps the earlier value, and 0, "" or [] removes it.
@@ -31,6 +33,8 @@ type AgainRequest struct {
 	Secrets []string `json:"secrets,omitempty"`
 	// Stdio must be given if the earlier job had a terminal or read its stdin, because input is not stored.
 	Stdio *string `json:"stdio,omitempty"`
+	// Mirror belongs to Bundle, and is replaced with the files.
+	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Bundle or Files replace the files. One is needed if the earlier job had Files, or if its bundle is gone.
 	Bundle *Bundle `json:"bundle,omitempty"`
 	Files  bool    `json:"files,omitempty"`

@@ -77,6 +77,8 @@ type Job struct {
 
 	Setup   string `json:"setup,omitempty"`   // see SubmitRequest
 	Rebuild bool   `json:"rebuild,omitempty"` // see SubmitRequest
+	// Mirror is as in SubmitRequest. Only the owner gets it.
+	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// SetupFailed: the build of its environment has failed, so the program has never started. ExitCode is that of
 	// the build.
 	SetupFailed bool `json:"setup_failed,omitempty"`

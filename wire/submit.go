@@ -68,6 +68,8 @@ type SubmitRequest struct {
 	// Bundle names files that the submitter has stored with POST /v1/bundles. The job starts in a directory of
 	// its own with these files, on each of its hosts, and Cwd can be relative to it. It excludes Files.
 	Bundle *Bundle `json:"bundle,omitempty"`
+	// Mirror gives the job the path and the time zone that Bundle has on the submitter's machine, if its host can.
+	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Setup are commands for sh -e that build the environment in which the job runs, in a copy of the files of Bundle.
 	// A host reuses the environment until the text, or a file that the build has read, changes. The text has at most
 	// 16 KiB, and all users can read it. CRLF becomes LF, and white space around it is removed.
@@ -213,6 +215,7 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		ResumeSaved:  in.ResumeSaved,
 		Setup:        model.CleanSetup(in.Setup),
 		Rebuild:      in.Rebuild,
+		Mirror:       in.Mirror,
 	}, nil
 }
 

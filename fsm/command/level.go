@@ -66,6 +66,9 @@ const levelCauses = 7
 // LevelInterrupt is the feature level at which a kill can begin with SIGINT.
 const LevelInterrupt = 7
 
+// LevelMirror is the feature level from which a job can have a model.Mirror.
+const LevelMirror = 7
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -87,6 +90,7 @@ var additions = levelTable{
 	kindAt[ClockSet](LevelClockSet),
 
 	fieldAt(LevelInterrupt, func(b *JobKill) bool { return b.Interrupt }),
+	fieldAt(LevelMirror, func(b *ServiceSet) bool { return b.Spec.Mirror != nil }),
 	fieldAt(LevelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
 	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),
 	fieldAt(LevelGroups, func(b *QuotaSet) bool { return b.KeepDevices || b.SetMax || b.Max != 0 || b.MaxOff }),
@@ -111,6 +115,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelMirror, func(s *model.JobSpec) bool { return s.Mirror != nil }),
 	optionAt(LevelSetup, func(s *model.JobSpec) bool { return s.Setup != "" || s.Rebuild }),
 	optionAt(LevelMerge, func(s *model.JobSpec) bool { return s.Merge }),
 	optionAt(LevelServed, func(s *model.JobSpec) bool { return s.ResumeSaved || len(s.FromPaths) > 0 }),

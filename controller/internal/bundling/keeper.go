@@ -128,6 +128,7 @@ type need struct {
 	job     uint64
 	results bool          // it has the results of that job
 	serves  *model.Serves // of that job, which may have ended long ago
+	outputs bool          // it is a submit with outputs of earlier jobs, of which its owner has a copy
 	value   value
 	spare   bool      // see fsm.NeededBundle
 	since   time.Time // unless inUse: when its time on the controllers has begun
@@ -301,7 +302,8 @@ func keyOf(owner string, id bundle.Sum) store.Key {
 func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
 		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
-			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, spare: b.Spare, serves: b.Job.Serves})
+			outputs := !b.Results && b.Job.Mirror != nil && b.Job.Mirror.Outputs
+			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, outputs: outputs, spare: b.Spare, serves: b.Job.Serves})
 		}
 	}
 	return list

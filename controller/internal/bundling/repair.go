@@ -94,6 +94,9 @@ func (t *tracker) step(ctx context.Context) {
 		case still[n.key]:
 		case k.replaced(n):
 			s.Demote(n.key)
+		case n.outputs:
+			s.Touch(n.key)
+			s.Demote(n.key)
 		default:
 			s.Touch(n.key)
 		}

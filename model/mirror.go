@@ -1,0 +1,54 @@
+package model
+
+import (
+	"errors"
+	"strings"
+	"unicode"
+)
+
+// ProtocolMirror is the agent protocol from which on hosts apply JobSpec.Mirror. Older ones ignore it.
+const ProtocolMirror = 9
+
+// Mirror describes the project from which the bundle of a job was made, so that the job sees it as its
+// submitter does. It is never modified.
+type Mirror struct {
+	// Path is the project's absolute path, in the notation of the submitter's system.
+	Path string `json:"path" cbor:"1,keyasint"`
+	// Zone is the submitter's time zone, such as Asia/Tokyo.
+	Zone string `json:"zone,omitempty" cbor:"2,keyasint,omitempty"`
+	// OffsetS is the distance of that zone from UTC in seconds, for a host that does not know its name.
+	OffsetS int32 `json:"utc_offset_seconds,omitempty" cbor:"3,keyasint,omitempty"`
+	// Sources identifies the contents of the C, C++ and CUDA files in the bundle; "": it has none.
+	Sources string `json:"sources,omitempty" cbor:"4,keyasint,omitempty"`
+	// Outputs is set if the bundle has results of earlier jobs.
+	Outputs bool `json:"outputs,omitempty" cbor:"5,keyasint,omitempty"`
+}
+
+const (
+	maxMirrorPath = 4096
+	maxMirrorName = 64
+	maxOffsetS    = 24 * 3600
+)
+
+// Bytes returns the length of the texts. m can be nil.
+func (m *Mirror) Bytes() int {
+	if m == nil {
+		return 0
+	}
+	return len(m.Path) + len(m.Zone) + len(m.Sources)
+}
+
+func (s *JobSpec) checkMirror() error {
+	switch m := s.Mirror; {
+	case m == nil:
+	case s.Bundle == nil:
+		return errors.New("a mirror needs files that are stored in the cluster; add a bundle")
+	case m.Path == "", len(m.Path) > maxMirrorPath, strings.ContainsFunc(m.Path, unicode.IsControl):
+		return errors.New("the path of a mirror needs 1 to 4096 bytes without control characters; rename the directory")
+	case max(len(m.Zone), len(m.Sources)) > maxMirrorName:
+		return errors.New("the zone and the sources of a mirror have at most 64 bytes; shorten them")
+	case m.OffsetS < -maxOffsetS, m.OffsetS > maxOffsetS:
+		return errors.New("the offset of a mirror is more than a day; give it in seconds east of UTC")
+	}
+	return nil
+}
