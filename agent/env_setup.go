@@ -30,7 +30,7 @@ func (a *agent) planSetup(j *job, start *wire.StartJob, as config.Account) (*shi
 		}
 		return &shim.Setup{Plan: plan, Program: a.setupProgram(start)}, nil
 	}
-	pristine := start.Attempt == 0 && len(start.From) == 0 && start.Resume == 0
+	pristine := start.Attempt == 0 && len(start.From) == 0 && start.Resume == 0 && start.Mirror == nil
 	store, err := a.files.OpenStore(a.ctx, a.workdirOf(start, as), start.Owner, pristine)
 	if err != nil {
 		return nil, fmt.Errorf("make the directory for environments: %w", err)

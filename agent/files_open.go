@@ -26,11 +26,14 @@ func (a *agent) writtenOutside(device uint64) map[uint64]int64 {
 	bytes, roots := map[uint64]int64{}, a.files.Roots()
 	for job, h := range handles {
 		members, _ := proc.Find(h.Tree()) // a job whose processes cannot be listed is not named
-		seen := map[uint64]bool{}
+		seen, inside := map[uint64]bool{}, roots[:]
+		if p := h.Spec().Project; p != nil {
+			inside = append(inside, p.Path)
+		}
 		for _, p := range members {
 			links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.PID))
 			for _, link := range links {
-				if file := writtenFile(link, roots[:]); file != nil && unix.Mkdev(file.Dev_major, file.Dev_minor) == device && !seen[file.Ino] {
+				if file := writtenFile(link, inside); file != nil && unix.Mkdev(file.Dev_major, file.Dev_minor) == device && !seen[file.Ino] {
 					seen[file.Ino] = true
 					bytes[job] += int64(file.Blocks) * 512
 				}

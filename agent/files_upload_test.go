@@ -192,3 +192,7 @@ func TestNoFinalUploadRunsBesideAnAttemptInItsDirectory(t *testing.T) {
 		}
 	})
 }
+
+func (*resultsServer) OfferResults(context.Context, model.JobRef, client.BundleSource) error {
+	return nil
+}

@@ -18,6 +18,8 @@ type Mount struct {
 	Dir      *os.File
 	Target   string
 	ReadOnly bool
+	// Moved: Target is not a path of Dir on the host. It is above no other mount.
+	Moved bool
 }
 
 // Path returns the path of the directory without links.
@@ -61,12 +63,22 @@ func (c Container) stage(mounts []Mount) (staged []Mount, sources []string, err 
 		return nil, nil, fmt.Errorf("mount the directories of a container: %w; the agent needs CAP_SYS_ADMIN", err)
 	}
 	s := stage{dir: dir, docker: !c.Engine.Podman}
+	var moved []placed
 	for _, m := range mounts {
-		s.all = append(s.all, placed{Mount: m, path: m.Path()})
+		if m.Moved {
+			moved = append(moved, placed{Mount: m})
+		} else {
+			s.all = append(s.all, placed{Mount: m, path: m.Path()})
+		}
 	}
 	slices.SortStableFunc(s.all, func(a, b placed) int { return strings.Compare(a.path, b.path) }) // a directory before those below
 	for _, m := range s.all {
 		if err := s.add(m); err != nil {
+			return nil, nil, fmt.Errorf("mount %s for a container: %w", m.Target, err)
+		}
+	}
+	for _, m := range moved {
+		if err := s.addMoved(m); err != nil {
 			return nil, nil, fmt.Errorf("mount %s for a container: %w", m.Target, err)
 		}
 	}
@@ -107,6 +119,24 @@ func (s *stage) add(m placed) error {
 	if slices.ContainsFunc(s.tops, func(top placed) bool { return below(m.Target, top.Target) }) {
 		return errors.New("directories in its path were replaced; submit the job again")
 	}
+	return s.addTop(m)
+}
+
+func (s *stage) addMoved(m placed) error {
+	for i, top := range s.tops {
+		if !below(m.Target, top.Target) {
+			continue
+		}
+		// Otherwise the host would get the mount, too.
+		if err := unix.Mount("", s.sources[i], "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+			return err
+		}
+		return m.mountInto(s.sources[i], filepath.Join(".", strings.TrimPrefix(m.Target, top.Target)))
+	}
+	return s.addTop(m)
+}
+
+func (s *stage) addTop(m placed) error {
 	source := filepath.Join(s.dir, strconv.Itoa(len(s.tops)))
 	if err := os.Mkdir(source, 0o700); err != nil {
 		return err

@@ -134,6 +134,12 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	}
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
+	if f.Project != nil {
+		if err := f.addProject(&p, in); err != nil {
+			_, _ = io.WriteString(output, f.pathNotice(err))
+		}
+		mounts = p.Mounts
+	}
 	f.offerRC(&p, image)
 	if f.Environment != nil {
 		f.Environment.enterContainer(&p, image)
@@ -228,6 +234,11 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 	}
 	if f.Environment != nil {
 		if err := add(f.Environment.Plan.Store, false); err != nil {
+			return nil, err
+		}
+	}
+	if f.Project != nil && f.Project.Zones != "" { // few images have them
+		if err := add(f.Project.Zones, true); err != nil {
 			return nil, err
 		}
 	}

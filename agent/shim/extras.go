@@ -24,6 +24,7 @@ type extras struct {
 	Options   []string        `cbor:"260,keyasint,omitempty"`
 	Setup     *Setup          `cbor:"830,keyasint,omitempty"`
 	OnePipe   bool            `cbor:"800,keyasint,omitempty"`
+	Project   *Project        `cbor:"983,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -34,7 +35,7 @@ func writeExtras(dir string, s Spec) error {
 	if !s.OnePipe && s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Setup: s.Environment}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Setup: s.Environment, Project: s.Project}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -45,7 +46,7 @@ func readExtras(dir string, s *Spec) {
 		s.Share, s.Warnings, s.Derived, s.Directory, s.Outer = e.Share, e.Warnings, e.Derived, e.Directory, e.Outer
 		s.Stop, s.RC, s.Prepared = e.Stop, e.RC, e.Prepared
 		s.ContainerOptions, s.OnePipe = e.Options, e.OnePipe
-		s.Environment = e.Setup
+		s.Environment, s.Project = e.Setup, e.Project
 	}
 	readLimits(dir, s)
 }

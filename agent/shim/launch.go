@@ -70,7 +70,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 				if defect.Twice {
 					_, _ = s.fork(path, argv, attr)
 				}
-				pid, err := s.fork(path, argv, attr)
+				pid, err := s.forkInProject(path, argv, attr)
 				if err != nil {
 					forking.Unlock()
 				}
@@ -275,7 +275,8 @@ func (r *reaper) run(main int) {
 			return
 		}
 		if pid == main && status.StopSignal() == unix.SIGTSTP { // after Ctrl-Z, no shell would continue it
-			_ = unix.Kill(-main, unix.SIGCONT)
+			id, _ := proc.Identify(main) // it exists until it is reaped
+			_ = proc.SignalGroup(id, unix.SIGCONT)
 		}
 		if pid != main || status.Stopped() {
 			continue

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	"rcd/internal/codec"
@@ -36,6 +37,9 @@ const (
 func Main() int {
 	if len(os.Args) > 2 && os.Args[2] == setupenv.Verb {
 		return setupenv.Main(os.Args[3:])
+	}
+	if len(os.Args) > 2 && os.Args[2] == samepath.Verb {
+		return samepath.Main()
 	}
 	// See launchJob, which would otherwise need a collection. The first one costs a fifth of this process's memory.
 	debug.SetGCPercent(-1)

@@ -90,6 +90,9 @@ type Spec struct {
 	// Environment is nil for a job without the environment of --setup.
 	Environment *Setup `cbor:"-"`
 
+	// Project is nil for a job without --mirror.
+	Project *Project `cbor:"-"`
+
 	// OnePipe: the job's stderr is the pipe of its stdout. An earlier shim ignores it, and opens two.
 	OnePipe bool `cbor:"-"`
 }

@@ -141,6 +141,8 @@ type Entry struct {
 	Replaces int64 `cbor:"10,keyasint,omitempty"`
 	// Sparse, in the results of a job: the file has holes, so a reader should not write its blocks of zeros.
 	Sparse bool `cbor:"9,keyasint,omitempty"`
+	// Mirrored, in a submit: only --mirror has added the entry, so it is no code.
+	Mirrored bool `cbor:"11,keyasint,omitempty"`
 }
 
 // ComparePaths is the order of the entries in results: by name, with the contents of a directory directly after it.

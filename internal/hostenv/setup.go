@@ -6,6 +6,8 @@ import "strings"
 const (
 	SetupEnv = "RC_ENV"   // the environment
 	FilesEnv = "RC_FILES" // the directory of the job, to which editable installs lead
+	// MirrorEnv is the path at which a job with --mirror sees its directory. It is unset if the host has refused that.
+	MirrorEnv = "RC_MIRROR"
 )
 
 // UseSetupOf makes variables that come from another machine use the environment of --setup that

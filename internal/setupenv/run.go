@@ -241,7 +241,7 @@ func activation(dir string) map[string]string {
 
 func (j *job) activate() error {
 	env := activation(filepath.Join(j.Store, j.use.Environment, envDir))
-	env[hostenv.FilesEnv] = j.Files
+	env[hostenv.FilesEnv] = cmp.Or(os.Getenv(hostenv.MirrorEnv), j.Files)
 	if _, own := os.LookupEnv(noSyncEnv); !own {
 		env[noSyncEnv] = "1"
 	}

@@ -12,7 +12,7 @@ var layers = map[string]int{
 	"cmd/rc/internal/mcp": 9, "cmd/rcd/internal/setup": 9,
 	"controller": 8, "cmd/rc/internal/project": 8, "cmd/rc/internal/fetch": 8, "cmd/rc/internal/diff": 8, "cmd/rc/internal/slurm": 8, "cmd/rcd/internal/firstformat": 8,
 	"controller/internal/webhook": 7, "controller/internal/copying": 7, "controller/offline": 7, "cmd/rcd/internal/dev": 7, "cmd/rcd/internal/doctor": 7,
-	"cmd/rc/internal/job": 7, "cmd/rc/internal/forward": 7, "cmd/rc/internal/files": 7, "cmd/rc/internal/array": 7,
+	"cmd/rc/internal/mirror": 4, "cmd/rc/internal/job": 7, "cmd/rc/internal/forward": 7, "cmd/rc/internal/files": 7, "cmd/rc/internal/array": 7,
 	"cmd/rc/internal/slurm/runner": 6, "cmd/rc/internal/admin": 6, "cmd/rc/internal/debug": 6, "cmd/rc/internal/ui": 6,
 	"api": 6, "agent": 6, "web": 6, "cmd/rc/internal/ssh": 7, "cmd/rc/internal/describe": 6, "cmd/rc/internal/config": 6,
 	"api/internal/peer": 5, "cmd/rc/internal/failure": 5, "cmd/rc/internal/table": 5, "cmd/rc/internal/help": 5,
@@ -25,7 +25,7 @@ var layers = map[string]int{
 	"model": 1, "model/selector": 1, "internal/compress": 1,
 	"internal/ages": 2, "internal/codec": 1, "internal/clock": 1, "internal/durable": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1, "cmd/rc/internal/envfile": 1, "cmd/rc/internal/filelock": 1,
-	"internal/worktree": 1, "internal/room": 1, "agent/internal/workdir": 4, "agent/internal/serving": 4, "internal/bundle": 2, "internal/setupenv": 2, "internal/bundle/pack": 3, "internal/bundle/resultlist": 3, "internal/bundle/store": 3, "internal/bundle/unpack": 3, "controller/internal/bundling": 7,
+	"internal/worktree": 1, "internal/room": 1, "agent/internal/workdir": 4, "agent/internal/serving": 4, "internal/bundle": 2, "internal/setupenv": 2, "agent/internal/samepath": 2, "internal/bundle/pack": 3, "internal/bundle/resultlist": 3, "internal/bundle/store": 3, "internal/bundle/unpack": 3, "controller/internal/bundling": 7,
 	"cmd/rc/internal/slurm/layout": 0, "internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0, "internal/script": 0, "internal/fair": 0, "internal/hostenv": 0, "internal/jobtoken": 0, "internal/mask": 0, "internal/progress": 0, "internal/lastline": 0, "internal/version": 0, "deploy/systemd": 0,
 }
 

@@ -124,3 +124,5 @@ func (s *fakeHost) ReportResults(ctx context.Context, _ string, report wire.Resu
 	}
 	return nil
 }
+
+func (*fakeHost) OfferResults(context.Context, model.JobRef, client.BundleSource) error { return nil }

@@ -30,9 +30,9 @@ const (
 )
 
 // recordFiles returns the files about the results of a directory, which must be removed with it.
-func recordFiles(dir string) [2]string {
+func recordFiles(dir string) []string {
 	name := originFile(dir)
-	return [2]string{name + baselineSuffix, name + storedSuffix}
+	return []string{name + baselineSuffix, name + storedSuffix, name + deletedSuffix}
 }
 
 // removeRecords removes the recordFiles of a directory.
@@ -185,14 +185,20 @@ type baselineReader struct {
 	ended  bool
 }
 
+// advance reads the next record, and reports whether there was one.
+func (r *baselineReader) advance() bool {
+	next, err := r.in.ReadSlice(0)
+	if err == nil {
+		r.path = append(r.path[:0], next[:len(next)-1]...)
+		_, err = io.ReadFull(r.in, r.record[:])
+	}
+	r.ended = err != nil
+	return !r.ended
+}
+
 func (r *baselineReader) provenanceOf(path string, s stamp) provenance {
 	for !r.ended && bundle.ComparePaths(r.path, []byte(path)) < 0 {
-		next, err := r.in.ReadSlice(0)
-		if err == nil {
-			r.path = append(r.path[:0], next[:len(next)-1]...)
-			_, err = io.ReadFull(r.in, r.record[:])
-		}
-		r.ended = err != nil
+		r.advance()
 	}
 	if r.ended || string(r.path) != path {
 		return written

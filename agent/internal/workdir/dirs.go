@@ -155,6 +155,7 @@ type Job struct {
 	User    *unpack.Owner // nil: that of the agent
 	Groups  []uint32      // the supplementary groups of User
 	Serves  bool          // it is the job of a service; only for Describe
+	Mirror  *model.Mirror // only for Describe
 	Claim   Claim
 	// Ref is the attempt; only for Describe. KeepsAll is as in model.Job.
 	Ref      model.JobRef
@@ -192,6 +193,9 @@ type origin struct {
 	Groups string `json:"groups,omitempty"`
 	// Serves: each start of a service makes another copy, so it is stripped as soon as its job has ended.
 	Serves bool `json:"serves,omitempty"`
+	// Mirror is model.Mirror.Path. Outputs is as in that type; the directory is then stripped as that of a service.
+	Mirror  string `json:"mirror,omitempty"`
+	Outputs bool   `json:"outputs,omitempty"`
 	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
 	Stripped    time.Time `json:"stripped,omitzero"`
 	StrippedIn  uint64    `json:"stripped_in,omitempty"`

@@ -72,8 +72,10 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error) {
 	var paths [][]byte
 	for e, err := range unpack.Entries(ctx, []unpack.Part{d.cachedSubmit(dir)}) {
-		if paths = append(paths, e.Path); err != nil {
+		if err != nil {
 			paths = nil
+		} else if !e.Mirrored {
+			paths = append(paths, e.Path)
 		}
 	}
 	if paths != nil {
@@ -88,7 +90,7 @@ func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error)
 		if err != nil {
 			return nil, err
 		}
-		if created[name] {
+		if created[name] || name == gitDir && readOrigin(dir).Mirror != "" {
 			continue
 		}
 		for ; !listed[name]; name = filepath.Dir(name) {

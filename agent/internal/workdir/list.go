@@ -59,7 +59,7 @@ func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, kept time.
 					return
 				}
 			}
-		}, kept)
+		}, kept, deletionsOf(dir)...)
 		stop()
 		_ = out.Close()
 		_ = os.Remove(pipe) // or else Sweep does

@@ -40,6 +40,8 @@ func leadsTo(dir string, paths []string) bool {
 	return slices.ContainsFunc(paths, func(p string) bool { return bundle.Within(p, dir) })
 }
 
+const gitDir = ".git"
+
 // cacheMarks are the files that mark their directory as a cache or a virtual environment.
 var cacheMarks = [...]string{"CACHEDIR.TAG", "pyvenv.cfg"}
 
@@ -104,9 +106,12 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 		}
 		defer closeBase()
 		base = addGiven(base, dir)
-		names := namesOf(dir)
+		names, mirror := namesOf(dir), readOrigin(dir).Mirror
+		if mirror != "" && !bundle.Within(dir, mirror) {
+			names = append(names, mirror)
+		}
 		asUser(ctx, dir, func(ctx context.Context, emit func(file)) error {
-			return walk(ctx, dir, &classifier{base: base, names: names, Selection: s, emit: func(f file) {
+			return walk(ctx, dir, &classifier{base: base, names: names, mirrors: mirror != "", Selection: s, emit: func(f file) {
 				if f.result == results {
 					emit(f)
 				}
@@ -118,10 +123,11 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 // classifier is the visitor of classify.
 type classifier struct {
 	Selection
-	base  baseline
-	names []string // see namesOf
-	emit  func(file)
-	cache string // the outermost cache above the current entry; "": none
+	base    baseline
+	names   []string // see namesOf
+	mirrors bool     // the job has --mirror, and so a gitDir from rc
+	emit    func(file)
+	cache   string // the outermost cache above the current entry; "": none
 	// pending are the innermost directories above the current entry, which are emitted if they contain a result.
 	pending []file
 }
@@ -130,6 +136,7 @@ type classifier struct {
 func (c *classifier) selects(n *node) (entry, contents bool) {
 	named := n.isDir() && leadsTo(n.path, c.Paths)
 	switch {
+	case c.mirrors && n.path == gitDir:
 	case covers(c.Paths, n.path):
 		entry = c.Part != model.PartRest
 		contents = entry

@@ -27,6 +27,7 @@ type Attempt struct {
 	Cluster    string
 	Number     uint64
 	Owner      string // as in Bundle
+	AnyOwner   bool   // the caller has run the attempt, and so needs no Owner
 	Generation uint64
 	Lease      uint64 // 0: the last one on this host
 }
@@ -40,7 +41,7 @@ func (d *Dirs) find(a Attempt) (string, error) {
 		o := readOrigin(dir)
 		switch {
 		case !isDir(dir):
-		case cmp.Or(o.Cluster, a.Cluster) != a.Cluster, cmp.Or(o.Owner, a.Owner) != a.Owner:
+		case cmp.Or(o.Cluster, a.Cluster) != a.Cluster, cmp.Or(o.Owner, a.Owner) != a.Owner && !a.AnyOwner:
 		case a.Lease != 0 && o.Generation == a.Generation && o.Lease > a.Lease: // a later attempt has replaced it
 		default:
 			return dir, nil

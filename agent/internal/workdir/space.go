@@ -239,7 +239,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 				d.remove(e, causeReplaced)
 			} else if e.ended.Before(before) && !isProtected(e) {
 				r.expire(ctx, e)
-			} else if o := readOrigin(e.path); o.Serves && o.Stripped.IsZero() && !d.needed(e) {
+			} else if d.hasSpareInputs(ctx, e) {
 				d.strip(ctx, e, causeExpired)
 			}
 		}
@@ -249,6 +249,15 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	if err := d.cache.Sweep(ctx); err != nil {
 		d.Log.Warn("failed to clean the cache of bundles", "err", err)
 	}
+}
+
+// hasSpareInputs reports whether a directory has inputs of which each further job would leave another copy.
+func (d *Dirs) hasSpareInputs(ctx context.Context, e entry) bool {
+	o := readOrigin(e.path)
+	if !o.Serves && !o.Outputs || d.needed(e) {
+		return false
+	}
+	return o.Stripped.IsZero() || o.Outputs && d.measure(ctx, e).inputs // a fetch interrupts a strip
 }
 
 // expire removes a directory whose time is over. The controllers may keep its results for longer, so it stays

@@ -34,6 +34,9 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
 			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
 			o.KeepsAll, o.Succeeded = j.KeepsAll, false
+			if j.Mirror != nil {
+				o.Mirror, o.Outputs = j.Mirror.Path, j.Mirror.Outputs
+			}
 			if o.Run != run {
 				o.RunBefore, o.Run = o.Run, run
 			}
@@ -164,8 +167,10 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 	d.forget(e.path) // a user may have changed it from outside of a job
 	u := d.measure(ctx, e)
 	o, root, err := d.beginStrip(e, why)
+	interrupted := false
 	if root != nil {
 		err = d.removeInputs(ctx, e, root, u.work, o.Cwd)
+		interrupted = d.InUse(e.job)
 		_ = root.Close() // nothing was written through it
 		if !d.InUse(e.job) {
 			_ = os.Chtimes(e.path, time.Time{}, e.modified) // it is the end of the job; otherwise the directory stays longer
@@ -176,7 +181,7 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 		d.Log.Warn("failed to remove files of a finished job", "dir", e.path, "err", err)
 	}
 	d.forget(e.path)
-	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil { // do not try again in vain
+	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil && !interrupted { // do not try again in vain
 		left.inputs = false
 		d.remember(e.path, left)
 	}

@@ -91,6 +91,8 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 		why := "its disk was nearly full"
 		if o.Serves {
 			why = "each start of a service has its own copy"
+		} else if o.Outputs {
+			why = "they included outputs of earlier jobs, which --mirror has sent"
 		} else if o.StrippedFor == causeExpired {
 			why = "the time for which it keeps the other files was over (keep_directories)"
 		}

@@ -24,13 +24,16 @@ type record struct {
 	Entry   *bundle.Entry `cbor:"1,keyasint,omitempty"`
 	Failure []byte        `cbor:"2,keyasint,omitempty"` // why the list is not complete
 	KeptS   int64         `cbor:"3,keyasint,omitempty"`
+	// Deleted is the number of records that follow the last one, where older readers stop. Each has the path of
+	// an entry that the job has deleted.
+	Deleted int `cbor:"4,keyasint,omitempty"`
 }
 
 // Write writes entries up to their first error, which becomes a part of the list. kept is how long the host keeps
 // a directory after the end of its job. The error is that of w.
-func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], kept time.Duration) error {
+func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], kept time.Duration, deleted ...[]byte) error {
 	out := bufio.NewWriterSize(w, 64<<10)
-	last := record{KeptS: int64(kept / time.Second)}
+	last := record{KeptS: int64(kept / time.Second), Deleted: len(deleted)}
 	for e, err := range entries {
 		if err != nil {
 			last.Failure = []byte(textfmt.Marked(err.Error(), maxFailure))
@@ -43,6 +46,11 @@ func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], kept time.Durati
 	if err := codec.WriteMessage(out, last, maxRecord); err != nil {
 		return err
 	}
+	for _, path := range deleted {
+		if err := codec.WriteMessage(out, record{Entry: &bundle.Entry{Path: path}}, maxRecord); err != nil {
+			return err
+		}
+	}
 	return out.Flush()
 }
 
@@ -52,6 +60,11 @@ var ErrCut = errors.New("the agent of the host has stopped before the end of the
 // Read calls each for the entries of a list, and returns the time that was passed to Write. If the list is not
 // complete, it returns an error.
 func Read(r io.Reader, each func(bundle.Entry)) (kept time.Duration, err error) {
+	return ReadAll(r, each, func(string) {})
+}
+
+// ReadAll is Read that also calls deleted for the paths that the job has deleted.
+func ReadAll(r io.Reader, each func(bundle.Entry), deleted func(path string)) (kept time.Duration, err error) {
 	in := bufio.NewReader(r)
 	for {
 		var next record
@@ -65,6 +78,13 @@ func Read(r io.Reader, each func(bundle.Entry)) (kept time.Duration, err error) 
 		case len(next.Failure) > 0:
 			return 0, errors.New(textfmt.Line(string(next.Failure)))
 		default:
+			for range next.Deleted {
+				var gone record
+				if codec.ReadMessage(in, &gone, maxRecord) != nil || gone.Entry == nil {
+					return 0, ErrCut
+				}
+				deleted(string(gone.Entry.Path))
+			}
 			return time.Duration(next.KeptS) * time.Second, nil
 		}
 	}

@@ -1,0 +1,87 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"rcd/agent/internal/samepath"
+	"rcd/agent/shim"
+	"rcd/internal/hostenv"
+	"rcd/model"
+)
+
+const (
+	zonesDir      = "/usr/share/zoneinfo"
+	zoneEnv       = "TZ"
+	extensionsEnv = "TORCH_EXTENSIONS_DIR"
+	// modprobeTimeout limits the wait for the driver, which loads a module within a second.
+	modprobeTimeout = 10 * time.Second
+)
+
+// prepareMirror sets the Project of a job with --mirror, or of one that uses the directory of such a job. chosen
+// has the variables that its submitter has set.
+func (a *agent) prepareMirror(j *job, spec *shim.Spec, m *model.Mirror, chosen map[string]string) {
+	delete(spec.Env, hostenv.MirrorEnv) // of the job that has submitted this one
+	if m != nil && j.directory != "" {
+		spec.Project = &shim.Project{Mirror: *m}
+	} else if j.hold != 0 {
+		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
+		if err == nil && outer.Project != nil && outer.Directory == j.directory {
+			spec.Project, chosen = &shim.Project{Mirror: outer.Project.Mirror, Inherited: true}, spec.Env
+		}
+	}
+	p := spec.Project
+	if p == nil {
+		return
+	}
+	p.Program = a.deps.Exec
+	if !samepath.Within(j.directory, p.Path) {
+		spec.Cwd = samepath.Moved(spec.Cwd, p.Path, j.directory)
+	}
+	derive := func(name, value string) {
+		if own, set := chosen[name]; !set || hostenv.In(chosen).Has(name, own) {
+			spec.Env[name] = value
+		}
+	}
+	if info, err := os.Stat(filepath.Join(zonesDir, p.Zone)); filepath.IsLocal(p.Zone) && err == nil && !info.IsDir() {
+		p.Zones = zonesDir
+		derive(zoneEnv, p.Zone)
+	} else {
+		derive(zoneEnv, fixedZone(int(p.OffsetS)))
+	}
+	if p.Sources != "" {
+		derive(extensionsEnv, extensionsDir(spec))
+	}
+	loadUnifiedMemory(a.ctx)
+}
+
+// fixedZone returns a value of TZ that needs no file. POSIX counts to the west.
+func fixedZone(offsetS int) string {
+	at := func(seconds int) time.Time { return time.Time{}.In(time.FixedZone("", seconds)) }
+	return "<" + at(offsetS).Format("-0700") + ">" + at(-offsetS).Format("-07:00")
+}
+
+// extensionsDir returns where torch builds the extensions of a job. Jobs with other sources have the same
+// paths, and ninja compares only times, so they need another directory.
+func extensionsDir(spec *shim.Spec) string {
+	cache := cmp.Or(spec.Env["XDG_CACHE_HOME"], filepath.Join(cmp.Or(spec.Env["HOME"], spec.Home), ".cache"))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{spec.Project.Path, spec.Project.Sources, spec.Image}))
+	return filepath.Join(cmp.Or(spec.Env[extensionsEnv], filepath.Join(cache, "torch_extensions")), fmt.Sprintf("rc-%x", sum[:8]))
+}
+
+// loadUnifiedMemory creates the device that CUDA would create with a setuid program, which the job cannot use.
+func loadUnifiedMemory(ctx context.Context) {
+	_, noDriver := os.Stat("/dev/nvidiactl")
+	if _, missing := os.Stat("/dev/nvidia-uvm"); noDriver != nil || missing == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, modprobeTimeout)
+	defer cancel()
+	_ = exec.CommandContext(ctx, "nvidia-modprobe", "-u", "-c", "0").Run() // rcd doctor reports a missing device
+}

@@ -1,0 +1,86 @@
+package samepath
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Plan is what a job should see.
+type Plan struct {
+	Directory string // the job's own
+	Path      string // as in model.Mirror
+	// Needed has the paths that must stay visible, and what each is, for a message.
+	Needed map[string]string
+}
+
+var (
+	// systemTrees have no project at any depth.
+	systemTrees = []string{"/proc", "/sys", "/dev", "/etc", "/boot", "/bin", "/sbin", "/lib", "/lib64",
+		"/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/usr/libexec", "/usr/include", "/usr/local/bin", "/usr/local/lib", "/usr/local/cuda"}
+	// systemDirs can have a project below them.
+	systemDirs = []string{"/usr/share", "/var/lib", "/var/tmp", "/tmp", "/run", "/opt", "/home"}
+)
+
+// Within reports whether a clean path is dir or below it.
+func Within(path, dir string) bool {
+	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
+}
+
+// Moved returns what a path becomes if the directory from moves to another place.
+func Moved(path, from, to string) string {
+	if !Within(path, from) {
+		return path
+	}
+	return to + path[len(from):]
+}
+
+// Check returns why a job cannot have its path, as far as the names show that.
+func (p Plan) Check() error {
+	if !filepath.IsAbs(p.Path) || filepath.Clean(p.Path) != p.Path {
+		return errors.New("that is no path of Linux")
+	}
+	hides := func(dir string) bool { return Within(dir, p.Path) }
+	overlaps := func(dir string) bool { return hides(dir) || Within(p.Path, dir) }
+	if slices.ContainsFunc(systemDirs, hides) || slices.ContainsFunc(systemTrees, overlaps) {
+		return errors.New("that would hide system files")
+	}
+	if overlaps(p.Directory) {
+		return errors.New("that would hide the agent's files")
+	}
+	var hidden []string
+	for path, what := range p.Needed {
+		if hides(path) {
+			hidden = append(hidden, what)
+		}
+	}
+	if len(hidden) > 0 {
+		return fmt.Errorf("that would hide %s", slices.Min(hidden))
+	}
+	return nil
+}
+
+// existing returns the plan with the needed paths that exist, and with what their links lead to.
+func (p Plan) existing() Plan {
+	needed := map[string]string{}
+	for path, what := range p.Needed {
+		if _, err := os.Stat(path); err != nil {
+			continue
+		}
+		needed[path] = what
+		if resolved, err := filepath.EvalSymlinks(path); err == nil {
+			needed[resolved] = what
+		}
+	}
+	p.Needed = needed
+	return p
+}
+
+// Notice returns the line for a job that runs in its own directory, because of an error.
+func (p Plan) Notice(why error) string {
+	return fmt.Sprintf("the job cannot run at %s, because %v; it runs at %s, so absolute paths in its outputs will not fit your machine or later jobs",
+		p.Path, why, p.Directory)
+}

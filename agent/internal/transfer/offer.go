@@ -1,0 +1,37 @@
+package transfer
+
+import (
+	"cmp"
+
+	"rcd/agent/internal/workdir"
+	"rcd/client"
+	"rcd/model"
+)
+
+// minOffer is the size from which a file has objects of its own, which a submit can share.
+const minOffer = 256 << 10
+
+// Offer sends the results in a directory to the leader's free room, because their owner will probably submit
+// them again. It waits for other offers. A failure only makes that submit slower.
+func (m *Manager) Offer(job model.JobRef, directory uint64) {
+	m.offering.Lock()
+	defer m.offering.Unlock()
+	m.host.AwaitStarts(m.ctx)
+	m.mu.Lock()
+	maxBytes := m.list.MaxBytes
+	m.mu.Unlock()
+	defaultMax, _ := model.Settings{}.BundleLimits()
+	attempt := workdir.Attempt{Cluster: m.files.Table().Cluster, Number: directory, AnyOwner: true}
+	snapshot, err := m.files.Snapshot(m.ctx, attempt, workdir.Selection{}, cmp.Or(maxBytes, defaultMax))
+	if err != nil || snapshot.Bytes < minOffer {
+		return
+	}
+	sink, err := m.host.Dial()
+	if err != nil {
+		return
+	}
+	defer sink.Close()
+	object := func(sum [32]byte) ([]byte, error) { return snapshot.Object(sum) }
+	err = sink.OfferResults(m.ctx, job, client.BundleSource{Manifest: snapshot.Manifest, Object: object})
+	m.log.Debug("offered the results of a job", "job", job.Job, "err", err)
+}

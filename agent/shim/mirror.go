@@ -1,0 +1,105 @@
+package shim
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/container"
+	"rcd/agent/internal/samepath"
+	"rcd/internal/hostenv"
+	"rcd/model"
+)
+
+// Project is how a job with --mirror sees its Directory.
+type Project struct {
+	model.Mirror `cbor:"1,keyasint"`
+	Program      string `cbor:"2,keyasint"` // rcd
+	// Zones is the directory of the host's time zones, if the job needs it.
+	Zones string `cbor:"3,keyasint,omitempty"`
+	// Inherited: the job runs inside another, which has reported a path that it cannot have.
+	Inherited bool `cbor:"4,keyasint,omitempty"`
+}
+
+// samePath returns the plan of a job with a Project, without what it needs only on the host or in a container.
+func (s Spec) samePath() samepath.Plan {
+	needed := map[string]string{s.Home: "its home directory", s.Stop.File: "the agent's files"}
+	if s.Environment != nil {
+		needed[s.Environment.Plan.Store] = "its environment"
+	}
+	return samepath.Plan{Directory: s.Directory, Path: s.Project.Path, Needed: needed}
+}
+
+// pathNotice returns the output for a job that cannot have its path.
+func (s Spec) pathNotice(why error) string {
+	if s.Project.Inherited {
+		return ""
+	}
+	return "rc: " + oneLine(s.samePath().Notice(why)) + "\n"
+}
+
+// forkInProject is fork at the path of the job's project, if it has one and the host allows that.
+func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
+	spec := s.order.Spec
+	if spec.Project == nil || spec.Container != nil || path == unexecutable {
+		return s.fork(path, argv, attr)
+	}
+	plan := spec.samePath()
+	plan.Needed[spec.Project.Program] = "the agent's files"
+	plan.Needed[attr.Dir] = "its working directory"
+	if spec.Environment == nil {
+		plan.Needed[spec.ClientVenv] = "the active environment"
+		for _, dir := range filepath.SplitList(spec.Env["PATH"]) {
+			plan.Needed[filepath.Join(dir, "python")] = "the active environment"
+		}
+	}
+	pid, err := plan.Start(samepath.Helper{Program: spec.Project.Program, Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
+	if !errors.As(err, new(samepath.RefusedError)) {
+		return pid, err
+	}
+	_, _ = unix.Write(int(attr.Files[2]), []byte(spec.pathNotice(err))) // a new pipe or terminal has room for it
+	return s.fork(path, argv, attr)
+}
+
+// addProject gives a container the job's directory at the path of its project. The caller closes the last mount,
+// unless there is an error.
+func (s Spec) addProject(p *container.Program, in *setting) error {
+	plan := s.samePath()
+	for _, m := range p.Mounts {
+		plan.Needed[m.Target] = m.Target
+	}
+	plan.Needed[p.Dir] = "its working directory"
+	for _, entry := range in.image.Env {
+		if list, isPath := strings.CutPrefix(entry, "PATH="); isPath {
+			for _, dir := range filepath.SplitList(list) {
+				plan.Needed[dir] = "programs of its image"
+			}
+		}
+	}
+	if err := plan.Check(); err != nil {
+		return err
+	}
+	var project container.Mount
+	err := s.User.Do(func() (err error) {
+		// The engine would create a mount point in a directory of the host as root.
+		if slices.ContainsFunc(p.Mounts, func(m container.Mount) bool { return samepath.Within(plan.Path, m.Target) }) {
+			if err := os.MkdirAll(plan.Path, 0o777); err != nil {
+				return err
+			}
+		}
+		project, err = openMount(s.Directory, false)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	project.Target, project.Moved = plan.Path, true
+	p.Mounts, p.Dir = append(slices.Clip(p.Mounts), project), samepath.Moved(p.Dir, s.Directory, plan.Path)
+	p.Env[hostenv.MirrorEnv] = plan.Path
+	return nil
+}
