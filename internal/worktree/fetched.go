@@ -1,6 +1,7 @@
 package worktree
 
 import (
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -21,6 +22,13 @@ func MarkFetched(dir string) error {
 	}
 	_, _ = file.WriteString(text) // an empty mark also works
 	return file.Close()
+}
+
+// RemoveFetched removes a directory that has nothing but its mark.
+func RemoveFetched(root *os.Root, dir string) {
+	if entries, _ := fs.ReadDir(root.FS(), dir); len(entries) == 1 && root.Remove(path.Join(dir, fetchedMark)) == nil {
+		_ = root.Remove(dir) // an empty directory does no harm
+	}
 }
 
 // isFetched reports whether a child has the mark. The test of the name saves a system call for other directories.

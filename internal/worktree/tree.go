@@ -23,6 +23,14 @@ type Entry struct {
 	Mode   fs.FileMode // type and permissions
 	Target string      // of a link, with slashes
 	Stamp              // of a file; a directory has only Modified
+
+	Tracked, Ignored bool // by git
+	// Mirrored: only ListWith or AddGit has added the entry.
+	Mirrored bool
+	// NotBefore is the time that the copy of a file gets if Modified is earlier. The caller can set it.
+	NotBefore int64
+
+	data string // of a file that is not on the disk
 }
 
 // Stamp is what the file system reports about the content of a file. Each edit changes it, except within the
@@ -42,6 +50,7 @@ type Tree struct {
 	Files, Bytes int64
 	// Ignored counts what patterns have left out. A directory counts once.
 	Ignored int64
+	Left    []string // their paths
 	// Commit is the HEAD of the repository, or "" if git has none for Dir.
 	Commit string
 	// Notes are messages for the user, for example that the tree is empty.
@@ -49,6 +58,8 @@ type Tree struct {
 	// Unread has an error for each file or directory that could not be listed.
 	Unread []*ReadError
 
+	prefix    string               // the path of Dir in its repository
+	rcignores map[string]*patterns // for the top, and each directory with such a file
 	untracked bool                 // a file is sent that git would add
 	removed   map[string]bool      // the tracked files and directories that .rcignore removes
 	withheld  map[secrecy][]string // the credentials that are left out
@@ -79,13 +90,17 @@ func readError(name string, err error) *ReadError {
 
 // List returns the files to send from dir, which can be a link to a directory. What it cannot read below dir is
 // in Tree.Unread, and no error. It opens only the files with patterns.
-func List(ctx context.Context, dir string) (*Tree, error) {
+func List(ctx context.Context, dir string) (*Tree, error) { return ListWith(ctx, dir, nil) }
+
+// ListWith is List for --mirror, unless outputs is nil. It adds the ignored entries whose paths are in outputs, and
+// the empty directories at the top. .rcignore and the rules for credentials apply to them.
+func ListWith(ctx context.Context, dir string, outputs map[string]bool) (*Tree, error) {
 	full, err := resolve(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, readError(dir, err).Err)
 	}
-	t := &Tree{Dir: full, removed: map[string]bool{}, withheld: map[secrecy][]string{}}
-	if err := walk(ctx, t); err != nil {
+	t := &Tree{Dir: full, removed: map[string]bool{}, withheld: map[secrecy][]string{}, rcignores: map[string]*patterns{}}
+	if err := walk(ctx, t, outputs); err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, err)
 	}
 	slices.SortFunc(t.Unread, func(a, b *ReadError) int { return strings.Compare(a.Path, b.Path) })
@@ -96,7 +111,7 @@ func List(ctx context.Context, dir string) (*Tree, error) {
 		case e.Mode.IsRegular():
 			t.Files++
 			t.Bytes += e.Size
-		case e.Target != "" && t.breaks(e):
+		case e.Target != "" && !outputs[e.Path] && t.breaks(e):
 			t.Notes = append(t.Notes, fmt.Sprintf("%q is a link to %q, which is not copied", e.Path, e.Target))
 		}
 	}
@@ -200,6 +215,10 @@ func (t *Tree) isRemoved(name string) bool {
 // ReadAt fills buf from a file of the tree, and returns the stamp of the file afterwards. The error is a *ReadError.
 // It matches fs.ErrNotExist if the file is gone, too short or no longer a regular file. It is safe for concurrent use.
 func (t *Tree) ReadAt(e *Entry, buf []byte, offset int64) (Stamp, error) {
+	if e.data != "" {
+		copy(buf, e.data[offset:])
+		return e.Stamp, nil
+	}
 	stamp, err := readAt(t.full(e.Path), buf, offset)
 	if err != nil {
 		return Stamp{}, readError(e.Path, err)

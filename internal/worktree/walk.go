@@ -19,11 +19,12 @@ const walkers = 16
 
 // walker selects the files of a tree. Its paths begin at the top of the repository, because patterns there apply.
 type walker struct {
-	ctx    context.Context
-	fail   context.CancelCauseFunc
-	skip   int           // the length of the path of the tree, with the slash
-	slots  chan struct{} // one for each additional goroutine
-	places *places
+	ctx     context.Context
+	fail    context.CancelCauseFunc
+	skip    int           // the length of the path of the tree, with the slash
+	slots   chan struct{} // one for each additional goroutine
+	places  *places
+	outputs map[string]bool // see ListWith
 
 	mu         sync.Mutex // guards the following
 	tree       *Tree
@@ -37,6 +38,8 @@ type scope struct {
 	rcignore *patterns
 	// fallback is the verdict for what no .rcignore matches. If it is unmatched, git or .gitignore decides.
 	fallback  verdict
+	excluded  bool    // .rcignore removes the directory
+	ignored   bool    // git ignores the directory
 	foreign   bool    // the files are in a repository that the commit does not include
 	secrecy   secrecy // of the directory
 	requested bool    // .rcignore adds the directory, with the credentials in it
@@ -63,11 +66,12 @@ func join(dir, name string) string {
 }
 
 // walk fills a tree that has only its Dir.
-func walk(ctx context.Context, t *Tree) error {
+func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1), places: findPlaces()}
+	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1), places: findPlaces(), outputs: outputs}
 	s, at := w.rootScope()
+	t.prefix = at
 	s.secrecy = w.places.secrecyOf(t.Dir, true)
 	if s.git != nil {
 		t.Commit = s.git.commit
@@ -222,6 +226,11 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 			s = w.withPatterns(s, dir.Name(), at, name)
 		}
 	}
+	if isRoot || has(".rcignore") {
+		w.mu.Lock()
+		w.tree.rcignores[path.Clean(w.relative(at))] = s.rcignore
+		w.mu.Unlock()
+	}
 	children := make([]child, len(found))
 	for i, f := range found {
 		c := &children[i]
@@ -285,7 +294,19 @@ func (c *child) decide(fallback verdict) (selected bool, below verdict) {
 
 // visitChild completes a child of dir. A directory is complete after wg.Wait.
 func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup) {
+	if w.isRecord(c) {
+		c.Path = ""
+		return
+	}
 	c.selected, s.fallback = c.decide(s.fallback)
+	if c.verdict != unmatched {
+		s.excluded = c.verdict == removed
+	}
+	s.ignored = s.ignored || c.ignored
+	c.Tracked, c.Ignored = c.tracked, s.ignored
+	if !c.selected && !s.excluded && w.mirrors(c) {
+		c.selected, c.Mirrored = true, true
+	}
 	if !c.selected && (!c.isDir || !s.rcignore.leadsInto(c.Path)) {
 		return
 	}
@@ -319,6 +340,7 @@ func (w *walker) startVisit(c *child, s scope, wg *sync.WaitGroup) {
 			w.unread(w.relative(c.Path), err)
 		}
 		c.selected = c.selected || slices.ContainsFunc(c.children, func(c child) bool { return c.selected })
+		c.Mirrored = c.Mirrored && !slices.ContainsFunc(c.children, func(c child) bool { return c.selected && !c.Mirrored })
 	}
 	select {
 	case w.slots <- struct{}{}:
@@ -362,6 +384,7 @@ func (w *walker) flatten(entries []Entry, children []child) []Entry {
 			entries = w.flatten(append(entries, c.Entry), c.children)
 		case c.Path != "" && !c.isGit && !c.withheld:
 			w.tree.Ignored++
+			w.tree.Left = append(w.tree.Left, w.relative(c.Path))
 		}
 	}
 	return entries

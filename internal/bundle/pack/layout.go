@@ -107,7 +107,10 @@ func rank(path string) uint64 {
 func encodeList(entries []*worktree.Entry) []byte {
 	list := make([]bundle.Entry, len(entries))
 	for i, e := range entries {
-		list[i] = bundle.Entry{Path: []byte(e.Path), Type: bundle.File, Mode: uint32(e.Mode.Perm()), Size: e.Size, Modified: e.Modified}
+		list[i] = bundle.Entry{Path: []byte(e.Path), Type: bundle.File, Mode: uint32(e.Mode.Perm()), Size: e.Size, Modified: e.Modified, Mirrored: e.Mirrored}
+		if e.NotBefore != 0 {
+			list[i].Modified = max(e.Modified, e.NotBefore)
+		}
 		switch e.Mode.Type() {
 		case fs.ModeDir:
 			list[i].Type, list[i].Modified = bundle.Dir, 0

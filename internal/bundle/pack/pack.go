@@ -39,6 +39,8 @@ var (
 type Options struct {
 	// IndexDir is the directory for the indexes of all trees. It is created if needed. Without it, all files are read.
 	IndexDir string
+	// List replaces worktree.List.
+	List func(ctx context.Context, dir string) (*worktree.Tree, error)
 	// Check receives the number and the size of the files before any is read. Tree returns its error.
 	Check func(files, bytes int64) error
 	// Progress receives the bytes that have been read, and that have to be. Calls are not concurrent, and must not block.
@@ -67,8 +69,11 @@ type Snapshot struct {
 func Tree(ctx context.Context, dir string, o Options) (*Snapshot, error) {
 	p := &packer{Options: o, grown: map[string]int{}, kept: map[bundle.Sum][]byte{}}
 	defer func() { p.known.replace(p.indexFile, p.stored) }()
+	if p.List == nil {
+		p.List = worktree.List
+	}
 	for p.attempt = 1; ; p.attempt++ {
-		tree, err := worktree.List(ctx, dir)
+		tree, err := p.List(ctx, dir)
 		if err != nil {
 			return nil, err
 		}

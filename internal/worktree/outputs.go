@@ -1,0 +1,70 @@
+package worktree
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// The files of --mirror in a project. No pattern can add them to a tree.
+const (
+	RecordDir  = ".rc"
+	RecordFile = RecordDir + "/mirror"
+	RecordLock = RecordFile + ".lock"
+	// UnfetchedMark is in a folder whose newest state is still in the cluster.
+	UnfetchedMark = ".rc-unfetched"
+)
+
+// isRecord reports whether a child is one of those files. Another program may have a directory with that name.
+func (w *walker) isRecord(c *child) bool {
+	if name := path.Base(c.Path); name != RecordDir {
+		return name == UnfetchedMark
+	}
+	_, err := os.Lstat(filepath.Join(filepath.Dir(w.full(c.Path)), RecordLock))
+	return err == nil
+}
+
+// mirrors reports whether --mirror sends a child that git ignores.
+func (w *walker) mirrors(c *child) bool {
+	name := w.relative(c.Path)
+	if w.outputs == nil || c.isGit {
+		return false
+	}
+	return w.outputs[name] || c.isDir && !strings.Contains(name, "/") && isEmpty(w.full(c.Path))
+}
+
+func isEmpty(name string) bool {
+	dir, err := openDir(name)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = dir.Close() }() // it was only read
+	_, err = dir.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+// Excludes reports whether .rcignore leaves out a path, which need not exist.
+func (t *Tree) Excludes(name string, isDir bool) bool {
+	dir := path.Dir(name)
+	for dir != "." && t.rcignores[dir] == nil {
+		dir = path.Dir(dir)
+	}
+	for ; name != "."; name, isDir = path.Dir(name), true {
+		if v := t.rcignores[dir].match(join(t.prefix, name), isDir); v != unmatched {
+			return v == removed
+		}
+	}
+	return false
+}
+
+// Pattern returns the line of an ignore file at the top of a tree that matches only this path.
+func Pattern(name string) string {
+	line := "/" + strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " #", ` \#`, "\n", "?").Replace(name)
+	if short, cut := strings.CutSuffix(line, " "); cut {
+		return short + `\ `
+	}
+	return line
+}

@@ -1,0 +1,268 @@
+package worktree
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"hash/fnv"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// maxCommits limits the history, to about 5 MB. Beyond it, the repository has only HEAD.
+	maxCommits = 20_000
+	// maxBlob limits the committed version of an edited file. Without it, git diff fails for that file.
+	maxBlob = 10 << 20
+)
+
+// smallGit collects a repository that gives true answers about the commit and the edits of a tree. After an
+// error of git, its other methods do nothing.
+type smallGit struct {
+	ctx     context.Context
+	tree    *Tree
+	top     string            // of the real repository
+	temp    string            // a directory
+	files   map[string][]byte // below .git
+	objects []string
+	err     error
+}
+
+// AddGit adds a .git without remotes, hooks and unchanged contents, unless the tree has one, has no commit, or
+// .rcignore leaves it out. It changes nothing in the real repository. Call it after all changes of Entries.
+func (t *Tree) AddGit(ctx context.Context) error {
+	at, found := slices.BinarySearchFunc(t.Entries, gitDir, func(e Entry, name string) int { return comparePaths(e.Path, name) })
+	if found || t.Commit == "" || t.Excludes(gitDir, true) {
+		return nil
+	}
+	temp, err := os.MkdirTemp("", "rc-git-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(temp) }()
+	g := &smallGit{ctx: ctx, tree: t, top: filepath.Join(t.Dir, t.wayUp()), temp: temp, files: map[string][]byte{}}
+	g.addHistory()
+	g.addIndex()
+	g.addPack()
+	g.addSettings()
+	if g.err != nil {
+		return g.err
+	}
+	entries := g.entries()
+	for _, e := range entries {
+		t.Bytes += e.Size
+	}
+	t.Entries = slices.Insert(t.Entries, at, entries...)
+	return nil
+}
+
+func comparePaths(a, b string) int {
+	return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
+}
+
+// wayUp returns the path from the tree to the top of its repository.
+func (t *Tree) wayUp() string { return strings.Repeat("../", strings.Count(join(t.prefix, ""), "/")) }
+
+// run runs git with an input, and with a copy of the index.
+func (g *smallGit) run(input string, args ...string) string {
+	if g.err != nil {
+		return ""
+	}
+	var settings []string
+	for _, s := range []string{"core.splitIndex=false", "core.untrackedCache=false", "core.sparseCheckout=false", "core.hooksPath=" + g.temp} {
+		settings = append(settings, "-c", s)
+	}
+	var stderr bytes.Buffer
+	cmd := gitCommand(g.ctx, g.top, append(settings, args...)...)
+	cmd.Env = append(cmd.Env, "GIT_INDEX_FILE="+filepath.Join(g.temp, "index"))
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
+	out, err := cmd.Output()
+	g.err = gitError(err, &stderr)
+	return string(out)
+}
+
+// find returns the output of a command that fails if it has no answer.
+func (g *smallGit) find(args ...string) string {
+	out, _ := runGit(g.ctx, g.top, args...)
+	return strings.TrimSpace(out)
+}
+
+// ownFile returns the path of a file in the real .git.
+func (g *smallGit) ownFile(name string) string {
+	file := g.find("rev-parse", "--git-path", name)
+	if filepath.IsAbs(file) {
+		return file
+	}
+	return filepath.Join(g.top, file)
+}
+
+// addHistory adds HEAD, the nearest tags and the commits that git describe counts.
+func (g *smallGit) addHistory() {
+	head := g.tree.Commit
+	g.files["HEAD"] = []byte(head + "\n")
+	if branch := g.find("symbolic-ref", "-q", "HEAD"); branch != "" {
+		g.files["HEAD"], g.files[branch] = []byte("ref: "+branch+"\n"), g.files["HEAD"]
+	}
+	var tags, forks []string
+	for _, kind := range [][]string{{"--tags"}, {}, {"--tags", "--match", "*[0-9]*"}} { // the last is for setuptools-scm
+		tag := g.find(slices.Concat([]string{"describe", "--abbrev=0"}, kind, []string{head})...)
+		if ref := "refs/tags/" + tag; tag != "" && !slices.Contains(tags, ref) {
+			_, ends := g.commits("^" + ref)
+			tags, forks = append(tags, ref), append(append(forks, ref), ends...)
+		}
+	}
+	// Each branch that was merged after a tag must lead to an ancestor of the tag, or git would count that too.
+	var since []string
+	if base := g.find(append([]string{"merge-base", "--octopus"}, forks...)...); base != "" {
+		since = []string{"^" + base}
+	}
+	commits, ends := g.commits(since...)
+	if len(commits) > maxCommits {
+		commits, tags = nil, nil
+	}
+	if len(commits) == 0 {
+		ends = []string{head}
+	}
+	for _, ref := range tags {
+		g.files[ref] = []byte(g.run("", "rev-parse", ref))
+		g.objects = append(g.objects, strings.TrimSpace(string(g.files[ref])))
+	}
+	g.objects = slices.Concat(g.objects, commits, ends)
+	shallow, _ := os.ReadFile(g.ownFile("shallow")) // most repositories have none
+	if ends = append(ends, strings.Fields(string(shallow))...); len(ends) > 0 {
+		g.files["shallow"] = []byte(strings.Join(ends, "\n") + "\n")
+	}
+}
+
+// commits returns those from HEAD back to a limit, and their other parents.
+func (g *smallGit) commits(limit ...string) (commits, ends []string) {
+	args := append([]string{"rev-list", "--boundary", fmt.Sprint("--max-count=", maxCommits+1), g.tree.Commit}, limit...)
+	for id := range strings.FieldsSeq(g.run("", args...)) {
+		if end, isEnd := strings.CutPrefix(id, "-"); isEnd {
+			ends = append(ends, end)
+		} else {
+			commits = append(commits, id)
+		}
+	}
+	return commits, ends
+}
+
+// addIndex adds HEAD's trees, an index with the times of the unchanged files, and the committed version of the others.
+func (g *smallGit) addIndex() {
+	index, own := filepath.Join(g.temp, "index"), g.ownFile("index")
+	if info, err := os.Stat(own); err == nil { // without it, git reads all files
+		data, err := os.ReadFile(own)
+		g.err = cmp.Or(g.err, err, os.WriteFile(index, data, 0o600), os.Chtimes(index, time.Time{}, info.ModTime()))
+	}
+	g.run("", "read-tree", "--reset", g.tree.Commit)
+	g.run("", "update-index", "-q", "--ignore-submodules", "--refresh")
+	differs, sent := map[string]bool{}, map[string]bool{}
+	for name := range strings.SplitSeq(g.run("", "diff-files", "--name-only", "-z", "--ignore-submodules"), "\x00") {
+		differs[name] = true
+	}
+	for _, e := range g.tree.Entries {
+		name := join(g.tree.prefix, e.Path)
+		sent[name], differs[name] = true, differs[name] || e.NotBefore > e.Modified || e.Target != ""
+	}
+	var skipped, blobs strings.Builder
+	g.objects = append(g.objects, g.find("rev-parse", g.tree.Commit+"^{tree}"))
+	for line := range strings.SplitSeq(g.run("", "ls-tree", "-rtz", g.tree.Commit), "\x00") {
+		about, name, _ := strings.Cut(line, "\t")
+		switch fields := strings.Fields(about); {
+		case len(fields) < 3:
+		case fields[1] == "tree":
+			g.objects = append(g.objects, fields[2])
+		case !sent[name] && (!differs[name] || g.leavesOut(name)):
+			skipped.WriteString(name + "\x00")
+		case fields[1] == "blob" && differs[name]:
+			blobs.WriteString(fields[2] + "\n")
+		}
+	}
+	for line := range strings.Lines(g.run(blobs.String(), "cat-file", "--batch-check=%(objectname) %(objectsize)")) {
+		id, text, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if size, err := strconv.Atoi(text); err == nil && size <= maxBlob {
+			g.objects = append(g.objects, id)
+		}
+	}
+	g.run(skipped.String(), "update-index", "--skip-worktree", "-z", "--stdin")
+	g.addFile("index", index)
+}
+
+// leavesOut reports whether the tree would lack a tracked file even if that existed.
+func (g *smallGit) leavesOut(tracked string) bool {
+	name, inside := strings.CutPrefix(tracked, join(g.tree.prefix, ""))
+	return !inside || g.tree.isRemoved(name) || g.tree.Excludes(name, false)
+}
+
+func (g *smallGit) addFile(name, from string) {
+	if g.err == nil {
+		g.files[name], g.err = os.ReadFile(from)
+	}
+}
+
+func (g *smallGit) addPack() {
+	pack := []byte(g.run(strings.Join(g.objects, "\n")+"\n", "pack-objects", "--stdout", "-q", "--window=0"))
+	file := filepath.Join(g.temp, "small")
+	g.err = cmp.Or(g.err, os.WriteFile(file+".pack", pack, 0o600))
+	name := "objects/pack/pack-" + strings.TrimSpace(g.run("", "index-pack", file+".pack"))
+	g.files[name+".pack"] = pack
+	g.addFile(name+".idx", file+".idx")
+}
+
+func (g *smallGit) addSettings() {
+	// The files have other inodes and owners on the host.
+	config := fmt.Sprintf("[gc]\nauto = 0\n[core]\nbare = false\ncheckStat = minimal\ntrustctime = false\nabbrev = %d\nfilemode = %s\n",
+		len(g.find("rev-parse", "--short", g.tree.Commit)), cmp.Or(g.find("config", "--bool", "core.filemode"), "true"))
+	config += "autocrlf = " + cmp.Or(g.find("config", "core.autocrlf"), "false") + "\n"
+	if g.tree.prefix != "" {
+		config += "worktree = " + g.tree.wayUp() + "..\n"
+	}
+	if len(g.tree.Commit) == 64 {
+		config += "repositoryformatversion = 1\n[extensions]\nobjectformat = sha256\n"
+	} else {
+		config += "repositoryformatversion = 0\n"
+	}
+	g.files["config"] = []byte(config)
+	// The job lacks the user's own patterns, and those above the tree.
+	exclude, last := []byte("__pycache__/\n"), "/"
+	for _, e := range g.tree.Entries {
+		if e.Ignored && !strings.HasPrefix(e.Path, last) {
+			exclude, last = append(exclude, Pattern(join(g.tree.prefix, e.Path))+"\n"...), e.Path+"/"
+		}
+	}
+	g.files["info/exclude"] = exclude
+}
+
+// entries returns the files with their directories. They are newer than all tracked files, so that git trusts the index.
+func (g *smallGit) entries() []Entry {
+	var newest int64
+	for _, e := range g.tree.Entries {
+		if e.Tracked && e.Mode.IsRegular() {
+			newest = max(newest, e.Modified)
+		}
+	}
+	all := map[string]Entry{}
+	addDirs := func(dir string) {
+		for ; dir != "."; dir = path.Dir(dir) {
+			all[dir] = Entry{Path: dir, Mode: fs.ModeDir | 0o755, Mirrored: true}
+		}
+	}
+	addDirs(gitDir + "/refs/heads")
+	for name, data := range g.files {
+		sum := fnv.New64a()
+		_, _ = sum.Write(data) // it cannot fail
+		stamp := Stamp{Size: int64(len(data)), Modified: newest + int64(time.Second), Inode: sum.Sum64()}
+		name = join(gitDir, name)
+		all[name] = Entry{Path: name, Mode: 0o644, Stamp: stamp, Mirrored: true, data: string(data)}
+		addDirs(path.Dir(name))
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b Entry) int { return comparePaths(a.Path, b.Path) })
+}
