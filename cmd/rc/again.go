@@ -177,9 +177,11 @@ func (v *againCmd) Run(a *app) error {
 	if r.Files, r.merge = v.Sync, v.Merge; v.Notify != "" || v.NoNotify {
 		again.Changes.Notify = &r.notify
 	}
+	again.Mirror = ifGiven(a, "mirror", v.Mirror)
 	earlier, o, err := r.Repeat(again)
+	v.Sync = r.Files
 	if err == nil {
-		err = cmp.Or(v.setInput(r, earlier, &again.Changes), v.decideFetch(a, earlier))
+		err = cmp.Or(v.setInput(r, earlier, &again.Changes), v.decideFetch(a, earlier, r.Mirror))
 	}
 	if err != nil {
 		return err

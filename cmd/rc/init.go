@@ -8,12 +8,16 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/project"
 )
 
 type initCmd struct {
 	resultFlag
 }
+
+// namedByInit limits the ignored paths that rc init lists, so that they fit a terminal with the file.
+const namedByInit = 8
 
 // setsUpCluster is for those who mean the command of rcd with the same name.
 const setsUpCluster = "to create a cluster or to add this machine to one, use: sudo rcd init"
@@ -63,6 +67,9 @@ func (v *initCmd) Run(a *app) error {
 	}
 	if err != nil {
 		return &failure.State{Exit: failure.ExitUsage, Code: "exists", Text: err.Error()}
+	}
+	if left := mirror.LeftText(place.Left, namedByInit); left != "" && a.outcome == nil {
+		_, _ = fmt.Fprint(a.stderr, "rc: "+left)
 	}
 	if a.conf.Err != nil {
 		a.logf("wrote %s. You have no login yet; use rc login CODE; %s", place.Name(), setsUpCluster)

@@ -325,7 +325,9 @@ func (a *app) logf(format string, args ...any) {
 }
 
 // nextStep is the start of a next step at the end of a message, such as "Stop: rc kill j-1".
-var nextStep = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:\. |   )([A-Z][a-z0-9 -]*: (?:\w+=\$\()?rc )`) })
+var nextStep = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?:\. |   )([A-Z][a-z0-9 -]*: (?:\w+=\$\()?(?:rc|echo|printf|rm|--from) )`)
+})
 
 // stepsBelow puts each next step on a line of its own, so that a terminal does not break the command.
 func stepsBelow(text string) string { return nextStep().ReplaceAllString(text, "\n    $1") }

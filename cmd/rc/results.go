@@ -17,6 +17,7 @@ type resultsFlags struct {
 	NoResults bool     `help:"Never store what the job writes, not even when it returns to the queue."`
 	From      []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results; ID:PATH brings only that path. Can be repeated."`
 	Fetch     bool     `negatable:"" help:"When the job has ended, bring the files that it has written, as rc fetch does."`
+	Mirror    bool     `negatable:"" help:"Send the project with what you have fetched, run at the same path, and fetch."`
 }
 
 const (
@@ -76,8 +77,8 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 }
 
 // decideFetch sets a.fetches for the repeat of a job. Without a flag, the defaults of the project decide.
-func (v *againCmd) decideFetch(a *app, earlier *wire.Job) error {
-	hasFiles := describe.HasDirectory(earlier) || v.Sync != "" || v.Results != nil || v.From != nil
+func (v *againCmd) decideFetch(a *app, earlier *wire.Job, mirrors bool) error {
+	hasFiles := describe.HasDirectory(earlier) || v.Sync != "" || v.Mirror || v.Results != nil || v.From != nil
 	if v.Fetch && (!hasFiles || earlier.Service != "") {
 		return &failure.Usage{Text: fetchNeedsFiles}
 	}
@@ -86,7 +87,7 @@ func (v *againCmd) decideFetch(a *app, earlier *wire.Job) error {
 		dir, _ := os.Getwd()
 		defaults := project.Request{Dir: dir}
 		_, _, _ = defaults.Apply(a.conf) // rc run reports what is wrong with the file
-		a.fetches = defaults.Fetch
+		a.fetches = defaults.Fetch || mirrors && !defaults.Declines("fetch")
 	}
 	return nil
 }

@@ -229,7 +229,7 @@ func (v *runCmd) Run(a *app) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return r.Job })
-	a.fetches = v.Fetch
+	a.fetches, r.Mirror = v.Fetch, v.Mirror
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	if v.project != nil {
 		r.Here = v.project.Here

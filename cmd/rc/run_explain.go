@@ -25,7 +25,10 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 			return err
 		}
 	}
-	if all.Sync, err = r.ListFiles(); err != nil {
+	if v.each != nil {
+		r.Members = &client.ArrayOptions{}
+	}
+	if all.Sync, err = r.ListFiles(v.From...); err != nil {
 		return err
 	}
 	if all.Sync != nil && v.Output != table.FormatJSON { // also if no controller responds

@@ -43,6 +43,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
 	}
 	if report == nil {
+		v.Sync, v.Fetch = r.Sync, r.Fetch
 		return env, err
 	}
 	if !v.Explain { // it prints the whole report, and sends nothing
@@ -72,7 +73,7 @@ func (v *runCmd) options() project.Options {
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
-		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge,
+		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge, Mirror: v.Mirror,
 	}
 }
 
@@ -86,6 +87,7 @@ func (v *runCmd) setOptions(o project.Options) {
 	v.endFlags = endFlags{Requeue: o.Requeue, Preemptible: o.Preemptible, Keep: o.Keep}
 	v.Priority, v.Notify = priority(o.Priority), recipients(o.Notify)
 	v.Merge, v.Setup = o.Merge, o.Setup
+	v.Mirror = o.Mirror
 }
 
 // explainsNothing reports whether --explain has only devices to show, which --in and --device name already.

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -23,7 +24,10 @@ type FileList struct {
 	Files     []ListedFile `json:"files"` // and links; largest first
 	Bytes     int64        `json:"bytes"`
 	// Ignored is the number of files and directories that are left out.
-	Ignored int `json:"ignored"`
+	Ignored int           `json:"ignored"`
+	Left    []mirror.Left `json:"left,omitempty"`
+	// Notes name the outputs of earlier jobs that --mirror sends or leaves out.
+	Notes []string `json:"notes,omitempty"`
 	// Commit and Modified are as in wire.Bundle.
 	Commit   string `json:"commit,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
@@ -66,5 +70,13 @@ func (l *FileList) Print(w io.Writer, short bool) error {
 		}
 		_, _ = fmt.Fprintf(b, "%10s  %s\n", human.BytesText(f.Bytes), human.Clean(f.Path))
 	}
+	for _, line := range l.Notes {
+		_, _ = fmt.Fprintln(b, line)
+	}
+	shown := len(l.Left)
+	if short {
+		shown = shortList / 2
+	}
+	_, _ = b.WriteString(mirror.LeftText(l.Left, shown))
 	return b.Flush()
 }

@@ -120,6 +120,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"repeated by", strings.Join(job.RepeatedBy, ", ")},
 		{"array", arrayText(job)},
 		{"command", command},
+		{"mirror of", human.Clean(cmp.Or(job.Mirror, &model.Mirror{}).Path)},
 	}, setupRows(job.Setup, job.Rebuild), [][2]string{
 		{"secrets", strings.Join(job.Secrets, ", ")},
 		{"image", human.WithNote(job.Image, strings.Join(job.Mounts, ", "))},

@@ -96,6 +96,9 @@ type version struct {
 func (v version) entries() map[string]*Entry {
 	all := map[string]*Entry{}
 	for e := range v.List(".") {
+		if e.Mirrored {
+			continue
+		}
 		name := string(e.Path)
 		switch e.Type {
 		case bundle.File:

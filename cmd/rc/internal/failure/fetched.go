@@ -10,11 +10,22 @@ type Fetched struct {
 	Unchanged int      `json:"unchanged"`           // files that were here already
 	// Beside has the results that have another name, because a local file stays.
 	Beside []Beside `json:"beside,omitempty"`
+	// Diverted has the folders that --mirror has written to the directory with the job's name, and Deleted the
+	// outputs of earlier jobs that this one has deleted.
+	Diverted []Diverted `json:"diverted,omitempty"`
+	Deleted  []string   `json:"deleted,omitempty"`
 	// Postponed are the large files that --fetch has left in the cluster.
 	Postponed      int   `json:"postponed,omitempty"`
 	PostponedBytes int64 `json:"postponed_bytes,omitempty"`
 	Refused        int   `json:"refused,omitempty"` // files that rc never writes, as in .git
 	Missing        int   `json:"missing,omitempty"` // files that could not be copied
+}
+
+// Diverted is a folder of the results that is not in its place.
+type Diverted struct {
+	Folder string `json:"folder"` // "." for the files at the top
+	As     string `json:"as"`
+	Why    string `json:"why"`
 }
 
 // Beside is a file or a directory of the results that was written under another name.

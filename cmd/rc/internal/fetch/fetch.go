@@ -20,6 +20,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -59,6 +60,8 @@ type Fetcher struct {
 	job      *wire.Job      // the job, or a member of the array
 	owner    *client.Client // it sends the submitter
 	origin   job.Place
+	sources  []string // see sourcesOf
+	oldHost  string   // see job.Cluster.OldHostText
 	ledger   *ledger
 	complete map[string]bool // the members that were fetched after their end
 }
@@ -98,7 +101,10 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 	if f.Submitter, err = cluster.Config.Owner(ctx, cluster.Client, cmp.Or(f.Submitter, cluster.Config.Submitter)); err != nil {
 		return nil, err
 	}
-	f.owner, err = cluster.Config.NewClient(client.Options{Submitter: f.Submitter})
+	if f.owner, err = cluster.Config.NewClient(client.Options{Submitter: f.Submitter}); err == nil {
+		f.sources = f.sourcesOf(ctx, f.job)
+		f.oldHost = cluster.OldHostText(ctx, f.job)
+	}
 	return f, err
 }
 
@@ -110,14 +116,18 @@ func (f *Fetcher) ID() string { return f.id }
 
 func (f *Fetcher) isArray() bool { return describe.IsArrayID(f.id) }
 
+// mirrors reports whether the rules of --mirror apply.
+func (f *Fetcher) mirrors() bool { return f.origin.Mirror && f.origin.Dir != "" && !f.isArray() }
+
 // Run brings the results that differ from the local files. The report is nil only if nothing was
 // listed; otherwise an error means that some results are missing.
 func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	t := &transfer{Fetcher: f}
+	t.copy = t.pull
 	if err := t.list(ctx); err != nil {
 		return nil, err
 	}
-	if len(t.results) == 0 {
+	if len(t.results) == 0 && !f.mirrors() {
 		return t.report, t.err()
 	}
 	root, err := f.openDestination()
@@ -126,11 +136,9 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	}
 	defer func() { _ = root.Close() }()
 	t.report.Directory = root.Name()
-	t.to = &destination{
-		root: root, submit: fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()), submitted: f.origin.Submitted,
-		sent:   sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) }),
-		ledger: f.ledger, dirs: map[string]string{}, created: map[string]bool{},
-	}
+	t.to = newDestination(root, f.ledger, t.results)
+	t.to.submit, t.to.submitted = fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()), f.origin.Submitted
+	t.to.sent = sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) })
 	if err := t.bring(ctx); err != nil {
 		return t.report, err
 	}
@@ -167,17 +175,22 @@ func (f *Fetcher) openDestination() (*os.Root, error) {
 		return nil, err
 	}
 	defer func() { _ = here.Close() }()
-	_, before := here.Lstat(f.id)
-	if err := makeRealDirectory(here, f.id, 0o777); err != nil {
+	if err := makeMarked(here, f.id); err != nil {
 		return nil, err
 	}
-	dir := filepath.Join(f.Here, f.id)
-	if before != nil { // else the user may have deleted the mark
-		if err := worktree.MarkFetched(dir); err != nil && !errors.Is(err, os.ErrExist) {
-			return nil, err
-		}
+	return os.OpenRoot(filepath.Join(f.Here, f.id))
+}
+
+// makeMarked creates a directory that no submit sends, unless it exists. The user may have deleted its mark.
+func makeMarked(root *os.Root, name string) error {
+	_, missing := root.Lstat(name)
+	if err := makeRealDirectory(root, name, 0o777); err != nil || missing == nil {
+		return err
 	}
-	return os.OpenRoot(dir)
+	if err := worktree.MarkFetched(filepath.Join(root.Name(), name)); !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	return nil
 }
 
 // sentFiles returns the files of --sync, or nil if the cluster does not have them.
@@ -219,8 +232,12 @@ func (t *transfer) list(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(t.Paths) > 0 {
+	switch {
+	case len(t.Paths) == 0:
+	case !t.mirrors():
 		q.Only = slices.Concat(meanings...)
+	case q.Only != nil: // the other files show whether a folder is whole
+		q.Only = append(slices.Concat(meanings...), q.Only...)
 	}
 	list, err := t.query(ctx, q)
 	if err != nil {
@@ -232,7 +249,15 @@ func (t *transfer) list(ctx context.Context) error {
 	} else if len(list.Files) > 0 { // they may all be directories
 		t.report.none = t.id + " has written no files"
 	}
-	t.incomplete = list.Incomplete
+	t.incomplete, t.deleted = list.Incomplete, list.Deleted
+	t.listsAll = t.listsAll && len(list.Warnings) == 0
+	t.scope = t.job.Results
+	if len(t.Paths) > 0 {
+		t.scope = slices.Concat(meanings...)
+	}
+	if t.oldHost != "" {
+		t.report.Warnings = append(t.report.Warnings, t.oldHost)
+	}
 	var chosen []string
 	for i, paths := range meanings {
 		exists := func(p string) bool {
@@ -245,18 +270,23 @@ func (t *transfer) list(ctx context.Context) error {
 		}
 	}
 	for _, f := range list.Files {
-		if len(t.Paths) > 0 && !files.Covers(chosen, f.Path) {
-			continue
-		}
-		if why := refusal(f.Path); why != "" {
-			t.report.refuse(f, why)
-		} else if t.isArray() {
-			t.results = append(t.results, &result{File: f, name: path.Join(f.JobID, f.Path)})
-		} else {
-			t.results = append(t.results, &result{File: f, name: f.Path})
-		}
+		t.add(f, len(t.Paths) == 0 || files.Covers(chosen, f.Path))
 	}
 	return nil
+}
+
+func (t *transfer) add(f files.File, chosen bool) {
+	switch why := refusal(f.Path); {
+	case why == "" && !chosen:
+		t.unchosen = append(t.unchosen, &result{File: f, name: f.Path})
+	case !chosen, t.origin.Mirror && files.Covers([]string{".git"}, f.Path): // an older host lists that
+	case why != "":
+		t.report.refuse(f, why)
+	case t.isArray():
+		t.results = append(t.results, &result{File: f, name: path.Join(f.JobID, f.Path)})
+	default:
+		t.results = append(t.results, &result{File: f, name: f.Path})
+	}
 }
 
 func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err error) {
@@ -265,7 +295,10 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 		if err != nil {
 			return nil, err
 		}
-		t.ended = client.Terminal(&view.Job)
+		t.ended, t.succeeded = client.Terminal(&view.Job), view.Job.State == model.JobSucceeded.String()
+		t.listsAll = len(view.Job.EarlierAttempts) == 0
+		q.Deleted = t.succeeded && t.job.Mirror != nil && (t.job.Mirror.Outputs || t.sources != nil)
+		defer t.watchSilence(describe.LastHosts(&view.Job)).Stop()
 		return files.OfJob(ctx, t.owner, view, q)
 	}
 	// Before the list, so that a member that has ended here is complete there.

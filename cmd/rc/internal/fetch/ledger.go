@@ -19,6 +19,8 @@ type record struct {
 	Contents string    `json:"contents"` // see contentsOf
 	Submit   string    `json:"submit"`   // see destination.submit
 	At       time.Time `json:"at"`       // by the clock of this machine
+	// Stamps has the size, time and mode of the result and of its copy, which differ on a disk such as exFAT.
+	Stamps string `json:"stamps,omitempty"`
 }
 
 // records are those of one directory, by the quoted name, because JSON needs UTF-8.

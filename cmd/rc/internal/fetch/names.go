@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"rcd/internal/worktree"
 )
 
 // partSuffix ends the names under which copies collect their files.
@@ -15,6 +17,8 @@ const partSuffix = ".rc-part"
 
 // refusal returns why a path of the results is never written, or "".
 func refusal(name string) string {
+	const ofRecord = "the name belongs to the record of --mirror"
+	parent := ""
 	for part := range strings.SplitSeq(name, "/") {
 		switch {
 		case part == "." || !filepath.IsLocal(part) || filepath.Base(part) != part || strings.Contains(part, "\x00"):
@@ -23,7 +27,12 @@ func refusal(name string) string {
 			return "rc never writes into .git"
 		case strings.HasSuffix(spelling(part), partSuffix):
 			return "the name belongs to an unfinished copy"
+		case spelling(part) == worktree.UnfetchedMark:
+			return ofRecord
+		case spelling(parent) == worktree.RecordDir && strings.HasPrefix(spelling(part), path.Base(worktree.RecordFile)):
+			return ofRecord
 		}
+		parent = part
 	}
 	return ""
 }
@@ -53,6 +62,9 @@ const maxName = 255
 func candidate(name, jobID string, n int) string {
 	if n == 0 {
 		return name
+	}
+	if database, suffix := databaseOf(name); database != "" && len(name) < maxName/2 {
+		return candidate(database, jobID, n) + suffix
 	}
 	mark := "." + jobID
 	if n > 1 {

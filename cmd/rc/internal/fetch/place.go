@@ -1,19 +1,20 @@
 package fetch
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/bundle/resultfs"
 )
 
@@ -26,9 +27,22 @@ type destination struct {
 	submitted time.Time
 	sent      func() *resultfs.Results // the files of --sync; it returns nil if they are not known
 	ledger    *ledger
+	// given reports whether --mirror may replace the contents of a local path; nil without that flag.
+	given func(local, contents string) bool
 
-	dirs    map[string]string // the local path of each directory of the results that exists
-	created map[string]bool   // by local path
+	dirs    map[string]string   // the local path of each directory of the results that exists
+	created map[string]bool     // by local path
+	locals  map[string]string   // the local path of each result; "": none yet
+	read    map[string]readFile // by local path
+}
+
+// newDestination returns the destination of some results, without what it knows about their submit.
+func newDestination(root *os.Root, ledger *ledger, results []*result) *destination {
+	d := &destination{root: root, ledger: ledger, dirs: map[string]string{}, created: map[string]bool{}, locals: map[string]string{}, read: map[string]readFile{}}
+	for _, r := range results {
+		d.locals[r.name] = ""
+	}
+	return d
 }
 
 // result is an entry of the list of results.
@@ -36,6 +50,16 @@ type result struct {
 	files.File
 	name    string // the path in the destination, unless something is in the way
 	earlier string // the path of a local file that may be an earlier version, or ""
+
+	postponed bool
+	diverted  bool   // an earlier fetch has put it in the directory of the job
+	placed    string // its contents, if this fetch has given it its own name
+	unseen    string // the job whose version it has replaced without being sent that, or ""
+}
+
+// isData reports whether a result is a file that can have its own name.
+func (r *result) isData() bool {
+	return !r.Mode.IsDir() && r.Target == "" && firstCandidate(r.name) == 0
 }
 
 // directory returns the local path for a directory of the results. If a file or a link has its name,
@@ -81,27 +105,64 @@ func (d *destination) has(r *result) bool {
 	}
 	for n := firstCandidate(r.name); ; n++ {
 		local := path.Join(parent, candidate(path.Base(r.name), r.JobID, n))
-		info, err := d.root.Lstat(local)
-		switch {
-		case err != nil:
-			return false
-		case r.Target != "":
-			if target, _ := d.root.Readlink(local); filepath.ToSlash(target) == r.Target {
-				return true
-			}
-		case !info.Mode().IsRegular():
-		case info.Size() == r.Bytes && info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode):
+		if d.isAt(r, local) {
+			d.locals[r.name] = local
 			return true
-		default:
-			r.earlier = local
+		}
+		database, _ := databaseOf(local) // a journal follows its database, also past free names
+		if !d.exists(local) && !d.exists(database) {
+			return false
 		}
 	}
+}
+
+func (d *destination) exists(local string) bool {
+	_, err := d.root.Lstat(local)
+	return err == nil
+}
+
+// isInPlace is has for --mirror, where only a link or a reserved name can be beside its place.
+func (d *destination) isInPlace(r *result) bool {
+	if !r.isData() {
+		return d.has(r)
+	}
+	parent, _ := d.directory(path.Dir(r.name), r.JobID, false)
+	return parent == path.Dir(r.name) && d.isAt(r, r.name)
+}
+
+// isAt reports whether a local path has a result. If it has another file, it sets r.earlier.
+func (d *destination) isAt(r *result, local string) bool {
+	if r.Target != "" {
+		target, _ := d.root.Readlink(local)
+		return filepath.ToSlash(target) == r.Target
+	}
+	info, err := d.root.Lstat(local)
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
+	if info.Size() == r.Bytes && (same || d.ledger.get(d.absolute(local)).Stamps == stampsOf(r, info)) {
+		return true
+	}
+	r.earlier = local
+	return false
+}
+
+func stampsOf(r *result, local fs.FileInfo) string {
+	return fmt.Sprint(r.Bytes, r.Modified.UnixNano(), r.Mode, local.ModTime().UnixNano(), local.Mode())
+}
+
+func (d *destination) absolute(local string) string {
+	return filepath.Join(d.root.Name(), filepath.FromSlash(local))
 }
 
 // sameUse reports whether a local file can be run if the result can. A job may change nothing else.
 func sameUse(local, result fs.FileMode) bool {
 	return filepath.Separator != '/' || local&0o100 == result&0o100
 }
+
+// maxCandidates ends the search for the name of a journal whose database has one that it cannot follow.
+const maxCandidates = 100
 
 // place moves a file or link from the stage to the first of its names that is free or may be replaced,
 // and returns that path.
@@ -110,12 +171,15 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 	if err != nil {
 		return "", err
 	}
-	arrived, err := d.contentsOf(staged, math.MaxInt64)
+	arrived, err := d.contentsOf(staged)
 	if err != nil {
 		return "", err
 	}
 	for n := firstCandidate(r.name); ; n++ {
 		local = path.Join(parent, candidate(path.Base(r.name), r.JobID, n))
+		if d.breaksDatabase(r, local) && n < maxCandidates {
+			continue
+		}
 		if placed, err := d.tryPlace(r, staged, arrived, local); placed || err != nil {
 			return local, err
 		}
@@ -124,7 +188,7 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 
 // tryPlace moves the staged entry, whose contents are arrived, to a path unless that has the user's work.
 func (d *destination) tryPlace(r *result, staged, arrived, local string) (placed bool, err error) {
-	absolute := filepath.Join(d.root.Name(), filepath.FromSlash(local))
+	absolute := d.absolute(local)
 	next := record{Contents: arrived, Submit: d.submit, At: time.Now()}
 	move := d.move
 	before, err := d.root.Lstat(local)
@@ -132,7 +196,7 @@ func (d *destination) tryPlace(r *result, staged, arrived, local string) (placed
 		return false, err
 	}
 	if err == nil {
-		present, err := d.contentsOf(local, math.MaxInt64)
+		present, err := d.contentsOf(local)
 		if err != nil {
 			return false, nil // what cannot be read stays
 		}
@@ -143,51 +207,68 @@ func (d *destination) tryPlace(r *result, staged, arrived, local string) (placed
 			next.At = last.At
 		case present == arrived:
 		case fetched && last.Submit == d.submit:
-			if start, _ := d.contentsOf(staged, before.Size()); start == present {
+			if start, _ := mirror.ContentsOf(d.root, staged, before.Size()); start == present {
 				move = d.extend
 			}
+		case d.given != nil:
+			if local != r.Path || !d.given(local, present) {
+				return false, nil
+			}
+		case d.wasSent(r.Path, local):
 		case fetched && last.At.Before(d.submitted):
-		case !d.wasSent(r.Path, local, before):
+			r.unseen, _, _ = strings.Cut(last.Submit, ".")
+		default:
 			return false, nil
 		}
-		if now, err := d.root.Lstat(local); err != nil || !os.SameFile(now, before) || !now.ModTime().Equal(before.ModTime()) {
+		if now, err := d.root.Lstat(local); err != nil || !unchanged(before, now) {
 			return false, nil // it was saved while it was read
 		}
 	}
 	if err := move(staged, local); err != nil {
 		return false, err
 	}
+	if info, err := d.root.Lstat(local); err == nil {
+		next.Stamps = stampsOf(r, info)
+	}
 	d.ledger.put(absolute, next)
+	d.locals[r.name] = local
+	if local == r.name {
+		r.placed = arrived
+	}
 	return true, nil
 }
 
-// contentsOf returns a text that identifies a link, or the first bytes of a regular file.
-func (d *destination) contentsOf(name string, first int64) (string, error) {
+// readFile is a result of contentsOf.
+type readFile struct {
+	info     fs.FileInfo
+	contents string
+}
+
+func unchanged(before, now fs.FileInfo) bool {
+	return os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime())
+}
+
+// contentsOf is mirror.ContentsOf. It reads a large file again only after a change.
+func (d *destination) contentsOf(name string) (string, error) {
 	info, err := d.root.Lstat(name)
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.New()
-	switch info.Mode().Type() {
-	case fs.ModeSymlink:
-		target, err := d.root.Readlink(name)
-		return "link " + hex.EncodeToString([]byte(target)), err
-	case 0:
-		f, err := d.root.Open(name)
-		if err != nil {
-			return "", err
-		}
-		defer func() { _ = f.Close() }()
-		_, err = io.Copy(sum, io.LimitReader(f, first))
-		return hex.EncodeToString(sum.Sum(nil)), err
+	if last, known := d.read[name]; known && unchanged(last.info, info) {
+		return last.contents, nil
 	}
-	return "", fs.ErrInvalid
+	contents, err := mirror.ContentsOf(d.root, name, math.MaxInt64)
+	if err == nil && info.Size() > smallFile {
+		d.read[name] = readFile{info, contents}
+	}
+	return contents, err
 }
 
 // wasSent reports whether a local file or link is what the job got under a name.
-func (d *destination) wasSent(name, local string, info fs.FileInfo) bool {
+func (d *destination) wasSent(name, local string) bool {
 	sent := d.sent()
-	if sent == nil || local != name {
+	info, err := d.root.Lstat(local)
+	if sent == nil || err != nil || local != name {
 		return false
 	}
 	if !info.Mode().IsRegular() {

@@ -70,7 +70,8 @@ func (p *project) submit(id string) (fetch func(name, text string)) {
 		p.t.Helper()
 		root, err := os.OpenRoot(p.dir)
 		must(p.t, err)
-		d := &destination{root: root, submit: id, submitted: submitted, sent: sent, ledger: newLedger(), dirs: map[string]string{}, created: map[string]bool{}}
+		d := newDestination(root, newLedger(), nil)
+		d.submit, d.submitted, d.sent = id, submitted, sent
 		p.write("staged", text)
 		_, err = d.place(&result{File: files.File{JobID: id, Path: name}, name: name}, "staged")
 		must(p.t, err)

@@ -29,6 +29,7 @@ type Report struct {
 	ended   bool               // the job or array will write no more
 	here    string             // Options.Here
 	refused map[string]refused // by the reason
+	unseen  []*result          // see result.unseen
 }
 
 // refused are the files that are never written for one reason.
@@ -131,6 +132,14 @@ func (r *Report) shownTop(name string) string {
 	return r.shown(name)
 }
 
+// andMore names the first of some files.
+func andMore(first string, count int) string {
+	if count == 1 {
+		return first
+	}
+	return fmt.Sprintf("%s and %d more", first, count-1)
+}
+
 // Notes returns lines about the results that are not where a local run would have put them.
 func (r *Report) Notes() (lines []string) {
 	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
@@ -143,11 +152,24 @@ func (r *Report) Notes() (lines []string) {
 	if more := len(r.Beside) - maxNamed; more > 0 {
 		lines = append(lines, fmt.Sprintf("kept %s of yours in the same way", textfmt.Count(more, "more file")))
 	}
-	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
-		what := files.Quoted(r.refused[why].first)
-		if more := r.refused[why].count - 1; more > 0 {
-			what += fmt.Sprintf(" and %d more", more)
+	for _, d := range r.Diverted {
+		lines = append(lines, fmt.Sprintf("put the job's files in %s, because %s", files.Quoted(r.relative(d.As)+"/"), d.Why))
+	}
+	if len(r.Deleted) > 0 {
+		lines = append(lines, fmt.Sprintf("deleted %s, as the job did", andMore(r.shown(r.Deleted[0]), len(r.Deleted))))
+	}
+	if len(r.unseen) > 0 {
+		var jobs []string
+		for _, each := range r.unseen {
+			jobs = append(jobs, each.unseen)
 		}
+		slices.Sort(jobs)
+		jobs = slices.Compact(jobs)
+		lines = append(lines, fmt.Sprintf("replaced %s of %s, which this job never saw; --mirror sends such files. Get them back: rc fetch %s",
+			andMore(r.shown(r.unseen[0].name), len(r.unseen)), strings.Join(jobs, ", "), strings.Join(jobs, " && rc fetch ")))
+	}
+	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
+		what := andMore(files.Quoted(r.refused[why].first), r.refused[why].count)
 		lines = append(lines, fmt.Sprintf("left out %s, because %s", what, why))
 	}
 	if r.Postponed > 0 {

@@ -7,16 +7,21 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"rcd/cmd/rc/internal/array"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
 	"rcd/internal/bundle/unpack"
 	"rcd/internal/textfmt"
@@ -44,6 +49,16 @@ type transfer struct {
 	absent     []string           // the typed paths without results
 	to         *destination
 	stage      *stage
+	copy       func(context.Context, []*result) // pull, except in tests
+
+	// Only for --mirror:
+	record    *mirror.Record // while it is locked
+	folders   []*folder
+	unchosen  []*result // outside of Paths
+	scope     []string  // the paths in which the job's deletions count; none: all
+	deleted   []string  // by the job
+	succeeded bool
+	listsAll  bool // a file that the list lacks was deleted, and not lost
 
 	mu       sync.Mutex // guards the fields below
 	progress filecopy.Progress
@@ -55,7 +70,7 @@ type transfer struct {
 // begin, or ctx has ended.
 func (t *transfer) bring(ctx context.Context) (err error) {
 	wanted := t.choose()
-	if len(wanted) > 0 || t.members != nil {
+	if len(wanted) > 0 || t.members != nil || t.mirrors() {
 		waited := false
 		t.stage, err = openStage(ctx, t.to.root, t.id, func() {
 			waited = true
@@ -72,30 +87,65 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 			wanted = t.choose()
 		}
 	}
-	t.pull(ctx, wanted)
+	t.copy(ctx, wanted)
+	if t.mirrors() {
+		err := mirror.Update(ctx, t.origin.Dir, t.Note, func(record *mirror.Record) error { return t.placeFolders(ctx, record) })
+		return cmp.Or(context.Cause(ctx), t.cannotWrite(t.origin.Dir, err))
+	}
 	for _, r := range wanted {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		t.place(r)
 	}
-	for _, r := range slices.Backward(t.results) {
+	t.finishDirectories(t.results)
+	if t.members != nil {
+		t.failed = cmp.Or(t.failed, t.placeTable())
+	} else if mirror.Exists(t.origin.Dir) { // other jobs of the project have --mirror
+		return mirror.Update(ctx, t.origin.Dir, t.Note, t.recordPlain)
+	}
+	return nil
+}
+
+// recordPlain records a fetch without --mirror.
+func (t *transfer) recordPlain(record *mirror.Record) (err error) {
+	t.addOutputs(record, t.results)
+	self, postponed, here := mirror.JobOf(t.job), map[string][]string{}, map[string]bool{}
+	for _, r := range t.results {
+		folder := mirror.FolderOf(r.name, r.Mode.IsDir())
+		here[r.name] = t.to.locals[r.name] != ""
+		if r.postponed {
+			postponed[folder] = append(postponed[folder], r.name)
+		} else if postponed[folder] == nil {
+			postponed[folder] = []string{}
+		}
+	}
+	for folder, names := range postponed {
+		record.Settle(folder, func(name string, by mirror.Job) bool { return by == self && here[name] })
+		err = cmp.Or(err, record.Await(self, folder, names))
+	}
+	return err
+}
+
+func (t *transfer) finishDirectories(results []*result) {
+	for _, r := range slices.Backward(results) {
 		if r.Mode.IsDir() {
 			_, err := t.to.directory(r.name, r.JobID, true)
 			t.failed = cmp.Or(t.failed, err)
 			t.to.finishDirectory(r)
 		}
 	}
-	if t.members != nil {
-		t.failed = cmp.Or(t.failed, t.placeTable())
-	}
-	return nil
 }
 
 // choose returns the files and links that this run brings.
 func (t *transfer) choose() (wanted []*result) {
-	var size int64
 	t.report.Unchanged, t.report.Postponed, t.report.PostponedBytes = 0, 0, 0
+	for _, r := range t.results {
+		r.postponed, r.diverted = false, false
+	}
+	if t.mirrors() {
+		return t.chooseFolders()
+	}
 	for _, r := range t.results {
 		if r.Mode.IsDir() {
 			continue
@@ -104,20 +154,28 @@ func (t *transfer) choose() (wanted []*result) {
 			t.report.Unchanged++
 			continue
 		}
-		wanted, size = append(wanted, r), size+r.Bytes
+		wanted = append(wanted, r)
 	}
-	if t.Limit == 0 || size <= t.Limit {
+	return t.postpone(wanted, cmp.Or(t.Limit, math.MaxInt64))
+}
+
+// postpone returns all results if they fit, or else the small ones that do.
+func (t *transfer) postpone(wanted []*result, room int64) []*result {
+	var size int64
+	for _, r := range wanted {
+		size += r.Bytes
+	}
+	if size <= room {
 		return wanted
 	}
-	postponed, room := map[*result]bool{}, t.Limit
 	for _, r := range slices.SortedStableFunc(slices.Values(wanted), func(a, b *result) int { return cmp.Compare(a.Bytes, b.Bytes) }) {
 		if room -= r.Bytes; r.Bytes > smallFile || room < 0 {
-			postponed[r] = true
+			r.postponed = true
 			t.report.Postponed++
 			t.report.PostponedBytes += r.Bytes
 		}
 	}
-	return slices.DeleteFunc(wanted, func(r *result) bool { return postponed[r] })
+	return slices.DeleteFunc(wanted, func(r *result) bool { return r.postponed })
 }
 
 // pull copies the regular files to the stage.
@@ -139,15 +197,45 @@ func (t *transfer) pull(ctx context.Context, wanted []*result) {
 	for id, list := range byJob {
 		copies.Go(func() error {
 			var last filecopy.Progress
+			silence := t.watchSilence(hostsOf(list))
+			defer silence.Stop()
 			_, err := files.Pull(ctx, t.owner, t.Submitter, list, filepath.Join(t.to.root.Name(), t.stage.of(id, ".")), filecopy.Options{
-				Note:     t.note,
-				Progress: func(p filecopy.Progress) { t.advance(&last, p) },
+				Note: t.note,
+				Progress: func(p filecopy.Progress) {
+					if p != last {
+						silence.Reset(longSilence)
+					}
+					t.advance(&last, p)
+				},
 			})
 			return err
 		})
 	}
 	t.failed = t.cannotWrite(t.to.root.Name(), copies.Wait())
 	t.report.Sent = t.progress.Sent
+}
+
+// longSilence is the time without data after which a fetch names the host. A change of the leader is shorter.
+const longSilence = 15 * time.Second
+
+// watchSilence returns a timer that names the hosts for which the fetch waits.
+func (t *transfer) watchSilence(hosts []string) *time.Timer {
+	source := "the controllers"
+	if len(hosts) > 0 {
+		source = "host " + strings.Join(hosts, " or ")
+	}
+	return time.AfterFunc(longSilence, func() {
+		t.Note(fmt.Sprintf("waiting for %s: nothing has arrived for %v. After Ctrl-C, continue with: rc fetch %s", source, longSilence, t.id))
+	})
+}
+
+func hostsOf(list []files.File) (hosts []string) {
+	for _, f := range list {
+		if f.Host != "" && !slices.Contains(hosts, f.Host) {
+			hosts = append(hosts, f.Host)
+		}
+	}
+	return hosts
 }
 
 func (t *transfer) note(line string) {
@@ -167,11 +255,16 @@ func (t *transfer) advance(last *filecopy.Progress, now filecopy.Progress) {
 }
 
 // place moves a result to the destination, and adds it to the report.
-func (t *transfer) place(r *result) {
-	staged := t.stage.of(r.JobID, r.Path)
+func (t *transfer) place(r *result) { t.placeFrom(r, t.stage.of(r.JobID, r.Path)) }
+
+// placeFrom is place for a file that is at staged.
+func (t *transfer) placeFrom(r *result, staged string) {
 	if r.Target != "" {
 		staged = t.stage.of("", "link")
-		if err := t.stageLink(r, staged); err != nil {
+		if err := t.stageLink(r, staged); lacksLinks(err) {
+			t.report.refuse(r.File, "this disk or account cannot create links")
+			return
+		} else if err != nil {
 			t.report.Missing++
 			t.note(fmt.Sprintf("cannot create the link %s: %v", files.Quoted(r.name), errors.Unwrap(err)))
 			return
@@ -189,6 +282,15 @@ func (t *transfer) place(r *result) {
 		return
 	}
 	t.report.add(r, local, info)
+	if r.unseen != "" && !t.isSource(r.unseen, r.Path) {
+		t.report.unseen = append(t.report.unseen, r)
+	}
+}
+
+// lacksLinks reports whether another attempt to create a link would fail too.
+func lacksLinks(err error) bool {
+	const invalidFunction, privilegeNotHeld = syscall.Errno(1), syscall.Errno(1314) // of Windows
+	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EPERM) || errors.Is(err, invalidFunction) || errors.Is(err, privilegeNotHeld)
 }
 
 func (t *transfer) stageLink(r *result, staged string) error {

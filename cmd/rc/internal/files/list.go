@@ -32,9 +32,13 @@ type List struct {
 	Incomplete bool     `json:"incomplete,omitempty"`
 	Warnings   []string `json:"warnings,omitempty"`
 
-	path string    // as requested
-	only []string  // as in Query
-	job  *wire.Job // nil for an array
+	// Deleted has the paths that a job with --mirror has deleted, as far as the list is from its hosts.
+	Deleted []string `json:"-"`
+
+	path       string    // as requested
+	only       []string  // as in Query
+	needsHosts bool      // Query.Deleted
+	job        *wire.Job // nil for an array
 	// shared has Warnings in words that do not differ between the members of an array.
 	shared []sharedWarning
 }
@@ -119,6 +123,7 @@ type Query struct {
 	Except      map[string]bool // the members of an array that are left out
 	// AwaitsQueued: members that have not started cause no warning until their array has ended.
 	AwaitsQueued bool
+	Deleted      bool // List.Deleted is needed, also for stored results
 }
 
 // Of lists the results of the job or the array that a user has named.
@@ -148,7 +153,7 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job}
+	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted}
 	add := l.addJob
 	if q.Saved {
 		add = l.addSaved
@@ -294,6 +299,7 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 			continue
 		}
 		l.Files, l.Warnings = append(l.Files, lists[i].Files...), append(l.Warnings, lists[i].Warnings...)
+		l.Deleted = append(l.Deleted, lists[i].Deleted...)
 		l.shared, l.Incomplete = append(l.shared, lists[i].shared...), l.Incomplete || lists[i].Incomplete
 	}
 	return nil

@@ -28,15 +28,13 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 	if s := describe.StoredVersion(&view.Job); s != nil && s.Complete && !l.needsRest(&view.Job) && view.Job.KeptBy == "" {
 		// If the controllers have evicted them, or the job has started again, its hosts have them.
 		if err := l.addStored(ctx, stored.All{Client: c}, s, namedRanks(view)...); err == nil || affectsAll(err) {
+			if err == nil && l.needsHosts {
+				l.addDeleted(ctx, c, ranksOf(view))
+			}
 			return err
 		}
 	}
-	ranks := slices.DeleteFunc(slices.Clone(view.Ranks), func(rank wire.Job) bool {
-		return !hasRun(&rank) || view.Job.Rank > 0 && rank.ID != view.Job.ID
-	})
-	if len(ranks) == 0 {
-		ranks = []wire.Job{view.Job}
-	}
+	ranks := ranksOf(view)
 	err := l.addEach(ctx, len(ranks), func(ctx context.Context, i int) (*List, error) {
 		part := &List{ID: l.ID, path: l.path, only: l.only}
 		return part, part.addRank(ctx, c, &ranks[i])
@@ -45,6 +43,29 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 		l.merge()
 	}
 	return err
+}
+
+// ranksOf returns the ranks with the results of a job.
+func ranksOf(view *wire.JobView) []wire.Job {
+	ranks := slices.DeleteFunc(slices.Clone(view.Ranks), func(rank wire.Job) bool {
+		return !hasRun(&rank) || view.Job.Rank > 0 && rank.ID != view.Job.ID
+	})
+	if len(ranks) == 0 {
+		return []wire.Job{view.Job}
+	}
+	return ranks
+}
+
+// addDeleted adds what the ranks have deleted, which only their hosts know.
+func (l *List) addDeleted(ctx context.Context, c *client.Client, ranks []wire.Job) {
+	for i := range ranks {
+		var onHost List
+		if err := onHost.addHost(ctx, c, &ranks[i]); err != nil {
+			text := "outputs that the job has deleted stay here: " + whyNotOnHost(ctx, c, &ranks[i], err)
+			l.warn(text, sharedWarning{text: text})
+		}
+		l.Deleted = append(l.Deleted, onHost.Deleted...)
+	}
 }
 
 // namedRanks returns the ranks for addStored. As in rc cp, the ID of a later rank names only its own files.
@@ -181,7 +202,7 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 		return err
 	}
 	at := Place{Host: hostOf(rank), rank: rank}
-	kept, err := resultlist.Read(&list, func(e bundle.Entry) { l.add(e, at) })
+	kept, err := resultlist.ReadAll(&list, func(e bundle.Entry) { l.add(e, at) }, func(name string) { l.Deleted = append(l.Deleted, name) })
 	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
 		for i := range l.Files {
 			l.Files[i].Until = end.Add(kept)

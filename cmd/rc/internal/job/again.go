@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,10 @@ type Again struct {
 	// machine. If it is nil, no secret is read from any file.
 	ProjectFile func(name string) string
 
+	// Mirror, unless it is nil, sends the project anew, with or without --mirror.
+	Mirror *bool
+
+	sources []string              // the values of --from of the new job
 	origin  origin                // of the earlier job
 	secrets []string              // of the new job
 	reread  map[string]secretFile // those that rereadSecret has found
@@ -56,6 +61,7 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	couldSurvive := (earlier.Preemptible || earlier.Requeue) && describe.HasDirectory(earlier) && !earlier.NoResults
 	a.Changes.Survive = a.Changes.Retries == nil && !couldSurvive
 	a.origin = originOf(earlier)
+	a.inheritMirror(r, earlier)
 	if err := r.checkSameTree(a, earlier); err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
@@ -100,6 +106,24 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	return earlier, o, nil
 }
 
+func (a *Again) inheritMirror(r *Tracker, earlier *wire.Job) {
+	r.Mirror = a.origin.Mirror || earlier.Mirror != nil
+	if a.Mirror != nil {
+		r.Mirror = *a.Mirror
+	}
+	if a.Mirror != nil && r.Files == "" {
+		r.Files = cmp.Or(PlaceOf(earlier).Dir, ".")
+	}
+	switch {
+	case a.Changes.From != nil:
+		a.sources = *a.Changes.From
+	case earlier.FromPaths != nil:
+		a.sources = earlier.FromPaths
+	default:
+		a.sources = earlier.From
+	}
+}
+
 // resultOptions returns the options about results that the new job will have.
 func (a *Again) resultOptions(earlier *wire.Job) client.SubmitOptions {
 	o := client.SubmitOptions{From: earlier.From}
@@ -141,6 +165,7 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	c.Submitter, c.RequestID, c.StartBy, c.NoWait = o.Submitter, o.RequestID, o.StartBy, o.NoWait
 	c.Session, c.QueueSession, c.Hold, c.Job, c.Bundle, c.Files = o.Session, o.QueueSession, o.Hold, o.Job, o.Bundle, o.Files
 	c.After, c.AfterAny, c.Merge = o.After, o.AfterAny, o.Merge
+	c.Mirror = o.Mirror
 	if c.Cwd != nil && (r.Files != "" || usesResults(o)) {
 		c.Cwd = &o.Cwd // as WithSync has cleaned it
 	}

@@ -72,7 +72,7 @@ func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 		if r.Copies && r.Session == 0 {
 			o.QueueSession = QueueSession // without rc, the job would never get its files
 		}
-		err := r.submit(o)
+		err := r.submitMirrored(o)
 		switch {
 		case errors.Is(err, client.ErrBundleMissing) && stores < maxStores:
 			evicted, r.bundle = r.bundle, nil
@@ -205,7 +205,7 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions) error {
 		options.IndexDir = filepath.Join(cache, "rc", "index")
 	}
 	for stores := 1; ; stores++ {
-		tree, err := pack.Tree(r.ctx, r.Files, options)
+		tree, err := r.snapshot(o, options)
 		if err != nil {
 			return err
 		}
@@ -289,6 +289,8 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "of an array"
 	case r.Service != nil:
 		needs = "of a service"
+	case r.outgoing != nil && r.outgoing.Mirror.Outputs:
+		needs = "with earlier outputs"
 	case o.Setup != "":
 		needs = "with a set-up"
 	case hasSources(o):
@@ -314,6 +316,9 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	text := why + "; the files are read and copied when the job has its device, so keep rc running and do not edit them until then"
 	if o.Retries > 0 {
 		text += "; retries stay on that host"
+	}
+	if r.Mirror {
+		text += "; " + otherPath
 	}
 	r.bundle, r.Copies = nil, true
 	r.emit(Warning{Text: text})

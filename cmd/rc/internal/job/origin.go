@@ -26,6 +26,8 @@ type origin struct {
 	Dir string `json:"dir,omitempty"`
 	// At is the time of the submit by the clock of this machine; zero for an rc of 0.5.0 or earlier.
 	At time.Time `json:"at,omitzero"`
+	// Mirror: Sync was sent with --mirror. An older cluster does not record that.
+	Mirror bool `json:"mirror,omitempty"`
 }
 
 // Place is where and when a job was submitted. It is the zero value if that was on another machine.
@@ -33,17 +35,21 @@ type Place struct {
 	// Dir corresponds to the top of the job's directory. It is absolute, or "" if it no longer exists.
 	Dir       string
 	Submitted time.Time // by the clock of this machine
+	Mirror    bool
 }
 
 // PlaceOf returns the place of a job, or of its array.
 func PlaceOf(j *wire.Job) Place {
 	o := originOf(j)
-	p := Place{Dir: cmp.Or(o.Sync, o.Dir), Submitted: o.At}
+	p := Place{Dir: cmp.Or(o.Sync, o.Dir), Submitted: o.At, Mirror: o.Mirror || j.Mirror != nil}
 	if p.Dir != "" && p.Submitted.IsZero() {
 		p.Submitted = j.SubmittedAt
 	}
 	if info, err := os.Stat(p.Dir); err != nil || !info.IsDir() {
 		p.Dir = ""
+	}
+	if p.Dir == "" && p.Mirror {
+		p.Dir = projectOf(j)
 	}
 	return p
 }
@@ -104,7 +110,7 @@ func (o origin) write(id string, submitted time.Time) {
 // recordOrigin runs after a submit.
 func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	secrets := o.Secrets
-	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now()}
+	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now(), Mirror: r.Mirror}
 	if r.again != nil {
 		r.origin.Sync, r.origin.Dir, secrets = r.again.origin.Sync, r.again.origin.Dir, r.again.secrets
 		maps.Copy(r.origin.Secrets, r.again.reread)

@@ -38,6 +38,11 @@ func (r *Tracker) Complete(o client.SubmitOptions) client.SubmitOptions {
 	if o.Kind != describe.KindHold {
 		o.ClientCwd, o.ClientVenv = clientPlace()
 	}
+	if r.Mirror && r.Files != "" && filepath.IsAbs(o.Cwd) {
+		if below, err := filepath.Rel(realPath(r.Files), realPath(o.Cwd)); err == nil && filepath.IsLocal(below) {
+			o.Cwd = below
+		}
+	}
 	return WithSync(o, r.Files)
 }
 
@@ -119,6 +124,7 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 	}
 	r.Job = job
 	r.recordOrigin(o)
+	r.recordMirror()
 	r.warnOfSharedAccount(job)
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
@@ -31,13 +32,23 @@ func CheckSync(dir string) error {
 }
 
 // ListFiles returns what would be sent of the directory of --sync, or nil without one. It reads no file.
-func (r *Tracker) ListFiles() (*describe.FileList, error) {
+func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 	if r.Files == "" {
 		return nil, nil
 	}
-	tree, err := worktree.List(r.ctx, r.Files)
+	var tree *worktree.Tree
+	var err error
+	out := r.newOutgoing(sources)
+	if r.Mirror {
+		err = mirror.View(r.Files, func(record *mirror.Record) (err error) {
+			tree, err = out.Select(r.ctx, record)
+			return err
+		})
+	} else {
+		tree, err = worktree.List(r.ctx, r.Files)
+	}
 	if err != nil {
-		return nil, err
+		return nil, explainRefusal(err)
 	}
 	if len(tree.Unread) > 0 {
 		return nil, tree.Unread[0]
@@ -46,6 +57,7 @@ func (r *Tracker) ListFiles() (*describe.FileList, error) {
 		r.emit(Warning{Text: note})
 	}
 	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
+	list.Left, list.Notes = mirror.LeftBehind(tree), out.Notes
 	for _, e := range tree.Entries {
 		if !e.Mode.IsDir() {
 			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
 	"rcd/model"
 	"rcd/wire"
@@ -69,6 +70,7 @@ type Tracker struct {
 	After, AfterAny []string
 	Stdio           string        // as in wire.Job
 	Files           string        // directory of --sync, or ""
+	Mirror          bool          // Files are sent as with --mirror
 	Here            string        // the current directory in Files, if the relative paths of the user begin there; or ""
 	Exec            bool          // the job ends with its client
 	Session         time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc
@@ -91,8 +93,9 @@ type Tracker struct {
 	// Stopping: the user has interrupted the job. Any goroutine can set it.
 	Stopping atomic.Bool
 
-	bundle          *wire.Bundle // Files, after they have been stored
-	keptQueued      bool         // see KeepQueued
+	bundle          *wire.Bundle     // Files, after they have been stored
+	outgoing        *mirror.Outgoing // of Files, with Mirror
+	keptQueued      bool             // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
 	again           *Again // see Repeat

@@ -23,7 +23,7 @@ import (
 const errorLines = 100
 
 // missingWords are how common programs report a missing file, in lower case. A program has no code for it.
-var missingWords = []string{"no such file", "not found", "cannot open", "can't open", "cannot find", "not exist", "no module named"}
+var missingWords = []string{"no such file", "not found", "cannot open", "can't open", "cannot find", "not exist", "unable to find", "no module named"}
 
 // localFile is a file below the current directory that a command names.
 type localFile struct {
@@ -96,7 +96,7 @@ func (c Cluster) firstWith(ctx context.Context, array string, result wire.ArrayS
 // syncHint returns the hint for a job, or for its array if that is not nil.
 func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) string {
 	if !FailedWithoutFiles(j) {
-		return ""
+		return c.ignoredHint(ctx, j)
 	}
 	files := localFiles(j)
 	if len(files) == 0 {
@@ -189,15 +189,22 @@ func (o *shortOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// reportedMissing returns the index of a file that the job or its host has reported as missing, or -1.
-func (c Cluster) reportedMissing(ctx context.Context, j *wire.Job, files []localFile) int {
+// missingLines returns the last messages of a job or its host about missing files.
+func (c Cluster) missingLines(ctx context.Context, j *wire.Job) (lines []string) {
 	var output shortOutput
 	_ = c.Client.LogsWith(ctx, j.ID, &output, client.LogsOptions{Tail: new(errorLines)}) // a terminal has no stored output
 	for line := range strings.Lines(j.Message + "\n" + string(output)) {
 		lower := strings.ToLower(line)
-		if !slices.ContainsFunc(missingWords, func(words string) bool { return strings.Contains(lower, words) }) {
-			continue
+		if slices.ContainsFunc(missingWords, func(words string) bool { return strings.Contains(lower, words) }) {
+			lines = append(lines, line)
 		}
+	}
+	return lines
+}
+
+// reportedMissing returns the index of a file that the job or its host has reported as missing, or -1.
+func (c Cluster) reportedMissing(ctx context.Context, j *wire.Job, files []localFile) int {
+	for _, line := range c.missingLines(ctx, j) {
 		if at := slices.IndexFunc(files, func(f localFile) bool { return namesAsMissing(line, f.word) }); at >= 0 {
 			return at
 		}

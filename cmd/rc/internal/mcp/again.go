@@ -52,7 +52,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	case isArray && in.In != "":
 		return nil, &failure.Usage{Text: "an array cannot run inside a hold; leave out in"}
 	}
-	if err := checkSync(in.Sync); err != nil {
+	if err := in.checkFiles(in.Sync); err != nil {
 		return nil, err
 	}
 	c := client.AgainOptions{Name: in.Name, Env: in.Env, DeviceID: in.Device, Selector: in.Select, GPUs: in.GPUs, CPUs: in.CPUs, Resume: in.Resume, ResumeSaved: in.Saved}
@@ -115,6 +115,9 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	o, err := t.submit(requestID, in, func(o *order, placed func(string)) error {
 		r := t.track(t.ctx, o.messages)
 		r.Files, r.After, r.AfterAny, again.Changes.RequestID = in.Sync, in.After, in.AfterAny, o.requestID
+		if in.Sync != "" {
+			again.Mirror = in.Mirror
+		}
 		earlier, request, err := r.Repeat(again)
 		if err != nil {
 			return err
@@ -122,7 +125,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 		if err := in.check(earlier); err != nil {
 			return err
 		}
-		o.fetches = t.fetchesAgain(in, earlier)
+		o.fetches = t.fetchesAgain(in, earlier, r.Mirror)
 		if hold != nil {
 			r.Enter(hold, &request)
 		}

@@ -32,7 +32,16 @@ type FetchArgs struct {
 
 // FetchOption is the argument fetch of the tools that submit.
 type FetchOption struct {
-	Fetch *bool `json:"fetch,omitempty" jsonschema:"If it ends during this call, bring the files that it has written to the directory of sync, as the tool fetch does."`
+	Fetch  *bool `json:"fetch,omitempty" jsonschema:"If it ends during this call, bring the files that it has written to the directory of sync, as the tool fetch does."`
+	Mirror *bool `json:"mirror,omitempty" jsonschema:"Run at the path of sync, with what was fetched there, and fetch."`
+}
+
+// checkFiles returns an error for a mirror without a directory.
+func (o FetchOption) checkFiles(sync string) error {
+	if o.Mirror != nil && *o.Mirror && sync == "" {
+		return &failure.Usage{Text: "mirror needs sync; add the absolute path of your project"}
+	}
+	return checkSync(sync)
 }
 
 // fetchAfterEnd is the wait for the fetch of run and again, which follows that for the job. Together they
@@ -151,14 +160,14 @@ func (d *download) answer() (*Answer, error) {
 }
 
 // fetchesAgain reports whether the tool again fetches. Without the argument, the defaults of the project decide.
-func (t *Tools) fetchesAgain(in AgainArgs, earlier *wire.Job) bool {
+func (t *Tools) fetchesAgain(in AgainArgs, earlier *wire.Job, mirrors bool) bool {
 	if in.Fetch != nil {
 		return *in.Fetch
 	}
 	dir := cmp.Or(in.Sync, job.PlaceOf(earlier).Dir)
 	defaults := project.Request{Dir: dir, Tool: true, Options: project.Options{Sync: dir}}
 	_, _, _ = defaults.Apply(t.conf) // the tool run reports what is wrong with the file
-	return defaults.Fetch
+	return defaults.Fetch || mirrors && !defaults.Declines("fetch")
 }
 
 // addFetch adds the fetch of a job or an array to the answer of its submit. A failure does not hide the result of the job.

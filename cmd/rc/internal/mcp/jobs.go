@@ -244,7 +244,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	o, err := t.submit(requestID, in, func(o *order, placed func(string)) error {
 		r := t.track(t.ctx, o.messages)
 		r.AnyGPU, r.Files, request.RequestID = place.AnyGPU, in.Sync, o.requestID
-		o.fetches = p.Fetch
+		o.fetches, r.Mirror = p.Fetch, p.Mirror
 		if r.Members = members; hold != nil {
 			r.Enter(hold, &request)
 		}

@@ -30,7 +30,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	maxRuntime, badTime := timeArg("max_runtime", in.MaxRuntime)
 	memory, badMemory := in.memory()
 	end, badEnd := in.withEnd(client.SubmitOptions{})
-	if err := cmp.Or(badTime, badMemory, badEnd, checkSync(in.Sync)); err != nil {
+	if err := cmp.Or(badTime, badMemory, badEnd, in.checkFiles(in.Sync)); err != nil {
 		return nil, err
 	}
 	p := &plan{Request: project.Request{
@@ -38,7 +38,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 		In: in.In != "", Device: in.Device != "", Each: in.isArray(), NoResults: in.NoResults != nil && *in.NoResults,
 		Options: project.Options{
 			Sync: in.Sync, Results: in.Results, Fetch: in.Fetch != nil && *in.Fetch, GPUs: in.GPUs, Select: in.Select, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,
-			MaxRuntime: maxRuntime, Requeue: end.Requeue, Preemptible: end.Preemptible, Keep: end.Keep,
+			MaxRuntime: maxRuntime, Requeue: end.Requeue, Preemptible: end.Preemptible, Keep: end.Keep, Mirror: in.Mirror != nil && *in.Mirror,
 		},
 	}}
 	if in.Setup != nil {
@@ -47,7 +47,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	if in.NoGPU {
 		p.GPUs = job.NoGPUs
 	}
-	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != "", "fetch": in.Fetch != nil} {
+	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != "", "fetch": in.Fetch != nil, "mirror": in.Mirror != nil} {
 		if given {
 			p.Zero = append(p.Zero, key)
 		}

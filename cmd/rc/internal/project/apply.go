@@ -44,6 +44,8 @@ type Request struct {
 	// passes those in Listed to each job.
 	Tool   bool
 	Listed []string
+
+	declined []string // see Declines
 }
 
 // merger is the state of Apply.
@@ -64,6 +66,8 @@ func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, 
 	if warnings, err = m.open(conf); err == nil && m.file != nil {
 		err = m.merge()
 		warnings = m.file.doc.Notices
+	} else {
+		m.implyByMirror()
 	}
 	if err != nil {
 		return nil, warnings, &failure.Usage{Text: err.Error()}
@@ -206,6 +210,7 @@ func (m *merger) mergeOptions() {
 			}
 		}
 	}
+	m.implyByMirror()
 	for _, o := range options {
 		s := m.from[o.key]
 		switch {
@@ -213,7 +218,7 @@ func (m *merger) mergeOptions() {
 			continue
 		case o.key == keyPull && m.Image == "":
 			m.leaveOut(o, s, "no image")
-		case o.key == keySetup && m.Sync == "", o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
+		case (o.key == keySetup || o.key == keyMirror) && m.Sync == "", o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
 			m.leaveOut(o, s, "no sync")
 		case o.key == keyCount && m.Select == "" && decided[keySelect]: // else the submit names the mistake
 			m.leaveOut(o, s, "no select")
@@ -224,6 +229,27 @@ func (m *merger) mergeOptions() {
 		}
 		o.copy(&m.Options, &Options{})
 		delete(m.from, o.key)
+	}
+}
+
+// Declines reports whether a flag or the file has turned off sync or fetch. Call it after Apply.
+func (r *Request) Declines(key string) bool { return slices.Contains(r.declined, key) }
+
+// implyByMirror sets sync and fetch for a mirror, unless they are turned off.
+func (m *merger) implyByMirror() {
+	for key, set := range map[string]bool{keySync: m.Sync != "", keyFetch: m.Fetch} {
+		if !set && (m.from[key] != nil || slices.Contains(m.Zero, key) || slices.Contains(m.Without, key)) {
+			m.declined = append(m.declined, key)
+		}
+	}
+	if !m.Mirror {
+		return
+	}
+	if m.Sync == "" && (!m.Declines(keySync) || m.ofFile(keyMirror) == nil) {
+		m.Sync, m.from[keySync] = ".", m.from[keyMirror]
+	}
+	if m.Sync != "" && !m.Declines(keyFetch) && !m.Detach && !m.Service {
+		m.Fetch = true
 	}
 }
 

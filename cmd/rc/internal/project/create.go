@@ -7,9 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -22,6 +26,8 @@ type Place struct {
 	IsProject bool
 	// Home: it is the home directory or the root of the file system, which no job should get as a whole.
 	Home bool
+	// Left has the ignored paths, after Propose.
+	Left []mirror.Left
 
 	start, dir string // absolute, without links
 }
@@ -92,14 +98,52 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	up, why := p.wayUp(files), ""
+	if up != "." {
+		top := filepath.Join(p.dir, up)
+		if tree, err = worktree.List(ctx, top); err != nil {
+			return "", err
+		}
+		here, _ := below(top, p.dir)
+		setup.commands = append([]string{"cd " + textfmt.ShellWord(here)}, setup.commands...)
+		why = "  # It is above the project, which installs packages from there.\n"
+	}
+	p.Left = mirror.LeftBehind(tree)
 	return `# The defaults of rc run in this project. See: rc help run
 defaults:
   # Send this directory, without the files that git ignores.
-  sync: .
+` + why + `  sync: ` + up + `
   # Bring back the files that the job writes.
   fetch: true
+  # Run at this path, with what earlier jobs have brought back. Needs rc 0.7.
+  mirror: true
   # Build an environment, once on each host, and again when its files change.
 ` + setup.yaml(), nil
+}
+
+// upwardPath matches the start of a dependency such as "-e ../lib" or path = "../lib", outside of a comment.
+var upwardPath = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^(?:[ \t-]*(?:(?:-[erc]|--editable)[ =]*)?|[^#\n]*(?:\bpath *= *["']|file:))((?:\.\./)*\.\.)(?:[/"'\s\[]|$)`)
+})
+
+// wayUp returns the path to the directory of the repository that has the project and its local dependencies.
+func (p *Place) wayUp(files sentFiles) string {
+	names, up := append([]string{pyprojectFile}, condaFiles...), "."
+	for _, l := range files.requirementLists() {
+		if !slices.Contains(developerParts, l.part) && !strings.Contains(l.file, "/") {
+			names = append(names, l.file)
+		}
+	}
+	for _, name := range names {
+		text, _ := files.read(name) // the build reports it
+		for _, m := range upwardPath().FindAllStringSubmatch(text, -1) {
+			top := filepath.Join(p.dir, m[1])
+			if _, inside := below(repositoryOf(p.dir), top); inside && !isHome(top) && len(m[1]) > len(up) {
+				up = m[1]
+			}
+		}
+	}
+	return up
 }
 
 // Create writes the file. The error wraps ErrExists if there is one, also under one of the misnamed names.

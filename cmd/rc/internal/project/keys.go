@@ -23,6 +23,7 @@ type Options struct {
 	Setup       string
 	Results     []string
 	Fetch       bool
+	Mirror      bool
 	EnvFiles    []string
 	GPUs        int // or job.NoGPUs
 	Count       int
@@ -48,6 +49,7 @@ const (
 	keySetup   = "setup"
 	keyResults = "results"
 	keyFetch   = "fetch"
+	keyMirror  = "mirror"
 	keyEnv     = "env"
 	keyEnvFile = "env-file"
 	keySecret  = "secret"
@@ -76,6 +78,7 @@ var options = []option{
 	lines(keySetup, func(o *Options) *string { return &o.Setup }, parseSetup),
 	several(keyResults, func(o *Options) *[]string { return &o.Results }, parseResult),
 	single(keyFetch, func(o *Options) *bool { return &o.Fetch }, typed.Bool, strconv.FormatBool),
+	single(keyMirror, func(o *Options) *bool { return &o.Mirror }, typed.Bool, strconv.FormatBool),
 	several(keyEnvFile, func(o *Options) *[]string { return &o.EnvFiles }, parseLocalPath),
 	single(keyGPUs, func(o *Options) *int { return &o.GPUs }, job.ParseGPUs, func(n int) string { return strconv.Itoa(max(n, 0)) }),
 	single(keyCount, func(o *Options) *int { return &o.Count }, job.ParseAmount, strconv.Itoa),

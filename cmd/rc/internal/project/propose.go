@@ -298,7 +298,7 @@ func (py *pythonProject) install(p *proposal) {
 // without .git. declared is the text of pyproject.toml.
 func (py *pythonProject) pretendVersion(p *proposal, declared string) {
 	if versionFromGit().MatchString(declared+py.script) && !py.has(".git/HEAD") {
-		p.notes = append(p.notes, "The project takes its version from .git, which is not sent.")
+		p.notes = append(p.notes, "The project takes its version from .git, which the build does not get.")
 		last := len(p.commands) - 1
 		p.commands[last] = "SETUPTOOLS_SCM_PRETEND_VERSION=0 " + p.commands[last]
 	}

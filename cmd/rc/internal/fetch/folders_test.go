@@ -1,0 +1,270 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/testing/seed"
+	"rcd/wire"
+)
+
+// run is a job that has ended, and whose submit the cluster no longer has.
+type run struct {
+	*project
+	job          wire.Job
+	given, wrote map[string]string
+	deleted      []string
+	failed       bool
+	plain        bool // without --mirror
+}
+
+// contents returns the files and links of the project, without those of rc and git.
+func (p *project) contents() map[string]string {
+	all := map[string]string{}
+	must(p.t, fs.WalkDir(os.DirFS(p.dir), ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() || strings.Contains("/"+name, "/.") {
+			return err
+		}
+		if target, err := os.Readlink(filepath.Join(p.dir, name)); err == nil {
+			all[name] = "->" + target
+			return nil
+		}
+		text, err := os.ReadFile(filepath.Join(p.dir, name))
+		all[name] = string(text)
+		return err
+	}))
+	return all
+}
+
+func (p *project) has(want string) {
+	p.t.Helper()
+	if got := fmt.Sprint(p.contents()); got != "map["+want+"]" {
+		p.t.Errorf("the project has\n%s, want\nmap[%s]", got, want)
+	}
+}
+
+// start submits a job that writes files, each a name and a text. It returns nil if rc refuses it.
+func (p *project) start(number int, wrote ...string) *run {
+	id := fmt.Sprint("j-", number)
+	r := &run{project: p, given: map[string]string{}, wrote: map[string]string{}}
+	r.job = wire.Job{ID: id, SubmittedAt: time.Now().Add(time.Duration(number) * time.Second), Bundle: &wire.Bundle{ID: id}}
+	for pair := range slices.Chunk(wrote, 2) {
+		r.wrote[pair[0]] = pair[1]
+	}
+	err := mirror.Update(p.t.Context(), p.dir, nil, func(record *mirror.Record) error {
+		tree, err := (&mirror.Outgoing{Limit: func() int64 { return 1 << 30 }}).List(p.t.Context(), record)
+		if err != nil {
+			return err
+		}
+		record.Commit(id, tree)
+		here := p.contents()
+		for _, e := range tree.Entries {
+			if text := here[e.Path]; text != "" {
+				r.given[e.Path] = text
+			}
+		}
+		return nil
+	})
+	if errors.As(err, new(*mirror.Refusal)) {
+		return nil
+	}
+	must(p.t, err)
+	return r
+}
+
+// fetch brings the results. disturb can change the transfer before it begins.
+func (r *run) fetch(disturb ...func(*transfer)) *Report {
+	root, err := os.OpenRoot(r.dir)
+	must(r.t, err)
+	defer func() { must(r.t, root.Close()) }()
+	f := &Fetcher{id: r.job.ID, job: &r.job, origin: job.Place{Dir: r.dir, Mirror: !r.plain}, ledger: newLedger()}
+	t := &transfer{Fetcher: f, report: &Report{}, ended: true, succeeded: !r.failed, deleted: r.deleted}
+	for _, name := range slices.Sorted(maps.Keys(r.wrote)) {
+		if dir := path.Dir(name); dir != "." && !slices.ContainsFunc(t.results, func(r *result) bool { return r.name == dir }) {
+			t.add(files.File{JobID: f.id, Path: dir, Mode: fs.ModeDir | 0o755}, true)
+		}
+		_, target, _ := strings.Cut(r.wrote[name], "->")
+		t.add(files.File{JobID: f.id, Path: name, Bytes: int64(len(r.wrote[name])), Modified: r.job.SubmittedAt, Target: target}, true)
+	}
+	t.to = newDestination(root, f.ledger, t.results)
+	t.to.submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
+	t.copy = func(_ context.Context, wanted []*result) {
+		for _, each := range wanted {
+			if staged := t.stage.of(f.id, each.Path); each.Target == "" {
+				r.write(staged, r.wrote[each.Path])
+				must(r.t, root.Chtimes(staged, time.Time{}, r.job.SubmittedAt))
+			}
+		}
+	}
+	for _, change := range disturb {
+		change(t)
+	}
+	must(r.t, t.bring(r.t.Context()))
+	return t.report
+}
+
+// cutOff lets only the first file arrive.
+func cutOff(t *transfer) {
+	whole := t.copy
+	t.copy = func(ctx context.Context, wanted []*result) {
+		whole(ctx, wanted[:min(len(wanted), 1)])
+		t.failed = errors.New("cut off")
+	}
+}
+
+func tooLarge(t *transfer) { t.Limit = 8 }
+
+func newMirror(t *testing.T) *project {
+	p := newProject(t)
+	p.write(".gitignore", "out/\n*.db*\n")
+	return p
+}
+
+func TestAPostponedFolderWaitsBesideTheOldOne(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/config", "1", "out/old", "1", "out/weights", "1").fetch()
+	r := p.start(2, "log", "2", "out/config", "2", "out/weights", "222222222")
+	r.deleted = []string{"out/old"}
+	r.fetch(tooLarge)
+	p.has("j-2/out/config:2 log:2 out/config:1 out/old:1 out/weights:1")
+	if p.start(3) != nil {
+		t.Error("a job gets the old checkpoint")
+	}
+	r.fetch()
+	p.has("log:2 out/config:2 out/weights:222222222")
+	if _, err := os.Stat(filepath.Join(p.dir, "j-2")); err == nil || len(p.start(3).given) != 3 {
+		t.Error("j-2/ remains, or the next job lacks outputs")
+	}
+}
+
+func TestALinkAloneDivertsNothing(t *testing.T) {
+	p := newMirror(t)
+	first, second := p.start(1, "out/a", "1", "out/latest", "->a"), p.start(2, "out/b", "2", "out/latest", "->b")
+	first.fetch()
+	second.fetch()
+	p.has("out/a:1 out/b:2 out/latest:->a out/latest.j-2:->b")
+	p.start(3, "out/latest", "->c").fetch()
+	p.has("out/a:1 out/b:2 out/latest:->c out/latest.j-2:->b")
+}
+
+func TestAJournalStaysWithItsDatabase(t *testing.T) {
+	for plain, want := range map[bool]string{
+		true:  "study.db:mine study.j-1.db:job study.j-1.db-wal:job",
+		false: "j-1/study.db:job j-1/study.db-wal:job study.db:mine",
+	} {
+		p := newMirror(t)
+		p.write("study.db", "mine")
+		r := p.start(1, "study.db", "job", "study.db-wal", "job")
+		r.plain = plain
+		r.fetch()
+		if again := r.fetch(); again.Unchanged != 2 {
+			t.Errorf("the second fetch has %+v", again.Fetched)
+		}
+		p.has(want)
+	}
+}
+
+func TestADiskWithoutExactTimesAndModesKeepsWhatWasFetched(t *testing.T) {
+	r := newMirror(t).start(1, "out/run", "1")
+	finer := func(t *transfer) {
+		t.results[1].Modified, t.results[1].Mode = r.job.SubmittedAt.Add(time.Millisecond), 0o755
+	}
+	r.fetch(finer)
+	if again := r.fetch(finer); again.Unchanged != 1 {
+		t.Errorf("the second fetch has %+v", again.Fetched)
+	}
+}
+
+var randomNames = []string{"code", "top.db", "out/a", "out/b", "out/c", "logs/a", "logs/b"}
+
+// history is a project in which each text is written once.
+type history struct {
+	*project
+	*rand.Rand
+	runs []*run
+}
+
+func TestNothingIsLostOrMixed(t *testing.T) {
+	for stream := range uint64(20) {
+		h := &history{project: newMirror(t), Rand: seed.Rand(t, stream)}
+		for step := range 60 {
+			switch name := randomNames[h.IntN(len(randomNames))]; h.IntN(10) {
+			case 0:
+				h.write(name, fmt.Sprint("user", step))
+			case 1:
+				must(t, os.RemoveAll(filepath.Join(h.dir, []string{name, "out", "logs"}[h.IntN(3)])))
+			case 2, 3, 4:
+				h.submit(step)
+			default:
+				h.fetchAny()
+			}
+			if t.Failed() {
+				t.Fatalf("stream %d, step %d", stream, step)
+			}
+		}
+	}
+}
+
+func (h *history) submit(step int) {
+	r := h.start(step)
+	if r == nil {
+		return
+	}
+	r.failed, h.runs = h.IntN(4) == 0, append(h.runs, r)
+	here := h.contents()
+	for i, name := range randomNames {
+		if strings.HasPrefix(here[name], "j") && r.given[name] != here[name] {
+			h.t.Errorf("the output %s has not gone out", name)
+		}
+		if choice := h.IntN(5); choice < 2 {
+			r.wrote[name] = fmt.Sprint("j", step, ".", i)
+		} else if choice == 2 && r.given[name] != "" {
+			r.deleted = append(r.deleted, name)
+		}
+	}
+}
+
+func (h *history) fetchAny() {
+	if len(h.runs) == 0 {
+		return
+	}
+	r, before := h.runs[max(len(h.runs)-1-h.IntN(4), 0)], h.contents()
+	disturb := [][]func(*transfer){nil, nil, nil, {cutOff}, {tooLarge}}[h.IntN(5)]
+	r.fetch(disturb...)
+	after := h.contents()
+	texts := slices.Collect(maps.Values(after))
+	for name, text := range before {
+		replaced := r.wrote[name] != "" && after[name] == r.wrote[name]
+		deleted := !r.failed && slices.Contains(r.deleted, name) && strings.HasPrefix(text, "j")
+		if byJob := r.given[name] == text && (replaced || deleted); !byJob && !slices.Contains(texts, text) {
+			h.t.Errorf("%s has lost %s=%s", r.job.ID, name, text)
+		}
+	}
+	changed := map[string]bool{}
+	for _, name := range randomNames {
+		changed[path.Dir(name)] = changed[path.Dir(name)] || before[name] != after[name]
+	}
+	for name, text := range r.wrote {
+		if changed[path.Dir(name)] && after[name] != text {
+			h.t.Errorf("%s has changed a folder without %s", r.job.ID, name)
+		}
+		if disturb == nil && !slices.Contains(texts, text) {
+			h.t.Errorf("%s of %s has not arrived", name, r.job.ID)
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/pack"
+	"rcd/internal/worktree"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file has the steps of a submit with --mirror.
+
+const (
+	// recentJobs is the number of a project's jobs that a submit checks for results that are not fetched.
+	recentJobs = 10
+	otherPath  = "the job runs at another path than your project, so absolute paths in its outputs will not fit your machine or later jobs"
+)
+
+func (r *Tracker) note(line string) { r.emit(CopyNote{Text: line}) }
+
+// newOutgoing returns the selection for a job with these sources.
+func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
+	out := &mirror.Outgoing{Sources: sources, Limit: sync.OnceValue(func() int64 {
+		limit, _ := model.Settings{}.BundleLimits()
+		ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
+		defer cancel()
+		if r.Client == nil {
+			return limit
+		}
+		if s, err := r.Client.Settings(ctx); err == nil && s.Settings["max_bundle_bytes"] > 0 { // the controllers check it again
+			return s.Settings["max_bundle_bytes"]
+		}
+		return limit
+	})}
+	if r.Members != nil {
+		out.Kind = "an array"
+	} else if r.Service != nil {
+		out.Kind = "a service"
+	}
+	return out
+}
+
+// snapshot is pack.Tree for Files. With Mirror, it sets r.outgoing.
+func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *pack.Snapshot, err error) {
+	if !r.Mirror {
+		return pack.Tree(r.ctx, r.Files, options)
+	}
+	sources := o.From
+	if r.again != nil {
+		sources = r.again.sources
+	}
+	first := r.outgoing == nil
+	r.outgoing = r.newOutgoing(append(slices.Clip(sources), o.Resume))
+	var open []mirror.Job
+	err = mirror.Update(r.ctx, r.Files, r.note, func(record *mirror.Record) error {
+		open = slices.DeleteFunc(record.Recent(recentJobs), func(j mirror.Job) bool { return record.Jobs[j].Tried })
+		options.List = func(ctx context.Context, _ string) (*worktree.Tree, error) { return r.outgoing.List(ctx, record) }
+		if tree, err = pack.Tree(r.ctx, r.Files, options); err == nil {
+			record.Commit(tree.ID.String(), tree.Listed())
+		}
+		return err
+	})
+	if err == nil && first {
+		for _, line := range r.outgoing.Notes {
+			r.note(line)
+		}
+		r.nameUnfetched(open)
+	}
+	return tree, explainRefusal(err)
+}
+
+func explainRefusal(err error) error {
+	if refusal, ok := errors.AsType[*mirror.Refusal](err); ok {
+		return &failure.State{Exit: failure.ExitUsage, Code: "outputs_not_sent", Text: refusal.Error()}
+	}
+	return err
+}
+
+// nameUnfetched names those of some jobs that have ended, and whose outputs the new job lacks.
+func (r *Tracker) nameUnfetched(open []mirror.Job) {
+	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
+	defer cancel()
+	ids := make([]string, len(open))
+	var requests sync.WaitGroup
+	for i, each := range open {
+		if r.outgoing.Kind != "" || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
+			continue
+		}
+		requests.Go(func() {
+			j, err := r.Client.Job(ctx, each.ID)
+			if err == nil && mirror.JobOf(j) == each && client.Terminal(j) && mayHaveResults(j) {
+				ids[i] = j.ID
+			}
+		})
+	}
+	requests.Wait()
+	if ids = strings.Fields(strings.Join(ids, " ")); len(ids) > 0 {
+		r.note(fmt.Sprintf("without the outputs of %s, which you have not fetched. Fetch: rc fetch %s", strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
+	}
+}
+
+func mayHaveResults(j *wire.Job) bool {
+	return describe.LastHosts(j) != nil && j.Work != nil && !j.Work.Gone()
+}
+
+// submitMirrored is submit with the mirror of the stored files, if they have one and the controllers know that field.
+func (r *Tracker) submitMirrored(o client.SubmitOptions) error {
+	if r.outgoing == nil || r.Copies {
+		return r.submit(o)
+	}
+	mirrored := o
+	mirrored.Mirror = &r.outgoing.Mirror
+	err := r.submit(mirrored)
+	if refused, ok := errors.AsType[*client.APIError](err); !ok || refused.Status != http.StatusBadRequest {
+		return err
+	}
+	if err = r.submit(o); err == nil {
+		r.emit(Warning{Text: "the controllers do not support --mirror yet; " + otherPath})
+	}
+	return err
+}
+
+// recordMirror adds the submitted job to the record of its project.
+func (r *Tracker) recordMirror() {
+	if !r.Mirror || r.Job == nil || !mirror.Exists(r.origin.Sync) {
+		return
+	}
+	err := mirror.Update(r.ctx, r.origin.Sync, r.note, func(record *mirror.Record) error {
+		if _, known := record.Jobs[mirror.JobOf(r.Job)]; !known {
+			record.Jobs[mirror.JobOf(r.Job)] = mirror.Progress{}
+		}
+		return nil
+	})
+	if err != nil {
+		r.emit(Warning{Text: err.Error()})
+	}
+}
+
+// OldHostText returns a line for a job with a mirror whose host ignores that, or "".
+func (c Cluster) OldHostText(ctx context.Context, j *wire.Job) string {
+	if j.Mirror == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	device, err := c.Client.Describe(ctx, j.DeviceID)
+	if err != nil {
+		return ""
+	}
+	for _, l := range device.Labels {
+		if version, _ := strconv.Atoi(l.Value); l.Key == model.ProtocolLabel && version < model.ProtocolMirror {
+			return fmt.Sprintf("rcd on host %s is too old for --mirror; %s", j.Host(), otherPath)
+		}
+	}
+	return ""
+}
+
+// projectOf returns the directory from here upwards whose record has a job, or "". The project may have moved.
+func projectOf(j *wire.Job) (found string) {
+	for dir := realPath("."); found == "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if mirror.Exists(dir) {
+			_ = mirror.View(dir, func(record *mirror.Record) error { // the next submit reports a damaged record
+				if _, known := record.Jobs[mirror.JobOf(j)]; known {
+					found = dir
+				}
+				return nil
+			})
+		}
+	}
+	return found
+}
+
+// ignoredHint returns a line if a job has failed without a file that is ignored in its project, else "".
+func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
+	place := PlaceOf(j)
+	if j.State != model.JobFailed.String() || j.Bundle == nil || place.Dir == "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	var missing []string
+	for _, line := range c.missingLines(ctx, j) {
+		quoted := strings.FieldsFunc(line, func(r rune) bool { return r == '\'' || r == '"' })
+		for _, word := range append(quoted, strings.Fields(strings.ReplaceAll(line, ": ", " "))...) {
+			if name := inProject(word, j, place.Dir); name != "" && (strings.ContainsAny(word, "./") || slices.Contains(quoted, word)) {
+				missing = append(missing, name)
+			}
+		}
+	}
+	if missing == nil {
+		return ""
+	}
+	var tree *worktree.Tree
+	err := mirror.View(place.Dir, func(record *mirror.Record) (err error) {
+		if !place.Mirror || j.Array != "" {
+			clear(record.Outputs)
+		}
+		tree, err = record.List(ctx)
+		return err
+	})
+	for _, name := range missing {
+		if err == nil && slices.ContainsFunc(tree.Left, func(left string) bool { return bundle.Within(name, left) }) {
+			return fmt.Sprintf("%q is ignored, so the job did not get it. Send it: %s", name, mirror.AppendCommand(place.Dir, "!"+worktree.Pattern(name)))
+		}
+	}
+	return ""
+}
+
+// inProject returns the path in dir of an existing file that a job has named, or "".
+func inProject(word string, j *wire.Job, dir string) string {
+	name := filepath.Join(j.Cwd, word)
+	if strings.HasPrefix(word, "/") {
+		name = filepath.Clean(strings.TrimPrefix(strings.TrimPrefix(word, j.Directory+"/"), dir+"/"))
+	}
+	if !filepath.IsLocal(name) || !exists(filepath.Join(dir, name)) {
+		return ""
+	}
+	return filepath.ToSlash(name)
+}

@@ -1,0 +1,99 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
+)
+
+// maxCounted limits the entries that are read for the size of one path. A data set can have millions.
+const maxCounted = 50_000
+
+// Left is an ignored path, which no job gets.
+type Left struct {
+	Path  string `json:"path"` // that of a directory ends with a slash
+	Bytes int64  `json:"bytes"`
+	More  bool   `json:"more,omitempty"` // it has too many files to count them all
+	Line  string `json:"line"`           // for .rcignore, to send it
+}
+
+// LeftBehind returns the ignored paths of a tree, the largest first. Python's bytecode is not worth a line.
+func LeftBehind(tree *worktree.Tree) (all []Left) {
+	for _, name := range tree.Left {
+		if path.Base(name) == "__pycache__" {
+			continue
+		}
+		left, count := Left{Path: name}, 0
+		_ = filepath.Walk(filepath.Join(tree.Dir, name), func(_ string, info fs.FileInfo, err error) error { // what cannot be read has no size
+			switch count++; {
+			case count > maxCounted:
+				left.More = true
+				return fs.SkipAll
+			case err != nil:
+			case info.IsDir():
+				left.Path = name + "/"
+			default:
+				left.Bytes += info.Size()
+			}
+			return nil
+		})
+		left.Line = "!" + worktree.Pattern(left.Path)
+		all = append(all, left)
+	}
+	slices.SortStableFunc(all, func(a, b Left) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return all
+}
+
+// LeftText returns whole lines about at most n paths, or "".
+func LeftText(all []Left, n int) string {
+	if len(all) == 0 {
+		return ""
+	}
+	var text strings.Builder
+	text.WriteString("ignored, and not sent; to send one, add its line to .rcignore:\n")
+	for _, left := range all[:min(len(all), n)] {
+		size := textfmt.Size(left.Bytes)
+		if left.More {
+			size = ">" + size
+		}
+		fmt.Fprintf(&text, "%10s  %s\n", size, textfmt.Line(left.Line))
+	}
+	if len(all) > n {
+		fmt.Fprintf(&text, "  and %d more; see: rc run --explain | less\n", len(all)-n)
+	}
+	return text.String()
+}
+
+// AppendCommand returns the command that adds lines to the .rcignore of a project.
+func AppendCommand(dir string, lines ...string) string {
+	file := filepath.Join(dir, ".rcignore")
+	if data, _ := os.ReadFile(file); len(data) > 0 && data[len(data)-1] != '\n' { // it need not exist
+		lines = append([]string{""}, lines...)
+	}
+	words := []string{"echo"}
+	if len(lines) > 1 || strings.Contains(lines[0], `\`) {
+		words[0] = `printf '%s\n'`
+	}
+	for _, line := range lines {
+		words = append(words, textfmt.ShellWord(line))
+	}
+	return strings.Join(append(words, ">>", word(file)), " ")
+}
+
+// word returns an absolute path for the user's shell: relative, if it is below the working directory.
+func word(name string) string {
+	here, _ := os.Getwd() // without it, the path stays absolute
+	here, _ = filepath.EvalSymlinks(here)
+	if short, err := filepath.Rel(here, name); err == nil && filepath.IsLocal(short) && short != "." && short[0] != '-' {
+		name = short
+	}
+	return textfmt.ShellWord(filepath.ToSlash(name))
+}

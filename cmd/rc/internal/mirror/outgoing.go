@@ -1,0 +1,186 @@
+package mirror
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+// coarseTick is the longest step of a file's time: that of FAT. An edit within it may keep the stamp.
+const coarseTick = 2 * time.Second
+
+// nativeSources are the extensions of the files from which torch builds.
+var nativeSources = strings.Fields(".c .cc .cpp .cxx .c++ .h .hh .hpp .hxx .inc .inl .ipp .tpp .cu .cuh .hip .sycl")
+
+// Outgoing is one submit.
+type Outgoing struct {
+	// Kind is "an array" or "a service" if the submit gets no ignored outputs; "": it is a job.
+	Kind string
+	// Sources are the values of --from, and the job of --resume.
+	Sources []string
+	// Limit returns the size that the files may have.
+	Limit func() int64
+
+	// Notes and Mirror are set by Select. Notes are lines for the user.
+	Notes  []string
+	Mirror model.Mirror
+}
+
+// List is Select for a submit that follows. It reads the new files, and adds the small .git.
+func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) {
+	tree, err := o.Select(ctx, r)
+	if err != nil || tree.Bytes > quickToRead && tree.Bytes > o.Limit() { // the caller refuses that
+		return tree, err
+	}
+	if o.Mirror.Sources, err = r.identify(ctx, tree); err != nil {
+		return nil, err
+	}
+	if err := tree.AddGit(ctx); err != nil {
+		tree.Notes = append(tree.Notes, fmt.Sprintf("the job gets no .git: %v; if it needs none, add the line .git to .rcignore", err))
+	}
+	return tree, nil
+}
+
+// quickToRead is the size of files that are read in about the time of a request.
+const quickToRead = 16 << 20
+
+// Select returns the code, and the folders of outputs that go along. The error can be a *Refusal.
+func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error) {
+	tree, err := r.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, offset := time.Now().Zone()
+	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
+	if o.Kind != "" {
+		if left := r.foldersOf(tree, func(e worktree.Entry) bool { return e.Mirrored }); len(left) > 0 {
+			o.Notes = append(o.Notes, fmt.Sprintf("%s gets no ignored outputs: %s; send some with --from ID, or with !PATH in .rcignore", o.Kind, describe(left)))
+		}
+		drop(tree, func(e worktree.Entry) bool { return e.Mirrored })
+		return tree, nil
+	}
+	if err := o.checkFetched(r, tree); err != nil {
+		return nil, err
+	}
+	going, err := o.fit(r, tree)
+	if len(going) > 0 {
+		o.Mirror.Outputs = true
+		o.Notes = append(o.Notes, "with earlier outputs: "+describe(going))
+	}
+	return tree, err
+}
+
+// zoneName returns the name of this machine's time zone, or "".
+func zoneName() string {
+	name, set := os.LookupEnv("TZ")
+	if !set {
+		name = "/etc/localtime"
+	}
+	if name = strings.TrimPrefix(name, ":"); filepath.IsAbs(name) {
+		target, _ := os.Readlink(name) // it may be the zone's own file
+		_, name, _ = strings.Cut(name+target, "zoneinfo/")
+	}
+	if _, err := time.LoadLocation(name); err != nil {
+		return ""
+	}
+	return name
+}
+
+// drop removes entries from a tree, except the directories at the top and those that still have contents.
+func drop(tree *worktree.Tree, leaves func(worktree.Entry) bool) {
+	var rest []worktree.Entry
+	for _, e := range slices.Backward(tree.Entries) {
+		filled := len(rest) > 0 && strings.HasPrefix(rest[len(rest)-1].Path, e.Path+"/")
+		switch {
+		case filled, !leaves(e), e.Mode.IsDir() && path.Dir(e.Path) == ".":
+			rest = append(rest, e)
+		case e.Mode.IsRegular():
+			tree.Files, tree.Bytes = tree.Files-1, tree.Bytes-e.Size
+		}
+	}
+	slices.Reverse(rest)
+	tree.Entries = rest
+}
+
+// identify records the present contents of the files, and sets their NotBefore. It returns model.Mirror.Sources.
+func (r *Record) identify(ctx context.Context, tree *worktree.Tree) (string, error) {
+	var built int64
+	for _, e := range tree.Entries {
+		if e.Mode.IsRegular() && r.IsOutput(e) {
+			built = max(built, r.Outputs[e.Path].Modified)
+		}
+	}
+	var sources []byte
+	for i := range tree.Entries {
+		e := &tree.Entries[i]
+		if e.Mode.IsDir() || ctx.Err() != nil {
+			continue
+		}
+		f := r.identifyFile(e, built)
+		if e.Mode.IsRegular() && f.Contents != r.Outputs[e.Path].Contents {
+			e.NotBefore = f.NotBefore
+		}
+		if slices.Contains(nativeSources, strings.ToLower(path.Ext(e.Path))) {
+			sources = fmt.Appendf(sources, "%q %s\n", e.Path, f.Contents)
+		}
+	}
+	if sources == nil {
+		return "", context.Cause(ctx)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(sources)), context.Cause(ctx)
+}
+
+// identifyFile returns the record of a file or a link. built is the time of the newest output.
+func (r *Record) identifyFile(e *worktree.Entry, built int64) *sentFile {
+	f := r.Sent[e.Path]
+	if f == nil {
+		f = &sentFile{First: r.Submits + 1}
+		r.Sent[e.Path] = f
+	}
+	f.Ignored = e.Ignored
+	if e.Mode.IsRegular() && f.Stamp == e.Stamp {
+		return f
+	}
+	fetched := r.Outputs[e.Path]
+	contents := fetched.Contents
+	if contents == "" || fetched.Size != e.Size || fetched.Modified != e.Modified {
+		contents, _ = ContentsOf(r.root, e.Path, e.Size) // the upload reports the error
+	}
+	if f.Contents != "" && f.Contents != contents {
+		f.Spans, f.NotBefore = nil, after(built)
+	}
+	f.Contents, f.Stamp = contents, e.Stamp
+	if contents == "" || time.Since(time.Unix(0, e.Changed)).Abs() < coarseTick {
+		f.Stamp = worktree.Stamp{}
+	}
+	return f
+}
+
+// Commit records that the last tree of Outgoing.List has become a bundle, and forgets the files that are gone.
+func (r *Record) Commit(bundle string, tree *worktree.Tree) {
+	r.Submits++
+	r.Bundles[bundle] = submit{r.Submits, time.Now()}
+	sent := map[string]bool{}
+	for _, e := range tree.Entries {
+		sent[e.Path] = true
+		switch f := r.Sent[e.Path]; {
+		case f == nil, e.Mode.IsDir():
+		case f.wasIn(r.Submits - 1):
+			f.Spans[len(f.Spans)-1][1] = r.Submits
+		default:
+			f.Spans = append(f.Spans, [2]int{r.Submits, r.Submits})
+		}
+	}
+	maps.DeleteFunc(r.Sent, func(name string, _ *sentFile) bool { return !sent[name] && r.lacks(name) })
+	maps.DeleteFunc(r.Outputs, func(name string, _ Output) bool { return !sent[name] && r.lacks(name) })
+}

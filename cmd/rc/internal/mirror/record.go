@@ -1,0 +1,290 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/filelock"
+	"rcd/internal/clock"
+	"rcd/internal/durable"
+	"rcd/internal/worktree"
+	"rcd/wire"
+)
+
+const (
+	// format is raised by a change that an older rc must not read. The names of the fields below are stored.
+	format = 1
+	// kept covers a long job, and then the 30 days of its results.
+	kept     = 90 * 24 * time.Hour
+	lockPoll = 50 * time.Millisecond
+	// slowLock is the wait for another rc after which the user learns of it.
+	slowLock = 2 * time.Second
+	// Top is the folder of the files at the top.
+	Top = "."
+)
+
+// Job identifies a job among those of all clusters.
+type Job struct {
+	ID          string
+	SubmittedMS int64
+}
+
+// JobOf returns the identity of a job.
+func JobOf(j *wire.Job) Job { return Job{j.ID, j.SubmittedAt.UnixMilli()} }
+
+func (j Job) compare(other Job) int { return cmp.Compare(j.SubmittedMS, other.SubmittedMS) }
+
+// Progress is what a project knows about one of its jobs.
+type Progress struct {
+	Tried   bool // a fetch after its end has brought its results, or has recorded them as unfetched
+	Fetched bool // all of its results were here once, after its end
+	Failed  bool // it has ended without success
+}
+
+// Output is an entry as a fetch has written it.
+type Output struct {
+	By             Job
+	Contents       string // see ContentsOf; "": a directory
+	Size, Modified int64  // of the local file
+	Code           bool   // the job has only edited a file of the user, which git does not ignore
+}
+
+// sentFile is the last version of a file that a submit has sent.
+type sentFile struct {
+	Contents string
+	Stamp    worktree.Stamp // with which it had these contents; zero: read it again
+	Ignored  bool
+	First    int      // the first submit with any version
+	Spans    [][2]int // the first and last submits with this version
+	// NotBefore is later than all outputs that were made from another version, in Unix nanoseconds.
+	NotBefore int64
+}
+
+func (f *sentFile) wasIn(submit int) bool {
+	return slices.ContainsFunc(f.Spans, func(s [2]int) bool { return s[0] <= submit && submit <= s[1] })
+}
+
+type submit struct {
+	Number int
+	At     time.Time
+}
+
+// state is the stored part of a Record. Paths begin at the top of the project.
+type state struct {
+	Format  int
+	Submits int
+	Bundles map[string]submit
+	Sent    map[string]*sentFile
+	Jobs    map[Job]Progress
+	Outputs map[string]Output
+	// Unfetched has the job with the newest version of each file that has not arrived.
+	Unfetched map[string]Job
+}
+
+// Record is what a project has sent and fetched. It is not safe for concurrent use.
+type Record struct {
+	state
+	root *os.Root
+}
+
+// Exists reports whether a directory has been used with --mirror.
+func Exists(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, worktree.RecordLock))
+	return err == nil && dir != ""
+}
+
+// View calls look with the record of a project, which may be empty. It takes no lock, and writes nothing.
+func View(dir string, look func(*Record) error) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	r := &Record{root: root, state: state{
+		Format: format, Bundles: map[string]submit{}, Sent: map[string]*sentFile{},
+		Jobs: map[Job]Progress{}, Outputs: map[string]Output{}, Unfetched: map[string]Job{},
+	}}
+	f, err := root.Open(worktree.RecordFile)
+	if err == nil {
+		err = errors.Join(gob.NewDecoder(f).Decode(&r.state), f.Close())
+	}
+	switch file := filepath.Join(dir, worktree.RecordFile); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("cannot read %q: %v; if you delete it, jobs get earlier outputs only after another rc fetch", file, err)
+	case r.Format > format:
+		return fmt.Errorf("a newer rc has written %q; upgrade this one", file)
+	}
+	// The user has deleted these folders.
+	maps.DeleteFunc(r.Unfetched, func(name string, _ Job) bool { return r.lacks(markOf(FolderOf(name, false))) })
+	return look(r)
+}
+
+// Update calls change under the project's lock, and then saves the record unless change has failed. note
+// receives a line about a long wait.
+func Update(ctx context.Context, dir string, note func(string), change func(*Record) error) error {
+	lock, err := openLock(dir)
+	if err != nil {
+		return fmt.Errorf("--mirror cannot keep its record in %q: %w; make that possible, or use --no-mirror", dir, err)
+	}
+	defer func() { _ = lock.Close() }()
+	for waited := time.Duration(0); !filelock.Try(lock); waited += lockPoll {
+		if waited == slowLock {
+			note("waiting for another rc, which reads or writes the outputs of this project")
+		}
+		if err := clock.Sleep(ctx, lockPoll); err != nil {
+			return err
+		}
+	}
+	return View(dir, func(r *Record) error {
+		if err := change(r); err != nil {
+			return err
+		}
+		return r.Save()
+	})
+}
+
+func openLock(dir string) (*os.File, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	if err := root.MkdirAll(worktree.RecordDir, 0o777); err != nil {
+		return nil, err
+	}
+	if err := create(root, worktree.RecordDir+"/.gitignore", "*\n"); err != nil {
+		return nil, err
+	}
+	return root.OpenFile(worktree.RecordLock, os.O_RDWR|os.O_CREATE, 0o666)
+}
+
+// create writes a file unless its name exists.
+func create(root *os.Root, name, text string) error {
+	if _, err := root.Lstat(name); err == nil {
+		return nil
+	}
+	return root.WriteFile(name, []byte(text), 0o666)
+}
+
+func (r *Record) lacks(name string) bool {
+	_, err := r.root.Lstat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// Save writes the record. It is only for the function that Update calls.
+func (r *Record) Save() error {
+	maps.DeleteFunc(r.Bundles, func(_ string, s submit) bool { return time.Since(s.At) > kept })
+	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > kept })
+	return durable.Write(filepath.Join(r.root.Name(), worktree.RecordFile), 0o644, func(w io.Writer) error {
+		return gob.NewEncoder(w).Encode(r.state)
+	})
+}
+
+// FolderOf returns the folder of an entry.
+func FolderOf(name string, isDir bool) string {
+	if top, _, below := strings.Cut(name, "/"); below || isDir {
+		return top
+	}
+	return Top
+}
+
+// WasGiven reports whether a bundle had a path with these contents. It is false if a later submit has sent others.
+func (r *Record) WasGiven(bundle, name, contents string) bool {
+	f := r.Sent[name]
+	return f != nil && f.Contents == contents && f.wasIn(r.Bundles[bundle].Number)
+}
+
+// Add records an entry that a fetch has put in its place.
+func (r *Record) Add(name string, by Job, contents string) {
+	info, err := r.root.Lstat(name)
+	if err != nil {
+		return
+	}
+	earlier, known := r.Outputs[name]
+	code := earlier.Code || !known && r.Sent[name] != nil && !r.Sent[name].Ignored
+	r.Outputs[name] = Output{By: by, Contents: contents, Size: info.Size(), Modified: info.ModTime().UnixNano(), Code: code}
+}
+
+// Outdate makes the files that have changed since a bundle newer than what its job has built. make would
+// otherwise keep the old build.
+func (r *Record) Outdate(bundle string, built time.Time) {
+	number := r.Bundles[bundle].Number
+	for name, f := range r.Sent {
+		if f.First <= number && !f.wasIn(number) && f.Contents != r.Outputs[name].Contents {
+			f.NotBefore = max(f.NotBefore, after(built.UnixNano()))
+		}
+	}
+}
+
+// after returns a later time, also in microseconds. A larger step could pass the next build.
+func after(nanoseconds int64) int64 { return nanoseconds + int64(time.Millisecond) }
+
+func markOf(folder string) string { return path.Join(folder, worktree.UnfetchedMark) }
+
+// Await records that the newest versions of some files of a folder are those of a job. The folder gets a mark,
+// whose deletion ends that.
+func (r *Record) Await(by Job, folder string, names []string) error {
+	if info, err := r.root.Lstat(folder); len(names) == 0 || err == nil && !info.IsDir() {
+		return nil // nothing would go out
+	}
+	for _, name := range names {
+		r.Unfetched[name] = by
+	}
+	const text = "The newest outputs of this folder are still in the cluster. rc run --explain shows how to continue.\n"
+	return cmp.Or(r.root.MkdirAll(folder, 0o777), create(r.root, markOf(folder), text))
+}
+
+// Settle ends Await for the files of a folder that done selects.
+func (r *Record) Settle(folder string, done func(name string, by Job) bool) {
+	remains := false
+	for name, by := range r.Unfetched {
+		switch {
+		case FolderOf(name, false) != folder:
+		case done(name, by):
+			delete(r.Unfetched, name)
+		default:
+			remains = true
+		}
+	}
+	if !remains {
+		_ = r.root.Remove(markOf(folder)) // it has no effect without files
+	}
+}
+
+// Recent returns up to n of the newest jobs, the oldest first.
+func (r *Record) Recent(n int) []Job {
+	all := slices.SortedFunc(maps.Keys(r.Jobs), Job.compare)
+	return all[max(len(all)-n, 0):]
+}
+
+// List returns the files of the project with its outputs.
+func (r *Record) List(ctx context.Context) (*worktree.Tree, error) {
+	wanted := map[string]bool{}
+	for name, o := range r.Outputs {
+		for ; !o.Code && name != "." && !wanted[name]; name = path.Dir(name) {
+			wanted[name] = true
+		}
+	}
+	for name := range r.Unfetched {
+		wanted[FolderOf(name, false)] = true
+	}
+	return worktree.ListWith(ctx, r.root.Name(), wanted)
+}
+
+// IsOutput reports whether an entry of List is an output, and no code.
+func (r *Record) IsOutput(e worktree.Entry) bool {
+	o, known := r.Outputs[e.Path]
+	return known && !o.Code && !e.Tracked
+}
