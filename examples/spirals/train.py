@@ -59,6 +59,7 @@ class Training:
 
     def __init__(self, args):
         self.settings = {name: getattr(args, name) for name in ("seed", "lr", "width", "depth")}
+        self.steps = args.steps
         self.device = "cuda" if torch.cuda.is_available() else "cpu"
         torch.manual_seed(args.seed)
         layers = []
@@ -89,6 +90,7 @@ class Training:
             "optimizer": self.optimizer.state_dict(),
             "data": self.data.get_state(),
             "losses": self.losses,
+            "finished": len(self.losses) >= self.steps,
         }
         partial = path.with_suffix(".partial")
         with open(partial, "wb") as file:
@@ -98,13 +100,17 @@ class Training:
         partial.replace(path)
 
     def load(self, path):
+        """Continues an unfinished training. After a finished one, the next begins anew."""
         state = torch.load(path, map_location="cpu")
+        if state.get("finished"):
+            return
         if state["settings"] != self.settings:
             sys.exit(f"{path} was trained with {state['settings']}; delete it, or choose another --out")
         self.model.load_state_dict(state["model"])
         self.optimizer.load_state_dict(state["optimizer"])
         self.data.set_state(state["data"])
         self.losses = state["losses"]
+        print(f"continuing at step {len(self.losses)}")
 
 
 def store_in_cluster():
@@ -141,7 +147,6 @@ def main():
     args.out.mkdir(parents=True, exist_ok=True)
     if checkpoint.exists():
         training.load(checkpoint)
-        print(f"continuing at step {len(training.losses)}")
 
     saved = time.monotonic()
     with tqdm(desc=f"training on {training.device}", initial=len(training.losses), total=args.steps, unit="step") as bar:
