@@ -45,7 +45,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.wants("echo out/*; git status --short", "out/at-3 out/step")
 	u.says(0, "rc diff last", "Same: code")
 	u.wants("rc run --hosts 2 "+look+" | sort", "0: "+seen+"\n1: "+seen)
-	hold := u.says(1, "rc run --keep 5m false", `rc exec (\S+)`)
+	hold := u.says(1, "rc run --keep 5m false", `rc ssh (\S+)`)
 	u.wants("rc exec "+hold+" -- "+look+"; rc release "+hold+" >&2", seen)
 	u.says(127, "rc run ./missing", "the host lacks this file")
 

@@ -34,3 +34,28 @@ func TestAJobInAContainerSavesAndReadsResults(t *testing.T) {
 	c.wantOutput("1\n2\n", run("far:gpu0", "/usr/bin/cat out/saved out/last", "--from", "j-1")...)
 	c.wantOutput("2\n", run("far:gpu0", "/usr/bin/cat out/link", "--from", "j-1")...)
 }
+
+func TestAMirrorInAContainerHasItsPath(t *testing.T) {
+	name, _ := image.Make(t)
+	d := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true}).desk(t)
+	d.waitEngines("box")
+	d.env = []string{"TZ=Asia/Tokyo"}
+	d.write(".gitignore", "private")
+	d.write("private", "")
+	args := []string{"run", "--mirror", "--image", name}
+	for _, dir := range []string{"/usr/bin", "/lib", "/lib64"} { // the image has no shell
+		if _, err := os.Stat(dir); err == nil {
+			args = append(args, "--mount", dir+":ro")
+		}
+	}
+	// The second mount stands for a home directory that contains the project.
+	for _, mount := range []string{t.TempDir(), filepath.Dir(d.dir)} {
+		got := d.rc(0, "fetched", append(args, "--mount", mount, "/usr/bin/bash", "-c", "echo 1 >>log; echo $PWD * $(/usr/bin/date +%z)")...)
+		if want := d.dir + " log +0900"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if log, _ := os.ReadFile(filepath.Join(d.dir, "log")); string(log) != "1\n1\n" {
+		t.Errorf("the log has %q, want a line of each job", log)
+	}
+}

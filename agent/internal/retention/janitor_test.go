@@ -213,3 +213,16 @@ func TestAnAckAfterTheClockWasSetBackIsTheNewest(t *testing.T) {
 	g.trim(t.Context())
 	h.wantRecords(t, ref(2, 2))
 }
+
+func TestALargeCopyStaysOnlyWhileItIsRead(t *testing.T) {
+	g, h := newJanitor(t, 10, 1<<30)
+	h.copies = map[model.JobRef]bool{ref(2, 2): true, ref(3, 3): true}
+	defer g.Hold(ref(3, 3))()
+	for n := uint64(1); n <= 3; n++ {
+		keepRecord(t, h, ref(n, n), int64(n), largeCopy)
+		g.Add(ref(n, n))
+	}
+	if due, more := g.largeCopies(); !slices.Equal(due, []model.JobRef{ref(2, 2)}) || !more {
+		t.Errorf("got %v and %t, want the second now and the third later", due, more)
+	}
+}

@@ -59,7 +59,7 @@ func play(t *testing.T, scenario fs.FS, env ...string) string {
 	out, err := cmd.Output()
 	t.Logf("stdout:\n%s\nstderr:\n%s", out, &stderr)
 	must(t, err)
-	return string(out)
+	return string(out) + "\n" + stderr.String()
 }
 
 // jobID matches the IDs in the names of files. They depend on how many copies rc has run.
@@ -109,8 +109,8 @@ func digest(t *testing.T, scenario fs.FS) string {
 	return fmt.Sprintf("%x", sha256.Sum256(all))
 }
 
-// playThroughRC returns the facts of a scenario whose jobs run on a new cluster.
-func playThroughRC(t *testing.T, scenario fs.FS, bin e2e.Binaries) []string {
+// playThroughRC returns the output of a scenario whose jobs run on a new cluster, between two scripts.
+func playThroughRC(t *testing.T, scenario fs.FS, bin e2e.Binaries, first, then string) string {
 	t.Helper()
 	c := e2e.Start(t, bin, e2e.Options{Controllers: 1, Devices: 2})
 	if !c.Separate() {
@@ -120,5 +120,10 @@ func playThroughRC(t *testing.T, scenario fs.FS, bin e2e.Binaries) []string {
 	useUTC := exec.Command("sh", "-c", `[ "$(date +%z)" = +0000 ] || mount --bind /usr/share/zoneinfo/UTC /etc/localtime`)
 	useUTC.Env = []string{"PATH=" + os.Getenv("PATH")}
 	must(t, c.Agent.Run(useUTC))
-	return factsOf(play(t, scenario, append(c.Env(e2e.ClientToken), "INIT=rc init", "RUN=rc run --")...))
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, scenario))
+	steps, err := fs.ReadFile(scenario, "steps.sh")
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(dir, "steps.sh"), []byte(first+"\n"+string(steps)+then), 0o644))
+	return play(t, os.DirFS(dir), append(c.Env(e2e.ClientToken), "INIT=rc init", "RUN=rc run --")...)
 }

@@ -1,10 +1,12 @@
 package same
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -26,12 +28,18 @@ func TestScenariosEndAsOnALaptop(t *testing.T) {
 		t.Run(dir.Name(), func(t *testing.T) {
 			scenario := os.DirFS(filepath.Join("testdata", dir.Name()))
 			local := playLocally(t, scenario)
-			remote := playThroughRC(t, scenario, bin)
 			listed := differences[dir.Name()]
+			output := playThroughRC(t, scenario, bin, "", cmp.Or(listed, &difference{}).then)
+			remote := factsOf(output)
 			if err := compare(local, remote, listed); err != nil {
 				t.Fatalf("%v\nlocally:    %#v\nthrough rc: %#v", err, local, remote)
 			}
-			if listed != nil { // the tier's report lists each skip, and does not count it as passed
+			if listed != nil && listed.advised {
+				advice := regexp.MustCompile(`echo .* >> .rcignore`).FindString(output)
+				if remote = factsOf(playThroughRC(t, scenario, bin, advice, "")); !slices.Equal(local, remote) {
+					t.Fatalf("after %q\nlocally:    %#v\nthrough rc: %#v", advice, local, remote)
+				}
+			} else if listed != nil { // the tier's report lists each skip, and does not count it as passed
 				t.Skip("it differs as listed:", listed.reason)
 			}
 		})
