@@ -51,6 +51,7 @@ type Tree struct {
 	// Ignored counts what patterns have left out. A directory counts once.
 	Ignored int64
 	Left    []string // their paths
+	Private []string // the paths of the credentials and the .git directories that are left out
 	// Commit is the HEAD of the repository, or "" if git has none for Dir.
 	Commit string
 	// Notes are messages for the user, for example that the tree is empty.

@@ -385,6 +385,8 @@ func (w *walker) flatten(entries []Entry, children []child) []Entry {
 		case c.Path != "" && !c.isGit && !c.withheld:
 			w.tree.Ignored++
 			w.tree.Left = append(w.tree.Left, w.relative(c.Path))
+		case c.Path != "":
+			w.tree.Private = append(w.tree.Private, w.relative(c.Path))
 		}
 	}
 	return entries

@@ -49,7 +49,8 @@ func (f *Fetcher) bundleID() string {
 
 // wasGiven reports whether the job was given these contents of a local file, or has brought them.
 func (t *transfer) wasGiven(name, contents string) bool {
-	if o := t.record.Outputs[name]; o.Contents == contents && (o.By == mirror.JobOf(t.job) || t.isSource(o.By.ID, name)) {
+	isOwn := func(j mirror.Job) bool { return j == mirror.JobOf(t.job) || t.isSource(j.ID, name) }
+	if o := t.record.Outputs[name]; o.Contents == contents && (isOwn(o.By) || slices.ContainsFunc(o.Heirs, isOwn)) {
 		return true
 	}
 	return t.record.WasGiven(t.bundleID(), name, contents) || t.to.wasSent(name, name)
@@ -128,8 +129,10 @@ func (t *transfer) explainConflict(name string) string {
 	switch o, isOutput := t.record.Outputs[name]; {
 	case err != nil, strings.HasPrefix(contents, "link "):
 		return fmt.Sprintf("your %s is in the way; move it, and fetch again", shown)
+	case isOutput && o.Contents == contents && t.job.Repeats != "":
+		return fmt.Sprintf("%s is from %s, and the repeat had older files. Repeat with the present ones: rc again %s --mirror", shown, o.By.ID, t.id)
 	case isOutput && o.Contents == contents:
-		return fmt.Sprintf("%s is from %s, and this job had another version or none; give each run its own path, or submit it after the other's fetch", shown, o.By.ID)
+		return fmt.Sprintf("%s is from %s, and this job did not get it; give such runs different paths, or move the folder and fetch again", shown, o.By.ID)
 	case isOutput || t.record.Sent[name] != nil:
 		return fmt.Sprintf("%s has changed here since the submit; leave it alone while a job writes it, or move it and fetch again", shown)
 	}

@@ -29,11 +29,31 @@ type folder struct {
 	diverts string    // why they do not get their places; "": they do
 }
 
-func (f *folder) paths() (names []string) {
+// await records that the newest state of a folder is not in place.
+func (t *transfer) await(f *folder) error {
+	self := mirror.JobOf(t.job)
+	var names []string
 	for _, r := range f.lacking {
 		names = append(names, r.name)
+		if o, known := t.record.Outputs[r.name]; known && f.behind && !slices.Contains(o.Heirs, self) && t.wasGiven(r.name, o.Contents) {
+			o.Heirs = append(o.Heirs, self)
+			t.record.Outputs[r.name] = o
+		}
 	}
-	return names
+	return t.record.Await(self, f.name, names)
+}
+
+// outdate is Record.Outdate for all results, because --from can also bring those that are not in place.
+func (t *transfer) outdate(record *mirror.Record) {
+	var built time.Time
+	for _, r := range t.results {
+		if r.isData() && r.Modified.After(built) {
+			built = r.Modified
+		}
+	}
+	if !built.IsZero() {
+		record.Outdate(t.bundleID(), built)
+	}
 }
 
 // aside returns a result with its name in the directory of the job.
@@ -94,9 +114,10 @@ func (t *transfer) placeFolders(ctx context.Context, record *mirror.Record) erro
 		}
 		// If rc is killed among the renames, the record keeps the half of a folder from going out.
 		if f.diverts == "" || f.behind && final && !f.partial {
-			err = cmp.Or(err, record.Await(self, f.name, f.paths()))
+			err = cmp.Or(err, t.await(f))
 		}
 	}
+	t.outdate(record)
 	progress.Tried = progress.Tried || final && len(t.Paths) == 0 && !t.incomplete
 	progress.Failed = t.ended && !t.succeeded
 	record.Jobs[self] = progress
@@ -111,8 +132,8 @@ func (t *transfer) placeFolders(ctx context.Context, record *mirror.Record) erro
 		}
 	}
 	t.remove(removals)
-	if final && len(t.Paths) == 0 && !slices.ContainsFunc(t.folders, func(f *folder) bool { return f.behind }) {
-		progress.Fetched = !t.incomplete
+	if final && len(t.Paths) == 0 && !slices.ContainsFunc(t.folders, func(f *folder) bool { return f.behind || f.diverts != "" }) {
+		progress.Fetched = len(t.report.Warnings) == 0
 		record.Jobs[self] = progress
 	}
 	return nil
@@ -139,21 +160,14 @@ func (t *transfer) placeFolder(f *folder) {
 	}
 	f.behind = t.failed != nil && t.report.Missing > missing
 	self, written := mirror.JobOf(t.job), map[string]bool{}
-	var built time.Time
 	for _, r := range f.results {
 		written[r.name] = true
-		if r.isData() && r.Modified.After(built) {
-			built = r.Modified
-		}
 	}
 	t.record.Settle(f.name, func(name string, by mirror.Job) bool {
 		return !f.behind && (by == self || written[name] && t.isSource(by.ID, name))
 	})
 	t.finishDirectories(f.results)
 	t.addOutputs(t.record, f.results)
-	if !built.IsZero() {
-		t.record.Outdate(t.bundleID(), built)
-	}
 	t.clearAside(f)
 }
 
@@ -215,7 +229,7 @@ func (t *transfer) clearAside(f *folder) {
 
 // removals returns the contents of the outputs that the job has deleted, and that are unchanged here.
 func (t *transfer) removals(ctx context.Context, due bool) (map[string]string, error) {
-	if !due || !t.succeeded || t.incomplete {
+	if !due || t.incomplete {
 		return nil, nil
 	}
 	gone := map[string]string{}
@@ -231,6 +245,13 @@ func (t *transfer) removals(ctx context.Context, due bool) (map[string]string, e
 		delete(gone, r.name)
 	}
 	maps.DeleteFunc(gone, func(name, _ string) bool { return len(t.scope) > 0 && !files.Covers(t.scope, name) })
+	if !t.succeeded { // an old journal would damage the database that replaces its own
+		maps.DeleteFunc(gone, func(name, _ string) bool {
+			database, _ := databaseOf(name)
+			_, comes := t.to.locals[database]
+			return !comes
+		})
+	}
 	if len(gone) == 0 {
 		return nil, nil
 	}

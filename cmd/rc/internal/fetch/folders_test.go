@@ -268,3 +268,42 @@ func (h *history) fetchAny() {
 		}
 	}
 }
+
+func TestAChainOfPostponedJobsNeverGoesBack(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/weights", "1").fetch()
+	second := p.start(2, "out/weights", "222222222")
+	third := &run{project: p, job: wire.Job{ID: "j-3", SubmittedAt: time.Now().Add(time.Minute)}, wrote: map[string]string{"out/weights": "333333333"}}
+	fromSecond := func(t *transfer) { t.sources = []string{"j-2:out"} }
+	second.fetch(tooLarge)
+	third.fetch(fromSecond, tooLarge)
+	second.fetch(cutOff)
+	third.fetch(fromSecond)
+	p.has("out/weights:333333333")
+	if p.start(4) == nil {
+		t.Error("the next job waits for an older state")
+	}
+}
+
+func TestAFailedJobDeletesOnlyTheJournalOfItsDatabase(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "log", "1", "study.db", "1", "study.db-wal", "1").fetch()
+	r := p.start(2, "study.db", "2")
+	r.failed, r.deleted = true, []string{"log", "study.db-wal"}
+	r.fetch()
+	p.has("log:1 study.db:2")
+}
+
+func TestTheAdviceToDeleteSparesTheUsersFiles(t *testing.T) {
+	p := newMirror(t)
+	p.write("out/raw/images/mine", "1")
+	p.start(1, "out/raw/images/cache", "111111111").fetch(tooLarge)
+	t.Chdir(p.dir)
+	err := mirror.View(p.dir, func(record *mirror.Record) error {
+		_, err := (&mirror.Outgoing{Sources: []string{"j-0:out/other"}}).Select(t.Context(), record)
+		return err
+	})
+	if !strings.HasSuffix(fmt.Sprint(err), "rm -r out/.rc-unfetched") {
+		t.Errorf("got %v, want only the mark deleted", err)
+	}
+}

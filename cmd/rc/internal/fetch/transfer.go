@@ -110,6 +110,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 // recordPlain records a fetch without --mirror.
 func (t *transfer) recordPlain(record *mirror.Record) (err error) {
 	t.addOutputs(record, t.results)
+	t.outdate(record)
 	self, postponed, here := mirror.JobOf(t.job), map[string][]string{}, map[string]bool{}
 	for _, r := range t.results {
 		folder := mirror.FolderOf(r.name, r.Mode.IsDir())

@@ -68,15 +68,16 @@ func describe(all folders) string {
 	return textfmt.Line(strings.Join(names, ", "))
 }
 
-// names reports whether the user has chosen a source for a folder.
+// names reports whether the user has chosen a source for a whole folder, or a part of its newest state.
 func (o *Outgoing) names(f *folder) bool {
+	newest := slices.MaxFunc(f.jobs(), Job.compare)
 	return slices.ContainsFunc(o.Sources, func(source string) bool {
-		id, name, narrowed := strings.Cut(source, ":")
-		if narrowed && name != "." {
-			_, isFile := f.files[name]
-			return isFile || FolderOf(name, true) == f.name
+		id, name, _ := strings.Cut(source, ":")
+		if id != newest.ID {
+			return name == f.name && name != Top
 		}
-		return slices.ContainsFunc(f.jobs(), func(j Job) bool { return j.ID == id })
+		_, isFile := f.files[name]
+		return isFile || path.Clean(name) == "." || FolderOf(name, true) == f.name
 	})
 }
 
@@ -114,7 +115,11 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 		drop(tree, func(e worktree.Entry) bool { return r.IsOutput(e) && FolderOf(e.Path, e.Mode.IsDir()) == f.name })
 		o.Notes = append(o.Notes, "too large to send, so the job has it only from other jobs: "+describe(folders{f}))
 	}
-	if len(going) == 0 || tree.Bytes <= o.Limit() {
+	code := tree.Bytes
+	for _, f := range going {
+		code -= f.bytes
+	}
+	if len(going) == 0 || tree.Bytes <= o.Limit() || code > o.Limit() { // the submit reports the last
 		return going, nil
 	}
 	why := fmt.Sprintf("with %s, the files exceed the limit of %s", describe(going[:1]), textfmt.Size(o.Limit()))
@@ -176,13 +181,15 @@ func (r *Record) coverOf(tree *worktree.Tree) func(files map[string]Job) []strin
 			add(e.Path)
 		}
 	}
-	for _, name := range tree.Left {
+	unknown := slices.Concat(tree.Left, tree.Private)
+	for _, name := range unknown {
 		add(name)
 	}
 	return func(files map[string]Job) []string {
 		tops := map[string]bool{}
 		for name := range files {
-			for !used[path.Dir(name)] {
+			listed := !slices.ContainsFunc(unknown, func(dir string) bool { return strings.HasPrefix(name, dir+"/") })
+			for listed && !used[path.Dir(name)] {
 				name = path.Dir(name)
 			}
 			tops[name] = true

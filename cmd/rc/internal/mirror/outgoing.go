@@ -114,19 +114,13 @@ func drop(tree *worktree.Tree, leaves func(worktree.Entry) bool) {
 
 // identify records the present contents of the files, and sets their NotBefore. It returns model.Mirror.Sources.
 func (r *Record) identify(ctx context.Context, tree *worktree.Tree) (string, error) {
-	var built int64
-	for _, e := range tree.Entries {
-		if e.Mode.IsRegular() && r.IsOutput(e) {
-			built = max(built, r.Outputs[e.Path].Modified)
-		}
-	}
 	var sources []byte
 	for i := range tree.Entries {
 		e := &tree.Entries[i]
 		if e.Mode.IsDir() || ctx.Err() != nil {
 			continue
 		}
-		f := r.identifyFile(e, built)
+		f := r.identifyFile(e)
 		if e.Mode.IsRegular() && f.Contents != r.Outputs[e.Path].Contents {
 			e.NotBefore = f.NotBefore
 		}
@@ -140,8 +134,8 @@ func (r *Record) identify(ctx context.Context, tree *worktree.Tree) (string, err
 	return fmt.Sprintf("%x", sha256.Sum256(sources)), context.Cause(ctx)
 }
 
-// identifyFile returns the record of a file or a link. built is the time of the newest output.
-func (r *Record) identifyFile(e *worktree.Entry, built int64) *sentFile {
+// identifyFile returns the record of a file or a link.
+func (r *Record) identifyFile(e *worktree.Entry) *sentFile {
 	f := r.Sent[e.Path]
 	if f == nil {
 		f = &sentFile{First: r.Submits + 1}
@@ -157,7 +151,7 @@ func (r *Record) identifyFile(e *worktree.Entry, built int64) *sentFile {
 		contents, _ = ContentsOf(r.root, e.Path, e.Size) // the upload reports the error
 	}
 	if f.Contents != "" && f.Contents != contents {
-		f.Spans, f.NotBefore = nil, after(built)
+		f.Spans, f.NotBefore = nil, after(r.Built)
 	}
 	f.Contents, f.Stamp = contents, e.Stamp
 	if contents == "" || time.Since(time.Unix(0, e.Changed)).Abs() < coarseTick {

@@ -31,6 +31,8 @@ const (
 	lockPoll = 50 * time.Millisecond
 	// slowLock is the wait for another rc after which the user learns of it.
 	slowLock = 2 * time.Second
+	// maxAhead is more than the clock of a host is ahead. A job can give a file any time.
+	maxAhead = time.Hour
 	// Top is the folder of the files at the top.
 	Top = "."
 )
@@ -49,7 +51,7 @@ func (j Job) compare(other Job) int { return cmp.Compare(j.SubmittedMS, other.Su
 // Progress is what a project knows about one of its jobs.
 type Progress struct {
 	Tried   bool // a fetch after its end has brought its results, or has recorded them as unfetched
-	Fetched bool // all of its results were here once, after its end
+	Fetched bool // all of its results were in place once, after its end
 	Failed  bool // it has ended without success
 }
 
@@ -59,6 +61,8 @@ type Output struct {
 	Contents       string // see ContentsOf; "": a directory
 	Size, Modified int64  // of the local file
 	Code           bool   // the job has only edited a file of the user, which git does not ignore
+	// Heirs were given this version, and have written one that is not here. Their own heirs may replace it too.
+	Heirs []Job
 }
 
 // sentFile is the last version of a file that a submit has sent.
@@ -85,6 +89,7 @@ type submit struct {
 type state struct {
 	Format  int
 	Submits int
+	Built   int64 // the time of the newest result, in Unix nanoseconds
 	Bundles map[string]submit
 	Sent    map[string]*sentFile
 	Jobs    map[Job]Progress
@@ -126,9 +131,25 @@ func View(dir string, look func(*Record) error) error {
 	case r.Format > format:
 		return fmt.Errorf("a newer rc has written %q; upgrade this one", file)
 	}
-	// The user has deleted these folders.
-	maps.DeleteFunc(r.Unfetched, func(name string, _ Job) bool { return r.lacks(markOf(FolderOf(name, false))) })
+	r.forgetDeleted()
 	return look(r)
+}
+
+// forgetDeleted ends Await for the folders without a mark. If an older state remains, as after git clean, the next
+// submits name the job.
+func (r *Record) forgetDeleted() {
+	unmarked := map[string]Job{}
+	for name, by := range r.Unfetched {
+		if folder := FolderOf(name, false); r.lacks(markOf(folder)) {
+			unmarked[folder] = by
+			delete(r.Unfetched, name)
+		}
+	}
+	for name, o := range r.Outputs {
+		if by, found := unmarked[FolderOf(name, false)]; found && o.Contents != "" && !r.lacks(name) {
+			r.Jobs[by] = Progress{Failed: r.Jobs[by].Failed}
+		}
+	}
 }
 
 // Update calls change under the project's lock, and then saves the record unless change has failed. note
@@ -221,9 +242,10 @@ func (r *Record) Add(name string, by Job, contents string) {
 // otherwise keep the old build.
 func (r *Record) Outdate(bundle string, built time.Time) {
 	number := r.Bundles[bundle].Number
+	r.Built = max(r.Built, min(built.UnixNano(), time.Now().Add(maxAhead).UnixNano()))
 	for name, f := range r.Sent {
 		if f.First <= number && !f.wasIn(number) && f.Contents != r.Outputs[name].Contents {
-			f.NotBefore = max(f.NotBefore, after(built.UnixNano()))
+			f.NotBefore = max(f.NotBefore, after(r.Built))
 		}
 	}
 }
@@ -240,7 +262,9 @@ func (r *Record) Await(by Job, folder string, names []string) error {
 		return nil // nothing would go out
 	}
 	for _, name := range names {
-		r.Unfetched[name] = by
+		if r.Unfetched[name].compare(by) < 0 {
+			r.Unfetched[name] = by
+		}
 	}
 	const text = "The newest outputs of this folder are still in the cluster. rc run --explain shows how to continue.\n"
 	return cmp.Or(r.root.MkdirAll(folder, 0o777), create(r.root, markOf(folder), text))

@@ -242,10 +242,14 @@ func (m *merger) implyByMirror() {
 			m.declined = append(m.declined, key)
 		}
 	}
-	if !m.Mirror {
+	at := slices.IndexFunc(m.sections, func(s *section) bool { return s.Mirror })
+	switch {
+	case at < 0 && !m.Mirror:
 		return
-	}
-	if m.Sync == "" && (!m.Declines(keySync) || m.ofFile(keyMirror) == nil) {
+	case m.Sync != "":
+	case at >= 0 && !m.Declines(keySync): // also with --no-mirror
+		m.Sync, m.from[keySync] = ".", m.sections[at]
+	case m.Mirror && m.ofFile(keyMirror) == nil:
 		m.Sync, m.from[keySync] = ".", m.from[keyMirror]
 	}
 	if m.Sync != "" && !m.Declines(keyFetch) && !m.Detach && !m.Service {

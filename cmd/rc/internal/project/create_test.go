@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -101,7 +102,7 @@ func TestTheFileIsCreatedAtTheTopOfTheProject(t *testing.T) {
 		"home": {dir: "home", IsProject: true, Home: true}, "home/work": {dir: "home/work", IsProject: true},
 	} {
 		want.start, want.dir = filepath.Join(top, dir), filepath.Join(top, want.dir)
-		if got := findPlace(t, want.start); *got != want {
+		if got := findPlace(t, want.start); !reflect.DeepEqual(*got, want) {
 			t.Errorf("%s: got %+v, want %+v", dir, *got, want)
 		}
 	}
