@@ -14,6 +14,7 @@ import (
 	"rcd/agent/shim"
 	"rcd/internal/hostenv"
 	"rcd/model"
+	"rcd/wire"
 )
 
 const (
@@ -24,12 +25,12 @@ const (
 	modprobeTimeout = 10 * time.Second
 )
 
-// prepareMirror sets the Project of a job with --mirror, or of one that uses the directory of such a job. chosen
-// has the variables that its submitter has set.
-func (a *agent) prepareMirror(j *job, spec *shim.Spec, m *model.Mirror, chosen map[string]string) {
+// prepareMirror sets the Project of a job with --mirror, or of one that uses the directory of such a job.
+func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
+	m, chosen := ordered.Mirror, ordered.Env
 	delete(spec.Env, hostenv.MirrorEnv) // of the job that has submitted this one
 	if m != nil && j.directory != "" {
-		spec.Project = &shim.Project{Mirror: *m}
+		spec.Project = &shim.Project{Mirror: *m, Offers: len(ordered.Results) == 0 && !ordered.NoResults && chosen[model.ArrayIDEnv] == ""}
 	} else if j.hold != 0 {
 		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
 		if err == nil && outer.Project != nil && outer.Directory == j.directory {

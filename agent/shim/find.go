@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -154,7 +155,11 @@ func (f *finder) missingAdvice(name string) string {
 
 // search returns the first program with a name in a list of directories, or "".
 func (f *finder) search(name, path string) string {
+	var dirs []string
 	for _, dir := range filepath.SplitList(path) {
+		dirs = append(dirs, f.inDirectory(dir), dir)
+	}
+	for _, dir := range slices.Compact(dirs) {
 		if !filepath.IsAbs(dir) {
 			dir = filepath.Join(f.Cwd, dir)
 		}

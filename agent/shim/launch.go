@@ -70,7 +70,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 				if defect.Twice {
 					_, _ = s.fork(path, argv, attr)
 				}
-				pid, err := s.forkInProject(path, argv, attr)
+				pid, err := s.forkInProject(path, argv, attr, over.Load)
 				if err != nil {
 					forking.Unlock()
 				}

@@ -24,6 +24,8 @@ type Project struct {
 	Zones string `cbor:"3,keyasint,omitempty"`
 	// Inherited: the job runs inside another, which has reported a path that it cannot have.
 	Inherited bool `cbor:"4,keyasint,omitempty"`
+	// Offers: the next submit has the job's results, and nothing else stores them.
+	Offers bool `cbor:"5,keyasint,omitempty"`
 }
 
 // samePath returns the plan of a job with a Project, without what it needs only on the host or in a container.
@@ -35,6 +37,14 @@ func (s Spec) samePath() samepath.Plan {
 	return samepath.Plan{Directory: s.Directory, Path: s.Project.Path, Needed: needed}
 }
 
+// inDirectory returns where the shim finds a path of the job.
+func (s Spec) inDirectory(path string) string {
+	if s.Project == nil {
+		return path
+	}
+	return samepath.Moved(path, s.Project.Path, s.Directory)
+}
+
 // pathNotice returns the output for a job that cannot have its path.
 func (s Spec) pathNotice(why error) string {
 	if s.Project.Inherited {
@@ -43,8 +53,9 @@ func (s Spec) pathNotice(why error) string {
 	return "rc: " + oneLine(s.samePath().Notice(why)) + "\n"
 }
 
-// forkInProject is fork at the path of the job's project, if it has one and the host allows that.
-func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
+// forkInProject is fork at the path of the job's project, if it has one and the host allows that. over reports
+// whether the job has got its result meanwhile.
+func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.ProcAttr, over func() bool) (int, error) {
 	spec := s.order.Spec
 	if spec.Project == nil || spec.Container != nil || path == unexecutable {
 		return s.fork(path, argv, attr)
@@ -53,13 +64,19 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 	plan.Needed[spec.Project.Program] = "the agent's files"
 	plan.Needed[attr.Dir] = "its working directory"
 	if spec.Environment == nil {
+		_ = spec.User.Do(func() error { // the start reports a missing program
+			if _, err := os.Lstat(spec.inDirectory(path)); err != nil {
+				plan.Needed[path] = "its program"
+			}
+			return nil
+		})
 		plan.Needed[spec.ClientVenv] = "the active environment"
 		for _, dir := range filepath.SplitList(spec.Env["PATH"]) {
 			plan.Needed[filepath.Join(dir, "python")] = "the active environment"
 		}
 	}
 	pid, err := plan.Start(samepath.Helper{Program: spec.Project.Program, Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
-	if !errors.As(err, new(samepath.RefusedError)) {
+	if !errors.As(err, new(samepath.RefusedError)) || over() {
 		return pid, err
 	}
 	_, _ = unix.Write(int(attr.Files[2]), []byte(spec.pathNotice(err))) // a new pipe or terminal has room for it
@@ -86,9 +103,8 @@ func (s Spec) addProject(p *container.Program, in *setting) error {
 	}
 	var project container.Mount
 	err := s.User.Do(func() (err error) {
-		// The engine would create a mount point in a directory of the host as root.
-		if slices.ContainsFunc(p.Mounts, func(m container.Mount) bool { return samepath.Within(plan.Path, m.Target) }) {
-			if err := os.MkdirAll(plan.Path, 0o777); err != nil {
+		for _, m := range p.Mounts {
+			if err := makeMountPoint(plan.Path, m); err != nil {
 				return err
 			}
 		}
@@ -101,5 +117,19 @@ func (s Spec) addProject(p *container.Program, in *setting) error {
 	project.Target, project.Moved = plan.Path, true
 	p.Mounts, p.Dir = append(slices.Clip(p.Mounts), project), samepath.Moved(p.Dir, s.Directory, plan.Path)
 	p.Env[hostenv.MirrorEnv] = plan.Path
+	return nil
+}
+
+// makeMountPoint creates a path if it is below a mount. The engine would do that as root.
+func makeMountPoint(path string, m container.Mount) error {
+	if !samepath.Within(path, m.Target) {
+		return nil
+	}
+	if err := os.MkdirAll(path, 0o777); err != nil {
+		return err
+	}
+	if resolved, _ := filepath.EvalSymlinks(path); resolved != samepath.Moved(path, m.Target, m.Path()) {
+		return errors.New("that leads through a link on the host")
+	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,7 +84,7 @@ func isPlanted(path string) bool {
 
 // cover replaces a directory by a read-only one with the same entries, and with the directories of rest.
 func (p Plan) cover(dir, rest string) error {
-	entries, err := p.siblings(dir)
+	entries, err := siblings(dir)
 	if err != nil {
 		return err
 	}
@@ -98,8 +97,9 @@ func (p Plan) cover(dir, rest string) error {
 	if err := cmp.Or(unix.Mount("", stage, "", unix.MS_UNBINDABLE, ""), os.MkdirAll(filepath.Join(stage, rest), 0o755)); err != nil {
 		return err
 	}
-	for name, kind := range entries {
-		err := repeat(filepath.Join(dir, name), filepath.Join(stage, name), kind)
+	for _, e := range entries {
+		name := e.Name()
+		err := repeat(filepath.Join(dir, name), filepath.Join(stage, name), e.Type())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.EACCES) {
 			return fmt.Errorf("that would hide %s: %w", filepath.Join(dir, name), err)
 		}
@@ -114,28 +114,22 @@ func (p Plan) cover(dir, rest string) error {
 	return changeRoot(stage)
 }
 
-// siblings returns the types of the entries that the account can list, or that lead to what the job needs.
-func (p Plan) siblings(dir string) (map[string]fs.FileMode, error) {
+// siblings returns the entries of a directory, or none if the account cannot enter it.
+func siblings(dir string) ([]fs.DirEntry, error) {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) == nil && disk.Type == unix.AUTOFS_SUPER_MAGIC {
 		return nil, fmt.Errorf("that would hide the automounter of %s", dir)
 	}
-	all := map[string]fs.FileMode{}
-	listed, _ := os.ReadDir(dir) // a private directory has none
-	if len(listed) > maxSiblings {
+	switch entries, err := os.ReadDir(dir); {
+	case unix.Access(dir, unix.X_OK) != nil:
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("that would hide the entries of %s, which its account cannot list", dir)
+	case len(entries) > maxSiblings:
 		return nil, fmt.Errorf("%s has more than %d entries on the host", dir, maxSiblings)
+	default:
+		return entries, nil
 	}
-	for _, e := range listed {
-		all[e.Name()] = e.Type()
-	}
-	for _, needed := range slices.AppendSeq([]string{p.Directory}, maps.Keys(p.Needed)) {
-		below, inside := strings.CutPrefix(needed, strings.TrimSuffix(dir, "/")+"/")
-		name, _, _ := strings.Cut(below, "/")
-		if info, err := os.Lstat(filepath.Join(dir, name)); inside && name != "" && err == nil {
-			all[name] = info.Mode().Type()
-		}
-	}
-	return all, nil
 }
 
 // repeat makes an entry visible under a second path.

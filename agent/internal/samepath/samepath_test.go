@@ -63,7 +63,7 @@ func TestAJobSeesOnlyWhatItsAccountCould(t *testing.T) {
 		{"$T/open/new", "ls ..; ls ../link; grep CapPrm /proc/self/status", "data file link new set CapPrm: 0000000000000000"},
 		{"$T/open/data", "ls", "code"},
 		{"$T/private/project", "ls ..", "project"},
-		{"$T/closed/project", "ls ..", "home project"},
+		{"$T/closed/project", "", "that would hide the entries of $T/closed, which its account cannot list"},
 		{"$T/closed/home/a/project", "touch ../../new; ls", "code"},
 		{"$T/closed", "", "that would hide its home"},
 		{"$T/etc/project", "", "that would hide system files"},

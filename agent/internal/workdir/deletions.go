@@ -16,10 +16,14 @@ const deletedSuffix = ".deleted"
 // RecordDeletions records which of its first entries a job with --mirror has deleted. It is for the end of the
 // job, because a strip or a power cut also makes entries vanish. After an error, there are none.
 func (d *Dirs) RecordDeletions(dir string) error {
-	if o := readOrigin(dir); !o.Stripped.IsZero() || o.Boot != "" && o.Boot != d.BootID {
+	o := readOrigin(dir)
+	if !o.Stripped.IsZero() {
 		return nil
 	}
 	_ = os.Remove(originFile(dir) + deletedSuffix) // of an earlier attempt
+	if o.Boot != "" && o.Boot != d.BootID {
+		return nil
+	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err

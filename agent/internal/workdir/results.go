@@ -125,7 +125,7 @@ type classifier struct {
 	Selection
 	base    baseline
 	names   []string // see namesOf
-	mirrors bool     // the job has --mirror, and so a gitDir from rc
+	mirrors bool     // the job has --mirror, and so may have a gitDir from rc
 	emit    func(file)
 	cache   string // the outermost cache above the current entry; "": none
 	// pending are the innermost directories above the current entry, which are emitted if they contain a result.
@@ -136,7 +136,7 @@ type classifier struct {
 func (c *classifier) selects(n *node) (entry, contents bool) {
 	named := n.isDir() && leadsTo(n.path, c.Paths)
 	switch {
-	case c.mirrors && n.path == gitDir:
+	case c.mirrors && n.path == gitDir && c.base.provenanceOf(n.path, stampOf(&n.stat)) != written:
 	case covers(c.Paths, n.path):
 		entry = c.Part != model.PartRest
 		contents = entry
