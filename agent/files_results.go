@@ -65,6 +65,7 @@ func (a *agent) deleteResults(conn net.Conn, order wire.DeleteOrder) {
 	done := make(chan wire.HostResults, 1)
 	a.wait.Go(func() {
 		state, freed := a.files.Delete(a.ctx, order)
+		a.janitor.RemoveLargeCopies(a.ctx)
 		done <- wire.HostResults{State: state, Bytes: freed}
 	})
 	outcome := wire.HostResults{State: wire.DeletionRunning}

@@ -23,7 +23,7 @@ const (
 	// keptCopies limits the records of copies, which a client only reads to their end. Otherwise a night of
 	// rc fetch --watch would displace the output of all jobs. It is three times the copies that can run at once.
 	keptCopies = 100
-	// largeCopy is the size from which the record of a copy stays only for filesDelay. It has all bytes of a fetch.
+	// largeCopy is the size from which the record of a copy is worth its removal. It has all bytes of a fetch.
 	largeCopy = 1 << 20
 )
 
@@ -111,11 +111,6 @@ func (g *Janitor) Run(ctx context.Context) {
 			}
 		case <-filesDue:
 			filesDue = nil
-			due, more := g.largeCopies()
-			g.removeAll(ctx, due)
-			if more {
-				filesDue = time.After(filesDelay)
-			}
 			g.host.WakeFiles()
 		case <-rescan.C:
 			g.sweep(ctx)
@@ -294,20 +289,17 @@ func (g *Janitor) excessCopies() (out []model.JobRef) {
 	return out
 }
 
-// largeCopies returns the large records of copies whose time is over, and whether there are others.
-func (g *Janitor) largeCopies() (due []model.JobRef, more bool) {
+// RemoveLargeCopies deletes the large records of copies that no client reads, for a user who frees room.
+func (g *Janitor) RemoveLargeCopies(ctx context.Context) {
+	var large []model.JobRef
 	g.mu.Lock()
-	defer g.mu.Unlock()
 	for _, r := range g.copies {
-		switch {
-		case r.bytes < largeCopy:
-		case g.held[r.JobRef] == 0 && time.Since(r.at).Abs() >= filesDelay:
-			due = append(due, r.JobRef)
-		default:
-			more = true
+		if r.bytes >= largeCopy && g.held[r.JobRef] == 0 {
+			large = append(large, r.JobRef)
 		}
 	}
-	return due, more
+	g.mu.Unlock()
+	g.removeAll(ctx, large)
 }
 
 // excess returns the other records to delete, oldest first. Copies do not count.

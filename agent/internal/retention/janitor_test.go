@@ -222,7 +222,6 @@ func TestALargeCopyStaysOnlyWhileItIsRead(t *testing.T) {
 		keepRecord(t, h, ref(n, n), int64(n), largeCopy)
 		g.Add(ref(n, n))
 	}
-	if due, more := g.largeCopies(); !slices.Equal(due, []model.JobRef{ref(2, 2)}) || !more {
-		t.Errorf("got %v and %t, want the second now and the third later", due, more)
-	}
+	g.RemoveLargeCopies(t.Context())
+	h.wantRecords(t, ref(1, 1), ref(3, 3))
 }
