@@ -26,11 +26,10 @@ func (o offers) BeginBundle(ctx context.Context, owner string, manifest []byte) 
 		return nil, nil
 	}
 	_, share := o.c.Table().Settings().BundleLimits()
-	refs, err := s.BeginReplacing(ctx, key.Owner, manifest, share)
+	refs, err := s.BeginOffer(ctx, key.Owner, manifest, share)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrBundleNoRoom, err)
 	}
-	s.Demote(key)
 	for _, ref := range refs {
 		missing = append(missing, ref.Sum)
 	}

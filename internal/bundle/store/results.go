@@ -1,8 +1,12 @@
 package store
 
 import (
+	"context"
 	"fmt"
+	"os"
 	"slices"
+
+	"rcd/internal/bundle"
 )
 
 // With Options.HalfForResults, the results of jobs leave half of the room to the files of submits.
@@ -72,8 +76,42 @@ func (s *Store) Demote(key Key) {
 	}
 }
 
+// BeginOffer is Begin for a bundle that only saves a later upload. It evicts only other offers, and is evicted
+// before all else, until its next use.
+func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
+	missing, err := s.begin(ctx, owner, manifest, share, func(ctx context.Context) (protection, error) {
+		inUse, err := s.inUse(ctx)
+		return func(e *entry) bool { return !e.offered || inUse(e) }, err
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.bundles[Key{owner, bundle.SumOf(manifest)}]; e != nil {
+		s.setOffered(e, true)
+	}
+	return missing, err
+}
+
+// offeredMode is the mode of an offer's manifest, which older builds ignore.
+const offeredMode = 0o400
+
+// setOffered changes the mark of BeginOffer; mu is held.
+func (s *Store) setOffered(e *entry, offered bool) {
+	if e.offered == offered {
+		return
+	}
+	e.offered, e.demoted = offered, offered
+	mode := os.FileMode(0o600)
+	if offered {
+		mode = offeredMode
+	}
+	_ = os.Chmod(s.path(e.key.Owner, e.manifest), mode) // matters only after a restart
+}
+
 // worth orders bundles for eviction, the lowest first.
 func (e *entry) worth() int {
+	if e.offered {
+		return -1
+	}
 	if e.demoted {
 		return 0
 	}

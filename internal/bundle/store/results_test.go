@@ -110,3 +110,23 @@ func TestADemotedBundleIsEvictedFirst(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOfferEvictsOnlyOffersAlsoAfterARestart(t *testing.T) {
+	f := withResults(t, 90, 12)
+	stored, offer := resultsOf(ann, "ab"), resultsOf(ann, "cd")
+	f.add(stored)
+	f.Demote(stored.key)
+	if _, err := f.BeginOffer(t.Context(), ann, resultsOf(ann, "efghi").manifest, 12*unit); !errors.Is(err, ErrShare) {
+		t.Errorf("an offer without free room: %v", err)
+	}
+	if _, err := f.BeginOffer(t.Context(), ann, offer.manifest, 12*unit); err != nil {
+		t.Fatal(err)
+	}
+	again, err := Open(t.Context(), f.Store.options)
+	if err == nil {
+		_, err = again.BeginOffer(t.Context(), ann, resultsOf(ann, "xyz").manifest, 12*unit)
+	}
+	if err != nil || again.Has(offer.key, offer.key.ID) || !again.Has(stored.key, stored.key.ID) {
+		t.Errorf("the next offer has not replaced only the first: %v", err)
+	}
+}

@@ -122,6 +122,7 @@ type entry struct {
 	bytes    int64     // of the files
 	results  bool      // it counts towards the half for results
 	demoted  bool      // see Demote
+	offered  bool      // see BeginOffer
 	used     time.Time
 	use      uint64 // Store.uses at that time
 }
@@ -169,6 +170,7 @@ func (s *Store) Touch(key Key) {
 	e := s.bundles[key]
 	if e != nil {
 		s.use(e)
+		s.setOffered(e, false)
 	}
 	s.mu.Unlock()
 	if e != nil {
