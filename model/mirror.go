@@ -22,6 +22,8 @@ type Mirror struct {
 	Sources string `json:"sources,omitempty" cbor:"4,keyasint,omitempty"`
 	// Outputs is set if the bundle has results of earlier jobs.
 	Outputs bool `json:"outputs,omitempty" cbor:"5,keyasint,omitempty"`
+	// Project is the same for all work trees of one directory of a repository; "": Path identifies the project.
+	Project string `json:"project,omitempty" cbor:"6,keyasint,omitempty"`
 }
 
 const (
@@ -35,7 +37,7 @@ func (m *Mirror) Bytes() int {
 	if m == nil {
 		return 0
 	}
-	return len(m.Path) + len(m.Zone) + len(m.Sources)
+	return len(m.Path) + len(m.Zone) + len(m.Sources) + len(m.Project)
 }
 
 func (s *JobSpec) checkMirror() error {
@@ -45,8 +47,8 @@ func (s *JobSpec) checkMirror() error {
 		return errors.New("a mirror needs files that are stored in the cluster; add a bundle")
 	case m.Path == "", len(m.Path) > maxMirrorPath, strings.ContainsFunc(m.Path, unicode.IsControl):
 		return errors.New("the path of a mirror needs 1 to 4096 bytes without control characters; rename the directory")
-	case max(len(m.Zone), len(m.Sources)) > maxMirrorName:
-		return errors.New("the zone and the sources of a mirror have at most 64 bytes; shorten them")
+	case max(len(m.Zone), len(m.Sources), len(m.Project)) > maxMirrorName:
+		return errors.New("the zone, sources and project of a mirror have at most 64 bytes; shorten them")
 	case m.OffsetS < -maxOffsetS, m.OffsetS > maxOffsetS:
 		return errors.New("the offset of a mirror is more than a day; give it in seconds east of UTC")
 	}

@@ -64,6 +64,18 @@ func (t *Tree) AddGit(ctx context.Context) error {
 	return nil
 }
 
+// Project returns a text that is the same for all work trees of the tree's directory.
+func (t *Tree) Project(ctx context.Context) string {
+	common, err := runGit(ctx, t.Dir, "rev-parse", "--git-common-dir")
+	if common = strings.TrimSpace(common); !filepath.IsAbs(common) {
+		common = filepath.Join(t.Dir, common)
+	}
+	if err != nil || t.prefix == "" && !hasGit(t.Dir) {
+		return t.Dir
+	}
+	return filepath.Join(common, t.prefix)
+}
+
 func comparePaths(a, b string) int {
 	return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
 }
@@ -232,7 +244,7 @@ func (g *smallGit) addSettings() {
 	}
 	g.files["config"] = []byte(config)
 	// The job lacks the user's own patterns, and those above the tree.
-	exclude, last := []byte("__pycache__/\n"), "/"
+	exclude, last := []byte("__pycache__/\n.venv\n"), "/"
 	for _, e := range g.tree.Entries {
 		if e.Ignored && !strings.HasPrefix(e.Path, last) {
 			exclude, last = append(exclude, Pattern(join(g.tree.prefix, e.Path))+"\n"...), e.Path+"/"

@@ -45,6 +45,7 @@ func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) 
 	if o.Mirror.Sources, err = r.identify(ctx, tree); err != nil {
 		return nil, err
 	}
+	o.Mirror.Project = fmt.Sprintf("%x", sha256.Sum256([]byte(tree.Project(ctx))))
 	if err := tree.AddGit(ctx); err != nil {
 		tree.Notes = append(tree.Notes, fmt.Sprintf("the job gets no .git: %v; if it needs none, add the line .git to .rcignore", err))
 	}
