@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,6 +37,9 @@ func (a *agent) planSetup(j *job, start *wire.StartJob, as config.Account) (*shi
 		return nil, fmt.Errorf("make the directory for environments: %w", err)
 	}
 	plan.Store, plan.Text, plan.Rebuild, plan.Lease = store, start.Setup, start.Rebuild, start.Lease
+	if m := start.Mirror; m != nil {
+		plan.Project = cmp.Or(m.Project, m.Path)
+	}
 	plan.GPU, plan.Secrets, plan.Hosts, plan.Rank = a.architectures(j), start.Secrets, start.Hosts, start.Rank
 	return &shim.Setup{Plan: plan, Program: a.setupProgram(start)}, nil
 }

@@ -26,8 +26,9 @@ const (
 	backgroundWait = time.Second
 )
 
-// build builds an environment in a new directory, and removes that after a failure.
-func (j *job) build(dir string) (*built, error) {
+// build builds an environment in a new directory, and removes that after a failure. base is as job.base
+// returns it.
+func (j *job) build(dir string, base *built) (*built, error) {
 	reason, advice := j.why()
 	j.say("building the environment, because %s", reason)
 	for line := range strings.Lines(strings.TrimSpace(j.Text)) {
@@ -35,7 +36,18 @@ func (j *job) build(dir string) (*built, error) {
 	}
 	begun := time.Now()
 	output := &tail{}
-	b, err := j.buildIn(dir, io.MultiWriter(j.stderr, output))
+	w := &builder{job: j, dir: dir, base: base, output: io.MultiWriter(j.stderr, output)}
+	b, err := w.attempt()
+	if err != nil && base != nil && !isSignal(err) {
+		j.say("that has failed in the clone, so the build begins again with an empty environment")
+		if errors.Is(err, errOverwritten) {
+			_ = j.discard(base, err) // or else the next job does
+		}
+		w.base = nil
+		if err = cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err == nil {
+			b, err = w.attempt()
+		}
+	}
 	if err != nil {
 		_ = os.RemoveAll(dir) // first, because the disk may be full; the agent removes the rest
 		j.recordFailure(err, output.data)
@@ -48,48 +60,93 @@ func (j *job) build(dir string) (*built, error) {
 	return b, nil
 }
 
-func (j *job) buildIn(dir string, output io.Writer) (*built, error) {
-	p, err := copyProject(j.files, filepath.Join(dir, projectDir))
+func isSignal(err error) bool {
+	f, ok := errors.AsType[*failure](err)
+	return ok && f.Code > exitSignalled
+}
+
+// builder is a build in progress.
+type builder struct {
+	*job
+	dir    string
+	base   *built // nil: the environment begins empty
+	output io.Writer
+	record *built
+	cache  cache
+}
+
+func (w *builder) attempt() (*built, error) {
+	dir := w.dir
+	p, err := copyProject(w.files, filepath.Join(dir, projectDir))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = p.root.Close() }()
-	b := &built{recipe: j.want, Submit: submitID(), name: filepath.Base(dir)}
+	b := &built{recipe: w.want, Submit: submitID(), name: filepath.Base(dir), Version: wantedVersion(filepath.Join(w.Files, w.startDir()))}
+	w.record, w.cache = b, w.openCache()
+	w.store.touch(cacheDir)
+	defer w.cache.share()
 	env := filepath.Join(dir, envDir)
 	watcher := watch(p.root.Name(), p.dirs) // already now, because pyenv reads .python-version
-	if b.Virtual, err = makeEnvironment(env, p.root.Name(), j.Image != "", output); err == nil {
-		err = j.runText(env, p.root.Name(), output)
+	if err = w.begin(env, p.root.Name()); err == nil && HasCommands(w.Text) {
+		w.warnOfUV()
+		err = w.run("/bin/sh", "-ec", w.Text, "setup")
 	}
+	b.Virtual = exists(filepath.Join(env, "bin", "python"))
 	opened, unwatched := watcher.stop()
 	if err != nil {
 		return nil, err
 	}
 	if unwatched != nil {
-		j.say("cannot watch which files the set-up opens (%v), so a change in any of them causes a build", unwatched)
+		w.say("cannot watch which files the set-up opens (%v), so a change in any of them causes a build", unwatched)
 	}
 	if err := p.finish(opened, b); err != nil {
 		return nil, err
 	}
+	w.dependOnVersion(p)
+	b.Indexes = w.indexesIn(b.Inputs)
 	if err := redirectEditables(env, p.root.Name()); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(makeReadOnly(env), makeReadOnly(p.root.Name()), syncDisk(dir)); err != nil {
+	if err := cmp.Or(makeReadOnly(env, w.Project != ""), makeReadOnly(p.root.Name(), false), syncDisk(dir)); err != nil {
 		return nil, err
 	}
 	b.At = time.Now()
-	if err := j.store.writeJSON(path.Join(b.name, builtFile), b); err != nil {
+	if err := w.store.writeJSON(path.Join(b.name, builtFile), b); err != nil {
 		return nil, err
 	}
 	return b, durable.SyncDir(dir) // a record that a power cut has damaged does not count
 }
 
-// runText runs the commands of the set-up. They get no input, which belongs to the program.
-func (j *job) runText(env, project string, output io.Writer) error {
-	cmd := exec.Command("/bin/sh", "-ec", j.Text, "setup")
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = project, output, output, backgroundWait
-	// Unlike pip, uv leaves that to the first import, which cannot write.
-	cmd.Env = append([]string{"UV_COMPILE_BYTECODE=1"}, cmd.Environ()...)
-	for name, value := range activation(env) {
+// begin makes the environment in which the commands run.
+func (w *builder) begin(env, project string) error {
+	if w.needsUV() || w.base != nil && w.base.UV {
+		if err := w.provideUV(); err != nil {
+			return err
+		}
+	}
+	if w.base == nil {
+		return w.beginEmpty(env, project)
+	}
+	w.say("starting from a clone of the last environment; a removed requirement stays until --rebuild, unless your tool follows a lock exactly")
+	if err := w.base.clone(w.Store, env, env, project); err != nil {
+		return err
+	}
+	return w.removeDirectPackages(env)
+}
+
+// run runs a command of the set-up. It gets no input, which belongs to the program.
+func (w *builder) run(program string, args ...string) error {
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.WaitDelay = filepath.Join(w.dir, projectDir), backgroundWait
+	cmd.Stdout, cmd.Stderr = w.output, w.output
+	// Unlike pip, uv leaves that to the first import, which each job would repeat.
+	defaults := append(w.cache.variables(), "UV_COMPILE_BYTECODE=1")
+	if w.record.UV || w.Project != "" {
+		defaults = append(defaults, w.indexVariables(true)...)
+	}
+	cmd.Env = append(defaults, cmd.Environ()...)
+	for name, value := range activation(filepath.Join(w.dir, envDir), w.dir) {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	err := cmd.Run()
@@ -106,14 +163,16 @@ func (j *job) runText(env, project string, output io.Writer) error {
 	return &failure{Code: exit.ExitCode()} // the job's end names the set-up, and its last line stays the real error
 }
 
-// makeReadOnly keeps a job from changing by accident what other jobs use.
-func makeReadOnly(dir string) error {
+// makeReadOnly keeps a job from changing by accident what other jobs use. linked includes the files of caches.
+func makeReadOnly(dir string, linked bool) error {
 	return filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
 		if err != nil || info.Mode().Type() == fs.ModeSymlink || info.Mode()&0o222 == 0 {
 			return err
 		}
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && !info.IsDir() && stat.Nlink > 1 {
-			return nil // uv and conda link files of their caches, which may belong to another user
+			if !linked || int(stat.Uid) != os.Getuid() {
+				return nil // uv and conda link files of their caches, which may belong to another user
+			}
 		}
 		return os.Chmod(name, info.Mode()&^0o222)
 	})

@@ -1,6 +1,9 @@
 package setupenv
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"strings"
+)
 
 // Verb is the argument of the shim's program that makes it call Main with the following ones.
 const Verb = "setup"
@@ -25,6 +28,27 @@ type Plan struct {
 	Fallback string `json:"fallback,omitempty" cbor:"11,keyasint,omitempty"`
 	// OnePipe makes stderr the pipe of stdout, which the host cannot do for a container.
 	OnePipe bool `json:"one_pipe,omitempty" cbor:"12,keyasint,omitempty"`
+	// Project identifies that of a job with --mirror, which gets a clone of its environment; "": another job.
+	Project string `json:"project,omitempty" cbor:"13,keyasint,omitempty"`
+}
+
+// HasCommands reports whether a text has more than comments. Without commands, the environment of a project
+// sees the packages of its host.
+func HasCommands(text string) bool {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			return true
+		}
+	}
+	return false
+}
+
+// startDir returns the directory of the Python project, in which the text begins with cd, or "".
+func (p Plan) startDir() string {
+	if words := strings.Fields(p.Text); len(words) > 1 && words[0] == "cd" {
+		return strings.TrimSuffix(words[1], ";")
+	}
+	return ""
 }
 
 // Command returns the command line that runs another one in the environment. program is rcd, or

@@ -6,10 +6,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -45,11 +45,14 @@ type Python struct {
 	CanSeed  bool     `json:"ensurepip"` // it can put pip into a new environment
 	Packages []string `json:"packages"`  // directories
 	Scripts  []string `json:"scripts"`   // directories
+	// User has the packages and the scripts of pip install --user, or nothing in a virtual environment.
+	User []string `json:"user"`
 }
 
 const describePython = `import importlib.util, json, os, site, sys, sysconfig
 found = {name: importlib.util.find_spec(name) is not None for name in ("venv", "pip", "ensurepip")}
 print(json.dumps(dict(found, version="%d.%d" % sys.version_info[:2], packages=site.getsitepackages(),
+    user=[site.getusersitepackages(), site.getuserbase() + "/bin"] if sys.prefix == sys.base_prefix else [],
     scripts=[sysconfig.get_path("scripts"), os.path.dirname(sys.executable)])))`
 
 // Describe runs a Python in a directory, to learn what it has.
@@ -78,8 +81,10 @@ func (p Python) MissingPackage() string {
 	return "python" + p.Version + "-venv"
 }
 
-// makeEnvironment creates the environment before the build, and reports whether it has a Python.
-func makeEnvironment(env, project string, inImage bool, output io.Writer) (virtual bool, err error) {
+// makeEnvironment creates the environment before the build, and reports whether it has a Python. With
+// shares, it sees the packages of the image or the host.
+func (w *builder) makeEnvironment(env, project string, shares bool) (virtual bool, err error) {
+	inImage, output := w.Image != "", w.output
 	program := FindPython(os.Getenv("PATH"))
 	if program == "" {
 		return false, os.MkdirAll(filepath.Join(env, "bin"), 0o777)
@@ -92,7 +97,7 @@ func makeEnvironment(env, project string, inImage bool, output io.Writer) (virtu
 	cmd := exec.Command(program, "-I", "-m", "venv", env)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = project, output, output
 	switch missing := p.MissingPackage(); {
-	case inImage && p.HasVenv && (p.HasPip || !p.CanSeed): // it has its own installer
+	case shares && p.HasVenv && (p.HasPip || !p.CanSeed): // it has its own installer
 		cmd.Args = append(cmd.Args, "--without-pip")
 	case missing != "" && inImage:
 		return false, fmt.Errorf("the Python of the image cannot make a virtual environment; add the package %s to the image", missing)
@@ -102,7 +107,10 @@ func makeEnvironment(env, project string, inImage bool, output io.Writer) (virtu
 	if err := cmd.Run(); err != nil {
 		return false, fmt.Errorf("%s -m venv: %w", program, err)
 	}
-	if inImage {
+	if !inImage && len(p.User) == 2 {
+		p.Packages, p.Scripts = slices.Insert(p.Packages, 0, p.User[0]), slices.Insert(p.Scripts, 0, p.User[1])
+	}
+	if shares {
 		err = p.shareWith(env)
 	}
 	return true, err
@@ -117,7 +125,8 @@ func sitePackages(env string) []string {
 			all = append(all, dir)
 		}
 	}
-	return all
+	ofPixi, _ := filepath.Glob(filepath.Join(env, "*/envs/*/lib/python*/site-packages")) // the pattern is valid
+	return append(all, ofPixi...)
 }
 
 // shareWith lets an environment use the packages of an image, behind its own. --system-site-packages
@@ -166,8 +175,11 @@ func pythonScript(name string) []byte {
 	return body
 }
 
+const hookFile = "_rc_files.py"
+
 // redirectHook runs at each start of Python, after the .pth files of editable installs. These name the
 // project of the build in sys.path, or in the tables of a finder of setuptools or of the package editables.
+// That of meson-python would also compile, with the paths of the build.
 const redirectHook = `import os, sys
 
 def redirect(old, new):
@@ -180,6 +192,12 @@ def redirect(old, new):
         elif name == "editables.redirector":
             tables = (getattr(module.RedirectingFinder, "_redirections", {}),)
         else:
+            if name.endswith("_editable_loader") and hasattr(module, "MesonpyMetaFinder"):
+                module.collect = lambda plan, collect=module.collect: collect(
+                    {kind: {move(path): to for path, to in files.items()} for kind, files in plan.items()})
+                for finder in sys.meta_path:
+                    if isinstance(finder, module.MesonpyMetaFinder):
+                        finder._build_cmd = ["true"]
             continue
         for table in tables:
             for key, value in table.items():
@@ -194,11 +212,19 @@ def redirect_all(): # site can read a .pth file twice
 // directory of each job.
 func redirectEditables(env, project string) error {
 	for _, dir := range sitePackages(env) {
-		if err := os.WriteFile(filepath.Join(dir, "_rc_files.py"), fmt.Appendf(nil, redirectHook, strconv.QuoteToASCII(project)), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, hookFile), fmt.Appendf(nil, redirectHook, strconv.QuoteToASCII(project)), 0o644); err != nil {
 			return err
 		}
 		if err := os.WriteFile(filepath.Join(dir, "zzz_rc_files.pth"), []byte("import _rc_files; _rc_files.redirect_all()\n"), 0o644); err != nil {
 			return err
+		}
+	}
+	scripts, _ := filepath.Glob(filepath.Join(env, activationScripts)) // the pattern is valid
+	for _, script := range scripts {                                   // that of pixi names the project's own
+		if text, _ := os.ReadFile(script); bytes.Contains(text, []byte(project)) {
+			if err := os.WriteFile(script, bytes.ReplaceAll(text, []byte(project), []byte("${RC_FILES}")), 0o644); err != nil {
+				return err
+			}
 		}
 	}
 	return redirectScripts(filepath.Join(env, "bin"), project)

@@ -25,12 +25,13 @@ type recipe struct {
 	Python    string            `json:"python,omitempty"` // of the host; see identifyPython
 	GPU       string            `json:"gpu,omitempty"`
 	Variables map[string]string `json:"variables,omitempty"` // the sums of their values
+	Project   string            `json:"project,omitempty"`
 }
 
 const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
 
 func (j *job) recipe() recipe {
-	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Variables: map[string]string{}}
+	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Project: j.Project, Variables: map[string]string{}}
 	if j.Image == "" {
 		r.Python = identifyPython()
 	}
@@ -41,12 +42,39 @@ func (j *job) recipe() recipe {
 	}
 	for _, pair := range os.Environ() {
 		name, value, _ := strings.Cut(pair, "=")
-		counts := strings.HasPrefix(name, "PIP_") || strings.HasPrefix(name, "UV_") || named[name]
+		counts := strings.HasPrefix(name, "PIP_") || strings.HasPrefix(name, "UV_") || named[name] || isBuildVariable(name)
 		if counts && !slices.Contains(j.Secrets, name) {
 			r.Variables[name] = sumOf([]byte(value))
 		}
 	}
 	return r
+}
+
+// buildVariables change what a compiler makes of a package. A name with _ at its end is a prefix.
+const buildVariables = `CC CXX CFLAGS CXXFLAGS CPPFLAGS LDFLAGS CUDA_HOME CUDACXX CUDAARCHS FORCE_CUDA TORCH_CUDA_ARCH_LIST
+	PYTORCH_ROCM_ARCH UV_TORCH_BACKEND UV_PYTHON CMAKE_ SKBUILD_ NVCC_ FLASH_ATTENTION_ FLASH_ATTN_ DS_BUILD_`
+
+func isBuildVariable(name string) bool {
+	for known := range strings.FieldsSeq(buildVariables) {
+		if name == known || strings.HasSuffix(known, "_") && strings.HasPrefix(name, known) {
+			return true
+		}
+	}
+	return false
+}
+
+// variant identifies the recipes whose builds can share packages. An installer would keep those that it has, also
+// after a change of the variables or the index in the text.
+func (r recipe) variant() string {
+	v := recipe{Image: r.Image, GPU: r.GPU, Variables: maps.Clone(r.Variables)}
+	maps.DeleteFunc(v.Variables, func(name, _ string) bool { return !isBuildVariable(name) && !strings.Contains(name, "_INDEX") })
+	setting := regexp.MustCompile(`(?:(\w+)=|(?: -i|-index(?:-url)?|--torch-backend|--config-settings?)[ =]+| -C *)("[^"]*"|'[^']*'|\S+)`)
+	for _, m := range setting.FindAllStringSubmatch(r.Text, -1) {
+		if m[1] == "" || isBuildVariable(m[1]) || strings.Contains(m[1], "_INDEX") {
+			v.Text += m[0] + os.Expand(m[2], func(name string) string { return r.Variables[name] })
+		}
+	}
+	return v.key()
 }
 
 func sumOf(data []byte) string {
@@ -66,6 +94,9 @@ type built struct {
 	Submit   string    `json:"submit"` // see submitID
 	At       time.Time `json:"at"`
 	Virtual  bool      `json:"virtual,omitempty"` // it has a Python
+	Version  string    `json:"version,omitempty"` // see wantedVersion
+	Indexes  string    `json:"indexes,omitempty"` // see indexesIn
+	UV       bool      `json:"uv,omitempty"`      // the host provides uv
 	Inputs   []input   `json:"inputs,omitempty"`
 	Products []product `json:"products,omitempty"`
 
@@ -106,11 +137,14 @@ func (j *job) why() (reason, advice string) {
 	if j.Rebuild {
 		return "the job has --rebuild", ""
 	}
+	if j.damage != nil {
+		return j.damage.Error() + " in the last one", ""
+	}
 	if same := j.store.builds(j.want.key()); len(same) > 0 {
 		return j.whyFiles(same)
 	}
 	all := j.store.builds("")
-	at := slices.IndexFunc(all, func(b *built) bool { return b.Text == j.Text })
+	at := slices.IndexFunc(all, func(b *built) bool { return b.Text == j.Text && b.Project == j.Project })
 	if at < 0 {
 		return "this host has none for these commands", ""
 	}
@@ -137,11 +171,14 @@ func (j *job) whyFiles(builds []*built) (reason, advice string) {
 			changed = other
 		}
 	}
+	if len(changed) == 0 && builds[0].hasPython(j.Store) {
+		return "the last one lacks uv", ""
+	}
 	if len(changed) == 0 {
 		return "the Python of the last one is gone", ""
 	}
 	isCode := func(name string) bool { return path.Ext(name) == ".py" && path.Base(name) != "setup.py" }
-	if slices.ContainsFunc(changed, isCode) && !regexp.MustCompile(`\s(-e|--editable)\b`).MatchString(j.Text) {
+	if slices.ContainsFunc(changed, isCode) && !regexp.MustCompile(`\s(-e|--editable|sync)\b`).MatchString(j.Text) {
 		advice = "the set-up reads your code, so each edit causes a build; install the project with -e, as in: pip install -e ."
 	}
 	for i, name := range changed {

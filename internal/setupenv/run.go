@@ -2,7 +2,6 @@ package setupenv
 
 import (
 	"cmp"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,8 +17,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"rcd/internal/hostenv"
 )
 
 // The exit codes of a program that cannot start, as in a shell.
@@ -60,9 +57,10 @@ func Main(args []string) int {
 	signal.Notify(warnings, unix.SIGUSR1, unix.SIGUSR2)
 	go func() { os.Exit(exitSignalled + int((<-warnings).(syscall.Signal))) }()
 
+	j.command = args[1:]
 	err := j.run()
 	if err == nil {
-		err = j.exec(args[1:])
+		err = j.exec(j.command)
 	}
 	if err.Error() != "" {
 		j.say("%v", err)
@@ -76,12 +74,14 @@ func Main(args []string) int {
 // job is the state of Main.
 type job struct {
 	Plan
-	stderr io.Writer
-	store  *Store
-	name   string // of its directory
-	files  *files
-	use    Use
-	want   recipe
+	stderr  io.Writer
+	store   *Store
+	name    string // of its directory
+	files   *files
+	use     Use
+	want    recipe
+	command []string
+	damage  error // why the last environment was discarded; nil: it was not
 }
 
 func (j *job) say(format string, args ...any) {
@@ -105,15 +105,30 @@ func (j *job) run() (err error) {
 			j.say("the set-up of the job has not completed, so this command runs without its environment")
 			return nil
 		}
-		return j.activate()
+		return cmp.Or(j.restoreClone(), j.activate())
 	}
-	if err := j.prepare(); err != nil {
+	err = j.prepare()
+	for errors.Is(err, errOverwritten) { // each round discards one environment
+		err = j.prepare()
+	}
+	if err != nil {
 		if errors.As(err, new(*failure)) {
 			return err
 		}
 		return fmt.Errorf("the set-up cannot run on this host: %w", err)
 	}
 	return cmp.Or(j.awaitRanks(), j.activate())
+}
+
+// restoreClone makes a new clone if the agent has deleted that of a failed job before its hold began.
+func (j *job) restoreClone() error {
+	if j.use.Clone == "" || exists(filepath.Join(j.Store, j.use.Clone)) {
+		return nil
+	}
+	if found := j.store.builds(j.use.Environment); len(found) > 0 {
+		return j.ownClone(found[0])
+	}
+	return nil
 }
 
 // prepare finds or builds the environment, and gives the job what its build has written.
@@ -131,17 +146,26 @@ func (j *job) prepare() (err error) {
 		return err
 	}
 	given, err := j.files.receive(b.Products, filepath.Join(j.Store, j.use.Environment, projectDir))
-	j.use.Given = given
+	j.use.Given, j.use.UV = given, b.UV || j.Project != ""
+	if err == nil {
+		err = j.ownClone(b)
+	}
+	if errors.Is(err, errOverwritten) {
+		return cmp.Or(j.discard(b, err), err)
+	}
 	if err == nil {
 		j.use.Ready = j.Lease
 	}
-	return cmp.Or(err, j.store.writeJSON(path.Join(jobsDir, j.name), j.use))
+	return cmp.Or(err, j.saveUse())
 }
 
 // find returns the newest build that fits and claims it, or nil.
 func (j *job) find() (*built, error) {
 	for _, b := range j.store.builds(j.want.key()) {
 		if j.Rebuild && b.Submit != submitID() || len(j.files.changedSince(b)) > 0 || !b.hasPython(j.Store) {
+			continue
+		}
+		if !b.UV && j.Project != "" && j.needsUV() {
 			continue
 		}
 		err := j.claim(b.name, func() error {
@@ -167,7 +191,7 @@ func (j *job) claim(name string, ensure func() error) error {
 	}
 	j.store.touch(name)
 	j.use.Environment, j.use.Ready = name, 0
-	return j.store.writeJSON(path.Join(jobsDir, j.name), j.use)
+	return j.saveUse()
 }
 
 // findOrBuild waits for its turn, and builds unless another job has done so meanwhile.
@@ -183,11 +207,14 @@ func (j *job) findOrBuild() (*built, error) {
 	if err := j.repeatFailure(); err != nil {
 		return nil, err
 	}
-	name := j.want.key() + "-" + strings.ToLower(rand.Text()[:8])
+	name, base := randomName(j.want.key()), j.base()
+	if base != nil {
+		j.use.Base = base.name
+	}
 	if err := j.claim(name, func() error { return j.store.root.Mkdir(name, 0o700) }); err != nil {
 		return nil, err
 	}
-	return j.build(filepath.Join(j.Store, name))
+	return j.build(filepath.Join(j.Store, name), base)
 }
 
 // awaitTurn returns the locked file that lets this job build. The kernel releases it if the job is stopped.
@@ -225,36 +252,6 @@ const (
 )
 
 func submitID() string { return os.Getenv(submitEnv) }
-
-// activation returns the variables with which programs use the environment in a directory.
-func activation(dir string) map[string]string {
-	env := map[string]string{
-		hostenv.SetupEnv:         dir,
-		"UV_PROJECT_ENVIRONMENT": dir,
-		"PATH":                   filepath.Join(dir, "bin") + ":" + cmp.Or(os.Getenv("PATH"), "/usr/local/bin:/usr/bin:/bin"),
-	}
-	if _, err := os.Stat(filepath.Join(dir, "pyvenv.cfg")); err == nil {
-		env["VIRTUAL_ENV"] = dir
-	}
-	return env
-}
-
-func (j *job) activate() error {
-	env := activation(filepath.Join(j.Store, j.use.Environment, envDir))
-	env[hostenv.FilesEnv] = cmp.Or(os.Getenv(hostenv.MirrorEnv), j.Files)
-	if _, own := os.LookupEnv(noSyncEnv); !own {
-		env[noSyncEnv] = "1"
-	}
-	for name, value := range env {
-		if err := os.Setenv(name, value); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// noSyncEnv keeps uv run from writing to the environment.
-const noSyncEnv = "UV_NO_SYNC"
 
 // exec replaces this process with the program of the job.
 func (j *job) exec(command []string) error {

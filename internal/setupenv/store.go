@@ -22,7 +22,10 @@ import (
 //	KEY.a-12.failed       the failure of a build for this array
 //	KEY-RANDOM/env        $RC_ENV
 //	KEY-RANDOM/project    where the build has run; it keeps only what that has written
+//	KEY-RANDOM/tools      uv, if the host has none
 //	KEY-RANDOM/built      the record of the build, which is written last
+//	j-12-RANDOM           the clone of a job, which counts as a stopped build when that has ended
+//	cache                 see cache.go; it counts as an environment that each build uses
 //	jobs/j-12             the Use of the job with this directory
 //	jobs/j-12.submitted   the paths of its submit, if the directory has other files too
 const (
@@ -31,6 +34,8 @@ const (
 	envDir          = "env"
 	projectDir      = "project"
 	builtFile       = "built"
+	toolsDir        = "tools"
+	cacheDir        = "cache"
 	jobsDir         = "jobs"
 	submittedSuffix = ".submitted"
 )
@@ -61,6 +66,12 @@ type Use struct {
 	Ready uint64 `json:"ready,omitempty"`
 	// Given are the entries that builds have added to the directory, in any attempt.
 	Given []Stamp `json:"given,omitempty"`
+	// Clone is the name of the job's own copy in the store, and Venv the path at which it uses that; "": it has none.
+	Clone string `json:"clone,omitempty"`
+	Venv  string `json:"venv,omitempty"`
+	// Base is the environment that its build clones.
+	Base string `json:"base,omitempty"`
+	UV   bool   `json:"uv,omitempty"` // uv gets the index of pip
 }
 
 // Stamp identifies an entry until it is written again.
@@ -170,11 +181,14 @@ type Environment struct {
 	Built bool      // otherwise its build is running, or was stopped
 }
 
+// IsCache reports whether the directory has the caches of builds.
+func (e Environment) IsCache() bool { return e.Name == cacheDir }
+
 func (s *Store) environments() (all []Environment) {
 	for _, e := range s.list(".") {
 		if e.IsDir() && e.Name() != jobsDir {
 			_, err := s.root.Lstat(path.Join(e.Name(), builtFile))
-			all = append(all, Environment{Name: e.Name(), Used: e.ModTime(), Built: err == nil})
+			all = append(all, Environment{Name: e.Name(), Used: e.ModTime(), Built: err == nil || e.Name() == cacheDir})
 		}
 	}
 	return all
@@ -201,7 +215,11 @@ func (s *Store) Unused(runs func(job string) bool) []Environment {
 	used := map[string]bool{}
 	for _, e := range s.list(jobsDir) {
 		if runs(e.Name()) {
-			used[s.UseOf(e.Name()).Environment] = true
+			u := s.UseOf(e.Name())
+			used[u.Environment], used[u.Clone] = true, true
+			if u.Ready == 0 {
+				used[u.Base], used[cacheDir] = true, true
+			}
 		}
 	}
 	return slices.DeleteFunc(s.environments(), func(e Environment) bool {

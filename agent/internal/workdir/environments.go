@@ -169,7 +169,7 @@ func (d *Dirs) runs(name string) bool {
 }
 
 // removeEnvironments removes those that no job has used for some time, the oldest first, while more
-// returns true. Stopped builds go at any age. The caller holds removing.
+// returns true. Stopped builds and clones go at any age, and so do caches if room is needed. The caller holds removing.
 func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused time.Duration, more func() bool) {
 	type stored struct {
 		setupenv.Environment
@@ -179,7 +179,7 @@ func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused ti
 	eachStore(roots, func(path string, store *setupenv.Store) {
 		for _, e := range store.Unused(d.runs) {
 			e.Used = d.ages.Since(filepath.Join(path, e.Name), e.Used)
-			if !e.Built {
+			if !e.Built || e.IsCache() && unused < cacheKept {
 				e.Used = time.Time{}
 			}
 			if time.Since(e.Used) >= unused {

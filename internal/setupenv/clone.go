@@ -1,0 +1,202 @@
+package setupenv
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A clone of an environment has its own directories, and hard links to its read-only files. Installers replace
+// files instead of writing to them, so they work in a clone and leave the original alone.
+
+const (
+	// venvName is the link to a job's clone, at the top of its directory. The clone is in the store, because hard
+	// links cannot leave a mount.
+	venvName = ".venv"
+	// maxRewritten is more than the size of a script or an import hook that has a path of the build.
+	maxRewritten = 1 << 20
+)
+
+// errOverwritten means that a job has written into a linked file, as root can.
+var errOverwritten = errors.New("a job has overwritten")
+
+func exists(name string) bool {
+	_, err := os.Stat(name)
+	return err == nil
+}
+
+// canClone reports whether an environment works at another path. The programs of conda contain theirs.
+func (b *built) canClone(store string) bool {
+	return b.Project != "" && exists(filepath.Join(store, b.name, envDir, "pyvenv.cfg"))
+}
+
+// clone copies the environment of a build to a new directory. Its users know that as env, and their project as project.
+func (b *built) clone(store, to, env, project string) error {
+	from := filepath.Join(store, b.name, envDir)
+	paths := strings.NewReplacer(from, env, filepath.Join(store, b.name, projectDir), project)
+	return filepath.Walk(from, func(name string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		twin := to + name[len(from):]
+		switch {
+		case info.IsDir():
+			return os.Mkdir(twin, info.Mode().Perm()|0o700)
+		case info.Mode().Type() == fs.ModeSymlink:
+			target, err := os.Readlink(name)
+			if err != nil {
+				return err
+			}
+			return os.Symlink(paths.Replace(target), twin)
+		case info.ModTime().After(b.At) && info.ModTime().Before(time.Now()) && !strings.HasSuffix(name, ".pyc"):
+			return fmt.Errorf("%w %s", errOverwritten, name[len(from)+1:])
+		case info.Size() <= maxRewritten && mayHavePaths(name, from):
+			return copyWithPaths(name, twin, info, paths)
+		}
+		return os.Link(name, twin)
+	})
+}
+
+func mayHavePaths(name, env string) bool {
+	dir := filepath.Dir(name)
+	return dir == env || slices.Contains([]string{"bin", "site-packages"}, filepath.Base(dir))
+}
+
+func copyWithPaths(from, to string, info fs.FileInfo, paths *strings.Replacer) error {
+	data, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	text, modified := string(data), info.ModTime()
+	if bytes.IndexByte(data, 0) < 0 && filepath.Base(from) != hookFile {
+		text = paths.Replace(text)
+	}
+	if text != string(data) {
+		modified = modified.Add(-time.Second) // or Python could take the old bytecode
+	}
+	dir, err := os.OpenRoot(filepath.Dir(to))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	return createFile(dir, filepath.Base(to), info.Mode()|0o200, modified, func(w io.Writer) error {
+		_, err := io.WriteString(w, text)
+		return err
+	})
+}
+
+// isPlain reports whether a path needs no quotes in a script, and fits its first line.
+func isPlain(name string) bool {
+	const maxInterpreter = 200
+	return len(name) < maxInterpreter && strings.Trim(name, nameCharacters+"/.-+@") == ""
+}
+
+func randomName(prefix string) string { return prefix + "-" + strings.ToLower(rand.Text()[:8]) }
+
+// ownClone gives the job a clone of its environment, if that is possible. The error can wrap errOverwritten.
+func (j *job) ownClone(b *built) error {
+	link := filepath.Join(j.Files, venvName)
+	if target, _ := os.Readlink(link); strings.HasPrefix(target, j.Store) {
+		_ = os.Remove(link) // of an earlier attempt; else the job has the clone's own path
+	}
+	j.use.Clone, j.use.Venv = "", ""
+	if !b.canClone(j.Store) {
+		return nil
+	}
+	j.use.Clone = randomName(j.name)
+	dir, project := filepath.Join(j.Store, j.use.Clone), j.seenFiles()
+	if !isPlain(project) {
+		project = j.Files
+	}
+	j.use.Venv = dir
+	if os.Symlink(dir, link) == nil { // else the submit has one
+		j.use.Venv = filepath.Join(project, venvName)
+		if info, err := os.Lstat(link); err == nil {
+			j.use.Given = append(j.use.Given, stampOf(venvName, info))
+		}
+	}
+	if err := j.saveUse(); err != nil {
+		return err
+	}
+	err := b.clone(j.Store, dir, j.use.Venv, project)
+	switch {
+	case errors.Is(err, errOverwritten):
+		return err
+	case err != nil:
+		j.say("the job shares a read-only environment, because the host cannot clone it: %v", err)
+		if j.use.Venv != dir {
+			_ = os.Remove(link) // it would only lead nowhere
+		}
+		j.use.Clone, j.use.Venv = "", ""
+	}
+	return j.saveUse()
+}
+
+// discard keeps all jobs from using an environment with an overwritten file. The cache has that file too,
+// so the next build begins a new one.
+func (j *job) discard(b *built, why error) error {
+	j.damage = why
+	return os.RemoveAll(filepath.Join(j.Store, b.name, builtFile))
+}
+
+// base returns the build whose clone the next one begins with, or nil.
+func (j *job) base() *built {
+	if j.Rebuild || j.damage != nil || !HasCommands(j.Text) {
+		return nil
+	}
+	for _, b := range j.store.builds("") {
+		sameKind := b.Project == j.Project && b.variant() == j.want.variant() && b.Python == j.want.Python && HasCommands(b.Text)
+		samePython := b.Version == wantedVersion(filepath.Join(j.Files, j.startDir())) && b.hasPython(j.Store)
+		if sameKind && samePython && b.canClone(j.Store) && b.Indexes == j.indexesIn(b.Inputs) {
+			return b
+		}
+	}
+	return nil
+}
+
+// indexesIn identifies the package indexes that pip's settings and the lists among some inputs name now.
+func (j *job) indexesIn(inputs []input) string {
+	pip := pipSettings()
+	var all []byte
+	if !slices.ContainsFunc(j.Secrets, func(name string) bool { return strings.Contains(name, "_INDEX") }) { // tokens change
+		all = []byte(pip["index-url"] + " " + pip["extra-index-url"])
+	}
+	option := regexp.MustCompile(`(?m)^\s*(-i |--(extra-)?index-url).*`)
+	for _, in := range inputs {
+		if bytes.HasSuffix(in.Path, []byte(".txt")) {
+			text, _ := j.files.root.ReadFile(string(in.Path)) // it may be gone
+			all = append(all, bytes.Join(option.FindAll(text, -1), nil)...)
+		}
+	}
+	return sumOf(all)
+}
+
+// removeDirectPackages removes from a clone what pip has installed from git or from a file. pip would keep the old
+// code if the version is the same.
+func (w *builder) removeDirectPackages(env string) error {
+	var names []string
+	records, _ := filepath.Glob(filepath.Join(env, "lib/*/site-packages/*.dist-info/direct_url.json")) // the pattern is valid
+	for _, record := range records {
+		installer, _ := os.ReadFile(filepath.Join(filepath.Dir(record), "INSTALLER"))
+		if text, _ := os.ReadFile(record); string(installer) == "pip\n" && !bytes.Contains(text, []byte(`"dir_info"`)) {
+			name, _, _ := strings.Cut(filepath.Base(filepath.Dir(record)), "-")
+			names = append(names, name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return w.run(env+"/bin/python", append([]string{"-I", "-m", "pip", "uninstall", "--quiet", "--yes"}, names...)...)
+}
+
+func (j *job) saveUse() error { return j.store.writeJSON(path.Join(jobsDir, j.name), j.use) }

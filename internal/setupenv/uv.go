@@ -1,0 +1,164 @@
+package setupenv
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// callsUV reports whether a text for a shell runs uv.
+func callsUV(text string) bool {
+	return strings.Contains(text, "uv") && regexp.MustCompile(`(?m)^([^#]*[\s;&|(])?uvx? +[-\w]`).MatchString(text)
+}
+
+// needsUV reports whether the host must provide uv. Without --mirror, a text that may bring its own is left alone.
+func (j *job) needsUV() bool {
+	if j.Project != "" {
+		return callsUV(j.Text) || callsUV(strings.Join(j.command, " "))
+	}
+	_, missing := exec.LookPath("uv")
+	return missing != nil && regexp.MustCompile(`^((cd|echo) [^;&\n]*\n)*uvx? `).MatchString(j.Text)
+}
+
+// provideUV puts uv beside the environment, where uv sync cannot remove it, unless the host has one.
+func (w *builder) provideUV() error {
+	w.record.UV = true
+	tools := filepath.Join(w.dir, toolsDir)
+	if _, err := exec.LookPath("uv"); err == nil || exists(tools+"/uv") {
+		return nil
+	}
+	if err := os.MkdirAll(tools, 0o755); err != nil {
+		return err
+	}
+	link := func(from string) error {
+		return cmp.Or(os.Link(from+"/uv", tools+"/uv"), os.Link(from+"/uvx", tools+"/uvx"))
+	}
+	installer := filepath.Join(w.dir, "installer")
+	defer func() { _ = os.RemoveAll(installer) }()
+	if w.base != nil && link(filepath.Join(w.Store, w.base.name, toolsDir)) == nil {
+		return nil
+	}
+	w.say("installing uv")
+	if virtual, err := w.makeEnvironment(installer, "/", w.Image != ""); err != nil {
+		return err
+	} else if !virtual {
+		return errors.New("it has neither uv nor Python; ask an operator to install python3-venv")
+	}
+	if err := w.run(installer+"/bin/python", "-I", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "uv"); err != nil {
+		return err
+	}
+	return link(installer + "/bin")
+}
+
+// pipSettings returns the options of pip install from its files and variables, by names such as index-url.
+func pipSettings() map[string]string {
+	files := []string{"/etc/xdg/pip/pip.conf", "/etc/pip.conf"}
+	switch own := os.Getenv("PIP_CONFIG_FILE"); {
+	case own == os.DevNull:
+		files = nil
+	case exists(own):
+		files = append(files, own)
+	default:
+		files = append(files, os.Getenv("HOME")+"/.pip/pip.conf", configHome()+"/pip/pip.conf")
+	}
+	sections := map[string]map[string]string{"[global]": {}, "[install]": {}}
+	for _, file := range files {
+		text, _ := os.ReadFile(file) // most do not exist
+		readSettings(string(text), sections)
+	}
+	all := map[string]string{}
+	for _, name := range []string{"index-url", "extra-index-url", "find-links", "no-index", "trusted-host", "cert", "proxy"} {
+		variable := os.Getenv("PIP_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
+		all[name] = strings.Join(strings.Fields(cmp.Or(variable, sections["[install]"][name], sections["[global]"][name])), " ")
+	}
+	return all
+}
+
+func configHome() string { return cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config") }
+
+// readSettings adds the values of an INI file to the sections that exist.
+func readSettings(text string, sections map[string]map[string]string) {
+	var section map[string]string
+	name, depth := "", 0
+	for line := range strings.Lines(text) {
+		indent := len(line) - len(strings.TrimLeft(line, " \t"))
+		line = strings.TrimSpace(line)
+		switch end := strings.IndexAny(line, "=:"); {
+		case line == "", line[0] == '#', line[0] == ';':
+		case name != "" && indent > depth:
+			section[name] += " " + line
+		case line[0] == '[':
+			section, name = sections[line], ""
+		case section != nil && end > 0:
+			name, depth = strings.ReplaceAll(strings.ToLower(strings.TrimSpace(line[:end])), "_", "-"), indent
+			section[name] = line[end+1:]
+		}
+	}
+}
+
+// hasOwnIndex reports whether the host, the job or the project in a directory has chosen an index for uv itself.
+func hasOwnIndex(dir string) bool {
+	files := []string{dir + "/uv.toml", dir + "/pyproject.toml", os.Getenv("UV_CONFIG_FILE"), configHome() + "/uv/uv.toml", "/etc/uv/uv.toml"}
+	return os.Getenv("UV_DEFAULT_INDEX")+os.Getenv("UV_INDEX_URL") != "" || slices.ContainsFunc(files, func(file string) bool {
+		text, _ := os.ReadFile(file) // most do not exist
+		if _, ofUV, _ := strings.Cut(string(text), "[tool.uv"); file == files[1] {
+			text = []byte(ofUV)
+		}
+		return len(text) > 0 && regexp.MustCompile(`(?m)^\s*(index-url|default\s*=\s*true|no-index)`).Match(text)
+	})
+}
+
+// indexVariables returns the variables with which uv uses the index of pip, whose settings it does not read. Those
+// that also affect other programs are only for a build.
+func (p Plan) indexVariables(forBuild bool) (env []string) {
+	pip := pipSettings()
+	add := func(name, value string) {
+		if value != "" {
+			env = append(env, name+"="+value)
+		}
+	}
+	if slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(pip["no-index"])) {
+		pip["index-url"], pip["extra-index-url"] = "file:///no-index", "" // uv has no variable for that
+	}
+	if !hasOwnIndex(filepath.Join(p.Files, p.startDir())) {
+		add("UV_INDEX_URL", pip["index-url"]) // UV_DEFAULT_INDEX would win over --index-url
+		add("UV_EXTRA_INDEX_URL", pip["extra-index-url"])
+	}
+	links := slices.DeleteFunc(strings.Fields(pip["find-links"]), func(link string) bool { return filepath.IsAbs(link) && !exists(link) })
+	add("UV_FIND_LINKS", strings.Join(links, ","))
+	add("UV_INSECURE_HOST", pip["trusted-host"])
+	if pip["cert"]+pip["index-url"] != "" {
+		add("UV_SYSTEM_CERTS", "true")
+	}
+	if forBuild {
+		add("SSL_CERT_FILE", pip["cert"])
+		add("HTTPS_PROXY", pip["proxy"])
+	}
+	return env
+}
+
+// warnOfUV names what uv does differently from pip in this build.
+func (w *builder) warnOfUV() {
+	if !callsUV(w.Text) {
+		return
+	}
+	if w.Image != "" {
+		w.say("uv ignores the packages of the image, and installs its own; to add to them, use pip")
+	}
+	switch pip := pipSettings(); {
+	case pip["index-url"]+pip["extra-index-url"]+pip["no-index"] == "":
+	case strings.Contains(w.Text, "poetry "):
+		w.say("Poetry downloads from the sources in pyproject.toml, and not from the index that pip uses here")
+	case strings.Contains(w.Text, "--locked") && w.record.UV:
+		w.say("uv gets the index that pip uses here; if uv.lock has another, remove --locked")
+	case strings.Contains(w.Text, "--frozen"):
+		w.say("with --frozen, uv downloads from the addresses in uv.lock; without it, from the index that pip uses here")
+	case !w.record.UV && !hasOwnIndex(w.Files):
+		w.say("uv does not read which index pip uses here; set UV_DEFAULT_INDEX, or use --mirror")
+	}
+}

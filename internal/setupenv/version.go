@@ -1,0 +1,67 @@
+package setupenv
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file chooses the Python of a new environment.
+
+const versionFile = ".python-version"
+
+// wantedVersion returns the version that the versionFile of a directory names, such as 3.12, or "". For pyenv,
+// that file can also name an environment.
+func wantedVersion(dir string) string {
+	text, _ := os.ReadFile(filepath.Join(dir, versionFile)) // most projects have none
+	return regexp.MustCompile(`(?m)^3\.\d+(\.\d+)?t?`).FindString(string(text))
+}
+
+// dependOnVersion makes the versionFile an input of a project's build, also if it is missing.
+func (w *builder) dependOnVersion(p *project) {
+	name := path.Join(w.startDir(), versionFile)
+	if w.Project != "" && !slices.ContainsFunc(w.record.Inputs, func(in input) bool { return string(in.Path) == name }) {
+		w.record.Inputs = append(w.record.Inputs, input{Path: []byte(name), Contents: p.copied[name].contents})
+	}
+}
+
+// beginEmpty makes an environment with the Python that the project asks for, or else with that of the host.
+func (w *builder) beginEmpty(env, project string) error {
+	shares := w.Image != "" || w.Project != "" && !HasCommands(w.Text)
+	wanted, differs := w.record.Version, false
+	if wanted != "" {
+		p, err := Describe(context.Background(), FindPython(os.Getenv("PATH")), w.Files)
+		differs = err != nil || !strings.HasPrefix(wanted+".", p.Version+".")
+	}
+	switch {
+	case shares, strings.Contains(w.Text, `rm -r "$RC_ENV"`):
+		differs = differs && shares
+	case w.record.UV && callsUV(w.Text), differs && w.Project != "":
+		return w.beginWithUV(env)
+	}
+	if differs {
+		w.say("%s asks for Python %s, but the environment has the python3 of the host or image; to change that, install with uv and without an image", versionFile, wanted)
+	}
+	_, err := w.makeEnvironment(env, project, shares)
+	return err
+}
+
+// beginWithUV lets uv find or download the Python. It adds pip without an index, if that Python can.
+func (w *builder) beginWithUV(env string) error {
+	if err := w.provideUV(); err != nil {
+		return err
+	}
+	const script = `cd "./$1" 2>&- || :; uv venv --quiet "$0"
+		"$0/bin/python" -I -m ensurepip --default-pip >/dev/null 2>&1 && echo "seed = true" >>"$0/pyvenv.cfg" || :`
+	err := w.run("/bin/sh", "-ec", script, env, w.startDir())
+	if err == nil || isSignal(err) {
+		return err
+	}
+	return fmt.Errorf("uv has found no Python for the project; ask an operator to install python%s, pass a mirror with --env UV_PYTHON_INSTALL_MIRROR=URL, or change %s",
+		w.record.Version, versionFile)
+}
