@@ -33,34 +33,40 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		want                     string // the end of the set-up
 		note                     string
 	}{
-		"nothing":           {names: "train.py", note: "# setup: "},
-		"a list":            {names: "requirements.txt dev-requirements.txt", want: "pip install -r requirements.txt", note: "dev-requirements.txt"},
-		"a wanted list":     {names: "requirements.txt requirements_train.txt", want: "pip install -r requirements.txt -r requirements_train.txt"},
-		"a directory":       {names: "requirements/requirements.txt requirements/requirements-s3.txt", want: "pip install -r requirements/requirements.txt"},
-		"named lists":       {names: "requirements/docs.txt requirements/runtime.txt", want: "pip install -r requirements/runtime.txt"},
-		"the top is first":  {names: "requirements/requirements.txt requirements.txt", want: "pip install -r requirements.txt"},
-		"one for jobs":      {names: "requirements-cu12.txt requirements-dev.txt", want: "pip install -r requirements-cu12.txt"},
+		"nothing":           {names: "train.c", note: "# setup: "},
+		"only code":         {names: "train.py", want: hostPackages},
+		"a README":          {names: "train.py README.md", want: "uv pip install jax tqdm", note: "jax[cuda"},
+		"an extra in it":    {names: "README.md", pyproject: project, want: "uv pip install -e .", note: "has: pip install 'a[extra]'"},
+		"an index":          {names: "requirements-gpu.txt", want: "pip install -r requirements-gpu.txt"},
+		"a workspace":       {pyproject: "[tool.uv.workspace]", want: "uv sync --all-packages"},
+		"pixi":              {names: "pixi.toml", want: "rm -r .pixi"},
+		"a list":            {names: "requirements.txt dev-requirements.txt", want: "uv pip install -r requirements.txt", note: "dev-requirements.txt"},
+		"a wanted list":     {names: "requirements.txt requirements_train.txt", want: "uv pip install -r requirements.txt -r requirements_train.txt"},
+		"a directory":       {names: "requirements/requirements.txt requirements/requirements-s3.txt", want: "uv pip install -r requirements/requirements.txt"},
+		"named lists":       {names: "requirements/docs.txt requirements/runtime.txt", want: "uv pip install -r requirements/runtime.txt"},
+		"the top is first":  {names: "requirements/requirements.txt requirements.txt", want: "uv pip install -r requirements.txt"},
+		"one for jobs":      {names: "requirements-cu12.txt requirements-dev.txt", want: "uv pip install -r requirements-cu12.txt"},
 		"no clear list":     {names: "requirements-cu11.txt requirements-cu12.txt docs/requirements.txt", note: "requirements-cu11.txt, requirements-cu12.txt\n"},
-		"extras":            {names: "a/b.py train.py tests/c.py", pyproject: project + extras, want: "pip install -e '.[train]'", note: ": dev\n"},
-		"from Windows":      {pyproject: "\ufeff" + strings.ReplaceAll(project+extras, "\n", "\r\n"), want: "pip install -e '.[train]'"},
-		"a back end":        {names: "a/b.py c/d.py", pyproject: hatch + project, want: "pip install -e ."},
-		"src":               {names: "configs/a.yaml src/a/b.py", pyproject: project, want: "pip install -e ."},
-		"listed packages":   {names: "a/b.py c/d.py", pyproject: project + "[tool.setuptools.packages.find]\ninclude = ['a']", want: "pip install -e ."},
+		"extras":            {names: "a/b.py train.py tests/c.py", pyproject: project + extras, want: "uv pip install -e '.[train]'", note: ": dev\n"},
+		"from Windows":      {pyproject: "\ufeff" + strings.ReplaceAll(project+extras, "\n", "\r\n"), want: "uv pip install -e '.[train]'"},
+		"a back end":        {names: "a/b.py c/d.py", pyproject: hatch + project, want: "uv pip install -e ."},
+		"src":               {names: "configs/a.yaml src/a/b.py", pyproject: project, want: "uv pip install -e ."},
+		"listed packages":   {names: "a/b.py c/d.py", pyproject: project + "[tool.setuptools.packages.find]\ninclude = ['a']", want: "uv pip install -e ."},
 		"two directories":   {names: "a/b.py configs/c.yaml", pyproject: project + extras, want: "uv pip install -r pyproject.toml --extra train"},
 		"two modules":       {names: "model.py train.py", pyproject: project, want: "uv pip install -r pyproject.toml"},
-		"only tools":        {names: "requirements.txt", pyproject: "[tool.black]\nline-length = 100", want: "pip install -r requirements.txt"},
-		"both":              {names: "requirements.txt", script: script, want: "pip install -r requirements.txt\npip install -e ."},
-		"another setup.py":  {script: "import urllib.request"},
-		"extras of script":  {script: script + `setup(extras_require={"training": [], "gpu": []})`, want: "pip install -e '.[training,gpu]'"},
-		"an extension":      {script: script + "import torch\n", want: "pip install torch setuptools wheel\npip install --no-build-isolation -e ."},
-		"version from git":  {pyproject: project + "[tool.setuptools_scm]", want: "SETUPTOOLS_SCM_PRETEND_VERSION=0 pip install -e .", note: ".git"},
-		"uv":                {names: "uv.lock requirements.txt", pyproject: project + extras, want: "pip install uv\nuv sync --frozen --inexact --extra train"},
-		"a lock is ignored": {names: "uv.lock .rcignore", pyproject: hatch + project, want: "pip install -e ."},
-		"Poetry":            {pyproject: poetry + "[tool.poetry.extras]\ntrain = []", want: "pip install -e '.[train]'"},
-		"Poetry's lock":     {names: "poetry.lock", pyproject: poetry, want: `poetry" install`},
-		"no package":        {pyproject: poetry + "package-mode = false", want: `poetry" install`},
-		"conda":             {names: "environment.yaml", script: script, want: `conda env create --prefix "$RC_ENV" --file environment.yaml`},
-		"conda or pip":      {names: "environment.yml requirements.txt", want: "pip install -r requirements.txt"},
+		"only tools":        {names: "requirements.txt", pyproject: "[tool.black]\nline-length = 100", want: "uv pip install -r requirements.txt"},
+		"both":              {names: "requirements.txt", script: script, want: "uv pip install -r requirements.txt\nuv pip install -e ."},
+		"another setup.py":  {script: "import urllib.request", want: hostPackages},
+		"extras of script":  {script: script + `setup(extras_require={"training": [], "gpu": []})`, want: "uv pip install -e '.[training,gpu]'"},
+		"an extension":      {script: script + "import torch\n", want: "uv pip install torch setuptools wheel\nuv pip install --no-build-isolation -e ."},
+		"version from git":  {pyproject: project + "[tool.setuptools_scm]", want: "> .git_archival.txt\nuv pip install -e .\nrm .git_archival.txt", note: ".git"},
+		"uv":                {names: "uv.lock requirements.txt", pyproject: project + extras, want: "uv sync --extra train"},
+		"a lock is ignored": {names: "uv.lock .rcignore", pyproject: hatch + project, want: "uv sync", note: "!/uv.lock"},
+		"Poetry":            {pyproject: poetry + "[tool.poetry.extras]\ntrain = []", want: "uv pip install -e '.[train]'"},
+		"Poetry's lock":     {names: "poetry.lock", pyproject: poetry, want: "uvx poetry install"},
+		"no package":        {pyproject: poetry + "package-mode = false", want: "uvx poetry install"},
+		"conda":             {names: "environment.yaml", script: script, want: `conda) env create -y -p "$RC_ENV" -f environment.yaml`},
+		"conda or pip":      {names: "environment.yml requirements.txt", want: "uv pip install -r requirements.txt"},
 	} {
 		files := map[string]string{}
 		for file, content := range map[string]string{pyprojectFile: c.pyproject, setupFile: c.script} {
@@ -69,7 +75,10 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 			}
 		}
 		for file := range strings.FieldsSeq(c.names) {
-			files[file] = map[string]string{".rcignore": "uv.lock"}[file]
+			files[file] = map[string]string{
+				".rcignore": "uv.lock", "requirements-gpu.txt": "--extra-index-url https://example.org\ntorch",
+				"README.md": "$ pip install jax tqdm\r\npip install 'a[extra]' # all\n",
+			}[file]
 		}
 		r := Request{Dir: tree(t, files)}
 		place := findPlace(t, r.Dir)
@@ -81,7 +90,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		if err != nil || warnings != nil || r.Sync != r.Dir || !r.Fetch {
 			t.Fatalf("%s: %+v, %q, %v from:\n%s", name, r, warnings, err, text)
 		}
-		wholeCommand := r.Setup == c.want || !strings.HasPrefix(c.want, "pip") && c.want != ""
+		wholeCommand := r.Setup == c.want || !strings.HasPrefix(c.want, "pip") && !strings.HasPrefix(c.want, "uv") && c.want != ""
 		if !strings.HasSuffix(r.Setup, c.want) || !wholeCommand || !strings.Contains(text, c.note) {
 			t.Errorf("%s: want %q and the note %q in:\n%s", name, c.want, c.note, text)
 		}

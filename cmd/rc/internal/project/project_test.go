@@ -62,6 +62,7 @@ const everyKey = `defaults:
   setup: pip install -e '.[train]'
   results: [out, ./logs/]
   fetch: True
+  mirror: on
   env: {A: no, B: 1.10, C: 007, D: "", E: größe}
   env-file: .env
   secret: TOKEN
@@ -83,7 +84,7 @@ profiles:
 `
 
 func TestEachEditorSavesTheSameOptions(t *testing.T) {
-	want := Options{Sync: "src", Setup: "pip install -e '.[train]'", Fetch: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", Memory: 64 << 30, CPUs: 4,
+	want := Options{Sync: "src", Setup: "pip install -e '.[train]'", Fetch: true, Mirror: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", Memory: 64 << 30, CPUs: 4,
 		Image: "pytorch/pytorch:2.10", Pull: "always", MaxRuntime: 90 * time.Minute, Retries: 10, Requeue: true, GraceSignal: "USR1@2m", Keep: 15 * time.Minute,
 		Priority: -3, Notify: "me,bob"}
 	wide := Options{Hosts: 2, Count: 2, Preemptible: true, GraceSignal: "TERM@30s", Notify: "me", Merge: true}

@@ -14,12 +14,14 @@ import (
 	"rcd/internal/textfile"
 )
 
-// This file guesses the set-up of a project for rc init. No other part of rc knows a package manager.
+// This file guesses the set-up of a project for rc init.
 
 const (
 	pyprojectFile    = "pyproject.toml"
 	setupFile        = "setup.py"
 	requirementsFile = "requirements.txt"
+	uvLock           = "uv.lock"
+	pixiFile         = "pixi.toml"
 )
 
 var condaFiles = []string{"environment.yml", "environment.yaml"}
@@ -51,6 +53,7 @@ var (
 // proposal is a set-up with the remarks for its reader.
 type proposal struct {
 	commands, notes []string
+	install         string // the command that installs packages
 }
 
 // maxNamed limits the names in a note, to keep the file short.
@@ -73,10 +76,10 @@ func (p *proposal) yaml() string {
 	for _, note := range p.notes {
 		text.WriteString("  # " + note + "\n")
 	}
-	switch len(p.commands) {
-	case 0:
-		text.WriteString("  # Without it, the job uses the packages of its host. For example:\n  # setup: pip install torch\n")
-	case 1:
+	switch {
+	case len(p.commands) == 0:
+		text.WriteString("  # Without it, the job uses the packages of its host. For example:\n  # setup: uv pip install torch\n")
+	case len(p.commands) == 1 && p.commands[0][0] != '#':
 		text.WriteString("  setup: " + p.commands[0] + "\n")
 	default:
 		text.WriteString("  setup: |\n    " + strings.Join(p.commands, "\n    ") + "\n")
@@ -118,8 +121,10 @@ type pyproject struct {
 	Tool struct {
 		Setuptools *struct{} `toml:"setuptools"`
 		Flit       *struct{} `toml:"flit"`
+		Pixi       *struct{} `toml:"pixi"`
 		UV         struct {
-			Package *bool `toml:"package"`
+			Package   *bool     `toml:"package"`
+			Workspace *struct{} `toml:"workspace"`
 		} `toml:"uv"`
 		Poetry *struct {
 			Package *bool               `toml:"package-mode"`
@@ -137,7 +142,7 @@ type pythonProject struct {
 
 // proposeSetup returns the set-up for the files. A lock file comes first, because it has the exact versions.
 func (f sentFiles) proposeSetup() (*proposal, error) {
-	py, p := &pythonProject{sentFiles: f}, &proposal{}
+	py, p := &pythonProject{sentFiles: f}, &proposal{install: "uv pip install"}
 	text, err := f.read(pyprojectFile)
 	if err != nil {
 		return nil, err
@@ -152,29 +157,54 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	conda := slices.IndexFunc(condaFiles, f.has)
 	declares := py.Project != nil && len(py.Project.Dependencies) > 0
 	switch {
-	case f.has("uv.lock") && py.Project != nil:
-		p.commands = []string{"pip install uv", "uv sync --frozen --inexact" + eachAfter(" --extra ", py.chooseExtras(p))}
+	case f.has(pixiFile) || py.Tool.Pixi != nil:
+		p.notes = append(p.notes, "The hosts, or the image, must have pixi in their PATH. Jobs need no pixi run.")
+		p.commands = pixiCommands
+	case py.Tool.UV.Workspace != nil, py.Project != nil && exists(filepath.Join(f.dir, uvLock)):
+		py.sync(p)
 		py.pretendVersion(p, text)
 	case py.needsPoetry():
-		p.notes = append(p.notes, "Poetry gets an environment of its own, because it would replace its own packages.")
-		p.commands = []string{
-			`python -m venv "$RC_ENV/poetry"`, `"$RC_ENV/poetry/bin/pip" install poetry`,
-			`"$RC_ENV/poetry/bin/poetry" install` + eachAfter(" --extras ", py.chooseExtras(p)),
-		}
+		p.commands = []string{"uvx poetry install" + eachAfter(" --extras ", py.chooseExtras(p))}
 	case conda >= 0 && len(lists) == 0 && !declares:
-		p.notes = append(p.notes, "The hosts, or the image, must have conda in their PATH.")
-		p.commands = []string{`rm -r "$RC_ENV"`, `conda env create --prefix "$RC_ENV" --file ` + condaFiles[conda]}
+		p.notes = append(p.notes, "The hosts, or the image, must have micromamba or conda in their PATH.")
+		p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + condaFiles[conda]}
 	default:
-		p.installLists(lists)
-		if py.isInstallable() {
-			py.install(p)
-			py.pretendVersion(p, text)
-		} else if declares && len(p.commands) == 0 {
-			p.notes = append(p.notes, "pip cannot install this project, so uv installs only its dependencies.")
-			p.commands = []string{"pip install uv", "uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
-		}
+		py.installWithoutLock(p, lists, text)
 	}
+	py.addAdvice(p, text)
 	return p, nil
+}
+
+// pixiCommands put the environment of pixi below $RC_ENV, with a script that activates it.
+var pixiCommands = []string{
+	`rm -r "$RC_ENV"; mkdir -p "$RC_ENV/etc/conda/activate.d"`,
+	`pixi config set --local detached-environments "$RC_ENV"`,
+	`pixi shell-hook > "$RC_ENV/etc/conda/activate.d/pixi.sh"; rm -r .pixi`,
+}
+
+// sync adds the command of a project of uv.
+func (py *pythonProject) sync(p *proposal) {
+	if !py.has(uvLock) && exists(filepath.Join(py.dir, uvLock)) {
+		p.notes = append(p.notes, "uv.lock is ignored. For its versions, add the line !/uv.lock to .rcignore.")
+	}
+	p.commands = []string{"uv sync" + valueIf(py.Project == nil, " --all-packages") + eachAfter(" --extra ", py.chooseExtras(p))}
+}
+
+// installWithoutLock adds the commands for lists and for the project itself. declared is the text of pyproject.toml.
+func (py *pythonProject) installWithoutLock(p *proposal, lists []requirementList, declared string) {
+	if namesIndex().MatchString(py.textOf(lists)) {
+		p.notes = append(p.notes, "The requirements name an index, and uv would choose other packages from it.")
+		p.install = "pip install"
+	}
+	p.installLists(lists)
+	switch {
+	case py.isInstallable():
+		py.install(p)
+		py.pretendVersion(p, declared)
+	case py.Project != nil && len(py.Project.Dependencies) > 0 && len(p.commands) == 0:
+		p.notes = append(p.notes, "This project is no package, so uv installs only its dependencies.")
+		p.commands = []string{"uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
+	}
 }
 
 func eachAfter(flag string, values []string) string {
@@ -219,7 +249,7 @@ func (p *proposal) installLists(lists []requirementList) {
 		chosen = forJobs
 	}
 	if chosen != nil {
-		p.commands = append(p.commands, "pip install"+eachAfter(" -r ", chosen))
+		p.commands = append(p.commands, p.install+eachAfter(" -r ", chosen))
 	}
 	p.noteOthers("Lists", all, chosen)
 }
@@ -288,19 +318,20 @@ func (py *pythonProject) install(p *proposal) {
 	buildsWithTorch := py.Build != nil && slices.ContainsFunc(py.Build.Requires, func(name string) bool { return strings.HasPrefix(name, "torch") })
 	if importsTorch().MatchString(py.script) && !buildsWithTorch {
 		p.notes = append(p.notes, "setup.py imports torch, so the build must see the environment.")
-		p.commands = append(p.commands, "pip install torch setuptools wheel", "pip install --no-build-isolation -e "+target)
+		p.commands = append(p.commands, p.install+" torch setuptools wheel", p.install+" --no-build-isolation -e "+target)
 		return
 	}
-	p.commands = append(p.commands, "pip install -e "+target)
+	p.commands = append(p.commands, p.install+" -e "+target)
 }
 
 // pretendVersion gives a version to the last command, which installs the project, if that would fail
 // without .git. declared is the text of pyproject.toml.
 func (py *pythonProject) pretendVersion(p *proposal, declared string) {
-	if versionFromGit().MatchString(declared+py.script) && !py.has(".git/HEAD") {
+	if versionFromGit().MatchString(declared+py.script) && !py.has(".git/HEAD") && !py.has("PKG-INFO") {
 		p.notes = append(p.notes, "The project takes its version from .git, which the build does not get.")
 		last := len(p.commands) - 1
-		p.commands[last] = "SETUPTOOLS_SCM_PRETEND_VERSION=0 " + p.commands[last]
+		// A variable would also apply to dependencies from git.
+		p.commands = append(p.commands[:last:last], "echo 'ref-names: tag: v0' > .git_archival.txt", p.commands[last], "rm .git_archival.txt")
 	}
 }
 

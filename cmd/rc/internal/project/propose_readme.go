@@ -1,0 +1,57 @@
+package project
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// This file completes a proposal with what no list of packages declares.
+
+var (
+	// installLine matches a command in a README that is safe in a comment. The group has its arguments.
+	installLine = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?m)^[ $]*(?:uv |python3? -m )?pip3? install ([-\w.,=<>'"\[\]/: ]{1,150}?) *(?:#.*)?\r?$`)
+	})
+	onlyPackages = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\w[\w.=-]*( \w[\w.=-]*)*$`) })
+	namesIndex   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^\s*(-i |--(extra-)?index-url)`) })
+	plainJAX     = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)(^|["' ])jax($|[\s"'=<>~;])`) })
+)
+
+// hostPackages is a set-up without commands.
+const hostPackages = "# uses the packages of the host"
+
+// textOf returns the contents of lists, as far as they can be read.
+func (f sentFiles) textOf(lists []requirementList) (all string) {
+	for _, l := range lists {
+		text, _ := f.read(l.file) // the build reports it
+		all += text + "\n"
+	}
+	return all
+}
+
+// addAdvice gives Python code an environment in any case, and notes what a job may lack. declared is the text of
+// pyproject.toml.
+func (py *pythonProject) addAdvice(p *proposal, declared string) {
+	readme := py.textOf([]requirementList{{file: "README.md"}, {file: "README.rst"}, {file: "README"}, {file: "readme.md"}})
+	for _, m := range installLine().FindAllStringSubmatch(readme, -1) {
+		if len(p.commands) > 0 && !strings.Contains(m[1], "[") {
+			continue
+		}
+		p.notes = append(p.notes, "The README has: pip install "+m[1])
+		if len(p.commands) == 0 && onlyPackages().MatchString(m[1]) {
+			p.commands = []string{p.install + " " + m[1]}
+		}
+		break
+	}
+	if len(p.commands) == 0 && slices.ContainsFunc(py.names, func(name string) bool { return path.Ext(name) == ".py" }) {
+		p.notes = append(p.notes, "For your own packages, write a line such as: uv pip install torch")
+		p.commands = []string{hostPackages}
+	}
+	all := declared + py.script + py.textOf(py.requirementLists()) + strings.Join(p.commands, "\n")
+	if plainJAX().MatchString(all) && !strings.Contains(all, "jax[cuda") {
+		p.notes = append(p.notes, "Plain jax uses no GPU. Add: uv pip install 'jax[cuda12]'")
+	}
+}
