@@ -195,6 +195,7 @@ type Stream struct {
 	set    *Set
 	tail   []byte // the undecided end, without asterisks
 	passed int    // bytes of tail that were returned already, because they are asterisks in any case
+	eager  int    // a tail up to this length is returned, too
 	joined []byte
 	spans  []span
 }
@@ -231,6 +232,9 @@ func (m *Stream) decide(data []byte, undecided int) []byte {
 	cover(data, m.spans)
 	from := m.passed
 	to := max(from, undecided)
+	if len(m.tail) <= m.eager {
+		to = len(data)
+	}
 	for to < len(data) && data[to] == '*' {
 		to++
 	}
