@@ -3,11 +3,13 @@ package api
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"math"
 	"net/http"
 	"time"
 
+	"rcd/internal/textfmt"
 	"rcd/relay"
 	"rcd/wire"
 )
@@ -93,8 +95,12 @@ func (t *search) lastLines(lines int) (start, end int64, err error) {
 		if from == 0 {
 			starts = append(starts, 0)
 		}
+		recent, eraseAbove := uint64(0), binary.BigEndian.Uint64([]byte(textfmt.EraseAbove)) // the last 8 bytes
 		next, err := t.read(from, t.end, func(data relay.Data) bool {
 			for i, b := range data.Bytes {
+				if recent = recent<<8 | uint64(b); recent == eraseAbove && len(starts) > 1 {
+					starts = starts[:len(starts)-1]
+				}
 				if b == '\n' {
 					starts = append(starts, data.Offset+int64(i)+1)
 				}
@@ -104,7 +110,8 @@ func (t *search) lastLines(lines int) (start, end int64, err error) {
 			}
 			return true
 		})
-		if n := len(starts); n > 0 && starts[n-1] == next {
+		showsCursor := bytes.HasSuffix(binary.BigEndian.AppendUint64(nil, recent), []byte("\n\x1b[?25h")) // as rich does after its bars
+		if n := len(starts); n > 0 && (starts[n-1] == next || showsCursor) {
 			starts = starts[:n-1] // no line begins at the end
 		}
 		t.end = next // later parts do not wait for more output

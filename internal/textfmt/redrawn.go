@@ -11,6 +11,9 @@ import (
 
 // A program redraws a line, such as a progress bar, with a carriage return and a new state.
 
+// EraseAbove moves the cursor up and erases that line. With it, rich redraws several lines.
+const EraseAbove = "\x1b[1A\x1b[2K"
+
 // blank reports whether a terminal shows nothing of a state.
 func blank(state string) bool { return strings.TrimSpace(printed(state)) == "" }
 
@@ -40,10 +43,10 @@ var (
 // isBar reports whether a line ends as a progress bar. A message that has replaced a bar does not count.
 func isBar(line string) bool {
 	at := strings.LastIndexByte(line, '\r')
-	if at < 0 {
-		return false
-	}
 	last := printed(line[at+1:])
+	if at < 0 { // of rich's bars, only the first has a carriage return
+		return strings.Contains(last, "━━") && progress().MatchString(last)
+	}
 	previous := line[strings.LastIndexByte(line[:at], '\r')+1 : at]
 	switch {
 	case strings.TrimSpace(last) == "": // it was erased
@@ -69,6 +72,7 @@ const maxState = 64 << 10
 type Compactor struct {
 	W io.Writer
 
+	lines    []byte // the last complete ones, which EraseAbove can still remove
 	shown    []byte // the last state that a carriage return has ended
 	state    []byte // what follows it
 	returned bool   // the line has had a carriage return
@@ -76,12 +80,12 @@ type Compactor struct {
 	finished bool
 }
 
-// Write writes the lines that p completes.
+// Write adds output. It holds back about maxState bytes.
 func (c *Compactor) Write(p []byte) (int, error) {
 	if c.finished {
 		return c.W.Write(p)
 	}
-	var out []byte
+	out := c.lines
 	for rest := p; len(rest) > 0; {
 		at := bytes.IndexAny(rest, "\r\n")
 		if at < 0 {
@@ -89,6 +93,7 @@ func (c *Compactor) Write(p []byte) (int, error) {
 			break
 		}
 		c.state = append(c.state, rest[:at]...)
+		out = c.erase(out)
 		if rest[at] == '\n' {
 			out = append(c.appendLine(out), '\n')
 			c.written = false
@@ -98,13 +103,36 @@ func (c *Compactor) Write(p []byte) (int, error) {
 		rest = rest[at+1:]
 	}
 	if len(c.shown)+len(c.state) > maxState {
-		out = c.appendLine(out)
+		out = c.appendLine(c.erase(out))
 	}
-	if len(out) == 0 {
+	c.lines = out
+	n := len(out)
+	switch {
+	case c.written:
+	case n < 2*maxState:
+		n = 0
+	default:
+		n -= maxState
+		n += bytes.IndexAny(out[n:], "\r\n") + 1
+	}
+	if n == 0 {
 		return len(p), nil
 	}
-	_, err := c.W.Write(out)
+	_, err := c.W.Write(out[:n])
+	c.lines = append(out[:0], out[n:]...)
 	return len(p), err
+}
+
+// erase removes each EraseAbove from the current state, and a line from the end of out.
+func (c *Compactor) erase(out []byte) []byte {
+	n := bytes.Count(c.state, []byte(EraseAbove))
+	if n > 0 {
+		c.state, c.shown = bytes.ReplaceAll(c.state, []byte(EraseAbove), nil), c.shown[:0]
+	}
+	for ; n > 0 && len(out) > 0; n-- {
+		out = out[:bytes.LastIndexByte(out[:len(out)-1], '\n')+1]
+	}
+	return out
 }
 
 // endState handles a carriage return.
@@ -144,7 +172,8 @@ func (c *Compactor) appendLine(out []byte) []byte {
 // Finish writes a last line without an end. Later output is written as it is.
 func (c *Compactor) Finish() error {
 	c.finished = true
-	out := c.appendLine(nil)
+	out := c.appendLine(c.erase(c.lines))
+	c.lines = nil
 	if len(out) == 0 {
 		return nil
 	}

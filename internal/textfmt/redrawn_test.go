@@ -41,7 +41,8 @@ func TestACompactorKeepsTheLastStateOfEachLine(t *testing.T) {
 		"done\r\x1b[0m\n":            "done\x1b[0m\n",
 		"10%\r\x1b[K\n":              "\x1b[K\n",
 		"\r1\rin\x1b[A\r2\rout\n":    "in\x1b[A\rout\n",
-		long + "\n":                  long + "\n",
+		"x\na1\nb1\r\x1b[2K" + EraseAbove + "y\na2\nb2\r\x1b[2K" + EraseAbove + "a3\nb3\n": "x\n\x1b[2Ky\n\x1b[2Ka3\nb3\n",
+		long + "\n": long + "\n",
 	} {
 		for _, size := range []int{1, 3, len(output)} {
 			var got strings.Builder

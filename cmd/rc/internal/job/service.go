@@ -69,7 +69,7 @@ func (c Cluster) DescribeService(ctx context.Context, s *wire.Service) *describe
 		}
 	case s.JobState != "" && (describe.ServiceIs(s, model.ServiceFailed) || describe.ServiceIs(s, model.ServiceRestarting)):
 		var output bytes.Buffer
-		_ = c.Client.LogsWith(ctx, s.Job, &output, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true}) // only its owner can read them
+		_ = c.Client.LogsWith(ctx, s.Job, &output, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true, Compact: true}) // only its owner can read them
 		for line := range strings.Lines(output.String()) {
 			shown, _ := textfmt.LastLine(line) // as a terminal shows a line that was redrawn
 			d.LastLines = append(d.LastLines, textfmt.Ellipsis(shown, wire.MaxLastLine))

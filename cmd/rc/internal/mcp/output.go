@@ -296,6 +296,9 @@ func (w *streamWriter) Write(data []byte) (int, error) {
 		}
 		c.line = append(c.line, b)
 		c.at, c.begun = c.at+1, c.begun+1
+		if n := len(c.lines) - 1; b == 'K' && n >= 0 && bytes.HasSuffix(c.line, []byte(textfmt.EraseAbove)) {
+			c.begun, c.size, c.lines = c.at-c.lines[n].at, c.size-len(c.lines[n].text), c.lines[:n]
+		}
 		if b == '\n' || len(c.line) >= c.limit {
 			if err := c.endLine(); err != nil {
 				return i, err

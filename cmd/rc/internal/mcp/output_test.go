@@ -18,3 +18,11 @@ func TestAgentsReadTheLastStateOfRewrittenLines(t *testing.T) {
 		t.Errorf("%q, offset %d of %d, error %v", c.text(), c.end(), c.at, err)
 	}
 }
+
+func TestAgentsReadTheLastStateOfSeveralBars(t *testing.T) {
+	const output = "x\na1\nb1\r\x1b[2K\x1b[1A\x1b[2Ka2\nb2\n"
+	c := &collector{limit: 1000}
+	if _, err := (&streamWriter{collector: c}).Write([]byte(output)); err != nil || c.text() != "x\na2\nb2\n" || c.end() != int64(len(output)) {
+		t.Errorf("%q up to %d, error %v", c.text(), c.end(), err)
+	}
+}
