@@ -76,10 +76,13 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 	going, err := o.fit(r, tree)
 	if len(going) > 0 {
 		o.Mirror.Outputs = true
-		o.Notes = append(o.Notes, "with earlier outputs: "+describe(going))
+		o.Notes = append(o.Notes, WithOutputs+describe(going))
 	}
 	return tree, err
 }
+
+// WithOutputs begins the note that names the outputs that are sent.
+const WithOutputs = "with earlier outputs: "
 
 // zoneName returns the name of this machine's time zone, or "".
 func zoneName() string {

@@ -1,0 +1,99 @@
+package mirror
+
+import (
+	"bytes"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rcd/internal/worktree"
+)
+
+// Limits of the code that is searched at each submit, in bytes. A file counts as at least minSource.
+const (
+	minSource  = 4 << 10
+	maxSource  = 512 << 10
+	maxSources = 16 << 20
+)
+
+const (
+	// families are read by libraries, so the code does not name them.
+	families = `ACCELERATE_* CLEARML_* COMET_* CUBLAS_* CUDA_LAUNCH_BLOCKING HF_* HYDRA_* JAX_* KERAS_* MLFLOW_* NCCL_* NEPTUNE_*
+		OMP_* PL_* PYTHONBREAKPOINT PYTHONHASHSEED PYTHONWARNINGS PYTORCH_* TF_* TOKENIZERS_* TORCH* TQDM_* TRANSFORMERS_* TRITON_* VLLM_*
+		WANDB_* XLA_*`
+	// ofTheMachine describe a login, a terminal or an installation. The host has its own, or none.
+	ofTheMachine = `_* *PATH *_HOME *_PROXY *_VISIBLE_DEVICES *APPDATA *PAGER *FLAGS *_CA_BUNDLE BASH* BROWSER CC CI CLICOLOR COLOR* COLUMNS
+		COMPUTERNAME COMSPEC CONDA* CXX DBUS_* DESKTOP_* *DISPLAY EDITOR GIT_* HOME HOMEBREW_* HOMEDRIVE HOST HOSTNAME HOSTTYPE ITERM_* KITTY_*
+		LANG LANGUAGE LC_* LESS* LINES LOGNAME LS*COLORS MAIL MAMBA_* NUMBER_OF_PROCESSORS OLDPWD OS PATHEXT PIP_* PROCESSOR_* PROGRAMFILES* PS1 PWD
+		PYENV_* PYTHONSTARTUP PYTHONUNBUFFERED RC_* SHELL SHLVL SSH_* SSL_* STY SUDO_* SYSTEMROOT TEMP TERM TERM_* TERMINFO* TMP TMPDIR TMUX* TZ USER USERNAME
+		USERPROFILE UV UV_* VIRTUAL_ENV* VISUAL VSCODE_* WINDIR WSL* WT_* XAUTHORITY XDG_* ZSH*
+		HF_ENDPOINT HF_HUB_DISABLE_* HF_HUB_ENABLE_* HF_HUB_*_TIMEOUT`
+)
+
+func among(patterns, name string) bool {
+	return slices.ContainsFunc(strings.Fields(patterns), func(pattern string) bool {
+		matches, _ := path.Match(pattern, name) // the patterns are valid
+		return matches
+	})
+}
+
+// UnsentVariables returns the sorted names of the variables in environ that the code in a tree would read, and
+// that are not among those of its job.
+func UnsentVariables(tree *worktree.Tree, environ []string, sent map[string]string) (names []string) {
+	var open []string
+	for _, pair := range environ {
+		name, value, _ := strings.Cut(pair, "=")
+		switch _, has := sent[name]; {
+		case has || name == "" || among(ofTheMachine, strings.ToUpper(name)):
+		case among(families, name) && !filepath.IsAbs(value): // a path is a cache on this machine
+			names = append(names, name)
+		default:
+			open = append(open, name)
+		}
+	}
+	// The scripts at the top are searched also in a large tree.
+	sources := slices.DeleteFunc(slices.Clone(tree.Entries), func(e worktree.Entry) bool {
+		return !e.Mode.IsRegular() || e.Mirrored || e.Size > maxSource || readPattern(e.Path) == ""
+	})
+	slices.SortStableFunc(sources, func(a, b worktree.Entry) int { return strings.Count(a.Path, "/") - strings.Count(b.Path, "/") })
+	left := int64(maxSources)
+	for _, e := range sources {
+		if left -= max(e.Size, minSource); left < 0 || len(open) == 0 {
+			break
+		}
+		code, _ := os.ReadFile(filepath.Join(tree.Dir, e.Path)) // the upload reports an error
+		open = slices.DeleteFunc(open, func(name string) bool {
+			found := reads(code, readPattern(e.Path), name)
+			if found {
+				names = append(names, name)
+			}
+			return found
+		})
+	}
+	slices.Sort(names)
+	return names
+}
+
+func reads(code []byte, pattern, name string) bool {
+	if !bytes.Contains(code, []byte(name)) {
+		return false
+	}
+	found, _ := regexp.Match(strings.ReplaceAll(pattern, "NAME", regexp.QuoteMeta(name)), code) // fails for a name that is no text
+	return found
+}
+
+// readPattern returns how the language of a file reads the variable NAME, or "".
+func readPattern(file string) string {
+	switch path.Ext(file) {
+	case ".py", ".jl", ".R", ".c", ".cc", ".cpp", ".cu", ".go", ".rs":
+		return `(?i:env)[\w.:]*[\[(,=]\s*["']NAME["']|["']NAME["'] (not )?in (os\.)?environ`
+	case ".sh", ".bash", ".sbatch":
+		return `\$\{?NAME\b`
+	case ".yaml", ".yml":
+		return `\$\{(oc\.)?env:NAME\b`
+	}
+	return ""
+}
