@@ -34,6 +34,7 @@ const submitterEnv = "RC_SUBMITTER"
 // submitter and then those of rc. confine adds those for GPUs.
 func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) error {
 	maps.Copy(env, a.shareEnvironment(j)) // first, because the submitter can replace these
+	maps.Copy(env, screenEnvironment(&start))
 	maps.Copy(env, start.Env)
 	delete(env, jobtoken.Env) // an older controller has accepted it
 	switch start.Kind {

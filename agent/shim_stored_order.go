@@ -18,7 +18,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.FromPaths, start.ResumeSaved = nil, false
 	start.Workdir = nil
 	start.Serves = nil
-	start.Merge = false
+	start.Merge, start.Screen = false, ""
 	start.ConfinedBy = ""
 	return start
 }

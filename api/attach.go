@@ -66,6 +66,9 @@ func (s *server) parseAttach(r *http.Request, who Identity) (output, error) {
 		return output{}, err
 	}
 	want, err := attachTo(v, job, who, q.Get("submitter"), open)
+	if lease := q.Get("lease"); err == nil && lease != "" && (lease != model.LeaseID(job.Lease) || job.State == model.JobQueued) {
+		err = refuse(wire.CodeNotFound, "this attempt of %s has ended; attach with its current lease", job.ID())
+	}
 	if err == nil && job.State == model.JobQueued {
 		err = refuse(wire.CodeNotPlaced, "%s is queued; attach once it is placed", job.ID())
 	}
@@ -80,6 +83,7 @@ func attachTo(v *view, job *model.Job, who Identity, submitter string, open wire
 		return output{}, err
 	}
 	switch {
+	case job.Screen != "" && writes && open.InputOnly:
 	case job.Stdio == model.StdioLogs:
 		return output{}, refuse(wire.CodeNotAttachable, "%s has neither a terminal nor a pipe; read its output with rc logs", job.ID())
 	case !writes:
@@ -92,7 +96,7 @@ func attachTo(v *view, job *model.Job, who Identity, submitter string, open wire
 // openAttach opens the stream from the agent, on the leader, and returns the function that connects
 // a client to it. If a job has ended and its host cannot send more, the client gets the end of the
 // stream.
-func (s *server) openAttach(ctx context.Context, want output) (func(net.Conn), error) {
+func (s *server) openAttach(ctx context.Context, who Identity, want output) (func(net.Conn), error) {
 	far, err := s.waitAttach(ctx, want)
 	job := s.latest(ctx, want.job)
 	if err == nil && withdrawn(job, want.job.Lease) {
@@ -101,7 +105,7 @@ func (s *server) openAttach(ctx context.Context, want output) (func(net.Conn), e
 	}
 	if err == nil {
 		context.AfterFunc(ctx, func() { far.Close() })
-		return func(conn net.Conn) { splice(ctx, conn, far) }, nil
+		return func(conn net.Conn) { splice(ctx, conn, s.privateAtFirstKey(ctx, who, job, far)) }, nil
 	}
 	if refused, ok := errors.AsType[*wire.StreamError](err); ok {
 		return nil, &refusal{http.StatusBadRequest, refused.Code, refused.Message}

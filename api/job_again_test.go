@@ -15,11 +15,14 @@ import (
 )
 
 func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
-	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume", "ResumeSaved", "Serves", "Merge", "Rebuild"}
+	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume", "ResumeSaved", "Serves", "Merge", "Screen", "Rebuild"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
 		if field.Name == "From" { // with Any, it would also be in After
 			job.From = []model.Dependency{{Job: 2}}
+		}
+		if field.Name == "Mirror" { // it belongs to a bundle
+			job.Bundle = nonzero.Only[model.JobSpec]("Bundle").Bundle
 		}
 		if field.Name == "FromPaths" {
 			job.From = []model.Dependency{{Job: job.FromPaths[0].Job, Array: job.FromPaths[0].Array}}

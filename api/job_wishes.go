@@ -3,39 +3,49 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/wire"
 )
 
-// wishHeaders request what a submit can do without. Older controllers ignore them, and they do not count
-// for the request ID.
-var wishHeaders = []string{wire.HeaderMerge, wire.HeaderSurvive}
+// wishes are the headers that request what a submit can do without. Older controllers ignore them, and they do
+// not count for the request ID.
+type wishes map[string]string
 
-// wishesIn returns the wishHeaders that a request has set.
-func wishesIn(r *http.Request) (names []string, _ error) {
-	for _, name := range wishHeaders {
+// wishesIn returns the wishes of a request.
+func wishesIn(r *http.Request) (wishes, error) {
+	found := wishes{}
+	if screen := model.Screen(r.Header.Get(wire.HeaderScreen)); screen != "" {
+		if err := screen.Check(); err != nil {
+			return nil, badRequest("%s: %v", wire.HeaderScreen, err)
+		}
+		found[wire.HeaderScreen] = string(screen)
+	}
+	for _, name := range []string{wire.HeaderMerge, wire.HeaderSurvive} {
 		n, err := numberIn(r, name)
 		if err != nil {
 			return nil, err
 		}
 		if n > 0 {
-			names = append(names, name)
+			found[name] = "1"
 		}
 	}
-	return names, nil
+	return found, nil
 }
 
-// grantWishes changes the jobs to which a wish applies. All wishes need the same feature level.
-func (s *server) grantWishes(ctx context.Context, wishes []string, jobs []model.JobSpec) error {
+// grantWishes changes the jobs to which a wish applies.
+func (s *server) grantWishes(ctx context.Context, wished wishes, submit *command.JobEnqueue) error {
 	// The level only rises, so the local state is enough, and the submit does not wait for a read.
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.FeatureLevel() < command.LevelMerge {
 		return err
 	}
-	merge, survive := slices.Contains(wishes, wire.HeaderMerge), slices.Contains(wishes, wire.HeaderSurvive)
+	jobs := submit.Jobs
+	if v.FeatureLevel() >= command.LevelScreen && len(jobs) == 1 && !submit.HasTemplate() && jobs[0].CanUseScreen() {
+		jobs[0].Screen = model.Screen(wished[wire.HeaderScreen])
+	}
+	merge, survive := wished[wire.HeaderMerge] != "", wished[wire.HeaderSurvive] != ""
 	for i := range jobs {
 		j := &jobs[i]
 		// The stdout of rc's own programs carries a protocol.

@@ -36,7 +36,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.GroupRemove]():    "Name",
 	reflect.TypeFor[command.GroupSet]():       "Name SetMembers Members SetHosts Hosts SetGuests NoGuests",
 	reflect.TypeFor[command.HostDrain]():      "Host Off By Reason DeadlineMS Shutdown Rack",
-	reflect.TypeFor[command.JobChange]():      "Job Array By Admin MaxRuntimeS Priority Name NoResults SetAtOnce AtOnce StopWaiting",
+	reflect.TypeFor[command.JobChange]():      "Job Array By Admin MaxRuntimeS Priority Name NoResults SetAtOnce AtOnce StopWaiting Typed",
 	reflect.TypeFor[command.JobEnqueue]():     "Jobs Each Only AtOnce MaxFails Repeats FromJob Resumes Again",
 	reflect.TypeFor[command.JobFinish]():      "Outcome Host Instance",
 	reflect.TypeFor[command.JobKill]():        "Job By Admin Detached Array Reason Interrupt",
@@ -84,7 +84,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[model.JobSpec](): `Kind Pinned Selector Command Cwd Submitter ClientKey Priority MaxRuntimeS IdleTimeoutS Stdio Note NoWait
 		Hold SessionS StartWithinMS SessionQueue ClientCwd ClientVenv Count Hosts Retries Of Files Image Mounts
 		Entrypoint NoEntrypoint Pull Notify Bundle After Name NoGPU MemoryBytes CPUs Requeue Preemptible KeepS
-		NoResults From Resume ResumeSaved Secrets Serves Merge Setup Rebuild`,
+		NoResults From Resume ResumeSaved Secrets Serves Merge Screen Setup Rebuild`,
 	reflect.TypeFor[model.KV]():           "Key Value",
 	reflect.TypeFor[model.MissingPath]():  "Index",
 	reflect.TypeFor[model.MissingPaths](): "First More",

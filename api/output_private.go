@@ -10,7 +10,7 @@ import (
 // lease table does not record whether rc exec or rc run --in has submitted such a command. The output of a
 // service can contain the requests of its callers.
 func private(job *model.Job) bool {
-	return job.Stdio.Attached() || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
+	return job.Stdio.Attached() || job.Typed || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
 }
 
 // mayRead reports whether a caller can read the output of a job of another user.

@@ -172,6 +172,7 @@ func (s *server) jobRoutes() []route {
 				{"take_over", "replace the current writer; the first ack of input contains the new writer number and the offset of the next input", false},
 				{"if_free", "with take_over: if another client sends input, end the stream with the error " + wire.CodeInputInUse, false},
 				{"input_only", "for a writer: send no output", false},
+				{"lease", "refuse the request unless the job still has this lease, so that no key reaches a later attempt", ""},
 				{"writer", "resume as the writer with this number", uint64(0)},
 				{"window", "for a writer: the requested number of unacknowledged bytes; each ack of input contains the permitted number, " +
 					"or 65536 if it is missing", uint64(0)},

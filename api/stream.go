@@ -446,10 +446,10 @@ func (s *server) open(ctx context.Context, r *http.Request, who Identity, want o
 		serve, err = s.openServed(life, want)
 	case leader.Self && want.attach == nil:
 		var source relay.Source
-		source, err = s.source(life, want)
+		source, err = s.sourceFor(life, who, want)
 		serve = sends(life, source, want)
 	case leader.Self:
-		serve, err = s.openAttach(life, want)
+		serve, err = s.openAttach(life, who, want)
 	case leader.ID == "" || leader.ID == s.NodeID || s.internal:
 		err = raftnode.ErrNotLeader
 	default:

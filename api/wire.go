@@ -59,6 +59,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		KillReason:         j.EndReason,
 		Reason:             j.Note,
 		Stdio:              j.Stdio.String(),
+		Interactive:        j.Screen != "",
 		SubmittedAt:        wireTime(j.SubmittedAtMS),
 		StartedAt:          optionalTime(j.StartedAtMS),
 		FinishedAt:         optionalTime(j.FinishedAtMS),

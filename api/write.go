@@ -45,8 +45,8 @@ type call struct {
 	strict        bool      // see wire.HeaderStrict
 	startBy       time.Time // a submitted job must not start after this time; zero: no limit
 	queueSessionS int64     // see wire.HeaderQueueSession; 0: none
-	wishes        []string  // the names of those that it has; see wishHeaders
-	repeats       uint64    // see command.JobEnqueue; set by the attempt
+	wishes        wishes
+	repeats       uint64 // see command.JobEnqueue; set by the attempt
 
 	again *model.Repeat // see command.JobEnqueue; set by the attempt
 
@@ -313,7 +313,7 @@ func (s *server) proposeBoth(ctx context.Context, c *call, request, also command
 		return command.Result{}, err
 	}
 	if enqueue, ok := body.(*command.JobEnqueue); ok && len(c.wishes) > 0 {
-		if err := s.grantWishes(ctx, c.wishes, enqueue.Jobs); err != nil {
+		if err := s.grantWishes(ctx, c.wishes, enqueue); err != nil {
 			return command.Result{}, err
 		}
 	}
@@ -371,8 +371,8 @@ func (s *server) forward(ctx context.Context, leader Leader, c *call, deadline t
 	if c.queueSessionS > 0 {
 		r.Header.Set(wire.HeaderQueueSession, strconv.FormatInt(c.queueSessionS, 10))
 	}
-	for _, name := range c.wishes {
-		r.Header.Set(name, "1")
+	for name, value := range c.wishes {
+		r.Header.Set(name, value)
 	}
 	resp, err := progress.Ask(r, s.backend.Forward(leader.ID).RoundTrip)
 	if err != nil {

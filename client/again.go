@@ -50,6 +50,7 @@ type AgainOptions struct {
 	After, AfterAny       []string
 	NoWait, Merge         bool
 	Survive               bool
+	Screen                model.Screen
 	Rebuild               bool
 	Session, QueueSession time.Duration
 	StartBy               time.Time
@@ -91,7 +92,7 @@ func (c *Client) AgainArray(ctx context.Context, id string, o AgainOptions, a Ag
 
 func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 	return &call{
-		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge, Survive: o.Survive}.headers,
+		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge, Survive: o.Survive, Screen: o.Screen}.headers,
 		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
 	}
 }
@@ -99,7 +100,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 // check is SubmitOptions.check.
 func (o AgainOptions) check() error {
 	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
-	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Command: texts}.check()
+	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Screen: o.Screen, Command: texts}.check()
 }
 
 func valueOf[T any](p *T) (value T) {

@@ -81,7 +81,7 @@ func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire
 	since := Since{Wait: lookWait}
 	for {
 		begun := time.Now()
-		array, index, err := fetch[wire.Array](ctx, c, since.read(arrayPath(id, ""), url.Values{}, c.longRetryTimeout))
+		array, index, err := fetch[wire.Array](ctx, c, since.read(arrayPath(id, ""), url.Values{}, c.followTimeout()))
 		if err == nil {
 			if onProgress != nil {
 				onProgress(array)

@@ -29,6 +29,9 @@ type AttachOptions struct {
 	// InputOnly sends the input without reading the output. In must then provide the complete input
 	// from the first byte; what another client has already sent is skipped.
 	InputOnly bool
+	// KeysFor, with InputOnly, is the lease of an interactive job. In then provides new keys, of which none is
+	// skipped, and none reaches another attempt.
+	KeysFor string
 	// IfFree returns an *APIError with wire.CodeInputInUse if another client sends input, instead of
 	// replacing it.
 	IfFree bool
@@ -61,7 +64,7 @@ var ErrInputLost = errors.New("the connection was lost for too long, or another 
 // end of ctx.
 func (c *Client) Attach(ctx context.Context, id string, o AttachOptions) (next int64, end StreamEnd, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	in := &input{Input: relay.NewInput(relay.InputOptions{In: o.In, Whole: o.InputOnly, TakenOver: o.TakenOver}), options: o}
+	in := &input{Input: relay.NewInput(relay.InputOptions{In: o.In, Whole: o.InputOnly && o.KeysFor == "", TakenOver: o.TakenOver}), options: o}
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer cancel(nil)
@@ -126,6 +129,9 @@ func (i *input) ask(q url.Values) {
 	}
 	if i.options.InputOnly {
 		q.Set("input_only", "true")
+	}
+	if i.options.KeysFor != "" {
+		q.Set("lease", i.options.KeysFor)
 	}
 	q.Set("window", strconv.Itoa(wire.MaxInputWindow))
 	if i.options.Submitter != "" {

@@ -95,6 +95,8 @@ type Options struct {
 	// and Logs.
 	RetryTimeout     time.Duration
 	LongRetryTimeout time.Duration
+	// WaitForNetwork removes LongRetryTimeout for streams and for the waits for a job or an array.
+	WaitForNetwork bool
 
 	// Patience and LongPatience apply if RetryTimeout and LongRetryTimeout are zero.
 	//
@@ -116,6 +118,7 @@ type Client struct {
 	dialController   func(ctx context.Context, address string) (net.Conn, error) // may be nil
 	retryTimeout     time.Duration
 	longRetryTimeout time.Duration
+	waitForNetwork   bool
 	objectPace       pace
 	stale            *staleReads // nil without Options.Stale
 	clock            *Clock      // may be nil
@@ -150,6 +153,7 @@ func New(o Options) (*Client, error) {
 	c := &Client{
 		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify, clock: o.Clock,
 		retryTimeout: cmp.Or(o.RetryTimeout, o.Patience), longRetryTimeout: cmp.Or(o.LongRetryTimeout, o.LongPatience),
+		waitForNetwork: o.WaitForNetwork,
 	}
 	c.dialController = o.DialController
 	c.members.known, c.members.changed = slices.Sorted(slices.Values(addresses)), o.ControllersChanged

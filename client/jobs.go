@@ -112,6 +112,8 @@ type SubmitOptions struct {
 	Merge bool
 	// Survive requests retries for a job that can be stopped, see wire.HeaderSurvive. It may differ in a repeated request.
 	Survive bool
+	// Screen requests a terminal, see wire.HeaderScreen. It may differ in a repeated request.
+	Screen model.Screen
 
 	// RequestID identifies this submit, so that retries have one effect, also from another process;
 	// "" creates a new ID. A different request with the same ID is rejected (422).
@@ -147,13 +149,13 @@ const AnyGPU = "vram"
 
 // SubmitAll submits several jobs, all or none, and returns them in the order of the options. requestID
 // identifies the whole request; "" creates a new ID. The options must not set RequestID,
-// IdempotencyKey, NoWait, StartBy, QueueSession, Merge or Survive. Retries and errors are those of Submit.
+// IdempotencyKey, NoWait, StartBy, QueueSession, Merge, Screen or Survive. Retries and errors are those of Submit.
 func (c *Client) SubmitAll(ctx context.Context, jobs []SubmitOptions, requestID string) ([]wire.Job, error) {
 	var in wire.BatchRequest
 	for i, o := range jobs {
-		if o.RequestID != "" || !o.StartBy.IsZero() || o.QueueSession != 0 || o.Merge || o.Survive {
+		if o.RequestID != "" || !o.StartBy.IsZero() || o.QueueSession != 0 || o.Merge || o.Survive || o.Screen != "" {
 			return nil, &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
-				Message: fmt.Sprintf("job %d sets RequestID, StartBy, QueueSession, Merge or Survive, which only Submit supports", i+1)}
+				Message: fmt.Sprintf("job %d sets RequestID, StartBy, QueueSession, Merge, Screen or Survive, which only Submit supports", i+1)}
 		}
 		o.Submitter = cmp.Or(o.Submitter, c.submitter)
 		if err := o.check(); err != nil {
@@ -194,7 +196,7 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // check returns an error for text that is not UTF-8. JSON would silently change it, for example to
 // the name of another file.
 func (o SubmitOptions) check() error {
-	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume, o.Setup}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From, o.Secrets)...)
+	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume, o.Setup, string(o.Screen)}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From, o.Secrets)...)
 	for key, value := range o.Env {
 		if slices.Contains(o.Secrets, key) && !utf8.ValidString(value) {
 			return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
@@ -234,6 +236,9 @@ func (o SubmitOptions) headers(h http.Header) {
 	}
 	if o.QueueSession > 0 {
 		h.Set(wire.HeaderQueueSession, strconv.FormatInt(seconds(o.QueueSession), 10))
+	}
+	if o.Screen != "" {
+		h.Set(wire.HeaderScreen, string(o.Screen))
 	}
 	if o.Merge {
 		h.Set(wire.HeaderMerge, "1")

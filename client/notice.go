@@ -46,6 +46,9 @@ type Notice struct {
 
 // String returns one line without an end of line.
 func (n Notice) String() string {
+	if n.Kind == NoticeWaiting && n.RetryTimeout == noLimit {
+		return "no controller responds; waiting for the network without a limit"
+	}
 	if n.Kind == NoticeWaiting {
 		return fmt.Sprintf("no controller responds (%s); retrying for up to %s", listed(n.Failures), short(n.RetryTimeout))
 	}

@@ -21,7 +21,7 @@ var nameInBody = map[string]string{
 // headerOf has the options that are sent as headers.
 var headerOf = map[string]string{
 	"RequestID": wire.HeaderRequestID, "StartBy": wire.HeaderStartWithin, "QueueSession": wire.HeaderQueueSession,
-	"Merge": wire.HeaderMerge, "Survive": wire.HeaderSurvive,
+	"Merge": wire.HeaderMerge, "Survive": wire.HeaderSurvive, "Screen": wire.HeaderScreen,
 }
 
 // received returns the body and the headers of the request that send makes.
@@ -121,7 +121,7 @@ func TestEachSubmitOptionReachesTheController(t *testing.T) {
 				t.Fatalf("the batch has %d jobs, want 1", len(body.Jobs))
 			}
 			return body.Jobs[0], header
-		}, "RequestID", "StartBy", "QueueSession", "Merge", "Survive")
+		}, "RequestID", "StartBy", "QueueSession", "Merge", "Survive", "Screen")
 	})
 }
 

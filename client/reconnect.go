@@ -11,6 +11,17 @@ import (
 // the reconnection. Some nodes accept a connection and close it again.
 const establishedAfter = time.Second
 
+// noLimit is a timeout that never ends, and to which others can be added.
+const noLimit = 100 * 365 * 24 * time.Hour
+
+// followTimeout returns how long streams and waits retry.
+func (c *Client) followTimeout() time.Duration {
+	if c.waitForNetwork {
+		return noLimit
+	}
+	return c.longRetryTimeout
+}
+
 // reconnector keeps a reader connected: to any node, and to another one when the connection is
 // lost. It sends one notice for each interruption.
 type reconnector struct {
@@ -30,11 +41,11 @@ type reconnector struct {
 // connection, so that it also ends if nodes accept connections and close them again.
 func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx context.Context, n *node, connected func()) (T, error)) (T, error) {
 	c := r.client
-	waiting := c.waitingNotice(r.lostAt, c.longRetryTimeout, true)
+	waiting := c.waitingNotice(r.lostAt, c.followTimeout(), true)
 	if r.silent {
 		waiting = nil
 	}
-	retryTimeout := c.longRetryTimeout - time.Since(r.lostAt)
+	retryTimeout := c.followTimeout() - time.Since(r.lostAt)
 	if retryTimeout <= 0 {
 		var none T
 		return none, c.outage(ctx, r.lostAt, []Failure{{r.at.base, r.lostErr}}, &call{})

@@ -226,7 +226,7 @@ func (s *stream) follow(ctx context.Context, from int64) (next int64, end Stream
 	s.lostAt = time.Now()
 	options := relay.FollowOptions{
 		Notice:      s.noticed,
-		DialTimeout: s.client.longRetryTimeout + answerTimeout, // dial has its own limit
+		DialTimeout: s.client.followTimeout() + answerTimeout, // dial has its own limit
 	}
 	if s.input != nil {
 		options.Input = s.input.HandleFrame

@@ -80,7 +80,7 @@ func (c *Client) Watch(ctx context.Context, id string, update func(*wire.JobView
 	state := "unknown"
 	since := Since{Wait: lookWait}
 	for {
-		view, index, err := c.readJob(ctx, id, since, c.longRetryTimeout)
+		view, index, err := c.readJob(ctx, id, since, c.followTimeout())
 		if err == nil {
 			// A prefix that matches one job now can match two later.
 			id, state = view.Job.ID, view.Job.State

@@ -46,11 +46,26 @@ func (t *txn) replaceLost(least uint64, reason string) {
 			row := *d
 			updateState(t, &row)
 			t.putDevice(row)
+			t.assumeTyped(d.Lease)
 		}
 	}
 	t.restoreServices()
 	t.markRestored()
 	t.emit(command.Event{Kind: command.EventGeneration, Reason: reason})
+}
+
+// assumeTyped makes the output of the interactive jobs of a lease private, because the lost table may have done so.
+func (t *txn) assumeTyped(lease uint64) {
+	l := t.leases.get(lease)
+	if l == nil {
+		return
+	}
+	for _, number := range l.Jobs {
+		if row := *t.mustJob(number); row.Screen != "" && !row.Typed {
+			row.Typed = true
+			t.putJob(row)
+		}
+	}
 }
 
 // ReplacedAt returns when this lease table replaced a lost one, in cluster time, or the zero time. Its
@@ -175,6 +190,7 @@ func (t *txn) adoptLease(host string, refs []model.JobRef, devices []string) {
 		if known := t.jobs.get(ref.Job); known != nil {
 			row = *known
 			row.Gates &^= model.GateRestore
+			row.Typed = row.Screen != "" // see assumeTyped
 			lease.Holder = row.Submitter
 		}
 		if len(jobs) > 0 {

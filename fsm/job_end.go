@@ -154,7 +154,7 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 		SubmittedAtMS: was.SubmittedAtMS, QueuedAtMS: was.QueuedAtMS, QueuedUptimeMS: was.QueuedUptimeMS,
 		RuntimeRequested: was.RuntimeRequested, Array: was.Array, Template: was.Template, Combination: was.Combination, Rank: was.Rank,
 		Attempt: was.Attempt + 1, OutputStart: was.OutputStart, FilesHost: was.FilesHost, FilesReady: was.FilesReady, Work: was.Work,
-		Large: was.Large, AdminPriority: was.AdminPriority, AddedPriority: was.AddedPriority, KeepsAll: was.KeepsAll,
+		Large: was.Large, AdminPriority: was.AdminPriority, AddedPriority: was.AddedPriority, KeepsAll: was.KeepsAll, Typed: was.Typed,
 	}
 	next.NoWait = false
 	if was.OutputKnown {

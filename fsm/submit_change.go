@@ -12,6 +12,9 @@ import (
 // jobChange changes a queued job on all of its hosts. It keeps its time of submit, and so has the place that
 // a submit with the new options would have given it.
 func (t *txn) jobChange(b *command.JobChange) outcome {
+	if b.Typed && !b.Array {
+		return t.jobTyped(b)
+	}
 	if a := checkChange(b); a.Code != command.OK {
 		return a
 	}
@@ -50,6 +53,23 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 	what := changeText(b)
 	for _, each := range ranks {
 		t.putChanged(*each, b, what)
+	}
+	return outcome{jobs: []uint64{j.Number}}
+}
+
+// jobTyped makes the output of a job with a screen private.
+func (t *txn) jobTyped(b *command.JobChange) outcome {
+	j, a := t.owned(b.Job, b.By, b.Identity, false)
+	switch {
+	case j == nil:
+		return a
+	case j.Screen == "" || j.State.Terminal():
+		return reject(command.NotChangeable, "job %s has no keyboard", j.ID())
+	case !j.Typed:
+		row := *j
+		row.Typed = true
+		t.putJob(row)
+		t.emit(command.Event{Kind: command.EventJobChanged, Job: j.Number, Reason: "private output, because its owner has typed"})
 	}
 	return outcome{jobs: []uint64{j.Number}}
 }

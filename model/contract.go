@@ -128,6 +128,9 @@ type JobSpec struct {
 	Rebuild bool   `cbor:"831,keyasint,omitempty"`
 	// Mirror needs a Bundle, except in the hold of a failed job; nil: the job has the path and the clock of its host.
 	Mirror *Mirror `cbor:"983,keyasint,omitempty"`
+	// Screen requests a terminal for a job whose Stdio stays StdioLogs: its output is stored, and it does not
+	// depend on a client. A host may ignore it, as it may Merge.
+	Screen Screen `cbor:"984,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.

@@ -114,7 +114,7 @@ func (s *JobSpec) options() option {
 		optResumeSaved.when(s.ResumeSaved) |
 		optSecrets.when(len(s.Secrets) > 0) |
 		optServes.when(s.Serves != nil) |
-		optMerge.when(s.Merge) |
+		optMerge.when(s.Merge || s.Screen != "") |
 		optSetup.when(s.Setup != "") |
 		optRebuild.when(s.Rebuild) |
 		optMirror.when(s.Mirror != nil) |

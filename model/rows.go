@@ -162,6 +162,8 @@ type Job struct {
 	// ConfinedBy is the group without guests that owns the host of a copy, if the submitter is no member. Such
 	// a copy can only download the files of its job.
 	ConfinedBy string `cbor:"720,keyasint,omitempty"`
+	// Typed: a key was sent to the Screen of one of its attempts, so only the owner can read the output.
+	Typed bool `cbor:"985,keyasint,omitempty"`
 }
 
 // Idle describes a job whose GPUs are idle.

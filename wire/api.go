@@ -79,6 +79,8 @@ type Job struct {
 	Rebuild bool   `json:"rebuild,omitempty"` // see SubmitRequest
 	// Mirror is as in SubmitRequest. Only the owner gets it.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
+	// Interactive: HeaderScreen was granted. The job has a terminal, unless its host is older.
+	Interactive bool `json:"interactive,omitempty"`
 	// SetupFailed: the build of its environment has failed, so the program has never started. ExitCode is that of
 	// the build.
 	SetupFailed bool `json:"setup_failed,omitempty"`
@@ -510,6 +512,9 @@ const (
 	// HeaderSurvive is 1 to request SurvivalRetries for the submitted jobs that have no retries, but have
 	// preemptible or requeue, and files that follow them. Below feature level 6, it has no effect.
 	HeaderSurvive = "Rc-Survive"
+	// HeaderScreen is a model.Screen. It requests a terminal for one job whose output is stored. Where that is not
+	// possible, the job has pipes without an error.
+	HeaderScreen = "Rc-Screen"
 )
 
 // SurvivalRetries are the retries that HeaderSurvive gives.

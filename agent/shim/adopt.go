@@ -233,7 +233,7 @@ const rescanDelay = 100 * time.Millisecond
 // sweepOrphans kills the processes of a job whose shim is dead.
 func (h *Handle) sweepOrphans(ctx context.Context, rec processRecord) swept {
 	target := proc.Target{Root: rec.Job, Marks: h.order.marks(), Since: rec.Shim.Start, Cgroup: rec.Cgroup}
-	if h.order.Spec.Stdio == model.StdioTTY {
+	if h.order.Spec.hasTerminal() {
 		target.Leader = rec.Shim
 	}
 	sw := sweepTree(ctx, target, h.stopContainer(ctx))

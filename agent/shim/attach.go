@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"rcd/internal/codec"
-	"rcd/model"
 )
 
 // attachment has the input of a job and the progress of its readers.
@@ -20,7 +19,7 @@ type attachment struct {
 
 // newAttachment returns nil for a job without input.
 func newAttachment(spec Spec, log *slog.Logger) (*attachment, error) {
-	if spec.Stdio == model.StdioLogs {
+	if !spec.hasInput() {
 		return nil, nil
 	}
 	f, err := newFeeder(spec, log)

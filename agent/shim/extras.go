@@ -25,6 +25,7 @@ type extras struct {
 	Setup     *Setup          `cbor:"830,keyasint,omitempty"`
 	OnePipe   bool            `cbor:"800,keyasint,omitempty"`
 	Project   *Project        `cbor:"983,keyasint,omitempty"`
+	Keyboard  bool            `cbor:"984,keyasint,omitempty"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -32,10 +33,10 @@ func writeExtras(dir string, s Spec) error {
 	if err := writeLimits(dir, s); err != nil {
 		return err
 	}
-	if !s.OnePipe && s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions) == 0 {
+	if !s.OnePipe && !s.Keyboard && s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Setup: s.Environment, Project: s.Project}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Keyboard: s.Keyboard, Setup: s.Environment, Project: s.Project}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -45,7 +46,7 @@ func readExtras(dir string, s *Spec) {
 	if readRecord(dir, extrasName, kindExtras, &e) == nil {
 		s.Share, s.Warnings, s.Derived, s.Directory, s.Outer = e.Share, e.Warnings, e.Derived, e.Directory, e.Outer
 		s.Stop, s.RC, s.Prepared = e.Stop, e.RC, e.Prepared
-		s.ContainerOptions, s.OnePipe = e.Options, e.OnePipe
+		s.ContainerOptions, s.OnePipe, s.Keyboard = e.Options, e.OnePipe, e.Keyboard
 		s.Environment, s.Project = e.Setup, e.Project
 	}
 	readLimits(dir, s)

@@ -48,7 +48,7 @@ func newFeeder(spec Spec, log *slog.Logger) (*feeder, error) {
 		return nil, fmt.Errorf("prepare input: %w", err)
 	}
 	return &feeder{
-		terminal: spec.Stdio == model.StdioTTY, bulk: spec.Kind == model.KindCopy,
+		terminal: spec.hasTerminal(), bulk: spec.Kind == model.KindCopy,
 		log: log, wake: wake, size: sizeOf(spec.Env), changed: make(chan struct{}), fd: -1,
 	}, nil
 }
@@ -246,6 +246,13 @@ func (f *feeder) hasWritten() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.wrote
+}
+
+// hasAccepted reports whether input has arrived, which the job may not have yet.
+func (f *feeder) hasAccepted() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.accepted > 0
 }
 
 func (f *feeder) written(n int) {

@@ -79,7 +79,7 @@ func (h *Handle) Input(ctx context.Context, writer uint64) (*Input, error) {
 
 // newInput returns an Input that the shim has not accepted yet.
 func (h *Handle) newInput(ctx context.Context, writer uint64) (*Input, error) {
-	if h.order.Spec.Stdio == model.StdioLogs {
+	if !h.order.Spec.hasInput() {
 		return nil, ErrNoInput
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -193,7 +193,7 @@ func (in *Input) CloseInput(offset int64) error {
 	if next := in.next(); offset != next {
 		return fmt.Errorf("%w: the end at %d, and %d is next", ErrInputOffset, offset, next)
 	}
-	in.ending = in.h.order.Spec.Stdio != model.StdioTTY
+	in.ending = !in.h.order.Spec.hasTerminal()
 	in.wake()
 	return nil
 }

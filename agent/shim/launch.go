@@ -185,6 +185,9 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		return launched{}, err
 	}
 	defer s.closeJobs()
+	if spec.Keyboard {
+		setStored(s.peer)
+	}
 	if spec.Container == nil { // an engine makes its own session
 		s.controlTerminal()
 	}

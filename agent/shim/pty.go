@@ -52,6 +52,16 @@ func setUTF8(terminal int) {
 	}
 }
 
+// setStored sets the modes of a terminal whose output is stored: its lines end as in a pipe, and no key pauses the job.
+func setStored(terminal int) {
+	if t, err := unix.IoctlGetTermios(terminal, unix.TCGETS); err == nil {
+		t.Oflag &^= unix.ONLCR
+		t.Iflag &^= unix.IXON
+		t.Cc[unix.VSUSP] = 0
+		_ = unix.IoctlSetTermios(terminal, unix.TCSETS, t)
+	}
+}
+
 // openPeer opens the job's side of a terminal.
 func openPeer(ours int) (int, error) {
 	if err := unix.IoctlSetPointerInt(ours, unix.TIOCSPTLCK, 0); err != nil {

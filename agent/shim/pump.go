@@ -41,7 +41,8 @@ type pump struct {
 	// their environment.
 	masks [2]jobtoken.Mask
 	// secrets remove the secret values of the job from stored output. They may hold back its last bytes.
-	secrets [2]mask.Stream
+	secrets  [2]mask.Styled
+	keyboard *feeder // nil unless the stored output echoes its input
 
 	mu   sync.Mutex
 	stop [2]int // a byte wakes the pump, closing it ends the pump; stop[1] is guarded by mu and -1 after close
@@ -64,7 +65,7 @@ func (p *pump) holdBack(r *readers, lost func() bool) {
 }
 
 // hide masks values in stored output.
-func (p *pump) hide(values *mask.Set) { p.secrets = [2]mask.Stream{values.Stream(), values.Stream()} }
+func (p *pump) hide(values *mask.Set) { p.secrets = [2]mask.Styled{values.Styled(), values.Styled()} }
 
 // start starts to read the streams of a running job.
 func (p *pump) start(job streams) {
@@ -252,6 +253,9 @@ func (p *pump) write(i int, b []byte) {
 	} else {
 		if defect.Output && p.last.Load() > 0 {
 			return
+		}
+		if p.keyboard != nil && p.keyboard.hasAccepted() { // the output is private by now
+			p.secrets[i].Echoes()
 		}
 		p.append(i, p.secrets[i].Next(b))
 	}

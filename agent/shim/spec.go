@@ -95,6 +95,8 @@ type Spec struct {
 
 	// OnePipe: the job's stderr is the pipe of its stdout. An earlier shim ignores it, and opens two.
 	OnePipe bool `cbor:"-"`
+	// Keyboard: the job has a terminal although its output is stored. An earlier shim ignores it, too.
+	Keyboard bool `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }
@@ -151,3 +153,7 @@ func (s Spec) check() error {
 func (o order) marks() []string {
 	return []string{proc.JobIDName + "=" + model.JobID(o.Spec.Job), proc.JobMarkName + "=" + o.Mark}
 }
+
+func (s Spec) hasTerminal() bool { return s.Stdio == model.StdioTTY || s.Keyboard }
+
+func (s Spec) hasInput() bool { return s.Stdio != model.StdioLogs || s.Keyboard }

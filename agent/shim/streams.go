@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/model"
 )
 
 // streams are both sides of a job's standard streams, -1 for a missing one. They are raw file
@@ -33,10 +32,10 @@ type streams struct {
 func openStreams(spec Spec, size Size) (streams, error) {
 	s := streams{stdin: -1, stdout: -1, stderr: -1, peer: -1, covered: -1}
 	var err error
-	switch spec.Stdio {
-	case model.StdioTTY:
+	switch {
+	case spec.hasTerminal():
 		err = s.terminal(size)
-	case model.StdioPipe, model.StdioStdin:
+	case spec.hasInput():
 		err = s.pipes(s.inputPipe, spec.OnePipe)
 	default:
 		err = s.pipes(s.noInput, spec.OnePipe)

@@ -140,6 +140,9 @@ func (s *supervisor) supervise(started func()) Result {
 	} else if !defect.Secret {
 		p.hide(mask.New(s.order.Spec.Masked()))
 	}
+	if s.order.Spec.Keyboard {
+		p.keyboard = s.attached.feeder
+	}
 	if err := s.createCgroup(); err != nil {
 		_ = writer.Close()
 		return startFailed(s.dir, s.order.Spec.OutputStart, err)
@@ -188,7 +191,7 @@ func (s *supervisor) supervise(started func()) Result {
 		s.log.Error("failed to close the spool", "err", err)
 	}
 	result.setOutput(s.dir, s.order.Spec.OutputStart, writer.Length(), writer.Digest())
-	result.InputRead = s.attached != nil && s.attached.feeder.hasWritten()
+	result.InputRead = s.attached != nil && !s.order.Spec.Keyboard && s.attached.feeder.hasWritten()
 	return result
 }
 

@@ -56,12 +56,13 @@ type againCmd struct {
 	AtOnce   int      `placeholder:"N" help:"Of an array: run at most N jobs at the same time."`
 	MaxFails int      `placeholder:"N" help:"Of an array: cancel the queued jobs when N have failed."`
 
-	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time."`
-	NoWait    bool          `help:"Fail immediately if no device is free."`
-	NoStdin   bool          `short:"n" help:"Run a job that had a terminal or read stdin without them."`
-	Merge     bool          `help:"Give the job one pipe for stdout and stderr, which keeps their order, and print it to stdout."`
-	As        string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
-	RequestID string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
+	Timeout     time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time."`
+	NoWait      bool          `help:"Fail immediately if no device is free."`
+	NoStdin     bool          `short:"n" help:"Run a job that had a terminal or read stdin without them."`
+	Merge       bool          `help:"Give the job one pipe for stdout and stderr, which keeps their order, and print it to stdout."`
+	Interactive bool          `negatable:"" help:"On a terminal, give the job one too. Default: as for the earlier job."`
+	As          string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	RequestID   string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
 	sessionFlags
 	NoNotify bool `help:"Send no notifications."`
 	runFormat
@@ -103,6 +104,9 @@ func (v *againCmd) check(a *app) error {
 // variables returns the variables that the flags set. It comes before the other checks, whose messages quote the
 // command line.
 func (v *againCmd) variables(a *app) (map[string]string, error) {
+	if v.Entrypoint == nil {
+		v.Env = append(v.Env, takeAssignments(new([]string), &a.command)...)
+	}
 	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {
 		return nil, err
@@ -169,6 +173,7 @@ func (v *againCmd) Run(a *app) error {
 		return err
 	}
 	(&placementFlags{Select: v.Select}).warnOfSelector(a)
+	a.interactive = v.Interactive && term.Interactive()
 	r, err := v.runner(a, v.As, "", v.Timeout)
 	if err != nil {
 		return err
@@ -196,8 +201,10 @@ func (v *againCmd) Run(a *app) error {
 	if earlier.Service != "" {
 		return v.setBack(r, earlier.Service, r.Complete(o))
 	}
+	r.useKeyboard((v.Interactive || earlier.Interactive && !a.given("interactive")) && !v.Detach && !v.NoStdin && r.Members == nil)
+	o.Screen = r.Screen
 	o.Merge = wantsOnePipe(v.Merge, !v.Detach && r.Members == nil)
-	if o = r.Complete(o); !v.Detach && r.Session == 0 && r.Members == nil {
+	if o = r.Complete(o); !v.Detach && r.NeedsQueueSession() && r.Members == nil {
 		o.QueueSession = job.QueueSession
 	}
 	if v.In != "" {

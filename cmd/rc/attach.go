@@ -41,12 +41,13 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 	}
 	a.follow(func() *wire.Job { return r.Job })
 	switch {
-	case r.Stdio != "tty" && v.TakeOver:
+	case r.Stdio != "tty" && !r.Job.Interactive && v.TakeOver:
 		return &failure.Usage{Text: "job " + r.Job.ID + " has no terminal; remove --take-over to follow its output"}
 	case r.Attached():
 		r.ReportNotes(r.Job)
 		return v.join(r)
 	}
+	r.useKeyboard(r.Job.Interactive)
 	if err := r.WaitInQueue(); err != nil {
 		return err
 	}
@@ -279,6 +280,10 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 		err = job.LogsOfRank(a.ctx, c, ids[*v.Rank], a.stdout, v.options(a))
 	case len(ids) > 1:
 		err = job.LogsOfRanks(a.ctx, c, &view.Job, a.stdout, v.options(a))
+	case view.Job.Interactive && term.OnTerminal(a.stdout):
+		display := term.NewDisplay(a.stdout)
+		err = c.LogsWith(a.ctx, view.Job.ID, display, v.options(a))
+		display.Reset()
 	default:
 		err = c.LogsWith(a.ctx, view.Job.ID, a.stdout, v.options(a))
 	}

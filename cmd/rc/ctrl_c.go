@@ -30,6 +30,9 @@ type choice struct {
 	queued   func() bool // if true, there is no choice; may be nil
 }
 
+// getsCtrlC reports whether SIGINT comes from a key. In an interactive job, it comes once, from the host.
+func (a *app) getsCtrlC() bool { return term.GetsCtrlC() && a.env(model.InteractiveEnv) == "" }
+
 // offerChoice handles Ctrl-C until end, while rc follows a job with these variables.
 func (r *runner) offerChoice(env map[string]string) (end func()) {
 	grace := model.FormatDuration(model.InterruptGrace((&model.JobSpec{Env: env}).StopGrace()))
@@ -37,7 +40,7 @@ func (r *runner) offerChoice(env map[string]string) (end func()) {
 	switch {
 	case r.Stdio == job.StdioTTY, r.app.verb == "srun": // SIGINT would not reach the tasks of srun
 		return func() {}
-	case !term.GetsCtrlC():
+	case !r.app.getsCtrlC():
 		if r.app.env("RC_JOB_ID") == "" || r.Job.Hold == "" {
 			return func() {}
 		}
@@ -53,7 +56,7 @@ func (r *runner) offerChoice(env map[string]string) (end func()) {
 
 // offerArrayChoice is offerChoice for an array, whose state is in latest.
 func (r *runner) offerArrayChoice(latest *atomic.Pointer[wire.Array]) (end func()) {
-	if !term.GetsCtrlC() {
+	if !r.app.getsCtrlC() {
 		return func() {}
 	}
 	id := latest.Load().ID

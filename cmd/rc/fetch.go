@@ -213,8 +213,13 @@ func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	defer show.close()
 	report, err := fetch.Run(a.ctx, a.cluster(c), id, a.fetchOptions(show, fetch.Options{Submitter: submitter, Limit: fetch.AutomaticLimit}))
 	if report != nil && len(report.Written) > 0 && a.outcome == nil {
-		a.logf("%s", report.Summary())
+		a.logRoutine(report.Summary())
 	}
+	if report != nil && a.routine.on && len(report.Deleted) > 0 {
+		a.logRoutine(report.DeletedNote())
+		report.Deleted = nil
+	}
+	a.endRoutine()
 	a.reportFetch(report)
 	failed := failure.ExitFailed
 	switch {

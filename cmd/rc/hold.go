@@ -234,6 +234,7 @@ func (v sessionFlags) runner(a *app, submitter, target string, timeout time.Dura
 	c, err := a.conf.NewClient(client.Options{
 		Notify:           func(n client.Notice) { a.logf("%s", n) },
 		LongRetryTimeout: max(client.DefaultLongRetryTimeout, 2*session),
+		WaitForNetwork:   a.waitsForNetwork(),
 	})
 	if err != nil {
 		return nil, err

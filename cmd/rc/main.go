@@ -109,6 +109,8 @@ type app struct {
 	command        []string         // the words behind -- of a command that runs a program
 	fetches        bool             // --fetch: the results of a job are fetched at its end
 	outcome        *outcome         // for the final object of -o json; may be nil
+	routine        routineLine
+	interactive    bool // --interactive was requested where it can apply
 	// variableFiles is job.Tracker.VariableFiles.
 	variableFiles map[string]string
 	// ctx ends with job.ErrInterrupted at the first SIGINT, SIGTERM or SIGHUP.
@@ -297,7 +299,7 @@ func (a *app) client() (*client.Client, error) { return a.clientAs("") }
 
 // clientAs is client for requests that name no submitter themselves.
 func (a *app) clientAs(submitter string) (*client.Client, error) {
-	c, err := a.conf.NewClient(client.Options{Submitter: submitter, Stale: a.stale, Notify: func(n client.Notice) {
+	c, err := a.conf.NewClient(client.Options{Submitter: submitter, Stale: a.stale, WaitForNetwork: a.waitsForNetwork(), Notify: func(n client.Notice) {
 		text := n.String()
 		if step := a.staleStep(); step != "" && n.StaleHelps {
 			text += ". " + step
@@ -312,6 +314,12 @@ func (a *app) clientAs(submitter string) (*client.Client, error) {
 
 // logf prints one message to stderr, or stores it for the final object. Control characters are escaped.
 func (a *app) logf(format string, args ...any) {
+	a.endRoutine()
+	a.logAhead(format, args...)
+}
+
+// logAhead is logf for a message that can precede those of logRoutine.
+func (a *app) logAhead(format string, args ...any) {
 	text := human.Clean(a.withScope(fmt.Sprintf(format, args...)))
 	if a.outcome != nil {
 		a.outcome.set(failure.Result{Message: text})
@@ -319,7 +327,9 @@ func (a *app) logf(format string, args ...any) {
 	}
 	if term.OnTerminal(a.stderr) {
 		term.EndRow(a.stderr)
-		text = stepsBelow(text)
+		if text = stepsBelow(text); a.routine.on && strings.HasPrefix(text, "warning: ") && !strings.Contains(text, "\n") {
+			text = wrapped(text)
+		}
 	}
 	fmt.Fprintf(a.stderr, "rc: %s\n", text)
 }

@@ -92,11 +92,9 @@ func shellLine(command []string) string {
 		return ""
 	}
 	first := command[0]
-	name, value, assigns := strings.Cut(first, "=")
-	variable := assigns && name != "" && !strings.ContainsFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	switch {
-	case variable && len(command) > 1:
-		return fmt.Sprintf("%s is not a program; to set a variable, use --env %s before --", textfmt.ShellWord(first), textfmt.ShellWord(name+"="+value))
+	case isAssignment(first) && len(command) > 1:
+		return fmt.Sprintf("%s is not a program; to set a variable, use --env %s before --", textfmt.ShellWord(first), textfmt.ShellWord(first))
 	case len(command) == 1 && strings.ContainsFunc(first, unicode.IsSpace):
 		return fmt.Sprintf("%s is one word, not a program with arguments; remove the quotes, or for a shell line use: -- sh -c %s", textfmt.ShellWord(first), textfmt.ShellWord(first))
 	case slices.Contains(builtins, first):

@@ -59,6 +59,7 @@ type runCmd struct {
 	projectFlags
 	jobFlags
 	resultsFlags
+	Interactive bool        `negatable:"" help:"On a terminal, give the job one too, with your keys. Its output is stored."`
 	Name        string      `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
 	Priority    priority    `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
 	GraceSignal graceSignal `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
@@ -130,6 +131,9 @@ func (v *runCmd) check() error {
 // variables applies the file of the project, returns the environment of the job, and sets v.secrets.
 // It comes before the other checks, whose messages quote the command line.
 func (v *runCmd) variables(a *app) (map[string]string, error) {
+	if v.Entrypoint == nil {
+		v.Env = append(v.Env, takeAssignments(&v.Command, &a.command)...)
+	}
 	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {
 		return nil, err
@@ -200,6 +204,7 @@ func environment(env map[string]string, pairs []string, grace graceSignal) (map[
 }
 
 func (v *runCmd) Run(a *app) error {
+	defer a.endRoutine()
 	env, err := v.variables(a)
 	if err != nil {
 		return err
@@ -224,6 +229,7 @@ func (v *runCmd) Run(a *app) error {
 	}
 	v.warnOfSbatch(a)
 	v.warnOfSelector(a)
+	a.interactive = v.Interactive && !v.Detach && !v.NoStdin && v.each == nil && v.service == nil && term.Interactive()
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
 	if err != nil {
 		return err
@@ -258,6 +264,7 @@ func (v *runCmd) Run(a *app) error {
 		a.logf("--detach exits before the job can read stdin, so the job gets an empty stdin; add -n if this is intended")
 	}
 	r.merge, r.Exec, r.detachAfter = v.Merge, v.exec, human.FirstOf(v.DetachTimeout, detachTimeout)
+	r.useKeyboard(a.interactive)
 	o := r.Complete(client.SubmitOptions{
 		Name: v.Name, DeviceID: v.Device, Selector: v.Select, Command: v.Command, Cwd: v.Cwd, Env: env, Secrets: v.Secret,
 		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
@@ -266,9 +273,10 @@ func (v *runCmd) Run(a *app) error {
 		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
 		Results: v.Results, NoResults: v.NoResults, From: v.From, Setup: v.Setup, Rebuild: v.Rebuild,
 		Merge:   wantsOnePipe(v.Merge, !v.Detach && v.each == nil),
+		Screen:  r.Screen,
 		Survive: (v.Requeue || v.Preemptible) && !a.given("retries") && !v.project.Sets("retries"),
 	})
-	if !v.Detach && r.Session == 0 {
+	if !v.Detach && r.NeedsQueueSession() {
 		o.QueueSession = job.QueueSession
 	}
 	if v.Sync != "" {
@@ -347,8 +355,9 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		return r.exit() // it never started, so it has no output
 	}
 	if !r.Exec && !r.Copies {
-		r.app.logf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job))
+		r.app.logRoutine(fmt.Sprintf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job)))
 	}
+	r.app.endRoutine()
 	defer r.WatchContact()()
 	defer r.offerChoice(o.Env)()
 	show := r.follow
@@ -450,7 +459,7 @@ type runner struct {
 
 // cluster returns the access to jobs through c, and prints its events.
 func (a *app) cluster(c *client.Client) job.Cluster {
-	return job.Cluster{Client: c, Config: a.conf, Now: a.now, Events: func(e job.Event) {
+	return job.Cluster{Client: c, Config: a.conf, Now: a.now, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
 		if _, assigned := e.(job.Assigned); assigned {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy
@@ -461,6 +470,16 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			return
 		}
 		switch e.(type) {
+		case job.Warning, job.CopyNote:
+			a.logAhead("%s", e)
+			return
+		case job.Routine:
+			a.logRoutine(e.String())
+			return
+		case job.Stored:
+			if a.routine.on {
+				return // the meter has shown it
+			}
 		case job.ResultsKept, job.ArrayKept:
 			if a.outcome != nil || a.fetches {
 				return

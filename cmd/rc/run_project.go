@@ -42,11 +42,14 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	for _, text := range warnings {
 		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
 	}
+	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && a.outcome == nil && !v.Explain && v.service == nil
 	if report == nil {
 		v.Sync, v.Fetch = r.Sync, r.Fetch
 		return env, err
 	}
-	if !v.Explain { // it prints the whole report, and sends nothing
+	if a.routine.on {
+		a.logRoutine(report.Line())
+	} else if !v.Explain { // it prints the whole report, and sends nothing
 		_, _ = fmt.Fprintf(a.stderr, "rc: %s\n", report.Line())
 	}
 	v.setOptions(r.Options)
@@ -73,7 +76,7 @@ func (v *runCmd) options() project.Options {
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
-		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge, Mirror: v.Mirror,
+		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge, Mirror: v.Mirror, Interactive: v.Interactive,
 	}
 }
 
@@ -87,7 +90,7 @@ func (v *runCmd) setOptions(o project.Options) {
 	v.endFlags = endFlags{Requeue: o.Requeue, Preemptible: o.Preemptible, Keep: o.Keep}
 	v.Priority, v.Notify = priority(o.Priority), recipients(o.Notify)
 	v.Merge, v.Setup = o.Merge, o.Setup
-	v.Mirror = o.Mirror
+	v.Mirror, v.Interactive = o.Mirror, o.Interactive
 }
 
 // explainsNothing reports whether --explain has only devices to show, which --in and --device name already.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/human"
@@ -11,6 +12,24 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
 )
+
+func isAssignment(word string) bool {
+	name, _, assigns := strings.Cut(word, "=")
+	return assigns && name != "" && !strings.ContainsFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+}
+
+// takeAssignments removes the words such as LR=0.5 in front of a program from the words before and behind --,
+// and returns them. Without a program, they may be the arguments of an image.
+func takeAssignments(before, behind *[]string) []string {
+	words := slices.Concat(*before, *behind)
+	program := slices.IndexFunc(words, func(word string) bool { return !isAssignment(word) })
+	if program <= 0 || strings.HasPrefix(words[program], "-") {
+		return nil
+	}
+	n := min(program, len(*before))
+	*before, *behind = (*before)[n:], (*behind)[program-n:]
+	return words[:program]
+}
 
 // A .env file is usually written for the user's own machine. These warnings name what has another
 // effect in a cluster. They are also printed with -o json.

@@ -58,6 +58,7 @@ var notForServices = []struct{ flag, reason string }{
 	{"each", "a service has one job; set one service for each value"},
 	{"hosts", "a service runs on one host; use --gpus for several GPUs"},
 	{"in", "a service gets devices of its own; for a server inside a hold, use rc run --in and rc forward"},
+	{"interactive", "a service has no terminal; use rc exec --tty with the ID of its job"},
 	{"tty", "a service has no terminal; use rc exec --tty with the ID of its job"},
 	{"keep", "a service starts again after a failure; read its output with rc logs"},
 	{"after", "a service starts many times; use rc wait first, or --from"},

@@ -54,6 +54,7 @@ func (a *app) interruptible(parent context.Context) (ctx context.Context, stop f
 				}
 				if received == syscall.SIGQUIT {
 					term.NewRow(a.stderr) // after the ^\ that the terminal shows
+					cancel(job.ErrLeft)
 				}
 				cancel(job.ErrInterrupted)
 			case <-overdue:

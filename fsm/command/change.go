@@ -19,4 +19,6 @@ type JobChange struct {
 	AtOnce    uint32 `cbor:"331,keyasint,omitempty"`
 	// StopWaiting lets the job start without the files that it cannot get now. Later results still follow it.
 	StopWaiting bool `cbor:"518,keyasint,omitempty"`
+	// Typed sets model.Job.Typed, also of a job that is not queued. The command then changes nothing else.
+	Typed bool `cbor:"985,keyasint,omitempty"`
 }

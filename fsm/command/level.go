@@ -69,6 +69,9 @@ const LevelInterrupt = 7
 // LevelMirror is the feature level from which a job can have a model.Mirror.
 const LevelMirror = 7
 
+// LevelScreen is the feature level from which a job can have a model.Screen.
+const LevelScreen = 7
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -90,6 +93,8 @@ var additions = levelTable{
 	kindAt[ClockSet](LevelClockSet),
 
 	fieldAt(LevelInterrupt, func(b *JobKill) bool { return b.Interrupt }),
+	fieldAt(LevelScreen, func(b *JobChange) bool { return b.Typed }),
+	fieldAt(LevelScreen, func(b *ServiceSet) bool { return b.Spec.Screen != "" }),
 	fieldAt(LevelMirror, func(b *ServiceSet) bool { return b.Spec.Mirror != nil }),
 	fieldAt(LevelSetup, func(b *ServiceSet) bool { return b.Spec.Setup != "" || b.Spec.Rebuild }),
 	fieldAt(LevelMerge, func(b *ServiceSet) bool { return b.Spec.Merge }),
@@ -115,6 +120,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelScreen, func(s *model.JobSpec) bool { return s.Screen != "" }),
 	optionAt(LevelMirror, func(s *model.JobSpec) bool { return s.Mirror != nil }),
 	optionAt(LevelSetup, func(s *model.JobSpec) bool { return s.Setup != "" || s.Rebuild }),
 	optionAt(LevelMerge, func(s *model.JobSpec) bool { return s.Merge }),

@@ -142,6 +142,8 @@ func (w *builder) run(program string, args ...string) error {
 	cmd.Stdout, cmd.Stderr = w.output, w.output
 	// Unlike pip, uv leaves that to the first import, which each job would repeat.
 	defaults := append(w.cache.variables(), "UV_COMPILE_BYTECODE=1")
+	// These would ask on the terminal of an interactive job, while other jobs wait for the build.
+	defaults = append(defaults, "GIT_TERMINAL_PROMPT=0", "SSH_ASKPASS_REQUIRE=force")
 	if w.record.UV || w.Project != "" {
 		defaults = append(defaults, w.indexVariables(true)...)
 	}

@@ -23,7 +23,7 @@ except KeyboardInterrupt:
 // atPrompt runs a line in a shell whose three streams are a terminal. Like an interactive one, it outlives Ctrl-C.
 func (d *desk) atPrompt(line string) *terminalRC {
 	s := &terminalRC{Keyboard: NewKeyboard(d.t, 80, 24), out: newFile(d.t, "screen")}
-	cmd := d.recipeCommand(d.t.Context(), "trap : INT; set +e; "+line+"; echo exit $?; exec sleep 600")
+	cmd := d.recipeCommand(d.t.Context(), "trap : INT QUIT; set +e; "+line+"; echo exit $?; exec sleep 600")
 	cmd.Stdout, cmd.Stderr = s.far, s.far
 	s.Join(cmd)
 	if err := cmd.Start(); err != nil {

@@ -156,7 +156,7 @@ func (r *Report) Notes() (lines []string) {
 		lines = append(lines, fmt.Sprintf("put the job's files in %s, because %s", files.Quoted(r.relative(d.As)+"/"), d.Why))
 	}
 	if len(r.Deleted) > 0 {
-		lines = append(lines, fmt.Sprintf("deleted %s, as the job did", andMore(r.shown(r.Deleted[0]), len(r.Deleted))))
+		lines = append(lines, r.DeletedNote())
 	}
 	if len(r.unseen) > 0 {
 		var jobs []string
@@ -177,4 +177,9 @@ func (r *Report) Notes() (lines []string) {
 			textfmt.Count(r.Postponed, "large file"), human.BytesText(r.PostponedBytes), r.ID))
 	}
 	return lines
+}
+
+// DeletedNote returns the note about Deleted, which must not be empty.
+func (r *Report) DeletedNote() string {
+	return fmt.Sprintf("deleted %s, as the job did", andMore(r.shown(r.Deleted[0]), len(r.Deleted)))
 }

@@ -177,7 +177,7 @@ var topics = []struct{ title, flags string }{
 	{"Waiting", "priority after after-any timeout no-wait request-id"},
 	{"Interruptions", "retries requeue preemptible keep"},
 	{"Arrays", "each failed at-once max-fails"},
-	{"Input, output", "tty detach no-stdin merge quiet output notify no-notify"},
+	{"Input, output", "interactive tty detach no-stdin merge quiet output notify no-notify"},
 	{"Links", "dereference outside-links"},
 }
 

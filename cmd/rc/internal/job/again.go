@@ -164,7 +164,7 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	c := r.again.Changes
 	c.Submitter, c.RequestID, c.StartBy, c.NoWait = o.Submitter, o.RequestID, o.StartBy, o.NoWait
 	c.Session, c.QueueSession, c.Hold, c.Job, c.Bundle, c.Files = o.Session, o.QueueSession, o.Hold, o.Job, o.Bundle, o.Files
-	c.After, c.AfterAny, c.Merge = o.After, o.AfterAny, o.Merge
+	c.After, c.AfterAny, c.Merge, c.Screen = o.After, o.AfterAny, o.Merge, o.Screen
 	c.Mirror = o.Mirror
 	if c.Cwd != nil && (r.Files != "" || usesResults(o)) {
 		c.Cwd = &o.Cwd // as WithSync has cleaned it

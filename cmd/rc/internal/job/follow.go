@@ -16,6 +16,9 @@ func (r *Tracker) Stream(stdout, stderr io.Writer, merge bool) error {
 	if len(client.Ranks(r.Job)) > 1 && !r.FirstRank {
 		return r.streamRanks(stdout, stderr, merge)
 	}
+	if r.Job.Interactive && term.OnTerminal(stdout) {
+		return r.OutputEnded(r.streamScreen(stdout, stderr, merge))
+	}
 	stdout, stderr = term.JobOutput(stdout, stderr, merge)
 	_, end, err := r.Client.Stream(r.ctx, r.Job.ID, client.StreamOptions{
 		Stdout: stdout, Stderr: stderr,

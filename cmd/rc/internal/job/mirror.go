@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,6 +18,8 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/pack"
+	"rcd/internal/mask"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
@@ -31,6 +34,11 @@ const (
 )
 
 func (r *Tracker) note(line string) { r.emit(CopyNote{Text: line}) }
+
+// Routine is a note that most runs have.
+type Routine CopyNote
+
+func (e Routine) String() string { return e.Text }
 
 // newOutgoing returns the selection for a job with these sources.
 func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
@@ -76,11 +84,35 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	})
 	if err == nil && first {
 		for _, line := range r.outgoing.Notes {
-			r.note(line)
+			if strings.HasPrefix(line, mirror.WithOutputs) {
+				r.emit(Routine{Text: line})
+			} else {
+				r.note(line)
+			}
 		}
 		r.nameUnfetched(open)
+		r.nameUnsentVariables(tree.Listed(), o.Env)
 	}
 	return tree, explainRefusal(err)
+}
+
+// nameUnsentVariables names the variables of rc that the job would read, and does not get.
+func (r *Tracker) nameUnsentVariables(tree *worktree.Tree, sent map[string]string) {
+	if r.Elsewhere || r.again != nil { // the variables of this process are not meant for the job
+		return
+	}
+	names := mirror.UnsentVariables(tree, os.Environ(), sent)
+	var flags strings.Builder
+	for _, name := range names {
+		flag := " --env "
+		if mask.IsSecretName(name) {
+			flag = " --secret "
+		}
+		flags.WriteString(flag + textfmt.ShellWord(name))
+	}
+	if names != nil {
+		r.emit(Warning{Text: "the job does not get your " + strings.Join(names, ", ") + "; add" + flags.String()})
+	}
 }
 
 func explainRefusal(err error) error {

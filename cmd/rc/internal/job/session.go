@@ -22,6 +22,11 @@ const (
 // later.
 const QueueSession = 10 * time.Minute
 
+// NeedsQueueSession reports whether a job that rc follows must not start long after rc was last seen.
+func (r *Tracker) NeedsQueueSession() bool {
+	return r.Session == 0 && (!r.WaitForNetwork || r.Stdio != "")
+}
+
 // KeepQueued sends the heartbeats of a job that has a session only in the queue.
 // Most jobs leave the queue before the first one is due.
 func (r *Tracker) KeepQueued() (stop func()) {

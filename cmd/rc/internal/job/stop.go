@@ -122,6 +122,8 @@ func (r *Tracker) cancelOrDetach() error {
 		said = append(said, fmt.Sprintf("it may be queued or running. Follow: %s   Stop: rc kill %s", r.FollowCommand(), id))
 	case client.Terminal(r.Job):
 		said = append(said, fmt.Sprintf("job %s had already ended%s. Output: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
+	case r.Job.State == model.JobQueued.String():
+		said = append(said, fmt.Sprintf("job %s stays in the queue. Follow: %s   Stop: rc kill %[1]s", id, r.FollowCommand()))
 	case r.Stopping.Load() && describe.HasDirectory(r.Job):
 		said = append(said, fmt.Sprintf("job %s is still stopping. Get its files: rc wait --fetch %[1]s   End it now: rc kill %[1]s", id))
 	case r.Stopping.Load():
@@ -160,10 +162,17 @@ func (r *Tracker) cancelIfQueued(ctx context.Context) (asked bool, err error) {
 		return false, err
 	}
 	r.Job = job
-	if job.State != "queued" {
+	if job.State != "queued" || r.staysQueued() {
 		return false, nil
 	}
 	return r.StopJob(ctx)
+}
+
+// staysQueued reports whether an interruption leaves a queued job alone: the user has asked for that, or it is
+// between two attempts.
+func (r *Tracker) staysQueued() bool {
+	returned := r.interrupted() && r.Job.Interactive && len(r.Job.EarlierAttempts) > 0
+	return returned || !r.keptQueued && errors.Is(context.Cause(r.ctx), ErrLeft)
 }
 
 // holdContinues returns the end of a message about a job: that its hold, if any,

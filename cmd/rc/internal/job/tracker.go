@@ -40,6 +40,9 @@ const (
 // ErrInterrupted is the cause of a context that a signal has ended.
 var ErrInterrupted = errors.New("interrupted")
 
+// ErrLeft is ErrInterrupted by the key that leaves a job as it is.
+var ErrLeft = fmt.Errorf("%w", ErrInterrupted)
+
 // Cluster is what every operation needs.
 type Cluster struct {
 	Client *client.Client
@@ -47,6 +50,8 @@ type Cluster struct {
 	// Events receives what happens, also from other goroutines; it may be nil.
 	Events func(Event)
 	Now    func() time.Time // for the time in events
+	// WaitForNetwork is that option of Client.
+	WaitForNetwork bool
 }
 
 func (c Cluster) emit(e Event) {
@@ -69,6 +74,7 @@ type Tracker struct {
 	// After and AfterAny are the IDs of the jobs and arrays that the job waits for.
 	After, AfterAny []string
 	Stdio           string        // as in wire.Job
+	Screen          model.Screen  // of rc, if an interactive job is to get its keys
 	Files           string        // directory of --sync, or ""
 	Mirror          bool          // Files are sent as with --mirror
 	Here            string        // the current directory in Files, if the relative paths of the user begin there; or ""
@@ -152,7 +158,7 @@ func (r *Tracker) Attached() bool { return r.Stdio == StdioTTY || r.Stdio == Std
 
 // FollowCommand returns the command line that prints the output of the job.
 func (r *Tracker) FollowCommand() string {
-	if r.Attached() {
+	if r.Attached() || r.Job.Interactive && !client.Terminal(r.Job) {
 		return "rc attach " + r.Job.ID
 	}
 	return "rc logs -f " + r.Job.ID
@@ -169,7 +175,7 @@ func (c Cluster) inBackground(ctx context.Context, delay time.Duration, f func(c
 		case <-ctx.Done():
 			return
 		}
-		if own, err := c.Config.NewClient(client.Options{}); err == nil { // the addresses were checked before
+		if own, err := c.Config.NewClient(client.Options{WaitForNetwork: c.WaitForNetwork}); err == nil { // the addresses were checked before
 			defer own.Close()
 			f(ctx, own)
 		}

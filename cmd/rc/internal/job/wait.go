@@ -54,7 +54,7 @@ func (r *Tracker) AwaitEnd() error {
 		return nil
 	}
 	within := EndWait
-	if r.lost {
+	if r.lost || r.WaitForNetwork {
 		within = 0 // the job may run for days
 	}
 	job, err := r.Client.WaitTerminal(r.ctx, r.Job.ID, within)

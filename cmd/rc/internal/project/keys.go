@@ -41,6 +41,7 @@ type Options struct {
 	Priority    int
 	Notify      string // names, separated by commas
 	Merge       bool
+	Interactive bool
 }
 
 // The keys that the code names. Each key has the name of its flag.
@@ -96,6 +97,7 @@ var options = []option{
 	single("keep", func(o *Options) *time.Duration { return &o.Keep }, parseLimit, model.FormatDuration),
 	single("priority", func(o *Options) *int { return &o.Priority }, parsePriority, strconv.Itoa),
 	joined(keyNotify, func(o *Options) *string { return &o.Notify }, parseNotify),
+	single("interactive", func(o *Options) *bool { return &o.Interactive }, typed.Bool, strconv.FormatBool),
 	single("merge", func(o *Options) *bool { return &o.Merge }, typed.Bool, strconv.FormatBool),
 }
 

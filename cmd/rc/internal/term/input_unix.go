@@ -62,6 +62,9 @@ func (i *Input) Read(ctx context.Context, p []byte) (int, error) {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
+		if ready.IsSet(i.wake[0]) { // it has ended an earlier read
+			_, _ = unix.Read(i.wake[0], make([]byte, 1))
+		}
 		if !ready.IsSet(i.fd) {
 			continue
 		}

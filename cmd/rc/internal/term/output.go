@@ -1,9 +1,12 @@
 package term
 
 import (
+	"bytes"
 	"io"
 	"os"
+	"regexp"
 	"runtime"
+	"sync"
 	"sync/atomic"
 
 	"rcd/internal/textfmt"
@@ -47,6 +50,9 @@ func JobOutput(stdout, stderr io.Writer, merge bool) (io.Writer, io.Writer) {
 // rowOpen is set while the output of a job has left a line of the terminal unfinished.
 var rowOpen atomic.Bool
 
+// belowMessage is set from a message of rc that has interrupted the output of a job until its next output.
+var belowMessage atomic.Bool
+
 // NotingRow returns a writer for the output of a job to w, which EndRow then knows about.
 func NotingRow(w io.Writer) io.Writer {
 	if !OnTerminal(w) {
@@ -55,13 +61,23 @@ func NotingRow(w io.Writer) io.Writer {
 	return rowNoter{w}
 }
 
+var onlyModes = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\x1b\[[0-9;?]*[hlm])*$`) })
+
 type rowNoter struct{ to io.Writer }
 
 func (w rowNoter) Write(p []byte) (int, error) {
-	if len(p) > 0 {
-		rowOpen.Store(p[len(p)-1] != '\n')
+	// A program often shows the cursor or resets the colour behind its last line.
+	row := p[bytes.LastIndexByte(p, '\n')+1:]
+	if open := !onlyModes().Match(row); open || len(row) < len(p) {
+		rowOpen.Store(open)
 	}
-	return w.to.Write(p)
+	if !belowMessage.Swap(false) {
+		return w.to.Write(p)
+	}
+	// The next state of several bars would erase the message in place of their last one.
+	first := bytes.IndexByte(p, '\n') + 1
+	_, err := w.to.Write(append(bytes.ReplaceAll(p[:first], []byte(textfmt.EraseAbove), nil), p[first:]...))
+	return len(p), err
 }
 
 // EndRow ends a line that a job has left unfinished, so that a message on the terminal w does not continue it,
@@ -75,5 +91,6 @@ func EndRow(w io.Writer) {
 // NewRow begins a new line.
 func NewRow(w io.Writer) {
 	rowOpen.Store(false)
+	belowMessage.Store(true)
 	_, _ = io.WriteString(w, "\n")
 }
