@@ -105,7 +105,7 @@ func (v *againCmd) check(a *app) error {
 // command line.
 func (v *againCmd) variables(a *app) (map[string]string, error) {
 	if v.Entrypoint == nil {
-		v.Env = append(v.Env, takeAssignments(new([]string), &a.command)...)
+		v.Env = append(v.Env, takeAssignments(new([]string), &a.command, nil)...)
 	}
 	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {

@@ -132,7 +132,7 @@ func (v *runCmd) check() error {
 // It comes before the other checks, whose messages quote the command line.
 func (v *runCmd) variables(a *app) (map[string]string, error) {
 	if v.Entrypoint == nil {
-		v.Env = append(v.Env, takeAssignments(&v.Command, &a.command)...)
+		v.Env = append(v.Env, takeAssignments(&v.Command, &a.command, v.Each)...)
 	}
 	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {

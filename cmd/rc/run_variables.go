@@ -20,11 +20,15 @@ func isAssignment(word string) bool {
 
 // takeAssignments removes the words such as LR=0.5 in front of a program from the words before and behind --,
 // and returns them. Without a program, they may be the arguments of an image.
-func takeAssignments(before, behind *[]string) []string {
+func takeAssignments(before, behind *[]string, each []string) []string {
 	words := slices.Concat(*before, *behind)
 	program := slices.IndexFunc(words, func(word string) bool { return !isAssignment(word) })
 	if program <= 0 || strings.HasPrefix(words[program], "-") {
 		return nil
+	}
+	name, _, _ := strings.Cut(words[0], "=")
+	if len(*before) > 0 && slices.ContainsFunc(each, func(axis string) bool { return strings.HasPrefix(axis, name+"=") }) {
+		return nil // the shell has expanded --each seed={0..2}, which a later check reports
 	}
 	n := min(program, len(*before))
 	*before, *behind = (*before)[n:], (*behind)[program-n:]

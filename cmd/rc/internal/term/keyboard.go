@@ -9,8 +9,8 @@ import (
 	"golang.org/x/term"
 )
 
-// keyboardPoll is how often a Keyboard looks at the terminal. No signal tells a running process that the
-// shell has brought it to the foreground.
+// keyboardPoll is how often a Keyboard looks at the terminal. A running process gets no signal when the
+// shell brings it to the foreground.
 const keyboardPoll = 150 * time.Millisecond
 
 // Interactive reports whether rc is in the foreground, and its three streams are a terminal.
