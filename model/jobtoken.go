@@ -16,7 +16,7 @@ func (s *JobSpec) checkJobTokenEnv() error {
 }
 
 // commandOptions are those of a command that a job starts with its token. It excludes new options by default.
-const commandOptions = optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optImage | optMounts | optsOfHost | optHold | optOf
+const commandOptions = optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optImage | optMounts | optsOfHost | optHold | optOf
 
 // CheckCommandOfJob returns an error if no job can submit s with its token.
 func (s *JobSpec) CheckCommandOfJob() error {

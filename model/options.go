@@ -56,6 +56,7 @@ const (
 	optSetup
 	optRebuild
 	optMirror
+	optScreen
 )
 
 func (o option) when(set bool) option {
@@ -114,7 +115,8 @@ func (s *JobSpec) options() option {
 		optResumeSaved.when(s.ResumeSaved) |
 		optSecrets.when(len(s.Secrets) > 0) |
 		optServes.when(s.Serves != nil) |
-		optMerge.when(s.Merge || s.Screen != "") |
+		optMerge.when(s.Merge) |
+		optScreen.when(s.Screen != "") |
 		optSetup.when(s.Setup != "") |
 		optRebuild.when(s.Rebuild) |
 		optMirror.when(s.Mirror != nil) |
@@ -159,7 +161,7 @@ const notAService = "only a job with devices of its own can be a service"
 var (
 	jobOptions = kindOptions{
 		// With Hold or Of, it is a job inside another.
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optsOfBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
 			optServes, // which selects serviceOptions
 	}
@@ -170,7 +172,7 @@ var (
 			{optKind, "a service runs a command, and cannot be a hold or a copy; omit the kind"},
 			{optHosts, "a service runs on one host; omit --hosts"},
 			{optHold | optOf, "a service waits for devices of its own, and cannot run inside a hold or a job; omit --in"},
-			{optStdio, "a service has no terminal and reads no input; omit --tty and the stdio mode"},
+			{optStdio | optScreen, "a service has no terminal and reads no input; omit --tty and the stdio mode"},
 			{optMerge, "a service keeps stdout and stderr apart; omit --merge"},
 			{optRebuild, "each start of a service would build its environment again; omit --rebuild, and change the set-up to get a new one"},
 			{optKeep, "a service starts again after a failure, so its devices are not kept; omit --keep"},
@@ -185,7 +187,7 @@ var (
 		},
 	}
 	insideOptions = kindOptions{
-		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfBundle | optsOfSetup | optHold | optOf | optsOfResults,
+		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optsOfBundle | optsOfSetup | optHold | optOf | optsOfResults,
 		refuses: []refusal{
 			{optServes, notAService},
 			{optsOfSources, "a job inside a hold starts at once, and cannot wait for results; omit from and resume, and copy the files with rc cp"},
@@ -206,7 +208,7 @@ var (
 			{optsOfResults | optsOfSources, "a hold runs no command and has no results; omit results, no_results, from and resume"},
 			{optsOfBundle, "a hold runs no command and has no files; give the bundle to a job inside it"},
 			{optsOfSetup, "a hold runs no command and has no environment; give the set-up to a job inside it"},
-			{optsOfProcess | optStdio | optMerge, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
+			{optsOfProcess | optStdio | optMerge | optScreen, "a hold runs no command; omit command, directory, environment, idle timeout and stdio"},
 			{optHold | optOf, "a hold cannot be inside another hold; submit it with a device or a selector"},
 			{optsOfEnd, "a hold is never queued again, preempted or kept; omit requeue, preemptible and keep"},
 		},
@@ -217,7 +219,7 @@ var (
 		refuses: []refusal{
 			{optServes, notAService},
 			{optsOfHost, "a copy runs on the host of its device or job; omit no_gpu, memory and CPUs"},
-			{optsOfProcess | optMerge | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
+			{optsOfProcess | optMerge | optScreen | optMaxRuntime, "a copy runs no command; omit command, directory, environment and time limits"},
 			{optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optHold | optFiles | optsOfBundle | optsOfSetup | optsOfImage | optNotify | optName | optsOfResults | optsOfSources,
 				"a copy uses no device and is never queued; omit everything except its device or job"},
 		},
