@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"rcd/client"
 	"rcd/jepsen/image"
@@ -271,11 +272,30 @@ func TestAStepWaitsForTheFilesOfALateHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := submitBatch(t, c, `srun --quiet pwd | sed 's|.*/||' | uniq -c | awk '{print $1}'`, "-N", "2", "--gpus-per-node", "1", "--sync", ".")
-	c.state("j-3", "running") // the part of the step on the first host
+	time.Sleep(time.Second) // the first host gets its files
+	if c.job(j.id).StartedAt != nil {
+		t.Error("the script has started before all hosts have their files")
+	}
 	if err := far.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 	j.want("the number of tasks whose directories have the same name", j.ends("succeeded"), "0: 2\n")
+}
+
+func TestAStepWithoutFilesWaitsForALateHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	far := c.AddHost("far", 2)
+	if err := far.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	j := submitBatch(t, c, `srun --quiet echo task`, "-N", "2", "--gpus-per-node", "1")
+	c.state("j-3", "running") // the part of the step on the first host
+	if err := far.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	j.ends("succeeded")
+	j.wantFile("", "task\ntask\n")
 }
 
 func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {
