@@ -87,11 +87,11 @@ func TestCommandsInTheDocumentationParse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := 0
+	n, top := 0, grammar(t).Model.Node
 	for name, text := range pages {
 		for _, words := range docs.Commands(text, "rc") {
 			n++
-			node := grammar(t).Model.Node
+			node := top
 			named := true // the words are only the name of a command
 			for _, word := range words[1:] {
 				i := slices.IndexFunc(node.Children, func(child *kong.Node) bool { return child.Name == word })
