@@ -290,7 +290,7 @@ func TestAStepWithoutFilesWaitsForALateHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := submitBatch(t, c, `srun --quiet echo task`, "-N", "2", "--gpus-per-node", "1")
-	c.state("j-3", "running") // the part of the step on the first host
+	c.state("j-3", "succeeded") // the part of the step on the first host
 	if err := far.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
