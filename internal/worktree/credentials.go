@@ -55,6 +55,16 @@ var movedDirs = map[string]string{
 // fileVariables name files with credentials.
 var fileVariables = []string{"AWS_SHARED_CREDENTIALS_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "HF_TOKEN_PATH", "KUBECONFIG", "NETRC"}
 
+// UsuallySecret reports whether files with this path, which has slashes, usually contain credentials.
+func UsuallySecret(name string) bool {
+	if base := path.Base(name); slices.Contains(settingsFiles, base) || strings.HasPrefix(base, ".env") || strings.HasSuffix(base, ".env") {
+		return true
+	}
+	return slices.ContainsFunc(usualPlaces[credential], func(place string) bool {
+		return strings.Contains("/"+name+"/", "/"+strings.TrimSuffix(place, "/")+"/")
+	})
+}
+
 // place is a file or a directory with credentials.
 type place struct {
 	path    string // with slashes

@@ -20,7 +20,7 @@ var plainCodes = []string{
 	wire.ProblemVersions, wire.ProblemLevelHeld, wire.ProblemRestored, wire.ProblemNoRedundancy,
 	wire.AlarmWriteOffWithheld, wire.AlarmNoMajority, wire.AlarmMemberBehind, wire.AlarmClocks, wire.AlarmHostClocks,
 	wire.AlarmDuplicateHost, wire.AlarmHostRefused, wire.AlarmOutputCopies, wire.AlarmDisk, wire.AlarmGaveUp,
-	wire.AlarmSnapshot, wire.AlarmBackup, wire.AlarmDiskFull, wire.AlarmHostDisk,
+	wire.AlarmSnapshot, wire.AlarmBackup, wire.AlarmDiskFull, wire.AlarmHostDisk, wire.AlarmDiskSlow, wire.ProblemLink,
 }
 
 func redactMessage(code, message string) string {

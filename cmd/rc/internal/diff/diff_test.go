@@ -219,3 +219,21 @@ func TestCardsAreComparedWhileTheClusterKnowsThem(t *testing.T) {
 	after.devices = nil
 	wantChanges(t, compared(t, before, after, devices...).Card)
 }
+
+func TestSecretsThatNoJobNamesAreHiddenToo(t *testing.T) {
+	version := func(id string) *subject {
+		s := withFiles(t, id, map[string]string{
+			".env": "ANY=hidden\nLR=" + id, "deploy/.netrc": "password hidden " + id, "key.pem": "-----BEGIN PRIVATE KEY-----\nhidden" + id,
+			"config.yaml": "api_key: hidden0123\nurl: https://ann:hidden@x.org\nlr: " + id + "\n",
+			"train.py":    "login('hf_hiddenhiddenhiddenhidden')\nTOKEN = \"hiddenvalue\"\npad_token = tok.eos_token\nprint('" + id + "')\neos_token = '<|endoftext|>'\n",
+		})
+		s.job.Env = map[string]string{"PIP_INDEX_URL": "https://ann:hid@den-hidden" + id + "@pypi.example.org/simple"}
+		return s
+	}
+	out := printed(t, compared(t, version("j-1"), version("j-2")), table.FormatTable, false)
+	for _, want := range []string{"changed .env", "+lr: j-2", "tok.eos_token", "<|endoftext|>", "https://ann:***@pypi.example.org/simple"} {
+		if !strings.Contains(out, want) || strings.Contains(out, "hidden") {
+			t.Fatalf("want %q and no secret:\n%s", want, out)
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,7 +45,7 @@ const (
 	Binary Omission = "binary"
 	Large  Omission = "large"    // above maxText
 	Many   Omission = "too_many" // other files have used up maxTexts
-	Secret Omission = "secret"   // it sets a secret of a job
+	Secret Omission = "secret"   // it may contain a secret
 )
 
 // Type is the type of an entry.
@@ -211,17 +210,7 @@ func (p *patcher) patch(f *File) error {
 		f.Omitted = Secret
 	default:
 		_, patch, _ := bytes.Cut(unified.Diff(oldName, before, newName, after), []byte("\n")) // the first line repeats the names
-		f.Patch = string(patch)
+		f.Patch = hideSecrets(string(patch))
 	}
 	return nil
-}
-
-// setsSecret reports whether a file such as .env or secrets.yaml has a line that sets one of the secrets.
-func (p *patcher) setsSecret(name string, text []byte) bool {
-	if base := strings.ToLower(path.Base(name)); !strings.Contains(base, "env") && !strings.Contains(base, "secret") {
-		return false
-	}
-	return slices.ContainsFunc(p.secrets, func(secret string) bool {
-		return regexp.MustCompile(`(?im)^\W*(export\s+)?` + regexp.QuoteMeta(secret) + `["']?\s*[=:]`).Match(text)
-	})
 }

@@ -47,6 +47,11 @@ func changes(before, after values) []Change {
 	all := []Change{}
 	for _, name := range slices.Compact(names) {
 		if c := (Change{name, before.get(name), after.get(name)}); c.Old == nil || c.New == nil || *c.Old != *c.New {
+			for _, value := range []*string{c.Old, c.New} {
+				if value != nil {
+					*value = hideSecrets(*value)
+				}
+			}
 			all = append(all, c)
 		}
 	}
