@@ -410,6 +410,13 @@ func (v *View) firstToFree(held []candidate) candidate {
 // first one to become free, but for the last one of its expected set.
 func (v *View) awaited(s *survey, held []candidate) candidate {
 	if s.job.PerHost() > 1 || s.job.Hosts > 1 {
+		firm := slices.DeleteFunc(slices.Clone(held), func(c candidate) bool {
+			l := v.leases.get(c.device.Lease)
+			return l == nil || l.Preemptible
+		})
+		if len(firm) > 0 && !s.job.Preemptible { // it would preempt the others
+			held = firm
+		}
 		for _, c := range slices.Backward(held) {
 			if slices.Contains(s.start.Devices, c.device.ID) {
 				return c

@@ -40,9 +40,14 @@ func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
 
 // inUse returns the reasons for devices in the pool that are not free.
 func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
+	onHost := map[string]int{} // never iterated
+	for _, c := range slices.Concat(s.free, s.busy, s.out) {
+		onHost[c.device.Host]++
+	}
 	var held, claimed, waiting []candidate
 	for _, c := range s.busy {
 		switch {
+		case onHost[c.device.Host] < s.job.PerHost(): // the end of its job would not help
 		case c.device.ClaimedBy != 0, c.device.AwaitedBy != 0 && c.device.Lease == 0:
 			claimed = append(claimed, c)
 		case c.device.HandOverAtMS != 0:
