@@ -23,7 +23,7 @@ type JobPreview struct {
 // PreviewJobs returns a JobPreview for each device of a host. It changes nothing, and works while an agent
 // runs. It can hang with the data directory or the user database.
 func PreviewJobs(ctx context.Context, c config.Config, lib probe.Library) ([]JobPreview, error) {
-	site := gpu.Config{Devices: gpuDevices(c.Devices), Auto: c.Auto, DataDir: c.DataDir, Library: lib}
+	site := gpu.Config{Devices: gpuDevices(c.Devices), Auto: c.Auto, DataDir: c.DataDir, Library: lib, NoFilter: c.NoDeviceFilter}
 	devices, err := gpu.Previews(ctx, site, c.GPUIDs == config.GPUUUIDs)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (a *agent) openGPUs() (err error) {
 	a.gpus, err = gpu.New(gpu.Config{
 		Devices: gpuDevices(a.config.Devices), Auto: a.config.Auto, DataDir: a.config.DataDir, Library: a.deps.GPUs, Log: a.log, Begun: a.state.BegunDevices,
 		Report:   func(f model.Fault) error { return a.fault(f) },
-		Standing: a.repeatFaults, Leased: a.leasedDevices, Changed: a.startOver,
+		Standing: a.repeatFaults, Leased: a.leasedDevices, Changed: a.startOver, NoFilter: a.config.NoDeviceFilter,
 	})
 	if err != nil {
 		return err

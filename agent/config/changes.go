@@ -47,6 +47,7 @@ func Changes(now, next Config) []Change {
 	}
 	compare("", reflect.ValueOf(now), reflect.ValueOf(next), add)
 	add("verify_gpu", !now.NoVerifyGPU, !next.NoVerifyGPU)
+	add("device_filter", !now.NoDeviceFilter, !next.NoDeviceFilter)
 	add("cpu_slots", now.slotsText(), next.slotsText())
 	add("devices (auto)", now.Auto, next.Auto)
 	for _, d := range next.Devices {

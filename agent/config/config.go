@@ -95,6 +95,8 @@ type Config struct {
 	Verify           script.VerifyConfig `yaml:",inline"`
 	// NoVerifyGPU: GPUs are not checked for leftovers after a job.
 	NoVerifyGPU bool `yaml:"-"`
+	// NoDeviceFilter: jobs can open the GPUs of other devices.
+	NoDeviceFilter bool `yaml:"-"`
 	// GPUIDs is how the variables of a job name its GPUs; "": GPUNumbers.
 	GPUIDs GPUIDs `yaml:"gpu_ids"`
 	// XIDs overrides the meaning of NVIDIA error numbers, which agent/probe defines.

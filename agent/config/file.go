@@ -34,11 +34,12 @@ const (
 
 // fileConfig is the content of the file.
 type fileConfig struct {
-	Config    `yaml:",inline"`
-	Devices   fileDevices `yaml:"devices"`
-	Slots     *int        `yaml:"cpu_slots"`
-	VerifyGPU *bool       `yaml:"verify_gpu"`
-	Hooks     fileHooks   `yaml:"hooks"`
+	Config       `yaml:",inline"`
+	Devices      fileDevices `yaml:"devices"`
+	Slots        *int        `yaml:"cpu_slots"`
+	VerifyGPU    *bool       `yaml:"verify_gpu"`
+	DeviceFilter *bool       `yaml:"device_filter"`
+	Hooks        fileHooks   `yaml:"hooks"`
 
 	ControllerURL     any `yaml:"controller_url"`
 	HeartbeatInterval any `yaml:"heartbeat_interval"`
@@ -97,6 +98,7 @@ func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 	c := f.Config
 	c.RequireManualClear = c.RequireManualClear || manualClearAsked()
 	c.NoVerifyGPU = f.VerifyGPU != nil && !*f.VerifyGPU
+	c.NoDeviceFilter = f.DeviceFilter != nil && !*f.DeviceFilter
 	setDefault(&c.KillGrace, defaultKillGrace)
 	setDefault(&c.ImageTimeout, defaultImageTimeout)
 	setDefault(&c.KeepJobs, defaultKeepJobs)

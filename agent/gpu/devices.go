@@ -44,12 +44,13 @@ var ErrNoGPU = errors.New("devices: auto found no GPU")
 
 // Config configures Devices.
 type Config struct {
-	Devices []Device // the configured devices
-	Auto    bool     // every other GPU is a device as well
-	DataDir string
-	Library probe.Library // nil: the agent does not use GPUs
-	Root    string        // of device files, /proc and /sys; "" is /
-	Log     *slog.Logger
+	Devices  []Device // the configured devices
+	Auto     bool     // every other GPU is a device as well
+	NoFilter bool     // jobs can open the GPUs of other devices
+	DataDir  string
+	Library  probe.Library // nil: the agent does not use GPUs
+	Root     string        // of device files, /proc and /sys; "" is /
+	Log      *slog.Logger
 	// Begun returns the devices on which a lease has started.
 	Begun func() []string
 	// Fault removes a device from the pool until an operator returns it. When it returns nil, the

@@ -147,9 +147,14 @@ func (h holding) filterCovers(gpus []probe.GPU) bool {
 // indexes returns the numbers of the held GPUs for a process that can open all GPUs, or nil if CUDA
 // may count differently than the driver.
 func (h holding) indexes(gpus []probe.GPU) []string {
+	// In a container, /proc lists all GPUs of the machine, but CUDA counts only those in /dev.
+	allInDev := !slices.ContainsFunc(gpus, func(g probe.GPU) bool {
+		c, known := h.cardOf(g.PCI, g.UUID)
+		return !known || !c.inDev
+	})
 	inKernel := 0
 	for _, c := range h.cards {
-		if c.pci != "" {
+		if c.pci != "" && (c.inDev || !allInDev) {
 			inKernel++
 		}
 	}

@@ -117,6 +117,9 @@ func CheckFilter(dataDir string) error {
 // tryClosing reports whether this agent can close device nodes to jobs, and logs a warning if it
 // cannot.
 func (d *Devices) tryClosing() bool {
+	if d.NoFilter {
+		return false
+	}
 	err := CheckFilter(d.DataDir)
 	if err != nil {
 		d.Log.Warn("exclusive use of GPUs is not enforced: a job that changes CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES can use the GPUs of other devices; run the agent as root, with cgroup v2 mounted and a kernel that has CONFIG_CGROUP_BPF", "err", err)
@@ -130,6 +133,7 @@ type card struct {
 	uuid   string            // "": not known
 	pci    string            // see probe.CanonicalPCI; "": not known
 	nodes  []proc.DeviceNode // each gives access to the GPU
+	inDev  bool              // its /dev/nvidiaN exists
 	// parts contains the additional nodes for the instances of a split GPU, by probe.Instance.Part. An
 	// instance "gi1/ci0" needs the nodes of "gi1" and "gi1/ci0".
 	parts map[string]proc.DeviceNode
@@ -149,7 +153,7 @@ func findCards(root string) []card {
 		if err != nil || unix.Stat(path, &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFCHR {
 			continue
 		}
-		cards[number] = &card{number: number, nodes: []proc.DeviceNode{{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev)}}}
+		cards[number] = &card{number: number, inDev: true, nodes: []proc.DeviceNode{{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev)}}}
 	}
 	paths, _ = filepath.Glob(filepath.Join(root, "proc/driver/nvidia/gpus/*/information"))
 	for _, path := range paths {

@@ -10,7 +10,7 @@ func contained(t Target) (all []Process) {
 	own, _ := os.Readlink("/proc/self/ns/pid")
 	found, _ := Find(t)
 	for _, p := range found {
-		if space, err := os.Readlink("/proc/" + strconv.Itoa(p.PID) + "/ns/pid"); err == nil && space != own {
+		if space := pidNamespace(p.PID); space != "" && space != own {
 			all = append(all, p)
 		}
 	}

@@ -89,7 +89,7 @@ func readMemory(path string) ([]byte, error) {
 		if !reading {
 			defer memoryReads.Delete(path)
 		}
-		file, err := os.Open(path)
+		file, err := Inspect(path, os.Open)
 		if err != nil {
 			return err
 		}

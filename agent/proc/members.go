@@ -67,6 +67,6 @@ func (s *scan) byContainer() {
 
 // pidNamespace returns "" for a process that has ended or that the caller must not inspect.
 func pidNamespace(pid int) string {
-	name, _ := os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/pid")
+	name, _ := Inspect("/proc/"+strconv.Itoa(pid)+"/ns/pid", os.Readlink)
 	return name
 }

@@ -164,10 +164,12 @@ func numberPair(text, separator string) (a, b int, ok bool) {
 // textIn returns the content of a file of the kernel, "" if it cannot be read.
 func textIn(path string) string {
 	// os.ReadFile needs twice the system calls, and each job reads dozens of these files.
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	for err == unix.EINTR {
-		fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	}
+	fd, err := Inspect(path, func(path string) (fd int, err error) {
+		for err = unix.EINTR; err == unix.EINTR; {
+			fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+		}
+		return fd, err
+	})
 	if err != nil {
 		return ""
 	}

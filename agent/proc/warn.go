@@ -164,7 +164,7 @@ func (n *node) role(sig unix.Signal) role {
 		return roleHandler
 	case n.blocked.has(sig) && !n.blocked.blanket(): // for signalfd, or sigwait in another thread
 		return roleHandler
-	case len(n.children) == 0 && strings.Contains(n.file("wchan"), "sigtimedwait"):
+	case len(n.children) == 0 && strings.Contains(n.waitsIn(), "sigtimedwait"):
 		return roleUnknown // the kernel hides the signals for which it waits
 	}
 	return roleNone
@@ -196,7 +196,7 @@ func (n *node) script() string {
 	for _, fd := range []string{"255", "10", "11"} { // of bash, dash and zsh
 		link := n.path("fd/" + fd)
 		var content []byte
-		if Respond(link, memoryTimeout, nil, func() (err error) { content, err = readRegular(link); return err }) == nil {
+		if Respond(link, memoryTimeout, nil, func() (err error) { content, err = Inspect(link, readRegular); return err }) == nil {
 			text += "\n" + string(content)
 		}
 	}
@@ -268,6 +268,17 @@ func (n *node) path(name string) string { return "/proc/" + strconv.Itoa(n.PID) 
 func (n *node) file(name string) string {
 	text, _ := os.ReadFile(n.path(name))
 	return string(text)
+}
+
+// waitsIn returns the function of the kernel in which the process sleeps.
+func (n *node) waitsIn() string {
+	name, _ := Inspect(n.path("wchan"), func(string) (string, error) {
+		if name := n.file("wchan"); name != "0" {
+			return name, nil
+		}
+		return "", os.ErrPermission // or it does not sleep
+	})
+	return name
 }
 
 // variable returns a value of the environment with which the process was started, or "".

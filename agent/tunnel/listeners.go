@@ -10,6 +10,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"rcd/agent/proc"
 )
 
 // listener is a TCP socket on which a process listens.
@@ -91,7 +93,7 @@ func socketsOf(pids map[int]bool) map[string]bool {
 
 // socketAt returns the inode of the socket to which a descriptor in /proc refers.
 func socketAt(file string) (inode string, ok bool) {
-	target, _ := os.Readlink(file)
+	target, _ := proc.Inspect(file, os.Readlink)
 	inode, ok = strings.CutPrefix(target, "socket:[")
 	return strings.TrimSuffix(inode, "]"), ok
 }

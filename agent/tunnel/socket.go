@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+
+	"rcd/agent/proc"
 )
 
 // Errors of FindSocket and Socket.Dial.
@@ -68,7 +70,7 @@ func socketFiles(pids map[int]bool) map[string]string {
 	files := map[string]string{}
 	for pid := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
-		entries, _ := os.ReadDir(dir) // it may have ended
+		entries, _ := proc.Inspect(dir, os.ReadDir) // it may have ended
 		for _, e := range entries {
 			file := filepath.Join(dir, e.Name())
 			if inode, ok := socketAt(file); ok {

@@ -147,6 +147,27 @@ func TestUnderTheFilterAndInContainersGPUsCountFromZero(t *testing.T) {
 	}
 }
 
+func TestGPUsHaveNumbersInARentedContainerWithoutTheFilter(t *testing.T) {
+	t.Parallel()
+	d := NewDriver(t)
+	d.SetCount(2)
+	h := Start(t, d, Options{Config: "device_filter: false", Prefix: inMountNamespace(t, `mount -t tmpfs none /proc/driver
+		for i in 0 1 2 3 4 5 6 7; do
+			mkdir -p /proc/driver/nvidia/gpus/0000:1$i:00.0
+			echo "Device Minor: $i" >/proc/driver/nvidia/gpus/0000:1$i:00.0/information
+		done
+		mknod /dev/nvidia0 c 60 0; mknod /dev/nvidia1 c 60 1`)})
+	h.WaitState("ready", "gpu0", "gpu1")
+	expectOutput(h, "run -d box:gpu1", "echo $CUDA_VISIBLE_DEVICES $("+printOpen("/dev/nvidia?")+")", "1 /dev/nvidia0 /dev/nvidia1")
+	if out, _ := h.RCD("agent", "doctor", "--config", h.Config); !strings.Contains(out, "device_filter") {
+		t.Errorf("the doctor does not name the key:\n%s", out)
+	}
+	_, stderr, _ := h.RC("run", "--", "echo", "UserWarning: The NVIDIA driver on your system is too old (found version 12080).")
+	if !strings.Contains(stderr, "CUDA "+h.Label("gpu0", "cuda")) {
+		t.Errorf("want the driver's version of CUDA after the warning of torch:\n%s", stderr)
+	}
+}
+
 func TestAMDGPUsAreFoundAndConfined(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("/sys/class/drm/renderD128"); err == nil {
